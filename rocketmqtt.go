@@ -41,7 +41,10 @@ const tempDirPlaceholder = "a temporary directory"
 // defaults returns settings that avoid conflicts with other programs on the machine. They are
 // passed as the environment, so Options.Set overrides them.
 func defaults() []string {
-	return []string{"ROCKETMQTT_MQTT_PORT=0", "ROCKETMQTT_MQTT_WS_PORT=off", "ROCKETMQTT_EXPORTER_PORT=off", "ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + tempDirPlaceholder}
+	return []string{
+		"ROCKETMQTT_MQTT_PORT=0", "ROCKETMQTT_MQTT_WS_PORT=off", "ROCKETMQTT_EXPORTER_PORT=off",
+		"ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + tempDirPlaceholder,
+	}
 }
 
 // Start starts a broker and returns once clients can connect. The broker runs until Close is called

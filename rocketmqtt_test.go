@@ -98,7 +98,9 @@ func TestDir(t *testing.T) {
 
 // Options.Set works like the conf files, and Start returns the reason if the broker cannot start.
 func TestSet(t *testing.T) {
-	b := start(t, rocketmqtt.Options{Set: map[string]string{"username": "fleet", "secretKey": "s3cret", "mqttPort": "off", "mqttWsPort": "0"}})
+	b := start(t, rocketmqtt.Options{
+		Set: map[string]string{"username": "fleet", "secretKey": "s3cret", "mqttPort": "off", "mqttWsPort": "0"},
+	})
 	if a := b.Addr(); a != "" {
 		t.Errorf("listening on %s although mqttPort is off", a)
 	}
@@ -110,7 +112,8 @@ func TestSet(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), `maxConn="x": want a whole number`) {
 		t.Errorf("%v", err)
 	}
-	if _, err := rocketmqtt.Start(t.Context(), rocketmqtt.Options{Dir: "/dev/null/x"}); err == nil || !strings.Contains(err.Error(), "dataDir") {
+	if _, err := rocketmqtt.Start(t.Context(), rocketmqtt.Options{Dir: "/dev/null/x"}); err == nil ||
+		!strings.Contains(err.Error(), "dataDir") {
 		t.Errorf("%v", err)
 	}
 }
@@ -129,7 +132,8 @@ func TestFromAnotherModule(t *testing.T) {
 		}
 		if name == "go.mod" {
 			const ours = "github.com/rocketmqtt/rocketmqtt"
-			b = []byte(strings.Replace(string(b), "module "+ours, "module example.com/test", 1) + "\nrequire " + ours + " v0.0.0\nreplace " + ours + " => " + here + "\n")
+			b = []byte(strings.Replace(string(b), "module "+ours, "module example.com/test",
+				1) + "\nrequire " + ours + " v0.0.0\nreplace " + ours + " => " + here + "\n")
 		}
 		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
 			t.Fatal(err)

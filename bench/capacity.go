@@ -157,17 +157,23 @@ scenarios, which ran on the same machine. The estimates assume that:
 		}
 	}
 	for _, s := range []struct{ what, base string }{
-		{"QoS 0 deliveries per second", baseQoS0}, {"QoS 1 deliveries per second", baseQoS1}, {"persistent-session CONNECTs per second", baseConnect},
+		{"QoS 0 deliveries per second", baseQoS0},
+		{"QoS 1 deliveries per second", baseQoS1},
+		{"persistent-session CONNECTs per second", baseConnect},
 	} {
 		line(s.what, func(h host) float64 { return brokerShare * h.cores * 1e6 / c.base[s.base].perMsg })
 	}
-	b.WriteString("\nThe estimates exclude the kernel's memory for sockets. To reach these numbers, `maxConn`, `maxPublishRate` and the other [limits](configuration.md) must be set high enough.\n")
+	b.WriteString(
+		"\nThe estimates exclude the kernel's memory for sockets. To reach these numbers, `maxConn`, " +
+			"`maxPublishRate` and the other [limits](configuration.md) must be set high enough.\n")
 }
 
 // writeCacheMemory lists the memory use for items that are stored on disk. That memory belongs to
 // caches, so dividing it by the number of items would be misleading.
 func (c *capacity) writeCacheMemory(b *strings.Builder) {
-	b.WriteString("\n### Memory for stored data\n\nThe amount of stored data is limited by disk space, because the broker keeps only caches in memory. At the largest sizes measured, its memory grew by:\n\n")
+	b.WriteString(
+		"\n### Memory for stored data\n\nThe amount of stored data is limited by disk space, " +
+			"because the broker keeps only caches in memory. At the largest sizes measured, its memory grew by:\n\n")
 	for _, g := range c.growths {
 		if all := c.steps[g.name]; g.persistent && len(all) > 0 {
 			last := all[len(all)-1]
@@ -230,7 +236,8 @@ func describeTrend(steps []step, items string) string {
 	lowest := 0.0
 	for i, s := range steps {
 		if i > 0 && s.deliveries.perMsg > notableIncrease*lowest {
-			return fmt.Sprintf("**With %s %s, a delivery costs %.1f times as much** as at the cheapest smaller size.", count(s.n), items, s.deliveries.perMsg/lowest)
+			return fmt.Sprintf("**With %s %s, a delivery costs %.1f times as much** as at the cheapest smaller size.",
+				count(s.n), items, s.deliveries.perMsg/lowest)
 		}
 		if i == 0 || s.deliveries.perMsg < lowest {
 			lowest = s.deliveries.perMsg

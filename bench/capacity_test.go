@@ -12,7 +12,9 @@ import (
 // figures and a chart for every growth.
 func TestCapacity(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "capacity.md")
-	if err := compare(options{quick: true, grow: true, measure: 200 * time.Millisecond, out: out, dir: t.TempDir(), module: "."}); err != nil {
+	if err := compare(options{
+		quick: true, grow: true, measure: 200 * time.Millisecond, out: out, dir: t.TempDir(), module: ".",
+	}); err != nil {
 		t.Fatal(err)
 	}
 	page, err := os.ReadFile(out)
@@ -25,7 +27,8 @@ func TestCapacity(t *testing.T) {
 		if !strings.Contains(section, row) {
 			t.Errorf("%s: missing %q in %s", g.name, row, section)
 		}
-		if svg, err := os.ReadFile(filepath.Join(filepath.Dir(out), "capacity", g.name+".svg")); err != nil || !strings.Contains(string(svg), g.items) {
+		if svg, err := os.ReadFile(filepath.Join(filepath.Dir(out), "capacity", g.name+".svg")); err != nil ||
+			!strings.Contains(string(svg), g.items) {
 			t.Errorf("chart of %s: %v %s", g.name, err, svg)
 		}
 	}
@@ -35,9 +38,13 @@ func TestCapacity(t *testing.T) {
 // that are stored on disk get no estimate; the page lists their cache memory instead.
 func TestEstimates(t *testing.T) {
 	c := &capacity{
-		growths: []growth{{name: "connections", items: "idle connections"}, {name: "retained", items: "retained messages", persistent: true}},
-		steps:   map[string][]step{"connections": {{n: 1000, memory: 1000 * 4096}}, "retained": {{n: 1000, memory: 50 << 20}}},
-		base:    map[string]*outcome{baseStart: {memory: 24 << 20}, baseQoS0: {perMsg: 1}, baseQoS1: {perMsg: 2.5}, baseConnect: {perMsg: 100}},
+		growths: []growth{
+			{name: "connections", items: "idle connections"}, {name: "retained", items: "retained messages", persistent: true},
+		},
+		steps: map[string][]step{"connections": {{n: 1000, memory: 1000 * 4096}}, "retained": {{n: 1000, memory: 50 << 20}}},
+		base: map[string]*outcome{
+			baseStart: {memory: 24 << 20}, baseQoS0: {perMsg: 1}, baseQoS1: {perMsg: 2.5}, baseConnect: {perMsg: 100},
+		},
 	}
 	var b strings.Builder
 	c.writeCacheMemory(&b)
@@ -66,7 +73,8 @@ func TestDescribeTrend(t *testing.T) {
 	if s := describeTrend(steps(100, 90, 120), "filters"); s != "The cost of a delivery stays about the same up to 1,000 filters." {
 		t.Error(s)
 	}
-	if s := describeTrend(steps(100, 90, 180), "filters"); s != "**With 1,000 filters, a delivery costs 2.0 times as much** as at the cheapest smaller size." {
+	if s := describeTrend(steps(100, 90, 180),
+		"filters"); s != "**With 1,000 filters, a delivery costs 2.0 times as much** as at the cheapest smaller size." {
 		t.Error(s)
 	}
 }

@@ -22,9 +22,18 @@ type group struct {
 
 func groups() []group {
 	return []group{
-		{"qos0.svg", "QoS 0 throughput (higher is better)", perSecond.name, value, []string{"qos0-1to1", "qos0-4to4", "fanout", "fanin-qos0", "filters", "retained"}},
-		{"qos1.svg", "QoS 1 and 2 throughput (higher is better)", perSecond.name, value, []string{"qos1-1to1", "qos1-4to4", "fanin-qos1", "qos2-1to1", "qos2-4to4", "offline"}},
-		{"tail.svg", "99th percentile delivery latency (lower is better)", micros.name, quantile(latencyOf, 0.99), []string{"rate-qos0", "rate-qos1"}},
+		{
+			"qos0.svg", "QoS 0 throughput (higher is better)", perSecond.name, value,
+			[]string{"qos0-1to1", "qos0-4to4", "fanout", "fanin-qos0", "filters", "retained"},
+		},
+		{
+			"qos1.svg", "QoS 1 and 2 throughput (higher is better)", perSecond.name, value,
+			[]string{"qos1-1to1", "qos1-4to4", "fanin-qos1", "qos2-1to1", "qos2-4to4", "offline"},
+		},
+		{
+			"tail.svg", "99th percentile delivery latency (lower is better)", micros.name, quantile(latencyOf, 0.99),
+			[]string{"rate-qos0", "rate-qos1"},
+		},
 		{"cost.svg", "CPU time per message at a fixed rate (lower is better)", micros.name, perMsg, []string{"rate-qos0", "rate-qos1"}},
 		{"connects.svg", "Connect and subscribe rates (higher is better)", "per second", value, []string{"storm", "subscribe"}},
 		{"memory.svg", "Memory per connection and per retained message (lower is better)", kib.name, value, []string{"idle", "kept"}},
@@ -33,7 +42,9 @@ func groups() []group {
 
 // measuredScenarios returns the scenarios of g that have results.
 func (t *table) measuredScenarios(g group) []scenario {
-	return slices.DeleteFunc(slices.Clone(t.scenarios), func(s scenario) bool { return !slices.Contains(g.scenarios, s.name) || len(t.outcomes[s.name]) == 0 })
+	return slices.DeleteFunc(slices.Clone(t.scenarios), func(s scenario) bool {
+		return !slices.Contains(g.scenarios, s.name) || len(t.outcomes[s.name]) == 0
+	})
 }
 
 // charts draws a chart for each group that has results, and returns them by file name.

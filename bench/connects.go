@@ -25,8 +25,10 @@ const (
 var (
 	connectsPerSecond = unit{name: "connects/s"}
 
-	connectAbout = fmt.Sprintf("Clients connect one at a time with Clean Session 0 and stay connected, up to %d including the warm-up. ", sequentialClients) + connackTimes + " The result is its median."
-	stormAbout   = fmt.Sprintf("%d clients connect as fast as the generator can open connections. ", stormClients) + connackTimes + " The rate is measured up to the last CONNACK."
+	connectAbout = fmt.Sprintf("Clients connect one at a time with Clean Session 0 and stay connected, up to %d including the warm-up. ",
+		sequentialClients) + connackTimes + " The result is its median."
+	stormAbout = fmt.Sprintf("%d clients connect as fast as the generator can open connections. ",
+		stormClients) + connackTimes + " The rate is measured up to the last CONNACK."
 )
 
 const connackTimes = "The *ack* latency runs from the first TCP packet to CONNACK."
@@ -35,11 +37,14 @@ func connectScenarios() []scenario {
 	return []scenario{
 		{
 			name: "connect", title: "Sequential CONNECTs, new persistent sessions", unit: micros, durable: true, latency: true,
-			about: connectAbout, run: func(b *bench, p *peer.Process) (*outcome, error) { return b.sequentialConnects(b.meter(p), p, false) },
+			about: connectAbout, run: func(b *bench, p *peer.Process) (*outcome, error) {
+				return b.sequentialConnects(b.meter(p), p, false)
+			},
 		},
 		{
 			name: "storm", title: "5,000 concurrent CONNECTs, persistent sessions", unit: connectsPerSecond, durable: true, latency: true,
-			about: stormAbout + " If a broker's listen backlog is full (mosquitto's holds 100 connections), the client's kernel retries after one second.",
+			about: stormAbout +
+				" If a broker's listen backlog is full (mosquitto's holds 100 connections), the client's kernel retries after one second.",
 			run: func(b *bench, p *peer.Process) (*outcome, error) {
 				return b.storm(b.meter(p), load.Connects{Addr: p.Addr, Clients: b.stormIDs()})
 			},

@@ -25,7 +25,8 @@ func footprintScenarios() []scenario {
 	return []scenario{
 		{
 			name: "idle", title: "Memory per idle connection", unit: kib, run: idleRun,
-			about: fmt.Sprintf("Resident memory per connection, measured with %d idle connections that have one subscription each.", idleConns),
+			about: fmt.Sprintf("Resident memory per connection, measured with %d idle connections that have one subscription each.",
+				idleConns),
 		},
 		{
 			name: "start", title: "Memory after startup", unit: mib, run: startRun,
@@ -37,8 +38,10 @@ func footprintScenarios() []scenario {
 		},
 		{
 			name: "subscribe", title: "SUBSCRIBE, 10,000 filters per client", unit: filtersPerSecond, run: subscribeRun,
-			about: fmt.Sprintf("One client at a time subscribes to %s filters, 200 per packet, and disconnects. The result is the median rate from the first SUBSCRIBE to the last SUBACK. "+
-				"*CPU* is per filter and includes removing the subscription.", number(subscribeFilters)),
+			about: fmt.Sprintf(
+				"One client at a time subscribes to %s filters, 200 per packet, and disconnects. "+
+					"The result is the median rate from the first SUBSCRIBE to the last SUBACK. "+
+					"*CPU* is per filter and includes removing the subscription.", number(subscribeFilters)),
 		},
 	}
 }

@@ -100,7 +100,8 @@ func writeGoals(b *strings.Builder, t *table, m *machine) {
 	}
 	if s, ours := t.median("puback", peer.Ours); ours > 0 {
 		limit := float64(m.fsync.Quantile(0.5)+maxSyncOverhead) / float64(time.Microsecond)
-		fmt.Fprintf(b, "| %s: fdatasync plus %s | at most %s µs | %s µs | %s |\n", s.title, maxSyncOverhead, number(limit), number(ours), yesOrNo(ours <= limit))
+		fmt.Fprintf(b, "| %s: fdatasync plus %s | at most %s µs | %s µs | %s |\n",
+			s.title, maxSyncOverhead, number(limit), number(ours), yesOrNo(ours <= limit))
 	}
 }
 

@@ -69,12 +69,14 @@ func growths() []growth {
 			about: "One publisher sends QoS 0 messages as fast as all subscribers can receive them.",
 		},
 		{
-			name: "log", items: "messages in the log", steps: []int{10_000, 100_000, 1_000_000, 10_000_000}, persistent: true, add: addMessages,
+			name: "log", items: "messages in the log", steps: []int{10_000, 100_000, 1_000_000, 10_000_000},
+			persistent: true, add: addMessages,
 			about: fmt.Sprintf("The messages have QoS 1, %d-byte payloads and no subscribers.", payload),
 		},
 		{
 			name: "nodes", items: "nodes", steps: []int{1, 3, 10}, custom: growNodes,
-			about: "The nodes share one RocketMQ, which runs on the same machine. Each node has one subscriber, which receives its share of the messages of one first-level topic. " +
+			about: "The nodes share one RocketMQ, which runs on the same machine. " +
+				"Each node has one subscriber, which receives its share of the messages of one first-level topic. " +
 				"Every node reads all of those messages. Memory and CPU are totals over all nodes.",
 		},
 	}
@@ -135,7 +137,9 @@ func addSessions(_ *bench, p *peer.Process, n int) (func(), error) {
 }
 
 func addMessages(b *bench, p *peer.Process, n int) (func(), error) {
-	return nil, b.publish(p, load.Spec{QoS: 1, Publishers: []load.Publisher{{Topics: []string{"logged/1", "logged/2"}}}, Window: 4 * window, Total: n})
+	return nil, b.publish(p, load.Spec{
+		QoS: 1, Publishers: []load.Publisher{{Topics: []string{"logged/1", "logged/2"}}}, Window: 4 * window, Total: n,
+	})
 }
 
 // fanOutTo measures delivery from one publisher to n subscribers of its topic.
@@ -204,7 +208,8 @@ func (b *bench) grow(ctx context.Context, o options) error {
 				fmt.Fprintf(os.Stderr, "%s %s: %v\n", count(n), g.items, err)
 				break
 			}
-			fmt.Fprintf(os.Stderr, "%s %s: memory grew by %s MiB, %.1f µs of CPU time per delivery\n", count(n), g.items, number(float64(s.memory)/(1<<20)), s.deliveries.perMsg)
+			fmt.Fprintf(os.Stderr, "%s %s: memory grew by %s MiB, %.1f µs of CPU time per delivery\n",
+				count(n), g.items, number(float64(s.memory)/(1<<20)), s.deliveries.perMsg)
 			c.steps[g.name] = append(c.steps[g.name], *s)
 		}
 	}

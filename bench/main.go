@@ -54,7 +54,8 @@ func main() {
 	flag.BoolVar(&o.quick, "quick", false, "run one short round and print the results to standard output")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds")
 	flag.DurationVar(&o.measure, "measure", 2*time.Second, "measurement time per scenario and broker")
-	flag.DurationVar(&o.budget, "budget", 25*time.Minute, "start no scenario after this time; the RocketMQ part has its own budget of the same length")
+	flag.DurationVar(&o.budget, "budget", 25*time.Minute,
+		"start no scenario after this time; the RocketMQ part has its own budget of the same length")
 	flag.StringVar(&o.filter, "run", "", "run only the scenarios whose name contains one of these comma-separated strings")
 	flag.StringVar(&o.brokers, "brokers", "", "comma-separated list of brokers to measure (default: all)")
 	flag.StringVar(&o.out, "out", "", "file to write, or - for standard output (default: RESULTS.md, or - with -quick)")
@@ -226,7 +227,8 @@ func runAndRecord(t *table, s scenario, k peer.Kind, round int, run func() (*out
 	}
 	t.add(s, k, out)
 	fmt.Fprintf(os.Stderr, "%d %-12s %-16s %s %s, broker %.2f µs/delivery, p99.9 %s µs, generator %.0f %%, others %.0f %%%s\n",
-		round+1, s.name, k.Name, number(out.value), s.unit.name, out.perMsg, number(latencyP999(out)), 100*out.generator, 100*out.others, faultText(out.faults))
+		round+1, s.name, k.Name, number(out.value), s.unit.name, out.perMsg, number(latencyP999(out)),
+		100*out.generator, 100*out.others, faultText(out.faults))
 }
 
 func (b *bench) try(s scenario, k peer.Kind) (*outcome, error) {

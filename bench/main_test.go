@@ -29,7 +29,8 @@ func TestCompare(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := string(b)
-	row := regexp.MustCompile(`(?m)^\| rocketmqtt \| ([\d.,]+) \([\d.,]+ to [\d.,]+\) \| 1\.00 \| [\d.,-]+ \| [\d.,]+ \| [\d% -]+ \| [\d% -]+ \| none \|$`)
+	row := regexp.MustCompile(
+		`(?m)^\| rocketmqtt \| ([\d.,]+) \([\d.,]+ to [\d.,]+\) \| 1\.00 \| [\d.,-]+ \| [\d.,]+ \| [\d% -]+ \| [\d% -]+ \| none \|$`)
 	if n := len(row.FindAllString(text, -1)); n != 3 {
 		t.Errorf("got %d rocketmqtt rows, want one per QoS:\n%s", n, text)
 	}

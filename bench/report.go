@@ -36,9 +36,13 @@ func writeSetup(b *strings.Builder, t *table, m *machine, o options) {
 	us := func(q float64) string { return number(float64(m.fsync.Quantile(q)) / float64(time.Microsecond)) }
 	fmt.Fprintf(b, "\n## Setup\n\nMeasured on %s with %s, %d cores (%s) and %s. The load average was %s before the run and %s after it.\n",
 		m.began.Format("2006-01-02"), m.kernel, runtime.NumCPU(), m.cpu, runtime.Version(), m.loadBefore, m.loadAfter)
-	fmt.Fprintf(b, "The brokers and the load generator share the cores and communicate over loopback. The disk uses %s. An fdatasync after a 200-byte append takes %s µs at the median and %s µs at the 99th percentile.\n",
+	fmt.Fprintf(b,
+		"The brokers and the load generator share the cores and communicate over loopback. The disk uses %s. "+
+			"An fdatasync after a 200-byte append takes %s µs at the median and %s µs at the 99th percentile.\n",
 		m.disk, us(0.5), us(0.99))
-	fmt.Fprintf(b, "\nRounds: %d. Each measurement lasts %s, after a warm-up of %s. Clients use MQTT 3.1.1, %d-byte payloads and clean sessions, unless a scenario says otherwise.\n\n",
+	fmt.Fprintf(b,
+		"\nRounds: %d. Each measurement lasts %s, after a warm-up of %s. "+
+			"Clients use MQTT 3.1.1, %d-byte payloads and clean sessions, unless a scenario says otherwise.\n\n",
 		o.rounds, o.measure, warmup, payload)
 	b.WriteString("| broker | version | durability at PUBACK |\n| --- | --- | --- |\n")
 	for _, k := range t.kinds {
@@ -77,7 +81,8 @@ How to read the tables:
 // writeOverview writes one row per scenario, with rocketmqtt's result and the best result of the
 // other brokers.
 func writeOverview(b *strings.Builder, t *table) {
-	b.WriteString("\n## Overview\n\n| scenario | unit | rocketmqtt | best other broker | ratio to rocketmqtt |\n| --- | --- | --- | --- | --- |\n")
+	b.WriteString(
+		"\n## Overview\n\n| scenario | unit | rocketmqtt | best other broker | ratio to rocketmqtt |\n| --- | --- | --- | --- | --- |\n")
 	for _, s := range t.scenarios {
 		ours := summarize(t.outcomes[s.name][peer.Ours], value)
 		best, name := 0.0, "-"
@@ -160,12 +165,16 @@ func (t *table) row(s scenario, k peer.Kind, rounds []*outcome, ours float64) []
 	if faults == "" {
 		faults = "none"
 	}
-	cells := []string{k.Name, figure, s.unit.ratio(v.Median, ours), numberOrDash(summarize(rounds, perMsg).Median), numberOrDash(summarize(rounds, memory).Median), gen, rest, faults}
+	cells := []string{
+		k.Name, figure, s.unit.ratio(v.Median, ours), numberOrDash(summarize(rounds, perMsg).Median),
+		numberOrDash(summarize(rounds, memory).Median), gen, rest, faults,
+	}
 	if t.onRocketMQ {
 		cells = slices.Insert(cells, rocketmqColumn, number(summarize(rounds, rocketmqMsg).Median))
 	}
 	if s.latency {
-		cells = append(cells, latencyCell(rounds, false), latencyCell(rounds, true), number(summarize(rounds, quantile(behindOf, 0.99)).Median))
+		cells = append(cells, latencyCell(rounds, false), latencyCell(rounds, true),
+			number(summarize(rounds, quantile(behindOf, 0.99)).Median))
 	}
 	return cells
 }

@@ -25,15 +25,19 @@ func returnComparisons() []comparison {
 	return []comparison{
 		{
 			scenario: scenario{
-				name: "rocketmq-return-own", title: fmt.Sprintf("%s sessions catch up, each on its own topic", number(returning)), unit: perSecond,
-				about: fmt.Sprintf("A total of %s QoS 1 messages with %d-byte payloads are published while the clients are offline. The clients then connect one after another. "+
-					"The rate is measured from the first CONNECT to the last message.", number(returnOwn), payload),
+				name: "rocketmq-return-own", title: fmt.Sprintf("%s sessions catch up, each on its own topic", number(returning)),
+				unit: perSecond,
+				about: fmt.Sprintf(
+					"A total of %s QoS 1 messages with %d-byte payloads are published while the clients are offline. "+
+						"The clients then connect one after another. "+
+						"The rate is measured from the first CONNECT to the last message.", number(returnOwn), payload),
 			},
 			senders: []sender{{peer.Ours, catchUp(true)}, {noIndex, catchUp(true, "maxIndexBytes=0")}},
 		},
 		{
 			scenario: scenario{
-				name: "rocketmq-return-same", title: fmt.Sprintf("%s sessions catch up, all on the same topics", number(returning)), unit: perSecond,
+				name: "rocketmq-return-same", title: fmt.Sprintf("%s sessions catch up, all on the same topics", number(returning)),
+				unit:  perSecond,
 				about: fmt.Sprintf("Like the previous scenario, but every client receives the same %d messages.", returnSame),
 			},
 			senders: []sender{{peer.Ours, catchUp(false)}},
@@ -45,7 +49,8 @@ func returnComparisons() []comparison {
 // they catch up. If ownTopics is true, each client has its own topic.
 func catchUp(ownTopics bool, set ...string) func(*testbed) (*outcome, error) {
 	return func(f *testbed) (*outcome, error) {
-		return f.withProcess(peer.OnRocketMQ(f.cluster.Namesrv(), append(set, noRing)...), func(p *peer.Process) (*outcome, error) { return f.catchUp(p, ownTopics) })
+		return f.withProcess(peer.OnRocketMQ(f.cluster.Namesrv(), append(set, noRing)...),
+			func(p *peer.Process) (*outcome, error) { return f.catchUp(p, ownTopics) })
 	}
 }
 

@@ -24,8 +24,10 @@ func connectComparisons() []comparison {
 		{
 			scenario: scenario{
 				name: "rocketmq-connect", title: "Sequential CONNECTs, persistent sessions", unit: micros, latency: true,
-				about: connectAbout + fmt.Sprintf(" In the *resumed* row, up to %d offline clients resume their sessions on the same node. "+
-					"The bare client long-polls %d queues and sends each message once it has read the previous one back. Its *delivery* latency ends at that read, and its *ack* latency at the send response.",
+				about: connectAbout + fmt.Sprintf(
+					" In the *resumed* row, up to %d offline clients resume their sessions on the same node. "+
+						"The bare client long-polls %d queues and sends each message once it has read the previous one back. "+
+						"Its *delivery* latency ends at that read, and its *ack* latency at the send response.",
 					resumedClients, rocketmq.Queues),
 			},
 			senders: []sender{
@@ -35,10 +37,15 @@ func connectComparisons() []comparison {
 		{
 			scenario: scenario{
 				name: "rocketmq-storm", title: "5,000 concurrent CONNECTs", unit: connectsPerSecond, latency: true,
-				about: stormAbout + " Sessions are new and persistent, except in the *clean* rows. In the *taken over* rows, clients that are still connected to one node connect to another.",
+				about: stormAbout +
+					" Sessions are new and persistent, except in the *clean* rows. " +
+					"In the *taken over* rows, clients that are still connected to one node connect to another.",
 			},
 			senders: []sender{
-				{peer.Ours, connectStorm(false)}, {takeoverRow, takeOver(false)}, {cleanRow, connectStorm(true)}, {cleanTakeoverRow, takeOver(true)},
+				{peer.Ours, connectStorm(false)},
+				{takeoverRow, takeOver(false)},
+				{cleanRow, connectStorm(true)},
+				{cleanTakeoverRow, takeOver(true)},
 			},
 		},
 	}

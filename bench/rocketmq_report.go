@@ -18,7 +18,8 @@ const (
 	minRatioToBatches  = 0.5              // throughput relative to bare batches
 	minRatioToEmbedded = 0.8              // retained replay rate relative to the embedded store
 	maxConnectLatency  = 5 * time.Millisecond
-	javaFigures        = "For reference, separate measurements of the Java proxy (apache/rocketmq-mqtt) on other machines showed 1,200 to 4,000 QoS 1 publishes per second, " +
+	javaFigures        = "For reference, separate measurements of the Java proxy (apache/rocketmq-mqtt) on other machines " +
+		"showed 1,200 to 4,000 QoS 1 publishes per second, " +
 		"and a median latency of 18 ms from publisher to subscriber at 200 messages/s."
 )
 
@@ -36,15 +37,24 @@ func rocketmqReport(t *table, m *machine, o options) string {
 }
 
 func writeRocketMQSetup(b *strings.Builder, t *table, m *machine, o options) {
-	fmt.Fprintf(b, "\nMeasured on %s with %s, %d cores (%s) and %s. The load average was %s before the run and %s after it. The disk uses %s, and the median fdatasync takes %s µs.\n",
+	fmt.Fprintf(b,
+		"\nMeasured on %s with %s, %d cores (%s) and %s. The load average was %s before the run and %s after it. "+
+			"The disk uses %s, and the median fdatasync takes %s µs.\n",
 		m.began.Format("2006-01-02"), m.kernel, runtime.NumCPU(), m.cpu, runtime.Version(), m.loadBefore, m.loadAfter,
 		m.disk, number(float64(m.fsync.Quantile(0.5))/float64(time.Microsecond)))
-	fmt.Fprintf(b, "RocketMQ %s runs as a name server and one broker with default settings, G1 and a 2 GB heap. Each topic has %d queues. Each node is a separate process of rocketmqtt %s, with the meta module disabled unless the scenario uses retained messages.\n",
+	fmt.Fprintf(b,
+		"RocketMQ %s runs as a name server and one broker with default settings, G1 and a 2 GB heap. "+
+			"Each topic has %d queues. Each node is a separate process of rocketmqtt %s, "+
+			"with the meta module disabled unless the scenario uses retained messages.\n",
 		rocketmq.Version, rocketmq.Queues, m.versions["rocketmqtt"])
-	fmt.Fprintf(b, "All processes share the cores.\n\nRounds: %d. Each measurement lasts %s (%s for latency), after a warm-up of %s. Payloads are %d bytes, and a node adds %d bytes of properties.\n\n",
+	fmt.Fprintf(b,
+		"All processes share the cores.\n\nRounds: %d. Each measurement lasts %s (%s for latency), after a warm-up of %s. "+
+			"Payloads are %d bytes, and a node adds %d bytes of properties.\n\n",
 		o.rounds, o.measure, lowRateFactor*o.measure, warmup, clusterPayload, t.properties)
-	b.WriteString("The bare client is this repository's RocketMQ client package, without MQTT. It runs inside the load generator, so its CPU usage appears under *generator*.\n" +
-		"*CPU* and *memory* are totals over the nodes. " + javaFigures + "\n")
+	b.WriteString(
+		"The bare client is this repository's RocketMQ client package, without MQTT. " +
+			"It runs inside the load generator, so its CPU usage appears under *generator*.\n" +
+			"*CPU* and *memory* are totals over the nodes. " + javaFigures + "\n")
 }
 
 // writeRocketMQGoals writes the table that shows which goals are met.
@@ -78,7 +88,8 @@ func writeRocketMQGoals(b *strings.Builder, t *table) {
 	}
 	s, result = t.median("rocketmq-retained", peer.Ours)
 	if _, own := t.median(s.name, embeddedRow); result > 0 && own > 0 {
-		line(s, fmt.Sprintf("at least %v x %s", minRatioToEmbedded, embeddedRow), minRatioToEmbedded*own, result, result >= minRatioToEmbedded*own)
+		line(s, fmt.Sprintf("at least %v x %s", minRatioToEmbedded, embeddedRow), minRatioToEmbedded*own, result,
+			result >= minRatioToEmbedded*own)
 	}
 	if len(lines) > 0 {
 		b.WriteString("\n| goal | target | result | met |\n| --- | --- | --- | --- |\n" + strings.Join(lines, ""))

@@ -26,15 +26,19 @@ func retainedComparisons() []comparison {
 		{
 			scenario: scenario{
 				name: "rocketmq-retained", title: "Retained replay, 100,000 messages", unit: perSecond,
-				about: "New clients subscribe to all retained messages at QoS 0, one after another. The rate is measured from SUBSCRIBE to the last message. The *embedded store* row is standalone rocketmqtt on the same machine.",
+				about: "New clients subscribe to all retained messages at QoS 0, one after another. " +
+					"The rate is measured from SUBSCRIBE to the last message. " +
+					"The *embedded store* row is standalone rocketmqtt on the same machine.",
 			},
 			senders: []sender{{peer.Ours, (*testbed).replay}, {embeddedRow, (*testbed).embeddedReplay}},
 		},
 		{
 			scenario: scenario{
 				name: "rocketmq-retain-rate", title: "10,000 retained publishes per second, QoS 1", unit: micros, latency: true,
-				about: fmt.Sprintf("%d publishers with %d topics each publish on a fixed schedule, with no subscribers. The result is the median latency from the scheduled send time to PUBACK, which is sent "+
-					"once both the message and its record in the log of retained messages are stored.", retainClients, retainTopics),
+				about: fmt.Sprintf(
+					"%d publishers with %d topics each publish on a fixed schedule, with no subscribers. "+
+						"The result is the median latency from the scheduled send time to PUBACK, which is sent "+
+						"once both the message and its record in the log of retained messages are stored.", retainClients, retainTopics),
 			},
 			senders: []sender{{peer.Ours, (*testbed).retainAtRate}},
 		},
@@ -60,7 +64,9 @@ func (f *testbed) withProcess(k peer.Kind, run func(*peer.Process) (*outcome, er
 
 func (f *testbed) retainAtRate() (*outcome, error) {
 	return f.withProcess(peer.Retaining(f.cluster.Namesrv(), retainClients*retainTopics), func(p *peer.Process) (*outcome, error) {
-		s := load.Spec{Addr: p.Addr, QoS: 1, Retain: true, Payload: clusterPayload, Window: 1024, Rate: retainRate, Measure: lowRateFactor * f.measure}
+		s := load.Spec{
+			Addr: p.Addr, QoS: 1, Retain: true, Payload: clusterPayload, Window: 1024, Rate: retainRate, Measure: lowRateFactor * f.measure,
+		}
 		for i := range retainClients {
 			var pub load.Publisher
 			for n := range retainTopics {

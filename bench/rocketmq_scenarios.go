@@ -46,15 +46,21 @@ func comparisons() []comparison {
 		{
 			scenario: scenario{
 				name: "rocketmq-qos1", title: "QoS 1 publishes", unit: messages, latency: true,
-				about: fmt.Sprintf("%d publishers each have their own topic and up to %d unacknowledged messages. There are no subscribers. The bare client resends one message per publisher exactly as a node "+
-					"stored it, with the same properties and the same queue (one of %d) but a new ID. "+
-					"It sends them singly, or in batches of %d for one queue with %d batches in flight. Its *ack* latency is per request. The *small* rows send messages with no property other than the ID to the queues in turn. "+
-					"RocketMQ uses its default, flushDiskType=ASYNC_FLUSH.",
+				about: fmt.Sprintf(
+					"%d publishers each have their own topic and up to %d unacknowledged messages. There are no subscribers. "+
+						"The bare client resends one message per publisher exactly as a node "+
+						"stored it, with the same properties and the same queue (one of %d) but a new ID. "+
+						"It sends them singly, or in batches of %d for one queue with %d batches in flight. "+
+						"Its *ack* latency is per request. The *small* rows send messages with no property other than the ID "+
+						"to the queues in turn. "+
+						"RocketMQ uses its default, flushDiskType=ASYNC_FLUSH.",
 					clusterPublishers, clusterWindow, rocketmq.Queues, batchSize, batchesInFlight),
 			},
-			senders: slices.Concat([]sender{{peer.Ours, floodNodes(1)}, {twoNodesRow, floodNodes(2)}}, bareSenders(singleSendWindows()...), []sender{
-				{smallRow(singleSends(256)), floodBare(256, 1, smallMessages)}, {smallRow(batches), floodBare(batchesInFlight, batchSize, smallMessages)},
-			}),
+			senders: slices.Concat([]sender{{peer.Ours, floodNodes(1)}, {twoNodesRow, floodNodes(2)}},
+				bareSenders(singleSendWindows()...), []sender{
+					{smallRow(singleSends(256)), floodBare(256, 1, smallMessages)},
+					{smallRow(batches), floodBare(batchesInFlight, batchSize, smallMessages)},
+				}),
 		},
 		{
 			scenario: scenario{
@@ -72,9 +78,13 @@ func comparisons() []comparison {
 func latencyAt(name string, rate float64) comparison {
 	return comparison{
 		scenario: scenario{
-			name: name, title: fmt.Sprintf("Latency at %s messages/s, QoS 1, from one node to another", number(rate)), unit: micros, latency: true,
-			about: fmt.Sprintf("4 publishers on one node send to 4 subscribers on another, over 16 topics, on a fixed schedule of %s messages/s in total. The bare client sends to %d queues "+
-				"and long-polls each of them. The nodes and the bare client take turns on the same RocketMQ broker. The result is the median delivery latency, measured from the scheduled send time.",
+			name: name, title: fmt.Sprintf("Latency at %s messages/s, QoS 1, from one node to another", number(rate)),
+			unit: micros, latency: true,
+			about: fmt.Sprintf(
+				"4 publishers on one node send to 4 subscribers on another, over 16 topics, "+
+					"on a fixed schedule of %s messages/s in total. The bare client sends to %d queues "+
+					"and long-polls each of them. The nodes and the bare client take turns on the same RocketMQ broker. "+
+					"The result is the median delivery latency, measured from the scheduled send time.",
 				number(rate), rocketmq.Queues),
 		},
 		senders: []sender{

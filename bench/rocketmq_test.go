@@ -27,7 +27,10 @@ func TestRocketMQ(t *testing.T) {
 	if err := os.WriteFile(out, []byte(kept+"\n"+rocketmqHeading+"\nfrom last week too\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o := options{quick: true, rounds: 2, measure: 200 * time.Millisecond, budget: 5 * time.Minute, filter: "rocketmq-", out: out, dir: dir, module: "."}
+	o := options{
+		quick: true, rounds: 2, measure: 200 * time.Millisecond, budget: 5 * time.Minute, filter: "rocketmq-",
+		out: out, dir: dir, module: ".",
+	}
 	if err := compare(o); err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +124,8 @@ func TestRocketMQGoals(t *testing.T) {
 	s := text()
 	for _, want := range []string{
 		"(µs) | 2,000 | 1,999 | yes |", "publishes: at least 4 x bare sends, 16 in flight | 96.0 | 100 | yes |",
-		"sends, 256 in flight | 104 | 100 | **no** |", "SYNC_FLUSH: at least 4 x bare sends, 64 in flight | 100 | 100 | yes |", "batches | 100 | 100 | yes |",
+		"sends, 256 in flight | 104 | 100 | **no** |", "SYNC_FLUSH: at least 4 x bare sends, 64 in flight | 100 | 100 | yes |",
+		"batches | 100 | 100 | yes |",
 		"rocketmqtt: less than 5ms (µs) | 5,000 | 4,999 | yes |", "resumed: less than 5ms (µs) | 5,000 | 5,000 | **no** |",
 		"messages: at least 0.8 x embedded store | 80.0 | 79.0 | **no** |",
 	} {

@@ -65,25 +65,34 @@ func scenarios() []scenario {
 	all = append(all,
 		scenario{
 			name: "fanout", title: "Fan-out 1 to 1,000, QoS 0", unit: perSecond, run: fanOutRun,
-			about: fmt.Sprintf("One publisher sends to %d subscribers of its topic, with at most %d messages in flight.", fanOut, fanOutCredit),
+			about: fmt.Sprintf("One publisher sends to %d subscribers of its topic, with at most %d messages in flight.",
+				fanOut, fanOutCredit),
 		},
 		fanInScenario(0), fanInScenario(1),
 		scenario{
 			name: "filters", title: "20,000 filters, QoS 0", unit: perSecond, run: filtersRun,
-			about: fmt.Sprintf("%d filters are spread over %d connections, and every tenth filter has a wildcard. One publisher sends to %d topics in turn, each of which matches one filter.",
+			about: fmt.Sprintf(
+				"%d filters are spread over %d connections, and every tenth filter has a wildcard. "+
+					"One publisher sends to %d topics in turn, each of which matches one filter.",
 				filters, filterConns, filters),
 		},
 		scenario{
 			name: "retained", title: "Retained replay", unit: perSecond, run: retainedRun,
-			about: fmt.Sprintf("New clients subscribe to all %d retained messages at QoS 0, one after another. The rate is measured from SUBSCRIBE to the last message.", retained),
+			about: fmt.Sprintf(
+				"New clients subscribe to all %d retained messages at QoS 0, one after another. "+
+					"The rate is measured from SUBSCRIBE to the last message.", retained),
 		},
 		scenario{
 			name: "offline", title: "Offline drain, QoS 1", unit: perSecond, run: offlineRun,
-			about: fmt.Sprintf("%d messages are published while the client of a persistent session is offline. The rate is measured from its CONNECT to the last message.", offline),
+			about: fmt.Sprintf(
+				"%d messages are published while the client of a persistent session is offline. "+
+					"The rate is measured from its CONNECT to the last message.", offline),
 		},
 		scenario{
-			name: "puback", title: "PUBACK latency, one QoS 1 message at a time", unit: micros, durable: true, latency: true, run: pubackRun,
-			about: "One publisher sends to one subscriber, and waits until each message is acknowledged and delivered before it sends the next. The result is the median time from PUBLISH to PUBACK.",
+			name: "puback", title: "PUBACK latency, one QoS 1 message at a time", unit: micros, durable: true,
+			latency: true, run: pubackRun,
+			about: "One publisher sends to one subscriber, and waits until each message is acknowledged and delivered before " +
+				"it sends the next. The result is the median time from PUBLISH to PUBACK.",
 		},
 		rateScenario(0, rate0), rateScenario(1, rate1),
 	)
@@ -132,7 +141,9 @@ func fanOutRun(b *bench, p *peer.Process) (*outcome, error) { return fanOutTo(b,
 func fanInScenario(qos byte) scenario {
 	return scenario{
 		name: fmt.Sprintf("fanin-qos%d", qos), title: fmt.Sprintf("Fan-in 50 to 1, QoS %d", qos), unit: perSecond, durable: qos > 0,
-		about: fmt.Sprintf("%d publishers each have their own topic, and one subscriber receives them all through a wildcard. At most %d messages are in flight in total.", fanIn, credit0),
+		about: fmt.Sprintf(
+			"%d publishers each have their own topic, and one subscriber receives them all through a wildcard. "+
+				"At most %d messages are in flight in total.", fanIn, credit0),
 		run: func(b *bench, p *peer.Process) (*outcome, error) {
 			s := load.Spec{
 				QoS: qos, Window: window, Credit: credit0,
@@ -224,9 +235,12 @@ func pubackRun(b *bench, p *peer.Process) (*outcome, error) {
 
 func rateScenario(qos byte, rate int) scenario {
 	return scenario{
-		name: fmt.Sprintf("rate-qos%d", qos), title: fmt.Sprintf("Latency at %d messages/s, QoS %d", rate, qos), unit: micros, durable: qos > 0, latency: true,
-		about: fmt.Sprintf("4 publishers send to 4 subscribers on a fixed schedule of %d messages/s in total. The result is the 99th percentile of the delivery latency. It is measured from the scheduled send time, "+
-			"so a broker that falls behind is charged for every message that it delays (no coordinated omission).", rate),
+		name: fmt.Sprintf("rate-qos%d", qos), title: fmt.Sprintf("Latency at %d messages/s, QoS %d", rate, qos),
+		unit: micros, durable: qos > 0, latency: true,
+		about: fmt.Sprintf(
+			"4 publishers send to 4 subscribers on a fixed schedule of %d messages/s in total. "+
+				"The result is the 99th percentile of the delivery latency. It is measured from the scheduled send time, "+
+				"so a broker that falls behind is charged for every message that it delays (no coordinated omission).", rate),
 		run: func(b *bench, p *peer.Process) (*outcome, error) {
 			pubs, subs := pairs(4)
 			o, err := b.flood(p, load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs, Window: 16384, Rate: float64(rate)})

@@ -1,4 +1,4 @@
 #!/bin/sh
-# The Java proxy keeps retained messages and wills in a second process, started with this script. rocketmqtt has
-# no such process, so there is nothing to start or stop; scripts that call it go on working.
+# The Java proxy keeps retained messages and wills in a second process, which this script starts.
+# rocketmqtt has no such process. The script exists so that callers keep working.
 echo "rocketmqtt has no meta process: nothing to ${1:-start}"

@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// The comment of a function or type begins with its name. A name that was changed leaves its comment behind otherwise, and the comment names something that is not there.
+// The doc comment of a function or type must begin with its name. This catches comments that a
+// rename has left behind.
 func TestCommentsBeginWithTheName(t *testing.T) {
 	eachSource(t, func(path string, f *ast.File) {
 		for _, d := range f.Decls {
@@ -37,7 +38,7 @@ func TestCommentsBeginWithTheName(t *testing.T) {
 	})
 }
 
-// eachSource calls f with every Go file of packages that is no test.
+// eachSource calls f for every non-test Go file.
 func eachSource(t *testing.T, f func(path string, file *ast.File)) {
 	t.Helper()
 	for _, dir := range packages(t) {
@@ -58,7 +59,8 @@ func eachSource(t *testing.T, f func(path string, file *ast.File)) {
 	}
 }
 
-// A Go file that a page names is there. Pages leave out the folders that they said before, so the end of its path is what counts.
+// Every Go file that a design page mentions must exist. Pages omit leading directories, so only the
+// end of the path is compared.
 func TestPagesNameFilesThatExist(t *testing.T) {
 	var sources []string
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
@@ -77,7 +79,7 @@ func TestPagesNameFilesThatExist(t *testing.T) {
 	}
 	pages, err := filepath.Glob("../docs/design/*.md")
 	if err != nil || len(pages) == 0 {
-		t.Fatal("there are no pages", err)
+		t.Fatal("found no design pages", err)
 	}
 	for _, page := range append(pages, "../ARCHITECTURE.md", "../CONTRIBUTING.md") {
 		text, err := os.ReadFile(page)
@@ -86,7 +88,7 @@ func TestPagesNameFilesThatExist(t *testing.T) {
 		}
 		for _, name := range goFile.FindAllString(string(text), -1) {
 			if !hasSuffixPath(sources, name) {
-				t.Errorf("%s names %s, which is not there", page, name)
+				t.Errorf("%s mentions %s, which does not exist", page, name)
 			}
 		}
 	}
@@ -94,7 +96,7 @@ func TestPagesNameFilesThatExist(t *testing.T) {
 
 var goFile = regexp.MustCompile(`[\w*/.-]+\.go\b`)
 
-// hasSuffixPath reports whether one of some paths ends in the parts of name, which may have * in the last one.
+// hasSuffixPath reports whether one of paths ends in name, whose last element may contain a *.
 func hasSuffixPath(paths []string, name string) bool {
 	parts := strings.Count(name, "/") + 1
 	for _, p := range paths {

@@ -1,4 +1,4 @@
-// Package internal_test holds the rules that no single package can hold.
+// Package internal_test checks the rules that span packages: imports, style, and the log catalog.
 package internal_test
 
 import (
@@ -16,20 +16,21 @@ import (
 
 const module = "github.com/rocketmqtt/rocketmqtt/"
 
-// allowed says which packages of ours a package may import: server -> session -> router -> store, and the rest hangs
-// off that line. The table is closed: a new package is added here, with a reason where it is not plain.
+// allowed returns the packages of this module that each package may import. The main direction is
+// server, session, router, store. Every new package needs an entry, with a reason if an import is
+// not obvious.
 func allowed() map[string][]string {
 	return map[string][]string{
-		// auth and operator: it writes password files.
+		// auth and operator are needed to write password files.
 		"cmd/rocketmqtt": {
 			"internal/access/auth", "internal/access/operator", "internal/base/cores", "internal/config", "internal/node",
 			"internal/ops/admin", "internal/ops/systemd", "internal/protocol/client", "internal/protocol/mqtt",
 			"internal/protocol/topic",
 		},
-		// The root is the broker for other Go programs.
+		// The root package embeds the broker in other Go programs.
 		".": {"internal/config", "internal/node"},
 
-		// proxy builds all of it; nobody but cmd and the root imports it.
+		// node assembles everything, and only cmd and the root package import it.
 		"internal/node": {
 			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/access/hook",
 			"internal/access/operator", "internal/base/filewatch", "internal/base/pulse", "internal/base/throttle",
@@ -42,17 +43,17 @@ func allowed() map[string][]string {
 			"internal/store/rocketmq/retain",
 		},
 
-		// console shows it to people.
+		// console renders admin as web pages.
 		"internal/ops/console": {
 			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/ops/api",
 		},
-		// api serves it over HTTP, and says who may ask.
+		// api serves admin over HTTP and checks the caller's role.
 		"internal/ops/api": {
 			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/protocol/listen",
 		},
-		// operator is who may use the console, with passwords as clients have them.
+		// operator holds the console's accounts, whose passwords are hashed like those of clients.
 		"internal/access/operator": {"internal/access/auth"},
-		// admin answers questions about the broker and acts for its operator: plain Go, for whoever serves people.
+		// admin implements the queries and actions of operators, independently of HTTP.
 		"internal/ops/admin": {
 			"internal/access/ban", "internal/ops/metrics", "internal/ops/trace", "internal/protocol/mqtt",
 			"internal/protocol/topic", "internal/session", "internal/session/router", "internal/store",
@@ -68,20 +69,22 @@ func allowed() map[string][]string {
 			"internal/session/inflight", "internal/session/limit", "internal/session/pool", "internal/session/router",
 			"internal/session/share", "internal/session/sys", "internal/session/will", "internal/store",
 		},
-		// share is shared subscriptions: it knows clients by an interface, so no packets and no logins.
+		// share sees clients through an interface, so it needs neither packets nor authentication.
 		"internal/session/share": {
 			"internal/base/throttle", "internal/protocol/topic", "internal/session/cursor", "internal/session/router",
 			"internal/store",
 		},
 		"internal/ops/trace": {"internal/protocol/topic", "internal/store"},
-		// events are messages about clients; sessions know only that somebody is told.
+		// events publishes client events. session only calls a callback, and does not import it.
 		"internal/session/events": {"internal/base/throttle", "internal/session", "internal/store"},
-		// router speaks messages and topics, not packets, so it is tested without a connection.
+		// router works with messages and topics instead of packets, so its tests need no
+		// connection.
 		"internal/session/router": {"internal/protocol/topic", "internal/store"},
 		"internal/ops/metrics":    {"internal/protocol/listen"},
-		// inflight keeps packet ids of packets and positions of records; it knows nothing of either's owner.
+		// inflight tracks packet IDs and record positions, and knows neither clients nor stores.
 		"internal/session/inflight": {"internal/protocol/mqtt", "internal/store"},
-		// cursor is how far sessions and shared subscriptions have come in the queues, and reads pages from there.
+		// cursor tracks how far sessions and shared subscriptions have read, and reads the next
+		// page.
 		"internal/session/cursor": {"internal/store"},
 		"internal/session/limit":  {"internal/protocol/mqtt"},
 		"internal/session/pool":   {"internal/base/cores"},
@@ -93,18 +96,18 @@ func allowed() map[string][]string {
 		"internal/store/kv":       {"internal/store"},
 		"internal/store/retaindb": {"internal/store", "internal/store/kv"},
 		"internal/store":          {},
-		// index finds the messages of a topic filter, whoever keeps the log.
+		// index finds the messages for a topic filter in either store.
 		"internal/store/index": {"internal/store"},
 		"internal/store/local": {
 			"internal/base/throttle", "internal/protocol/topic", "internal/store", "internal/store/index", "internal/store/kv",
 			"internal/store/retaindb", "internal/store/view",
 		},
-		// view is what a changelog of sessions amounts to, whoever keeps that.
+		// view is the session database of both stores.
 		"internal/store/view": {"internal/store", "internal/store/kv"},
 		"internal/store/changelog": {
 			"internal/base/throttle", "internal/store", "internal/store/kv", "internal/store/view",
 		},
-		// retained is the same for retained messages, which need no owner: a log of many nodes, and what it amounts to.
+		// retained is the log of retained messages that nodes share, and its view.
 		"internal/store/retained": {
 			"internal/protocol/topic", "internal/store", "internal/store/kv", "internal/store/retaindb", "internal/store/view",
 		},
@@ -120,7 +123,7 @@ func allowed() map[string][]string {
 			"internal/base/throttle", "internal/protocol/remoting", "internal/protocol/remoting/message",
 			"internal/protocol/topic", "internal/store",
 		},
-		// view: what of a broker is to be written again.
+		// view defines the cutoff for records that have to be rewritten.
 		"internal/store/rocketmq/registry": {
 			"internal/protocol/remoting", "internal/protocol/remoting/message", "internal/store",
 			"internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/view",
@@ -139,7 +142,7 @@ func allowed() map[string][]string {
 			"internal/protocol/topic", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
 			"internal/store/rocketmq/consume", "internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry",
 		},
-		// pulse: a process that was stopped sends nothing until it knows what happened meanwhile.
+		// pulse keeps a process that was paused from sending until it has caught up.
 		"internal/store/rocketmq/produce": {
 			"internal/base/pulse", "internal/protocol/remoting", "internal/protocol/remoting/message", "internal/store",
 			"internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/queuelog",
@@ -160,12 +163,12 @@ func allowed() map[string][]string {
 			"internal/store/rocketmq/codec", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/produce",
 			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/store/view",
 		},
-		// mqtt: a publish's properties are bytes of MQTT in store.Message; in RocketMQ its consumers can read them.
+		// mqtt decodes a message's properties, so that RocketMQ consumers can read them.
 		"internal/store/rocketmq/codec": {
 			"internal/protocol/mqtt", "internal/protocol/remoting/message", "internal/protocol/topic", "internal/store",
 		},
 
-		// Test kits: no package above lists them, so no production code imports them.
+		// Test support. No package above lists these, so production code cannot import them.
 		"internal/testsupport/testutil": {},
 		"internal/testsupport/mqtttest": {
 			"internal/protocol/mqtt", "internal/protocol/wire", "internal/testsupport/testutil",
@@ -188,37 +191,38 @@ func allowed() map[string][]string {
 			"internal/protocol/mqtt", "internal/protocol/server", "internal/session", "internal/session/router",
 			"internal/store/local", "internal/testsupport/mqtttest", "internal/testsupport/testutil",
 		},
-		"internal/protocol/remoting/remotingtest":       {},
-		"internal/testsupport/rocketmqtest":             {"internal/testsupport/porttest"},
-		"internal/testsupport/porttest":                 {}, // independent of the client that it is to test
+		"internal/protocol/remoting/remotingtest": {},
+		"internal/testsupport/rocketmqtest":       {"internal/testsupport/porttest"},
+		// independent of the client under test
+		"internal/testsupport/porttest":                 {},
 		"internal/testsupport/rocketmqtest/withcluster": {"internal/testsupport/rocketmqtest"},
 		"internal/testsupport/rocketmqtest/fetch":       {"internal/testsupport/rocketmqtest"},
 
-		// wire is a client that sends single packets.
+		// wire is a raw client that sends single packets.
 		"internal/protocol/wire": {"internal/protocol/mqtt"},
-		// client is one for people and for tests of load: acknowledgements and keep-alive over wire.
+		// client adds acknowledgments and keep-alive to wire, for the command line.
 		"internal/protocol/client": {"internal/protocol/mqtt", "internal/protocol/wire"},
 
-		// The codec of stored messages: bytes in, bytes out.
+		// The codec for stored messages does no I/O.
 		"internal/protocol/remoting/message": {},
 
-		// What an address of RocketMQ looks like, files of passwords and permissions, and a server of logins.
+		// config checks the syntax of RocketMQ addresses and of authentication settings.
 		"internal/config": {
 			"internal/access/auth", "internal/access/hook", "internal/base/redact", "internal/protocol/remoting",
 		},
 
-		// hook asks HTTP servers, some of them who may log in and do what.
+		// hook calls HTTP servers for authentication and authorization.
 		"internal/access/hook": {
 			"internal/access/acl", "internal/access/auth", "internal/base/redact", "internal/base/throttle",
 		},
 
-		// A login may say what its client may do.
+		// An authentication method can return permissions.
 		"internal/access/auth":    {"internal/access/acl", "internal/base/cores", "internal/base/throttle"},
 		"internal/access/ban":     {},
 		"internal/base/filewatch": {},
 		"internal/access/acl":     {"internal/protocol/topic"},
 
-		// Leaves: nothing of ours.
+		// These packages import nothing from this module.
 		"internal/protocol/listen":   {},
 		"internal/protocol/mqtt":     {},
 		"internal/base/pulse":        {},
@@ -229,49 +233,60 @@ func allowed() map[string][]string {
 	}
 }
 
-// doors says which package a third party may be imported by. A module that is not named here may be imported nowhere:
-// a new dependency needs an argument, and a place.
-func doors() map[string][]string {
+// importersOf returns the packages that may import each third-party module. A module that is not
+// listed may not be imported, so every new dependency needs a reason and a place.
+func importersOf() map[string][]string {
 	return map[string][]string{
 		"github.com/alecthomas/kong":       {"cmd/rocketmqtt"},
 		"github.com/magiconair/properties": {"internal/config"},
 		"github.com/coder/websocket":       {"internal/protocol/client", "internal/ops/console"},
 		"github.com/gobwas/ws":             {"internal/protocol/server"},
 		"github.com/pires/go-proxyproto":   {"internal/protocol/listen", "internal/protocol/server"},
-		"github.com/cockroachdb/pebble/v2": {"internal/store/changelog", "internal/ops/admin/admintest", "internal/store/index", "internal/store/local", "internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume", "internal/store/rocketmq/sessions", "internal/store/view", "internal/store/kv", "internal/store/retaindb"},
-		"github.com/cespare/xxhash/v2":     {"internal/ops/trace", "internal/session", "internal/store/changelog", "internal/store/index", "internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions"},
-		"golang.org/x/sys/unix":            {"internal/base/filewatch", "internal/protocol/server"},
-		"golang.org/x/sync/singleflight":   {"internal/store/local"},
-		"golang.org/x/sync/semaphore":      {"internal/ops/api"},
-		// It checks requests and describes them (OpenAPI), and needs no other module.
+		"github.com/cockroachdb/pebble/v2": {
+			"internal/store/changelog", "internal/ops/admin/admintest", "internal/store/index", "internal/store/local",
+			"internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume",
+			"internal/store/rocketmq/sessions", "internal/store/view", "internal/store/kv", "internal/store/retaindb",
+		},
+		"github.com/cespare/xxhash/v2": {
+			"internal/session/will",
+			"internal/ops/trace", "internal/session", "internal/store/changelog", "internal/store/index",
+			"internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java",
+			"internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions",
+		},
+		"golang.org/x/sys/unix":          {"internal/base/filewatch", "internal/protocol/server"},
+		"golang.org/x/sync/singleflight": {"internal/store/local"},
+		"golang.org/x/sync/semaphore":    {"internal/ops/api"},
+		// huma validates requests and generates the OpenAPI document, and has no dependencies.
 		"github.com/danielgtaylor/huma/v2": {"internal/ops/api"},
 		// Argon2id is not in the standard library.
 		"golang.org/x/crypto": {"internal/access/auth"},
-		// SCRAM, whose messages are easy to read wrongly.
+		// SCRAM messages are easy to parse incorrectly.
 		"github.com/xdg-go/scram": {"internal/access/auth"},
-		// Tokens of clients, and public keys as identity providers write them.
+		// These parse client tokens and the key sets of identity providers.
 		"github.com/golang-jwt/jwt/v5": {"internal/access/auth"},
 		"github.com/MicahParks/jwkset": {"internal/access/auth"},
-		// A password is typed without being seen.
+		// term reads a password without echoing it.
 		"golang.org/x/term": {"cmd/rocketmqtt"},
 		// RocketMQ producers may compress bodies with zstd.
 		"github.com/klauspost/compress/zstd": {"internal/protocol/remoting/message"},
-		// Counters are each package's own; only who shows them needs the library.
+		// Each package keeps its own counters, so only the exporter needs the library.
 		"github.com/prometheus/client_golang": {"internal/ops/metrics"},
 	}
 }
 
-// forbidden says what of the standard library a package must not import. "" stands for all packages.
+// forbidden returns the standard packages that each package must not import. The empty key applies
+// to all packages.
 func forbidden() map[string][]string {
 	return map[string][]string{
-		// net/http/pprof opens /debug/pprof on the default mux of whoever imports it; flag and expvar are global too.
+		// net/http/pprof registers /debug/pprof on the default mux as a side effect of being
+		// imported. flag and expvar have global state too.
 		"":                          {"net/http/pprof", "expvar", "log", "flag", "math/rand", "io/ioutil"},
 		"internal/protocol/mqtt":    {"net", "os", "time"},
 		"internal/protocol/topic":   {"net", "os", "time"},
 		"internal/access/acl":       {"net", "os", "time"},
 		"internal/session/inflight": {"net", "os", "time"},
 		"internal/session/router":   {"net", "os"},
-		"internal/session":          {"net", "os"}, // driven by packets in and packets out
+		"internal/session":          {"net", "os"}, // it sees only packets
 		"internal/session/share":    {"net", "os"},
 		"internal/session/cursor":   {"net", "os"},
 		"internal/session/limit":    {},
@@ -280,7 +295,7 @@ func forbidden() map[string][]string {
 		"internal/session/will":     {},
 		"internal/store":            {"net", "os"},
 		"internal/access/auth":      {"internal/base/cores", "net", "os"},
-		// A codec: addresses are net/netip's.
+		// These codecs use net/netip for addresses.
 		"internal/protocol/remoting/message": {"net", "os"},
 		"internal/store/rocketmq/codec":      {"net", "os"},
 	}
@@ -289,11 +304,11 @@ func forbidden() map[string][]string {
 // file is one Go file that is not a test.
 type file struct {
 	name    string
-	pkg     string // directory from the root
+	pkg     string // directory relative to the repository root
 	imports []string
 }
 
-// sources reads the imports of every Go file in the root, and below internal and cmd, that is not a test.
+// sources reads the imports of all non-test Go files in the root, internal and cmd.
 func sources(t *testing.T) []file {
 	t.Helper()
 	root, err := filepath.Abs("..")
@@ -358,9 +373,10 @@ func TestImportsOfOurs(t *testing.T) {
 	}
 }
 
-// Each third party has one door, so that it can be replaced there. What only tests use is not asked about.
+// Each third-party module is confined to a few packages, so that it can be replaced. Imports of
+// tests are not checked.
 func TestImportsOfOthers(t *testing.T) {
-	rules := doors()
+	rules := importersOf()
 	for _, f := range sources(t) {
 		for _, i := range f.imports {
 			host, _, _ := strings.Cut(i, "/")
@@ -374,7 +390,7 @@ func TestImportsOfOthers(t *testing.T) {
 				}
 			}
 			if !slices.Contains(places, f.pkg) {
-				t.Errorf("%s: %s must not import %s; its places are %v", f.name, f.pkg, i, places)
+				t.Errorf("%s: %s must not import %s; only %v may", f.name, f.pkg, i, places)
 			}
 		}
 	}
@@ -391,7 +407,7 @@ func TestImportsOfTheStandardLibrary(t *testing.T) {
 	}
 }
 
-// Whatever a package may import has rules of its own.
+// Every package that may be imported has an entry of its own.
 func TestTableIsClosed(t *testing.T) {
 	rules := allowed()
 	for p, ours := range rules {

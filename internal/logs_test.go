@@ -14,24 +14,25 @@ import (
 	"testing"
 )
 
-// said is what a package says to operators: texts, with where they stand.
-type said struct {
+// messages holds the texts that a package shows to operators, each mapped to its source position.
+type messages struct {
 	files  *token.FileSet
-	consts map[string]string // of the package
-	lines  map[string]string // messages of log lines at WARN and ERROR
-	causes map[string]string // why a client is refused or cut off: the field "reason"
+	consts map[string]string // the package's string constants
+	lines  map[string]string // messages logged at WARN and ERROR
+	causes map[string]string // values of the field "reason"
 	long   map[string]string // messages of more than 80 characters, at any level
 }
 
-// TestMessagesAreExplained: docs/log-messages.md has every message at WARN and ERROR, and every reason for which the server ends a connection or does not serve a client,
-// and nothing that is not said any more. Messages are short: what is more belongs into fields.
+// TestMessagesAreExplained checks that docs/log-messages.md lists exactly the messages that are
+// logged at WARN and ERROR, and the reasons for which a client is refused or disconnected. It also
+// checks that messages are short, because details belong in fields.
 func TestMessagesAreExplained(t *testing.T) {
 	b, err := os.ReadFile("../docs/log-messages.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	explained := map[string]bool{}
-	ours := false // the table is one of messages or reasons
+	ours := false // the current table lists messages or reasons
 	for line := range strings.Lines(string(b)) {
 		ours = ours && strings.HasPrefix(line, "|") || strings.HasPrefix(line, "| Message |") || strings.HasPrefix(line, "| Reason |")
 		if row, ok := strings.CutPrefix(line, "| `"); ok && ours {
@@ -41,7 +42,7 @@ func TestMessagesAreExplained(t *testing.T) {
 	}
 	all := map[string]string{}
 	for _, dir := range packages(t) {
-		s := readSaid(t, dir)
+		s := readMessages(t, dir)
 		for text, at := range s.long {
 			t.Errorf("%s: a message of %d characters, want 80 at most and the rest in fields: %q", at, len(text), text)
 		}
@@ -56,7 +57,7 @@ func TestMessagesAreExplained(t *testing.T) {
 	}
 	for text := range explained {
 		if all[text] == "" {
-			t.Errorf("docs/log-messages.md explains %q, which nothing says", text)
+			t.Errorf("docs/log-messages.md explains %q, which is never logged", text)
 		}
 	}
 }
@@ -78,9 +79,12 @@ func packages(t *testing.T) (dirs []string) {
 	return dirs
 }
 
-func readSaid(t *testing.T, dir string) *said {
+func readMessages(t *testing.T, dir string) *messages {
 	t.Helper()
-	s := &said{files: token.NewFileSet(), consts: map[string]string{}, lines: map[string]string{}, causes: map[string]string{}, long: map[string]string{}}
+	s := &messages{
+		files: token.NewFileSet(), consts: map[string]string{}, lines: map[string]string{}, causes: map[string]string{},
+		long: map[string]string{},
+	}
 	names, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +107,7 @@ func readSaid(t *testing.T, dir string) *said {
 	return s
 }
 
-func (s *said) constant(n ast.Node) bool {
+func (s *messages) constant(n ast.Node) bool {
 	if v, ok := n.(*ast.ValueSpec); ok {
 		for i, name := range v.Names {
 			if i < len(v.Values) {
@@ -116,8 +120,8 @@ func (s *said) constant(n ast.Node) bool {
 	return true
 }
 
-// text is the value of a literal, or of a constant of the package.
-func (s *said) text(e ast.Expr) (string, bool) {
+// text returns the value of a string literal or of one of the package's constants.
+func (s *messages) text(e ast.Expr) (string, bool) {
 	switch e := e.(type) {
 	case *ast.BasicLit:
 		text, err := strconv.Unquote(e.Value)
@@ -129,10 +133,11 @@ func (s *said) text(e ast.Expr) (string, bool) {
 	return "", false
 }
 
-func (s *said) look(n ast.Node) bool {
+func (s *messages) look(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.CallExpr:
-		if f, ok := n.Fun.(*ast.Ident); ok && f.Name == "say" { // makes an mqtt.Error of its reason and more
+		// say builds an mqtt.Error from a reason.
+		if f, ok := n.Fun.(*ast.Ident); ok && f.Name == "say" {
 			for _, arg := range n.Args {
 				if text, ok := s.text(arg); ok {
 					s.causes[text] = fmt.Sprint(s.files.Position(n.Pos()))
@@ -159,8 +164,9 @@ func (s *said) look(n ast.Node) bool {
 	return true
 }
 
-// cause takes the reason of an mqtt.Error, and of what becomes one. That a packet breaks the rules of MQTT is one cause, however it does.
-func (s *said) cause(n *ast.CompositeLit) {
+// cause records the reason in an mqtt.Error literal, or in a struct that becomes one. Protocol
+// violations are documented as a single reason, so their texts are skipped.
+func (s *messages) cause(n *ast.CompositeLit) {
 	reason, code := "", ""
 	for _, e := range n.Elts {
 		kv, ok := e.(*ast.KeyValueExpr)
@@ -172,7 +178,7 @@ func (s *said) cause(n *ast.CompositeLit) {
 		case key == nil:
 		case key.Name == "Reason" || key.Name == "reason":
 			reason, _ = s.text(kv.Value)
-		case key.Name == "text": // a trouble of package cluster, which is logged at WARN
+		case key.Name == "text": // a problem that package cluster logs at WARN
 			if text, ok := s.text(kv.Value); ok {
 				s.lines[text] = fmt.Sprint(s.files.Position(n.Pos()))
 			}

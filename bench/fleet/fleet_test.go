@@ -15,7 +15,8 @@ import (
 // Every scenario completes on every broker that supports it, and leaves no files behind.
 func TestScenarios(t *testing.T) {
 	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "FLEET.md")
-	testutil.Must(t, run(options{targets: strings.Join(allTargets, ","), out: out, dir: dir, module: "..", divide: 200, duration: time.Second}))
+	testutil.Must(t,
+		run(options{targets: strings.Join(allTargets, ","), out: out, dir: dir, module: "..", divide: 200, duration: time.Second}))
 	b, err := os.ReadFile(out)
 	testutil.Must(t, err)
 	sections := strings.Split(string(b), "\n## ")[1:]

@@ -78,7 +78,8 @@ var fullLoad = scenario{
 	name: "full", title: "The cost of the index at full load", per: "message", targets: ourTargets, sizes: []int{4, 1_000_000},
 	about: "Four publishers send as fast as they can to four subscribers, on one node with the topic index and on one with\n" +
 		"`maxIndexBytes=0`. The nodes alternate, six turns each, so that both run under the same conditions. The cost of\n" +
-		"a turn includes the index merges that it triggers. Afterwards, a sleeping device reconnects to check that the index is up to date.",
+		"a turn includes the index merges that it triggers. Afterwards, " +
+		"a sleeping device reconnects to check that the index is up to date.",
 	run: func(l *lab, topics int) {
 		sides := []*loadedNode{{what: "index"}, {what: "no index", settings: []string{"maxIndexBytes=0"}}}
 		for i, s := range sides {
@@ -118,11 +119,14 @@ func (s *loadedNode) start(l *lab, first string, topics int) {
 	l.createTopic(s.node, first)
 	l.connect(s.node, device{id: first + "-sleeper", persistent: true, filter: first + "/+/7/cmd"}).leave()
 	for p := range floodPublishers {
-		l.connect(s.node, device{id: fmt.Sprint(first, "-", p), filter: fmt.Sprintf("%s/%d/#", first, p), busy: true, receive: func(payload []byte) {
-			if s.delivered.Add(1)%64 == 0 {
-				s.latencies.add(age(payload))
-			}
-		}})
+		l.connect(s.node, device{
+			id: fmt.Sprint(first, "-", p), filter: fmt.Sprintf("%s/%d/#", first, p),
+			busy: true, receive: func(payload []byte) {
+				if s.delivered.Add(1)%64 == 0 {
+					s.latencies.add(age(payload))
+				}
+			},
+		})
 	}
 }
 
@@ -164,7 +168,8 @@ func (s *loadedNode) report(l *lab) {
 		metric := func(name string) float64 {
 			return l.metric(s.node, "store_"+name) + l.metric(s.node, "rocketmq_"+name)
 		}
-		r.note += fmt.Sprintf("; index of %.1f bytes per message, %.0f offsets behind", metric("index_bytes")/float64(s.sent), metric("index_backfilled_offsets_total"))
+		r.note += fmt.Sprintf("; index of %.1f bytes per message, %.0f offsets behind",
+			metric("index_bytes")/float64(s.sent), metric("index_backfilled_offsets_total"))
 	}
 	s.latencies.mu.Lock()
 	defer s.latencies.mu.Unlock()
@@ -198,12 +203,15 @@ var scaleOut = scenario{
 		clients := make([]*client, f.devices)
 		connect := func(group, i int, filter string) {
 			clients[i] = l.connect(l.nodes[i%nodes], device{
-				id: f.session(group, i), persistent: true, filter: filter, receive: func(payload []byte) { received.Load().add(age(payload)) },
+				id: f.session(group, i), persistent: true, filter: filter,
+				receive: func(payload []byte) { received.Load().add(age(payload)) },
 			})
 		}
 		// The layout that makes the nodes consume the telemetry runs last, because they keep
 		// consuming it afterwards.
-		for group, layout := range []struct{ what, first string }{{"commands in a separate first-level topic", commands}, {"commands in the same first-level topic as telemetry", l.first}} {
+		for group, layout := range []struct{ what, first string }{
+			{"commands in a separate first-level topic", commands}, {"commands in the same first-level topic as telemetry", l.first},
+		} {
 			l.each(f.devices, 200, func(i int) { connect(group, i, fmt.Sprintf("%s/%d/cmd", layout.first, i)) })
 			l.pause(time.Second)
 			measure(layout.what, func(t *latencies) {
@@ -213,7 +221,8 @@ var scaleOut = scenario{
 					c, id := clients[i%f.devices], uint16(1+2*(i/f.devices))
 					c.write(minimqtt.AppendPublish(nil, id, fmt.Appendf(nil, "%s/%d/telemetry", l.first, i%f.devices), payload))
 					if i%100 == 0 {
-						c.write(minimqtt.AppendPublish(nil, id+1, fmt.Appendf(nil, "%s/%d/cmd", layout.first, i/100%f.devices), stamp(payload)))
+						c.write(minimqtt.AppendPublish(nil, id+1, fmt.Appendf(nil, "%s/%d/cmd", layout.first, i/100%f.devices),
+							stamp(payload)))
 					}
 				})
 				l.until("all commands are delivered", func() bool { return t.count() >= (total+99)/100 })

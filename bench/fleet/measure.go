@@ -122,7 +122,8 @@ func writeTable(w io.Writer, s *scenario, rows []row) {
 		return
 	}
 	_, _ = fmt.Fprintf(w, "\n## %s\n\n%s\n\n", s.title, s.about) // writes to memory cannot fail
-	_, _ = fmt.Fprintf(w, "| broker | case | seconds | CPU, µs per %s | RocketMQ CPU, µs | MB read | MB of memory | latency p50 / p99, ms | |\n", s.per)
+	_, _ = fmt.Fprintf(w,
+		"| broker | case | seconds | CPU, µs per %s | RocketMQ CPU, µs | MB read | MB of memory | latency p50 / p99, ms | |\n", s.per)
 	_, _ = fmt.Fprintln(w, "| --- | --- | --: | --: | --: | --: | --: | --: | --- |")
 	for i := range rows {
 		_, _ = fmt.Fprintln(w, rows[i].String())

@@ -101,7 +101,9 @@ var sleeping = scenario{
 			l.measure(fmt.Sprintf("%s messages, %s", grouped(int64(l.scaled(telemetry))), k.name), t, func() (int, string) {
 				l.each(f.devices/stride, 1, func(i int) {
 					began, got := time.Now(), make(chan struct{}, 1)
-					c := l.connect(n, device{id: f.session(kind, i*stride), persistent: true, resumes: true, receive: func([]byte) { got <- struct{}{} }})
+					c := l.connect(n, device{
+						id: f.session(kind, i*stride), persistent: true, resumes: true, receive: func([]byte) { got <- struct{}{} },
+					})
 					select {
 					case <-got:
 						t.add(time.Since(began))

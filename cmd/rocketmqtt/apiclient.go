@@ -48,11 +48,18 @@ func (n *nodeFlags) connect() (*apiClient, error) {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		nc, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 		if err != nil {
-			return nil, fmt.Errorf("cannot connect to a node at %s: %w\nrun this command as the broker's user, with the same --conf and --data-dir; rocketmqtt doctor checks whether the broker is running", socket, errors.Unwrap(err))
+			return nil,
+				fmt.Errorf(
+					"cannot connect to a node at %s: %w\nrun this command as the broker's user, "+
+						"with the same --conf and --data-dir; rocketmqtt doctor checks whether the broker is running",
+					socket, errors.Unwrap(err))
 		}
 		return nc, nil
 	}
-	return &apiClient{http: http.Client{Timeout: requestTimeout, Transport: &http.Transport{DialContext: dial}}, base: &url.URL{Scheme: "http", Host: "localhost"}}, nil
+	return &apiClient{
+		http: http.Client{Timeout: requestTimeout, Transport: &http.Transport{DialContext: dial}},
+		base: &url.URL{Scheme: "http", Host: "localhost"},
+	}, nil
 }
 
 // get sends a GET request and decodes the JSON response into out.

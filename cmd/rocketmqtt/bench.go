@@ -28,7 +28,9 @@ type benchCommand struct {
 
 // Help returns the text that is printed after the usage line.
 func (*benchCommand) Help() string {
-	return "Latency is measured from the time a message was scheduled to be sent until its subscriber receives it. Exits with status 1 if a QoS 1 or 2 message was lost or arrived out of order, or if a QoS 2 message was duplicated. Example: rocketmqtt bench --pub 10 --sub 10 --rate 100"
+	return "Latency is measured from the time a message was scheduled to be sent until its subscriber receives it. " +
+		"Exits with status 1 if a QoS 1 or 2 message was lost or arrived out of order, or if a QoS 2 message was duplicated. " +
+		"Example: rocketmqtt bench --pub 10 --sub 10 --rate 100"
 }
 
 func (b *benchCommand) run(stdout, stderr io.Writer) (code int) {
@@ -90,7 +92,8 @@ type benchResult struct {
 
 // String returns a one-line summary.
 func (r *benchResult) String() string {
-	line := fmt.Sprintf("sent %s (%s/s)  received %s  lost %s  duplicates %s  out of order %s", thousands(r.Sent), thousands(int64(float64(r.Sent)/r.Seconds)),
+	line := fmt.Sprintf("sent %s (%s/s)  received %s  lost %s  duplicates %s  out of order %s",
+		thousands(r.Sent), thousands(int64(float64(r.Sent)/r.Seconds)),
 		thousands(r.Received), thousands(r.Lost), thousands(r.Duplicates), thousands(r.OutOfOrder))
 	if r.Refused > 0 {
 		line += "  refused " + thousands(r.Refused)

@@ -35,7 +35,10 @@ func (b *benchCommand) measure(ctx context.Context) (*benchResult, error) {
 	if err := b.check(); err != nil {
 		return nil, err
 	}
-	l := &benchRun{benchCommand: b, prefix: b.Topic + "/" + rand.Text()[:8] + "/", began: time.Now(), sent: make([]atomic.Int64, b.Pub), refused: make([]atomic.Int64, b.Pub)}
+	l := &benchRun{
+		benchCommand: b, prefix: b.Topic + "/" + rand.Text()[:8] + "/", began: time.Now(), sent: make([]atomic.Int64, b.Pub),
+		refused: make([]atomic.Int64, b.Pub),
+	}
 	defer l.close()
 	if err := l.connect(ctx); err != nil {
 		return nil, err
@@ -219,7 +222,10 @@ func (l *benchRun) distinct() (n int64) {
 }
 
 func (l *benchRun) result(took time.Duration) *benchResult {
-	r := &benchResult{Publishers: l.Pub, Subscribers: l.Sub, QoS: l.QoS, Rate: l.Rate, Seconds: took.Seconds(), Acknowledged: l.acknowledged.percentiles()}
+	r := &benchResult{
+		Publishers: l.Pub, Subscribers: l.Sub, QoS: l.QoS, Rate: l.Rate, Seconds: took.Seconds(),
+		Acknowledged: l.acknowledged.percentiles(),
+	}
 	var latency histogram
 	for i := range l.sent {
 		r.Sent += l.sent[i].Load()

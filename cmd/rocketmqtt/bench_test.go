@@ -27,12 +27,14 @@ func TestBench(t *testing.T) {
 			if err := json.Unmarshal([]byte(out), &r); err != nil || code != 0 {
 				t.Fatalf("exit status %d: %q %s", code, out, stderr)
 			}
-			if c.sent != 0 && (r.Sent != c.sent || r.Received != c.received) || r.Received == 0 || r.Lost+r.Duplicates+r.OutOfOrder+r.Refused != 0 || r.Latency.P50 <= 0 || r.Latency.Max < r.Latency.P99 {
+			if c.sent != 0 && (r.Sent != c.sent || r.Received != c.received) || r.Received == 0 ||
+				r.Lost+r.Duplicates+r.OutOfOrder+r.Refused != 0 || r.Latency.P50 <= 0 || r.Latency.Max < r.Latency.P99 {
 				t.Errorf("got %+v, want %+v", r, c)
 			}
 		})
 	}
-	if code, _, stderr := run(t, append([]string{"bench", "--pub", "0"}, to...)...); code != 2 || !strings.Contains(stderr, "at least one publisher") {
+	if code, _, stderr := run(t, append([]string{"bench", "--pub", "0"}, to...)...); code != 2 || !strings.Contains(stderr,
+		"at least one publisher") {
 		t.Errorf("exit status %d: %s", code, stderr)
 	}
 }

@@ -76,7 +76,8 @@ func writeSurvey(w io.Writer, cfg *config.Config) error {
 	if err != nil {
 		lines = []string{fmt.Sprintf("failed to query RocketMQ: %v", err)}
 	}
-	_, err = fmt.Fprintf(w, "\nMigration from the Java proxies, based on the current state of RocketMQ at %s:\n  %s\n", strings.Join(cfg.RocketMQ.NameServers, ";"), strings.Join(lines, "\n  "))
+	_, err = fmt.Fprintf(w, "\nMigration from the Java proxies, based on the current state of RocketMQ at %s:\n  %s\n",
+		strings.Join(cfg.RocketMQ.NameServers, ";"), strings.Join(lines, "\n  "))
 	return err
 }
 

@@ -44,7 +44,8 @@ type connection struct {
 
 // versions maps the accepted values of -V to protocol versions.
 var versions = map[string]mqtt.Version{
-	"5": mqtt.V5, "mqttv5": mqtt.V5, "5.0": mqtt.V5, "311": mqtt.V311, "mqttv311": mqtt.V311, "3.1.1": mqtt.V311, "4": mqtt.V311, "31": mqtt.V31, "mqttv31": mqtt.V31, "3.1": mqtt.V31, "3": mqtt.V31,
+	"5": mqtt.V5, "mqttv5": mqtt.V5, "5.0": mqtt.V5, "311": mqtt.V311, "mqttv311": mqtt.V311, "3.1.1": mqtt.V311,
+	"4": mqtt.V311, "31": mqtt.V31, "mqttv31": mqtt.V31, "3.1": mqtt.V31, "3": mqtt.V31,
 }
 
 // durationFlag is a flag value that is either a number of seconds, as in mosquitto's tools, or a
@@ -79,7 +80,9 @@ func (c *connection) options() (o client.Options, topic string, err error) {
 	if !known {
 		return o, "", usageError("-V %s: want 5, 3.1.1 or 3.1", c.Version)
 	}
-	o.Connect = mqtt.Connect{Version: version, CleanStart: true, KeepAlive: c.Keep, ReceiveMaximum: math.MaxUint16, RequestProblem: true, ClientID: []byte(c.ID)}
+	o.Connect = mqtt.Connect{
+		Version: version, CleanStart: true, KeepAlive: c.Keep, ReceiveMaximum: math.MaxUint16, RequestProblem: true, ClientID: []byte(c.ID),
+	}
 	if c.ID == "" {
 		o.Connect.ClientID = []byte("rocketmqtt-" + rand.Text()[:10])
 	}
@@ -231,7 +234,8 @@ func addHint(err error) error {
 	var unknown x509.UnknownAuthorityError
 	var names x509.HostnameError
 	switch {
-	case errors.As(err, &refused) && (refused.Code == mqtt.BadUserNameOrPassword || refused.Code == mqtt.NotAuthorized && strings.Contains(refused.What, "connection")):
+	case errors.As(err, &refused) && (refused.Code == mqtt.BadUserNameOrPassword ||
+		refused.Code == mqtt.NotAuthorized && strings.Contains(refused.What, "connection")):
 		return fmt.Errorf("%w\npass credentials with -u and -P", err)
 	case errors.As(err, &refused) && refused.Code == mqtt.NotAuthorized:
 		return fmt.Errorf("%w\nthis user is not authorized: rocketmqtt check --user NAME --topic TOPIC shows which rule applies", err)

@@ -35,7 +35,8 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 		if f.Level == node.Broken {
 			code = exitFailed
 		}
-		_, err := fmt.Fprintf(stdout, "%-5s %s\n", [...]string{node.Fine: "ok", node.Doubtful: "warn", node.Broken: "FAIL"}[f.Level], f.Text)
+		_, err := fmt.Fprintf(stdout, "%-5s %s\n",
+			[...]string{node.Fine: "ok", node.Doubtful: "warn", node.Broken: "FAIL"}[f.Level], f.Text)
 		if err == nil && f.Hint != "" {
 			_, err = fmt.Fprintf(stdout, "      %s\n", f.Hint)
 		}

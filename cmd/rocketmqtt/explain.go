@@ -22,7 +22,8 @@ type explainCommand struct {
 
 // Help returns the text that is printed after the usage line.
 func (*explainCommand) Help() string {
-	return "Queries the running node. With only --client, it reports that client's state. Exits with status 1 if something blocks the messages. Example: rocketmqtt explain fleet/7/set --client 7"
+	return "Queries the running node. With only --client, it reports that client's state. " +
+		"Exits with status 1 if something blocks the messages. Example: rocketmqtt explain fleet/7/set --client 7"
 }
 
 func (e *explainCommand) run(stdout, stderr io.Writer) (code int) {

@@ -14,7 +14,10 @@ import (
 func TestExplainTopicBeyondMaxFirstTopics(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	data := filepath.Join(t.TempDir(), "data")
-	to := startBrokerIn(t, data, map[string]string{"NAMESRV_ADDR": c.Namesrv(), "store": "rocketmq", "localAddress": "127.0.0.1", "maxFirstTopics": "1", "defaultTopic": "off", "consolePort": "off"})
+	to := startBrokerIn(t, data, map[string]string{
+		"NAMESRV_ADDR": c.Namesrv(), "store": "rocketmq", "localAddress": "127.0.0.1", "maxFirstTopics": "1",
+		"defaultTopic": "off", "consolePort": "off",
+	})
 	publish := func(topic string, want int) {
 		t.Helper()
 		if code, _, stderr := run(t, append([]string{"pub", "-t", topic, "-m", "x", "-q", "1"}, to...)...); code != want {
@@ -24,5 +27,6 @@ func TestExplainTopicBeyondMaxFirstTopics(t *testing.T) {
 	publish("one/a", 0)
 	publish("/two/a", exitFailed)
 	poll(t, "nothing on this node blocks delivery", 0, "explain", "one/a", "--data-dir", data)
-	poll(t, "CAUSE     no RocketMQ topic can be created for the first-level topic \"two\": either the limit maxFirstTopics=1 has been reached", 1, "explain", "/two/a", "--data-dir", data)
+	poll(t, "CAUSE     no RocketMQ topic can be created for the first-level topic \"two\": either the limit maxFirstTopics=1 "+
+		"has been reached", 1, "explain", "/two/a", "--data-dir", data)
 }

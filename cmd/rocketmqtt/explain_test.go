@@ -49,7 +49,10 @@ func TestExplainAndTop(t *testing.T) {
 	if code, _, stderr := run(t, append([]string{"pub", "-t", "fleet/7/set", "-m", "on", "-q", "1"}, to...)...); code != 0 {
 		t.Fatal(stderr)
 	}
-	poll(t, "CAUSE     the topic matches none of the client's filters: fleet/+/temp (level 3 of the topic is \"set\", not \"temp\")\n          subscribe to fleet/7/set\n", 1, append([]string{"explain", "fleet/7/set", "--client", "7"}, at...)...)
+	poll(t, "CAUSE     the topic matches none of the client's filters: fleet/+/temp (level 3 of the topic is \"set\", "+
+		"not \"temp\")\n          subscribe to fleet/7/set\n", 1, append([]string{
+		"explain", "fleet/7/set", "--client", "7",
+	}, at...)...)
 	run(t, append([]string{"pub", "-t", "secret", "-m", "x", "-q", "1", "-i", "8"}, to...)...)
 	poll(t, `CAUSE     a publish to this topic by client "8" was refused`, 1, append([]string{"explain", "secret"}, at...)...)
 

@@ -234,7 +234,9 @@ func formatJSON(m *mqtt.Publish, now time.Time, embed bool) []byte {
 
 func propertiesOf(m *mqtt.Publish) map[string]any {
 	all := map[string]any{}
-	for name, value := range map[string][]byte{"content-type": m.ContentType, "response-topic": m.ResponseTopic, "correlation-data": m.CorrelationData} {
+	for name, value := range map[string][]byte{
+		"content-type": m.ContentType, "response-topic": m.ResponseTopic, "correlation-data": m.CorrelationData,
+	} {
 		if value != nil {
 			all[name] = string(value)
 		}

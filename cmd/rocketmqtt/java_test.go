@@ -52,7 +52,8 @@ func TestCheckOfJavaConf(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("check printed\n%s\nwant the contents of %s\n%s\nif the change is intended, run: go test ./cmd/rocketmqtt -update", got, golden, want)
+		t.Errorf("check printed\n%s\nwant the contents of %s\n%s\nif the change is intended, run: go test ./cmd/rocketmqtt -update",
+			got, golden, want)
 	}
 }
 

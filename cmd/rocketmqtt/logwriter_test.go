@@ -70,7 +70,8 @@ func TestLogWithoutReader(t *testing.T) {
 		"stalled": func(io.Closer) error { return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			cmd := rocketmqtt(t, "serve", "--set", "mqttPort=0", "--set", "mqttWsPort=off", "--set", "exporterPort=off", "--set", "logLevel=debug")
+			cmd := rocketmqtt(t, "serve", "--set", "mqttPort=0", "--set", "mqttWsPort=off", "--set", "exporterPort=off",
+				"--set", "logLevel=debug")
 			log, err := cmd.StderrPipe()
 			if err != nil {
 				t.Fatal(err)

@@ -90,16 +90,41 @@ func TestCommandLine(t *testing.T) {
 		{"check, RocketMQ", []string{"check", "--set", "NAMESRV_ADDR=" + porttest.Addr(t)}, "", 0, "= rocketmq ", ""},
 		{"check, data directory", []string{"check", "--data-dir", "/d"}, "", 0, "# --data-dir", ""},
 		{"check reports an error", []string{"check", "--set", "maxConn=x"}, "", 2, "", `maxConn="x": want a whole number`},
-		{"check explains permissions", []string{"check", "--set", "aclFile=" + acl, "--client", "c", "--user", "ann", "--topic", "a/c"}, "", 0, "subscribe yes, acl.conf:1\npublish   no, because no rule matches\nreceive   yes, acl.conf:1\n", ""},
-		{"check explains a subscription", []string{"check", "--set", "aclFile=" + acl, "--topic", "a/#"}, "", 0, "subscribe no, because no rule matches\n", ""},
+		{
+			"check explains permissions",
+			[]string{"check", "--set", "aclFile=" + acl, "--client", "c", "--user", "ann", "--topic", "a/c"},
+			"", 0, "subscribe yes, acl.conf:1\npublish   no, because no rule matches\nreceive   yes, acl.conf:1\n", "",
+		},
+		{
+			"check explains a subscription",
+			[]string{"check", "--set", "aclFile=" + acl, "--topic", "a/#"},
+			"",
+			0, "subscribe no, because no rule matches\n", "",
+		},
 		{"check counts rules", []string{"check", "--set", "aclFile=" + acl}, "", 0, "# --set; rules: 2", ""},
-		{"check shows client access", []string{"check", "--set", "username=fleet", "--set", "secretKey=s3cret", "--set", "mqttLogin=anonymous"}, "", 0, "\n  1883  MQTT            localhost        anonymous\n  8888  WebSocket       all interfaces   signature, as user fleet\n", ""},
-		{"check shows client limits", []string{"check", "--set", "maxConnPerUser=3"}, "", 0, "\n  connections             100000        90000             3\n", ""},
+		{
+			"check shows client access",
+			[]string{
+				"check", "--set", "username=fleet", "--set", "secretKey=s3cret", "--set", "mqttLogin=anonymous",
+			},
+			"", 0,
+			"\n  1883  MQTT            localhost        anonymous\n  8888  WebSocket       all interfaces   signature, as user fleet\n", "",
+		},
+		{
+			"check shows client limits",
+			[]string{"check", "--set", "maxConnPerUser=3"},
+			"", 0,
+			"\n  connections             100000        90000             3\n", "",
+		},
 		{"check with --client but no --topic", []string{"check", "--client", "c"}, "", 2, "", "require --topic"},
 		{"serve reports an error", []string{"serve", "--set", "maxConn=x"}, "", 2, "", `maxConn="x": want a whole number`},
 		{"serve rejects unauthenticated remote access", []string{"--set", "bindAddress=*"}, "", 2, "", "allowAnonymous=true"},
 		{"serve prints warnings before it exits", []string{"--conf", conf, "--set", "maxConn=x"}, "", 2, "", "did you mean mqttPort?"},
-		{"serve cannot use the data directory", []string{"--data-dir", "/dev/null/x", "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort=off"}, "", 1, "", "/dev/null"},
+		{
+			"serve cannot use the data directory", []string{
+				"--data-dir", "/dev/null/x", "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort=off",
+			}, "", 1, "", "/dev/null",
+		},
 		{"unknown command", []string{"bogus"}, "", 2, "", "bogus"},
 		{"unknown flag", []string{"serve", "--bogus"}, "", 2, "", "--bogus"},
 	}
@@ -137,7 +162,8 @@ func waitFor(t *testing.T, lines *bufio.Scanner, text string) string {
 func TestServeStopsOnSignal(t *testing.T) {
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		t.Run(s.String(), func(t *testing.T) {
-			cmd := rocketmqtt(t, "serve", "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort=off", "--set", "localAddress=node-a", "--set", "metaAddr=x")
+			cmd := rocketmqtt(t, "serve", "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort=off",
+				"--set", "localAddress=node-a", "--set", "metaAddr=x")
 			log, err := cmd.StderrPipe()
 			if err != nil {
 				t.Fatal(err)

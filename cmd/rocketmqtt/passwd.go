@@ -29,7 +29,8 @@ type passwdCommand struct {
 
 // Help returns the text that is printed after the usage line.
 func (*passwdCommand) Help() string {
-	return "Prompts for the password, or reads it from standard input if that is not a terminal. The file format is compatible with mosquitto_passwd in both directions."
+	return "Prompts for the password, or reads it from standard input if that is not a terminal. " +
+		"The file format is compatible with mosquitto_passwd in both directions."
 }
 
 func (p *passwdCommand) run(stdout, stderr io.Writer) (code int) {

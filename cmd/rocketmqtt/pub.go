@@ -36,7 +36,8 @@ type pubCommand struct {
 
 // Help returns the text that is printed after the usage line.
 func (*pubCommand) Help() string {
-	return "The flags match those of mosquitto_pub. With QoS 1 or 2, exit status 0 means that the broker acknowledged every message. Example: rocketmqtt pub -t hello/world -q 1 -m 'first message'"
+	return "The flags match those of mosquitto_pub. With QoS 1 or 2, exit status 0 means that the broker acknowledged every " +
+		"message. Example: rocketmqtt pub -t hello/world -q 1 -m 'first message'"
 }
 
 func (p *pubCommand) run(stdout, stderr io.Writer) (code int) {

@@ -67,7 +67,12 @@ func TestPubAndSub(t *testing.T) {
 		{"a/4", []string{"-l", "-q", "1"}, []string{"-C", "3"}, "x\r\ny\n\n", "x\ny\n\n"},
 		{"a/5", []string{"-s", "-q", "1"}, []string{"-C", "1"}, "x\ny", "x\ny\n"},
 		{"a/6", []string{"-n", "-q", "1", "--repeat", "2"}, []string{"-C", "2", "-F", `<%p>\t%l %q %%`}, "", "<>\t0 1 %\n<>\t0 1 %\n"},
-		{"a/7", []string{"-m", "x", "-q", "1", "-D", "publish", "user-property", "k", "v w", "-D", "publish", "content-type", "t"}, []string{"-C", "1", "-F", "%t %C %P %X"}, "", "a/7 t k:v w 78\n"},
+		{
+			"a/7",
+			[]string{"-m", "x", "-q", "1", "-D", "publish", "user-property", "k", "v w", "-D", "publish", "content-type", "t"},
+			[]string{"-C", "1", "-F", "%t %C %P %X"},
+			"", "a/7 t k:v w 78\n",
+		},
 		{"a/8", []string{"-m", `{"a":1}`, "-q", "1", "-V", "311"}, []string{"-C", "1", "-F", "%J"}, "", `"payload":{"a":1}}`},
 	} {
 		t.Run(c.topic, func(t *testing.T) {
@@ -113,25 +118,41 @@ func TestPubAndSubErrors(t *testing.T) {
 		code int
 		want []string
 	}{
-		"connection refused":        {[]string{"pub", "-t", "a", "-m", "x"}, nobody, 1, []string{":" + port, "refused"}},
-		"no credentials":            {[]string{"pub", "-t", "a", "-m", "x"}, closed, 1, []string{"the broker refused the connection: 0x86 Bad User Name or Password", "-u and -P"}},
-		"reserved topic, QoS 0":     {[]string{"pub", "-t", "$SYS/a", "-m", "x"}, open, 1, []string{"the broker closed the connection: 0x90", "reserved"}},
-		"reserved topic, QoS 1":     {[]string{"pub", "-t", "$SYS/a", "-m", "x", "-q", "1"}, open, 1, []string{"the broker rejected the message: 0x90", "reserved"}},
-		"invalid filter":            {[]string{"sub", "-t", "a/#/b"}, open, 1, []string{`the subscription to "a/#/b": 0x8F Topic Filter invalid`}},
-		"timeout":                   {[]string{"sub", "-t", "a", "-W", "0.1"}, open, 27, nil},
-		"no topic":                  {[]string{"sub"}, open, 2, []string{"missing -t"}},
-		"wildcard in topic":         {[]string{"pub", "-t", "a/+", "-m", "x"}, open, 2, []string{"only allowed in subscriptions"}},
-		"nothing to publish":        {[]string{"pub", "-t", "a"}, open, 2, []string{"nothing to send"}},
-		"two messages":              {[]string{"pub", "-t", "a", "-m", "x", "-n"}, open, 2, []string{"-m"}},
-		"unknown version":           {[]string{"pub", "-t", "a", "-m", "x", "-V", "4.0"}, open, 2, []string{"want 5, 3.1.1 or 3.1"}},
-		"unknown format":            {[]string{"sub", "-t", "a", "-F", "%z"}, open, 2, []string{"unknown conversion %z"}},
-		"invalid --from":            {[]string{"sub", "-t", "a", "--from", "yesterday"}, open, 1, []string{"rocketmqtt-from requires a valid time"}},
+		"connection refused": {[]string{"pub", "-t", "a", "-m", "x"}, nobody, 1, []string{":" + port, "refused"}},
+		"no credentials": {
+			[]string{"pub", "-t", "a", "-m", "x"},
+			closed, 1,
+			[]string{"the broker refused the connection: 0x86 Bad User Name or Password", "-u and -P"},
+		},
+		"reserved topic, QoS 0": {
+			[]string{"pub", "-t", "$SYS/a", "-m", "x"}, open, 1, []string{"the broker closed the connection: 0x90", "reserved"},
+		},
+		"reserved topic, QoS 1": {
+			[]string{"pub", "-t", "$SYS/a", "-m", "x", "-q", "1"}, open, 1, []string{"the broker rejected the message: 0x90", "reserved"},
+		},
+		"invalid filter": {
+			[]string{"sub", "-t", "a/#/b"}, open, 1, []string{`the subscription to "a/#/b": 0x8F Topic Filter invalid`},
+		},
+		"timeout":            {[]string{"sub", "-t", "a", "-W", "0.1"}, open, 27, nil},
+		"no topic":           {[]string{"sub"}, open, 2, []string{"missing -t"}},
+		"wildcard in topic":  {[]string{"pub", "-t", "a/+", "-m", "x"}, open, 2, []string{"only allowed in subscriptions"}},
+		"nothing to publish": {[]string{"pub", "-t", "a"}, open, 2, []string{"nothing to send"}},
+		"two messages":       {[]string{"pub", "-t", "a", "-m", "x", "-n"}, open, 2, []string{"-m"}},
+		"unknown version":    {[]string{"pub", "-t", "a", "-m", "x", "-V", "4.0"}, open, 2, []string{"want 5, 3.1.1 or 3.1"}},
+		"unknown format":     {[]string{"sub", "-t", "a", "-F", "%z"}, open, 2, []string{"unknown conversion %z"}},
+		"invalid --from": {
+			[]string{"sub", "-t", "a", "--from", "yesterday"}, open, 1, []string{"rocketmqtt-from requires a valid time"},
+		},
 		"--from with QoS 0":         {[]string{"sub", "-t", "a", "--from", "1h", "-q", "0"}, open, 2, []string{"requires -q 1 or 2"}},
 		"unknown URL scheme":        {[]string{"pub", "-t", "a", "-m", "x", "-L", "http://localhost"}, nil, 2, []string{"mqtt://"}},
 		"session without client ID": {[]string{"sub", "-t", "a", "-c"}, open, 2, []string{"-c requires -i"}},
-		"unknown property":          {[]string{"pub", "-t", "a", "-m", "x", "-D", "publish", "color", "red"}, open, 2, []string{"unknown or unsupported property"}},
-		"empty CA file":             {[]string{"pub", "-t", "a", "-m", "x", "--cafile", "/dev/null"}, open, 2, []string{"contains no PEM certificate"}},
-		"TLS to a plain listener":   {[]string{"pub", "-t", "a", "-m", "x", "--tls"}, open, 1, []string{"rocketmqtt: "}},
+		"unknown property": {
+			[]string{"pub", "-t", "a", "-m", "x", "-D", "publish", "color", "red"}, open, 2, []string{"unknown or unsupported property"},
+		},
+		"empty CA file": {
+			[]string{"pub", "-t", "a", "-m", "x", "--cafile", "/dev/null"}, open, 2, []string{"contains no PEM certificate"},
+		},
+		"TLS to a plain listener": {[]string{"pub", "-t", "a", "-m", "x", "--tls"}, open, 1, []string{"rocketmqtt: "}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, _, stderr := run(t, append(c.args, c.to...)...)

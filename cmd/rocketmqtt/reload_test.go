@@ -41,7 +41,8 @@ func newKeyPair(t *testing.T, serial int64) (cert, key []byte) {
 // SIGHUP loads the new certificate. A mismatched certificate and key change nothing, and the log
 // lists the changed keys that require a restart.
 func TestReload(t *testing.T) {
-	cmd := rocketmqtt(t, "serve", "--conf", "conf", "--set", "mqttPort=off", "--set", "mqttWsPort=off", "--set", "mqttTlsPort=0", "--set", "exporterPort=off")
+	cmd := rocketmqtt(t, "serve", "--conf", "conf", "--set", "mqttPort=off", "--set", "mqttWsPort=off", "--set",
+		"mqttTlsPort=0", "--set", "exporterPort=off")
 	conf := filepath.Join(cmd.Dir, "conf")
 	if err := os.Mkdir(conf, 0o700); err != nil {
 		t.Fatal(err)

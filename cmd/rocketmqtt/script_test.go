@@ -34,7 +34,8 @@ func releaseDir(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(h, "conf/connect.conf"), []byte("mqttPort=0\nmqttWsPort=0\nexporterPort=off\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(h, "conf/connect.conf"), []byte("mqttPort=0\nmqttWsPort=0\nexporterPort=off\n"),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Symlink(exe, filepath.Join(h, "bin/rocketmqtt")); err != nil {
@@ -103,7 +104,8 @@ func TestScriptFailures(t *testing.T) {
 func TestScriptWaitsForRocketMQ(t *testing.T) {
 	t.Setenv("ROCKETMQ_MQTT_START_WAIT", "1")
 	h := releaseDir(t)
-	conf := "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=" + porttest.Addr(t) + "\n"
+	conf := "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=" +
+		porttest.Addr(t) + "\n"
 	if err := os.WriteFile(filepath.Join(h, "conf/service.conf"), []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
 	}

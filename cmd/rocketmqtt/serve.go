@@ -70,7 +70,8 @@ func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 func (s *serveCommand) reload(log *slog.Logger, level *slog.LevelVar, service *systemd.Service, to chan<- *config.Config) {
 	next, _, err := s.load()
 	if err != nil {
-		log.Warn("configuration is invalid and was not reloaded; keeping the previous version", "err", strings.ReplaceAll(err.Error(), "\n", " "))
+		log.Warn("configuration is invalid and was not reloaded; keeping the previous version",
+			"err", strings.ReplaceAll(err.Error(), "\n", " "))
 		return
 	}
 	level.Set(next.Log.Level)

@@ -33,7 +33,10 @@ func untilSignal(log *slog.Logger, stopping, reload func()) (ctx context.Context
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	quit, ended := make(chan struct{}), make(chan struct{})
-	o := &signalHandler{log: log, stop: func() { stopping(); cancel() }, reload: reload, exit: os.Exit, terminalClosed: func() bool { return attached && !hasTerminal() }}
+	o := &signalHandler{
+		log: log, stop: func() { stopping(); cancel() }, reload: reload, exit: os.Exit,
+		terminalClosed: func() bool { return attached && !hasTerminal() },
+	}
 	go func() {
 		defer close(ended)
 		o.run(signals, quit)

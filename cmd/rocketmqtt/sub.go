@@ -94,7 +94,9 @@ func (s *subCommand) subscribe(ctx context.Context, stdout, stderr io.Writer) er
 		}
 	}
 	file, _ := stdout.(*os.File)
-	p := &printer{command: s, to: stdout, arrived: make(chan struct{}, 1), terminal: file != nil && term.IsTerminal(int(file.Fd()))} //nolint:gosec // a file descriptor fits in an int
+	p := &printer{
+		command: s, to: stdout, arrived: make(chan struct{}, 1), terminal: file != nil && term.IsTerminal(int(file.Fd())),
+	} //nolint:gosec // a file descriptor fits in an int
 	o.Message = p.message
 	return s.listen(ctx, &o, wanted, p, stderr)
 }
@@ -149,7 +151,8 @@ func (s *subCommand) listen(ctx context.Context, o *client.Options, wanted *mqtt
 			return failed // a resumed session may deliver all requested messages before the SUBACK
 		}
 		var refused *client.Refusal
-		if err == nil || ctx.Err() != nil || first && c == nil || errors.Is(err, errUsage) || errors.As(err, &refused) && !isTransient(refused.Code) {
+		if err == nil || ctx.Err() != nil || first && c == nil || errors.Is(err, errUsage) || errors.As(err,
+			&refused) && !isTransient(refused.Code) {
 			return err
 		}
 		printError(stderr, fmt.Errorf("%w; retrying", err))
@@ -165,7 +168,10 @@ func (s *subCommand) listen(ctx context.Context, o *client.Options, wanted *mqtt
 
 // isTransient reports whether a retry may succeed after the broker has sent this reason code.
 func isTransient(code mqtt.ReasonCode) bool {
-	return slices.Contains([]mqtt.ReasonCode{mqtt.ServerUnavailable, mqtt.ServerBusy, mqtt.ServerShuttingDown, mqtt.KeepAliveTimeout, mqtt.ConnectionRateExceeded, mqtt.UseAnotherServer, mqtt.UnspecifiedError}, code)
+	return slices.Contains([]mqtt.ReasonCode{
+		mqtt.ServerUnavailable, mqtt.ServerBusy, mqtt.ServerShuttingDown, mqtt.KeepAliveTimeout,
+		mqtt.ConnectionRateExceeded, mqtt.UseAnotherServer, mqtt.UnspecifiedError,
+	}, code)
 }
 
 // receive subscribes and waits while messages are printed. It returns nil when no more are wanted.

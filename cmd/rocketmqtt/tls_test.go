@@ -46,7 +46,9 @@ func TestPubOverTLS(t *testing.T) {
 	cert, key := writeCertificate(t, "localhost")
 	other, _ := writeCertificate(t, "localhost")
 	port, web := porttest.Port(t), porttest.Port(t)
-	set := map[string]string{"enableTlsSever": "true", "mqttTlsPort": port, "mqttWssPort": web, "sslServerCertFile": cert, "sslServerKeyFile": key}
+	set := map[string]string{
+		"enableTlsSever": "true", "mqttTlsPort": port, "mqttWssPort": web, "sslServerCertFile": cert, "sslServerKeyFile": key,
+	}
 	startBroker(t, set)
 	own := []string{"--set", "mqttPort=off"}
 	for name, value := range set {

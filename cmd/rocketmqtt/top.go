@@ -30,7 +30,8 @@ const topInterval = 2 * time.Second
 
 // Help returns the text that is printed after the usage line.
 func (*topCommand) Help() string {
-	return "Queries the running node. LAG is the number of log records by which a client is behind. UNACKED is the number of messages that it has not acknowledged."
+	return "Queries the running node. LAG is the number of log records by which a client is behind. " +
+		"UNACKED is the number of messages that it has not acknowledged."
 }
 
 // topStats holds the data that top displays.
@@ -75,7 +76,8 @@ func (t *topCommand) fetchStats(ctx context.Context, a *apiClient) (*topStats, e
 	if err := a.get(ctx, "/nodes", nil, &found.Nodes); err != nil {
 		return nil, err
 	}
-	if err := a.get(ctx, "/clients/top", url.Values{"by": {by}, "limit": {fmt.Sprint(t.Count)}}, &found.Clients); err != nil || len(found.Clients) > 0 {
+	if err := a.get(ctx, "/clients/top", url.Values{"by": {by}, "limit": {fmt.Sprint(t.Count)}},
+		&found.Clients); err != nil || len(found.Clients) > 0 {
 		return &found, err
 	}
 	// the chosen order lists no clients, so show those that are sent the most
@@ -114,7 +116,8 @@ func (f *topStats) String() string {
 		_, _ = fmt.Fprintln(table, "IN/s\tOUT/s\tLAG\tUNACKED\t  CLIENT")
 	}
 	for _, c := range f.Clients {
-		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t  %s\n", thousands(int64(c.Received)), thousands(int64(c.Sent)), thousands(c.Lag), thousands(int64(c.Unacknowledged)), plainText(c.ID))
+		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t  %s\n",
+			thousands(int64(c.Received)), thousands(int64(c.Sent)), thousands(c.Lag), thousands(int64(c.Unacknowledged)), plainText(c.ID))
 	}
 	_ = table.Flush()
 	return b.String()

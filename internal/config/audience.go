@@ -34,7 +34,8 @@ func (l *loader) checkAudience() {
 	remedy := "add the line jwtClaims=" + strings.Join(line, ",")
 	switch provider := sharedProvider(c.JWT.KeysURL); {
 	case provider != "" && slices.Contains(missing, "aud"):
-		l.fail("%s: %s signs tokens for all its customers with these keys, so anyone could connect; %s", l.withSource("jwtKeysUrl"), provider, remedy)
+		l.fail("%s: %s signs tokens for all its customers with these keys, so anyone could connect; %s",
+			l.withSource("jwtKeysUrl"), provider, remedy)
 	case missing != nil:
 		l.warnRisk("%s: jwtClaims does not check %s, so a token issued for another service or tenant is accepted; %s",
 			l.withSource("jwtKeysUrl"), strings.Join(missing, " and "), remedy)

@@ -12,7 +12,8 @@ import (
 // is reachable only from this machine unless the operator sets allowAnonymous=true.
 func (l *loader) completeAuth(confDir string) {
 	c := l.config
-	c.Auth.PasswordFile, c.JWT.SecretFile, c.JWT.KeyFile = resolve(confDir, c.Auth.PasswordFile), resolve(confDir, c.JWT.SecretFile), resolve(confDir, c.JWT.KeyFile)
+	c.Auth.PasswordFile, c.JWT.SecretFile, c.JWT.KeyFile = resolve(confDir, c.Auth.PasswordFile), resolve(confDir,
+		c.JWT.SecretFile), resolve(confDir, c.JWT.KeyFile)
 	l.completeHooks()
 	if !l.chooseMethods() {
 		return
@@ -31,11 +32,13 @@ func (l *loader) completeAuth(confDir string) {
 	switch {
 	case c.HasAuthMethod() || c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly:
 	case !c.Auth.AllowAnonymous:
-		l.fail("%s: no client could connect, because no authentication is configured: set passwordFile, or username and secretKey", l.withSource("allowAnonymous"))
+		l.fail("%s: no client could connect, because no authentication is configured: set passwordFile, or username and secretKey",
+			l.withSource("allowAnonymous"))
 	case !onLoopback(c.Listeners.BindAddress):
 		beside := func(key string) string { return l.spelledLike("bindAddress", key) }
 		l.fail("%s=%s exposes the broker to other machines without authentication: set %s, or %s and %s, or allow this with %s=true",
-			l.withSource("bindAddress"), strings.Join(c.Listeners.BindAddress, ","), beside("passwordFile"), beside("username"), beside("secretKey"), beside("allowAnonymous"))
+			l.withSource("bindAddress"), strings.Join(c.Listeners.BindAddress, ","), beside("passwordFile"),
+			beside("username"), beside("secretKey"), beside("allowAnonymous"))
 	}
 	l.checkMethods()
 }
@@ -82,7 +85,8 @@ func (l *loader) chooseMethods() (ok bool) {
 		case len(present) > 0 && len(missing) > 0:
 			l.fail("%s is set, but %s is not: set both, or neither", l.withSource(present[0]), missing[0])
 		case len(missing) > 0 && named != "":
-			l.fail("%s lists %s: set %s", l.withSource(named), n.name, strings.Join(missing, map[bool]string{true: " or ", false: " and "}[n.anyKey]))
+			l.fail("%s lists %s: set %s",
+				l.withSource(named), n.name, strings.Join(missing, map[bool]string{true: " or ", false: " and "}[n.anyKey]))
 		case len(present) > 0:
 			ready = append(ready, n.name)
 			if named == "" {
@@ -98,7 +102,8 @@ func (l *loader) chooseMethods() (ok bool) {
 		if c.HasAuthMethod() {
 			l.warn("%s has no effect because %s does not list its method", l.withSource(k), l.withSource("login"))
 		} else {
-			l.fail("%s is set, but %s accepts clients without authentication: add the method to login, or remove the key", l.withSource(k), l.withSource("login"))
+			l.fail("%s is set, but %s accepts clients without authentication: add the method to login, or remove the key",
+				l.withSource(k), l.withSource("login"))
 		}
 	}
 	return len(l.errs) == errs
@@ -113,7 +118,8 @@ func isSecurityTypo(unknown, nearest string) bool {
 	case "login": // unrelated words such as "plugin" are also similar to it
 		return editDistance(strings.ToLower(unknown), nearest) == 1
 	}
-	return slices.ContainsFunc(slices.Concat(authKeys(), permissionKeys(), hookKeys(), listenerKeys()), func(k Key) bool { return k.Name == nearest })
+	return slices.ContainsFunc(slices.Concat(authKeys(), permissionKeys(), hookKeys(), listenerKeys()),
+		func(k Key) bool { return k.Name == nearest })
 }
 
 // completeAnonymous reconciles allowAnonymous with the login key.
@@ -144,7 +150,8 @@ func (l *loader) checkMethods() {
 			l.checkLoginHook()
 		case auth.LoginCertificate:
 			if c := l.config; !c.Listeners.ProxyCertificates && (!c.TLS.Enabled || c.TLS.ClientCAFile == "") {
-				l.fail("certificate authentication requires TLS: set enableTlsServer=true, and set sslCaCertFile to the CAs that issue client certificates")
+				l.fail("certificate authentication requires TLS: set enableTlsServer=true, " +
+					"and set sslCaCertFile to the CAs that issue client certificates")
 			}
 		}
 	}

@@ -27,7 +27,8 @@ func TestAuthMethods(t *testing.T) {
 		"one of two":         {append(signature, "passwordFile=passwords", "login=file"), "file"},
 	} {
 		c, _ := mustLoad(t, Options{ConfDir: conf, Set: tt.set})
-		if strings.Join(c.Auth.Methods, ",") != tt.want || !c.HasAuthMethod() || c.Auth.AllowAnonymous || !slices.Equal(c.Listeners.BindAddress, []string{"*"}) || !slices.Equal(c.Listeners.AllowedOrigins, []string{"*"}) {
+		if strings.Join(c.Auth.Methods, ",") != tt.want || !c.HasAuthMethod() || c.Auth.AllowAnonymous ||
+			!slices.Equal(c.Listeners.BindAddress, []string{"*"}) || !slices.Equal(c.Listeners.AllowedOrigins, []string{"*"}) {
 			t.Errorf("%s: %v, %+v", name, c.Auth.Methods, c)
 		}
 	}
@@ -41,33 +42,43 @@ func TestAuthMethods(t *testing.T) {
 func TestInvalidAuthConfig(t *testing.T) {
 	conf := confDir(t, ServiceConf, "", "passwords", hashedAlice, "secret", goodSecret)
 	for want, set := range map[string][]string{
-		`unknown key "paswordFile"; did you mean passwordFile?`:                   {"paswordFile=passwords"},
-		`unknown key "jwtKeysUrls"; did you mean jwtKeysUrl?`:                     {"jwtKeysUrls=x"},
-		`unknown key "logins"; did you mean login?`:                               {"logins=certificate", "allowAnonymous=true"},
-		"login (--set) lists file: set passwordFile":                              {"login=file"},
-		"lists jwt: set jwtSecretFile or jwtKeyFile or jwtKeysUrl":                {"login=jwt"},
-		"lists signature: set username and secretKey":                             {"login=signature"},
-		"certificate authentication requires TLS: set enableTlsServer":            {"login=certificate"},
-		"passwordFile (--set) is set, but login (--set) accepts":                  {"login=anonymous", "passwordFile=passwords"},
-		"is false: remove one of them":                                            {"login=file,anonymous", "passwordFile=passwords", "allowAnonymous=false"},
+		`unknown key "paswordFile"; did you mean passwordFile?`:        {"paswordFile=passwords"},
+		`unknown key "jwtKeysUrls"; did you mean jwtKeysUrl?`:          {"jwtKeysUrls=x"},
+		`unknown key "logins"; did you mean login?`:                    {"logins=certificate", "allowAnonymous=true"},
+		"login (--set) lists file: set passwordFile":                   {"login=file"},
+		"lists jwt: set jwtSecretFile or jwtKeyFile or jwtKeysUrl":     {"login=jwt"},
+		"lists signature: set username and secretKey":                  {"login=signature"},
+		"certificate authentication requires TLS: set enableTlsServer": {"login=certificate"},
+		"passwordFile (--set) is set, but login (--set) accepts":       {"login=anonymous", "passwordFile=passwords"},
+		"is false: remove one of them": {
+			"login=file,anonymous", "passwordFile=passwords", "allowAnonymous=false",
+		},
 		`login="file,plugin": "plugin": want a comma-separated list of file, jwt`: {"login=file,plugin"},
 		`"file": want a comma-separated list of file, jwt`:                        {"login=file,file"},
-		"${username} is the token itself":                                         {"jwtSecretFile=secret", "jwtIn=username", "jwtClaims=sub=${username}"},
-		`"device=${x}": want comma-separated name=value`:                          {"jwtSecretFile=secret", "jwtClaims=device=${x}"},
-		`httpLoginUrl="ftp://h/?********": want http://host/path`:                 {"httpLoginUrl=ftp://h/?key=s3cret"},
-		"Microsoft Entra ID signs tokens for all its customers":                   {"jwtKeysUrl=https://login.microsoftonline.com/t1/discovery/v2.0/keys", "jwtClaims=iss=x"},
-		"add the line jwtClaims=aud=${clientid},aud=YOUR-AUDIENCE,iss=":           {"jwtKeysUrl=https://www.googleapis.com/oauth2/v3/certs", "jwtClaims=aud=${clientid}"},
-		"Google (and Firebase) signs":                                             {"jwtKeysUrl=https://www.googleapis.com/service_accounts/v1/jwk/securetoken@system.gserviceaccount.com"},
-		"set httpVhostUrl to RabbitMQ's vhost_path, or to off":                    {"httpPreset=rabbitmq", "httpLoginUrl=http://h/login"},
-		"httpResourceUrl (--set) requires httpPreset=rabbitmq":                    {"httpAclUrl=http://h/x", "httpResourceUrl=http://h/y"},
-		"only applies to clients that httpLoginUrl authenticates":                 {"httpSuperuserUrl=http://h/x"},
-		"did you mean httpPreset?":                                                {"httpPresets=emqx4"},
-		"did you mean bindClientId?":                                              {"bindClientIds=equal"},
-		"set proxyProtocolTrustedIPs to the load balancers":                       {"login=certificate", "proxyProtocolCertificates=true"},
-		`httpLoginUrl="********"`:                                                 {"httpLoginUrl=http://u:s3cret@h/x"},
-		`jwtKeysUrl="********"`:                                                   {"jwtKeysUrl=http://u:s3cret?x@h/x"},
-		"--set secretKey********: want key=value":                                 {"secretKey:s3cret"},
-		"--set ********: want key=value":                                          {"s3cret"},
+		"${username} is the token itself": {
+			"jwtSecretFile=secret", "jwtIn=username", "jwtClaims=sub=${username}",
+		},
+		`"device=${x}": want comma-separated name=value`:          {"jwtSecretFile=secret", "jwtClaims=device=${x}"},
+		`httpLoginUrl="ftp://h/?********": want http://host/path`: {"httpLoginUrl=ftp://h/?key=s3cret"},
+		"Microsoft Entra ID signs tokens for all its customers": {
+			"jwtKeysUrl=https://login.microsoftonline.com/t1/discovery/v2.0/keys", "jwtClaims=iss=x",
+		},
+		"add the line jwtClaims=aud=${clientid},aud=YOUR-AUDIENCE,iss=": {
+			"jwtKeysUrl=https://www.googleapis.com/oauth2/v3/certs", "jwtClaims=aud=${clientid}",
+		},
+		"Google (and Firebase) signs": {
+			"jwtKeysUrl=https://www.googleapis.com/service_accounts/v1/jwk/securetoken@system.gserviceaccount.com",
+		},
+		"set httpVhostUrl to RabbitMQ's vhost_path, or to off":    {"httpPreset=rabbitmq", "httpLoginUrl=http://h/login"},
+		"httpResourceUrl (--set) requires httpPreset=rabbitmq":    {"httpAclUrl=http://h/x", "httpResourceUrl=http://h/y"},
+		"only applies to clients that httpLoginUrl authenticates": {"httpSuperuserUrl=http://h/x"},
+		"did you mean httpPreset?":                                {"httpPresets=emqx4"},
+		"did you mean bindClientId?":                              {"bindClientIds=equal"},
+		"set proxyProtocolTrustedIPs to the load balancers":       {"login=certificate", "proxyProtocolCertificates=true"},
+		`httpLoginUrl="********"`:                                 {"httpLoginUrl=http://u:s3cret@h/x"},
+		`jwtKeysUrl="********"`:                                   {"jwtKeysUrl=http://u:s3cret?x@h/x"},
+		"--set secretKey********: want key=value":                 {"secretKey:s3cret"},
+		"--set ********: want key=value":                          {"s3cret"},
 	} {
 		_, r, err := Load(Options{ConfDir: conf, Set: set})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
@@ -83,12 +94,14 @@ func TestAuthWarnings(t *testing.T) {
 		"can read passwords":                           {"httpLoginUrl=http://login.example/x"},
 		"substitute their own keys":                    {"jwtKeysUrl=http://login.example/x"},
 		"does not check aud and iss":                   {"jwtKeysUrl=https://id.example/keys"},
-		"jwtClaims=aud=mqtt,iss=YOUR-ISSUER-URL":       {"jwtKeysUrl=https://login.microsoftonline.com/common/discovery/keys", "jwtClaims=aud=mqtt"},
-		"replace it with httpPreset=go-auth":           {"httpAclUrl=https://h/", `httpAclBody={"topic":"${topic}","acc":${access}}`},
-		"httpLoginAnswer (--set) has no effect":        {"httpLoginUrl=https://h/", "httpPreset=emqx5", "httpLoginAnswer=status"},
-		"header 1 has an unsupported placeholder":      {"httpLoginUrl=https://h/", "httpLoginHeaders=Zone: ${zone}"},
-		`unknown key "********"`:                       {"czNjcmV0IHZhbHVl=="},
-		`unknown key "plugin"`:                         {"plugin=x"},
+		"jwtClaims=aud=mqtt,iss=YOUR-ISSUER-URL": {
+			"jwtKeysUrl=https://login.microsoftonline.com/common/discovery/keys", "jwtClaims=aud=mqtt",
+		},
+		"replace it with httpPreset=go-auth":      {"httpAclUrl=https://h/", `httpAclBody={"topic":"${topic}","acc":${access}}`},
+		"httpLoginAnswer (--set) has no effect":   {"httpLoginUrl=https://h/", "httpPreset=emqx5", "httpLoginAnswer=status"},
+		"header 1 has an unsupported placeholder": {"httpLoginUrl=https://h/", "httpLoginHeaders=Zone: ${zone}"},
+		`unknown key "********"`:                  {"czNjcmV0IHZhbHVl=="},
+		`unknown key "plugin"`:                    {"plugin=x"},
 	} {
 		_, r := mustLoad(t, Options{ConfDir: conf, Set: set})
 		if !slices.ContainsFunc(r.Warnings, func(w string) bool { return strings.Contains(w, want) }) {
@@ -100,14 +113,19 @@ func TestAuthWarnings(t *testing.T) {
 // Headers and URL queries may contain secrets, so the report masks them.
 func TestSecretsAreHidden(t *testing.T) {
 	var out strings.Builder
-	_, r := mustLoad(t, Options{Set: []string{"httpLoginUrl=http://h/x?key=s3cret", "httpLoginHeaders=Authorization: s3cret", "otlpEndpoint=http://h?key=s3cret"}})
-	if err := r.Write(&out); err != nil || strings.Contains(out.String(), "s3cret") || !strings.Contains(out.String(), "= http://h/x?********") {
+	_, r := mustLoad(t, Options{
+		Set: []string{"httpLoginUrl=http://h/x?key=s3cret", "httpLoginHeaders=Authorization: s3cret", "otlpEndpoint=http://h?key=s3cret"},
+	})
+	if err := r.Write(&out); err != nil || strings.Contains(out.String(), "s3cret") || !strings.Contains(out.String(),
+		"= http://h/x?********") {
 		t.Errorf("%v\n%s", err, &out)
 	}
 }
 
 func TestRabbitMQPathsAreDerived(t *testing.T) {
-	c, r := mustLoad(t, Options{Set: []string{"httpPreset=rabbitmq", "httpLoginUrl=https://h/auth/user?k=1", "httpAclUrl=https://h/auth/topic"}})
+	c, r := mustLoad(t, Options{
+		Set: []string{"httpPreset=rabbitmq", "httpLoginUrl=https://h/auth/user?k=1", "httpAclUrl=https://h/auth/topic"},
+	})
 	if c.HTTP.VhostURL != "https://h/auth/vhost?k=1" || c.HTTP.ResourceURL != "https://h/auth/resource" || len(r.Warnings) != 0 {
 		t.Errorf("%+v, %q", c.HTTP, r.Warnings)
 	}
@@ -121,11 +139,18 @@ func TestReview(t *testing.T) {
 	}{
 		{nil, "mqttPort 1883 is reachable from this machine only, without authentication", ""},
 		{[]string{"allowedOrigins=*"}, "by any web page", "allowedOrigins"},
-		{[]string{"bindAddress=*", "allowAnonymous=true"}, "mqttWsPort 8888 is reachable from the network (all interfaces), without authentication", "set passwordFile"},
+		{
+			[]string{"bindAddress=*", "allowAnonymous=true"},
+			"mqttWsPort 8888 is reachable from the network (all interfaces), without authentication", "set passwordFile",
+		},
 		{[]string{"passwordFile=passwords"}, "with authentication by file, without TLS", "mqttPort=off"},
 		{[]string{"passwordFile=passwords"}, "every client may publish to and read every topic", "set aclFile"},
 		{[]string{"passwordFile=passwords", "aclFile=acl"}, "a user can take another user's client ID", "bindClientId=equal"},
-		{[]string{"passwordFile=passwords", "consolePort=9091"}, "consolePort 9091 is reachable from this machine only, without", "set consolePassword"},
+		{
+			[]string{"passwordFile=passwords", "consolePort=9091"},
+			"consolePort 9091 is reachable from this machine only, without",
+			"set consolePassword",
+		},
 		{[]string{"consolePassword=long enough"}, "consolePort 9091 is reachable from the network", "TLS"},
 		{[]string{"forwardedForTrustedIPs=0.0.0.0/0"}, "trusts every address", "only your load balancers"},
 		{[]string{"NAMESRV_ADDR=h:9876"}, "RocketMQ is used without credentials", "rocketmqAccessKey"},

@@ -34,7 +34,8 @@ func (l *loader) completeP2P() {
 func (l *loader) checkEventTopic() {
 	c := l.config
 	if c.Topics.ClientEvents != "" && c.Topics.ClientEvents == c.RocketMQ.DefaultTopic {
-		l.fail("%s and %s are both %s: client events and client messages need separate topics", l.withSource("clientEventTopic"), l.withSource("defaultTopic"), c.RocketMQ.DefaultTopic)
+		l.fail("%s and %s are both %s: client events and client messages need separate topics",
+			l.withSource("clientEventTopic"), l.withSource("defaultTopic"), c.RocketMQ.DefaultTopic)
 	}
 }
 
@@ -52,7 +53,10 @@ func (l *loader) completeOrigins() {
 func (l *loader) completePorts() {
 	c := l.config
 	if !c.TLS.Enabled {
-		for _, k := range []string{"mqttTlsPort", "mqttWssPort", "mqttTlsLogin", "mqttWssLogin", "mqttTlsBindAddress", "mqttWssBindAddress", "needClientAuth", "sslServerCertFile", "sslServerKeyFile", "sslCaCertFile", "sslCrlFile"} {
+		for _, k := range []string{
+			"mqttTlsPort", "mqttWssPort", "mqttTlsLogin", "mqttWssLogin", "mqttTlsBindAddress", "mqttWssBindAddress",
+			"needClientAuth", "sslServerCertFile", "sslServerKeyFile", "sslCaCertFile", "sslCrlFile",
+		} {
 			if l.isSet(k) {
 				l.warn("%s has no effect because enableTlsSever is false", l.withSource(k))
 			}
@@ -91,7 +95,8 @@ func (l *loader) completePorts() {
 // key needs it.
 func (l *loader) completeTLS(confDir string) {
 	c := l.config
-	c.TLS.CertFile, c.TLS.KeyFile, c.TLS.ClientCAFile = resolve(confDir, c.TLS.CertFile), resolve(confDir, c.TLS.KeyFile), resolve(confDir, c.TLS.ClientCAFile)
+	c.TLS.CertFile, c.TLS.KeyFile, c.TLS.ClientCAFile = resolve(confDir, c.TLS.CertFile), resolve(confDir,
+		c.TLS.KeyFile), resolve(confDir, c.TLS.ClientCAFile)
 	c.TLS.CRLFile = resolve(confDir, c.TLS.CRLFile)
 	if !c.TLS.Enabled {
 		return
@@ -108,12 +113,15 @@ func (l *loader) completeTLS(confDir string) {
 func (l *loader) checkSizes() {
 	c := l.config
 	if c.Connections.LowWater >= c.Connections.HighWater {
-		l.fail("%s=%d must be less than %s=%d", l.withSource("lowWater"), c.Connections.LowWater, l.withSource("highWater"), c.Connections.HighWater)
+		l.fail("%s=%d must be less than %s=%d", l.withSource("lowWater"), c.Connections.LowWater, l.withSource("highWater"),
+			c.Connections.HighWater)
 	}
 	if int64(c.Connections.MaxPacket) > c.Store.SegmentSize/2 {
-		l.fail("%s=%d must be at most half of %s=%d", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket, l.withSource("segmentSize"), c.Store.SegmentSize)
+		l.fail("%s=%d must be at most half of %s=%d", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket,
+			l.withSource("segmentSize"), c.Store.SegmentSize)
 	}
 	if c.Store.RetentionBytes > 0 && c.Store.RetentionBytes < 2*c.Store.SegmentSize {
-		l.fail("%s=%d must be 0 or at least twice %s=%d, because the log is deleted one segment at a time", l.withSource("retentionBytes"), c.Store.RetentionBytes, l.withSource("segmentSize"), c.Store.SegmentSize)
+		l.fail("%s=%d must be 0 or at least twice %s=%d, because the log is deleted one segment at a time",
+			l.withSource("retentionBytes"), c.Store.RetentionBytes, l.withSource("segmentSize"), c.Store.SegmentSize)
 	}
 }

@@ -8,13 +8,19 @@ import (
 func consoleKeys() []Key {
 	return []Key{
 		key(ConnectConf, "consolePort", "9091", ports(), func(c *Config) *Port { return &c.Console.Port },
-			"Port of the web console and the HTTP API; see docs/console.md. If the port is in use, the node logs a warning and runs without a console. If clients must authenticate or aclFile is set, the default is off unless consoleUsers or consolePassword is set."),
+			"Port of the web console and the HTTP API; see docs/console.md. "+
+				"If the port is in use, the node logs a warning and runs without a console. "+
+				"If clients must authenticate or aclFile is set, the default is off unless consoleUsers or consolePassword is set."),
 		key(ConnectConf, "consoleAddress", "", hosts(), func(c *Config) *[]string { return &c.Console.Address },
-			"Addresses that consolePort listens on. Access from other machines requires consoleUsers or consolePassword. Default: all interfaces if one of them is set, otherwise localhost without authentication."),
+			"Addresses that consolePort listens on. Access from other machines requires consoleUsers or consolePassword. "+
+				"Default: all interfaces if one of them is set, otherwise localhost without authentication."),
 		key(ConnectConf, "consoleUsers", "", files(), func(c *Config) *string { return &c.Console.UsersFile },
-			"File that lists the users of the console and the API, one name:hash:role per line. Edit it with rocketmqtt passwd --role operator FILE USER. The roles are viewer, operator and publisher. Changes take effect within a second. A relative path starts at the conf directory."),
+			"File that lists the users of the console and the API, one name:hash:role per line. "+
+				"Edit it with rocketmqtt passwd --role operator FILE USER. The roles are viewer, operator and publisher. "+
+				"Changes take effect within a second. A relative path starts at the conf directory."),
 		key(ConnectConf, "consolePassword", "", texts(), func(c *Config) *string { return &c.Console.Password },
-			"Password of the console user admin, which has the operator role. Use it instead of consoleUsers where a file is inconvenient, such as in a container.", keepSpaces, secret),
+			"Password of the console user admin, which has the operator role. "+
+				"Use it instead of consoleUsers where a file is inconvenient, such as in a container.", keepSpaces, secret),
 	}
 }
 
@@ -36,7 +42,8 @@ func (l *loader) completeConsole(confDir string) {
 		other := l.keyUsingPort(c.Console.Port)
 		switch {
 		case !login && (c.HasAuthMethod() || c.ACL.File != ""):
-			c.Console.Port, l.reasons["consolePort"] = Off, "default: clients are restricted, and neither consoleUsers nor consolePassword is set"
+			c.Console.Port, l.reasons["consolePort"] = Off,
+				"default: clients are restricted, and neither consoleUsers nor consolePassword is set"
 		case other != "":
 			c.Console.Port, l.reasons["consolePort"] = Off, "default: "+other+" uses the port"
 		}
@@ -45,7 +52,8 @@ func (l *loader) completeConsole(confDir string) {
 		return
 	}
 	if !login && !onLoopback(c.Console.Address) {
-		l.fail("%s=%s exposes the console to other machines without authentication: set consoleUsers or consolePassword", l.withSource("consoleAddress"), strings.Join(c.Console.Address, ","))
+		l.fail("%s=%s exposes the console to other machines without authentication: set consoleUsers or consolePassword",
+			l.withSource("consoleAddress"), strings.Join(c.Console.Address, ","))
 	}
 	if other := l.keyUsingPort(c.Console.Port); other != "" {
 		l.fail("%s and %s are both %s", l.withSource(other), l.withSource("consolePort"), c.Console.Port)
@@ -62,7 +70,13 @@ func (l *loader) keyUsingPort(port Port) string {
 	for _, p := range []struct {
 		key  string
 		port Port
-	}{{"mqttPort", c.Listeners.TCP.Port}, {"mqttTlsPort", c.Listeners.TLS.Port}, {"mqttWsPort", c.Listeners.WS.Port}, {"mqttWssPort", c.Listeners.WSS.Port}, {"exporterPort", c.Metrics.Port}} {
+	}{
+		{"mqttPort", c.Listeners.TCP.Port},
+		{"mqttTlsPort", c.Listeners.TLS.Port},
+		{"mqttWsPort", c.Listeners.WS.Port},
+		{"mqttWssPort", c.Listeners.WSS.Port},
+		{"exporterPort", c.Metrics.Port},
+	} {
 		if p.port == port && port > 0 {
 			return p.key
 		}

@@ -83,7 +83,8 @@ func findMisnamed(entries []os.DirEntry, name string) string {
 func lostBackslashes(path string, b []byte) (warnings []string) {
 	for _, l := range logicalLines(b) {
 		if m := droppedBackslash.FindSubmatch(l.text); m != nil {
-			warnings = append(warnings, fmt.Sprintf("%s:%d: the backslash before %q is dropped: double it to keep it", path, l.number, m[1]))
+			warnings = append(warnings, fmt.Sprintf("%s:%d: the backslash before %q is dropped: double it to keep it",
+				path, l.number, m[1]))
 		}
 	}
 	return warnings

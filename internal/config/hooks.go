@@ -17,16 +17,21 @@ func hookKeys() []Key {
 	const (
 		headersDoc = "Additional request headers, such as Authorization: Bearer a-secret. They may contain placeholders."
 		answerDoc  = "How the response is interpreted if httpPreset is unset or go-auth. json: the body decides. " +
-			"status: 2xx allows the request, unless the body denies it or says ignore. text: only the body ok allows it. Default: json, or the preset's rules."
+			"status: 2xx allows the request, unless the body denies it or says ignore. text: only the body ok allows it. " +
+			"Default: json, or the preset's rules."
 		bodyDoc = "Request body with placeholders, either JSON or a form such as user=${username}. off sends a GET request without a body. "
 	)
 	return []Key{
 		key(ServiceConf, "httpPreset", "", oneOf(hook.Presets()...), func(c *Config) *string { return &c.HTTP.Preset },
-			"The broker that your authentication and ACL servers were written for. It selects the request and response formats; see docs/hooks.md."),
-		key(ServiceConf, "httpMethod", "", oneOf(http.MethodPost, http.MethodGet, http.MethodPut), func(c *Config) *string { return &c.HTTP.Method },
-			"HTTP method of the requests. With GET, the body's fields are sent as query parameters. Default: POST, or GET if the body is off."),
+			"The broker that your authentication and ACL servers were written for. "+
+				"It selects the request and response formats; see docs/hooks.md."),
+		key(ServiceConf, "httpMethod", "", oneOf(http.MethodPost, http.MethodGet, http.MethodPut),
+			func(c *Config) *string { return &c.HTTP.Method },
+			"HTTP method of the requests. With GET, the body's fields are sent as query parameters. "+
+				"Default: POST, or GET if the body is off."),
 		key(ServiceConf, "httpMaxConnections", "256", ints(2, 10_000), func(c *Config) *int { return &c.HTTP.MaxConnections },
-			"Maximum number of concurrent requests to each of the two servers. A single user, or a single address before authentication, can use at most half of them."),
+			"Maximum number of concurrent requests to each of the two servers. "+
+				"A single user, or a single address before authentication, can use at most half of them."),
 
 		key(ServiceConf, "httpLoginUrl", "", urls(), func(c *Config) *string { return &c.HTTP.Login.URL },
 			"URL of the server that authenticates clients. The query may contain placeholders such as ${username}.", secretQuery),
@@ -39,16 +44,19 @@ func hookKeys() []Key {
 		key(ServiceConf, "httpLoginCache", "0", lifetimes, func(c *Config) *time.Duration { return &c.HTTP.Login.Cache },
 			"How long a successful authentication is cached for identical requests. 0 disables the cache."),
 		key(ServiceConf, "httpLoginRecheck", "0", lifetimes, func(c *Config) *time.Duration { return &c.HTTP.Recheck },
-			"How often connected clients are reauthenticated, so that deleted users are disconnected. This keeps their passwords in memory. 0 means never."),
+			"How often connected clients are reauthenticated, so that deleted users are disconnected. "+
+				"This keeps their passwords in memory. 0 means never."),
 		key(ServiceConf, "httpSuperuserUrl", "", urls(), func(c *Config) *string { return &c.HTTP.SuperuserURL },
-			"URL of a server that is asked, after httpLoginUrl, whether the client may use every topic. This works as in EMQX 4, NanoMQ and mosquitto-go-auth.", secretQuery),
+			"URL of a server that is asked, after httpLoginUrl, whether the client may use every topic. "+
+				"This works as in EMQX 4, NanoMQ and mosquitto-go-auth.", secretQuery),
 		key(ServiceConf, "httpSuperuserBody", "", bodies(), func(c *Config) **string { return &c.HTTP.SuperuserBody },
 			bodyDoc+"Default: the preset's body, or JSON with clientid and username.", secret),
 		key(ServiceConf, "httpVhostUrl", "", urlsOrOff(), func(c *Config) *string { return &c.HTTP.VhostURL },
 			"RabbitMQ's vhost_path, for httpPreset=rabbitmq. Default: httpLoginUrl with /vhost in place of /user.", secretQuery),
 
 		key(ServiceConf, "httpAclUrl", "", urls(), func(c *Config) *string { return &c.HTTP.ACL.URL },
-			"URL of the server that decides what clients may publish and read. If aclFile is also set, both must allow a request. The query may contain placeholders such as ${topic}.", secretQuery),
+			"URL of the server that decides what clients may publish and read. "+
+				"If aclFile is also set, both must allow a request. The query may contain placeholders such as ${topic}.", secretQuery),
 		key(ServiceConf, "httpAclBody", "", bodies(), func(c *Config) **string { return &c.HTTP.ACL.Body },
 			bodyDoc+"Default: the preset's body, or JSON with clientid, username, action and topic.", secret),
 		key(ServiceConf, "httpAclHeaders", "", headers, func(c *Config) *[]string { return &c.HTTP.ACL.Headers }, headersDoc, secret),
@@ -56,7 +64,8 @@ func hookKeys() []Key {
 		key(ServiceConf, "httpAclTimeout", "5s", timeouts, func(c *Config) *time.Duration { return &c.HTTP.ACL.Timeout },
 			"Timeout of an ACL request. After a timeout the publish or subscription is rejected."),
 		key(ServiceConf, "httpAclCache", "1m", lifetimes, func(c *Config) *time.Duration { return &c.HTTP.ACL.Cache },
-			"How long a decision is cached. When it expires the server is asked again, including about the subscriptions of connected clients. "+
+			"How long a decision is cached. When it expires the server is asked again, "+
+				"including about the subscriptions of connected clients. "+
 				"With 0, every publish is checked, and subscriptions are checked only at SUBSCRIBE and CONNECT."),
 		key(ServiceConf, "httpResourceUrl", "", urlsOrOff(), func(c *Config) *string { return &c.HTTP.ResourceURL },
 			"RabbitMQ's resource_path, for httpPreset=rabbitmq. Default: httpAclUrl with /resource in place of /topic.", secretQuery),
@@ -159,7 +168,8 @@ func (l *loader) checkACLHook() {
 func (l *loader) warnUnknownPlaceholders(key string, headers []string, isLogin bool) {
 	for i, h := range headers {
 		if hook.HasUnknownPlaceholder(h, isLogin) {
-			l.warn("%s: header %d has an unsupported placeholder, which is sent unchanged; see docs/hooks.md for the supported ones", l.withSource(key), i+1)
+			l.warn("%s: header %d has an unsupported placeholder, which is sent unchanged; see docs/hooks.md for the supported ones",
+				l.withSource(key), i+1)
 		}
 	}
 }

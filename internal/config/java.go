@@ -47,19 +47,29 @@ func (l *loader) isJavaConf() bool {
 func (l *loader) reportGeneralDifferences() {
 	c := l.config
 	if onLoopback(c.Listeners.BindAddress) {
-		l.addDifference("clients can connect only from this machine (%s=%s); the Java proxy accepts them from anywhere", l.withSource("bindAddress"), strings.Join(c.Listeners.BindAddress, ","))
+		l.addDifference("clients can connect only from this machine (%s=%s); the Java proxy accepts them from anywhere",
+			l.withSource("bindAddress"), strings.Join(c.Listeners.BindAddress, ","))
 	}
 	if c.Metrics.Enabled && onLoopback(c.Metrics.Address) {
-		l.addDifference("metrics and health checks are reachable only from this machine (%s=%s); the Java proxy serves them on all interfaces", l.withSource("exporterAddress"), strings.Join(c.Metrics.Address, ","))
+		l.addDifference(
+			"metrics and health checks are reachable only from this machine (%s=%s); the Java proxy serves them on all interfaces",
+			l.withSource("exporterAddress"), strings.Join(c.Metrics.Address, ","))
 	}
 	if c.Store.Type == StoreRocketMQ {
-		l.addDifference("startup waits until RocketMQ is available; topics are created automatically, filters need not be registered, and brokers need neither enableLmq nor enableMultiDispatch")
+		l.addDifference(
+			"startup waits until RocketMQ is available; topics are created automatically, filters need not be registered, " +
+				"and brokers need neither enableLmq nor enableMultiDispatch")
 	}
 	l.addDifference("port 7001 is not opened, because nodes communicate only through RocketMQ")
 	if c.Meta.Enabled {
-		l.addDifference("no meta process is started: the broker itself stores retained messages and wills, and does not import those of a Java meta service")
+		l.addDifference(
+			"no meta process is started: the broker itself stores retained messages and wills, " +
+				"and does not import those of a Java meta service")
 	} else {
-		l.addDifference("no meta process is started, and %s is false: retained messages and wills are rejected", l.withSource("enableMetaModule"))
+		l.addDifference("no meta process is started, and %s is false: retained messages and wills are rejected",
+			l.withSource("enableMetaModule"))
 	}
-	l.addDifference("the conf files are read at startup, and SIGHUP reloads certificates and logLevel; the Java proxy checks them for changes every 3 s")
+	l.addDifference(
+		"the conf files are read at startup, and SIGHUP reloads certificates and logLevel; " +
+			"the Java proxy checks them for changes every 3 s")
 }

@@ -145,18 +145,22 @@ func TestJavaFilesAreAccepted(t *testing.T) {
 		}
 		fmt.Fprintf(files[j.file], "%s=%s\n", j.name, value)
 	}
-	conf := confDir(t, ConnectConf, files[ConnectConf].String(), ServiceConf, files[ServiceConf].String(), MetaConf, files[MetaConf].String())
+	conf := confDir(t, ConnectConf, files[ConnectConf].String(), ServiceConf, files[ServiceConf].String(),
+		MetaConf, files[MetaConf].String())
 	c, r := mustLoad(t, Options{ConfDir: conf, Set: []string{"enableMetaModule=false"}})
 	for _, w := range r.Warnings {
 		if !strings.Contains(w, "enableTlsSever is false") {
 			t.Errorf("warning: %s", w)
 		}
 	}
-	if c.Connections.MaxPacket != 65536 || c.Metrics.Enabled || c.Meta.RetainFor.Hours() != 72 || c.Listeners.BindAddress[0] != allInterfaces {
+	if c.Connections.MaxPacket != 65536 || c.Metrics.Enabled || c.Meta.RetainFor.Hours() != 72 ||
+		c.Listeners.BindAddress[0] != allInterfaces {
 		t.Errorf("%+v", c)
 	}
 	for _, j := range javaTable() {
-		named := slices.ContainsFunc(r.Ignored, func(s string) bool { return strings.HasPrefix(s, j.name+" ("+filepath.Join(conf, j.file)) })
+		named := slices.ContainsFunc(r.Ignored, func(s string) bool {
+			return strings.HasPrefix(s, j.name+" ("+filepath.Join(conf, j.file))
+		})
 		if named != (j.ourDefault == isIgnored) {
 			t.Errorf("%s is reported as ignored: %v", j.name, named)
 		}
@@ -194,7 +198,8 @@ func TestJavaDifferences(t *testing.T) {
 	login := []string{"username=u", "secretKey=s", "exporterAddress=*", "enableMetaModule=false", "NAMESRV_ADDR=h:1"}
 	_, r = mustLoad(t, Options{ConfDir: conf, Set: login})
 	for text, want := range map[string]bool{
-		"bindAddress": false, "exporterAddress": false, "enableMetaModule (--set) is false: retained messages and wills are rejected": true, "startup waits until RocketMQ": true,
+		"bindAddress": false, "exporterAddress": false, "enableMetaModule (--set) is false: retained messages and wills are rejected": true,
+		"startup waits until RocketMQ": true,
 	} {
 		if reports(r, text) != want {
 			t.Errorf("report contains %q: %v, want %v; full report: %q", text, !want, want, r.JavaDifferences)

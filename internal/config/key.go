@@ -65,7 +65,10 @@ const hidden = "********"
 // Keys returns all keys in the order in which the conf files and the documentation list them.
 func Keys() []Key {
 	var all []Key
-	for _, group := range [][]Key{listenKeys(), listenerKeys(), exporterKeys(), consoleKeys(), connectionKeys(), clientKeys(), quotaKeys(), authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), eventKeys(), logKeys(), metaKeys(), javaKeys()} {
+	for _, group := range [][]Key{
+		listenKeys(), listenerKeys(), exporterKeys(), consoleKeys(), connectionKeys(), clientKeys(), quotaKeys(),
+		authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), eventKeys(), logKeys(), metaKeys(), javaKeys(),
+	} {
 		all = append(all, group...)
 	}
 	return all

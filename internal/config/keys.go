@@ -10,23 +10,35 @@ import (
 func listenKeys() []Key {
 	return []Key{
 		key(ConnectConf, "bindAddress", "", hosts(), func(c *Config) *[]string { return &c.Listeners.BindAddress },
-			"Addresses that the MQTT listeners bind to. Default: all interfaces if an authentication method is configured (like the Java proxy), otherwise localhost, which means 127.0.0.1 and ::1. To accept other machines without authentication, also set allowAnonymous=true."),
+			"Addresses that the MQTT listeners bind to. Default: all interfaces if an authentication method is configured "+
+				"(like the Java proxy), otherwise localhost, which means 127.0.0.1 and ::1. "+
+				"To accept other machines without authentication, also set allowAnonymous=true."),
 		key(ConnectConf, "mqttPort", "1883", ports(), func(c *Config) *Port { return &c.Listeners.TCP.Port },
 			"Port for MQTT over TCP.", java),
 		key(ConnectConf, "mqttWsPort", "8888", ports(), func(c *Config) *Port { return &c.Listeners.WS.Port },
 			"Port for MQTT over WebSocket, on any path, with the subprotocol mqtt. It does not accept TLS; use mqttWssPort for that.", java,
 			differs("does not accept TLS, which uses mqttWssPort; the Java proxy serves TLS on the same port")),
-		key(ConnectConf, "allowedOrigins", "localhost,127.0.0.1,::1", origins(), func(c *Config) *[]string { return &c.Listeners.AllowedOrigins },
-			"Origins of the web pages that may connect over WebSocket. Pages from the broker's own host and port are also allowed, unless the host name could be the result of DNS rebinding. Default: * if all clients must authenticate, otherwise only pages served by this machine, because any website could otherwise use a broker on its visitor's network."),
+		key(ConnectConf, "allowedOrigins", "localhost,127.0.0.1,::1", origins(),
+			func(c *Config) *[]string { return &c.Listeners.AllowedOrigins },
+			"Origins of the web pages that may connect over WebSocket. "+
+				"Pages from the broker's own host and port are also allowed, "+
+				"unless the host name could be the result of DNS rebinding. "+
+				"Default: * if all clients must authenticate, otherwise only pages served by this machine, "+
+				"because any website could otherwise use a broker on its visitor's network."),
 		key(ConnectConf, "proxyProtocolTrustedIPs", "", prefixes(), func(c *Config) *[]netip.Prefix { return &c.Listeners.Balancers },
-			"Load balancers that send the PROXY protocol, version 1 or 2 (HAProxy: send-proxy-v2). Each of their connections to an MQTT port must begin with a PROXY header, which supplies the client's address. A header from any other peer is rejected."),
+			"Load balancers that send the PROXY protocol, version 1 or 2 (HAProxy: send-proxy-v2). "+
+				"Each of their connections to an MQTT port must begin with a PROXY header, "+
+				"which supplies the client's address. A header from any other peer is rejected."),
 		key(ConnectConf, "proxyProtocolCertificates", "false", bools(), func(c *Config) *bool { return &c.Listeners.ProxyCertificates },
-			"Trust the client certificate that a load balancer has verified and reports in its PROXY header (HAProxy: send-proxy-v2-ssl-cn). "+
+			"Trust the client certificate that a load balancer has verified and reports in its PROXY header (HAProxy: "+
+				"send-proxy-v2-ssl-cn). "+
 				"The certificate's common name is then the user name for login=certificate."),
 		key(ConnectConf, "forwardedForTrustedIPs", "", prefixes(), func(c *Config) *[]netip.Prefix { return &c.Listeners.Forwarders },
-			"HTTP proxies whose X-Forwarded-For header is trusted as the client's address on the WebSocket ports and the console. The header is ignored if any other peer sends it."),
+			"HTTP proxies whose X-Forwarded-For header is trusted as the client's address on the WebSocket ports and the "+
+				"console. The header is ignored if any other peer sends it."),
 		key(ConnectConf, "enableTlsSever", "false", bools(), func(c *Config) *bool { return &c.TLS.Enabled },
-			"Enables the TLS listeners, mqttTlsPort and mqttWssPort. The misspelling comes from the Java proxy; enableTlsServer works too.", java, alias("enableTlsServer"),
+			"Enables the TLS listeners, mqttTlsPort and mqttWssPort. The misspelling comes from the Java proxy; enableTlsServer works too.",
+			java, alias("enableTlsServer"),
 			differs("enables TLS; the Java proxy's main branch cannot enable it from a conf file")),
 		key(ConnectConf, "mqttTlsPort", "8883", ports(), func(c *Config) *Port { return &c.Listeners.TLS.Port },
 			"Port for MQTT over TLS 1.2 or 1.3. Requires enableTlsServer=true.", java),
@@ -38,14 +50,19 @@ func listenKeys() []Key {
 			"Private key of the server certificate, in unencrypted PEM format.", java,
 			differs("must not be encrypted"), reloadable),
 		key(ConnectConf, "sslCaCertFile", "", files(), func(c *Config) *string { return &c.TLS.ClientCAFile },
-			"CAs that issue client certificates, in PEM format. If this is set, any certificate that a client presents is verified.", java, reloadable),
+			"CAs that issue client certificates, in PEM format. If this is set, any certificate that a client presents is verified.",
+			java, reloadable),
 		key(ConnectConf, "sslCrlFile", "", files(), func(c *Config) *string { return &c.TLS.CRLFile },
-			"Certificate revocation lists (CRLs) in PEM or DER format, signed by the CAs in sslCaCertFile. A client with a revoked certificate is refused, and a connected client is disconnected when its certificate is added to the file."),
+			"Certificate revocation lists (CRLs) in PEM or DER format, signed by the CAs in sslCaCertFile. "+
+				"A client with a revoked certificate is refused, and a connected client is disconnected when its certificate "+
+				"is added to the file."),
 		key(ConnectConf, "needClientAuth", "false", bools(), func(c *Config) *bool { return &c.TLS.RequireClientCert },
 			"Require TLS clients to present a certificate issued by a CA in sslCaCertFile.", java,
 			differs("takes effect; the Java proxy's main branch cannot read it from a conf file"), reloadable),
 		key(ConnectConf, "tlsRsaKeyExchange", "false", bools(), func(c *Config) *bool { return &c.TLS.RSAKeyExchange },
-			"Also offer cipher suites with RSA key exchange, for old modems that support nothing else. They lack forward secrecy, so anyone who obtains the private key can decrypt the recorded traffic of such clients. The certificate must have an RSA key."),
+			"Also offer cipher suites with RSA key exchange, for old modems that support nothing else. "+
+				"They lack forward secrecy, so anyone who obtains the private key can decrypt the recorded traffic of such "+
+				"clients. The certificate must have an RSA key."),
 	}
 }
 
@@ -55,83 +72,119 @@ func exporterKeys() []Key {
 			"HTTP port for Prometheus metrics (/metrics) and health checks (/healthz and /readyz). See docs/metrics.md.", java,
 			differs("serves metrics under different names, and only at /metrics (docs/metrics.md); /-/healthy works as in the Java proxy")),
 		key(ConnectConf, "exporterAddress", localhost, hosts(), func(c *Config) *[]string { return &c.Metrics.Address },
-			"Addresses that exporterPort listens on. It is independent of bindAddress because the port has no authentication. The Java proxy listens on all interfaces."),
+			"Addresses that exporterPort listens on. It is independent of bindAddress because the port has no "+
+				"authentication. The Java proxy listens on all interfaces."),
 		key(ConnectConf, "enablePrometheus", "true", bools(), func(c *Config) *bool { return &c.Metrics.Enabled },
-			"Enables exporterPort; false is equivalent to exporterPort=off. The Java proxy defaults to false, but ships with conf files that set it to true.", java, javaDefault("false")),
+			"Enables exporterPort; false is equivalent to exporterPort=off. "+
+				"The Java proxy defaults to false, but ships with conf files that set it to true.", java, javaDefault("false")),
 	}
 }
 
 func connectionKeys() []Key {
 	return []Key{
 		key(ConnectConf, "maxConn", "100000", ints(1, 10_000_000), func(c *Config) *int { return &c.Connections.Max },
-			"Maximum number of concurrent connections across all listeners. Further connections receive a CONNACK with an error code and are closed.", java,
+			"Maximum number of concurrent connections across all listeners. "+
+				"Further connections receive a CONNACK with an error code and are closed.", java,
 			differs("refuses excess connections with a CONNACK (0x89; 3 in MQTT 3); the Java proxy closes them without one")),
-		key(ConnectConf, "connectTimeout", "10s", durations(time.Second, 10*time.Minute, false), func(c *Config) *time.Duration { return &c.Connections.ConnectTimeout },
+		key(ConnectConf, "connectTimeout", "10s", durations(time.Second, 10*time.Minute, false),
+			func(c *Config) *time.Duration { return &c.Connections.ConnectTimeout },
 			"Total time allowed for the TLS handshake, the WebSocket handshake and the CONNECT packet."),
-		key(ConnectConf, "maxPacketSizeInByte", "1048576", sizeInts(1024, 1<<28-1), func(c *Config) *int { return &c.Connections.MaxPacket },
-			"Maximum size of a packet from a client, in bytes. A client that sends a larger packet is disconnected with 0x95. The Java proxy's default is 65536.", java, javaDefault("65536"),
-			differs("disconnects a client that sends a larger packet (0x95 in MQTT 5); the Java proxy leaves the connection open but stops responding")),
+		key(ConnectConf, "maxPacketSizeInByte", "1048576", sizeInts(1024, 1<<28-1),
+			func(c *Config) *int { return &c.Connections.MaxPacket },
+			"Maximum size of a packet from a client, in bytes. A client that sends a larger packet is disconnected with "+
+				"0x95. The Java proxy's default is 65536.", java, javaDefault("65536"),
+			differs("disconnects a client that sends a larger packet (0x95 in MQTT 5); "+
+				"the Java proxy leaves the connection open but stops responding")),
 		key(ConnectConf, "highWater", "262144", sizeInts(1024, 1<<30), func(c *Config) *int { return &c.Connections.HighWater },
 			"Size of a client's write buffer, in bytes, above which the broker stops sending it PUBLISH packets.", java,
-			differs("delays QoS 1 and 2 messages until the client has read more, and drops and counts QoS 0 messages; the Java proxy skips pushes")),
+			differs("delays QoS 1 and 2 messages until the client has read more, and drops and counts QoS 0 messages; "+
+				"the Java proxy skips pushes")),
 		key(ConnectConf, "lowWater", "16384", sizeInts(1, 1<<30), func(c *Config) *int { return &c.Connections.LowWater },
 			"Size of a client's write buffer, in bytes, at which the broker resumes sending it PUBLISH packets.", java),
-		key(ConnectConf, "stopTimeout", "6s", durations(time.Second, 10*time.Minute, false), func(c *Config) *time.Duration { return &c.Shutdown.Timeout },
+		key(ConnectConf, "stopTimeout", "6s", durations(time.Second, 10*time.Minute, false),
+			func(c *Config) *time.Duration { return &c.Shutdown.Timeout },
 			"Maximum time that a shutdown waits for clients and for RocketMQ. Docker kills the process after 10 s."),
 		key(ConnectConf, "drainTime", "0", durations(0, time.Hour, false), func(c *Config) *time.Duration { return &c.Shutdown.DrainTime },
-			"Period over which a node disconnects its clients at shutdown, so that they do not all reconnect to the other nodes at once. stopTimeout starts after it. 0 disconnects all clients at once."),
+			"Period over which a node disconnects its clients at shutdown, "+
+				"so that they do not all reconnect to the other nodes at once. stopTimeout starts after it. "+
+				"0 disconnects all clients at once."),
 		key(ConnectConf, "serverReference", "", texts(), func(c *Config) *string { return &c.Shutdown.ServerReference },
-			"Server that MQTT 5 clients are redirected to at shutdown, such as mqtt.example.com:1883. If this is set, they are disconnected with 0x9C and this Server Reference instead of 0x8B."),
+			"Server that MQTT 5 clients are redirected to at shutdown, such as mqtt.example.com:1883. "+
+				"If this is set, they are disconnected with 0x9C and this Server Reference instead of 0x8B."),
 	}
 }
 
 func clientKeys() []Key {
 	return []Key{
-		key(ConnectConf, "maxKeepAlive", "0", durations(0, math.MaxUint16*time.Second, false), func(c *Config) *time.Duration { return &c.Sessions.MaxKeepAlive },
+		key(ConnectConf, "maxKeepAlive", "0", durations(0, math.MaxUint16*time.Second, false),
+			func(c *Config) *time.Duration { return &c.Sessions.MaxKeepAlive },
 			"Maximum keep-alive interval. An MQTT 5 client that requests more is assigned this value. 0 means no limit."),
-		key(ConnectConf, "maxSessionExpiry", "7d", durations(time.Second, (math.MaxUint32-1)*time.Second, true), func(c *Config) *time.Duration { return &c.Sessions.MaxExpiry },
+		key(ConnectConf, "maxSessionExpiry", "7d", durations(time.Second, (math.MaxUint32-1)*time.Second, true),
+			func(c *Config) *time.Duration { return &c.Sessions.MaxExpiry },
 			"Maximum time that a session is kept after its client disconnects. It also applies to MQTT 3 sessions with clean=0."),
-		key(ConnectConf, "serverReceiveMaximum", "1024", ints(1, math.MaxUint16), func(c *Config) *int { return &c.Sessions.ReceiveMaximum },
+		key(ConnectConf, "serverReceiveMaximum", "1024", ints(1, math.MaxUint16),
+			func(c *Config) *int { return &c.Sessions.ReceiveMaximum },
 			"Maximum number of unacknowledged QoS 1 and 2 messages that a client may send.", java),
 		key(ConnectConf, "maxInflight", "1024", ints(1, math.MaxUint16), func(c *Config) *int { return &c.Sessions.MaxInflight },
-			"Maximum number of unacknowledged QoS 1 and 2 messages sent to a client. The client's Receive Maximum applies if it is lower. For QoS 2 messages to MQTT 3 clients, see maxInflightQoS2."),
+			"Maximum number of unacknowledged QoS 1 and 2 messages sent to a client. "+
+				"The client's Receive Maximum applies if it is lower. For QoS 2 messages to MQTT 3 clients, see maxInflightQoS2."),
 		key(ConnectConf, "maxInflightQoS2", "20", ints(1, math.MaxUint16), func(c *Config) *int { return &c.Sessions.MaxInflightQoS2 },
-			"Maximum number of QoS 2 messages in flight to an MQTT 3 client. Some old clients lose messages beyond 20. Raise it if your clients are newer and receive many QoS 2 messages."),
+			"Maximum number of QoS 2 messages in flight to an MQTT 3 client. Some old clients lose messages beyond 20. "+
+				"Raise it if your clients are newer and receive many QoS 2 messages."),
 		key(ConnectConf, "topicAliasMaximum", "32", ints(0, math.MaxUint16), func(c *Config) *int { return &c.Sessions.TopicAliases },
-			"Maximum number of topic aliases per MQTT 5 client, in each direction. 0 disables aliases, for clients that mishandle them.", java),
+			"Maximum number of topic aliases per MQTT 5 client, in each direction. 0 disables aliases, for clients that mishandle them.",
+			java),
 		key(ConnectConf, "maxSubscriptions", "10000", ints(1, 1_000_000), func(c *Config) *int { return &c.Sessions.MaxSubscriptions },
 			"Maximum number of topic filters per client. Further subscriptions are rejected with 0x97."),
 		key(ConnectConf, "allowControlCharacters", "false", bools(), func(c *Config) *bool { return &c.Topics.AllowControlCharacters },
-			"Allow clients to publish to topics that contain control characters. Some subscribers cannot handle them: Paho for Java loses its connection repeatedly. If false, such messages are rejected with 0x90, and MQTT 3 clients are disconnected."),
+			"Allow clients to publish to topics that contain control characters. "+
+				"Some subscribers cannot handle them: Paho for Java loses its connection repeatedly. "+
+				"If false, such messages are rejected with 0x90, and MQTT 3 clients are disconnected."),
 		key(ConnectConf, "maxSessions", "1000000", ints(1, 100_000_000), func(c *Config) *int { return &c.Sessions.MaxPersistent },
-			"Maximum total number of persistent sessions. A client that would create another one is refused with 0x97 (3 in MQTT 3). Existing sessions can still be resumed."),
+			"Maximum total number of persistent sessions. A client that would create another one is refused with 0x97 (3 in "+
+				"MQTT 3). Existing sessions can still be resumed."),
 	}
 }
 
 // quotaKeys returns the keys of the limits that protect clients from each other.
 func quotaKeys() []Key {
 	return []Key{
-		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.AddressConnectRate },
-			"Maximum new connections per second from one address, averaged over 100 s, so the default allows a burst of 100000. Further connections are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
+		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000),
+			func(c *Config) *int { return &c.Quotas.AddressConnectRate },
+			"Maximum new connections per second from one address, averaged over 100 s, "+
+				"so the default allows a burst of 100000. Further connections are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
 		key(ConnectConf, "maxConnPerAddress", "auto", quotas(), func(c *Config) *int { return &c.Quotas.AddressConnections },
-			"Maximum concurrent connections from one address, or from one /64 network for IPv6. Further connections are refused with 0x97 (3 in MQTT 3). auto means 90% of maxConn, but at least 90000. 0 means that only maxConn applies. "+
+			"Maximum concurrent connections from one address, or from one /64 network for IPv6. "+
+				"Further connections are refused with 0x97 (3 in MQTT 3). auto means 90% of maxConn, but at least 90000. "+
+				"0 means that only maxConn applies. "+
 				"Behind a load balancer, all clients share its address unless proxyProtocolTrustedIPs is set."),
 		key(ConnectConf, "maxConnectRatePerUser", "10000", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.UserConnectRate },
-			"Maximum new connections per second for one authenticated user, averaged over 100 s. Further connections are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
+			"Maximum new connections per second for one authenticated user, averaged over 100 s. "+
+				"Further connections are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
 		key(ConnectConf, "maxConnPerUser", "auto", quotas(), func(c *Config) *int { return &c.Quotas.UserConnections },
-			"Maximum concurrent connections for one user. 0 means that only maxConn applies. auto means 90% of maxConn, but at least 90000. If username is set, auto is the same as 0, because a whole fleet shares that user."),
+			"Maximum concurrent connections for one user. 0 means that only maxConn applies. "+
+				"auto means 90% of maxConn, but at least 90000. If username is set, auto is the same as 0, "+
+				"because a whole fleet shares that user."),
 		key(ConnectConf, "maxFailedLogins", "100", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FailedLogins },
-			"Consecutive authentication failures from one address after which it is throttled. Until an attempt succeeds, only ten attempts per second are checked, and the rest are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
+			"Consecutive authentication failures from one address after which it is throttled. "+
+				"Until an attempt succeeds, only ten attempts per second are checked, "+
+				"and the rest are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
 		key(ConnectConf, "flappingLimit", "0", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FlappingLimit },
-			"Number of connections per minute to one node above which a client ID is banned for flappingBanTime. 0 disables automatic bans."),
-		key(ConnectConf, "flappingBanTime", "5m", durations(time.Second, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.Quotas.FlappingBanTime },
+			"Number of connections per minute to one node above which a client ID is banned for flappingBanTime. "+
+				"0 disables automatic bans."),
+		key(ConnectConf, "flappingBanTime", "5m", durations(time.Second, 24*time.Hour, false),
+			func(c *Config) *time.Duration { return &c.Quotas.FlappingBanTime },
 			"How long an automatic ban lasts."),
 		key(ConnectConf, "maxQueuedMessages", "0", ints(0, 1_000_000_000), func(c *Config) *int { return &c.Quotas.QueuedMessages },
-			"Maximum number of QoS 1 and 2 messages queued for an offline session, like mosquitto's max_queued_messages. The oldest are delivered and the rest are dropped. Shared subscriptions are not limited. 0 means no limit."),
+			"Maximum number of QoS 1 and 2 messages queued for an offline session, like mosquitto's max_queued_messages. "+
+				"The oldest are delivered and the rest are dropped. Shared subscriptions are not limited. 0 means no limit."),
 		key(ConnectConf, "maxPendingConnects", "1024", ints(1, 1_000_000), func(c *Config) *int { return &c.Quotas.PendingConnects },
-			"Maximum number of CONNECT packets with a persistent session or a will that are processed concurrently. Up to 32 times as many can wait, for at most 5 s. The rest are refused with 0x89 (3 in MQTT 3) so that their clients retry."),
+			"Maximum number of CONNECT packets with a persistent session or a will that are processed concurrently. "+
+				"Up to 32 times as many can wait, for at most 5 s. The rest are refused with 0x89 (3 in MQTT 3) so that "+
+				"their clients retry."),
 		key(ConnectConf, "maxPublishRate", "1000000", ints(0, 100_000_000), func(c *Config) *int { return &c.Quotas.PublishRate },
-			"Maximum messages per second that one client may publish. A faster client is throttled: its messages wait in a 1 MB buffer, and then in its socket. 0 means no limit."),
+			"Maximum messages per second that one client may publish. A faster client is throttled: its messages wait in a 1 "+
+				"MB buffer, and then in its socket. 0 means no limit."),
 		key(ConnectConf, "maxPublishBytes", "1GB", sizes(0, 1<<40), func(c *Config) *int64 { return &c.Quotas.PublishBytes },
 			"Maximum bytes per second that one client may publish. A faster client is throttled as for maxPublishRate. 0 means no limit."),
 	}
@@ -142,22 +195,36 @@ func storeKeys() []Key {
 		key(ServiceConf, "store", "", oneOf(StoreEmbedded, StoreRocketMQ), func(c *Config) *string { return &c.Store.Type },
 			"Where messages are stored. Default: rocketmq if NAMESRV_ADDR is set, otherwise embedded."),
 		key(ServiceConf, "dataDir", "data", files(), func(c *Config) *string { return &c.Store.DataDir },
-			"Data directory, which is created if it is missing. --data-dir also sets it. A relative path starts at the working directory. Standalone, it holds the embedded store. On RocketMQ, it holds this node's copy of the sessions of all nodes, which is rebuilt if it is lost. Each node needs its own directory."),
+			"Data directory, which is created if it is missing. --data-dir also sets it. "+
+				"A relative path starts at the working directory. Standalone, it holds the embedded store. "+
+				"On RocketMQ, it holds this node's copy of the sessions of all nodes, which is rebuilt if it is lost. "+
+				"Each node needs its own directory."),
 		key(ServiceConf, "flushDiskType", "SYNC_FLUSH", flushTypes(), func(c *Config) *bool { return &c.Store.SyncFlush },
-			"With SYNC_FLUSH, a message is acknowledged once it would survive a power loss. With ASYNC_FLUSH, it is acknowledged once it would survive a crash of this process. On RocketMQ, the brokers' own flushDiskType applies instead."),
+			"With SYNC_FLUSH, a message is acknowledged once it would survive a power loss. "+
+				"With ASYNC_FLUSH, it is acknowledged once it would survive a crash of this process. "+
+				"On RocketMQ, the brokers' own flushDiskType applies instead."),
 		key(ServiceConf, "segmentSize", "64MB", sizes(1<<20, 1<<30), func(c *Config) *int64 { return &c.Store.SegmentSize },
-			"Size of one segment file of the embedded log. The log is deleted one segment at a time. On RocketMQ, this key, retentionTime, retentionBytes and diskReserve have no effect."),
-		key(ServiceConf, "retentionTime", "3d", durations(time.Minute, 3650*24*time.Hour, true), func(c *Config) *time.Duration { return &c.Store.RetentionTime },
-			"Age at which messages are deleted. Messages that are pending for a session are kept until they expire, the session ends or the disk is nearly full. On RocketMQ, the brokers' fileReservedTime applies instead."),
+			"Size of one segment file of the embedded log. The log is deleted one segment at a time. "+
+				"On RocketMQ, this key, retentionTime, retentionBytes and diskReserve have no effect."),
+		key(ServiceConf, "retentionTime", "3d", durations(time.Minute, 3650*24*time.Hour, true),
+			func(c *Config) *time.Duration { return &c.Store.RetentionTime },
+			"Age at which messages are deleted. Messages that are pending for a session are kept until they expire, "+
+				"the session ends or the disk is nearly full. On RocketMQ, the brokers' fileReservedTime applies instead."),
 		key(ServiceConf, "retentionBytes", "0", sizes(0, 1<<50), func(c *Config) *int64 { return &c.Store.RetentionBytes },
-			"Log size above which the oldest messages are deleted, starting with those that are not pending for any session. 0 means no limit."),
+			"Log size above which the oldest messages are deleted, starting with those that are not pending for any session. "+
+				"0 means no limit."),
 		key(ServiceConf, "diskReserve", "256MB", sizes(1<<20, 1<<50), func(c *Config) *int64 { return &c.Store.DiskReserve },
-			"Disk space to keep free. As free space approaches this value, the oldest messages that are not pending for any session are deleted. If that frees too little, publishes are rejected with 0x97 until space is available."),
+			"Disk space to keep free. As free space approaches this value, "+
+				"the oldest messages that are not pending for any session are deleted. "+
+				"If that frees too little, publishes are rejected with 0x97 until space is available."),
 		key(ServiceConf, "maxIndexBytes", "auto", sizesOrAuto(0, 1<<50), func(c *Config) *int64 { return &c.Store.MaxIndexBytes },
-			"Disk space in dataDir for the topic index, which lets a resumed session read only its own messages. At the limit, the oldest part of the index is dropped, "+
-				"and sessions scan that part of the log instead. auto means 1GB on RocketMQ; standalone, the index shrinks with the log. 0 disables the index."),
+			"Disk space in dataDir for the topic index, which lets a resumed session read only its own messages. "+
+				"At the limit, the oldest part of the index is dropped, "+
+				"and sessions scan that part of the log instead. auto means 1GB on RocketMQ; "+
+				"standalone, the index shrinks with the log. 0 disables the index."),
 		key(ServiceConf, "maxCatchUpBytes", "128MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.Store.MaxCatchUpBytes },
-			"Memory for payloads of 4KB or more that were read from the log and are waiting for slow clients. Sessions that receive the same message share one copy. "+
+			"Memory for payloads of 4KB or more that were read from the log and are waiting for slow clients. "+
+				"Sessions that receive the same message share one copy. "+
 				"At the limit, other sessions wait before they read more large messages."),
 	}
 }
@@ -165,9 +232,13 @@ func storeKeys() []Key {
 func eventKeys() []Key {
 	return []Key{
 		key(ServiceConf, "p2p", "", bools(), func(c *Config) *bool { return &c.Topics.P2P },
-			"Deliver messages published to FIRST-LEVEL/p2p/CLIENT-ID, and to topics below it, to that client without a subscription. On RocketMQ, this applies to the first-level topics in staticFirstTopics and ALL_FIRST_TOPICS, which must be the same on all nodes. Default: true on RocketMQ, otherwise false."),
+			"Deliver messages published to FIRST-LEVEL/p2p/CLIENT-ID, and to topics below it, "+
+				"to that client without a subscription. On RocketMQ, this applies to the first-level topics in "+
+				"staticFirstTopics and ALL_FIRST_TOPICS, which must be the same on all nodes. Default: true on RocketMQ, otherwise false."),
 		key(ServiceConf, "clientEventTopic", "off", topicNames(), func(c *Config) *string { return &c.Topics.ClientEvents },
-			"First-level topic, and RocketMQ topic, for the events that report when clients connect and disconnect, and why. Each event is published to this name followed by a slash and the client ID. Clients may subscribe to it but not publish to it. See docs/client-events.md."),
+			"First-level topic, and RocketMQ topic, for the events that report when clients connect and disconnect, and why. "+
+				"Each event is published to this name followed by a slash and the client ID. "+
+				"Clients may subscribe to it but not publish to it. See docs/client-events.md."),
 	}
 }
 
@@ -182,63 +253,99 @@ func rocketmqKeys() []Key {
 		key(ServiceConf, "rocketmqSecurityToken", "", texts(), func(c *Config) *string { return &c.RocketMQ.SecurityToken },
 			"Security token for RocketMQ's ACL, if the access key comes with one.", keepSpaces, secret),
 		key(ServiceConf, "rocketmqTls", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.TLS },
-			"Use TLS for connections to name servers and brokers. Their certificates must be valid for the hosts in NAMESRV_ADDR and in each broker's brokerIP1."),
+			"Use TLS for connections to name servers and brokers. Their certificates must be valid for the hosts in "+
+				"NAMESRV_ADDR and in each broker's brokerIP1."),
 		key(ServiceConf, "rocketmqCaCertFile", "", files(), func(c *Config) *string { return &c.RocketMQ.CAFile },
-			"CAs that issue the certificates of the name servers and brokers, in PEM format. A relative path starts at the conf directory. Default: the system's CAs."),
+			"CAs that issue the certificates of the name servers and brokers, in PEM format. "+
+				"A relative path starts at the conf directory. Default: the system's CAs."),
 		key(ServiceConf, "rocketmqCluster", "", texts(), func(c *Config) *string { return &c.RocketMQ.ClusterName },
-			"RocketMQ cluster to use (brokerClusterName) if the name servers know several. Default: all brokers are treated as one cluster.", keepSpaces),
+			"RocketMQ cluster to use (brokerClusterName) if the name servers know several. "+
+				"Default: all brokers are treated as one cluster.", keepSpaces),
 		key(ServiceConf, "replacedBrokers", "", replacements(), func(c *Config) *map[string]string { return &c.RocketMQ.ReplacedBrokers },
-			"RocketMQ brokers that were permanently removed, each paired with the broker that takes over its share of the sessions and retained messages, such as broker-b:broker-a. Use the same value on all nodes, and do not remove entries."),
+			"RocketMQ brokers that were permanently removed, each paired with the broker that takes over its share of the "+
+				"sessions and retained messages, such as broker-b:broker-a. Use the same value on all nodes, and do not remove entries."),
 		key(ServiceConf, "staticFirstTopics", "", firstTopics(), func(c *Config) *[]string { return &c.RocketMQ.StaticFirstTopics },
-			"First-level topics that the node consumes from startup, before it accepts clients. The list is optional, because other topics are consumed as soon as a client subscribes to them. The embedded store always covers every topic."),
+			"First-level topics that the node consumes from startup, before it accepts clients. "+
+				"The list is optional, because other topics are consumed as soon as a client subscribes to them. "+
+				"The embedded store always covers every topic."),
 		key(ServiceConf, "localAddress", "", texts(), func(c *Config) *string { return &c.Cluster.LocalAddress },
-			"Label of this node in logs and metrics. If it is an IP address, it is also used in message IDs. A node does not need an address, so all hosts can share the same conf files."),
-		key(ServiceConf, "systemTopicPrefix", systemPrefix, systemTopicPrefixes(), func(c *Config) *string { return &c.Cluster.SystemTopicPrefix },
-			"Prefix of the RocketMQ topics that hold sessions, retained messages and topic names. Nodes with the same prefix form one cluster. "+
+			"Label of this node in logs and metrics. If it is an IP address, it is also used in message IDs. "+
+				"A node does not need an address, so all hosts can share the same conf files."),
+		key(ServiceConf, "systemTopicPrefix", systemPrefix, systemTopicPrefixes(),
+			func(c *Config) *string { return &c.Cluster.SystemTopicPrefix },
+			"Prefix of the RocketMQ topics that hold sessions, retained messages and topic names. "+
+				"Nodes with the same prefix form one cluster. "+
 				"To run two installations on one RocketMQ, give each its own prefix, such as MQTT_SYS_STAGING_."),
 		key(ServiceConf, "defaultTopic", "MQTT_DEFAULT", topicNames(), func(c *Config) *string { return &c.RocketMQ.DefaultTopic },
-			"RocketMQ topic for messages whose first-level topic cannot have its own RocketMQ topic because the name is not valid in RocketMQ, maxFirstTopics is reached, or the topic cannot be created. With off, such messages and subscriptions are rejected."),
+			"RocketMQ topic for messages whose first-level topic cannot have its own RocketMQ topic because the name is not "+
+				"valid in RocketMQ, maxFirstTopics is reached, or the topic cannot be created. "+
+				"With off, such messages and subscriptions are rejected."),
 		key(ServiceConf, "maxFirstTopics", "256", ints(1, 100_000), func(c *Config) *int { return &c.RocketMQ.MaxFirstTopics },
 			"Maximum number of first-level topics that get their own RocketMQ topic. Any further ones use defaultTopic."),
 		key(ServiceConf, "topicQueueNums", "8", ints(1, 1024), func(c *Config) *int { return &c.RocketMQ.TopicQueues },
 			"Number of queues per broker in a newly created RocketMQ topic. Existing topics are never changed."),
-		key(ServiceConf, "queueFailover", "10s", durations(time.Second, 5*time.Minute, false), func(c *Config) *time.Duration { return &c.RocketMQ.QueueFailover },
-			"How long publishes wait for an unresponsive broker. After that, its topics move to another broker, and message order is not guaranteed across the move. If there is no other broker, the publishes are rejected."),
-		key(ServiceConf, "nodeHeartbeatInterval", "1s", durations(200*time.Millisecond, 10*time.Second, false), func(c *Config) *time.Duration { return &c.Cluster.HeartbeatInterval },
+		key(ServiceConf, "queueFailover", "10s", durations(time.Second, 5*time.Minute, false),
+			func(c *Config) *time.Duration { return &c.RocketMQ.QueueFailover },
+			"How long publishes wait for an unresponsive broker. After that, its topics move to another broker, "+
+				"and message order is not guaranteed across the move. If there is no other broker, the publishes are rejected."),
+		key(ServiceConf, "nodeHeartbeatInterval", "1s", durations(200*time.Millisecond, 10*time.Second, false),
+			func(c *Config) *time.Duration { return &c.Cluster.HeartbeatInterval },
 			"Interval at which a node writes a heartbeat to each queue of the session log. Use the same value on all nodes."),
-		key(ServiceConf, "nodeTimeout", "6s", durations(time.Second, 10*time.Minute, false), func(c *Config) *time.Duration { return &c.Cluster.NodeTimeout },
-			"Time without a heartbeat after which the other nodes declare a node dead, publish its clients' wills and take over its shared subscriptions. "+
+		key(ServiceConf, "nodeTimeout", "6s", durations(time.Second, 10*time.Minute, false),
+			func(c *Config) *time.Duration { return &c.Cluster.NodeTimeout },
+			"Time without a heartbeat after which the other nodes declare a node dead, "+
+				"publish its clients' wills and take over its shared subscriptions. "+
 				"It must be at least four times nodeHeartbeatInterval. Use the same value on all nodes."),
-		key(ServiceConf, "sessionHandoffTimeout", "1s", durations(100*time.Millisecond, time.Minute, false), func(c *Config) *time.Duration { return &c.Cluster.HandoffTimeout },
-			"How long a CONNECT waits for the session's previous node to hand it off. After that, the session is taken over by force, and QoS 1 messages may be redelivered."),
+		key(ServiceConf, "sessionHandoffTimeout", "1s", durations(100*time.Millisecond, time.Minute, false),
+			func(c *Config) *time.Duration { return &c.Cluster.HandoffTimeout },
+			"How long a CONNECT waits for the session's previous node to hand it off. "+
+				"After that, the session is taken over by force, and QoS 1 messages may be redelivered."),
 		key(ServiceConf, "finalizeUpgrade", "false", bools(), func(c *Config) *bool { return &c.Cluster.FinalizeUpgrade },
-			"Set to true once you are sure that no node will be rolled back to version 04ad1fd or earlier. Nodes then stop rewriting every session for those versions. "+
+			"Set to true once you are sure that no node will be rolled back to version 04ad1fd or earlier. "+
+				"Nodes then stop rewriting every session for those versions. "+
 				"It takes effect on all nodes once no such version is running. A new installation does not need it."),
 		key(ServiceConf, "requireSendOk", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.RequireSendOK },
-			"Decides what happens when a broker stores a message less durably than it is configured to (FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE). If true, the publish is rejected so that the client can retry. If false, it is acknowledged and counted in the metrics."),
+			"Decides what happens when a broker stores a message less durably than it is configured to (FLUSH_DISK_TIMEOUT, "+
+				"FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE). If true, the publish is rejected so that the client can retry. "+
+				"If false, it is acknowledged and counted in the metrics."),
 		key(ServiceConf, "maxPendingBytes", "64MB", sizes(8<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxPendingBytes },
 			"Memory for messages that RocketMQ has not acknowledged yet. At the limit, publishers wait."),
 		key(ServiceConf, "maxRecentBytes", "64MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxRecentBytes },
-			"Memory for caching the newest messages, so that clients that briefly fall behind do not cause them to be read from RocketMQ again."),
-		key(ServiceConf, "lmqDispatch", LMQAuto, oneOf(LMQAuto, LMQAlways, LMQNever), func(c *Config) *string { return &c.RocketMQ.LMQDispatch },
-			"Whether messages are also written to the LMQs that the clients of Java proxies read. Such messages are sent individually instead of in batches. auto does so while Java proxies use the same RocketMQ and for 3 days afterward, so that clients can move in either direction."),
+			"Memory for caching the newest messages, so that clients that briefly fall behind do not cause them to be read "+
+				"from RocketMQ again."),
+		key(ServiceConf, "lmqDispatch", LMQAuto, oneOf(LMQAuto, LMQAlways, LMQNever),
+			func(c *Config) *string { return &c.RocketMQ.LMQDispatch },
+			"Whether messages are also written to the LMQs that the clients of Java proxies read. "+
+				"Such messages are sent individually instead of in batches. "+
+				"auto does so while Java proxies use the same RocketMQ and for 3 days afterward, "+
+				"so that clients can move in either direction."),
 		key(ServiceConf, "clientRetryTopic", "off", topicNames(), func(c *Config) *string { return &c.RocketMQ.RetryTopic },
-			"RocketMQ topic in which Java proxies store the messages that their clients have not acknowledged. A client that moves here from a Java proxy receives those messages first. This broker never writes to the topic.", java),
+			"RocketMQ topic in which Java proxies store the messages that their clients have not acknowledged. "+
+				"A client that moves here from a Java proxy receives those messages first. This broker never writes to the topic.", java),
 		key(ServiceConf, "maxLmqQueues", "20000", ints(1, 10_000_000), func(c *Config) *int { return &c.RocketMQ.MaxLMQs },
-			"Maximum number of per-topic and per-client LMQs that this node writes to within 3 to 6 days. Each LMQ uses a file descriptor on a broker, so clients that invent topics could otherwise exhaust them. Beyond the limit, messages do not get their own LMQ."),
+			"Maximum number of per-topic and per-client LMQs that this node writes to within 3 to 6 days. "+
+				"Each LMQ uses a file descriptor on a broker, so clients that invent topics could otherwise exhaust them. "+
+				"Beyond the limit, messages do not get their own LMQ."),
 	}
 }
 
 func metaKeys() []Key {
 	return []Key{
 		key(ServiceConf, "enableMetaModule", "true", bools(), func(c *Config) *bool { return &c.Meta.Enabled },
-			"Enables retained messages and wills, and consumes the first-level topics that the name servers list in ALL_FIRST_TOPICS. If false, retained messages and wills are rejected and not stored, and the list is not read."),
+			"Enables retained messages and wills, and consumes the first-level topics that the name servers list in "+
+				"ALL_FIRST_TOPICS. If false, retained messages and wills are rejected and not stored, and the list is not read."),
 		key(ServiceConf, "willGrace", "10s", durations(0, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.Meta.WillGrace },
-			"Time that clients have to reconnect after their node stops before their wills are published. It starts at the shutdown if other nodes are running, and otherwise at the next startup. With 0, the wills are published immediately."),
-		key(ServiceConf, "retainMsgExpire", "never", milliseconds(time.Second, 3650*24*time.Hour, true), func(c *Config) *time.Duration { return &c.Meta.RetainFor },
-			"Maximum time that a retained message is kept. The Java proxy's default is 259200000 (3 days).", java, javaDefault("259200000")),
+			"Time that clients have to reconnect after their node stops before their wills are published. "+
+				"It starts at the shutdown if other nodes are running, and otherwise at the next startup. "+
+				"With 0, the wills are published immediately."),
+		key(ServiceConf, "retainMsgExpire", "never", milliseconds(time.Second, 3650*24*time.Hour, true),
+			func(c *Config) *time.Duration { return &c.Meta.RetainFor },
+			"Maximum time that a retained message is kept. The Java proxy's default is 259200000 (3 days).",
+			java, javaDefault("259200000")),
 		key(MetaConf, "maxRetainedTopicNum", "1000000", ints(1, 100_000_000), func(c *Config) *int { return &c.Meta.MaxRetained },
-			"Maximum number of retained messages per first-level topic. Messages to further topics are delivered but not retained. Use maxRetainedBytes to limit the total size.", java, javaDefault("10000"),
+			"Maximum number of retained messages per first-level topic. "+
+				"Messages to further topics are delivered but not retained. Use maxRetainedBytes to limit the total size.",
+			java, javaDefault("10000"),
 			differs("is enforced; messages beyond the limit are delivered but not retained")),
 		key(MetaConf, "maxRetainedBytes", "1GB", sizes(1<<20, 1<<50), func(c *Config) *int64 { return &c.Meta.MaxRetainedBytes },
 			"Maximum total size of all retained messages. Messages beyond the limit are delivered but not retained."),
@@ -250,7 +357,8 @@ func logKeys() []Key {
 		key(ServiceConf, "logLevel", "info", levels(), func(c *Config) *slog.Level { return &c.Log.Level },
 			"Minimum level of the messages that are logged to standard error.", reloadable),
 		key(ServiceConf, "otlpEndpoint", "", urls(), func(c *Config) *string { return &c.Log.TraceEndpoint },
-			"OpenTelemetry collector that receives the spans of traced messages through OTLP over HTTP, such as http://localhost:4318.", secretQuery),
+			"OpenTelemetry collector that receives the spans of traced messages through OTLP over HTTP, such as http://localhost:4318.",
+			secretQuery),
 		key(ServiceConf, "logFormat", LogText, oneOf(LogText, LogJSON), func(c *Config) *string { return &c.Log.Format },
 			"Format of log lines."),
 	}
@@ -261,15 +369,19 @@ func logKeys() []Key {
 func javaKeys() []Key {
 	var all []Key
 	add := func(keys []Key) { all = append(all, keys...) }
-	add(ignored(ConnectConf, "thread counts are not configurable; the Go runtime uses all CPUs", "nettySelectorThreadNum", "nettyWorkerThreadNum"))
+	add(ignored(ConnectConf, "thread counts are not configurable; the Go runtime uses all CPUs",
+		"nettySelectorThreadNum", "nettyWorkerThreadNum"))
 	add(ignored(ConnectConf, "order is always preserved per publisher and topic", "order"))
-	add(ignored(ConnectConf, "messages are redelivered when the client reconnects, as the MQTT specification requires, with no retry limit", "maxRetryTime", "retryIntervalSeconds"))
+	add(ignored(ConnectConf, "messages are redelivered when the client reconnects, as the MQTT specification requires, with no retry limit",
+		"maxRetryTime", "retryIntervalSeconds"))
 	add(ignored(ConnectConf, "a session's offset advances only when messages are acknowledged", "sizeOfNotRollWhenAckSlow"))
-	add(ignored(ConnectConf, "there is no cache per queue; all clients share the tail of the log", "queueCacheSize", "pullBatchSize", "maxTransferCountOnMessageInDisk"))
+	add(ignored(ConnectConf, "there is no cache per queue; all clients share the tail of the log",
+		"queueCacheSize", "pullBatchSize", "maxTransferCountOnMessageInDisk"))
 	add(ignored(ConnectConf, "nodes do not send events to each other", "rpcListenPort"))
 	add(ignored(ConnectConf, "there is no JVM", "exportJvmInfo"))
 	add(ignored(ConnectConf, "encrypted keys are not supported; decrypt the key once with openssl pkey", "sslServerKeyPassword"))
-	add(ignored(ConnectConf, "QUIC and CoAP are not supported", "enableQuic", "quicPort", "enableCoapConnect", "coapPort", "coapSessionTimeout"))
+	add(ignored(ConnectConf, "QUIC and CoAP are not supported",
+		"enableQuic", "quicPort", "enableCoapConnect", "coapPort", "coapSessionTimeout"))
 	add(ignored(ConnectConf, "always enabled", "enableSharedSubscription", "enableSubscriptionIdentifier"))
 	add(ignored(ConnectConf, "controlled by enableMetaModule", "enableRetain"))
 	add(ignored(ServiceConf, "nodes do not send events to each other", "eventNotifyRetryTopic", "eventNotifyRetryMaxTime", "csRpcPort"))

@@ -40,7 +40,8 @@ func TestDefaultsAreCanonical(t *testing.T) {
 // Every Config field is set by a key, and every key that has an effect sets a different field.
 func TestKeysAndFieldsMatch(t *testing.T) {
 	samples := []string{
-		"7", "true", "SYNC_FLUSH", "128MB", "2m", "error", "json", "rocketmq", "::1", "h:1", "text", "never", "file", "http://h:1/x", "a=b", "dns", "username", "status", "close", "1s", "MQTT_SYS_A_",
+		"7", "true", "SYNC_FLUSH", "128MB", "2m", "error", "json", "rocketmq", "::1", "h:1", "text", "never",
+		"file", "http://h:1/x", "a=b", "dns", "username", "status", "close", "1s", "MQTT_SYS_A_",
 		"equal", "emqx4", "GET",
 	}
 	set := map[string]string{

@@ -227,16 +227,18 @@ func prefixes() kind[[]netip.Prefix] {
 
 // origins parses a list in the format of server.Listener.Origins.
 func origins() kind[[]string] {
-	return list(", ", "* for all, or a comma-separated list of origins such as https://example.com, host names such as *.example.com, and null for local files", func(s string) error {
-		_, host, isURL := strings.Cut(s, "://")
-		if !isURL {
-			host = s
-		}
-		if strings.Contains(strings.TrimSuffix(host, "/"), "/") { // an origin has no path
-			return errNotAllowed
-		}
-		return nil
-	})
+	return list(", ",
+		"* for all, or a comma-separated list of origins such as https://example.com, host names such as *.example.com, "+
+			"and null for local files", func(s string) error {
+			_, host, isURL := strings.Cut(s, "://")
+			if !isURL {
+				host = s
+			}
+			if strings.Contains(strings.TrimSuffix(host, "/"), "/") { // an origin has no path
+				return errNotAllowed
+			}
+			return nil
+		})
 }
 
 // entryError identifies the invalid entry in a list.

@@ -46,8 +46,10 @@ func listenerKeys() (all []Key) {
 			key(ConnectConf, one.key+"Login", "", methodLists(), func(c *Config) *[]string { return &one.at(c).Methods },
 				"Authentication methods for "+port+". Overrides login and allowAnonymous. See docs/security.md."),
 			key(ConnectConf, one.key+"BindAddress", "", hosts(), func(c *Config) *[]string { return &one.at(c).BindAddress },
-				"Bind addresses for "+port+". Default: bindAddress, or localhost if bindAddress is not set and "+one.key+"Login=anonymous."),
-			key(ConnectConf, one.key+"ProxyProtocolTrustedIPs", "", prefixesOrOff(), func(c *Config) *[]netip.Prefix { return &one.at(c).Balancers },
+				"Bind addresses for "+port+". Default: bindAddress, or localhost if bindAddress is not set and "+
+					one.key+"Login=anonymous."),
+			key(ConnectConf, one.key+"ProxyProtocolTrustedIPs", "", prefixesOrOff(),
+				func(c *Config) *[]netip.Prefix { return &one.at(c).Balancers },
 				"Load balancers that send the PROXY protocol to "+port+". Overrides proxyProtocolTrustedIPs. off means none."),
 		)
 	}
@@ -101,7 +103,8 @@ func (l *loader) completeListeners() {
 	for _, listener := range c.listenersInUse() {
 		bind := listener.key + "BindAddress"
 		if listener.Methods == nil && !c.HasAuthMethod() && c.Auth.LoopbackOnly && l.isSet(bind) && !onLoopback(listener.BindAddress) {
-			l.fail("%s=%s exposes the broker to other machines without authentication: set passwordFile, or allow this with %sLogin=anonymous", l.withSource(bind), strings.Join(listener.BindAddress, ","), listener.key)
+			l.fail("%s=%s exposes the broker to other machines without authentication: set passwordFile, "+
+				"or allow this with %sLogin=anonymous", l.withSource(bind), strings.Join(listener.BindAddress, ","), listener.key)
 		}
 		if !listener.tls && !c.Listeners.ProxyCertificates && slices.Equal(listener.Methods, []string{auth.LoginCertificate}) {
 			l.fail("%s: client certificates require TLS, so no client could authenticate", l.withSource(listener.key+"Login"))
@@ -114,9 +117,11 @@ func (l *loader) checkProxyCertificates() {
 	switch {
 	case !c.Listeners.ProxyCertificates:
 	case len(c.AllBalancers()) == 0:
-		l.fail("%s: set proxyProtocolTrustedIPs to the load balancers that verify the certificates", l.withSource("proxyProtocolCertificates"))
+		l.fail("%s: set proxyProtocolTrustedIPs to the load balancers that verify the certificates",
+			l.withSource("proxyProtocolCertificates"))
 	case c.Auth.CertUser != "" && c.Auth.CertUser != auth.CommonName:
-		l.fail("%s: a PROXY header carries only the common name, but %s is %s", l.withSource("proxyProtocolCertificates"), l.withSource("certificateUser"), c.Auth.CertUser)
+		l.fail("%s: a PROXY header carries only the common name, but %s is %s",
+			l.withSource("proxyProtocolCertificates"), l.withSource("certificateUser"), c.Auth.CertUser)
 	}
 }
 
@@ -178,7 +183,8 @@ func (c *Config) webSocketsNeedPassword() bool {
 	for _, listener := range c.listenersInUse() {
 		switch {
 		case !strings.HasPrefix(listener.key, "mqttWs"): // also matches mqttWss
-		case listener.Methods != nil && !must(listener.Methods), listener.Methods == nil && (!must(c.Auth.Methods) || c.Auth.AllowAnonymous):
+		case listener.Methods != nil && !must(listener.Methods),
+			listener.Methods == nil && (!must(c.Auth.Methods) || c.Auth.AllowAnonymous):
 			return false
 		}
 	}

@@ -10,7 +10,9 @@ import (
 // on a listener does not expose it to other machines.
 func TestListeners(t *testing.T) {
 	conf := confDir(t, ServiceConf, "passwordFile=passwords\nproxyProtocolTrustedIPs=10.0.0.1\n", "passwords", hashedAlice)
-	c, r := mustLoad(t, Options{ConfDir: conf, Set: []string{"mqttLogin=anonymous", "mqttWsBindAddress=127.0.0.1", "mqttWsProxyProtocolTrustedIPs=off"}})
+	c, r := mustLoad(t, Options{
+		ConfDir: conf, Set: []string{"mqttLogin=anonymous", "mqttWsBindAddress=127.0.0.1", "mqttWsProxyProtocolTrustedIPs=off"},
+	})
 	for name, tt := range map[string]struct{ got, want any }{
 		"TCP listens on loopback":           {strings.Join(c.Listeners.TCP.BindAddress, ","), localhost},
 		"TCP is anonymous":                  {strings.Join(c.Listeners.TCP.Methods, ","), "anonymous"},
@@ -26,7 +28,9 @@ func TestListeners(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, tt.got, tt.want)
 		}
 	}
-	for _, want := range []Value{{"mqttWsProxyProtocolTrustedIPs", "off", "--set"}, {"mqttBindAddress", localhost, "default: mqttLogin=anonymous"}} {
+	for _, want := range []Value{
+		{"mqttWsProxyProtocolTrustedIPs", "off", "--set"}, {"mqttBindAddress", localhost, "default: mqttLogin=anonymous"},
+	} {
 		if !slices.Contains(r.Values, want) {
 			t.Errorf("the report does not contain %+v", want)
 		}
@@ -36,7 +40,8 @@ func TestListeners(t *testing.T) {
 		t.Error("any web page is allowed to use an anonymous listener")
 	}
 	c, _ = mustLoad(t, Options{ConfDir: conf, Set: []string{"login=anonymous", "mqttWsLogin=file"}})
-	if !c.AnyListenerAuthenticates() || !slices.Equal(c.Listeners.TCP.BindAddress, []string{localhost}) || !slices.Equal(c.Listeners.WS.BindAddress, []string{"*"}) {
+	if !c.AnyListenerAuthenticates() || !slices.Equal(c.Listeners.TCP.BindAddress, []string{localhost}) ||
+		!slices.Equal(c.Listeners.WS.BindAddress, []string{"*"}) {
 		t.Errorf("%+v, %+v", c.Listeners.TCP, c.Listeners.WS)
 	}
 }

@@ -118,7 +118,8 @@ func (l *loader) layers(o Options) [][]setting {
 	}
 	environ, services := withoutServices(o.Environ)
 	if len(services) > 0 {
-		l.warn("ignoring variables that Kubernetes set for Services: %s (set enableServiceLinks: false to remove them)", strings.Join(services, ", "))
+		l.warn("ignoring variables that Kubernetes set for Services: %s (set enableServiceLinks: false to remove them)",
+			strings.Join(services, ", "))
 	}
 	layers := [][]setting{files, readEnv(environ, l.keys), set}
 	if o.DataDir != "" {

@@ -96,7 +96,8 @@ func TestPrecedence(t *testing.T) {
 		Set:     []string{"mqttPort=20", "mqttPort=21", "dataDir=elsewhere"},
 		DataDir: "here",
 	})
-	if c.Listeners.TCP.Port != 21 || c.Connections.Max != 12 || c.Listeners.WS.Port != 3 || c.Store.DataDir != "here" || c.Connections.HighWater != 262_144 {
+	if c.Listeners.TCP.Port != 21 || c.Connections.Max != 12 || c.Listeners.WS.Port != 3 || c.Store.DataDir != "here" ||
+		c.Connections.HighWater != 262_144 {
 		t.Errorf("%+v", c)
 	}
 	sources := map[string]string{}
@@ -138,7 +139,8 @@ func TestJavaConf(t *testing.T) {
 		t.Errorf("ignored: %q", r.Ignored)
 	}
 	c, r = mustLoad(t, Options{ConfDir: conf, Set: []string{"store=embedded"}})
-	if c.Listeners.TCP.Port != 1884 || c.Connections.MaxPacket != 1<<20 || !c.HasAuthMethod() || !slices.Equal(c.Listeners.BindAddress, []string{"*"}) || c.Auth.AllowAnonymous || c.Metrics.Port != 9091 {
+	if c.Listeners.TCP.Port != 1884 || c.Connections.MaxPacket != 1<<20 || !c.HasAuthMethod() ||
+		!slices.Equal(c.Listeners.BindAddress, []string{"*"}) || c.Auth.AllowAnonymous || c.Metrics.Port != 9091 {
 		t.Errorf("%+v", c)
 	}
 	if len(c.RocketMQ.NameServers) != 2 || len(r.Warnings) != 1 {
@@ -150,7 +152,8 @@ func TestJavaConf(t *testing.T) {
 // instead of keys.
 func TestErrorSuggestsEnvironmentVariables(t *testing.T) {
 	_, _, err := Load(Options{Environ: []string{"ROCKETMQTT_BIND_ADDRESS=*"}})
-	if want := "or ROCKETMQTT_USERNAME and ROCKETMQTT_SECRET_KEY, or allow this with ROCKETMQTT_ALLOW_ANONYMOUS=true"; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "or ROCKETMQTT_USERNAME and ROCKETMQTT_SECRET_KEY, or allow this with ROCKETMQTT_ALLOW_ANONYMOUS=true"; err == nil ||
+		!strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want %s", err, want)
 	}
 }
@@ -162,10 +165,17 @@ func TestInvalidConfig(t *testing.T) {
 		set  []string // --set arguments
 		want string   // substring of the error
 	}{
-		{"event topic equals default topic", "", []string{"clientEventTopic=MQTT_DEFAULT"}, "clientEventTopic (--set) and defaultTopic (default) are both MQTT_DEFAULT"},
+		{
+			"event topic equals default topic", "",
+			[]string{"clientEventTopic=MQTT_DEFAULT"},
+			"clientEventTopic (--set) and defaultTopic (default) are both MQTT_DEFAULT",
+		},
 		{"invalid event topic", "", []string{"clientEventTopic=a/b"}, "want a topic name of up to 127 letters"},
 		{"number", "", []string{"maxConn=many"}, `--set: maxConn="many": want a whole number from 1 to 10000000`},
-		{"file and line", "\n# c\nmqttPort=65536", nil, `service.conf:3: mqttPort="65536": want a port from 1 to 65535, 0 for any free one, or off`},
+		{
+			"file and line", "\n# c\nmqttPort=65536", nil,
+			`service.conf:3: mqttPort="65536": want a port from 1 to 65535, 0 for any free one, or off`,
+		},
 		{"bool", "", []string{"enableTlsSever=maybe"}, "want true or false"},
 		{"size", "", []string{"segmentSize=64 ZB"}, "want bytes from 1MB to 1GB, as a number or with KB, MB or GB"},
 		{"size too large", "", []string{"segmentSize=2GB"}, "want bytes from 1MB to 1GB"},
@@ -177,7 +187,11 @@ func TestInvalidConfig(t *testing.T) {
 		{"address", "", []string{"bindAddress=192.168.1"}, `"192.168.1": want comma-separated IP addresses or host names`},
 		{"address with a port", "", []string{"bindAddress=localhost:1883"}, `"localhost:1883": want comma-separated IP addresses`},
 		{"origin with a path", "", []string{"allowedOrigins=https://example.com/x"}, `"https://example.com/x": want * for all`},
-		{"balancer given by name", "", []string{"proxyProtocolTrustedIPs=10.0.0.0/8,haproxy"}, `"haproxy": want comma-separated IP addresses or networks`},
+		{
+			"balancer given by name", "",
+			[]string{"proxyProtocolTrustedIPs=10.0.0.0/8,haproxy"},
+			`"haproxy": want comma-separated IP addresses or networks`,
+		},
 		{"no address", "", []string{"exporterAddress=,"}, "want comma-separated IP addresses"},
 		{"one of two addresses is exposed", "", []string{"bindAddress=127.0.0.1,10.0.0.1"}, "exposes the broker to other machines"},
 		{"host name is exposed", "", []string{"bindAddress=broker.example.com"}, "exposes the broker to other machines"},
@@ -188,15 +202,25 @@ func TestInvalidConfig(t *testing.T) {
 		{"replacement is itself replaced", "", []string{"replacedBrokers=a:b;b:c"}, `"a:b": want old:new`},
 		{"first-level topic", "", []string{"staticFirstTopics=a,#"}, `"#": want comma-separated topic names`},
 		{"first-level topic in Unicode", "staticFirstTopics=a,größe,b", nil, `"größe": want comma-separated topic names`},
-		{"first-level topic with a percent sign", "", []string{"staticFirstTopics=%RETRY%g"}, `"%RETRY%g": want comma-separated topic names`},
+		{
+			"first-level topic with a percent sign", "",
+			[]string{"staticFirstTopics=%RETRY%g"},
+			`"%RETRY%g": want comma-separated topic names`,
+		},
 		{"first-level topic too long", "", []string{"staticFirstTopics=a," + strings.Repeat("x", 128)}, "want comma-separated topic names"},
-		{"too many first-level topics", "", onRocketMQ("maxFirstTopics=1", "staticFirstTopics=a,b/c"), "staticFirstTopics (--set) lists 2 first-level topics, more than maxFirstTopics (--set)=1"},
+		{
+			"too many first-level topics", "", onRocketMQ("maxFirstTopics=1", "staticFirstTopics=a,b/c"),
+			"staticFirstTopics (--set) lists 2 first-level topics, more than maxFirstTopics (--set)=1",
+		},
 		{"default topic", "", []string{"defaultTopic=a/b"}, "want a topic name"},
 		{"reserved first-level topic", "", []string{"staticFirstTopics=$SYS"}, "want comma-separated topic names"},
 		{"no equals sign", "", []string{"mqttPort"}, "--set mqttPort: want key=value"},
 		{"no name server", "", []string{"store=rocketmq", "enableMetaModule=false"}, "store (--set): set NAMESRV_ADDR"},
 		{"only an access key", "", onRocketMQ("rocketmqAccessKey=a"), "rocketmqAccessKey (--set) is set, but rocketmqSecretKey is not"},
-		{"only a RocketMQ secret key", "", onRocketMQ("rocketmqSecretKey=s"), "rocketmqSecretKey (--set) is set, but rocketmqAccessKey is not"},
+		{
+			"only a RocketMQ secret key", "", onRocketMQ("rocketmqSecretKey=s"),
+			"rocketmqSecretKey (--set) is set, but rocketmqAccessKey is not",
+		},
 		{"only a security token", "", onRocketMQ("rocketmqSecurityToken=s"), "set all three, or none"},
 		{"username without secretKey", "username=u", nil, "secretKey is not: set both"},
 		{"secretKey without username", "secretKey=k", nil, "username is not: set both"},
@@ -268,7 +292,8 @@ func TestAnonymous(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			c, _ := mustLoad(t, Options{Set: tt.set})
-			if strings.Join(c.Listeners.BindAddress, ",") != tt.bind || c.Auth.AllowAnonymous != tt.anonymous || c.Auth.AllowAnonymous && c.Auth.LoopbackOnly != tt.onlyOnLoopback {
+			if strings.Join(c.Listeners.BindAddress, ",") != tt.bind || c.Auth.AllowAnonymous != tt.anonymous ||
+				c.Auth.AllowAnonymous && c.Auth.LoopbackOnly != tt.onlyOnLoopback {
 				t.Errorf("bind %s, anonymous %v, loopback only %v", c.Listeners.BindAddress, c.Auth.AllowAnonymous, c.Auth.LoopbackOnly)
 			}
 		})
@@ -282,18 +307,46 @@ func TestWarnings(t *testing.T) {
 		want string
 	}{
 		{"misspelled key", Options{Set: []string{"mqtPort=1"}}, `--set: unknown key "mqtPort"; did you mean mqttPort?`},
-		{"quotes", Options{Set: []string{`username="u"`, "secretKey=k"}}, "--set: username is enclosed in quotes, which are part of the value: remove them"},
-		{"comment", Options{Set: []string{"username=u # of the site", "secretKey=k"}}, "--set: username ends in what looks like a comment, which is part of the value"},
+		{
+			"quotes",
+			Options{Set: []string{`username="u"`, "secretKey=k"}},
+			"--set: username is enclosed in quotes, which are part of the value: remove them",
+		},
+		{
+			"comment",
+			Options{Set: []string{"username=u # of the site", "secretKey=k"}},
+			"--set: username ends in what looks like a comment, which is part of the value",
+		},
 		{"misspelled ignored key", Options{Set: []string{"metaAdr=1"}}, "did you mean metaAddr?"},
 		{"no similar key", Options{Set: []string{"completelyDifferent=1"}}, `unknown key "completelyDifferent"`},
-		{"environment", Options{Environ: []string{"ROCKETMQTT_MQTT_PROT=1"}}, "ROCKETMQTT_MQTT_PROT: unknown key; did you mean ROCKETMQTT_MQTT_PORT?"},
+		{
+			"environment",
+			Options{Environ: []string{"ROCKETMQTT_MQTT_PROT=1"}},
+			"ROCKETMQTT_MQTT_PROT: unknown key; did you mean ROCKETMQTT_MQTT_PORT?",
+		},
 		{"set twice", Options{Set: []string{"maxConn=1", "maxConn=2"}}, "maxConn was already set (--set)"},
 		{"TLS off", Options{Set: []string{"mqttTlsPort=1"}}, "mqttTlsPort (--set) has no effect because enableTlsSever is false"},
-		{"topic with several levels", Options{Set: []string{"staticFirstTopics=a,iot/devices"}}, "iot/devices is treated as its first-level topic, iot"},
-		{"unused name servers", Options{Set: []string{"store=embedded", "NAMESRV_ADDR=h:1"}}, "NAMESRV_ADDR (--set) has no effect with store=embedded"},
+		{
+			"topic with several levels",
+			Options{Set: []string{"staticFirstTopics=a,iot/devices"}},
+			"iot/devices is treated as its first-level topic, iot",
+		},
+		{
+			"unused name servers",
+			Options{Set: []string{"store=embedded", "NAMESRV_ADDR=h:1"}},
+			"NAMESRV_ADDR (--set) has no effect with store=embedded",
+		},
 		{"unused access key", Options{Set: []string{"rocketmqAccessKey=a"}}, "rocketmqAccessKey (--set) has no effect with store=embedded"},
-		{"unused CA", Options{Set: onRocketMQ("rocketmqCaCertFile=x")}, "rocketmqCaCertFile (--set) has no effect because rocketmqTls is false"},
-		{"packet size above the brokers' limit", Options{Set: onRocketMQ("maxPacketSizeInByte=16MB")}, "unless their maxMessageSize is raised"},
+		{
+			"unused CA",
+			Options{Set: onRocketMQ("rocketmqCaCertFile=x")},
+			"rocketmqCaCertFile (--set) has no effect because rocketmqTls is false",
+		},
+		{
+			"packet size above the brokers' limit",
+			Options{Set: onRocketMQ("maxPacketSizeInByte=16MB")},
+			"unless their maxMessageSize is raised",
+		},
 		{"space in secret", Options{Set: []string{"username=u", "secretKey=k "}}, "secretKey has leading or trailing whitespace"},
 	}
 	for _, tt := range tests {
@@ -306,7 +359,8 @@ func TestWarnings(t *testing.T) {
 	}
 	conf := confDir(t, ConnectConf, "store=embedded\n", ServiceConf, "store=embedded\n")
 	_, r := mustLoad(t, Options{ConfDir: conf})
-	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "store belongs in service.conf") || !strings.Contains(r.Warnings[1], "connect.conf:1); using this value") {
+	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "store belongs in service.conf") ||
+		!strings.Contains(r.Warnings[1], "connect.conf:1); using this value") {
 		t.Errorf("key in the wrong file: %q", r.Warnings)
 	}
 }
@@ -422,9 +476,11 @@ func onRocketMQ(set ...string) []string {
 
 // A typical service.conf for running on RocketMQ without the meta module is accepted.
 func TestMetaOffOnRocketMQ(t *testing.T) {
-	conf := confDir(t, ServiceConf, "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=192.168.1.200:9876\n")
+	conf := confDir(t, ServiceConf,
+		"enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=192.168.1.200:9876\n")
 	c, r := mustLoad(t, Options{ConfDir: conf})
-	if c.Store.Type != StoreRocketMQ || c.Meta.Enabled || !reflect.DeepEqual(c.RocketMQ.StaticFirstTopics, []string{"topicA", "iot"}) || c.LocalIP().String() != "192.168.1.100" {
+	if c.Store.Type != StoreRocketMQ || c.Meta.Enabled || !reflect.DeepEqual(c.RocketMQ.StaticFirstTopics,
+		[]string{"topicA", "iot"}) || c.LocalIP().String() != "192.168.1.100" {
 		t.Errorf("%+v", c)
 	}
 	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "service.conf:2): iot/devices is treated as its first-level topic, iot") {
@@ -435,7 +491,8 @@ func TestMetaOffOnRocketMQ(t *testing.T) {
 // LocalIP parses localAddress if it is an IP address. Any other text is only a label.
 func TestLocalIP(t *testing.T) {
 	for address, want := range map[string]string{
-		"10.0.0.1": "10.0.0.1", "::ffff:10.0.0.1": "10.0.0.1", "fe80::1%eth0": "fe80::1", "node-a": "invalid IP", "10.0.0.1:1883": "invalid IP", "": "invalid IP",
+		"10.0.0.1": "10.0.0.1", "::ffff:10.0.0.1": "10.0.0.1", "fe80::1%eth0": "fe80::1", "node-a": "invalid IP",
+		"10.0.0.1:1883": "invalid IP", "": "invalid IP",
 	} {
 		c := Config{Cluster: Cluster{LocalAddress: address}}
 		if got := c.LocalIP().String(); got != want {

@@ -4,8 +4,12 @@ package config
 func permissionKeys() []Key {
 	return []Key{
 		key(ServiceConf, "aclFile", "", files(), func(c *Config) *string { return &c.ACL.File },
-			"File of rules for what clients may publish and read, in the format of mosquitto's acl_file. Changes take effect within a second. A relative path starts at the conf directory. Default: every client may use every topic. See docs/permissions.md."),
-		key(ServiceConf, "deniedPublish", DeniedAcknowledge, oneOf(DeniedAcknowledge, DeniedClose), func(c *Config) *string { return &c.ACL.DeniedPublish },
-			"How to respond when an MQTT 3 client publishes to a forbidden topic. acknowledge drops the message but acknowledges it, and close disconnects the client. MQTT 5 clients always receive 0x87."),
+			"File of rules for what clients may publish and read, in the format of mosquitto's acl_file. "+
+				"Changes take effect within a second. A relative path starts at the conf directory. "+
+				"Default: every client may use every topic. See docs/permissions.md."),
+		key(ServiceConf, "deniedPublish", DeniedAcknowledge, oneOf(DeniedAcknowledge, DeniedClose),
+			func(c *Config) *string { return &c.ACL.DeniedPublish },
+			"How to respond when an MQTT 3 client publishes to a forbidden topic. "+
+				"acknowledge drops the message but acknowledges it, and close disconnects the client. MQTT 5 clients always receive 0x87."),
 	}
 }

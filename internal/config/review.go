@@ -60,13 +60,15 @@ func (c *Config) reviewListener(listener listenerInUse) Exposure {
 	e := Exposure{Text: fmt.Sprintf("%sPort %s is reachable %s, %s", listener.key, listener.Port, describeReach(listener.BindAddress), how)}
 	switch {
 	case anonymous && exposed && !needsCertificate:
-		e.Remedy = "set passwordFile and remove allowAnonymous=true and the anonymous method, or set " + listener.key + "BindAddress=localhost"
+		e.Remedy = "set passwordFile and remove allowAnonymous=true and the anonymous method, or set " +
+			listener.key + "BindAddress=localhost"
 	case anonymous && !needsCertificate && strings.HasPrefix(listener.key, "mqttWs") && slices.Contains(c.Listeners.AllowedOrigins, "*"):
 		e.Text += ", including by any web page that is opened on this machine"
 		e.Remedy = "list your own pages in allowedOrigins"
 	case exposed && !listener.tls && slices.ContainsFunc(methods, func(m string) bool { return m != auth.LoginCertificate }):
 		e.Text += ", without TLS"
-		e.Remedy = "unless a load balancer terminates TLS, credentials can be intercepted: set enableTlsServer=true and " + listener.key + "Port=off"
+		e.Remedy = "unless a load balancer terminates TLS, credentials can be intercepted: set enableTlsServer=true and " +
+			listener.key + "Port=off"
 	}
 	return e
 }
@@ -84,7 +86,8 @@ func (c *Config) reviewAccess() (all []Exposure) {
 	hasUsers := slices.ContainsFunc(logins, func(m string) bool { return m != auth.LoginAnonymous && m != auth.LoginSignature })
 	if hasUsers && !auth.Binding(c.Auth.BindClientID).Enabled() {
 		all = append(all, Exposure{
-			"bindClientId is off, so a user can take another user's client ID, access that client's %c topics and delete its offline session",
+			"bindClientId is off, so a user can take another user's client ID, " +
+				"access that client's %c topics and delete its offline session",
 			"set bindClientId=equal or prefix, unless your tokens or httpLoginUrl check the client ID",
 		})
 	}
@@ -107,8 +110,9 @@ func (c *Config) reviewOperations() (all []Exposure) {
 		all = append(all, e)
 	}
 	if c.Metrics.Port != Off {
-		all = append(all, Exposure{Text: fmt.Sprintf("exporterPort %s is reachable %s, without authentication; it serves metrics and health checks",
-			c.Metrics.Port, describeReach(c.Metrics.Address))})
+		all = append(all,
+			Exposure{Text: fmt.Sprintf("exporterPort %s is reachable %s, without authentication; it serves metrics and health checks",
+				c.Metrics.Port, describeReach(c.Metrics.Address))})
 	}
 	if c.Store.Type == StoreRocketMQ && c.RocketMQ.AccessKey == "" {
 		all = append(all, Exposure{

@@ -35,7 +35,8 @@ func (l *loader) completeRocketMQ(confDir string) {
 		l.fail("%s: set NAMESRV_ADDR to the addresses of the RocketMQ name servers", l.withSource("store"))
 	}
 	if c.Connections.MaxPacket > defaultMaxMessageSize {
-		l.warn("%s=%d: RocketMQ brokers reject messages larger than 4 MiB, including properties, unless their maxMessageSize is raised", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket)
+		l.warn("%s=%d: RocketMQ brokers reject messages larger than 4 MiB, including properties, unless their maxMessageSize is raised",
+			l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket)
 	}
 	l.checkRocketMQCredentials()
 	l.checkRocketMQTLS()
@@ -60,7 +61,8 @@ func (l *loader) checkRocketMQCredentials() {
 	case c.RocketMQ.AccessKey == "" && c.RocketMQ.SecretKey != "":
 		l.fail("%s is set, but rocketmqAccessKey is not: set both, or neither", l.withSource("rocketmqSecretKey"))
 	case c.RocketMQ.AccessKey == "" && c.RocketMQ.SecurityToken != "":
-		l.fail("%s is set, but rocketmqAccessKey and rocketmqSecretKey are not: set all three, or none", l.withSource("rocketmqSecurityToken"))
+		l.fail("%s is set, but rocketmqAccessKey and rocketmqSecretKey are not: set all three, or none",
+			l.withSource("rocketmqSecurityToken"))
 	}
 }
 
@@ -86,7 +88,8 @@ func (l *loader) completeFirstTopics() {
 	}
 	l.config.RocketMQ.StaticFirstTopics = out
 	if l.config.Store.Type == StoreRocketMQ && len(out) > l.config.RocketMQ.MaxFirstTopics {
-		l.fail("%s lists %d first-level topics, more than %s=%d", l.withSource("staticFirstTopics"), len(out), l.withSource("maxFirstTopics"), l.config.RocketMQ.MaxFirstTopics)
+		l.fail("%s lists %d first-level topics, more than %s=%d",
+			l.withSource("staticFirstTopics"), len(out), l.withSource("maxFirstTopics"), l.config.RocketMQ.MaxFirstTopics)
 	}
 }
 

@@ -26,7 +26,8 @@ func TestSystemTopicPrefix(t *testing.T) {
 func TestNodeTimers(t *testing.T) {
 	with := func(set ...string) Options { return Options{Set: append(set, "NAMESRV_ADDR=127.0.0.1:9876")} }
 	c, _ := mustLoad(t, with("nodeHeartbeatInterval=250ms", "nodeTimeout=1s", "sessionHandoffTimeout=3s"))
-	if c.Cluster.HeartbeatInterval != 250*time.Millisecond || c.Cluster.NodeTimeout != time.Second || c.Cluster.HandoffTimeout != 3*time.Second {
+	if c.Cluster.HeartbeatInterval != 250*time.Millisecond || c.Cluster.NodeTimeout != time.Second ||
+		c.Cluster.HandoffTimeout != 3*time.Second {
 		t.Errorf("got %v, %v and %v", c.Cluster.HeartbeatInterval, c.Cluster.NodeTimeout, c.Cluster.HandoffTimeout)
 	}
 	for set, advice := range map[string]string{

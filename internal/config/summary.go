@@ -14,7 +14,9 @@ func (l *loader) summary() (access, limits []string) {
 	c := l.config
 	protocols := map[string]string{"mqtt": "MQTT", "mqttWs": "WebSocket", "mqttTls": "MQTT, TLS", "mqttWss": "WebSocket, TLS"}
 	for _, listener := range c.listenersInUse() {
-		line := fmt.Sprintf("%-6s%-16s%-17s%s", listener.Port, protocols[listener.key], strings.ReplaceAll(strings.Join(listener.BindAddress, ","), allInterfaces, "all interfaces"), strings.Join(l.describeMethods(listener.Methods), "; "))
+		line := fmt.Sprintf("%-6s%-16s%-17s%s",
+			listener.Port, protocols[listener.key], strings.ReplaceAll(strings.Join(listener.BindAddress, ","),
+				allInterfaces, "all interfaces"), strings.Join(l.describeMethods(listener.Methods), "; "))
 		if len(listener.Balancers) > 0 {
 			line += "; load balancers: " + prefixes().format(listener.Balancers)
 		}
@@ -50,7 +52,8 @@ func (l *loader) summary() (access, limits []string) {
 		bytes = sizes(0, c.Quotas.PublishBytes).format(c.Quotas.PublishBytes)
 	}
 	limits = append(limits,
-		fmt.Sprintf("Messages per second per client: %s. Bytes per second per client: %s. Packet size: %d bytes.", formatLimit(int64(c.Quotas.PublishRate)), bytes, c.Connections.MaxPacket),
+		fmt.Sprintf("Messages per second per client: %s. Bytes per second per client: %s. Packet size: %d bytes.",
+			formatLimit(int64(c.Quotas.PublishRate)), bytes, c.Connections.MaxPacket),
 		fmt.Sprintf("Topic filters per client: %d. Persistent sessions: %d.", c.Sessions.MaxSubscriptions, c.Sessions.MaxPersistent))
 	return access, limits
 }

@@ -23,7 +23,8 @@ func encodeUTF16(order binary.ByteOrder, mark bool, s string) string {
 // Variations in encoding, line endings and spelling yield the same configuration as the plain file.
 // In particular, the credentials must not be lost.
 func TestFileVariations(t *testing.T) {
-	const clean = "username=fleet\nsecretKey=s3cret\nenableMetaModule=false\nretentionTime=2d\nsegmentSize=32MB\nlocalAddress=Gerät 7\nmaxConn=5000\nstore=embedded\nretainMsgExpire=never\nmqttWsPort=off\n"
+	const clean = "username=fleet\nsecretKey=s3cret\nenableMetaModule=false\nretentionTime=2d\nsegmentSize=32MB\n" +
+		"localAddress=Gerät 7\nmaxConn=5000\nstore=embedded\nretainMsgExpire=never\nmqttWsPort=off\n"
 	want, _ := mustLoad(t, Options{ConfDir: confDir(t, ServiceConf, clean)})
 	if want.Auth.Username != "fleet" || want.Cluster.LocalAddress != "Gerät 7" || want.Store.RetentionTime != 48*time.Hour {
 		t.Fatalf("%+v", want)
@@ -68,7 +69,8 @@ func TestEnvAndFlagVariations(t *testing.T) {
 		Environ: []string{"ROCKETMQTT_SECRET_KEY=s3cret\n", "ROCKETMQTT_USERNAME=fleet\r\n", `ROCKETMQTT_MAX_CONN="7"`},
 		Set:     []string{"enable-meta-module=No", "SegmentSize = 32 MiB"},
 	})
-	if c.Auth.SecretKey != "s3cret" || c.Auth.Username != "fleet" || c.Connections.Max != 7 || c.Meta.Enabled || c.Store.SegmentSize != 32<<20 {
+	if c.Auth.SecretKey != "s3cret" || c.Auth.Username != "fleet" || c.Connections.Max != 7 || c.Meta.Enabled ||
+		c.Store.SegmentSize != 32<<20 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -127,14 +129,18 @@ func TestMisnamedFile(t *testing.T) {
 // for all of them.
 func TestKubernetes(t *testing.T) {
 	c, r := mustLoad(t, Options{Environ: []string{
-		"ROCKETMQTT_MQTT_SERVICE_HOST=10.96.12.7", "ROCKETMQTT_MQTT_SERVICE_PORT=1883", "ROCKETMQTT_MQTT_SERVICE_PORT_MQTT_TLS=8883", "ROCKETMQTT_MQTT_PORT=tcp://10.96.12.7:1883",
-		"ROCKETMQTT_MQTT_PORT_1883_TCP=tcp://10.96.12.7:1883", "ROCKETMQTT_MQTT_PORT_1883_TCP_PROTO=tcp", "ROCKETMQTT_MQTT_PORT_1883_TCP_PORT=1883", "ROCKETMQTT_MQTT_PORT_1883_TCP_ADDR=10.96.12.7",
-		"ROCKETMQTT_PORT=tcp://10.96.12.8:1883", "ROCKETMQTT_SERVICE_HOST=10.96.12.8", "ROCKETMQTT_MQTT_TLS_PORT=8884", "ROCKETMQTT_MAX_CONN=7",
+		"ROCKETMQTT_MQTT_SERVICE_HOST=10.96.12.7", "ROCKETMQTT_MQTT_SERVICE_PORT=1883", "ROCKETMQTT_MQTT_SERVICE_PORT_MQTT_TLS=8883",
+		"ROCKETMQTT_MQTT_PORT=tcp://10.96.12.7:1883",
+		"ROCKETMQTT_MQTT_PORT_1883_TCP=tcp://10.96.12.7:1883", "ROCKETMQTT_MQTT_PORT_1883_TCP_PROTO=tcp",
+		"ROCKETMQTT_MQTT_PORT_1883_TCP_PORT=1883", "ROCKETMQTT_MQTT_PORT_1883_TCP_ADDR=10.96.12.7",
+		"ROCKETMQTT_PORT=tcp://10.96.12.8:1883", "ROCKETMQTT_SERVICE_HOST=10.96.12.8", "ROCKETMQTT_MQTT_TLS_PORT=8884",
+		"ROCKETMQTT_MAX_CONN=7",
 	}})
 	if c.Listeners.TCP.Port != 1883 || c.Connections.Max != 7 {
 		t.Errorf("%+v", c)
 	}
-	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "Kubernetes") || strings.Count(r.Warnings[0], "ROCKETMQTT_") != 10 || !strings.Contains(r.Warnings[1], "mqttTlsPort") {
+	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "Kubernetes") || strings.Count(r.Warnings[0],
+		"ROCKETMQTT_") != 10 || !strings.Contains(r.Warnings[1], "mqttTlsPort") {
 		t.Errorf("warnings %q", r.Warnings)
 	}
 }

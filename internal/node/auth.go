@@ -53,7 +53,9 @@ func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 	}
 	l.chain = auth.NewChain(common...)
 	all := &auth.ByListener{Authenticator: l.chain, Overrides: map[string]auth.Authenticator{}}
-	for kind, listener := range map[server.Kind]*config.Listener{server.TCP: &c.Listeners.TCP, server.TLS: &c.Listeners.TLS, server.WS: &c.Listeners.WS, server.WSS: &c.Listeners.WSS} {
+	for kind, listener := range map[server.Kind]*config.Listener{
+		server.TCP: &c.Listeners.TCP, server.TLS: &c.Listeners.TLS, server.WS: &c.Listeners.WS, server.WSS: &c.Listeners.WSS,
+	} {
 		if listener.Methods == nil {
 			continue
 		}
@@ -150,7 +152,8 @@ func hookOptions(c *config.Config, log *slog.Logger) hook.Options {
 	o := c.HTTP
 	o.Log = log
 	o.Ports = map[string]int{
-		string(server.TCP): int(c.Listeners.TCP.Port), string(server.TLS): int(c.Listeners.TLS.Port), string(server.WS): int(c.Listeners.WS.Port), string(server.WSS): int(c.Listeners.WSS.Port),
+		string(server.TCP): int(c.Listeners.TCP.Port), string(server.TLS): int(c.Listeners.TLS.Port),
+		string(server.WS): int(c.Listeners.WS.Port), string(server.WSS): int(c.Listeners.WSS.Port),
 	}
 	return o
 }

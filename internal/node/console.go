@@ -50,7 +50,8 @@ func (n *Node) openConsole(ctx context.Context) error {
 	if c.accounts != nil {
 		c.gate.Forwarders = n.cfg.Listeners.Forwarders
 	}
-	c.server = api.NewServer(c.gate, pages.Waiting(n.checkReadiness), throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, console"))
+	c.server = api.NewServer(c.gate, pages.Waiting(n.checkReadiness),
+		throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, console"))
 	if n.cfg.Console.Port == config.Off {
 		return nil
 	}
@@ -59,7 +60,8 @@ func (n *Node) openConsole(ctx context.Context) error {
 		return c.server.Listen(ctx, addr)
 	}, n.log)
 	if err != nil { // serving clients matters more, so a busy console port is not fatal
-		n.log.Warn("failed to open the console port; running without a console", "err", err, "hint", "set consolePort to a free port, or to off")
+		n.log.Warn("failed to open the console port; running without a console", "err", err,
+			"hint", "set consolePort to a free port, or to off")
 	}
 	return nil
 }
@@ -69,8 +71,10 @@ func (n *Node) openConsole(ctx context.Context) error {
 func (n *Node) activateConsole(ctx context.Context) {
 	c := &n.console
 	o := admin.Options{
-		Node: nodeName(n.cfg.Cluster.LocalAddress), Started: c.started, Sessions: n.sessions, Store: n.store, Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
-		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans, Warnings: n.consoleWarnings, Durability: n.describeDurability,
+		Node: nodeName(n.cfg.Cluster.LocalAddress), Started: c.started, Sessions: n.sessions, Store: n.store,
+		Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
+		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans,
+		Warnings: n.consoleWarnings, Durability: n.describeDurability,
 	}
 	for _, v := range n.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))
@@ -102,7 +106,8 @@ func (n *Node) consoleWarnings() []string {
 	all := append(n.warnings(), n.cfg.Risks...)
 	if keys := n.auth.keySet; keys != nil {
 		if err := keys.Err(); err != nil {
-			all = append(all, "failed to fetch jwtKeysUrl: "+err.Error()+"; until a fetch succeeds, keys that the provider has withdrawn remain valid")
+			all = append(all,
+				"failed to fetch jwtKeysUrl: "+err.Error()+"; until a fetch succeeds, keys that the provider has withdrawn remain valid")
 		}
 	}
 	return all

@@ -19,7 +19,9 @@ import (
 // runStandalone runs a standalone node until the test ends. It returns once the node is ready.
 func runStandalone(t *testing.T, set ...string) (log *logBuffer) {
 	t.Helper()
-	c, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{"mqttPort=0", "mqttWsPort=off", "exporterPort=off", "bindAddress=127.0.0.1"}, set...)})
+	c, _, err := LoadConfig(config.Options{
+		DataDir: t.TempDir(), Set: append([]string{"mqttPort=0", "mqttWsPort=off", "exporterPort=off", "bindAddress=127.0.0.1"}, set...),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,8 @@ func claimDataDir(dir, use string) error {
 		return nil
 	// empty means that the file is missing, or was truncated or zeroed by a power loss
 	case was != "":
-		return fmt.Errorf("dataDir %s was created with store=%s and cannot be used with store=%s; use a separate directory for each store", dir, was, use)
+		return fmt.Errorf("dataDir %s was created with store=%s and cannot be used with store=%s; use a separate directory for each store",
+			dir, was, use)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("dataDir: %w", err)
 	}

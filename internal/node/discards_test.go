@@ -21,7 +21,8 @@ func TestDoctorReportsDiscards(t *testing.T) {
 		{"500", "500", ""},
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			_, _ = fmt.Fprintf(w, "rocketmqtt_rocketmq_discarded_messages_total %s\nrocketmqtt_rocketmq_read_messages_total %s\n", c.discarded, c.read)
+			_, _ = fmt.Fprintf(w, "rocketmqtt_rocketmq_discarded_messages_total %s\nrocketmqtt_rocketmq_read_messages_total %s\n",
+				c.discarded, c.read)
 		}))
 		port := config.Port(node.Listener.Addr().(*net.TCPAddr).Port)
 		found := examineDiscards(t.Context(), &config.Config{

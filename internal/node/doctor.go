@@ -155,7 +155,10 @@ func examineCertificate(cfg *config.Config, now time.Time) []Finding {
 	if err != nil {
 		return []Finding{{Level: Broken, Text: cfg.TLS.CertFile + ": " + err.Error()}}
 	}
-	f := Finding{Text: fmt.Sprintf("certificate %s: valid until %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly)), Hint: "renew it; no restart is needed"}
+	f := Finding{
+		Text: fmt.Sprintf("certificate %s: valid until %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly)),
+		Hint: "renew it; no restart is needed",
+	}
 	switch {
 	case now.After(cert.NotAfter):
 		f.Level, f.Text = Broken, fmt.Sprintf("certificate %s: expired on %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly))
@@ -221,8 +224,10 @@ func examineDiscards(ctx context.Context, cfg *config.Config) []Finding {
 	}
 	return []Finding{{
 		Level: Doubtful,
-		Text:  fmt.Sprintf("this node discarded %.0f%% of the %.0f messages that it read from RocketMQ since startup", 100*discarded/read, read),
-		Hint:  "a node reads every message of each first-level topic that it needs: move commands to their own first-level topic (docs/scaling.md)",
+		Text: fmt.Sprintf("this node discarded %.0f%% of the %.0f messages that it read from RocketMQ since startup",
+			100*discarded/read, read),
+		Hint: "a node reads every message of each first-level topic that it needs: move commands to their own first-level " +
+			"topic (docs/scaling.md)",
 	}}
 }
 
@@ -235,7 +240,12 @@ func examineHealth(ctx context.Context, cfg *config.Config) (found []Finding, re
 	url := exporterURL(cfg, "/readyz")
 	status, lines, err := getLines(ctx, url)
 	if err != nil {
-		return []Finding{{Level: Broken, Text: fmt.Sprintf("no broker responds to the health check at %s", url), Hint: "start it with rocketmqtt serve and the same configuration"}}, true
+		return []Finding{
+			{
+				Level: Broken, Text: fmt.Sprintf("no broker responds to the health check at %s", url),
+				Hint: "start it with rocketmqtt serve and the same configuration",
+			},
+		}, true
 	}
 	if status != http.StatusOK {
 		p := admin.ProblemOf(lines[0])
@@ -266,21 +276,45 @@ func examineMessage(ctx context.Context, cfg *config.Config, login Credentials) 
 	}
 	addr := net.JoinHostPort(dialHost(cfg.Listeners.TCP.BindAddress), cfg.Listeners.TCP.Port.String())
 	if binding := auth.Binding(cfg.Auth.BindClientID); login.User != "" && (binding == auth.BindEqual || binding == auth.BindReplace) {
-		return []Finding{{Text: fmt.Sprintf("no test message was sent to %s: with bindClientId=%s, connecting would disconnect the user's own client", addr, binding)}}
+		return []Finding{
+			{
+				Text: fmt.Sprintf("no test message was sent to %s: with bindClientId=%s, connecting would disconnect the user's own client",
+					addr, binding),
+			},
+		}
 	}
 	took, err := sendToSelf(ctx, addr, cfg, login)
 	var refused *mqtt.Error
 	switch {
 	case err == nil:
-		return []Finding{{Text: fmt.Sprintf("a test message was delivered through %s: round trip %v", addr, took.Round(100*time.Microsecond))}}
+		return []Finding{
+			{Text: fmt.Sprintf("a test message was delivered through %s: round trip %v", addr, took.Round(100*time.Microsecond))},
+		}
 	case !errors.As(err, &refused):
-		return []Finding{{Level: Broken, Text: fmt.Sprintf("a test message was not delivered through %s: %s", addr, lastCause(err.Error())), Hint: "check the broker's log for the cause"}}
+		return []Finding{
+			{
+				Level: Broken, Text: fmt.Sprintf("a test message was not delivered through %s: %s", addr, lastCause(err.Error())),
+				Hint: "check the broker's log for the cause",
+			},
+		}
 	case refused.Code == mqtt.BadUserNameOrPassword || refused.Code == mqtt.NotAuthorized:
-		return []Finding{{Level: Doubtful, Text: fmt.Sprintf("no test message was sent to %s: %v", addr, err), Hint: credentialsHint(cfg, login)}}
+		return []Finding{
+			{Level: Doubtful, Text: fmt.Sprintf("no test message was sent to %s: %v", addr, err), Hint: credentialsHint(cfg, login)},
+		}
 	case refused.Code == mqtt.TopicNameInvalid && cfg.Store.Type == config.StoreRocketMQ && cfg.RocketMQ.DefaultTopic == "":
-		return []Finding{{Text: fmt.Sprintf("the broker accepts clients at %s; no test message was sent, because defaultTopic=off leaves no topic for it", addr)}}
+		return []Finding{
+			{
+				Text: fmt.Sprintf(
+					"the broker accepts clients at %s; no test message was sent, because defaultTopic=off leaves no topic for it", addr),
+			},
+		}
 	}
-	return []Finding{{Level: Broken, Text: fmt.Sprintf("a test message was not delivered through %s: %v", addr, err), Hint: "check the broker's log for the cause"}}
+	return []Finding{
+		{
+			Level: Broken, Text: fmt.Sprintf("a test message was not delivered through %s: %v", addr, err),
+			Hint: "check the broker's log for the cause",
+		},
+	}
 }
 
 // credentialsHint returns advice for when the test client fails to authenticate or is denied access
@@ -315,7 +349,8 @@ func sendToSelf(ctx context.Context, addr string, cfg *config.Config, login Cred
 	defer func() { _ = c.Close() }()
 	connect := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte(id), ReceiveMaximum: 10, RequestProblem: true}
 	if login.User != "" {
-		connect.HasUsername, connect.Username, connect.HasPassword, connect.Password = true, []byte(login.User), true, []byte(login.Password)
+		connect.HasUsername, connect.Username, connect.HasPassword, connect.Password = true, []byte(login.User),
+			true, []byte(login.Password)
 	}
 	if err := c.Send(connect); err != nil {
 		return 0, err

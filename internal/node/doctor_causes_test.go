@@ -27,7 +27,9 @@ func expiredCertificate(t *testing.T) (set []string) {
 		t.Fatal(err)
 	}
 	now := time.Now()
-	c := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: now.AddDate(0, -1, 0), NotAfter: now.AddDate(0, 0, -1), DNSNames: []string{"localhost"}}
+	c := &x509.Certificate{
+		SerialNumber: big.NewInt(1), NotBefore: now.AddDate(0, -1, 0), NotAfter: now.AddDate(0, 0, -1), DNSNames: []string{"localhost"},
+	}
 	cert, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
@@ -37,12 +39,17 @@ func expiredCertificate(t *testing.T) (set []string) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for name, block := range map[string]*pem.Block{"crt": {Type: "CERTIFICATE", Bytes: cert}, "key": {Type: "PRIVATE KEY", Bytes: private}} {
+	for name, block := range map[string]*pem.Block{
+		"crt": {Type: "CERTIFICATE", Bytes: cert}, "key": {Type: "PRIVATE KEY", Bytes: private},
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return []string{"enableTlsSever=true", "mqttTlsPort=0", "sslServerCertFile=" + filepath.Join(dir, "crt"), "sslServerKeyFile=" + filepath.Join(dir, "key")}
+	return []string{
+		"enableTlsSever=true", "mqttTlsPort=0", "sslServerCertFile=" + filepath.Join(dir, "crt"),
+		"sslServerKeyFile=" + filepath.Join(dir, "key"),
+	}
 }
 
 // For an installation with a single fault, doctor names the cause and gives a hint.
@@ -66,7 +73,9 @@ func TestExamineNamesTheCause(t *testing.T) {
 			var found []Finding
 			testutil.Eventually(t, "doctor reports "+c.want, func() bool {
 				found = Examine(t.Context(), cfg, Credentials{})
-				return slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken && strings.Contains(f.Text, c.want) && f.Hint != "" })
+				return slices.ContainsFunc(found, func(f Finding) bool {
+					return f.Level == Broken && strings.Contains(f.Text, c.want) && f.Hint != ""
+				})
 			})
 		})
 	}

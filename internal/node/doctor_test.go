@@ -32,7 +32,11 @@ func configWithFreePorts(t *testing.T, set ...string) *config.Config {
 	t.Helper()
 	_, mqttPort, _ := net.SplitHostPort(porttest.Addr(t))
 	_, healthPort, _ := net.SplitHostPort(porttest.Addr(t))
-	cfg, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{"mqttPort=" + mqttPort, "mqttWsPort=off", "exporterPort=" + healthPort, "bindAddress=localhost"}, set...)})
+	cfg, _, err := LoadConfig(config.Options{
+		DataDir: t.TempDir(), Set: append([]string{
+			"mqttPort=" + mqttPort, "mqttWsPort=off", "exporterPort=" + healthPort, "bindAddress=localhost",
+		}, set...),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,12 +78,26 @@ func TestExamine(t *testing.T) {
 		off   bool
 		want  []string // prefix of each line
 	}{
-		"healthy":                  {want: []string{"0 the local broker is ready", "0 a test message was delivered through localhost:"}},
-		"signature authentication": {set: []string{"username=fleet", "secretKey=s3cret"}, want: []string{"0 the local broker", "0 a test message"}},
-		"password":                 {set: []string{"passwordFile=" + passwords}, login: Credentials{"alice", "open"}, want: []string{"0 the local broker", "0 a test message"}},
-		"missing password":         {set: []string{"passwordFile=" + passwords}, want: []string{"0 the local broker", "1 no test message was sent"}},
-		"wrong password":           {set: []string{"passwordFile=" + passwords}, login: Credentials{"alice", "shut"}, want: []string{"0 the local broker", "1 no test message was sent"}},
-		"broker not running":       {off: true, want: []string{"2 no broker responds to the health check at http://localhost:", "2 a test message was not delivered through localhost:"}},
+		"healthy": {want: []string{"0 the local broker is ready", "0 a test message was delivered through localhost:"}},
+		"signature authentication": {
+			set: []string{"username=fleet", "secretKey=s3cret"}, want: []string{"0 the local broker", "0 a test message"},
+		},
+		"password": {
+			set: []string{"passwordFile=" + passwords}, login: Credentials{"alice", "open"},
+			want: []string{"0 the local broker", "0 a test message"},
+		},
+		"missing password": {
+			set: []string{"passwordFile=" + passwords}, want: []string{"0 the local broker", "1 no test message was sent"},
+		},
+		"wrong password": {
+			set: []string{"passwordFile=" + passwords}, login: Credentials{"alice", "shut"},
+			want: []string{"0 the local broker", "1 no test message was sent"},
+		},
+		"broker not running": {
+			off: true, want: []string{
+				"2 no broker responds to the health check at http://localhost:", "2 a test message was not delivered through localhost:",
+			},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -19,7 +19,10 @@ func (n *Node) locator() func(store.Position) []mqtt.UserProperty {
 			return nil
 		}
 		for _, u := range [...][2]string{
-			{"topic", location.Topic}, {"broker", location.Broker}, {"queue", strconv.Itoa(int(location.Queue))}, {"offset", strconv.FormatInt(location.Offset, 10)},
+			{"topic", location.Topic},
+			{"broker", location.Broker},
+			{"queue", strconv.Itoa(int(location.Queue))},
+			{"offset", strconv.FormatInt(location.Offset, 10)},
 		} {
 			all = append(all, mqtt.UserProperty{Key: []byte(u[0]), Value: []byte(u[1])})
 		}

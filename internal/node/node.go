@@ -118,7 +118,8 @@ func (n *Node) start(ctx context.Context) (err error) {
 		if n.authorizer, err = hook.NewPermissions(hookOptions(n.cfg, n.log)); err != nil {
 			return err
 		}
-		options.Authorizer, options.ReauthorizeInterval, options.CheckDeliveries = n.authorizer, n.cfg.HTTP.ACL.Cache, n.authorizer.ChecksDeliveries()
+		options.Authorizer, options.ReauthorizeInterval, options.CheckDeliveries = n.authorizer, n.cfg.HTTP.ACL.Cache,
+			n.authorizer.ChecksDeliveries()
 	}
 	if n.sessions, err = session.New(options); err != nil {
 		return fmt.Errorf("load sessions: %w", err)

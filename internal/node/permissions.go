@@ -91,7 +91,8 @@ func appendServerDecisions(cfg *config.Config, client *auth.Request, filter stri
 		if filterOnly && one.action == acl.Publish || delivery && !server.ChecksDeliveries() {
 			break
 		}
-		o, err := server.Authorize(context.Background(), &auth.AuthzRequest{Client: client, Action: one.action, Delivery: delivery, Topic: filter})
+		o, err := server.Authorize(context.Background(),
+			&auth.AuthzRequest{Client: client, Action: one.action, Delivery: delivery, Topic: filter})
 		decision := "no"
 		switch {
 		case err != nil:

@@ -34,7 +34,8 @@ func TestExplainIncludesServerDecisions(t *testing.T) {
 	}
 	s.Close()
 	lines, err = ExplainPermissions(c, "c", "ann", "a/#")
-	if err != nil || len(lines) != 2 || !strings.Contains(lines[1], "no, because the request to httpAclUrl failed") || strings.Contains(lines[1], "s3cret") {
+	if err != nil || len(lines) != 2 || !strings.Contains(lines[1], "no, because the request to httpAclUrl failed") ||
+		strings.Contains(lines[1], "s3cret") {
 		t.Errorf("%v, %q", err, lines)
 	}
 }

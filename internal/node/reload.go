@@ -106,7 +106,8 @@ func (n *Node) applyFiles(results []filewatch.Result) {
 	changed := false
 	for _, r := range results {
 		if r.Err != nil {
-			n.log.Warn("failed to reload a file; keeping the previous version", "err", r.Err, "hint", "fix the file and it will be reloaded")
+			n.log.Warn("failed to reload a file; keeping the previous version", "err", r.Err,
+				"hint", "fix the file and it will be reloaded")
 			continue
 		}
 		n.log.Info("file reloaded", "file", r.Path)

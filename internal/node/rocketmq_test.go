@@ -55,7 +55,9 @@ func TestRealRocketMQ(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{
 		SyncFlush: true, TLS: rocketmqtest.TLSEnforcing, ACL: &rocketmqtest.ACL{AccessKey: "proxy", SecretKey: "secret-of-proxy"},
 	})
-	secure := []string{"rocketmqTls=true", "rocketmqCaCertFile=" + c.CA(), "rocketmqAccessKey=proxy", "staticFirstTopics=topicA,iot/devices"}
+	secure := []string{
+		"rocketmqTls=true", "rocketmqCaCertFile=" + c.CA(), "rocketmqAccessKey=proxy", "staticFirstTopics=topicA,iot/devices",
+	}
 
 	r := startOnRocketMQ(t, c.Namesrv(), append(secure, "rocketmqSecretKey=secret-of-proxy")...)
 	testutil.Eventually(t, "ready", func() bool { return r.responds(t, "/readyz", http.StatusOK, "ok") })
@@ -73,18 +75,21 @@ func TestRealRocketMQ(t *testing.T) {
 	}
 
 	cfg := rocketmqConfig(t, c.Namesrv()+";127.0.0.1:1", r.exporter, append(secure, "rocketmqSecretKey=secret-of-proxy")...)
-	if said := doctorReport(t, cfg, Credentials{}); !strings.Contains(said, "0 broker broker-a at "+c.Broker(0).Addr) || !strings.Contains(said, "2 name server 127.0.0.1:1 does not answer") {
+	if said := doctorReport(t, cfg, Credentials{}); !strings.Contains(said, "0 broker broker-a at "+c.Broker(0).Addr) ||
+		!strings.Contains(said, "2 name server 127.0.0.1:1 does not answer") {
 		t.Errorf("unexpected doctor report:\n%s", said)
 	}
 	cfg.RocketMQ.SecretKey = "another-secret"
-	if said := doctorReport(t, cfg, Credentials{}); !strings.HasPrefix(said, "2 RocketMQ does not accept the account address="+c.Broker(0).Addr+" (check rocketmqAccessKey") {
+	if said := doctorReport(t, cfg, Credentials{}); !strings.HasPrefix(said,
+		"2 RocketMQ does not accept the account address="+c.Broker(0).Addr+" (check rocketmqAccessKey") {
 		t.Errorf("unexpected doctor report with a wrong secret key:\n%s", said)
 	}
 	cfg.RocketMQ.SecretKey = "secret-of-proxy"
 	if err := c.Broker(0).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "doctor reports the missing RocketMQ broker", func() bool { return strings.Contains(doctorReport(t, cfg, Credentials{}), "2 no broker is registered") })
+	testutil.Eventually(t, "doctor reports the missing RocketMQ broker",
+		func() bool { return strings.Contains(doctorReport(t, cfg, Credentials{}), "2 no broker is registered") })
 	testutil.Eventually(t, "not ready while the RocketMQ broker is unavailable", func() bool {
 		return r.responds(t, "/readyz", http.StatusServiceUnavailable, "not accepting messages: no broker") &&
 			r.responds(t, "/metrics", http.StatusOK, "\nrocketmqtt_rocketmq_unavailable 1\n")
@@ -96,6 +101,7 @@ func TestRealRocketMQ(t *testing.T) {
 
 	plain := startOnRocketMQ(t, c.Namesrv())
 	testutil.Eventually(t, "the node without TLS keeps waiting", func() bool {
-		return plain.responds(t, "/readyz", http.StatusServiceUnavailable, "starting: waiting for RocketMQ") && strings.Contains(plain.log.String(), "waiting for RocketMQ")
+		return plain.responds(t, "/readyz", http.StatusServiceUnavailable, "starting: waiting for RocketMQ") &&
+			strings.Contains(plain.log.String(), "waiting for RocketMQ")
 	})
 }

@@ -67,8 +67,9 @@ func (st *status) values(s *exporter.Snapshot, now time.Time) map[string]string 
 		"clients/connected": connected, "clients/active": connected, "clients/maximum": st.peakClients, "clients/total": total,
 		"clients/disconnected": total - connected, "clients/inactive": total - connected,
 		"messages/received": s.In.Packets, "messages/sent": s.Out.Packets, "messages/inflight": s.Sessions.Sending,
-		"publish/messages/received": sum(s.In.Messages), "publish/messages/sent": sum(s.Out.Messages), "publish/messages/dropped": dropped(s),
-		"publish/bytes/received": sum(s.In.Payload), "publish/bytes/sent": sum(s.Out.Payload),
+		"publish/messages/received": sum(s.In.Messages), "publish/messages/sent": sum(s.Out.Messages),
+		"publish/messages/dropped": dropped(s),
+		"publish/bytes/received":   sum(s.In.Payload), "publish/bytes/sent": sum(s.Out.Payload),
 		"bytes/received": s.In.Bytes, "bytes/sent": s.Out.Bytes,
 		"subscriptions/count": s.Sessions.Subscriptions, "shared_subscriptions/count": s.Sessions.Shared,
 		"retained messages/count": retainedCount(s),
@@ -87,8 +88,10 @@ func (st *status) addLoads(to map[string]string, s *exporter.Snapshot, now time.
 	since := now.Sub(st.last)
 	st.last = now
 	for name, count := range map[string]int64{
-		"messages/received": s.In.Packets, "messages/sent": s.Out.Packets, "publish/received": sum(s.In.Messages), "publish/sent": sum(s.Out.Messages),
-		"publish/dropped": dropped(s), "bytes/received": s.In.Bytes, "bytes/sent": s.Out.Bytes, "sockets": s.Connections.Accepted, "connections": s.Connections.Connects,
+		"messages/received": s.In.Packets, "messages/sent": s.Out.Packets, "publish/received": sum(s.In.Messages),
+		"publish/sent":    sum(s.Out.Messages),
+		"publish/dropped": dropped(s), "bytes/received": s.In.Bytes, "bytes/sent": s.Out.Bytes,
+		"sockets": s.Connections.Accepted, "connections": s.Connections.Connects,
 	} {
 		l := st.loads[name]
 		if l == nil {

@@ -112,7 +112,8 @@ func (n *Node) closeStore(timeout time.Duration) error {
 func checkReservedTopics(c *config.Config) error {
 	for _, first := range c.RocketMQ.StaticFirstTopics {
 		if topic.Reserved(first) {
-			return fmt.Errorf("staticFirstTopics: %s is reserved by RocketMQ or by this broker and carries no client messages; remove it", first)
+			return fmt.Errorf("staticFirstTopics: %s is reserved by RocketMQ or by this broker and carries no client messages; remove it",
+				first)
 		}
 	}
 	if topic.Reserved(c.RocketMQ.DefaultTopic) {
@@ -161,7 +162,9 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 	}
 	var retained *retain.Limits
 	if c.Meta.Enabled {
-		retained = &retain.Limits{MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes, KeepFor: max(negativeIfNever(c.Meta.RetainFor), 0)}
+		retained = &retain.Limits{
+			MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes, KeepFor: max(negativeIfNever(c.Meta.RetainFor), 0),
+		}
 	}
 	return rocketmq.Options{
 		Retained: retained,
@@ -176,7 +179,8 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		SessionExpiry: negativeIfNever(c.Sessions.MaxExpiry),
 		Prefix:        registry.Prefix(c.Cluster.SystemTopicPrefix),
 		Timers: changelog.Timers{
-			HeartbeatInterval: c.Cluster.HeartbeatInterval, FenceAfter: c.Cluster.NodeTimeout, HandoffTimeout: c.Cluster.HandoffTimeout, WillGrace: c.Meta.WillGrace,
+			HeartbeatInterval: c.Cluster.HeartbeatInterval, FenceAfter: c.Cluster.NodeTimeout,
+			HandoffTimeout: c.Cluster.HandoffTimeout, WillGrace: c.Meta.WillGrace,
 		},
 		FinalizeUpgrade: c.Cluster.FinalizeUpgrade,
 		BeforeWait:      n.beforeStoreWaits,
@@ -192,8 +196,10 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		MaxPendingBytes:   c.RocketMQ.MaxPendingBytes,
 		MaxRecentBytes:    c.RocketMQ.MaxRecentBytes,
 		MaxIndexBytes:     maxIndexBytes(c),
-		Java:              java.Settings{Dispatch: java.Dispatch(c.RocketMQ.LMQDispatch), MaxLMQs: c.RocketMQ.MaxLMQs, RetryTopic: c.RocketMQ.RetryTopic, Listed: listed},
-		Address:           hostAddress(c.LocalIP()),
+		Java: java.Settings{
+			Dispatch: java.Dispatch(c.RocketMQ.LMQDispatch), MaxLMQs: c.RocketMQ.MaxLMQs, RetryTopic: c.RocketMQ.RetryTopic, Listed: listed,
+		},
+		Address: hostAddress(c.LocalIP()),
 	}
 }
 

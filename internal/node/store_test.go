@@ -105,13 +105,17 @@ func TestRocketMQUnavailable(t *testing.T) {
 			}()
 			testutil.Eventually(t, "/readyz gives the reason", func() bool {
 				code, body := get(t, exporter, "/readyz")
-				return code == http.StatusServiceUnavailable && strings.HasPrefix(body, "starting: waiting for RocketMQ") && strings.Contains(body, why)
+				return code == http.StatusServiceUnavailable && strings.HasPrefix(body,
+					"starting: waiting for RocketMQ") && strings.Contains(body, why)
 			})
-			testutil.Eventually(t, "the log mentions the wait", func() bool { return strings.Contains(log.String(), "waiting for RocketMQ") })
+			testutil.Eventually(t, "the log mentions the wait", func() bool {
+				return strings.Contains(log.String(), "waiting for RocketMQ")
+			})
 			if code, body := get(t, exporter, "/healthz"); code != http.StatusOK {
 				t.Errorf("/healthz: %d %s", code, body)
 			}
-			if code, body := get(t, exporter, "/metrics"); code != http.StatusOK || !strings.Contains(body, `rocketmqtt_node_info{address="node-a"} 1`) {
+			if code, body := get(t, exporter, "/metrics"); code != http.StatusOK || !strings.Contains(body,
+				`rocketmqtt_node_info{address="node-a"} 1`) {
 				t.Errorf("/metrics: %d %s", code, body)
 			}
 			canceledAt := time.Now()

@@ -25,7 +25,9 @@ func loadServerTLS(c *config.Config) (*tls.Config, error) {
 	}
 	cert, err := tls.X509KeyPair(chain, key)
 	if err != nil {
-		return nil, &config.KeyError{Key: "sslServerCertFile", Err: fmt.Errorf("%s and the key %s are not a valid pair: %w", c.TLS.CertFile, c.TLS.KeyFile, err)}
+		return nil, &config.KeyError{
+			Key: "sslServerCertFile", Err: fmt.Errorf("%s and the key %s are not a valid pair: %w", c.TLS.CertFile, c.TLS.KeyFile, err),
+		}
 	}
 	t := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}
 	if c.TLS.RSAKeyExchange {
@@ -70,7 +72,10 @@ func readPEM(path string) ([]byte, error) {
 		return nil, err
 	}
 	if len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80 { // an ASN.1 sequence
-		return nil, fmt.Errorf("%s is in DER format, but PEM is required: convert it with openssl x509 -inform der (for a key, openssl pkey -inform der)", path)
+		return nil,
+			fmt.Errorf(
+				"%s is in DER format, but PEM is required: convert it with openssl x509 -inform der (for a key, openssl pkey -inform der)",
+				path)
 	}
 	if b, err = config.DecodeText(b); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

@@ -68,7 +68,8 @@ func TestTLSConfig(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got.ClientAuth != tt.want || got.MinVersion != tls.VersionTLS12 || len(got.Certificates) != 1 || (got.ClientCAs != nil) != (tt.set != nil) {
+			if got.ClientAuth != tt.want || got.MinVersion != tls.VersionTLS12 || len(got.Certificates) != 1 ||
+				(got.ClientCAs != nil) != (tt.set != nil) {
 				t.Errorf("%+v", got)
 			}
 			if c.Listeners.TLS.Port != 8883 || c.Listeners.WSS.Port != 8889 || len(r.Warnings) > 0 {
@@ -95,7 +96,12 @@ func TestTLSFilesRefused(t *testing.T) {
 		{"no key", []string{"mqtt.crt", cert}, nil, "sslServerKeyFile (default): open "},
 		{"mismatched key", []string{"mqtt.crt", cert, "mqtt.key", otherKey}, nil, "are not a valid pair"},
 		{"missing CA file", []string{"mqtt.crt", cert, "mqtt.key", key}, []string{"sslCaCertFile=ca.crt"}, "sslCaCertFile (--set): open "},
-		{"CA file without a certificate", []string{"mqtt.crt", cert, "mqtt.key", key, "ca.crt", "x"}, []string{"sslCaCertFile=ca.crt"}, "contains no PEM certificate"},
+		{
+			"CA file without a certificate",
+			[]string{"mqtt.crt", cert, "mqtt.key", key, "ca.crt", "x"},
+			[]string{"sslCaCertFile=ca.crt"},
+			"contains no PEM certificate",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -143,7 +149,12 @@ func TestRSAKeyExchange(t *testing.T) {
 		set    []string
 		suites []uint16
 		ok     bool
-	}{{nil, modem, false}, {[]string{"tlsRsaKeyExchange=true"}, modem, true}, {nil, nil, true}, {[]string{"tlsRsaKeyExchange=true"}, nil, true}} {
+	}{
+		{nil, modem, false},
+		{[]string{"tlsRsaKeyExchange=true"}, modem, true},
+		{nil, nil, true},
+		{[]string{"tlsRsaKeyExchange=true"}, nil, true},
+	} {
 		c, _ := mustLoad(t, config.Options{ConfDir: conf, Set: tt.set})
 		server, err := loadServerTLS(c)
 		if err != nil {
@@ -170,7 +181,8 @@ func TestPEMEncodings(t *testing.T) {
 		"UTF-16":          toUTF16,
 		"Windows":         func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
 	} {
-		conf := confDir(t, config.ConnectConf, "enableTlsSever=true\nsslCaCertFile=ca.crt\n", "mqtt.crt", save(cert), "mqtt.key", save(key), "ca.crt", save(cert))
+		conf := confDir(t, config.ConnectConf, "enableTlsSever=true\nsslCaCertFile=ca.crt\n", "mqtt.crt", save(cert),
+			"mqtt.key", save(key), "ca.crt", save(cert))
 		if _, _, err := LoadConfig(config.Options{ConfDir: conf}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -100,7 +100,8 @@ func (v *validator) checkJWTKeys() {
 	}
 	const minBytes = 32 // for HS256 [RFC 7518, 3.2]
 	if len(secret) < minBytes {
-		v.warn("jwtSecretFile", "a secret of %d bytes can be brute-forced from a token: use at least %d random bytes", len(secret), minBytes)
+		v.warn("jwtSecretFile", "a secret of %d bytes can be brute-forced from a token: use at least %d random bytes",
+			len(secret), minBytes)
 	}
 	v.warnIfWorldReadable("jwtSecretFile", c.JWT.SecretFile)
 }

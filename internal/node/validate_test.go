@@ -11,7 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-const hashedAlice = "alice:$7$101$AAECAwQFBgcICQoL$IpgH3VQ91wmfiqnHyCcv5LkCSTVCZJR4RN98JP+Z86mYpyKLciwvQFATmKYSP1f5GH3TSr/yHeGj1Fz1SoMhag==\n"
+const hashedAlice = "alice:$7$101$AAECAwQFBgcICQoL$" +
+	"IpgH3VQ91wmfiqnHyCcv5LkCSTVCZJR4RN98JP+Z86mYpyKLciwvQFATmKYSP1f5GH3TSr/yHeGj1Fz1SoMhag==\n"
 
 // confDir writes files to a temporary directory and returns its path. The arguments alternate
 // between file names and contents.
@@ -48,7 +49,7 @@ func TestValidationErrors(t *testing.T) {
 		"passwordFile (--set): open ":                 {"passwordFile=missing"},
 		"broken:3: the password is not hashed":        {"passwordFile=broken"},
 		"public keys belong in jwtKeyFile":            {"jwtSecretFile=pem"},
-		"secret: no public key found":                {"jwtKeyFile=secret"},
+		"secret: no public key found":                 {"jwtKeyFile=secret"},
 		"${topic} is not supported":                   {"httpLoginUrl=http://h/x?${topic}"},
 		"the path of a file that contains the secret": {"jwtSecretFile=s3cret"},
 		"header 1 is malformed":                       {"httpLoginUrl=http://h/x", "httpLoginHeaders=s3cret"},

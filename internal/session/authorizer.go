@@ -58,7 +58,8 @@ func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decisi
 	if d.Allowed && !d.FromAuth && az.remote != nil {
 		az.conn.Waits()
 		d, grant.remote = acl.Decision{Source: az.env.authorizerName()}, true
-		d.Allowed, grant.expires, err = az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Publish, Topic: name, QoS: p.QoS, Retain: p.Retain})
+		d.Allowed, grant.expires, err = az.ask(az.remote.ctx,
+			&auth.AuthzRequest{Action: acl.Publish, Topic: name, QoS: p.QoS, Retain: p.Retain})
 	}
 	if d.Allowed {
 		az.lastPublish = grant
@@ -117,7 +118,9 @@ func (az *authorizer) p2pFilters() []string {
 func (az *authorizer) maySubscribe(filter string) bool {
 	d, _ := az.perms.Load().WithDeniedFilters(nil, "").MaySubscribe(filter)
 	if !d.Allowed {
-		az.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, LogFields: []any{"filter", filter, "rule", ruleSource(d)}})
+		az.report(msgSubscriptionRefused, &mqtt.Error{
+			Code: mqtt.NotAuthorized, Reason: mayNotRead, LogFields: []any{"filter", filter, "rule", ruleSource(d)},
+		})
 	}
 	return d.Allowed
 }

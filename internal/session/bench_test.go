@@ -121,7 +121,9 @@ func BenchmarkPublish1(b *testing.B) {
 // benchRules configures two rules for each user and three for everyone. If users is 0, there are no
 // rules.
 func benchRules(b *testing.B, users int) func(*broker) {
-	lines := []string{"topic read a/#", "topic write a/b/c", "pattern read dev/%c/#", "pattern readwrite users/%u/#", "pattern deny secret/#"}
+	lines := []string{
+		"topic read a/#", "topic write a/b/c", "pattern read dev/%c/#", "pattern readwrite users/%u/#", "pattern deny secret/#",
+	}
 	for u := range users {
 		lines = append(lines, fmt.Sprint("user user", u), fmt.Sprintf("topic read a/%d/#", u), fmt.Sprintf("topic write b/%d/+", u))
 	}
@@ -139,7 +141,10 @@ func BenchmarkConnect(b *testing.B) {
 	const fleet = 10_000
 	packets := make([][]byte, fleet)
 	for i := range packets {
-		packets[i] = (&mqtt.Connect{Version: mqtt.V311, CleanStart: true, ClientID: fmt.Append(nil, "c", i), HasUsername: true, Username: fmt.Append(nil, "user", i)}).Append(nil, mqtt.V311)
+		packets[i] = (&mqtt.Connect{
+			Version: mqtt.V311, CleanStart: true, ClientID: fmt.Append(nil, "c", i), HasUsername: true,
+			Username: fmt.Append(nil, "user", i),
+		}).Append(nil, mqtt.V311)
 	}
 	for _, users := range []int{0, fleet} {
 		b.Run(fmt.Sprint(2*users, " rules"), func(b *testing.B) {

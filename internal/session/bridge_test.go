@@ -57,7 +57,8 @@ func TestBridge(t *testing.T) {
 func TestBridgeStateOnly(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.caps = Capabilities{Retain: true, Will: true} })
 	for _, name := range []string{
-		"$SYS/broker/connection//state", "$SYS/broker/connection/state", "$SYS/broker/connection/x", "$SYS/broker/connection/x/state/y", "$SYS/broker/version", "$SYS",
+		"$SYS/broker/connection//state", "$SYS/broker/connection/state", "$SYS/broker/connection/x",
+		"$SYS/broker/connection/x/state/y", "$SYS/broker/version", "$SYS",
 	} {
 		will := func(p *mqtt.Connect) {
 			asBridge(p)

@@ -106,7 +106,8 @@ func (b *backlog) readPage() (again bool) {
 		return true
 	case pg.Missed > 0:
 		b.env.stats.MissedOffsets.Add(pg.Missed)
-		b.env.log.Warn("messages expired from the log before the session read them", "client", b.id, "offsets", pg.Missed, "hint", cursor.MissedHint)
+		b.env.log.Warn("messages expired from the log before the session read them", "client", b.id,
+			"offsets", pg.Missed, "hint", cursor.MissedHint)
 	}
 	return b.deliverPage(pg, index)
 }
@@ -164,7 +165,8 @@ func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 			p = b.out.cursors.At(rec.Queue)
 		}
 		read := b.out.authz.checkFirstReadLocked(pg.Records[i:])
-		if !b.out.sendHeldBeforeLocked(rec.Position) || !b.out.hasRoomLocked() || read == readPending || !b.out.holdPayloadLocked(rec, false) {
+		if !b.out.sendHeldBeforeLocked(rec.Position) || !b.out.hasRoomLocked() || read == readPending ||
+			!b.out.holdPayloadLocked(rec, false) {
 			p.Next = rec.Offset
 			b.out.waiting = true
 			return false

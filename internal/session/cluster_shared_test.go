@@ -102,7 +102,8 @@ func TestClusterSharedNodeCrash(t *testing.T) {
 			for i := range n {
 				pub.send("jobs/x", fmt.Sprint(i), qos)
 			}
-			testutil.Eventually(t, "members on both nodes receive messages", func() bool { return len(dies.got) == 10 && len(stays.got) > 0 })
+			testutil.Eventually(t, "members on both nodes receive messages",
+				func() bool { return len(dies.got) == 10 && len(stays.got) > 0 })
 			c.nodes[1].kill()
 			for len(dies.got) > 0 {
 				if r := <-dies.got; r.h.Type == mqtt.PUBLISH {
@@ -155,7 +156,8 @@ func TestClusterSharedNoneLost(t *testing.T) {
 			c.nodes[alive].kill()
 			members = slices.DeleteFunc(members, func(m *client) bool { return m.b == c.nodes[alive].broker })
 		case n < 20 && len(members) < 8:
-			cl, _ := c.nodes[r.IntN(alive)].connect(mqtt.V5, fmt.Sprint("m", step), func(p *mqtt.Connect) { p.ReceiveMaximum = uint16(1 + r.IntN(20)) })
+			cl, _ := c.nodes[r.IntN(alive)].connect(mqtt.V5, fmt.Sprint("m", step),
+				func(p *mqtt.Connect) { p.ReceiveMaximum = uint16(1 + r.IntN(20)) })
 			cl.join(filter, 1, seen)
 			members = append(members, cl)
 		case n < 40 && len(members) > 0:

@@ -91,7 +91,8 @@ func (c *cluster) start() {
 	}
 	p.broker = &broker{t: c.t, clock: newClock(), auth: everybody{}}
 	p.m, err = New(Options{
-		Store: p, Router: router.New(), Auth: everybody{}, Log: slog.New(slog.DiscardHandler), Limits: Limits{ProgressInterval: 10 * time.Millisecond},
+		Store: p, Router: router.New(), Auth: everybody{}, Log: slog.New(slog.DiscardHandler),
+		Limits:       Limits{ProgressInterval: 10 * time.Millisecond},
 		Capabilities: Capabilities{Will: true}, WillGrace: clusterGrace,
 	})
 	if err != nil {

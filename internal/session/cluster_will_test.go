@@ -58,11 +58,12 @@ func TestWillInACluster(t *testing.T) {
 					t.Parallel()
 					all := newCluster(t, 3)
 					watch := all.nodes[2].watch()
-					cl, _ := all.nodes[0].connect(mqtt.V5, "c", withWill(c.delay, func(w *mqtt.Will) { w.QoS = qos }), func(p *mqtt.Connect) {
-						if kept {
-							keep(p)
-						}
-					})
+					cl, _ := all.nodes[0].connect(mqtt.V5, "c", withWill(c.delay, func(w *mqtt.Will) { w.QoS = qos }),
+						func(p *mqtt.Connect) {
+							if kept {
+								keep(p)
+							}
+						})
 					c.end(all.nodes[0], all.nodes[1], cl)
 					if c.want {
 						watch.accept(watch.wantPublish("w/c", "gone", qos))

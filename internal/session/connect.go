@@ -92,7 +92,10 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	}
 	if c.clientMaxPacket != 0 && c.tooLarge(c.connack(p, limits.expiry(p.SessionExpiry)).Append(nil, c.version)) {
 		// CONNACK must be the first packet [MQTT-3.2.0-1]
-		return &mqtt.Error{Code: mqtt.PacketTooLarge, Reason: "the client's Maximum Packet Size is too small for CONNACK", LogFields: []any{"limit", c.clientMaxPacket}}
+		return &mqtt.Error{
+			Code: mqtt.PacketTooLarge, Reason: "the client's Maximum Packet Size is too small for CONNACK",
+			LogFields: []any{"limit", c.clientMaxPacket},
+		}
 	}
 	knownID := c.id
 	if c.m.opts.Binding == auth.BindReplace {

@@ -34,7 +34,10 @@ func TestConnectAnswers(t *testing.T) {
 		{"3.1.1 will with wills disabled", mqtt.V311, "a", will(false), mqtt.NotAuthorized},
 		{"5 will with wills disabled", mqtt.V5, "a", will(false), mqtt.ImplementationSpecific},
 		{"5 retained will with wills disabled [MQTT-3.2.2-13]", mqtt.V5, "a", will(true), mqtt.RetainNotSupported},
-		{"5 authentication method [MQTT-4.12.0-1]", mqtt.V5, "a", func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("SCRAM") }, mqtt.BadAuthMethod},
+		{
+			"5 authentication method [MQTT-4.12.0-1]", mqtt.V5, "a",
+			func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("SCRAM") }, mqtt.BadAuthMethod,
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -79,7 +82,9 @@ func (r refusing) Authenticate(*auth.Request) (auth.Identity, auth.Result) {
 // A failed authentication gets the right reason code, and does not affect the existing connection
 // with that client ID.
 func TestConnectBadLogin(t *testing.T) {
-	for result, want := range map[auth.Result]mqtt.ReasonCode{auth.BadCredentials: mqtt.BadUserNameOrPassword, auth.NotAuthorized: mqtt.NotAuthorized} {
+	for result, want := range map[auth.Result]mqtt.ReasonCode{
+		auth.BadCredentials: mqtt.BadUserNameOrPassword, auth.NotAuthorized: mqtt.NotAuthorized,
+	} {
 		for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 			b := newBroker(t)
 			first, _ := b.connect(v, "a")

@@ -41,7 +41,8 @@ func (out *sender) deliver(rec *store.Record, subs []*router.Subscription) {
 	switch {
 	case !ok:
 		if out.env.opts.Tracer.Enabled() {
-			out.traceDeliveryLocked(rec, rec.QoS, trace.Excluded, "excluded by No Local or permissions, or published before the subscription")
+			out.traceDeliveryLocked(rec, rec.QoS, trace.Excluded,
+				"excluded by No Local or permissions, or published before the subscription")
 		}
 	case d.qos > 0:
 		out.deliverLive(rec, &d)
@@ -222,7 +223,10 @@ func (out *sender) fits(rec *store.Record, d *delivery) bool {
 		return true
 	}
 	out.env.stats.Dropped[DropLarge].Add(1)
-	out.report(msgNotSent, &mqtt.Error{Reason: "the message exceeds the client's Maximum Packet Size", LogFields: []any{"topic", rec.Topic, "size", o.Size(), "limit", out.clientMaxPacket}})
+	out.report(msgNotSent, &mqtt.Error{
+		Reason:    "the message exceeds the client's Maximum Packet Size",
+		LogFields: []any{"topic", rec.Topic, "size", o.Size(), "limit", out.clientMaxPacket},
+	})
 	return false
 }
 
@@ -281,7 +285,8 @@ func (out *sender) alias(o *mqtt.Outgoing) {
 
 // sendStatusLocked sends the $SYS values that match a new subscription, as retained messages.
 func (out *sender) sendStatusLocked(s *subscription) {
-	if s.share != "" || !strings.HasPrefix(s.Filter, "$SYS") || s.retainHandling == retainNever || s.retainHandling == retainIfNew && s.replaces {
+	if s.share != "" || !strings.HasPrefix(s.Filter, "$SYS") || s.retainHandling == retainNever ||
+		s.retainHandling == retainIfNew && s.replaces {
 		return
 	}
 	all := out.env.sys.All()

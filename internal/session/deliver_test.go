@@ -95,7 +95,9 @@ func TestDeliverProperties(t *testing.T) {
 	later.subscribe("t", 1)
 	later.gone()
 	pub, _ := b.connect(mqtt.V5, "pub")
-	users := []mqtt.UserProperty{{Key: []byte("k"), Value: []byte("1")}, {Key: []byte("a"), Value: []byte("2")}, {Key: []byte("k"), Value: []byte("1")}}
+	users := []mqtt.UserProperty{
+		{Key: []byte("k"), Value: []byte("1")}, {Key: []byte("a"), Value: []byte("2")}, {Key: []byte("k"), Value: []byte("1")},
+	}
 	pub.publish("t", "x", 1, 1, func(p *mqtt.Publish) {
 		p.HasMessageExpiry, p.MessageExpiry = true, 100
 		p.HasPayloadFormat, p.PayloadFormat = true, 1
@@ -108,7 +110,8 @@ func TestDeliverProperties(t *testing.T) {
 		if !p.HasMessageExpiry || p.MessageExpiry != left {
 			t.Fatalf("message expiry %v %d, want %d", p.HasMessageExpiry, p.MessageExpiry, left)
 		}
-		if !p.HasPayloadFormat || p.PayloadFormat != 1 || string(p.ContentType) != "text/x" || string(p.ResponseTopic) != "answer/here" || string(p.CorrelationData) != "\x00\x01\x02" {
+		if !p.HasPayloadFormat || p.PayloadFormat != 1 || string(p.ContentType) != "text/x" ||
+			string(p.ResponseTopic) != "answer/here" || string(p.CorrelationData) != "\x00\x01\x02" {
 			t.Fatalf("%+v", p)
 		}
 		if fmt.Sprint(p.User) != fmt.Sprint(users) {
@@ -326,7 +329,8 @@ func TestDeliverWithSomeSubscriptions(t *testing.T) {
 	sub.accept(sub.wantPublish("t/a", "once", 2))
 	var recs []store.Record
 	for _, q := range b.m.opts.Store.Queues("#") {
-		some, _, _, err := b.m.opts.Store.Read(store.Position{Queue: q}, &store.Query{Filters: []string{"#"}, Match: func(string) bool { return true }}, 1000)
+		some, _, _, err := b.m.opts.Store.Read(store.Position{Queue: q},
+			&store.Query{Filters: []string{"#"}, Match: func(string) bool { return true }}, 1000)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -371,7 +375,9 @@ func TestUnsubscribe(t *testing.T) {
 func TestSubscribeRefused(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.limits.Subscriptions = 2 })
 	sub, _ := b.connect(mqtt.V5, "sub")
-	for _, filter := range []string{"a/#/b", "a+", "$share/g", "$share//x", "$share/g+/x", "$share/g/", "$share/g/$share/h/x", store.P2P, "$share/g/" + store.P2P} {
+	for _, filter := range []string{
+		"a/#/b", "a+", "$share/g", "$share//x", "$share/g+/x", "$share/g/", "$share/g/$share/h/x", store.P2P, "$share/g/" + store.P2P,
+	} {
 		if code := sub.subscribe(filter, 1); code != mqtt.TopicFilterInvalid {
 			t.Errorf("%s: %v", filter, code)
 		}

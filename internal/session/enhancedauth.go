@@ -30,7 +30,10 @@ func (li *login) checkAuthMethod(p *mqtt.Connect) *mqtt.Error {
 	method := string(p.AuthMethod)
 	e := li.beginExchange(method, string(p.Username), p.HasUsername)
 	if e == nil {
-		return &mqtt.Error{Code: mqtt.BadAuthMethod, Reason: "the authentication method is not supported", LogFields: []any{"method", method, "hint", "users in passwordFile can use " + auth.ScramSHA256}}
+		return &mqtt.Error{
+			Code: mqtt.BadAuthMethod, Reason: "the authentication method is not supported",
+			LogFields: []any{"method", method, "hint", "users in passwordFile can use " + auth.ScramSHA256},
+		}
 	}
 	li.enhanced = &enhanced{method: method, exchange: e, data: make([]byte, maxAuthData)}
 	return nil

@@ -92,7 +92,8 @@ func TestScramLogin(t *testing.T) {
 	b := newBroker(t, meta, scramUsers(t))
 	watch, _ := b.scramConnect("bob", "s3cret", func(p *mqtt.Connect) { p.ClientID = []byte("watch") })
 	watch.subscribe("w/#", 0)
-	cl, ack := b.scramConnect("alice", "s3cret", keep, withWill(0, func(w *mqtt.Will) { w.Topic, w.Payload = []byte("w/me"), []byte("will") }))
+	cl, ack := b.scramConnect("alice", "s3cret", keep,
+		withWill(0, func(w *mqtt.Will) { w.Topic, w.Payload = []byte("w/me"), []byte("will") }))
 	if ack.Code != mqtt.Success || cl.c.principal != "alice" || !cl.c.Connected() {
 		t.Fatalf("CONNACK %v, user %q", ack.Code, cl.c.principal)
 	}
@@ -131,7 +132,9 @@ func TestScramRefused(t *testing.T) {
 		cl.wantClosed()
 		log.wantLine(t, `msg="client refused"`, tt.says)
 	}
-	if _, ack := b.tryConnect(mqtt.V5, "c", func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("SCRAM-SHA-1") }); ack.Code != mqtt.BadAuthMethod {
+	if _, ack := b.tryConnect(mqtt.V5, "c", func(p *mqtt.Connect) {
+		p.HasAuthMethod, p.AuthMethod = true, []byte("SCRAM-SHA-1")
+	}); ack.Code != mqtt.BadAuthMethod {
 		t.Errorf("unsupported method: %v", ack.Code)
 	}
 	other := func(cl *client) { cl.packet(&mqtt.Auth{Code: mqtt.ContinueAuthentication, Method: []byte("X")}) }
@@ -144,7 +147,10 @@ func TestScramRefused(t *testing.T) {
 		"a packet other than AUTH": {func(cl *client) { cl.bytes([]byte{0xC0, 0}) }, mqtt.ProtocolError},
 	} {
 		cl := b.dial(mqtt.V5)
-		cl.packet(&mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("c"), HasAuthMethod: true, AuthMethod: []byte(auth.ScramSHA256), AuthData: step(t, newConversation(t, "alice", "s3cret"), nil)})
+		cl.packet(&mqtt.Connect{
+			Version: mqtt.V5, CleanStart: true, ClientID: []byte("c"), HasAuthMethod: true, AuthMethod: []byte(auth.ScramSHA256),
+			AuthData: step(t, newConversation(t, "alice", "s3cret"), nil),
+		})
 		cl.wantAuth(mqtt.ContinueAuthentication)
 		tt.send(cl)
 		ack := &mqtt.Connack{}

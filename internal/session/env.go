@@ -85,7 +85,9 @@ func (e *env) mayPublish(name string) bool { return Publishable(name, e.opts.Res
 // has already passed the check.
 func (e *env) checkTopic(p *mqtt.Publish, name, checked string) *mqtt.Error {
 	if p.ResponseTopic != nil && !e.printable(string(p.ResponseTopic)) || name != checked && !e.printable(name) {
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: []any{"topic", name, "key", "allowControlCharacters"}}
+		return &mqtt.Error{
+			Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: []any{"topic", name, "key", "allowControlCharacters"},
+		}
 	}
 	if name != checked && !e.mayPublish(name) {
 		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, LogFields: []any{"topic", name}}
@@ -110,7 +112,8 @@ func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 	d := e.rules.Load().For(client, principal, nil).MayPublish(w.Topic)
 	if !d.Allowed {
 		e.stats.Rejected[RejectedDenied].Add(1)
-		e.log.Warn("dropped a will message because the client may no longer publish to its topic", "client", client, "user", principal, "topic", w.Topic, "rule", ruleSource(d))
+		e.log.Warn("dropped a will message because the client may no longer publish to its topic", "client", client,
+			"user", principal, "topic", w.Topic, "rule", ruleSource(d))
 	}
 	return d.Allowed
 }

@@ -92,7 +92,9 @@ func (everybody) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 
 func newBroker(t testing.TB, change ...func(*broker)) *broker {
 	t.Helper()
-	b := &broker{t: t, fs: vfs.NewCrashableMem(), clock: newClock(), auth: everybody{}, limits: Limits{ProgressInterval: 10 * time.Millisecond}}
+	b := &broker{
+		t: t, fs: vfs.NewCrashableMem(), clock: newClock(), auth: everybody{}, limits: Limits{ProgressInterval: 10 * time.Millisecond},
+	}
 	for _, f := range change {
 		f(b)
 	}
@@ -110,7 +112,10 @@ func (b *broker) start() {
 	if os.Getenv("SESSION_LOG") != "" {
 		log = slog.Default()
 	}
-	o := local.Options{Dir: "data", FS: b.fs, DiskReserve: -1, RetentionTime: -1, Clock: b.clock.now, Logger: log, DropWills: !b.caps.Will, NoWillGrace: b.noGrace}
+	o := local.Options{
+		Dir: "data", FS: b.fs, DiskReserve: -1, RetentionTime: -1, Clock: b.clock.now, Logger: log,
+		DropWills: !b.caps.Will, NoWillGrace: b.noGrace,
+	}
 	if b.retains {
 		o.RetentionTime, o.CheckInterval = 0, time.Millisecond
 	}
@@ -122,7 +127,12 @@ func (b *broker) start() {
 	if b.wrap != nil {
 		seen = b.wrap(seen)
 	}
-	m, err := New(Options{Store: seen, Router: router.New(), Auth: b.auth, Log: log, Capabilities: b.caps, Limits: b.limits, Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Authorizer: b.authorizer, ReauthorizeInterval: b.reauthorizeInterval, CheckDeliveries: b.checkDeliveries, CloseDenied: b.closeDenied, Missed: b.missed, Unacknowledged: b.unacked, SavePositions: b.savePositions, WillGrace: b.grace, ServerReference: b.serverReference})
+	m, err := New(Options{
+		Store: seen, Router: router.New(), Auth: b.auth, Log: log, Capabilities: b.caps, Limits: b.limits,
+		Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Authorizer: b.authorizer,
+		ReauthorizeInterval: b.reauthorizeInterval, CheckDeliveries: b.checkDeliveries, CloseDenied: b.closeDenied, Missed: b.missed,
+		Unacknowledged: b.unacked, SavePositions: b.savePositions, WillGrace: b.grace, ServerReference: b.serverReference,
+	})
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -11,7 +11,10 @@ import (
 // subscribeFrom subscribes with the user property that requests past messages.
 func (cl *client) subscribeFrom(when, filter string, qos byte) mqtt.Suback {
 	cl.t.Helper()
-	cl.packet(&mqtt.Subscribe{PacketID: 77, Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: qos}}, User: []mqtt.UserProperty{{Key: []byte(historyProperty), Value: []byte(when)}}})
+	cl.packet(&mqtt.Subscribe{
+		PacketID: 77, Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: qos}},
+		User: []mqtt.UserProperty{{Key: []byte(historyProperty), Value: []byte(when)}},
+	})
 	ack := mqtt.Suback{Type: mqtt.SUBACK}
 	cl.next(mqtt.SUBACK, &ack)
 	return ack
@@ -33,7 +36,9 @@ func (cl *client) payloads(n int) (all []string) {
 // messages. This works for both persistent and clean sessions.
 func TestSubscribeFromTime(t *testing.T) {
 	all := []string{"three hours ago", "two hours ago", "an hour ago"}
-	for when, want := range map[string][]string{"beginning": all, "100h": all, "150m": all[1:], "90m": all[2:], "30m": nil, "2030-01-01T00:30:00Z": all[1:]} {
+	for when, want := range map[string][]string{
+		"beginning": all, "100h": all, "150m": all[1:], "90m": all[2:], "30m": nil, "2030-01-01T00:30:00Z": all[1:],
+	} {
 		t.Run(when, func(t *testing.T) {
 			b := newBroker(t)
 			pub, _ := b.connect(mqtt.V5, "pub")

@@ -24,7 +24,8 @@ const maxLateRetained = 1000
 // missesRetainedLocked reports whether s should have received the late retained message at the
 // given position, but did not.
 func (s *subscription) missesRetainedLocked(at store.Position) bool {
-	return s.retainHandling <= retainIfNew && (cursor.Below(at, s.Start) || cursor.Below(at, s.liveFrom) && !slices.Contains(s.sentLive, at))
+	return s.retainHandling <= retainIfNew &&
+		(cursor.Below(at, s.Start) || cursor.Below(at, s.liveFrom) && !slices.Contains(s.sentLive, at))
 }
 
 // sendLateRetained queues rec for the subscriptions that missed it.

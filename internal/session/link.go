@@ -250,7 +250,9 @@ func (l *link) checkBans(clientID string) *mqtt.Error {
 	if b == nil {
 		return nil
 	}
-	return &mqtt.Error{Code: mqtt.Banned, Reason: "the client is banned", LogFields: []any{"ban", string(b.Kind) + " " + b.Value, "note", b.Reason}}
+	return &mqtt.Error{
+		Code: mqtt.Banned, Reason: "the client is banned", LogFields: []any{"ban", string(b.Kind) + " " + b.Value, "note", b.Reason},
+	}
 }
 
 // authRequest returns an authentication request that describes the client and its connection.

@@ -61,9 +61,14 @@ func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error)
 	about := []any{"topic", msg.Topic}
 	switch {
 	case !topic.ValidName(msg.Topic) || !utf8.ValidString(msg.Topic):
-		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "invalid topic name", LogFields: append(about, "hint", "a topic name must be 1 to 65535 bytes long and contain no wildcards")}
+		return false, &mqtt.Error{
+			Code: mqtt.TopicNameInvalid, Reason: "invalid topic name",
+			LogFields: append(about, "hint", "a topic name must be 1 to 65535 bytes long and contain no wildcards"),
+		}
 	case !m.printable(msg.Topic):
-		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters")}
+		return false, &mqtt.Error{
+			Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters"),
+		}
 	case !m.mayPublish(msg.Topic):
 		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, LogFields: about}
 	case msg.Retain && !m.opts.Capabilities.Retain:

@@ -56,12 +56,15 @@ func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: owner}
 	}
 	// The change uses the previous owner's principal, so that nodes of every version accept it.
-	if _, err := c.m.opts.Store.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true}); err != nil {
+	if _, err := c.m.opts.Store.Connect(&store.Change{
+		Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true,
+	}); err != nil {
 		return c.connackFault(err)
 	}
 	c.m.opts.Store.Gone(c.id)
 	c.m.groups.Forget(old)
-	c.m.log.Info("deleted another user's session with the same client ID", "client", c.id, "user", c.principal, "owner", old.Principal, "address", c.peer.Addr)
+	c.m.log.Info("deleted another user's session with the same client ID", "client", c.id, "user", c.principal,
+		"owner", old.Principal, "address", c.peer.Addr)
 	return nil
 }
 
@@ -100,7 +103,9 @@ func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will
 func (c *Client) restoreSession(old *store.Session) {
 	// connect replaced the previous will with this connection's
 	if old.Will != nil && old.WillAt != 0 {
-		c.m.opts.Store.Change(&store.Change{Kind: store.Connect, Client: c.id, Principal: old.Principal, Expiry: old.Expiry, Will: old.Will}, nil, 0)
+		c.m.opts.Store.Change(&store.Change{
+			Kind: store.Connect, Client: c.id, Principal: old.Principal, Expiry: old.Expiry, Will: old.Will,
+		}, nil, 0)
 	}
 	c.unresumed = old
 }

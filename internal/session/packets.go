@@ -92,7 +92,10 @@ func (c *Client) KeepAlive() time.Duration { return time.Duration(c.keepAlive) *
 func (c *Client) KeepAliveExpired() {
 	e := &mqtt.Error{
 		Code: mqtt.KeepAliveTimeout, Reason: "keep-alive timeout",
-		LogFields: []any{"keepAlive", c.KeepAlive(), "hint", "no packet arrived within 1.5 keep-alive intervals; check the device, its power and its network"},
+		LogFields: []any{
+			"keepAlive", c.KeepAlive(), "hint",
+			"no packet arrived within 1.5 keep-alive intervals; check the device, its power and its network",
+		},
 	}
 	c.report(msgDisconnected, e)
 	c.end(e.Code, e.Reason)

@@ -139,12 +139,16 @@ func deliveryPaths() []deliveryPath {
 			publish(b, topics, 1)
 			return cl
 		}},
-		{"p2p, catch-up after being offline", [2]string{"x/p2p/me", "ok/p2p/me/1"}, func(b *broker, topics [2]string, change func()) *client {
-			again(b).gone()
-			publish(b, topics, 1)
-			change()
-			return again(b)
-		}},
+		{
+			"p2p, catch-up after being offline",
+			[2]string{"x/p2p/me", "ok/p2p/me/1"},
+			func(b *broker, topics [2]string, change func()) *client {
+				again(b).gone()
+				publish(b, topics, 1)
+				change()
+				return again(b)
+			},
+		},
 		{"status", [2]string{"$SYS/x/1", "$SYS/ok/1"}, func(b *broker, topics [2]string, change func()) *client {
 			cl := subscriber(b, mqtt.V5, "$SYS/+/1", 0)
 			change()
@@ -171,15 +175,18 @@ func deliveryPaths() []deliveryPath {
 		}})
 	}
 	for qos := byte(1); qos < 3; qos++ {
-		all = append(all, deliveryPath{fmt.Sprintf("resent after a reconnect, QoS %d", qos), plain, func(b *broker, topics [2]string, change func()) *client {
-			cl := subscriber(b, mqtt.V5, "+/1", qos)
-			publish(b, topics, qos)
-			for range topics {
-				cl.packetOf(mqtt.PUBLISH)
-			}
-			change()
-			return again(b)
-		}})
+		all = append(all, deliveryPath{
+			fmt.Sprintf("resent after a reconnect, QoS %d", qos), plain,
+			func(b *broker, topics [2]string, change func()) *client {
+				cl := subscriber(b, mqtt.V5, "+/1", qos)
+				publish(b, topics, qos)
+				for range topics {
+					cl.packetOf(mqtt.PUBLISH)
+				}
+				change()
+				return again(b)
+			},
+		})
 	}
 	return all
 }
@@ -281,7 +288,8 @@ func TestPublishNeedsPermission(t *testing.T) {
 			me, _ := b.connect(v, "me", as("me"), kept)
 			log.take()
 			me.publish("no", "0", 0, 0)
-			log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`, "topic=no", `rule="no matching rule"`)
+			log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`,
+				"topic=no", `rule="no matching rule"`)
 			code := mqtt.Success
 			if v == mqtt.V5 {
 				code = mqtt.NotAuthorized
@@ -340,12 +348,15 @@ func TestSubscribeNeedsPermission(t *testing.T) {
 	for v, refused := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V311: mqtt.UnspecifiedError, mqtt.V5: mqtt.NotAuthorized} {
 		me, _ := b.connect(v, fmt.Sprint("me", v), as("me"))
 		log.take()
-		for filter, want := range map[string]mqtt.ReasonCode{"a/b/#": 1, "#": 1, "w": refused, "b/#": refused, "a/secret/+": refused, "$share/g/b": refused, "$share/g/a/b": 1} {
+		for filter, want := range map[string]mqtt.ReasonCode{
+			"a/b/#": 1, "#": 1, "w": refused, "b/#": refused, "a/secret/+": refused, "$share/g/b": refused, "$share/g/a/b": 1,
+		} {
 			if code := me.subscribe(filter, 1); code != want {
 				t.Errorf("%v, %s: %v, want %v", v, filter, code, want)
 			}
 		}
-		log.wantLine(t, `msg="subscription refused" reason="the client may not read any topic that matches this filter"`, "user=me", "filter=a/secret/+", "rule=acl:3")
+		log.wantLine(t, `msg="subscription refused" reason="the client may not read any topic that matches this filter"`,
+			"user=me", "filter=a/secret/+", "rule=acl:3")
 		for filter, complete := range map[string]bool{"a/b/#": true, "#": false, "$share/g/a/b": true} {
 			if s := me.c.subscription(filter); (s.Only == nil) != complete {
 				t.Errorf("%s: per-message check is %v", filter, s.Only != nil)

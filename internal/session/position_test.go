@@ -45,7 +45,8 @@ func TestMessagePositionInAck(t *testing.T) {
 				if err != nil || string(ack.User[0].Key) != "offset" {
 					t.Fatalf("QoS %d: %q", qos, ack.User)
 				}
-				if rec, err := b.m.opts.Store.Get(store.Position{Queue: at.Queue, Offset: offset}); err != nil || string(rec.Payload) != name {
+				if rec, err := b.m.opts.Store.Get(store.Position{Queue: at.Queue, Offset: offset}); err != nil ||
+					string(rec.Payload) != name {
 					t.Errorf("QoS %d: offset %d holds %q, %v", qos, offset, rec.Payload, err)
 				}
 			}

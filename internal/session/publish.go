@@ -169,7 +169,9 @@ func (in *receiver) awaitQuotaLocked() error {
 	limit := in.env.opts.Limits.ReceiveMaximum
 	if in.version == mqtt.V5 {
 		if in.quotaUsed() >= limit {
-			return &mqtt.Error{Code: mqtt.ReceiveMaximumExceeded, Reason: "the client has more messages in flight than the Receive Maximum allows"}
+			return &mqtt.Error{
+				Code: mqtt.ReceiveMaximumExceeded, Reason: "the client has more messages in flight than the Receive Maximum allows",
+			}
 		}
 		return nil
 	}

@@ -329,7 +329,9 @@ func TestControlCharacters(t *testing.T) {
 	old, _ := b.connect(mqtt.V311, "old")
 	old.publish(bad, "x", 1, 1)
 	old.wantClosed()
-	if _, ack := b.tryConnect(mqtt.V5, "will", func(p *mqtt.Connect) { p.HasWill, p.Will = true, mqtt.Will{Topic: []byte(bad)} }); ack.Code != mqtt.TopicNameInvalid {
+	if _, ack := b.tryConnect(mqtt.V5, "will", func(p *mqtt.Connect) {
+		p.HasWill, p.Will = true, mqtt.Will{Topic: []byte(bad)}
+	}); ack.Code != mqtt.TopicNameInvalid {
 		t.Errorf("will topic with a control character: CONNACK %v", ack.Code)
 	}
 }

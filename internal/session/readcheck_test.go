@@ -41,7 +41,8 @@ func TestDeliveriesAreChecked(t *testing.T) {
 		}
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
-			b := newBroker(t, meta, withP2P, checkedBy(func(_ context.Context, q *auth.AuthzRequest) (bool, error) { return q.Topic == w.topics[0], nil }))
+			b := newBroker(t, meta, withP2P,
+				checkedBy(func(_ context.Context, q *auth.AuthzRequest) (bool, error) { return q.Topic == w.topics[0], nil }))
 			w.send(b, w.topics, func() {}).wantTopics(w.topics[0])
 		})
 	}

@@ -67,7 +67,8 @@ func (m *Manager) reauthorizeDue(all bool) {
 	}
 	running.Wait()
 	if err := failed.Load(); err != nil {
-		m.log.Warn("failed to reauthorize connected clients", "err", *err, "hint", "the previous decisions remain in effect until the authorization server responds")
+		m.log.Warn("failed to reauthorize connected clients", "err", *err,
+			"hint", "the previous decisions remain in effect until the authorization server responds")
 	}
 }
 

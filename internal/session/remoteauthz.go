@@ -34,7 +34,6 @@ type remoteAuthz struct {
 	reads readChecks // link.mu guards it
 
 	askedAtConnect []auth.AuthzRequest // the requests that authorizeStored already has answers for
-
 }
 
 // maxParallelChecks limits the concurrent requests for one client, and the number of clients that
@@ -48,7 +47,10 @@ func (az *authorizer) initRemote(tags string) {
 		return
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	az.remote = &remoteAuthz{ctx: ctx, stop: stop, nextCheck: az.env.opts.Now().Add(az.env.opts.ReauthorizeInterval), client: *az.authRequest(az.principal, az.principal != "")}
+	az.remote = &remoteAuthz{
+		ctx: ctx, stop: stop, nextCheck: az.env.opts.Now().Add(az.env.opts.ReauthorizeInterval),
+		client: *az.authRequest(az.principal, az.principal != ""),
+	}
 	az.remote.client.Tags = tags
 }
 
@@ -66,7 +68,9 @@ func (az *authorizer) ask(ctx context.Context, q *auth.AuthzRequest) (allowed bo
 
 // authzUnavailable returns the error for a failed request to the authorization server.
 func authzUnavailable(code mqtt.ReasonCode, err error) *mqtt.Error {
-	return &mqtt.Error{Code: code, Reason: authorizerUnavailable, LogFields: []any{"err", err, "hint", "restore the server or correct httpAclUrl"}}
+	return &mqtt.Error{
+		Code: code, Reason: authorizerUnavailable, LogFields: []any{"err", err, "hint", "restore the server or correct httpAclUrl"},
+	}
 }
 
 // authorizeWill asks the authorization server about the will in a CONNECT. A non-nil result refuses
@@ -79,7 +83,9 @@ func (az *authorizer) authorizeWill(w *mqtt.Will) *mqtt.Error {
 	case err != nil:
 		return authzUnavailable(mqtt.ServerUnavailable, err)
 	}
-	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublishWill, LogFields: []any{"topic", string(w.Topic), "rule", az.env.authorizerName()}}
+	return &mqtt.Error{
+		Code: mqtt.NotAuthorized, Reason: mayNotPublishWill, LogFields: []any{"topic", string(w.Topic), "rule", az.env.authorizerName()},
+	}
 }
 
 // authorizeSubscribe asks the authorization server about the subscriptions in a SUBSCRIBE. For each
@@ -112,7 +118,9 @@ func (az *authorizer) authorizeSubscribe(subs []*subscription, codes []mqtt.Reas
 }
 
 func (az *authorizer) reportUnreadable(filter string) {
-	az.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, LogFields: []any{"filter", filter, "rule", az.env.authorizerName()}})
+	az.report(msgSubscriptionRefused, &mqtt.Error{
+		Code: mqtt.NotAuthorized, Reason: mayNotRead, LogFields: []any{"filter", filter, "rule", az.env.authorizerName()},
+	})
 }
 
 // requestFor returns the request that asks whether the client may read through s. Its topic is
@@ -236,7 +244,8 @@ func (az *authorizer) reauthorize(will *store.Will) error {
 	}
 	az.applyDecisions(asked, refused, true)
 	if will != nil && !will.Granted {
-		allowed, _, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Publish, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain})
+		allowed, _, err := az.ask(az.remote.ctx,
+			&auth.AuthzRequest{Action: acl.Publish, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain})
 		if err != nil {
 			return err
 		}

@@ -117,7 +117,8 @@ func TestAuthorizerControlsPublish(t *testing.T) {
 	log.take()
 	me.publish("no", "", 1, 1)
 	me.wantAck(mqtt.PUBACK, 1, mqtt.NotAuthorized)
-	log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`, "topic=no", "rule=http://authz/acl")
+	log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`,
+		"topic=no", "rule=http://authz/acl")
 	if asked := strings.Join(j.takeRequests(), ", "); asked != "me me 1 ok, me me 1 no" {
 		t.Errorf("unexpected requests: %s", asked)
 	}
@@ -139,7 +140,8 @@ func TestAuthorizerControlsPublish(t *testing.T) {
 	j.set(func() { j.unavailable = true })
 	old.publish("ok", "", 1, 1)
 	old.wantClosed()
-	if _, ack := b.tryConnect(mqtt.V5, "will", as("me"), withWill(0, func(w *mqtt.Will) { w.Topic = []byte("ok") })); ack.Code != mqtt.ServerUnavailable {
+	if _, ack := b.tryConnect(mqtt.V5, "will", as("me"),
+		withWill(0, func(w *mqtt.Will) { w.Topic = []byte("ok") })); ack.Code != mqtt.ServerUnavailable {
 		t.Errorf("CONNECT with a will while the authorization server is unavailable: %v", ack.Code)
 	}
 	watch.nothing()
@@ -176,7 +178,9 @@ func TestAuthorizerControlsSubscribe(t *testing.T) {
 	j := &fakeAuthorizer{denied: []string{"no"}}
 	b := newBroker(t, authorizedBy(j))
 	me, _ := b.connect(mqtt.V5, "me", as("me"), keep)
-	filters := []mqtt.SubscribeFilter{{Filter: []byte("a"), QoS: 1}, {Filter: []byte("no/#")}, {Filter: []byte("$share/g/no")}, {Filter: []byte("b")}}
+	filters := []mqtt.SubscribeFilter{
+		{Filter: []byte("a"), QoS: 1}, {Filter: []byte("no/#")}, {Filter: []byte("$share/g/no")}, {Filter: []byte("b")},
+	}
 	wantCodes := func(want ...mqtt.ReasonCode) {
 		t.Helper()
 		me.packet(&mqtt.Subscribe{PacketID: 1, Filters: filters})

@@ -67,7 +67,8 @@ func TestReport(t *testing.T) {
 	b.tryConnect(mqtt.V5, "device", func(p *mqtt.Connect) {
 		p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte("fleet"), true, []byte("s3cret")
 	})
-	log.wantLine(t, "level=WARN", `msg="client refused" reason="wrong user name or password"`, "client=device", "user=fleet", "address=127.0.0.1:1",
+	log.wantLine(t, "level=WARN", `msg="client refused" reason="wrong user name or password"`,
+		"client=device", "user=fleet", "address=127.0.0.1:1",
 		`code="0x86 Bad User Name or Password"`, "Base64(HMAC-SHA1(secretKey, client ID)), not secretKey")
 	b.m.opts.Auth = &auth.Anonymous{LoopbackOnly: true}
 	cl := b.dial(mqtt.V5)

@@ -148,7 +148,8 @@ func (out *sender) queuesInOrderWith(q store.Queue) []store.Queue {
 
 // hasEndsToFindLocked reports whether findUnknownEnds should run now.
 func (out *sender) hasEndsToFindLocked() bool {
-	return !out.hasEnded() && !out.retrying && slices.ContainsFunc(out.dupBelow, func(end store.Position) bool { return end.Offset == store.UnknownEnd })
+	return !out.hasEnded() && !out.retrying && slices.ContainsFunc(out.dupBelow,
+		func(end store.Position) bool { return end.Offset == store.UnknownEnd })
 }
 
 // findUnknownEnds resolves the entries of dupBelow that are store.UnknownEnd, by asking where each

@@ -35,7 +35,9 @@ func (cl *client) wantRetained(topic, payload string, qos byte) *mqtt.Publish {
 // at the lower QoS. An empty payload deletes the retained message [MQTT-3.3.1-5] [MQTT-3.3.1-6]
 // [MQTT-3.3.1-8].
 func TestRetained(t *testing.T) {
-	for name, end := range map[string]func(*broker){"no restart": func(*broker) {}, "restart": (*broker).restart, "power loss": (*broker).crash} {
+	for name, end := range map[string]func(*broker){
+		"no restart": func(*broker) {}, "restart": (*broker).restart, "power loss": (*broker).crash,
+	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBroker(t, meta)
 			pub, _ := b.connect(mqtt.V5, "pub")
@@ -206,7 +208,9 @@ func TestRetainedOptions(t *testing.T) {
 		p.ContentType = []byte("text/x")
 	})
 	b.clock.move(40 * time.Second)
-	cl.packet(&mqtt.Subscribe{PacketID: 1, SubscriptionID: 9, Filters: []mqtt.SubscribeFilter{{Filter: []byte("#"), QoS: 1, NoLocal: true}}})
+	cl.packet(&mqtt.Subscribe{
+		PacketID: 1, SubscriptionID: 9, Filters: []mqtt.SubscribeFilter{{Filter: []byte("#"), QoS: 1, NoLocal: true}},
+	})
 	cl.next(mqtt.SUBACK, &mqtt.Suback{Type: mqtt.SUBACK})
 	p := cl.wantRetained("u", "x", 1)
 	if p.MessageExpiry != 60 || string(p.ContentType) != "text/x" || fmt.Sprint(p.SubscriptionIDs) != "[9]" {

@@ -109,15 +109,17 @@ func TestRefusalsAreCounted(t *testing.T) {
 	if _, ack := b.tryConnect(mqtt.V5, "one too many", keep); ack.Code != mqtt.QuotaExceeded {
 		t.Fatalf("%+v", ack)
 	}
-	if _, ack := b.tryConnect(mqtt.V5, "auth", func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("x") }); ack.Code != mqtt.BadAuthMethod {
+	if _, ack := b.tryConnect(mqtt.V5,
+		"auth", func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("x") }); ack.Code != mqtt.BadAuthMethod {
 		t.Fatalf("%+v", ack)
 	}
 	pub.packet(&mqtt.Connect{Version: mqtt.V5, ClientID: []byte("again")}) // [MQTT-3.1.0-2]
 	pub.wantDisconnect(mqtt.ProtocolError)
 	s := b.m.Stats()
 	for name, n := range map[string]int64{
-		"topic": s.Rejected[RejectedTopic].Load(), "quota": s.Refused[RefusedQuota].Load(), "unsupported": s.Refused[RefusedUnsupported].Load(),
-		"broken": s.ProtocolErrors.Load(),
+		"topic": s.Rejected[RejectedTopic].Load(), "quota": s.Refused[RefusedQuota].Load(),
+		"unsupported": s.Refused[RefusedUnsupported].Load(),
+		"broken":      s.ProtocolErrors.Load(),
 	} {
 		if n != 1 {
 			t.Errorf("%s: counted %d times", name, n)
@@ -129,7 +131,8 @@ func TestReasons(t *testing.T) {
 	for code, want := range map[mqtt.ReasonCode]Refusal{
 		mqtt.BadUserNameOrPassword: RefusedLogin, mqtt.NotAuthorized: RefusedLogin, mqtt.MalformedPacket: RefusedProtocol,
 		mqtt.UnsupportedProtocolVersion: RefusedProtocol, mqtt.ClientIDNotValid: RefusedProtocol, mqtt.QuotaExceeded: RefusedQuota,
-		mqtt.ImplementationSpecific: RefusedUnsupported, mqtt.RetainNotSupported: RefusedUnsupported, mqtt.ServerUnavailable: RefusedUnavailable,
+		mqtt.ImplementationSpecific: RefusedUnsupported, mqtt.RetainNotSupported: RefusedUnsupported,
+		mqtt.ServerUnavailable: RefusedUnavailable,
 	} {
 		if got := refusal(code); got != want {
 			t.Errorf("%v: got %d, want %d", code, got, want)

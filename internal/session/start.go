@@ -36,7 +36,10 @@ func New(opts Options) (*Manager, error) {
 		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuota, Append: m.append,
 	})
 	m.admission = throttle.NewGate(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
-	opts.Store.Start(store.Events{Records: opts.Router.Deliver, OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed, RetainedLate: m.sendLateRetained, Readers: m.readers})
+	opts.Store.Start(store.Events{
+		Records: opts.Router.Deliver, OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed,
+		RetainedLate: m.sendLateRetained, Readers: m.readers,
+	})
 	m.stopped.Go(m.tick)
 	if opts.Authorizer != nil {
 		m.stopped.Go(m.reauthorizeLoop)

@@ -129,5 +129,7 @@ const (
 
 // String returns the name of the log field that counts this reason.
 func (r DropReason) String() string {
-	return [...]string{"connection full", "expired", "too large for the client", "shared subscriber gone", "not retained", "maxQueuedMessages"}[r]
+	return [...]string{
+		"connection full", "expired", "too large for the client", "shared subscriber gone", "not retained", "maxQueuedMessages",
+	}[r]
 }

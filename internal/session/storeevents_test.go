@@ -38,7 +38,8 @@ func TestReaders(t *testing.T) {
 			group = &r
 		}
 	}
-	if client == nil || group == nil || len(client.Pending) != 0 || len(group.Pending) != 1 || group.Pending[0].Offset >= group.From.Offset {
+	if client == nil || group == nil || len(client.Pending) != 0 || len(group.Pending) != 1 ||
+		group.Pending[0].Offset >= group.From.Offset {
 		t.Errorf("client %+v, group %+v", client, group)
 	}
 }

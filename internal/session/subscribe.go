@@ -54,7 +54,10 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	filter := string(f.Filter)
 	group, inner, shared, err := topic.ParseShare(filter)
 	if err != nil || !topic.ValidFilter(inner) || !router.MaySubscribe(topic.First(inner)) || inner == store.P2P {
-		c.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.TopicFilterInvalid, Reason: "the topic filter is invalid, or its first level is reserved", LogFields: []any{"filter", filter}})
+		c.report(msgSubscriptionRefused, &mqtt.Error{
+			Code: mqtt.TopicFilterInvalid, Reason: "the topic filter is invalid, or its first level is reserved",
+			LogFields: []any{"filter", filter},
+		})
 		return nil, mqtt.TopicFilterInvalid, nil
 	}
 	if shared && f.NoLocal { // [MQTT-3.8.3-4]

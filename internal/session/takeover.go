@@ -62,7 +62,9 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		case old == nil:
 			return nil
 		case old.holding() >= holdsOwnership && old.principal != c.principal:
-			return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: []any{"other", old.peer.Addr, "owner", old.principal}}
+			return &mqtt.Error{
+				Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: []any{"other", old.peer.Addr, "owner", old.principal},
+			}
 		}
 		again := time.After(time.Minute)
 		if old.principal == c.principal {
@@ -77,7 +79,10 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		case <-old.whenGone():
 		case <-again:
 		case <-deadline.C:
-			return &mqtt.Error{Code: mqtt.ServerBusy, Reason: "timed out waiting for the client's previous connection to end", LogFields: []any{"other", old.peer.Addr}}
+			return &mqtt.Error{
+				Code: mqtt.ServerBusy, Reason: "timed out waiting for the client's previous connection to end",
+				LogFields: []any{"other", old.peer.Addr},
+			}
 		}
 	}
 }

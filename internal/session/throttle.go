@@ -26,7 +26,9 @@ func (in *receiver) throttle(size int) {
 	}
 	in.env.stats.Throttled.Add(1)
 	if in.throttledUntil.Swap(in.bucket.Due().Add(throttleStep).UnixNano()) == 0 {
-		in.report(msgThrottled, &mqtt.Error{Reason: "the client exceeded the publish rate limit", LogFields: []any{"hint", "see maxPublishRate and maxPublishBytes"}})
+		in.report(msgThrottled, &mqtt.Error{
+			Reason: "the client exceeded the publish rate limit", LogFields: []any{"hint", "see maxPublishRate and maxPublishBytes"},
+		})
 	}
 	in.conn.ReadAhead()
 	for in.phase() == phaseLive {

@@ -86,7 +86,8 @@ func TestTraceClient(t *testing.T) {
 
 	pub.subscribe("a/#/b", 1)
 	steps := f.Steps()
-	if last := steps[len(steps)-1]; last.Kind != trace.Refused || last.Detail != "subscription refused: the topic filter is invalid, or its first level is reserved" {
+	if last := steps[len(steps)-1]; last.Kind != trace.Refused ||
+		last.Detail != "subscription refused: the topic filter is invalid, or its first level is reserved" {
 		t.Errorf("the last step is %+v", last)
 	}
 	f.Stop("pub", "")

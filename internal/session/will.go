@@ -20,7 +20,9 @@ func (c *Client) checkWill(p *mqtt.Connect) *mqtt.Error {
 	case !c.m.printable(string(p.Will.Topic)):
 		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters")}
 	case !topic.ValidName(p.Will.Topic) || !c.m.mayPublish(string(p.Will.Topic)):
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "the will topic is invalid, or its first level is reserved", LogFields: about}
+		return &mqtt.Error{
+			Code: mqtt.TopicNameInvalid, Reason: "the will topic is invalid, or its first level is reserved", LogFields: about,
+		}
 	}
 	return nil
 }
@@ -46,7 +48,8 @@ func (c *Client) willAtEnd() (due int64, inGrace bool) {
 	c.mu.Lock()
 	w, expiry, stops := c.will, c.expiry, c.ending.Code == mqtt.ServerShuttingDown && c.ending.By == ByServer
 	c.mu.Unlock()
-	if w == nil || c.authz.remote != nil && c.authz.remote.willDenied.Load() || !c.authz.perms.Load().MayPublish(w.Topic).Allowed && !c.m.willAllowed(c.id, c.principal, w) {
+	if w == nil || c.authz.remote != nil && c.authz.remote.willDenied.Load() ||
+		!c.authz.perms.Load().MayPublish(w.Topic).Allowed && !c.m.willAllowed(c.id, c.principal, w) {
 		return 0, false
 	}
 	delay := time.Duration(will.Delay(w, expiry)) * time.Second

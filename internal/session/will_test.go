@@ -44,7 +44,11 @@ func TestWill(t *testing.T) {
 		{"DISCONNECT", mqtt.V5, func(cl *client) { cl.packet(&mqtt.Disconnect{}) }, false},
 		{"DISCONNECT, 3.1.1", mqtt.V311, func(cl *client) { cl.packet(&mqtt.Disconnect{}) }, false},
 		{"DISCONNECT with will", mqtt.V5, func(cl *client) { cl.packet(&mqtt.Disconnect{Code: mqtt.DisconnectWithWill}) }, true},
-		{"a protocol error", mqtt.V5, func(cl *client) { cl.packet(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: 1, Codes: []mqtt.ReasonCode{0}}) }, true},
+		{
+			"a protocol error", mqtt.V5, func(cl *client) {
+				cl.packet(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: 1, Codes: []mqtt.ReasonCode{0}})
+			}, true,
+		},
 		{"keep-alive", mqtt.V311, func(cl *client) { cl.c.KeepAliveExpired() }, true},
 	} {
 		for qos := range byte(3) {
@@ -91,7 +95,9 @@ func TestWillDelay(t *testing.T) {
 		{"reconnects too late", 3600, 11 * time.Second, keep, true},
 		{"reconnects with a clean start", 3600, 9 * time.Second, func(*mqtt.Connect) {}, true},
 	} {
-		for name, end := range map[string]func(*broker){"": func(*broker) {}, ", restart": (*broker).restart, ", power loss": (*broker).crash} {
+		for name, end := range map[string]func(*broker){
+			"": func(*broker) {}, ", restart": (*broker).restart, ", power loss": (*broker).crash,
+		} {
 			t.Run(c.name+name, func(t *testing.T) {
 				t.Parallel()
 				b := newBroker(t, meta)

@@ -14,7 +14,9 @@ import (
 // that die. Only the wills of the dead clients are published, once each.
 func TestFleetOfAStoppedNode(t *testing.T) {
 	nodes := startNodes(t, 3, fleetOptions(t))
-	f := &fleet.Fleet{Name: "fleet-stopped", Size: testutil.Scale(t, 1000), Home: nodes[0].TCP, Fallbacks: []string{nodes[1].TCP, nodes[2].TCP}}
+	f := &fleet.Fleet{
+		Name: "fleet-stopped", Size: testutil.Scale(t, 1000), Home: nodes[0].TCP, Fallbacks: []string{nodes[1].TCP, nodes[2].TCP},
+	}
 	f.Start(t)
 	f.Watch(nodes[2].TCP)
 	began := time.Now()

@@ -161,7 +161,8 @@ func TestBurst(t *testing.T) {
 	connects := 0
 	for running := true; running; connects++ {
 		connecting.Go(func() {
-			if err := tryConnect(t, node.TCP, mqtttest.Hello(fmt.Sprint("device-", time.Now().UnixNano()), mqtttest.Persistent)); err != nil {
+			if err := tryConnect(t, node.TCP,
+				mqtttest.Hello(fmt.Sprint("device-", time.Now().UnixNano()), mqtttest.Persistent)); err != nil {
 				t.Errorf("a CONNECT during the burst failed: %v", err)
 			}
 		})

@@ -104,7 +104,8 @@ func (c *workload) checkLateLocked(r *roamer, ids map[uint16]bool, p any, tally 
 	}
 	tally[a.Type.String()]++
 	if ids[a.PacketID] && a.Type != mqtt.PUBREL {
-		c.t.Errorf("%s: got %s for packet ID %d, which was sent while the node was paused, although the session has moved", r.id, a.Type, a.PacketID)
+		c.t.Errorf("%s: got %s for packet ID %d, which was sent while the node was paused, although the session has moved",
+			r.id, a.Type, a.PacketID)
 	}
 }
 
@@ -151,7 +152,8 @@ func newManualClient(t *testing.T, c *workload, firstLevel string) *manualClient
 
 func (h *manualClient) connect(at int, present bool) *wire.Conn {
 	h.t.Helper()
-	conn, ack, err := mqtttest.OpenRetrying(h.c.addrs[at], &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(h.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 10})
+	conn, ack, err := mqtttest.OpenRetrying(h.c.addrs[at],
+		&mqtt.Connect{Version: mqtt.V5, ClientID: []byte(h.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 10})
 	testutil.Must(h.t, err)
 	h.t.Cleanup(func() { _ = conn.Close() })
 	if ack.SessionPresent != present {

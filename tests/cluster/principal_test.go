@@ -17,7 +17,8 @@ func TestPrincipal(t *testing.T) {
 	t.Parallel()
 	cluster := rocketmqtest.Shared(t)
 	const user, key, id = "owner", "a-secret-key", "principal-owned"
-	nodes := startNodes(t, 3, nodeOptions(cluster, broker.NoFailover(), "username="+user, "secretKey="+key, "allowAnonymous=true", "bindAddress=127.0.0.1"))
+	nodes := startNodes(t, 3,
+		nodeOptions(cluster, broker.NoFailover(), "username="+user, "secretKey="+key, "allowAnonymous=true", "bindAddress=127.0.0.1"))
 	c := newWorkload(t, addresses(nodes))
 	c.stable = true
 	s := c.stream("principal", 2)

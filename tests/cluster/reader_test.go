@@ -159,7 +159,8 @@ func (r *reader) missing() string {
 	for _, s := range r.streams {
 		if n := s.firstMissing(r.got[s].times); n >= 0 {
 			begun, acked, _ := s.count()
-			fmt.Fprintf(&b, "%s: %s %d is missing; received %d of %d acknowledged, last %d, %d sent; %d awaiting PUBREL\n", r.id, s.name, n, len(r.got[s].times), acked, r.got[s].last, begun, len(r.unreleased))
+			fmt.Fprintf(&b, "%s: %s %d is missing; received %d of %d acknowledged, last %d, %d sent; %d awaiting PUBREL\n",
+				r.id, s.name, n, len(r.got[s].times), acked, r.got[s].last, begun, len(r.unreleased))
 		}
 	}
 	return b.String()

@@ -14,7 +14,8 @@ func (c *workload) report() {
 	refused := map[string]int{}
 	for _, r := range c.roamers {
 		r.mu.Lock()
-		connects, takeovers, offline = append(connects, r.connectLatencies...), append(takeovers, r.takeover...), append(offline, r.offline...)
+		connects, takeovers, offline = append(connects, r.connectLatencies...), append(takeovers, r.takeover...),
+			append(offline, r.offline...)
 		conns += r.conns
 		for reason, n := range r.refused {
 			refused[reason] += n

@@ -63,7 +63,8 @@ func newSession(id string, v mqtt.Version, r role) *session {
 // noteFaultLocked records a violation that will fail the test.
 func (s *session) noteFaultLocked(format string, args ...any) {
 	if len(s.faults) < 10 {
-		s.faults = append(s.faults, fmt.Sprintf("%s %s (MQTT %d, connection %d): %s", time.Now().Format("15:04:05.000"), s.id, s.version, s.conns, fmt.Sprintf(format, args...)))
+		s.faults = append(s.faults, fmt.Sprintf("%s %s (MQTT %d, connection %d): %s",
+			time.Now().Format("15:04:05.000"), s.id, s.version, s.conns, fmt.Sprintf(format, args...)))
 	}
 }
 

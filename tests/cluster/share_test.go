@@ -43,7 +43,8 @@ func TestSharedSubscriptionOnShutdown(t *testing.T) {
 	}
 	joined.Wait()
 
-	pub, _, err := mqtttest.OpenRetrying(nodes[2].TCP, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("share-leaves-pub"), CleanStart: true})
+	pub, _, err := mqtttest.OpenRetrying(nodes[2].TCP,
+		&mqtt.Connect{Version: mqtt.V5, ClientID: []byte("share-leaves-pub"), CleanStart: true})
 	testutil.Must(t, err)
 	defer func() { _ = pub.Close() }()
 	stopped := make(chan struct{})
@@ -51,7 +52,8 @@ func TestSharedSubscriptionOnShutdown(t *testing.T) {
 		if i == shareMessages/4 {
 			go func() { defer close(stopped); nodes[0].Stop() }()
 		}
-		testutil.Must(t, pub.Send(&mqtt.Publish{QoS: 1, PacketID: uint16(i + 1), Topic: []byte("share-leaves/t"), Payload: []byte(strconv.Itoa(i))}))
+		testutil.Must(t,
+			pub.Send(&mqtt.Publish{QoS: 1, PacketID: uint16(i + 1), Topic: []byte("share-leaves/t"), Payload: []byte(strconv.Itoa(i))}))
 		p, err := pub.Read(testutil.Timeout)
 		testutil.Must(t, err)
 		if a, ok := p.(*mqtt.Ack); !ok || a.Code >= 0x80 {
@@ -59,10 +61,12 @@ func TestSharedSubscriptionOnShutdown(t *testing.T) {
 		}
 	}
 	<-stopped
-	testutil.Eventually(t, "every message is acknowledged", func() bool { return len(g.missing()) == 0 }, func() string { return fmt.Sprint("missing: ", g.missing()) })
+	testutil.Eventually(t, "every message is acknowledged", func() bool { return len(g.missing()) == 0 },
+		func() string { return fmt.Sprint("missing: ", g.missing()) })
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	t.Logf("%d messages, %d acknowledged more than once; longest gap between messages %v", shareMessages, g.repeats, g.longest.Round(time.Millisecond))
+	t.Logf("%d messages, %d acknowledged more than once; longest gap between messages %v",
+		shareMessages, g.repeats, g.longest.Round(time.Millisecond))
 }
 
 // group records which messages the members of a shared subscription group have acknowledged.
@@ -100,7 +104,9 @@ func (g *group) member(ctx context.Context, id string, addrs []string, held int,
 // consume subscribes and acknowledges messages until the connection ends, always leaving the latest
 // held messages unacknowledged.
 func (g *group) consume(conn *wire.Conn, held int, joined func()) {
-	if conn.Send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("$share/g/share-leaves/#"), QoS: 1}}}) != nil {
+	if conn.Send(&mqtt.Subscribe{
+		PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("$share/g/share-leaves/#"), QoS: 1}},
+	}) != nil {
 		return
 	}
 	var has []*mqtt.Publish

@@ -198,10 +198,12 @@ func (c *workload) state() string {
 	var lines []string
 	for _, w := range c.writers {
 		begun, acked, refused := w.count()
-		lines = append(lines, fmt.Sprintf("%s at node %d: %d sent, %d acknowledged, %d refused, connected %d times", w.id, c.nodeOf(w.session), begun, acked, refused, w.connectedTimes()))
+		lines = append(lines, fmt.Sprintf("%s at node %d: %d sent, %d acknowledged, %d refused, connected %d times",
+			w.id, c.nodeOf(w.session), begun, acked, refused, w.connectedTimes()))
 	}
 	for _, r := range c.readers {
-		lines = append(lines, fmt.Sprintf("%s at node %d: %d received, connected %d times", r.id, c.nodeOf(r.session), r.arrived(), r.connectedTimes()))
+		lines = append(lines, fmt.Sprintf("%s at node %d: %d received, connected %d times",
+			r.id, c.nodeOf(r.session), r.arrived(), r.connectedTimes()))
 	}
 	for _, r := range c.roamers {
 		lines = append(lines, r.recordedFaults()...)

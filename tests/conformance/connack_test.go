@@ -59,7 +59,8 @@ func connackFirst(r *run) {
 	sub.Disconnect()
 	r.connect("pub").Publish(r.topic, "waits", 1)
 	sub = r.dial()
-	sub.MustSend(r.hello("sub", mqtttest.Persistent), wire.Ping{}, &mqtt.Subscribe{PacketID: 7, Filters: []mqtt.SubscribeFilter{filter(r.topic+"/x", 0)}})
+	sub.MustSend(r.hello("sub", mqtttest.Persistent), wire.Ping{},
+		&mqtt.Subscribe{PacketID: 7, Filters: []mqtt.SubscribeFilter{filter(r.topic+"/x", 0)}})
 	if a := mqtttest.Expect[mqtt.Connack](sub); a.Code != mqtt.Success || !a.SessionPresent {
 		r.Errorf("CONNACK is %+v", a)
 	}

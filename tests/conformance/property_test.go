@@ -125,12 +125,14 @@ func remainingExpiry(r *run) {
 	live.Subscribe(r.topic, 1)
 	offline.Disconnect()
 	pub.PublishPacket(expiring(pub.Message(r.topic, "m", 1), 100))
-	if p := live.ReceiveMessage(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 100 || p.MessageExpiry < 100-uint32(testutil.Timeout/time.Second) {
+	if p := live.ReceiveMessage(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 100 ||
+		p.MessageExpiry < 100-uint32(testutil.Timeout/time.Second) {
 		r.Errorf("remaining expiry on immediate delivery is %d s", p.MessageExpiry)
 	}
 	testutil.WaitUntil(time.Now().Add(1200 * time.Millisecond))
 	offline = r.connect("away", mqtttest.Persistent)
-	if p := offline.ReceiveMessage(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 || p.MessageExpiry < 99-uint32(testutil.Timeout/time.Second) {
+	if p := offline.ReceiveMessage(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 ||
+		p.MessageExpiry < 99-uint32(testutil.Timeout/time.Second) {
 		r.Errorf("remaining expiry after more than a second is %d s", p.MessageExpiry)
 	}
 	pub.Publish(r.topic, "for ever", 1)

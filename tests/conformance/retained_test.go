@@ -261,7 +261,8 @@ func retainedExpires(r *run) {
 	testutil.WaitUntil(time.Now().Add(1200 * time.Millisecond))
 	sub := r.connect("sub")
 	sub.Subscribe(r.topic+"/#", 1)
-	if p := sub.ReceiveMessage(r.topic+"/long", "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 || p.MessageExpiry < 99-uint32(testutil.Timeout/time.Second) {
+	if p := sub.ReceiveMessage(r.topic+"/long", "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 ||
+		p.MessageExpiry < 99-uint32(testutil.Timeout/time.Second) {
 		r.Errorf("remaining expiry after more than a second is %d s", p.MessageExpiry)
 	}
 	r.expectNoRetained(sub)

@@ -27,7 +27,8 @@ func TestRocketMQ(t *testing.T) {
 // skippedOnRocketMQ returns the names of the tests that are not run on RocketMQ, with the reasons.
 func skippedOnRocketMQ() map[string]string {
 	return map[string]string{
-		"transientError": "It needs a full store, which only the embedded log can simulate. The tests in internal/store/rocketmq cover sends that RocketMQ refuses.",
+		"transientError": "It needs a full store, which only the embedded log can simulate. " +
+			"The tests in internal/store/rocketmq cover sends that RocketMQ refuses.",
 	}
 }
 

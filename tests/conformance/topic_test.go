@@ -75,7 +75,8 @@ func emptyTopic(r *run) {
 // own topics, because a QoS 0 message may still be in transit when the next one subscribes.
 func nothingNormalized(r *run) {
 	names := []string{
-		"/\u00e9", "/e\u0301", "/E\u0301", "/\u00c9", "/a", "/A", "/ a", "/a ", "/a/", "//a", "/a//", "/\ufb01", "/fi", "/\u212b", "/\u00c5",
+		"/\u00e9", "/e\u0301", "/E\u0301", "/\u00c9", "/a", "/A", "/ a", "/a ", "/a/", "//a", "/a//", "/\ufb01",
+		"/fi", "/\u212b", "/\u00c5",
 		"/\U000e0001", "/\ufffd", "/\u200b", "/.", "/..", "/%61",
 	}
 	pub := r.connect("pub")

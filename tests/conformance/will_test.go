@@ -199,7 +199,8 @@ func willProperties(r *run) {
 	if !reflect.DeepEqual(p.User, want) {
 		r.Errorf("user properties are %q, want %q", p.User, want)
 	}
-	if !p.HasPayloadFormat || p.PayloadFormat != 1 || string(p.ContentType) != "c" || string(p.ResponseTopic) != "r" || string(p.CorrelationData) != "d" {
+	if !p.HasPayloadFormat || p.PayloadFormat != 1 || string(p.ContentType) != "c" || string(p.ResponseTopic) != "r" ||
+		string(p.CorrelationData) != "d" {
 		r.Errorf("the will has the wrong properties: %+v", p)
 	}
 	if !p.HasMessageExpiry || p.MessageExpiry > 100 || p.MessageExpiry < 100-uint32(testutil.Timeout/time.Second) {

@@ -161,7 +161,8 @@ func (br *browser) screenshot(name string) {
 // checkWidth fails the test if the page is wider than its window.
 func (br *browser) checkWidth(path string) {
 	br.t.Helper()
-	if overflow := get(br, chromedp.Evaluate[int](`document.documentElement.scrollWidth - document.documentElement.clientWidth`)); overflow > 0 {
+	if overflow := get(br,
+		chromedp.Evaluate[int](`document.documentElement.scrollWidth - document.documentElement.clientWidth`)); overflow > 0 {
 		br.t.Errorf("%s is %d pixels wider than its window", path, overflow)
 	}
 }
@@ -187,7 +188,8 @@ func TestFlow(t *testing.T) {
 	br.open("/")
 	br.waitForText("This node is healthy")
 	// the page handles this key, so no character is typed
-	_, err := chromedp.Call(br.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeRawKeyDown, Key: "/", Code: "Slash"})
+	_, err := chromedp.Call(br.ctx, input.DispatchKeyEvent,
+		input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeRawKeyDown, Key: "/", Code: "Slash"})
 	testutil.Must(t, err)
 	br.do(chromedp.KeyEvent("pump-7\r"))
 	br.waitForText("fleet/7/#")
@@ -196,7 +198,8 @@ func TestFlow(t *testing.T) {
 	br.waitForText("No recent messages")
 	br.client("sensor").Publish("fleet/7/temp", "21.5", 1)
 	br.waitForText("21.5") // the page refreshes by itself
-	br.do(chromedp.Click(chromedp.CSS("details.publish summary")), chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"), chromedp.SendKeys(chromedp.CSS(`[name="payload"]`), "on\r"), chromedp.Click(chromedp.CSS("details.publish button")))
+	br.do(chromedp.Click(chromedp.CSS("details.publish summary")), chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"),
+		chromedp.SendKeys(chromedp.CSS(`[name="payload"]`), "on\r"), chromedp.Click(chromedp.CSS("details.publish button")))
 	br.waitForText("The message was published.")
 	for string(mqtttest.Await[mqtt.Publish](pump).Topic) != "fleet/7/set" {
 	}
@@ -225,7 +228,8 @@ func TestTestClient(t *testing.T) {
 	pump := br.client("pump-7", "fleet/7/set")
 	pump.Publish("fleet/7/temp", evil, 1)
 	br.waitForText(evil)
-	br.do(chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"), chromedp.SendKeys(chromedp.CSS(`#try-publish [name="payload"]`), "on"))
+	br.do(chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"),
+		chromedp.SendKeys(chromedp.CSS(`#try-publish [name="payload"]`), "on"))
 	press("try-publish")
 	if p := mqtttest.Await[mqtt.Publish](pump); string(p.Payload) != "on" || p.QoS != 1 {
 		t.Errorf("the page published %+v", p)
@@ -253,7 +257,9 @@ func TestPages(t *testing.T) {
 	br := startBrowser(t, nil)
 	br.populate()
 	for _, path := range []string{
-		"/", "/clients", "/client?id=" + url.QueryEscape(evil), "/client?id=archive-1", "/topics", "/topics?filter=%23", "/topics?filter=" + url.QueryEscape(evil), "/activity", "/storage", "/settings", "/why?client=archive-1&topic=fleet/1/set", "/follow", "/try", "/nowhere",
+		"/", "/clients", "/client?id=" + url.QueryEscape(evil), "/client?id=archive-1", "/topics", "/topics?filter=%23",
+		"/topics?filter=" + url.QueryEscape(evil), "/activity", "/storage", "/settings", "/why?client=archive-1&topic=fleet/1/set",
+		"/follow", "/try", "/nowhere",
 	} {
 		name := strings.Trim(strings.Map(func(r rune) rune {
 			if r >= 'a' && r <= 'z' {
@@ -267,7 +273,9 @@ func TestPages(t *testing.T) {
 			scheme        string
 		}{{"light", 1280, 900, "light"}, {"dark", 1280, 900, "dark"}, {"phone", 390, 800, "light"}} {
 			br.do(chromedp.EmulateViewport(layout.width, layout.height))
-			_, err := chromedp.Call(br.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: layout.scheme}}})
+			_, err := chromedp.Call(br.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+				Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: layout.scheme}},
+			})
 			testutil.Must(t, err)
 			br.open(path)
 			br.checkWidth(path + " " + layout.name)

@@ -80,7 +80,9 @@ func (w *churner) randomMode() sessionMode {
 		}
 		return persistent()
 	}
-	return [numModes]sessionMode{persistent(), {expiry: 3600}, {clean: true, expiry: 3600}, {clean: w.rand.IntN(2) == 0}}[w.rand.IntN(numModes)]
+	return [numModes]sessionMode{
+		persistent(), {expiry: 3600}, {clean: true, expiry: 3600}, {clean: w.rand.IntN(2) == 0},
+	}[w.rand.IntN(numModes)]
 }
 
 // updateBeliefs updates the beliefs about the subscriptions, given whether their session still
@@ -221,7 +223,8 @@ func (w *churner) await(l *link, all func() bool) (up bool, err error) {
 				return true, err
 			}
 		case <-deadline:
-			return true, w.failure("missing a response or message after %s; expected subscriptions %v, arrived %v", responseTimeout, w.subs, w.arrived)
+			return true, w.failure("missing a response or message after %s; expected subscriptions %v, arrived %v",
+				responseTimeout, w.subs, w.arrived)
 		case <-w.tr.ctx.Done():
 			return true, w.tr.failed()
 		}

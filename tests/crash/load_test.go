@@ -30,7 +30,8 @@ func TestKillsUnderLoad(t *testing.T) { onStores(t, testKillsUnderLoad) }
 
 func testKillsUnderLoad(t *testing.T, on broker.Options) {
 	kills, seed := testutil.Size(t, 2, 6), testutil.Seed(t)
-	tr := newTrial(t, on, "serverReceiveMaximum="+strconv.Itoa(receiveMaximum), "maxInflight="+strconv.Itoa(sendWindow), "segmentSize=1MB", "maxPacketSizeInByte=65536")
+	tr := newTrial(t, on, "serverReceiveMaximum="+strconv.Itoa(receiveMaximum), "maxInflight="+strconv.Itoa(sendWindow),
+		"segmentSize=1MB", "maxPacketSizeInByte=65536")
 	c := newWorkload(tr, seed)
 	tr.check(t, c.subscribe())
 
@@ -77,7 +78,8 @@ func (tr *trial) downAt(t *testing.T, rng *rand.Rand, down func(), what string, 
 	}
 	began := time.Now()
 	down()
-	t.Logf("%8.3f %s %d at %s, occurrence %d; restarted after %s", began.Sub(tr.began).Seconds(), what, i, at, n, time.Since(began).Round(time.Millisecond))
+	t.Logf("%8.3f %s %d at %s, occurrence %d; restarted after %s",
+		began.Sub(tr.began).Seconds(), what, i, at, n, time.Since(began).Round(time.Millisecond))
 }
 
 // randomMoment picks a moment and how many times it must occur. Small counts hit the broker soon
@@ -144,7 +146,8 @@ func newWorkload(tr *trial, seed uint64) *workload {
 
 	c.group = newGroupLedger(tr.streams)
 	for i, v := range []mqtt.Version{v311, v5, v5} {
-		m := c.subscriber(fmt.Sprintf("g%d", i), v, []filter{{"$share/group/" + load + "/#", 2}}, subscriber{maxDelayedAcks: 10 * i, dropOneIn: 400})
+		m := c.subscriber(fmt.Sprintf("g%d", i), v, []filter{{"$share/group/" + load + "/#", 2}},
+			subscriber{maxDelayedAcks: 10 * i, dropOneIn: 400})
 		m.ledger = c.group
 	}
 	for i, v := range []mqtt.Version{mqtt.V31, v311, v5, v5} {
@@ -256,5 +259,6 @@ func (c *workload) report(t *testing.T) {
 			dups += int64(a.dups)
 		}
 	}
-	t.Logf("%d messages acknowledged and delivered in %d deliveries; duplicates: %d at QoS 1, %d within the group", messages, got, dups, c.group.dups)
+	t.Logf("%d messages acknowledged and delivered in %d deliveries; duplicates: %d at QoS 1, %d within the group",
+		messages, got, dups, c.group.dups)
 }

@@ -22,9 +22,15 @@ type step struct {
 // fromPublisher returns the steps of a publish.
 func fromPublisher() []step {
 	return []step{
-		{"PUBLISH 1", func(k *stepClient) { k.publish(1, 1, false, "one") }, func(k *stepClient) { k.publish(1, 1, true, "one"); k.want(mqtt.PUBACK, 1) }},
+		{
+			"PUBLISH 1", func(k *stepClient) { k.publish(1, 1, false, "one") },
+			func(k *stepClient) { k.publish(1, 1, true, "one"); k.want(mqtt.PUBACK, 1) },
+		},
 		{"PUBACK", func(k *stepClient) { k.publish(1, 1, false, "one"); k.want(mqtt.PUBACK, 1) }, func(*stepClient) {}},
-		{"PUBLISH 2", func(k *stepClient) { k.publish(2, 1, false, "one") }, func(k *stepClient) { k.publish(2, 1, true, "one"); k.want(mqtt.PUBREC, 1); k.release(1) }},
+		{
+			"PUBLISH 2", func(k *stepClient) { k.publish(2, 1, false, "one") },
+			func(k *stepClient) { k.publish(2, 1, true, "one"); k.want(mqtt.PUBREC, 1); k.release(1) },
+		},
 		{
 			"PUBREC lost",
 			func(k *stepClient) { k.publish(2, 1, false, "one"); k.want(mqtt.PUBREC, 1) },
@@ -98,7 +104,10 @@ func fromSubscriber() []step {
 				k.ack(mqtt.PUBCOMP, id)
 			},
 		},
-		{"PUBREL", func(k *stepClient) { received(2)(k); k.ack(mqtt.PUBREC, id); k.want(mqtt.PUBREL, id) }, func(k *stepClient) { k.want(mqtt.PUBREL, id); k.ack(mqtt.PUBCOMP, id) }},
+		{
+			"PUBREL", func(k *stepClient) { received(2)(k); k.ack(mqtt.PUBREC, id); k.want(mqtt.PUBREL, id) },
+			func(k *stepClient) { k.want(mqtt.PUBREL, id); k.ack(mqtt.PUBCOMP, id) },
+		},
 		{
 			"PUBCOMP", func(k *stepClient) {
 				received(2)(k)

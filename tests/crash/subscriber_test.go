@@ -112,7 +112,8 @@ func (s *subscriber) suback(l *link, packet any) error {
 		return s.unexpected(l, packet)
 	}
 	s.note("<- SUBACK", a.PacketID, message{}, false)
-	if a.PacketID == 0 || int(a.PacketID) > len(s.filters) || !slices.Equal(a.Codes, []mqtt.ReasonCode{mqtt.ReasonCode(s.filters[a.PacketID-1].qos)}) {
+	if a.PacketID == 0 || int(a.PacketID) > len(s.filters) || !slices.Equal(a.Codes,
+		[]mqtt.ReasonCode{mqtt.ReasonCode(s.filters[a.PacketID-1].qos)}) {
 		return s.failure("SUBACK %d has unexpected codes %v", a.PacketID, a.Codes)
 	}
 	s.tr.moments.saw(added)
@@ -199,7 +200,8 @@ func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err er
 				continue
 			}
 			l.close()
-			return false, s.failure("received nothing for %s; still missing: %s; %d awaiting PUBREL", testutil.Timeout, s.ledger.missing(), len(s.unreleased))
+			return false, s.failure("received nothing for %s; still missing: %s; %d awaiting PUBREL",
+				testutil.Timeout, s.ledger.missing(), len(s.unreleased))
 		case <-s.tr.ctx.Done():
 			l.close()
 			return false, s.tr.failed()

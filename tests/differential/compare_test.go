@@ -63,7 +63,9 @@ func compare(o outcome, used map[string]int) (differences []difference) {
 			}
 		}
 		if conn, ok := beginsWithConnack(o.ours[c]); !ok {
-			differences = append(differences, difference{"first packet", fmt.Sprintf("c%d, connection %d: rocketmqtt sent something before CONNACK [MQTT-3.2.0-1]", c, conn)})
+			differences = append(differences, difference{
+				"first packet", fmt.Sprintf("c%d, connection %d: rocketmqtt sent something before CONNACK [MQTT-3.2.0-1]", c, conn),
+			})
 		}
 	}
 	return differences

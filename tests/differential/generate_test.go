@@ -184,7 +184,8 @@ func (g *generator) unsubscribe(c int) {
 }
 
 func (g *generator) filter(c int) string {
-	f := pick(g, "#", "+", "+/#", "a", "a/#", "a/+", "a/b", "+/b", "a/b/#", "a/+/c", "+/+/+", "b", "b/", "b/+", "/a", "/+", "/#", "a//b", "a/+/b")
+	f := pick(g, "#", "+", "+/#", "a", "a/#", "a/+", "a/b", "+/b", "a/b/#", "a/+/c", "+/+/+", "b", "b/", "b/+",
+		"/a", "/+", "/#", "a//b", "a/+/b")
 	if c == sharer {
 		return fmt.Sprintf("$share/g%d/%s", g.IntN(2), f)
 	}

@@ -77,7 +77,8 @@ func TestEMQX4Server(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			demoted.Store(false)
 			deleted.Store(false)
-			b := startLocal(t, append(set, "httpLoginUrl="+url+"/login", "httpSuperuserUrl="+url+"/super", "httpAclUrl="+url+"/acl", "httpLoginRecheck=1s")...)
+			b := startLocal(t, append(set, "httpLoginUrl="+url+"/login", "httpSuperuserUrl="+url+"/super",
+				"httpAclUrl="+url+"/acl", "httpLoginRecheck=1s")...)
 			wantRefused(t, b.TCP, helloAs("c", "stranger", "any"), mqtt.BadUserNameOrPassword)
 			alice, root := connectAs(t, b.TCP, helloAs("a", "alice", "p")), connectAs(t, b.TCP, helloAs("r", "root", "p"))
 			if got := alice.TrySubscribe(1, "#"); got[0] != mqtt.NotAuthorized {
@@ -128,7 +129,8 @@ func TestKeyRemovedFromKeySet(t *testing.T) {
 	console := porttest.Addr(t)
 	b := startLocal(t, "jwtKeysUrl="+url, "jwtKeysRefresh=1s", broker.ConsoleAt(console))
 	hello := func(i int) *mqtt.Connect {
-		token, err := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{"sub": i, "exp": time.Now().Add(time.Hour).Unix()}).SignedString(keys[i])
+		token, err := jwt.NewWithClaims(jwt.SigningMethodEdDSA,
+			jwt.MapClaims{"sub": i, "exp": time.Now().Add(time.Hour).Unix()}).SignedString(keys[i])
 		testutil.Must(t, err)
 		return helloAs(fmt.Sprint(i), "", token)
 	}
@@ -138,7 +140,8 @@ func TestKeyRemovedFromKeySet(t *testing.T) {
 	wantRefused(t, b.TCP, hello(0), mqtt.BadUserNameOrPassword)
 	stays.Ping()
 	const remedy = "jwtClaims=aud=YOUR-AUDIENCE,iss=YOUR-ISSUER-URL"
-	if _, overview := broker.Call(t, console, http.MethodGet, "/overview", ""); !strings.Contains(overview, remedy) || !strings.Contains(b.Log(), remedy) {
+	if _, overview := broker.Call(t, console, http.MethodGet, "/overview", ""); !strings.Contains(overview,
+		remedy) || !strings.Contains(b.Log(), remedy) {
 		t.Errorf("no warning about the audience: %s", overview)
 	}
 }
@@ -159,7 +162,8 @@ func TestCARemovedFromFile(t *testing.T) {
 	trust(kept, removed)
 	addr := porttest.Addr(t)
 	_, port, _ := net.SplitHostPort(addr)
-	startLocal(t, "enableTlsServer=true", "mqttTlsPort="+port, "sslServerCertFile="+kept.path("server.crt"), "sslServerKeyFile="+kept.path("server.key"),
+	startLocal(t, "enableTlsServer=true", "mqttTlsPort="+port, "sslServerCertFile="+kept.path("server.crt"),
+		"sslServerKeyFile="+kept.path("server.key"),
 		"sslCaCertFile="+trusted, "login=certificate", "bindClientId=equal")
 	roots := x509.NewCertPool()
 	roots.AddCert(kept.cert)
@@ -192,13 +196,15 @@ func TestCARemovedFromFile(t *testing.T) {
 func TestLoadBalancers(t *testing.T) {
 	rules, console := filepath.Join(t.TempDir(), "acl"), porttest.Addr(t)
 	testutil.Must(t, os.WriteFile(rules, []byte("pattern readwrite dev/%c/#\n"), 0o600))
-	b := startLocal(t, "mqttLogin=certificate", "mqttWsLogin=anonymous", "mqttProxyProtocolTrustedIPs=127.0.0.1", "proxyProtocolCertificates=true",
+	b := startLocal(t, "mqttLogin=certificate", "mqttWsLogin=anonymous", "mqttProxyProtocolTrustedIPs=127.0.0.1",
+		"proxyProtocolCertificates=true",
 		"forwardedForTrustedIPs=127.0.0.1", "bindClientId=replace", "aclFile="+rules, broker.ConsoleAt(console))
 
 	client := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 7), Port: 4711}
 	header := proxyproto.HeaderProxyFromAddrs(2, client, client)
 	tlv, err := tlvparse.PP2SSL{Client: 7, TLV: []proxyproto.TLV{
-		{Type: proxyproto.PP2_SUBTYPE_SSL_VERSION, Value: []byte("TLSv1.3")}, {Type: proxyproto.PP2_SUBTYPE_SSL_CN, Value: []byte("pump-7")},
+		{Type: proxyproto.PP2_SUBTYPE_SSL_VERSION, Value: []byte("TLSv1.3")},
+		{Type: proxyproto.PP2_SUBTYPE_SSL_CN, Value: []byte("pump-7")},
 	}}.Marshal()
 	testutil.Must(t, err)
 	testutil.Must(t, header.SetTLVs([]proxyproto.TLV{tlv}))
@@ -206,7 +212,8 @@ func TestLoadBalancers(t *testing.T) {
 	testutil.Must(t, err)
 	c := mqtttest.Dial(t, b.TCP, mqtt.V5)
 	c.SendBytes(raw)
-	if got := connectOver(t, c, mqtttest.Hello("pump-8")).TrySubscribe(1, "dev/pump-7/#", "dev/pump-8/#"); got[0] != 1 || got[1] != mqtt.NotAuthorized {
+	if got := connectOver(t, c, mqtttest.Hello("pump-8")).TrySubscribe(1, "dev/pump-7/#", "dev/pump-8/#"); got[0] != 1 ||
+		got[1] != mqtt.NotAuthorized {
 		t.Errorf("the client ID was not replaced with the certificate's name: %v", got)
 	}
 
@@ -216,7 +223,8 @@ func TestLoadBalancers(t *testing.T) {
 			Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"X-Forwarded-For": {forwarded}},
 		})
 		testutil.Must(t, err)
-		_, err = mqtttest.Handshake(mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5).Conn, mqtttest.Hello(""))
+		_, err = mqtttest.Handshake(mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5).Conn,
+			mqtttest.Hello(""))
 		if mqtttest.IsRefused(err, mqtt.Banned) != banned || !banned && err != nil {
 			t.Errorf("%s: %v", forwarded, err)
 		}
@@ -259,8 +267,12 @@ func TestAPIMemory(t *testing.T) {
 	users, console := filepath.Join(t.TempDir(), "users"), porttest.Addr(t)
 	hash, err := auth.HashPassword("p", 101)
 	testutil.Must(t, err)
-	testutil.Must(t, os.WriteFile(users, fmt.Appendf(nil, "viewer:%s:viewer\noperator:%[1]s:operator\npublisher:%[1]s:publisher\n", hash), 0o600))
-	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, NoRace: true, Set: []string{"consoleUsers=" + users, "consoleAddress=127.0.0.1", broker.ConsoleAt(console)}})
+	testutil.Must(t,
+		os.WriteFile(users, fmt.Appendf(nil, "viewer:%s:viewer\noperator:%[1]s:operator\npublisher:%[1]s:publisher\n", hash), 0o600))
+	b := broker.Start(t, broker.Options{
+		Kind: broker.Rocketmqtt, NoRace: true,
+		Set: []string{"consoleUsers=" + users, "consoleAddress=127.0.0.1", broker.ConsoleAt(console)},
+	})
 	const size = 4<<20 - 100
 	var keys strings.Builder
 	for i := range 4000 {

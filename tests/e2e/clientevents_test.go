@@ -47,7 +47,8 @@ func testClientEvents(t *testing.T, start starter) {
 		if err := json.Unmarshal(p.Payload, &e); err != nil {
 			t.Fatalf("%s: %v", p.Payload, err)
 		}
-		if e.Event != want.event || e.By != want.by || e.ClientID != "device/1" || e.Node != "node-a" || e.RemoteIP != "127.0.0.1" || p.Retain {
+		if e.Event != want.event || e.By != want.by || e.ClientID != "device/1" || e.Node != "node-a" ||
+			e.RemoteIP != "127.0.0.1" || p.Retain {
 			t.Errorf("event %d: %s on %s, want %v", i, p.Payload, p.Topic, want)
 		}
 	}

@@ -52,7 +52,8 @@ func canPublish(t *testing.T, b *broker.Broker, version string, args ...string) 
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	out, err := mosquittoCommand(ctx, program(t, "mosquitto_pub"), b, version, append(args, "-q", "1", "-t", prefix(t), "-m", "x")).CombinedOutput()
+	out, err := mosquittoCommand(ctx, program(t, "mosquitto_pub"), b, version,
+		append(args, "-q", "1", "-t", prefix(t), "-m", "x")).CombinedOutput()
 	return err == nil, string(out)
 }
 
@@ -105,7 +106,9 @@ func TestPasswordFile(t *testing.T) {
 		}
 	}
 	login := func(name, password string) *mqtt.Connect {
-		return &mqtt.Connect{ClientID: []byte("stays-" + name), HasUsername: true, Username: []byte(name), HasPassword: true, Password: []byte(password)}
+		return &mqtt.Connect{
+			ClientID: []byte("stays-" + name), HasUsername: true, Username: []byte(name), HasPassword: true, Password: []byte(password),
+		}
 	}
 	old, other := connectAs(t, b.TCP, login("old", "s3cret 2")), connectAs(t, b.TCP, login("new", "s3cret 1"))
 
@@ -116,14 +119,19 @@ func TestPasswordFile(t *testing.T) {
 	if err := os.WriteFile(file, append(good, "third:plain\n"...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "the broker logs the invalid line", func() bool { return strings.Contains(b.Log(), file+":3: the password is not hashed") })
+	testutil.Eventually(t, "the broker logs the invalid line", func() bool {
+		return strings.Contains(b.Log(), file+":3: the password is not hashed")
+	})
 	if err := os.WriteFile(file, good, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	runTool(t, "mosquitto_passwd", "-D", file, "old")
 	runTool(t, "mosquitto_passwd", "-b", file, "third", "s3cret 3")
 	wantDisconnect(t, old, "the credentials are no longer valid")
-	testutil.Eventually(t, "the new user can connect", func() bool { ok, _ := canPublish(t, b, "mqttv5", "-u", "third", "-P", "s3cret 3"); return ok })
+	testutil.Eventually(t, "the new user can connect", func() bool {
+		ok, _ := canPublish(t, b, "mqttv5", "-u", "third", "-P", "s3cret 3")
+		return ok
+	})
 	if err := other.Send(wire.Ping{}); err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +163,9 @@ func TestHangupReadsPasswords(t *testing.T) {
 	}
 	write("s3cret 1")
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"bindAddress=127.0.0.1", "passwordFile=" + file}})
-	c := connectAs(t, b.TCP, &mqtt.Connect{ClientID: []byte("stays"), HasUsername: true, Username: []byte("alice"), HasPassword: true, Password: []byte("s3cret 1")})
+	c := connectAs(t, b.TCP, &mqtt.Connect{
+		ClientID: []byte("stays"), HasUsername: true, Username: []byte("alice"), HasPassword: true, Password: []byte("s3cret 1"),
+	})
 	write("s3cret 2")
 	start := time.Now()
 	process, err := os.FindProcess(b.PID())
@@ -212,7 +222,9 @@ type certificates struct {
 func newCertificates(t *testing.T) *certificates {
 	t.Helper()
 	c := &certificates{t: t, dir: t.TempDir()}
-	c.cert, c.key = c.issue("ca", &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign})
+	c.cert, c.key = c.issue("ca", &x509.Certificate{
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
+	})
 	return c
 }
 
@@ -234,7 +246,8 @@ func (c *certificates) issue(name string, template *x509.Certificate) (*x509.Cer
 		c.t.Fatal(err)
 	}
 	c.lastSerial++
-	template.SerialNumber, template.Subject, template.NotAfter = big.NewInt(c.lastSerial), pkix.Name{CommonName: name}, time.Now().Add(time.Hour)
+	template.SerialNumber, template.Subject, template.NotAfter = big.NewInt(c.lastSerial), pkix.Name{CommonName: name},
+		time.Now().Add(time.Hour)
 	by, with := c.cert, c.key
 	if by == nil {
 		by, with = template, key
@@ -261,7 +274,8 @@ func (c *certificates) revoke(revoked ...*x509.Certificate) {
 	c.t.Helper()
 	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Minute), NextUpdate: time.Now().Add(time.Hour)}
 	for _, r := range revoked {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: r.SerialNumber, RevocationTime: time.Now()})
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
+			x509.RevocationListEntry{SerialNumber: r.SerialNumber, RevocationTime: time.Now()})
 	}
 	der, err := x509.CreateRevocationList(rand.Reader, list, c.cert, c.key)
 	if err != nil {
@@ -282,11 +296,14 @@ func TestCertificateLogin(t *testing.T) {
 	secure := porttest.Addr(t)
 	_, port, _ := net.SplitHostPort(secure)
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{
-		"bindAddress=127.0.0.1", "enableTlsSever=true", "mqttTlsPort=" + port, "sslServerCertFile=" + c.path("server.crt"), "sslServerKeyFile=" + c.path("server.key"),
-		"sslCaCertFile=" + c.path("ca.crt"), "sslCrlFile=" + c.path("revoked.pem"), "login=certificate,file", "passwordFile=" + c.path("passwords"),
+		"bindAddress=127.0.0.1", "enableTlsSever=true", "mqttTlsPort=" + port, "sslServerCertFile=" + c.path("server.crt"),
+		"sslServerKeyFile=" + c.path("server.key"),
+		"sslCaCertFile=" + c.path("ca.crt"), "sslCrlFile=" + c.path("revoked.pem"), "login=certificate,file",
+		"passwordFile=" + c.path("passwords"),
 	}})
 	byCertificate := func(name string) (bool, string) {
-		return canPublish(t, b, "mqttv5", "-p", port, "--cafile", c.path("ca.crt"), "--cert", c.path(name+".crt"), "--key", c.path(name+".key"))
+		return canPublish(t, b, "mqttv5", "-p", port, "--cafile", c.path("ca.crt"), "--cert", c.path(name+".crt"),
+			"--key", c.path(name+".key"))
 	}
 	for _, name := range []string{"pump-7", "pump-8"} {
 		if ok, printed := byCertificate(name); !ok {
@@ -302,7 +319,9 @@ func TestCertificateLogin(t *testing.T) {
 
 	roots := x509.NewCertPool()
 	roots.AddCert(c.cert)
-	nc, err := tls.Dial("tcp", secure, &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{device.Raw}, PrivateKey: key}}})
+	nc, err := tls.Dial("tcp", secure, &tls.Config{
+		RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{device.Raw}, PrivateKey: key}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -327,9 +346,12 @@ func TestTokenLogin(t *testing.T) {
 	if err := os.WriteFile(file, append(secret, '\n'), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"bindAddress=127.0.0.1", "jwtSecretFile=" + file, "jwtClaims=device=${clientid}"}})
+	b := broker.Start(t, broker.Options{
+		Kind: broker.Rocketmqtt, Set: []string{"bindAddress=127.0.0.1", "jwtSecretFile=" + file, "jwtClaims=device=${clientid}"},
+	})
 	token := func(device string, left time.Duration) string {
-		text, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "alice", "device": device, "exp": time.Now().Add(left).Unix()}).SignedString(secret)
+		text, err := jwt.NewWithClaims(jwt.SigningMethodHS256,
+			jwt.MapClaims{"sub": "alice", "device": device, "exp": time.Now().Add(left).Unix()}).SignedString(secret)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -338,7 +360,12 @@ func TestTokenLogin(t *testing.T) {
 	for _, tt := range []struct {
 		id, token string
 		ok        bool
-	}{{"pump-7", token("pump-7", time.Hour), true}, {"pump-8", token("pump-7", time.Hour), false}, {"pump-7", token("pump-7", -time.Hour), false}, {"pump-7", "s3cret", false}} {
+	}{
+		{"pump-7", token("pump-7", time.Hour), true},
+		{"pump-8", token("pump-7", time.Hour), false},
+		{"pump-7", token("pump-7", -time.Hour), false},
+		{"pump-7", "s3cret", false},
+	} {
 		if ok, printed := canPublish(t, b, "mqttv311", "-i", tt.id, "-u", "any", "-P", tt.token); ok != tt.ok {
 			t.Errorf("%s: %v %s", tt.id, ok, printed)
 		}
@@ -360,7 +387,8 @@ func TestTokenPermissions(t *testing.T) {
 	}
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"bindAddress=127.0.0.1", "jwtSecretFile=" + file}})
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
-		"sub": "alice", "exp": time.Now().Add(time.Hour).Unix(), "acl": map[string][]string{"pub": {"dev/${clientid}/#"}, "sub": {"news/${username}"}},
+		"sub": "alice", "exp": time.Now().Add(time.Hour).Unix(),
+		"acl": map[string][]string{"pub": {"dev/${clientid}/#"}, "sub": {"news/${username}"}},
 	}).SignedString(secret)
 	if err != nil {
 		t.Fatal(err)

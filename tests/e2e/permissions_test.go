@@ -43,7 +43,9 @@ func TestACLFileChanges(t *testing.T) {
 		t.Fatalf("an allowed publish returned %v", code)
 	}
 	write("topic readwrite a/#\ntopic\n")
-	testutil.Eventually(t, "the broker logs the invalid line", func() bool { return strings.Contains(b.Log(), "acl.conf:2: missing topic filter") })
+	testutil.Eventually(t, "the broker logs the invalid line", func() bool {
+		return strings.Contains(b.Log(), "acl.conf:2: missing topic filter")
+	})
 	if code := publish(); code != mqtt.Success {
 		t.Fatalf("after the file became invalid, an allowed publish returned %v", code)
 	}
@@ -104,5 +106,6 @@ func TestHTTPPermissions(t *testing.T) {
 	if code := publish("pump", "pump"); code != mqtt.ImplementationSpecific {
 		t.Errorf("with the server down, a publish returned %v", code)
 	}
-	testutil.Eventually(t, "the broker logs that the server is unavailable", func() bool { return strings.Contains(b.Log(), `reason="the authorization server is unavailable"`) })
+	testutil.Eventually(t, "the broker logs that the server is unavailable",
+		func() bool { return strings.Contains(b.Log(), `reason="the authorization server is unavailable"`) })
 }

@@ -39,12 +39,15 @@ func TestReadme(t *testing.T) {
 	_, tcpPort, _ := net.SplitHostPort(tcp)
 	_, wsPort, _ := net.SplitHostPort(ws)
 	env := slices.Concat(program, []string{
-		"ROCKETMQTT_MQTT_PORT=" + tcpPort, "ROCKETMQTT_MQTT_WS_PORT=" + wsPort, "ROCKETMQTT_EXPORTER_PORT=off", "ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + t.TempDir(),
+		"ROCKETMQTT_MQTT_PORT=" + tcpPort, "ROCKETMQTT_MQTT_WS_PORT=" + wsPort, "ROCKETMQTT_EXPORTER_PORT=off",
+		"ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + t.TempDir(),
 	})
 	serve := startShell(t, doc.serve, root, env...)
 	testutil.Eventually(t, "msg=ready from "+doc.serve, func() bool { return strings.Contains(serve.String(), "msg=ready") })
 	client := startShell(t, doc.client, root, env...)
-	testutil.Eventually(t, fmt.Sprintf("%q printed", doc.printed), func() bool { return strings.Contains(client.String(), doc.printed+"\n") })
+	testutil.Eventually(t, fmt.Sprintf("%q printed", doc.printed), func() bool {
+		return strings.Contains(client.String(), doc.printed+"\n")
+	})
 }
 
 type quickStart struct{ serve, client, printed string }
@@ -60,7 +63,8 @@ func readQuickStart(t *testing.T) quickStart {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shape := regexp.MustCompile("(?s)<!-- serve -->\n```sh\n([^`]+)\n```\n.*?```sh\n([^`]+ pub [^`]+ sub [^`]+)\n```\n+`([^`]+)` is printed")
+	shape := regexp.MustCompile(
+		"(?s)<!-- serve -->\n```sh\n([^`]+)\n```\n.*?```sh\n([^`]+ pub [^`]+ sub [^`]+)\n```\n+`([^`]+)` is printed")
 	m := shape.FindSubmatch(readme)
 	if m == nil {
 		t.Fatalf("README.md has no serve command followed by pub and sub commands and their output: %s", shape)

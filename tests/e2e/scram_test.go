@@ -43,7 +43,10 @@ func (h *scramHandler) step(challenge []byte) []byte {
 
 // Authenticate responds to a challenge.
 func (h *scramHandler) Authenticate(a *paho.Auth) *paho.Auth {
-	return &paho.Auth{ReasonCode: byte(mqtt.ContinueAuthentication), Properties: &paho.AuthProperties{AuthMethod: auth.ScramSHA256, AuthData: h.step(a.Properties.AuthData)}}
+	return &paho.Auth{
+		ReasonCode: byte(mqtt.ContinueAuthentication),
+		Properties: &paho.AuthProperties{AuthMethod: auth.ScramSHA256, AuthData: h.step(a.Properties.AuthData)},
+	}
 }
 
 // Authenticated does nothing.
@@ -70,7 +73,10 @@ func TestPahoSCRAM(t *testing.T) {
 		}
 		h := &scramHandler{t: t}
 		c := paho.NewClient(paho.ClientConfig{Conn: conn, AuthHandler: h})
-		ack, err := c.Connect(ctx, &paho.Connect{ClientID: "paho", CleanStart: true, KeepAlive: 30, Properties: &paho.ConnectProperties{AuthMethod: auth.ScramSHA256, AuthData: h.begin("alice", password)}})
+		ack, err := c.Connect(ctx, &paho.Connect{
+			ClientID: "paho", CleanStart: true, KeepAlive: 30,
+			Properties: &paho.ConnectProperties{AuthMethod: auth.ScramSHA256, AuthData: h.begin("alice", password)},
+		})
 		if ack == nil || ack.ReasonCode != want {
 			t.Fatalf("%s: %+v, %v", password, ack, err)
 		}
@@ -80,7 +86,10 @@ func TestPahoSCRAM(t *testing.T) {
 		if h.step(ack.Properties.AuthData); !h.conversation.Valid() {
 			t.Error("the broker has not proved that it knows the password")
 		}
-		again, err := c.Authenticate(ctx, &paho.Auth{ReasonCode: byte(mqtt.ReAuthenticate), Properties: &paho.AuthProperties{AuthMethod: auth.ScramSHA256, AuthData: h.begin("alice", "s3cret")}})
+		again, err := c.Authenticate(ctx, &paho.Auth{
+			ReasonCode: byte(mqtt.ReAuthenticate),
+			Properties: &paho.AuthProperties{AuthMethod: auth.ScramSHA256, AuthData: h.begin("alice", "s3cret")},
+		})
 		if err != nil || !again.Success {
 			t.Errorf("re-authentication failed: %+v, %v", again, err)
 		}

@@ -60,7 +60,9 @@ func TestQuotas(t *testing.T) {
 		mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "second"))
 	})
 	t.Run("maxSubscriptions", func(t *testing.T) {
-		first.MustSend(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("a")}, {Filter: []byte("b")}, {Filter: []byte("c")}}})
+		first.MustSend(&mqtt.Subscribe{
+			PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("a")}, {Filter: []byte("b")}, {Filter: []byte("c")}},
+		})
 		if a := mqtttest.Expect[mqtt.Suback](first); len(a.Codes) != 3 || a.Codes[1] != mqtt.Success || a.Codes[2] != mqtt.QuotaExceeded {
 			t.Errorf("SUBSCRIBE was answered with %v", a.Codes)
 		}
@@ -77,9 +79,15 @@ func TestQuotas(t *testing.T) {
 		after  func(*mqtt.Publish)
 		want   mqtt.ReasonCode
 	}{
-		{"topicAliasMaximum", 1, func(p *mqtt.Publish) { p.TopicAlias = 3 }, func(p *mqtt.Publish) { p.TopicAlias = 4 }, mqtt.TopicAliasInvalid},
+		{
+			"topicAliasMaximum", 1, func(p *mqtt.Publish) { p.TopicAlias = 3 }, func(p *mqtt.Publish) { p.TopicAlias = 4 },
+			mqtt.TopicAliasInvalid,
+		},
 		{"serverReceiveMaximum", 2, func(*mqtt.Publish) {}, func(*mqtt.Publish) {}, mqtt.ReceiveMaximumExceeded},
-		{"maxPacketSizeInByte", 1, func(p *mqtt.Publish) { p.Payload = make([]byte, 2000) }, func(p *mqtt.Publish) { p.Payload = make([]byte, 2048) }, mqtt.PacketTooLarge},
+		{
+			"maxPacketSizeInByte", 1, func(p *mqtt.Publish) { p.Payload = make([]byte, 2000) },
+			func(p *mqtt.Publish) { p.Payload = make([]byte, 2048) }, mqtt.PacketTooLarge,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			conn := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, c.name))

@@ -70,7 +70,8 @@ func TestSubscribersThatStop(t *testing.T) {
 			return strings.Contains(b.Log(), "messages dropped")
 		})
 	})
-	t.Logf("%d KiB after startup, at most %d KiB while %d MB were published", before/kib, peak/kib, publishers*published*payloadSize/1_000_000)
+	t.Logf("%d KiB after startup, at most %d KiB while %d MB were published",
+		before/kib, peak/kib, publishers*published*payloadSize/1_000_000)
 	if peak-before > slowBound {
 		t.Errorf("resident memory grew by %d KiB, want at most %d", (peak-before)/kib, slowBound/kib)
 	}

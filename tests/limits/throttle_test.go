@@ -21,10 +21,14 @@ func TestThrottledClientLosesNothing(t *testing.T) {
 		end      func(*testing.T, *mqtttest.Client, *mqtt.Connect)
 		will     bool
 	}{
-		"disconnect": {2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { c.MustSend(&mqtt.Disconnect{}); _ = c.Close() }, false},
-		"close":      {2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { _ = c.Close() }, true},
+		"disconnect": {
+			2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { c.MustSend(&mqtt.Disconnect{}); _ = c.Close() }, false,
+		},
+		"close": {2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { _ = c.Close() }, true},
 		// At the rate limit, these messages would take longer than the test.
-		"takeover": {100 * rate, func(t *testing.T, _ *mqtttest.Client, p *mqtt.Connect) { mqtttest.Connect(t, b.TCP, p).Disconnect() }, true},
+		"takeover": {
+			100 * rate, func(t *testing.T, _ *mqtttest.Client, p *mqtt.Connect) { mqtttest.Connect(t, b.TCP, p).Disconnect() }, true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -47,7 +47,8 @@ func TestRefused(t *testing.T) {
 	if _, err := fmt.Fprint(ws, "GET /mqtt HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, b, "the failed WebSocket handshake is counted", values{`connections_refused_total{reason="handshake"}`: 1, "connections_open": 0})
+	expect(t, b, "the failed WebSocket handshake is counted",
+		values{`connections_refused_total{reason="handshake"}`: 1, "connections_open": 0})
 
 	connect(t, b, "first")
 	first := connect(t, b, "first", mqtttest.Persistent)
@@ -77,8 +78,10 @@ func TestRefused(t *testing.T) {
 		t.Fatalf("DISCONNECT %v", d.Code)
 	}
 	expect(t, b, "everything is counted", values{
-		`connections_refused_total{reason="login"}`: 3, `connections_refused_total{reason="unsupported"}`: 1, `connections_refused_total{reason="protocol"}`: 1,
-		`connections_refused_total{reason="handshake"}`: 1, `connections_refused_total{reason="quota"}`: 1, `connections_refused_total{reason="limit"}`: 1,
+		`connections_refused_total{reason="login"}`: 3, `connections_refused_total{reason="unsupported"}`: 1,
+		`connections_refused_total{reason="protocol"}`:  1,
+		`connections_refused_total{reason="handshake"}`: 1, `connections_refused_total{reason="quota"}`: 1,
+		`connections_refused_total{reason="limit"}`:       1,
 		`connections_refused_total{reason="unavailable"}`: 0, `connections_closed_total{reason="protocol"}`: 1,
 		`publishes_refused_total{reason="topic"}`: 1, `publishes_refused_total{reason="full"}`: 0, "connects_total": 3,
 	})
@@ -130,7 +133,8 @@ func TestDropped(t *testing.T) {
 		}
 		return scrape(t, b)[`messages_dropped_total{reason="expired"}`] == 4
 	})
-	expect(t, b, "the final drop counts are correct", values{`messages_dropped_total{reason="too_large"}`: 3, `messages_dropped_total{reason="full"}`: dropped})
+	expect(t, b, "the final drop counts are correct",
+		values{`messages_dropped_total{reason="too_large"}`: 3, `messages_dropped_total{reason="full"}`: dropped})
 }
 
 // A subscriber that does not acknowledge lags by the messages that it has not received. The lag
@@ -154,5 +158,7 @@ func TestCatchUp(t *testing.T) {
 	for range 10 {
 		sub.Receive()
 	}
-	expect(t, b, "the subscriber has caught up", values{"catching_up_sessions": 0, "catch_up_lag_offsets": 0, `inflight_messages{direction="out"}`: 0})
+	expect(t, b, "the subscriber has caught up", values{
+		"catching_up_sessions": 0, "catch_up_lag_offsets": 0, `inflight_messages{direction="out"}`: 0,
+	})
 }

@@ -11,7 +11,8 @@ import (
 func TestStatusTopics(t *testing.T) {
 	b := start(t)
 	for topic, form := range map[string]string{
-		"$SYS/broker/version": "rocketmqtt version ", "$SYS/broker/uptime": " seconds", "$SYS/broker/clients/connected": "", "$SYS/broker/messages/received": "",
+		"$SYS/broker/version": "rocketmqtt version ", "$SYS/broker/uptime": " seconds", "$SYS/broker/clients/connected": "",
+		"$SYS/broker/messages/received":       "",
 		"$SYS/broker/retained messages/count": "0", "$SYS/broker/load/messages/received/1min": ".",
 	} {
 		c := connect(t, b, "status", func(p *mqtt.Connect) { p.CleanStart = true })

@@ -34,10 +34,13 @@ func TestTraffic(t *testing.T) {
 		"sessions_connected": 2, "sessions_stored": 1, "subscriptions": 3, "shared_subscriptions": 1, "filters": 3,
 		`messages_received_total{qos="0"}`: 6, `messages_received_total{qos="1"}`: 6, `messages_received_total{qos="2"}`: 7,
 		`messages_sent_total{qos="0"}`: 5, `messages_sent_total{qos="1"}`: 6, `messages_sent_total{qos="2"}`: 7,
-		`payload_received_bytes_total{qos="0"}`: 507, `payload_received_bytes_total{qos="1"}`: 1200, `payload_received_bytes_total{qos="2"}`: 2100,
-		`payload_sent_bytes_total{qos="0"}`: 500, `payload_sent_bytes_total{qos="1"}`: 1200, `payload_sent_bytes_total{qos="2"}`: 2100,
-		`acks_received_total{packet="puback"}`: 6, `acks_received_total{packet="pubrec"}`: 7, `acks_received_total{packet="pubrel"}`: 7, `acks_received_total{packet="pubcomp"}`: 7,
-		`acks_sent_total{packet="puback"}`: 6, `acks_sent_total{packet="pubrec"}`: 7, `acks_sent_total{packet="pubrel"}`: 7, `acks_sent_total{packet="pubcomp"}`: 7,
+		`payload_received_bytes_total{qos="0"}`: 507, `payload_received_bytes_total{qos="1"}`: 1200,
+		`payload_received_bytes_total{qos="2"}`: 2100,
+		`payload_sent_bytes_total{qos="0"}`:     500, `payload_sent_bytes_total{qos="1"}`: 1200, `payload_sent_bytes_total{qos="2"}`: 2100,
+		`acks_received_total{packet="puback"}`: 6, `acks_received_total{packet="pubrec"}`: 7,
+		`acks_received_total{packet="pubrel"}`: 7, `acks_received_total{packet="pubcomp"}`: 7,
+		`acks_sent_total{packet="puback"}`: 6, `acks_sent_total{packet="pubrec"}`: 7, `acks_sent_total{packet="pubrel"}`: 7,
+		`acks_sent_total{packet="pubcomp"}`: 7,
 		`inflight_messages{direction="in"}`: 0, `inflight_messages{direction="out"}`: 0, "catching_up_sessions": 0, "output_queue_bytes": 0,
 		"network_received_bytes_total": float64(sub.nc.out.Load() + pub.nc.out.Load()),
 		"network_sent_bytes_total":     float64(sub.nc.in.Load() + pub.nc.in.Load()),
@@ -49,7 +52,8 @@ func TestTraffic(t *testing.T) {
 	expect(t, b, "a QoS 2 exchange is in flight", values{`inflight_messages{direction="in"}`: 1, `inflight_messages{direction="out"}`: 1})
 	_, _ = sub.Close(), pub.Close()
 	expect(t, b, "the clients have disconnected", values{
-		"connections_open": 1, "sessions_connected": 0, "sessions_stored": 1, "subscriptions": 0, "shared_subscriptions": 1, "filters": 1, `inflight_messages{direction="in"}`: 0,
+		"connections_open": 1, "sessions_connected": 0, "sessions_stored": 1, "subscriptions": 0, "shared_subscriptions": 1,
+		"filters": 1, `inflight_messages{direction="in"}`: 0,
 	})
 }
 

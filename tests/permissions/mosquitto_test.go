@@ -77,7 +77,11 @@ func TestSameAsMosquitto(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			b := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: []string{"acl_file " + file, "log_type error", "set_tcp_nodelay true", "max_queued_messages 100000", "max_inflight_messages 0"}})
+			b := broker.Start(t, broker.Options{
+				Kind: broker.Mosquitto, Conf: []string{
+					"acl_file " + file, "log_type error", "set_tcp_nodelay true", "max_queued_messages 100000", "max_inflight_messages 0",
+				},
+			})
 			var clients []testClient
 			users := []string{"", "roger", "ann", "a/b", "+", "%u", "$x"}
 			for _, id := range []string{"c", "dev1", "a/b", "a/secret", "+", "#", "x+", "%c", "%u", "$x", ".*", "é x", "secret"} {
@@ -106,7 +110,10 @@ func topics(r *rand.Rand, clients []testClient) []string {
 	var all []string
 	for len(all) < topicsPerClient {
 		a, b := clients[r.IntN(len(clients))], clients[r.IntN(len(clients))]
-		forms := []string{"foo/bar", "foo", "foo/%/x", "foo/secret", "public/%", "public/secret", "in/%", "dev/%", "dev/%/x", "dev/%/secret", "users/%/1", "users/%", "p-%/x", "$x/%", "$x/secret", "$SYS/broker/connection/%/state", "%/bar", "%", "/%", "%/"}
+		forms := []string{
+			"foo/bar", "foo", "foo/%/x", "foo/secret", "public/%", "public/secret", "in/%", "dev/%", "dev/%/x", "dev/%/secret",
+			"users/%/1", "users/%", "p-%/x", "$x/%", "$x/secret", "$SYS/broker/connection/%/state", "%/bar", "%", "/%", "%/",
+		}
 		name := strings.ReplaceAll(forms[r.IntN(len(forms))], "%", []string{a.id, b.user, "x", ""}[r.IntN(4)])
 		// the only part of $SYS that clients can publish to
 		bridge := strings.HasPrefix(name, "$SYS/") && strings.Count(name, "/") == 4
@@ -193,7 +200,8 @@ func compare(t *testing.T, rules *acl.Rules, clients []testClient, names []strin
 			case theirs[i][name] && (strings.ContainsAny(a.id+a.user, "/") || a.id[0] == '$' || strings.HasPrefix(a.user, "$")):
 				tolerated++
 			default:
-				t.Errorf("client %q of user %q, %s %q: mosquitto allows = %v, but package acl returned %+v", a.id, a.user, what, name, theirs[i][name], ours)
+				t.Errorf("client %q of user %q, %s %q: mosquitto allows = %v, but package acl returned %+v",
+					a.id, a.user, what, name, theirs[i][name], ours)
 			}
 		}
 	}

@@ -123,7 +123,10 @@ func readyz(t testing.TB, n *broker.Broker) (code int, body string) {
 func expectNotReady(t *testing.T, path string, set []string, want string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	args := []string{"serve", "--data-dir", t.TempDir(), "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort=off", "--set", "consolePort=off"}
+	args := []string{
+		"serve", "--data-dir", t.TempDir(), "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort=off",
+		"--set", "consolePort=off",
+	}
 	for _, s := range set {
 		args = append(args, "--set", s)
 	}

@@ -45,7 +45,9 @@ func TestActingMaster(t *testing.T) {
 	arrives(&live, "copied")
 	copied := func() {
 		t.Helper()
-		testutil.Eventually(t, "the slave has the messages", func() bool { return countMessages(t, c, 1, "acting") == countMessages(t, c, 0, "acting") })
+		testutil.Eventually(t, "the slave has the messages", func() bool {
+			return countMessages(t, c, 1, "acting") == countMessages(t, c, 0, "acting")
+		})
 	}
 	copied()
 	testutil.Must(t, slave.Pause())

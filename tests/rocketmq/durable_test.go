@@ -48,7 +48,8 @@ func TestDurable(t *testing.T) {
 	clients := join()
 	for i := range 4 {
 		name := fmt.Sprint("durable-", i)
-		l.start(mqtttest.ConnectAsync(t, other.TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: first + "/" + name, name: name, qos: byte(1 + i%2), interval: steadyInterval})
+		l.start(mqtttest.ConnectAsync(t, other.TCP, "p"+name, &mqtttest.Inbox{}),
+			&stream{topic: first + "/" + name, name: name, qos: byte(1 + i%2), interval: steadyInterval})
 	}
 	all := func(what string) {
 		t.Helper()
@@ -108,7 +109,8 @@ func TestManyMissed(t *testing.T) {
 	}
 	began := time.Now()
 	mqtttest.ConnectAsync(t, home.TCP, "many", &box, mqtttest.Persistent)
-	testutil.Eventually(t, "all missed messages arrive", func() bool { return box.Len() >= missed }, func() string { return fmt.Sprint(box.Len()) })
+	testutil.Eventually(t, "all missed messages arrive", func() bool { return box.Len() >= missed },
+		func() string { return fmt.Sprint(box.Len()) })
 	t.Logf("%d missed messages arrived in %v", missed, time.Since(began).Round(time.Millisecond))
 	next := make([]int, writers)
 	for _, d := range box.Deliveries() {

@@ -129,7 +129,8 @@ func checkSent(t *testing.T, box *mqtttest.Inbox, topic, payload string) {
 	t.Helper()
 	p, err := box.AwaitPacket(payload)
 	testutil.Must(t, err)
-	if string(p.Topic) != topic || p.QoS != 1 || string(p.ContentType) != "text/plain" || !p.HasMessageExpiry || p.MessageExpiry == 0 || p.MessageExpiry > 3600 {
+	if string(p.Topic) != topic || p.QoS != 1 || string(p.ContentType) != "text/plain" || !p.HasMessageExpiry ||
+		p.MessageExpiry == 0 || p.MessageExpiry > 3600 {
 		t.Errorf("%s arrived as %+v", payload, p)
 	}
 	if len(p.User) != 1 || string(p.User[0].Key) != "sender" || string(p.User[0].Value) != "application" {
@@ -141,7 +142,8 @@ func checkSent(t *testing.T, box *mqtttest.Inbox, topic, payload string) {
 func checkAnswered(t *testing.T, device *mqtttest.Async, box *mqtttest.Inbox, topic, question string, correlation []byte) {
 	t.Helper()
 	testutil.Must(t, mqtttest.Wait(device.Send(&mqtt.Publish{
-		QoS: 1, Topic: []byte(topic + "/7/ask"), Payload: []byte(question), ResponseTopic: []byte(topic + "/7/answers"), CorrelationData: correlation,
+		QoS: 1, Topic: []byte(topic + "/7/ask"), Payload: []byte(question), ResponseTopic: []byte(topic + "/7/answers"),
+		CorrelationData: correlation,
 	}), "ask "+question))
 	p, err := box.AwaitPacket("answer to " + question)
 	testutil.Must(t, err)

@@ -31,7 +31,8 @@ func checkForeign(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	const topic = "orders"
 	rmq := admin(t, c)
 	addr := c.Broker(0).Addr
-	testutil.Must(t, rmq.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
+	testutil.Must(t, rmq.CreateTopic(t.Context(), addr,
+		remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
 	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
 
 	var box mqtttest.Inbox
@@ -69,7 +70,9 @@ type produced struct {
 
 func (p produced) send(t *testing.T, rmq *remoting.Client, addr, topic string, queue int32) {
 	t.Helper()
-	r := &remoting.SendRequest{Group: "orders-producer", Topic: topic, QueueID: queue, Born: time.Now(), Properties: p.props, Body: []byte(p.body)}
+	r := &remoting.SendRequest{
+		Group: "orders-producer", Topic: topic, QueueID: queue, Born: time.Now(), Properties: p.props, Body: []byte(p.body),
+	}
 	if p.compress {
 		var b bytes.Buffer
 		z := zlib.NewWriter(&b)
@@ -116,7 +119,9 @@ func checkConsumed(t *testing.T, rmq *remoting.Client, addr, topic, body string,
 // pull searches a queue for a message with the given body and the tag that all MQTT messages have.
 func pull(ctx context.Context, rmq *remoting.Client, addr, topic string, queue int32, body string) *message.Message {
 	for offset := int64(0); ; {
-		res, err := rmq.PullSync(ctx, addr, &remoting.PullRequest{Topic: topic, QueueID: queue, Offset: offset, MaxMsgs: 32, SubscriptionExpr: "MQTT_COMMON"})
+		res, err := rmq.PullSync(ctx, addr, &remoting.PullRequest{
+			Topic: topic, QueueID: queue, Offset: offset, MaxMsgs: 32, SubscriptionExpr: "MQTT_COMMON",
+		})
 		if err != nil || res.NextOffset <= offset {
 			return nil
 		}

@@ -23,7 +23,8 @@ func TestDLedger(t *testing.T) {
 // message is on all brokers.
 func TestController(t *testing.T) {
 	killMasters(t, rocketmqtest.Options{
-		Version: rocketmqtest.V540, Brokers: 2, Group: rocketmqtest.Controlled, BrokerConf: map[string]string{"allAckInSyncStateSet": "true"},
+		Version: rocketmqtest.V540, Brokers: 2, Group: rocketmqtest.Controlled,
+		BrokerConf: map[string]string{"allAckInSyncStateSet": "true"},
 	})
 }
 
@@ -44,7 +45,8 @@ func killMasters(t *testing.T, o rocketmqtest.Options) {
 	defer l.end()
 	for i := range 4 {
 		name := fmt.Sprint("group-", i)
-		l.start(mqtttest.ConnectAsync(t, nodes[i%2].TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: "group/" + name, name: name, qos: byte(1 + i/2), interval: steadyInterval})
+		l.start(mqtttest.ConnectAsync(t, nodes[i%2].TCP, "p"+name, &mqtttest.Inbox{}),
+			&stream{topic: "group/" + name, name: name, qos: byte(1 + i/2), interval: steadyInterval})
 	}
 	l.awaitProgress(t, "initially", 20)
 	for i := range testutil.Scale(t, 2) {

@@ -27,7 +27,10 @@ func user(key, value string) []mqtt.UserProperty {
 // requests the history and receives all of the messages.
 func (s *site) checkHistory() {
 	t := s.t
-	hello := mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("history-publisher"), RequestProblem: true, ReceiveMaximum: 100, User: user("rocketmqtt-place", "1")}
+	hello := mqtt.Connect{
+		Version: mqtt.V5, CleanStart: true, ClientID: []byte("history-publisher"), RequestProblem: true,
+		ReceiveMaximum: 100, User: user("rocketmqtt-place", "1"),
+	}
 	pub, err := mqttclient.Dial(t.Context(), &mqttclient.Options{Addr: s.a.TCP, Connect: hello})
 	testutil.Must(t, err)
 	rmq := admin(t, s.c)
@@ -35,15 +38,16 @@ func (s *site) checkHistory() {
 	for i := range 20 {
 		want = append(want, fmt.Sprint("old ", i))
 		position := make(chan map[string]string, 1)
-		testutil.Must(t, pub.Publish(t.Context(), &mqtt.Publish{Topic: []byte("across/history"), Payload: []byte(want[i]), QoS: byte(1 + i%2)}, func(ack *mqtt.Ack, err error) {
-			at := map[string]string{}
-			if err == nil {
-				for _, u := range ack.User {
-					at[string(u.Key)] = string(u.Value)
+		testutil.Must(t, pub.Publish(t.Context(),
+			&mqtt.Publish{Topic: []byte("across/history"), Payload: []byte(want[i]), QoS: byte(1 + i%2)}, func(ack *mqtt.Ack, err error) {
+				at := map[string]string{}
+				if err == nil {
+					for _, u := range ack.User {
+						at[string(u.Key)] = string(u.Value)
+					}
 				}
-			}
-			position <- at
-		}))
+				position <- at
+			}))
 		at := <-position
 		queue, err := strconv.Atoi(at["queue"])
 		testutil.Must(t, err)
@@ -65,9 +69,12 @@ func (s *site) checkHistory() {
 		return len(got) < cap(got)
 	}})
 	testutil.Must(t, err)
-	_, err = sub.Subscribe(t.Context(), &mqtt.Subscribe{Filters: []mqtt.SubscribeFilter{{Filter: []byte("across/history/#"), QoS: 1}}, User: user("rocketmqtt-from", "1h")})
+	_, err = sub.Subscribe(t.Context(), &mqtt.Subscribe{
+		Filters: []mqtt.SubscribeFilter{{Filter: []byte("across/history/#"), QoS: 1}}, User: user("rocketmqtt-from", "1h"),
+	})
 	testutil.Must(t, err)
-	testutil.Eventually(t, "the client receives the history", func() bool { return len(got) == cap(got) }, func() string { return fmt.Sprint(len(got)) })
+	testutil.Eventually(t, "the client receives the history", func() bool { return len(got) == cap(got) },
+		func() string { return fmt.Sprint(len(got)) })
 	testutil.Eventually(t, "the node reports that it has read all messages", func() bool {
 		read := int64(0)
 		for _, q := range queuesRead(t, s.b.Dir(), "across") {

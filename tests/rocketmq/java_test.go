@@ -48,7 +48,9 @@ type lmqSite struct {
 
 func newLMQSite(t *testing.T, version string) *lmqSite {
 	t.Helper()
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: version, BrokerConf: map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"}})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{
+		Version: version, BrokerConf: map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"},
+	})
 	return &lmqSite{t: t, c: c, rmq: admin(t, c), addr: c.Broker(0).Addr}
 }
 
@@ -95,7 +97,8 @@ func (s *lmqSite) checkNeverDispatch() {
 func (s *lmqSite) checkPoison() {
 	t := s.t
 	filters := manyFilters()
-	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "poison", "poison/ok/+,poison/ok/+/,poison/a,b/#,poison/#,"+strings.Join(filters, ",")))
+	testutil.Must(t,
+		s.rmq.PutKV(t.Context(), "LMQ", "poison", "poison/ok/+,poison/ok/+/,poison/a,b/#,poison/#,"+strings.Join(filters, ",")))
 	n := s.node("lmqDispatch=always")
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "poison", &box)
@@ -116,8 +119,10 @@ func (s *lmqSite) checkPoison() {
 	alive("startup")
 	long := strings.Repeat("x", 300)
 	for _, topic := range []string{
-		"poison/a,b", "poison/a,b,%LMQ%poison%ok%x%", "poison/,", "poison/" + long, "poison/" + strings.Repeat("é", 150), "poison/a\x01b\x02c", "poison/\x0a\x1b\x7f\u0085",
-		"poison/p2p/a,b", "poison/p2p/" + long, "/p2p/x", "/retry/x", "poison/p2p//", "poison/p2p", "/poison//", "poison/ok/x/", "poison/.", "poison/..", "poison/%",
+		"poison/a,b", "poison/a,b,%LMQ%poison%ok%x%", "poison/,", "poison/" + long, "poison/" + strings.Repeat("é", 150),
+		"poison/a\x01b\x02c", "poison/\x0a\x1b\x7f\u0085",
+		"poison/p2p/a,b", "poison/p2p/" + long, "/p2p/x", "/retry/x", "poison/p2p//", "poison/p2p", "/poison//",
+		"poison/ok/x/", "poison/.", "poison/..", "poison/%",
 		"poison/größe/\u4e2d\u6587/\U0001F680", "poison/中", "poison/文",
 		"poison" + strings.Repeat("/a", 10), // matches the LMQs of 600 filters
 	} {
@@ -170,7 +175,8 @@ func manyFilters() []string {
 func (s *lmqSite) checkJavaFormats() {
 	t := s.t
 	n := s.node()
-	testutil.Must(t, s.rmq.CreateTopic(t.Context(), s.addr, remoting.TopicConfig{Topic: "rmq", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
+	testutil.Must(t, s.rmq.CreateTopic(t.Context(), s.addr,
+		remoting.TopicConfig{Topic: "rmq", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
 	testutil.Eventually(t, "the topic has a route", func() bool { _, err := s.rmq.Route(t.Context(), "rmq"); return err == nil })
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "rmq", &box)
@@ -180,7 +186,11 @@ func (s *lmqSite) checkJavaFormats() {
 		{body: "light queue alone", props: "INNER_MULTI_DISPATCH\x01%LMQ%rmq%r1%\x02", want: "rmq/r1"},
 		{body: "light queues", props: "INNER_MULTI_DISPATCH\x01%LMQ%rmq%+%,%LMQ%rmq%r1%,%LMQ%rmq%#%\x02", want: "rmq/r1"},
 		{body: "and a topic", props: "INNER_MULTI_DISPATCH\x01%LMQ%rmq%r1%\x02originMqttTopic\x01rmq/r2\x02", want: "rmq/r2"},
-		{body: "of a Java proxy", props: java + "INNER_MULTI_DISPATCH\x01%LMQ%rmq%r1%\x02originMqttTopic\x01rmq/r1\x02IS_EMPTY_MSG\x01false\x02qosLevel\x010\x02extData\x01{\"qosLevel\":\"0\"}\x02", want: "rmq/r1"},
+		{
+			body: "of a Java proxy", props: java +
+				"INNER_MULTI_DISPATCH\x01%LMQ%rmq%r1%\x02originMqttTopic\x01rmq/r1\x02IS_EMPTY_MSG\x01false\x02qosLevel\x010\x02" +
+				"extData\x01{\"qosLevel\":\"0\"}\x02", want: "rmq/r1",
+		},
 	} {
 		p.send(t, s.rmq, s.addr, "rmq", int32(i%4))
 		d, err := box.Await(p.body)
@@ -223,11 +233,14 @@ func (s *lmqSite) checkGolden() {
 				delete(props, name)
 			}
 			golden := map[string]string{
-				"TAGS": "MQTT_COMMON", "INNER_MULTI_DISPATCH": want.lmqs, "INNER_MULTI_QUEUE_OFFSET": want.offsets, "originMqttTopic": want.topic, "qosLevel": strconv.Itoa(qos),
+				"TAGS": "MQTT_COMMON", "INNER_MULTI_DISPATCH": want.lmqs, "INNER_MULTI_QUEUE_OFFSET": want.offsets,
+				"originMqttTopic": want.topic, "qosLevel": strconv.Itoa(qos),
 				"IS_EMPTY_MSG": want.empty, "retryTimes": "0", "extData": fmt.Sprintf(`{"qosLevel":"%d"}`, qos),
 			}
-			if string(m.Topic) != "golden" || string(m.Body) != want.body || len(id) != 32 || m.Flag != 0 || m.SysFlag&^message.BornHostV6&^message.StoreHostV6 != 0 || !maps.Equal(props, golden) {
-				t.Errorf("%s of %s: topic %s, flags %d %d, id %s, body %q, %q\nwant %q", want.topic, lmq, m.Topic, m.Flag, m.SysFlag, id, m.Body, props, golden)
+			if string(m.Topic) != "golden" || string(m.Body) != want.body || len(id) != 32 || m.Flag != 0 ||
+				m.SysFlag&^message.BornHostV6&^message.StoreHostV6 != 0 || !maps.Equal(props, golden) {
+				t.Errorf("%s of %s: topic %s, flags %d %d, id %s, body %q, %q\nwant %q",
+					want.topic, lmq, m.Topic, m.Flag, m.SysFlag, id, m.Body, props, golden)
 			}
 		}
 	}
@@ -268,12 +281,15 @@ func (s *lmqSite) checkJavaReaders() *javaNode {
 		reader.do("read", lmq)
 	}
 	for _, n := range nodes {
-		testutil.Eventually(t, "the node detects the Java proxy", func() bool { return strings.Contains(n.Log(), "Java proxies share this RocketMQ") },
+		testutil.Eventually(t, "the node detects the Java proxy", func() bool {
+			return strings.Contains(n.Log(), "Java proxies share this RocketMQ")
+		},
 			func() string { return n.Log() })
 	}
 	began := time.Now()
 	testutil.Must(t, publishAll(nodes, publishers, messages))
-	t.Logf("%s: %d messages from %d publishers, sent one at a time, in %v", s.c.Version(), messages, publishers, time.Since(began).Round(time.Millisecond))
+	t.Logf("%s: %d messages from %d publishers, sent one at a time, in %v",
+		s.c.Version(), messages, publishers, time.Since(began).Round(time.Millisecond))
 	testutil.Must(t, mqtttest.ConnectAsync(t, nodes[1].TCP, "to-device", &mqtttest.Inbox{}).Publish("java/p2p/device", "p2p", 1))
 	first := make([]string, messages/publishers)
 	for i := range first {
@@ -306,7 +322,8 @@ func publishAll(nodes []*broker.Broker, publishers, messages int) error {
 			defer c.Close()
 			var waits []<-chan mqtttest.Result
 			for i := range messages / publishers {
-				waits = append(waits, c.Send(&mqtt.Publish{QoS: 1, Topic: []byte(fmt.Sprint("java/p", p)), Payload: []byte(fmt.Sprintf("p%d %d", p, i))}))
+				waits = append(waits,
+					c.Send(&mqtt.Publish{QoS: 1, Topic: []byte(fmt.Sprint("java/p", p)), Payload: []byte(fmt.Sprintf("p%d %d", p, i))}))
 			}
 			for _, wait := range waits {
 				errs[p] = errors.Join(errs[p], mqtttest.Wait(wait, "publish"))

@@ -35,7 +35,8 @@ type javaNode struct {
 func startJava(t *testing.T, c *rocketmqtest.Cluster, topics ...string) *javaNode {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	cmd, err := rocketmqtest.Program(ctx, rocketmqtest.V514, "testdata/JavaNode.java", t.TempDir(), append([]string{c.Namesrv()}, topics...)...)
+	cmd, err := rocketmqtest.Program(ctx, rocketmqtest.V514, "testdata/JavaNode.java", t.TempDir(),
+		append([]string{c.Namesrv()}, topics...)...)
 	testutil.Must(t, err)
 	out, err := cmd.StdoutPipe()
 	testutil.Must(t, err)
@@ -88,7 +89,8 @@ func (j *javaNode) doAll(commands [][]string) {
 	_, err := io.WriteString(j.in, lines.String())
 	testutil.Must(j.t, err)
 	j.requested += len(commands)
-	testutil.Eventually(j.t, fmt.Sprintf("%d commands complete, of which the last is %q", len(commands), commands[len(commands)-1]), func() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.done == j.requested }, j.state)
+	testutil.Eventually(j.t, fmt.Sprintf("%d commands complete, of which the last is %q", len(commands), commands[len(commands)-1]),
+		func() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.done == j.requested }, j.state)
 }
 
 func (j *javaNode) state() string {

@@ -43,7 +43,8 @@ func (s *site) expectDelivery(b *mqtttest.Inbox, want mqtttest.Delivery) {
 	d, err := b.Await(want.Payload)
 	testutil.Must(s.t, err)
 	if d != want {
-		s.t.Errorf("%.50q arrived on %.100q with %d bytes of user properties, want %.100q with %d", d.Payload, d.Topic, d.UserBytes, want.Topic, want.UserBytes)
+		s.t.Errorf("%.50q arrived on %.100q with %d bytes of user properties, want %.100q with %d",
+			d.Payload, d.Topic, d.UserBytes, want.Topic, want.UserBytes)
 	}
 }
 
@@ -78,8 +79,10 @@ func (s *site) publishUnusualTopics(live *mqtttest.Inbox) (accepted []mqtttest.D
 	// RocketMQ's reserved names.
 	refusable := map[string]bool{long(65_535): true}
 	for i, topic := range []string{
-		"legal/a,b", "a,b/c", ",", "legal/%LMQ%", "%RETRY%legal/x", "%", "TBW102", "broker-a/x", "DefaultCluster", "MQTT_SYS_SESSION/x", "legal/\u0001/\u0002", "legal/\u001f\u007f", "/legal/x", "//", "/",
-		"пример/中文/🚀", "legal/$SYS", "legal/$share/g", " spaces / x ", "legal|pipe", "legal\\x", "a\tb", `"quoted"/{json}`, "MQTT_DEFAULT/x",
+		"legal/a,b", "a,b/c", ",", "legal/%LMQ%", "%RETRY%legal/x", "%", "TBW102", "broker-a/x", "DefaultCluster",
+		"MQTT_SYS_SESSION/x", "legal/\u0001/\u0002", "legal/\u001f\u007f", "/legal/x", "//", "/",
+		"пример/中文/🚀", "legal/$SYS", "legal/$share/g", " spaces / x ", "legal|pipe", "legal\\x", "a\tb",
+		`"quoted"/{json}`, "MQTT_DEFAULT/x",
 		long(300), "legal/" + strings.Repeat("d/", 120) + "x", long(20_000), long(65_535),
 	} {
 		payload := fmt.Sprint("topic ", i)
@@ -102,10 +105,14 @@ func (s *site) publishUserProperties(live *mqtttest.Inbox) (accepted []mqtttest.
 			payload := fmt.Sprintf("users %d in %d", size, pairs)
 			p := &mqtt.Publish{Topic: []byte("legal/users"), Payload: []byte(payload)}
 			for range pairs {
-				p.User = append(p.User, mqtt.UserProperty{Key: []byte("DELAY"), Value: []byte(strings.Repeat("v", size/pairs-len("DELAY")))})
+				p.User = append(p.User, mqtt.UserProperty{
+					Key: []byte("DELAY"), Value: []byte(strings.Repeat("v", size/pairs-len("DELAY"))),
+				})
 			}
 			if s.try(p) {
-				accepted = append(accepted, mqtttest.Delivery{Topic: "legal/users", Payload: payload, QoS: 1, UserBytes: size / pairs * pairs})
+				accepted = append(accepted, mqtttest.Delivery{
+					Topic: "legal/users", Payload: payload, QoS: 1, UserBytes: size / pairs * pairs,
+				})
 			}
 			// Another message in the same batch must not be affected.
 			s.canary(live, payload)

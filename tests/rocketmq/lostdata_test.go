@@ -80,7 +80,8 @@ func (f *fleet) connectAll() {
 	for i, n := range f.nodes {
 		f.devices = append(f.devices, mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-device-", i), &mqtttest.Inbox{}))
 		f.live = append(f.live, &mqtttest.Inbox{})
-		testutil.Must(f.t, mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-live-", i), f.live[i], mqtttest.Persistent).Subscribe(2, "lost/#"))
+		testutil.Must(f.t,
+			mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-live-", i), f.live[i], mqtttest.Persistent).Subscribe(2, "lost/#"))
 		f.offline = append(f.offline, &mqtttest.Inbox{})
 		c := mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-away-", i), f.offline[i], mqtttest.Persistent)
 		testutil.Must(f.t, c.Subscribe(1, "lost/#"))

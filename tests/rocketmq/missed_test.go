@@ -38,7 +38,8 @@ func TestNoneMissed(t *testing.T) {
 		wg.Go(func() { tr.work(w) })
 	}
 	wg.Wait()
-	t.Logf("%d attempts, %d with a new topic, in %v; longest time from SUBACK to delivery %v", tr.total, min(tr.made.Load(), tr.maxNewTopics()),
+	t.Logf("%d attempts, %d with a new topic, in %v; longest time from SUBACK to delivery %v",
+		tr.total, min(tr.made.Load(), tr.maxNewTopics()),
 		time.Since(began).Round(time.Millisecond), time.Duration(tr.longest.Load()).Round(time.Millisecond))
 }
 
@@ -129,7 +130,8 @@ func (tr *attempts) try(i int, clients []*mqtttest.Async) error {
 	}
 	publisher := clients[nodes[1]]
 	granted, qos := byte(r.IntN(3)), byte(r.IntN(3))
-	what := fmt.Sprintf("attempt %d: subscribed at QoS %d to %q on %v, published at QoS %d to %q on %d", i, granted, a.filter, subscribers, qos, a.topic, nodes[1])
+	what := fmt.Sprintf("attempt %d: subscribed at QoS %d to %q on %v, published at QoS %d to %q on %d",
+		i, granted, a.filter, subscribers, qos, a.topic, nodes[1])
 
 	for _, s := range subscribers {
 		if err := clients[s].SubscribeRetrying(granted, a.filter); err != nil {

@@ -25,7 +25,8 @@ import (
 func (s *lmqSite) checkMixed(java *javaNode) {
 	t := s.t
 	for _, topic := range []string{"mixed", "mqtt_client_retry"} {
-		testutil.Must(t, s.rmq.CreateTopic(t.Context(), s.addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
+		testutil.Must(t, s.rmq.CreateTopic(t.Context(), s.addr,
+			remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
 		testutil.Eventually(t, "the topic has a route", func() bool { _, err := s.rmq.Route(t.Context(), topic); return err == nil })
 	}
 	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "mixed", "mixed/+,mixed/#"))
@@ -124,7 +125,8 @@ func (m *mixedSite) checkLive() {
 	m.java.do("subscribe", "jc", "mixed/+")
 	var boxes [2]mqtttest.Inbox
 	for i, n := range m.nodes {
-		testutil.Must(m.t, mqtttest.ConnectAsync(m.t, n.TCP, fmt.Sprint("gc", i), &boxes[i]).Subscribe(2, []string{"mixed/a", "mixed/+"}[i]))
+		testutil.Must(m.t,
+			mqtttest.ConnectAsync(m.t, n.TCP, fmt.Sprint("gc", i), &boxes[i]).Subscribe(2, []string{"mixed/a", "mixed/+"}[i]))
 	}
 	said := m.publish("mixed/a", 12)
 	m.java.await("jc mixed/a", said)
@@ -148,7 +150,8 @@ func (m *mixedSite) checkNewClient() {
 		if _, err := os.Stat(filepath.Join(m.c.Broker(0).StoreDir(), "consumequeue", lmq)); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s: %v, want it not to exist", lmq, err)
 		}
-		if at, err := m.rmq.ConsumerOffset(t.Context(), m.addr, "%LMQ%stranger", lmq, 0); at != 0 || err != nil && !errors.Is(err, remoting.ErrNoOffset) {
+		if at, err := m.rmq.ConsumerOffset(t.Context(), m.addr, "%LMQ%stranger",
+			lmq, 0); at != 0 || err != nil && !errors.Is(err, remoting.ErrNoOffset) {
 			t.Errorf("%s: offset %d, %v", lmq, at, err)
 		}
 	}
@@ -165,7 +168,9 @@ func (m *mixedSite) checkMove(id, filter, lmq string) {
 	own, p2p := "mixed/m", "mixed/p2p/"+id
 	m.java.do("subscribe", id, filter)
 	had := m.publish(own, 6)
-	testutil.Eventually(t, "the client receives the first messages", func() bool { return slices.Contains(m.java.received(id+" "+filter), had[5]) })
+	testutil.Eventually(t, "the client receives the first messages", func() bool {
+		return slices.Contains(m.java.received(id+" "+filter), had[5])
+	})
 	m.java.await(id+" /p2p/"+id+"/", m.publish(p2p, 3))
 	m.java.do("park", id, own, "acknowledged there")
 	m.java.await(id+" /retry/"+id+"/", []string{"acknowledged there"})
@@ -180,7 +185,8 @@ func (m *mixedSite) checkMove(id, filter, lmq string) {
 	news := slices.Concat(m.publish(own, 4), m.publish(p2p, 2))
 	expectExactly(t, &box, slices.Concat(missed, news))
 	if all := box.Deliveries(); len(all) > len(missed) && !slices.Contains(news, all[len(missed)].Payload) || all[0].Payload != missed[0] {
-		t.Errorf("wrong order: %q arrived first, and %q arrived where the new messages should begin", all[0].Payload, all[len(missed)].Payload)
+		t.Errorf("wrong order: %q arrived first, and %q arrived where the new messages should begin",
+			all[0].Payload, all[len(missed)].Payload)
 	}
 	// This round trip ensures that the node has read all earlier acknowledgments.
 	testutil.Must(t, c.Publish("mixed/p2p/nobody", "", 1))
@@ -196,7 +202,8 @@ func (m *mixedSite) checkMove(id, filter, lmq string) {
 	back := m.publish(own, 6)
 	m.java.do("subscribe", id, filter)
 	back = append(back, m.publish(own, 2)...)
-	testutil.Eventually(t, "the client receives the messages published while it was offline", func() bool { return len(m.java.received(id+" "+filter)) >= before+8 }, m.java.state)
+	testutil.Eventually(t, "the client receives the messages published while it was offline",
+		func() bool { return len(m.java.received(id+" "+filter)) >= before+8 }, m.java.state)
 	if got := m.java.received(id + " " + filter)[before:]; !slices.Equal(got, back) {
 		t.Errorf("back on the Java proxy, the client got %q, want %q", got, back)
 	}

@@ -31,7 +31,8 @@ func TestManyNames(t *testing.T) {
 	began := time.Now()
 	s.churnClients(n, many/4, many)
 	after := s.countNames()
-	t.Logf("%d clients connected and disconnected in %v; the broker's queues and metadata entries before and after: %v, %v", many, time.Since(began), before, after)
+	t.Logf("%d clients connected and disconnected in %v; the broker's queues and metadata entries before and after: %v, %v",
+		many, time.Since(began), before, after)
 	if after != before {
 		t.Errorf("the broker has %+v queues and metadata entries, but before the last %d clients it had %+v", after, many-many/4, before)
 	}

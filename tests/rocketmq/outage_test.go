@@ -44,7 +44,8 @@ func shortOutages(t *testing.T, c *rocketmqtest.Cluster) {
 			if qos == 1 {
 				change = append(change, mqtttest.V311)
 			}
-			l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}, change...), &stream{topic: "short/" + name, name: name, qos: qos})
+			l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}, change...),
+				&stream{topic: "short/" + name, name: name, qos: qos})
 		}
 	}
 	l.awaitProgress(t, "initially", 50)
@@ -106,7 +107,8 @@ func longOutage(t *testing.T, c *rocketmqtest.Cluster) {
 	testutil.Must(t, mqtttest.ConnectAsync(t, other.TCP, "long-1", &boxes[1]).Subscribe(2, "long/#"))
 	for i := range 8 {
 		name := fmt.Sprint("long-", i)
-		l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: "long/" + name, name: name, qos: byte(1 + i%2), size: 32 << 10, interval: 10 * time.Millisecond})
+		l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}),
+			&stream{topic: "long/" + name, name: name, qos: byte(1 + i%2), size: 32 << 10, interval: 10 * time.Millisecond})
 	}
 	l.awaitProgress(t, "initially", 10)
 	old := mqtttest.ConnectAsync(t, n.TCP, "long-v3", &mqtttest.Inbox{}, mqtttest.V311)

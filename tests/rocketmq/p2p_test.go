@@ -18,7 +18,8 @@ func TestP2P(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	rmq, addr := admin(t, c), c.Broker(0).Addr
 	const topic = "p2pfleet"
-	testutil.Must(t, rmq.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
+	testutil.Must(t, rmq.CreateTopic(t.Context(), addr,
+		remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
 	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
 	testutil.Must(t, rmq.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", topic))
 	a, b := node(t, c, "enableMetaModule=true"), node(t, c, "staticFirstTopics="+topic)

@@ -33,7 +33,9 @@ func TestPausedNode(t *testing.T) {
 	stopped := time.Now()
 	const late = 30
 	for i := range late {
-		testutil.Must(t, old.Send(&mqtt.Publish{QoS: byte(i % 3), PacketID: uint16(i%3) * uint16(i+2), Topic: []byte("stopped/a"), Payload: fmt.Append(nil, "late ", i)}))
+		testutil.Must(t, old.Send(&mqtt.Publish{
+			QoS: byte(i % 3), PacketID: uint16(i%3) * uint16(i+2), Topic: []byte("stopped/a"), Payload: fmt.Append(nil, "late ", i),
+		}))
 	}
 	moved := mqtttest.ConnectAsync(t, b.TCP, "stopped-wanderer", &right, mqtttest.Persistent)
 	if !moved.SessionPresent {
@@ -68,7 +70,8 @@ func TestPausedNode(t *testing.T) {
 		}
 	}
 	testutil.Must(t, checkOnce(&got))
-	testutil.Eventually(t, "the node reports that it was declared dead", func() bool { return metric(t, a, "rocketmq_node_lost_total") > 0 })
+	testutil.Eventually(t, "the node reports that it was declared dead",
+		func() bool { return metric(t, a, "rocketmq_node_lost_total") > 0 })
 	if n := metric(t, a, "rocketmq_node_paused_total"); n == 0 {
 		t.Error("the node did not report that it was paused")
 	}

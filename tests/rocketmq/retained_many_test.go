@@ -28,7 +28,9 @@ func TestRetainedMany(t *testing.T) {
 	go func() {
 		defer close(waits)
 		for i := range many {
-			waits <- pub.Send(&mqtt.Publish{QoS: 1, Retain: true, Topic: fmt.Appendf(nil, "retained-many/%d/room/%d", i/100, i%100), Payload: []byte(payload)})
+			waits <- pub.Send(&mqtt.Publish{
+				QoS: 1, Retain: true, Topic: fmt.Appendf(nil, "retained-many/%d/room/%d", i/100, i%100), Payload: []byte(payload),
+			})
 		}
 	}()
 	for w := range waits {

@@ -29,7 +29,8 @@ func expectRetained(t *testing.T, what, filter string, want map[string]string, n
 		box := &mqtttest.Inbox{}
 		c := mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("retained-", subscribers.Add(1)), box)
 		testutil.Must(t, c.Subscribe(1, filter))
-		testutil.Eventually(t, fmt.Sprintf("%s: node %d has the retained messages", what, i), func() bool { return maps.Equal(box.Latest(), want) },
+		testutil.Eventually(t, fmt.Sprintf("%s: node %d has the retained messages", what, i),
+			func() bool { return maps.Equal(box.Latest(), want) },
 			func() string { return fmt.Sprintf("%v, want %v; %s", box.Latest(), want, box.State()) })
 		c.Disconnect()
 	}
@@ -128,7 +129,10 @@ func TestRetainedIsTheSameEverywhere(t *testing.T) {
 	r := &race{t: t, name: "race", box: &mqtttest.Inbox{}}
 	testutil.Must(t, mqtttest.ConnectAsync(t, nodes[2].TCP, "race-all", r.box).Subscribe(1, r.name+"/#"))
 	steady := mqtttest.ConnectAsync(t, nodes[0].TCP, "race-0", &mqtttest.Inbox{}, mqtttest.Persistent)
-	r.writers = []*mqtttest.Async{steady, mqtttest.ConnectAsync(t, nodes[1].TCP, "race-1", &mqtttest.Inbox{}, mqtttest.Persistent), mqtttest.ConnectAsync(t, nodes[2].TCP, "race-2", &mqtttest.Inbox{})}
+	r.writers = []*mqtttest.Async{
+		steady, mqtttest.ConnectAsync(t, nodes[1].TCP, "race-1", &mqtttest.Inbox{}, mqtttest.Persistent),
+		mqtttest.ConnectAsync(t, nodes[2].TCP, "race-2", &mqtttest.Inbox{}),
+	}
 
 	r.write(40 * raceTopics)
 	expectRetained(t, "concurrent writers", "race/#", r.settled(steady), nodes...)
@@ -168,7 +172,8 @@ func TestRetainedIsTheSameEverywhere(t *testing.T) {
 		steady.MustRetain(t, fmt.Sprint("race/", i), "", 1)
 	}
 	expectRetained(t, "ended", "race/#", map[string]string{}, nodes...)
-	testutil.Eventually(t, "the retained message count drops to zero", func() bool { return metric(t, nodes[0], "rocketmq_retained_messages") == 0 })
+	testutil.Eventually(t, "the retained message count drops to zero",
+		func() bool { return metric(t, nodes[0], "rocketmq_retained_messages") == 0 })
 }
 
 // A message reaches RocketMQ but the response is lost, so the node sends it again. Both for
@@ -183,7 +188,8 @@ func TestRetainedSentTwice(t *testing.T) {
 	o.Namesrv, o.Timers, o.AllowErrors = cut.Namesrv, broker.NoFailover(), true
 	relayed := broker.Start(t, o)
 	other := node(t, c, metaOn...)
-	pub, steady := mqtttest.ConnectAsync(t, relayed.TCP, "twice-pub", &mqtttest.Inbox{}, mqtttest.Persistent), mqtttest.ConnectAsync(t, other.TCP, "twice-steady", &mqtttest.Inbox{})
+	pub, steady := mqtttest.ConnectAsync(t, relayed.TCP, "twice-pub", &mqtttest.Inbox{}, mqtttest.Persistent),
+		mqtttest.ConnectAsync(t, other.TCP, "twice-steady", &mqtttest.Inbox{})
 	seen := &mqtttest.Inbox{}
 	testutil.Must(t, mqtttest.ConnectAsync(t, other.TCP, "twice-seen", seen).Subscribe(1, "twice/#"))
 	// so that both nodes know where the topics are stored
@@ -210,7 +216,8 @@ func TestRetainedSentTwice(t *testing.T) {
 		if metric(t, relayed, "rocketmq_resends_total") == resent {
 			t.Error("the message was not resent")
 		}
-		testutil.Eventually(t, want+" is the subscription's retained message", func() bool { return box.Latest()[topic] == want }, box.State)
+		testutil.Eventually(t, want+" is the subscription's retained message", func() bool { return box.Latest()[topic] == want },
+			box.State)
 		expectRetained(t, want, topic, map[string]string{topic: want}, relayed, other)
 		if between && box.Count(first) != 0 || seen.Count(first) != 1 {
 			t.Errorf("the replaced message was delivered again: %s; %s", box.State(), seen.State())
@@ -256,7 +263,8 @@ func TestRetainedIsTheFirstOfItsTopic(t *testing.T) {
 		testutil.Must(t, sub.Subscribe(1, first+"/#"))
 		pub.MustRetain(t, first+"/x", first, 1)
 		testutil.Must(t, pub.Publish(first+"/x", "end "+first, 1))
-		testutil.Eventually(t, "both messages arrive", func() bool { return box.Count(first) > 0 && box.Count("end "+first) == 1 }, box.State)
+		testutil.Eventually(t, "both messages arrive", func() bool { return box.Count(first) > 0 && box.Count("end "+first) == 1 },
+			box.State)
 		pub.MustRetain(t, first+"/x", "", 1)
 		sub.Disconnect()
 	}
@@ -320,7 +328,8 @@ func TestRetainedQuota(t *testing.T) {
 	for i := range 3 {
 		pub.MustRetain(t, fmt.Sprint("quota-retained/", i), "x", 1)
 	}
-	testutil.Eventually(t, "the node has the three retained messages", func() bool { return box.Count("x") == 3 && metric(t, n, "rocketmq_retained_messages") >= 3 })
+	testutil.Eventually(t, "the node has the three retained messages",
+		func() bool { return box.Count("x") == 3 && metric(t, n, "rocketmq_retained_messages") >= 3 })
 	pub.MustRetain(t, "quota-retained/more", "delivered only", 1)
 	pub.MustRetain(t, "quota-retained/0", "", 1) // frees a slot immediately
 	pub.MustRetain(t, "quota-retained/more", "retained", 1)

@@ -43,7 +43,10 @@ func TestMetaOff(t *testing.T) {
 
 	runScript(t, h.dir, "mqtt.sh", "rocketmqtt stopped", "stop")
 	log := h.log(t)
-	for _, want := range []string{"iot/devices is treated as its first-level topic, iot", "node=127.0.0.1", "client=meta-off-will", "client=meta-off-retain-0", "topicA/retained", "msg=stopped"} {
+	for _, want := range []string{
+		"iot/devices is treated as its first-level topic, iot", "node=127.0.0.1", "client=meta-off-will",
+		"client=meta-off-retain-0", "topicA/retained", "msg=stopped",
+	} {
 		if !strings.Contains(log, want) {
 			t.Errorf("the log does not contain %q:\n%s", want, log)
 		}

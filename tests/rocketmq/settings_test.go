@@ -67,7 +67,8 @@ func revokeWritePermission(t *testing.T, c *rocketmqtest.Cluster, n *broker.Brok
 	defer l.end()
 	for i := range 8 {
 		name := fmt.Sprint("perm-", i)
-		l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: "perm/" + name, name: name, qos: byte(1 + i%2), interval: steadyInterval})
+		l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}),
+			&stream{topic: "perm/" + name, name: name, qos: byte(1 + i%2), interval: steadyInterval})
 	}
 	l.awaitProgress(t, "initially", 10)
 	perm := func(perm int32) error {
@@ -77,9 +78,18 @@ func revokeWritePermission(t *testing.T, c *rocketmqtest.Cluster, n *broker.Brok
 		what       string
 		take, give func() error
 	}{
-		{"brokerPermission=4", func() error { return b.SetPermission(t.Context(), 4) }, func() error { return b.SetPermission(t.Context(), 6) }},
-		{"wipeWritePerm", func() error { return b.SetWritableAtNameServer(t.Context(), false) }, func() error { return b.SetWritableAtNameServer(t.Context(), true) }},
-		{"the topic's perm", func() error { return perm(remoting.PermRead) }, func() error { return perm(remoting.PermRead | remoting.PermWrite) }},
+		{
+			"brokerPermission=4", func() error { return b.SetPermission(t.Context(), 4) },
+			func() error { return b.SetPermission(t.Context(), 6) },
+		},
+		{
+			"wipeWritePerm", func() error { return b.SetWritableAtNameServer(t.Context(), false) },
+			func() error { return b.SetWritableAtNameServer(t.Context(), true) },
+		},
+		{
+			"the topic's perm", func() error { return perm(remoting.PermRead) },
+			func() error { return perm(remoting.PermRead | remoting.PermWrite) },
+		},
 	} {
 		testutil.Must(t, s.take())
 		still := int64(-1)
@@ -90,7 +100,8 @@ func revokeWritePermission(t *testing.T, c *rocketmqtest.Cluster, n *broker.Brok
 			return before == still
 		})
 		testutil.Must(t, s.give())
-		testutil.Eventually(t, s.what+" is reverted: the broker is used again", func() bool { return countMessages(t, c, 1, "perm") > still })
+		testutil.Eventually(t, s.what+" is reverted: the broker is used again",
+			func() bool { return countMessages(t, c, 1, "perm") > still })
 	}
 	l.end()
 	l.checkNoRefusals(t)

@@ -19,7 +19,8 @@ func (s *site) checkSpread() {
 	t := s.t
 	const topic, queues = "spread", 8
 	rmq, addr, n := admin(t, s.c), s.c.Broker(0).Addr, testutil.Scale(t, 2000)
-	testutil.Must(t, rmq.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: topic, ReadQueues: queues, WriteQueues: queues, Perm: remoting.PermRead | remoting.PermWrite}))
+	testutil.Must(t, rmq.CreateTopic(t.Context(), addr,
+		remoting.TopicConfig{Topic: topic, ReadQueues: queues, WriteQueues: queues, Perm: remoting.PermRead | remoting.PermWrite}))
 	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
 
 	var there, offline, moves, group mqtttest.Inbox
@@ -39,7 +40,8 @@ func (s *site) checkSpread() {
 	}
 	late = mqtttest.ConnectAsync(t, s.b.TCP, "spread-away", &offline, mqtttest.Persistent)
 	for name, box := range map[string]*mqtttest.Inbox{"is connected": &there, "was offline": &offline, "moves": &moves, "shares": &group} {
-		testutil.Eventually(t, "all messages reach the client that "+name, func() bool { return box.Count(fmt.Sprint(n-1)) > 0 && box.Len() >= n }, box.State)
+		testutil.Eventually(t, "all messages reach the client that "+name,
+			func() bool { return box.Count(fmt.Sprint(n-1)) > 0 && box.Len() >= n }, box.State)
 		if at, wrong := countOutOfOrder(box); wrong > 0 {
 			t.Errorf("the client that %s got %d of %d messages out of order, the first at index %d", name, wrong, n, at)
 		}

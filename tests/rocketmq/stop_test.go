@@ -28,10 +28,12 @@ func stopsWithoutRocketMQ(t *testing.T, c *rocketmqtest.Cluster) {
 			var l load
 			defer l.end()
 			var got mqtttest.Inbox
-			testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "stop-watch-"+outage.name, &got, mqtttest.Persistent).Subscribe(2, "stop/"+outage.name+"/#"))
+			testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "stop-watch-"+outage.name, &got, mqtttest.Persistent).Subscribe(2,
+				"stop/"+outage.name+"/#"))
 			for qos := byte(1); qos <= 2; qos++ {
 				name := fmt.Sprintf("stop-%s-%d", outage.name, qos)
-				l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}, mqtttest.Persistent), &stream{topic: "stop/" + outage.name + "/" + name, name: name, qos: qos})
+				l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}, mqtttest.Persistent),
+					&stream{topic: "stop/" + outage.name + "/" + name, name: name, qos: qos})
 			}
 			l.awaitProgress(t, "initially", 20)
 			testutil.Must(t, outage.begin())

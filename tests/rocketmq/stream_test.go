@@ -136,7 +136,8 @@ func (s *stream) check(b *mqtttest.Inbox, granted byte, ordered bool, count int)
 	}
 	for _, n := range acked {
 		if !seen[n] {
-			return fmt.Errorf("%s %d was acknowledged but did not arrive; received %d of %d, last %d", s.name, n, len(seen), len(acked), last)
+			return fmt.Errorf("%s %d was acknowledged but did not arrive; received %d of %d, last %d",
+				s.name, n, len(seen), len(acked), last)
 		}
 	}
 	return nil

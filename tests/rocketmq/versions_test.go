@@ -111,7 +111,8 @@ func (s *site) checkPersistent() {
 	if !c.SessionPresent {
 		t.Error("the session was lost")
 	}
-	testutil.Eventually(t, "all missed messages arrive", func() bool { return box.Len() >= 2*each }, func() string { return fmt.Sprint(box.Len()) })
+	testutil.Eventually(t, "all missed messages arrive", func() bool { return box.Len() >= 2*each },
+		func() string { return fmt.Sprint(box.Len()) })
 	for _, qos := range []byte{1, 2} { // order is guaranteed only within one QoS
 		next := int(qos) - 1
 		for _, d := range box.Deliveries() {

@@ -85,7 +85,8 @@ func (c *connecting) run() error {
 	c.started, c.progress = c.at, c.at
 	for !c.done() {
 		if time.Duration(c.at) > maxRunTime {
-			return fmt.Errorf("timed out after %s: %d of %d clients have dialed, %d are waiting for CONNACK", maxRunTime, c.next, len(c.spec.Clients), c.pending)
+			return fmt.Errorf("timed out after %s: %d of %d clients have dialed, %d are waiting for CONNACK",
+				maxRunTime, c.next, len(c.spec.Clients), c.pending)
 		}
 		c.updatePhase()
 		if err := c.dialSome(); err != nil {

@@ -29,7 +29,9 @@ const (
 )
 
 func newPublisher(c *Conn, index, window int) *publisher {
-	p := &publisher{conn: c, index: index, free: make([]uint16, window), n: window, times: make([]int64, window), phases: make([]idPhase, window)}
+	p := &publisher{
+		conn: c, index: index, free: make([]uint16, window), n: window, times: make([]int64, window), phases: make([]idPhase, window),
+	}
 	for i := range p.free {
 		p.free[i] = uint16(i + 1)
 	}

@@ -52,7 +52,9 @@ func BenchmarkLogs(b *testing.B) {
 				defer l.close(b)
 				group := make([]store.Message, size)
 				for i := range group {
-					group[i] = store.Message{Topic: fmt.Sprintf("house/%02d/room/%02d/temperature/now", i%20, i%7), QoS: 1, Payload: make([]byte, 64)}
+					group[i] = store.Message{
+						Topic: fmt.Sprintf("house/%02d/room/%02d/temperature/now", i%20, i%7), QoS: 1, Payload: make([]byte, 64),
+					}
 				}
 				before := cpuTime(b)
 				for b.Loop() {
@@ -213,7 +215,8 @@ func TestLogs(t *testing.T) {
 	}
 	pebbleLog := openPebbleLog(t, t.TempDir()).(*pebbleLog)
 	pebbleLog.appendGroup(t, group)
-	if value, done, err := pebbleLog.db.Get([]byte{0, 0, 0, 0, 0, 0, 0, 3}); err != nil || string(value[9:9+len(group[2].Topic)]) != group[2].Topic {
+	if value, done, err := pebbleLog.db.Get([]byte{0, 0, 0, 0, 0, 0, 0, 3}); err != nil ||
+		string(value[9:9+len(group[2].Topic)]) != group[2].Topic {
 		t.Errorf("pebble: %q, %v", value, err)
 	} else {
 		done.Close() //nolint:errcheck,gosec // cannot fail

@@ -75,7 +75,8 @@ func TestParse(t *testing.T) {
 			t.Errorf("%q: payload %q", b, got.Payload)
 		}
 		got.Payload, want.Payload = nil, nil
-		if got.Kind != want.Kind || got.ID != want.ID || got.Code != want.Code || got.Dup != want.Dup || got.QoS != want.QoS || got.Session != want.Session {
+		if got.Kind != want.Kind || got.ID != want.ID || got.Code != want.Code || got.Dup != want.Dup ||
+			got.QoS != want.QoS || got.Session != want.Session {
 			t.Errorf("%q: %+v, want %+v", b, got, want)
 		}
 		for i := range b {
@@ -96,7 +97,8 @@ func TestParse(t *testing.T) {
 
 func TestParseRejectsMalformedPackets(t *testing.T) {
 	for _, b := range []string{
-		"\x30\xff\xff\xff\xff\x01", "\x30\x01\x00", "\x30\x02\x00\x01", "\x32\x04\x00\x01a\x00", "\x40\x01\x00", "\x20\x01\x00", "\x90\x01\x00", "\x10\x00",
+		"\x30\xff\xff\xff\xff\x01", "\x30\x01\x00", "\x30\x02\x00\x01", "\x32\x04\x00\x01a\x00", "\x40\x01\x00",
+		"\x20\x01\x00", "\x90\x01\x00", "\x10\x00",
 	} {
 		var p Packet
 		if _, err := p.Parse([]byte(b)); err == nil {

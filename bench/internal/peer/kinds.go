@@ -87,12 +87,16 @@ func Kinds() []Kind {
 // OnRocketMQ returns rocketmqtt on the RocketMQ with the given name server, with the given settings
 // and with the meta module disabled.
 func OnRocketMQ(namesrv string, settings ...string) Kind {
-	return Kind{Name: Ours, Program: "rocketmqtt", args: withSettings(append(settings, "NAMESRV_ADDR="+namesrv, "enableMetaModule=false")...)}
+	return Kind{
+		Name: Ours, Program: "rocketmqtt", args: withSettings(append(settings, "NAMESRV_ADDR="+namesrv, "enableMetaModule=false")...),
+	}
 }
 
 // Retaining is like OnRocketMQ, but allows up to limit retained messages per first-level topic.
 func Retaining(namesrv string, limit int) Kind {
-	return Kind{Name: Ours, Program: "rocketmqtt", args: withSettings("NAMESRV_ADDR="+namesrv, "enableMetaModule=true", retainedLimit(limit))}
+	return Kind{
+		Name: Ours, Program: "rocketmqtt", args: withSettings("NAMESRV_ADDR="+namesrv, "enableMetaModule=true", retainedLimit(limit)),
+	}
 }
 
 // Embedded returns standalone rocketmqtt with the given limit on retained messages.
@@ -110,7 +114,10 @@ func rocketmqtt(flush string) func(string, string, int) ([]string, error) {
 func withSettings(settings ...string) func(string, string, int) ([]string, error) {
 	return func(programs, dir string, port int) ([]string, error) {
 		args := []string{filepath.Join(programs, "rocketmqtt"), "serve", "--data-dir", dir}
-		common := []string{"mqttPort=" + strconv.Itoa(port), "mqttWsPort=off", noExporter, "consolePort=off", "logLevel=warn", "maxInflightQoS2=1024", "maxPublishRate=0"}
+		common := []string{
+			"mqttPort=" + strconv.Itoa(port), "mqttWsPort=off", noExporter, "consolePort=off", "logLevel=warn",
+			"maxInflightQoS2=1024", "maxPublishRate=0",
+		}
 		for _, s := range slices.Concat(settings, common) {
 			args = append(args, "--set", s)
 		}
@@ -157,7 +164,8 @@ var floorScenarios = []string{"qos1-1to1", "qos1-4to4", "puback", "rate-qos1"}
 
 func floor(flags ...string) func(string, string, int) ([]string, error) {
 	return func(programs, dir string, port int) ([]string, error) {
-		return append([]string{filepath.Join(programs, "floor"), "-port", strconv.Itoa(port), "-file", filepath.Join(dir, "log")}, flags...), nil
+		return append([]string{filepath.Join(programs, "floor"), "-port", strconv.Itoa(port), "-file", filepath.Join(dir, "log")},
+			flags...), nil
 	}
 }
 

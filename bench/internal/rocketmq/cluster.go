@@ -97,7 +97,8 @@ func (c *Cluster) Settle() error {
 			if err != nil {
 				return fmt.Errorf("after %s: %w", setupTimeout, err)
 			}
-			return fmt.Errorf("after %s RocketMQ still has %s bytes to dispatch to its consume queues", setupTimeout, info["dispatchBehindBytes"])
+			return fmt.Errorf("after %s RocketMQ still has %s bytes to dispatch to its consume queues",
+				setupTimeout, info["dispatchBehindBytes"])
 		case <-time.After(settleStep):
 		}
 	}

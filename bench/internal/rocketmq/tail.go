@@ -73,7 +73,9 @@ type tail struct {
 
 // Tail runs the latency run that spec describes.
 func (c *Cluster) Tail(spec Tail) (*TailResult, error) {
-	t := &tail{spec: spec, addr: c.addr, mark: rand.Uint32(), base: time.Now(), complete: make(chan struct{}), arrival: make(chan struct{}, 1)}
+	t := &tail{
+		spec: spec, addr: c.addr, mark: rand.Uint32(), base: time.Now(), complete: make(chan struct{}), arrival: make(chan struct{}, 1),
+	}
 	var err error
 	if t.sender, err = c.client(); err != nil {
 		return nil, err

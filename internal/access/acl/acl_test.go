@@ -118,7 +118,8 @@ func TestParseErrors(t *testing.T) {
 		"pattern read dev/%u-%c": `acl.conf:1: "dev/%u-%c": a level may contain only one %c or %u, or the topic's owner would be ambiguous`,
 		"user  ":                 "acl.conf:1: missing user name: want user NAME",
 		"topic\tread a":          "acl.conf:1: words must be separated by spaces, not tabs",
-		"grant a\ntopic a\nfoo":  "acl.conf:1: \"grant\": a line must begin with topic, pattern, user or #\nacl.conf:3: \"foo\": a line must begin with topic, pattern, user or #",
+		"grant a\ntopic a\nfoo": "acl.conf:1: \"grant\": a line must begin with topic, pattern, user or #\n" +
+			"acl.conf:3: \"foo\": a line must begin with topic, pattern, user or #",
 	} {
 		if _, err := Parse("acl.conf", []byte(text)); err == nil || err.Error() != want {
 			t.Errorf("%q: %v\nwant %s", text, err, want)
@@ -167,7 +168,8 @@ func TestEntries(t *testing.T) {
 	if p := none.For("c", "u", nil); p != nil || !p.MayPublish("a").Allowed || !p.MayRead("a").Allowed {
 		t.Error("access is denied although there are no rules")
 	}
-	if p := none.For("c", "u", []Entry{{Allow: true, Actions: Publish | Read, All: true}}); !p.MayPublish("$x/a").Allowed || !p.MayRead("$SYS/a").Allowed {
+	if p := none.For("c", "u", []Entry{{Allow: true, Actions: Publish | Read, All: true}}); !p.MayPublish("$x/a").Allowed ||
+		!p.MayRead("$SYS/a").Allowed {
 		t.Error("an entry with All set does not grant access to $ topics")
 	}
 }
@@ -224,7 +226,12 @@ pattern read $SYS/#
 		}
 	}
 
-	exact := []Entry{{Actions: Read, Exact: true, Filter: "#"}, {Allow: true, Actions: Read, Exact: true, Filter: "b/#"}, {Actions: Read, Filter: "b/#"}, {Allow: true, Actions: Read, Filter: "#"}}
+	exact := []Entry{
+		{Actions: Read, Exact: true, Filter: "#"},
+		{Allow: true, Actions: Read, Exact: true, Filter: "b/#"},
+		{Actions: Read, Filter: "b/#"},
+		{Allow: true, Actions: Read, Filter: "#"},
+	}
 	p := (*Rules)(nil).For("c", "u", exact)
 	for filter, want := range map[string]bool{"#": false, "b/#": true, "b/+": false, "a/#": true, "a": true} {
 		if d, only := p.MaySubscribe(filter); d.Allowed != want || only != nil {
@@ -272,8 +279,10 @@ func TestSubscribeAgreesWithTopics(t *testing.T) {
 		for range 30 {
 			n := name("a", "b", "c", "u")
 			decision := p.MayRead(n)
-			if topic.Match(f, n) && (!d.Allowed && decision.Allowed || d.Allowed && only == nil && !decision.Allowed || only != nil && only(n) != decision.Allowed) {
-				t.Fatalf("%s\nclient %q: filter %s got %+v (checked per topic: %v), but topic %s got %+v", &text, p.client, f, d, only != nil, n, decision)
+			if topic.Match(f, n) && (!d.Allowed && decision.Allowed || d.Allowed && only == nil && !decision.Allowed ||
+				only != nil && only(n) != decision.Allowed) {
+				t.Fatalf("%s\nclient %q: filter %s got %+v (checked per topic: %v), but topic %s got %+v",
+					&text, p.client, f, d, only != nil, n, decision)
 			}
 			if s := p.section; s != nil && s.index != nil {
 				i := slices.IndexFunc(s.rules, func(r rule) bool { return r.Actions&Read != 0 && topic.Match(r.Filter, n) })
@@ -291,7 +300,11 @@ func TestSubscribeAgreesWithTopics(t *testing.T) {
 func TestChecksDoNotAllocate(t *testing.T) {
 	for _, n := range []int{3, 1000} {
 		p := manyRules(t, 1, n).For("c", "user0", nil)
-		if allocs := testing.AllocsPerRun(100, func() { p.MayPublish("user0/1/x"); p.MayRead("dev/c/x"); p.MayRead("other") }); allocs != 0 {
+		if allocs := testing.AllocsPerRun(100, func() {
+			p.MayPublish("user0/1/x")
+			p.MayRead("dev/c/x")
+			p.MayRead("other")
+		}); allocs != 0 {
 			t.Errorf("%d rules: %v allocations", n, allocs)
 		}
 	}

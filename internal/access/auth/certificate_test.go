@@ -58,7 +58,8 @@ func (a *testCA) revoke(t *testing.T, until time.Time, serials ...int64) []byte 
 	t.Helper()
 	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Hour), NextUpdate: until}
 	for _, s := range serials {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: big.NewInt(s), RevocationTime: time.Now()})
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
+			x509.RevocationListEntry{SerialNumber: big.NewInt(s), RevocationTime: time.Now()})
 	}
 	der, err := x509.CreateRevocationList(rand.Reader, list, a.cert, a.key)
 	if err != nil {
@@ -76,11 +77,14 @@ func TestCertificate(t *testing.T) {
 	a := newTestCA(t, "plant")
 	full := a.sign(t, &x509.Certificate{
 		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "pump 7", Organization: []string{"Acme"}},
-		DNSNames: []string{"pump7.example", "other.example"}, EmailAddresses: []string{"pump7@example.com"}, URIs: []*url.URL{{Scheme: "spiffe", Host: "plant", Path: "/pump/7"}},
+		DNSNames: []string{"pump7.example", "other.example"}, EmailAddresses: []string{"pump7@example.com"},
+		URIs: []*url.URL{{Scheme: "spiffe", Host: "plant", Path: "/pump/7"}},
 	})
 	empty := a.sign(t, &x509.Certificate{SerialNumber: big.NewInt(3)})
 	odd := a.sign(t, &x509.Certificate{SerialNumber: big.NewInt(4), Subject: pkix.Name{CommonName: "admin\x00.example"}})
-	for name, want := range map[string]string{CommonName: "pump 7", DNSName: "pump7.example", EmailName: "pump7@example.com", URIName: "spiffe://plant/pump/7"} {
+	for name, want := range map[string]string{
+		CommonName: "pump 7", DNSName: "pump7.example", EmailName: "pump7@example.com", URIName: "spiffe://plant/pump/7",
+	} {
 		login := &Certificate{Name: name}
 		if who, result := login.Authenticate(a.request(full)); result != Allowed || who.Principal != want {
 			t.Errorf("%s: %v, %+v", name, result, who)
@@ -175,7 +179,8 @@ func TestRemovedCA(t *testing.T) {
 	renewed.SerialNumber = big.NewInt(9)
 	trust.SetCAs([]*x509.Certificate{kept.sign(t, &renewed)})
 	if !stays.StillValid() || goes.StillValid() || trust.VerifyConnection(*resumed.TLS) == nil {
-		t.Errorf("StillValid = %v with a renewed CA (want true), and %v with a removed CA (want false)", stays.StillValid(), goes.StillValid())
+		t.Errorf("StillValid = %v with a renewed CA (want true), and %v with a removed CA (want false)",
+			stays.StillValid(), goes.StillValid())
 	}
 }
 

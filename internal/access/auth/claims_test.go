@@ -125,7 +125,8 @@ func TestBinding(t *testing.T) {
 }
 
 func TestBlankCredentialsAreAnonymous(t *testing.T) {
-	if _, result := (&Anonymous{OnlyWithoutCredentials: true}).Authenticate(&Request{HasUsername: true, HasPassword: true}); result != Allowed {
+	if _, result := (&Anonymous{OnlyWithoutCredentials: true}).Authenticate(
+		&Request{HasUsername: true, HasPassword: true}); result != Allowed {
 		t.Error(result)
 	}
 }
@@ -154,7 +155,8 @@ func FuzzParseRules(f *testing.F) {
 
 func FuzzParseKeys(f *testing.F) {
 	f.Add([]byte(`{"keys":[{"kty":"OKP","crv":"Ed25519","alg":"EdDSA","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`))
-	f.Add([]byte(`{"keys":[{"kty":"EC","crv":"P-256","x":"AA","y":"AA"},{"kty":"RSA","n":"AA","e":"AQAB"},{"kty":"OKP","crv":"Ed25519","x":"AA"}]}`))
+	f.Add([]byte(
+		`{"keys":[{"kty":"EC","crv":"P-256","x":"AA","y":"AA"},{"kty":"RSA","n":"AA","e":"AQAB"},{"kty":"OKP","crv":"Ed25519","x":"AA"}]}`))
 	f.Fuzz(func(t *testing.T, set []byte) {
 		keys, err := ParseKeys(set)
 		if err != nil {

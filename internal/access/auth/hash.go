@@ -93,7 +93,9 @@ func (h *hash) compute(password []byte, length int) ([]byte, error) {
 }
 
 var (
-	errNotHashed = errors.New("the password is not hashed: hash the whole file with mosquitto_passwd -U FILE, or set a new password with rocketmqtt passwd FILE USER")
+	errNotHashed = errors.New(
+		"the password is not hashed: hash the whole file with mosquitto_passwd -U FILE, " +
+			"or set a new password with rocketmqtt passwd FILE USER")
 	errMalformed = errors.New("the hash is malformed")
 )
 

@@ -84,7 +84,8 @@ func publicKey(b *pem.Block) (any, error) {
 		}
 		return c.PublicKey, nil
 	}
-	return nil, fmt.Errorf("%q is not a public key: extract one with openssl pkey -pubout, and keep the private key with the token issuer", b.Type)
+	return nil, fmt.Errorf("%q is not a public key: extract one with openssl pkey -pubout, and keep the private key with the token issuer",
+		b.Type)
 }
 
 var errNoUsableKey = errors.New("no key in the JSON Web Key Set can verify a token")

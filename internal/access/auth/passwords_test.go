@@ -14,10 +14,12 @@ import (
 // hashlib, and the argon2id hashes with argon2-cffi.
 func vectors() map[string]string {
 	return map[string]string{
-		"sha":      "$6$AAECAwQFBgcICQoL$9adGnvXbm0yY3NRbGOh93Sh6RlEQLWVTN8azzdKn9qLsAisk4YqJ5OyrOqbOkJxjY0YEq5DqRYWUQZgdzzbbpQ==",
-		"pbkdf2":   "$7$101$AAECAwQFBgcICQoL$IpgH3VQ91wmfiqnHyCcv5LkCSTVCZJR4RN98JP+Z86mYpyKLciwvQFATmKYSP1f5GH3TSr/yHeGj1Fz1SoMhag==",
-		"argon":    "$argon2id$v=19$m=47104,t=1,p=1$AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8gISIjJCUmJygpKissLS4vMDEyMzQ1Njc4OTo7PD0+Pw$aF9LGXBkEoiOUik2tyfZ0KkRaBjcoieC37QaHCPwK9BOFjhdUEkXL+rBYixZy8ssfdE4wD8vude2PJjJdVrtng",
-		"scram":    "SCRAM-SHA-256$4096:AAECAwQFBgcICQoLDA0ODw==$gJ4pC97thnuVQBJdGIO+xGHlnKL1Zx2S+230NRJ3HR8=:KGKxEt3VINf+beX/v4NCNbxlZg8u9RrT3JVaR+py5ig=",
+		"sha":    "$6$AAECAwQFBgcICQoL$9adGnvXbm0yY3NRbGOh93Sh6RlEQLWVTN8azzdKn9qLsAisk4YqJ5OyrOqbOkJxjY0YEq5DqRYWUQZgdzzbbpQ==",
+		"pbkdf2": "$7$101$AAECAwQFBgcICQoL$IpgH3VQ91wmfiqnHyCcv5LkCSTVCZJR4RN98JP+Z86mYpyKLciwvQFATmKYSP1f5GH3TSr/yHeGj1Fz1SoMhag==",
+		"argon": "$argon2id$v=19$m=47104,t=1,p=1$" +
+			"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8gISIjJCUmJygpKissLS4vMDEyMzQ1Njc4OTo7PD0+Pw$aF9LGXBkEoiOUik2tyfZ0KkRaBjcoieC37QaHCPwK9BOFjhdUEkXL+rBYixZy8ssfdE4wD8vude2PJjJdVrtng",
+		"scram": "SCRAM-SHA-256$4096:AAECAwQFBgcICQoLDA0ODw==$" +
+			"gJ4pC97thnuVQBJdGIO+xGHlnKL1Zx2S+230NRJ3HR8=:KGKxEt3VINf+beX/v4NCNbxlZg8u9RrT3JVaR+py5ig=",
 		"argon, 2": "$argon2id$v=19$m=64,t=2,p=2$AAECAwQFBgcICQoLDA0ODw$50nl4iZZrOITn2NVCDNP/WG5N716TsBnD5VsmqHwHnU",
 	}
 }
@@ -51,7 +53,8 @@ func TestPasswordFile(t *testing.T) {
 			}
 		}
 		for range 2 { // the second attempt hits the cache
-			if who, result := f.Authenticate(request("c", name+":s3cret")); result != Allowed || who.Principal != name || !who.StillValid() {
+			if who, result := f.Authenticate(request("c", name+":s3cret")); result != Allowed || who.Principal != name ||
+				!who.StillValid() {
 				t.Errorf("%s: %+v, %v", name, who, result)
 			}
 		}
@@ -127,7 +130,9 @@ func TestPasswordFileReload(t *testing.T) {
 			t.Errorf("%s: StillValid = %v", name, got)
 		}
 	}
-	for login, want := range map[string]Result{"new:s3cret": Allowed, "changes:s3cret": Allowed, "stays:s3cret": Allowed, "goes:s3cret": NotKnown} {
+	for login, want := range map[string]Result{
+		"new:s3cret": Allowed, "changes:s3cret": Allowed, "stays:s3cret": Allowed, "goes:s3cret": NotKnown,
+	} {
 		if _, result := f.Authenticate(request("c", login)); result != want {
 			t.Errorf("%s: %v", login, result)
 		}

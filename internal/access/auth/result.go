@@ -35,16 +35,32 @@ var refusals = [numResults]struct{ reason, hint string }{
 	NotAuthorized:  {reason: "not authorized", hint: AnonymousHint},
 	NotKnown:       {reason: wrongCredentials, hint: "no authentication method recognizes this client; check the login setting"},
 	WrongPassword:  {reason: wrongCredentials, hint: "set a new password with rocketmqtt passwd FILE USER"},
-	Busy:           {reason: "too many clients are authenticating at once", hint: "the client can retry; cheaper password hashes help, see docs/security.md"},
+	Busy: {
+		reason: "too many clients are authenticating at once",
+		hint:   "the client can retry; cheaper password hashes help, see docs/security.md",
+	},
 
-	NamelessCertificate: {reason: "the certificate has no user name", hint: "certificateUser selects the certificate field that holds the user name"},
-	BadToken:            {reason: "the token is not valid", hint: "see err for details; check jwtKeyFile, jwtSecretFile, jwtKeysUrl and jwtClaims"},
-	TokenExpired:        {reason: "the token has expired", hint: "the client needs a new token; also check the clocks"},
-	KeysUnavailable:     {reason: "tokens cannot be verified right now", hint: "check that jwtKeysUrl returns the keys; the client can retry"},
-	HookDenied:          {reason: "the authentication server denied access", hint: "the server is set by httpLoginUrl; see err if its response was not a plain refusal"},
-	HookUnavailable:     {reason: "the authentication server is unavailable", hint: "restore the server or correct httpLoginUrl; the client can retry"},
-	WrongProof:          {reason: wrongCredentials, hint: "set a new password with rocketmqtt passwd --scram FILE USER"},
-	NoScram:             {reason: wrongCredentials, hint: "the user has no SCRAM-SHA-256 hash: create one with rocketmqtt passwd --scram FILE USER"},
+	NamelessCertificate: {
+		reason: "the certificate has no user name", hint: "certificateUser selects the certificate field that holds the user name",
+	},
+	BadToken: {
+		reason: "the token is not valid", hint: "see err for details; check jwtKeyFile, jwtSecretFile, jwtKeysUrl and jwtClaims",
+	},
+	TokenExpired: {reason: "the token has expired", hint: "the client needs a new token; also check the clocks"},
+	KeysUnavailable: {
+		reason: "tokens cannot be verified right now", hint: "check that jwtKeysUrl returns the keys; the client can retry",
+	},
+	HookDenied: {
+		reason: "the authentication server denied access",
+		hint:   "the server is set by httpLoginUrl; see err if its response was not a plain refusal",
+	},
+	HookUnavailable: {
+		reason: "the authentication server is unavailable", hint: "restore the server or correct httpLoginUrl; the client can retry",
+	},
+	WrongProof: {reason: wrongCredentials, hint: "set a new password with rocketmqtt passwd --scram FILE USER"},
+	NoScram: {
+		reason: wrongCredentials, hint: "the user has no SCRAM-SHA-256 hash: create one with rocketmqtt passwd --scram FILE USER",
+	},
 }
 
 // Reason describes the refusal in terms that are safe to send to the client.

@@ -71,7 +71,9 @@ func parseScram(s string) (*hash, error) {
 }
 
 func (h *hash) credentials() scram.StoredCredentials {
-	return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(h.salt), Iters: h.iterations}, StoredKey: h.sum, ServerKey: h.serverKey}
+	return scram.StoredCredentials{
+		KeyFactors: scram.KeyFactors{Salt: string(h.salt), Iters: h.iterations}, StoredKey: h.sum, ServerKey: h.serverKey,
+	}
 }
 
 // Begin implements Exchanger.
@@ -116,7 +118,9 @@ func (f *PasswordFile) decoyCredentials(p *Passwords, name string) scram.StoredC
 	if n := len(p.scram); n > 0 {
 		cost = p.scram[binary.BigEndian.Uint64(salt[16:])%uint64(n)].hash.iterations
 	}
-	return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(salt[:16]), Iters: cost}, StoredKey: make32("stored"), ServerKey: make32("server")}
+	return scram.StoredCredentials{
+		KeyFactors: scram.KeyFactors{Salt: string(salt[:16]), Iters: cost}, StoredKey: make32("stored"), ServerKey: make32("server"),
+	}
 }
 
 // scramExchange is one SCRAM authentication, which consists of two client messages and a reply to

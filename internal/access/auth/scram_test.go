@@ -9,7 +9,8 @@ import (
 
 // pencil is the hash of the password in the RFC 7677 example. The keys were computed with Python's
 // hashlib.
-const pencil = "SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU="
+const pencil = "SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$" +
+	"WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU="
 
 // This test replays the example from RFC 7677, section 3.
 func TestScramExample(t *testing.T) {
@@ -17,11 +18,14 @@ func TestScramExample(t *testing.T) {
 	f.nonce = func() string { return "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0" }
 	e := f.Begin(ScramSHA256, request("c", ""))
 	answer, _, result := e.Step([]byte("n,,n=user,r=rOprNGfwEbeRWgbNEkqO"))
-	if want := "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"; string(answer) != want || result != Continues {
+	if want := "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"; string(answer) != want ||
+		result != Continues {
 		t.Fatalf("%v, %s\nwant %s", result, answer, want)
 	}
-	answer, who, result := e.Step([]byte("c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
-	if want := "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="; string(answer) != want || result != Allowed || who.Principal != "user" || !who.StillValid() {
+	answer, who, result := e.Step(
+		[]byte("c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
+	if want := "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="; string(answer) != want || result != Allowed ||
+		who.Principal != "user" || !who.StillValid() {
 		t.Fatalf("%v, %+v, %s\nwant %s", result, who, answer, want)
 	}
 }
@@ -122,7 +126,8 @@ func BenchmarkScram(b *testing.B) {
 				e := f.Begin(ScramSHA256, request("c", ""))
 				answer, _, _ := e.Step([]byte("n,,n=" + user + ",r=rOprNGfwEbeRWgbNEkqO"))
 				nonce, _, _ := strings.Cut(string(answer), ",")
-				if _, _, result := e.Step([]byte("c=biws," + nonce + ",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=")); result != WrongProof {
+				if _, _, result := e.Step(
+					[]byte("c=biws," + nonce + ",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=")); result != WrongProof {
 					b.Fatal(result)
 				}
 			}

@@ -21,7 +21,8 @@ type Signature struct {
 
 // SignatureHint tells an operator which credentials a client that was refused with BadCredentials
 // must send.
-const SignatureHint = "the user name must match the username setting, and the password must be Base64(HMAC-SHA1(secretKey, client ID)), not secretKey"
+const SignatureHint = "the user name must match the username setting, and the password must be Base64(HMAC-SHA1(secretKey, " +
+	"client ID)), not secretKey"
 
 // Authenticate implements Authenticator. A wrong user name takes as long as a wrong password, and
 // timing does not reveal how much of either was correct.

@@ -84,7 +84,8 @@ func (t *Token) verify(token *jwt.Token) (*key, error) {
 			continue
 		}
 		for _, k := range keys.all {
-			if slices.Contains(k.methods, method) && (id == "" || k.id == "" || id == k.id) && token.Method.Verify(signed, token.Signature, k.value) == nil {
+			if slices.Contains(k.methods, method) && (id == "" || k.id == "" || id == k.id) && token.Method.Verify(signed,
+				token.Signature, k.value) == nil {
 				return k, nil
 			}
 		}

@@ -154,7 +154,8 @@ func TestToken(t *testing.T) {
 	}
 
 	login.InUsername, login.Claims = true, nil
-	if who, result := login.Authenticate(&Request{HasUsername: true, Username: sign(t, hs, s.hmac, good(), nil)}); result != Allowed || who.Principal != "alice" {
+	if who, result := login.Authenticate(&Request{HasUsername: true, Username: sign(t, hs, s.hmac, good(), nil)}); result != Allowed ||
+		who.Principal != "alice" {
 		t.Errorf("token in the user name: %v, %+v", result, who)
 	}
 }
@@ -192,7 +193,8 @@ func TestKeyFileReload(t *testing.T) {
 	byRSA, _ := ask(jwt.SigningMethodRS256, s.rsa)
 	file.Reload(mustKeys(t, append(publicPEM(t, s.ed.Public()), publicPEM(t, &s.ec.PublicKey)...)))
 	if !byEC.StillValid() || byRSA.StillValid() {
-		t.Errorf("StillValid = %v for the kept key (want true), and %v for the removed key (want false)", byEC.StillValid(), byRSA.StillValid())
+		t.Errorf("StillValid = %v for the kept key (want true), and %v for the removed key (want false)",
+			byEC.StillValid(), byRSA.StillValid())
 	}
 	if _, result := ask(jwt.SigningMethodRS256, s.rsa); result != BadToken {
 		t.Errorf("a token signed by the removed key: %v", result)
@@ -209,7 +211,10 @@ func TestParseKeySet(t *testing.T) {
 		t.Fatal(err)
 	}
 	set, err := json.Marshal(map[string]any{"keys": []map[string]any{
-		{"kty": "RSA", "use": "sig", "kid": "r", "alg": "RS256", "n": b64(s.rsa.N.Bytes()), "e": "AQAB", "x5c": []string{"ignored"}, "x5u": "https://not.asked.example"},
+		{
+			"kty": "RSA", "use": "sig", "kid": "r", "alg": "RS256", "n": b64(s.rsa.N.Bytes()), "e": "AQAB",
+			"x5c": []string{"ignored"}, "x5u": "https://not.asked.example",
+		},
 		{"kty": "EC", "kid": "e", "crv": "P-256", "x": b64(point[1:33]), "y": b64(point[33:])},
 		{"kty": "OKP", "crv": "Ed25519", "x": b64(s.ed.Public().(ed25519.PublicKey))},
 		{"kty": "oct", "k": b64(s.hmac)},
@@ -260,7 +265,8 @@ func TestInvalidKeys(t *testing.T) {
 		`{"keys":[]}`: "no key in the JSON Web Key Set",
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})): "openssl pkey -pubout",
 	} {
-		if _, err := ParseKeys([]byte(text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
+		if _, err := ParseKeys([]byte(text)); err == nil || !strings.Contains(err.Error(), want) ||
+			strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -283,10 +289,14 @@ func TestParseRules(t *testing.T) {
 		},
 		`{"is_superuser":false,"acl":{}}`: {rest},
 		`{"acl":{"sub":["eq b/#"],"pub":["a/${username}"]}}`: {
-			{Allow: true, Actions: acl.Publish, Filter: "a/%u", Source: "w"}, {Allow: true, Actions: acl.Read, Filter: "b/#", Exact: true, Source: "w"}, rest,
+			{Allow: true, Actions: acl.Publish, Filter: "a/%u", Source: "w"},
+			{Allow: true, Actions: acl.Read, Filter: "b/#", Exact: true, Source: "w"},
+			rest,
 		},
 		`{"acl":[{"permission":"deny","action":"all","topics":["x","y"],"qos":[0,1,2],"retain":"all"},{"permission":"allow","action":"publish","topic":"t/${clientid}"}]}`: {
-			{Actions: all, Filter: "x", Source: "w"}, {Actions: all, Filter: "y", Source: "w"}, {Allow: true, Actions: acl.Publish, Filter: "t/%c", Source: "w"},
+			{Actions: all, Filter: "x", Source: "w"},
+			{Actions: all, Filter: "y", Source: "w"},
+			{Allow: true, Actions: acl.Publish, Filter: "t/%c", Source: "w"},
 		},
 	} {
 		if got, err := ParseRules(decode(t, text), &Request{ProxyCommonName: "pump"}, "w"); err != nil || !reflect.DeepEqual(got, want) {
@@ -312,7 +322,8 @@ func TestParseRules(t *testing.T) {
 		`{"acl":{"publish":[],"get":[]}}`: "want publish",
 		fmt.Sprintf(`{"acl":{"pub":["a"%s]}}`, strings.Repeat(`,"a"`, maxRules)): "the maximum is 1000",
 	} {
-		if got, err := ParseRules(decode(t, text), &Request{ProxyCommonName: "pump"}, "w"); err == nil || !strings.Contains(err.Error(), want) || got != nil {
+		if got, err := ParseRules(decode(t, text), &Request{ProxyCommonName: "pump"}, "w"); err == nil ||
+			!strings.Contains(err.Error(), want) || got != nil {
 			t.Errorf("%.80s: %v, want %q", text, err, want)
 		}
 	}

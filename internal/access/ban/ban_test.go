@@ -81,7 +81,9 @@ func TestCheck(t *testing.T) {
 	if n.advance(time.Minute); n.Check("", "bob", netip.Addr{}) != nil || n.Count() != 5 {
 		t.Error("a ban is still active after its expiry")
 	}
-	for _, bad := range []Key{{Address, "example.com"}, {Address, "10.0.0.0/33"}, {Client, ""}, {"topic", "a"}, {User, strings.Repeat("x", maxValue+1)}} {
+	for _, bad := range []Key{
+		{Address, "example.com"}, {Address, "10.0.0.0/33"}, {Client, ""}, {"topic", "a"}, {User, strings.Repeat("x", maxValue+1)},
+	} {
 		if _, err := NewKey(bad.Kind, bad.Value); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%.40v: %v", bad, err)
 		}

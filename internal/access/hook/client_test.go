@@ -38,7 +38,10 @@ func TestPlaceholders(t *testing.T) {
 		{Hook{URL: "?p=${password}", Body: new("")}, "GET /?p=p%22%26%5C "},
 		{Hook{Body: new(""), Headers: []string{"Authorization: Bearer ${password}"}}, `GET / Bearer p"&\ `},
 		{Hook{Body: new(""), Headers: []string{"Authorization: a${b"}}, "GET / a${b "},
-		{Hook{Body: new("c=%c&r=%r&a=%a&p=%p&C=%C&d=%d&m=%m&x=%ca")}, "POST /" + postForm + "c=c1&r=mqtt&a=192.0.2.7&p=1883&C=pump&d=CN%3Dpump&m=&x=%ca"},
+		{
+			Hook{Body: new("c=%c&r=%r&a=%a&p=%p&C=%C&d=%d&m=%m&x=%ca")},
+			"POST /" + postForm + "c=c1&r=mqtt&a=192.0.2.7&p=1883&C=pump&d=CN%3Dpump&m=&x=%ca",
+		},
 		{Hook{Body: new(`{"c":"%c","pem":"${cert_pem}","n":"${proto_name}"}`)}, "POST /" + postJSON + `{"c":"c1","pem":"ZGVy","n":"MQTT"}`},
 	} {
 		tt.hook.URL = s.url + "/" + tt.hook.URL
@@ -106,7 +109,8 @@ func TestUnavailableServer(t *testing.T) {
 	for _, url := range []string{slow, gone.URL} {
 		l := newLogin(t, Options{Login: Hook{URL: url + "/x?p=${password}", Timeout: 50 * time.Millisecond}})
 		who, result := l.Authenticate(connectAs("u", "s3cret"))
-		if text := fmt.Sprint(who.Err); result != auth.HookUnavailable || strings.Contains(text, "s3cret") || !strings.Contains(text, url+"/x: ") {
+		if text := fmt.Sprint(who.Err); result != auth.HookUnavailable || strings.Contains(text, "s3cret") ||
+			!strings.Contains(text, url+"/x: ") {
 			t.Errorf("%v, %v", result, who.Err)
 		}
 	}
@@ -141,7 +145,10 @@ func TestCache(t *testing.T) {
 		want     auth.Result
 		requests int
 	}{
-		{"right", allow, auth.Allowed, 1}, {"right", deny, auth.Allowed, 0}, {"wrong", deny, auth.HookDenied, 1}, {"wrong", deny, auth.HookDenied, 1},
+		{"right", allow, auth.Allowed, 1},
+		{"right", deny, auth.Allowed, 0},
+		{"wrong", deny, auth.HookDenied, 1},
+		{"wrong", deny, auth.HookDenied, 1},
 	} {
 		s.set("", tt.reply)
 		if _, result := l.Authenticate(connectAs("u", tt.password)); result != tt.want || len(s.take()) != tt.requests {
@@ -197,7 +204,9 @@ func TestSuperuser(t *testing.T) {
 		stillIs   bool
 		checkFail bool
 	}{
-		{reply{status: 500}, auth.HookUnavailable, false, true}, {reply{200, "", "ignore"}, auth.Allowed, false, false}, {deny, auth.Allowed, false, false},
+		{reply{status: 500}, auth.HookUnavailable, false, true},
+		{reply{200, "", "ignore"}, auth.Allowed, false, false},
+		{deny, auth.Allowed, false, false},
 	} {
 		s.set("/super", tt.reply)
 		if valid, err := who.Recheck.Check(t.Context()); valid != tt.stillIs || (err != nil) != tt.checkFail {
@@ -229,9 +238,13 @@ func TestEveryRabbitMQPathDenies(t *testing.T) {
 	for _, path := range []string{"/user", "/vhost", "/topic", "/resource"} {
 		s := newServer(t, reply{200, "", "allow"})
 		s.set(path, reply{200, "", "deny"})
-		o := Options{Preset: RabbitMQ, Login: Hook{URL: s.url + "/user"}, VhostURL: s.url + "/vhost", ACL: Hook{URL: s.url + "/topic"}, ResourceURL: s.url + "/resource"}
+		o := Options{
+			Preset: RabbitMQ, Login: Hook{URL: s.url + "/user"}, VhostURL: s.url + "/vhost", ACL: Hook{URL: s.url + "/topic"},
+			ResourceURL: s.url + "/resource",
+		}
 		_, result := newLogin(t, o).Authenticate(connectAs("u", "p"))
-		authz, err := newPermissions(t, o).Authorize(t.Context(), &auth.AuthzRequest{Client: connectAs("u", ""), Action: acl.Publish, Topic: "a"})
+		authz, err := newPermissions(t, o).Authorize(t.Context(),
+			&auth.AuthzRequest{Client: connectAs("u", ""), Action: acl.Publish, Topic: "a"})
 		if err != nil || (result == auth.Allowed) == authz.Allowed {
 			t.Errorf("%s denies: %v, %+v, %v", path, result, authz, err)
 		}

@@ -43,7 +43,10 @@ func TestRequests(t *testing.T) {
 		{
 			Options{SuperuserURL: "/super"},
 			"ok",
-			[]string{"POST /login" + postJSON + `{"clientid":"c1","username":"u","password":"p"}`, "POST /super" + postJSON + `{"clientid":"c1","username":"u"}`},
+			[]string{
+				"POST /login" + postJSON + `{"clientid":"c1","username":"u","password":"p"}`,
+				"POST /super" + postJSON + `{"clientid":"c1","username":"u"}`,
+			},
 			[]string{"POST /acl" + postJSON + `{"clientid":"c1","username":"u","action":"publish","topic":"a/b"}`},
 			[]string{"POST /acl" + postJSON + `{"clientid":"c1","username":"u","action":"subscribe","topic":"a/+/#"}`},
 		},
@@ -58,8 +61,14 @@ func TestRequests(t *testing.T) {
 			Options{Preset: EMQX5},
 			`{"result":"allow"}`,
 			[]string{"POST /login" + postJSON + `{"clientid":"c1","username":"u","password":"p"}`},
-			[]string{"POST /acl" + postJSON + `{"clientid":"c1","username":"u","peerhost":"192.0.2.7","action":"publish","topic":"a/b","qos":"1","retain":"true"}`},
-			[]string{"POST /acl" + postJSON + `{"clientid":"c1","username":"u","peerhost":"192.0.2.7","action":"subscribe","topic":"a/+/#","qos":"2","retain":"false"}`},
+			[]string{
+				"POST /acl" + postJSON +
+					`{"clientid":"c1","username":"u","peerhost":"192.0.2.7","action":"publish","topic":"a/b","qos":"1","retain":"true"}`,
+			},
+			[]string{
+				"POST /acl" + postJSON +
+					`{"clientid":"c1","username":"u","peerhost":"192.0.2.7","action":"subscribe","topic":"a/+/#","qos":"2","retain":"false"}`,
+			},
 		},
 		{
 			Options{Preset: EMQX5, Method: "GET"},
@@ -71,7 +80,9 @@ func TestRequests(t *testing.T) {
 		{
 			Options{Preset: GoAuth, Method: "PUT", SuperuserURL: "/super"},
 			"ok",
-			[]string{"PUT /login" + postJSON + `{"clientid":"c1","username":"u","password":"p"}`, "PUT /super" + postJSON + `{"username":"u"}`},
+			[]string{
+				"PUT /login" + postJSON + `{"clientid":"c1","username":"u","password":"p"}`, "PUT /super" + postJSON + `{"username":"u"}`,
+			},
 			[]string{"PUT /acl" + postJSON + `{"username":"u","clientid":"c1","topic":"a/b","acc":2}`},
 			[]string{
 				"PUT /acl" + postJSON + `{"username":"u","clientid":"c1","topic":"a/+/#","acc":4}`,
@@ -81,14 +92,20 @@ func TestRequests(t *testing.T) {
 		{
 			Options{Preset: NanoMQ, SuperuserURL: "/super"},
 			"",
-			[]string{"POST /login" + postForm + "clientid=c1&username=u&password=p", "POST /super" + postForm + "clientid=c1&username=u&password=p"},
+			[]string{
+				"POST /login" + postForm + "clientid=c1&username=u&password=p",
+				"POST /super" + postForm + "clientid=c1&username=u&password=p",
+			},
 			[]string{"POST /acl" + postForm + "access=2&username=u&clientid=c1&ipaddr=192.0.2.7&topic=a%2Fb"},
 			[]string{"POST /acl" + postForm + "access=1&username=u&clientid=c1&ipaddr=192.0.2.7&topic=a%2F%2B%2F%23"},
 		},
 		{
 			Options{Preset: RabbitMQ, VhostURL: "/vhost", ResourceURL: "/resource"},
 			"allow",
-			[]string{"POST /login" + postForm + rabbit + "client_id=c1&password=p", "POST /vhost" + postForm + rabbit + "ip=192.0.2.7" + rabbitEnd},
+			[]string{
+				"POST /login" + postForm + rabbit + "client_id=c1&password=p",
+				"POST /vhost" + postForm + rabbit + "ip=192.0.2.7" + rabbitEnd,
+			},
 			[]string{rabbitTopic("write", "a.b"), rabbitResource("resource=exchange&name=amq.topic&permission=write")},
 			[]string{
 				rabbitTopic("read", "a.%2A.%23"), rabbitResource("resource=exchange&name=amq.topic&permission=read"),
@@ -102,8 +119,14 @@ func TestRequests(t *testing.T) {
 			`{"result":"ok"}`,
 			[]string{"POST /login" + postJSON + `auth_on_register {"mountpoint":"","client_id":"c1","username":"u","password":"p",` +
 				`"peer_addr":"192.0.2.7","peer_port":4711,"clean_session":true}`},
-			[]string{"POST /acl" + postJSON + `auth_on_publish {"mountpoint":"","client_id":"c1","username":"u","qos":1,"topic":"a/b","retain":true}`},
-			[]string{"POST /acl" + postJSON + `auth_on_subscribe {"mountpoint":"","client_id":"c1","username":"u","topics":[{"topic":"a/+/#","qos":2}]}`},
+			[]string{
+				"POST /acl" + postJSON +
+					`auth_on_publish {"mountpoint":"","client_id":"c1","username":"u","qos":1,"topic":"a/b","retain":true}`,
+			},
+			[]string{
+				"POST /acl" + postJSON +
+					`auth_on_subscribe {"mountpoint":"","client_id":"c1","username":"u","topics":[{"topic":"a/+/#","qos":2}]}`,
+			},
 		},
 	} {
 		t.Run(tt.options.Preset+tt.options.Method, func(t *testing.T) {
@@ -246,7 +269,8 @@ func TestResponses(t *testing.T) {
 			s.set("", tt.reply)
 			who, result := l.Authenticate(connectAs("u", "s3cret"))
 			want := strings.ReplaceAll(tt.want, " ", "")[column]
-			if letters[result] != want || (who.Principal == "u") != (result == auth.Allowed) || strings.Contains(fmt.Sprint(who.Err), "s3cret") {
+			if letters[result] != want || (who.Principal == "u") != (result == auth.Allowed) ||
+				strings.Contains(fmt.Sprint(who.Err), "s3cret") {
 				t.Errorf("%v: %d %.60s: got %c, want %c (%v)", p, tt.status, tt.body, letters[result], want, who.Err)
 			}
 		}
@@ -315,7 +339,8 @@ func isListedAllow(preset, answer string, r reply) bool {
 		slices.Contains([]string{"deny", "ignore", "next", "false"}, bare) || strings.HasPrefix(bare, "deny ") || text == "result=deny"
 	changes, _ := object["modifiers"].(map[string]any)
 	mountpoint, _ := object["mountpoint"].(string)
-	if r.status/100 != 2 || r.status != 204 && (saysNo || len(changes) > 0 || mountpoint != "" || strings.HasPrefix(text, "{") && !isObject) {
+	if r.status/100 != 2 ||
+		r.status != 204 && (saysNo || len(changes) > 0 || mountpoint != "" || strings.HasPrefix(text, "{") && !isObject) {
 		return false
 	}
 	saysAllow := bare == "allow" || strings.HasPrefix(bare, "allow ")
@@ -350,7 +375,9 @@ func checkOnlyListedAllows(t *testing.T, r reply) (allows int) {
 	}
 	for _, p := range protocols {
 		for _, isLogin := range []bool{true, false} {
-			a, err := presetOf(p.preset, p.answer).decode(&response{status: r.status, mediaType: r.mediaType, body: []byte(r.body), isLogin: isLogin})
+			a, err := presetOf(p.preset, p.answer).decode(&response{
+				status: r.status, mediaType: r.mediaType, body: []byte(r.body), isLogin: isLogin,
+			})
 			if a.Decision != Allow {
 				continue
 			}
@@ -371,8 +398,10 @@ func TestOnlyListedResponsesAllow(t *testing.T) {
 		if random.IntN(2) == 0 {
 			var fields []string
 			for range random.IntN(4) {
-				fields = append(fields, pick(`"result"`, `"result"`, `"Result"`, `"ok"`, `"OK"`, `"error"`, `"mountpoint"`, `"modifiers"`, `"x"`)+":"+
-					pick(`"allow"`, `"ok"`, `"deny"`, `"ignore"`, `"next"`, `true`, `false`, `null`, `0`, `""`, `["allow"]`, `{"result":"allow"}`))
+				fields = append(fields,
+					pick(`"result"`, `"result"`, `"Result"`, `"ok"`, `"OK"`, `"error"`, `"mountpoint"`, `"modifiers"`, `"x"`)+":"+
+						pick(`"allow"`, `"ok"`, `"deny"`, `"ignore"`, `"next"`, `true`, `false`, `null`, `0`, `""`,
+							`["allow"]`, `{"result":"allow"}`))
 			}
 			r.body = "{" + strings.Join(fields, ",") + "}"
 		}

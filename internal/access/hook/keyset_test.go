@@ -10,7 +10,9 @@ import (
 )
 
 func keySetWith(id string) reply { // the example key from RFC 8037
-	return reply{200, mediaJSON, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"` + id + `","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`}
+	return reply{
+		200, mediaJSON, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"` + id + `","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`,
+	}
 }
 
 func openKeySet(t *testing.T, url string, refresh time.Duration) (k *KeySet, removed chan struct{}) {

@@ -46,7 +46,9 @@ func newServer(t testing.TB, otherwise reply) *server {
 		body, _ := io.ReadAll(r.Body)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		parts := []string{r.Method, r.URL.RequestURI(), r.Header.Get("Content-Type"), r.Header.Get("Vernemq-Hook"), r.Header.Get("Authorization")}
+		parts := []string{
+			r.Method, r.URL.RequestURI(), r.Header.Get("Content-Type"), r.Header.Get("Vernemq-Hook"), r.Header.Get("Authorization"),
+		}
 		s.requests = append(s.requests, strings.Join(append(strings.Fields(strings.Join(parts, " ")), string(body)), " "))
 		answer, found := s.replies[r.URL.Path]
 		if !found {

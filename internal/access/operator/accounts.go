@@ -82,7 +82,9 @@ func (a *Accounts) LogIn(name, password string, from netip.Addr) (who Caller, st
 	delete(a.failures, from)
 	a.mu.Unlock()
 	role := a.users.Load().roles[id.Principal]
-	return Caller{Name: id.Principal, Role: role}, func() bool { return id.StillValid() && a.users.Load().roles[id.Principal] == role }, LoginOK
+	return Caller{Name: id.Principal, Role: role}, func() bool {
+		return id.StillValid() && a.users.Load().roles[id.Principal] == role
+	}, LoginOK
 }
 
 // network returns the address under which failures are counted. IPv6 addresses are grouped by /64,

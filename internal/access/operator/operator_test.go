@@ -36,7 +36,14 @@ func TestUsers(t *testing.T) {
 		name, password string
 		role           Role
 		answer         LoginResult
-	}{{"alice", "a", Operator, LoginOK}, {"bob", "b", Viewer, LoginOK}, {"shop", "c", Publisher, LoginOK}, {"alice", "b", NoRole, LoginFailed}, {"", "", NoRole, LoginFailed}, {"eve", "a", NoRole, LoginFailed}} {
+	}{
+		{"alice", "a", Operator, LoginOK},
+		{"bob", "b", Viewer, LoginOK},
+		{"shop", "c", Publisher, LoginOK},
+		{"alice", "b", NoRole, LoginFailed},
+		{"", "", NoRole, LoginFailed},
+		{"eve", "a", NoRole, LoginFailed},
+	} {
 		who, _, outcome := a.LogIn(c.name, c.password, here)
 		if who.Role != c.role || outcome != c.answer {
 			t.Errorf("%s: %+v, %v", c.name, who, outcome)
@@ -53,7 +60,9 @@ func TestUsers(t *testing.T) {
 // A login becomes invalid when the user is removed, or when the password or role changes.
 func TestReload(t *testing.T) {
 	old, next := hash(t, "a"), hash(t, "b")
-	for text, still := range map[string]bool{"alice:" + old + ":operator": true, "alice:" + old: false, "alice:" + next + ":operator": false, "bob:" + old: false} {
+	for text, still := range map[string]bool{
+		"alice:" + old + ":operator": true, "alice:" + old: false, "alice:" + next + ":operator": false, "bob:" + old: false,
+	} {
 		a := NewAccounts(parse(t, "alice:"+old+":operator"))
 		_, stillValid, _ := a.LogIn("alice", "a", netip.Addr{})
 		a.Reload(parse(t, text))
@@ -86,7 +95,8 @@ func TestWithAdmin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if who, _, outcome := NewAccounts(parse(t, string(b))).LogIn(Admin, "secret", netip.Addr{}); outcome != LoginOK || who.Role != Operator {
+	if who, _, outcome := NewAccounts(parse(t, string(b))).LogIn(Admin, "secret", netip.Addr{}); outcome != LoginOK ||
+		who.Role != Operator {
 		t.Errorf("%+v, %v", who, outcome)
 	}
 	if _, err := WithAdmin([]byte("admin:x"), "secret"); err == nil {

@@ -184,7 +184,10 @@ func TestLongValues(t *testing.T) {
 		{"short", strings.Repeat("x", maxValueLen), "=" + strings.Repeat("x", maxValueLen)},
 		{"long", strings.Repeat("x", 65535), strings.Repeat("x", maxValueLen) + "... (65535 bytes)\""},
 		{"characters are not split", strings.Repeat("ü", 200), strings.Repeat("ü", maxValueLen/2) + "... (400 bytes)\""},
-		{"characters are not split at an odd offset", "x" + strings.Repeat("ü", 200), "x" + strings.Repeat("ü", maxValueLen/2-1) + "... (401 bytes)\""},
+		{
+			"characters are not split at an odd offset", "x" + strings.Repeat("ü", 200),
+			"x" + strings.Repeat("ü", maxValueLen/2-1) + "... (401 bytes)\"",
+		},
 		{"invalid UTF-8", strings.Repeat("\x80", 300), `... (300 bytes)"`},
 		{"error", errors.New(strings.Repeat("x", 300)), "x... (300 bytes)\""},
 		{"short error", errors.New("why"), "=why"},

@@ -26,11 +26,17 @@ func (a *Admin) Disconnect(id string) error {
 	if one.State == Elsewhere {
 		return errOnOtherNode()
 	}
-	return &Error{Kind: Conflict, Title: "the client is not connected", Detail: fmt.Sprintf("%q is offline and has a stored session", id), Hint: "to delete the session, use DELETE /client?id="}
+	return &Error{
+		Kind: Conflict, Title: "the client is not connected", Detail: fmt.Sprintf("%q is offline and has a stored session", id),
+		Hint: "to delete the session, use DELETE /client?id=",
+	}
 }
 
 func errOnOtherNode() *Error {
-	return &Error{Kind: Conflict, Title: "the client is connected to another node", Hint: "send the request to that node; this node cannot close the connection"}
+	return &Error{
+		Kind: Conflict, Title: "the client is connected to another node",
+		Hint: "send the request to that node; this node cannot close the connection",
+	}
 }
 
 // actionTimeout is how long an action waits for the store and for connections to close.
@@ -104,7 +110,9 @@ func (m *Message) checkProperties() error {
 	}
 	for _, text := range texts {
 		if len(text) > math.MaxUint16 || strings.ContainsRune(text, 0) || !utf8.ValidString(text) {
-			return &Error{Kind: Invalid, Title: "invalid property", Hint: "names and values must be at most 65,535 bytes of UTF-8, without U+0000"}
+			return &Error{
+				Kind: Invalid, Title: "invalid property", Hint: "names and values must be at most 65,535 bytes of UTF-8, without U+0000",
+			}
 		}
 	}
 	return nil

@@ -70,7 +70,8 @@ func TestPublish(t *testing.T) {
 	c := n.Connect("dev-1")
 	c.TrySubscribe(1, "a/#")
 	done, err := n.Admin.Publish(&admin.Message{
-		Topic: "a/b", Payload: []byte("on"), QoS: 1, Retain: true, Expiry: 100, ContentType: "text/plain", ResponseTopic: "r", UserProperties: map[string]string{"k": "v"},
+		Topic: "a/b", Payload: []byte("on"), QoS: 1, Retain: true, Expiry: 100, ContentType: "text/plain",
+		ResponseTopic: "r", UserProperties: map[string]string{"k": "v"},
 	})
 	if err != nil || !done.Retained {
 		t.Fatalf("%+v, %v", done, err)
@@ -80,7 +81,8 @@ func TestPublish(t *testing.T) {
 	if err := of.Decode(p.Forward); err != nil {
 		t.Fatal(err)
 	}
-	if string(p.Payload) != "on" || string(of.ContentType) != "text/plain" || string(of.ResponseTopic) != "r" || len(of.User) != 1 || !p.HasMessageExpiry {
+	if string(p.Payload) != "on" || string(of.ContentType) != "text/plain" || string(of.ResponseTopic) != "r" ||
+		len(of.User) != 1 || !p.HasMessageExpiry {
 		t.Errorf("the subscriber received %+v %+v", p, of)
 	}
 	for _, topic := range []string{"", "a/+", "$SYS/x", "a\x01b", "a\xff"} {

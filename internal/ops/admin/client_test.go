@@ -32,10 +32,12 @@ func TestClient(t *testing.T) {
 		t.Errorf("connected: %+v %+v", one, one.Session)
 	}
 	at := one.Connection
-	if at == nil || at.Protocol != "MQTT 5" || at.KeepAlive != 60 || at.Since.IsZero() || at.Received != 1 || at.Sent != 1 || at.Unacknowledged != 1 || at.Window != 100 || at.Behind {
+	if at == nil || at.Protocol != "MQTT 5" || at.KeepAlive != 60 || at.Since.IsZero() || at.Received != 1 ||
+		at.Sent != 1 || at.Unacknowledged != 1 || at.Window != 100 || at.Behind {
 		t.Errorf("connection: %+v", at)
 	}
-	if len(one.Filters) != 2 || one.Filters[0].Filter != "$share/g/b/#" || one.Filters[1].Filter != "a/+" || one.Filters[1].QoS != 1 || one.Filters[1].Partly {
+	if len(one.Filters) != 2 || one.Filters[0].Filter != "$share/g/b/#" || one.Filters[1].Filter != "a/+" ||
+		one.Filters[1].QoS != 1 || one.Filters[1].Partly {
 		t.Errorf("filters: %+v", one.Filters)
 	}
 

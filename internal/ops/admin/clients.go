@@ -95,7 +95,8 @@ func (a *Admin) onlineClients(q *store.ClientQuery, last string) []*session.Clie
 	var first []*session.Client
 	for _, c := range a.opts.Sessions.Clients() {
 		id := c.ID()
-		if !strings.HasPrefix(id, q.Prefix) || !strings.Contains(id, q.Substring) || q.After != "" && compare(id, q.After) <= 0 || last != "" && compare(id, last) > 0 {
+		if !strings.HasPrefix(id, q.Prefix) || !strings.Contains(id, q.Substring) || q.After != "" && compare(id,
+			q.After) <= 0 || last != "" && compare(id, last) > 0 {
 			continue
 		}
 		full := len(first) > q.Limit

@@ -148,7 +148,8 @@ func (ev *events) connection(e *session.Event) {
 		}
 	}
 	to := ev.addEventLocked(&ev.disconnects)
-	to.What, to.Client, to.User, to.peer, to.By, to.Reason = disconnected, truncateOwned(e.Client), cloneTruncated(e.Principal), e.Peer.Addr, by, truncateOwned(e.Ending.Reason)
+	to.What, to.Client, to.User, to.peer, to.By, to.Reason = disconnected, truncateOwned(e.Client),
+		cloneTruncated(e.Principal), e.Peer.Addr, by, truncateOwned(e.Ending.Reason)
 	if e.Ending.By != session.Network {
 		to.code, to.hasCode = e.Ending.Code, true
 	}
@@ -223,7 +224,10 @@ func (ev *events) countRepeat(key repetition) bool {
 }
 
 func eventOf(r *session.Report) Event {
-	e := Event{What: r.What, Client: cloneTruncated(r.Client), User: cloneTruncated(r.Principal), peer: r.Peer.Addr, Reason: cloneTruncated(r.Error.Reason)}
+	e := Event{
+		What: r.What, Client: cloneTruncated(r.Client), User: cloneTruncated(r.Principal), peer: r.Peer.Addr,
+		Reason: cloneTruncated(r.Error.Reason),
+	}
 	if r.Error.Code != 0 {
 		e.Code = r.Error.Code.String()
 	}
@@ -295,7 +299,8 @@ func (h *History) OnReport(r *session.Report) { h.events.report(r) }
 func (h *History) RecordAction(e Event) {
 	h.events.mu.Lock()
 	defer h.events.mu.Unlock()
-	e.Client, e.User, e.About, e.Reason = cloneTruncated(e.Client), cloneTruncated(e.User), cloneTruncated(e.About), cloneTruncated(e.Reason)
+	e.Client, e.User, e.About, e.Reason = cloneTruncated(e.Client), cloneTruncated(e.User), cloneTruncated(e.About),
+		cloneTruncated(e.Reason)
 	h.events.putEventLocked(&h.events.actions, &e)
 }
 

@@ -50,13 +50,16 @@ func TestEvents(t *testing.T) {
 	if refused.What != "publish refused" || refused.Count != 3 || !strings.Contains(refused.About, "topic=a/b") {
 		t.Errorf("refused publish: %+v", refused)
 	}
-	for want, q := range map[int]admin.EventQuery{2: {Client: "dev-1", Limit: 9}, 1: {What: "refused", Limit: 9}, 0: {Client: "dev-3", Limit: 9}} {
+	for want, q := range map[int]admin.EventQuery{
+		2: {Client: "dev-1", Limit: 9}, 1: {What: "refused", Limit: 9}, 0: {Client: "dev-3", Limit: 9},
+	} {
 		if got := n.Admin.Events(q); len(got.Events) != want {
 			t.Errorf("%+v finds %+v", q, got)
 		}
 	}
 	first := n.Admin.Events(admin.EventQuery{Limit: 2})
-	if rest := n.Admin.Events(admin.EventQuery{Limit: 2, Before: first.Next}); len(first.Events) != 2 || len(rest.Events) != 1 || rest.Next != 0 {
+	if rest := n.Admin.Events(admin.EventQuery{Limit: 2, Before: first.Next}); len(first.Events) != 2 ||
+		len(rest.Events) != 1 || rest.Next != 0 {
 		t.Errorf("pages: %+v, then %+v", first, rest)
 	}
 }
@@ -66,7 +69,9 @@ func TestEventsAreBounded(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	n.History.OnEvent(&session.Event{Kind: session.Disconnected, Client: "important"})
 	for i := range 20_000 {
-		n.History.OnReport(&session.Report{What: "client refused", Client: fmt.Sprint(i), Error: &mqtt.Error{Reason: strings.Repeat("é", 1000)}})
+		n.History.OnReport(&session.Report{
+			What: "client refused", Client: fmt.Sprint(i), Error: &mqtt.Error{Reason: strings.Repeat("é", 1000)},
+		})
 	}
 	count, before := 0, int64(0)
 	for {
@@ -102,7 +107,8 @@ func TestMessages(t *testing.T) {
 		w, err = n.Admin.Messages("a/#")
 		return err != nil || len(w.Messages) == 3
 	})
-	if err != nil || len(w.Messages) != 3 || w.Count != 2 || *w.Messages[1].Payload != "zero" || len(*w.Messages[0].Payload) != 4096 || w.Messages[0].Size != 10_000 {
+	if err != nil || len(w.Messages) != 3 || w.Count != 2 || *w.Messages[1].Payload != "zero" ||
+		len(*w.Messages[0].Payload) != 4096 || w.Messages[0].Size != 10_000 {
 		t.Errorf("%+v, %v", w, err)
 	}
 	for i := range 7 {
@@ -156,7 +162,8 @@ func TestOverview(t *testing.T) {
 	before := *s
 	n.History.Record(&before, time.Now().Add(-10*time.Second))
 	s.In.Messages[1], s.Sessions.Connected = 1000, 7
-	if o := n.Admin.Overview(); o.Health != admin.HealthOK || len(o.Problems) != 0 || o.Clients != 7 || o.Rates.Received < 50 || o.Rates.Received > 100 {
+	if o := n.Admin.Overview(); o.Health != admin.HealthOK || len(o.Problems) != 0 || o.Clients != 7 ||
+		o.Rates.Received < 50 || o.Rates.Received > 100 {
 		t.Errorf("%+v", o)
 	}
 	warnings = []string{"a broker is unavailable; start it"}

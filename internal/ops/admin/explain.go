@@ -103,7 +103,8 @@ func (e *explainer) ago(t time.Time) string {
 func (e *explainer) checkTopic() bool {
 	switch {
 	case strings.ContainsAny(e.topic, "+#"):
-		return e.stop(fmt.Sprintf("%q is a topic filter, not a topic name", e.topic), "give the topic exactly as it is published, without + or #")
+		return e.stop(fmt.Sprintf("%q is a topic filter, not a topic name", e.topic),
+			"give the topic exactly as it is published, without + or #")
 	case !topic.ValidName(e.topic):
 		return e.stop(fmt.Sprintf("%q is not a valid MQTT topic", e.topic), "a topic must be 1 to 65535 bytes of UTF-8, without U+0000")
 	case !router.MayPublish(topic.First(e.topic)):
@@ -148,11 +149,17 @@ func (e *explainer) checkPublishes() bool {
 		e.step("topic", "found no QoS 1 or 2 message on this topic in the recent part of the log")
 	}
 	if refused != nil && lacksRocketMQTopic(refused, e.topic) {
-		return e.stop(fmt.Sprintf("no RocketMQ topic can be created for the first-level topic %q: either the limit maxFirstTopics=%s has been reached, or RocketMQ rejects the name", firstLevel(e.topic), e.a.setting("maxFirstTopics")),
+		return e.stop(
+			fmt.Sprintf(
+				"no RocketMQ topic can be created for the first-level topic %q: either the limit maxFirstTopics=%s has been "+
+					"reached, or RocketMQ rejects the name", firstLevel(e.topic), e.a.setting("maxFirstTopics")),
 			"raise maxFirstTopics, set defaultTopic, or use a first-level topic that already exists in RocketMQ")
 	}
 	if refused != nil {
-		return e.stop(fmt.Sprintf("a publish to this topic by client %q was refused %s: %s", refused.Client, e.ago(refused.Time), refused.Reason), cmp.Or(refused.Hint, fmt.Sprintf("run rocketmqtt check --client '%s' --user '%s' --topic '%s' to see which rule applies", refused.Client, refused.User, e.topic)))
+		return e.stop(fmt.Sprintf("a publish to this topic by client %q was refused %s: %s",
+			refused.Client, e.ago(refused.Time), refused.Reason),
+			cmp.Or(refused.Hint, fmt.Sprintf("run rocketmqtt check --client '%s' --user '%s' --topic '%s' to see which rule applies",
+				refused.Client, refused.User, e.topic)))
 	}
 	return true
 }
@@ -175,7 +182,8 @@ func lacksRocketMQTopic(ev *Event, name string) bool {
 func firstLevel(name string) string { return topic.First(strings.TrimPrefix(name, "/")) }
 
 func hasFact(ev *Event, name, value string) bool {
-	return slices.Contains(strings.Split(ev.About, " "), name+"="+cloneTruncated(value)) || strings.HasSuffix(ev.About, name+"="+cloneTruncated(value))
+	return slices.Contains(strings.Split(ev.About, " "), name+"="+cloneTruncated(value)) || strings.HasSuffix(ev.About,
+		name+"="+cloneTruncated(value))
 }
 
 func find(events []Event, is func(*Event) bool) *Event {

@@ -30,7 +30,8 @@ func (e *explainer) checkTakeovers() bool {
 			break
 		}
 	}
-	return e.stop(fmt.Sprintf("the session was taken over %d times within a minute, so two clients are using this ID (from %s)", len(taken), from), "give each client a unique ID")
+	return e.stop(fmt.Sprintf("the session was taken over %d times within a minute, so two clients are using this ID (from %s)",
+		len(taken), from), "give each client a unique ID")
 }
 
 func host(address string) string { return address[:max(strings.LastIndexByte(address, ':'), 0)] }
@@ -52,7 +53,8 @@ func (e *explainer) checkClient() bool {
 	}
 	switch one.State {
 	case Online:
-		e.step("client", "online on this node since %s, from %s; %s", one.Connection.Since.Format(time.DateTime), one.Connection.Address, kept)
+		e.step("client", "online on this node since %s, from %s; %s",
+			one.Connection.Since.Format(time.DateTime), one.Connection.Address, kept)
 	case Elsewhere:
 		e.step("client", "online on another node; %s", kept)
 	default:
@@ -87,15 +89,18 @@ func (e *explainer) explainAbsence() bool {
 	ev := find(e.events, func(ev *Event) bool { return ev.What == "disconnected" || ev.What == "client refused" })
 	switch {
 	case ev == nil:
-		return e.stop("no client with this ID has connected since the node started", "check the exact spelling of the ID, and the address and port that the device connects to")
+		return e.stop("no client with this ID has connected since the node started",
+			"check the exact spelling of the ID, and the address and port that the device connects to")
 	case ev.What == "client refused":
-		return e.stop(fmt.Sprintf("the client was refused %s: %s", e.ago(ev.Time), ev.Reason), cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
+		return e.stop(fmt.Sprintf("the client was refused %s: %s", e.ago(ev.Time), ev.Reason),
+			cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
 	}
 	// many programs exit when a subscription is refused
 	if refused := e.refusedSubscription(); refused != nil {
 		return e.stopAtSubscription(refused)
 	}
-	return e.stop(fmt.Sprintf("the client disconnected %s (%s) and has no persistent session", e.ago(ev.Time), cmp.Or(ev.Reason, "closed by the "+ev.By)),
+	return e.stop(fmt.Sprintf("the client disconnected %s (%s) and has no persistent session",
+		e.ago(ev.Time), cmp.Or(ev.Reason, "closed by the "+ev.By)),
 		"connect with clean start off and a session expiry, so that messages are kept while the client is offline")
 }
 
@@ -111,7 +116,8 @@ func (e *explainer) checkSubscription() bool {
 		case f.Only != nil && !f.Only(e.topic):
 			denied = true
 		default:
-			e.step("filter", "%s matches, with QoS %d", cmp.Or(map[bool]string{true: "the client's own p2p topic"}[f.Given], f.Filter), f.QoS)
+			e.step("filter", "%s matches, with QoS %d",
+				cmp.Or(map[bool]string{true: "the client's own p2p topic"}[f.Given], f.Filter), f.QoS)
 			return true
 		}
 	}
@@ -140,11 +146,13 @@ func (e *explainer) refusedSubscription() *Event {
 }
 
 func (e *explainer) stopAtSubscription(refused *Event) bool {
-	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s (%s)", e.ago(refused.Time), refused.Reason, refused.About), cmp.Or(refused.Hint, e.ruleHint()))
+	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s (%s)", e.ago(refused.Time), refused.Reason, refused.About),
+		cmp.Or(refused.Hint, e.ruleHint()))
 }
 
 func (e *explainer) ruleHint() string {
-	return fmt.Sprintf("run rocketmqtt check --client '%s' --topic '%s' to see which rule applies, then add a rule that allows access", e.id, e.topic)
+	return fmt.Sprintf("run rocketmqtt check --client '%s' --topic '%s' to see which rule applies, then add a rule that allows access",
+		e.id, e.topic)
 }
 
 // matches reports whether f delivers messages on the given topic to the client with the given ID.
@@ -161,7 +169,8 @@ func (e *explainer) checkDelivery() bool {
 	if ev := find(e.events, func(ev *Event) bool {
 		return ev.What == "message not sent" && e.now.Sub(ev.Time) < recentWindow && hasFact(ev, "topic", e.topic)
 	}); ev != nil {
-		return e.stop(fmt.Sprintf("a message was not sent to the client %s: %s", e.ago(ev.Time), ev.Reason), cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
+		return e.stop(fmt.Sprintf("a message was not sent to the client %s: %s", e.ago(ev.Time), ev.Reason),
+			cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
 	}
 	direct, qos := false, byte(0)
 	var shared, noLocal string
@@ -180,7 +189,8 @@ func (e *explainer) checkDelivery() bool {
 		}
 	}
 	if qos == 0 && e.client.State == Offline {
-		return e.stop("the client is offline and subscribed with QoS 0, and QoS 0 messages are only delivered to connected clients", "subscribe and publish with QoS 1")
+		return e.stop("the client is offline and subscribed with QoS 0, and QoS 0 messages are only delivered to connected clients",
+			"subscribe and publish with QoS 1")
 	}
 	if noLocal != "" {
 		e.step("filter", "%s has No Local set, so the client does not receive its own messages", noLocal)
@@ -204,7 +214,9 @@ func (e *explainer) checkSharedGroup(name string) bool {
 		}
 		for _, m := range g.Members {
 			if m != e.id {
-				return e.stop(fmt.Sprintf("the client shares %s with other clients (%d, including %s), and each message goes to only one member", name, g.Count-1, m), "subscribe without $share/ to receive every message")
+				return e.stop(
+					fmt.Sprintf("the client shares %s with other clients (%d, including %s), and each message goes to only one member",
+						name, g.Count-1, m), "subscribe without $share/ to receive every message")
 			}
 		}
 	}
@@ -218,17 +230,22 @@ func (e *explainer) checkBacklog() bool {
 	case e.client.State == Offline:
 		ev := find(e.events, func(ev *Event) bool { return ev.What == "client refused" })
 		if ev != nil {
-			return e.stop(fmt.Sprintf("the client is offline, and was refused %s: %s", e.ago(ev.Time), ev.Reason), cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
+			return e.stop(fmt.Sprintf("the client is offline, and was refused %s: %s", e.ago(ev.Time), ev.Reason),
+				cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
 		}
-		return e.stop("the client is offline, so its messages are kept in its session", "reconnect with the same client ID and clean start off")
+		return e.stop("the client is offline, so its messages are kept in its session",
+			"reconnect with the same client ID and clean start off")
 	case c == nil:
 		return true
 	case c.Unacknowledged >= c.Window:
-		return e.stop(fmt.Sprintf("delivery is paused because the client has too many unacknowledged messages (%d)", c.Unacknowledged), "the client is stuck or does not send PUBACK: restart it, or make it acknowledge each message before processing it")
+		return e.stop(fmt.Sprintf("delivery is paused because the client has too many unacknowledged messages (%d)", c.Unacknowledged),
+			"the client is stuck or does not send PUBACK: restart it, or make it acknowledge each message before processing it")
 	case c.Full:
-		return e.stop("the client is not reading the data that is sent to it", "the client is stuck, or its network is too slow for its subscriptions")
+		return e.stop("the client is not reading the data that is sent to it",
+			"the client is stuck, or its network is too slow for its subscriptions")
 	case c.Behind:
-		return e.stop(fmt.Sprintf("the client is %d log records behind, and is catching up in order", c.Lag), "wait, or make the client acknowledge faster; several clients can split the load with $share/")
+		return e.stop(fmt.Sprintf("the client is %d log records behind, and is catching up in order", c.Lag),
+			"wait, or make the client acknowledge faster; several clients can split the load with $share/")
 	}
 	e.step("delivery", "the client is keeping up: %d sent, %d not yet acknowledged", c.Sent, c.Unacknowledged)
 	return true

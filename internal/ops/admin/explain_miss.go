@@ -39,7 +39,8 @@ func nearestMiss(filters []string, name string) (filter, why string) {
 func compare(filter, name string) (near int, why string) {
 	const nearMatch = 1000 // higher than any number of matching levels
 	switch {
-	case name != "" && name[0] == '$' && topic.Match(filter, name[1:]), strings.HasPrefix(name, "$") && (filter == "#" || strings.HasPrefix(filter, "+/")):
+	case name != "" && name[0] == '$' && topic.Match(filter, name[1:]),
+		strings.HasPrefix(name, "$") && (filter == "#" || strings.HasPrefix(filter, "+/")):
 		return nearMatch, "a leading wildcard does not match topics that begin with $"
 	case topic.Match(strings.TrimPrefix(filter, "/"), strings.TrimPrefix(name, "/")):
 		return nearMatch, "only one of them has a leading slash"
@@ -59,5 +60,6 @@ func compare(filter, name string) (near int, why string) {
 			return i, fmt.Sprintf("level %d of the topic is %q, not %q", i+1, has[i], l)
 		}
 	}
-	return len(levels), fmt.Sprintf("the filter ends after %d levels, but the topic has %d: + matches one level, # matches all remaining levels", len(levels), len(has))
+	return len(levels), fmt.Sprintf(
+		"the filter ends after %d levels, but the topic has %d: + matches one level, # matches all remaining levels", len(levels), len(has))
 }

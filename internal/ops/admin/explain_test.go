@@ -68,15 +68,28 @@ func TestExplain(t *testing.T) {
 		"a filter":          {"fleet/+/set", "", nil, `"fleet/+/set" is a topic filter, not a topic name`},
 		"a reserved topic":  {"$SYS/a", "", nil, "clients may not publish to this topic"},
 		"nothing published": {"fleet/7/get", "", publish, "nothing was published to this topic recently"},
-		"publish denied":    {"secret/a", "", func(n *admintest.Node) { tryPublish(n.Connect("7"), "secret/a") }, `a publish to this topic by client "7" was refused 0 s ago: `},
-		"unknown client":    {topic, "7", publish, "no client with this ID has connected"},
-		"disconnected":      {topic, "7", func(n *admintest.Node) { publish(n); subscribeAndDisconnect(n, "7", noSession) }, "the client disconnected 0 s ago"},
-		"refused":           {topic, "7", func(n *admintest.Node) { publish(n); connectRefused(t, n, "7") }, "the client was refused 0 s ago: "},
-		"no subscription":   {topic, "7", subscribed(), "the client has no subscriptions"},
-		"different level":   {topic, "7", subscribed("fleet/+/temp"), `the topic matches none of the client's filters: fleet/+/temp (level 3 of the topic is "set", not "temp")`},
-		"leading slash":     {topic, "7", subscribed("x", "/fleet/7/set"), "/fleet/7/set (only one of them has a leading slash), and 1 more"},
-		"case":              {topic, "7", subscribed("Fleet/#"), "Fleet/# (topics are case-sensitive)"},
-		"too short":         {topic, "7", subscribed("fleet/+"), "fleet/+ (the filter ends after 2 levels, but the topic has 3"},
+		"publish denied": {
+			"secret/a", "", func(n *admintest.Node) { tryPublish(n.Connect("7"), "secret/a") },
+			`a publish to this topic by client "7" was refused 0 s ago: `,
+		},
+		"unknown client": {topic, "7", publish, "no client with this ID has connected"},
+		"disconnected": {
+			topic, "7", func(n *admintest.Node) { publish(n); subscribeAndDisconnect(n, "7", noSession) },
+			"the client disconnected 0 s ago",
+		},
+		"refused": {
+			topic, "7", func(n *admintest.Node) { publish(n); connectRefused(t, n, "7") }, "the client was refused 0 s ago: ",
+		},
+		"no subscription": {topic, "7", subscribed(), "the client has no subscriptions"},
+		"different level": {
+			topic, "7", subscribed("fleet/+/temp"),
+			`the topic matches none of the client's filters: fleet/+/temp (level 3 of the topic is "set", not "temp")`,
+		},
+		"leading slash": {
+			topic, "7", subscribed("x", "/fleet/7/set"), "/fleet/7/set (only one of them has a leading slash), and 1 more",
+		},
+		"case":      {topic, "7", subscribed("Fleet/#"), "Fleet/# (topics are case-sensitive)"},
+		"too short": {topic, "7", subscribed("fleet/+"), "fleet/+ (the filter ends after 2 levels, but the topic has 3"},
 		"read denied": {"secret/b", "7", func(n *admintest.Node) {
 			n.Connect("7").TrySubscribe(1, "#")
 			n.Connect("all", as("all")).Publish("secret/b", "x", 1)
@@ -92,12 +105,18 @@ func TestExplain(t *testing.T) {
 			n.AwaitEnd("7")
 			n.Connect("all", as("all")).Publish("secret/b", "x", 1)
 		}, "the client's subscription was refused 0 s ago"},
-		"offline": {topic, "7", func(n *admintest.Node) { publish(n); subscribeAndDisconnect(n, "7") }, "the client is offline, so its messages are kept in its session"},
+		"offline": {
+			topic, "7", func(n *admintest.Node) { publish(n); subscribeAndDisconnect(n, "7") },
+			"the client is offline, so its messages are kept in its session",
+		},
 		"shared": {topic, "7", func(n *admintest.Node) {
 			subscribed("$share/g/fleet/#")(n)
 			n.Connect("8").TrySubscribe(1, "$share/g/fleet/#")
 		}, "the client shares $share/g/fleet/# with other clients (1, including 8)"},
-		"does not acknowledge": {topic, "7", func(n *admintest.Node) { n.Connect("7", receiveMaximumOne).TrySubscribe(1, "fleet/#"); publish(n) }, "the client has too many unacknowledged messages (1)"},
+		"does not acknowledge": {
+			topic, "7", func(n *admintest.Node) { n.Connect("7", receiveMaximumOne).TrySubscribe(1, "fleet/#"); publish(n) },
+			"the client has too many unacknowledged messages (1)",
+		},
 		"duplicate client ID": {topic, "7", func(n *admintest.Node) {
 			publish(n)
 			for range 4 {
@@ -109,7 +128,8 @@ func TestExplain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := admintest.Start(t, admintest.Options{Session: func(o *session.Options) {
 				o.Auth = refuseBob{}
-				rules, err := acl.Parse("acl.conf", []byte("topic fleet/#\ntopic x\ntopic other\ntopic a\ntopic Fleet/#\ntopic /fleet/#\nuser all\ntopic #\n"))
+				rules, err := acl.Parse("acl.conf",
+					[]byte("topic fleet/#\ntopic x\ntopic other\ntopic a\ntopic Fleet/#\ntopic /fleet/#\nuser all\ntopic #\n"))
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -42,7 +42,10 @@ const (
 
 // NewHistory returns an empty History.
 func NewHistory() *History {
-	return &History{events: newEvents(), topics: newTopics(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints}, sums: make([]float64, len(allSeries))}
+	return &History{
+		events: newEvents(), topics: newTopics(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints},
+		sums: make([]float64, len(allSeries)),
+	}
 }
 
 // series defines one time series. Exactly one of total and gauge is set.

@@ -85,7 +85,9 @@ func (a *Admin) takeSnapshots() (now, before sample) {
 // Overview returns the health and load of the node.
 func (a *Admin) Overview() Overview {
 	now, before := a.takeSnapshots()
-	o := Overview{Node: a.opts.Node, Version: metrics.Version(), Started: a.opts.Started, Store: "embedded", Health: HealthOK, Problems: []Problem{}}
+	o := Overview{
+		Node: a.opts.Node, Version: metrics.Version(), Started: a.opts.Started, Store: "embedded", Health: HealthOK, Problems: []Problem{},
+	}
 	if err := a.opts.Ready(); err != nil {
 		o.Health = HealthCritical
 		o.Problems = append(o.Problems, ProblemOf(err.Error()))

@@ -28,11 +28,16 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 	}
 	cursor, err := base64.RawURLEncoding.DecodeString(after)
 	if err != nil {
-		return nil, &Error{Kind: Invalid, Title: "invalid page cursor", Detail: "after must be the value of next from the previous page", Hint: "start again without after"}
+		return nil, &Error{
+			Kind: Invalid, Title: "invalid page cursor", Detail: "after must be the value of next from the previous page",
+			Hint: "start again without after",
+		}
 	}
 	p := &RetainedPage{Messages: []Seen{}}
 	limit = min(max(limit, 1), MaxPageSize)
-	err = a.eachRetained(filter, string(cursor), limit, func(rec *store.Record) { p.Messages = append(p.Messages, seenOf(rec, time.Time{})) }, func(next string) {
+	err = a.eachRetained(filter, string(cursor), limit, func(rec *store.Record) {
+		p.Messages = append(p.Messages, seenOf(rec, time.Time{}))
+	}, func(next string) {
 		p.Next = base64.RawURLEncoding.EncodeToString([]byte(next))
 	})
 	return p, err
@@ -74,16 +79,21 @@ func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error
 		return 0, err
 	}
 	var topics []string
-	err = a.eachRetained(filter, "", maxCleared+1, func(rec *store.Record) { topics = append(topics, strings.Clone(rec.Topic)) }, func(string) {})
+	err = a.eachRetained(filter, "", maxCleared+1, func(rec *store.Record) { topics = append(topics, strings.Clone(rec.Topic)) },
+		func(string) {})
 	switch {
 	case err != nil:
 		return 0, err
 	case len(topics) > maxCleared:
-		return 0, &Error{Kind: Invalid, Title: "too many retained messages match", Detail: fmt.Sprintf("more than %d match", maxCleared), Hint: "clear them with several narrower filters"}
+		return 0, &Error{
+			Kind: Invalid, Title: "too many retained messages match", Detail: fmt.Sprintf("more than %d match", maxCleared),
+			Hint: "clear them with several narrower filters",
+		}
 	case len(topics) != expect:
 		return 0, &Error{
-			Kind: Conflict, Title: "unexpected number of retained messages", Detail: fmt.Sprintf("found %d, expected %d", len(topics), expect),
-			Hint: "nothing was cleared; list the messages again and retry",
+			Kind: Conflict, Title: "unexpected number of retained messages",
+			Detail: fmt.Sprintf("found %d, expected %d", len(topics), expect),
+			Hint:   "nothing was cleared; list the messages again and retry",
 		}
 	}
 	var done clearing
@@ -123,5 +133,8 @@ func checkFilter(filter string) error {
 	if topic.ValidFilter(filter) && router.MaySubscribe(topic.First(filter)) && filter != store.P2P {
 		return nil
 	}
-	return &Error{Kind: Invalid, Title: "not a topic filter", Detail: fmt.Sprintf("%.100q", filter), Hint: "+ matches one whole level and # matches all remaining levels, as in fleet/+/temp or fleet/#"}
+	return &Error{
+		Kind: Invalid, Title: "not a topic filter", Detail: fmt.Sprintf("%.100q", filter),
+		Hint: "+ matches one whole level and # matches all remaining levels, as in fleet/+/temp or fleet/#",
+	}
 }

@@ -110,11 +110,15 @@ func (a *Admin) TopTopics(byBytes bool, limit int) []Loud {
 		}
 		return total[name].messages
 	}
-	names := slices.SortedFunc(maps.Keys(total), func(a, b string) int { return cmp.Or(cmp.Compare(value(b), value(a)), cmp.Compare(a, b)) })
+	names := slices.SortedFunc(maps.Keys(total), func(a, b string) int {
+		return cmp.Or(cmp.Compare(value(b), value(a)), cmp.Compare(a, b))
+	})
 	busiest := []Loud{}
 	for _, name := range names[:min(len(names), max(limit, 0), MaxPageSize)] {
 		l := total[name]
-		busiest = append(busiest, Loud{Topic: name, Messages: float64(l.messages) / max(seconds, 1), Bytes: float64(l.bytes) / max(seconds, 1)})
+		busiest = append(busiest, Loud{
+			Topic: name, Messages: float64(l.messages) / max(seconds, 1), Bytes: float64(l.bytes) / max(seconds, 1),
+		})
 	}
 	return busiest
 }

@@ -106,7 +106,10 @@ func (a *Admin) watch(filter string) (*watch, error) {
 		return w, w.err
 	case ws.closed || len(ws.all) >= maxWatches:
 		ws.mu.Unlock()
-		return nil, &Error{Kind: Unavailable, Title: "too many filters are being watched", Detail: "at most 8 can be watched at a time", Hint: "a watch ends 30 s after it was last viewed"}
+		return nil, &Error{
+			Kind: Unavailable, Title: "too many filters are being watched", Detail: "at most 8 can be watched at a time",
+			Hint: "a watch ends 30 s after it was last viewed",
+		}
 	case ws.all == nil:
 		ws.all = map[string]*watch{}
 	}

@@ -107,7 +107,8 @@ func (s *service) request(method, path, user, body string, change ...func(*http.
 	}
 	if resp.StatusCode >= 400 {
 		var p api.Fault
-		if err := json.Unmarshal(b, &p); err != nil || p.Title == "" || p.Hint == "" || p.Status != resp.StatusCode || resp.Header.Get("Content-Type") != "application/problem+json" {
+		if err := json.Unmarshal(b, &p); err != nil || p.Title == "" || p.Hint == "" || p.Status != resp.StatusCode ||
+			resp.Header.Get("Content-Type") != "application/problem+json" {
 			s.t.Errorf("%s %s: %d %s is not a problem details object with a hint", method, path, resp.StatusCode, b)
 		}
 	}
@@ -161,11 +162,20 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 	if status, b := s.request(http.MethodPost, "/bans", "", `{"kind":"user","value":"eve"}`); status != http.StatusOK {
 		t.Fatalf("%d %s", status, b)
 	}
-	query := map[string]string{"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2", "DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1"}
-	body := map[string]string{"POST /bans": `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`, "POST /client/disconnect": `{"id":"dev-3"}`, "POST /follow": `{"filter":"a/#","minutes":5}`, "POST /publish": `{"topic":"a/b","payload":"b24=","encoding":"base64","qos":0,"userProperties":{"k":"v"}}`}
+	query := map[string]string{
+		"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2",
+		"DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1",
+	}
+	body := map[string]string{
+		"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,
+		"POST /client/disconnect": `{"id":"dev-3"}`, "POST /follow": `{"filter":"a/#","minutes":5}`,
+		"POST /publish": `{"topic":"a/b","payload":"b24=","encoding":"base64","qos":0,"userProperties":{"k":"v"}}`,
+	}
 	registry := schemas(t, s.document())
 	for path, item := range doc.Paths {
-		for method, op := range map[string]*huma.Operation{http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodDelete: item.Delete} {
+		for method, op := range map[string]*huma.Operation{
+			http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodDelete: item.Delete,
+		} {
 			if op == nil {
 				continue
 			}
@@ -180,12 +190,14 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 				t.Fatal(err)
 			}
 			var result huma.ValidateResult
-			huma.Validate(registry, op.Responses["200"].Content["application/json"].Schema, huma.NewPathBuffer(nil, 0), huma.ModeReadFromServer, answer, &result)
+			huma.Validate(registry, op.Responses["200"].Content["application/json"].Schema, huma.NewPathBuffer(nil, 0),
+				huma.ModeReadFromServer, answer, &result)
 			for _, err := range result.Errors {
 				t.Errorf("%s: %v", key, err)
 			}
 			result.Reset()
-			huma.Validate(registry, op.Responses["200"].Content["application/json"].Schema, huma.NewPathBuffer(nil, 0), huma.ModeReadFromServer, map[string]any{"no": "answer"}, &result)
+			huma.Validate(registry, op.Responses["200"].Content["application/json"].Schema, huma.NewPathBuffer(nil, 0),
+				huma.ModeReadFromServer, map[string]any{"no": "answer"}, &result)
 			if len(result.Errors) == 0 {
 				t.Errorf("%s: the schema accepts any response", key)
 			}
@@ -289,7 +301,8 @@ func TestOtherSites(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if resp.Header.Get("Access-Control-Allow-Origin") != "" || !strings.HasPrefix(resp.Header.Get("Content-Security-Policy"), "default-src 'none'") {
+	if resp.Header.Get("Access-Control-Allow-Origin") != "" || !strings.HasPrefix(resp.Header.Get("Content-Security-Policy"),
+		"default-src 'none'") {
 		t.Errorf("headers: %v", resp.Header)
 	}
 }
@@ -298,7 +311,8 @@ func TestOtherSites(t *testing.T) {
 func TestRequests(t *testing.T) {
 	s := serve(t, nil)
 	for path, want := range map[string]int{
-		"/client": http.StatusUnprocessableEntity, "/client?id=nobody": http.StatusNotFound, "/clients?limit=0": http.StatusUnprocessableEntity, "/clients?find=x": http.StatusUnprocessableEntity,
+		"/client": http.StatusUnprocessableEntity, "/client?id=nobody": http.StatusNotFound,
+		"/clients?limit=0": http.StatusUnprocessableEntity, "/clients?find=x": http.StatusUnprocessableEntity,
 		"/nothing": http.StatusNotFound, "/retained?filter=a/%23/b": http.StatusBadRequest, "/retained?after=%C3%A9": http.StatusBadRequest,
 	} {
 		if status, b := s.request(http.MethodGet, path, "", ""); status != want {
@@ -333,7 +347,8 @@ func TestSocket(t *testing.T) {
 	}}
 	defer transport.CloseIdleConnections()
 	client := http.Client{Transport: transport, Timeout: time.Minute}
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node"+api.Prefix+"/publish", strings.NewReader(`{"topic":"a"}`))
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node"+api.Prefix+"/publish",
+		strings.NewReader(`{"topic":"a"}`))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -60,7 +60,10 @@ func (g *Gate) wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setHeaders(w.Header())
 		if err := g.origins.Check(r); err != nil { // prevents cross-site request forgery
-			(&Fault{Title: "cross-site requests are not allowed", Status: http.StatusForbidden, Detail: err.Error(), Hint: "open the console directly at its own address"}).write(w)
+			(&Fault{
+				Title: "cross-site requests are not allowed", Status: http.StatusForbidden, Detail: err.Error(),
+				Hint: "open the console directly at its own address",
+			}).write(w)
 			return
 		}
 		who, valid, problem := g.identify(r)
@@ -81,7 +84,9 @@ func (g *Gate) wrap(next http.Handler) http.Handler {
 // setHeaders sets the security headers. Among other things, they forbid resources from other
 // origins and framing.
 func setHeaders(h http.Header) {
-	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
+	h.Set("Content-Security-Policy",
+		"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; "+
+			"base-uri 'none'; frame-ancestors 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
 	h.Set("Referrer-Policy", "same-origin")
@@ -121,7 +126,10 @@ func (g *Gate) addressOf(r *http.Request) netip.Addr {
 func refusedLogin(answer operator.LoginResult) *Fault {
 	switch answer {
 	case operator.LoginFailed:
-		return &Fault{Title: "wrong user name or password", Status: http.StatusUnauthorized, Hint: "set a new password with rocketmqtt passwd FILE USER, where FILE is the consoleUsers file"}
+		return &Fault{
+			Title: "wrong user name or password", Status: http.StatusUnauthorized,
+			Hint: "set a new password with rocketmqtt passwd FILE USER, where FILE is the consoleUsers file",
+		}
 	case operator.LoginThrottled:
 		return &Fault{Title: "too many failed logins", Status: http.StatusTooManyRequests, Hint: "wait a second and try again"}
 	}
@@ -146,11 +154,17 @@ func checkLocal(r *http.Request, from netip.Addr) *Fault {
 	case !from.IsLoopback():
 		return &Fault{Title: "without a login, only local requests are allowed", Status: http.StatusForbidden, Hint: hint}
 	case !local:
-		return &Fault{Title: "without a login, the console is only available at localhost", Status: http.StatusMisdirectedRequest, Detail: "the request is for a different host", Hint: "open http://localhost, or " + hint}
+		return &Fault{
+			Title: "without a login, the console is only available at localhost", Status: http.StatusMisdirectedRequest,
+			Detail: "the request is for a different host", Hint: "open http://localhost, or " + hint,
+		}
 	}
 	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip", "Via"} {
 		if r.Header.Get(name) != "" {
-			return &Fault{Title: "the request was forwarded by a proxy", Status: http.StatusForbidden, Detail: "it has the header " + name, Hint: hint}
+			return &Fault{
+				Title: "the request was forwarded by a proxy", Status: http.StatusForbidden,
+				Detail: "it has the header " + name, Hint: hint,
+			}
 		}
 	}
 	return nil

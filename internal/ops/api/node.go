@@ -12,34 +12,41 @@ type nothing struct{}
 
 // nodeRoutes registers the routes that report on the node.
 func (api *API) nodeRoutes() {
-	route(api, operator.View, http.MethodGet, "/overview", "Get this node's health, problems, counts and rates", func(context.Context, *nothing) (admin.Overview, error) {
-		return api.admin.Overview(), nil
-	})
-	route(api, operator.View, http.MethodGet, "/nodes", "List the nodes that share the store", func(context.Context, *nothing) ([]admin.Node, error) {
-		return api.admin.Nodes(), nil
-	})
-	route(api, operator.View, http.MethodGet, "/storage", "Get the state of the message store", func(context.Context, *nothing) (admin.Storage, error) {
-		return api.admin.Storage(), nil
-	})
+	route(api, operator.View, http.MethodGet, "/overview", "Get this node's health, problems, counts and rates",
+		func(context.Context, *nothing) (admin.Overview, error) {
+			return api.admin.Overview(), nil
+		})
+	route(api, operator.View, http.MethodGet, "/nodes", "List the nodes that share the store",
+		func(context.Context, *nothing) ([]admin.Node, error) {
+			return api.admin.Nodes(), nil
+		})
+	route(api, operator.View, http.MethodGet, "/storage", "Get the state of the message store",
+		func(context.Context, *nothing) (admin.Storage, error) {
+			return api.admin.Storage(), nil
+		})
 	type queues struct {
 		Topic string `query:"topic" doc:"A RocketMQ topic. If omitted, the queues of all topics are listed."`
 		Limit int    `query:"limit" minimum:"1" maximum:"10000" default:"1000"`
 	}
-	route(api, operator.View, http.MethodGet, "/queues", "List the RocketMQ queues that this node reads, with their offsets", func(_ context.Context, in *queues) ([]admin.Queue, error) {
-		return api.admin.Queues(in.Topic, in.Limit), nil
-	})
-	route(api, operator.View, http.MethodGet, "/config", "List the effective settings and their sources", func(context.Context, *nothing) ([]admin.Setting, error) {
-		return api.admin.Settings(), nil
-	})
-	route(api, operator.View, http.MethodGet, "/groups", "List the shared subscription groups", func(context.Context, *nothing) ([]admin.Group, error) {
-		return api.admin.Groups()
-	})
+	route(api, operator.View, http.MethodGet, "/queues", "List the RocketMQ queues that this node reads, with their offsets",
+		func(_ context.Context, in *queues) ([]admin.Queue, error) {
+			return api.admin.Queues(in.Topic, in.Limit), nil
+		})
+	route(api, operator.View, http.MethodGet, "/config", "List the effective settings and their sources",
+		func(context.Context, *nothing) ([]admin.Setting, error) {
+			return api.admin.Settings(), nil
+		})
+	route(api, operator.View, http.MethodGet, "/groups", "List the shared subscription groups",
+		func(context.Context, *nothing) ([]admin.Group, error) {
+			return api.admin.Groups()
+		})
 	type span struct {
 		Span string `query:"span" enum:"hour,day" default:"hour" doc:"The last hour at 10 s resolution, or the last day at one-minute resolution."`
 	}
-	route(api, operator.View, http.MethodGet, "/history", "Get time series for the last hour or day", func(_ context.Context, in *span) (admin.Series, error) {
-		return api.admin.Series(in.Span == "day"), nil
-	})
+	route(api, operator.View, http.MethodGet, "/history", "Get time series for the last hour or day",
+		func(_ context.Context, in *span) (admin.Series, error) {
+			return api.admin.Series(in.Span == "day"), nil
+		})
 	type events struct {
 		Client  string `query:"client" doc:"The client ID."`
 		Address string `query:"address" doc:"An address prefix."`
@@ -47,14 +54,16 @@ func (api *API) nodeRoutes() {
 		Before  int64  `query:"before" minimum:"0" doc:"The value of next from the previous page."`
 		Limit   int    `query:"limit" minimum:"1" maximum:"1000" default:"50"`
 	}
-	route(api, operator.View, http.MethodGet, "/events", "List disconnects, refusals and operator actions, newest first", func(_ context.Context, in *events) (admin.EventPage, error) {
-		return api.admin.Events(admin.EventQuery(*in)), nil
-	})
+	route(api, operator.View, http.MethodGet, "/events", "List disconnects, refusals and operator actions, newest first",
+		func(_ context.Context, in *events) (admin.EventPage, error) {
+			return api.admin.Events(admin.EventQuery(*in)), nil
+		})
 	type topTopics struct {
 		By    string `query:"by" enum:"messages,bytes" default:"messages"`
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20"`
 	}
-	route(api, operator.View, http.MethodGet, "/topics/top", "List the topics that this node's clients publish to most", func(_ context.Context, in *topTopics) ([]admin.Loud, error) {
-		return api.admin.TopTopics(in.By == "bytes", in.Limit), nil
-	})
+	route(api, operator.View, http.MethodGet, "/topics/top", "List the topics that this node's clients publish to most",
+		func(_ context.Context, in *topTopics) ([]admin.Loud, error) {
+			return api.admin.TopTopics(in.By == "bytes", in.Limit), nil
+		})
 }

@@ -34,7 +34,10 @@ func (p *Fault) ContentType(string) string { return "application/problem+json" }
 // global, so it is changed only once.
 var useProblems = sync.OnceFunc(func() {
 	huma.NewError = func(status int, message string, errs ...error) huma.StatusError {
-		p := &Fault{Title: http.StatusText(status), Status: status, Detail: message, Hint: "see GET /api/v1/openapi.json for the format of each request"}
+		p := &Fault{
+			Title: http.StatusText(status), Status: status, Detail: message,
+			Hint: "see GET /api/v1/openapi.json for the format of each request",
+		}
 		for _, err := range errs[:min(len(errs), maxErrors)] {
 			if err != nil {
 				p.Errors = append(p.Errors, describe(err))
@@ -63,7 +66,8 @@ func problemOf(err error) error {
 		return err
 	}
 	status := map[admin.Kind]int{
-		admin.Invalid: http.StatusBadRequest, admin.NotFound: http.StatusNotFound, admin.Conflict: http.StatusConflict, admin.Unavailable: http.StatusServiceUnavailable,
+		admin.Invalid: http.StatusBadRequest, admin.NotFound: http.StatusNotFound, admin.Conflict: http.StatusConflict,
+		admin.Unavailable: http.StatusServiceUnavailable,
 	}[e.Kind]
 	return &Fault{Title: e.Title, Status: status, Detail: e.Detail, Hint: e.Hint}
 }

@@ -37,7 +37,8 @@ type API struct {
 func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	useProblems()
 	config := huma.DefaultConfig("rocketmqtt", "1")
-	config.Info.Description = "Inspect and manage a running node. There are three roles: a viewer can see everything except payloads, an operator can do everything, and a publisher can only publish."
+	config.Info.Description = "Inspect and manage a running node. There are three roles: a viewer can see everything except " +
+		"payloads, an operator can do everything, and a publisher can only publish."
 	config.Servers = []*huma.Server{{URL: Prefix}}
 	config.OpenAPIPath = "/openapi"
 	config.DocsPath, config.SchemasPath = "", "" // huma's docs page would load third-party scripts
@@ -45,7 +46,10 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	config.RejectUnknownQueryParameters = true
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"basic": {Type: "http", Scheme: "basic"}}
 	mux := http.NewServeMux()
-	api := &API{admin: a, history: history, mux: mux, log: log, bodies: semaphore.NewWeighted(bodyBudget), throttledLog: throttle.New(log, time.Minute, time.Now)}
+	api := &API{
+		admin: a, history: history, mux: mux, log: log, bodies: semaphore.NewWeighted(bodyBudget),
+		throttledLog: throttle.New(log, time.Minute, time.Now),
+	}
 	api.huma = humago.NewWithPrefix(mux, Prefix, config)
 	api.nodeRoutes()
 	api.clientRoutes()
@@ -54,7 +58,10 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.banRoutes()
 	api.explainRoutes()
 	mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
-		(&Fault{Title: "route not found", Status: http.StatusNotFound, Detail: r.Method + " " + r.URL.Path, Hint: "GET /api/v1/openapi.json lists all routes"}).write(w)
+		(&Fault{
+			Title: "route not found", Status: http.StatusNotFound, Detail: r.Method + " " + r.URL.Path,
+			Hint: "GET /api/v1/openapi.json lists all routes",
+		}).write(w)
 	})
 	return api
 }
@@ -63,7 +70,10 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 func (api *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if CallerOf(r.Context()).Role == operator.NoRole {
 		w.Header().Set("WWW-Authenticate", `Basic realm="rocketmqtt", charset="UTF-8"`)
-		(&Fault{Title: "authentication is required", Status: http.StatusUnauthorized, Hint: "send the name and password of a user from consoleUsers: curl -u name:password"}).write(w)
+		(&Fault{
+			Title: "authentication is required", Status: http.StatusUnauthorized,
+			Hint: "send the name and password of a user from consoleUsers: curl -u name:password",
+		}).write(w)
 		return
 	}
 	api.mux.ServeHTTP(w, r)
@@ -145,7 +155,10 @@ func decodePayload(payload, encoding string) ([]byte, error) {
 	}
 	b, err := base64.StdEncoding.DecodeString(payload)
 	if err != nil {
-		return nil, &admin.Error{Kind: admin.Invalid, Title: "the payload is not valid Base64", Detail: err.Error(), Hint: "use standard Base64, or omit encoding to send the payload as text"}
+		return nil, &admin.Error{
+			Kind: admin.Invalid, Title: "the payload is not valid Base64", Detail: err.Error(),
+			Hint: "use standard Base64, or omit encoding to send the payload as text",
+		}
 	}
 	return b, nil
 }

@@ -23,14 +23,16 @@ func (api *API) traceRoutes() {
 	type list struct {
 		Limit int `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of messages."`
 	}
-	route(api, operator.View, http.MethodGet, "/follow", "List the traced messages, with a timestamp for each step", func(_ context.Context, in *list) (admin.Following, error) {
-		return api.admin.Traces(in.Limit), nil
-	})
-	route(api, operator.Manage, http.MethodPost, "/follow", "Trace the messages of a client or a topic for a few minutes", func(ctx context.Context, in *followed) (admin.FollowRule, error) {
-		r, err := api.admin.StartTrace(in.Body.Client, in.Body.Filter, in.Body.Minutes)
-		api.audit(ctx, "follow", strings.TrimSpace(in.Body.Client+" "+in.Body.Filter), err)
-		return r, err
-	})
+	route(api, operator.View, http.MethodGet, "/follow", "List the traced messages, with a timestamp for each step",
+		func(_ context.Context, in *list) (admin.Following, error) {
+			return api.admin.Traces(in.Limit), nil
+		})
+	route(api, operator.Manage, http.MethodPost, "/follow", "Trace the messages of a client or a topic for a few minutes",
+		func(ctx context.Context, in *followed) (admin.FollowRule, error) {
+			r, err := api.admin.StartTrace(in.Body.Client, in.Body.Filter, in.Body.Minutes)
+			api.audit(ctx, "follow", strings.TrimSpace(in.Body.Client+" "+in.Body.Filter), err)
+			return r, err
+		})
 	type end struct {
 		Client string `query:"client"`
 		Filter string `query:"filter"`

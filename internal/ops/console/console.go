@@ -152,7 +152,8 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 		return false
 	case !who.Role.May(right):
 		c.show(w, r, http.StatusForbidden, "error", &admin.Error{
-			Title: "Your role does not allow this", Detail: who.Name + " is a " + string(who.Role), Hint: "Ask an operator, or have :operator added to the end of your line in the consoleUsers file.",
+			Title: "Your role does not allow this", Detail: who.Name + " is a " + string(who.Role),
+			Hint: "Ask an operator, or have :operator added to the end of your line in the consoleUsers file.",
 		})
 		return false
 	}
@@ -202,7 +203,8 @@ func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
 	e := &admin.Error{Title: "Something went wrong", Detail: err.Error()}
 	if errors.As(err, &e) {
 		status = map[admin.Kind]int{
-			admin.Invalid: http.StatusBadRequest, admin.NotFound: http.StatusNotFound, admin.Conflict: http.StatusConflict, admin.Unavailable: http.StatusServiceUnavailable,
+			admin.Invalid: http.StatusBadRequest, admin.NotFound: http.StatusNotFound, admin.Conflict: http.StatusConflict,
+			admin.Unavailable: http.StatusServiceUnavailable,
 		}[e.Kind]
 	}
 	c.show(w, r, status, "error", e)
@@ -244,7 +246,8 @@ func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
 // redirect through the login page.
 func localPath(to string) string {
 	u, err := url.Parse(to)
-	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") || strings.ContainsAny(to, "\\\r\n") {
+	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") ||
+		strings.ContainsAny(to, "\\\r\n") {
 		return "/"
 	}
 	return to
@@ -274,8 +277,11 @@ type pages map[string]*template.Template
 
 func parsePages() pages {
 	all := pages{}
-	for _, name := range []string{"overview", "clients", "client", "topics", "activity", "storage", "settings", "why", "follow", "try", "login", "error", "waiting"} {
-		all[name] = template.Must(template.New(name).Funcs(functions()).ParseFS(files, "pages/frame.html", "pages/parts.html", "pages/"+name+".html"))
+	for _, name := range []string{
+		"overview", "clients", "client", "topics", "activity", "storage", "settings", "why", "follow", "try", "login", "error", "waiting",
+	} {
+		all[name] = template.Must(template.New(name).Funcs(functions()).ParseFS(files,
+			"pages/frame.html", "pages/parts.html", "pages/"+name+".html"))
 	}
 	return all
 }

@@ -59,7 +59,9 @@ func open(t *testing.T, login bool) *browser {
 	log := slog.New(slog.DiscardHandler)
 	gate := api.NewGate(accounts)
 	server := api.NewServer(gate, console.Waiting(func() error { return io.ErrNoProgress }), slog.DiscardHandler)
-	server.Use(console.New(console.Options{Admin: b.node.Admin, History: b.node.History, Gate: gate, Node: "node-1", Dial: b.node.Pipe, Log: log}))
+	server.Use(console.New(console.Options{
+		Admin: b.node.Admin, History: b.node.History, Gate: gate, Node: "node-1", Dial: b.node.Pipe, Log: log,
+	}))
 	addr, err := server.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -122,8 +124,11 @@ func TestNamesAreEscaped(t *testing.T) {
 	b.node.AwaitEnd(evil + "2")
 	q := url.QueryEscape(evil)
 	for path, shows := range map[string]bool{
-		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true, "/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true,
-		"/activity": true, "/activity?client=" + q: true, "/storage": true, "/settings": false, "/why": false, "/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true, "/no" + url.PathEscape(evil): true, "/login?to=" + q: false,
+		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true,
+		"/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true,
+		"/activity": true, "/activity?client=" + q: true, "/storage": true, "/settings": false, "/why": false,
+		"/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true,
+		"/no" + url.PathEscape(evil): true, "/login?to=" + q: false,
 	} {
 		_, _, page := b.get(path)
 		shown := values.ReplaceAllString(page, "") // form values must carry the exact name
@@ -155,10 +160,12 @@ func TestActions(t *testing.T) {
 	if p := mqtttest.Await[mqtt.Publish](c); string(p.Payload) != "on" {
 		t.Errorf("the subscriber received %+v", p)
 	}
-	if status, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"2"}}); status != http.StatusConflict || !strings.Contains(page, "Found 1, expected 2") {
+	if status, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"2"}}); status != http.StatusConflict ||
+		!strings.Contains(page, "Found 1, expected 2") {
 		t.Errorf("wrong count: %d\n%s", status, page)
 	}
-	if _, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"1"}}); !strings.Contains(page, "No retained messages") {
+	if _, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"1"}}); !strings.Contains(page,
+		"No retained messages") {
 		t.Errorf("after clearing:\n%s", page)
 	}
 	// a new topic, because the earlier messages may still be in flight
@@ -181,7 +188,8 @@ func TestActions(t *testing.T) {
 	if _, at, _ := b.post("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
 		t.Errorf("after deleting: %s", at)
 	}
-	if _, _, page := b.get("/client?id=pump-7"); !strings.Contains(page, "is not connected and has no session") || !strings.Contains(page, "disconnected by an operator") {
+	if _, _, page := b.get("/client?id=pump-7"); !strings.Contains(page, "is not connected and has no session") ||
+		!strings.Contains(page, "disconnected by an operator") {
 		t.Errorf("the page does not explain why the client is gone:\n%s", page)
 	}
 }
@@ -191,10 +199,12 @@ func TestActions(t *testing.T) {
 func TestLogin(t *testing.T) {
 	b := open(t, true)
 	b.node.Connect("pump-7").PublishRetained("a", "secret payload", 1)
-	if _, at, page := b.get("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || strings.Contains(page, "node-1 ·") && strings.Contains(page, "secret") {
+	if _, at, page := b.get("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || strings.Contains(page,
+		"node-1 ·") && strings.Contains(page, "secret") {
 		t.Fatalf("without a login: %s", at)
 	}
-	if status, _, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"x"}}); status != http.StatusUnauthorized || !strings.Contains(page, "Wrong user name or password") {
+	if status, _, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"x"}}); status != http.StatusUnauthorized ||
+		!strings.Contains(page, "Wrong user name or password") {
 		t.Errorf("a wrong password: %d\n%s", status, page)
 	}
 	_, at, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}, "to": {"/topics?filter=a"}})
@@ -245,7 +255,8 @@ func TestTemplates(t *testing.T) {
 func TestTestClient(t *testing.T) {
 	b := open(t, true)
 	socket := func(origin string) (*websocket.Conn, error) {
-		ws, resp, err := websocket.Dial(t.Context(), b.url+"/mqtt", &websocket.DialOptions{HTTPClient: &b.Client, Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"Origin": {origin}}})
+		ws, resp, err := websocket.Dial(t.Context(), b.url+"/mqtt",
+			&websocket.DialOptions{HTTPClient: &b.Client, Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"Origin": {origin}}})
 		if resp != nil && resp.Body != nil {
 			_ = resp.Body.Close()
 		}

@@ -16,9 +16,10 @@ import (
 func functions() template.FuncMap {
 	return template.FuncMap{
 		"text": showText, "count": count, "rate": rate, "size": size, "ago": ago, "moment": moment, "span": span, "payload": payload,
-		"capital": capital, "after": after, "unshared": unshared, "hasPort": func(address string) bool { return address != "" && address != "invalid AddrPort" },
-		"online": func(s admin.ClientState) bool { return s == admin.Online },
-		"join":   strings.Join, "iso": func(t time.Time) string { return t.Format(time.RFC3339) },
+		"capital": capital, "after": after, "unshared": unshared,
+		"hasPort": func(address string) bool { return address != "" && address != "invalid AddrPort" },
+		"online":  func(s admin.ClientState) bool { return s == admin.Online },
+		"join":    strings.Join, "iso": func(t time.Time) string { return t.Format(time.RFC3339) },
 	}
 }
 
@@ -26,7 +27,8 @@ func functions() template.FuncMap {
 // that a client controls goes through it, so that one name cannot pass for another.
 func showText(s string) string {
 	hidden := func(r rune) bool {
-		return r == utf8.RuneError || !unicode.IsPrint(r) && r != ' ' || unicode.Is(unicode.Bidi_Control, r) || unicode.Is(unicode.Variation_Selector, r)
+		return r == utf8.RuneError || !unicode.IsPrint(r) && r != ' ' || unicode.Is(unicode.Bidi_Control, r) ||
+			unicode.Is(unicode.Variation_Selector, r)
 	}
 	if !strings.ContainsFunc(s, hidden) {
 		return s

@@ -75,7 +75,10 @@ func drawPlot(p *plotSpec, s admin.Series) plot {
 			}
 			fmt.Fprintf(&b, "%.1f,%.1f ", x, y)
 		}
-		l := line{Name: p.names[i], Class: []string{"first", "second"}[i], Points: strings.TrimSpace(b.String()), Now: p.format(float64(values[len(values)-1]))}
+		l := line{
+			Name: p.names[i], Class: []string{"first", "second"}[i], Points: strings.TrimSpace(b.String()),
+			Now: p.format(float64(values[len(values)-1])),
+		}
 		if i == 0 {
 			l.Area = fmt.Sprintf("0,%d %s %d,%d", plotHeight, l.Points, plotWidth, plotHeight)
 		}

@@ -202,7 +202,10 @@ func (c *Console) deleteSession(r *http.Request) (string, error) {
 
 func (c *Console) publish(r *http.Request) (string, error) {
 	qos := slices.Index([]string{"0", "1", "2"}, r.PostFormValue("qos"))
-	m := &admin.Message{Topic: r.PostFormValue("topic"), Payload: []byte(r.PostFormValue("payload")), QoS: byte(max(qos, 0)), Retain: r.PostFormValue("retain") != ""}
+	m := &admin.Message{
+		Topic: r.PostFormValue("topic"), Payload: []byte(r.PostFormValue("payload")), QoS: byte(max(qos, 0)),
+		Retain: r.PostFormValue("retain") != "",
+	}
 	done, err := c.Admin.Publish(m)
 	c.audit(r, "publish", m.Topic, err)
 	note := "published"

@@ -65,7 +65,8 @@ func Alerts() []Alert {
 		},
 		{
 			Name: "SubscribersFallBehind", Text: "A subscriber has been lagging for hours and is falling further behind.",
-			Hint: "Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, or split the load with a shared subscription.",
+			Hint: "Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, " +
+				"or split the load with a shared subscription.",
 			Firing: func(now, before *Snapshot) bool {
 				return before.Sessions.FurthestBehind > highLag && now.Sessions.FurthestBehind > before.Sessions.FurthestBehind
 			},
@@ -73,11 +74,14 @@ func Alerts() []Alert {
 		onIncrease("AcceptErrors", func(s *Snapshot) int64 { return s.Connections.AcceptErrors },
 			"The operating system failed to accept a connection.", "Raise the process's open file limit (LimitNOFILE)."),
 		onIncrease("MessagesMissed", func(s *Snapshot) int64 { return s.Sessions.MissedOffsets },
-			"Clients were offline for longer than messages are kept.", "Raise retentionTime, or on RocketMQ the brokers' fileReservedTime."),
+			"Clients were offline for longer than messages are kept.",
+			"Raise retentionTime, or on RocketMQ the brokers' fileReservedTime."),
 		onRocketMQIncrease("RocketMQBrokerFailed", func(r *RocketMQ) int64 { return r.BrokersFailed },
-			"A RocketMQ broker stopped responding, and its topics moved to another broker.", "Run rocketmqtt doctor to find the broker and the cause."),
+			"A RocketMQ broker stopped responding, and its topics moved to another broker.",
+			"Run rocketmqtt doctor to find the broker and the cause."),
 		onRocketMQIncrease("RocketMQLogWentBack", func(r *RocketMQ) int64 { return r.Truncations },
-			"A RocketMQ broker has lost messages that it had acknowledged.", "Check the broker's disk, and that it has flushDiskType=SYNC_FLUSH and a slave."),
+			"A RocketMQ broker has lost messages that it had acknowledged.",
+			"Check the broker's disk, and that it has flushDiskType=SYNC_FLUSH and a slave."),
 		onRocketMQIncrease("RocketMQMessagesExpired", func(r *RocketMQ) int64 { return r.Expired },
 			"RocketMQ deleted messages before a node had read them.", "Raise fileReservedTime, or give the brokers more disk space."),
 		onRocketMQIncrease("RocketMQMessagesUnreadable", func(r *RocketMQ) int64 { return r.Unreadable },

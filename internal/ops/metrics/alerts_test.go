@@ -4,7 +4,9 @@ import "testing"
 
 // A healthy node has no alerts, and each alert has the same text as its Prometheus rule.
 func TestAlerts(t *testing.T) {
-	healthy := Snapshot{Store: &Store{DiskFree: 100 << 30, DiskReserve: 1 << 30}, RocketMQ: &RocketMQ{}, Connections: Connections{Limit: 100, Open: 1}}
+	healthy := Snapshot{
+		Store: &Store{DiskFree: 100 << 30, DiskReserve: 1 << 30}, RocketMQ: &RocketMQ{}, Connections: Connections{Limit: 100, Open: 1},
+	}
 	if active := Active(&healthy, &healthy); len(active) != 0 {
 		t.Errorf("a healthy node has alerts: %+v", active)
 	}

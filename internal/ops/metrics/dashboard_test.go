@@ -31,17 +31,47 @@ func overview() []graph {
 		return fmt.Sprintf("sum by (%s) (rate(%s_%s%s[$__rate_interval]))", by, namespace, name, selector)
 	}
 	slowest := func(name string) query {
-		return query{fmt.Sprintf("histogram_quantile(0.99, sum by (le, instance) (rate(%s_%s_bucket%s[$__rate_interval])))", namespace, name, selector), "{{instance}}"}
+		return query{
+			fmt.Sprintf("histogram_quantile(0.99, sum by (le, instance) (rate(%s_%s_bucket%s[$__rate_interval])))",
+				namespace, name, selector), "{{instance}}",
+		}
 	}
 	return []graph{
 		{"Connected clients", "", "short", []query{{namespace + "_sessions_connected" + selector, "{{instance}}"}}},
-		{"Messages", "PUBLISH packets per second, summed over the selected nodes.", "short", []query{{rate("messages_received_total", "job"), "in"}, {rate("messages_sent_total", "job"), "out"}}},
-		{"Payload", "", "Bps", []query{{rate("payload_received_bytes_total", "job"), "in"}, {rate("payload_sent_bytes_total", "job"), "out"}}},
-		{"Messages dropped or refused", "Messages per second, by reason.", "short", []query{{rate("messages_dropped_total", "reason"), "dropped: {{reason}}"}, {rate("publishes_refused_total", "reason"), "refused: {{reason}}"}}},
-		{"Clients refused or disconnected", "Connections per second, by reason.", "short", []query{{rate("connections_refused_total", "reason"), "refused: {{reason}}"}, {rate("connections_closed_total", "reason"), "disconnected: {{reason}}"}}},
-		{"Subscriber lag", "Log records between the slowest subscriber and the end of the log.", "short", []query{{namespace + "_catch_up_lag_offsets" + selector, "{{instance}}"}}},
+		{
+			"Messages", "PUBLISH packets per second, summed over the selected nodes.", "short",
+			[]query{{rate("messages_received_total", "job"), "in"}, {rate("messages_sent_total", "job"), "out"}},
+		},
+		{
+			"Payload", "", "Bps", []query{
+				{rate("payload_received_bytes_total", "job"), "in"}, {rate("payload_sent_bytes_total", "job"), "out"},
+			},
+		},
+		{
+			"Messages dropped or refused", "Messages per second, by reason.", "short", []query{
+				{rate("messages_dropped_total", "reason"), "dropped: {{reason}}"},
+				{rate("publishes_refused_total", "reason"), "refused: {{reason}}"},
+			},
+		},
+		{
+			"Clients refused or disconnected", "Connections per second, by reason.", "short", []query{
+				{rate("connections_refused_total", "reason"), "refused: {{reason}}"},
+				{rate("connections_closed_total", "reason"), "disconnected: {{reason}}"},
+			},
+		},
+		{
+			"Subscriber lag", "Log records between the slowest subscriber and the end of the log.", "short",
+			[]query{{namespace + "_catch_up_lag_offsets" + selector, "{{instance}}"}},
+		},
 		{"Acknowledgment latency, p99", "Embedded log only.", "s", []query{slowest("store_append_seconds")}},
-		{"Free disk space", "Free space in excess of diskReserve.", "bytes", []query{{namespace + "_store_disk_free_bytes" + selector + " - " + namespace + "_store_disk_reserve_bytes" + selector, "{{instance}}"}}},
+		{
+			"Free disk space", "Free space in excess of diskReserve.", "bytes", []query{
+				{
+					namespace + "_store_disk_free_bytes" + selector + " - " + namespace + "_store_disk_reserve_bytes" + selector,
+					"{{instance}}",
+				},
+			},
+		},
 	}
 }
 
@@ -89,7 +119,9 @@ func graphOf(f *family) graph {
 	switch kindName(f) {
 	case "histogram":
 		for _, part := range []string{"0.5", "0.99"} {
-			g.queries = append(g.queries, query{fmt.Sprintf("histogram_quantile(%s, rate(%s_bucket%s[$__rate_interval]))", part, name, selector), legend + " " + part})
+			g.queries = append(g.queries, query{
+				fmt.Sprintf("histogram_quantile(%s, rate(%s_bucket%s[$__rate_interval]))", part, name, selector), legend + " " + part,
+			})
 		}
 	case "counter":
 		g.queries = []query{{fmt.Sprintf("rate(%s%s[$__rate_interval])", name, selector), legend}}
@@ -123,13 +155,20 @@ func (b *layout) place(graphs []graph, width, height int) list {
 		}
 		targets := list{}
 		for j, q := range g.queries {
-			targets = append(targets, object{"refId": string(rune('A' + j)), "expr": q.expr, "legendFormat": q.legend, "datasource": prometheusSource})
+			targets = append(targets, object{
+				"refId": string(rune('A' + j)), "expr": q.expr, "legendFormat": q.legend, "datasource": prometheusSource,
+			})
 		}
 		panels = append(panels, object{
 			"id": b.id, "type": "timeseries", "title": g.title, "description": g.help, "datasource": prometheusSource, "targets": targets,
-			"gridPos":     object{"x": x, "y": b.y, "w": width, "h": height},
-			"fieldConfig": object{"defaults": object{"unit": g.unit, "min": 0, "custom": object{"fillOpacity": 10, "showPoints": "never"}}, "overrides": list{}},
-			"options":     object{"tooltip": object{"mode": "multi", "sort": "desc"}, "legend": object{"displayMode": "list", "placement": "bottom"}},
+			"gridPos": object{"x": x, "y": b.y, "w": width, "h": height},
+			"fieldConfig": object{
+				"defaults":  object{"unit": g.unit, "min": 0, "custom": object{"fillOpacity": 10, "showPoints": "never"}},
+				"overrides": list{},
+			},
+			"options": object{
+				"tooltip": object{"mode": "multi", "sort": "desc"}, "legend": object{"displayMode": "list", "placement": "bottom"},
+			},
 		})
 	}
 	b.y += height
@@ -153,10 +192,14 @@ func renderDashboard(t *testing.T) string {
 		panels = append(panels, row)
 	}
 	variable := func(name, label, query string) object {
-		return object{"name": name, "label": label, "type": "query", "datasource": prometheusSource, "query": query, "refresh": 2, "includeAll": true, "multi": true, "allValue": ".*", "current": object{"text": "All", "value": "$__all"}}
+		return object{
+			"name": name, "label": label, "type": "query", "datasource": prometheusSource, "query": query,
+			"refresh": 2, "includeAll": true, "multi": true, "allValue": ".*", "current": object{"text": "All", "value": "$__all"},
+		}
 	}
 	out, err := json.Marshal(object{
-		"title": "rocketmqtt", "uid": "rocketmqtt", "tags": list{"mqtt", "rocketmq"}, "schemaVersion": 39, "editable": true, "refresh": "10s", "time": object{"from": "now-1h", "to": "now"}, "panels": panels,
+		"title": "rocketmqtt", "uid": "rocketmqtt", "tags": list{"mqtt", "rocketmq"}, "schemaVersion": 39,
+		"editable": true, "refresh": "10s", "time": object{"from": "now-1h", "to": "now"}, "panels": panels,
 		"description": "Generated by: go test ./internal/ops/metrics -update",
 		"templating": object{"list": list{
 			object{"name": "source", "label": "Prometheus", "type": "datasource", "query": "prometheus", "current": object{}},

@@ -73,7 +73,10 @@ func boolValue(b bool) int64 {
 // families returns all of the broker's own metrics, in the order of docs/metrics.md.
 func families() []family {
 	var all []family
-	for _, group := range [][]family{connections(), sessions(), messages(), clientEvents(), logging(), catchUp(), storeLog(), storeDisk(), rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster()} {
+	for _, group := range [][]family{
+		connections(), sessions(), messages(), clientEvents(), logging(), catchUp(), storeLog(), storeDisk(),
+		rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster(),
+	} {
 		all = append(all, group...)
 	}
 	return all
@@ -84,11 +87,13 @@ func connections() []family {
 		single(gauge, "connections_open", func(s *Snapshot) int64 { return int64(s.Connections.Open) },
 			"Open network connections, including those that have not sent CONNECT yet."),
 		single(gauge, "connections_limit", func(s *Snapshot) int64 { return int64(s.Connections.Limit) },
-			"The connection limit: maxConn, or less if the process's open file limit is too low. If connections_open approaches it, raise both maxConn and the open file limit."),
+			"The connection limit: maxConn, or less if the process's open file limit is too low. "+
+				"If connections_open approaches it, raise both maxConn and the open file limit."),
 		single(counter, "connections_accepted_total", func(s *Snapshot) int64 { return s.Connections.Accepted },
 			"Network connections accepted, including those that were then refused because of the connection limit."),
 		single(counter, "connects_total", func(s *Snapshot) int64 { return s.Connections.Connects },
-			"CONNECT packets accepted. An unexpectedly high rate means that clients are losing their connections: see connections_closed_total and the log."),
+			"CONNECT packets accepted. An unexpectedly high rate means that clients are losing their connections: see "+
+				"connections_closed_total and the log."),
 		labeled(counter, "connections_refused_total", "reason", func(s *Snapshot, p put) {
 			r := &s.Connections.Refused
 			p(r.Limit, "limit")
@@ -98,7 +103,10 @@ func connections() []family {
 			p(r.Quota, "quota")
 			p(r.Unsupported, "unsupported")
 			p(r.Unavailable, "unavailable")
-		}, "Connections refused. limit: maxConn was reached. handshake: the TLS or WebSocket handshake failed. login: wrong credentials, or not authorized. protocol: no valid CONNECT. quota: maxSessions was reached, or the disk is full. unsupported: the client requires a feature that this broker lacks. unavailable: the node is shutting down, or its store is not responding."),
+		}, "Connections refused. limit: maxConn was reached. handshake: the TLS or WebSocket handshake failed. "+
+			"login: wrong credentials, or not authorized. protocol: no valid CONNECT. "+
+			"quota: maxSessions was reached, or the disk is full. unsupported: the client requires a feature that this "+
+			"broker lacks. unavailable: the node is shutting down, or its store is not responding."),
 		labeled(counter, "logins_total", "login", func(s *Snapshot, p put) {
 			l := &s.Logins
 			p(l.File, "file")
@@ -111,23 +119,30 @@ func connections() []family {
 		single(counter, "logins_unavailable_total", func(s *Snapshot) int64 { return s.Logins.Unavailable },
 			"Clients told to retry because the httpLoginUrl server or the jwtKeysUrl keys were unavailable. The log has the cause."),
 		single(counter, "logins_busy_total", func(s *Snapshot) int64 { return s.Logins.Busy },
-			"Clients told to retry because too many password checks were in progress. If this keeps growing, use cheaper password hashes: see docs/security.md."),
+			"Clients told to retry because too many password checks were in progress. "+
+				"If this keeps growing, use cheaper password hashes: see docs/security.md."),
 		single(gauge, "bans", func(s *Snapshot) int64 { return s.Bans },
-			"Active bans, including automatic ones. The limit is 100,000. Connections refused by a ban are counted in connections_refused_total with the reason login."),
+			"Active bans, including automatic ones. The limit is 100,000. "+
+				"Connections refused by a ban are counted in connections_refused_total with the reason login."),
 		labeled(counter, "permissions_asked_total", "answer", func(s *Snapshot, p put) {
 			a := &s.Permissions
 			p(a.Allowed, "allow")
 			p(a.Denied, "deny")
 			p(a.Ignored, "ignore")
 			p(a.Unavailable, "unavailable")
-		}, "Requests to the httpAclUrl server, excluding those answered from httpAclCache. unavailable: the server timed out or sent an invalid response, so the publish or subscription was refused. The log has the cause."),
+		}, "Requests to the httpAclUrl server, excluding those answered from httpAclCache. "+
+			"unavailable: the server timed out or sent an invalid response, so the publish or subscription was refused. "+
+			"The log has the cause."),
 		labeled(counter, "connections_closed_total", "reason", func(s *Snapshot, p put) {
 			c := &s.Connections.Closed
 			p(c.Slow, "slow")
 			p(c.Timeout, "timeout")
 			p(c.Protocol, "protocol")
 			p(c.TakenOver, "taken_over")
-		}, "Connections closed by the broker. slow: the client did not read the data sent to it. timeout: the client sent no CONNECT, left a packet incomplete, or exceeded its keep-alive. protocol: a protocol violation; see the log. taken_over: another connection used the same client ID; if this keeps growing, two clients share an ID."),
+		}, "Connections closed by the broker. slow: the client did not read the data sent to it. "+
+			"timeout: the client sent no CONNECT, left a packet incomplete, or exceeded its keep-alive. "+
+			"protocol: a protocol violation; see the log. taken_over: another connection used the same client ID; "+
+			"if this keeps growing, two clients share an ID."),
 		single(counter, "accept_errors_total", func(s *Snapshot) int64 { return s.Connections.AcceptErrors },
 			"Times the operating system failed to accept a connection. Raise the process's open file limit (ulimit -n, LimitNOFILE)."),
 		single(counter, "network_received_bytes_total", func(s *Snapshot) int64 { return s.In.Bytes },
@@ -139,11 +154,13 @@ func connections() []family {
 		single(counter, "network_sent_packets_total", func(s *Snapshot) int64 { return s.Out.Packets },
 			"MQTT packets sent, of all types."),
 		single(gauge, "output_queue_bytes", func(s *Snapshot) int64 { return s.Connections.QueuedBytes },
-			"Memory used by data waiting to be written to clients. If it stays high, clients or their networks are too slow for their subscriptions."),
+			"Memory used by data waiting to be written to clients. If it stays high, "+
+				"clients or their networks are too slow for their subscriptions."),
 		single(gauge, "input_buffer_bytes", func(s *Snapshot) int64 { return s.Connections.PartialBytes },
 			"Memory used by data that was read from clients but not yet processed."),
 		single(counter, "packets_discarded_total", func(s *Snapshot) int64 { return s.Connections.Discarded },
-			"Packets discarded because their connection was closing. Any QoS 1 and 2 messages among them are resent when the client reconnects."),
+			"Packets discarded because their connection was closing. Any QoS 1 and 2 messages among them are resent when the "+
+				"client reconnects."),
 	}
 }
 
@@ -179,7 +196,9 @@ func messages() []family {
 		labeled(gauge, "inflight_messages", "direction", func(s *Snapshot, p put) {
 			p(s.Sessions.Receiving, "in")
 			p(s.Sessions.Sending, "out")
-		}, "QoS 1 and 2 messages in flight on connected sessions. in: waiting for the broker's acknowledgment; a high value means a slow disk (see store_append_seconds) or slow RocketMQ brokers. out: waiting for a client's acknowledgment."),
+		}, "QoS 1 and 2 messages in flight on connected sessions. in: waiting for the broker's acknowledgment; "+
+			"a high value means a slow disk (see store_append_seconds) or slow RocketMQ brokers. "+
+			"out: waiting for a client's acknowledgment."),
 		labeled(counter, "messages_dropped_total", "reason", func(s *Snapshot, p put) {
 			d := &s.Dropped
 			p(d.Full, "full")
@@ -188,7 +207,10 @@ func messages() []family {
 			p(d.SharedGone, "shared_gone")
 			p(d.NotRetained, "not_retained")
 			p(d.QueueLimit, "queue_limit")
-		}, "Messages dropped, counted once per receiver. full: a QoS 0 message for a slow client whose backlog reached highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. shared_gone: a QoS 2 message of a shared subscription whose member's session ended. not_retained: delivered but not retained; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded."),
+		}, "Messages dropped, counted once per receiver. full: a QoS 0 message for a slow client whose backlog reached "+
+			"highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. "+
+			"shared_gone: a QoS 2 message of a shared subscription whose member's session ended. "+
+			"not_retained: delivered but not retained; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded."),
 		single(counter, "publishes_held_back_total", func(s *Snapshot) int64 { return s.Connections.Throttled },
 			"Publishes that were throttled because their client exceeded maxPublishRate or maxPublishBytes."),
 		labeled(counter, "publishes_refused_total", "reason", func(s *Snapshot, p put) {
@@ -201,7 +223,13 @@ func messages() []family {
 			p(r.Quota, "quota")
 			p(r.Failed, "failed")
 			p(r.Throttled, "throttled")
-		}, "Publishes refused. The publisher is notified unless noted otherwise. topic: no client may publish to the topic. denied: this client lacks permission (see docs/permissions.md); MQTT 3 clients are not notified. retain: retained messages are disabled (enableMetaModule=false). full: free up disk space or lower the retention. too_large: above the store's size limit, including properties. quota: delivered but not retained; see maxRetainedTopicNum and maxRetainedBytes. failed: the store failed or is closed, or RocketMQ did not accept the message within queueFailover. throttled: the connection closed while throttled by maxPublishRate or maxPublishBytes; the publisher is not notified."),
+		}, "Publishes refused. The publisher is notified unless noted otherwise. topic: no client may publish to the topic. "+
+			"denied: this client lacks permission (see docs/permissions.md); MQTT 3 clients are not notified. "+
+			"retain: retained messages are disabled (enableMetaModule=false). "+
+			"full: free up disk space or lower the retention. too_large: above the store's size limit, including properties. "+
+			"quota: delivered but not retained; see maxRetainedTopicNum and maxRetainedBytes. "+
+			"failed: the store failed or is closed, or RocketMQ did not accept the message within queueFailover. "+
+			"throttled: the connection closed while throttled by maxPublishRate or maxPublishBytes; the publisher is not notified."),
 	}
 }
 
@@ -213,7 +241,8 @@ func clientEvents() []family {
 				p(e.Full, "dropped_full")
 				p(e.Refused, "dropped_refused")
 			}
-		}, "Client event messages; only present if clientEventTopic is set. stored: written to the store. dropped_full: events occurred faster than the store accepted them. dropped_refused: the store refused them; see the log."),
+		}, "Client event messages; only present if clientEventTopic is set. stored: written to the store. "+
+			"dropped_full: events occurred faster than the store accepted them. dropped_refused: the store refused them; see the log."),
 	}
 }
 
@@ -227,9 +256,13 @@ func logging() []family {
 func catchUp() []family {
 	return []family{
 		single(gauge, "catching_up_sessions", func(s *Snapshot) int64 { return s.Sessions.Behind },
-			"Connected sessions and shared subscription groups that are catching up from the log, because they reconnected or receive more slowly than messages are published."),
+			"Connected sessions and shared subscription groups that are catching up from the log, "+
+				"because they reconnected or receive more slowly than messages are published."),
 		single(gauge, "catch_up_lag_offsets", func(s *Snapshot) int64 { return s.Sessions.FurthestBehind },
-			"The largest lag among the sessions and groups that are catching up, in log records, including records of other topics. If it keeps growing, that client will lose messages to retention: spread the load with a shared subscription, or raise retentionTime (on RocketMQ, the brokers' fileReservedTime)."),
+			"The largest lag among the sessions and groups that are catching up, in log records, "+
+				"including records of other topics. If it keeps growing, "+
+				"that client will lose messages to retention: spread the load with a shared subscription, "+
+				"or raise retentionTime (on RocketMQ, the brokers' fileReservedTime)."),
 		single(counter, "catch_ups_total", func(s *Snapshot) int64 { return s.Sessions.CatchUps },
 			"Times a session or shared subscription group could not keep up and switched from live delivery to catch-up."),
 		single(gauge, "catch_up_bytes", func(s *Snapshot) int64 { return s.Sessions.CatchUpBytes },
@@ -237,14 +270,17 @@ func catchUp() []family {
 		single(counter, "catch_up_waits_total", func(s *Snapshot) int64 { return s.Sessions.BudgetWaits },
 			"Times a session had to delay a large message because maxCatchUpBytes was reached."),
 		single(counter, "missed_offsets_total", func(s *Snapshot) int64 { return s.Sessions.MissedOffsets },
-			"Log records that were deleted before a session read them, including records of other topics. If this grows, sessions stay offline for longer than retentionTime (on RocketMQ, the brokers' fileReservedTime), or retentionBytes is too small."),
+			"Log records that were deleted before a session read them, including records of other topics. "+
+				"If this grows, sessions stay offline for longer than retentionTime (on RocketMQ, "+
+				"the brokers' fileReservedTime), or retentionBytes is too small."),
 	}
 }
 
 func storeLog() []family {
 	return []family{
 		embeddedHistogram("store_append_seconds", func(s *Store) Histogram { return s.Append },
-			"Time from the first append of a batch until its publishers are notified, which is how long a publisher waits for PUBACK. One observation per batch."),
+			"Time from the first append of a batch until its publishers are notified, "+
+				"which is how long a publisher waits for PUBACK. One observation per batch."),
 		embeddedHistogram("store_sync_seconds", func(s *Store) Histogram { return s.Sync },
 			"Duration of one log sync (fdatasync). A high value means a slow or shared disk. A publisher waits for one or two syncs."),
 		embeddedHistogram("store_batch_records", func(s *Store) Histogram { return s.Batch },
@@ -268,13 +304,15 @@ func storeLog() []family {
 		embedded(counter, "store_retention_bytes_total", func(s *Store) int64 { return s.DroppedBytes },
 			"Bytes of the segments deleted by retention."),
 		embedded(counter, "store_early_segments_total", func(s *Store) int64 { return s.FreedSegments },
-			"Segments deleted before retentionTime, because the disk was nearly full or the log exceeded retentionBytes. Messages that were pending for a session were kept."),
+			"Segments deleted before retentionTime, because the disk was nearly full or the log exceeded retentionBytes. "+
+				"Messages that were pending for a session were kept."),
 		embedded(gauge, "store_kept_messages", func(s *Store) int64 { return s.Kept },
 			"Messages from deleted segments that are kept because they are still pending for a session."),
 		embedded(gauge, "store_kept_bytes", func(s *Store) int64 { return s.KeptBytes },
 			"Size of the messages in store_kept_messages."),
 		embedded(counter, "store_pending_deleted_total", func(s *Store) int64 { return s.LostMessages },
-			"Messages that were deleted while pending for a session: the log exceeded retentionBytes, or the disk was nearly full and they were older than retentionTime."),
+			"Messages that were deleted while pending for a session: the log exceeded retentionBytes, "+
+				"or the disk was nearly full and they were older than retentionTime."),
 		embedded(gauge, "store_index_bytes", func(s *Store) int64 { return s.IndexBytes },
 			"Size of the topic index on disk."),
 		embedded(counter, "store_index_backfilled_offsets_total", func(s *Store) int64 { return s.IndexBackfilled },
@@ -286,7 +324,8 @@ func storeLog() []family {
 		embedded(gauge, "retained_bytes", func(s *Store) int64 { return s.RetainedBytes },
 			"Size of all retained messages. Limited by maxRetainedBytes."),
 		single(gauge, "store_survives_power_loss", func(s *Snapshot) int64 { return boolValue(s.SurvivesPowerLoss) },
-			"1 if acknowledged messages survive a power loss (flushDiskType=SYNC_FLUSH; with store=rocketmq, on every broker). If 0, the ready line in the log states what they do survive."),
+			"1 if acknowledged messages survive a power loss (flushDiskType=SYNC_FLUSH; "+
+				"with store=rocketmq, on every broker). If 0, the ready line in the log states what they do survive."),
 	}
 }
 
@@ -297,8 +336,11 @@ func storeDisk() []family {
 		embedded(gauge, "store_disk_reserve_bytes", func(s *Store) int64 { return s.DiskReserve },
 			"The diskReserve setting. With less free space, publishes are refused unless deleting old messages makes room."),
 		embedded(gauge, "store_full", func(s *Store) int64 { return boolValue(s.Full) },
-			"1 if publishes are refused for lack of space, because almost all stored messages are pending for sessions or other programs have filled the disk. Free up space or delete abandoned sessions. Publishing then resumes without a restart."),
+			"1 if publishes are refused for lack of space, because almost all stored messages are pending for sessions or "+
+				"other programs have filled the disk. Free up space or delete abandoned sessions. "+
+				"Publishing then resumes without a restart."),
 		single(gauge, "store_failed", func(s *Snapshot) int64 { return boolValue(s.Failed) },
-			"1 if a write or sync to dataDir has failed and the process is about to exit. Check the disk and the kernel log. Acknowledged messages are preserved."),
+			"1 if a write or sync to dataDir has failed and the process is about to exit. Check the disk and the kernel log. "+
+				"Acknowledged messages are preserved."),
 	}
 }

@@ -177,7 +177,8 @@ func TestSeriesAreFixed(t *testing.T) {
 		}
 		return n
 	}
-	if empty, full := count(&Snapshot{Store: &Store{}, RocketMQ: &RocketMQ{}, Events: &Events{}}), count(numbered()); empty != full || empty > 172 {
+	if empty, full := count(&Snapshot{Store: &Store{}, RocketMQ: &RocketMQ{}, Events: &Events{}}),
+		count(numbered()); empty != full || empty > 172 {
 		t.Errorf("%d series for an empty snapshot, %d for a full one", empty, full)
 	}
 }
@@ -195,7 +196,8 @@ func TestRocketMQ(t *testing.T) {
 	if n := of(&Snapshot{Store: &Store{}}); n != 0 {
 		t.Errorf("%d families without RocketMQ", n)
 	}
-	if n, want := of(&Snapshot{RocketMQ: &RocketMQ{}}), len(rocketmqSending())+len(rocketmqReading())+len(rocketmqSessions())+len(rocketmqRetained())+len(rocketmqCluster()); n != want {
+	if n, want := of(&Snapshot{RocketMQ: &RocketMQ{}}), len(rocketmqSending())+len(rocketmqReading())+
+		len(rocketmqSessions())+len(rocketmqRetained())+len(rocketmqCluster()); n != want {
 		t.Errorf("%d families with RocketMQ, want %d", n, want)
 	}
 }
@@ -313,7 +315,9 @@ func docs() string {
 	for _, f := range families() {
 		fmt.Fprintf(&b, "| `%s_%s` | %s | %s | %s |\n", namespace, f.name, kindName(&f), labelsOf(&f), f.help)
 	}
-	fmt.Fprintf(&b, "| `%s_build_info` | gauge | `version`, `go_version` | Always 1. The labels give the versions of the broker and of Go. |\n", namespace)
+	fmt.Fprintf(&b,
+		"| `%s_build_info` | gauge | `version`, `go_version` | Always 1. The labels give the versions of the broker and of Go. |\n",
+		namespace)
 	fmt.Fprintf(&b, "| `%s_node_info` | gauge | `address` | %s |\n", namespace, nodeHelp)
 	b.WriteString(docsTail + ruleTable())
 	return b.String()

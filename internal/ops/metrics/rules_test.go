@@ -18,29 +18,83 @@ type rule struct {
 func rules() []rule {
 	const critical, warning = "critical", "warning"
 	return []rule{
-		{"Down", `up{job=~".*rocketmqtt.*"} == 0`, "2m", critical, "A node is not responding.", "Check that it is running, and read the end of its log."},
-		{"StoreFailed", `rocketmqtt_store_failed == 1`, "0m", critical, "A node's store has failed.", "Check the node's log for the cause, fix it, and restart the node."},
-		{"StoreFull", `rocketmqtt_store_full == 1`, "1m", critical, "A node is refusing messages because its disk is full.", "Free up disk space, or lower retentionTime."},
-		{"DiskNearlyFull", `rocketmqtt_store_disk_free_bytes < 2 * rocketmqtt_store_disk_reserve_bytes`, "10m", warning, "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.", "Free up disk space, or lower retentionTime."},
-		{"ConnectionsNearLimit", `rocketmqtt_connections_open > 0.9 * rocketmqtt_connections_limit`, "5m", warning, "A node is close to its connection limit and will soon refuse clients.", "Raise maxConn and the process's open file limit."},
-		{"AcceptErrors", `increase(rocketmqtt_accept_errors_total[10m]) > 0`, "0m", warning, "The operating system failed to accept a connection.", "Raise the process's open file limit (LimitNOFILE)."},
-		{"ClientIDsShared", `increase(rocketmqtt_connections_closed_total{reason="taken_over"}[10m]) > 100`, "10m", warning, "Sessions are being taken over repeatedly.", "Two clients share a client ID, which the log names. Give each client a unique ID."},
-		{"SubscribersFallBehind", `min_over_time(rocketmqtt_catch_up_lag_offsets[3h]) > 10000 and delta(rocketmqtt_catch_up_lag_offsets[3h]) > 0`, "0m", warning, "A subscriber has been lagging for hours and is falling further behind.", "Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, or split the load with a shared subscription."},
-		{"MessagesMissed", `increase(rocketmqtt_missed_offsets_total[10m]) > 0`, "0m", critical, "Clients were offline for longer than messages are kept.", "Raise retentionTime, or on RocketMQ the brokers' fileReservedTime."},
-		{"RocketMQUnavailable", `rocketmqtt_rocketmq_unavailable > 0`, "1m", critical, "RocketMQ is not accepting messages.", "Run rocketmqtt doctor to find the cause."},
-		{"RocketMQBrokerFailed", `increase(rocketmqtt_rocketmq_brokers_failed_total[10m]) > 0`, "0m", warning, "A RocketMQ broker stopped responding, and its topics moved to another broker.", "Run rocketmqtt doctor to find the broker and the cause."},
-		{"RocketMQLogWentBack", `increase(rocketmqtt_rocketmq_log_went_back_total[10m]) > 0`, "0m", critical, "A RocketMQ broker has lost messages that it had acknowledged.", "Check the broker's disk, and that it has flushDiskType=SYNC_FLUSH and a slave."},
-		{"RocketMQMessagesExpired", `increase(rocketmqtt_rocketmq_expired_offsets_total[10m]) > 0`, "0m", warning, "RocketMQ deleted messages before a node had read them.", "Raise fileReservedTime, or give the brokers more disk space."},
-		{"RocketMQMessagesUnreadable", `increase(rocketmqtt_rocketmq_unreadable_messages_total[10m]) > 0`, "0m", warning, "RocketMQ contains messages that cannot be read.", "Check the node's log for the queue and the offset."},
+		{
+			"Down", `up{job=~".*rocketmqtt.*"} == 0`, "2m", critical, "A node is not responding.",
+			"Check that it is running, and read the end of its log.",
+		},
+		{
+			"StoreFailed", `rocketmqtt_store_failed == 1`, "0m", critical, "A node's store has failed.",
+			"Check the node's log for the cause, fix it, and restart the node.",
+		},
+		{
+			"StoreFull", `rocketmqtt_store_full == 1`, "1m", critical, "A node is refusing messages because its disk is full.",
+			"Free up disk space, or lower retentionTime.",
+		},
+		{
+			"DiskNearlyFull", `rocketmqtt_store_disk_free_bytes < 2 * rocketmqtt_store_disk_reserve_bytes`, "10m",
+			warning, "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.",
+			"Free up disk space, or lower retentionTime.",
+		},
+		{
+			"ConnectionsNearLimit", `rocketmqtt_connections_open > 0.9 * rocketmqtt_connections_limit`, "5m",
+			warning, "A node is close to its connection limit and will soon refuse clients.",
+			"Raise maxConn and the process's open file limit.",
+		},
+		{
+			"AcceptErrors", `increase(rocketmqtt_accept_errors_total[10m]) > 0`, "0m", warning,
+			"The operating system failed to accept a connection.", "Raise the process's open file limit (LimitNOFILE).",
+		},
+		{
+			"ClientIDsShared", `increase(rocketmqtt_connections_closed_total{reason="taken_over"}[10m]) > 100`,
+			"10m", warning, "Sessions are being taken over repeatedly.",
+			"Two clients share a client ID, which the log names. Give each client a unique ID.",
+		},
+		{
+			"SubscribersFallBehind",
+			`min_over_time(rocketmqtt_catch_up_lag_offsets[3h]) > 10000 and delta(rocketmqtt_catch_up_lag_offsets[3h]) > 0`,
+			"0m", warning, "A subscriber has been lagging for hours and is falling further behind.",
+			"Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, " +
+				"or split the load with a shared subscription.",
+		},
+		{
+			"MessagesMissed", `increase(rocketmqtt_missed_offsets_total[10m]) > 0`, "0m", critical,
+			"Clients were offline for longer than messages are kept.", "Raise retentionTime, or on RocketMQ the brokers' fileReservedTime.",
+		},
+		{
+			"RocketMQUnavailable", `rocketmqtt_rocketmq_unavailable > 0`, "1m", critical, "RocketMQ is not accepting messages.",
+			"Run rocketmqtt doctor to find the cause.",
+		},
+		{
+			"RocketMQBrokerFailed", `increase(rocketmqtt_rocketmq_brokers_failed_total[10m]) > 0`, "0m", warning,
+			"A RocketMQ broker stopped responding, and its topics moved to another broker.",
+			"Run rocketmqtt doctor to find the broker and the cause.",
+		},
+		{
+			"RocketMQLogWentBack", `increase(rocketmqtt_rocketmq_log_went_back_total[10m]) > 0`, "0m", critical,
+			"A RocketMQ broker has lost messages that it had acknowledged.",
+			"Check the broker's disk, and that it has flushDiskType=SYNC_FLUSH and a slave.",
+		},
+		{
+			"RocketMQMessagesExpired", `increase(rocketmqtt_rocketmq_expired_offsets_total[10m]) > 0`, "0m", warning,
+			"RocketMQ deleted messages before a node had read them.", "Raise fileReservedTime, or give the brokers more disk space.",
+		},
+		{
+			"RocketMQMessagesUnreadable", `increase(rocketmqtt_rocketmq_unreadable_messages_total[10m]) > 0`,
+			"0m", warning, "RocketMQ contains messages that cannot be read.", "Check the node's log for the queue and the offset.",
+		},
 	}
 }
 
 // renderRules returns the rules as a Prometheus rule file.
 func renderRules() string {
 	var b strings.Builder
-	b.WriteString("# Prometheus alerting rules (rule_files). Generated by: go test ./internal/ops/metrics -update\ngroups:\n  - name: rocketmqtt\n    rules:\n")
+	b.WriteString(
+		"# Prometheus alerting rules (rule_files). Generated by: go test ./internal/ops/metrics -update\ngroups:\n" +
+			"  - name: rocketmqtt\n    rules:\n")
 	for _, a := range rules() {
-		fmt.Fprintf(&b, "      - alert: Rocketmqtt%s\n        expr: %s\n        for: %s\n        labels: {severity: %s}\n        annotations:\n          summary: %q\n          description: %q\n",
+		fmt.Fprintf(&b,
+			"      - alert: Rocketmqtt%s\n        expr: %s\n        for: %s\n        labels: {severity: %s}\n"+
+				"        annotations:\n          summary: %q\n          description: %q\n",
 			a.name, quoteYAML(a.expr), a.duration, a.severity, a.summary, "{{ $labels.instance }}: "+a.remedy)
 	}
 	return b.String()

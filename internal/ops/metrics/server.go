@@ -88,7 +88,10 @@ func (s *Server) Listen(ctx context.Context, addr string) (net.Addr, error) {
 	var config net.ListenConfig
 	l, err := listen.TCP(ctx, &config, addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("listen for metrics on %s: %w: another process is using this port (Prometheus itself uses 9090); set exporterPort to a free port, or to off", addr, err)
+		return nil,
+			fmt.Errorf(
+				"listen for metrics on %s: %w: another process is using this port (Prometheus itself uses 9090); "+
+					"set exporterPort to a free port, or to off", addr, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listen for metrics on %s: %w; see exporterAddress and exporterPort", addr, err)

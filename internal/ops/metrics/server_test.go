@@ -123,9 +123,12 @@ func TestScrape(t *testing.T) {
 // If the port is in use, the error names the setting to change.
 func TestPortInUse(t *testing.T) {
 	s := start(t, numbered)
-	other := New(Options{Snapshot: numbered, Alive: func() error { return nil }, Ready: func() error { return nil }, Log: slog.DiscardHandler})
+	other := New(Options{
+		Snapshot: numbered, Alive: func() error { return nil }, Ready: func() error { return nil }, Log: slog.DiscardHandler,
+	})
 	_, err := other.Listen(t.Context(), s.addr)
-	if err == nil || !strings.Contains(err.Error(), "another process is using this port") || !strings.Contains(err.Error(), "set exporterPort to a free port") {
+	if err == nil || !strings.Contains(err.Error(), "another process is using this port") || !strings.Contains(err.Error(),
+		"set exporterPort to a free port") {
 		t.Errorf("%v", err)
 	}
 	if _, err := other.Listen(t.Context(), "192.0.2.1:0"); err == nil || !strings.Contains(err.Error(), "see exporterAddress") {

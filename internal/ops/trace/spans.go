@@ -59,7 +59,8 @@ func NewExporter(endpoint, node string, failed func(error)) *Exporter {
 	endpoint, query, _ := strings.Cut(endpoint, "?")
 	endpoint = strings.TrimSuffix(endpoint, "/")
 	return &Exporter{
-		url: endpoint + "/v1/traces", query: query, node: node, client: &http.Client{Timeout: spanTimeout}, failed: failed, steps: make(chan Step, maxQueuedSteps),
+		url: endpoint + "/v1/traces", query: query, node: node, client: &http.Client{Timeout: spanTimeout},
+		failed: failed, steps: make(chan Step, maxQueuedSteps),
 		received: map[uint64]Step{}, sent: map[delivery]Step{},
 	}
 }

@@ -20,7 +20,8 @@ func TestSpans(t *testing.T) {
 		var body struct {
 			ResourceSpans []struct{ ScopeSpans []struct{ Spans []span } }
 		}
-		if err := json.NewDecoder(r.Body).Decode(&body); err != nil || r.URL.Path != "/v1/traces" || r.Header.Get("Content-Type") != "application/json" {
+		if err := json.NewDecoder(r.Body).Decode(&body); err != nil || r.URL.Path != "/v1/traces" ||
+			r.Header.Get("Content-Type") != "application/json" {
 			t.Errorf("%s: %v", r.URL, err)
 			return
 		}
@@ -55,10 +56,12 @@ func TestSpans(t *testing.T) {
 		}
 	}
 	publish, dropped, delivered := all[0], all[1], all[2]
-	if publish.Name != "publish t" || publish.Parent != "" || publish.Start != "1700000000000000000" || publish.End != "1700000000001000000" || len(publish.TraceID) != 32 || len(publish.SpanID) != 16 {
+	if publish.Name != "publish t" || publish.Parent != "" || publish.Start != "1700000000000000000" ||
+		publish.End != "1700000000001000000" || len(publish.TraceID) != 32 || len(publish.SpanID) != 16 {
 		t.Errorf("publish: %+v", publish)
 	}
-	if delivered.Name != "deliver t" || delivered.Start != "1700000000002000000" || delivered.End != "1700000000004000000" || delivered.Status.Code != 0 {
+	if delivered.Name != "deliver t" || delivered.Start != "1700000000002000000" || delivered.End != "1700000000004000000" ||
+		delivered.Status.Code != 0 {
 		t.Errorf("delivery: %+v", delivered)
 	}
 	if dropped.Status != (status{statusError, "the message has expired"}) {

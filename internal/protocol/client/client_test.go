@@ -116,7 +116,8 @@ func TestLostConnection(t *testing.T) {
 	}))
 	onDone := make(chan error, 2)
 	for range 2 {
-		if err := c.Publish(t.Context(), &mqtt.Publish{Topic: []byte("a"), QoS: 1}, func(_ *mqtt.Ack, err error) { onDone <- err }); err != nil {
+		if err := c.Publish(t.Context(), &mqtt.Publish{Topic: []byte("a"), QoS: 1},
+			func(_ *mqtt.Ack, err error) { onDone <- err }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -138,7 +139,8 @@ func TestLostConnection(t *testing.T) {
 func TestNoMoreMessages(t *testing.T) {
 	acked := make(chan []byte, 1)
 	o := serve(t, func(b *broker) {
-		b.send(&mqtt.Connack{}, &mqtt.Publish{Topic: []byte("a"), QoS: 1, PacketID: 1}, &mqtt.Publish{Topic: []byte("a"), QoS: 1, PacketID: 2})
+		b.send(&mqtt.Connack{}, &mqtt.Publish{Topic: []byte("a"), QoS: 1, PacketID: 1},
+			&mqtt.Publish{Topic: []byte("a"), QoS: 1, PacketID: 2})
 		acked <- b.await(mqtt.PUBACK)
 		if left := b.await(mqtt.DISCONNECT); len(left) > 0 {
 			t.Errorf("unexpected DISCONNECT body % x", left)

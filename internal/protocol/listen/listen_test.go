@@ -85,7 +85,8 @@ func TestIPv4Only(t *testing.T) {
 func TestUnknownHost(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // Canceling avoids a real DNS query.
-	if _, err := Hosts(ctx, []string{"broker.invalid"}, "1", (&fakeOpener{}).open, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "broker.invalid") {
+	if _, err := Hosts(ctx, []string{"broker.invalid"}, "1", (&fakeOpener{}).open, slog.New(slog.DiscardHandler)); err == nil ||
+		!strings.Contains(err.Error(), "broker.invalid") {
 		t.Errorf("%v", err)
 	}
 }

@@ -11,7 +11,10 @@ var ackGolden = []golden{
 	{name: "5, shortest", v: V5, bytes: "40 02 0001", want: &Ack{Type: PUBACK, PacketID: 1}},
 	{name: "5, code without a property length", v: V5, bytes: "50 03 0001 97", want: &Ack{Type: PUBREC, PacketID: 1, Code: QuotaExceeded}},
 	{name: "5, success in three bytes", v: V5, bytes: "40 03 0001 00", want: &Ack{Type: PUBACK, PacketID: 1}, reencoded: "40 02 0001"},
-	{name: "5, property length 0", v: V5, bytes: "40 04 0001 10 00", want: &Ack{Type: PUBACK, PacketID: 1, Code: NoMatchingSubscribers}, reencoded: "40 03 0001 10"},
+	{
+		name: "5, property length 0", v: V5, bytes: "40 04 0001 10 00", want: &Ack{Type: PUBACK, PacketID: 1, Code: NoMatchingSubscribers},
+		reencoded: "40 03 0001 10",
+	},
 	{
 		name: "5, all fields", v: V5, bytes: "70 13 0001 92 0F 1F 0003'why' 26 0001'k' 0003'val'",
 		want: &Ack{Type: PUBCOMP, PacketID: 1, Code: PacketIDNotFound, Reason: "why", User: users("k", "val")},

@@ -29,7 +29,10 @@ var connackGolden = []golden{
 			AuthMethod: []byte("m"), AuthData: []byte{0xFF}, User: users("k", "v"),
 		},
 	},
-	{name: "5, session expiry 0 differs from an absent one", v: V5, bytes: "20 08 00 00 05 11 00000000", want: &Connack{SessionExpiry: new(uint32(0))}},
+	{
+		name: "5, session expiry 0 differs from an absent one", v: V5, bytes: "20 08 00 00 05 11 00000000",
+		want: &Connack{SessionExpiry: new(uint32(0))},
+	},
 }
 
 var connackInvalid = []invalidPacket{

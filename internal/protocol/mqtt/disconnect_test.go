@@ -11,7 +11,10 @@ var disconnectGolden = []golden{
 		name: "5, all fields", v: V5, bytes: "E0 18 9C 16 11 00000000 1F 0003'why' 1C 0002's2' 26 0000 0001'v'",
 		want: &Disconnect{Code: UseAnotherServer, HasSessionExpiry: true, Reason: "why", ServerReference: "s2", User: users("", "v")},
 	},
-	{name: "5, properties with code 0", v: V5, bytes: "E0 07 00 05 11 0000000A", want: &Disconnect{HasSessionExpiry: true, SessionExpiry: 10}},
+	{
+		name: "5, properties with code 0", v: V5, bytes: "E0 07 00 05 11 0000000A",
+		want: &Disconnect{HasSessionExpiry: true, SessionExpiry: 10},
+	},
 }
 
 var disconnectInvalid = []invalidPacket{

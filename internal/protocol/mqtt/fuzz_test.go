@@ -26,14 +26,16 @@ func seed(f *testing.F, types ...Type) {
 		}
 	}
 	for _, rows := range [][]golden{
-		connectGolden, connackGolden, publishGolden, ackGolden, subscribeGolden, unsubscribeGolden, subackGolden, disconnectGolden, authGolden,
+		connectGolden, connackGolden, publishGolden, ackGolden, subscribeGolden, unsubscribeGolden, subackGolden,
+		disconnectGolden, authGolden,
 	} {
 		for _, row := range rows {
 			add(row.v, wire(row.bytes))
 		}
 	}
 	for _, rows := range [][]invalidPacket{
-		connectInvalid, connackInvalid, publishInvalid, ackInvalid, subscribeInvalid, unsubscribeInvalid, subackInvalid, disconnectInvalid, authInvalid,
+		connectInvalid, connackInvalid, publishInvalid, ackInvalid, subscribeInvalid, unsubscribeInvalid,
+		subackInvalid, disconnectInvalid, authInvalid,
 	} {
 		for _, row := range rows {
 			add(row.v, wire(row.bytes))
@@ -76,7 +78,8 @@ func checkDecode(t *testing.T, typ Type, v Version, flags byte, body []byte) {
 	}
 	if err != nil {
 		var e *Error
-		if !errors.As(err, &e) || e.Code < UnspecifiedError || !e.Code.allowedIn(DISCONNECT) && !e.Code.allowedIn(CONNACK) || e.Reason == "" {
+		if !errors.As(err, &e) || e.Code < UnspecifiedError || !e.Code.allowedIn(DISCONNECT) && !e.Code.allowedIn(CONNACK) ||
+			e.Reason == "" {
 			t.Fatalf("error cannot be sent to a peer: %#v", err)
 		}
 		return

@@ -68,11 +68,19 @@ func TestDecodeAllocatesInProportion(t *testing.T) {
 		{"user properties of PUBACK", PUBACK, V5, func(n int) []byte { return withProperties("0001 00", "26 0000 0000", n, "") }, 5},
 		{"user properties of DISCONNECT", DISCONNECT, V5, func(n int) []byte { return withProperties("00", "26 0000 0000", n, "") }, 5},
 		{"subscription identifiers", PUBLISH, V5, func(n int) []byte { return withProperties("0001't'", "0B 01", n, "") }, 2},
-		{"shortest filters, 3.1.1", SUBSCRIBE, V311, func(n int) []byte { return append(wire("0001"), bytes.Repeat(wire("0001'a' 00"), n)...) }, 4},
+		{
+			"shortest filters, 3.1.1", SUBSCRIBE, V311, func(n int) []byte {
+				return append(wire("0001"), bytes.Repeat(wire("0001'a' 00"), n)...)
+			}, 4,
+		},
 		{"filters of 16 bytes, 5", SUBSCRIBE, V5, func(n int) []byte {
 			return append(wire("0001 00"), bytes.Repeat(wire("000D'0123456789abc' 00"), n)...)
 		}, 16},
-		{"shortest filters of UNSUBSCRIBE", UNSUBSCRIBE, V311, func(n int) []byte { return append(wire("0001"), bytes.Repeat(wire("0001'a'"), n)...) }, 3},
+		{
+			"shortest filters of UNSUBSCRIBE", UNSUBSCRIBE, V311, func(n int) []byte {
+				return append(wire("0001"), bytes.Repeat(wire("0001'a'"), n)...)
+			}, 3,
+		},
 		{"SUBACK", SUBACK, V5, func(n int) []byte { return append(wire("0001 00"), make([]byte, n)...) }, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -170,8 +178,16 @@ func TestSizes(t *testing.T) {
 // hotPathPackets returns examples of the most frequent packets.
 func hotPathPackets() []golden {
 	return []golden{
-		{name: "PUBLISH 3.1.1 QoS 1", v: V311, want: &Publish{QoS: 1, PacketID: 9, Topic: []byte("devices/4711/temperature"), Payload: make([]byte, 64)}},
-		{name: "PUBLISH 5 QoS 1", v: V5, want: &Publish{QoS: 1, PacketID: 9, Topic: []byte("devices/4711/temperature"), Payload: make([]byte, 64)}},
+		{
+			name: "PUBLISH 3.1.1 QoS 1", v: V311, want: &Publish{
+				QoS: 1, PacketID: 9, Topic: []byte("devices/4711/temperature"), Payload: make([]byte, 64),
+			},
+		},
+		{
+			name: "PUBLISH 5 QoS 1", v: V5, want: &Publish{
+				QoS: 1, PacketID: 9, Topic: []byte("devices/4711/temperature"), Payload: make([]byte, 64),
+			},
+		},
 		{name: "PUBLISH 5 with properties", v: V5, want: &Publish{
 			QoS: 1, PacketID: 9, Topic: []byte("devices/4711/temperature"), Payload: make([]byte, 64), HasMessageExpiry: true,
 			ContentType: []byte("application/json"), ResponseTopic: []byte("answers/4711"), CorrelationData: []byte("12345678"),
@@ -180,9 +196,17 @@ func hotPathPackets() []golden {
 		{name: "PUBACK 3.1.1", v: V311, want: &Ack{Type: PUBACK, PacketID: 9}},
 		{name: "PUBACK 5", v: V5, want: &Ack{Type: PUBACK, PacketID: 9}},
 		{name: "PUBREL 5", v: V5, want: &Ack{Type: PUBREL, PacketID: 9}},
-		{name: "SUBSCRIBE 5", v: V5, want: &Subscribe{PacketID: 9, SubscriptionID: 3, Filters: []SubscribeFilter{{Filter: []byte("devices/+/state")}}}},
+		{
+			name: "SUBSCRIBE 5", v: V5, want: &Subscribe{
+				PacketID: 9, SubscriptionID: 3, Filters: []SubscribeFilter{{Filter: []byte("devices/+/state")}},
+			},
+		},
 		{name: "SUBACK 5", v: V5, want: &Suback{Type: SUBACK, PacketID: 9, Codes: []ReasonCode{GrantedQoS1}}},
-		{name: "CONNACK 5", v: V5, want: &Connack{ReceiveMaximum: new(uint16(100)), TopicAliasMaximum: new(uint16(10)), RetainAvailable: new(false)}},
+		{
+			name: "CONNACK 5", v: V5, want: &Connack{
+				ReceiveMaximum: new(uint16(100)), TopicAliasMaximum: new(uint16(10)), RetainAvailable: new(false),
+			},
+		},
 	}
 }
 

@@ -74,7 +74,10 @@ var publishInvalid = []invalidPacket{
 	{"topic alias 0 [MQTT-3.3.2-8]", V5, "30 07 0001'a' 03 23 0000", TopicAliasInvalid, "alias 0"},
 	{"topic alias twice", V5, "30 0A 0001'a' 06 23 0001 23 0001", ProtocolError, "topic alias appears more than once"},
 	{"payload format 2", V5, "30 06 0001'a' 02 01 02", ProtocolError, "payload format indicator is neither 0 nor 1"},
-	{"message expiry twice", V5, "30 0E 0001'a' 0A 02 00000001 02 00000001", ProtocolError, "message expiry interval appears more than once"},
+	{
+		"message expiry twice", V5, "30 0E 0001'a' 0A 02 00000001 02 00000001", ProtocolError,
+		"message expiry interval appears more than once",
+	},
 	{"content type twice", V5, "30 0A 0001'a' 06 03 0000 03 0000", ProtocolError, "content type appears more than once"},
 	{"response topic with a wildcard [MQTT-3.3.2-14]", V5, "30 0A 0001'a' 06 08 0003'r/+'", ProtocolError, "response topic"},
 	{"response topic empty [MQTT-4.7.3-1]", V5, "30 07 0001'a' 03 08 0000", ProtocolError, "response topic"},
@@ -179,7 +182,11 @@ func TestOutgoing(t *testing.T) {
 			},
 			Publish{QoS: 1, PacketID: 7, Dup: true, Topic: []byte("a")},
 		},
-		{"5, no properties", Outgoing{Version: V5, QoS: 2, PacketID: 1, Retain: true, Topic: "a"}, Publish{QoS: 2, PacketID: 1, Retain: true, Topic: []byte("a")}},
+		{
+			"5, no properties",
+			Outgoing{Version: V5, QoS: 2, PacketID: 1, Retain: true, Topic: "a"},
+			Publish{QoS: 2, PacketID: 1, Retain: true, Topic: []byte("a")},
+		},
 		{
 			"5, all fields",
 			Outgoing{

@@ -47,7 +47,10 @@ var subscribeInvalid = []invalidPacket{
 	{"retain handling 3", V5, "82 07 0001 00 0001'a' 30", ProtocolError, "retain handling 3"},
 	{"No Local on a shared subscription [MQTT-3.8.3-4]", V5, "82 10 0001 00 000A'$share/g/a' 04", ProtocolError, "No Local"},
 	{"subscription identifier 0", V5, "82 09 0001 02 0B 00 0001'a' 00", ProtocolError, "subscription identifier is 0"},
-	{"subscription identifier twice", V5, "82 0B 0001 04 0B 01 0B 02 0001'a' 00", ProtocolError, "subscription identifier appears more than once"},
+	{
+		"subscription identifier twice", V5, "82 0B 0001 04 0B 01 0B 02 0001'a' 00", ProtocolError,
+		"subscription identifier appears more than once",
+	},
 	{"overlong subscription identifier [MQTT-1.5.5-1]", V5, "82 0A 0001 03 0B 81 00 0001'a' 00", MalformedPacket, "shortest"},
 	{"property of another packet type", V5, "82 0B 0001 04 1F 0001'r' 0001'a' 00", MalformedPacket, "is not allowed in this packet"},
 	{"options missing", V311, "82 05 0001 0001'a'", MalformedPacket, "is truncated"},
@@ -59,7 +62,10 @@ var unsubscribeGolden = []golden{
 		name: "3.1.1, the example of 3.10.3", v: V311, bytes: "A2 0C 0001 0003'a/b' 0003'c/d'",
 		want: &Unsubscribe{PacketID: 1, Filters: [][]byte{[]byte("a/b"), []byte("c/d")}},
 	},
-	{name: "3.1, retransmitted", v: V31, bytes: "AA 05 0001 0001'#'", want: &Unsubscribe{PacketID: 1, Filters: [][]byte{[]byte("#")}}, reencoded: "A2 05 0001 0001'#'"},
+	{
+		name: "3.1, retransmitted", v: V31, bytes: "AA 05 0001 0001'#'", want: &Unsubscribe{PacketID: 1, Filters: [][]byte{[]byte("#")}},
+		reencoded: "A2 05 0001 0001'#'",
+	},
 	{
 		name: "5", v: V5, bytes: "A2 0D 0001 07 26 0001'k' 0001'v' 0001'a'",
 		want: &Unsubscribe{PacketID: 1, Filters: [][]byte{[]byte("a")}, User: users("k", "v")},

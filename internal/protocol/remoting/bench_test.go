@@ -25,8 +25,11 @@ func echo(b *testing.B) string {
 		defer nc.Close()
 		r := newFrameReader(nc, 1<<24, 64<<10)
 		answer := remotingtest.Encode(&remotingtest.Request{
-			Flag:   1,
-			Fields: map[string]string{"msgId": "7F00000100002A9F0000000000000000", "queueId": "3", "queueOffset": "123456", "TRACE_ON": "true", "MSG_REGION": "DefaultRegion"},
+			Flag: 1,
+			Fields: map[string]string{
+				"msgId": "7F00000100002A9F0000000000000000", "queueId": "3", "queueOffset": "123456",
+				"TRACE_ON": "true", "MSG_REGION": "DefaultRegion",
+			},
 		})
 		var out []byte
 		for {

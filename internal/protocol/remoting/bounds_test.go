@@ -15,7 +15,8 @@ func TestTooManyPending(t *testing.T) {
 	s := remotingtest.Start(t, func(*remotingtest.Request) {})
 	c := client(t, Options{MaxPending: 4})
 	ch := sendMany(c, s.Addr(), 5, testutil.Timeout, nil)
-	if got := receive(t, ch); got.n != 4 || !errors.Is(got.err, ErrFull) || !errors.Is(got.err, ErrNotSent) || errors.Is(got.err, ErrUnknown) {
+	if got := receive(t, ch); got.n != 4 || !errors.Is(got.err, ErrFull) || !errors.Is(got.err, ErrNotSent) ||
+		errors.Is(got.err, ErrUnknown) {
 		t.Errorf("%+v", got)
 	}
 	if n := c.Stats().Refused; n != 1 {
@@ -67,7 +68,8 @@ func TestTooManyBytes(t *testing.T) {
 	testutil.Eventually(t, "a full queue", func() bool {
 		i := n
 		n++
-		c.Send(addr, &SendRequest{Topic: "T", Body: body}, time.Now().Add(time.Hour), func(r SendResult, err error) { ch <- sent{i, r, err} })
+		c.Send(addr, &SendRequest{Topic: "T", Body: body}, time.Now().Add(time.Hour),
+			func(r SendResult, err error) { ch <- sent{i, r, err} })
 		return len(ch) > 0
 	})
 	if got := receive(t, ch); got.n != n-1 || !errors.Is(got.err, ErrFull) || !errors.Is(got.err, ErrNotSent) {
@@ -92,7 +94,8 @@ func TestTooManyBytes(t *testing.T) {
 	}
 	certain := false
 	for i, err := range states {
-		if !errors.Is(err, ErrClosed) || errors.Is(err, ErrNotSent) == errors.Is(err, ErrUnknown) || (certain && errors.Is(err, ErrUnknown)) {
+		if !errors.Is(err, ErrClosed) || errors.Is(err, ErrNotSent) == errors.Is(err, ErrUnknown) ||
+			(certain && errors.Is(err, ErrUnknown)) {
 			t.Errorf("send %d: %v", i, err)
 		}
 		certain = errors.Is(err, ErrNotSent)

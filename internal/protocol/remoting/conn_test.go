@@ -20,7 +20,8 @@ func sendMany(c *Client, addr string, n int, timeout time.Duration, body []byte)
 	ch := make(chan sent, 2*n) // extra capacity, in case a callback is called twice
 	deadline := time.Now().Add(timeout)
 	for i := range n {
-		c.Send(addr, &SendRequest{Topic: "T", QueueID: int32(i), Body: body}, deadline, func(r SendResult, err error) { ch <- sent{i, r, err} })
+		c.Send(addr, &SendRequest{Topic: "T", QueueID: int32(i), Body: body}, deadline,
+			func(r SendResult, err error) { ch <- sent{i, r, err} })
 	}
 	return ch
 }

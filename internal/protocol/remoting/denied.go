@@ -27,7 +27,9 @@ func (e *ResponseError) Denied() (Denied, bool) {
 		return Denied{Resource: resource, Permission: requiredPermission(e.Request)}, true
 	}
 	// DefaultAuthenticationHandler, UserAuthorizationHandler
-	for _, authFailure := range []string{"username cannot be null", "check signature failed", " is not found", " not found.", " is disabled"} {
+	for _, authFailure := range []string{
+		"username cannot be null", "check signature failed", " is not found", " not found.", " is disabled",
+	} {
 		if strings.Contains(e.Remark, authFailure) {
 			return Denied{}, true
 		}

@@ -89,21 +89,24 @@ func TestFrameRoundTrip(t *testing.T) {
 func TestReplyOfEitherType(t *testing.T) {
 	for _, isJSON := range []bool{false, true} {
 		frame := remotingtest.Encode(&remotingtest.Request{
-			JSON: isJSON, Code: 21, Opaque: 9, Flag: 1, Remark: "moved", Fields: map[string]string{"minOffset": "3", "x": ""}, Body: []byte("b"),
+			JSON: isJSON, Code: 21, Opaque: 9, Flag: 1, Remark: "moved", Fields: map[string]string{"minOffset": "3", "x": ""},
+			Body: []byte("b"),
 		})
 		h, body, err := newFrameReader(bytes.NewReader(frame), 1<<20, 64).next()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if h.code != 21 || h.opaque != 9 || h.flag != 1 || h.remark != "moved" || string(body) != "b" || string(h.ext.get("minOffset")) != "3" {
+		if h.code != 21 || h.opaque != 9 || h.flag != 1 || h.remark != "moved" || string(body) != "b" ||
+			string(h.ext.get("minOffset")) != "3" {
 			t.Errorf("JSON %v: %+v %q", isJSON, h, body)
 		}
 	}
 }
 
 func TestFastjsonHeader(t *testing.T) {
-	h, err := decodeHeader(typeJSON, []byte(`{"code":0,"extFields":{"a":"1","b":2,"c":true,"d":null},"flag":1,"language":"JAVA","opaque":4,"remark":null,`+
-		`"serializeTypeCurrentRPC":"JSON","version":407}`))
+	h, err := decodeHeader(typeJSON,
+		[]byte(`{"code":0,"extFields":{"a":"1","b":2,"c":true,"d":null},"flag":1,"language":"JAVA","opaque":4,"remark":null,`+
+			`"serializeTypeCurrentRPC":"JSON","version":407}`))
 	if err != nil {
 		t.Fatal(err)
 	}

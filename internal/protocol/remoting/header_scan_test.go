@@ -67,7 +67,8 @@ func compareHeaders(t *testing.T, b []byte) {
 	if err != nil {
 		t.Fatalf("%q: encoding/json rejects it: %v", b, err)
 	}
-	if h.code != want.code || h.version != want.version || h.opaque != want.opaque || h.flag != want.flag || h.remark != want.remark || !bytes.Equal(h.ext, want.ext) {
+	if h.code != want.code || h.version != want.version || h.opaque != want.opaque || h.flag != want.flag ||
+		h.remark != want.remark || !bytes.Equal(h.ext, want.ext) {
 		t.Errorf("%q: %+v, want %+v", b, h, want)
 	}
 }

@@ -157,7 +157,12 @@ func pullResult(c *conn, h *header, body []byte) (PullResult, error) {
 	for _, f := range []struct {
 		name string
 		to   *int64
-	}{{"nextBeginOffset", &r.NextOffset}, {"minOffset", &r.MinOffset}, {"maxOffset", &r.MaxOffset}, {"suggestWhichBrokerId", &r.SuggestBroker}} {
+	}{
+		{"nextBeginOffset", &r.NextOffset},
+		{"minOffset", &r.MinOffset},
+		{"maxOffset", &r.MaxOffset},
+		{"suggestWhichBrokerId", &r.SuggestBroker},
+	} {
 		n, err := h.ext.int(f.name)
 		if err != nil {
 			return PullResult{}, unknown(c.addr, err)

@@ -103,7 +103,8 @@ func (r *realBroker) topics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(route.Queues) != 1 || route.Queues[0].WriteQueues != 3 || route.Queues[0].ReadQueues != 3 || route.Queues[0].Perm != PermRead|PermWrite {
+	if len(route.Queues) != 1 || route.Queues[0].WriteQueues != 3 || route.Queues[0].ReadQueues != 3 ||
+		route.Queues[0].Perm != PermRead|PermWrite {
 		t.Errorf("%+v", route)
 	}
 	if addr, ok := route.Master(route.Queues[0].Broker); !ok || addr != r.addr {
@@ -153,7 +154,8 @@ func (r *realBroker) messages(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	for offset, want := range map[int64]PullStatus{1: NoNewMessage, 5: OffsetIllegal} {
-		if got, err := r.c.PullSync(ctx, r.addr, &PullRequest{Topic: "messages", QueueID: 1, Offset: offset, MaxMsgs: 1}); err != nil || got.Status != want {
+		if got, err := r.c.PullSync(ctx, r.addr, &PullRequest{Topic: "messages", QueueID: 1, Offset: offset, MaxMsgs: 1}); err != nil ||
+			got.Status != want {
 			t.Errorf("pull at %d: %+v, %v", offset, got, err)
 		}
 	}
@@ -165,7 +167,8 @@ func (r *realBroker) messages(t *testing.T) {
 
 func (r *realBroker) longPoll(t *testing.T) {
 	polled := make(chan PullResult, 1)
-	r.c.Pull(r.addr, &PullRequest{Topic: "messages", QueueID: 0, MaxMsgs: 1, Suspend: 10 * time.Second}, time.Now().Add(testutil.Timeout), func(p PullResult, _ error) { polled <- p })
+	r.c.Pull(r.addr, &PullRequest{Topic: "messages", QueueID: 0, MaxMsgs: 1, Suspend: 10 * time.Second},
+		time.Now().Add(testutil.Timeout), func(p PullResult, _ error) { polled <- p })
 	if _, err := r.send(t, &SendRequest{Topic: "messages", Body: []byte("wakes it")}); err != nil {
 		t.Fatal(err)
 	}
@@ -197,13 +200,15 @@ func (r *realBroker) batch(t *testing.T) {
 func (r *realBroker) refusedSends(t *testing.T) {
 	ctx := context.Background()
 	var refused *ResponseError
-	if _, err := r.send(t, &SendRequest{Topic: "absent", Body: []byte("x")}); !errors.As(err, &refused) || refused.Code != CodeTopicNotExist {
+	if _, err := r.send(t, &SendRequest{Topic: "absent", Body: []byte("x")}); !errors.As(err, &refused) ||
+		refused.Code != CodeTopicNotExist {
 		t.Errorf("send to a missing topic: %v", err)
 	}
 	if _, err := r.c.TopicConfig(ctx, r.addr, "absent"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("the send created the topic: %v", err)
 	}
-	if _, err := r.send(t, &SendRequest{Topic: "messages", QueueID: 7, Body: []byte("x")}); !errors.As(err, &refused) || refused.Retriable() {
+	if _, err := r.send(t, &SendRequest{Topic: "messages", QueueID: 7, Body: []byte("x")}); !errors.As(err,
+		&refused) || refused.Retriable() {
 		t.Errorf("send to a missing queue: %v", err)
 	} else {
 		t.Logf("send to a missing queue: %v", err)
@@ -254,7 +259,10 @@ func (r *realBroker) offsets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testutil.Eventually(t, "three messages", func() bool { n, err := r.c.MaxOffset(ctx, r.addr, "offsets", 0); return err == nil && n == 3 })
+	testutil.Eventually(t, "three messages", func() bool {
+		n, err := r.c.MaxOffset(ctx, r.addr, "offsets", 0)
+		return err == nil && n == 3
+	})
 	if n, err := r.c.MinOffset(ctx, r.addr, "offsets", 0); err != nil || n != 0 {
 		t.Errorf("min %d, %v", n, err)
 	}
@@ -324,7 +332,8 @@ func (r *realBroker) kv(t *testing.T) {
 
 func (r *realBroker) info(t *testing.T) {
 	ctx := context.Background()
-	if conf, err := r.c.BrokerConfig(ctx, r.addr); err != nil || conf["brokerName"] != "broker-a" || conf["waitTimeMillsInSendQueue"] == "" {
+	if conf, err := r.c.BrokerConfig(ctx, r.addr); err != nil || conf["brokerName"] != "broker-a" ||
+		conf["waitTimeMillsInSendQueue"] == "" {
 		t.Errorf("%d properties, %v", len(conf), err)
 	}
 	version := "V" + strings.ReplaceAll(r.cluster.Version(), ".", "_")
@@ -386,9 +395,10 @@ func (r *realBroker) restart(t *testing.T) {
 	}
 	testutil.Eventually(t, "the message", func() bool { n, err := r.c.MaxOffset(ctx, r.addr, "restart", 0); return err == nil && n == 1 })
 	polled := make(chan error, 1)
-	r.c.Pull(r.addr, &PullRequest{Topic: "restart", Offset: 1, MaxMsgs: 1, Suspend: time.Minute}, time.Now().Add(2*time.Minute), func(_ PullResult, err error) {
-		polled <- err
-	})
+	r.c.Pull(r.addr, &PullRequest{Topic: "restart", Offset: 1, MaxMsgs: 1, Suspend: time.Minute},
+		time.Now().Add(2*time.Minute), func(_ PullResult, err error) {
+			polled <- err
+		})
 	if _, err := r.c.PullSync(ctx, r.addr, &PullRequest{Topic: "restart", MaxMsgs: 1}); err != nil {
 		t.Fatal(err) // This uses the same link, so the long poll has been sent by now.
 	}

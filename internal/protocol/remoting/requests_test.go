@@ -88,12 +88,14 @@ func TestSendAndPull(t *testing.T) {
 		t.Errorf("generation %d", r.Generation)
 	}
 	for offset, want := range map[int64]PullStatus{3: NoNewMessage, 4: OffsetIllegal} {
-		if r, err := c.PullSync(ctx, addr, &PullRequest{Topic: "T", QueueID: 1, Offset: offset, MaxMsgs: 32}); err != nil || r.Status != want {
+		if r, err := c.PullSync(ctx, addr, &PullRequest{Topic: "T", QueueID: 1, Offset: offset, MaxMsgs: 32}); err != nil ||
+			r.Status != want {
 			t.Errorf("pull at %d: %+v, %v", offset, r, err)
 		}
 	}
 	var refused *ResponseError
-	if _, err := c.SendSync(ctx, addr, &SendRequest{Topic: "unknown"}); !errors.As(err, &refused) || refused.Code != CodeTopicNotExist || refused.Addr != addr {
+	if _, err := c.SendSync(ctx, addr, &SendRequest{Topic: "unknown"}); !errors.As(err, &refused) ||
+		refused.Code != CodeTopicNotExist || refused.Addr != addr {
 		t.Errorf("send to a missing topic: %v", err)
 	}
 }
@@ -203,7 +205,9 @@ func TestBrokerInfo(t *testing.T) {
 
 // Every response contains the broker's version, including error responses, with either header type.
 func TestBrokerVersion(t *testing.T) {
-	for ordinal, want := range map[int32]string{0: "", 211: "", 213: "V4_0_0", 407: "V4_9_7", 413: "V5_0_0", 441: "V5_1_4", 493: "V5_4_0", 513: "V5_5_0"} {
+	for ordinal, want := range map[int32]string{
+		0: "", 211: "", 213: "V4_0_0", 407: "V4_9_7", 413: "V5_0_0", 441: "V5_1_4", 493: "V5_4_0", 513: "V5_5_0",
+	} {
 		for _, json := range []bool{false, true} {
 			s := remotingtest.Start(t, func(r *remotingtest.Request) {
 				r.Version, r.JSON = ordinal, json

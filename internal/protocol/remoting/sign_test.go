@@ -43,7 +43,8 @@ func TestRequestsAreSigned(t *testing.T) {
 		mac := hmac.New(sha1.New, []byte("sk"))
 		mac.Write([]byte(content.String()))
 		mac.Write(r.Body)
-		if r.Fields["Signature"] != base64.StdEncoding.EncodeToString(mac.Sum(nil)) || r.Fields["AccessKey"] != "ak" || r.Fields["SecurityToken"] != "" {
+		if r.Fields["Signature"] != base64.StdEncoding.EncodeToString(mac.Sum(nil)) || r.Fields["AccessKey"] != "ak" ||
+			r.Fields["SecurityToken"] != "" {
 			bad <- "check signature failed"
 		}
 		return false
@@ -53,7 +54,8 @@ func TestRequestsAreSigned(t *testing.T) {
 	b.At(s.Addr())
 	c := client(t, Options{Namesrv: []string{s.Addr()}, Credentials: Credentials{AccessKey: "ak", SecretKey: "sk"}})
 	ctx := context.Background()
-	if _, err := c.SendSync(ctx, s.Addr(), &SendRequest{Topic: "T", Born: time.Now(), Body: []byte("body"), Properties: "A\x01b\x02"}); err != nil {
+	if _, err := c.SendSync(ctx, s.Addr(),
+		&SendRequest{Topic: "T", Born: time.Now(), Body: []byte("body"), Properties: "A\x01b\x02"}); err != nil {
 		t.Error(err)
 	}
 	if _, err := c.PullSync(ctx, s.Addr(), &PullRequest{Topic: "T", MaxMsgs: 1}); err != nil {

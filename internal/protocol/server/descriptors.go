@@ -26,7 +26,8 @@ func (s *Server) fitFileLimit(openFiles uint64) error {
 	// The limit is logged with each refused connection, and also now if it is very low.
 	s.fdLimited = true
 	if room < fewConnections {
-		s.log.Warn("low open file limit restricts the number of connections", "openFiles", openFiles, "connections", room, "hint", hintRaiseOpenFiles)
+		s.log.Warn("low open file limit restricts the number of connections", "openFiles", openFiles,
+			"connections", room, "hint", hintRaiseOpenFiles)
 	}
 	o.MaxConn = room
 	return nil

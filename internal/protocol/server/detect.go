@@ -45,7 +45,8 @@ func (k Kind) wrongPort(p protocol) *mqtt.Error {
 	secure, web := k == TLS || k == WSS, k == WS || k == WSS
 	switch {
 	case p == protocolPROXY:
-		return say("the connection starts with an unexpected PROXY header", "add the load balancer to proxyProtocolTrustedIPs, or disable the PROXY protocol on it")
+		return say("the connection starts with an unexpected PROXY header",
+			"add the load balancer to proxyProtocolTrustedIPs, or disable the PROXY protocol on it")
 	case p == protocolTLS && !secure:
 		return say("the client used TLS on a port without TLS", "use mqttTlsPort for MQTT over TLS, or mqttWssPort for WebSocket over TLS")
 	case p == protocolMQTT && secure:

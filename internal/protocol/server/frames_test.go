@@ -70,8 +70,10 @@ func TestFramesResumeAtEveryByte(t *testing.T) {
 		}
 	}
 	for _, size := range []int{1, 2, 7, 300} {
-		if got, response, err := readFrames(frames, size); !bytes.Equal(got, want) || !bytes.Equal(response, pongs) || !errors.Is(err, io.EOF) {
-			t.Errorf("in pieces of %d: got %d of %d payload bytes and %d of %d response bytes, %v", size, len(got), len(want), len(response), len(pongs), err)
+		if got, response, err := readFrames(frames, size); !bytes.Equal(got, want) || !bytes.Equal(response,
+			pongs) || !errors.Is(err, io.EOF) {
+			t.Errorf("in pieces of %d: got %d of %d payload bytes and %d of %d response bytes, %v",
+				size, len(got), len(want), len(response), len(pongs), err)
 		}
 	}
 }
@@ -81,9 +83,11 @@ func TestFramesThatEndTheConnection(t *testing.T) {
 		frames []byte
 		status ws.StatusCode
 	}{
-		"unmasked":               {ws.MustCompileFrame(ws.NewBinaryFrame([]byte("x"))), ws.StatusProtocolError},
-		"stray continuation":     {clientFrame(ws.OpContinuation, true, nil), ws.StatusProtocolError},
-		"unfinished message":     {slices.Concat(clientFrame(ws.OpBinary, false, nil), clientFrame(ws.OpBinary, true, nil)), ws.StatusProtocolError},
+		"unmasked":           {ws.MustCompileFrame(ws.NewBinaryFrame([]byte("x"))), ws.StatusProtocolError},
+		"stray continuation": {clientFrame(ws.OpContinuation, true, nil), ws.StatusProtocolError},
+		"unfinished message": {
+			slices.Concat(clientFrame(ws.OpBinary, false, nil), clientFrame(ws.OpBinary, true, nil)), ws.StatusProtocolError,
+		},
 		"long ping":              {clientFrame(ws.OpPing, true, make([]byte, 126)), ws.StatusProtocolError},
 		"reserved opcode":        {clientFrame(3, true, nil), ws.StatusProtocolError},
 		"compressed":             {[]byte{0xC2, 0x80, 0, 0, 0, 0}, ws.StatusProtocolError},
@@ -103,7 +107,8 @@ func TestFramesThatEndTheConnection(t *testing.T) {
 
 // The result does not depend on how the input is split.
 func FuzzFrames(f *testing.F) {
-	f.Add(slices.Concat(clientFrame(ws.OpBinary, false, make([]byte, 200)), clientFrame(ws.OpPing, true, []byte("p")), clientFrame(ws.OpClose, true, nil)), byte(3))
+	f.Add(slices.Concat(clientFrame(ws.OpBinary, false, make([]byte, 200)), clientFrame(ws.OpPing, true, []byte("p")),
+		clientFrame(ws.OpClose, true, nil)), byte(3))
 	f.Fuzz(func(t *testing.T, frames []byte, size byte) {
 		want, wantResponse, wantErr := readFrames(frames, 300)
 		got, response, err := readFrames(frames, 1+int(size))

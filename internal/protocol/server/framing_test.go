@@ -108,7 +108,9 @@ func TestLargePackets(t *testing.T) {
 		h := start(t, o, nil)
 		c, r := h.connect()
 		var want []string
-		for _, size := range []int{smallRead - 3, smallRead, largeRead - 3, largeRead + 1, maxChunk - 4, maxChunk, maxChunk + 1, 1<<20 - 5, 1} {
+		for _, size := range []int{
+			smallRead - 3, smallRead, largeRead - 3, largeRead + 1, maxChunk - 4, maxChunk, maxChunk + 1, 1<<20 - 5, 1,
+		} {
 			body := bytes.Repeat([]byte{byte('a' + len(want))}, size)
 			want = append(want, "PUBLISH0:"+string(body))
 			send(t, c, append(frame(mqtt.PUBLISH, 0, body), pingreq...))

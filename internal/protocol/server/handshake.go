@@ -55,29 +55,60 @@ func (l *listener) explainTLSError(err string, e *handshakeInput) *mqtt.Error {
 // tlsFailures maps error texts of crypto/tls to explanations. It matches text because that package
 // does not export these errors as values. More specific entries come first.
 var tlsFailures = []struct{ err, reason, hint string }{
-	{err: "client certificate was revoked", reason: "the client certificate has been revoked", hint: "it is listed in sslCrlFile; the client needs a new certificate"},
-	{err: "expired certificate", reason: "the client reports that the server certificate has expired", hint: "renew sslServerCertFile, and check the client's clock"},
+	{
+		err: "client certificate was revoked", reason: "the client certificate has been revoked",
+		hint: "it is listed in sslCrlFile; the client needs a new certificate",
+	},
+	{
+		err: "expired certificate", reason: "the client reports that the server certificate has expired",
+		hint: "renew sslServerCertFile, and check the client's clock",
+	},
 	{err: "unknown certificate authority", reason: reasonUntrustedServer, hint: hintTrustCA},
 	{err: "bad certificate", reason: reasonUntrustedServer, hint: hintTrustCA},
 	{err: "unknown certificate", reason: reasonUntrustedServer, hint: hintTrustCA},
 	{err: "certificate unknown", reason: reasonUntrustedServer, hint: hintTrustCA},
 	{err: "bad record MAC", reason: reasonUntrustedServer, hint: hintTrustCA},
-	{err: "certificate has expired or is not yet valid", reason: "the client certificate has expired or is not yet valid", hint: "renew the certificate, and check the clocks"},
-	{err: "certificate signed by unknown authority", reason: "the client certificate is not signed by a CA in sslCaCertFile", hint: "add the CA that signed it to sslCaCertFile"},
+	{
+		err: "certificate has expired or is not yet valid", reason: "the client certificate has expired or is not yet valid",
+		hint: "renew the certificate, and check the clocks",
+	},
+	{
+		err: "certificate signed by unknown authority", reason: "the client certificate is not signed by a CA in sslCaCertFile",
+		hint: "add the CA that signed it to sslCaCertFile",
+	},
 	{err: "failed to verify certificate", reason: "the client certificate is invalid"},
 	{err: "didn't provide a certificate", reason: "the client presented no certificate", hint: "needClientAuth=true requires one"},
 	{err: "unsupported versions", reason: "the client's TLS version is too old", hint: "the minimum supported version is TLS 1.2"},
-	{err: "protocol version not supported", reason: "the client's TLS version is too old", hint: "the minimum supported version is TLS 1.2"},
-	{err: "no cipher suite", reason: "the client and the server have no cipher suite in common", hint: "old modems need tlsRsaKeyExchange=true and a certificate with an RSA key"},
-	{err: "does not look like a TLS handshake", reason: "the client did not use TLS on a TLS port", hint: "use mqttPort for MQTT without TLS"},
-	{err: "HTTP request to an HTTPS server", reason: "the client sent plain HTTP to a TLS port", hint: "use mqttWsPort for WebSocket without TLS"},
-	{err: "EOF", reason: "the client closed the connection during the TLS handshake", hint: "many clients do this when they do not trust the server certificate: " + hintTrustCA},
-	{err: "connection reset", reason: "the client closed the connection during the TLS handshake", hint: "many clients do this when they do not trust the server certificate: " + hintTrustCA},
+	{
+		err: "protocol version not supported", reason: "the client's TLS version is too old",
+		hint: "the minimum supported version is TLS 1.2",
+	},
+	{
+		err: "no cipher suite", reason: "the client and the server have no cipher suite in common",
+		hint: "old modems need tlsRsaKeyExchange=true and a certificate with an RSA key",
+	},
+	{
+		err: "does not look like a TLS handshake", reason: "the client did not use TLS on a TLS port",
+		hint: "use mqttPort for MQTT without TLS",
+	},
+	{
+		err: "HTTP request to an HTTPS server", reason: "the client sent plain HTTP to a TLS port",
+		hint: "use mqttWsPort for WebSocket without TLS",
+	},
+	{
+		err: "EOF", reason: "the client closed the connection during the TLS handshake",
+		hint: "many clients do this when they do not trust the server certificate: " + hintTrustCA,
+	},
+	{
+		err: "connection reset", reason: "the client closed the connection during the TLS handshake",
+		hint: "many clients do this when they do not trust the server certificate: " + hintTrustCA,
+	},
 }
 
 const (
 	reasonUntrustedServer = "the client does not trust the server certificate"
-	hintTrustCA           = "configure the client with the CA that signed sslServerCertFile, and connect to a host name listed in the certificate"
+	hintTrustCA           = "configure the client with the CA that signed sslServerCertFile, " +
+		"and connect to a host name listed in the certificate"
 )
 
 // httpLogHandler receives the error log of net/http. That package performs the TLS handshakes for

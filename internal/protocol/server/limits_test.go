@@ -79,7 +79,8 @@ func TestBufferGrowsWithReceivedBytes(t *testing.T) {
 		send(t, c, make([]byte, size))
 		sent += size
 		testutil.Eventually(t, "the bytes were read", func() bool { return int(h.Stats().BytesIn) >= sent+len(connect)+5 })
-		testutil.Eventually(t, "the buffer is bounded by the bytes received", func() bool { return h.Stats().Partial <= int64(2*sent+64<<10) })
+		testutil.Eventually(t, "the buffer is bounded by the bytes received",
+			func() bool { return h.Stats().Partial <= int64(2*sent+64<<10) })
 	}
 }
 

@@ -114,7 +114,9 @@ func (s *Server) Listen(ctx context.Context, o Listener) (net.Addr, error) {
 }
 
 func (s *Server) listener(nl net.Listener, o Listener) *listener {
-	l := &listener{Listener: nl, s: s, kind: o.Kind, stop: make(chan struct{}), balancers: o.Balancers, proxyCertificates: o.ProxyCertificates}
+	l := &listener{
+		Listener: nl, s: s, kind: o.Kind, stop: make(chan struct{}), balancers: o.Balancers, proxyCertificates: o.ProxyCertificates,
+	}
 	if o.Kind == TLS || o.Kind == WSS {
 		l.tls = o.TLS
 	}
@@ -170,7 +172,8 @@ func (l *listener) next() (*conn, error) {
 		if err != nil {
 			l.s.stats.acceptErrs.Add(1)
 			l.failed.Store(&acceptFailure{time.Now(), err})
-			l.s.throttledLog.Warn("failed to accept a connection; retrying", "listener", l.kind, "port", l.Addr().String(), "err", err, "hint", acceptHint(err))
+			l.s.throttledLog.Warn("failed to accept a connection; retrying", "listener", l.kind, "port", l.Addr().String(),
+				"err", err, "hint", acceptHint(err))
 			select {
 			case <-l.stop:
 				return nil, net.ErrClosed

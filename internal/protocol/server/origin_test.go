@@ -50,7 +50,8 @@ func TestCommonNameInProxyHeader(t *testing.T) {
 		want   string
 	}{{withTLS | inConnection, 0, "pump-7"}, {withTLS | inSession, 0, "pump-7"}, {withTLS | inConnection, 21, ""}, {withTLS, 0, ""}} {
 		tlv, err := tlvparse.PP2SSL{Client: tt.client, Verify: tt.verify, TLV: []proxyproto.TLV{
-			{Type: proxyproto.PP2_SUBTYPE_SSL_VERSION, Value: []byte("TLSv1.3")}, {Type: proxyproto.PP2_SUBTYPE_SSL_CN, Value: []byte("pump-7")},
+			{Type: proxyproto.PP2_SUBTYPE_SSL_VERSION, Value: []byte("TLSv1.3")},
+			{Type: proxyproto.PP2_SUBTYPE_SSL_CN, Value: []byte("pump-7")},
 		}}.Marshal()
 		testutil.Must(t, err)
 		h := &proxyproto.Header{Version: 2}

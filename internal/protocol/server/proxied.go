@@ -51,7 +51,8 @@ func (s *sock) readHeader() error {
 				return // The peer is only probing the port.
 			}
 			s.c.l.logRefusal(s.peer(), &mqtt.Error{Reason: "a load balancer sent no valid PROXY header", LogFields: []any{
-				"err", err, "key", "proxyProtocolTrustedIPs", "hint", "enable the PROXY protocol on this load balancer, or remove its address from this setting",
+				"err", err, "key", "proxyProtocolTrustedIPs", "hint",
+				"enable the PROXY protocol on this load balancer, or remove its address from this setting",
 			}})
 			return
 		}

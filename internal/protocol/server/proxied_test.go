@@ -24,7 +24,8 @@ var thisMachine = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 // headerOf returns the PROXY header for a client address.
 func headerOf(t *testing.T, version byte, client string) []byte {
 	t.Helper()
-	h := proxyproto.HeaderProxyFromAddrs(version, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(client)), net.TCPAddrFromAddrPort(netip.MustParseAddrPort(client)))
+	h := proxyproto.HeaderProxyFromAddrs(version, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(client)),
+		net.TCPAddrFromAddrPort(netip.MustParseAddrPort(client)))
 	b, err := h.Format()
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +111,12 @@ func TestProxyHeaderRefused(t *testing.T) {
 		{"no header", thisMachine, connect, false, "key=proxyProtocolTrustedIPs"},
 		{"a bad header", thisMachine, []byte("PROXY TCP4 300.0.0.1 1.1.1.1 1 2\r\n"), false, "key=proxyProtocolTrustedIPs"},
 		{"unterminated header", thisMachine, []byte("PROXY " + strings.Repeat("x", 200)), false, "key=proxyProtocolTrustedIPs"},
-		{"untrusted sender", []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, headerOf(t, 1, "192.0.2.7:1"), false, "add the load balancer to proxyProtocolTrustedIPs"},
+		{
+			"untrusted sender",
+			[]netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
+			headerOf(t, 1, "192.0.2.7:1"),
+			false, "add the load balancer to proxyProtocolTrustedIPs",
+		},
 		{"version 2, untrusted sender", nil, headerOf(t, 2, "192.0.2.7:1"), false, "add the load balancer to proxyProtocolTrustedIPs"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

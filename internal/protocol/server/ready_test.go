@@ -54,7 +54,8 @@ func TestReadyWhenAcceptFails(t *testing.T) {
 	}
 	testutil.Eventually(t, "the server is not ready", func() bool {
 		err := h.Ready()
-		return err != nil && strings.Contains(err.Error(), "ws listener "+nl.Addr().String()+" cannot accept") && strings.Contains(err.Error(), "too many open files")
+		return err != nil && strings.Contains(err.Error(), "ws listener "+nl.Addr().String()+" cannot accept") &&
+			strings.Contains(err.Error(), "too many open files")
 	})
 	nc, err := net.Dial("tcp", nl.Addr().String())
 	if err != nil {

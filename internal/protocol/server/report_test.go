@@ -91,7 +91,10 @@ func TestHandshakeFailuresAreExplained(t *testing.T) {
 		{"untrusted, WSS", WSS, handshake(others.client(nil, 0)), reasonUntrustedServer},
 		{"too old", TLS, handshake(ours.client(nil, tls.VersionTLS11)), "the client's TLS version is too old"},
 		{"no certificate", TLS, handshake(ours.client(nil, 0)), "the client presented no certificate"},
-		{"certificate from another CA", TLS, handshake(ours.client(others, 0)), "the client certificate is not signed by a CA in sslCaCertFile"},
+		{
+			"certificate from another CA", TLS, handshake(ours.client(others, 0)),
+			"the client certificate is not signed by a CA in sslCaCertFile",
+		},
 		{"an expired certificate", TLS, handshake(expired), "the client certificate has expired or is not yet valid"},
 		{"MQTT on a TLS port", TLS, say(string(connect)), "the client sent plain MQTT to a TLS port"},
 		{"MQTT on a WSS port", WSS, say(string(connect)), "the client did not use TLS on a TLS port"},
@@ -106,7 +109,8 @@ func TestHandshakeFailuresAreExplained(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			log := &logBuffer{}
-			h := start(t, Options{Log: log.logger()}, nil, Listener{Kind: c.kind, TLS: ours.files(TLSFiles{ClientAuth: "require", CA: ours.file})})
+			h := start(t, Options{Log: log.logger()}, nil,
+				Listener{Kind: c.kind, TLS: ours.files(TLSFiles{ClientAuth: "require", CA: ours.file})})
 			nc, err := net.Dial("tcp", h.addr[c.kind])
 			if err != nil {
 				t.Fatal(err)
@@ -133,7 +137,8 @@ func TestHandshakeFailuresAreExplained(t *testing.T) {
 			}
 			testutil.Eventually(t, "a log line", func() bool { return strings.Contains(log.String(), "level=WARN") })
 			if got := log.String(); strings.Count(got, "level=WARN") != 1 ||
-				!strings.Contains(got, fmt.Sprintf("msg=\"client refused\" reason=%q address=%s listener=%s", c.want, nc.LocalAddr(), c.kind)) {
+				!strings.Contains(got, fmt.Sprintf("msg=\"client refused\" reason=%q address=%s listener=%s",
+					c.want, nc.LocalAddr(), c.kind)) {
 				t.Errorf("got log:\n%swant %s", got, c.want)
 			}
 		})

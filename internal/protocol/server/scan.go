@@ -79,7 +79,9 @@ func (c *conn) checkDeadlines(now uint32) {
 	}
 	if p := c.outputSince.Load(); p != 0 && since(now, p) > t.write && since(now, c.sock.wrote.Load()) > t.write {
 		c.s.stats.slow.Add(1)
-		c.disconnect(&mqtt.Error{Reason: "the client is not reading", LogFields: []any{"waited", c.s.opts.WriteTimeout, "hint", hintSlowClient}}, true)
+		c.disconnect(&mqtt.Error{
+			Reason: "the client is not reading", LogFields: []any{"waited", c.s.opts.WriteTimeout, "hint", hintSlowClient},
+		}, true)
 		return
 	}
 	active := c.lastPacketAt.Load()
@@ -89,7 +91,8 @@ func (c *conn) checkDeadlines(now uint32) {
 	idle := since(now, active)
 	if p := c.partialAt.Load(); p != 0 && since(now, p) > t.packet {
 		c.s.stats.timeouts.Add(1)
-		c.disconnect(&mqtt.Error{Reason: "timed out waiting for the rest of a packet", LogFields: []any{"waited", c.s.opts.PacketTimeout}}, false)
+		c.disconnect(&mqtt.Error{Reason: "timed out waiting for the rest of a packet", LogFields: []any{"waited", c.s.opts.PacketTimeout}},
+			false)
 		return
 	}
 	if k := c.keepAlive.Load(); k != 0 && idle > int32(k) {
@@ -120,7 +123,9 @@ func (c *conn) notifyQuiet() {
 func (c *conn) connectExpired() {
 	if !c.opened.Load() {
 		c.s.stats.timeouts.Add(1)
-		c.disconnect(&mqtt.Error{Reason: "handshake timed out", LogFields: []any{"waited", c.s.opts.ConnectTimeout, "key", "connectTimeout"}}, false)
+		c.disconnect(&mqtt.Error{
+			Reason: "handshake timed out", LogFields: []any{"waited", c.s.opts.ConnectTimeout, "key", "connectTimeout"},
+		}, false)
 		return
 	}
 	c.goCallback(func() {
@@ -129,7 +134,9 @@ func (c *conn) connectExpired() {
 			return
 		}
 		c.s.stats.timeouts.Add(1)
-		c.disconnect(&mqtt.Error{Reason: "no CONNECT was accepted in time", LogFields: []any{"waited", c.s.opts.ConnectTimeout, "key", "connectTimeout"}}, false)
+		c.disconnect(&mqtt.Error{
+			Reason: "no CONNECT was accepted in time", LogFields: []any{"waited", c.s.opts.ConnectTimeout, "key", "connectTimeout"},
+		}, false)
 	})
 }
 

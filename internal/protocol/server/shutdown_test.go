@@ -124,7 +124,8 @@ func TestLifecycle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Listen(context.Background(), Listener{Kind: TCP, Addr: addr.String()}); err == nil || !strings.Contains(err.Error(), addr.String()) {
+	if _, err := s.Listen(context.Background(), Listener{Kind: TCP, Addr: addr.String()}); err == nil ||
+		!strings.Contains(err.Error(), addr.String()) {
 		t.Errorf("listening twice on an address: %v", err)
 	}
 	h.Server = s

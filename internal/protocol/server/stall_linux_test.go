@@ -45,7 +45,9 @@ func startOnDisk(t *testing.T, noSync bool, stall *sync.RWMutex) (dial func() ne
 	}))
 	var s *Server
 	log := slog.New(slog.DiscardHandler)
-	st, err := local.Open(local.Options{Dir: "data", FS: fs, DiskReserve: -1, NoSync: noSync, FlushInterval: time.Millisecond, BeforeWait: func() { s.BeforeWait() }})
+	st, err := local.Open(local.Options{
+		Dir: "data", FS: fs, DiskReserve: -1, NoSync: noSync, FlushInterval: time.Millisecond, BeforeWait: func() { s.BeforeWait() },
+	})
 	testutil.Must(t, err)
 	m, err := session.New(session.Options{Store: st, Router: router.New(), Log: log, Auth: allowAll{}})
 	testutil.Must(t, err)

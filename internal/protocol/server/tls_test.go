@@ -218,7 +218,8 @@ func TestTLSFraming(t *testing.T) {
 					t.Error("the handled packets differ from those that were sent")
 				}
 				if !o.blocking {
-					testutil.Eventually(t, "the connection holds no buffer", func() bool { return h.Stats().Partial == 0 && countIdle(h) == 1 })
+					testutil.Eventually(t, "the connection holds no buffer",
+						func() bool { return h.Stats().Partial == 0 && countIdle(h) == 1 })
 				}
 				send(t, c, disconnect)
 				if reason := r.waitClosed(); reason != "closed by the server" {
@@ -273,7 +274,8 @@ func (c *byteWriter) Write(b []byte) (int, error) {
 // Close writes all queued output first.
 func TestTLSWriting(t *testing.T) {
 	ours := newAuthority(t)
-	h := start(t, Options{WriteTimeout: 500 * time.Millisecond, CloseTimeout: testutil.Timeout}, nil, Listener{Kind: TLS, TLS: ours.files(TLSFiles{})})
+	h := start(t, Options{WriteTimeout: 500 * time.Millisecond, CloseTimeout: testutil.Timeout}, nil,
+		Listener{Kind: TLS, TLS: ours.files(TLSFiles{})})
 	dial := func() (*tls.Conn, *recorder) {
 		c, err := tls.Dial("tcp", h.addr[TLS], ours.client(nil, 0))
 		if err != nil {

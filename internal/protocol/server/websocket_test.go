@@ -98,7 +98,12 @@ func TestWebSocketHandshake(t *testing.T) {
 		{"origin has another port", "/mqtt", Listener{Origins: []string{"127.0.0.1:3000"}}, mqttOnly, "http://127.0.0.1:3001", 403},
 		{"origin has an allowed port", "/mqtt", Listener{Origins: []string{"127.0.0.1:3000"}}, mqttOnly, "http://127.0.0.1:3000", 101},
 		{"any port is allowed", "/mqtt", Listener{Origins: []string{"localhost", "::1"}}, mqttOnly, "http://[::1]:3000", 101},
-		{"origin matches a wildcard", "/mqtt", Listener{Origins: []string{"x", "*.example.com"}}, mqttOnly, "https://App.example.com:8443", 101},
+		{
+			"origin matches a wildcard", "/mqtt",
+			Listener{Origins: []string{"x", "*.example.com"}},
+			mqttOnly,
+			"https://App.example.com:8443", 101,
+		},
 		{"origin only shares a suffix", "/mqtt", Listener{Origins: []string{"example.com"}}, mqttOnly, "https://evilexample.com", 403},
 		{"allowed origin", "/mqtt", Listener{Origins: []string{"https://example.com/"}}, mqttOnly, "https://example.com", 101},
 		{"origin has another scheme", "/mqtt", Listener{Origins: []string{"https://example.com"}}, mqttOnly, "http://example.com", 403},
@@ -127,7 +132,9 @@ func TestWebSocketHandshake(t *testing.T) {
 			}
 			if c.status != http.StatusSwitchingProtocols {
 				testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
-				if why := map[int]string{400: "must request the WebSocket subprotocol mqtt", 403: "origin=" + c.origin + " key=allowedOrigins"}[c.status]; !strings.Contains(log.String(), why) {
+				if why := map[int]string{
+					400: "must request the WebSocket subprotocol mqtt", 403: "origin=" + c.origin + " key=allowedOrigins",
+				}[c.status]; !strings.Contains(log.String(), why) {
 					t.Errorf("the log does not contain %q:\n%s", why, log)
 				}
 			}
@@ -324,9 +331,12 @@ func TestWebSocketGarbage(t *testing.T) {
 // dialThrough opens a WebSocket over the connection that dial returns.
 func dialThrough(t *testing.T, url string, dial func() net.Conn, c *tls.Config) *websocket.Conn {
 	t.Helper()
-	transport := &http.Transport{TLSClientConfig: c, DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(), nil }}
+	transport := &http.Transport{
+		TLSClientConfig: c, DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(), nil },
+	}
 	t.Cleanup(transport.CloseIdleConnections)
-	ws, resp, err := websocket.Dial(t.Context(), url, &websocket.DialOptions{HTTPClient: &http.Client{Transport: transport}, Subprotocols: []string{"mqtt"}})
+	ws, resp, err := websocket.Dial(t.Context(), url,
+		&websocket.DialOptions{HTTPClient: &http.Client{Transport: transport}, Subprotocols: []string{"mqtt"}})
 	if err != nil {
 		t.Fatal(err)
 	}

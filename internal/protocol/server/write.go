@@ -54,7 +54,10 @@ func (c *conn) send(b, payload []byte) {
 	start := c.wantWriterLocked()
 	if !c.noteQueuedLocked(len(b) + len(payload)) {
 		c.s.stats.slow.Add(1)
-		e := &mqtt.Error{Reason: "the client's output queue overflowed", LogFields: []any{"limit", c.s.opts.HighWater + c.s.opts.HardCap, "hint", hintSlowClient}}
+		e := &mqtt.Error{
+			Reason:    "the client's output queue overflowed",
+			LogFields: []any{"limit", c.s.opts.HighWater + c.s.opts.HardCap, "hint", hintSlowClient},
+		}
 		c.markDeadLocked(e.Reason)
 		// Closing a socket may block, and a sender must not.
 		c.goCallbackLocked(func() { c.sock.abort(); c.client.Disconnecting(e) })

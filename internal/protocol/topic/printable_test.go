@@ -4,7 +4,8 @@ import "testing"
 
 func TestPrintable(t *testing.T) {
 	for name, want := range map[string]bool{
-		"": true, "a/b c/~": true, "Gerät/温度/👨‍💻": true, "\ufeffa": true, "\u00a0": true, "\ufffd": true, "\uffff": false, "a\ufdd0": false, "\U0001FFFE": false,
+		"": true, "a/b c/~": true, "Gerät/温度/👨‍💻": true, "\ufeffa": true, "\u00a0": true, "\ufffd": true,
+		"\uffff": false, "a\ufdd0": false, "\U0001FFFE": false,
 		"a\nb": false, "\x00": false, "\x1f": false, " ": true, "\x7f": false, "\u0080": false, "a/\u009f": false,
 	} {
 		if got := Printable(name); got != want {

@@ -9,7 +9,8 @@ func TestReserved(t *testing.T) {
 		"RMQ_SYS_TRACE_TOPIC": true, "rmq_sys_wheel_timer": true, "Rmq_Sys_": true, "DefaultCluster_REPLY_TOPIC": true,
 		"%RETRY%g": true, "%DLQ%g": true, "%LMQ%t": true, "%": true,
 		"MQTT_SYS_TOPIC": true, "MQTT_SYS_SESSION": true, "mqtt_sys_x": true,
-		"": false, "a": false, "MQTT_DEFAULT": false, "RMQ": false, "rmq_sy": false, "tbw102": false, "TBW1020": false, "REPLY_TOPIC": false, "a%": false, "日本": false,
+		"": false, "a": false, "MQTT_DEFAULT": false, "RMQ": false, "rmq_sy": false, "tbw102": false, "TBW1020": false,
+		"REPLY_TOPIC": false, "a%": false, "日本": false,
 	} {
 		if got := Reserved(name); got != want {
 			t.Errorf("%q: %t, want %t", name, got, want)

@@ -101,7 +101,8 @@ func TestUpdateSeesOldAndKeepsNew(t *testing.T) {
 			})
 			got, ok := tr.Get(filter)
 			if calls != 1 || ok != keep || keep && got != v || tr.Len() != wantLen {
-				t.Errorf("after Update(%q) with %d callback calls: %q, %v, Len %d; want %q, %v, %d", filter, calls, got, ok, tr.Len(), v, keep, wantLen)
+				t.Errorf("after Update(%q) with %d callback calls: %q, %v, Len %d; want %q, %v, %d",
+					filter, calls, got, ok, tr.Len(), v, keep, wantLen)
 			}
 		}
 		f("", false, "no", false, 5)

@@ -52,7 +52,9 @@ func body(e *session.Event, node string) []byte {
 }
 
 func (b *Body) end(e *session.Ending) {
-	b.By, b.Reason = [...]string{session.Network: "network", session.ByClient: "client", session.ByServer: "server"}[e.By], truncate(e.Reason)
+	b.By, b.Reason = [...]string{
+		session.Network: "network", session.ByClient: "client", session.ByServer: "server",
+	}[e.By], truncate(e.Reason)
 	if e.By != session.Network {
 		b.ReasonCode = new(int(e.Code))
 	}

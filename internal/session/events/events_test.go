@@ -67,14 +67,17 @@ func TestBody(t *testing.T) {
 	g := open()
 	l := newLog(g, 0)
 	l.Add(&session.Event{
-		Kind: session.Connected, Client: "c 1", Principal: "fleet", Peer: peer, Version: mqtt.V5, At: 5, Connected: 5, Expiry: 60, Present: true,
+		Kind: session.Connected, Client: "c 1", Principal: "fleet", Peer: peer, Version: mqtt.V5, At: 5,
+		Connected: 5, Expiry: 60, Present: true,
 	})
 	l.Add(&session.Event{
 		Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V311, At: 9, Connected: 5,
 		Ending: session.Ending{By: session.ByServer, Code: mqtt.SessionTakenOver, Reason: strings.Repeat("\u2605", 100)},
 	})
 	l.Add(&session.Event{Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V31, Ending: session.Ending{Reason: "gone"}})
-	l.Add(&session.Event{Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V5, Ending: session.Ending{By: session.ByClient}})
+	l.Add(&session.Event{
+		Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V5, Ending: session.Ending{By: session.ByClient},
+	})
 	closed(t, l)
 	common := `"node":"n","remoteIp":"10.0.0.9","listener":"wss",`
 	for i, want := range []string{
@@ -82,8 +85,10 @@ func TestBody(t *testing.T) {
 			`"cleanStart":false,"sessionPresent":true,"sessionExpiry":60}`,
 		`{"event":"disconnect","clientId":"c 1",` + common + `"protocol":4,"timestamp":9,"connectedAt":5,"sessionExpiry":0,` +
 			`"by":"server","reasonCode":142,"reason":"` + strings.Repeat("\u2605", 85) + `"}`,
-		`{"event":"disconnect","clientId":"c 1",` + common + `"protocol":3,"timestamp":0,"connectedAt":0,"sessionExpiry":0,"by":"network","reason":"gone"}`,
-		`{"event":"disconnect","clientId":"c 1",` + common + `"protocol":5,"timestamp":0,"connectedAt":0,"sessionExpiry":0,"by":"client","reasonCode":0}`,
+		`{"event":"disconnect","clientId":"c 1",` + common +
+			`"protocol":3,"timestamp":0,"connectedAt":0,"sessionExpiry":0,"by":"network","reason":"gone"}`,
+		`{"event":"disconnect","clientId":"c 1",` + common +
+			`"protocol":5,"timestamp":0,"connectedAt":0,"sessionExpiry":0,"by":"client","reasonCode":0}`,
 	} {
 		m := g.taken[i]
 		if string(m.Payload) != want {
@@ -98,7 +103,8 @@ func TestBody(t *testing.T) {
 // Every client ID maps to a unique string that is valid as a single topic level and as a key.
 func TestLevel(t *testing.T) {
 	for id, want := range map[string]string{
-		"sensor-7": "sensor-7", "a/b": "a%2Fb", "a+#": "a%2B%23", "100%": "100%25", "a \tb\x7f": "a%20%09b%7F", "gerät": "gerät", "a%2Fb": "a%252Fb",
+		"sensor-7": "sensor-7", "a/b": "a%2Fb", "a+#": "a%2B%23", "100%": "100%25", "a \tb\x7f": "a%20%09b%7F",
+		"gerät": "gerät", "a%2Fb": "a%252Fb",
 		strings.Repeat("x", maxLevel):   strings.Repeat("x", maxLevel),
 		strings.Repeat("x", maxLevel+1): "%long-",
 	} {

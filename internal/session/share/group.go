@@ -223,7 +223,8 @@ func (g *Group) runTask() (again bool) {
 		return true
 	case pg.Missed > 0:
 		g.opts.Counters.Lost.Add(pg.Missed)
-		g.opts.Log.Warn("messages expired from the log before the shared subscription read them", "group", g.name, "offsets", pg.Missed, "hint", cursor.MissedHint)
+		g.opts.Log.Warn("messages expired from the log before the shared subscription read them", "group", g.name,
+			"offsets", pg.Missed, "hint", cursor.MissedHint)
 	}
 	return g.dispatchPage(pg)
 }
@@ -344,7 +345,8 @@ func (g *Group) noteReadFailure(from store.Position, err error) (again bool) {
 		}
 		return true
 	}
-	g.opts.Log.Error("failed to read for a shared subscription; will retry when a member joins", "group", g.name, "offset", from.Offset, "err", err)
+	g.opts.Log.Error("failed to read for a shared subscription; will retry when a member joins", "group", g.name,
+		"offset", from.Offset, "err", err)
 	return false
 }
 

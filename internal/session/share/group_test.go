@@ -94,7 +94,10 @@ func TestSharedQoS0Once(t *testing.T) {
 	for i, readFirst := range []bool{true, false} {
 		rec := store.Record{Position: store.Position{Offset: int64(1000 + i)}, Topic: "t", Payload: fmt.Append(nil, i)}
 		read := func() {
-			g.dispatchPage(&cursor.Page{Records: []store.Record{rec}, From: []store.Position{{Offset: rec.Offset}}, Next: []store.Position{{Offset: rec.Offset + 1}}})
+			g.dispatchPage(&cursor.Page{
+				Records: []store.Record{rec}, From: []store.Position{{Offset: rec.Offset}},
+				Next: []store.Position{{Offset: rec.Offset + 1}},
+			})
 		}
 		if readFirst {
 			read()
@@ -114,7 +117,8 @@ func TestMembersTakeTurns(t *testing.T) {
 	g := gs.joinAll(a, b)
 	g.cursors = cursor.List{{Queue: 0, Live: true}}
 	deliver := func(offset int64, topic string) {
-		g.Deliver(&store.Record{Position: store.Position{Offset: offset}, Topic: topic, QoS: 1, Payload: fmt.Append(nil, offset)}, []*router.Subscription{&g.sub})
+		g.Deliver(&store.Record{Position: store.Position{Offset: offset}, Topic: topic, QoS: 1, Payload: fmt.Append(nil, offset)},
+			[]*router.Subscription{&g.sub})
 	}
 	for offset := range int64(6) {
 		deliver(offset, "t")
@@ -135,7 +139,8 @@ func TestMembersTakeTurns(t *testing.T) {
 	g.Leave(a, true)
 	g.Requeue([]store.Position{{Offset: 1}, {Offset: 3}})
 	g.Acked(store.Position{Offset: 0})
-	if s := g.state(); !slices.Equal(s.Members, []string{"b"}) || s.Pending != 5 || !slices.Equal(g.returned, []store.Position{{Offset: 1}, {Offset: 3}}) {
+	if s := g.state(); !slices.Equal(s.Members, []string{"b"}) || s.Pending != 5 || !slices.Equal(g.returned,
+		[]store.Position{{Offset: 1}, {Offset: 3}}) {
 		t.Errorf("after a left: %+v, returned messages %v", s, g.returned)
 	}
 	g.Leave(b, true)

@@ -254,7 +254,8 @@ func (g *Group) isLeavingLocked() bool {
 // isUnusedLocked reports whether the group has no state left on this node.
 func (g *Group) isUnusedLocked() bool {
 	p := &g.part
-	return len(g.members) == 0 && p.report == nil && p.reportedMembers == 0 && p.share.Mine == 0 && p.share.Members == 0 && len(g.outstanding) == 0 && len(g.returned) == 0
+	return len(g.members) == 0 && p.report == nil && p.reportedMembers == 0 && p.share.Mine == 0 && p.share.Members == 0 &&
+		len(g.outstanding) == 0 && len(g.returned) == 0
 }
 
 // sendReport writes the pending report to the store, creating one if necessary. It does nothing
@@ -312,7 +313,8 @@ func (g *Group) newReportLocked() *store.ShareReport {
 func (g *Group) trimAheadLocked(u int, next []store.Position) []store.Position {
 	v := &g.part.ahead[u]
 	*v = slices.DeleteFunc(*v, func(p store.Position) bool {
-		return !g.part.units.Has(u) || cursor.Has(next, p.Queue) && !slices.ContainsFunc(next, func(c store.Position) bool { return c.Queue == p.Queue && c.Offset < p.Offset })
+		return !g.part.units.Has(u) || cursor.Has(next, p.Queue) && !slices.ContainsFunc(next,
+			func(c store.Position) bool { return c.Queue == p.Queue && c.Offset < p.Offset })
 	})
 	if len(*v) == 0 {
 		*v = nil

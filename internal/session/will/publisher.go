@@ -197,7 +197,8 @@ func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 		return
 	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrTopic): // no retry can succeed
 		withdrawErr := p.opts.Append(&store.Message{Client: o.Client, Will: true, WillID: o.Will.ID, Withdrawn: true})
-		p.opts.Log.Error("failed to publish a will message; dropping it", "client", o.Client, "topic", o.Will.Topic, "err", errors.Join(err, withdrawErr))
+		p.opts.Log.Error("failed to publish a will message; dropping it", "client", o.Client, "topic", o.Will.Topic,
+			"err", errors.Join(err, withdrawErr))
 		err = withdrawErr
 	default:
 		p.opts.Log.Error("failed to publish a will message; will retry", "client", o.Client, "topic", o.Will.Topic, "err", err)

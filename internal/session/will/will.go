@@ -56,7 +56,9 @@ func Delay(w *store.Will, expiry uint32) uint32 { return min(w.Delay, expiry) }
 
 // willMessage builds the message to publish for a client's will.
 func (p *Publisher) willMessage(client string, w *store.Will) *store.Message {
-	msg := &store.Message{Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Origin: xxhash.Sum64String(client), Forward: w.Forward}
+	msg := &store.Message{
+		Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Origin: xxhash.Sum64String(client), Forward: w.Forward,
+	}
 	if w.HasExpiry {
 		msg.Expires = p.opts.Now().UnixMilli() + 1000*int64(w.Expiry)
 	}

@@ -380,7 +380,11 @@ func (c *Changelog) sendChanges(ch *chain, e *effects) {
 // send appends a record based on the chain's head and marks it as in flight.
 func (c *Changelog) send(ch *chain, k kind, body []byte, items []queuedChange, e *effects) {
 	c.seq++
-	f := &inFlightRecord{record: record{kind: k, node: c.local[ch.q].nodeID, seq: c.seq, base: ch.head.last, baseTime: ch.head.time, key: ch.key, body: body}, items: items}
+	f := &inFlightRecord{
+		record: record{
+			kind: k, node: c.local[ch.q].nodeID, seq: c.seq, base: ch.head.last, baseTime: ch.head.time, key: ch.key, body: body,
+		}, items: items,
+	}
 	if f.base == none {
 		f.baseTime = c.local[ch.q].originTime
 	}

@@ -25,8 +25,22 @@ func TestClients(t *testing.T) {
 		n    *node
 		want []store.ClientInfo
 	}{
-		{a, []store.ClientInfo{{Client: "dev-1", Persistent: true}, {Client: "dev-2", Persistent: true, ConnectedElsewhere: true}, {Client: "dev-3", Persistent: true, ExpiresAt: 1 << 50}, {Client: "dev-4"}}},
-		{b, []store.ClientInfo{{Client: "dev-1", Persistent: true, ConnectedElsewhere: true}, {Client: "dev-2", Persistent: true}, {Client: "dev-3", Persistent: true, ExpiresAt: 1 << 50}, {Client: "dev-4", ConnectedElsewhere: true}}},
+		{
+			a, []store.ClientInfo{
+				{Client: "dev-1", Persistent: true},
+				{Client: "dev-2", Persistent: true, ConnectedElsewhere: true},
+				{Client: "dev-3", Persistent: true, ExpiresAt: 1 << 50},
+				{Client: "dev-4"},
+			},
+		},
+		{
+			b, []store.ClientInfo{
+				{Client: "dev-1", Persistent: true, ConnectedElsewhere: true},
+				{Client: "dev-2", Persistent: true},
+				{Client: "dev-3", Persistent: true, ExpiresAt: 1 << 50},
+				{Client: "dev-4", ConnectedElsewhere: true},
+			},
+		},
 	} {
 		q := store.ClientQuery{Limit: 3}
 		got, next, err := c.n.c.Clients(&q)
@@ -49,7 +63,10 @@ func TestClients(t *testing.T) {
 			}
 		}
 	}
-	for q, want := range map[store.ClientQuery]int{{Prefix: "dev-2", Limit: 9}: 1, {Prefix: "e", Limit: 9}: 0, {Substring: "-3", Limit: 9}: 1, {Prefix: "dev", After: "a", Limit: 9}: 4} {
+	for q, want := range map[store.ClientQuery]int{
+		{Prefix: "dev-2", Limit: 9}: 1, {Prefix: "e", Limit: 9}: 0, {Substring: "-3", Limit: 9}: 1,
+		{Prefix: "dev", After: "a", Limit: 9}: 4,
+	} {
 		if got, _, err := a.c.Clients(&q); err != nil || len(got) != want {
 			t.Errorf("%+v: %+v, %v", q, got, err)
 		}

@@ -220,7 +220,10 @@ func (c *Changelog) appendHeartbeatLocked(q int, now time.Time, e *effects) {
 	c.seq++
 	b.inFlight, b.appendedAt, b.nextAt = true, now, now.Add(c.opts.HeartbeatInterval)
 	b.sentPositions = b.changedPositions(c.local[q].checkpoint.current)
-	r := record{kind: kindHeartbeat, node: c.local[q].nodeID, seq: c.seq, base: none, baseTime: c.queues[q].announcedOrigin(now), key: nodeKey(c.local[q].processID)}
+	r := record{
+		kind: kindHeartbeat, node: c.local[q].nodeID, seq: c.seq, base: none, baseTime: c.queues[q].announcedOrigin(now),
+		key: nodeKey(c.local[q].processID),
+	}
 	if p := c.queues[q].peers[r.node]; p != nil {
 		r.base = p.last
 	}
@@ -241,7 +244,8 @@ func (c *Changelog) fenceSilentNodesLocked(q int, now time.Time, e *effects) {
 	}
 	for _, node := range slices.Sorted(maps.Keys(qu.peers)) {
 		p := qu.peers[node]
-		if p.fenced || node == c.local[q].nodeID || now.Sub(p.lastSeen) < c.opts.FenceAfter || now.Sub(p.lastFenceAttempt) < c.opts.FenceAfter {
+		if p.fenced || node == c.local[q].nodeID || now.Sub(p.lastSeen) < c.opts.FenceAfter ||
+			now.Sub(p.lastFenceAttempt) < c.opts.FenceAfter {
 			continue
 		}
 		p.lastFenceAttempt = now

@@ -93,7 +93,8 @@ func (x *txn) checkBase(r *record, h *head, o *outcome) (accepted bool, err erro
 	if !accepted && x.isAlive(r.node) {
 		return false, x.noteOtherBase(r, o.before)
 	}
-	o.forked = o.forked || accepted && x.isAlive(r.node) && r.kind == kindState && o.before != nil && o.before.last != none && !o.before.isBase(r)
+	o.forked = o.forked || accepted && x.isAlive(r.node) && r.kind == kindState && o.before != nil &&
+		o.before.last != none && !o.before.isBase(r)
 	return accepted, nil
 }
 
@@ -124,7 +125,8 @@ func (c *Changelog) noteLegacyLocked(x *txn, rec *readRecord) error {
 	qu := &c.queues[x.q]
 	if rec.forked && qu.serving {
 		c.stats.Forks.Add(1)
-		c.log.Warn("nodes disagreed about a session; discarding this node's version", "client", rec.key, "queue", x.q, "offset", x.rec.Offset,
+		c.log.Warn("nodes disagreed about a session; discarding this node's version", "client", rec.key,
+			"queue", x.q, "offset", x.rec.Offset,
 			"hint", "changes that only this node had accepted are lost")
 	}
 	qu.legacy.forks.note(x, rec)

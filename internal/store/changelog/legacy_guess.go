@@ -72,7 +72,8 @@ func (x *txn) isHistoryLost(r *record, prev *head) bool {
 // all of them.
 func (x *txn) wasAssumedNew(r *record, prev *head) bool {
 	w := x.peers[r.node]
-	return r.kind != kindWill && w != nil && w.origin > 0 && r.baseTime > prev.since && !x.mayBeKnown(w.origin-1, r.node) && x.allSupportRules(1)
+	return r.kind != kindWill && w != nil && w.origin > 0 && r.baseTime > prev.since && !x.mayBeKnown(w.origin-1,
+		r.node) && x.allSupportRules(1)
 }
 
 // nearOrigin reports whether the queue was trimmed and the current record was stored within
@@ -133,7 +134,8 @@ func (h *head) addCandidate(offset int64) {
 // isUncertain reports whether this node cannot know the prior state of the record's key, because it
 // has not read all of the key's records.
 func (x *txn) isUncertain(r *record, prev *head) bool {
-	if prev != nil && !prev.uncertain && !x.predatesOrigin(r, prev) && !x.correctsGuess(r, prev) || prev == nil && (x.origin == 0 || r.base == none && !x.nearOrigin()) {
+	if prev != nil && !prev.uncertain && !x.predatesOrigin(r, prev) && !x.correctsGuess(r, prev) ||
+		prev == nil && (x.origin == 0 || r.base == none && !x.nearOrigin()) {
 		return false
 	}
 	// the base was lost in a truncation, so the record is rejected whatever the key's state was

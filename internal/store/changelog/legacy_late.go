@@ -26,7 +26,8 @@ type lateStates struct {
 // isLateState reports whether the record is a late state that no other state record has corrected
 // yet.
 func (rec *readRecord) isLateState() bool {
-	return rec.kind == kindState && !rec.accepted && rec.before != nil && !rec.before.isBase(&rec.record) && rec.before.needsStateSince(rec.baseTime)
+	return rec.kind == kindState && !rec.accepted && rec.before != nil && !rec.before.isBase(&rec.record) &&
+		rec.before.needsStateSince(rec.baseTime)
 }
 
 // needsStateSince reports whether this node is certain of the key and has accepted no state record

@@ -79,7 +79,8 @@ func (c *Changelog) needsRenewal(key string, h *head, retention view.RefreshCuto
 // skipped because it was a tombstone at the time. mu must be held.
 func (c *Changelog) revivesOldKeyLocked(q int, rec *readRecord) bool {
 	retention := c.local[q].retention
-	return rec.mine && rec.accepted && rec.kind != kindState && rec.before != nil && rec.before.tombstone && !rec.after.tombstone && retention != nil && rec.upgrading && rec.after.since < retention.Before
+	return rec.mine && rec.accepted && rec.kind != kindState && rec.before != nil && rec.before.tombstone &&
+		!rec.after.tombstone && retention != nil && rec.upgrading && rec.after.since < retention.Before
 }
 
 // appendNeededStateLocked appends the state of the record's key if the record shows that some node
@@ -106,7 +107,9 @@ func (c *Changelog) appendStateLocked(r pebble.Reader, key string, h *head, e *e
 		return err
 	}
 	c.seq++
-	rec := record{kind: kindState, node: c.local[q].nodeID, seq: c.seq, base: h.last, baseTime: h.time, key: key, body: append(body, secondBase...)}
+	rec := record{
+		kind: kindState, node: c.local[q].nodeID, seq: c.seq, base: h.last, baseTime: h.time, key: key, body: append(body, secondBase...),
+	}
 	e.appends = append(e.appends, pendingAppend{q, rec.append(nil)})
 	return nil
 }

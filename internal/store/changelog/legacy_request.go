@@ -56,7 +56,8 @@ func (c *Changelog) isStateRequestedLocked(q int, rec *readRecord) bool {
 // cannot validate. It does so for the first such record of a key, and again whenever their number
 // reaches a power of two. mu must be held.
 func (c *Changelog) requestStateLocked(q int, rec *readRecord, e *effects) {
-	if c.local[q].originTime == 0 || rec.mine || rec.accepted || rec.kind == kindState || rec.isStateRequest() || rec.before == nil || !rec.before.uncertain || rec.before.last != none || bits.OnesCount(uint(len(rec.before.candidates))) != 1 {
+	if c.local[q].originTime == 0 || rec.mine || rec.accepted || rec.kind == kindState || rec.isStateRequest() ||
+		rec.before == nil || !rec.before.uncertain || rec.before.last != none || bits.OnesCount(uint(len(rec.before.candidates))) != 1 {
 		return
 	}
 	c.appendStateRequest(q, rec.key, e)

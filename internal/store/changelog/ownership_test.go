@@ -46,7 +46,8 @@ func TestTakeover(t *testing.T) {
 	final := a.change(detach("c", 9))
 	w.settle()
 	final.mustSucceed(t)
-	if !to.done || to.err != nil || to.old == nil || to.old.Cursor[0].Offset != 9 || to.old.UncleanDisconnect || len(to.old.Subscriptions) != 1 {
+	if !to.done || to.err != nil || to.old == nil || to.old.Cursor[0].Offset != 9 || to.old.UncleanDisconnect ||
+		len(to.old.Subscriptions) != 1 {
 		t.Fatalf("takeover result: %+v", to)
 	}
 	more := b.change(subscribe("c", "b"))

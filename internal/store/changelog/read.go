@@ -44,7 +44,8 @@ func (c *Changelog) Read(q int, entries []Entry, next int64, note []byte) error 
 func countThroughBegin(entries []Entry) int {
 	for i := range entries {
 		var r record
-		if data := entries[i].Data; len(data) > 1 && kind(data[1]) == kindSnapshot && r.parse(data) == nil && len(r.body) > 0 && r.body[0] == partBegin {
+		if data := entries[i].Data; len(data) > 1 && kind(data[1]) == kindSnapshot && r.parse(data) == nil &&
+			len(r.body) > 0 && r.body[0] == partBegin {
 			for offset := entries[i].Offset; i < len(entries) && entries[i].Offset == offset; {
 				i++
 			}
@@ -224,13 +225,17 @@ func (c *Changelog) skipUnreadable(q int, offset int64, err error) {
 func (c *Changelog) beginTxnLocked(q int) *txn {
 	t := view.Begin(c.db)
 	t.Groups = &c.groupsMu
-	return &txn{Txn: t, q: uint16(q), origin: c.queues[q].origin, clock: c.queues[q].clock, firstTime: c.queues[q].firstTime, peers: c.queues[q].peers, now: c.opts.Now()}
+	return &txn{
+		Txn: t, q: uint16(q), origin: c.queues[q].origin, clock: c.queues[q].clock, firstTime: c.queues[q].firstTime,
+		peers: c.queues[q].peers, now: c.opts.Now(),
+	}
 }
 
 func (c *Changelog) commit(x *txn, qu *queue) error {
 	more := x.Sessions()
 	qu.sessions += more
-	if err := errors.Join(x.Set(queueKey(keyQueue, x.q), qu.encode(nil)), x.Set(queueKey(keySnapshots, x.q), qu.snapshots.encode(qu.next))); err != nil {
+	if err := errors.Join(x.Set(queueKey(keyQueue, x.q), qu.encode(nil)),
+		x.Set(queueKey(keySnapshots, x.q), qu.snapshots.encode(qu.next))); err != nil {
 		return err
 	}
 	if err := x.Apply(); err != nil {
@@ -275,7 +280,8 @@ func (c *Changelog) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 	// The queue is being reread, and the chains catch up when it reaches the end
 	// (reopenChainsLocked).
 	case !c.local[q].ready:
-		if ch := c.chains[rec.key]; ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq && ch.inFlight.readBack == nil {
+		if ch := c.chains[rec.key]; ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq &&
+			ch.inFlight.readBack == nil {
 			ch.inFlight.readBack = &rec.outcome
 		}
 		return
@@ -307,7 +313,8 @@ func (c *Changelog) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 	}
 	if own {
 		c.onReadBack(ch, &rec.outcome, e)
-	} else if h := rec.currentHead(); h != nil && h.owner == c.local[q].nodeID && (rec.kind == kindConnect && rec.accepted || rec.kind == kindState) {
+	} else if h := rec.currentHead(); h != nil && h.owner == c.local[q].nodeID &&
+		(rec.kind == kindConnect && rec.accepted || rec.kind == kindState) {
 		c.releaseStray(rec.key, h, e)
 	}
 	if ch != nil && rec.accepted && c.chains[rec.key] == ch {

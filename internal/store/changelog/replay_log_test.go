@@ -148,7 +148,8 @@ func (l *fileLog) reconnect(i int, changes []byte) {
 	const expiry = 7 * 86400
 	key, last := replayClient(i), &l.sessions[i]
 	q, at := QueueOf(key, replayQueues), replayPositions(int(l.seq))
-	l.write(q, kindConnect, key, last, view.AppendChange(nil, &store.Change{Kind: store.Connect, Client: key, Principal: "fleet", Expiry: expiry}))
+	l.write(q, kindConnect, key, last,
+		view.AppendChange(nil, &store.Change{Kind: store.Connect, Client: key, Principal: "fleet", Expiry: expiry}))
 	if changes != nil {
 		l.write(q, kindChanges, key, last, changes)
 	}

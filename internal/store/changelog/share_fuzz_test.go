@@ -11,8 +11,10 @@ import (
 // values must survive a round trip.
 func FuzzShare(f *testing.F) {
 	r := store.ShareReport{
-		Start: []store.Position{at(1, 2)}, Since: 3, Generation: 4, Seen: 5, Members: 6, Units: 7, Give: 8, Take: 9, Cursor: []store.Position{at(1, 20)},
-		Ahead: []store.ShareAhead{{Unit: 3, At: []store.Position{at(1, 30)}}}, Outstanding: []store.Position{at(1, 18)}, Returned: []store.Position{at(2, 1)},
+		Start: []store.Position{at(1, 2)}, Since: 3, Generation: 4, Seen: 5, Members: 6, Units: 7, Give: 8,
+		Take: 9, Cursor: []store.Position{at(1, 20)},
+		Ahead: []store.ShareAhead{{Unit: 3, At: []store.Position{at(1, 30)}}}, Outstanding: []store.Position{at(1, 18)},
+		Returned: []store.Position{at(2, 1)},
 	}
 	s := newShare(&r, 10)
 	s.report(11, &store.ShareReport{Members: 1, Take: store.AllUnits}, 12)

@@ -213,7 +213,8 @@ func TestSharesDeadNode(t *testing.T) {
 	if sh.Mine != store.AllUnits {
 		t.Fatalf("units %016b", sh.Mine)
 	}
-	if slices.SortFunc(b.redeliveries, func(p, q store.Position) int { return int(p.Offset - q.Offset) }); !slices.Equal(b.redeliveries, a.outstanding) {
+	if slices.SortFunc(b.redeliveries, func(p, q store.Position) int { return int(p.Offset - q.Offset) }); !slices.Equal(b.redeliveries,
+		a.outstanding) {
 		t.Errorf("redeliveries: %v", b.redeliveries)
 	}
 	for u := range store.ShareUnits {

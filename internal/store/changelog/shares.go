@@ -100,7 +100,8 @@ func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 		return nil, err
 	}
 	out := s.part(me, filter, seen)
-	if at, orphaned := c.groupWatch.orphaned[filter]; orphaned && (!c.oldestHeartbeatLocked().After(at) || c.isPartlyFencedLocked(func(int, uint64, *peer) {})) {
+	if at, orphaned := c.groupWatch.orphaned[filter]; orphaned &&
+		(!c.oldestHeartbeatLocked().After(at) || c.isPartlyFencedLocked(func(int, uint64, *peer) {})) {
 		out.Take &^= s.orphanedUnits()
 	}
 	out.QoS2Started, err = view.QoS2Started(c.db, filter)

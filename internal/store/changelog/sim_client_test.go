@@ -318,7 +318,8 @@ func (conn *simConn) resume(old *store.Session) {
 		c.pubs, c.open = [simIDs + 1]simPub{}, [simIDs + 1]int64{}
 	}
 	if old != nil {
-		conn.cursor, conn.sent1, conn.next2 = offsetIn(old.Cursor, simData), offsetIn(old.SentUpTo, simData), offsetIn(old.Sent2, simData2)+1
+		conn.cursor, conn.sent1, conn.next2 = offsetIn(old.Cursor, simData), offsetIn(old.SentUpTo, simData),
+			offsetIn(old.Sent2, simData2)+1
 		c.cursorMax = max(c.cursorMax, conn.cursor)
 		if old.UncleanDisconnect {
 			conn.sent1 = conn.s.pos

@@ -95,7 +95,8 @@ func (s *sim) checkQuiescent() {
 				continue
 			}
 			if conn.state != simLive || conn.pending > 0 || conn.rejected {
-				s.failf("%s: node %d is still waiting for a callback: state %d, %d pending changes, rejected %v; %s", c.name, n.slot, conn.state, conn.pending, conn.rejected, n.describeChain(c))
+				s.failf("%s: node %d is still waiting for a callback: state %d, %d pending changes, rejected %v; %s",
+					c.name, n.slot, conn.state, conn.pending, conn.rejected, n.describeChain(c))
 			}
 			if live != nil {
 				s.failf("%s: nodes %d and %d both serve the client", c.name, live.n.slot, n.slot)
@@ -110,7 +111,8 @@ func (s *sim) checkQuiescent() {
 		case live == nil && h.owner != 0:
 			s.failf("%s: node ID %d owns the client but has no connection; %s", c.name, h.owner, s.describeOwner(h.owner, c))
 		case live != nil && h.owner != live.n.c.local[c.q].nodeID:
-			s.failf("%s: node %d (ID %d) serves the client, but ID %d owns it; %s", c.name, live.n.slot, live.n.c.local[c.q].nodeID, h.owner, live.n.describeChain(c))
+			s.failf("%s: node %d (ID %d) serves the client, but ID %d owns it; %s",
+				c.name, live.n.slot, live.n.c.local[c.q].nodeID, h.owner, live.n.describeChain(c))
 		}
 	}
 }
@@ -121,7 +123,8 @@ func (n *simNode) describeChain(c *simClient) string {
 	if ch == nil {
 		return "no chain"
 	}
-	return fmt.Sprintf("role %d, %d changes queued, in flight %+v, final %v, head %+v, ready %v", ch.role, len(ch.queued), ch.inFlight, ch.final != nil, ch.head, n.c.local[c.q].ready)
+	return fmt.Sprintf("role %d, %d changes queued, in flight %+v, final %v, head %+v, ready %v",
+		ch.role, len(ch.queued), ch.inFlight, ch.final != nil, ch.head, n.c.local[c.q].ready)
 }
 
 // describeOwner describes the node with the given ID and its chain for a client.
@@ -293,7 +296,8 @@ func (s *sim) same(n, m *simNode, q int) {
 			continue
 		}
 		if a, b := s.describeClient(n, c), s.describeClient(m, c); a != b {
-			s.failf("nodes %d and %d have both read queue %d up to %d, but disagree about %s:\n%s\n%s", m.slot, n.slot, q, n.seen[q], c.name, b, a)
+			s.failf("nodes %d and %d have both read queue %d up to %d, but disagree about %s:\n%s\n%s",
+				m.slot, n.slot, q, n.seen[q], c.name, b, a)
 		}
 	}
 }
@@ -331,7 +335,9 @@ func (n *simNode) isRequesting(key string) bool {
 // isCorrecting reports whether the other node learned the key from a late state, and this node has
 // the correcting state record in flight (legacy_late.go).
 func (n *simNode) isCorrecting(key string, own, other *head) bool {
-	return other.maxBase != none && n.isSending(key, func(r *record) bool { return r.kind == kindState && r.base == own.last && r.base > other.maxBase })
+	return other.maxBase != none && n.isSending(key, func(r *record) bool {
+		return r.kind == kindState && r.base == own.last && r.base > other.maxBase
+	})
 }
 
 // isSending reports whether the node has a record for key in flight that satisfies match.

@@ -222,7 +222,8 @@ func (c *simClient) check(p *simSessionParts, will bool, where string) {
 		}
 		c.regs[i].forget(c.s.now.Add(-2 * maxDelay))
 		if !c.regs[i].allows(p[i]) {
-			c.s.failf("%s: the session of %s is {%v}, but part %d should be %d (as of seq %d) or one of %v", where, c.name, p, i, c.regs[i].value, c.regs[i].seq, c.regs[i].maybe)
+			c.s.failf("%s: the session of %s is {%v}, but part %d should be %d (as of seq %d) or one of %v",
+				where, c.name, p, i, c.regs[i].value, c.regs[i].seq, c.regs[i].maybe)
 		}
 	}
 }
@@ -287,7 +288,8 @@ func (c *simClient) step(t *simTenure, seq int64) {
 // change.
 func (c *simClient) checkExclusive(a, b *simTenure) {
 	if a != b && a.connectSeq < b.connectSeq && b.connectSeq < a.lastStep {
-		c.s.failf("%s: node %d became the owner at %d and had a change accepted at %d, but node %d became the owner at %d", c.name, a.node, a.connectSeq, a.lastStep, b.node, b.connectSeq)
+		c.s.failf("%s: node %d became the owner at %d and had a change accepted at %d, but node %d became the owner at %d",
+			c.name, a.node, a.connectSeq, a.lastStep, b.node, b.connectSeq)
 	}
 }
 
@@ -349,7 +351,8 @@ func (c *simClient) checkResumed(conn *simConn, old *store.Session) {
 			c.s.failf("%s: principal %d was given the session of principal %d", c.name, conn.principal, p[regPrincipal])
 		}
 		if old != nil && old.Created != c.created && !c.mayBeGone() && !c.tainted {
-			c.s.failf("%s: %s: the session was created at %d, but one created at %d should still exist", where, c.name, old.Created, c.created)
+			c.s.failf("%s: %s: the session was created at %d, but one created at %d should still exist",
+				where, c.name, old.Created, c.created)
 		}
 		c.check(&p, false, where)
 		c.checkPositions(conn, old)
@@ -401,7 +404,8 @@ func (c *simClient) checkPositions(conn *simConn, old *store.Session) {
 		c.s.failf("%s: the cursor is %d, want between %d and %d", c.name, at, c.cursor, c.cursorMax)
 	}
 	if before := c.previousTenure(conn.tenure); before != nil && !old.UncleanDisconnect && offsetIn(old.SentUpTo, simData) < before.sent1 {
-		c.s.failf("%s: the device received QoS 1 offset %d, but after a clean handoff SentUpTo is only %d", c.name, before.sent1, offsetIn(old.SentUpTo, simData))
+		c.s.failf("%s: the device received QoS 1 offset %d, but after a clean handoff SentUpTo is only %d",
+			c.name, before.sent1, offsetIn(old.SentUpTo, simData))
 	}
 }
 
@@ -431,7 +435,8 @@ func (s *sim) checkSession(n *simNode, c *simClient) {
 // checkExpiry checks that an up-to-date node does not expire a session early.
 func (s *sim) checkExpiry(n *simNode, c *simClient) {
 	if n.seen[c.q] >= c.seq && n.compared[c.q] && !c.tainted && s.now.Before(c.expiresAt) {
-		s.failf("node %d expires the session of %s early: it expires at %v, and the time is %v", n.slot, c.name, c.expiresAt.Sub(simEpoch), s.now.Sub(simEpoch))
+		s.failf("node %d expires the session of %s early: it expires at %v, and the time is %v",
+			n.slot, c.name, c.expiresAt.Sub(simEpoch), s.now.Sub(simEpoch))
 	}
 }
 

@@ -102,13 +102,15 @@ func (c *simClient) checkHandoff(conn *simConn, old *store.Session) {
 			uncertain = true // the final record may have been rejected
 		case m.kind == kindFinal && m.node == before.id:
 			if m.hasPosition && (old.UncleanDisconnect || offsetIn(old.Cursor, simData) < m.cursor) {
-				c.s.failf("%s: node %d handed off the session at %d, but node %d did not receive its position", c.name, before.node, m.seq, t.node)
+				c.s.failf("%s: node %d handed off the session at %d, but node %d did not receive its position",
+					c.name, before.node, m.seq, t.node)
 			}
 			return
 		}
 	}
 	if !uncertain {
-		c.s.failf("%s: node %d resumed the session at %d without a handoff from, or a forced takeover of, node %d", c.name, t.node, t.connectSeq, before.node)
+		c.s.failf("%s: node %d resumed the session at %d without a handoff from, or a forced takeover of, node %d",
+			c.name, t.node, t.connectSeq, before.node)
 	}
 }
 
@@ -131,7 +133,8 @@ func (c *simClient) checkNotExpired(conn *simConn, old *store.Session) {
 		}
 	}
 	if stored := time.UnixMilli(qu.entries[i].Time); c.detachSeq < conn.connectSeq && stored.After(c.detachExpiry) {
-		c.s.failf("%s: a connect record stored at %v resumed a session that expired at %v", c.name, stored.Sub(simEpoch), c.detachExpiry.Sub(simEpoch))
+		c.s.failf("%s: a connect record stored at %v resumed a session that expired at %v",
+			c.name, stored.Sub(simEpoch), c.detachExpiry.Sub(simEpoch))
 	}
 }
 

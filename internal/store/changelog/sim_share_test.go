@@ -86,7 +86,8 @@ func (s *sim) reportShare(n *simNode, sh *simShare) bool {
 	sh.known = *known
 	if sh.report == nil {
 		sh.report = &store.ShareReport{
-			Filter: filter, Start: []store.Position{{Queue: 1, Offset: sh.at}}, Generation: known.Generation, Seen: known.Version, Members: sh.members,
+			Filter: filter, Start: []store.Position{{Queue: 1, Offset: sh.at}}, Generation: known.Generation,
+			Seen: known.Version, Members: sh.members,
 			Units: known.Mine, Cursor: []store.Position{{Queue: 1, Offset: sh.at}}, Give: known.Give, Take: known.Take,
 		}
 		if sh.members == 0 {
@@ -164,7 +165,8 @@ func (s *sim) sameShares(n, m *simNode, q int) {
 		}
 		a, b := s.shareOf(n, g, q), s.shareOf(m, g, q)
 		if a != b {
-			s.failf("nodes %d and %d have both read queue %d up to %d, but disagree about group %d:\n%s\n%s", m.slot, n.slot, q, n.seen[q], g, b, a)
+			s.failf("nodes %d and %d have both read queue %d up to %d, but disagree about group %d:\n%s\n%s",
+				m.slot, n.slot, q, n.seen[q], g, b, a)
 		}
 	}
 }

@@ -220,7 +220,8 @@ func (s *sim) awaitSnapshots() {
 	}
 	s.await("every queue has a recent snapshot", func(q int) bool {
 		qu, old := &s.log[q], s.now.Add(-simRetention*3/4).UnixMilli()
-		return qu.snapshots.latest.begin >= qu.first && qu.snapshots.latest.time > old || qu.first == 0 && (len(qu.entries) == 0 || qu.entries[0].Time > old)
+		return qu.snapshots.latest.begin >= qu.first && qu.snapshots.latest.time > old ||
+			qu.first == 0 && (len(qu.entries) == 0 || qu.entries[0].Time > old)
 	})
 }
 
@@ -228,7 +229,9 @@ func (s *sim) awaitSnapshots() {
 func (s *sim) awaitServing() {
 	allNew := !slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.legacy })
 	s.await("all nodes are serving", func(q int) bool {
-		return !slices.ContainsFunc(s.nodes, func(n *simNode) bool { return !n.begun[q] || allNew && n.c.queues[q].snapshots.status != synced })
+		return !slices.ContainsFunc(s.nodes, func(n *simNode) bool {
+			return !n.begun[q] || allNew && n.c.queues[q].snapshots.status != synced
+		})
 	})
 }
 

@@ -191,7 +191,10 @@ var simActions = [...]simAction{
 
 // newSim creates the simulation for a seed.
 func newSim(seed uint64, era simEra) *sim {
-	s := &sim{rng: mathrand.New(mathrand.NewPCG(seed, seed^0x9E3779B97F4A7C15)), now: simEpoch, byName: map[string]*simClient{}, stored: map[int64]int64{}, wills: map[int64]*simWill{}, connects: map[simSent]int{}}
+	s := &sim{
+		rng: mathrand.New(mathrand.NewPCG(seed, seed^0x9E3779B97F4A7C15)), now: simEpoch, byName: map[string]*simClient{},
+		stored: map[int64]int64{}, wills: map[int64]*simWill{}, connects: map[simSent]int{},
+	}
 	s.odds = s.drawOdds(seed%2 == 0)
 	s.era, s.states = era, map[int64]simQueueState{}
 	s.snapshots = SnapshotLimits{MinRecords: []int64{40, 200, 1000}[s.rng.IntN(3)], ChunkBytes: []int{400, 2000, 1 << 20}[s.rng.IntN(3)]}
@@ -357,7 +360,10 @@ var (
 
 // regressionSeeds returns the seeds that have found a bug.
 func regressionSeeds() []uint64 {
-	return []uint64{20, 32, 100014, 100066, 200010, 200174, 900494, 1100130, 1100345, 1100356, 1200109, 1200386, 83764443318526, 117851110082507, 121758752636631, 125501718532106, 143440628010322, 211446593476017, 228741943300282, 264339287782819}
+	return []uint64{
+		20, 32, 100014, 100066, 200010, 200174, 900494, 1100130, 1100345, 1100356, 1200109, 1200386, 83764443318526,
+		117851110082507, 121758752636631, 125501718532106, 143440628010322, 211446593476017, 228741943300282, 264339287782819,
+	}
 }
 
 // With an even seed the log may lose records. See eraOf for the versions of the nodes.
@@ -390,7 +396,9 @@ func simulate(t *testing.T, seed uint64, total *simTotal) {
 	total.add(s, time.Since(began))
 	if failure != "" {
 		total.failed++
-		t.Errorf("seed %d, step %d: %s\n%s\nto reproduce: ROCKETMQTT_TEST_SEED=%d go test ./internal/store/changelog -run 'TestSimulation$'", seed, s.steps, failure, s.trace.format(failure), seed)
+		t.Errorf(
+			"seed %d, step %d: %s\n%s\nto reproduce: ROCKETMQTT_TEST_SEED=%d go test ./internal/store/changelog -run 'TestSimulation$'",
+			seed, s.steps, failure, s.trace.format(failure), seed)
 	}
 }
 
@@ -409,7 +417,8 @@ func (t *simTotal) add(s *sim, took time.Duration) {
 }
 
 func (t *simTotal) String() string {
-	return fmt.Sprintf("%d seeds, %d steps in %v, %.0f steps per minute: %+v", t.seeds, t.steps, t.took.Round(time.Millisecond), float64(t.steps)/t.took.Minutes(), t.count)
+	return fmt.Sprintf("%d seeds, %d steps in %v, %.0f steps per minute: %+v",
+		t.seeds, t.steps, t.took.Round(time.Millisecond), float64(t.steps)/t.took.Minutes(), t.count)
 }
 
 func (c *simCount) add(o *simCount) {

@@ -179,7 +179,9 @@ func (x *simSending) issueRemoval() {
 func (s *sim) newClaim() Claim {
 	q := s.rng.IntN(simTopics)
 	end := int64(len(s.messages[q]))
-	return Claim{At: store.Position{Queue: simMessages + store.Queue(q), Offset: end - s.rng.Int64N(min(end, 3)+1)}, Since: s.now.UnixMilli()}
+	return Claim{
+		At: store.Position{Queue: simMessages + store.Queue(q), Offset: end - s.rng.Int64N(min(end, 3)+1)}, Since: s.now.UnixMilli(),
+	}
 }
 
 // findWill reports whether a will's message is stored where the claim says it would be.
@@ -302,7 +304,8 @@ func (s *sim) storeMessage(l *simLateSend) {
 	list := &s.messages[l.queue-simMessages]
 	m := l.m
 	m.at = s.now
-	duplicate := slices.ContainsFunc((*list)[min(m.after, int64(len(*list))):], func(o simMessage) bool { return o.will == m.will && m.resent }) ||
+	duplicate := slices.ContainsFunc((*list)[min(m.after, int64(len(*list))):],
+		func(o simMessage) bool { return o.will == m.will && m.resent }) ||
 		slices.ContainsFunc(*list, func(o simMessage) bool { return o.will == m.will && o.resent && s.now.Sub(o.at) < simLateKeys })
 	*list = append(*list, m)
 	s.note(stepMessage, -1, m.will.client.q, m.will.client.name, m.will.id, int64(bit(m.resent)), int64(bit(duplicate)))

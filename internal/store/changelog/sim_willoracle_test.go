@@ -251,7 +251,8 @@ func (s *sim) willsAtRecord(q int, r *record) {
 				for _, w := range c.wills {
 					// A node that dies while it waits for a handoff ends the wait, as a take record
 					// does.
-					w.unanswered = w.unanswered || w.nodeIDs[node] || w.restoredBy == node || w.abandoned && slices.Contains(w.successors, node)
+					w.unanswered = w.unanswered || w.nodeIDs[node] || w.restoredBy == node ||
+						w.abandoned && slices.Contains(w.successors, node)
 				}
 			}
 		}
@@ -317,7 +318,8 @@ func (c *simClient) spared(conn *simConn) {
 		return
 	}
 	for _, w := range c.wills {
-		if _, known := qu.index(w.endSeq); !known || !w.stops || w.conn.principal != conn.principal || w.endSeq > conn.connectSeq || qu.entries[i].Time >= w.certainDue.UnixMilli() {
+		if _, known := qu.index(w.endSeq); !known || !w.stops || w.conn.principal != conn.principal ||
+			w.endSeq > conn.connectSeq || qu.entries[i].Time >= w.certainDue.UnixMilli() {
 			continue
 		}
 		// an intervening connect record may have come from another principal
@@ -354,7 +356,8 @@ func (s *sim) endedWills() (list []*simWill) {
 func (s *sim) checkAllPublished(list []*simWill) {
 	dropped := s.droppedWills()
 	for _, w := range list {
-		certain := w.admitted && !w.discarded && !w.withdrawn && !w.relaxed && w.forbidden == "" && (w.delay == 0 && !w.stops || !w.disturbed)
+		certain := w.admitted && !w.discarded && !w.withdrawn && !w.relaxed && w.forbidden == "" &&
+			(w.delay == 0 && !w.stops || !w.disturbed)
 		if certain && w.published == 0 && dropped == 0 {
 			s.failf("%s: will %d is due but was not published", w.client.name, w.id)
 		}

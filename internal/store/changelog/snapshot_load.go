@@ -287,7 +287,8 @@ func (c *Changelog) adoptLocked(q int) error {
 	}
 	if s.served || latest.reset && qu.atEnd {
 		c.stats.Resets.Add(1)
-		c.log.Warn("replacing this node's sessions with a snapshot of another history", "queue", q, "offset", latest.begin, "sessions", latest.keys,
+		c.log.Warn("replacing this node's sessions with a snapshot of another history", "queue", q,
+			"offset", latest.begin, "sessions", latest.keys,
 			"hint", "this is expected once after an upgrade; otherwise no node had the full state, and sessions may be lost")
 	}
 	if err := c.clearLocked(q, s.first, keep); err != nil {

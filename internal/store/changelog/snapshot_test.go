@@ -70,7 +70,8 @@ func (w *world) takeSnapshots(n *node) {
 func (w *world) mustHaveSessions(n *node) {
 	w.t.Helper()
 	for i := range snapshotClients {
-		if s, err := n.c.Load(fmt.Sprint("c", i)); err != nil || s == nil || len(s.Subscriptions) != 1 || s.Subscriptions[0].Filter != fmt.Sprint("f/", i) {
+		if s, err := n.c.Load(fmt.Sprint("c", i)); err != nil || s == nil || len(s.Subscriptions) != 1 ||
+			s.Subscriptions[0].Filter != fmt.Sprint("f/", i) {
 			w.t.Fatalf("session %d is %+v, %v", i, s, err)
 		}
 	}
@@ -111,7 +112,8 @@ func TestStartDoesNotDependOnHistory(t *testing.T) {
 	}
 	n := w.start(vfs.NewMem())
 	w.mustHaveSessions(n)
-	if read, loaded := n.c.stats.Read.Load(), n.c.stats.SnapshotsLoaded.Load(); read > 2*worldQueues*w.snapshots.MinRecords || loaded != worldQueues {
+	if read, loaded := n.c.stats.Read.Load(), n.c.stats.SnapshotsLoaded.Load(); read > 2*worldQueues*w.snapshots.MinRecords ||
+		loaded != worldQueues {
 		t.Errorf("the new node applied %d of %d records and loaded %d snapshots", read, a.c.stats.Read.Load(), loaded)
 	}
 	if a.c.stats.SnapshotsLoaded.Load()+a.c.stats.Resets.Load()+a.c.stats.Rejected.Load() != 0 {
@@ -150,7 +152,9 @@ func TestAnotherNodeReplacesAnAbandonedSnapshot(t *testing.T) {
 	i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.c.queues[0].snapshots.writer != nil })
 	w.nodes[i].stop(t)
 	other := w.nodes[1-i]
-	w.runUntil("the other node has written the snapshot", func() bool { return other.inAllQueues(func(s *snapshots) bool { return s.latest.begin != none }) })
+	w.runUntil("the other node has written the snapshot", func() bool {
+		return other.inAllQueues(func(s *snapshots) bool { return s.latest.begin != none })
+	})
 	w.tick()
 	w.mustHaveSessions(w.start(vfs.NewMem()))
 }

@@ -50,7 +50,8 @@ func (c *Changelog) SetRetention(retention []view.RefreshCutoff) {
 func (c *Changelog) beginSnapshotLocked(q int, now time.Time, e *effects) {
 	qu := &c.queues[q]
 	s := &qu.snapshots
-	if c.leaving || now.Sub(s.progressed) < c.opts.FenceAfter && (s.attempt.offset != none || s.beginning) || !c.mayBeginSnapshotLocked(q, now) {
+	if c.leaving || now.Sub(s.progressed) < c.opts.FenceAfter && (s.attempt.offset != none || s.beginning) ||
+		!c.mayBeginSnapshotLocked(q, now) {
 		return
 	}
 	s.progressed, s.beginning = now, true
@@ -80,7 +81,8 @@ func (c *Changelog) mayBeginSnapshotLocked(q int, now time.Time) bool {
 		}
 		// Prefer the node that has read the most. Break ties with a rendezvous hash, which spreads
 		// the queues over the nodes.
-		if salt := string(rune(q)); a.origin < qu.origin || a.origin == qu.origin && rendezvousWeight(salt, node) > rendezvousWeight(salt, me) {
+		if salt := string(rune(q)); a.origin < qu.origin || a.origin == qu.origin && rendezvousWeight(salt,
+			node) > rendezvousWeight(salt, me) {
 			return false
 		}
 	}

@@ -150,7 +150,8 @@ func (x *txn) applyConnect(r *record, h *head, o *outcome) error {
 		return err
 	}
 	expired := session != nil && x.isExpired(session)
-	if session != nil && !expired && session.Principal != c.Principal || session == nil && x.isAlive(h.owner) && h.principal != c.Principal {
+	if session != nil && !expired && session.Principal != c.Principal || session == nil && x.isAlive(h.owner) &&
+		h.principal != c.Principal {
 		o.refused = true
 		return nil
 	}
@@ -348,7 +349,8 @@ func (x *txn) applyState(r *record, h *head, o *outcome) error {
 	if h.maxBase != none {
 		h.maxBase = r.base
 	}
-	then.last, then.maxBase, then.candidates, then.uncertain, then.time, then.since = h.last, h.maxBase, h.candidates, h.uncertain, h.time, h.time
+	then.last, then.maxBase, then.candidates, then.uncertain, then.time, then.since = h.last, h.maxBase,
+		h.candidates, h.uncertain, h.time, h.time
 	*h = then
 	o.accepted = true
 	if h.owner == 0 || x.isAlive(h.owner) {

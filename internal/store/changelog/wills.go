@@ -16,8 +16,8 @@ import (
 //	claimed  one node will send it to a given position; no other may while that node is alive
 //	sent     the message is in the log, and the will is removed
 //
-// When a node dies, the others fence it (peer.go), and view.Txn.MarkConnectionLost makes its clients'
-// wills due. Each node periodically calls PendingWills and publishes the results
+// When a node dies, the others fence it (peer.go), and view.Txn.MarkConnectionLost makes its
+// clients' wills due. Each node periodically calls PendingWills and publishes the results
 // (session/pendingwills.go). The store claims each will with ClaimWill (rocketmq/sessions/will.go),
 // and applyWillStep validates the claim in log order.
 //

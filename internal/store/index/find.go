@@ -81,7 +81,9 @@ func (x *Index) lockPlan(query *store.Query) (*plan, *sync.Mutex) {
 	if p := state.all[x]; p != nil {
 		return p, &state.mu
 	}
-	p := &plan{found: map[store.Queue]found{}, mustScan: map[store.Queue]bool{}, heads: map[headsKey][]listHead{}, matches: map[matchKey]bool{}}
+	p := &plan{
+		found: map[store.Queue]found{}, mustScan: map[store.Queue]bool{}, heads: map[headsKey][]listHead{}, matches: map[matchKey]bool{},
+	}
 	for _, filter := range query.Filters {
 		var clauses []clause
 		for _, t := range x.hasher.filterTerms(filter) {

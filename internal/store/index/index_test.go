@@ -34,7 +34,8 @@ func TestLookupCostIsLogarithmic(t *testing.T) {
 			wasted := f.check(0, 0, filter)
 			reads, bytes = fs.reads.Load()-reads, fs.bytes.Load()-bytes
 			if wasted > 0 || reads > 50 || bytes > 10_000 {
-				t.Errorf("%s after %d messages: read %d non-matching messages, and %d bytes of the index in %d reads", filter, n, wasted, bytes, reads)
+				t.Errorf("%s after %d messages: read %d non-matching messages, and %d bytes of the index in %d reads",
+					filter, n, wasted, bytes, reads)
 			}
 		}
 	}

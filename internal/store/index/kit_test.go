@@ -159,7 +159,8 @@ func (f *fixture) check(q store.Queue, from int64, filters ...string) (wasted in
 	got, examined, err := f.read(q, from, query)
 	testutil.Must(f.tb, err)
 	if want, _ := f.scan(q, Range{from, f.end(q)}, query); !slices.Equal(got, want) {
-		f.tb.Fatalf("queue %d from offset %d, filters %q: found %d messages, want %d\n got %v\nwant %v", q, from, filters, len(got), len(want), got, want)
+		f.tb.Fatalf("queue %d from offset %d, filters %q: found %d messages, want %d\n got %v\nwant %v",
+			q, from, filters, len(got), len(want), got, want)
 	}
 	return examined - len(got)
 }

@@ -226,7 +226,9 @@ func (s *memtableScanner) next() ([]listHead, error) {
 			break
 		}
 		s.topics = s.m.appendTopics(s.topics, slot)
-		s.heads = append(s.heads, listHead{term: term(key >> 16), span: uint32(key & 0xFFFF), pos: int64(s.order[0]), topics: s.topics[start:]})
+		s.heads = append(s.heads, listHead{
+			term: term(key >> 16), span: uint32(key & 0xFFFF), pos: int64(s.order[0]), topics: s.topics[start:],
+		})
 	}
 	return s.heads, nil
 }

@@ -16,7 +16,8 @@ func diskView(t *testing.T, dir string, load func(db *pebble.DB) error) (db *peb
 	t.Helper()
 	k := &Keeper{OnFailure: func(err error) { t.Errorf("OnFailure was called with %v", err) }}
 	rebuilt, err := OpenOrRebuild(&OpenOptions{
-		Dir: dir, FS: vfs.Default, CacheBytes: 1 << 20, MemTableBytes: 1 << 20, Files: 10, Failed: k.Failed, Fail: k.Fail, Warn: func(string) {},
+		Dir: dir, FS: vfs.Default, CacheBytes: 1 << 20, MemTableBytes: 1 << 20, Files: 10, Failed: k.Failed,
+		Fail: k.Fail, Warn: func(string) {},
 	}, func(opened *pebble.DB) error {
 		db = opened
 		return load(opened)

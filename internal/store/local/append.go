@@ -40,7 +40,8 @@ func (s *Store) checkSize(m *store.Message) error {
 		return fmt.Errorf("message of %d bytes exceeds the limit of %d: %w", size, s.opts.MaxRecord, store.ErrTooLarge)
 	}
 	if len(m.Topic) > math.MaxUint16 || len(m.Client) > math.MaxUint16 {
-		return fmt.Errorf("topic (%d bytes) or client ID (%d bytes) exceeds the limit of 65535: %w", len(m.Topic), len(m.Client), store.ErrTooLarge)
+		return fmt.Errorf("topic (%d bytes) or client ID (%d bytes) exceeds the limit of 65535: %w",
+			len(m.Topic), len(m.Client), store.ErrTooLarge)
 	}
 	return nil
 }
@@ -112,7 +113,8 @@ func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
 	bufp := s.changeBufs.Get().(*[]byte)
 	body := view.AppendChange((*bufp)[:0], c)
 	if int64(len(body)) > s.opts.MaxRecord {
-		completeWithError(done, token, fmt.Errorf("change of %d bytes exceeds the limit of %d: %w", len(body), s.opts.MaxRecord, store.ErrTooLarge))
+		completeWithError(done, token, fmt.Errorf("change of %d bytes exceeds the limit of %d: %w",
+			len(body), s.opts.MaxRecord, store.ErrTooLarge))
 	} else if err := s.putBody(kindChange, body, done, token); err != nil {
 		completeWithError(done, token, err)
 	}

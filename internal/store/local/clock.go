@@ -108,7 +108,8 @@ func (s *Store) recordClockJump(by time.Duration) error {
 	if by.Abs() < minClockJump {
 		return nil
 	}
-	s.log.Warn("system clock jumped; expiry of stored data is not affected", "by", by.Round(time.Second), "clock", s.clock.wall().Format(time.RFC3339))
+	s.log.Warn("system clock jumped; expiry of stored data is not affected", "by", by.Round(time.Second),
+		"clock", s.clock.wall().Format(time.RFC3339))
 	if err := s.view.db.Set([]byte{keyClock}, binary.AppendVarint(nil, s.clock.ahead.Load()), pebble.NoSync); err != nil {
 		return fmt.Errorf("write to the view: %w", err)
 	}

@@ -50,7 +50,10 @@ func TestSystemClockJumps(t *testing.T) {
 			}
 			for _, c := range []store.Change{
 				{Kind: store.Connect, Client: "c", Expiry: 3600, Will: &store.Will{Topic: "gone", Delay: 3600}},
-				{Kind: store.Detach, Client: "c", Expiry: 3600, ExpiresAt: began.Add(time.Hour).UnixMilli(), WillAt: began.Add(time.Hour).UnixMilli()},
+				{
+					Kind: store.Detach, Client: "c", Expiry: 3600, ExpiresAt: began.Add(time.Hour).UnixMilli(),
+					WillAt: began.Add(time.Hour).UnixMilli(),
+				},
 			} {
 				if err := change(s, &c); err != nil {
 					t.Fatal(err)

@@ -352,7 +352,8 @@ func TestViewCorruption(t *testing.T) {
 				session, err := s.Load(client(i))
 				if err != nil {
 					refused++
-				} else if read++; session == nil || session.Principal != "p" || len(session.Subscriptions) != 1 || session.Subscriptions[0].Filter != "house/#" {
+				} else if read++; session == nil || session.Principal != "p" || len(session.Subscriptions) != 1 ||
+					session.Subscriptions[0].Filter != "house/#" {
 					t.Errorf("%s, bit flipped in byte %d: session %d was loaded as %+v", path, at, i, session)
 				}
 			}

@@ -170,7 +170,8 @@ func TestChangesOnAFullDisk(t *testing.T) {
 	if err := publishLive(s); err != nil {
 		t.Errorf("QoS 0 message, which needs no disk space: %v", err)
 	}
-	picture, none := &store.Message{Topic: "camera", Payload: []byte("x"), Retain: true}, &store.Message{Topic: "camera", QoS: 1, Retain: true}
+	picture, none := &store.Message{Topic: "camera", Payload: []byte("x"), Retain: true},
+		&store.Message{Topic: "camera", QoS: 1, Retain: true}
 	if err := s.RoomToRetain(picture); !errors.Is(err, store.ErrFull) {
 		t.Errorf("RoomToRetain for a QoS 0 message returned %v, want ErrFull", err)
 	}

@@ -21,7 +21,8 @@ func BenchmarkLoad(b *testing.B) {
 	for i := range sessions {
 		client := fmt.Sprint("device-", i*7919%sessions)
 		s.Change(&store.Change{Kind: store.Connect, Client: client, Expiry: 3600}, w, 0)
-		s.Change(&store.Change{Kind: store.Subscribe, Client: client, Subscription: store.Subscription{Filter: client + "/#", QoS: 1}}, w, 0)
+		s.Change(&store.Change{Kind: store.Subscribe, Client: client, Subscription: store.Subscription{Filter: client + "/#", QoS: 1}},
+			w, 0)
 	}
 	for range cap(w) {
 		if r := <-w; r.err != nil {

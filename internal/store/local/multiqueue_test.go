@@ -251,7 +251,8 @@ func (s *multiQueueStore) Close() error {
 func TestConformanceOfManyQueues(t *testing.T) {
 	storetest.Run(t, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
 		return multiQueueBackend(backend(t, clock, local.Options{}), []storetest.Backend{
-			backend(t, clock, local.Options{}), backend(t, clock, local.Options{SegmentSize: 8 << 10}), backend(t, clock, local.Options{RecentBytes: -1}),
+			backend(t, clock, local.Options{}), backend(t, clock, local.Options{SegmentSize: 8 << 10}),
+			backend(t, clock, local.Options{RecentBytes: -1}),
 		})
 	})
 }

@@ -103,10 +103,12 @@ func (o Options) withDefaults() (Options, error) {
 	setDefault(&o.FlushInterval, 500*time.Millisecond)
 	setDefault(&o.CheckInterval, time.Second)
 	if o.SegmentSize < 4096 || o.SegmentSize > maxSegmentSize {
-		return o, fmt.Errorf("open store: Options.SegmentSize is %d; it must be between 4096 and %d bytes", o.SegmentSize, int64(maxSegmentSize))
+		return o, fmt.Errorf("open store: Options.SegmentSize is %d; it must be between 4096 and %d bytes",
+			o.SegmentSize, int64(maxSegmentSize))
 	}
 	if o.MaxRecord < 1024 || o.MaxRecord > maxRecordLimit {
-		return o, fmt.Errorf("open store: Options.MaxRecord is %d; it must be between 1024 and %d bytes", o.MaxRecord, int64(maxRecordLimit))
+		return o, fmt.Errorf("open store: Options.MaxRecord is %d; it must be between 1024 and %d bytes",
+			o.MaxRecord, int64(maxRecordLimit))
 	}
 	if o.RetentionBytes < 0 || o.FlushInterval < 0 || o.CheckInterval < 0 {
 		return o, fmt.Errorf("open store: Options.RetentionBytes, FlushInterval and CheckInterval cannot be negative")

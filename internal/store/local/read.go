@@ -172,7 +172,8 @@ func (r *reader) readRecent(batches []recentBatch, part index.Range) (next int64
 	next = part.From
 	for i := range batches {
 		recs := batches[i].recs
-		for j := sort.Search(len(recs), func(j int) bool { return recs[j].Offset >= next }); j < len(recs) && recs[j].Offset < part.To; j++ {
+		for j := sort.Search(len(recs), func(j int) bool { return recs[j].Offset >= next }); j < len(recs) &&
+			recs[j].Offset < part.To; j++ {
 			rec := &recs[j]
 			if !r.wants(rec.Topic) {
 				continue
@@ -317,7 +318,8 @@ func (s *Store) getFromSegment(segs segments, offset, end int64) (store.Record, 
 // logCorruption logs err if it describes a corrupt record, and returns it.
 func (s *Store) logCorruption(err error) error {
 	if bad := (*corruption)(nil); errors.As(err, &bad) {
-		s.limitedLog.Error("log is corrupt; failed to read a record", "segment", bad.path, "byte", bad.pos, "offset", bad.offset, "what", bad.reason)
+		s.limitedLog.Error("log is corrupt; failed to read a record", "segment", bad.path, "byte", bad.pos,
+			"offset", bad.offset, "what", bad.reason)
 	}
 	return err
 }

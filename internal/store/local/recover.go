@@ -61,7 +61,9 @@ func (s *Store) recover() error {
 	s.writer.durable.Store(t.offset)
 	s.writer.end = t.offset
 	if err := s.replay(list, t.offset); err != nil {
-		return fmt.Errorf("%w; restore the directory from a backup, or discard the newest part of the log by moving this segment and all later ones elsewhere", err)
+		return fmt.Errorf(
+			"%w; restore the directory from a backup, or discard the newest part of the log by moving this segment and all "+
+				"later ones elsewhere", err)
 	}
 	end := t.offset
 	if ahead := s.view.state.next; ahead > end {
@@ -85,7 +87,9 @@ func (s *Store) recover() error {
 // create starts an empty log.
 func (s *Store) create() error {
 	if n := s.view.state.next; n > 0 {
-		return fmt.Errorf("%s has no segments, but its view reflects %d records; restore the missing segments, or remove the whole directory to start over: %w",
+		return fmt.Errorf(
+			"%s has no segments, but its view reflects %d records; restore the missing segments, "+
+				"or remove the whole directory to start over: %w",
 			s.logDir, n, store.ErrCorrupt)
 	}
 	var salt [4]byte
@@ -219,7 +223,8 @@ func (s *Store) validateTail(last *segment, r *scanner, t *logTail) error {
 	}
 	if at := findWatermarkAbove(rest, t.offset, s.salt); at >= 0 {
 		return fmt.Errorf("%w; the record at byte %d was written after this one was synced, so this is corruption and not a torn write; "+
-			"restore the file from a backup, or discard the records from offset %d on by moving the file elsewhere", t.invalid, t.pos+int64(at), last.base)
+			"restore the file from a backup, or discard the records from offset %d on by moving the file elsewhere",
+			t.invalid, t.pos+int64(at), last.base)
 	}
 	s.log.Warn("discarding an incomplete, unacknowledged write at the end of the log",
 		"segment", last.path, "byte", t.pos, "offset", t.offset, "bytes", len(bytes.TrimRight(rest, "\x00")), "why", t.invalid)
@@ -249,15 +254,21 @@ func findWatermarkAbove(b []byte, offset int64, salt uint32) int {
 func (s *Store) checkView(first, last *segment, t logTail) error {
 	v := &s.view.state
 	if t.offset < v.durable {
-		return fmt.Errorf("segment %s ends at byte %d, offset %d, but the log was synced up to offset %d, so its end or a later segment is missing; restore the files from a backup: %w",
+		return fmt.Errorf(
+			"segment %s ends at byte %d, offset %d, but the log was synced up to offset %d, "+
+				"so its end or a later segment is missing; restore the files from a backup: %w",
 			last.path, t.pos, t.offset, v.durable, store.ErrCorrupt)
 	}
 	if first.base > s.view.first {
-		return fmt.Errorf("segment %s is missing: the log starts with %s at offset %d, but retention has not deleted anything from offset %d on; restore it: %w",
+		return fmt.Errorf(
+			"segment %s is missing: the log starts with %s at offset %d, "+
+				"but retention has not deleted anything from offset %d on; restore it: %w",
 			s.opts.FS.PathJoin(s.logDir, segmentName(s.view.first)), first.path, first.base, s.view.first, store.ErrCorrupt)
 	}
 	if v.next < first.base {
-		return fmt.Errorf("the view ends at offset %d, but the oldest segment, %s, starts at %d, so the session changes in between are lost; restore the directory \"view\" from a backup: %w",
+		return fmt.Errorf(
+			"the view ends at offset %d, but the oldest segment, %s, starts at %d, "+
+				"so the session changes in between are lost; restore the directory \"view\" from a backup: %w",
 			v.next, first.path, first.base, store.ErrCorrupt)
 	}
 	return nil

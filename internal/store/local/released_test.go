@@ -40,7 +40,8 @@ func TestReleasedDataOpen(t *testing.T) {
 	if kept, _, err := s.FindRetained("#", "", nil, 1000); err != nil || len(kept) != 1 || kept[0].Topic != "a/2" {
 		t.Errorf("retained: %+v, %v", kept, err)
 	}
-	if c1, err := s.Load("c1"); err != nil || c1 == nil || c1.Principal != "p" || len(c1.Subscriptions) != 1 || c1.Subscriptions[0].Filter != "a/#" {
+	if c1, err := s.Load("c1"); err != nil || c1 == nil || c1.Principal != "p" || len(c1.Subscriptions) != 1 ||
+		c1.Subscriptions[0].Filter != "a/#" {
 		t.Errorf("c1 is %+v, %v", c1, err)
 	}
 	if groups, err := s.Groups(); err != nil || len(groups) != 1 || fmt.Sprint(groups[0].Members) != "[c3]" {
@@ -67,7 +68,9 @@ func TestFormat2Opens(t *testing.T) {
 	dir := t.TempDir()
 	testutil.Must(t, os.CopyFS(dir, os.DirFS("testdata/format2")))
 	for range 2 { // the second pass uses the index
-		s, err := local.Open(local.Options{Dir: dir, RetentionTime: -1, DiskReserve: -1, Clock: func() time.Time { return time.UnixMilli(1_700_000_020_000) }})
+		s, err := local.Open(local.Options{
+			Dir: dir, RetentionTime: -1, DiskReserve: -1, Clock: func() time.Time { return time.UnixMilli(1_700_000_020_000) },
+		})
 		testutil.Must(t, err)
 		device, err := s.Load("device")
 		if err != nil || device == nil || len(device.Subscriptions) != 1 {

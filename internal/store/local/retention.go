@@ -163,7 +163,8 @@ func (s *Store) eachRecord(seg, next *segment, ranges []index.Range, visit visit
 			}
 			if bad := (*corruption)(nil); errors.As(err, &bad) {
 				at = s.nextReadableOffset(&r, at)
-				s.limitedLog.Error("log is corrupt; unreadable records will be deleted with their segment", "segment", bad.path, "byte", bad.pos,
+				s.limitedLog.Error("log is corrupt; unreadable records will be deleted with their segment",
+					"segment", bad.path, "byte", bad.pos,
 					"from_offset", bad.offset, "to_offset", at, "what", bad.reason)
 				continue
 			}
@@ -223,10 +224,12 @@ func (s *Store) dropOldest(pending *recordList, lowest int64) error {
 	s.stats.dropped.Add(1)
 	s.stats.droppedBytes.Add(old.size.Load())
 	if pending == nil || overdue {
-		s.limitedLog.Info("deleted the oldest segment", "segment", old.path, "from_offset", old.base, "to_offset", first, "kept_messages", k.count)
+		s.limitedLog.Info("deleted the oldest segment", "segment", old.path, "from_offset", old.base,
+			"to_offset", first, "kept_messages", k.count)
 	} else {
 		s.stats.freed.Add(1)
-		s.limitedLog.Info("freed space by deleting old messages that no session needs", "segment", old.path, "bytes", old.size.Load()-pending.bytes,
+		s.limitedLog.Info("freed space by deleting old messages that no session needs", "segment", old.path,
+			"bytes", old.size.Load()-pending.bytes,
 			"kept_messages", pending.count, "kept_bytes", pending.bytes, "free", s.disk.free.Load())
 	}
 	if err := s.view.db.DeleteRange([]byte{keyMarks}, view.NumberKey(keyMarks, first>>blockShift, ""), pebble.NoSync); err != nil {

@@ -205,7 +205,10 @@ func TestRetentionByTime(t *testing.T) {
 
 	// Wait for the next segment to be created. If it were created after the clock advances, its
 	// later timestamp would delay the deletion of the previous segment.
-	testutil.Eventually(t, "a new segment follows the last message", func() bool { names := k.segments(); return k.base(names[len(names)-1]) > k.at[199] })
+	testutil.Eventually(t, "a new segment follows the last message", func() bool {
+		names := k.segments()
+		return k.base(names[len(names)-1]) > k.at[199]
+	})
 	k.clock.Advance(8*time.Hour + time.Second)
 	testutil.Eventually(t, "all messages are gone", func() bool { _, first := k.files(); return first > k.at[199] })
 	_, first = k.files()

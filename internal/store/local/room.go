@@ -189,7 +189,8 @@ func (s *Store) logDiskLevel() {
 	case full:
 		s.log.Warn("the disk is nearly full; refusing publishes",
 			"free", s.disk.free.Load(), "reserve", s.opts.DiskReserve, "log_bytes", s.size(), "dir", s.opts.Dir,
-			"hint", "the stored messages are pending for sessions; free disk space, lower retentionTime or retentionBytes, or delete abandoned sessions")
+			"hint", "the stored messages are pending for sessions; free disk space, lower retentionTime or retentionBytes, "+
+				"or delete abandoned sessions")
 	default:
 		s.log.Info("disk space is available again; accepting publishes", "free", s.disk.free.Load())
 	}

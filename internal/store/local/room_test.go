@@ -39,7 +39,9 @@ func readAll(t *testing.T, s *local.Store, from store.Position, filter string) (
 // smallDisk returns options for a 24 MiB disk with a 4 MiB reserve and 1 MiB segments.
 func smallDisk(fs *crashfs.FS) local.Options {
 	fs.Limit(24 << 20)
-	return local.Options{Dir: "data", FS: fs, DiskReserve: 4 << 20, SegmentSize: 1 << 20, RecentBytes: -1, CheckInterval: 10 * time.Millisecond}
+	return local.Options{
+		Dir: "data", FS: fs, DiskReserve: 4 << 20, SegmentSize: 1 << 20, RecentBytes: -1, CheckInterval: 10 * time.Millisecond,
+	}
 }
 
 // Retained pictures that add up to six times the disk size are all accepted, at every QoS. A
@@ -142,7 +144,9 @@ func TestConnectedReadersKeepTheirMessages(t *testing.T) {
 	}
 	from := store.Position{Offset: s.Next(0)}
 	mu.Lock()
-	readers = []store.Reader{{Client: "slow", Filters: []string{"news", store.P2P}, From: from}, {From: from, Pending: []store.Position{pending}}}
+	readers = []store.Reader{
+		{Client: "slow", Filters: []string{"news", store.P2P}, From: from}, {From: from, Pending: []store.Position{pending}},
+	}
 	mu.Unlock()
 	for i := range 600 {
 		name := "noise"
@@ -152,7 +156,9 @@ func TestConnectedReadersKeepTheirMessages(t *testing.T) {
 		case 20:
 			name = "first/p2p/slow"
 		}
-		if _, err := publish(s, &store.Message{Topic: name, QoS: 1, Payload: []byte(fmt.Sprint(i, strings.Repeat("x", 100<<10)))}); err != nil {
+		if _, err := publish(s, &store.Message{
+			Topic: name, QoS: 1, Payload: []byte(fmt.Sprint(i, strings.Repeat("x", 100<<10))),
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -210,7 +216,8 @@ func TestCrashWhileKeepingPendingMessages(t *testing.T) {
 	for n := int64(30); happened; n += 7 {
 		fs := crashfs.New(uint64(n))
 		opts := local.Options{
-			Dir: "data", FS: fs, DiskReserve: -1, SegmentSize: 4096, RetentionBytes: 12 << 10, RecentBytes: -1, CheckInterval: time.Millisecond,
+			Dir: "data", FS: fs, DiskReserve: -1, SegmentSize: 4096, RetentionBytes: 12 << 10, RecentBytes: -1,
+			CheckInterval: time.Millisecond,
 		}
 		s, err := local.Open(opts)
 		if err != nil {
@@ -233,7 +240,8 @@ func TestCrashWhileKeepingPendingMessages(t *testing.T) {
 			}
 		}
 		run()
-		testutil.Eventually(t, "a segment is deleted or the machine has crashed", func() bool { return s.Stats().Freed > 0 || fs.Crashed() })
+		testutil.Eventually(t, "a segment is deleted or the machine has crashed",
+			func() bool { return s.Stats().Freed > 0 || fs.Crashed() })
 		freed += s.Stats().Freed
 		s.Close() //nolint:errcheck,gosec // the machine may have crashed
 		happened = fs.Crashed()

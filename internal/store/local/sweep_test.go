@@ -28,7 +28,10 @@ func openForSweep(t testing.TB, o Options, n int) (s *Store, advance func(time.D
 	})
 	w := waiter{done: make(chan error, 1)}
 	for i := range n {
-		m := &store.Message{Topic: fmt.Sprintf("building/%d/room/%d/%s", i/1000, i/10%100, []string{"light", "heat"}[i%2]+fmt.Sprint(i%10)), Payload: []byte("x"), QoS: 1, Retain: true}
+		m := &store.Message{
+			Topic:   fmt.Sprintf("building/%d/room/%d/%s", i/1000, i/10%100, []string{"light", "heat"}[i%2]+fmt.Sprint(i%10)),
+			Payload: []byte("x"), QoS: 1, Retain: true,
+		}
 		s.Append(m, &w, 0)
 		if err := <-w.done; err != nil {
 			t.Fatal(err)
@@ -54,7 +57,9 @@ func TestSweepRetained(t *testing.T) {
 // Finding retained messages among 100,000 should cost in proportion to the number of matches.
 func BenchmarkRetained(b *testing.B) {
 	s, _ := openForSweep(b, Options{}, 100_000)
-	for _, filter := range []string{"building/7/room/7/light0", "building/7/room/7/+", "building/+/room/7/light0", "building/7/#", "nothing/#", "building/+/nothing"} {
+	for _, filter := range []string{
+		"building/7/room/7/light0", "building/7/room/7/+", "building/+/room/7/light0", "building/7/#", "nothing/#", "building/+/nothing",
+	} {
 		b.Run(filter, func(b *testing.B) {
 			found := 0
 			for b.Loop() {

@@ -43,8 +43,10 @@ func TestIndexEqualsScan(t *testing.T) {
 			rng, clock, fs := rand.New(rand.NewPCG(seed, 0)), storetest.NewClock(), vfs.NewCrashableMem()
 			open := func() *local.Store {
 				s, err := local.Open(local.Options{
-					Dir: "data", FS: fs, Clock: clock.Now, DiskReserve: -1, SegmentSize: 32 << 10, RecentBytes: int64(rng.IntN(2)*100_000 - 1),
-					NoSync: true, FlushInterval: time.Hour, CheckInterval: time.Millisecond, RetentionTime: time.Hour, IndexRunRecords: 100,
+					Dir: "data", FS: fs, Clock: clock.Now, DiskReserve: -1, SegmentSize: 32 << 10,
+					RecentBytes: int64(rng.IntN(2)*100_000 - 1),
+					NoSync:      true, FlushInterval: time.Hour, CheckInterval: time.Millisecond, RetentionTime: time.Hour,
+					IndexRunRecords: 100,
 				})
 				testutil.Must(t, err)
 				return s

@@ -30,7 +30,9 @@ type DecodeRetained func(value []byte, rec *store.Record) (valid bool, err error
 
 // FindRetained returns one page of the retained messages that match filter; see store.Retained. The
 // messages are stored in db under TopicKey(kind, topic).
-func FindRetained(db *pebble.DB, kind byte, filter, after string, maxBytes int, decode DecodeRetained) (recs []store.Record, next string, err error) {
+func FindRetained(
+	db *pebble.DB, kind byte, filter, after string, maxBytes int, decode DecodeRetained,
+) (recs []store.Record, next string, err error) {
 	p := page{left: maxBytes, decode: decode}
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
 	if err == nil {

@@ -48,7 +48,8 @@ func (q Quota) Fits(r pebble.Reader, key, count []byte, size, have int64) error 
 		return err
 	}
 	if n >= q.Topics {
-		return fmt.Errorf("this first-level topic has %d retained messages, and the limit is %d (maxRetainedTopicNum): %w", n, q.Topics, store.ErrQuota)
+		return fmt.Errorf("this first-level topic has %d retained messages, and the limit is %d (maxRetainedTopicNum): %w",
+			n, q.Topics, store.ErrQuota)
 	}
 	return nil
 }

@@ -34,7 +34,9 @@ func TopicKey(kind byte, name string) []byte {
 //
 // The cost is proportional to the matches. For each "+", the walk visits every value of that level,
 // but below each one only the keys that may match.
-func walkTopics(it *pebble.Iterator, kind byte, filter, after string, steps int, take func(value []byte) (full bool, err error)) (next string, err error) {
+func walkTopics(
+	it *pebble.Iterator, kind byte, filter, after string, steps int, take func(value []byte) (full bool, err error),
+) (next string, err error) {
 	f := newTopicFilter(filter)
 	w := walk{it: it, kind: kind, last: []byte(after)}
 	from := f.firstMatchUnder(nil, 0)

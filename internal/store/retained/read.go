@@ -347,7 +347,8 @@ func (v *View) Rebuild(q int, from int64, gap bool) error {
 func (t *txn) each(f func(e *entry) error) error {
 	for _, kind := range []byte{keyRetained, keyTombstone} {
 		for from := []byte{kind}; from != nil; {
-			batch, next, err := scanEntries(t.v.db, from, kind, maxScanSteps, func(e *entry) bool { return t.v.QueueOf(e.rec.Topic) == t.q })
+			batch, next, err := scanEntries(t.v.db, from, kind, maxScanSteps,
+				func(e *entry) bool { return t.v.QueueOf(e.rec.Topic) == t.q })
 			for _, e := range batch {
 				if err == nil {
 					err = f(e)

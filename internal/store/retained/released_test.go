@@ -13,7 +13,8 @@ func TestReleasedViewOpens(t *testing.T) {
 	check(t, os.CopyFS(dir, os.DirFS("testdata/released")))
 	var log bytes.Buffer
 	v, err := Open(Options{
-		Dir: dir, Queues: 1, Now: func() int64 { return 1_700_000_010_000 }, Failed: func(err error) { t.Error(err) }, Logger: slog.New(slog.NewTextHandler(&log, nil)),
+		Dir: dir, Queues: 1, Now: func() int64 { return 1_700_000_010_000 }, Failed: func(err error) { t.Error(err) },
+		Logger: slog.New(slog.NewTextHandler(&log, nil)),
 	})
 	check(t, err)
 	defer func() { check(t, v.Close()) }()

@@ -209,9 +209,11 @@ func (s *sim) checkAgreement(nodes []*simNode) {
 	for i := range simTopics {
 		known := &s.known[i]
 		at, exists := simOffset(payloads[simTopic(i)])
-		ok := !exists && (known.payload == "" || s.ended[i] > known.offset) || exists && at >= known.offset && at <= s.seen[i] && (at > known.offset || known.payload != "")
+		ok := !exists && (known.payload == "" || s.ended[i] > known.offset) || exists && at >= known.offset &&
+			at <= s.seen[i] && (at > known.offset || known.payload != "")
 		if !ok {
-			s.failf("%s retains message %d; last durable message %+v, last stored %d, last deletion %d", simTopic(i), at, *known, s.seen[i], s.ended[i])
+			s.failf("%s retains message %d; last durable message %+v, last stored %d, last deletion %d",
+				simTopic(i), at, *known, s.seen[i], s.ended[i])
 		}
 	}
 }

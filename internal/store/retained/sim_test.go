@@ -88,7 +88,8 @@ func newSim(t *testing.T, seed uint64) *sim {
 
 func (s *sim) note(format string, args ...any) {
 	const maxSteps = 60
-	if s.steps = append(s.steps, fmt.Sprintf("%8.1fs ", s.now.Sub(time.UnixMilli(1_700_000_000_000)).Seconds())+fmt.Sprintf(format, args...)); len(s.steps) > maxSteps {
+	if s.steps = append(s.steps, fmt.Sprintf("%8.1fs ",
+		s.now.Sub(time.UnixMilli(1_700_000_000_000)).Seconds())+fmt.Sprintf(format, args...)); len(s.steps) > maxSteps {
 		s.steps = s.steps[1:]
 	}
 }
@@ -226,7 +227,10 @@ func (s *sim) rebuild(n *simNode, q int, gap bool) {
 
 // renew makes a node rewrite the records that were lost or were stored before the given time.
 func (s *sim) renew(n *simNode, before time.Time) {
-	opts := &RenewOptions{Queues: slices.Repeat([]view.RefreshCutoff{{Before: before.UnixMilli()}}, simQueues), Chosen: func(topic string) bool { return s.chosen(topic) == n }}
+	opts := &RenewOptions{
+		Queues: slices.Repeat([]view.RefreshCutoff{{Before: before.UnixMilli()}}, simQueues),
+		Chosen: func(topic string) bool { return s.chosen(topic) == n },
+	}
 	for after := ""; ; {
 		recs, next, err := n.v.Renew(after, opts)
 		s.check(err)

@@ -114,7 +114,9 @@ func Open(o Options) (*View, error) {
 	v.keeper.OnFailure = o.Failed
 	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
 		Dir: o.Dir, FS: o.FS, CacheBytes: 64 << 20, MemTableBytes: 16 << 20, Files: 500,
-		Failed: v.keeper.Failed, Fail: v.keeper.Fail, Warn: func(text string) { o.Logger.Warn("warning from the retained message view's database", "text", text) },
+		Failed: v.keeper.Failed, Fail: v.keeper.Fail, Warn: func(text string) {
+			o.Logger.Warn("warning from the retained message view's database", "text", text)
+		},
 	}, v.load)
 	if err != nil {
 		return nil, err

@@ -189,7 +189,8 @@ func TestAllNodesAgree(t *testing.T) {
 		slices.Sort(want)
 		w.want(inOneRead, strings.Join(want, " "))
 		w.want(parts, strings.Join(want, " "))
-		if n := inOneRead.Stats().Messages.Load(); n != int64(len(want)) || parts.Stats().Messages.Load() != n || parts.Stats().Bytes.Load() != inOneRead.Stats().Bytes.Load() {
+		if n := inOneRead.Stats().Messages.Load(); n != int64(len(want)) || parts.Stats().Messages.Load() != n ||
+			parts.Stats().Bytes.Load() != inOneRead.Stats().Bytes.Load() {
 			t.Errorf("seed %d: counted %d messages, want %d", seed, n, len(want))
 		}
 	}
@@ -225,7 +226,9 @@ func TestTombstones(t *testing.T) {
 // already trimmed.
 func (w *world) renew(v *View, chosen bool, dropped int64) [][]byte {
 	w.t.Helper()
-	d := RenewOptions{Queues: []view.RefreshCutoff{{Before: w.now - 36*3600_000, Dropped: dropped}}, Chosen: func(string) bool { return chosen }}
+	d := RenewOptions{
+		Queues: []view.RefreshCutoff{{Before: w.now - 36*3600_000, Dropped: dropped}}, Chosen: func(string) bool { return chosen },
+	}
 	var all [][]byte
 	for after := ""; ; {
 		recs, next, err := v.Renew(after, &d)
@@ -375,7 +378,8 @@ func TestLate(t *testing.T) {
 	w.append(w.rec("before", "x", 1, 3))
 	w.read(v)
 	v.Watch([]store.Position{{Queue: 1, Offset: 10}})
-	w.append(w.rec("above", "x", 1, 10), w.rec("late", "x", 1, 9), w.rec("late", "older", 1, 8), w.rec("before", "x", 1, 3), w.rec("ended", "", 1, 7), w.rec("elsewhere", "x", 2, 1))
+	w.append(w.rec("above", "x", 1, 10), w.rec("late", "x", 1, 9), w.rec("late", "older", 1, 8), w.rec("before", "x", 1, 3),
+		w.rec("ended", "", 1, 7), w.rec("elsewhere", "x", 2, 1))
 	w.read(v)
 	var got []string
 	for _, r := range w.late {

@@ -73,7 +73,8 @@ func (s *Store) ShareBans(ctx context.Context) error {
 		}
 		writes.Wait()
 		if !slices.Contains(errs, nil) {
-			return errors.Join(fmt.Errorf("no broker accepts writes to %s: %w", s.registry.Topic(), store.ErrUnavailable), errors.Join(errs...))
+			return errors.Join(fmt.Errorf("no broker accepts writes to %s: %w", s.registry.Topic(), store.ErrUnavailable),
+				errors.Join(errs...))
 		}
 		s.opts.Bans.Merge(note, now)
 	}

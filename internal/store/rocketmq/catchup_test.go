@@ -137,7 +137,8 @@ func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 		testutil.Must(t, err)
 		s.Append(&store.Message{Topic: filter[:9] + "x", QoS: 1}, nil, 0)
 		testutil.Eventually(t, "the message is indexed", func() bool { return s.Next(q.Key) > 0 })
-		s.Change(&store.Change{Kind: store.Subscribe, Client: "sleeper", Subscription: store.Subscription{Filter: filter, QoS: 1}}, results, uint64(i))
+		s.Change(&store.Change{Kind: store.Subscribe, Client: "sleeper", Subscription: store.Subscription{Filter: filter, QoS: 1}},
+			results, uint64(i))
 		s.Unwatch(filter)
 	}
 	s.Change(&store.Change{Kind: store.Detach, Client: "sleeper", Expiry: 3600}, results, 2)

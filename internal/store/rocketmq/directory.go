@@ -36,7 +36,9 @@ func (s *Store) Brokers() []BrokerState {
 	masters := s.cluster.Masters()
 	all := make([]BrokerState, 0, len(masters))
 	for _, b := range masters {
-		all = append(all, BrokerState{Name: b.Name, Address: b.Addr(), Unavailable: b.HasFailed(), Full: s.opts.Problems.HasFullDisk(b.Addr())})
+		all = append(all, BrokerState{
+			Name: b.Name, Address: b.Addr(), Unavailable: b.HasFailed(), Full: s.opts.Problems.HasFullDisk(b.Addr()),
+		})
 	}
 	return all
 }

@@ -16,7 +16,8 @@ import (
 func brokerConf(version, more string) string {
 	conf := "flushDiskType=ASYNC_FLUSH\nbrokerRole=ASYNC_MASTER\ntransientStorePoolEnable=false\nenableDLegerCommitLog=false\n"
 	if version != "4.9" {
-		conf += "inSyncReplicas=1\nminInSyncReplicas=1\nallAckInSyncStateSet=false\nenableControllerMode=false\nenableSlaveActingMaster=false\nenableAutoInSyncReplicas=false\nrecheckReputOffsetFromCq=false\n"
+		conf += "inSyncReplicas=1\nminInSyncReplicas=1\nallAckInSyncStateSet=false\nenableControllerMode=false\n" +
+			"enableSlaveActingMaster=false\nenableAutoInSyncReplicas=false\nrecheckReputOffsetFromCq=false\n"
 	}
 	return conf + strings.ReplaceAll(more, " ", "\n") // The last value of a key wins.
 }
@@ -43,7 +44,8 @@ func TestDurability(t *testing.T) {
 		r.Reply(0, "", nil, []byte(*now))
 		return true
 	}
-	s, strict := startStore(t, f, Options{Java: java.Settings{Dispatch: java.Never}}), startStore(t, f, Options{Java: java.Settings{Dispatch: java.Never}, RequireSendOK: true})
+	s, strict := startStore(t, f, Options{Java: java.Settings{Dispatch: java.Never}}), startStore(t, f,
+		Options{Java: java.Settings{Dispatch: java.Never}, RequireSendOK: true})
 	for _, test := range []struct {
 		version, conf string
 		strict        bool
@@ -60,10 +62,21 @@ func TestDurability(t *testing.T) {
 		{"5", "brokerRole=SYNC_MASTER", true, []string{cache, noSlaveWait}},
 		{"5", "brokerRole=SYNC_MASTER inSyncReplicas=2", false, []string{cache, slave, late}},
 		{"5", "brokerRole=SYNC_MASTER flushDiskType=SYNC_FLUSH inSyncReplicas=2", true, []string{power, slave}},
-		{"5", "brokerRole=SYNC_MASTER enableSlaveActingMaster=true enableAutoInSyncReplicas=true inSyncReplicas=2", true, []string{cache, noSlaveWait}},
-		{"5", "brokerRole=SYNC_MASTER enableControllerMode=true flushDiskType=SYNC_FLUSH", true, []string{weak, noSlaveWait, "allAckInSyncStateSet"}},
+		{
+			"5", "brokerRole=SYNC_MASTER enableSlaveActingMaster=true enableAutoInSyncReplicas=true inSyncReplicas=2",
+			true,
+			[]string{cache, noSlaveWait},
+		},
+		{
+			"5", "brokerRole=SYNC_MASTER enableControllerMode=true flushDiskType=SYNC_FLUSH", true,
+			[]string{weak, noSlaveWait, "allAckInSyncStateSet"},
+		},
 		{"5", "brokerRole=SYNC_MASTER enableControllerMode=true allAckInSyncStateSet=true", true, []string{cache, noSlaveWait}},
-		{"5", "brokerRole=SYNC_MASTER enableControllerMode=true allAckInSyncStateSet=true minInSyncReplicas=2", true, []string{cache, slave}},
+		{
+			"5", "brokerRole=SYNC_MASTER enableControllerMode=true allAckInSyncStateSet=true minInSyncReplicas=2",
+			true,
+			[]string{cache, slave},
+		},
 		{"4.9", "enableDLegerCommitLog=true flushDiskType=SYNC_FLUSH", false, []string{group}},
 		{"5", "enableDLegerCommitLog=true flushDiskType=SYNC_FLUSH", false, []string{weak, "enableDLegerCommitLog=true"}},
 	} {

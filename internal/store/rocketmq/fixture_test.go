@@ -44,7 +44,10 @@ func (p *fixture) open() (*openedStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := Open(Options{Client: client, Dir: p.dir, Prefix: registry.Prefix(p.cluster.SystemTopicPrefix()), Retained: &retain.Limits{}, Clock: p.clock.Now, Logger: log, DefaultTopic: "MQTT_DEFAULT", MaxRecentBytes: p.recent, MaxIndexBytes: p.index})
+	s, err := Open(Options{
+		Client: client, Dir: p.dir, Prefix: registry.Prefix(p.cluster.SystemTopicPrefix()), Retained: &retain.Limits{},
+		Clock: p.clock.Now, Logger: log, DefaultTopic: "MQTT_DEFAULT", MaxRecentBytes: p.recent, MaxIndexBytes: p.index,
+	})
 	if err != nil {
 		client.Close()
 		return nil, err

@@ -79,7 +79,8 @@ func (q *scriptedQueue) newMessage(name string, qos int) testkit.Sent {
 
 // resent returns m marked as a resend.
 func (q *scriptedQueue) resent(m testkit.Sent) testkit.Sent {
-	m.Raw.Properties = codec.AppendResentAfter(slices.Clone(m.Raw.Properties), codec.ResentAfter{Offset: int64(len(q.log())), Since: q.clock})
+	m.Raw.Properties = codec.AppendResentAfter(slices.Clone(m.Raw.Properties),
+		codec.ResentAfter{Offset: int64(len(q.log())), Since: q.clock})
 	return m
 }
 
@@ -97,7 +98,8 @@ func (q *scriptedQueue) awaitEnd() {
 	l := q.store.logs.KnownLog(q.key)
 	testutil.Eventually(q.t, "the tailer has caught up", func() bool {
 		last, log := l.Offsets.LastRead(), q.log()
-		return last.Offset == int64(len(log)) && last.Time == log[len(log)-1].At && q.store.Next(q.key) >= l.Offsets.LogicalBefore(last.Offset)
+		return last.Offset == int64(len(log)) && last.Time == log[len(log)-1].At &&
+			q.store.Next(q.key) >= l.Offsets.LogicalBefore(last.Offset)
 	})
 }
 
@@ -148,7 +150,8 @@ func TestIndexEqualsScan(t *testing.T) {
 			var late []testkit.Sent
 			write := func() {
 				for range 1 + rng.IntN(80) {
-					m := q.newMessage(fmt.Sprintf("%s/%d/%s", []string{"t", "t", "t", "u"}[rng.IntN(4)], rng.IntN(6), []string{"cmd", "data"}[rng.IntN(2)]), 2)
+					m := q.newMessage(fmt.Sprintf("%s/%d/%s",
+						[]string{"t", "t", "t", "u"}[rng.IntN(4)], rng.IntN(6), []string{"cmd", "data"}[rng.IntN(2)]), 2)
 					switch rng.IntN(12) {
 					case 0:
 						q.append(q.newMessage(m.Topic, 0))

@@ -36,7 +36,8 @@ func (s *Store) dataLost(q *cluster.Queue, messages int64) {
 	if logged {
 		return
 	}
-	s.opts.Logger.Warn("RocketMQ lost data that it had stored", "broker", q.Broker.Name, "topic", q.Name.Topic, "queue", q.Name.ID, "messages", messages,
+	s.opts.Logger.Warn("RocketMQ lost data that it had stored", "broker", q.Broker.Name, "topic", q.Name.Topic,
+		"queue", q.Name.ID, "messages", messages,
 		"hint", "nodes rewrite the sessions, retained messages and topic names that they know; undelivered messages are lost")
 }
 

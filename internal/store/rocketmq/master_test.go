@@ -36,7 +36,8 @@ func TestSlaveIsBehind(t *testing.T) {
 	} {
 		p.On(func(r *remotingtest.Request) bool {
 			if r.Code == testkit.CodeGetClusterInfo {
-				r.Reply(0, "", nil, fmt.Appendf(nil, `{"brokerAddrTable":{%q:{"brokerAddrs":%s,"brokerName":%q}}}`, q.Name.Broker, c.brokers, q.Name.Broker))
+				r.Reply(0, "", nil, fmt.Appendf(nil, `{"brokerAddrTable":{%q:{"brokerAddrs":%s,"brokerName":%q}}}`,
+					q.Name.Broker, c.brokers, q.Name.Broker))
 			}
 			return r.Code == testkit.CodeGetClusterInfo
 		})

@@ -118,7 +118,9 @@ func TestMessagesLeaveReadOnlyQueue(t *testing.T) {
 }
 
 func TestRejectionByWritableQueueFailsThePublish(t *testing.T) {
-	_, _, a := publishTwoBatches(t, Options{}, 2, func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Code: 16, Remark: "no permission"} })
+	_, _, a := publishTwoBatches(t, Options{}, 2, func(int, []testkit.Sent) testkit.Reply {
+		return testkit.Reply{Code: 16, Remark: "no permission"}
+	})
 	one := a.Wait(2)[1]
 	if one.Err == nil || !strings.Contains(one.Err.Error(), "no permission") || !strings.Contains(one.Err.Error(), "perm") {
 		t.Errorf("the publish completed with %v", one.Err)

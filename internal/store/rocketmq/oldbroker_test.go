@@ -32,8 +32,9 @@ func openNode(t *testing.T, c *rocketmqtest.Cluster) *Store {
 	}
 	t.Cleanup(client.Close)
 	s, err := Open(Options{
-		Client: client, Dir: t.TempDir(), Logger: log, DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 10_000, RouteInterval: 300 * time.Millisecond,
-		Prefix: registry.Prefix(c.SystemTopicPrefix()),
+		Client: client, Dir: t.TempDir(), Logger: log, DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 10_000,
+		RouteInterval: 300 * time.Millisecond,
+		Prefix:        registry.Prefix(c.SystemTopicPrefix()),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -109,7 +110,8 @@ func checkSearchByTime(t *testing.T, s *Store, q *queuelog.Log) {
 			body, err = message.AppendBatchEntry(body, 0, []byte("x"), nil)
 			testutil.Must(t, err)
 		}
-		_, err := s.client.SendSync(t.Context(), q.Broker.Addr(), &remoting.SendRequest{Topic: q.Name.Topic, QueueID: q.Name.ID, Body: body, Batch: true})
+		_, err := s.client.SendSync(t.Context(), q.Broker.Addr(),
+			&remoting.SendRequest{Topic: q.Name.Topic, QueueID: q.Name.ID, Body: body, Batch: true})
 		testutil.Must(t, err)
 	}
 	for range before {

@@ -61,7 +61,8 @@ func (s *Store) build() {
 	o := &s.opts
 	s.cluster = cluster.New(cluster.Options{
 		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Problems: o.Problems, Clock: o.Clock,
-		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
+		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover,
+		RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
 		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait,
 		QueuesOf: s.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
 		ClientTopics:  func() []string { return s.registry.ClientTopics() },
@@ -70,7 +71,8 @@ func (s *Store) build() {
 	})
 	s.registry = registry.New(registry.Options{
 		Cluster: s.cluster, IDs: s.ids, Stats: &s.stats.registryStats, Clock: o.Clock, Prefix: o.Prefix,
-		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: o.MaxFirstTopics, QueueFailover: o.QueueFailover, ReplacedBrokers: o.ReplacedBrokers,
+		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: o.MaxFirstTopics,
+		QueueFailover: o.QueueFailover, ReplacedBrokers: o.ReplacedBrokers,
 		Choose:     func(topic string, qs []*cluster.Queue) *cluster.Queue { return s.java.ChooseQueue(topic, qs) },
 		Changed:    func(first string) { s.consumer.RouteChanged(first) },
 		Subscribed: func() []string { return s.consumer.Subscribed() },
@@ -93,7 +95,8 @@ func (s *Store) build() {
 	})
 	s.consumer = consume.New(consume.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
-		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes, NotifiedUpTo: s.producer.NotifiedUpTo,
+		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes,
+		NotifiedUpTo:    s.producer.NotifiedUpTo,
 		IndexRunRecords: o.IndexRunRecords, EachSubscription: s.eachSubscription,
 	})
 	s.java = java.New(java.Options{
@@ -101,7 +104,8 @@ func (s *Store) build() {
 		DefaultTopic: o.DefaultTopic, MaxFirstTopics: o.MaxFirstTopics, RouteInterval: o.RouteInterval, Watch: s.Watch, Unwatch: s.Unwatch,
 	})
 	s.Keeper = sessions.New(sessions.Options{
-		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats, Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic,
+		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats,
+		Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic,
 		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
 		Timers: o.Timers, FinalizeUpgrade: o.FinalizeUpgrade,
 	})
@@ -198,8 +202,10 @@ func (s *Store) tryOpen(ctx context.Context) error {
 func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 	o := &s.opts
 	return retain.Open(ctx, retain.Options{
-		Limits: *o.Retained, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.retainStats, Logger: o.Logger, Clock: o.Clock,
-		Topic: o.Prefix.Retained(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes, MaxPendingBytes: o.MaxPendingBytes / 2,
+		Limits: *o.Retained, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer,
+		Stats: &s.stats.retainStats, Logger: o.Logger, Clock: o.Clock,
+		Topic: o.Prefix.Retained(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover,
+		MaxMessageBytes: o.MaxMessageBytes, MaxPendingBytes: o.MaxPendingBytes / 2,
 		FailView: s.FailView, Failed: s.Failed(), Chosen: s.SessionLog().Chosen,
 	})
 }

@@ -15,7 +15,8 @@ import (
 
 // aclRemark is the remark with which access control on 4.9.7 denies a request
 // (PlainPermissionManager).
-const aclRemark = "org.apache.rocketmq.acl.common.AclException: No default permission for t, org.apache.rocketmq.acl.plain.PlainPermissionManager.checkPerm(PlainPermissionManager.java:601)"
+const aclRemark = "org.apache.rocketmq.acl.common.AclException: No default permission for t, " +
+	"org.apache.rocketmq.acl.plain.PlainPermissionManager.checkPerm(PlainPermissionManager.java:601)"
 
 // Some error responses can come after the broker has stored the message, as with DLedgerCommitLog.
 // The retry must then be marked as a resend, both for batched and for individual sends.
@@ -51,7 +52,8 @@ func TestErrorAfterAppendIsResentWithMark(t *testing.T) {
 		}
 		for i, answer := range results {
 			if one, two := got[2*i], got[2*i+1]; one.Key != two.Key || one.After != "" || two.After == "" {
-				t.Errorf("after %q with lmqDispatch=%s: the resend has key %s and mark %q, the original has key %s", answer.Remark, lmq, two.Key, two.After, one.Key)
+				t.Errorf("after %q with lmqDispatch=%s: the resend has key %s and mark %q, the original has key %s",
+					answer.Remark, lmq, two.Key, two.After, one.Key)
 			}
 		}
 	}
@@ -60,9 +62,11 @@ func TestErrorAfterAppendIsResentWithMark(t *testing.T) {
 // When access control denies a topic, the batch is not split, and a QoS 2 message counts as
 // definitely not stored.
 func TestAccessControlWithoutACode(t *testing.T) {
-	f, s, a := publishTwoBatches(t, Options{}, 9, func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Code: 1, Remark: aclRemark} })
+	f, s, a := publishTwoBatches(t, Options{}, 9,
+		func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Code: 1, Remark: aclRemark} })
 	for _, one := range a.Wait(9)[1:] {
-		if one.Err == nil || !strings.Contains(one.Err.Error(), "permissions of the access key") || !strings.Contains(one.Err.Error(), "No default permission") {
+		if one.Err == nil || !strings.Contains(one.Err.Error(), "permissions of the access key") ||
+			!strings.Contains(one.Err.Error(), "No default permission") {
 			t.Errorf("append %d completed with %v", one.Token, one.Err)
 		}
 	}
@@ -87,7 +91,8 @@ func TestErrorQuotesTheBroker(t *testing.T) {
 	s := startStore(t, f, Options{})
 	a := testkit.NewResults(t)
 	s.publish("t/a", "x", a, 0)
-	if text := a.Wait(1)[0].Err.Error(); !strings.Contains(text, "Required message key is missing") || strings.Contains(text, store.ErrTooLarge.Error()) {
+	if text := a.Wait(1)[0].Err.Error(); !strings.Contains(text, "Required message key is missing") ||
+		strings.Contains(text, store.ErrTooLarge.Error()) {
 		t.Errorf("the publish completed with %s", text)
 	}
 }

@@ -46,7 +46,8 @@ func TestProblemsOfARealBroker(t *testing.T) {
 	expectProblem("a broker cannot be reached at its registered address", "address=127.0.0.2:", "broker="+b.Name, "brokerIP1")
 	testutil.Eventually(t, "the node is waiting", func() bool { return out.HasLine("waiting for RocketMQ", "127.0.0.2:") })
 	t.Logf("both were logged after %v", time.Since(began))
-	if f := cluster.Examine(t.Context(), client, c.Namesrv()); len(f) != 2 || f[1].Level != cluster.LevelError || !strings.HasPrefix(f[1].Text, "broker "+b.Name+" registered the address 127.0.0.2:") || !strings.Contains(f[1].Hint, "brokerIP1") {
+	if f := cluster.Examine(t.Context(), client, c.Namesrv()); len(f) != 2 || f[1].Level != cluster.LevelError ||
+		!strings.HasPrefix(f[1].Text, "broker "+b.Name+" registered the address 127.0.0.2:") || !strings.Contains(f[1].Hint, "brokerIP1") {
 		t.Errorf("Examine returned %+v", f)
 	}
 	select {

@@ -18,7 +18,9 @@ import (
 
 // publishTwoBatches publishes n messages to t/a, so that the first message forms one batch and all
 // others form a second batch. plan handles the requests after the first, numbered from 0.
-func publishTwoBatches(t *testing.T, o Options, n int, plan func(n int, batch []testkit.Sent) testkit.Reply) (*testkit.FakeCluster, *testStore, *testkit.Results) {
+func publishTwoBatches(
+	t *testing.T, o Options, n int, plan func(n int, batch []testkit.Sent) testkit.Reply,
+) (*testkit.FakeCluster, *testStore, *testkit.Results) {
 	t.Helper()
 	f := testkit.StartFakeCluster(t, 1, "t")
 	first, release := make(chan struct{}), make(chan struct{})
@@ -129,7 +131,8 @@ func TestBadMessageFailsAlone(t *testing.T) {
 			if got := errors.Is(list[3].Err, store.ErrTooLarge); got != (code == 13) {
 				t.Errorf("the publish completed with %v", list[3].Err)
 			}
-			if text := list[3].Err.Error(); !strings.Contains(text, "broker-a") || !strings.Contains(text, "topic t") || !strings.Contains(text, "illegal") {
+			if text := list[3].Err.Error(); !strings.Contains(text, "broker-a") || !strings.Contains(text,
+				"topic t") || !strings.Contains(text, "illegal") {
 				t.Errorf("the error does not name the broker, the topic and the reason: %v", text)
 			}
 			if got := testkit.Payloads(f.Brokers[0].Appended()); got != "0 1 2 4 5" {

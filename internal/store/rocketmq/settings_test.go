@@ -21,7 +21,8 @@ func sendingNode(t *testing.T, b *rocketmqtest.Broker, o Options) *testStore {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Brokers[0].Name, f.Address = b.Name, b.Addr
 	queues := int32(f.Topics["t"])
-	testutil.Must(t, f.Connect(t).CreateTopic(t.Context(), b.Addr, remoting.TopicConfig{Topic: "t", ReadQueues: queues, WriteQueues: queues}))
+	testutil.Must(t,
+		f.Connect(t).CreateTopic(t.Context(), b.Addr, remoting.TopicConfig{Topic: "t", ReadQueues: queues, WriteQueues: queues}))
 	return startStore(t, f, o)
 }
 
@@ -30,7 +31,8 @@ func sendingNode(t *testing.T, b *rocketmqtest.Broker, o Options) *testStore {
 // quota.
 func TestSettingsOfARealBroker(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V550, BrokerConf: map[string]string{
-		"brokerRole": "SYNC_MASTER", "enableLmq": "true", "enableMultiDispatch": "true", "enableLmqQuota": "true", "maxLmqConsumeQueueNum": "1",
+		"brokerRole": "SYNC_MASTER", "enableLmq": "true", "enableMultiDispatch": "true", "enableLmqQuota": "true",
+		"maxLmqConsumeQueueNum":    "1",
 		"transientStorePoolEnable": "true", "transientStorePoolSize": "3",
 		// The default is 200 ms.
 		"commitIntervalCommitLog": "600000", "commitCommitLogThoroughInterval": "600000",
@@ -64,7 +66,9 @@ func TestSettingsOfARealBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	testutil.Eventually(t, "the durability reflects the new settings", func() bool {
-		return durabilityHas("not a power loss (flushDiskType=ASYNC_FLUSH on broker-a); the master does not wait for a slave with inSyncReplicas=1 (broker-a)")
+		return durabilityHas(
+			"not a power loss (flushDiskType=ASYNC_FLUSH on broker-a); " +
+				"the master does not wait for a slave with inSyncReplicas=1 (broker-a)")
 	})
 	if n := end(q.Name.Topic, q.Name.ID); n != 0 {
 		t.Errorf("the queue ends at %d, so the message acknowledged before the kill survived", n)

@@ -54,8 +54,12 @@ func writeSessions(b *testing.B, s *Store, sessions int) {
 			}
 			at := []store.Position{{Queue: 7, Offset: int64(i)}, {Queue: 8, Offset: int64(i)}}
 			done := make(errChan, 2)
-			s.Change(&store.Change{Kind: store.Subscribe, Client: client, Subscription: store.Subscription{Filter: "devices/" + client + "/#", QoS: 1, Start: at}}, done, 0)
-			s.Change(&store.Change{Kind: store.Detach, Client: client, Expiry: 7 * 86400, ExpiresAt: 1 << 50, Cursor: at, SentUpTo: at}, done, 0)
+			s.Change(&store.Change{
+				Kind: store.Subscribe, Client: client,
+				Subscription: store.Subscription{Filter: "devices/" + client + "/#", QoS: 1, Start: at},
+			}, done, 0)
+			s.Change(&store.Change{Kind: store.Detach, Client: client, Expiry: 7 * 86400, ExpiresAt: 1 << 50, Cursor: at, SentUpTo: at},
+				done, 0)
 			for range 2 {
 				if err := <-done; err != nil {
 					b.Error(err)

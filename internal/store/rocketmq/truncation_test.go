@@ -161,7 +161,9 @@ func TestMissingQueueFile(t *testing.T) {
 		if end == 0 {
 			return false
 		}
-		r.Reply(19, "OFFSET_FOUND_NULL", map[string]string{"nextBeginOffset": "10", "minOffset": "0", "maxOffset": fmt.Sprint(end), "suggestWhichBrokerId": "0"}, nil)
+		r.Reply(19, "OFFSET_FOUND_NULL", map[string]string{
+			"nextBeginOffset": "10", "minOffset": "0", "maxOffset": fmt.Sprint(end), "suggestWhichBrokerId": "0",
+		}, nil)
 		return true
 	}
 	s := startStore(t, f, Options{StaticFirstTopics: []string{"t"}})

@@ -97,7 +97,8 @@ func TestNewQueuesAreTailed(t *testing.T) {
 		}
 	}
 	send := func(q int32, text string) {
-		if _, err := s.client.SendSync(t.Context(), broker, &remoting.SendRequest{Topic: topic, QueueID: q, Born: time.Now(), Body: []byte(text)}); err != nil {
+		if _, err := s.client.SendSync(t.Context(), broker,
+			&remoting.SendRequest{Topic: topic, QueueID: q, Born: time.Now(), Body: []byte(text)}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -30,13 +30,18 @@ func Changes() []store.Change {
 		out = append(out, store.Change{
 			Kind: kind, Client: "c", Principal: "p", Clean: true, Expiry: 100, ExpiresAt: 1, Follows: true,
 			Subscription: store.Subscription{
-				Filter: "$share/g/a/#", QoS: 2, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, ID: 1 << 27, Start: at, Since: 5, Replay: true,
+				Filter: "$share/g/a/#", QoS: 2, NoLocal: true, RetainAsPublished: true, RetainHandling: 2,
+				ID: 1 << 27, Start: at, Since: 5, Replay: true,
 			},
 			Cursor: at, Outstanding: at, SentUpTo: at,
-			Inflight: []store.Inflight{{PacketID: 65535, QoS: 2, Released: true, At: at[0], Group: "$share/g/a/#"}, {PacketID: 1, QoS: 1, Retained: true}},
+			Inflight: []store.Inflight{
+				{PacketID: 65535, QoS: 2, Released: true, At: at[0], Group: "$share/g/a/#"}, {PacketID: 1, QoS: 1, Retained: true},
+			},
 			PacketID: 65535,
-			Will:     &store.Will{Topic: "w", Payload: []byte("x"), QoS: 2, Retain: true, Delay: 3, HasExpiry: true, Expiry: 4, Forward: []byte{1}},
-			WillAt:   7, Stops: true,
+			Will: &store.Will{
+				Topic: "w", Payload: []byte("x"), QoS: 2, Retain: true, Delay: 3, HasExpiry: true, Expiry: 4, Forward: []byte{1},
+			},
+			WillAt: 7, Stops: true,
 			Receipt: store.Receipt{PacketID: 65535, Key: "key", Sum: 1 << 63, At: at[0], Since: 1 << 41},
 			Value:   []byte("value"),
 		})

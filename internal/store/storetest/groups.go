@@ -9,7 +9,10 @@ import (
 func testGroups(f *fixture) {
 	const filter = "$share/g/a/#"
 	share := func(id, filter string, start int64) {
-		f.change(store.Change{Kind: store.Subscribe, Client: id, Subscription: store.Subscription{Filter: filter, QoS: 1, Start: atAll(start), Since: 1000 + start}})
+		f.change(store.Change{
+			Kind: store.Subscribe, Client: id,
+			Subscription: store.Subscription{Filter: filter, QoS: 1, Start: atAll(start), Since: 1000 + start},
+		})
 	}
 	for _, id := range []string{"x", "y"} {
 		f.change(store.Change{Kind: store.Connect, Client: id, Expiry: 100})

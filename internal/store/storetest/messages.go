@@ -73,7 +73,10 @@ func (f *fixture) variedMessages() []store.Message {
 		{Topic: strings.Repeat("level/", deep), QoS: 2, Payload: []byte{0}, Forward: bytes.Repeat([]byte{0x26, 0, 1, 'k', 0, 1, 'v'}, 400)},
 		{Topic: "$SYS/x", QoS: 1, Payload: bytes.Repeat([]byte("0123456789"), 100_000)},
 		{Topic: strings.Repeat("t", longest), QoS: 1},
-		{Topic: "q", QoS: 2, Client: "a client", PacketID: 65535, Payload: []byte("with a packet ID"), Forward: []byte{0x01, 0x00}, Origin: 7, Expires: 9, Retain: retain},
+		{
+			Topic: "q", QoS: 2, Client: "a client", PacketID: 65535, Payload: []byte("with a packet ID"),
+			Forward: []byte{0x01, 0x00}, Origin: 7, Expires: 9, Retain: retain,
+		},
 	}
 }
 
@@ -283,7 +286,8 @@ func testTooLarge(f *fixture) {
 		return
 	}
 	for qos := range byte(3) {
-		if _, err := f.try(store.Message{Topic: "t", QoS: qos, Payload: make([]byte, f.backend.TooLarge)}); !errors.Is(err, store.ErrTooLarge) {
+		if _, err := f.try(store.Message{Topic: "t", QoS: qos, Payload: make([]byte, f.backend.TooLarge)}); !errors.Is(err,
+			store.ErrTooLarge) {
 			f.Errorf("QoS %d: error %v, want ErrTooLarge", qos, err)
 		}
 	}

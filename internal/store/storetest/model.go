@@ -138,7 +138,8 @@ func (m *Model) Received(client string, id uint16) {
 // Apply applies a change that was made at now, in Unix milliseconds.
 func (m *Model) Apply(c *store.Change, now int64) {
 	m.step++
-	if s := m.sessions[c.Client]; s != nil && s.Will != nil && c.WillAt == store.Immediately && (c.Kind == store.Connect || c.Kind == store.Remove) {
+	if s := m.sessions[c.Client]; s != nil && s.Will != nil && c.WillAt == store.Immediately &&
+		(c.Kind == store.Connect || c.Kind == store.Remove) {
 		m.detachedWills = append(m.detachedWills, modelWill{c.Client, s.Will.ID})
 	}
 	switch c.Kind {
@@ -280,7 +281,10 @@ func (m *Model) subscribe(s *modelSession, sub store.Subscription) {
 	}
 	g := m.groups[sub.Filter]
 	if g == nil {
-		g = &modelGroup{Group: store.Group{Filter: sub.Filter, Founded: sub.Start, Since: sub.Since, Cursor: sub.Start}, members: map[string]bool{}, qos2Started: map[store.Position]bool{}}
+		g = &modelGroup{
+			Group:   store.Group{Filter: sub.Filter, Founded: sub.Start, Since: sub.Since, Cursor: sub.Start},
+			members: map[string]bool{}, qos2Started: map[store.Position]bool{},
+		}
 		m.groups[sub.Filter] = g
 	}
 	g.members[s.Client] = true

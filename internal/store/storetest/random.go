@@ -40,7 +40,9 @@ type Step struct {
 func (s *Script) Next() Step {
 	client := fmt.Sprint("client-", s.Rng.IntN(6))
 	if s.Rng.IntN(4) == 0 {
-		m := &store.Message{Topic: randomTopic(s.Rng), QoS: 1, Payload: make([]byte, s.Rng.IntN(300)), Retain: s.Rng.IntN(3) == 0 && !s.NoRetained}
+		m := &store.Message{
+			Topic: randomTopic(s.Rng), QoS: 1, Payload: make([]byte, s.Rng.IntN(300)), Retain: s.Rng.IntN(3) == 0 && !s.NoRetained,
+		}
 		switch s.Rng.IntN(4) {
 		case 0, 1:
 			m.QoS, m.Client, m.PacketID = 2, client, s.id()
@@ -101,7 +103,9 @@ func (s *Script) fill(c *store.Change) {
 	case store.Checkpoint:
 		c.Client, c.Cursor = "", s.positions()
 	case store.Receive:
-		c.Receipt = store.Receipt{PacketID: s.id(), Key: fmt.Sprint(s.Rng.IntN(100)), Sum: s.Rng.Uint64(), At: s.position(), Since: s.Now().UnixMilli()}
+		c.Receipt = store.Receipt{
+			PacketID: s.id(), Key: fmt.Sprint(s.Rng.IntN(100)), Sum: s.Rng.Uint64(), At: s.position(), Since: s.Now().UnixMilli(),
+		}
 	case store.Note:
 		c.Client, c.Cursor, c.Value = "", []store.Position{s.position()}, make([]byte, s.Rng.IntN(3))
 	}
@@ -407,7 +411,9 @@ func testCrash(f *fixture) {
 	var kept []store.Message
 	for round := range 8 {
 		for i := range rng.IntN(300) {
-			m := store.Message{Topic: randomTopic(rng), QoS: 1 + byte(rng.IntN(2)), Payload: fmt.Appendf(nil, "%d/%d %0*d", round, i, rng.IntN(200), 0)}
+			m := store.Message{
+				Topic: randomTopic(rng), QoS: 1 + byte(rng.IntN(2)), Payload: fmt.Appendf(nil, "%d/%d %0*d", round, i, rng.IntN(200), 0),
+			}
 			f.append(m)
 			kept = append(kept, m)
 		}

@@ -155,7 +155,9 @@ func testRetainedQoS0(f *fixture) {
 }
 
 func testWills(f *fixture) {
-	will := &store.Will{Topic: "w", Payload: []byte("gone"), QoS: 1, Retain: true, Delay: 10, HasExpiry: true, Expiry: 5, Forward: []byte{1, 0}}
+	will := &store.Will{
+		Topic: "w", Payload: []byte("gone"), QoS: 1, Retain: true, Delay: 10, HasExpiry: true, Expiry: 5, Forward: []byte{1, 0},
+	}
 	due := func(step string, after time.Duration, want ...string) {
 		f.Helper()
 		if got, err := willsOf(f.store, f.clock.Now().Add(after)); err != nil || !slices.Equal(got, want) {

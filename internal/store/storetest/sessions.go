@@ -54,7 +54,10 @@ func testChanges(f *fixture) {
 		f.Errorf("CountSessions is %d, want 1", n)
 	}
 
-	sub := store.Subscription{Filter: "a/+", QoS: 2, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, ID: 268435455, Start: atAll(17), Since: f.millis(), Replay: true}
+	sub := store.Subscription{
+		Filter: "a/+", QoS: 2, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, ID: 268435455,
+		Start: atAll(17), Since: f.millis(), Replay: true,
+	}
 	f.change(store.Change{Kind: store.Subscribe, Client: "c", Subscription: sub})
 	f.change(store.Change{Kind: store.Subscribe, Client: "c", Subscription: store.Subscription{Filter: "b"}})
 	want.Subscriptions = []store.Subscription{sub, {Filter: "b"}}
@@ -175,7 +178,8 @@ func testMissingSession(f *fixture) {
 		f.Errorf("CountSessions is %d, want 0", f.store.CountSessions())
 	}
 	f.change(store.Change{Kind: store.Connect, Client: "nobody"})
-	f.expect("connect after the ignored changes", store.Session{Client: "nobody", Connected: true, Created: f.millis(), SentUpTo: f.opened()})
+	f.expect("connect after the ignored changes",
+		store.Session{Client: "nobody", Connected: true, Created: f.millis(), SentUpTo: f.opened()})
 }
 
 func testReceived(f *fixture) {
@@ -207,7 +211,9 @@ func testReceived(f *fixture) {
 func testCheckpoint(f *fixture) {
 	connect := func(ids ...string) { f.connect(1000, ids...) }
 	progress := func(id string, follows bool, cursor int64) {
-		f.change(store.Change{Kind: store.Progress, Client: id, Follows: follows, Cursor: atAll(cursor), Inflight: []store.Inflight{inflight(1, 1, 5)}})
+		f.change(store.Change{
+			Kind: store.Progress, Client: id, Follows: follows, Cursor: atAll(cursor), Inflight: []store.Inflight{inflight(1, 1, 5)},
+		})
 	}
 	cursor := func(step, id string, want int64, follows bool) {
 		f.Helper()
@@ -304,7 +310,8 @@ func testConnectedDuringCrash(f *fixture) {
 		if f.backend.ManyQueues {
 			continue
 		}
-		if slices.Equal(s.SentUpTo, before) || !slices.ContainsFunc(s.SentUpTo, func(p store.Position) bool { return p.Queue == last.Queue && p.Offset > last.Offset }) {
+		if slices.Equal(s.SentUpTo, before) || !slices.ContainsFunc(s.SentUpTo,
+			func(p store.Position) bool { return p.Queue == last.Queue && p.Offset > last.Offset }) {
 			f.Errorf("%s: SentUpTo %v does not cover %v, which was written before the crash", id, s.SentUpTo, last)
 		}
 	}
@@ -354,11 +361,15 @@ func testExpired(f *fixture) {
 
 func testNames(f *fixture) {
 	names := []string{
-		"a", "a\x00", "a\x00b", "ab", "\xff", "client/with/slashes", "日本", strings.Repeat("x", 65535), strings.Repeat("x", 65534), "\x00\x00",
+		"a", "a\x00", "a\x00b", "ab", "\xff", "client/with/slashes", "日本", strings.Repeat("x", 65535),
+		strings.Repeat("x", 65534), "\x00\x00",
 	}
 	for i, name := range names {
 		f.change(store.Change{Kind: store.Connect, Client: name, Principal: name, Expiry: uint32(i)})
-		f.change(store.Change{Kind: store.Subscribe, Client: name, Subscription: store.Subscription{Filter: "f" + name[:min(len(name), 65534)], ID: uint32(i)}})
+		f.change(store.Change{
+			Kind: store.Subscribe, Client: name,
+			Subscription: store.Subscription{Filter: "f" + name[:min(len(name), 65534)], ID: uint32(i)},
+		})
 		f.append(store.Message{Topic: "t", QoS: 2, Client: name, PacketID: uint16(i + 1)})
 	}
 	f.reopen()

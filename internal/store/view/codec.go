@@ -169,7 +169,8 @@ func appendMessage(b []byte, f *store.Inflight) []byte {
 }
 
 func appendSubscription(b []byte, s *store.Subscription) []byte {
-	b = binary.AppendUvarint(b, uint64(s.QoS&3)|bit(s.NoLocal, 4)|bit(s.RetainAsPublished, 8)|uint64(s.RetainHandling&3)<<4|bit(s.Replay, 64))
+	b = binary.AppendUvarint(b,
+		uint64(s.QoS&3)|bit(s.NoLocal, 4)|bit(s.RetainAsPublished, 8)|uint64(s.RetainHandling&3)<<4|bit(s.Replay, 64))
 	b = binary.AppendUvarint(b, uint64(s.ID))
 	b = AppendPositions(b, s.Start)
 	b = binary.AppendVarint(b, s.Since)

@@ -40,7 +40,8 @@ func TestClients(t *testing.T) {
 	} {
 		var want []string
 		for _, name := range all {
-			if (q.After == "" || CompareClients(name, q.After) > 0) && strings.HasPrefix(name, q.Prefix) && strings.Contains(name, q.Substring) {
+			if (q.After == "" || CompareClients(name, q.After) > 0) && strings.HasPrefix(name,
+				q.Prefix) && strings.Contains(name, q.Substring) {
 				want = append(want, name)
 			}
 		}

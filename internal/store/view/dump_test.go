@@ -19,7 +19,9 @@ func TestDumpAndReplace(t *testing.T) {
 	complexSessions, listed := 0, map[string]int{}
 	for seed := range uint64(30) {
 		from, to := open(t), open(t)
-		script := storetest.Script{Rng: rand.New(rand.NewPCG(seed, 2)), Now: func() time.Time { return time.UnixMilli(1 << 40) }, Changelog: true}
+		script := storetest.Script{
+			Rng: rand.New(rand.NewPCG(seed, 2)), Now: func() time.Time { return time.UnixMilli(1 << 40) }, Changelog: true,
+		}
 		for i := range int64(150) {
 			advance(t, from, i, &script)
 			complexSessions += copySession(t, from, to, i, fmt.Sprint("client-", script.Rng.IntN(6)))
@@ -87,7 +89,9 @@ func advance(t *testing.T, db *pebble.DB, i int64, script *storetest.Script) {
 func sameLists(t *testing.T, from, to *pebble.DB, count map[string]int) {
 	t.Helper()
 	now := time.UnixMilli(1 << 41)
-	for name, list := range map[string]func(pebble.Reader, time.Time, int, Skip) ([]string, error){"expired": Expired, "wills due": WillsDue} {
+	for name, list := range map[string]func(pebble.Reader, time.Time, int, Skip) ([]string, error){
+		"expired": Expired, "wills due": WillsDue,
+	} {
 		want, err := list(from, now, 1000, nil)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)

@@ -22,18 +22,21 @@ func TestReplaceKeepsGroups(t *testing.T) {
 	db := open(t)
 	write(
 		t, db, 1,
-		connectChange("c"), subscribeChange("c", "$share/alone/a", 5), subscribeChange("c", "$share/left/a", 5), subscribeChange("c", "$share/ends/a", 5),
+		connectChange("c"), subscribeChange("c", "$share/alone/a", 5), subscribeChange("c", "$share/left/a", 5),
+		subscribeChange("c", "$share/ends/a", 5),
 		connectChange("d"), subscribeChange("d", "$share/left/a", 6), subscribeChange("d", "$share/new/a", 6),
 		qos2Change(store.Send2, 1, 40, "$share/alone/a"), groupProgressChange("$share/alone/a", 50, 30, 40),
 	)
-	replace(t, db, 2, "c", dumpOf(t, connectChange("c"), subscribeChange("c", "$share/alone/a", 9), subscribeChange("c", "$share/new/a", 9), subscribeChange("c", "$share/own/a", 9)))
+	replace(t, db, 2, "c", dumpOf(t, connectChange("c"), subscribeChange("c", "$share/alone/a", 9),
+		subscribeChange("c", "$share/new/a", 9), subscribeChange("c", "$share/own/a", 9)))
 	expectGroups(
 		t, db,
 		store.Group{Filter: "$share/new/a", Members: []string{"c", "d"}, Founded: at(6), Cursor: at(6)},
 		store.Group{Filter: "$share/own/a", Members: []string{"c"}, Founded: at(9), Cursor: at(9)},
 		store.Group{Filter: "$share/left/a", Members: []string{"d"}, Founded: at(5), Cursor: at(5)},
 		store.Group{
-			Filter: "$share/alone/a", Members: []string{"c"}, Founded: at(5), Cursor: at(50), Outstanding: append(at(30), at(40)...), QoS2Started: at(40),
+			Filter: "$share/alone/a", Members: []string{"c"}, Founded: at(5), Cursor: at(50),
+			Outstanding: append(at(30), at(40)...), QoS2Started: at(40),
 		},
 	)
 }
@@ -43,10 +46,13 @@ func TestReplaceKeepsGroups(t *testing.T) {
 // recorded again.
 func TestReplaceKeepsDeliveriesOfGroups(t *testing.T) {
 	changes := []store.Change{
-		connectChange("c"), subscribeChange("c", "$share/g/a", 5), qos2Change(store.Send2, 1, 40, "$share/g/a"), qos2Change(store.Send2, 2, 70, "$share/g/a"),
+		connectChange("c"), subscribeChange("c", "$share/g/a", 5), qos2Change(store.Send2, 1, 40, "$share/g/a"),
+		qos2Change(store.Send2, 2, 70, "$share/g/a"),
 		qos2Change(store.Send2, 3, 70, "$share/over"),
 	}
-	group := store.Group{Filter: "$share/g/a", Members: []string{"c"}, Founded: at(5), Cursor: at(5), QoS2Started: append(at(40), at(70)...)}
+	group := store.Group{
+		Filter: "$share/g/a", Members: []string{"c"}, Founded: at(5), Cursor: at(5), QoS2Started: append(at(40), at(70)...),
+	}
 	empty := open(t)
 	replace(t, empty, 1, "c", dumpOf(t, changes...))
 	expectGroups(t, empty, group)

@@ -27,7 +27,8 @@ func FuzzReplace(f *testing.F) {
 	f.Fuzz(func(t *testing.T, dump []byte) {
 		x := Begin(db) // never committed
 		defer x.Close()
-		change(t, x, 1, connectChange("c"), subscribeChange("c", "$share/g/a/#", 5), subscribeChange("c", "$share/old", 6), subscribeChange("c", "b", 6))
+		change(t, x, 1, connectChange("c"), subscribeChange("c", "$share/g/a/#", 5), subscribeChange("c", "$share/old", 6),
+			subscribeChange("c", "b", 6))
 		before, _ := session(t, x)
 		if err := x.Replace(&Record{Offset: 2}, "c", dump); err != nil {
 			if after, _ := session(t, x); !errors.Is(err, store.ErrCorrupt) || !reflect.DeepEqual(before, after) {

@@ -18,7 +18,8 @@ func TestArchive(t *testing.T) {
 	Need(t, fastestVersion)
 	java, err := Java()
 	testutil.Must(t, err)
-	if err := exec.CommandContext(t.Context(), java, "-XX:ArchiveClassesAtExit="+filepath.Join(t.TempDir(), "a.jsa"), "-version").Run(); err != nil {
+	if err := exec.CommandContext(t.Context(), java, "-XX:ArchiveClassesAtExit="+filepath.Join(t.TempDir(), "a.jsa"),
+		"-version").Run(); err != nil {
 		t.Log("this JDK cannot create class archives:", err)
 		return
 	}

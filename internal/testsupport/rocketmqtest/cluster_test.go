@@ -103,7 +103,8 @@ func TestServers(t *testing.T) {
 	}
 	awaitMessageCount(t, a, 3)
 	awaitMessageCount(t, b, 1)
-	if log := a.Log(); !strings.Contains(log, "boot success") || !strings.Contains(log, "broker.log") || !strings.Contains(log, "store.log") {
+	if log := a.Log(); !strings.Contains(log, "boot success") || !strings.Contains(log, "broker.log") ||
+		!strings.Contains(log, "store.log") {
 		t.Errorf("the broker's log is incomplete:\n%s", log)
 	}
 }

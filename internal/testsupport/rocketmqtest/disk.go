@@ -13,7 +13,8 @@ func checkDisk(dir string) error {
 		return fmt.Errorf("get disk usage of %s: %w", dir, err)
 	}
 	if used >= maxDiskUsage {
-		return fmt.Errorf("the disk of %s is %d%% full, and RocketMQ rejects messages at %d%% or more; free some space", dir, used, maxDiskUsage)
+		return fmt.Errorf("the disk of %s is %d%% full, and RocketMQ rejects messages at %d%% or more; free some space",
+			dir, used, maxDiskUsage)
 	}
 	return nil
 }

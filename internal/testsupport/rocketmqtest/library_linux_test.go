@@ -35,7 +35,8 @@ func TestFetch(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if partial, err := filepath.Glob(filepath.Join(filepath.Dir(filepath.Dir(libs[0])), partialPrefix+"*")); err != nil || len(partial) > 0 {
+	if partial, err := filepath.Glob(filepath.Join(filepath.Dir(filepath.Dir(libs[0])), partialPrefix+"*")); err != nil ||
+		len(partial) > 0 {
 		t.Errorf("partial downloads were left behind: %v %v", partial, err)
 	}
 	if _, err := Fetch(t.Context(), "4.9.8"); err == nil {

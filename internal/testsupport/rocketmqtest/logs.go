@@ -50,7 +50,9 @@ func writeLogConf(dir string) error {
 func (s *Server) Log() string {
 	var all strings.Builder
 	logs := filepath.Join(s.dir, "logs", "rocketmqlogs")
-	for _, name := range []string{s.output(), filepath.Join(logs, "namesrv.log"), filepath.Join(logs, "store.log"), filepath.Join(logs, "broker.log")} {
+	for _, name := range []string{
+		s.output(), filepath.Join(logs, "namesrv.log"), filepath.Join(logs, "store.log"), filepath.Join(logs, "broker.log"),
+	} {
 		end, err := tail(name)
 		switch {
 		case errors.Is(err, os.ErrNotExist):

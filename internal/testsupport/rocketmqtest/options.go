@@ -54,7 +54,8 @@ type Options struct {
 // reservedConfKeys returns the keys that Options.BrokerConf must not set.
 func reservedConfKeys() []string {
 	return []string{
-		"listenPort", "fastListenPort", "haListenPort", "bindAddress", "brokerIP1", "brokerIP2", "brokerName", "brokerId", "brokerClusterName",
+		"listenPort", "fastListenPort", "haListenPort", "bindAddress", "brokerIP1", "brokerIP2", "brokerName",
+		"brokerId", "brokerClusterName",
 		"namesrvAddr", "storePathRootDir", "storePathCommitLog", "flushDiskType",
 	}
 }

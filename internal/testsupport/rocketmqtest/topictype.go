@@ -11,7 +11,8 @@ const createTopic = 17 // RequestCode.UPDATE_AND_CREATE_TOPIC
 // DELAY or TRANSACTION. If the topic exists, it changes the topic's type.
 func (b *Broker) CreateTypedTopic(topic, messageType string) error {
 	fields := map[string]string{
-		"topic": topic, "defaultTopic": "TBW102", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6", "topicFilterType": "SINGLE_TAG", "topicSysFlag": "0",
+		"topic": topic, "defaultTopic": "TBW102", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6",
+		"topicFilterType": "SINGLE_TAG", "topicSysFlag": "0",
 		"order": "false", "attributes": "+message.type=" + messageType,
 	}
 	if b.c.opts.ACL != nil {

@@ -44,7 +44,10 @@ func (b *Broker) command() (*exec.Cmd, error) {
 	if b.opts.Exporter {
 		_, exporter, _ = net.SplitHostPort(b.Exporter)
 	}
-	args := []string{"serve", "--data-dir", b.opts.Dir, "--set", "mqttPort=" + tcp, "--set", "mqttWsPort=" + ws, "--set", "exporterPort=" + exporter, "--set", "consolePort=off"}
+	args := []string{
+		"serve", "--data-dir", b.opts.Dir, "--set", "mqttPort=" + tcp, "--set", "mqttWsPort=" + ws, "--set",
+		"exporterPort=" + exporter, "--set", "consolePort=off",
+	}
 	for _, s := range b.opts.Settings() {
 		args = append(args, "--set", s)
 	}

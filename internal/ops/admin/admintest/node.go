@@ -55,7 +55,9 @@ func Start(t testing.TB, o Options) *Node {
 	log := slog.New(slog.DiscardHandler)
 	n := &Node{t: t}
 	var err error
-	if n.Store, err = local.Open(local.Options{Dir: "data", FS: vfs.NewMem(), DiskReserve: -1, RetentionTime: -1, Logger: log}); err != nil {
+	if n.Store, err = local.Open(local.Options{
+		Dir: "data", FS: vfs.NewMem(), DiskReserve: -1, RetentionTime: -1, Logger: log,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	n.History = admin.NewHistory()
@@ -63,7 +65,9 @@ func Start(t testing.TB, o Options) *Node {
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, bans.Close()) })
 	so := session.Options{
-		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport, Sample: n.History.OnPublish, Tracer: trace.New(time.Now, func(*trace.Step) {}), Auth: acceptAll{}, Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
+		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport,
+		Sample: n.History.OnPublish, Tracer: trace.New(time.Now, func(*trace.Step) {}), Auth: acceptAll{},
+		Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
 		Bans: bans, Limits: session.Limits{ProgressInterval: 10 * time.Millisecond},
 	}
 	if o.Session != nil {
@@ -101,7 +105,8 @@ func Start(t testing.TB, o Options) *Node {
 func (n *Node) snapshot() *metrics.Snapshot {
 	s, stats := n.Sessions.Snapshot(), n.Sessions.Stats()
 	out := &metrics.Snapshot{Store: &metrics.Store{}}
-	out.Sessions.Connected, out.Sessions.Subscriptions, out.Sessions.Stored = int64(s.Connected), int64(s.Subscriptions), n.Store.CountSessions()
+	out.Sessions.Connected, out.Sessions.Subscriptions, out.Sessions.Stored = int64(s.Connected), int64(s.Subscriptions),
+		n.Store.CountSessions()
 	for qos := range out.In.Messages {
 		out.In.Messages[qos], out.Out.Messages[qos] = stats.In.Messages[qos].Load(), stats.Out.Messages[qos].Load()
 	}

@@ -161,7 +161,9 @@ func (b *Broker) send(r *Request) {
 		stored = b.Stored(r, offset)
 	}
 	put(&b.queues, key, append(b.queues[key], stored))
-	b.reply(r, 0, "", map[string]string{"msgId": "7F000001" + fmt.Sprintf("%024X", offset), "queueId": id, "queueOffset": strconv.FormatInt(offset, 10)}, nil)
+	b.reply(r, 0, "", map[string]string{
+		"msgId": "7F000001" + fmt.Sprintf("%024X", offset), "queueId": id, "queueOffset": strconv.FormatInt(offset, 10),
+	}, nil)
 	for h := range b.suspended[key] {
 		delete(b.suspended[key], h)
 		h.timer.Stop()
@@ -286,8 +288,9 @@ func (b *Broker) topic(r *Request) {
 		delete(b.topics, name)
 		b.reply(r, 0, "", nil, nil)
 	case r.Code == 106:
-		b.reply(r, 0, "", nil, fmt.Appendf(nil, `{"brokerAddrTable":{%q:{"brokerAddrs":{0:%q},"brokerName":%q,"cluster":"DefaultCluster"}},`+
-			`"clusterAddrTable":{"DefaultCluster":[%q]}}`, b.name(), b.addr, b.name(), b.name()))
+		b.reply(r, 0, "", nil, fmt.Appendf(nil,
+			`{"brokerAddrTable":{%q:{"brokerAddrs":{0:%q},"brokerName":%q,"cluster":"DefaultCluster"}},`+
+				`"clusterAddrTable":{"DefaultCluster":[%q]}}`, b.name(), b.addr, b.name(), b.name()))
 	case r.Code == 21:
 		table := make(map[string]any)
 		for t, n := range b.topics {

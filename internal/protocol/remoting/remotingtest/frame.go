@@ -30,7 +30,9 @@ func (r *Request) Reply(code int32, remark string, fields map[string]string, bod
 
 // Encode returns the frame of a reply to r. The reply reports r.Version as the peer's version.
 func (r *Request) Encode(code int32, remark string, fields map[string]string, body []byte) []byte {
-	return Encode(&Request{JSON: r.JSON, Code: code, Version: r.Version, Opaque: r.Opaque, Flag: 1, Remark: remark, Fields: fields, Body: body})
+	return Encode(&Request{
+		JSON: r.JSON, Code: code, Version: r.Version, Opaque: r.Opaque, Flag: 1, Remark: remark, Fields: fields, Body: body,
+	})
 }
 
 // wireJSON is a JSON header.
@@ -107,7 +109,8 @@ func decodeHeader(kind uint32, b []byte) (*Request, error) {
 		var w wireJSON
 		err := json.Unmarshal(b, &w)
 		return &Request{
-			JSON: true, Code: w.Code, Language: w.Language, Version: w.Version, Opaque: w.Opaque, Flag: w.Flag, Remark: w.Remark, Fields: w.Fields,
+			JSON: true, Code: w.Code, Language: w.Language, Version: w.Version, Opaque: w.Opaque, Flag: w.Flag,
+			Remark: w.Remark, Fields: w.Fields,
 		}, err
 	}
 	d := reader{b: b}

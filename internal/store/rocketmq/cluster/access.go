@@ -18,7 +18,9 @@ func (c *Cluster) CheckAccess(ctx context.Context, topics []string) error {
 			if err == nil || !IsForbidden(err) {
 				return nil
 			}
-			refused = fmt.Errorf("broker %s denied access: check rocketmqAccessKey and rocketmqSecretKey, and that the account may publish to and read from %s: %w", b.Name, topic, err)
+			refused = fmt.Errorf(
+				"broker %s denied access: check rocketmqAccessKey and rocketmqSecretKey, "+
+					"and that the account may publish to and read from %s: %w", b.Name, topic, err)
 		}
 	}
 	return refused

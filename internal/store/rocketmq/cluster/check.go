@@ -173,7 +173,8 @@ func (c *checker) checkTopicType(topic string, b *Broker) bool {
 	case conf.MessageType == "" || conf.MessageType == "NORMAL" || conf.MessageType == "MIXED" || conf.MessageType == "UNSPECIFIED":
 		c.cluster.opts.Problems.resolve(typeNotNormal, topic)
 	default:
-		c.cluster.opts.Problems.report(typeNotNormal, topic, "", "topic", topic, "type", conf.MessageType, "broker", b.Name, "address", b.Addr())
+		c.cluster.opts.Problems.report(typeNotNormal, topic, "", "topic", topic, "type", conf.MessageType,
+			"broker", b.Name, "address", b.Addr())
 	}
 	return true
 }

@@ -95,7 +95,8 @@ func New(o Options) *Cluster {
 	return &Cluster{
 		opts: o, Client: o.Client, Log: o.Log, stats: o.Stats, Context: o.Context,
 		retention: map[string]time.Duration{},
-		brokers:   map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{}, absent: map[string]*Topic{}, lacking: map[string]map[string]bool{},
+		brokers:   map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{},
+		absent: map[string]*Topic{}, lacking: map[string]map[string]bool{},
 	}
 }
 

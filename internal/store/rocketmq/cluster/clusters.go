@@ -50,8 +50,10 @@ func (c *Cluster) noteClusters(clusters map[string][]string) {
 		return
 	}
 	if c.opts.Name != "" {
-		c.Log.Warn("rocketmqCluster is not registered with the name servers", "rocketmqCluster", c.opts.Name, "clusters", names, "hint", "start its brokers, or correct the name")
+		c.Log.Warn("rocketmqCluster is not registered with the name servers", "rocketmqCluster", c.opts.Name,
+			"clusters", names, "hint", "start its brokers, or correct the name")
 		return
 	}
-	c.Log.Warn("using several RocketMQ clusters as one", "clusters", names, "hint", "set rocketmqCluster to use the brokers of only one cluster")
+	c.Log.Warn("using several RocketMQ clusters as one", "clusters", names,
+		"hint", "set rocketmqCluster to use the brokers of only one cluster")
 }

@@ -101,7 +101,8 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 		return nil, fmt.Errorf("%w: cannot create topic %q: the broker list is not accessible", ErrRefused, topic)
 	}
 	if len(masters) == 0 {
-		return nil, fmt.Errorf("cannot create topic %q: no master is registered with the name servers; check that the brokers are running", topic)
+		return nil, fmt.Errorf("cannot create topic %q: no master is registered with the name servers; check that the brokers are running",
+			topic)
 	}
 	var (
 		mu      sync.Mutex
@@ -128,7 +129,8 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 	case len(have) > 0:
 		c.noteLacking(topic, lacking)
 		if len(errs) > 0 {
-			c.Log.Warn("failed to create topic on some brokers; retrying when they respond", "topic", topic, "brokers", len(have), "err", errors.Join(errs...))
+			c.Log.Warn("failed to create topic on some brokers; retrying when they respond", "topic", topic,
+				"brokers", len(have), "err", errors.Join(errs...))
 		}
 		return have, nil
 	case refused == len(masters):
@@ -220,5 +222,6 @@ func (c *Cluster) noteRepaired(topic, broker string) {
 // UnavailableError returns the error for a publish whose RocketMQ topic could not be resolved in
 // time.
 func UnavailableError(topic string, err error) error {
-	return fmt.Errorf("%w: RocketMQ topic %q: %w; check that the name servers and brokers are running and reachable", store.ErrUnavailable, topic, err)
+	return fmt.Errorf("%w: RocketMQ topic %q: %w; check that the name servers and brokers are running and reachable",
+		store.ErrUnavailable, topic, err)
 }

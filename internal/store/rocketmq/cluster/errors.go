@@ -47,7 +47,8 @@ func IsMissing(err error) bool {
 // hintFor returns a specific fix for err, or "" if it knows none.
 func hintFor(err error) string {
 	if bad := new(tls.CertificateVerificationError); errors.As(err, &bad) {
-		return "its certificate is not trusted: set rocketmqCaCertFile to the CA that signed it, and address name servers and brokers by the names in the certificate"
+		return "its certificate is not trusted: set rocketmqCaCertFile to the CA that signed it, " +
+			"and address name servers and brokers by the names in the certificate"
 	}
 	return ""
 }

@@ -40,7 +40,9 @@ func Examine(ctx context.Context, client *remoting.Client, namesrv string) []Fin
 		}
 		return []Finding{{LevelError, fmt.Sprintf("name server %s does not answer: %v", namesrv, err), hint}}
 	}
-	all := []Finding{{Text: fmt.Sprintf("name server %s: %v, %d brokers", namesrv, time.Since(began).Round(time.Millisecond), len(info.Brokers))}}
+	all := []Finding{
+		{Text: fmt.Sprintf("name server %s: %v, %d brokers", namesrv, time.Since(began).Round(time.Millisecond), len(info.Brokers))},
+	}
 	if len(info.Brokers) == 0 {
 		return append(all, Finding{LevelError, noBroker.info().text, noBroker.info().hint})
 	}
@@ -62,19 +64,36 @@ func Examine(ctx context.Context, client *remoting.Client, namesrv string) []Fin
 // examineBroker diagnoses the master of one broker.
 func examineBroker(ctx context.Context, client *remoting.Client, name, addr string) []Finding {
 	if addr == "" {
-		return []Finding{{LevelError, "broker " + name + " has no master, so it accepts no messages", "start its master, or promote a slave"}}
+		return []Finding{
+			{LevelError, "broker " + name + " has no master, so it accepts no messages", "start its master, or promote a slave"},
+		}
 	}
 	began := time.Now()
 	state, err := client.BrokerRuntime(ctx, addr)
 	switch took := time.Since(began); {
 	case err != nil && IsUnreachable(err):
-		return []Finding{{LevelError, fmt.Sprintf("broker %s registered the address %s, which does not answer: %v", name, addr, err), brokerUnreachable.info().hint}}
+		return []Finding{
+			{
+				LevelError, fmt.Sprintf("broker %s registered the address %s, which does not answer: %v", name, addr, err),
+				brokerUnreachable.info().hint,
+			},
+		}
 	case err != nil:
-		return []Finding{{LevelWarning, fmt.Sprintf("broker %s at %s does not report its status: %v", name, addr, err), "it responds, but the account lacks a permission; see docs/rocketmq.md"}}
+		return []Finding{
+			{
+				LevelWarning, fmt.Sprintf("broker %s at %s does not report its status: %v", name, addr, err),
+				"it responds, but the account lacks a permission; see docs/rocketmq.md",
+			},
+		}
 	default:
-		all := []Finding{{Text: fmt.Sprintf("broker %s at %s: %v, RocketMQ %s", name, addr, took.Round(time.Millisecond), state["brokerVersionDesc"])}}
+		all := []Finding{
+			{Text: fmt.Sprintf("broker %s at %s: %v, RocketMQ %s", name, addr, took.Round(time.Millisecond), state["brokerVersionDesc"])},
+		}
 		if found, err := clockOf(state); err == nil && time.Until(found).Abs() >= maxClockSkew {
-			all = append(all, Finding{LevelError, fmt.Sprintf("the clock of broker %s differs from the local clock by %v", name, time.Until(found).Round(time.Minute)), clockSkewed.info().hint})
+			all = append(all, Finding{
+				LevelError, fmt.Sprintf("the clock of broker %s differs from the local clock by %v",
+					name, time.Until(found).Round(time.Minute)), clockSkewed.info().hint,
+			})
 		}
 		return append(all, examineSettings(ctx, client, name, addr)...)
 	}
@@ -92,12 +111,24 @@ func examineSettings(ctx context.Context, client *remoting.Client, name, addr st
 func examineDurability(name string, k brokerDurability) []Finding {
 	switch {
 	case k.setting == dledger5:
-		return []Finding{{LevelWarning, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting), dledger5Hint}}
+		return []Finding{
+			{LevelWarning, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting), dledger5Hint},
+		}
 	case k.replicated:
 	case k.level == durabilityWeak:
-		return []Finding{{LevelWarning, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting), "docs/rocketmq.md lists the durability of each setting"}}
+		return []Finding{
+			{
+				LevelWarning, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting),
+				"docs/rocketmq.md lists the durability of each setting",
+			},
+		}
 	case k.level == durabilityPageCache:
-		return []Finding{{LevelWarning, fmt.Sprintf("broker %s has %s: a power loss can lose acknowledged messages", name, k.setting), "set flushDiskType=SYNC_FLUSH to prevent this"}}
+		return []Finding{
+			{
+				LevelWarning, fmt.Sprintf("broker %s has %s: a power loss can lose acknowledged messages", name, k.setting),
+				"set flushDiskType=SYNC_FLUSH to prevent this",
+			},
+		}
 	}
 	return nil
 }

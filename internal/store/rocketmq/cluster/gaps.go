@@ -52,7 +52,8 @@ func eachOffset(body []byte, f func(field []byte)) {
 // noteGap logs, once per queue, that messages are missing.
 func (c *Cluster) noteGap(q *Queue, gap int64) {
 	if gap > 0 && !q.warnedGap.Swap(true) {
-		c.Log.Warn("messages are missing from a RocketMQ consume queue", "topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "messages", gap,
+		c.Log.Warn("messages are missing from a RocketMQ consume queue", "topic", q.Name.Topic, "broker", q.Name.Broker,
+			"queue", q.Name.ID, "messages", gap,
 			"hint", "see the broker's storeerror.log; with DLedger on RocketMQ 5, use a controller instead")
 	}
 }

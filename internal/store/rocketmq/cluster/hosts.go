@@ -125,7 +125,8 @@ func (c *Cluster) addQueuesLocked(t *Topic, h *host, n int32) (bool, error) {
 		if other, ok := c.registerQueue(q); !ok {
 			// Two queues have the same 64-bit hash. This is extremely unlikely, but their positions
 			// would be indistinguishable.
-			return id > int32(before), fmt.Errorf("queues %s and %s have the same hash %x: delete one of the topics", other.Name, name, uint64(q.Key))
+			return id > int32(before), fmt.Errorf("queues %s and %s have the same hash %x: delete one of the topics",
+				other.Name, name, uint64(q.Key))
 		}
 		h.queues = append(h.queues, q)
 		h.broker.probeQueue.CompareAndSwap(nil, q)

@@ -113,11 +113,20 @@ func TestApplyRoutes(t *testing.T) {
 		all      int
 		writable int
 	}{
-		{"two brokers", routeOf(remoting.QueueData{Broker: "b", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}, remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}), true, 4, 4},
-		{"same brokers in a different order", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}, remoting.QueueData{Broker: "b", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}), false, 4, 4},
+		{
+			"two brokers", routeOf(remoting.QueueData{Broker: "b", ReadQueues: 2, WriteQueues: 2, Perm: readWrite},
+				remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}), true, 4, 4,
+		},
+		{
+			"same brokers in a different order", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite},
+				remoting.QueueData{Broker: "b", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}), false, 4, 4,
+		},
 		{"b is dropped", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}), false, 4, 4},
 		{"more queues on a", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 3, Perm: readWrite}), true, 6, 5},
-		{"fewer writable queues on a", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 1, Perm: readWrite}), false, 6, 3},
+		{
+			"fewer writable queues on a", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 1, Perm: readWrite}),
+			false, 6, 3,
+		},
 		{"a is read-only", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead}), false, 6, 2},
 		{"all are dropped", remoting.Route{}, false, 6, 2},
 		{"a is back", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 4, Perm: readWrite}), true, 6, 6},
@@ -125,7 +134,8 @@ func TestApplyRoutes(t *testing.T) {
 	for _, c := range steps {
 		changed, err := s.applyRouteLocked(r, c.route)
 		if err != nil || changed != c.changed || len(r.Queues()) != c.all || len(r.Writable()) != c.writable {
-			t.Errorf("%s: changed %t, %d queues, %d writable, %v; want %t, %d, %d", c.name, changed, len(r.Queues()), len(r.Writable()), err, c.changed, c.all, c.writable)
+			t.Errorf("%s: changed %t, %d queues, %d writable, %v; want %t, %d, %d",
+				c.name, changed, len(r.Queues()), len(r.Writable()), err, c.changed, c.all, c.writable)
 		}
 		if !slices.IsSortedFunc(r.Queues(), func(a, b *Queue) int {
 			if a.Name.isBefore(b.Name) {

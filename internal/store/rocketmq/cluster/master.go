@@ -27,7 +27,8 @@ func (c *Cluster) CheckMaster(ctx context.Context, q *Queue, addr string) error 
 	case master == addr, len(known) == 0:
 		return c.checkUniqueAddr(q, addr, info)
 	case master == "":
-		return fmt.Errorf("%w: broker %s has no master, and the slave at %s does not have all messages", store.ErrUnavailable, q.Broker.Name, addr)
+		return fmt.Errorf("%w: broker %s has no master, and the slave at %s does not have all messages",
+			store.ErrUnavailable, q.Broker.Name, addr)
 	}
 	c.setMaster(q.Broker, master)
 	return fmt.Errorf("%w: the master of broker %s is now at %s, not at %s", store.ErrUnavailable, q.Broker.Name, master, addr)
@@ -39,7 +40,8 @@ func (c *Cluster) checkUniqueAddr(q *Queue, addr string, info remoting.ClusterIn
 	for name, other := range info.Brokers {
 		for _, otherAddr := range other.Addrs {
 			if otherAddr == addr && name != q.Broker.Name {
-				return fmt.Errorf("%w: the name servers list both broker %s and broker %s at %s", store.ErrUnavailable, q.Broker.Name, name, addr)
+				return fmt.Errorf("%w: the name servers list both broker %s and broker %s at %s",
+					store.ErrUnavailable, q.Broker.Name, name, addr)
 			}
 		}
 	}

@@ -49,7 +49,8 @@ func (c *Cluster) RestoreIfMissing(q *Queue, err error) {
 		if err == nil || errors.Is(err, remoting.ErrTopicNotExist) || c.Context.Err() != nil {
 			return
 		}
-		c.Log.Warn("topic is missing on a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err, "hint", "create it on that broker with mqadmin updateTopic")
+		c.Log.Warn("topic is missing on a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err,
+			"hint", "create it on that broker with mqadmin updateTopic")
 		if IsDenied(err) {
 			Pause(c.Context, deniedBackoff)
 		}

@@ -75,8 +75,9 @@ func (c cause) info() causeInfo {
 		}
 	case noBroker:
 		return causeInfo{
-			text: "no broker is registered with the RocketMQ name servers", resolved: "a broker is registered with the RocketMQ name servers",
-			hint: "start the brokers with these name servers in their namesrvAddr",
+			text:     "no broker is registered with the RocketMQ name servers",
+			resolved: "a broker is registered with the RocketMQ name servers",
+			hint:     "start the brokers with these name servers in their namesrvAddr",
 		}
 	case brokerUnreachable:
 		return causeInfo{
@@ -86,13 +87,15 @@ func (c cause) info() causeInfo {
 	case diskFull:
 		return causeInfo{
 			// Nodes write every second, so a full disk keeps being reported.
-			text: "a broker is rejecting messages because its disk is full", resolved: "the broker is accepting messages again", ttl: 5 * time.Second,
+			text: "a broker is rejecting messages because its disk is full", resolved: "the broker is accepting messages again",
+			ttl:  5 * time.Second,
 			hint: "free up space on the broker's store disk, or lower its fileReservedTime",
 		}
 	case clockSkewed:
 		return causeInfo{
-			text: "the clock of a broker differs from this node's clock", resolved: "the broker's clock agrees with this node's clock again",
-			hint: "synchronize both with NTP, because message expiry, wills and sessions depend on these clocks",
+			text:     "the clock of a broker differs from this node's clock",
+			resolved: "the broker's clock agrees with this node's clock again",
+			hint:     "synchronize both with NTP, because message expiry, wills and sessions depend on these clocks",
 		}
 	case permissionMissing:
 		return causeInfo{text: "the account lacks a permission in RocketMQ", ttl: 10 * time.Minute}
@@ -228,7 +231,8 @@ func (t *Problems) ObserveError(e *remoting.ResponseError) {
 	case d.Permission == "":
 		t.report(accountRejected, e.Addr, "", "address", e.Addr, "answer", e.Remark)
 	default:
-		t.report(permissionMissing, d.Permission+" "+d.Resource, howToGrant(d), "address", e.Addr, "right", d.Permission, "resource", d.Resource)
+		t.report(permissionMissing, d.Permission+" "+d.Resource, howToGrant(d), "address", e.Addr, "right", d.Permission,
+			"resource", d.Resource)
 	}
 }
 

@@ -23,13 +23,43 @@ func TestProblems(t *testing.T) {
 		e    remoting.ResponseError
 		want []string
 	}{
-		{remoting.ResponseError{Code: 14, Remark: "service not available now. It may be caused by one of the following reasons: the broker's disk is full [CL:  0.91 CQ:  0.91 INDEX:  0.91], messages are put to the slave, message store has been shut down, etc."}, []string{"its disk is full", "address=b:1", "fileReservedTime"}},
-		{remoting.ResponseError{Code: 16, Request: 30, Remark: "User:u has no permission to access Topic:t from 127.0.0.1, no matched policies."}, []string{"right=Get", "resource=Topic:t", "mqadmin updateAcl"}},
-		{remoting.ResponseError{Code: 16, Request: 17, Remark: "User:u has no permission to access Topic:t from 127.0.0.1, no matched policies."}, []string{"right=Create", "resource=Topic:t"}},
-		{remoting.ResponseError{Code: 16, Request: 11, Remark: "User:u has no permission to access Group:g from 127.0.0.1, the decision is deny."}, []string{"right=Sub", "resource=Group:g"}},
+		{
+			remoting.ResponseError{
+				Code: 14,
+				Remark: "service not available now. It may be caused by one of the following reasons: the broker's disk is " +
+					"full [CL:  0.91 CQ:  0.91 INDEX:  0.91], messages are put to the slave, message store has been shut down, etc.",
+			}, []string{"its disk is full", "address=b:1", "fileReservedTime"},
+		},
+		{
+			remoting.ResponseError{
+				Code: 16, Request: 30, Remark: "User:u has no permission to access Topic:t from 127.0.0.1, no matched policies.",
+			}, []string{"right=Get", "resource=Topic:t", "mqadmin updateAcl"},
+		},
+		{
+			remoting.ResponseError{
+				Code: 16, Request: 17, Remark: "User:u has no permission to access Topic:t from 127.0.0.1, no matched policies.",
+			}, []string{"right=Create", "resource=Topic:t"},
+		},
+		{
+			remoting.ResponseError{
+				Code: 16, Request: 11, Remark: "User:u has no permission to access Group:g from 127.0.0.1, the decision is deny.",
+			}, []string{"right=Sub", "resource=Group:g"},
+		},
 		{remoting.ResponseError{Code: 16, Remark: "check signature failed."}, []string{"does not accept the account", "rocketmqSecretKey"}},
-		{remoting.ResponseError{Code: 1, Request: 310, Remark: "org.apache.rocketmq.acl.common.AclException: No default permission for topic:t, org.apache.rocketmq.acl.plain.PlainPermissionManager.checkPerm(PlainPermissionManager.java:605)"}, []string{"right=PUB", "resource=topic:t", "plain_acl.yml"}},
-		{remoting.ResponseError{Code: 1, Request: 17, Remark: "org.apache.rocketmq.acl.common.AclException: Need admin permission for request code=17, but accessKey=u is not, org.apache"}, []string{"right=admin", "admin: true"}},
+		{
+			remoting.ResponseError{
+				Code: 1, Request: 310,
+				Remark: "org.apache.rocketmq.acl.common.AclException: No default permission for topic:t, " +
+					"org.apache.rocketmq.acl.plain.PlainPermissionManager.checkPerm(PlainPermissionManager.java:605)",
+			}, []string{"right=PUB", "resource=topic:t", "plain_acl.yml"},
+		},
+		{
+			remoting.ResponseError{
+				Code: 1, Request: 17,
+				Remark: "org.apache.rocketmq.acl.common.AclException: Need admin permission for request code=17, " +
+					"but accessKey=u is not, org.apache",
+			}, []string{"right=admin", "admin: true"},
+		},
 		{remoting.ResponseError{Code: 16, Remark: "the broker[10.0.0.1] sending message is forbidden"}, nil},
 		{remoting.ResponseError{Code: 17, Remark: "topic[t] not exist"}, nil},
 	} {
@@ -45,7 +75,10 @@ func TestProblems(t *testing.T) {
 		t.Errorf("got %d problems, want 7: %q", n, tr.Lines())
 	}
 	for i := range 100 { // Clients control the topic names that get denied.
-		tr.ObserveError(&remoting.ResponseError{Code: 16, Request: 17, Addr: "b:1", Remark: fmt.Sprintf("User:u has no permission to access Topic:t%d from ::1, no matched policies.", i)})
+		tr.ObserveError(&remoting.ResponseError{
+			Code: 16, Request: 17, Addr: "b:1",
+			Remark: fmt.Sprintf("User:u has no permission to access Topic:t%d from ::1, no matched policies.", i),
+		})
 	}
 	if n := out.Count("right="); n != maxProblemsPerCause {
 		t.Errorf("%d lines about missing permissions", n)

@@ -86,7 +86,9 @@ var ErrOverdue = errors.New("the long poll response is overdue")
 
 // AwaitPoll is like AwaitPull, but for a long poll. It returns ErrOverdue when it receives from
 // overdue.
-func (c *Cluster) AwaitPoll(ctx context.Context, q *Queue, answer <-chan PullResponse, overdue <-chan struct{}) (remoting.PullResult, error) {
+func (c *Cluster) AwaitPoll(
+	ctx context.Context, q *Queue, answer <-chan PullResponse, overdue <-chan struct{},
+) (remoting.PullResult, error) {
 	select {
 	case a := <-answer:
 		if a.Err != nil {

@@ -25,7 +25,8 @@ func (c *Cluster) fetchRouteLocked(ctx context.Context, t *Topic) (remoting.Rout
 	}
 	if !t.warnedStatic {
 		t.warnedStatic = true
-		c.Log.Warn("static topics are not supported; devices will not receive this topic's messages", "topic", t.Name, "default", c.opts.DefaultTopic,
+		c.Log.Warn("static topics are not supported; devices will not receive this topic's messages", "topic", t.Name,
+			"default", c.opts.DefaultTopic,
 			"hint", "use an ordinary topic (mqadmin updateTopic); until then devices publish to the default topic")
 	}
 	return r, errStaticTopic

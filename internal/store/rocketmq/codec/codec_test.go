@@ -164,7 +164,9 @@ func TestRoundTrip(t *testing.T) {
 	for _, n := range []int64{1, -1, math.MaxInt64, math.MinInt64} {
 		roundTrip(t, &e, d, &store.Message{Topic: "t", Origin: uint64(n), Expires: n})
 	}
-	for _, text := range [][]byte{nil, {}, []byte("="), []byte("\x01"), []byte("AAAA"), []byte("\u0000\u00FF"), {0xFF, 0xFE}, []byte("[]")} {
+	for _, text := range [][]byte{
+		nil, {}, []byte("="), []byte("\x01"), []byte("AAAA"), []byte("\u0000\u00FF"), {0xFF, 0xFE}, []byte("[]"),
+	} {
 		p := mqtt.Properties{CorrelationData: text, HasPayloadFormat: len(text)%2 == 0}
 		if validString(text) {
 			p.ContentType = text
@@ -232,7 +234,8 @@ func TestLimitOfProperties(t *testing.T) {
 			t.Errorf("%s: %v, want ErrTooLarge", name, err)
 		}
 	}
-	if _, err := e.Encode(&store.Message{Topic: "t", Forward: []byte{99}}, testNode, []byte(testKey)); err == nil || errors.Is(err, store.ErrTooLarge) {
+	if _, err := e.Encode(&store.Message{Topic: "t", Forward: []byte{99}}, testNode, []byte(testKey)); err == nil ||
+		errors.Is(err, store.ErrTooLarge) {
 		t.Errorf("malformed Forward: %v", err)
 	}
 	roundTrip(t, &e, NewDecoder(), fullMessage()) // The encoder must still work after an error.

@@ -67,7 +67,8 @@ func TestTopicOfForeignMessages(t *testing.T) {
 // A Java proxy redelivers an unacknowledged message by storing it again for that one client. Decode
 // rejects such a message, because all other subscribers already have the original.
 func TestJavaProxyRetriesAreRejected(t *testing.T) {
-	m := storedMessage([]byte("x"), "INNER_MULTI_DISPATCH\x01%LMQ%%retry%c%\x02INNER_MULTI_QUEUE_OFFSET\x010\x02originMqttTopic\x01t1/a\x02retryTimes\x011\x02")
+	m := storedMessage([]byte("x"),
+		"INNER_MULTI_DISPATCH\x01%LMQ%%retry%c%\x02INNER_MULTI_QUEUE_OFFSET\x010\x02originMqttTopic\x01t1/a\x02retryTimes\x011\x02")
 	if got, err := NewDecoder().Decode(m); !errors.Is(err, errRetry) {
 		t.Errorf("%q, %v", got.Record.Topic, err)
 	}
@@ -75,11 +76,14 @@ func TestJavaProxyRetriesAreRejected(t *testing.T) {
 
 // The properties are those of a real message that a Java proxy stored on RocketMQ 5.1.4.
 func TestRecordOfAJavaProxy(t *testing.T) {
-	props := "MSG_REGION\x01DefaultRegion\x02INNER_MULTI_DISPATCH\x01%LMQ%t1%+%,%LMQ%t1%a%\x02INNER_MULTI_QUEUE_OFFSET\x013,0\x02UNIQ_KEY\x017F00000100002A139A1674F6C9E20000\x02" +
-		"CLUSTER\x01DefaultCluster\x02IS_EMPTY_MSG\x01true\x02qosLevel\x012\x02extData\x01{\"qosLevel\":\"2\"}\x02originMqttTopic\x01t1/a\x02retryTimes\x010\x02TAGS\x01MQTT_COMMON\x02TRACE_ON\x01true\x02"
+	props := "MSG_REGION\x01DefaultRegion\x02INNER_MULTI_DISPATCH\x01%LMQ%t1%+%,%LMQ%t1%a%\x02" +
+		"INNER_MULTI_QUEUE_OFFSET\x013,0\x02UNIQ_KEY\x017F00000100002A139A1674F6C9E20000\x02" +
+		"CLUSTER\x01DefaultCluster\x02IS_EMPTY_MSG\x01true\x02qosLevel\x012\x02extData\x01{\"qosLevel\":\"2\"}\x02" +
+		"originMqttTopic\x01t1/a\x02retryTimes\x010\x02TAGS\x01MQTT_COMMON\x02TRACE_ON\x01true\x02"
 	got, err := NewDecoder().Decode(storedMessage([]byte(emptyBody), props))
 	r := got.Record
-	if err != nil || got.FromNode || r.Topic != "t1/a" || r.QoS != 2 || len(r.Payload) != 0 || r.Retain || r.Origin != 0 || r.Expires != 0 || r.Forward != nil {
+	if err != nil || got.FromNode || r.Topic != "t1/a" || r.QoS != 2 || len(r.Payload) != 0 || r.Retain ||
+		r.Origin != 0 || r.Expires != 0 || r.Forward != nil {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
@@ -173,7 +177,8 @@ func TestBodies(t *testing.T) {
 	}
 
 	for value, want := range map[string]string{"true": "", "TRUE": "", "false": emptyBody, "1": emptyBody} {
-		if got, err := d.Decode(storedMessage([]byte(emptyBody), "IS_EMPTY_MSG\x01"+value+"\x02")); err != nil || string(got.Record.Payload) != want {
+		if got, err := d.Decode(storedMessage([]byte(emptyBody), "IS_EMPTY_MSG\x01"+value+"\x02")); err != nil ||
+			string(got.Record.Payload) != want {
 			t.Errorf("IS_EMPTY_MSG %s: %q, %v", value, got.Record.Payload, err)
 		}
 	}

@@ -9,7 +9,8 @@ func TestLegalTopic(t *testing.T) {
 	for name, want := range map[string]bool{
 		"t1": true, "a-b_C9": true, "-": true, "MQTT_DEFAULT": true, "mqtt": true, strings.Repeat("x", 127): true,
 		"RMQ": true, "rmq_sy": true, "TBW1020": true, "REPLY_TOPIC": true, "tbw102": true,
-		"": false, strings.Repeat("x", 128): false, "a b": false, "a.b": false, "a,b": false, "a/b": false, "caf\u00e9": false, "a\x00": false,
+		"": false, strings.Repeat("x", 128): false, "a b": false, "a.b": false, "a,b": false, "a/b": false,
+		"caf\u00e9": false, "a\x00": false,
 		"%RETRY%g": false, "%DLQ%g": false, "%LMQ%t": false, "a|b": false, "$SYS": false, "+": false, "#": false,
 		// Examples of the names that topic.Reserved covers.
 		"TBW102": false, "MQTT_SYS_TOPIC": false,

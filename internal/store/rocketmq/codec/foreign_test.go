@@ -19,12 +19,14 @@ func TestForeignProperties(t *testing.T) {
 		named + "z\x011\x02a\x012\x02": {"z", "1", "a", "2"}, // in the order of the stored message
 		"DELAY\x013\x02__SHARDINGKEY\x01s\x02SHARDING_KEY\x01s\x02CORRELATION_ID\x01c\x02REPLY_TO_CLIENT\x01r\x02TTL\x013000\x02":    nil,
 		"originMqttTopic\x01t1/a\x02qosLevel\x011\x02IS_EMPTY_MSG\x01false\x02retryTimes\x010\x02extData\x01{}\x02clientId\x01c\x02": nil,
-		"tags\x01x\x02mqtt\x01y\x02":                                               {"tags", "x", "mqtt", "y"},
-		"имя\x01\U0001F680\x02":                                                    {"имя", "\U0001F680"},
-		"lines\x01a\nb\x02latin\x01\xE9\x02nul\x01\x00\x02":                        {"linesBase64", "YQpi", "latinBase64", "6Q==", "nulBase64", "AA=="},
-		"c1\x01\u0085\x02":                                                         {"c1Base64", "woU="},
-		"a\nb\x011\x02\xE9\x012\x02ok\x013\x02":                                    {"ok", "3"},
-		"twice\x011\x02twice\x012\x02":                                             {"twice", "1", "twice", "2"},
+		"tags\x01x\x02mqtt\x01y\x02": {"tags", "x", "mqtt", "y"},
+		"имя\x01\U0001F680\x02":      {"имя", "\U0001F680"},
+		"lines\x01a\nb\x02latin\x01\xE9\x02nul\x01\x00\x02": {
+			"linesBase64", "YQpi", "latinBase64", "6Q==", "nulBase64", "AA==",
+		},
+		"c1\x01\u0085\x02":                      {"c1Base64", "woU="},
+		"a\nb\x011\x02\xE9\x012\x02ok\x013\x02": {"ok", "3"},
+		"twice\x011\x02twice\x012\x02":          {"twice", "1", "twice", "2"},
 		`userProperty` + "\x01" + `[{"key":"k","value":"v"}]` + "\x02own\x011\x02": {"k", "v", "own", "1"},
 		// Nodes store user properties only in userProperty.
 		"mqttNode\x01node-1\x02region\x01eu\x02": nil,

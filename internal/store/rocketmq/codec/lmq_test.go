@@ -137,7 +137,9 @@ func TestDispatchHasALimit(t *testing.T) {
 // For any topic and any registered filters, every LMQ name is safe for a broker and appears only
 // once.
 func FuzzDispatch(f *testing.F) {
-	for _, seed := range []string{"t1/a", "t1/a,b", "t1/\x00", "t1/p2p/c", "t1/p2p/,", "/p2p/c", "t1/\xE2\x82", "t1/" + strings.Repeat("é", 300), "t1//"} {
+	for _, seed := range []string{
+		"t1/a", "t1/a,b", "t1/\x00", "t1/p2p/c", "t1/p2p/,", "/p2p/c", "t1/\xE2\x82", "t1/" + strings.Repeat("é", 300), "t1//",
+	} {
 		f.Add(seed, "t1/+", "t1/+/", 1000)
 		f.Add(seed, seed+"/#", "t1/,/#", 100)
 	}

@@ -74,8 +74,10 @@ func TestRoundTripThroughRealBroker(t *testing.T) {
 			t.Fatal(err)
 		}
 		checkRecord(t, &st.Record, want)
-		if !st.FromNode || !st.Resent || st.After != after || string(st.Key) != testKey || time.Since(time.UnixMilli(st.StoredAt)).Abs() > time.Hour {
-			t.Errorf("%.50q: from node %t, resent %t %+v, key %q, stored at %d", want.Topic, st.FromNode, st.Resent, st.After, st.Key, st.StoredAt)
+		if !st.FromNode || !st.Resent || st.After != after || string(st.Key) != testKey ||
+			time.Since(time.UnixMilli(st.StoredAt)).Abs() > time.Hour {
+			t.Errorf("%.50q: from node %t, resent %t %+v, key %q, stored at %d",
+				want.Topic, st.FromNode, st.Resent, st.After, st.Key, st.StoredAt)
 		}
 	}
 }

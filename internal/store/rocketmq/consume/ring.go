@@ -95,7 +95,8 @@ func (r *ring) each(part index.Range, visit func(*store.Record) (more bool)) (ne
 	next = part.From
 	for i := sort.Search(k, func(i int) bool { return r.batches[i].to > next }); i < k && next < part.To; i++ {
 		recs := r.batches[i].recs
-		for j := sort.Search(len(recs), func(j int) bool { return recs[j].Offset >= next }); j < len(recs) && recs[j].Offset < part.To; j++ {
+		for j := sort.Search(len(recs), func(j int) bool { return recs[j].Offset >= next }); j < len(recs) &&
+			recs[j].Offset < part.To; j++ {
 			if !visit(&recs[j]) {
 				return recs[j].Offset + 1, true
 			}

@@ -107,7 +107,8 @@ func (c *Consumer) At(key store.Queue, ms int64) (int64, error) {
 // noteUnavailable logs, once per outage, that pulls from q's broker are failing.
 func (t *tail) noteUnavailable(c *Consumer, q *cluster.Queue, err error) {
 	if _, known := t.outage.LoadOrStore(q.Name.Broker, struct{}{}); !known {
-		c.cluster.Log.Warn("broker is not responding; its messages are delayed until it recovers", "broker", q.Name.Broker, "topic", q.Name.Topic, "err", err)
+		c.cluster.Log.Warn("broker is not responding; its messages are delayed until it recovers",
+			"broker", q.Name.Broker, "topic", q.Name.Topic, "err", err)
 	}
 }
 

@@ -54,7 +54,10 @@ type tailer struct {
 }
 
 func (c *Consumer) newTailer(q *queuelog.Log, since int64, order *ordering) *tailer {
-	f := &tailer{c: c, q: q, order: order, lane: order.join(q.Queue), next: c.tail.nextOf(q.Queue), since: since, end: queuelog.Checkpoint{Offset: -1}, begun: make(chan struct{}), tried: make(chan struct{}), decoder: codec.NewDecoder()}
+	f := &tailer{
+		c: c, q: q, order: order, lane: order.join(q.Queue), next: c.tail.nextOf(q.Queue), since: since,
+		end: queuelog.Checkpoint{Offset: -1}, begun: make(chan struct{}), tried: make(chan struct{}), decoder: codec.NewDecoder(),
+	}
 	f.recent.total, f.recent.limit = &c.tail.recent, c.opts.MaxRecentBytes
 	f.puller = c.logs.NewPuller(q, 0)
 	f.puller.Overdue = f.lane.overdue
@@ -310,7 +313,8 @@ func (f *tailer) readRecord(ctx context.Context, m *message.Message) (rec store.
 	f.duplicates.Observe(&st, m.QueueOffset, m.StoreTimestamp)
 	if err != nil {
 		f.c.stats.Unreadable.Add(1)
-		f.c.cluster.Log.Warn("skipping a RocketMQ message that cannot be delivered to MQTT clients", "topic", f.q.Name.Topic, "broker", f.q.Name.Broker,
+		f.c.cluster.Log.Warn("skipping a RocketMQ message that cannot be delivered to MQTT clients",
+			"topic", f.q.Name.Topic, "broker", f.q.Name.Broker,
 			"queue", f.q.Name.ID, "offset", m.QueueOffset, "err", err)
 		return rec, false, nil
 	}

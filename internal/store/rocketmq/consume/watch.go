@@ -176,7 +176,9 @@ func (t *tail) getOrAddTopic(c *Consumer, topic string, since int64) (f *topicTa
 		f.idle = time.Time{}
 		return f, false
 	}
-	f = &topicTail{topic: topic, since: since, ready: make(chan struct{}), tailers: map[store.Queue]*tailer{}, orders: map[*cluster.Broker]*ordering{}}
+	f = &topicTail{
+		topic: topic, since: since, ready: make(chan struct{}), tailers: map[store.Queue]*tailer{}, orders: map[*cluster.Broker]*ordering{},
+	}
 	f.ctx, f.stop = context.WithCancel(c.cluster.Context)
 	f.previous = t.stopped[topic]
 	delete(t.stopped, topic)

@@ -37,8 +37,10 @@ func (p *Proxies) AddLMQs(e *codec.Encoder, topic string, out codec.Encoded) (wi
 	}
 	out, left = e.AddLMQs(out, topic, (*table)[first], p.mayWrite)
 	if left > 0 {
-		p.log.Warn("omitted some LMQs from a message; Java proxy clients may miss it", "topic", topic[:min(len(topic), codec.MaxLMQName)], "queues", left,
-			"hint", "its topic contains a comma or a control character or is too long, it matches more filters than fit into a message, or maxLmqQueues has been reached")
+		p.log.Warn("omitted some LMQs from a message; Java proxy clients may miss it",
+			"topic", topic[:min(len(topic), codec.MaxLMQName)], "queues", left,
+			"hint", "its topic contains a comma or a control character or is too long, "+
+				"it matches more filters than fit into a message, or maxLmqQueues has been reached")
 	}
 	return out, left
 }

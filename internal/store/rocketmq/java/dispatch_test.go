@@ -40,10 +40,30 @@ func TestGoldenRecordForJavaProxies(t *testing.T) {
 		body  string
 		props map[string]string
 	}{
-		{"hello", map[string]string{"originMqttTopic": "t1/a", "qosLevel": "0", "IS_EMPTY_MSG": "false", "extData": `{"qosLevel":"0"}`, "INNER_MULTI_DISPATCH": "%LMQ%t1%a%,%LMQ%t1%+%,%LMQ%t1%#%"}},
-		{"hello", map[string]string{"originMqttTopic": "t1/a", "qosLevel": "1", "IS_EMPTY_MSG": "false", "extData": `{"qosLevel":"1"}`, "INNER_MULTI_DISPATCH": "%LMQ%t1%a%,%LMQ%t1%+%,%LMQ%t1%#%"}},
-		{"\u2605\r\n\t\u2600", map[string]string{"originMqttTopic": "t1/a", "qosLevel": "2", "IS_EMPTY_MSG": "true", "extData": `{"qosLevel":"2"}`, "INNER_MULTI_DISPATCH": "%LMQ%t1%a%,%LMQ%t1%+%,%LMQ%t1%#%"}},
-		{"hello", map[string]string{"originMqttTopic": "t1/p2p/c1/x", "qosLevel": "1", "IS_EMPTY_MSG": "false", "extData": `{"qosLevel":"1"}`, "INNER_MULTI_DISPATCH": "%LMQ%%p2p%c1%"}},
+		{
+			"hello", map[string]string{
+				"originMqttTopic": "t1/a", "qosLevel": "0", "IS_EMPTY_MSG": "false", "extData": `{"qosLevel":"0"}`,
+				"INNER_MULTI_DISPATCH": "%LMQ%t1%a%,%LMQ%t1%+%,%LMQ%t1%#%",
+			},
+		},
+		{
+			"hello", map[string]string{
+				"originMqttTopic": "t1/a", "qosLevel": "1", "IS_EMPTY_MSG": "false", "extData": `{"qosLevel":"1"}`,
+				"INNER_MULTI_DISPATCH": "%LMQ%t1%a%,%LMQ%t1%+%,%LMQ%t1%#%",
+			},
+		},
+		{
+			"\u2605\r\n\t\u2600", map[string]string{
+				"originMqttTopic": "t1/a", "qosLevel": "2", "IS_EMPTY_MSG": "true", "extData": `{"qosLevel":"2"}`,
+				"INNER_MULTI_DISPATCH": "%LMQ%t1%a%,%LMQ%t1%+%,%LMQ%t1%#%",
+			},
+		},
+		{
+			"hello", map[string]string{
+				"originMqttTopic": "t1/p2p/c1/x", "qosLevel": "1", "IS_EMPTY_MSG": "false", "extData": `{"qosLevel":"1"}`,
+				"INNER_MULTI_DISPATCH": "%LMQ%%p2p%c1%",
+			},
+		},
 	} {
 		want.props["TAGS"], want.props["retryTimes"] = "MQTT_COMMON", "0"
 		got := f.Brokers[0].Appended()[i]

@@ -57,7 +57,16 @@ func TestNameSetIsBounded(t *testing.T) {
 		name  uint64
 		after time.Duration
 		want  bool
-	}{{1, 0, true}, {2, 0, true}, {3, 0, false}, {1, 80 * time.Hour, true}, {3, 0, false}, {3, 80 * time.Hour, true}, {2, 0, false}, {1, 0, true}} {
+	}{
+		{1, 0, true},
+		{2, 0, true},
+		{3, 0, false},
+		{1, 80 * time.Hour, true},
+		{3, 0, false},
+		{3, 80 * time.Hour, true},
+		{2, 0, false},
+		{1, 0, true},
+	} {
 		now = now.Add(step.after)
 		if got := set.add(step.name, now); got != step.want {
 			t.Errorf("%+v: %t", step, got)

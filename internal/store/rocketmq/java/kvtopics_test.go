@@ -24,8 +24,9 @@ func TestListedFirstTopics(t *testing.T) {
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	s, err := rocketmq.Open(rocketmq.Options{
-		Client: client, Logger: slog.New(slog.NewTextHandler(out, nil)), Dir: t.TempDir(), RouteInterval: time.Millisecond, MaxFirstTopics: 3,
-		Java: java.Settings{Dispatch: java.Never, Listed: func(f string) bool { return f != "MQTT_SYS_X" }},
+		Client: client, Logger: slog.New(slog.NewTextHandler(out, nil)), Dir: t.TempDir(), RouteInterval: time.Millisecond,
+		MaxFirstTopics: 3,
+		Java:           java.Settings{Dispatch: java.Never, Listed: func(f string) bool { return f != "MQTT_SYS_X" }},
 	})
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, s.Close()) })

@@ -145,12 +145,15 @@ func (p *Proxies) moveSession(one *departure) {
 	}
 	group, lmq, ok := lmqOf(one.client, "/retry/"+one.client)
 	if r := p.cluster.KnownTopic(p.opts.RetryTopic); ok && r != nil {
-		p.moveOnEachBroker(ctx, one, groupByBroker(p.logs.LogsOf(r)), group, lmq, func(l lmqRef) (int64, bool, error) { return p.findFirstUnacknowledged(ctx, one, group, l) })
+		p.moveOnEachBroker(ctx, one, groupByBroker(p.logs.LogsOf(r)), group, lmq,
+			func(l lmqRef) (int64, bool, error) { return p.findFirstUnacknowledged(ctx, one, group, l) })
 	}
 }
 
 // moveOnEachBroker moves the offset of one LMQ on each broker to the value that find returns.
-func (p *Proxies) moveOnEachBroker(ctx context.Context, one *departure, lists [][]*queuelog.Log, group, lmq string, find func(lmqRef) (at int64, move bool, err error)) {
+func (p *Proxies) moveOnEachBroker(
+	ctx context.Context, one *departure, lists [][]*queuelog.Log, group, lmq string, find func(lmqRef) (at int64, move bool, err error),
+) {
 	for _, queues := range lists {
 		b := queues[0].Broker
 		if !p.stateOf(b).mayQuery(time.Now()) {
@@ -170,7 +173,8 @@ func (p *Proxies) moveOnEachBroker(ctx context.Context, one *departure, lists []
 			p.stats.LMQNotMoved.Add(1)
 		}
 		if p.stateOf(b).noteResult(err, time.Now()) {
-			p.log.Warn("failed to update LMQ offsets on a broker", "broker", b.Name, "client", one.client, "err", err, "hint", redeliveryHint)
+			p.log.Warn("failed to update LMQ offsets on a broker", "broker", b.Name, "client", one.client,
+				"err", err, "hint", redeliveryHint)
 		}
 	}
 }
@@ -180,7 +184,8 @@ func (p *Proxies) moveOnEachBroker(ctx context.Context, one *departure, lists []
 func (p *Proxies) isRegistered(filter, lmq string) bool {
 	if w, ok := codec.ParseWildcard(filter); ok {
 		table := p.wildcards.Load()
-		return table != nil && slices.ContainsFunc((*table)[codec.FirstLevel(w.Filter)], func(is codec.Wildcard) bool { return is.Queue == lmq })
+		return table != nil && slices.ContainsFunc((*table)[codec.FirstLevel(w.Filter)],
+			func(is codec.Wildcard) bool { return is.Queue == lmq })
 	}
 	return true
 }
@@ -195,7 +200,8 @@ type lmqRef struct {
 // returns cluster.ErrStop.
 func (p *Proxies) eachEntry(ctx context.Context, l lmqRef, from, to int64, f func(at int64, m *message.Message) error) error {
 	for from < to {
-		res, err := p.client.PullSync(ctx, l.b.Addr(), &remoting.PullRequest{Group: cluster.PullGroup, Topic: l.name, Offset: from, MaxMsgs: lmqPageSize})
+		res, err := p.client.PullSync(ctx, l.b.Addr(),
+			&remoting.PullRequest{Group: cluster.PullGroup, Topic: l.name, Offset: from, MaxMsgs: lmqPageSize})
 		if err != nil {
 			return err
 		}
@@ -229,7 +235,9 @@ func (p *Proxies) eachEntry(ctx context.Context, l lmqRef, from, to int64, f fun
 // if it reconnects to a Java proxy. move is false if the stored offset should stay as it is, either
 // because it is correct or because the entry could not be determined. oldest is the result of
 // findOldestUnfinished.
-func (p *Proxies) findFirstPending(ctx context.Context, one *departure, filter, group string, l lmqRef, oldest int64) (at int64, move bool, err error) {
+func (p *Proxies) findFirstPending(
+	ctx context.Context, one *departure, filter, group string, l lmqRef, oldest int64,
+) (at int64, move bool, err error) {
 	old, hasOffset, err := p.readOffset(ctx, l.b, group, l.name)
 	if err != nil {
 		return 0, false, err
@@ -321,7 +329,8 @@ func (p *Proxies) findFirstUnfinished(ctx context.Context, one *departure, l lmq
 // isFinished reports whether the session has finished with a message.
 func (p *Proxies) isFinished(one *departure, b *cluster.Broker, m *message.Message) bool {
 	at, ok := p.positionOf(b, m)
-	return ok && slices.ContainsFunc(one.cursor, func(c store.Position) bool { return c.Queue == at.Queue && at.Offset < c.Offset }) && !slices.Contains(one.open, at)
+	return ok && slices.ContainsFunc(one.cursor, func(c store.Position) bool { return c.Queue == at.Queue && at.Offset < c.Offset }) &&
+		!slices.Contains(one.open, at)
 }
 
 // positionOf returns the position of a message that was read from an LMQ on b. It returns false if

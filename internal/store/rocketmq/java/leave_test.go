@@ -67,11 +67,15 @@ func (l *offsetBroker) pullUnfinished(r *remotingtest.Request) {
 		if strconv.Itoa(int(e.queue)) == r.Fields["queueId"] && strconv.Itoa(e.offset) == r.Fields["queueOffset"] {
 			body := testkit.AppendStored(nil, e.topic, e.offset, 0, message.BatchEntry{Body: []byte("x")})
 			binary.BigEndian.PutUint64(body[56:], uint64(1000+i))
-			r.Reply(0, "", map[string]string{"nextBeginOffset": strconv.Itoa(e.offset + 1), "minOffset": "0", "maxOffset": "1000", "suggestWhichBrokerId": "0"}, body)
+			r.Reply(0, "", map[string]string{
+				"nextBeginOffset": strconv.Itoa(e.offset + 1), "minOffset": "0", "maxOffset": "1000", "suggestWhichBrokerId": "0",
+			}, body)
 			return
 		}
 	}
-	r.Reply(19, "", map[string]string{"nextBeginOffset": r.Fields["queueOffset"], "minOffset": "0", "maxOffset": "0", "suggestWhichBrokerId": "0"}, nil)
+	r.Reply(19, "", map[string]string{
+		"nextBeginOffset": r.Fields["queueOffset"], "minOffset": "0", "maxOffset": "0", "suggestWhichBrokerId": "0",
+	}, nil)
 }
 
 // A client's LMQ offset moves to the first entry that its session has not finished with, and never
@@ -103,7 +107,9 @@ func TestMoveOffsets(t *testing.T) {
 		{name: "the cursor lacks a queue", old: 5, cursor: []store.Position{at(0, 200)}, want: 5},
 	}
 	for _, old := range []bool{false, true} {
-		l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": entries}, offsets: map[string]int64{}}, old: old}
+		l := &offsetBroker{
+			lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": entries}, offsets: map[string]int64{}}, old: old,
+		}
 		f := testkit.StartFakeCluster(t, 1, "t1")
 		f.Version, f.KV, f.Brokers[0].Hook = "V5_4_0", map[string]string{"t1": "t1/+"}, l.handle
 		s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}, StaticFirstTopics: []string{"t1"}})
@@ -144,7 +150,8 @@ func TestMoveOffsetsStopsAtOtherSpelling(t *testing.T) {
 		l.mu.Lock()
 		l.offsets["%LMQ%c %LMQ%t1%a%"] = old
 		l.mu.Unlock()
-		s.Java().MoveOffsets("c", []string{"t1/a"}, []store.Position{{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-a", ID: 0}.Key(), Offset: 1000}}, nil)
+		s.Java().MoveOffsets("c", []string{"t1/a"},
+			[]store.Position{{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-a", ID: 0}.Key(), Offset: 1000}}, nil)
 		s.Java().FinishMoves()
 		l.mu.Lock()
 		if got := l.offsets["%LMQ%c %LMQ%t1%a%"]; got != want {
@@ -162,10 +169,17 @@ func TestMoveOffsetsOfRetryLMQ(t *testing.T) {
 	for i := range 10 {
 		entries = append(entries, lmqEntry{topic: "retry", queue: uint32(i % 4), offset: i})
 	}
-	l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%%retry%c%": entries, "%LMQ%t1%a%": {{topic: "t1", offset: 100}}}, offsets: map[string]int64{}}}
+	l := &offsetBroker{
+		lmqBroker: lmqBroker{
+			entries: map[string][]lmqEntry{"%LMQ%%retry%c%": entries, "%LMQ%t1%a%": {{topic: "t1", offset: 100}}},
+			offsets: map[string]int64{},
+		},
+	}
 	f := testkit.StartFakeCluster(t, 1, "t1", "retry")
 	f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
-	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always, RetryTopic: "retry"}, StaticFirstTopics: []string{"t1"}})
+	s := storekit.Open(t, f, rocketmq.Options{
+		Java: java.Settings{Dispatch: java.Always, RetryTopic: "retry"}, StaticFirstTopics: []string{"t1"},
+	})
 	open := []store.Position{{Queue: cluster.QueueName{Topic: "retry", Broker: "broker-a", ID: 2}.Key(), Offset: 6}}
 	cursor := []store.Position{{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-a", ID: 0}.Key(), Offset: 101}}
 	for _, c := range []struct {

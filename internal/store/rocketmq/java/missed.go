@@ -59,7 +59,9 @@ func (p *Proxies) FindMissed(client, filter string) []store.Position {
 // queryBrokers calls query for each broker in parallel to look up the state of a Java proxy client,
 // and returns the combined positions. lists holds the relevant queues, grouped by broker. Partial
 // results from a broker that fails are included.
-func (p *Proxies) queryBrokers(client string, lists [][]*queuelog.Log, query func(context.Context, []*queuelog.Log) ([]store.Position, error)) (all []store.Position) {
+func (p *Proxies) queryBrokers(
+	client string, lists [][]*queuelog.Log, query func(context.Context, []*queuelog.Log) ([]store.Position, error),
+) (all []store.Position) {
 	now := time.Now()
 	lists = slices.DeleteFunc(lists, func(queues []*queuelog.Log) bool { return !p.stateOf(queues[0].Broker).mayQuery(now) })
 	// This is the common case and must be cheap: every new session gets here, and most brokers have
@@ -84,7 +86,8 @@ func (p *Proxies) queryBrokers(client string, lists [][]*queuelog.Log, query fun
 // noteResult records whether a broker responded, and logs the first failure of an outage.
 func (p *Proxies) noteResult(b *cluster.Broker, client string, err error) {
 	if p.stateOf(b).noteResult(err, time.Now()) {
-		p.log.Warn("failed to look up messages that clients missed on Java proxies", "broker", b.Name, "client", client, "err", err, "hint", "this node will not deliver those messages")
+		p.log.Warn("failed to look up messages that clients missed on Java proxies", "broker", b.Name,
+			"client", client, "err", err, "hint", "this node will not deliver those messages")
 	}
 }
 
@@ -269,7 +272,8 @@ func (w *missedWalk) noteEntry(ctx context.Context, m *message.Message) error {
 func (w *missedWalk) addUnseen(ctx context.Context) error {
 	if len(w.unseen) > maxSearchedQueues {
 		w.p.log.Warn("a client missed too many messages on Java proxies and may lose some",
-			"light queue", w.lmq, "read", maxMissedEntries, "queues", len(w.unseen), "hint", "it will not receive missed messages from queues that do not appear among the entries read")
+			"light queue", w.lmq, "read", maxMissedEntries, "queues", len(w.unseen),
+			"hint", "it will not receive missed messages from queues that do not appear among the entries read")
 		return nil
 	}
 	for _, q := range w.unseen {

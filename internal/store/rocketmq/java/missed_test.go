@@ -78,14 +78,16 @@ func (l *lmqBroker) pull(r *remotingtest.Request, entries []lmqEntry) {
 		code = 0
 		for i, e := range entries[at:min(at+limit, len(entries))] {
 			from := len(body)
-			body = testkit.AppendStored(body, e.topic, e.offset, 0, message.BatchEntry{Body: []byte("x"), Properties: []byte(codec.PropTopic + "\x01" + cmp.Or(e.name, "t1/a") + "\x02")})
+			body = testkit.AppendStored(body, e.topic, e.offset, 0,
+				message.BatchEntry{Body: []byte("x"), Properties: []byte(codec.PropTopic + "\x01" + cmp.Or(e.name, "t1/a") + "\x02")})
 			binary.BigEndian.PutUint32(body[from+12:], e.queue)
 			binary.BigEndian.PutUint64(body[from+56:], uint64(1000+at+i)) // store time
 			next++
 		}
 	}
 	r.Reply(code, "", map[string]string{
-		"nextBeginOffset": strconv.Itoa(next), "minOffset": strconv.Itoa(l.min), "maxOffset": strconv.Itoa(len(entries)), "suggestWhichBrokerId": "0",
+		"nextBeginOffset": strconv.Itoa(next), "minOffset": strconv.Itoa(l.min), "maxOffset": strconv.Itoa(len(entries)),
+		"suggestWhichBrokerId": "0",
 	}, body)
 }
 
@@ -116,13 +118,16 @@ func TestMissed(t *testing.T) {
 	l := &lmqBroker{
 		min: 2,
 		entries: map[string][]lmqEntry{
-			"%LMQ%t1%a%":   {{}, {}, {"t1", 0, 5, ""}, {"t1", 2, 9, ""}, {"t1", 0, 6, ""}, {"t2", 1, 1, ""}, {"t1", 1, 3, ""}, {"t1", 2, 10, ""}},
+			"%LMQ%t1%a%": {
+				{}, {}, {"t1", 0, 5, ""}, {"t1", 2, 9, ""}, {"t1", 0, 6, ""}, {"t2", 1, 1, ""}, {"t1", 1, 3, ""}, {"t1", 2, 10, ""},
+			},
 			"%LMQ%%p2p%c%": {{}, {}, {"t1", 3, 4, ""}},
 		},
 	}
 	l.offsets = map[string]int64{
 		"%LMQ%c %LMQ%t1%a%": 4, "%LMQ%c %LMQ%%p2p%c%": 2,
-		"%LMQ%all %LMQ%t1%a%": 8, "%LMQ%expired %LMQ%t1%a%": 1, "%LMQ%restarted %LMQ%t1%a%": 99, "%LMQ%zero %LMQ%t1%a%": 0, "%LMQ%initial %LMQ%t1%a%": math.MaxInt64, "%LMQ%gone %LMQ%t1%b%": 7,
+		"%LMQ%all %LMQ%t1%a%": 8, "%LMQ%expired %LMQ%t1%a%": 1, "%LMQ%restarted %LMQ%t1%a%": 99, "%LMQ%zero %LMQ%t1%a%": 0,
+		"%LMQ%initial %LMQ%t1%a%": math.MaxInt64, "%LMQ%gone %LMQ%t1%b%": 7,
 	}
 	s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
 	for _, c := range []struct {
@@ -249,13 +254,19 @@ func TestMissedOnEachBroker(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 2, "t1")
 	f.Version = "V5_4_0"
 	for i, b := range f.Brokers {
-		l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{"t1", 0, 10 + i, ""}, {"t1", 0, 20 + i, ""}}}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": int64(i)}}
+		l := &lmqBroker{
+			entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{"t1", 0, 10 + i, ""}, {"t1", 0, 20 + i, ""}}},
+			offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": int64(i)},
+		}
 		b.Hook = l.handle
 	}
 	s := storekit.Open(t, f, rocketmq.Options{StaticFirstTopics: []string{"t1"}})
 	got := s.Java().FindMissed("c", "t1/a")
 	slices.SortFunc(got, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
-	want := []store.Position{{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-a", ID: 0}.Key(), Offset: 10}, {Queue: cluster.QueueName{Topic: "t1", Broker: "broker-b", ID: 0}.Key(), Offset: 21}}
+	want := []store.Position{
+		{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-a", ID: 0}.Key(), Offset: 10},
+		{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-b", ID: 0}.Key(), Offset: 21},
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
@@ -272,7 +283,10 @@ func TestUnacknowledged(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t1", "retry")
 	f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
 	for q := range 4 { // Fill the queues of the retry topic.
-		entry := message.BatchEntry{Body: []byte(strconv.Itoa(q)), Properties: []byte(codec.PropDispatch + "\x01%LMQ%%retry%c%\x02" + codec.PropTopic + "\x01t1/a\x02")}
+		entry := message.BatchEntry{
+			Body:       []byte(strconv.Itoa(q)),
+			Properties: []byte(codec.PropDispatch + "\x01%LMQ%%retry%c%\x02" + codec.PropTopic + "\x01t1/a\x02"),
+		}
 		f.Brokers[0].Log["retry/"+strconv.Itoa(q)] = []testkit.Sent{{Raw: entry}, {Raw: entry}}
 	}
 	if got := storekit.Open(t, f, rocketmq.Options{}).Java().FindUnacknowledged("c"); got != nil {
@@ -288,7 +302,9 @@ func TestUnacknowledged(t *testing.T) {
 	}
 	for i, p := range got {
 		n := i + 2
-		if want := (store.Position{Queue: cluster.QueueName{Topic: "retry", Broker: "broker-a", ID: int32(n % 4)}.Key(), Offset: int64(n / 4)}); p != want {
+		if want := (store.Position{
+			Queue: cluster.QueueName{Topic: "retry", Broker: "broker-a", ID: int32(n % 4)}.Key(), Offset: int64(n / 4),
+		}); p != want {
 			t.Fatalf("message %d is at %v, want %v", i, p, want)
 		}
 	}
@@ -296,7 +312,8 @@ func TestUnacknowledged(t *testing.T) {
 	if err != nil || rec.Topic != "t1/a" || string(rec.Payload) != "2" {
 		t.Errorf("%+v, %v", rec, err)
 	}
-	recs, next, _, err := s.Read(store.Position{Queue: got[0].Queue}, &store.Query{Filters: []string{"retry/#", "#"}, Match: func(string) bool { return true }}, 1000)
+	recs, next, _, err := s.Read(store.Position{Queue: got[0].Queue},
+		&store.Query{Filters: []string{"retry/#", "#"}, Match: func(string) bool { return true }}, 1000)
 	if err != nil || len(recs) > 0 || next != 2 {
 		t.Errorf("Read: %v, %d, %v", recs, next, err)
 	}

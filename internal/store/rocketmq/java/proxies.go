@@ -87,7 +87,10 @@ func New(o Options) *Proxies {
 		o.MaxLMQs = 20_000
 	}
 	c := o.Cluster
-	p := &Proxies{opts: o, cluster: c, registry: o.Registry, logs: o.Logs, consumer: o.Consumer, client: c.Client, log: c.Log, stats: o.Stats, ctx: c.Context}
+	p := &Proxies{
+		opts: o, cluster: c, registry: o.Registry, logs: o.Logs, consumer: o.Consumer, client: c.Client, log: c.Log,
+		stats: o.Stats, ctx: c.Context,
+	}
 	p.written.limit, p.moved.limit = o.MaxLMQs, o.MaxLMQs
 	return p
 }

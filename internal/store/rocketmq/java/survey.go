@@ -59,7 +59,8 @@ func (u *evidence) surveyBroker(ctx context.Context, client *remoting.Client, na
 		u.sessions[group] = true
 	}
 	if runtime, err := client.BrokerRuntime(ctx, addr); err == nil && !keepsAllEntries(runtime["brokerVersionDesc"]) {
-		note("(%s) loses LMQ entries, so Java proxy clients miss messages on it; RocketMQ 5.2 and newer fix this", runtime["brokerVersionDesc"])
+		note("(%s) loses LMQ entries, so Java proxy clients miss messages on it; RocketMQ 5.2 and newer fix this",
+			runtime["brokerVersionDesc"])
 	}
 	if conf, err := client.BrokerConfig(ctx, addr); err == nil && (conf["enableLmq"] != "true" || conf["enableMultiDispatch"] != "true") {
 		note("has LMQs disabled, so sessions cannot move between Java proxies and rocketmqtt")
@@ -74,7 +75,8 @@ func (u *evidence) lines() (lines []string) {
 	case u.last.IsZero():
 		lines = append(lines, "no Java proxy is running, and none has run recently")
 	default:
-		lines = append(lines, fmt.Sprintf("no Java proxy is running; the last one was active at %s, and LMQs are written for its clients until %s (lmqDispatch)",
+		lines = append(lines, fmt.Sprintf(
+			"no Java proxy is running; the last one was active at %s, and LMQs are written for its clients until %s (lmqDispatch)",
 			u.last.Format(time.RFC3339), u.last.Add(linger).Format(time.RFC3339)))
 	}
 	if n := len(u.sessions); n > 0 {

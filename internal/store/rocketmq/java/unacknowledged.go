@@ -24,9 +24,10 @@ func (p *Proxies) FindUnacknowledged(client string) []store.Position {
 	if !ok || r == nil || p.opts.Dispatch == Never {
 		return nil
 	}
-	return p.queryBrokers(client, groupByBroker(p.logs.LogsOf(r)), func(ctx context.Context, queues []*queuelog.Log) ([]store.Position, error) {
-		return p.findUnacknowledgedOn(ctx, queues[0].Broker, group, lmq)
-	})
+	return p.queryBrokers(client, groupByBroker(p.logs.LogsOf(r)),
+		func(ctx context.Context, queues []*queuelog.Log) ([]store.Position, error) {
+			return p.findUnacknowledgedOn(ctx, queues[0].Broker, group, lmq)
+		})
 }
 
 // findUnacknowledgedOn implements FindUnacknowledged for one broker.
@@ -51,7 +52,8 @@ func (p *Proxies) findUnacknowledgedOn(ctx context.Context, b *cluster.Broker, g
 		return nil
 	})
 	if more {
-		p.log.Warn("a client has too many unacknowledged messages on Java proxies", "sent", maxRetries, "hint", "the remaining messages are not redelivered")
+		p.log.Warn("a client has too many unacknowledged messages on Java proxies", "sent", maxRetries,
+			"hint", "the remaining messages are not redelivered")
 	}
 	if err == nil {
 		err = mapErr

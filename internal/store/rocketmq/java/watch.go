@@ -102,8 +102,10 @@ func (p *Proxies) logDispatchBegins(members []string) {
 		p.log.Info("Java proxies share this RocketMQ cluster; writing LMQs for their clients", "proxies", len(members), "one", members[0],
 			"hint", "messages are sent individually, which is slower; lmqDispatch=never turns this off")
 	case p.opts.Dispatch == Auto:
-		p.log.Info("Java proxies ran recently; writing LMQs for their clients", "last", p.watching.seen, "until", p.watching.seen.Add(linger),
-			"hint", "messages are sent individually, which is slower; set lmqDispatch=never once all of these clients have migrated for good")
+		p.log.Info("Java proxies ran recently; writing LMQs for their clients", "last", p.watching.seen,
+			"until", p.watching.seen.Add(linger),
+			"hint", "messages are sent individually, which is slower; set lmqDispatch=never once all of these clients have "+
+				"migrated for good")
 	}
 }
 
@@ -222,7 +224,8 @@ func (p *Proxies) warnBrokers() {
 		}
 		if !p.stateOf(b).keepsEntries.Load() {
 			p.log.Warn("broker may lose LMQ entries; using only one queue per topic on it", "broker", b.Name,
-				"hint", "RocketMQ 5.0 and 5.1 lose entries when several queues of a topic are written concurrently, so upgrade the broker; a broker that does not report its version is assumed to be affected")
+				"hint", "RocketMQ 5.0 and 5.1 lose entries when several queues of a topic are written concurrently, "+
+					"so upgrade the broker; a broker that does not report its version is assumed to be affected")
 		}
 		if p.stateOf(b).lmqDisabled.Load() {
 			p.log.Warn("broker has LMQs disabled; Java proxy clients get no messages from this node", "broker", b.Name,
@@ -246,7 +249,8 @@ func (p *Proxies) noteIgnored(left int) {
 	w := &p.watching
 	if left > w.ignored {
 		p.log.Warn("ignoring some filters registered for Java proxies", "filters", left,
-			"hint", "see the namespace LMQ in the name servers' KV config: the filters are not valid wildcard filters, cannot be used as LMQ names, or are too many")
+			"hint", "see the namespace LMQ in the name servers' KV config: the filters are not valid wildcard filters, "+
+				"cannot be used as LMQ names, or are too many")
 	}
 	w.ignored = left
 }

@@ -36,7 +36,8 @@ func newLogWithHandler(t *testing.T, p *testkit.Peer, o Options, handler slog.Ha
 	ctx, cancel := context.WithCancel(context.Background())
 	const failover = 10 * time.Second
 	o.Cluster = cluster.New(cluster.Options{
-		Client: client, Log: throttle.New(slog.New(handler), time.Second, time.Now), Context: ctx, Stats: &cluster.Stats{}, Problems: cluster.NewProblems(nil), Clock: time.Now,
+		Client: client, Log: throttle.New(slog.New(handler), time.Second, time.Now), Context: ctx,
+		Stats: &cluster.Stats{}, Problems: cluster.NewProblems(nil), Clock: time.Now,
 		ProbeTopic: registry.DefaultPrefix.Registry(), QueueFailover: failover, RouteInterval: 5 * time.Second,
 		QueuesOf: func(string) int32 { return 1 }, RouteChanged: func(string) {}, ClientTopics: func() []string { return nil },
 		NamesReserved: func(map[string]struct{}) {}, Refreshed: func() {},
@@ -44,12 +45,14 @@ func newLogWithHandler(t *testing.T, p *testkit.Peer, o Options, handler slog.Ha
 	o.Registry = registry.New(registry.Options{
 		Prefix:  registry.DefaultPrefix,
 		Cluster: o.Cluster, IDs: o.IDs, Stats: &registry.Stats{}, Clock: time.Now, MaxFirstTopics: 10, QueueFailover: failover,
-		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil }, Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
+		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil },
+		Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
 	})
 	o.Logs = queuelog.New(queuelog.Options{Cluster: o.Cluster, Registry: o.Registry, Stats: &queuelog.Stats{}, QueueFailover: failover})
 	o.Producer = produce.New(produce.Options{
-		Cluster: o.Cluster, Logs: o.Logs, Stats: &produce.Stats{}, IDs: o.IDs, Clock: time.Now, Monotonic: time.Now, QueueFailover: failover,
-		Pulse: func() *pulse.Pulse { return nil },
+		Cluster: o.Cluster, Logs: o.Logs, Stats: &produce.Stats{}, IDs: o.IDs, Clock: time.Now, Monotonic: time.Now,
+		QueueFailover: failover,
+		Pulse:         func() *pulse.Pulse { return nil },
 	})
 	t.Cleanup(func() {
 		cancel()

@@ -130,7 +130,8 @@ func (r *Reader) run() {
 		}
 		r.setReadErr(err)
 		if !r.down && r.log.outages.noteOutage(r.q.Queue, false) {
-			r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name, "topic", r.q.Name.Topic, "broker", r.q.Name.Broker, "err", err, "hint", r.log.opts.Impact+" until it responds")
+			r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name,
+				"topic", r.q.Name.Topic, "broker", r.q.Name.Broker, "err", err, "hint", r.log.opts.Impact+" until it responds")
 		}
 		r.down = true
 		if !r.caughtUp {

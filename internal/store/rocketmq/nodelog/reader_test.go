@@ -41,7 +41,8 @@ func (v slowView) Begin(int) error {
 func TestProgressIsLogged(t *testing.T) {
 	p := testkit.StartPeer(t)
 	reported, writer := io.Pipe()
-	l := newLogWithHandler(t, p, Options{Name: "the log", Fail: func(err error) { t.Error(err) }, ProgressInterval: time.Millisecond}, slog.NewTextHandler(writer, nil))
+	l := newLogWithHandler(t, p, Options{Name: "the log", Fail: func(err error) { t.Error(err) }, ProgressInterval: time.Millisecond},
+		slog.NewTextHandler(writer, nil))
 	v := slowView{begin: make(chan struct{})}
 	read := make(chan struct{})
 	go func() {

@@ -123,7 +123,9 @@ func TestRecordFailsAtItsDeadline(t *testing.T) {
 		return isWrite(r)
 	})
 	var now atomic.Int64
-	w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) { now.Store(5) }, Elapsed: func() time.Duration { return time.Duration(now.Load()) }}).Queues[0].Writer
+	w := newLog(t, p, Options{
+		Unwritable: func(*cluster.Queue, error) { now.Store(5) }, Elapsed: func() time.Duration { return time.Duration(now.Load()) },
+	}).Queues[0].Writer
 	reported := make(chan error, 1)
 	w.Append(Record{Data: []byte("a"), Deadline: 5, Done: func(err error) { reported <- err }})
 	if err := <-reported; err == nil || !strings.Contains(err.Error(), "topic log on broker broker-a") {

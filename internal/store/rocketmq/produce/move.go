@@ -65,7 +65,8 @@ func (p *Producer) moveFrom(o *Outbox) {
 	if n := len(list); n > 0 {
 		p.stats.Moved.Add(int64(n))
 		p.cluster.Log.Warn("a queue is not accepting messages; moving them to other queues of the topic",
-			"topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "queue", o.Log.Name.ID, "messages", n, "hint", "the moved messages keep their order, but may overtake earlier messages")
+			"topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "queue", o.Log.Name.ID, "messages", n,
+			"hint", "the moved messages keep their order, but may overtake earlier messages")
 	}
 }
 

@@ -298,7 +298,8 @@ func (o *Outbox) ensureCurrent() {
 	}
 	// A node that is not allowed to read the queue has no positions to compare.
 	if err != nil && !cluster.IsForbidden(err) {
-		o.producer.cluster.Log.Warn("failed to verify a queue's offsets; message positions may be wrong", "queue", o.Log.Name.String(), "err", err)
+		o.producer.cluster.Log.Warn("failed to verify a queue's offsets; message positions may be wrong",
+			"queue", o.Log.Name.String(), "err", err)
 	}
 }
 

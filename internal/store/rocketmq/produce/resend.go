@@ -250,16 +250,21 @@ func (o *Outbox) permanentError(err error) error {
 	if !errors.As(err, &refused) {
 		return fmt.Errorf("send to topic %s on broker %s: %w", o.Log.Name.Topic, o.Log.Name.Broker, err)
 	}
-	o.producer.cluster.Log.Warn("RocketMQ permanently rejected messages", "topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "queue", o.Log.Name.ID,
+	o.producer.cluster.Log.Warn("RocketMQ permanently rejected messages", "topic", o.Log.Name.Topic,
+		"broker", o.Log.Name.Broker, "queue", o.Log.Name.ID,
 		"code", refused.Code, "remark", refused.Remark)
 	switch refused.Outcome() {
 	case remoting.TooLarge:
-		return fmt.Errorf("topic %s on broker %s: %w (the broker's limit is maxMessageSize): %w", o.Log.Name.Topic, o.Log.Name.Broker, err, store.ErrTooLarge)
+		return fmt.Errorf("topic %s on broker %s: %w (the broker's limit is maxMessageSize): %w",
+			o.Log.Name.Topic, o.Log.Name.Broker, err, store.ErrTooLarge)
 	case remoting.Forbidden, remoting.NoQueue:
-		return fmt.Errorf("topic %s on broker %s does not accept messages; check that it exists, and check its perm, its queues and the permissions of the access key: %w",
+		return fmt.Errorf(
+			"topic %s on broker %s does not accept messages; check that it exists, and check its perm, "+
+				"its queues and the permissions of the access key: %w",
 			o.Log.Name.Topic, o.Log.Name.Broker, err)
 	case remoting.MessageRefused:
-		return fmt.Errorf("topic %s on broker %s does not accept this kind of message: %w: %w", o.Log.Name.Topic, o.Log.Name.Broker, err, store.ErrTopic)
+		return fmt.Errorf("topic %s on broker %s does not accept this kind of message: %w: %w",
+			o.Log.Name.Topic, o.Log.Name.Broker, err, store.ErrTopic)
 	}
 	return fmt.Errorf("topic %s on broker %s rejected a message: %w", o.Log.Name.Topic, o.Log.Name.Broker, err)
 }
@@ -306,7 +311,8 @@ func (o *Outbox) checkStatus(n int, res *remoting.SendResult) error {
 		what = fmt.Sprintf("status %d", res.Status)
 	}
 	o.producer.stats.NotOK.Add(int64(n))
-	o.producer.cluster.Log.Warn("RocketMQ stored messages with weaker durability than configured", "topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "status", what,
+	o.producer.cluster.Log.Warn("RocketMQ stored messages with weaker durability than configured",
+		"topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "status", what,
 		"refused", o.producer.opts.RequireSendOK)
 	if !o.producer.opts.RequireSendOK {
 		return nil

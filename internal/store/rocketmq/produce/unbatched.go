@@ -114,9 +114,11 @@ func (w *unbatched) send(i int) {
 		p.stats.Resent.Add(1)
 	}
 	r := remoting.SendRequest{
-		Topic: w.o.Log.Name.Topic, QueueID: w.o.Log.Name.ID, Born: p.opts.Clock(), Flag: one.Flag, Properties: string(one.Properties), Body: one.Body,
+		Topic: w.o.Log.Name.Topic, QueueID: w.o.Log.Name.ID, Born: p.opts.Clock(), Flag: one.Flag,
+		Properties: string(one.Properties), Body: one.Body,
 	}
-	p.cluster.Client.Send(w.addr, &r, time.Now().Add(w.o.requestTimeout(&w.b.items[i])), func(res remoting.SendResult, err error) { w.handleResponse(i, res, err) })
+	p.cluster.Client.Send(w.addr, &r, time.Now().Add(w.o.requestTimeout(&w.b.items[i])),
+		func(res remoting.SendResult, err error) { w.handleResponse(i, res, err) })
 }
 
 // handleResponse is called when a request completes. It runs on a goroutine of the remoting client,

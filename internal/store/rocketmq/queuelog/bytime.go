@@ -23,7 +23,10 @@ func (l *Logs) FindByTime(ctx context.Context, q *Log, ms int64) (int64, error) 
 }
 
 // findByTime implements FindByTime, using wait to receive the responses to its pulls.
-func (l *Logs) findByTime(ctx context.Context, q *Log, ms int64, wait func(context.Context, *cluster.Queue, <-chan cluster.PullResponse) (remoting.PullResult, error)) (int64, error) {
+func (l *Logs) findByTime(
+	ctx context.Context, q *Log, ms int64, wait func(context.Context, *cluster.Queue, <-chan cluster.PullResponse) (remoting.PullResult,
+		error),
+) (int64, error) {
 	addr, err := q.MasterAddr()
 	if err != nil {
 		return 0, err

@@ -67,7 +67,8 @@ func TestFirstSince(t *testing.T) {
 						got++
 					}
 					if err != nil || got != want {
-						t.Fatal(fmt.Sprintf("times %v, first offset %d, hole at %d: FirstSince(%d) = %d with the hint %d, want %d", times, first, hole, ms, got, near, want), err)
+						t.Fatal(fmt.Sprintf("times %v, first offset %d, hole at %d: FirstSince(%d) = %d with the hint %d, want %d",
+							times, first, hole, ms, got, near, want), err)
 					}
 					if hole < 0 && near == want && l.pulls > 1 {
 						t.Errorf("%d pulls, although the broker's result was exact", l.pulls)

@@ -108,7 +108,8 @@ func (l *Logs) checkGeneration(ctx context.Context, q *Log, generation uint64) e
 }
 
 // ErrOffsetsChanged means that the offset mapping of a queue changed while a request was in flight.
-var ErrOffsetsChanged = fmt.Errorf("%w: the queue was truncated, or the connection to its broker changed, during the request", store.ErrUnavailable)
+var ErrOffsetsChanged = fmt.Errorf("%w: the queue was truncated, or the connection to its broker changed, during the request",
+	store.ErrUnavailable)
 
 // compareLocked compares q with the last checkpoint, and records a truncation if the checkpointed
 // message was lost. The caller must hold q.Offsets.mu.

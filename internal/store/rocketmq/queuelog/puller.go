@@ -15,7 +15,9 @@ const pullAhead = 4
 
 // awaitPull waits like cluster.AwaitPoll, and then verifies that the response comes from the log
 // that q's offset mapping describes.
-func (l *Logs) awaitPull(ctx context.Context, q *Log, response <-chan cluster.PullResponse, overdue <-chan struct{}) (remoting.PullResult, error) {
+func (l *Logs) awaitPull(
+	ctx context.Context, q *Log, response <-chan cluster.PullResponse, overdue <-chan struct{},
+) (remoting.PullResult, error) {
 	res, err := l.cluster.AwaitPoll(ctx, q.Queue, response, overdue)
 	if err == nil {
 		err = l.checkGeneration(ctx, q, res.Generation)
@@ -163,7 +165,9 @@ func (p *Puller) startPull(offset int64, hold time.Duration) {
 		p.inFlight = append(p.inFlight, pendingPull{offset, response, shared})
 		return
 	}
-	p.inFlight = append(p.inFlight, pendingPull{offset: offset, response: p.L.cluster.StartPull(p.Q.Queue, offset, int32(p.pullSize(offset)), hold)})
+	p.inFlight = append(p.inFlight, pendingPull{
+		offset: offset, response: p.L.cluster.StartPull(p.Q.Queue, offset, int32(p.pullSize(offset)), hold),
+	})
 }
 
 // decode returns the messages of the response that Pull returned last.

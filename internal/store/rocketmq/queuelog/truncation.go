@@ -157,8 +157,10 @@ func (l *Logs) noteTruncationLocked(ctx context.Context, q *Log, truncatedAt, ne
 	}
 	l.stats.Truncations.Add(1)
 	l.cluster.Log.Warn("a queue was truncated and messages were lost; continuing with new messages",
-		"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "offset", truncatedAt, "lost", next-q.Offsets.LogicalBefore(truncatedAt),
-		"address", q.Broker.Addr(), "hint", "flushDiskType=SYNC_FLUSH protects against a crash, and brokerRole=SYNC_MASTER against a change of master")
+		"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "offset", truncatedAt,
+		"lost", next-q.Offsets.LogicalBefore(truncatedAt),
+		"address", q.Broker.Addr(),
+		"hint", "flushDiskType=SYNC_FLUSH protects against a crash, and brokerRole=SYNC_MASTER against a change of master")
 	return nil
 }
 
@@ -206,7 +208,8 @@ func (l *Logs) RenewNotes(ctx context.Context) {
 			continue
 		}
 		if err := l.writeTruncation(ctx, notes, &e); err != nil {
-			l.cluster.Log.Warn("failed to rewrite the record of a queue truncation; retrying later", "topic", l.opts.Registry.Topic(), "queue", e.Name, "err", err)
+			l.cluster.Log.Warn("failed to rewrite the record of a queue truncation; retrying later",
+				"topic", l.opts.Registry.Topic(), "queue", e.Name, "err", err)
 			l.registry.RenewLater()
 		}
 	}
@@ -230,7 +233,8 @@ func (l *Logs) EnsureMapped(ctx context.Context, q *Log, at int64) error {
 	defer q.Offsets.mu.Unlock()
 	l.adoptLocked(q)
 	if at>>epochShift > q.Offsets.Epoch() {
-		return fmt.Errorf("%w: another node has seen a truncation of queue %s that this node does not know of yet", store.ErrUnavailable, q.Name)
+		return fmt.Errorf("%w: another node has seen a truncation of queue %s that this node does not know of yet",
+			store.ErrUnavailable, q.Name)
 	}
 	return nil
 }

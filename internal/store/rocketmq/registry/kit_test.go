@@ -56,8 +56,10 @@ func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 	n.cancel = cancel
 	failover := cmp.Or(o.QueueFailover, 10*time.Second)
 	c := cluster.New(cluster.Options{
-		Client: client, Log: throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now), Context: ctx, Stats: &n.stats.clusterCounters,
-		Problems: cluster.NewProblems(nil), Clock: time.Now, DefaultTopic: o.DefaultTopic, ProbeTopic: DefaultPrefix.Registry(), QueueFailover: failover, RouteInterval: cmp.Or(o.RouteInterval, 5*time.Second),
+		Client: client, Log: throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now), Context: ctx,
+		Stats:    &n.stats.clusterCounters,
+		Problems: cluster.NewProblems(nil), Clock: time.Now, DefaultTopic: o.DefaultTopic, ProbeTopic: DefaultPrefix.Registry(),
+		QueueFailover: failover, RouteInterval: cmp.Or(o.RouteInterval, 5*time.Second),
 		QueuesOf: func(topic string) int32 {
 			if topic == DefaultPrefix.Registry() {
 				return 1
@@ -70,8 +72,10 @@ func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 	n.Registry = New(Options{
 		Cluster: c, IDs: ids, Stats: &n.stats.Stats, Clock: time.Now, Prefix: DefaultPrefix,
 		// The limit is high because the tests of this package share one registry.
-		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: cmp.Or(o.MaxFirstTopics, 10_000), QueueFailover: failover,
-		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil }, Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
+		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: cmp.Or(o.MaxFirstTopics, 10_000),
+		QueueFailover: failover,
+		Choose:        cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil },
+		Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
 	})
 	t.Cleanup(func() {
 		cancel()

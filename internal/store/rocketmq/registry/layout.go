@@ -254,7 +254,8 @@ func (r *Registry) renewLayouts(ctx context.Context) {
 				continue
 			}
 			if err := r.writeLayoutTo(ctx, q, &l); err != nil {
-				r.cluster.Log.Warn("failed to rewrite the queue layout of a system topic; retrying later", "topic", r.topic, "of", l.Topic, "err", err)
+				r.cluster.Log.Warn("failed to rewrite the queue layout of a system topic; retrying later",
+					"topic", r.topic, "of", l.Topic, "err", err)
 				r.RenewLater()
 			}
 		}

@@ -43,7 +43,9 @@ func TestOtherNodesFindNewTopics(t *testing.T) {
 	if got := selectedTopic(t, one, found+"/a"); got != found {
 		t.Fatalf("the message goes to topic %s", got)
 	}
-	testutil.Eventually(t, "the other node finds the topic", func() bool { return knows(two, found) && two.cluster.KnownTopic(found) != nil })
+	testutil.Eventually(t, "the other node finds the topic", func() bool {
+		return knows(two, found) && two.cluster.KnownTopic(found) != nil
+	})
 	three := openNode(t, c.Namesrv(), nodeOptions{})
 	if !knows(three, found) {
 		t.Errorf("a node that starts later knows %v", three.TopicsOf("#"))
@@ -51,7 +53,9 @@ func TestOtherNodesFindNewTopics(t *testing.T) {
 	// The registry exists now, so this topic is discovered by a long poll instead of the initial
 	// read.
 	selectedTopic(t, two, foundToo+"/a")
-	testutil.Eventually(t, "the first node finds the topic", func() bool { return knows(one, foundToo) && one.cluster.KnownTopic(foundToo) != nil })
+	testutil.Eventually(t, "the first node finds the topic", func() bool {
+		return knows(one, foundToo) && one.cluster.KnownTopic(foundToo) != nil
+	})
 }
 
 // Other programs can write anything to the registry topic. Invalid notes are counted and ignored.
@@ -119,7 +123,9 @@ func TestQueuesAreNeverChanged(t *testing.T) {
 func TestNodesCreateTopicConcurrently(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	var wg sync.WaitGroup
-	nodes := []*testNode{openNode(t, c.Namesrv(), nodeOptions{}), openNode(t, c.Namesrv(), nodeOptions{}), openNode(t, c.Namesrv(), nodeOptions{})}
+	nodes := []*testNode{
+		openNode(t, c.Namesrv(), nodeOptions{}), openNode(t, c.Namesrv(), nodeOptions{}), openNode(t, c.Namesrv(), nodeOptions{}),
+	}
 	chosen := make([]cluster.QueueName, len(nodes))
 	for i, s := range nodes {
 		wg.Go(func() {
@@ -174,7 +180,8 @@ func TestNameServerRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testutil.Eventually(t, "the name server reports that the topic does not exist", func() bool { return !s.cluster.KnownTopic("f").IsPresent() })
+	testutil.Eventually(t, "the name server reports that the topic does not exist",
+		func() bool { return !s.cluster.KnownTopic("f").IsPresent() })
 	testutil.Eventually(t, "twice QueueFailover has passed", func() bool {
 		if got, err := s.SelectQueue("f/a"); err != nil || got != q {
 			t.Fatalf("SelectQueue returned %v, %v", got, err)
@@ -229,7 +236,8 @@ func brokerKilled(t *testing.T, c *rocketmqtest.Cluster, s *testNode, r *cluster
 		t.Fatal(err)
 	}
 	testutil.Eventually(t, "its topics move back", func() bool { return len(r.Writable()) == 4 })
-	testutil.Eventually(t, "the topic created during the outage is created on the restarted broker", func() bool { return len(s.cluster.KnownTopic("made-meanwhile").Writable()) == 4 })
+	testutil.Eventually(t, "the topic created during the outage is created on the restarted broker",
+		func() bool { return len(s.cluster.KnownTopic("made-meanwhile").Writable()) == 4 })
 }
 
 // brokerPaused checks that a hung broker is not used until it responds, and then gets the topics
@@ -254,8 +262,11 @@ func brokerPaused(t *testing.T, c *rocketmqtest.Cluster, s *testNode) {
 	if err := c.Broker(1).Resume(); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "the broker has recovered", func() bool { return !b.HasFailed() && len(s.cluster.KnownTopic("f").Writable()) == 4 })
-	testutil.Eventually(t, "the topic is created on the recovered broker", func() bool { return len(slow.cluster.KnownTopic("made-half").Writable()) == 4 })
+	testutil.Eventually(t, "the broker has recovered", func() bool {
+		return !b.HasFailed() && len(s.cluster.KnownTopic("f").Writable()) == 4
+	})
+	testutil.Eventually(t, "the topic is created on the recovered broker",
+		func() bool { return len(slow.cluster.KnownTopic("made-half").Writable()) == 4 })
 	// Notes go to a random broker, so five of them probably use both. Reading must continue on the
 	// broker that lost its connections and hung.
 	for _, first := range []string{"after-1", "after-2", "after-3", "after-4", "after-5"} {
@@ -304,7 +315,9 @@ func TestBrokerInternalTopicsAreReserved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"SELF_TEST_TOPIC", "rmq_sys_wheel_timer", "DefaultCluster", c.Broker(0).Name, "RMQ_SYS_TRANS_HALF_TOPIC"} {
+	for _, name := range []string{
+		"SELF_TEST_TOPIC", "rmq_sys_wheel_timer", "DefaultCluster", c.Broker(0).Name, "RMQ_SYS_TRANS_HALF_TOPIC",
+	} {
 		reserved, known := s.cluster.IsReserved(name)
 		if _, exists := all[name]; !exists || !known || !reserved && !topic.Reserved(name) {
 			t.Errorf("%s: exists %t, reserved %t %t", name, exists, reserved, topic.Reserved(name))

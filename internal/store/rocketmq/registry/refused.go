@@ -51,7 +51,8 @@ func (r *Registry) noteRefused(name string, err error) {
 	part.Store(&next)
 	r.mu.Unlock()
 	r.stats.TopicsRefused.Add(1)
-	r.cluster.Log.Warn("RocketMQ refused to create a topic; its messages go to defaultTopic", "topic", name, "default", r.opts.DefaultTopic, "err", err,
+	r.cluster.Log.Warn("RocketMQ refused to create a topic; its messages go to defaultTopic", "topic", name,
+		"default", r.opts.DefaultTopic, "err", err,
 		"hint", "create the topic, or allow the account to create it")
 }
 

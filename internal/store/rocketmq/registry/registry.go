@@ -82,7 +82,9 @@ type Stats struct {
 
 // New returns a Registry that knows only the static first-level topics.
 func New(o Options) *Registry {
-	t := &Registry{opts: o, topic: o.Prefix.Registry(), cluster: o.Cluster, stats: o.Stats, createSlots: make(chan struct{}, maxConcurrentCreates)}
+	t := &Registry{
+		opts: o, topic: o.Prefix.Registry(), cluster: o.Cluster, stats: o.Stats, createSlots: make(chan struct{}, maxConcurrentCreates),
+	}
 	topics := map[string]*firstLevel{}
 	for _, f := range o.StaticFirstTopics {
 		topics[f] = &firstLevel{static: true}

@@ -37,7 +37,10 @@ func TestRegistryIsRenewed(t *testing.T) {
 		after   int64 // hours
 		entries int
 	}{
-		{"the note is recent", 0, 1}, {"the note is recent", 1, 1}, {"the note is past half of the retention", 3, 2}, {"the note was just rewritten", 3, 2},
+		{"the note is recent", 0, 1},
+		{"the note is recent", 1, 1},
+		{"the note is past half of the retention", 3, 2},
+		{"the note was just rewritten", 3, 2},
 	} {
 		if s.checkRetention(t.Context(), now+c.after*hour) {
 			s.renewFirstTopics(t.Context())
@@ -80,7 +83,8 @@ func TestRetentionFromOldestMessage(t *testing.T) {
 		case codeGetMinOffset:
 			r.Reply(0, "", map[string]string{"offset": "7"}, nil)
 		case testkit.CodePull:
-			r.Reply(0, "", map[string]string{"nextBeginOffset": "8", "minOffset": "7", "maxOffset": "8", "suggestWhichBrokerId": "0"}, storedMessage(7, oldestAt))
+			r.Reply(0, "", map[string]string{"nextBeginOffset": "8", "minOffset": "7", "maxOffset": "8", "suggestWhichBrokerId": "0"},
+				storedMessage(7, oldestAt))
 		default:
 			return false
 		}

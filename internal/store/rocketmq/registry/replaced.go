@@ -29,7 +29,9 @@ func (r *Registry) createReplacementTopics(ctx context.Context, names []cluster.
 	for _, name := range names {
 		if at := r.Locate(name); at != name {
 			if r.cluster.BrokerNamed(name.Broker).Listed.Load() {
-				return fmt.Errorf("%w: replacedBrokers: broker %s is still registered with the name servers: stop it permanently first, or remove it from replacedBrokers on all nodes",
+				return fmt.Errorf(
+					"%w: replacedBrokers: broker %s is still registered with the name servers: stop it permanently first, "+
+						"or remove it from replacedBrokers on all nodes",
 					store.ErrTopic, name.Broker)
 			}
 			part := cluster.QueueName{Topic: at.Topic, Broker: at.Broker}

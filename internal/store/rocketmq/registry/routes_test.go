@@ -16,7 +16,9 @@ import (
 func TestNameServerDown(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.AddTopic("f", 2)
-	s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT", QueueFailover: 300 * time.Millisecond, RouteInterval: 50 * time.Millisecond})
+	s := openNode(t, p.Server.Addr(), nodeOptions{
+		DefaultTopic: "MQTT_DEFAULT", QueueFailover: 300 * time.Millisecond, RouteInterval: 50 * time.Millisecond,
+	})
 	selectedTopic(t, s, "f/x")
 	failed := s.stats.RouteErrors.Load()
 	p.Server.Stop()

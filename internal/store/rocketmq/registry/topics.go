@@ -59,14 +59,17 @@ func (r *Registry) Open(ctx context.Context) error {
 // caller that retrying will not help.
 func (r *Registry) checkTopics() error {
 	if d := r.opts.DefaultTopic; d != "" && !codec.LegalTopic(d) {
-		return fmt.Errorf("%w: defaultTopic: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _", store.ErrTopic, d)
+		return fmt.Errorf("%w: defaultTopic: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _",
+			store.ErrTopic, d)
 	}
 	for _, f := range r.opts.StaticFirstTopics {
 		if !codec.LegalTopic(f) {
-			return fmt.Errorf("%w: staticFirstTopics: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _", store.ErrTopic, f)
+			return fmt.Errorf("%w: staticFirstTopics: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _",
+				store.ErrTopic, f)
 		}
 		if reserved, _ := r.cluster.IsReserved(f); reserved {
-			return fmt.Errorf("%w: staticFirstTopics: %q is the name of a RocketMQ broker or cluster; choose a different name", store.ErrTopic, f)
+			return fmt.Errorf("%w: staticFirstTopics: %q is the name of a RocketMQ broker or cluster; choose a different name",
+				store.ErrTopic, f)
 		}
 	}
 	return nil
@@ -111,7 +114,8 @@ func (r *Registry) canHaveOwnTopic(f string) bool {
 	}
 	if (*r.firstTopics.Load())[f] == nil && int(r.count.Load()) >= r.opts.MaxFirstTopics {
 		if !r.warnedFull.Swap(true) {
-			r.cluster.Log.Warn("too many first-level topics; new ones share defaultTopic", "topic", f, "limit", r.opts.MaxFirstTopics, "key", "maxFirstTopics",
+			r.cluster.Log.Warn("too many first-level topics; new ones share defaultTopic", "topic", f,
+				"limit", r.opts.MaxFirstTopics, "key", "maxFirstTopics",
 				"hint", "raise the limit, or look for clients that generate many different first-level topics")
 		}
 		return false
@@ -216,7 +220,8 @@ func (r *Registry) ensureOwnTopicExclusive(ctx context.Context, f string, t *clu
 func (r *Registry) DisownTopics(names map[string]struct{}) {
 	for f, known := range *r.firstTopics.Load() {
 		if _, reserved := names[f]; reserved && known.own.Swap(nil) != nil {
-			r.cluster.Log.Warn("a topic has the name of a broker or cluster; new messages go to defaultTopic", "topic", f, "default", r.opts.DefaultTopic,
+			r.cluster.Log.Warn("a topic has the name of a broker or cluster; new messages go to defaultTopic",
+				"topic", f, "default", r.opts.DefaultTopic,
 				"hint", "rename the broker or cluster")
 		}
 	}
@@ -227,7 +232,8 @@ func (r *Registry) DisownTopics(names map[string]struct{}) {
 func (r *Registry) ensureDefaultTopic(ctx context.Context, f string) (*cluster.Topic, error) {
 	name := r.opts.DefaultTopic
 	if name == "" {
-		return nil, fmt.Errorf("%w: first-level topic %q has no RocketMQ topic and cannot get one; create it, or set defaultTopic", store.ErrTopic, f)
+		return nil, fmt.Errorf("%w: first-level topic %q has no RocketMQ topic and cannot get one; create it, or set defaultTopic",
+			store.ErrTopic, f)
 	}
 	noDefault := fmt.Errorf("%w: the default RocketMQ topic %q does not exist and may not be created; "+
 		"create it with mqadmin updateTopic", store.ErrTopic, name)

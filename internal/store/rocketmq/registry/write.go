@@ -119,7 +119,8 @@ func (r *Registry) isWriteSuspended() bool {
 func (r *Registry) SuspendWrites(err error) {
 	r.notes.suspendedUntil.Store(time.Now().Add(writeSuspension).UnixMilli())
 	r.cluster.Log.Warn("not allowed to register first-level topics", "topic", r.topic, "err", err,
-		"hint", "allow the account to create, write and read the topic; until then, filters that begin with + or # on other nodes match only staticFirstTopics and topics that those nodes have published to")
+		"hint", "allow the account to create, write and read the topic; until then, "+
+			"filters that begin with + or # on other nodes match only staticFirstTopics and topics that those nodes have published to")
 }
 
 // writeFirstLevel registers a first-level topic on any one broker, retrying until ctx is done. It

@@ -55,7 +55,8 @@ func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
 	}
 	r := &pendingRecord{l: l, q: q, size: int64(retained.SizeOf(m))}
 	if limit := int64(l.opts.MaxMessageBytes) + codec.MaxProperties + produce.ResendOverhead; r.size > limit {
-		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w", m.Topic, r.size, limit, store.ErrTooLarge)
+		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w",
+			m.Topic, r.size, limit, store.ErrTooLarge)
 	}
 	if err := l.budget.Acquire(r.size); err != nil {
 		return nil, err

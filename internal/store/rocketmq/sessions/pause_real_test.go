@@ -48,7 +48,8 @@ func TestPause(t *testing.T) {
 	a.WaitAppended(1)
 	for n := range s.CountQueues() {
 		if h := s.SessionLog().CaughtUpAt(n); h.Before(woke) {
-			t.Errorf("the message was sent although the last heartbeat read in queue %d was appended %v before the pause ended", n, woke.Sub(h))
+			t.Errorf("the message was sent although the last heartbeat read in queue %d was appended %v before the pause ended",
+				n, woke.Sub(h))
 		}
 	}
 	if s.Stats().Paused.Load() == 0 {

@@ -135,7 +135,8 @@ func (rs *receipts) send(r *receipt, m *store.Message) error {
 		if err := p.AcquireBytes(size); err != nil {
 			return err
 		}
-		err := p.WithOutbox(func() (*cluster.Queue, error) { return rs.selectQueue(r) }, func(o *produce.Outbox) error { return r.sendTo(o, out, key) })
+		err := p.WithOutbox(func() (*cluster.Queue, error) { return rs.selectQueue(r) },
+			func(o *produce.Outbox) error { return r.sendTo(o, out, key) })
 		if err != nil {
 			p.ReleaseBytes(size)
 		}

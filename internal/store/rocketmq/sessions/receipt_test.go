@@ -48,7 +48,8 @@ func TestQoS2IsLoggedBeforeItIsSent(t *testing.T) {
 	}
 	testutil.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
 	c := f.System.Changes(t, "c")[1]
-	if sentOne := f.Brokers[0].Appended()[0]; c.Receipt.PacketID != 7 || c.Receipt.Key != sentOne.Key || c.Receipt.At.Queue != a.All()[0].At.Queue {
+	if sentOne := f.Brokers[0].Appended()[0]; c.Receipt.PacketID != 7 || c.Receipt.Key != sentOne.Key ||
+		c.Receipt.At.Queue != a.All()[0].At.Queue {
 		t.Errorf("receipt %+v does not match the message with key %s at %v", c.Receipt, sentOne.Key, a.All()[0].At)
 	}
 }
@@ -188,7 +189,12 @@ func TestQoS2StaysPendingWhileQueueIsUnavailable(t *testing.T) {
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 300 * time.Millisecond})
 	q := s.SelectQueue(t, "t/a")
 	testkit.StopBroker(t, s.Client, f.Brokers[0])
-	s.SetPending("c", []store.Receipt{{PacketID: 1, Key: "K", Sum: sessions.SumOf(&store.Message{Topic: "t/a", Payload: []byte("x")}), At: store.Position{Queue: q.Key}, Since: time.Now().UnixMilli()}})
+	s.SetPending("c", []store.Receipt{
+		{
+			PacketID: 1, Key: "K", Sum: sessions.SumOf(&store.Message{Topic: "t/a", Payload: []byte("x")}),
+			At: store.Position{Queue: q.Key}, Since: time.Now().UnixMilli(),
+		},
+	})
 	a := testkit.NewResults(t)
 	publishQoS2(s, 1, "x", a, 0)
 	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrUnavailable) {
@@ -206,7 +212,12 @@ func TestQoS2WaitsForQueueToRecover(t *testing.T) {
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout})
 	q := s.SelectQueue(t, "t/a")
 	testkit.StopBroker(t, s.Client, f.Brokers[0])
-	s.SetPending("c", []store.Receipt{{PacketID: 1, Key: "K", Sum: sessions.SumOf(&store.Message{Topic: "t/a", Payload: []byte("x")}), At: store.Position{Queue: q.Key}, Since: time.Now().UnixMilli()}})
+	s.SetPending("c", []store.Receipt{
+		{
+			PacketID: 1, Key: "K", Sum: sessions.SumOf(&store.Message{Topic: "t/a", Payload: []byte("x")}),
+			At: store.Position{Queue: q.Key}, Since: time.Now().UnixMilli(),
+		},
+	})
 	a := testkit.NewResults(t)
 	var sent sync.WaitGroup
 	sent.Go(func() { publishQoS2(s, 1, "x", a, 0) })

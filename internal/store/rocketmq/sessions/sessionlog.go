@@ -62,7 +62,8 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	}
 	l := &sessionLog{k: k, names: names, dir: filepath.Join(k.opts.Dir, nodelog.ViewDir("sessions", names)), failed: make(chan struct{})}
 	from := k.opts.NewLog(nodelog.Options{
-		Name: "the session log", Impact: "the sessions stored on it are unavailable", Fail: l.fail, Failed: l.failed, Unwritable: l.warnUnwritable,
+		Name: "the session log", Impact: "the sessions stored on it are unavailable", Fail: l.fail, Failed: l.failed,
+		Unwritable: l.warnUnwritable,
 	}, names)
 	l.queues = from.Queues
 	l.Changelog, err = changelog.Open(changelog.Options{
@@ -128,7 +129,8 @@ func (l *sessionLog) Unavailable(n int) error {
 func (l *sessionLog) warnUnwritable(q *cluster.Queue, err error) {
 	if l.k.ctx.Err() == nil {
 		l.k.log.Warn("failed to write to the session log on a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err,
-			"hint", "until it responds, persistent sessions stored on it cannot be created or resumed, and their QoS 2 messages are delayed")
+			"hint", "until it responds, persistent sessions stored on it cannot be created or resumed, "+
+				"and their QoS 2 messages are delayed")
 	}
 }
 
@@ -236,7 +238,8 @@ func (l *sessionLog) leave(timeout time.Duration) error {
 	until := time.Now().Add(timeout)
 	for _, q := range l.queues {
 		if !q.Writer.Flush(time.Until(until)) {
-			errs = errors.Join(errs, errors.New("timed out writing this node's shutdown to the session log; the other nodes will detect it themselves"))
+			errs = errors.Join(errs,
+				errors.New("timed out writing this node's shutdown to the session log; the other nodes will detect it themselves"))
 		}
 	}
 	return errs
@@ -277,14 +280,16 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 	case r = <-done:
 	case <-t.C:
 		if l.Abandon(c.Client) {
-			return nil, fmt.Errorf("%w: timed out after %v waiting for the session log to assign the client ID %.200q", store.ErrUnavailable, timeout, c.Client)
+			return nil, fmt.Errorf("%w: timed out after %v waiting for the session log to assign the client ID %.200q",
+				store.ErrUnavailable, timeout, c.Client)
 		}
 		r = <-done
 	}
 	// Restore the offline session's fields, which Connect replaced with those of the new
 	// connection.
 	if r.old != nil && offline != nil && !offline.Connected {
-		r.old.Will, r.old.WillAt, r.old.Expiry, r.old.ExpiresAt, r.old.Connected, r.old.Stopped = offline.Will, offline.WillAt, offline.Expiry, offline.ExpiresAt, false, offline.Stopped
+		r.old.Will, r.old.WillAt, r.old.Expiry, r.old.ExpiresAt, r.old.Connected, r.old.Stopped = offline.Will,
+			offline.WillAt, offline.Expiry, offline.ExpiresAt, false, offline.Stopped
 	}
 	return r.old, r.err
 }

@@ -20,7 +20,9 @@ func TestConnectWaitsForABusyBroker(t *testing.T) {
 	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
-	s, err := rocketmq.Open(rocketmq.Options{Client: client, Dir: t.TempDir(), Logger: testkit.Logger(), DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 10})
+	s, err := rocketmq.Open(rocketmq.Options{
+		Client: client, Dir: t.TempDir(), Logger: testkit.Logger(), DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 10,
+	})
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, s.Close()) })
 

@@ -122,7 +122,8 @@ func (w *willSend) findSent(before changelog.Claim) (at store.Position, found bo
 func (w *willSend) encode(m *store.Message) error {
 	k := w.k
 	if len(m.Payload) > k.opts.MaxMessageBytes {
-		return fmt.Errorf("will of %.200q: payload of %d bytes, the limit is %d: %w", w.client, len(m.Payload), k.opts.MaxMessageBytes, store.ErrTooLarge)
+		return fmt.Errorf("will of %.200q: payload of %d bytes, the limit is %d: %w",
+			w.client, len(m.Payload), k.opts.MaxMessageBytes, store.ErrTooLarge)
 	}
 	if !w.isRetry {
 		q, err := k.registry.SelectQueue(w.topic)
@@ -161,7 +162,8 @@ func (w *willSend) Appended(_ uint64, _ store.Position, err error) {
 		w.releaseBytes()
 		w.notify(store.Position{}, nil)
 	case w.k.producer.Elapsed() >= w.deadline:
-		w.fail(fmt.Errorf("%w: the session log took too long to confirm this node's claim on the will of %.200q", store.ErrUnavailable, w.client))
+		w.fail(fmt.Errorf("%w: the session log took too long to confirm this node's claim on the will of %.200q",
+			store.ErrUnavailable, w.client))
 	default:
 		w.put()
 	}
@@ -172,7 +174,9 @@ func (w *willSend) Appended(_ uint64, _ store.Position, err error) {
 func (w *willSend) put() {
 	raw := w.raw
 	w.raw = nil
-	w.outbox.PutEncoded(&produce.Item{Topic: w.topic, Sender: w, Size: w.size, HasLMQs: w.lmq, Deadline: w.deadline, Moved: true, MaybeStored: w.isRetry}, raw)
+	w.outbox.PutEncoded(&produce.Item{
+		Topic: w.topic, Sender: w, Size: w.size, HasLMQs: w.lmq, Deadline: w.deadline, Moved: true, MaybeStored: w.isRetry,
+	}, raw)
 }
 
 // MoveTo implements produce.Sender. It is never called, because put marks the message as already

@@ -122,11 +122,13 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 		datas = append(datas, data)
 		table = append(table, fmt.Sprintf("%q:%s", b.Name, data))
 		names = append(names, strconv.Quote(b.Name))
-		list = append(list, fmt.Sprintf(`{"brokerName":%q,"perm":%d,"readQueueNums":%d,"topicSysFlag":0,"writeQueueNums":%d}`, b.Name, perm, queues, queues))
+		list = append(list, fmt.Sprintf(`{"brokerName":%q,"perm":%d,"readQueueNums":%d,"topicSysFlag":0,"writeQueueNums":%d}`,
+			b.Name, perm, queues, queues))
 	}
 	switch {
 	case r.Code == 106:
-		r.Reply(0, "", nil, fmt.Appendf(nil, `{"brokerAddrTable":{%s},"clusterAddrTable":{"DefaultCluster":[%s]}}`, strings.Join(table, ","), strings.Join(names, ",")))
+		r.Reply(0, "", nil, fmt.Appendf(nil, `{"brokerAddrTable":{%s},"clusterAddrTable":{"DefaultCluster":[%s]}}`,
+			strings.Join(table, ","), strings.Join(names, ",")))
 	case r.Code == 105 && queues > 0:
 		r.Reply(0, "", nil, fmt.Appendf(nil, `{"brokerDatas":[%s],"queueDatas":[%s]}`, strings.Join(datas, ","), strings.Join(list, ",")))
 	case r.Code == 105:
@@ -187,7 +189,8 @@ func (b *FakeBroker) describeConsumers(r *remotingtest.Request) {
 	case r.Code == 38 && len(b.Cluster.JavaProxies) > 0:
 		r.Reply(0, "", nil, fmt.Appendf(nil, `{"consumerIdList":[%q]}`, b.Cluster.JavaProxies[0]))
 	case r.Code == 208:
-		r.Reply(0, "", nil, fmt.Appendf(nil, `{"consumeTps":0.0,"offsetTable":{{"brokerName":%q,"queueId":0,"topic":"t1"}:{"brokerOffset":9,"consumerOffset":7,"lastTimestamp":%d,"pullOffset":7}}}`, b.Name, b.Cluster.LastConsumed))
+		r.Reply(0, "", nil, fmt.Appendf(nil,
+			`{"consumeTps":0.0,"offsetTable":{{"brokerName":%q,"queueId":0,"topic":"t1"}:{"brokerOffset":9,"consumerOffset":7,"lastTimestamp":%d,"pullOffset":7}}}`, b.Name, b.Cluster.LastConsumed))
 	case r.Code == 38:
 		r.Reply(1, "no consumer for this group, "+r.Fields["consumerGroup"], nil, nil)
 	default:
@@ -213,7 +216,9 @@ func (b *FakeBroker) send(r *remotingtest.Request) {
 			return
 		}
 		get := func(name string) string { v, _ := message.Property(e.Properties, name); return string(v) }
-		batch = append(batch, Sent{get(codec.PropTopic), string(e.Body), get(codec.PropUniqKey), get(codec.PropResentAfter), e, time.Now().UnixMilli()})
+		batch = append(batch, Sent{
+			get(codec.PropTopic), string(e.Body), get(codec.PropUniqKey), get(codec.PropResentAfter), e, time.Now().UnixMilli(),
+		})
 	}
 	b.Mu.Lock()
 	n := len(b.requests)
@@ -251,7 +256,9 @@ func (b *FakeBroker) pull(r *remotingtest.Request, key string) {
 		code, next = 0, i+1
 		body = AppendStored(body, r.Fields["topic"], i, log[i].At, log[i].Raw)
 	}
-	r.Reply(code, "", map[string]string{"nextBeginOffset": strconv.Itoa(next), "minOffset": "0", "maxOffset": strconv.Itoa(len(log)), "suggestWhichBrokerId": "0"}, body)
+	r.Reply(code, "", map[string]string{
+		"nextBeginOffset": strconv.Itoa(next), "minOffset": "0", "maxOffset": strconv.Itoa(len(log)), "suggestWhichBrokerId": "0",
+	}, body)
 }
 
 // Appended returns the messages in all queues of the broker, one queue after another.
@@ -331,4 +338,5 @@ func StopBroker(t *testing.T, client *remoting.Client, b *FakeBroker) {
 
 // TooLargeRemark is the remark with which a broker rejects a message that exceeds maxMessageSize or
 // has oversized properties.
-const TooLargeRemark = "the message is illegal, maybe msg body or properties length not matched. msg body length limit 4194304B, msg properties length limit 32KB."
+const TooLargeRemark = "the message is illegal, maybe msg body or properties length not matched. " +
+	"msg body length limit 4194304B, msg properties length limit 32KB."
