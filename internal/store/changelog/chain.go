@@ -411,7 +411,8 @@ func (c *Changelog) resendOvertaken(q int, seq uint64, e *effects) {
 			inFlight = append(inFlight, s)
 		}
 	}
-	c.local[q].sent = append(inFlight, list[n:]...)
+	inFlight = append(inFlight, list[n:]...)
+	c.local[q].sent = inFlight
 }
 
 // onReadBack is called when the chain's in-flight record has been read back with outcome o.
