@@ -10,17 +10,21 @@ import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageRequestMode;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 
-/** Looks for a message that a device has published as a consumer that pulls, as one that pops, and by its UNIQ_KEY. */
+/**
+ * Finds a message that a device has published in three ways: with a pull consumer, with a POP
+ * consumer, and by its UNIQ_KEY. The arguments are the name server, the broker, the topic and the
+ * message body.
+ */
 public class Consumers {
-    static final int TIMEOUT = 30_000; // ms
+    static final int TIMEOUT = 30_000; // milliseconds
 
     public static void main(String[] args) {
         try {
             consume(args);
-            System.exit(0); // consumers take seconds to stop
+            System.exit(0); // a clean shutdown of the consumers would take seconds
         } catch (Exception e) {
             e.printStackTrace();
-            System.exit(1); // and without this they go on
+            System.exit(1); // the consumers' threads would otherwise keep the JVM running
         }
     }
 
@@ -64,7 +68,7 @@ public class Consumers {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("pop-" + topic);
         consumer.setNamesrvAddr(namesrv);
         consumer.setMqClientApiTimeout(TIMEOUT);
-        consumer.setClientRebalance(false); // the broker says how
+        consumer.setClientRebalance(false); // let the broker assign the queues and the request mode
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(topic, "MQTT_COMMON");
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {

@@ -28,27 +28,38 @@ import org.apache.rocketmq.remoting.protocol.header.QueryConsumerOffsetRequestHe
 import org.apache.rocketmq.remoting.protocol.header.UpdateConsumerOffsetRequestHeader;
 
 /**
- * Does with RocketMQ's own client what a Java proxy does with it, without MQTT: it is a member of the group of the proxies, publishes with their properties, reads
- * light queues, and keeps the offsets of clients. Arguments: name server, first topics. It says "ready"; then it takes commands, one a line, with tabs between the parts, and answers "done".
+ * Simulates the RocketMQ side of a Java proxy with RocketMQ's own client, without MQTT. It joins
+ * the proxies' consumer group, publishes messages with their properties, reads LMQs, and stores the
+ * offsets of clients.
  *
- * read LMQ                       reads a light queue from its start; each message is said: LMQ, originMqttTopic, body
- * publish TOPIC QOS BODY         as a client of the proxy
- * subscribe CLIENT FILTER        as a client with clean=0, /p2p/CLIENT/ and /retry/CLIENT/ too; each message is said: CLIENT, FILTER, topic, body, and acknowledged at once
- * park CLIENT TOPIC BODY         puts a message of a client's, which it has not acknowledged, into its retry queue
- * disconnect CLIENT              commits its offsets
+ * The arguments are the name server and the first-level topics. The program prints "ready", and
+ * then reads one command per line, with tab-separated fields. It prints "done" after each command.
+ *
+ * read LMQ
+ *     Reads an LMQ from its beginning. Prints the LMQ, originMqttTopic and body of each message.
+ * publish TOPIC QOS BODY
+ *     Publishes a message as a client of the proxy would.
+ * subscribe CLIENT FILTER
+ *     Subscribes a persistent session to FILTER, /p2p/CLIENT/ and /retry/CLIENT/. Prints the
+ *     client, filter, topic and body of each message, and treats it as acknowledged.
+ * park CLIENT TOPIC BODY
+ *     Adds a message to the client's retry queue, as if the client had not acknowledged it.
+ * disconnect CLIENT
+ *     Commits the client's offsets and ends its subscriptions.
  */
 public class JavaNode {
-    private static final int TIMEOUT = 30_000; // ms, of a request; the default of 3,000 is short on a busy machine
+    // The request timeout in milliseconds. The default of 3,000 is too short on a busy machine.
+    private static final int TIMEOUT = 30_000;
     private static DefaultMQPullConsumer reader;
     private static DefaultMQProducer producer;
     private static MQClientInstance instance;
-    private static final Map<String, String> brokers = new TreeMap<>(); // name, address
+    private static final Map<String, String> brokers = new TreeMap<>(); // addresses by broker name
     private static final List<Reading> readings = new ArrayList<>();
     private static final LinkedBlockingQueue<String> commands = new LinkedBlockingQueue<>();
 
-    /** One light queue on one broker. */
+    /** A reader's position in one LMQ on one broker. */
     private static class Reading {
-        String client; // null: of nobody
+        String client; // null for the read command, which has no client
         String filter;
         MessageQueue lmq;
         long offset;
@@ -74,7 +85,7 @@ public class JavaNode {
         reader.setNamesrvAddr(args[0]);
         reader.setMqClientApiTimeout(TIMEOUT);
         reader.start();
-        // Light queues have no route: the brokers are known by that of the first topic.
+        // LMQs have no route, so take the brokers from the route of a first-level topic.
         instance = reader.getDefaultMQPullConsumerImpl().getRebalanceImpl().getmQClientFactory();
         instance.updateTopicRouteInfoFromNameServer(args[1]);
         for (MessageQueue queue : reader.fetchSubscribeMessageQueues(args[1])) {
@@ -145,7 +156,7 @@ public class JavaNode {
         readings.add(one);
     }
 
-    /** TopicUtils.normalizeTopic, and LmqQueueStoreManager. */
+    /** Returns an LMQ name, like TopicUtils.normalizeTopic and LmqQueueStoreManager. */
     private static String lmq(String queue) {
         if (queue.contains("/") && !queue.endsWith("/")) {
             queue += "/";
@@ -153,7 +164,7 @@ public class JavaNode {
         return "%LMQ%" + queue.replace("/", "%");
     }
 
-    /** PublishProcessor. */
+    /** Sends a message to all matching LMQs, like the Java proxy's PublishProcessor. */
     private static void publish(String topic, String qos, String body) throws Exception {
         String first = topic.substring(0, topic.indexOf('/'));
         Set<String> lmqs = new LinkedHashSet<>();
@@ -171,7 +182,7 @@ public class JavaNode {
         send(first, topic, qos, body, String.join(",", lmqs));
     }
 
-    /** LmqQueueStoreManager.putMessage. */
+    /** Sends a message with the same properties as LmqQueueStoreManager.putMessage. */
     private static void send(String first, String topic, String qos, String body, String lmqs) throws Exception {
         Message m = new Message(first, "MQTT_COMMON", body.getBytes("UTF-8"));
         MessageClientIDSetter.setUniqID(m);
@@ -188,7 +199,7 @@ public class JavaNode {
         MessageAccessor.putProperty(m, name, value);
     }
 
-    /** Trie.getNode: '#' matches the level above it too. */
+    /** Matches a topic like Trie.getNode, in which '#' also matches its parent level. */
     private static boolean matches(String[] filter, String[] topic) {
         for (int i = 0; i < filter.length; i++) {
             if (filter[i].equals("#")) {
@@ -201,7 +212,7 @@ public class JavaNode {
         return filter.length == topic.length;
     }
 
-    /** SessionLoopImpl.addSubscription: what it has not read yet, from the offset that is stored. */
+    /** Starts to read at the client's stored offsets, like SessionLoopImpl.addSubscription. */
     private static void subscribe(String client, String filter) throws Exception {
         for (String queue : new String[] {filter, "/p2p/" + client + "/", "/retry/" + client + "/"}) {
             if (readings.stream().anyMatch(one -> client.equals(one.client) && one.filter.equals(queue))) {
@@ -213,7 +224,10 @@ public class JavaNode {
         }
     }
 
-    /** LmqOffsetStoreManager.getOffset, and SessionLoopImpl.initOffset. */
+    /**
+     * Returns the client's stored offset, or the end of the LMQ if there is none. This mirrors
+     * LmqOffsetStoreManager.getOffset and SessionLoopImpl.initOffset.
+     */
     private static long stored(String client, String lmq, String broker) throws Exception {
         QueryConsumerOffsetRequestHeader header = new QueryConsumerOffsetRequestHeader();
         header.setTopic(lmq);
@@ -233,7 +247,7 @@ public class JavaNode {
         return offset;
     }
 
-    /** LmqOffsetStoreManager.save. */
+    /** Stores a client's offset, like LmqOffsetStoreManager.save. */
     private static void commit(Reading one) throws Exception {
         UpdateConsumerOffsetRequestHeader header = new UpdateConsumerOffsetRequestHeader();
         header.setTopic(one.lmq.getTopic());
