@@ -18,8 +18,8 @@ import (
 //
 // When a node dies, the others fence it (peer.go), and view.Txn.MarkConnectionLost makes its
 // clients' wills due. Each node periodically calls PendingWills and publishes the results
-// (session/pendingwills.go). The store claims each will with ClaimWill (rocketmq/sessions/will.go),
-// and applyWillStep validates the claim in log order.
+// (session/will/publisher.go). The store claims each will with ClaimWill
+// (rocketmq/sessions/will.go), and applyWillStep validates the claim in log order.
 //
 // The claim decides a race with a returning client. A delayed will is canceled if the client
 // reconnects before the claim, and published if it reconnects afterwards. A node that takes over
