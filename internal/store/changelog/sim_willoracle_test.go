@@ -98,7 +98,10 @@ func (w *simWill) publishedOnce() {
 	if w.forbidden != "" {
 		s.failf("%s: will %d was published although %s", w.client.name, w.id, w.forbidden)
 	}
-	if s.connects[w.refused] == 1 || w.abandoned && !w.unanswered {
+	// A third node's connect record ends the wait for a handoff, as a take record does.
+	others := slices.DeleteFunc(slices.Clone(w.successors), func(node uint64) bool { return w.nodeIDs[node] })
+	displaced := len(slices.Compact(others)) > 1
+	if s.connects[w.refused] == 1 || w.abandoned && !w.unanswered && !displaced {
 		s.failf("%s: will %d was published although its CONNECT was refused", w.client.name, w.id)
 	}
 	if w.superseded && s.droppedWills() == 0 {
