@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -62,6 +63,13 @@ func allGoals() []goal {
 		{"kept", ours, own, 0.25, ""},
 		{"start", ours, own, 15, ""},
 	}
+}
+
+// isInGoal reports whether a goal compares the result of this broker in this scenario with another.
+func isInGoal(scenario, broker string) bool {
+	return slices.ContainsFunc(allGoals(), func(g goal) bool {
+		return g.scenario == scenario && g.other != "" && (g.ours == broker || g.other == broker)
+	})
 }
 
 // row returns the goal's row in the Markdown table, or "" if the goal was not measured.
