@@ -11,11 +11,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/rocketmq"
 )
 
-// Goals on RocketMQ.
+// Performance goals for rocketmqtt when it runs on RocketMQ.
 const (
 	maxAddedLatency    = time.Millisecond // delivery latency on top of the bare client's
-	minRatioToSingles  = 4.0              // throughput relative to bare single sends
-	minRatioToBatches  = 0.5              // throughput relative to bare batches
+	minRatioToSingles  = 4.0              // throughput relative to the bare client, unbatched
+	minRatioToBatches  = 0.5              // throughput relative to the bare client, batched
 	minRatioToEmbedded = 0.8              // retained replay rate relative to the embedded store
 	maxConnectLatency  = 5 * time.Millisecond
 	javaFigures        = "For reference, separate measurements of the Java proxy (apache/rocketmq-mqtt) on other machines " +

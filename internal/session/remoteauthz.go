@@ -123,8 +123,8 @@ func (az *authorizer) reportUnreadable(filter string) {
 	})
 }
 
-// requestFor returns the request that asks whether the client may read through s. Its topic is
-// empty if the rules have already decided.
+// requestFor returns the request that asks whether the client may receive messages on subscription
+// s. The request's topic is empty if the rules have already decided.
 func (az *authorizer) requestFor(s *subscription) auth.AuthzRequest {
 	filter := s.Filter
 	if s.p2p() {

@@ -132,10 +132,10 @@ func (m *model) publish(s *session, i int, st *step) {
 	for _, msg := range st.messages {
 		m.sentAt[msg.number], m.messages[msg.number] = i, msg
 	}
-	// Two cases cannot be interrupted. Without a persistent session, the second PUBLISH would be a
-	// new message. A publisher that is subscribed to its own message could receive it either before
-	// or after losing the connection, because [MQTT 5.0, 4.3.3] lets a broker deliver at PUBLISH or
-	// at PUBREL.
+	// In two cases, an interrupted publish is replaced with a normal one. Without a persistent
+	// session, the resent PUBLISH would be a new message. A publisher that is subscribed to its own
+	// message could receive it either before or after losing the connection, because [MQTT 5.0,
+	// 4.3.3] lets a broker deliver at PUBLISH or at PUBREL.
 	if st.op == interrupt && (!s.isPersistent() || len(s.matching(st.messages[0].topic)) > 0) {
 		st.op = publish
 	}

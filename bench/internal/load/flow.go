@@ -94,7 +94,7 @@ func (f *flow) connect() error {
 	return nil
 }
 
-// broker returns the client's own broker address if it has one, and the load's address otherwise.
+// broker returns the address that a client connects to: own if it is set, otherwise f.spec.Addr.
 func (f *flow) broker(own netip.AddrPort) netip.AddrPort {
 	if own.IsValid() {
 		return own

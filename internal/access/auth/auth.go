@@ -62,9 +62,9 @@ type Identity struct {
 	// Rules are the permissions that came with the credentials, or nil if there are none.
 	Rules []acl.Entry
 
-	// StillValid reports whether the credentials would still be accepted. For example, the user may
-	// have been removed from a reloaded password file. If it is nil, the credentials stay valid
-	// until Expires. It is safe for concurrent use and does not block.
+	// StillValid reports whether the credentials would still be accepted. For example, it returns
+	// false once the user has been removed from the password file. It is safe for concurrent use
+	// and does not block. If StillValid is nil, the credentials stay valid until Expires.
 	StillValid func() bool
 	// Recheck, if not nil, repeats the authentication periodically.
 	Recheck *Recheck

@@ -8,7 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// spareProcs provides one processor for the goroutine that syncs the log, and one that stays idle.
+// spareProcs is the number of processors added to GOMAXPROCS: one for the goroutine that syncs the
+// log, and one that stays idle.
 const spareProcs = 2
 
 var count atomic.Int32 // 0 until AddSpareProcs has changed GOMAXPROCS

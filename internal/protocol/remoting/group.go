@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// ConsumerIDs returns the client IDs of the members of a consumer group that this broker knows.
-// After a restart, the broker knows none until the members send their next heartbeats.
+// ConsumerIDs returns the client IDs of the consumer group members that are registered with the
+// broker at addr. After the broker restarts, the list is empty until the members send their next
+// heartbeats.
 func (c *Client) ConsumerIDs(ctx context.Context, addr, group string) ([]string, error) {
 	cmd := command{code: codeConsumerList}
 	cmd.str("consumerGroup", group)

@@ -58,7 +58,7 @@ func (w *wsStream) Read(b []byte) (n int, err error) {
 		n = w.decode(b[:n])
 	}
 	if n > 0 {
-		return n, nil // The next read of w.inner will return any error again.
+		return n, nil // If there was an error, the next read of w.inner returns it again.
 	}
 	return 0, cmp.Or(w.err, err)
 }

@@ -111,6 +111,6 @@ func (p *proxied) takeRest(b []byte) (n int) {
 // RemoteAddr implements net.Conn, and returns the address of the client. It may block to read the
 // PROXY header, because net/http calls it before the first Read, on the connection's goroutine.
 func (s *sock) RemoteAddr() net.Addr {
-	_ = s.readHeader() // Read will return any error.
+	_ = s.readHeader() // If this fails, Read reports the error.
 	return net.TCPAddrFromAddrPort(s.peer())
 }

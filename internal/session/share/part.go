@@ -308,8 +308,8 @@ func (g *Group) newReportLocked() *store.ShareReport {
 	return r
 }
 
-// trimAheadLocked drops the positions at which unit u is no longer ahead of next, and returns a
-// copy of the remaining ones.
+// trimAheadLocked drops those of unit u's cursors that the group's cursors (next) have caught up
+// with, or all of them if this node no longer holds u. It returns a copy of the remaining ones.
 func (g *Group) trimAheadLocked(u int, next []store.Position) []store.Position {
 	v := &g.part.ahead[u]
 	*v = slices.DeleteFunc(*v, func(p store.Position) bool {

@@ -182,7 +182,7 @@ func (p *Publisher) beginPendingWill(o store.PendingWill) bool {
 	return true
 }
 
-// publishPendingWill publishes a will, unless another node is doing so, and then ends w.
+// publishPendingWill publishes a will, unless another node is doing so, and then marks w as done.
 func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 	msg := p.willMessage(o.Client, o.Will)
 	msg.Client, msg.Will, msg.WillID = o.Client, true, o.Will.ID

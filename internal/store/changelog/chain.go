@@ -184,8 +184,8 @@ func (c *Changelog) queueChange(ch *chain, it queuedChange) {
 	ch.queued = append(ch.queued, it)
 }
 
-// trackPending counts a change as pending, both against Options.MaxPending and to delay later
-// checkpoints.
+// trackPending marks a change as pending, so that it counts toward Options.MaxPending and delays
+// later checkpoints.
 func (c *Changelog) trackPending(ch *chain, it *queuedChange) {
 	c.pendingBytes += int64(len(it.body))
 	it.generation = c.local[ch.q].checkpoint.addChange()

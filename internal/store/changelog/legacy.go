@@ -19,7 +19,7 @@ import (
 // The rest of the package calls only Renew and the functions in this file.
 
 // phase indicates whether 04ad1fd nodes must be supported. It does not affect validation.
-// Heartbeats propagate the highest phase that any node knows.
+// Heartbeats propagate the highest phase that any node has seen.
 type phase byte
 
 const (

@@ -67,8 +67,8 @@ type snapshots struct {
 	window int64 // while seeking, how many offsets before limit are being searched
 	// found is the offset of the begin record that the search has found, or that is being loaded.
 	found int64
-	// conclusive means that, while seeking, the window contains a heartbeat that would name a
-	// snapshot if one existed.
+	// conclusive is used while seeking. It is true if the window contains a heartbeat that would
+	// name a snapshot if one existed.
 	conclusive bool
 	prevStatus status // while superseded, the previous status
 	beginning  bool   // this node's begin record is in flight

@@ -92,8 +92,8 @@ func (c *Changelog) mayBeginSnapshotLocked(q int, now time.Time) bool {
 // allSupportSnapshots reports whether every live node can read snapshot records.
 func (qu *queue) allSupportSnapshots(me uint64) bool {
 	if qu.snapshots.status == stranded {
-		// a stranded node cannot validate heartbeats, and stops waiting if it reads one from
-		// 04ad1fd
+		// A stranded node cannot validate heartbeats. If it had read one from a node that runs
+		// version 04ad1fd, it would have stopped waiting for a snapshot.
 		return true
 	}
 	for node, p := range qu.peers {

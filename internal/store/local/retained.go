@@ -195,8 +195,8 @@ func (s *Store) getRetained(offset int64) (rec store.Record, found bool, err err
 // sweepLimit is the maximum number of retained messages that one sweep examines.
 const sweepLimit = 1000
 
-// sweepRetained deletes expired retained messages, examining a limited number from the key from on.
-// It returns the key for the next call, or "" to start over.
+// sweepRetained deletes expired retained messages. It examines at most sweepLimit messages,
+// starting at the given key, and returns the key for the next call, or "" to start over.
 func (s *Store) sweepRetained(from string) (next string) {
 	if s.opts.LeaveRetained || s.view.retained.Load() == 0 || s.failure.get() != nil {
 		return ""

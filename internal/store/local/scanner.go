@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A scanner starts with small reads, because it may need a single record, and doubles them up to
-// scanChunk.
+// A scanner starts with small reads, because it may need only one record. The read size then
+// doubles until it reaches scanChunk.
 const (
 	minReadAhead = 2 << 10
 	scanChunk    = 128 << 10

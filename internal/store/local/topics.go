@@ -31,7 +31,8 @@ const (
 // negative.
 type topicIndexes struct {
 	log *index.Index
-	// kept indexes the messages that outlived their segments. It is built on demand in each run.
+	// kept indexes the messages that outlived their segments. It is rebuilt on demand after each
+	// restart.
 	kept  *index.Index
 	stats index.Stats
 	wake  chan struct{}

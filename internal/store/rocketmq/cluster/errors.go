@@ -44,7 +44,7 @@ func IsMissing(err error) bool {
 	return errors.As(err, &refused) && refused.Code == remoting.CodeTopicNotExist
 }
 
-// hintFor returns a specific fix for err, or "" if it knows none.
+// hintFor returns a specific fix for err, or "" if there is none.
 func hintFor(err error) string {
 	if bad := new(tls.CertificateVerificationError); errors.As(err, &bad) {
 		return "its certificate is not trusted: set rocketmqCaCertFile to the CA that signed it, " +

@@ -181,7 +181,8 @@ func (r *reading) take(rec *store.Record) {
 }
 
 // startFetches starts the first fetch, plus as many others as the result is likely to have room
-// for. It starts no others until a message has been read to estimate the message size.
+// for. That estimate needs a message size, so only one fetch is started until a message has been
+// read.
 func (r *reading) startFetches(fetches []fetch) error {
 	if err := r.connect(); err != nil {
 		return err

@@ -46,7 +46,7 @@ type watchState struct {
 	warnedUnreadable bool
 	ignored          int             // number of ignored wildcards in the last check
 	checked          map[string]bool // brokers whose version and settings have been checked
-	// Checked brokers for which any warnings have already been logged.
+	// The checked brokers that warnBrokers has already handled, so that it warns only once.
 	warned map[string]bool
 }
 

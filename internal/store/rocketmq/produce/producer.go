@@ -74,7 +74,8 @@ type Stats struct {
 	Resent      atomic.Int64 // send requests that were retries
 	Refused     atomic.Int64 // QoS 1 and 2 messages that failed, as reported to their publisher
 	DroppedQoS0 atomic.Int64 // QoS 0 messages that RocketMQ did not accept
-	// Messages stored with weaker durability than configured, such as FLUSH_DISK_TIMEOUT.
+	// Messages stored with weaker durability than configured, as reported by a status such as
+	// FLUSH_DISK_TIMEOUT.
 	NotOK      atomic.Int64
 	Moved      atomic.Int64 // messages moved to another broker because theirs was unavailable
 	LMQLeftOut atomic.Int64 // LMQs that had to be omitted from messages
