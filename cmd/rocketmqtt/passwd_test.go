@@ -49,7 +49,7 @@ func TestPasswd(t *testing.T) {
 		{"", []string{file, "carol"}, 1, "the password is empty; nothing was changed"},
 		{"a secret\nb secret\n", []string{file, "carol"}, 1, "contains a line break"},
 		{strings.Repeat("secret", 11000), []string{file, "carol"}, 1, "longer than the 65535 bytes"},
-		{"a secret", []string{file, "a:b"}, 2, "missing colon"},
+		{"a secret", []string{file, "a:b"}, 2, "contain a colon"},
 		{"a secret", []string{"--iterations=0", file, "carol"}, 1, "want 1 to 1000000"},
 		{"a secret", []string{filepath.Join(dir, "missing", "file"), "a"}, 1, "no such file"},
 		{"", []string{"--delete", file, "carol"}, 1, `no user "carol"`},
