@@ -60,11 +60,11 @@ func (out *sender) pubrec(id uint16, code mqtt.ReasonCode) error {
 }
 
 // pubcomp completes a QoS 2 delivery. It holds changeMu so that the completion reaches the session
-// log before the next delivery that reuses the packet ID. Otherwise the record would complete that
-// delivery instead.
+// log before the next delivery that reuses the packet ID. If the order were reversed, the
+// completion would apply to the new delivery.
 func (out *sender) pubcomp(id uint16) error {
 	if !out.changeMu.TryLock() {
-		out.conn.Waits() // the holder of the lock may be waiting for the store
+		out.conn.Waits() // the holder of changeMu may be waiting for the store
 		out.changeMu.Lock()
 	}
 	defer out.changeMu.Unlock()

@@ -21,8 +21,8 @@ const (
 	waitingPerSlot = 32
 )
 
-// needsStore reports whether CONNACK has to wait for a write. Other CONNECTs bypass admission, so
-// they are still served while the store is slow.
+// needsStore reports whether the CONNACK for p has to wait for a write to the store. CONNECTs that
+// need no write bypass admission control, so they are still served while the store is slow.
 func needsStore(p *mqtt.Connect) bool { return !p.CleanStart || p.SessionExpiry != 0 || p.HasWill }
 
 func (m *Manager) tooManyConnects() *mqtt.Error {

@@ -31,8 +31,8 @@ type authorizer struct {
 }
 
 // publishGrant caches the last publish that was allowed. It is valid for the same topic until the
-// permissions change. A grant from the authorization server also requires the same QoS and RETAIN
-// flag, and it expires.
+// permissions change. If it came from the authorization server, it also expires, and is valid only
+// for the same QoS and RETAIN flag.
 type publishGrant struct {
 	topic          string
 	perms          *acl.Permissions
@@ -45,7 +45,7 @@ func (g *publishGrant) covers(p *mqtt.Publish, name string, may *acl.Permissions
 	return g.perms == may && g.topic == name && (!g.remote || g.qos == p.QoS && g.retain == p.Retain && time.Until(g.expires) > 0)
 }
 
-// authorizePublish decides whether the client may publish p to the topic name. An error means that
+// authorizePublish decides whether the client may publish p to the given topic. An error means that
 // the authorization server did not answer. Only the reader goroutine calls it, and it may block.
 func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decision, error) {
 	may := az.perms.Load()

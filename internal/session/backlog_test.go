@@ -114,7 +114,7 @@ func TestReadersWaitForTheIndex(t *testing.T) {
 	}
 }
 
-// Skipping messages on other topics does not cause Progress records.
+// Skipping messages on other topics does not write any Progress records.
 func TestSkippingWritesNoProgress(t *testing.T) {
 	var reads atomic.Int64
 	h, with := hooked()

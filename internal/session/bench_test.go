@@ -50,7 +50,8 @@ func (b *broker) deliver(bench *testing.B, subscribers int) {
 	bench.ReportMetric(float64(bench.Elapsed().Nanoseconds())/float64(bench.N)/float64(subscribers), "ns/delivery")
 }
 
-// publishTo measures a QoS 0 publish with the given number of subscribers to filter.
+// publishTo measures a QoS 0 publish while the given number of clients subscribe to the given
+// filter.
 func (b *broker) publishTo(bench *testing.B, subscribers int, filter string) {
 	for i := range subscribers {
 		c := b.bench(&sink{}, fmt.Sprint("sub", i))
@@ -118,8 +119,8 @@ func BenchmarkPublish1(b *testing.B) {
 	}
 }
 
-// benchRules configures two rules for each user and three for everyone. If users is 0, there are no
-// rules.
+// benchRules configures two rules for each user and three for everyone. With zero users, it
+// configures no rules at all.
 func benchRules(b *testing.B, users int) func(*broker) {
 	lines := []string{
 		"topic read a/#", "topic write a/b/c", "pattern read dev/%c/#", "pattern readwrite users/%u/#", "pattern deny secret/#",
@@ -172,8 +173,8 @@ func BenchmarkConnect(b *testing.B) {
 	}
 }
 
-// BenchmarkDeliverRuled measures delivery with and without rules, to subscribers that may read
-// every topic of their filter.
+// BenchmarkDeliverRuled measures delivery with and without ACL rules. The subscribers may read
+// every topic that their filter matches.
 func BenchmarkDeliverRuled(b *testing.B) {
 	for _, users := range []int{0, 10_000} {
 		b.Run(fmt.Sprint(2*users, " rules"), func(b *testing.B) {

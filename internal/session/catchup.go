@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// backlog implements catch-up. It reads the messages that a session has missed from the log, until
-// the session is live again.
+// backlog implements catch-up. It reads from the log the messages that a session has missed, until
+// the session can return to live delivery.
 type backlog struct {
 	*link
 	out *sender
@@ -22,7 +22,7 @@ type backlog struct {
 	queryOf   *subIndex    // the subscriptions that query was built from
 	// the end of the log when the session was resumed; for Limits.QueuedMessages
 	queuedBelow []store.Position
-	// the number of messages below queuedBelow that this connection has read
+	// the number of messages before queuedBelow that this connection has read
 	queued int
 	pause  cursor.Pause
 }
@@ -57,8 +57,8 @@ func (b *backlog) catchUp() (again bool) {
 	}
 }
 
-// readPage reads and delivers one page of the next queue that is behind. It reports whether the
-// task should run again immediately.
+// readPage reads and delivers one page from the next queue in which the session is behind. It
+// reports whether the task should run again immediately.
 func (b *backlog) readPage() (again bool) {
 	b.mu.Lock()
 	if b.out.hasEndsToFindLocked() {
@@ -140,7 +140,7 @@ func (b *backlog) storeIsReady() {
 
 // deliverPage delivers as much of a page as the client has room for, and switches to live delivery
 // at the end of the log. If the subscriptions have changed since the page was read, it discards the
-// page so that it is read again.
+// page, which is then read again.
 func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -201,8 +201,8 @@ func (b *backlog) deliverMissed(rec *store.Record) {
 	b.out.send(rec, &d)
 }
 
-// dropQueuedLocked drops a message that arrived while the client was offline and exceeds
-// Limits.QueuedMessages.
+// dropQueuedLocked drops a message because more than Limits.QueuedMessages arrived while the client
+// was offline.
 func (b *backlog) dropQueuedLocked(rec *store.Record, d *delivery) {
 	const reason = "too many messages were queued while the client was offline"
 	limit := b.env.opts.Limits.QueuedMessages

@@ -10,9 +10,10 @@ import (
 // connection ends, it also holds the session of its client ID. All state that outlives the
 // connection is in the store.
 //
-// A Client is made of parts that own their fields and share one lock, link.mu. A part uses only the
-// parts listed before it, except that the sender and retained delivery use each other. Client
-// itself handles CONNECT, SUBSCRIBE and the end of the connection, which involve all of the parts.
+// A Client is composed of parts, each with its own fields, that share one lock, link.mu. A part
+// uses only the parts listed before it, except that sender and retainedDelivery use each other.
+// Client itself handles CONNECT, SUBSCRIBE and the end of the connection, which involve all of the
+// parts.
 type Client struct {
 	link
 	subs     subscriptionSet
@@ -64,8 +65,9 @@ func newPlaceholder(m *Manager, id string) *Client {
 // Deliver implements router.Target.
 func (c *Client) Deliver(rec *store.Record, subs []*router.Subscription) { c.out.deliver(rec, subs) }
 
-// stoppedLocked implements linkOwner. The router keeps delivering until Closed, so the cursors are
-// frozen: the stored session must not count those messages as sent.
+// stoppedLocked implements linkOwner. It freezes the cursors, because the router keeps passing
+// messages to the client until Closed is called, and the stored session must not count those
+// messages as sent.
 func (c *Client) stoppedLocked() {
 	if c.authz.remote != nil {
 		c.authz.remote.stop()
@@ -111,8 +113,8 @@ func (c *Client) Run(in pool.Lane) (next pool.Lane) {
 	return pool.None
 }
 
-// Accept returns the Client for a new connection. The driven interface describes the calls that the
-// caller must make.
+// Accept returns the Client for a new connection. See the interface named driven for the methods
+// that the caller must then call.
 func (m *Manager) Accept(conn Conn, peer Peer) *Client {
 	return newClient(m, conn, peer)
 }

@@ -56,15 +56,15 @@ func (c *Client) savePositions(ch *store.Change) {
 	}
 	var open []store.Position
 	for _, e := range c.out.window.InOrder() {
-		if e.Group == "" && !e.Released { // a released message has reached the client
+		if e.Group == "" && !e.Released { // after PUBREL, the client is known to have the message
 			open = append(open, e.At)
 		}
 	}
 	c.m.opts.SavePositions(c.id, filters, ch.Cursor, open)
 }
 
-// detached is the completion of a connection's last change. It publishes the will if that is due
-// immediately, and then releases the client ID.
+// detached is the store.Completion for the last session change of a connection. It publishes the
+// will if the will is due immediately, and then releases the client ID.
 type detached struct {
 	c    *Client
 	will bool
@@ -111,7 +111,7 @@ func (c *Client) lastChange(willAt int64, inGrace bool) *store.Change {
 		return c.m.restoringDetach(c.unresumed)
 	case c.expiry == 0 && willAt == store.Immediately:
 		return &store.Change{Kind: store.Remove, Client: c.id, WillAt: willAt}
-	// a session without expiry is kept until its will is published
+	// even a session with an expiry interval of 0 is kept until its will is published
 	case c.expiry != 0 || willAt != 0:
 		ch := c.out.progressLocked()
 		ch.Kind = store.Detach
@@ -120,7 +120,7 @@ func (c *Client) lastChange(willAt int64, inGrace bool) *store.Change {
 		ch.WillAt, ch.Stops = willAt, inGrace
 		ch.SentUpTo = c.out.sentUpTo(ch.Cursor, c.m.opts.Router.Done)
 		ch.ExpiresAt = c.m.expiresAt(c.expiry)
-		// if the session expired earlier, the will would become due with it
+		// keep the session until willAt, because its expiry would make the will due early
 		if inGrace && ch.ExpiresAt != 0 {
 			ch.ExpiresAt = max(ch.ExpiresAt, willAt)
 		}

@@ -10,14 +10,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// acknowledge acknowledges all messages that cl has received, and counts them in seen.
+// acknowledge acknowledges all messages that the client has received, and counts them in the given
+// map.
 func (cl *client) acknowledge(seen map[string]int) {
 	for len(cl.got) > 0 {
 		cl.takeOne(seen)
 	}
 }
 
-// join subscribes cl, and acknowledges any messages that arrive before SUBACK.
+// join subscribes the client, and acknowledges any messages that arrive before SUBACK.
 func (cl *client) join(filter string, qos byte, seen map[string]int) {
 	cl.t.Helper()
 	cl.packet(&mqtt.Subscribe{PacketID: 77, Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: qos}}})
@@ -152,7 +153,8 @@ func TestClusterSharedNoneLost(t *testing.T) {
 	for step := range 200 {
 		switch n := r.IntN(100); {
 		case n < 2 && alive > 2:
-			alive-- // kill the last nodes first, because the publisher is on the first
+			// kill the last nodes first, because the publisher is connected to the first node
+			alive--
 			c.nodes[alive].kill()
 			members = slices.DeleteFunc(members, func(m *client) bool { return m.b == c.nodes[alive].broker })
 		case n < 20 && len(members) < 8:

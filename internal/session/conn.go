@@ -15,20 +15,20 @@ type Conn interface {
 	// small, it is referenced until it has been written, so it must not be modified.
 	SendPublish(header, payload []byte)
 	// Full reports whether the output queue is above its high-water mark, in which case no PUBLISH
-	// should be sent. After it has returned true, the server calls Client.Drained once, on one of
-	// its own goroutines, when the queue falls below the low-water mark.
+	// should be sent. Once Full has returned true, the server calls Client.Drained when the queue
+	// falls below the low-water mark. It makes that call once, on one of its own goroutines.
 	Full() bool
-	// StopReading stops the handling of packets and causes Client.Closed to be called while packets
-	// can still be sent. Close must be called afterwards. It is idempotent.
+	// StopReading stops the handling of incoming packets, and causes Client.Closed to be called
+	// while packets can still be sent. It is idempotent. Close must be called afterwards.
 	StopReading()
 	// Close closes the connection once the queued packets have been written, or after a timeout. It
 	// is idempotent.
 	Close()
-	// Waits must be called before Client.Packet blocks, because the caller may be an event loop.
-	// This applies only to PUBLISH, its acknowledgments and PINGREQ, and not to blocking inside the
-	// store.
+	// Waits must be called before Client.Packet blocks, because Client.Packet may be running on an
+	// event loop. This is required only for PUBLISH, its acknowledgments and PINGREQ, and is not
+	// required before a call that blocks inside the store.
 	Waits()
-	// ReadAhead is called in Client.Packet instead of Waits, before it throttles the client. The
+	// ReadAhead is called instead of Waits before Client.Packet throttles the client. The
 	// connection then keeps reading into a bounded buffer and answers PINGREQ by itself.
 	ReadAhead()
 	// Gone reports whether the connection has ended and has no packets left after the current one.

@@ -101,7 +101,7 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	if c.m.opts.Binding == auth.BindReplace {
 		knownID = ""
 	}
-	// spare the cost of authenticating a banned client
+	// avoid the cost of authenticating a banned client
 	if fault := c.checkBans(knownID); fault != nil {
 		return fault
 	}
@@ -172,13 +172,14 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	return nil
 }
 
-// checkBeforeTakeover runs the checks of beginSession in advance if the client ID is in use, so
-// that a refused CONNECT does not end the existing connection and trigger its will.
+// checkBeforeTakeover runs the checks of beginSession in advance if the client ID is in use. This
+// keeps a CONNECT that will be refused from ending the existing connection and triggering its will.
 func (c *Client) checkBeforeTakeover(p *mqtt.Connect) *mqtt.Error {
 	c.m.mu.Lock()
 	other := c.m.clients[c.id]
 	c.m.mu.Unlock()
-	if other == nil || other.principal != c.principal { // claim refuses another user's client ID
+	// claim refuses a client ID that another user holds
+	if other == nil || other.principal != c.principal {
 		return nil
 	}
 	if c.login.stillValid != nil && !c.login.stillValid() {
@@ -221,8 +222,9 @@ func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
 	if fault := c.publishEarlierWills(); fault != nil {
 		return fault
 	}
-	// A CONNECT that may have canceled a will is accepted even if the client has given up. Its own
-	// will then announces that the client is gone, which would otherwise go unreported.
+	// If this CONNECT may have canceled the previous connection's will, it is accepted even if the
+	// client has given up waiting. The new connection's will then announces that the client is
+	// gone, which would otherwise go unreported.
 	if !will.MayCancel(early) && c.hasGivenUp() {
 		return gaveUp()
 	}
@@ -241,8 +243,8 @@ func (c *Client) connackFault(err error) *mqtt.Error {
 	return e
 }
 
-// accept sends CONNACK and then resumes the stored session old, which is nil for a new session. It
-// reports whether CONNACK was sent.
+// accept sends CONNACK and then resumes the stored session. old is that session, or nil if the
+// session is new. It reports whether CONNACK was sent.
 func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (accepted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -260,14 +262,15 @@ func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (acc
 		a := c.connack(p, c.expiry)
 		a.SessionPresent = old != nil // [MQTT-3.2.2-2] [MQTT-3.2.2-3]
 		superseded := c.phase() == phaseSuperseded
-		// first, so that Manager.Client finds every client that has its CONNACK
+		// set before CONNACK is sent, so that Manager.Client finds every client that has received
+		// one
 		c.setPhaseLocked(phaseLive)
 		c.sendPacketLocked(a)
 		if superseded {
 			c.endLocked(mqtt.SessionTakenOver, connectedAgain)
 		}
 	}
-	// even if the connection has ended, because Closed stores the session's progress
+	// resume even if the connection has ended, because Closed stores the session's progress
 	if old != nil {
 		c.resumeSessionLocked(old)
 	}

@@ -184,8 +184,8 @@ func TestDisconnectExpiry(t *testing.T) {
 	cl.wantDisconnect(mqtt.ProtocolError)
 }
 
-// CONNACK announces the server's limits, and the values that differ from those the client
-// requested.
+// CONNACK announces the server's limits, and any values that the server uses instead of those that
+// the client requested.
 func TestConnackAnnouncesLimits(t *testing.T) {
 	b := newBroker(t, func(b *broker) {
 		b.limits.KeepAlive = 30 * time.Second
@@ -214,7 +214,8 @@ func TestAuthPacket(t *testing.T) {
 	cl.wantDisconnect(mqtt.ProtocolError)
 }
 
-// A shutdown sends MQTT 5 clients the reason, and refuses new connections with a CONNACK.
+// During shutdown, the server tells MQTT 5 clients why they are disconnected, and refuses new
+// connections with a CONNACK.
 func TestManagerDisconnect(t *testing.T) {
 	b := newBroker(t)
 	five, _ := b.connect(mqtt.V5, "a")

@@ -34,7 +34,7 @@ func (out *sender) deliver(rec *store.Record, subs []*router.Subscription) {
 		return
 	}
 	d, ok := out.merge(rec, subs)
-	// while the session resumes, the router may know only some of its subscriptions
+	// while the session is being resumed, the router may know only some of its subscriptions
 	if ok && d.qos == 0 && rec.QoS > 0 && len(out.subs.byName) > 1 {
 		d, ok = out.mergeMatchingLocked(rec)
 	}
@@ -133,7 +133,8 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	}
 }
 
-// beginCursorLocked adds a cursor for q when d is the first live delivery from that queue.
+// beginCursorLocked adds a cursor for q. It is called when d is the first live delivery from that
+// queue.
 func (out *sender) beginCursorLocked(q store.Queue, d *delivery) *cursor.Cursor {
 	if d.p2p && !slices.Contains(out.env.opts.Store.Queues(store.P2P), q) {
 		// the node consumes q only for other clients, so older messages are not for this session
@@ -147,8 +148,9 @@ func (out *sender) hasRoomLocked() bool {
 	return out.hasWindowRoomLocked() && len(out.resend) == 0 && len(out.retained.overtaken) < maxOvertaken
 }
 
-// hasWindowRoomLocked reports whether there is room for a message that takes priority over new
-// messages, such as a retained message.
+// hasWindowRoomLocked reports whether the send window and the connection have room for another
+// message. It is used instead of hasRoomLocked for messages that take priority over new ones, such
+// as retained messages.
 func (out *sender) hasWindowRoomLocked() bool {
 	return out.countFreeLocked() > 0 && out.mqtt3QoS2.heldBytes <= maxHeldBytes && !out.conn.Full()
 }
@@ -160,8 +162,8 @@ func (out *sender) countFreeLocked() int { return out.sendWindow - out.countUnac
 // connection.
 func (out *sender) countUnacknowledgedLocked() int { return out.window.Len() - len(out.resend) }
 
-// continueDeliveryLocked resumes the deliveries that were waiting for room, such as after an
-// acknowledgment.
+// continueDeliveryLocked resumes the deliveries that were waiting for room. It is called after an
+// acknowledgment, for example.
 func (out *sender) continueDeliveryLocked() {
 	if out.waiting {
 		out.waiting = false
@@ -212,8 +214,8 @@ func (out *sender) dropIfExpired(rec *store.Record) bool {
 	return true
 }
 
-// fits reports whether the message fits the client's Maximum Packet Size. If not, it counts and
-// logs the message as dropped [MQTT-3.1.2-25].
+// fits reports whether the message is within the client's Maximum Packet Size. If not, it counts
+// and logs the message as dropped [MQTT-3.1.2-25].
 func (out *sender) fits(rec *store.Record, d *delivery) bool {
 	if out.clientMaxPacket == 0 {
 		return true
@@ -280,7 +282,8 @@ func (out *sender) alias(o *mqtt.Outgoing) {
 		out.aliases = map[string]uint16{}
 	}
 	o.TopicAlias = uint16(len(out.aliases) + 1)
-	out.aliases[strings.Clone(o.Topic)] = o.TopicAlias // the topic shares memory with the payload
+	// clone the topic, because it shares memory with the payload
+	out.aliases[strings.Clone(o.Topic)] = o.TopicAlias
 }
 
 // sendStatusLocked sends the $SYS values that match a new subscription, as retained messages.
@@ -321,8 +324,8 @@ func (out *sender) mayReceiveLocked(rec *store.Record, group string) bool {
 	return ok || may.MayRead(rec.Topic).Allowed
 }
 
-// isRevokedLocked reports whether the client has lost permission to read b since the delivery was
-// created. If so, it queues the delivery for resendAll, which abandons it.
+// isRevokedLocked reports whether the client has lost permission to read the message in b since the
+// delivery was created. If so, it queues the delivery for resendAll, which abandons it.
 func (out *sender) isRevokedLocked(b *pendingDelivery, e *inflight.Entry) bool {
 	if b.perms == out.authz.perms.Load() || out.mayReceiveLocked(&b.rec, b.group) {
 		return false
@@ -332,7 +335,8 @@ func (out *sender) isRevokedLocked(b *pendingDelivery, e *inflight.Entry) bool {
 	return true
 }
 
-// sharedDeliveryLocked returns the delivery of rec through s, the client's subscription to group.
+// sharedDeliveryLocked returns the delivery of rec for s, which is the client's shared subscription
+// to the given group.
 func (out *sender) sharedDeliveryLocked(rec *store.Record, s *router.Subscription, group string) delivery {
 	d := delivery{qos: min(s.QoS, rec.QoS), retain: s.RetainAsPublished && rec.Retain, group: group}
 	if s.ID != 0 {

@@ -195,7 +195,8 @@ func TestDeliverReceiveMaximum(t *testing.T) {
 	}
 }
 
-// nothingMore fails the test if a packet has already arrived. Unlike nothing, it does not wait.
+// nothingMore fails the test if a packet has already arrived. Unlike client.nothing, it does not
+// wait.
 func (cl *client) nothingMore() {
 	cl.t.Helper()
 	if len(cl.got) > 0 {
@@ -230,9 +231,10 @@ func TestDeliverSlowReader(t *testing.T) {
 	slow.wantPublish("t/x", "live again", 0)
 }
 
-// wantInOrder expects the QoS 1 and 2 messages among n numbered messages, where message i was
-// published at QoS i%3 to a topic with the given prefix. Each QoS must arrive in order and without
-// DUP. The order between the two is not checked, because a QoS 2 delivery is recorded first.
+// wantInOrder expects the QoS 1 and 2 messages out of n numbered messages. Message i was published
+// at QoS i%3 to a topic with the given prefix. The messages of each QoS must arrive in order and
+// without DUP. The order between QoS 1 and QoS 2 is not checked, because a QoS 2 delivery has to be
+// recorded before it is sent.
 func (cl *client) wantInOrder(topic string, n int) {
 	cl.t.Helper()
 	next := map[byte]int{1: 1, 2: 2}
@@ -343,8 +345,8 @@ func TestDeliverWithSomeSubscriptions(t *testing.T) {
 	sub.nothing()
 }
 
-// meanwhile is a router target that runs a function after the router has matched a message and
-// before it delivers to later targets.
+// meanwhile is a router target that runs a function in the middle of routing, after a message has
+// been matched and before it is delivered to the remaining targets.
 type meanwhile func()
 
 func (m *meanwhile) Deliver(*store.Record, []*router.Subscription) { (*m)() }

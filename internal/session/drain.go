@@ -9,7 +9,8 @@ import (
 
 const (
 	// drainWriteTimeout is how long a shutdown keeps clients connected while their sessions are
-	// being stored. Another node would not wait longer for the handoff either.
+	// being stored. Waiting longer would not help, because another node stops waiting for a
+	// session's handoff by then.
 	drainWriteTimeout = time.Second
 	// drainStep is the interval between two batches of disconnects.
 	drainStep = 100 * time.Millisecond
@@ -48,8 +49,9 @@ func (m *Manager) beginShutdown() []*Client {
 	return all
 }
 
-// disconnectBatch disconnects clients. Before notifying them, it waits up to drainWriteTimeout for
-// their sessions to be stored, so that the node they reconnect to knows their progress.
+// disconnectBatch disconnects a batch of clients. Before notifying them, it waits up to
+// drainWriteTimeout for their sessions to be stored, so that the node they reconnect to knows their
+// progress.
 func (m *Manager) disconnectBatch(ctx context.Context, clients []*Client) {
 	ctx, cancel := context.WithTimeout(ctx, drainWriteTimeout)
 	defer cancel()
@@ -65,8 +67,8 @@ func (m *Manager) disconnectBatch(ctx context.Context, clients []*Client) {
 	}
 }
 
-// stopReading stops handling packets and deliveries for a shutdown, which causes Closed to store
-// the session. sendShutdown must be called afterwards.
+// stopReading stops packet handling and deliveries because the node is shutting down. This causes
+// Closed to store the session. sendShutdown must be called afterwards.
 func (c *Client) stopReading() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -37,8 +37,8 @@ func TestDupAfterDisconnectDuringCatchUp(t *testing.T) {
 	}
 }
 
-// If a connection ends while a QoS 2 delivery waits for its record, the session resumes from that
-// message. Later messages that were already sent then have DUP set.
+// If a connection ends while a QoS 2 delivery is waiting to be recorded, the session resumes from
+// that message. Later messages that had already been sent are resent with DUP.
 func TestDupAfterDisconnectBeforeQoS2Record(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, with)
@@ -76,8 +76,8 @@ func TestDupAfterDisconnectBeforeQoS2Record(t *testing.T) {
 	}
 }
 
-// uncleanStore is a store that, once armed, reports an unclean disconnect for the next session and
-// makes its queue unavailable.
+// uncleanStore is a store that can be armed to report an unclean disconnect for the next session
+// that connects. It also makes that session's queue unavailable.
 type uncleanStore struct {
 	*outages
 	queue store.Queue

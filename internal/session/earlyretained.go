@@ -19,16 +19,17 @@ type earlyRetained struct {
 	at  store.Position
 }
 
-// noteSentEarlyLocked remembers a retained message that is being sent for s, unless live delivery
-// has already passed it or s starts after it. At most maxOvertaken messages are remembered, so
-// further ones may be delivered twice.
+// noteSentEarlyLocked remembers a retained message that is being sent for s and could still reach s
+// through live delivery. That excludes messages that the router has already processed or that
+// predate s. At most maxOvertaken messages are remembered, so any further ones may be delivered
+// twice.
 func (rd *retainedDelivery) noteSentEarlyLocked(s *subscription, at store.Position) {
 	if len(rd.sentEarly) < maxOvertaken && s.Wants(at) && at.Offset >= rd.env.opts.Router.Done(at.Queue) {
 		rd.sentEarly = append(rd.sentEarly, earlyRetained{&s.Subscription, at})
 	}
 }
 
-// pruneSentEarlyLocked forgets the messages that live delivery has passed.
+// pruneSentEarlyLocked forgets the messages that the router has finished delivering.
 func (rd *retainedDelivery) pruneSentEarlyLocked() {
 	rd.sentEarly = slices.DeleteFunc(rd.sentEarly, func(a earlyRetained) bool { return a.at.Offset < rd.env.opts.Router.Done(a.at.Queue) })
 }

@@ -45,8 +45,8 @@ func TestMessagesWhileEnding(t *testing.T) {
 }
 
 // When a member unsubscribes from a shared subscription, its unacknowledged messages stay in flight
-// until its connection ends [MQTT-3.10.4-3]. They then go to another member or, if there is none,
-// stay with its session.
+// until its connection ends [MQTT-3.10.4-3]. They then go to another member. If there is none, they
+// stay with the original member's session.
 func TestUnsubscribeSharedUnacknowledged(t *testing.T) {
 	const shared = "$share/g/t"
 	for _, others := range []bool{true, false} {

@@ -48,8 +48,9 @@ func (li *login) beginExchange(method, user string, hasUser bool) auth.Exchange 
 	return x.Begin(method, li.authRequest(user, hasUser))
 }
 
-// auth handles an AUTH packet with which a connected client reauthenticates. Other packets continue
-// to flow during the exchange. If it fails, the connection is closed [MQTT-4.12.1-2].
+// auth handles an AUTH packet from a connected client that is reauthenticating. Other packets
+// continue to flow during the exchange. If reauthentication fails, the connection is closed
+// [MQTT-4.12.1-2].
 func (li *login) auth(h mqtt.Header, body []byte) error {
 	a, err := li.authPacket(h, body)
 	if err != nil {

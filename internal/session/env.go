@@ -16,7 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// env is the part of a Manager that the parts of its clients use. It does not depend on Client.
+// env holds the Manager state that the parts of every Client need. It does not depend on Client
+// itself.
 type env struct {
 	opts        Options
 	stats       Stats
@@ -33,8 +34,8 @@ type env struct {
 	stop     chan struct{} // closed by Manager.Close
 }
 
-// applyRetainQuota clears the RETAIN flag of msg if there is no room to retain it, and returns the
-// reason. The message can then still be delivered to current subscribers.
+// applyRetainQuota clears the RETAIN flag of msg if there is no room to retain the message, and
+// returns the reason as an error. The message can still be delivered to current subscribers.
 func (e *env) applyRetainQuota(msg *store.Message) error {
 	if !msg.Retain {
 		return nil
@@ -72,17 +73,17 @@ type waiter struct{ err chan error }
 
 func (w waiter) Appended(_ uint64, _ store.Position, err error) { w.err <- err }
 
-// printable reports whether name has no control characters, or Options.ControlCharacters allows
-// them.
+// printable reports whether name is free of control characters. It always returns true if
+// Options.ControlCharacters is set.
 func (e *env) printable(name string) bool {
 	return e.opts.ControlCharacters || topic.Printable(name)
 }
 
-// mayPublish reports whether name is open to clients, both for PUBLISH and for will messages.
+// mayPublish reports whether clients may use name as the topic of a PUBLISH or a will message.
 func (e *env) mayPublish(name string) bool { return Publishable(name, e.opts.Reserved) }
 
-// checkTopic returns an error if no client may publish p to the topic name. checked is a topic that
-// has already passed the check.
+// checkTopic returns an error if p has a topic that no client may publish to. name is the topic of
+// p. It is not checked again if it equals checked, a topic that has already been accepted.
 func (e *env) checkTopic(p *mqtt.Publish, name, checked string) *mqtt.Error {
 	if p.ResponseTopic != nil && !e.printable(string(p.ResponseTopic)) || name != checked && !e.printable(name) {
 		return &mqtt.Error{

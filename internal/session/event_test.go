@@ -102,7 +102,7 @@ func TestNoEventsOfRefusals(t *testing.T) {
 }
 
 // A client's connect and disconnect events alternate even during concurrent takeovers, so a
-// consumer always knows whether it is connected.
+// consumer always knows whether the client is connected.
 func TestEventsAlternate(t *testing.T) {
 	d, record := recordEvents()
 	b := newBroker(t, record)

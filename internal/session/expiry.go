@@ -18,7 +18,7 @@ func (m *Manager) sweep() {
 			if !m.isExpired(old) {
 				return
 			}
-			// another node may have been faster
+			// another node may have removed or taken over the session first
 			if err := m.remove(old); err != nil && !errors.Is(err, store.ErrTakenOver) {
 				m.log.Error("failed to remove an expired session; will retry", "client", id, "err", err)
 			}
@@ -65,7 +65,7 @@ func (m *Manager) remove(old *store.Session) error {
 	return nil
 }
 
-// isExpired reports whether s has expired. Its client must not be connected to this node.
+// isExpired reports whether s has expired. The session's client must not be connected to this node.
 func (m *Manager) isExpired(s *store.Session) bool {
 	return s.Expiry == 0 && !s.Connected || s.ExpiresAt != 0 && m.now() >= s.ExpiresAt
 }

@@ -17,8 +17,9 @@ func topicIn(q store.Queue) string {
 	}
 }
 
-// A busy queue does not starve the others. The subscriber's window is always full, and every
-// acknowledgment adds a message to the busy queue. The same holds for a shared subscription.
+// A busy queue does not starve the other queues, for either an ordinary or a shared subscription.
+// In this test, the subscriber's window is always full, and every acknowledgment adds a message to
+// the busy queue.
 func TestNoQueueStarves(t *testing.T) {
 	for _, filter := range []string{"fair/#", "$share/g/fair/#"} {
 		for busy := range queues {

@@ -59,7 +59,7 @@ type broker struct {
 	open sync.WaitGroup // connections whose end has not been stored yet
 }
 
-// clock is a fake clock that only advances when it is moved.
+// clock is a fake clock that advances only when a test moves it.
 type clock struct {
 	ms      atomic.Int64
 	started time.Time // see runningClock
@@ -177,7 +177,7 @@ type client struct {
 	c       *Client
 	version mqtt.Version
 	got     chan received
-	ahead   []received // packets that were set aside, and precede those in got
+	ahead   []received // packets that were set aside; they are read before those in the got channel
 	full    atomic.Bool
 	left    atomic.Bool // the client has closed its socket
 	closed  chan struct{}
@@ -321,7 +321,7 @@ func (cl *client) wantClosed() {
 	}
 }
 
-// gone closes the connection without DISCONNECT, and waits until that has been stored.
+// gone closes the connection without DISCONNECT, and waits until the disconnect has been stored.
 func (cl *client) gone() {
 	cl.t.Helper()
 	cl.Close()
@@ -355,7 +355,7 @@ func (b *broker) tryConnect(v mqtt.Version, id string, change ...func(*mqtt.Conn
 	return cl, ack
 }
 
-// keep makes a CONNECT request a persistent session and resume any existing one.
+// keep modifies a CONNECT so that it requests a persistent session and resumes any existing one.
 func keep(p *mqtt.Connect) {
 	p.CleanStart = false
 	if p.Version == mqtt.V5 {

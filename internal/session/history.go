@@ -8,14 +8,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// historyProperty is the user property with which an MQTT 5 SUBSCRIBE requests messages that were
-// published earlier. The new subscriptions start at the given time in the log, as if the session
-// had been offline since then. Ordering, flow control, permissions and p2p topics therefore work as
-// they do during catch-up. An existing subscription keeps its position, so a client that reconnects
-// and subscribes again gets no duplicates.
+// historyProperty is the user property that an MQTT 5 client sets in SUBSCRIBE to request messages
+// that were published earlier. The new subscriptions start at the given time in the log, as if the
+// session had been offline since then. Ordering, flow control, permissions and p2p topics therefore
+// work as they do during catch-up. An existing subscription keeps its position, so a client that
+// reconnects and subscribes again gets no duplicates.
 const historyProperty = "rocketmqtt-from"
 
-// historyReaders is the number of queues in which the start time is looked up concurrently.
+// historyReaders is the maximum number of queues that are searched for the start time concurrently.
 const historyReaders = 16
 
 const badHistory = "rocketmqtt-from requires a valid time, QoS 1 or 2, and a non-shared subscription"
@@ -34,7 +34,7 @@ func (c *Client) readHistory(p *mqtt.Subscribe, w *suback) *history {
 		if string(u.Key) == historyProperty {
 			since, ok := parseSince(string(u.Value), time.UnixMilli(c.m.now()))
 			if c.wantsReasons { // [MQTT-3.1.2-29]
-				// the echo shows the client that the property is supported
+				// echo the property to show the client that it is supported
 				w.User = []mqtt.UserProperty{u}
 			}
 			return &history{since: since, invalid: !ok, c: c, w: w}
@@ -71,9 +71,9 @@ func (h *history) setStart(s *subscription, code mqtt.ReasonCode) (*subscription
 	return s, code
 }
 
-// findHistory returns the start positions of s, moved back to the requested time if s is a new
-// subscription that asks for past messages. s must not be routed yet. Only the reader goroutine
-// calls it, and it may block on the network.
+// findHistory returns the start positions of s. If s is a new subscription that requests past
+// messages, they are moved back to the requested time. s must not have been added to the router
+// yet. Only the reader goroutine calls findHistory, which may block on the network.
 func (c *Client) findHistory(s *subscription, start []store.Position) ([]store.Position, error) {
 	if s.history == nil || c.subscription(s.name()) != nil {
 		return start, nil

@@ -22,7 +22,7 @@ type hooks struct {
 	load       func()         // called after each Load
 	afterWatch func()         // called after the next Watch
 	log        []store.Change // the changes passed to Change
-	order      sync.Mutex     // keeps log in the same order as the store
+	order      sync.Mutex     // keeps the log field in the same order as the store's log
 }
 
 func hooked() (*hooks, func(*broker)) {

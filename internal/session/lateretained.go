@@ -9,16 +9,16 @@ import (
 
 // When another node publishes a retained message, the message is in the log shortly before it
 // appears among the retained messages. A client that subscribes in between would miss it, because
-// the message is below the subscription's start and FindRetained does not return it yet.
+// the message precedes the subscription's start position and FindRetained does not return it yet.
 //
 // The store reports such a message later, through store.Events.RetainedLate. If the subscription's
 // retained messages are still being sent, the message is sent as one of them. Otherwise it is sent
 // like a message that was published after SUBSCRIBE. A session that is offline at that point does
 // not receive it.
 
-// maxLateRetained limits the pending replays of a connection, where each late message counts as one
-// replay. A client that reaches the limit is not reading, so further late messages are dropped and
-// counted.
+// maxLateRetained limits the number of pending replays per connection. Each late retained message
+// counts as one replay. A client that reaches the limit is not reading, so further late messages
+// are dropped and counted.
 const maxLateRetained = 1000
 
 // missesRetainedLocked reports whether s should have received the late retained message at the
@@ -56,7 +56,7 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 	}
 	for _, s := range begun {
 		before := slices.ContainsFunc(rd.replays, func(r *replay) bool { return r.sub == s && !r.late })
-		// overtaken already suppresses the message that rec deletes
+		// rec deletes a retained message, which rd.overtaken already keeps from being sent
 		if before && len(rec.Payload) == 0 {
 			continue
 		}

@@ -25,14 +25,15 @@ const (
 	// sent are handled without the rate limit, for at most flushTime.
 	phaseFlushing
 	// phaseDraining means that the node is shutting down. Nothing is read or delivered, but the
-	// client gets its DISCONNECT only after the end of its session is stored.
+	// client gets its DISCONNECT only after its session has been stored.
 	phaseDraining
 	// phaseEnded means that nothing more is sent.
 	phaseEnded
 )
 
-// holding tracks the resources that a connection has acquired during CONNECT, which Client.Closed
-// has to release. Each level includes the levels before it. Only the reader goroutine raises it.
+// holding tracks the resources that a connection has acquired during CONNECT and that Client.Closed
+// has to release. Each level includes the levels before it. Only the reader goroutine raises the
+// level.
 type holding int32
 
 const (

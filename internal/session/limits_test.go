@@ -60,7 +60,7 @@ func TestFailedLogins(t *testing.T) {
 		fail(mqtt.BadUserNameOrPassword)
 		b.connect(mqtt.V5, "a", withPassword("right"))
 	}
-	for range 4 { // the fourth attempt is the first one that starts a pause
+	for range 4 { // the fourth attempt is the first one that triggers the rate limit
 		fail(mqtt.BadUserNameOrPassword)
 	}
 	if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("right")); ack.Code != mqtt.ConnectionRateExceeded {

@@ -32,8 +32,8 @@ type link struct {
 	connectedAt int64
 
 	// changeMu keeps the session's changes in the right order in the session log. It is held from
-	// the moment that the session's state is read until the change that records that state has been
-	// passed to the store. It is taken before mu, and never by a store.Completion.
+	// the time the session's state is read until the change that records this state has been passed
+	// to the store. It is acquired before mu, and never by a store.Completion.
 	changeMu sync.Mutex
 
 	// mu guards the fields below, and the fields of the other parts unless their comments say
@@ -44,7 +44,8 @@ type link struct {
 	scratch []byte // buffer for encoding packets
 }
 
-// linkOwner is implemented by Client. It lets one part notify the others without depending on them.
+// linkOwner is implemented by Client. It lets one part of a Client notify the other parts without
+// depending on them.
 type linkOwner interface {
 	pool.Task
 	// stoppedLocked is called at least once when deliveries have stopped for good.
@@ -57,8 +58,9 @@ type linkOwner interface {
 // schedule makes the client's background task run at least once more.
 func (l *link) schedule() { l.env.work.Schedule(l.owner) }
 
-// stopLocked stops deliveries and moves to the phase next, which is phaseDraining or phaseEnded. It
-// keeps the current phase if that is already one of the two.
+// stopLocked stops deliveries and moves the connection to the given phase, which must be
+// phaseDraining or phaseEnded. If the connection is already in one of those two phases, it stays
+// there.
 func (l *link) stopLocked(next phase) {
 	if !l.hasEnded() {
 		l.setPhaseLocked(next)
@@ -113,7 +115,7 @@ type packet interface {
 
 // sendPacketLocked encodes p and queues it. If the packet exceeds the client's Maximum Packet Size,
 // it is sent without its reason string and user properties [MQTT-3.1.2-24]. If it still does not
-// fit, which takes an absurdly small limit, it is dropped.
+// fit, which happens only with an absurdly small limit, it is dropped.
 func (l *link) sendPacketLocked(p packet) {
 	b := p.Append(l.scratch[:0], l.version)
 	if l.tooLarge(b) && dropReason(p) {
@@ -172,8 +174,8 @@ func (l *link) refuse(code mqtt.ReasonCode, reason string) {
 	l.refuseLocked(code, reason)
 }
 
-// refuseLocked is like refuse, but with mu held. Once the client ID has been claimed, any goroutine
-// may call it.
+// refuseLocked is like refuse, but mu must be held. Once the client ID has been claimed, any
+// goroutine may call it.
 func (l *link) refuseLocked(code mqtt.ReasonCode, reason string) {
 	if l.hasEnded() {
 		return
@@ -233,14 +235,15 @@ var reasonOf = map[mqtt.ReasonCode]string{
 	mqtt.PacketIDNotFound:       "the packet ID is not in flight",
 }
 
-// hasGivenUp reports whether the client closed the connection while its CONNECT waited. Only the
-// reader goroutine calls it.
+// hasGivenUp reports whether the client closed the connection while it was waiting for CONNACK.
+// Only the reader goroutine calls it.
 func (l *link) hasGivenUp() bool {
 	return l.env.opts.Now().Sub(l.opened) > slowConnect && l.conn.Gone()
 }
 
-// slowConnect is how long a CONNECT must have waited before a closed socket means that the client
-// gave up. Earlier than that, the client may only have half-closed the socket and still be reading.
+// slowConnect is how long a CONNECT must have waited before a closed socket is taken to mean that
+// the client gave up. Before that, the client may have only half-closed the socket and may still be
+// reading.
 const slowConnect = 500 * time.Millisecond
 
 // checkBans returns an error if clientID, the user or the address is banned. The reason for the ban
@@ -266,8 +269,8 @@ func (l *link) authRequest(user string, hasUser bool) *auth.Request {
 // receivesP2P reports whether the client gets the implicit p2p subscription. See p2p.go.
 func (l *link) receivesP2P() bool { return l.env.opts.P2P && topic.Addressable(l.id) }
 
-// continuesAfterLocked handles the result of a store change by ending the connection if err is not
-// nil. It reports whether the connection is still open.
+// continuesAfterLocked handles the result of a store change, and ends the connection if the change
+// failed. It reports whether the connection is still open.
 func (l *link) continuesAfterLocked(err error) bool {
 	if err != nil && !l.hasEnded() {
 		l.endForStoreLocked(err)

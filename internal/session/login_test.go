@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// granting accepts any client with a user name. The credentials of "passing" expire, and those of
-// "guest" can be revoked.
+// granting is an authenticator that accepts any client with a user name. The credentials of the
+// user "passing" expire, and those of the user "guest" can be revoked.
 type granting struct {
 	until time.Time
 	gone  *atomic.Bool // revokes the credentials of "guest"

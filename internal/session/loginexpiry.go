@@ -13,18 +13,20 @@ import (
 type expiries struct {
 	mu  sync.Mutex
 	due map[int64]map[*Client]bool
-	// next is the first second that may have clients. Certificates expire years ahead, each at its
-	// own second, so due must not be searched on every tick.
+	// next is the earliest second at which any credentials may expire. It avoids scanning the due
+	// map on every tick. The map can be large, because certificates expire years ahead and each at
+	// a different second.
 	next int64
 }
 
-// watchLogin registers c for the expiry and the periodic recheck of its credentials. It returns an
-// error if they were revoked, or the client was banned, since authentication.
+// watchLogin registers c so that its credentials are rechecked periodically and it is disconnected
+// when they expire. It returns an error if the credentials have been revoked or the client has been
+// banned since authentication.
 func (c *Client) watchLogin() *mqtt.Error {
 	if c.login.expiresAt != 0 {
 		c.m.expiries.add(c)
 	}
-	// RecheckLogins misses a client that was still waiting when a file was reloaded
+	// RecheckLogins misses a client whose CONNECT was still pending when a file was reloaded
 	if c.login.stillValid != nil && !c.login.stillValid() {
 		return credentialsRevoked()
 	}

@@ -76,8 +76,8 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 	return share.Sent
 }
 
-// hasRoomForGroupsLocked is like hasRoomLocked, but also reports false while the resend of a
-// group's message is deferred, so that newer messages cannot overtake it.
+// hasRoomForGroupsLocked is like hasRoomLocked, but also returns false while a message from a group
+// is waiting for a deferred resend, so that newer messages cannot overtake it.
 func (m *member) hasRoomForGroupsLocked() bool {
 	return m.out.hasRoomLocked() && !slices.ContainsFunc(m.out.deferred, func(e inflight.Entry) bool { return e.Group != "" })
 }
@@ -134,9 +134,9 @@ func (m *member) leaveGroups() {
 	}
 }
 
-// takeSharedLocked removes from the window the messages that another member can receive instead,
-// and returns them by group. These are QoS 1 messages and QoS 2 messages that have not been sent.
-// Deliveries must have stopped.
+// takeSharedLocked removes the messages that another member can receive instead from the send
+// window, and returns them by group. These are all QoS 1 messages, and the QoS 2 messages that have
+// not been sent yet. Deliveries must have stopped.
 func (m *member) takeSharedLocked() map[string][]inflight.Entry {
 	var back map[string][]inflight.Entry
 	for _, e := range m.out.window.InOrder() {
@@ -159,8 +159,9 @@ func positionsOf(entries []inflight.Entry) []store.Position {
 	return all
 }
 
-// keepShared puts QoS 1 messages whose group no longer exists back into the window, as the
-// session's own. A delivery that started before UNSUBSCRIBE has to be completed [MQTT-3.10.4-3].
+// keepShared puts QoS 1 messages back into the send window if their group no longer exists. From
+// then on they belong to the session, because a delivery that started before UNSUBSCRIBE has to be
+// completed [MQTT-3.10.4-3].
 func (m *member) keepShared(entries []inflight.Entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -190,9 +191,9 @@ func (m *member) releaseShared(g *share.Group, ends bool) {
 	}
 }
 
-// adoptShared is called after the client has unsubscribed from s. If that ended the group, the
-// group's unacknowledged messages become the session's own. It returns the change that records
-// this, or nil if there were none.
+// adoptShared is called after the client has unsubscribed from s. If the client was the group's
+// last member, the group's unacknowledged messages are transferred to the session. It returns the
+// change that records the transfer, or nil if there were no such messages.
 func (m *member) adoptShared(s *subscription) *store.Change {
 	if s.share == "" || !m.env.groups.Adopt(m, s.share) {
 		return nil

@@ -9,22 +9,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A client that migrates from a Java proxy on the same RocketMQ cluster has consumer offsets there
-// (Options.Missed). When it starts a persistent session here, its subscriptions start at those
-// offsets instead of at the end of the log. The messages in between are delivered by normal
-// catch-up, in order and before new messages.
+// A client that migrates from a Java proxy on the same RocketMQ cluster has left consumer offsets
+// in RocketMQ (Options.Missed). When it starts a persistent session on this broker, its
+// subscriptions start at those offsets instead of at the end of the log. The messages in between
+// are delivered by normal catch-up, in order and before new messages.
 //
-// This must apply only to the first SUBSCRIBE for a filter, so migration ends with the first
-// UNSUBSCRIBE or with the connection. The exception is a client whose connection broke before it
-// could subscribe.
+// The offsets must apply only to the first SUBSCRIBE for a filter, so migration ends at the first
+// UNSUBSCRIBE or when the connection ends. The exception is a client whose connection broke before
+// it could subscribe.
 
-// migrateWithin is the maximum age at which a session without subscriptions is assumed to belong to
-// a client that lost its connection before it could subscribe.
+// migrateWithin limits how long migration stays possible. A session that is younger than this and
+// has no subscriptions is assumed to belong to a client that lost its connection before it could
+// subscribe.
 const migrateWithin = time.Minute
 
 // mayMigrate reports whether the session is persistent and has never had a subscription. old is the
-// resumed session, if any. For a session older than migrateWithin this cannot be known, so the
-// result is false.
+// resumed session, if any. It returns false for a session older than migrateWithin, because there
+// is no way to tell whether that session once had subscriptions.
 func (c *Client) mayMigrate(old *store.Session) bool {
 	switch {
 	case c.m.opts.Missed == nil || c.expiry == 0:
@@ -36,9 +37,9 @@ func (c *Client) mayMigrate(old *store.Session) bool {
 	return !subscribed && c.m.now()-old.Created < migrateWithin.Milliseconds()
 }
 
-// migrateUnacknowledged adds the messages that a Java proxy sent, and the client did not
-// acknowledge, to the window of the new session and stores them. They are sent first, with DUP set.
-// Only the reader goroutine calls it.
+// migrateUnacknowledged takes over the messages that a Java proxy sent but the client did not
+// acknowledge. It adds them to the send window of the new session and stores them. They are sent
+// first, with DUP set. Only the reader goroutine calls it.
 func (c *Client) migrateUnacknowledged(old *store.Session) error {
 	if !c.migrates || old != nil {
 		return nil
@@ -58,8 +59,8 @@ func (c *Client) migrateUnacknowledged(old *store.Session) error {
 }
 
 // migrateSubscription returns the start positions of s, moved back to the first messages that the
-// client did not receive from the Java proxy. s must not be routed yet. Only the reader goroutine
-// calls it, and it may block on the network.
+// client did not receive from the Java proxy. s must not have been added to the router yet. Only
+// the reader goroutine calls migrateSubscription, which may block on the network.
 func (c *Client) migrateSubscription(s *subscription, start []store.Position) []store.Position {
 	if !c.migrates || s.share != "" || c.subscription(s.name()) != nil {
 		return start
@@ -67,8 +68,9 @@ func (c *Client) migrateSubscription(s *subscription, start []store.Position) []
 	return s.beginBefore(start, c.m.opts.Missed(c.id, s.Filter))
 }
 
-// beginBefore lowers the positions in start to those in earlier, adds any queues that start lacks,
-// and returns the result. It notes the changed positions in s.rewindTo.
+// beginBefore merges two lists of positions, start and earlier, and returns the result. It keeps
+// the lower position for each queue, and includes the queues that appear in only one list. The
+// positions that it takes from the second list are also added to s.rewindTo.
 func (s *subscription) beginBefore(start, earlier []store.Position) []store.Position {
 	for _, at := range earlier {
 		switch i := slices.IndexFunc(start, func(p store.Position) bool { return p.Queue == at.Queue }); {
@@ -85,15 +87,15 @@ func (s *subscription) beginBefore(start, earlier []store.Position) []store.Posi
 }
 
 // rewindLocked moves the session's cursors back to s.rewindTo. The other subscriptions have already
-// received the messages in that range, so their start positions are advanced to prevent duplicates,
-// and they are listed in s.moved.
+// received the messages in that range, so their start positions are advanced to prevent duplicates.
+// Those subscriptions are listed in s.moved.
 //
 // The store keeps only the highest position at which a QoS 2 delivery has started
-// (store.Session.Sent2), so earlier messages would wrongly count as started. In that case s is
-// downgraded to QoS 1 [MQTT-3.8.4-7].
+// (store.Session.Sent2), so earlier messages would wrongly count as started. If the rewind goes
+// back past such a position, s is therefore downgraded to QoS 1 [MQTT-3.8.4-7].
 //
-// No QoS 2 delivery may be waiting for its record, because its subscription still needs that
-// position. The caller schedules the task.
+// The caller must ensure that no QoS 2 delivery is waiting to be recorded, because the subscription
+// of such a delivery still needs that position. The caller must also schedule the client's task.
 func (c *Client) rewindLocked(s *subscription) {
 	for _, at := range s.rewindTo {
 		if cursor.Below(at, c.out.qos2StartedBelow) {
@@ -123,8 +125,8 @@ func (c *Client) rewindLocked(s *subscription) {
 	}
 }
 
-// flushQoS2Locked records the pending QoS 2 deliveries if s is about to rewind the session. It
-// releases c.mu while doing so.
+// flushQoS2Locked records the pending QoS 2 deliveries if s is about to move the session's cursors
+// back. It releases c.mu while doing so.
 func (c *Client) flushQoS2Locked(s *subscription) {
 	for len(s.rewindTo) > 0 && len(c.out.unrecorded) > 0 && !c.hasEnded() {
 		c.mu.Unlock()
@@ -133,8 +135,8 @@ func (c *Client) flushQoS2Locked(s *subscription) {
 	}
 }
 
-// beginAtLocked advances the start of s in one queue to the given position, and reports whether
-// that changed it.
+// beginAtLocked advances the start of s in one queue to the given position, and reports whether the
+// start changed.
 func (s *subscription) beginAtLocked(at store.Position) bool {
 	i := slices.IndexFunc(s.Start, func(p store.Position) bool { return p.Queue == at.Queue })
 	if i >= 0 && s.Start[i].Offset >= at.Offset {

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// javaProxy is a fake for the offsets that clients left on a Java proxy.
+// javaProxy is a fake source of the consumer offsets that clients left on a Java proxy.
 type javaProxy struct {
 	mu    sync.Mutex
 	at    map[string][]store.Position // by client and filter
@@ -77,7 +77,7 @@ func newJavaProxy(t *testing.T, change ...func(*broker)) (*javaProxy, *broker) {
 	return e, newBroker(t, append(change, func(b *broker) { b.missed, b.unacked = e.missed, e.unacknowledged })...)
 }
 
-// inOneQueue returns n topics under first that are stored in the same queue.
+// inOneQueue returns n topics that have the given first level and are stored in the same queue.
 func inOneQueue(first string, n int) (topics []string) {
 	for i := 0; len(topics) < n; i++ {
 		if topic := fmt.Sprint(first, "/", i); len(topics) == 0 || queueOf(topic) == queueOf(topics[0]) || queues == 1 {
@@ -233,9 +233,9 @@ func TestMigrateOnce(t *testing.T) {
 	}
 }
 
-// Rewinding for a second filter neither repeats the first filter's messages nor loses any, even
-// after a restart. The second filter is granted QoS 1, because QoS 2 deliveries have started at
-// later positions.
+// Rewinding for a second filter neither repeats nor loses any of the first filter's messages, even
+// after a restart. The second filter is granted only QoS 1, because QoS 2 deliveries have started
+// at later positions.
 func TestMigrateSecondFilter(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
@@ -275,7 +275,7 @@ func TestMigrateSecondFilter(t *testing.T) {
 	}
 }
 
-// A rewind to before the checkpoint is durable before SUBACK.
+// A rewind to a position before the checkpoint is durable before SUBACK is sent.
 func TestMigrateBelowCheckpoint(t *testing.T) {
 	topics := inOneQueue("t", 2)
 	one, two := topics[0], topics[1]

@@ -6,13 +6,14 @@ import (
 )
 
 // MQTT 3 clients cannot announce a Receive Maximum. The mosquitto library before 2.0, and clients
-// built on it, keep 20 incoming QoS 2 messages and lose any beyond that. The session therefore
-// sends at most Limits.OldSendWindow of them, and one more after each PUBREL.
+// built on it, keep 20 incoming QoS 2 messages and lose any beyond that. The session therefore has
+// at most Limits.OldSendWindow QoS 2 messages outstanding, and sends another after each PUBREL.
 //
-// The remaining messages occupy the window as if they had been sent, but are held here. That way
-// their deliveries can be recorded in batches, and messages for other topics do not wait for them.
+// The remaining messages occupy the send window as if they had been sent, but are held in memory.
+// That way their deliveries can be recorded in batches, and messages for other topics do not wait
+// for them.
 
-// limit on held payload bytes, above which the window accepts nothing more
+// above this many bytes of held payloads, the send window counts as full
 const maxHeldBytes = 256 << 10
 
 // mqtt3QoS2 tracks the QoS 2 deliveries to an MQTT 3 client. link.mu guards it.
@@ -47,8 +48,8 @@ func (out *sender) writeOrHoldLocked(rec *store.Record, d *delivery, id uint16) 
 }
 
 // writePendingLocked continues a QoS 2 delivery that had to wait. The message is not sent if the
-// client may no longer read it, or has meanwhile acknowledged it after receiving it on an earlier
-// connection.
+// client has lost permission to read it. It is also not sent if the client received it on an
+// earlier connection and has acknowledged it in the meantime.
 func (out *sender) writePendingLocked(b *pendingDelivery) {
 	if e := out.window.Get(b.id); e != nil && !e.Released && !out.isRevokedLocked(b, e) {
 		out.writeOrHoldLocked(&b.rec, &b.delivery, b.id)
@@ -57,8 +58,8 @@ func (out *sender) writePendingLocked(b *pendingDelivery) {
 	}
 }
 
-// writeHeldLocked sends the next held messages. It is called when PUBREL has been sent for id, or
-// when that delivery has ended.
+// writeHeldLocked sends the next held messages. It is called when PUBREL has been sent for the
+// given packet ID, or when that delivery has ended.
 func (out *sender) writeHeldLocked(id uint16) {
 	o := &out.mqtt3QoS2
 	delete(o.unreleased, id)

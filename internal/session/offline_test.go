@@ -9,7 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// With the default retention of three days, a command reaches a device that sleeps for six.
+// With the default retention of three days, a command still reaches a device that is offline for
+// six days.
 func TestMessageOutlivesRetention(t *testing.T) {
 	const day = 24 * time.Hour
 	b := newBroker(t, func(b *broker) { b.retains = true })

@@ -30,7 +30,8 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 			return found, store.ErrClosed
 		}
 		if old == nil {
-			m.clients[id] = own // a client that reconnects now waits, and then gets a new session
+			// a client that reconnects from now on has to wait, and then gets a new session
+			m.clients[id] = own
 			m.mu.Unlock()
 			break
 		}
@@ -74,7 +75,7 @@ func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error)
 	case msg.Retain && !m.opts.Capabilities.Retain:
 		return false, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: append(about, "hint", enableHint)}
 	}
-	_ = m.applyRetainQuota(msg) // the result retained reports a failure
+	_ = m.applyRetainQuota(msg) // the caller learns of a failure because retained is false
 	if err := m.append(msg); err != nil {
 		return false, storeFault(err)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Capabilities lists the optional MQTT features that the node supports. It is the only source for
-// this in the handling of CONNECT, PUBLISH and SUBSCRIBE, and in CONNACK.
+// Capabilities lists the optional MQTT features that the node supports. The handling of CONNECT,
+// PUBLISH and SUBSCRIBE, and the contents of CONNACK, take this information from nowhere else.
 type Capabilities struct {
 	Retain bool // retained messages
 	Will   bool // will messages
@@ -63,8 +63,8 @@ type Options struct {
 	Bans        *ban.List     // nil disables bans
 	Flapping    *ban.Flapping // nil disables automatic bans
 
-	// WillGrace is how long clients have to reconnect after their node has stopped before their
-	// wills are published. 0 means no grace period.
+	// WillGrace is the grace period in which the clients of a stopped node can reconnect before
+	// their wills are published. 0 means no grace period.
 	WillGrace time.Duration
 
 	// ServerReference is the server that MQTT 5 clients are redirected to at shutdown. If it is
@@ -74,8 +74,8 @@ type Options struct {
 	// Event, if not nil, is called when a client connects or disconnects. It runs on the
 	// connection's goroutine with no lock held, and must not block.
 	Event func(*Event)
-	// AwaitEvents makes the end of a connection wait for Event.Stored, so that the event is stored
-	// before another node announces the client's next connection.
+	// AwaitEvents makes a closing connection wait for Event.Stored, so that its disconnect event is
+	// stored before another node announces the client's next connection.
 	AwaitEvents bool
 	// Report, if not nil, is called whenever a client is refused, disconnected or throttled, or one
 	// of its operations fails. It may run on any goroutine with the client's locks held, so it must
@@ -97,19 +97,20 @@ type Options struct {
 	Locate func(store.Position) []mqtt.UserProperty
 	// P2P delivers the messages on a client's p2p topics (topic.Addressee) without a SUBSCRIBE.
 	P2P bool
-	// Missed returns the positions of the first messages matching filter that a migrating client
-	// has not received from the Java proxies. It omits queues that have no such messages or cannot
-	// be queried. filter may be store.P2P. It may block on the network for a few seconds. nil
-	// disables migration.
+	// Missed returns, for each queue, the position of the first message that matches filter and
+	// that a migrating client has not received from the Java proxies. It omits queues that have no
+	// such message or cannot be queried. filter may be store.P2P. Missed may block on the network
+	// for a few seconds. nil disables migration.
 	Missed func(client, filter string) []store.Position
 	// Unacknowledged returns the positions of the messages that the Java proxies sent to a
 	// migrating client and that it did not acknowledge. Store.Get can read them. It may block like
 	// Missed, and must be set if Missed is.
 	Unacknowledged func(client string) []store.Position
 	// SavePositions, if not nil, receives the progress of a persistent session when its connection
-	// ends, so that the client can continue on a Java proxy. filters lists its non-shared
-	// subscriptions, including store.P2P. All messages below cursor have been processed, except for
-	// those in open. The function must not block, and may keep the slices.
+	// ends, so that the client can continue on a Java proxy. filters lists the session's non-shared
+	// subscriptions, including store.P2P. All messages before the positions in cursor have been
+	// processed, except for the unacknowledged ones, which are listed in open. The function must
+	// not block, and may keep the slices.
 	SavePositions func(client string, filters []string, cursor, open []store.Position)
 }
 
@@ -128,15 +129,17 @@ type Limits struct {
 	SessionExpiry time.Duration
 	KeepAlive     time.Duration // maximum keep-alive interval [unlimited]
 	Address, User limit.Quota   // quotas per address and per authenticated user [unlimited]
-	// consecutive failures after which an address is limited to ten attempts per second [unlimited]
+	// consecutive authentication failures after which an address is limited to ten attempts per
+	// second [unlimited]
 	FailedLogins int
-	// messages delivered from the time that a session was offline [unlimited]
+	// how many of the messages that arrived while a session was offline are delivered [unlimited]
 	QueuedMessages int
-	// bytes of large payloads that were read from the log and wait for slow clients [128 MiB]
+	// total bytes of large payloads that were read from the log and are waiting for slow clients
+	// [128 MiB]
 	CatchUpBytes    int64
 	PendingConnects int   // CONNECTs that use the store concurrently [1024]
 	PublishRate     int   // messages per second that a client may publish [unlimited]
-	PublishBytes    int64 // bytes of PUBLISH packets per second and client [unlimited]
+	PublishBytes    int64 // bytes of PUBLISH packets per second that a client may send [unlimited]
 	// how long a CONNECT waits for the client's previous connection to end [10 s]
 	TakeoverTimeout  time.Duration
 	ProgressInterval time.Duration // interval between checkpoints of acknowledged messages [1 s]

@@ -37,14 +37,14 @@ type ordering struct {
 	bytes     int // total size of the held QoS 0 messages
 }
 
-// unsentQoS2 tracks the QoS 2 deliveries of one topic that have started but are not yet sent.
+// unsentQoS2 tracks the QoS 2 deliveries on one topic that have started but have not been sent yet.
 type unsentQoS2 struct {
 	begun, sent int64
 	held        []heldMessage
 }
 
-// heldMessage is a delivery that waits until a counter reaches the value after. The counter is
-// either unsentQoS2.sent or the offset at which the session is reading the log.
+// heldMessage is a delivery that waits until a counter reaches the value of its after field. The
+// counter is either unsentQoS2.sent or the offset at which the session is reading the log.
 type heldMessage struct {
 	pendingDelivery
 	after int64
@@ -153,7 +153,7 @@ func (out *sender) holdLiveLocked(rec *store.Record, d *delivery, subs []*router
 		return false
 	}
 	after := rec.Offset
-	if after < 0 { // the embedded store does not give QoS 0 an offset
+	if after < 0 { // the embedded store assigns no offset to a QoS 0 message
 		after = out.env.opts.Store.Next(rec.Queue)
 	}
 	if out.holdForBacklogLocked(rec, d, after) {
@@ -177,8 +177,8 @@ func (out *sender) holdReplayedLocked(r *replay, rec *store.Record, d *delivery)
 	return r.sub.QoS > 0 && p != nil && !p.Live && p.Next < after && out.holdForBacklogLocked(rec, d, after)
 }
 
-// holdForBacklogLocked holds a QoS 0 message until the session has read its queue up to the offset
-// after. It returns false if that would exceed the memory limits.
+// holdForBacklogLocked holds a QoS 0 message until the session has read the message's queue up to
+// the given offset. It returns false if holding the message would exceed the memory limits.
 func (out *sender) holdForBacklogLocked(rec *store.Record, d *delivery, after int64) bool {
 	o := &out.ordering
 	h, ok := out.holdLocked(rec, d, 0, after)
@@ -195,14 +195,15 @@ func (out *sender) holdForBacklogLocked(rec *store.Record, d *delivery, after in
 	return true
 }
 
-// hasBacklogLocked reports whether older messages for one of subs may be waiting in queue q.
+// hasBacklogLocked reports whether older messages for any of the given subscriptions may be waiting
+// in queue q.
 func (out *sender) hasBacklogLocked(q store.Queue, subs []*router.Subscription) bool {
 	p := out.cursors.Find(q)
 	return p != nil && !p.Live && slices.ContainsFunc(subs, func(s *router.Subscription) bool { return s.QoS > 0 })
 }
 
-// sendHeldBeforeLocked sends the held QoS 0 messages that come before the position at. It returns
-// false if the connection has no room for all of them.
+// sendHeldBeforeLocked sends the held QoS 0 messages that come before the given position. It
+// returns false if the connection does not have room for all of them.
 func (out *sender) sendHeldBeforeLocked(at store.Position) bool {
 	o := &out.ordering
 	for held := o.backlog[at.Queue]; len(held) > 0 && held[0].after <= at.Offset; held = o.backlog[at.Queue] {
@@ -224,8 +225,8 @@ func (out *sender) sendHeldBeforeLocked(at store.Position) bool {
 	return true
 }
 
-// sendCaughtUpHeldLocked sends the held QoS 0 messages that the session has caught up with. If the
-// connection is full, the rest are sent after Drained.
+// sendCaughtUpHeldLocked sends the held QoS 0 messages whose positions catch-up has now reached. If
+// the connection is full, the rest are sent after Drained is called.
 func (out *sender) sendCaughtUpHeldLocked() {
 	for q := range out.ordering.backlog {
 		at := store.Position{Queue: q, Offset: store.UnknownEnd}

@@ -76,7 +76,8 @@ func TestRetainedComesAfterBacklog(t *testing.T) {
 	watch.wantPublish("w/c", "online", 0)
 }
 
-// The messages held for a subscriber that never catches up are bounded, and freed when it leaves.
+// The memory for messages that are held for a subscriber is bounded even if the subscriber never
+// catches up, and is freed when it disconnects.
 func TestHeldQoS0IsBounded(t *testing.T) {
 	b := newBroker(t, meta)
 	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })

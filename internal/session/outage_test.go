@@ -133,8 +133,8 @@ func TestUnavailableQueue(t *testing.T) {
 	sub.nothing()
 }
 
-// If a queue recovers right after the first resend has failed, later messages do not overtake that
-// one [MQTT-4.6.0-1].
+// If a queue recovers right after the first resend has failed, later messages do not overtake the
+// message whose resend failed [MQTT-4.6.0-1].
 func TestOrderWhenQueueRecoversDuringResend(t *testing.T) {
 	for _, c := range []struct {
 		filter string

@@ -7,10 +7,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Each client ID has a single owner. Within a node, Manager.claim decides which connection that is.
-// Among nodes, the store decides: Store.Connect is called once before CONNACK, and the store later
-// notifies the node if another one takes over. A session that is loaded before Store.Connect may be
-// stale.
+// Each client ID has a single owner. Within a node, Manager.claim decides which connection is the
+// owner. Between nodes, the store decides. Store.Connect is called once before CONNACK, and the
+// store later notifies the node if another node takes over. A session that is loaded before
+// Store.Connect may be stale.
 
 // checkStoredSession runs the checks that are possible before this node owns the session. early is
 // the currently stored session, which another node may still be changing.
@@ -22,8 +22,8 @@ func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, faul
 	if fault := c.checkSession(p, early); fault != nil {
 		return nil, fault
 	}
-	// An expired session is left for connect to replace. Removing it here would make its will due,
-	// even though the client may have reconnected in time to cancel it.
+	// An expired session is not removed here, because connect replaces it later. Removing it would
+	// make its will due, even though the client may have reconnected in time to cancel the will.
 	if early != nil && early.Principal != c.principal && !c.m.isExpired(early) {
 		return nil, c.replaceOtherUsersSession(early)
 	}
@@ -69,8 +69,9 @@ func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 }
 
 // connect starts or resumes the session in the store, which makes this node its owner. It returns
-// the resumed session, if any. A clean session without stored state is only announced, which does
-// not wait for the store. Closed has something to store only after connect has succeeded.
+// the resumed session, if any. For a clean session without stored state, it only calls
+// Store.Announce, which does not wait for a write. Until connect has succeeded, Closed has nothing
+// to store.
 func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will) (old *store.Session, err error) {
 	expiry := c.m.opts.Limits.expiry(p.SessionExpiry)
 	if p.CleanStart && expiry == 0 && will == nil && early == nil {
@@ -101,7 +102,7 @@ func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will
 // restoreSession arranges for Closed to put the stored session back into its previous state,
 // because this connection failed to resume it.
 func (c *Client) restoreSession(old *store.Session) {
-	// connect replaced the previous will with this connection's
+	// restore the previous will, which connect replaced with this connection's will
 	if old.Will != nil && old.WillAt != 0 {
 		c.m.opts.Store.Change(&store.Change{
 			Kind: store.Connect, Client: c.id, Principal: old.Principal, Expiry: old.Expiry, Will: old.Will,
@@ -110,7 +111,7 @@ func (c *Client) restoreSession(old *store.Session) {
 	c.unresumed = old
 }
 
-// restoringDetach returns the Detach change that puts a session back into the state old.
+// restoringDetach returns the Detach change that restores a session to the given earlier state.
 func (m *Manager) restoringDetach(old *store.Session) *store.Change {
 	ch := &store.Change{
 		Kind: store.Detach, Client: old.Client, Expiry: old.Expiry, ExpiresAt: old.ExpiresAt, WillAt: old.WillAt,

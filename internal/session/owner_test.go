@@ -64,8 +64,8 @@ func TestTakenOver(t *testing.T) {
 	}
 }
 
-// If the store rejects a Send2 change because another node owns the session, the delivery has not
-// started, and the next connection makes it.
+// If the store rejects a Send2 change because another node owns the session, the delivery counts as
+// not started, and the next connection delivers the message.
 func TestTakenOverDuringSend2(t *testing.T) {
 	s, b := shareStore(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -283,8 +283,9 @@ func (b *broker) stored(client string) *store.Session {
 	return s
 }
 
-// A clean session without a will or a stored predecessor is only announced. Every other CONNECT
-// calls Store.Connect. Gone is called at the end if the session is not stored.
+// For a clean session that has no will and replaces no stored session, only Store.Announce is
+// called. Every other CONNECT calls Store.Connect. If the session is not stored, Store.Gone is
+// called when the connection ends.
 func TestAnnounce(t *testing.T) {
 	noExpiry := func(p *mqtt.Connect) { p.CleanStart = false }
 	meta := func(b *broker) { b.caps.Will = true }
@@ -321,7 +322,8 @@ func TestAnnounce(t *testing.T) {
 	}
 }
 
-// A client that was only announced is also disconnected when another node takes it over.
+// A client for which only Store.Announce was called is also disconnected when another node takes it
+// over.
 func TestAnnouncedClientTakenOver(t *testing.T) {
 	s, b := shareStore(t)
 	cl, _ := b.connect(mqtt.V5, "c")
@@ -363,7 +365,8 @@ func TestSessionPresentFollowsStoreConnect(t *testing.T) {
 	}
 }
 
-// A session without expiry that is still connected to another node is not removed as expired.
+// A session with an expiry interval of 0 is not removed as expired while its client is still
+// connected to another node.
 func TestConnectedElsewhereIsNotExpired(t *testing.T) {
 	s, b := shareStore(t)
 	s.set(func() {

@@ -4,17 +4,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// With Options.P2P, a client receives the messages published to <first level>/p2p/<client ID> and
-// its subtopics without subscribing, at the QoS that they were published with. This is implemented
-// as an implicit subscription with the filter store.P2P, which clients cannot use themselves.
+// Options.P2P enables point-to-point (p2p) delivery. A client then receives the messages published
+// to <first level>/p2p/<client ID> and its subtopics without subscribing, at the QoS that they were
+// published with. This is implemented as an implicit subscription with the filter store.P2P, which
+// clients cannot use themselves.
 //
 // The subscription starts at CONNECT and is stored with the session. It gets no retained messages,
 // cannot be unsubscribed, and does not count toward limits. The router looks it up by client ID
 // instead of by filter.
 
-// beginP2P adds the p2p subscription if the session lacks it, because the session is new or was
-// created while p2p was off. For a persistent session, the subscription is durable when beginP2P
-// returns, which is before CONNACK. Only the reader goroutine calls it.
+// beginP2P adds the p2p subscription if the session lacks it, which is the case for a new session
+// or one that was created while p2p was off. For a persistent session, the subscription is durable
+// when beginP2P returns, and therefore before CONNACK. Only the reader goroutine calls it.
 func (c *Client) beginP2P() error {
 	if !c.receivesP2P() || c.subs.byName[store.P2P] != nil {
 		return nil
@@ -26,7 +27,8 @@ func (c *Client) beginP2P() error {
 		return err
 	}
 	s.Start = c.migrateSubscription(s, s.Start)
-	// without start positions, the store consumes no queue for p2p, so there is nothing to store
+	// no start positions means that the store consumes no queue for p2p, so nothing needs to be
+	// stored
 	if c.expiry != 0 && len(s.Start) > 0 {
 		err = c.m.change(&store.Change{Kind: store.Subscribe, Client: c.id, Subscription: s.stored()})
 	}

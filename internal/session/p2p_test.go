@@ -159,8 +159,8 @@ func TestP2PRetained(t *testing.T) {
 	me.nothing()
 }
 
-// After p2p is turned off and on again, a persistent session receives p2p messages from its next
-// connection on, but not those from the time in between.
+// After p2p is turned off and on again, a persistent session receives p2p messages starting with
+// its next connection. It does not receive those that were published in between.
 func TestP2PTurnedOff(t *testing.T) {
 	b := newBroker(t, withP2P)
 	says := func(payload string) {
@@ -209,8 +209,8 @@ func TestP2PInACluster(t *testing.T) {
 	me.accept(me.wantPublish("a/p2p/me", "away", 2))
 	pub.send("a/p2p/me", "moved", 1)
 	me.accept(me.wantPublish("a/p2p/me", "moved", 1))
-	// PUBCOMP is not acknowledged, so wait for its record. If the takeover came first, PUBREL would
-	// correctly be resent.
+	// The server does not acknowledge PUBCOMP, so wait until it has been recorded. If the takeover
+	// came first, PUBREL would correctly be resent.
 	testutil.Eventually(t, "the end of the QoS 2 exchange is stored", func() bool {
 		s, err := b.log.Load("me")
 		return err == nil && !slices.ContainsFunc(s.Inflight, func(in store.Inflight) bool { return in.QoS == 2 })
@@ -245,7 +245,7 @@ func (l *singleP2PQueue) Queues(filter string) []store.Queue {
 	return l.Store.Queues(filter)
 }
 
-// A p2p message in a queue that is consumed only for other clients is still delivered live. The
+// A p2p message is delivered live even if the node consumes its queue only for other clients. The
 // session does not catch up on older messages in that queue.
 func TestP2PInUnlistedQueue(t *testing.T) {
 	other := "b"

@@ -51,7 +51,7 @@ func TestPacketIDReusedForQoS2BeforeProgress(t *testing.T) {
 }
 
 // The completion of a QoS 2 delivery reaches the session log before the next delivery with the same
-// packet ID. Otherwise the record would complete that delivery instead.
+// packet ID. If the order were reversed, the completion would apply to the new delivery.
 func TestPacketIDReusedAfterDone2(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, with)

@@ -8,9 +8,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 )
 
-// Discarded counts and logs the messages of a throttled client that were still waiting when its
-// connection ended. If truncated is set, the read-ahead buffer was full and the socket may have
-// held more.
+// Discarded counts and logs the messages that were still waiting for the rate limit when a
+// throttled client's connection ended. If truncated is set, the read-ahead buffer was full and the
+// socket may have held more messages.
 func (c *Client) Discarded(publishes int, truncated bool) {
 	c.m.stats.Rejected[RejectedThrottled].Add(int64(publishes))
 	c.report(msgPublishRefused, &mqtt.Error{

@@ -6,13 +6,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A connection refers to a large payload until the client has read it. Live subscribers share the
-// publisher's copy, but every read from the log yields a new one. The payload budget makes sessions
-// share those too, and bounds the memory that slow clients keep in use.
+// A connection keeps a reference to a large payload until the client has read it. Live subscribers
+// share the publisher's copy, but every read from the log yields a new copy. The payload budget
+// lets sessions share those copies too, and bounds the memory that slow clients keep in use.
 
-// minBudgetedPayload is roughly the number of bytes that a connection may still queue when the
-// server's own budget for queued packets is exhausted. Smaller messages count only against that
-// budget, so they never wait behind large ones.
+// minBudgetedPayload is the size from which a payload counts against the payload budget. It is
+// roughly the number of bytes that a connection may still queue when the server's own budget for
+// queued packets is exhausted. Smaller messages count only against the server's budget, so they
+// never wait behind large ones.
 const minBudgetedPayload = 4 << 10
 
 // payloadBudget tracks the large payloads that were read from the log and have not been written to
@@ -52,8 +53,8 @@ func (b *payloadBudget) hold(c *link, rec *store.Record, force bool) (shared []b
 }
 
 // wakePayloadWaiters schedules as many waiting clients as the budget has room for. It reserves
-// nothing for them, and they may disconnect instead of using the room, so Manager.tick also calls
-// it.
+// nothing for them, and they may disconnect without using the room. Manager.tick therefore calls it
+// too.
 func (e *env) wakePayloadWaiters() {
 	b := &e.payloads
 	b.mu.Lock()

@@ -69,7 +69,8 @@ func (cl *client) wantTopics(want ...string) {
 }
 
 // deliveryPath is one way in which messages reach a client. Its send function causes messages on
-// two topics to be delivered. It calls change after the setup and before the delivery.
+// two topics to be delivered. That function runs the change callback after the setup and before the
+// delivery.
 type deliveryPath struct {
 	name   string
 	topics [2]string
@@ -267,7 +268,8 @@ func TestSharedRespectsPermissions(t *testing.T) {
 	one.wantTopics("a/1", "a/2", "a/3")
 	two.wantTopics("b/1", "b/2")
 
-	// a message that only this member may read waits until it leaves, and may block later ones
+	// a message that only this member may read waits until the member leaves, and may block later
+	// messages
 	one.full.Store(true)
 	pub.send("a/4", "m", 1)
 	pub.send("b/3", "m", 1)

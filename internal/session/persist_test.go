@@ -17,8 +17,8 @@ var ends = map[string]func(*broker){
 	"power loss": (*broker).crash,
 }
 
-// A resumed session receives the QoS 1 and 2 messages from its offline period in order, but not the
-// QoS 0 messages.
+// A resumed session receives the QoS 1 and 2 messages that were published while it was offline, in
+// order. It does not receive the QoS 0 messages.
 func TestOfflineMessages(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
@@ -211,8 +211,8 @@ func TestExpirySweep(t *testing.T) {
 	})
 }
 
-// A QoS 2 message no longer expires once it has been sent [MQTT-4.3.3-7]. All other messages do
-// [MQTT-3.3.2-5].
+// A QoS 2 message no longer expires once it has been sent [MQTT-4.3.3-7]. All other messages can
+// still expire [MQTT-3.3.2-5].
 func TestResendExpired(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 2 })

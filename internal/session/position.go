@@ -8,9 +8,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// positionProperty is the user property with which an MQTT 5 CONNECT requests the position of each
-// message that the client publishes. The position is returned in user properties of PUBACK and
-// PUBREC.
+// positionProperty is the user property that an MQTT 5 client sets in CONNECT to learn the log
+// position of each message that it publishes. The position is returned in the user properties of
+// PUBACK and PUBREC.
 const positionProperty = "rocketmqtt-place"
 
 // asksForPositions reports whether p requests message positions. A client that has turned off

@@ -14,8 +14,9 @@ func asking(p *mqtt.Connect) {
 	p.User = []mqtt.UserProperty{{Key: []byte(positionProperty), Value: []byte("1")}}
 }
 
-// A client that requests positions gets them in PUBACK and PUBREC, and they lead to its messages.
-// Other clients get none, and neither do clients that turn off Request Problem Information.
+// A client that requests positions gets them in PUBACK and PUBREC, and each position identifies the
+// published message. Other clients get none, and neither do clients that turn off Request Problem
+// Information.
 func TestMessagePositionInAck(t *testing.T) {
 	b := newBroker(t)
 	for name, c := range map[string]struct {

@@ -76,7 +76,8 @@ func (s *willRefuser) Append(m *store.Message, done store.Completion, token uint
 	s.Store.Append(m, done, token)
 }
 
-// If the previous will cannot be stored, the CONNECT is refused and its own will is not published.
+// If the previous connection's will cannot be stored, the new CONNECT is refused, and the will in
+// that CONNECT is not published.
 func TestConnectIsRefusedWhileTheWillCannotBeStored(t *testing.T) {
 	s := new(willRefuser)
 	b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
@@ -126,8 +127,8 @@ func TestRefusedConnectTakesNothingOver(t *testing.T) {
 	}
 }
 
-// connectInBackground sends a CONNECT with a will. The connection is backdated, so that a closed
-// socket counts as giving up.
+// connectInBackground sends a CONNECT with a will. The connection's start time is backdated, so
+// that closing the socket counts as the client giving up. See slowConnect.
 func (b *broker) connectInBackground(id string) *client {
 	cl := b.dial(mqtt.V5)
 	cl.c.opened = cl.c.opened.Add(-2 * slowConnect)

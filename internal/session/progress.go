@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// saveProgress calls progress and stores the resulting change, if any.
+// saveProgress calls the progress method and stores the resulting change, if any.
 func (out *sender) saveProgress(v []store.Position, now int64) {
 	out.changeMu.Lock()
 	defer out.changeMu.Unlock()
@@ -17,12 +17,13 @@ func (out *sender) saveProgress(v []store.Position, now int64) {
 	}
 }
 
-// progress adds this session to the checkpoint v, and returns a Progress change if the session has
-// to write its own record.
+// progress adds this session to v, the checkpoint that is being built. It returns a Progress change
+// if the session has to write its own record.
 //
-// If the session follows the checkpoint, v is lowered to the first message that the session has not
-// finished. Messages listed in the session's own record do not lower v, so a slow session writes
-// one to stop delaying the checkpoint of all others.
+// If the session relies on checkpoints to store its progress (store.Session.Follows), v is lowered
+// to the first message that the session has not finished. Messages listed in the session's own
+// record do not lower v, so a slow session writes such a record to stop delaying the checkpoint for
+// all other sessions.
 func (out *sender) progress(v []store.Position, now int64) *store.Change {
 	const maxDelay = 5000 // milliseconds that one session may delay the checkpoint
 	out.mu.Lock()
@@ -43,8 +44,9 @@ func (out *sender) progress(v []store.Position, now int64) *store.Change {
 	}
 	write := out.stale || live && !out.follows && len(out.cursors) > 0 || holds && now-out.delayingSince >= maxDelay
 	if write && !out.follows && !out.progressDue && (!live || out.window.Len() > 0) {
-		// A device that has just reconnected has acknowledged nothing yet, so a record would save
-		// nothing. It has usually caught up by the next tick, and then needs only one record.
+		// A device that has just reconnected has acknowledged nothing yet, so there is no progress
+		// to record. By the next tick the device has usually caught up, and then needs only one
+		// record.
 		write, out.progressDue = false, true
 	}
 	var ch *store.Change
@@ -78,8 +80,9 @@ func (out *sender) delaysCheckpointLocked(v []store.Position) bool {
 	return false
 }
 
-// ownPositionsLocked yields the positions that the session still needs and that are not in the
-// store: its catch-up cursors, and the in-flight messages sent since its last record.
+// ownPositionsLocked yields the positions that the session still needs and that are not recorded in
+// the store. These are its catch-up cursors, and the in-flight messages sent since its last
+// Progress record.
 func (out *sender) ownPositionsLocked() iter.Seq[store.Position] {
 	return func(yield func(store.Position) bool) {
 		for _, p := range out.cursors {

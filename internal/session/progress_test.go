@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A checkpoint does not allocate per idle session. With many sessions, that would create garbage
-// every second and double the heap size.
+// A checkpoint does not allocate memory for each idle session. With many sessions, such allocations
+// would create garbage every second and double the heap size.
 func TestCheckpointOfIdleSessions(t *testing.T) {
 	const clients = 100
 	// the test calls checkpoint itself
@@ -20,7 +20,7 @@ func TestCheckpointOfIdleSessions(t *testing.T) {
 		cl, _ := b.connect(mqtt.V5, fmt.Sprintf("idle%d", i), keep)
 		cl.subscribe("t", 1)
 	}
-	last := b.m.checkpoint(nil) // makes the sessions follow the checkpoint
+	last := b.m.checkpoint(nil) // makes the sessions rely on checkpoints
 	// Retry, because the store may still be writing those records and its allocations are counted
 	// too.
 	testutil.Eventually(t, fmt.Sprintf("a checkpoint of %d idle sessions with few allocations", clients), func() bool {
@@ -56,13 +56,14 @@ func TestProgressWhileCatchingUp(t *testing.T) {
 }
 
 // A checkpoint does not advance past the pending messages of a session whose connection is ending.
-// Until the Detach is stored, the session would resume from the checkpoint after a crash.
+// This matters because, after a crash before the Detach is stored, the session resumes from the
+// checkpoint.
 func TestCheckpointWhileEnding(t *testing.T) {
 	// the test calls checkpoint itself
 	b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour })
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
 	sub.subscribe("t", 1)
-	b.m.checkpoint(nil) // makes the session follow the checkpoint
+	b.m.checkpoint(nil) // makes the session rely on checkpoints
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("t", "not acknowledged", 1)
 	sub.wantPublish("t", "not acknowledged", 1)

@@ -162,9 +162,9 @@ func (in *receiver) ackDuplicateLocked(id uint16) bool {
 	return receipt != nil
 }
 
-// awaitQuotaLocked enforces the Receive Maximum. Exceeding it is an error for an MQTT 5 client,
-// which learned it from CONNACK [MQTT-3.3.4-9]. For an MQTT 3 client, the call blocks until there
-// is room.
+// awaitQuotaLocked enforces the Receive Maximum. An MQTT 5 client learns the limit from CONNACK, so
+// exceeding it is an error [MQTT-3.3.4-9]. For an MQTT 3 client, the call blocks until there is
+// room.
 func (in *receiver) awaitQuotaLocked() error {
 	limit := in.env.opts.Limits.ReceiveMaximum
 	if in.version == mqtt.V5 {
@@ -186,7 +186,7 @@ func (in *receiver) awaitQuotaLocked() error {
 }
 
 // reject refuses a publish to an invalid topic. If the packet cannot be answered with a reason
-// code, it returns the error, which closes the connection, so that the client does not assume that
+// code, reject returns the error. That closes the connection, so the client does not assume that
 // the message was accepted.
 func (in *receiver) reject(p *mqtt.Publish, e *mqtt.Error) error {
 	in.env.stats.Rejected[RejectedTopic].Add(1)
@@ -204,7 +204,8 @@ func (in *receiver) answerPublish(p *mqtt.Publish, code mqtt.ReasonCode) error {
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if p.QoS == 2 && in.ackDuplicateLocked(p.PacketID) { // the original was accepted earlier
+	// the original of this duplicate was accepted earlier
+	if p.QoS == 2 && in.ackDuplicateLocked(p.PacketID) {
 		return nil
 	}
 	if err := in.awaitQuotaLocked(); err != nil {
@@ -318,7 +319,8 @@ func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
 
 // deny answers a publish that the client has no permission for. In MQTT 3, the only way to signal
 // this is to close the connection [MQTT-3.3.5-2 in 3.1.1]. Most clients would then reconnect and
-// send the same message again, so by default it is acknowledged as if it had been accepted.
+// send the same message again, so by default the message is acknowledged as if it had been
+// accepted.
 func (in *receiver) deny(p *mqtt.Publish, name string, d acl.Decision) error {
 	in.env.stats.Rejected[RejectedDenied].Add(1)
 	e := &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublish, LogFields: []any{"topic", name, "rule", ruleSource(d)}}

@@ -274,7 +274,8 @@ func TestPublishSubscriptionIdentifier(t *testing.T) {
 	sub.nothing()
 }
 
-// A packet is sent without its reason string if that would exceed the client's Maximum Packet Size.
+// A packet is sent without its reason string if the string would make it exceed the client's
+// Maximum Packet Size.
 func TestReasonStringIsDroppedToFit(t *testing.T) {
 	b := newBroker(t)
 	small := func(p *mqtt.Connect) { p.MaximumPacketSize = 32 }

@@ -85,9 +85,9 @@ func (out *sender) noteQoS2RecordedLocked() {
 	}
 }
 
-// awaitQoS2Records waits until the store has completed all Send2 changes. Deliveries must have
-// stopped. A clustered store may reject such a change, and the Detach must then not treat that
-// delivery as started.
+// awaitQoS2Records waits until the store has completed all Send2 changes. The wait is needed
+// because a clustered store may reject such a change, and the Detach must then not treat that
+// delivery as started. Deliveries must have stopped before the call.
 func (out *sender) awaitQoS2Records() {
 	out.mu.Lock()
 	var begun chan struct{}
@@ -113,8 +113,8 @@ func (out *sender) noteQoS2StartedLocked(p store.Position) {
 	out.qos2StartedBelow = append(out.qos2StartedBelow, store.Position{Queue: p.Queue, Offset: p.Offset + 1})
 }
 
-// pendingDelivery is a delivery that cannot be sent yet, such as a QoS 2 delivery that waits for
-// its record.
+// pendingDelivery is a delivery that cannot be sent yet, such as a QoS 2 delivery whose Send2
+// change is not durable yet.
 type pendingDelivery struct {
 	delivery
 	id    uint16

@@ -158,7 +158,8 @@ func (m *manyQueues) Connect(c *store.Change) (*store.Session, error) {
 	return m.translate(old), err
 }
 
-// translate extends the SentUpTo that the embedded store sets after a crash to all queues.
+// translate extends SentUpTo to all queues. The embedded store sets it for only one queue after a
+// crash.
 func (m *manyQueues) translate(s *store.Session) *store.Session {
 	if s != nil && s.Connected {
 		s.SentUpTo = m.everywhere(s.SentUpTo)

@@ -13,16 +13,16 @@ import (
 )
 
 // With Options.CheckDeliveries, the authorization server is also asked about each topic that a
-// client receives. Deliveries run on shared goroutines and cannot wait for it, so a message whose
-// topic has no answer yet is treated like a message for a slow client. At QoS 1 and 2 it waits in
-// the log, and at QoS 0 in a bounded queue. A separate goroutine for the client asks the server and
-// then resumes delivery.
+// client receives. Deliveries run on shared goroutines and cannot wait for the server, so a message
+// whose topic has no answer yet is treated like a message for a slow client. At QoS 1 and 2 it
+// waits in the log, and at QoS 0 in a bounded queue. A separate goroutine for the client asks the
+// server and then resumes delivery.
 
 const (
 	maxReadAnswers = 10_000 // cached answers per client; the cache is cleared when it is full
 	maxReadBatch   = 256    // topics per client that can wait for an answer at the same time
-	// minReadAnswerTime is the minimum lifetime of an answer, so that it can be used even if
-	// caching is turned off. It is also the delay after a failure.
+	// minReadAnswerTime is the minimum lifetime of an answer, so that the answer can be used even
+	// if caching is turned off. It is also the delay before a failed request is retried.
 	minReadAnswerTime = time.Second
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// topicAuthorizer allows every subscription and publish, and calls the function to decide on
-// deliveries.
+// topicAuthorizer is an authorization server that allows every subscription and publish. The
+// function itself decides on deliveries.
 type topicAuthorizer func(ctx context.Context, q *auth.AuthzRequest) (bool, error)
 
 func (topicAuthorizer) Name() string { return "http://authz/acl" }

@@ -10,8 +10,8 @@ import (
 
 // reauthorizeLoop asks the authorization server about each connected client again after
 // Options.ReauthorizeInterval, and about all clients after ReauthorizeNow. While the server is
-// unavailable, its last decisions remain in effect, because its outage would otherwise stop
-// delivery to every subscriber.
+// unavailable, its last decisions remain in effect, because an outage would otherwise stop delivery
+// to every subscriber.
 func (m *Manager) reauthorizeLoop() {
 	var tick <-chan time.Time
 	if every := m.opts.ReauthorizeInterval; every > 0 {

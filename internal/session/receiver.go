@@ -20,11 +20,11 @@ type receiver struct {
 
 	qos1, qos2 inflight.Ring
 	received   inflight.Receipts // QoS 2 messages that are not released yet
-	// the packet IDs in received that came from an earlier connection
+	// the packet IDs in received that were carried over from an earlier connection
 	resumed   map[uint16]bool
 	positions map[uint16]store.Position // positions to report in acknowledgments; see position.go
 	aliases   []string                  // aliases[i] is the topic of alias i+1
-	space     sync.Cond                 // signals room in the rings
+	space     sync.Cond                 // signaled when the acknowledgment rings have room
 
 	// Only the reader goroutine uses these fields.
 	lastTopic string
@@ -59,8 +59,8 @@ func (in *receiver) pubrel(id uint16) error {
 	return nil
 }
 
-// release answers a PUBREL immediately if it can. If durably is true, the caller has to record the
-// release in the store first.
+// release answers a PUBREL immediately if it can. Otherwise it may set durably, which means that
+// the caller has to record the release in the store before PUBCOMP is sent.
 func (in *receiver) release(id uint16) (durably bool, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

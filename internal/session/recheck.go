@@ -16,8 +16,8 @@ type rechecks struct {
 	all atomic.Bool // see RecheckNow
 }
 
-// schedule adds a client. The first check comes early by a random amount, so that a fleet that
-// connected at once is not checked at once.
+// schedule adds a client. Its first check is brought forward by a random amount, so that clients
+// that connected at the same time are not all checked at the same time.
 func (r *rechecks) schedule(c *Client) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,10 +14,10 @@ import (
 )
 
 // The authorization server (Options.Authorizer) is asked about everything that the rules allow,
-// unless the client's credentials have already decided. It is asked at each PUBLISH and SUBSCRIBE,
-// and at CONNECT about the will and the stored subscriptions. Allowing a topic filter allows every
-// message that matches it, so deliveries never wait for the server (but see readcheck.go).
-// Manager.reauthorizeLoop repeats the requests periodically.
+// unless the rules that came with the client's credentials have already decided. It is asked at
+// each PUBLISH and SUBSCRIBE. At CONNECT, it is asked about the will and the stored subscriptions.
+// Allowing a topic filter allows every message that matches it, so deliveries never wait for the
+// server (but see readcheck.go). Manager.reauthorizeLoop repeats the requests periodically.
 //
 // Requests are made on the connection's reader goroutine, so other clients do not wait and the
 // client's own messages stay in order.
@@ -55,7 +55,7 @@ func (az *authorizer) initRemote(tags string) {
 }
 
 // ask sends q to the authorization server. If the server abstains, the request is allowed only if
-// the client has rules.
+// ACL rules apply to the client.
 func (az *authorizer) ask(ctx context.Context, q *auth.AuthzRequest) (allowed bool, until time.Time, err error) {
 	q.Client = &az.remote.client
 	o, err := az.env.opts.Authorizer.Authorize(ctx, q)
@@ -88,8 +88,8 @@ func (az *authorizer) authorizeWill(w *mqtt.Will) *mqtt.Error {
 	}
 }
 
-// authorizeSubscribe asks the authorization server about the subscriptions in a SUBSCRIBE. For each
-// one that is refused, it sets the entry in subs to nil and the entry in codes to the reason.
+// authorizeSubscribe asks the authorization server about the subscriptions in a SUBSCRIBE. If
+// subs[i] is refused, it sets subs[i] to nil and codes[i] to the reason code.
 func (az *authorizer) authorizeSubscribe(subs []*subscription, codes []mqtt.ReasonCode) {
 	asked := make([]auth.AuthzRequest, len(subs))
 	for i, s := range subs {

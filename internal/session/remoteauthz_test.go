@@ -16,8 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// fakeAuthorizer is an authorization server that denies the topics with a prefix in denied, except
-// to the user "all".
+// fakeAuthorizer is an authorization server that denies topics that begin with one of the prefixes
+// in its denied field. It never denies the user "all".
 type fakeAuthorizer struct {
 	mu          sync.Mutex
 	denied      []string

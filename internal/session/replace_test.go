@@ -60,8 +60,8 @@ func TestLoginSwitchedOff(t *testing.T) {
 	}
 }
 
-// The rules for another user's session also apply across nodes, and after the session's node has
-// crashed.
+// The rules for replacing another user's session also apply across nodes, and after the session's
+// node has crashed.
 func TestOtherUsersSessionInACluster(t *testing.T) {
 	c := newCluster(t, 2)
 	a, b := c.nodes[0], c.nodes[1]

@@ -32,8 +32,8 @@ func reportKind(msg string) string {
 }
 
 // report logs a problem with the client and passes it to the tracer and to Options.Report. msg is
-// one of the constants above. All such problems go through report, including those that package
-// server detects on an accepted connection.
+// one of the constants above. All client problems go through this method, including those that
+// package server detects on an accepted connection.
 func (l *link) report(msg string, e *mqtt.Error) {
 	if l.env.opts.Tracer.Enabled() {
 		l.traceFault(msg, e)

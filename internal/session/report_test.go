@@ -122,8 +122,8 @@ func TestDuplicateClientID(t *testing.T) {
 	log.wantLine(t, "level=WARN", `msg="duplicate client ID"`, "client=dup", "address=127.0.0.1:1", "other=127.0.0.1:1")
 }
 
-// When many connections with the same client ID take each other over concurrently, each one still
-// gets its CONNACK.
+// When many connections with the same client ID take over from each other concurrently, each one
+// still gets its CONNACK.
 func TestDuplicateClientIDsGetConnack(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		b := newBroker(t)

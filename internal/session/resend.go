@@ -38,7 +38,7 @@ func orderForResend(stored []store.Inflight) []store.Inflight {
 }
 
 // resendAll resends the unacknowledged packets of earlier connections, with DUP set on PUBLISH
-// [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether it got through all of them.
+// [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether it has handled all of them.
 func (out *sender) resendAll() bool {
 	for sent := false; ; sent = true {
 		out.mu.Lock()
@@ -152,10 +152,10 @@ func (out *sender) hasEndsToFindLocked() bool {
 		func(end store.Position) bool { return end.Offset == store.UnknownEnd })
 }
 
-// findUnknownEnds resolves the entries of dupBelow that are store.UnknownEnd, by asking where each
-// queue ended when this connection started. Until a queue responds, all its messages are sent with
-// DUP, even on later connections. Errors do not end the connection, because an unnecessary DUP flag
-// is the only cost.
+// findUnknownEnds resolves the entries of dupBelow whose offset is store.UnknownEnd. It asks the
+// store where each of those queues ended when this connection started. Until that lookup succeeds,
+// all messages from the queue are sent with DUP, even on later connections. Errors do not end the
+// connection, because an unnecessary DUP flag is the only cost.
 func (out *sender) findUnknownEnds() {
 	out.mu.Lock()
 	// a copy, because deliveries read dupBelow concurrently

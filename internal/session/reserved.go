@@ -7,9 +7,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 )
 
-// Publishable reports whether clients may publish to the topic name, subject to their permissions.
-// It rejects the server's own topics and the first-level topic reserved, if that is not empty. A
-// leading slash does not bypass reserved, because both forms map to the same RocketMQ topic.
+// Publishable reports whether clients may publish to a topic, subject to their permissions. It
+// rejects the server's own topics. If reserved is not empty, it also rejects topics with that first
+// level. A leading slash does not bypass this check, because both forms map to the same RocketMQ
+// topic.
 func Publishable(name, reserved string) bool {
 	if !router.MayPublish(topic.First(name)) {
 		return isBridgeState(name)

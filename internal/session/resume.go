@@ -7,8 +7,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// watchSubscriptions loads the subscriptions of a stored session and watches their filters, which
-// must happen before the session can go live. unroute undoes it.
+// watchSubscriptions loads the subscriptions of a stored session and calls Store.Watch for their
+// filters. This must happen before the session can switch to live delivery. The unroute method
+// undoes it.
 func (c *Client) watchSubscriptions(old *store.Session) error {
 	subs := make(map[string]*subscription, len(old.Subscriptions))
 	var queuedBelow []store.Position

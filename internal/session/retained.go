@@ -15,8 +15,8 @@ type retainedDelivery struct {
 
 	replays    []*replay // pending replays, in the order of their subscriptions
 	lastReplay uint64    // the number of the most recent replay
-	// overtaken maps a topic to the value of lastReplay when a newer message on it was sent. It is
-	// nil if there are no replays.
+	// overtaken lists the topics on which a newer message was sent while replays were pending. Each
+	// topic maps to the value of lastReplay at that time. The map is nil if there are no replays.
 	overtaken map[string]uint64
 	sentEarly []earlyRetained // see earlyretained.go
 }
@@ -39,8 +39,8 @@ func (rd *retainedDelivery) wantsReplay(s *subscription) bool {
 }
 
 // requestReplayLocked queues a replay if the SUBSCRIBE for s calls for one. effective is the
-// subscription that is or will be routed: either s, or the existing subscription that took over its
-// options. readyReplay must be called afterwards.
+// subscription that is or will be in the router. That is either s itself, or an existing
+// subscription that has taken over the options of s. readyReplay must be called afterwards.
 func (rd *retainedDelivery) requestReplayLocked(s, effective *subscription) {
 	if !rd.wantsReplay(s) {
 		return
@@ -65,16 +65,17 @@ func (rd *retainedDelivery) readyReplay(s *subscription) {
 	}
 }
 
-// findLiveStart is called once s is routed. It returns the end of the log, and the positions from
-// which s is certain to receive messages through live delivery. In each queue, that is the later of
-// Store.Next and the start of s. The start can be later, because it lies after every message that
-// was acknowledged before SUBSCRIBE.
+// findLiveStart is called once s has been added to the router. It returns the end of the log, and
+// the positions from which s is certain to receive messages through live delivery. In each queue,
+// that position is the later of Store.Next and the subscription's start. The start can be later
+// than Store.Next, because it comes after every message that was acknowledged before SUBSCRIBE.
 func (rd *retainedDelivery) findLiveStart(s *subscription) (end, from []store.Position) {
-	// Watch is called a second time, because a retained message may have been delivered live
-	// between the first call and the routing of s. That message has to come from FindRetained or
-	// store.Events.RetainedLate instead. FindRetained must therefore wait for the current end of
-	// the log, which can be beyond Next because a QoS 0 message is delivered before it is in the
-	// view. RetainedLate only reports messages below a position that Watch has returned.
+	// Watch is called a second time, because a retained message may have been delivered live after
+	// the first call but before s was added to the router. That message has to come from
+	// FindRetained or store.Events.RetainedLate instead, and both need the current end of the log.
+	// FindRetained must wait for that position, which can be beyond Store.Next, because a QoS 0
+	// message is delivered before it appears among the retained messages. RetainedLate only reports
+	// messages below a position that Watch has returned.
 	end, err := rd.env.opts.Store.Watch(s.Filter)
 	if err != nil {
 		return nil, nil
@@ -93,8 +94,8 @@ func (rd *retainedDelivery) findLiveStart(s *subscription) (end, from []store.Po
 }
 
 // findLiveStartOfNewQueues calls findLiveStart for the queues that were unknown when the
-// subscription was routed or the session was resumed. It does nothing unless recs includes such a
-// queue.
+// subscription was routed or the session was resumed. It does nothing unless one of the given
+// records is in such a queue.
 func (rd *retainedDelivery) findLiveStartOfNewQueues(r *replay, recs []store.Record) []store.Position {
 	if !slices.ContainsFunc(recs, func(rec store.Record) bool { return !cursor.Has(r.liveFrom, rec.Queue) }) {
 		return nil
@@ -113,8 +114,8 @@ func (rd *retainedDelivery) arrivesViaLogLocked(r *replay, rec *store.Record) bo
 	return p != nil && !p.Live && p.Since == 0 && rec.Offset >= p.Next && min(r.sub.QoS, rec.QoS) > 0 && r.sub.Wants(rec.Position)
 }
 
-// resolveCursors determines where catch-up starts in those queues of recs that were created while
-// the session was offline. It may block on the store.
+// resolveCursors determines where catch-up starts in queues that were created while the session was
+// offline. It considers only the queues of the given records, and may block on the store.
 func (rd *retainedDelivery) resolveCursors(s *subscription, recs []store.Record) {
 	for i := range recs {
 		p, unresolved := rd.unresolvedCursor(s, &recs[i])
@@ -154,8 +155,9 @@ func (rd *retainedDelivery) unresolvedCursor(s *subscription, rec *store.Record)
 	return *at, at.Since != 0 && !at.Unavailable
 }
 
-// beginReplayLocked queues a replay for s. It replaces a queued replay for s that has not started,
-// and follows one that has. The caller schedules the task.
+// beginReplayLocked queues a replay for s. If s already has a replay that has not started, the new
+// one replaces it. If that replay has started, the new one runs after it. The caller must schedule
+// the client's task.
 func (rd *retainedDelivery) beginReplayLocked(s *subscription) *replay {
 	rd.pruneSentEarlyLocked()
 	rd.replays = slices.DeleteFunc(rd.replays, func(r *replay) bool { return r.sub.Ended || r.sub == s && !r.begun })
@@ -168,8 +170,8 @@ func (rd *retainedDelivery) beginReplayLocked(s *subscription) *replay {
 	return r
 }
 
-// noteOvertakenLocked notes that rec is being sent outside of a replay. If it has RETAIN set, the
-// pending replays must then skip the older retained message on its topic.
+// noteOvertakenLocked notes that rec is being sent outside of a replay. If rec has RETAIN set, the
+// pending replays must skip the older retained message on the same topic.
 func (rd *retainedDelivery) noteOvertakenLocked(rec *store.Record) {
 	if !rec.Retain {
 		return
@@ -210,8 +212,9 @@ func (rd *retainedDelivery) replayAll() bool {
 	}
 }
 
-// replaySome sends the retained messages that have been read so far. It returns the replay that has
-// sent its whole page, or nil if no replay can continue. done is true if there are no replays left.
+// replaySome sends the retained messages that have been read so far. If a replay has sent its whole
+// page, that replay is returned. The result is nil if no replay can continue. done is true if there
+// are no replays left.
 func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
@@ -224,7 +227,7 @@ func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 		}
 		r = rd.replays[0]
 		if !r.routed && !r.sub.Ended {
-			// SUBSCRIBE is still being handled, and schedules the task when it is done
+			// SUBSCRIBE is still being handled, and its handler schedules the task when it is done
 			return nil, false
 		}
 		for len(r.recs) > 0 && !r.sub.Ended {
@@ -234,7 +237,7 @@ func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 				return nil, false
 			}
 			if read == readAllowed {
-				// the page is already in memory, so waiting would save nothing
+				// exceed the budget if necessary, because the page is already in memory
 				rd.out.holdPayloadLocked(&r.recs[0], true)
 				rd.sendRetainedLocked(r, &r.recs[0])
 				rd.out.releasePayloadsLocked()
@@ -265,7 +268,8 @@ func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record) {
 	if overtaken || rd.arrivesViaLogLocked(r, rec) || s.NoLocal && rec.Origin == rd.origin || s.Only != nil && !s.Only(rec.Topic) {
 		return
 	}
-	if !rd.env.printable(rec.Topic) { // it was retained while control characters were allowed
+	// the message was retained while control characters were allowed
+	if !rd.env.printable(rec.Topic) {
 		rd.report(msgNotSent, &mqtt.Error{Reason: unprintable, LogFields: []any{"topic", rec.Topic, "key", "allowControlCharacters"}})
 		return
 	}
@@ -282,8 +286,8 @@ func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record) {
 	}
 }
 
-// finishReplay ends a replay. It first records the messages that are in flight, QoS 2 with Send2
-// changes and QoS 1 with a Progress change, and then clears the Replay flag of the stored
+// finishReplay ends a replay. It first records the messages that are in flight, using Send2 changes
+// for QoS 2 and a Progress change for QoS 1. It then clears the Replay flag of the stored
 // subscription.
 func (rd *retainedDelivery) finishReplay(r *replay) {
 	rd.out.recordAllQoS2()

@@ -32,8 +32,8 @@ func (l *lateQueue) Queues(filter string) []store.Queue {
 func (l *lateQueue) isHidden(q store.Queue) bool { return q == l.queue && !l.there.Load() }
 
 // A session disconnects with a pending replay, and a retained message is then published to a new
-// queue. The session receives it once, through catch-up. If the queue has since disappeared, it
-// receives it as a retained message instead.
+// queue. The session receives the message once, through catch-up. If the queue has since
+// disappeared, the message arrives through the replay instead.
 func TestPendingReplayWithNewQueue(t *testing.T) {
 	if queues == 1 {
 		return // the only queue exists from the start
@@ -76,7 +76,7 @@ func retainedInNewQueue(t *testing.T, qos byte, gone bool) {
 	sub.nothing()
 }
 
-// inQueueOf returns a topic that is stored in the same queue as other.
+// inQueueOf returns a topic that is stored in the same queue as the given topic.
 func inQueueOf(other string) string {
 	for i := 0; ; i++ {
 		if name := fmt.Sprint("t", i); queueOf(name) == queueOf(other) {
@@ -86,8 +86,8 @@ func inQueueOf(other string) string {
 }
 
 // A lagging session subscribes and immediately disconnects. It still receives a message that was
-// retained before the SUBSCRIBE, even though that message is ahead of its cursor, where no
-// subscription would deliver it.
+// retained before the SUBSCRIBE. That message lies ahead of the session's cursor, but catch-up does
+// not deliver it for any subscription.
 func TestPendingReplayOfLaggingSession(t *testing.T) {
 	b := newBroker(t, meta)
 	pub, _ := b.connect(mqtt.V5, "pub")

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// meta enables retained messages and wills, as enableMetaModule does.
+// meta enables retained messages and wills, as the enableMetaModule setting does.
 func meta(b *broker) { b.caps = Capabilities{Retain: true, Will: true} }
 
 func retain(p *mqtt.Publish) { p.Retain = true }
@@ -90,8 +90,8 @@ func (s *afterWatch) FindRetained(filter, after string, at []store.Position, lim
 	return s.Store.FindRetained(filter, after, at, limit)
 }
 
-// A message that is retained after a subscription's start but before it is routed misses live
-// delivery, so the replay waits for it. This includes QoS 0.
+// A message that is retained after a subscription's start position, but before the subscription is
+// added to the router, misses live delivery. The replay therefore waits for it, even at QoS 0.
 func TestRetainedWhileSubscribing(t *testing.T) {
 	var s *afterWatch
 	b := newBroker(t, meta, func(b *broker) {
@@ -118,8 +118,8 @@ func TestRetainedWhileSubscribing(t *testing.T) {
 	}
 }
 
-// A retained message whose live delivery is in progress when a subscription starts is delivered to
-// it once.
+// If a subscription starts during the live delivery of a retained message, it receives that message
+// exactly once.
 func TestRetainedDuringLiveDelivery(t *testing.T) {
 	var s *afterWatch
 	b := newBroker(t, meta, func(b *broker) {
@@ -480,7 +480,7 @@ func TestPendingReplayIncludesQoS0(t *testing.T) {
 	pub.send("t/2", "while offline", 1, retain)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	sub.accept(sub.wantRetained("t/1", "x", 1))
-	// QoS 0 waits for the backlog of its queue, so either order is possible
+	// a QoS 0 message waits for the backlog of its queue, so either order is possible
 	got := map[string]string{}
 	for range 2 {
 		p := &mqtt.Publish{}

@@ -25,7 +25,7 @@ type sender struct {
 	window  inflight.Window
 	cursors cursor.List // one for each queue that the subscriptions cover
 	// offlineSince is the time, in Unix milliseconds, from which a resumed session reads a newly
-	// discovered queue. It is 0 for a new session, where such a queue starts live.
+	// discovered queue. It is 0 for a new session, which starts such a queue with live delivery.
 	offlineSince int64
 	// resend holds the unacknowledged packets of earlier connections. They are sent first, in order
 	// [MQTT-4.4.0-1].
@@ -41,7 +41,7 @@ type sender struct {
 	recording     int               // Send2 changes that the store has not completed
 	recordingDone chan struct{}     // if not nil, closed when recording reaches 0
 	resumedQoS2   []store.Position  // store.Session.Sent2 of the resumed session
-	// upper bound of the started QoS 2 deliveries; see Client.rewindLocked
+	// QoS 2 deliveries have started only below these positions; see Client.rewindLocked
 	qos2StartedBelow []store.Position
 	// store.Session.SentUpTo; messages below it are sent with DUP
 	dupBelow []store.Position
@@ -54,10 +54,11 @@ type sender struct {
 	// a delivery is waiting for room, so an acknowledgment must schedule the task
 	waiting bool
 	follows bool // the last Progress change had Follows set
-	// the first Progress must be written now, because it was already postponed or a PUBACK has
-	// arrived
+	// the first Progress change may no longer be postponed, because it was postponed once already
+	// or a PUBACK has arrived
 	progressDue bool
-	// since the last Progress, a message in it was acknowledged or the session read from the log
+	// the last Progress change is out of date, because a message that it lists was acknowledged or
+	// the session has read from the log
 	stale bool
 	// when the session began to delay the checkpoint, in Unix milliseconds, or 0
 	delayingSince int64
@@ -70,8 +71,8 @@ func (out *sender) addCursor(q store.Queue) *cursor.Cursor {
 }
 
 // sentUpTo returns, per queue, the offset below which this connection or an earlier one may have
-// sent messages. Redeliveries below it set DUP. next is the cursor that is being stored, and the
-// result is nil if no message at or above it was sent.
+// sent messages. Messages below that offset are redelivered with DUP set. next is the cursor that
+// is about to be stored. The result is nil if no message at or after that cursor was sent.
 func (out *sender) sentUpTo(next []store.Position, done func(store.Queue) int64) []store.Position {
 	v := out.cursors.Positions(done)
 	placed := len(v)
@@ -93,8 +94,8 @@ func (out *sender) sentUpTo(next []store.Position, done func(store.Queue) int64)
 	return v
 }
 
-// reaches reports whether p is at or above its queue's entry in v. It reports false if v has no
-// entry, which means that the queue was unavailable or was created later.
+// reaches reports whether p is at or after the position that v has for the same queue. It returns
+// false if v has no such position, which means that the queue was unavailable or was created later.
 func reaches(p store.Position, v []store.Position) bool {
 	for _, at := range v {
 		if at.Queue == p.Queue {

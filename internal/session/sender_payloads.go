@@ -6,9 +6,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// holdPayloadLocked replaces the payload of rec with the shared copy and charges it to the budget.
-// If the budget is exhausted, it returns false, and the client is scheduled when there may be room.
-// If force is set, it exceeds the budget instead. releasePayloadsLocked must be called afterwards.
+// holdPayloadLocked replaces the payload of rec with the shared copy and charges it to the payload
+// budget. If the budget is exhausted, it returns false, and the client is scheduled when there may
+// be room. With force, it charges the payload even if that exceeds the budget.
+// releasePayloadsLocked must be called afterwards.
 func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
 	if len(rec.Payload) < minBudgetedPayload || rec.Offset < 0 || out.hasEnded() {
 		return true
@@ -27,7 +28,7 @@ func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
 }
 
 // releasePayloadsLocked returns the client's payloads to the budget if its connection has written
-// most of them. Otherwise Drained or a completion tries again later.
+// most of them. Otherwise, Drained or a store.Completion triggers another attempt later.
 func (out *sender) releasePayloadsLocked() {
 	if len(out.payloads) == 0 || !out.hasEnded() && (len(out.unrecorded) > 0 || out.recording > 0 || out.conn.Full()) {
 		return

@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// drain acknowledges messages until it has seen want distinct payloads, and returns how often each
-// one arrived.
+// drain acknowledges messages until it has seen the given number of distinct payloads, and returns
+// how often each one arrived.
 func drain(t *testing.T, want int, from ...*client) map[string]int {
 	t.Helper()
 	seen := map[string]int{}

@@ -32,7 +32,7 @@ type sharedStore struct {
 	watch   func() error // called by Watch
 }
 
-// shareStore returns a broker on a sharedStore. Logging an error fails the test.
+// shareStore returns a broker that uses a sharedStore. The test fails if the broker logs an error.
 func shareStore(t testing.TB, change ...func(*broker)) (*sharedStore, *broker) {
 	s := &sharedStore{elsewhere: map[string]bool{}}
 	b := newBroker(t, append(change, func(b *broker) {

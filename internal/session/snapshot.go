@@ -13,7 +13,7 @@ type Snapshot struct {
 	Sending       int   // outgoing QoS 1 and 2 messages that are not fully acknowledged
 	Receiving     int   // incoming QoS 1 and 2 messages that are not fully acknowledged
 	Behind        int   // sessions, and groups with a connected member, that are catching up
-	MaxLag        int64 // the largest distance from the end of a queue among those, in offsets
+	MaxLag        int64 // the largest lag of those sessions and groups, in offsets
 }
 
 // Snapshot summarizes the connected sessions. It briefly locks each one, so it should not be called

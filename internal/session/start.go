@@ -58,7 +58,8 @@ func New(opts Options) (*Manager, error) {
 // and stops all goroutines. It must be called after Disconnect, once every connection is closed.
 func (m *Manager) Close(ctx context.Context) error {
 	err := m.awaitClients(ctx)
-	if m.opts.Capabilities.Will && m.opts.WillGrace == 0 { // clients get no time to reconnect
+	// there is no grace period in which clients could reconnect
+	if m.opts.Capabilities.Will && m.opts.WillGrace == 0 {
 		m.wills.PublishDue(ctx.Done())
 	}
 	m.groups.AwaitHandoff(ctx)

@@ -33,7 +33,7 @@ type State struct {
 
 // Filter is a subscription of a connected client.
 type Filter struct {
-	store.Subscription // its Filter includes any "$share/name/" prefix
+	store.Subscription // the embedded Filter field includes any "$share/name/" prefix
 	// Only reports whether the client may read a matching topic. It is nil if the client may read
 	// all of them.
 	Only func(topic string) bool

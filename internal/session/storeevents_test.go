@@ -9,8 +9,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Readers reports the readers that have no stored session: a slow client with a clean session, and
-// a shared subscription of such clients, including its unacknowledged messages.
+// The Readers callback reports the readers that have no stored session. Here, those are a slow
+// client with a clean session, and a shared subscription group of such clients, along with the
+// group's unacknowledged messages.
 func TestReaders(t *testing.T) {
 	b := newBroker(t)
 	few := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }

@@ -9,7 +9,7 @@ import (
 // and is replaced when the subscriptions change.
 type subIndex struct {
 	few    []*router.Subscription
-	many   *topic.Trie[*router.Subscription] // nil if scanning few is cheaper
+	many   *topic.Trie[*router.Subscription] // nil if a linear scan of the few field is cheaper
 	p2p    *router.Subscription              // nil if the client has no p2p subscription
 	client string                            // the client ID
 }
@@ -35,7 +35,7 @@ func newSubIndex(client string, subs map[string]*subscription) *subIndex {
 	return x
 }
 
-// match appends the subscriptions whose filter matches name to dst.
+// match appends to dst the subscriptions whose filters match the given topic.
 func (x *subIndex) match(dst []*router.Subscription, name string) []*router.Subscription {
 	if x.p2p != nil && topic.Addressee(name) == x.client {
 		dst = append(dst, x.p2p)
@@ -51,7 +51,7 @@ func (x *subIndex) match(dst []*router.Subscription, name string) []*router.Subs
 	return dst
 }
 
-// matches reports whether any subscription matches name.
+// matches reports whether any subscription matches the given topic.
 func (x *subIndex) matches(name string) bool {
 	var room [4]*router.Subscription
 	return len(x.match(room[:0], name)) > 0

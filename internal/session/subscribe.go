@@ -41,7 +41,7 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 			codes[i] = code
 			continue
 		}
-		codes[i] = mqtt.ReasonCode(s.QoS) // rewindLocked may have lowered it
+		codes[i] = mqtt.ReasonCode(s.QoS) // rewindLocked may have lowered the QoS
 		c.writeSubscription(s, w, uint64(i))
 	}
 	w.complete(-1, nil)
@@ -71,7 +71,8 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	s.QoS = f.QoS
 	s.NoLocal = f.NoLocal
 	s.RetainAsPublished = f.RetainAsPublished
-	// a bridge must not get its own messages back, and needs the RETAIN flag to forward it
+	// a bridge must not get its own messages back, and needs the original RETAIN flag in order to
+	// forward it
 	if c.bridge {
 		s.NoLocal, s.RetainAsPublished = !shared, true
 	}
@@ -122,8 +123,8 @@ func (c *Client) route(s *subscription) mqtt.ReasonCode {
 }
 
 // addSubscription adds s to the session, and returns false if the client has too many
-// subscriptions. If a subscription with the same filter exists, it takes over the options of s and
-// stays in the router, so that no message is lost or duplicated during the change.
+// subscriptions. If a subscription with the same filter exists, the existing one takes over the
+// options of s and stays in the router, so that no message is lost or duplicated during the change.
 func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -193,8 +194,8 @@ type suback struct {
 // Appended implements store.Completion.
 func (w *suback) Appended(i uint64, _ store.Position, err error) { w.complete(int(i), err) }
 
-// complete handles the result of the change for filter i, and sends the packet after the last one.
-// The reader goroutine passes -1 once it has submitted all changes.
+// complete handles the result of the change for filter i, and sends the SUBACK or UNSUBACK once all
+// changes are complete. The reader goroutine passes -1 once it has submitted all changes.
 func (w *suback) complete(i int, err error) {
 	if err != nil {
 		w.failed(i, err)
@@ -218,9 +219,9 @@ func (w *suback) complete(i int, err error) {
 	}
 }
 
-// failed rolls back a subscription that the store rejected. If the change would have replaced or
-// removed a stored subscription, only a reconnect can restore that one, so the connection is closed
-// instead.
+// failed rolls back a subscription that the store rejected. If the rejected change was meant to
+// replace or remove a stored subscription, failed closes the connection instead, because only a
+// reconnect can restore the stored subscription.
 func (w *suback) failed(i int, err error) {
 	code := w.c.storeCode(err, msgSubscriptionRefused)
 	if code == mqtt.SessionTakenOver {

@@ -18,14 +18,15 @@ type subscription struct {
 	// the requested start time in Unix milliseconds, or nil; see history.go
 	history *int64
 	// liveFrom holds the positions from which messages are certain to arrive through live delivery.
-	// Below them, only the messages in sentLive do. See lateretained.go.
+	// Of the earlier messages, only those in sentLive were delivered live. See lateretained.go.
 	liveFrom []store.Position
 	// sentLive lists the retained messages between Start and liveFrom that were delivered live.
 	sentLive []store.Position
-	// rewindTo holds the start positions that are before the end of the log, until they are stored.
-	// See Client.rewindLocked.
+	// rewindTo holds the start positions that lie before the end of the log. It is cleared once
+	// they have been stored. See Client.rewindLocked.
 	rewindTo []store.Position
-	// moved lists the subscriptions whose start rewindLocked has advanced, until they are stored.
+	// moved lists the other subscriptions whose start positions rewindLocked has advanced. It is
+	// cleared once they have been stored.
 	moved []*subscription
 }
 
@@ -51,7 +52,7 @@ func (s *subscription) name() string {
 	return s.Filter
 }
 
-// takeOptionsLocked copies the subscription options of next to s.
+// takeOptionsLocked copies the subscription options of another subscription to s.
 func (s *subscription) takeOptionsLocked(next *subscription) {
 	s.QoS = next.QoS
 	s.NoLocal = next.NoLocal
@@ -120,23 +121,25 @@ func (set *subscriptionSet) hasFilterLocked(filter string) bool {
 // replay is the delivery of retained messages to a new subscription [MQTT-3.3.1-9]. The session's
 // task reads and sends them, subject to the same flow control as other messages.
 //
-// A replay represents the state at the moment when the subscription was routed. Later messages
-// arrive through the log or, at QoS 0, directly, and must never be followed by the older message
-// that they replaced. A retained message is therefore skipped if its position shows that it arrives
-// through the log (arrivesViaLogLocked), or if a newer message on its topic has been sent since
-// SUBSCRIBE (retainedDelivery.overtaken).
+// A replay represents the state at the moment when the subscription was added to the router. Later
+// messages arrive through the log or, at QoS 0, directly. Such a message must never be followed by
+// the older message that it replaced. A retained message is therefore skipped if its position shows
+// that it will arrive through the log (arrivesViaLogLocked), or if a newer message on its topic has
+// been sent since SUBSCRIBE (retainedDelivery.overtaken).
 type replay struct {
-	sub      *subscription
-	number   uint64           // sequence number within the connection
-	routed   bool             // the subscription is routed, and end and liveFrom are set
-	end      []store.Position // the end of the log when it was routed; FindRetained waits for it
-	liveFrom []store.Position // messages from these positions on arrive through live delivery
+	sub    *subscription
+	number uint64 // sequence number within the connection
+	// the subscription is in the router, and the end and liveFrom fields are set
+	routed bool
+	// the end of the log when the subscription was routed; FindRetained waits for this position
+	end      []store.Position
+	liveFrom []store.Position // messages at or after these positions arrive through live delivery
 	begun    bool             // reading has started
 	after    string           // the pagination token for FindRetained
 	read     bool             // the last page has been read
 	late     bool             // a single late message; see lateretained.go
 	recs     []store.Record
-	// the end of the embedded log before recs were read, for records without an offset
+	// the end of the embedded log just before recs was read; used for records without an offset
 	readAt int64
 }
 

@@ -15,9 +15,10 @@ func (m *Manager) noteTakeover(c *Client, other any) {
 	}
 }
 
-// supersede ends the connection because a new one has the same client ID [MQTT-3.1.4-3]. If its
-// CONNECT is still being handled, it ends right after CONNACK, because clients that share an ID
-// might otherwise never get a response. It reports whether the call had any effect.
+// supersede ends the connection because a new one has the same client ID [MQTT-3.1.4-3]. If this
+// connection's CONNECT is still being handled, the connection ends right after CONNACK, because
+// clients that share an ID might otherwise never get a response. supersede reports whether the call
+// had any effect.
 func (c *Client) supersede() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

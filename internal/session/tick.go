@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// tick runs the periodic housekeeping. Above all, it stores the progress of sessions and groups,
-// and removes expired sessions.
+// tick runs the periodic housekeeping. Its main jobs are to store the progress of sessions and
+// groups, and to remove expired sessions.
 func (m *Manager) tick() {
 	var last []store.Position
 	var drops dropLog
@@ -27,7 +27,8 @@ func (m *Manager) tick() {
 	})
 }
 
-// everyInterval calls do once per ProgressInterval, until the Manager is closed or the store fails.
+// everyInterval calls the given function once per ProgressInterval, until the Manager is closed or
+// the store fails.
 func (m *Manager) everyInterval(do func()) {
 	t := time.NewTicker(m.opts.Limits.ProgressInterval)
 	defer t.Stop()
@@ -44,8 +45,8 @@ func (m *Manager) everyInterval(do func()) {
 }
 
 // checkpoint writes a single Checkpoint change for all sessions that are keeping up, and separate
-// Progress changes for the sessions that would delay it. last is the previous checkpoint, and the
-// new one is returned.
+// Progress changes for the sessions that would delay the checkpoint. It takes the previous
+// checkpoint and returns the new one.
 func (m *Manager) checkpoint(last []store.Position) []store.Position {
 	var v []store.Position
 	for _, q := range m.opts.Store.Queues("#") {
@@ -64,8 +65,8 @@ func (m *Manager) checkpoint(last []store.Position) []store.Position {
 	return v
 }
 
-// recordedClients appends the clients that have a stored session to all. This includes clients
-// whose connection has ended but whose Detach is not stored yet.
+// recordedClients appends the clients that have a stored session to the given slice. This includes
+// clients whose connection has ended but whose Detach is not stored yet.
 func (m *Manager) recordedClients(all []*Client) []*Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()

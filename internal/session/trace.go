@@ -17,8 +17,8 @@ func (l *link) storeMessage(m *store.Message, done store.Completion, token uint6
 	l.env.opts.Store.Append(m, done, token)
 }
 
-// tracePublish records the receipt of m if it is being traced, and wraps done to record the store's
-// result as well.
+// tracePublish records the receipt of m if the message is being traced, and wraps the completion so
+// that the store's result is recorded as well.
 func (l *link) tracePublish(m *store.Message, done store.Completion) store.Completion {
 	f := l.env.opts.Tracer
 	if !f.Wants(m.Topic, l.id, l.origin) {
@@ -65,7 +65,7 @@ func (l *link) traceAck(at store.Position, qos byte) {
 	}
 }
 
-// traceFault records a problem that report is logging.
+// traceFault adds a problem to the trace. It is called when link.report logs the problem.
 func (l *link) traceFault(msg string, e *mqtt.Error) {
 	var name string
 	for i := 0; i+1 < len(e.LogFields); i += 2 {

@@ -40,10 +40,10 @@ func refusedWill(p *mqtt.Connect, about []any) *mqtt.Error {
 	return &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: noWills, LogFields: about}
 }
 
-// willAtEnd is called when the connection ends. due is when the will should be published, in Unix
-// milliseconds. It can also be store.Immediately, or 0 if there is no will to publish. inGrace
-// means that the node is shutting down, so the will is canceled if the client reconnects before it
-// is due.
+// willAtEnd decides what happens to the will when the connection ends. due is the time to publish
+// the will, in Unix milliseconds. It can also be store.Immediately, or 0 if there is no will to
+// publish. inGrace means that the node is shutting down, so the will is canceled if the client
+// reconnects before the will is due.
 func (c *Client) willAtEnd() (due int64, inGrace bool) {
 	c.mu.Lock()
 	w, expiry, stops := c.will, c.expiry, c.ending.Code == mqtt.ServerShuttingDown && c.ending.By == ByServer
@@ -62,8 +62,8 @@ func (c *Client) willAtEnd() (due int64, inGrace bool) {
 	return store.Immediately, false
 }
 
-// publishEarlierWills returns once no earlier connection of the client has a will that is due.
-// A non-nil result refuses the CONNECT.
+// publishEarlierWills publishes the wills of the client's earlier connections that are due, and
+// waits until none remain. A non-nil result refuses the CONNECT.
 func (c *Client) publishEarlierWills() *mqtt.Error {
 	if !c.m.opts.Capabilities.Will {
 		return nil

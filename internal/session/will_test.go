@@ -77,8 +77,8 @@ func TestWill(t *testing.T) {
 	}
 }
 
-// A delayed will waits for the client to reconnect, but no longer than until the session ends
-// [MQTT-3.1.3-9].
+// A delayed will gives the client time to reconnect, but is published at the latest when the
+// session ends [MQTT-3.1.3-9].
 func TestWillDelay(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -159,7 +159,8 @@ func TestWillAfterRestart(t *testing.T) {
 			if fmt.Sprint(got) != "map[w/clean:1 w/delayed:1 w/kept:1 w/old:1]" {
 				t.Errorf("wills: %v", got)
 			}
-			if n := b.store.CountSessions(); n != 4 { // kept, delayed, none, watch
+			// the clients "kept", "delayed", "none" and "watch"
+			if n := b.store.CountSessions(); n != 4 {
 				t.Errorf("%d sessions are stored", n)
 			}
 		})
@@ -211,7 +212,7 @@ func TestWillOfASlowStore(t *testing.T) {
 	b.m = nil
 }
 
-// takeWills expects exactly n wills, and counts them by topic in got.
+// takeWills expects exactly n wills, and counts them by topic in the given map.
 func (b *broker) takeWills(watch *client, n int, got map[string]int) {
 	b.t.Helper()
 	for range n {
@@ -291,7 +292,8 @@ func TestWillGraceAfterALongStop(t *testing.T) {
 }
 
 // While wills are disabled (enableMetaModule=false), a stored will is discarded when its client
-// reconnects or its session expires. The remaining wills are published once they are enabled again.
+// reconnects or its session expires. The remaining wills are published once the feature is enabled
+// again.
 func TestWillsAreTurnedOffAndOn(t *testing.T) {
 	b := newBroker(t, meta)
 	watch := b.watch()

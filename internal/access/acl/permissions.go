@@ -46,8 +46,8 @@ func (p *Permissions) MayRead(name string) Decision {
 }
 
 // WithDeniedFilters returns permissions that equal p, except that subscriptions with the given
-// filters receive nothing. The list replaces any filters that p already denies. by is reported as
-// the source of these denials.
+// filters receive nothing. The list replaces any filters that p already denies. The last argument
+// is reported as the source of these denials.
 func (p *Permissions) WithDeniedFilters(filters []string, by string) *Permissions {
 	if slices.Equal(p.DeniedFilters(), filters) {
 		return p

@@ -13,9 +13,10 @@ type rule struct {
 	levels []level // the levels of Filter, or nil if it has no placeholder
 }
 
-// level is one level of a filter that contains placeholders. If placeholder is 0, the level is just
-// before, which may be a wildcard. Otherwise it is before, then the client ID ('c') or the user
-// name ('u'), then after.
+// level is one level of a filter that contains placeholders. The level's text consists of the
+// before field, the placeholder's value, and the after field. The placeholder is 'c' for the client
+// ID or 'u' for the user name. If it is 0, the before field holds the whole level, which may be a
+// wildcard.
 type level struct {
 	before, after string
 	placeholder   byte

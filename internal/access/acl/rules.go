@@ -41,7 +41,8 @@ type section struct {
 // filterRules holds the first rule of each kind among the rules that have the same filter.
 type filterRules struct{ deny, publish, read *rule }
 
-// indexAbove is the largest section that is searched linearly. Larger sections get an index.
+// indexAbove is the number of rules up to which a section is searched linearly. Larger sections get
+// an index.
 const indexAbove = 8
 
 // find returns the rule that decides an action on a topic, or nil if none matches.

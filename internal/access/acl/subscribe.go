@@ -28,8 +28,8 @@ func (p *Permissions) MaySubscribe(filter string) (d Decision, only func(name st
 	return d, func(name string) bool { return p.decide(Read, name, filter).Allowed }
 }
 
-// coverage compares filter with the filter of each rule, in order of precedence. allTopics is true
-// if the client may read every topic that filter matches.
+// coverage compares the given filter with the filter of each rule, in order of precedence.
+// allTopics is true if the client may read every topic that the given filter matches.
 //
 // The result is conservative. If several rules cover the filter only in combination, allTopics is
 // false, and each topic is checked on delivery.

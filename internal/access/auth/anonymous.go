@@ -15,7 +15,7 @@ const AnonymousHint = "without authentication, only local clients may connect: s
 
 // Authenticate implements Authenticator.
 func (a *Anonymous) Authenticate(r *Request) (Identity, Result) {
-	// Many clients send a field that was left blank as an empty string.
+	// Many clients send an empty string for a field that was left blank.
 	if a.OnlyWithoutCredentials && (r.Username != "" || len(r.Password) > 0) {
 		return Identity{}, NotKnown
 	}

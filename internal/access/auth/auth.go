@@ -70,7 +70,8 @@ type Identity struct {
 	Recheck *Recheck
 	// OwnsClientID is set if the credentials are only valid for this client ID.
 	OwnsClientID bool
-	// Tags is text from the authentication server that the authorization server expects back.
+	// Tags is text from the authentication server that has to be passed on to the authorization
+	// server.
 	Tags string
 
 	// Err explains a refusal for the log. It never contains a secret.
@@ -94,15 +95,15 @@ type Authenticator interface {
 
 // Exchanger is an Authenticator that supports MQTT 5 enhanced authentication [4.12].
 type Exchanger interface {
-	// Begin starts an exchange, or returns nil if the method is not supported. r has no password,
-	// and the exchange may keep it.
+	// Begin starts an exchange, or returns nil if the method is not supported. r contains no
+	// password, and the exchange may keep a reference to r.
 	Begin(method string, r *Request) Exchange
 }
 
 // Exchange is one challenge-response authentication in progress.
 type Exchange interface {
-	// Step processes the client's next authentication data. If the result is Continues, answer is
-	// sent to the client, which must reply. If it is Allowed, answer is sent in the CONNACK. Any
-	// other result ends the exchange with a refusal.
+	// Step processes the client's next authentication data. If the result is Continues, the answer
+	// is sent to the client, which must reply. If the result is Allowed, the answer is sent in the
+	// CONNACK. Any other result ends the exchange with a refusal.
 	Step(data []byte) (answer []byte, who Identity, result Result)
 }

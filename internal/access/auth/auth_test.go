@@ -68,7 +68,7 @@ func TestSignature(t *testing.T) {
 }
 
 // withAnonymous returns a chain that accepts clients without credentials and passes all others to
-// a.
+// the given Authenticator.
 func withAnonymous(a Authenticator) Authenticator {
 	return NewChain(Method{LoginAnonymous, &Anonymous{OnlyWithoutCredentials: true}}, Method{LoginSignature, a})
 }

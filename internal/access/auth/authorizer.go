@@ -11,7 +11,7 @@ import (
 // and the rules from the authentication method. It must be safe for concurrent use.
 type Authorizer interface {
 	// Authorize may block on the network until ctx is done. An error means that no decision is
-	// available, and must never be treated as an allow.
+	// available, and must never be treated as permission.
 	Authorize(ctx context.Context, q *AuthzRequest) (AuthzResult, error)
 	// Name identifies the authorizer in messages.
 	Name() string

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Binding ties client IDs to users, so that one user cannot take the client ID of another, and with
-// it the topics that the ACL grants to that ID.
+// Binding ties client IDs to users. This keeps one user from taking another user's client ID and
+// thereby gaining access to the topics that the ACL grants to that ID.
 type Binding string
 
 // The values of the bindClientId setting. The zero value acts like BindOff.
@@ -21,8 +21,8 @@ const (
 // Enabled reports whether b restricts client IDs.
 func (b Binding) Enabled() bool { return b != "" && b != BindOff }
 
-// ClientID returns the client ID that an authenticated client uses. id is the one that it sent, or
-// the random one that the server has assigned.
+// ClientID returns the client ID that an authenticated client has to use. id is the client ID that
+// the client sent, or the random one that the server has assigned.
 func (b Binding) ClientID(who *Identity, id string, assigned bool) (string, error) {
 	user := who.Principal
 	switch {

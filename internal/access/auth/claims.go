@@ -13,9 +13,9 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// findClaim returns the claim with this name, or nil. Dots descend into objects, as in Keycloak's
-// realm_access.roles. A name may itself contain dots, as in https://example.com/roles, so the
-// longest name that exists wins.
+// findClaim returns the claim with this name, or nil. A dot selects a field of a nested object, as
+// in Keycloak's realm_access.roles. A name may itself contain dots, as in
+// https://example.com/roles, so the longest name that exists wins.
 func findClaim(claims map[string]any, name string) any {
 	if value, found := claims[name]; found {
 		return value
@@ -30,7 +30,8 @@ func findClaim(claims map[string]any, name string) any {
 	}
 }
 
-// claimMatches reports whether a claim equals want, or is a list that contains it.
+// claimMatches reports whether a claim equals the wanted value, or is a list that contains that
+// value.
 func claimMatches(name string, claim any, want string) bool {
 	switch claim := claim.(type) {
 	case string:
@@ -61,8 +62,9 @@ func checkType(token *jwt.Token, claims jwt.MapClaims) error {
 	return nil
 }
 
-// checkKeyIssuer enforces the "issuer" attribute of a key. Entra ID writes it in the form of its
-// version 2 tokens, while version 1 tokens name the same tenant under another host.
+// checkKeyIssuer enforces the "issuer" attribute of a key. Entra ID sets the attribute to the
+// issuer of its version 2 tokens, but its version 1 tokens name the same tenant under a different
+// host, so both forms are accepted.
 func checkKeyIssuer(k *key, claims jwt.MapClaims) error {
 	issuer, _ := claims["iss"].(string)
 	tenant, _ := claims["tid"].(string)

@@ -92,7 +92,7 @@ func TestCertificateBoundToken(t *testing.T) {
 func TestBinding(t *testing.T) {
 	for _, tt := range []struct {
 		binding Binding
-		// an empty id is assigned by the server; an empty want means a refusal
+		// if id is empty, the server assigns one; if want is empty, the client must be refused
 		user, id, want string
 	}{
 		{BindOff, "pump-7", "pump-8", "pump-8"},

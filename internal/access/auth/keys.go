@@ -33,8 +33,8 @@ type key struct {
 // Len returns the number of keys.
 func (k *Keys) Len() int { return len(k.all) }
 
-// Has reports whether the set contains a key that could match a token's key ID. A missing ID on
-// either side matches anything.
+// Has reports whether the set contains a key that could match a token's key ID. If either the token
+// or a key has no ID, they count as matching.
 func (k *Keys) Has(id string) bool {
 	return id == "" || slices.ContainsFunc(k.all, func(k *key) bool { return k.id == "" || k.id == id })
 }
@@ -185,7 +185,8 @@ func NewKeyFile(first *Keys) *KeyFile {
 // Keys implements KeySource.
 func (f *KeyFile) Keys(string) (*Keys, error) { return f.current.Load(), nil }
 
-// Reload replaces the keys. Identities from tokens that a removed key signed become invalid.
+// Reload replaces the keys. An identity becomes invalid if its token was signed with a key that has
+// been removed.
 func (f *KeyFile) Reload(next *Keys) { f.Replace(next) }
 
 // Replace is like Reload, but also reports whether a key was removed.

@@ -116,7 +116,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// SetPassword returns a copy of the password file b in which the user has the given hash. It
+// SetPassword returns a copy of the password file b, with the user's hash set to the given one. It
 // replaces the user's line or appends a new one, and leaves all other lines unchanged. An empty
 // hash removes the user. found reports whether b contained the user.
 func SetPassword(b []byte, name, hash string) (changed []byte, found bool) {
@@ -179,8 +179,8 @@ func (f *PasswordFile) Reload(next *Passwords) {
 	}
 }
 
-// Authenticate implements Authenticator. An unknown user takes as long as a wrong password, so
-// timing does not reveal which users exist.
+// Authenticate implements Authenticator. Rejecting an unknown user takes as long as rejecting a
+// wrong password, so timing does not reveal which users exist.
 func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	if !r.HasUsername {
 		return Identity{Err: errors.New("no user name")}, NotKnown
@@ -233,9 +233,9 @@ func (f *PasswordFile) digest(b []byte) *[sha256.Size]byte {
 	return (*[sha256.Size]byte)(mac.Sum(nil))
 }
 
-// decoyUser returns the user whose hash is checked in place of an unknown user's, or nil if the
-// file is empty. A given name always maps to the same user, so unknown names take as long as known
-// ones even if the hashes in the file differ in cost.
+// decoyUser returns the user whose hash is checked when a client sends an unknown user name, or nil
+// if the file is empty. A given name always maps to the same user, so unknown names take as long as
+// known ones even if the hashes in the file differ in cost.
 func (f *PasswordFile) decoyUser(p *Passwords, name string) *user {
 	if len(p.all) == 0 {
 		return nil

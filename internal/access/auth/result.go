@@ -7,10 +7,10 @@ type Result int
 // return code that the client receives.
 const (
 	Allowed        Result = iota
-	BadCredentials        // Signature rejected the user name or password (0x86, 4)
+	BadCredentials        // the Signature method rejected the user name or password (0x86, 4)
 	NotAuthorized         // the client is recognized but not allowed (0x87, 5)
 	NotKnown              // try the next method; if there is none, refuse (0x86, 4)
-	WrongPassword         // the user is in the password file (0x86, 4)
+	WrongPassword         // the user exists, but the password is wrong (0x86, 4)
 	Busy                  // too many password checks are in progress (0x89, 3)
 
 	NamelessCertificate // the certificate has no usable name (0x87, 5)

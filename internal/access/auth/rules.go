@@ -15,7 +15,7 @@ import (
 // maxRules is the number of rules that one token or response may contain.
 const maxRules = 1000
 
-// SuperuserRules allows everything. where names the source in logs.
+// SuperuserRules returns rules that allow everything. The argument names their source in logs.
 func SuperuserRules(where string) []acl.Entry {
 	return []acl.Entry{{Allow: true, Actions: acl.Publish | acl.Read, All: true, Source: where}}
 }
@@ -43,7 +43,8 @@ func ParseRules(fields map[string]any, client *Request, where string) ([]acl.Ent
 	return p.entries, nil
 }
 
-// isTrue converts a value as EMQX does: true, "true" and integers from 1 up, also as text.
+// isTrue converts a value to a boolean as EMQX does. The values that count as true are the boolean
+// true and integers of 1 or more, including when they are written as strings.
 func isTrue(value any) bool {
 	text := fmt.Sprint(value)
 	n, err := strconv.ParseInt(text, 10, 64)

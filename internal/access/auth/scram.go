@@ -102,8 +102,8 @@ func (f *PasswordFile) Begin(method string, r *Request) Exchange {
 }
 
 // decoyCredentials returns fake credentials for a user who does not exist or has no SCRAM hash. No
-// password matches them. So that they look real, they are the same on every attempt, even after a
-// restart, and they use the iteration count of an existing user.
+// password matches them. To look real, they use the iteration count of an existing user and are the
+// same on every attempt, even after a restart.
 func (f *PasswordFile) decoyCredentials(p *Passwords, name string) scram.StoredCredentials {
 	key, cost := f.key[:], minScramIterations
 	if len(p.scram) > 0 {

@@ -2,7 +2,7 @@ package auth
 
 import (
 	"crypto/hmac"
-	"crypto/sha1" // the Java proxy's login; HMAC does not need a collision-free hash
+	"crypto/sha1" // required by the Java proxy's method; HMAC does not need collision resistance
 	"crypto/subtle"
 	"encoding/base64"
 	"errors"
@@ -19,13 +19,13 @@ type Signature struct {
 	SkipOtherUsers bool
 }
 
-// SignatureHint tells an operator which credentials a client that was refused with BadCredentials
-// must send.
+// SignatureHint tells an operator which credentials clients must send. It applies to clients that
+// were refused with BadCredentials.
 const SignatureHint = "the user name must match the username setting, and the password must be Base64(HMAC-SHA1(secretKey, " +
 	"client ID)), not secretKey"
 
-// Authenticate implements Authenticator. A wrong user name takes as long as a wrong password, and
-// timing does not reveal how much of either was correct.
+// Authenticate implements Authenticator. Rejecting a wrong user name takes as long as rejecting a
+// wrong password, and timing does not reveal how much of either was correct.
 func (s *Signature) Authenticate(r *Request) (Identity, Result) {
 	name := equal(s.Username, r.Username)
 	if s.SkipOtherUsers && (!name || !r.HasUsername) {
@@ -46,7 +46,8 @@ func Password(secretKey, clientID string) string {
 	return base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// equal compares two strings in constant time. The time depends only on the length of given.
+// equal compares two strings in constant time. The time depends only on the length of the second
+// string.
 func equal(want, given string) bool {
 	return subtle.ConstantTimeCompare([]byte(want), []byte(given)) == 1
 }

@@ -28,7 +28,7 @@ type Claim struct{ Name, Value string }
 const leeway = 30 * time.Second
 
 // Authenticate implements Authenticator. A client that does not send a token is left to the next
-// method. If it does send one, the result is final.
+// method. If the client does send a token, no other method is tried.
 func (t *Token) Authenticate(r *Request) (Identity, Result) {
 	text := string(r.Password)
 	if t.InUsername {
@@ -42,7 +42,8 @@ func (t *Token) Authenticate(r *Request) (Identity, Result) {
 		return Identity{Err: errors.New("no token")}, NotKnown
 	case err != nil:
 		return Identity{Err: err}, BadToken
-	case token.Header["crit"] != nil: // lists extensions that the recipient must support
+	// the crit header lists extensions that the recipient must support
+	case token.Header["crit"] != nil:
 		return Identity{Err: errors.New("the token has a crit header, which is not supported")}, BadToken
 	}
 	k, err := t.verify(token)

@@ -179,8 +179,8 @@ func TestTokenWithoutKeys(t *testing.T) {
 	}
 }
 
-// Removing a key from the file rejects the tokens that it signed and invalidates their identities.
-// Tokens of other keys are unaffected.
+// After a key is removed from the file, the tokens that it signed are rejected and their identities
+// become invalid. Tokens signed with other keys are unaffected.
 func TestKeyFileReload(t *testing.T) {
 	s := newSigners(t)
 	file := NewKeyFile(mustKeys(t, s.files))
@@ -201,8 +201,8 @@ func TestKeyFileReload(t *testing.T) {
 	}
 }
 
-// Key sets are accepted as identity providers publish them. Shared secrets, encryption keys and
-// unknown key types are skipped.
+// Key sets are accepted in the form in which identity providers publish them. Shared secrets,
+// encryption keys and unknown key types are skipped.
 func TestParseKeySet(t *testing.T) {
 	s := newSigners(t)
 	b64 := base64.RawURLEncoding.EncodeToString

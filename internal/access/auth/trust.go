@@ -33,7 +33,8 @@ func keyOfCA(c *x509.Certificate) caKey {
 	return caKey{string(c.RawSubject), string(c.RawSubjectPublicKeyInfo)}
 }
 
-// NewTrust wraps next. It trusts no certificate until SetCAs is called.
+// NewTrust returns a Trust that wraps the given Authenticator. It trusts no certificate until
+// SetCAs is called.
 func NewTrust(next Authenticator) *Trust {
 	t := &Trust{Authenticator: next}
 	t.SetCAs(nil)

@@ -3,7 +3,7 @@
 // Every node has the whole list in memory and in a journal in its data directory. Nodes on RocketMQ
 // also exchange their changes (share.go). Each entry has a version, and the highest version wins,
 // so nodes converge regardless of the order in which changes arrive. A lifted ban is kept as a
-// tombstone for as long as an older version of it could still arrive and restore it.
+// tombstone for as long as an older version could still arrive and reinstate the ban.
 package ban
 
 import (
@@ -28,8 +28,8 @@ const (
 const (
 	// MaxEntries is the maximum number of bans and tombstones combined.
 	MaxEntries = 100_000
-	// maxAutomatic is the size of the list above which no automatic ban is added, so that operators
-	// always have room.
+	// maxAutomatic is the list size at which the broker stops adding automatic bans, so that there
+	// is always room for operators' bans.
 	maxAutomatic = MaxEntries / 2
 
 	maxValue  = 1024 // bytes
@@ -94,12 +94,13 @@ func (k Key) Compare(other Key) int {
 // A Ban is not modified once it is in the list.
 type Ban struct {
 	Key
-	Reason  string `json:"reason,omitempty"`
-	By      string `json:"by,omitempty"`
-	Version int64  `json:"version"`           // the creation time, raised above any earlier version
-	Expires int64  `json:"expires,omitempty"` // 0 means never
-	Lifted  bool   `json:"lifted,omitempty"`
-	Keep    int64  `json:"keep,omitempty"` // when to delete the entry; 0 means never
+	Reason string `json:"reason,omitempty"`
+	By     string `json:"by,omitempty"`
+	// the creation time, increased if needed to exceed earlier versions
+	Version int64 `json:"version"`
+	Expires int64 `json:"expires,omitempty"` // 0 means never
+	Lifted  bool  `json:"lifted,omitempty"`
+	Keep    int64 `json:"keep,omitempty"` // when to delete the entry; 0 means never
 }
 
 func (b *Ban) active(now int64) bool { return !b.Lifted && (b.Expires == 0 || now < b.Expires) }
@@ -112,14 +113,14 @@ func (b *Ban) compare(other *Ban) int {
 	return cmp.Or(cmp.Compare(b.Version, other.Version), cmp.Compare(fmt.Sprint(*b), fmt.Sprint(*other)))
 }
 
-// supersede makes b the successor of old, which may be nil.
+// supersede makes b the version that follows old. old may be nil.
 func (b *Ban) supersede(old *Ban, now int64) {
 	b.Version, b.Keep = now, b.Expires
 	if old == nil {
 		return
 	}
 	b.Version = max(now, old.Version+1)
-	if b.Lifted || b.Expires != 0 { // b must outlive every replica of old
+	if b.Lifted || b.Expires != 0 { // b must be kept longer than any node's copy of the old version
 		b.Keep = max(b.Expires, cmp.Or(old.Keep, now+tombstoneTime.Milliseconds()))
 	}
 }

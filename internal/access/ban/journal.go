@@ -18,8 +18,9 @@ type journal struct {
 	lines int
 }
 
-// openJournal calls each for every line. An incomplete last line is a write that was interrupted
-// and never acknowledged. Any other damage is an error, since skipping it would lift a ban.
+// openJournal opens the journal and passes the ban on every line to the callback. An incomplete
+// last line comes from a write that was interrupted and never acknowledged. Any other damage is an
+// error, because skipping a damaged line would lift a ban.
 func openJournal(path string, each func(*Ban)) (*journal, error) {
 	data, err := os.ReadFile(path) //nolint:gosec // it is in the operator's data directory
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

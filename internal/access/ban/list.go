@@ -82,8 +82,8 @@ func (l *List) Check(clientID, user string, addr netip.Addr) *Ban {
 	return nil
 }
 
-// Add bans key, replacing any earlier ban. A duration of 0 makes the ban permanent. The ban is
-// durable on this node when Add returns.
+// Add bans the given key, replacing any earlier ban. A duration of 0 makes the ban permanent. The
+// ban is durable on this node when Add returns.
 func (l *List) Add(key Key, reason, by string, duration time.Duration) (Ban, error) {
 	if len(reason) > maxReason {
 		return Ban{}, fmt.Errorf("%w: the reason is longer than %d bytes", ErrInvalid, maxReason)
@@ -120,7 +120,8 @@ func (l *List) Lift(key Key) error {
 	return l.change(&Ban{Key: key, Lifted: true}, MaxEntries, true)
 }
 
-// change stores a new version. The caller holds l.write, which is enough to read the entries.
+// change stores a new version of a ban. The caller must hold l.write, which is also sufficient for
+// reading l.entries.
 func (l *List) change(b *Ban, limit int, sync bool) error {
 	var old *Ban
 	if e := l.entries[b.Key]; e != nil {

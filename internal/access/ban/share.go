@@ -7,8 +7,8 @@ package ban
 // maxNote is the size at which a note is split, in bytes.
 const maxNote = 64 << 10
 
-// Unshared returns notes with the entries that RocketMQ has not stored after the given time, in
-// Unix milliseconds.
+// Unshared returns notes that contain every entry that is not known to have been stored in RocketMQ
+// since the given time, which is in Unix milliseconds.
 func (l *List) Unshared(after int64) (notes [][]byte) {
 	now := l.now().UnixMilli()
 	var bans []*Ban
@@ -53,7 +53,7 @@ func (l *List) Merge(note []byte, storedAt int64) bool {
 		}
 	}
 	if added != nil {
-		// if this fails, the next startup reads them from RocketMQ
+		// if this fails, the next startup reads these bans from RocketMQ
 		_ = l.journal.append(added, false)
 	}
 	return true

@@ -35,7 +35,7 @@ func (c *cache) key(r request) (k cacheKey) {
 		return k
 	}
 	mac := hmac.New(sha256.New, c.secret[:])
-	// only a body can contain a newline
+	// newlines are safe separators, because only the body can contain one
 	mac.Write([]byte(r.url + "\n" + strings.Join(r.headers, "\n") + "\n\n" + r.body))
 	mac.Sum(k[:0])
 	return k

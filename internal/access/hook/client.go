@@ -16,9 +16,11 @@ import (
 
 const (
 	maxResponse = 256 << 10 // bytes
-	// maxCachedResponse bounds the memory of a cache entry, which keeps the rules of a response.
+	// maxCachedResponse is the size of the largest authentication response that is cached. It
+	// bounds the memory of a cache entry, which keeps the rules from the response.
 	maxCachedResponse = 4 << 10
-	// retryDelay is the pause before a request is retried, once, after a transient failure.
+	// retryDelay is the pause before a request is retried after a transient failure. A request is
+	// retried only once.
 	retryDelay = 100 * time.Millisecond
 
 	defaultMaxConnections = 256
@@ -71,7 +73,7 @@ type call struct {
 }
 
 // ask returns the server's answer, from the cache if possible. An error means that no answer is
-// available, and must never be treated as an allow.
+// available, and must never be treated as permission.
 func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 	req, err := q.endpoint.fill(q.values)
 	if err != nil {

@@ -233,7 +233,7 @@ func TestRecheck(t *testing.T) {
 	}
 }
 
-// RabbitMQ's server can deny through any of its four paths.
+// A server for RabbitMQ can deny access through any of its four URL paths.
 func TestEveryRabbitMQPathDenies(t *testing.T) {
 	for _, path := range []string{"/user", "/vhost", "/topic", "/resource"} {
 		s := newServer(t, reply{200, "", "allow"})

@@ -171,7 +171,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// protocols are the columns of responses.
+// protocols lists the columns of the responses table.
 var protocols = []struct{ preset, answer string }{
 	{"", AnswerJSON},
 	{"", AnswerStatus},
@@ -286,7 +286,7 @@ func TestAuthorizationResponses(t *testing.T) {
 		reply
 		allowed bool
 	}{
-		// not an ignore, which would leave the decision to the file
+		// a denial, because ignoring the response would leave the decision to the ACL file
 		{EMQX5, reply{404, "", ""}, false},
 		{RabbitMQ, reply{200, "", "allow nothing"}, false},
 		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":1}]}`}, true},

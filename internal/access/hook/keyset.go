@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// keysPause is the minimum time between fetches, however many tokens name unknown keys.
+	// keysPause is the minimum time between fetches, no matter how many tokens refer to unknown
+	// keys.
 	keysPause   = 10 * time.Second
-	keysRetry   = time.Second // after the first failure; it doubles up to keysPause
+	keysRetry   = time.Second // the delay after the first failure; it doubles up to keysPause
 	keysTimeout = 5 * time.Second
 )
 
@@ -160,7 +161,7 @@ func (k *KeySet) fetch(ctx context.Context) (*auth.Keys, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Close = true // the next request is minutes away
+	r.Close = true // close the connection, because the next request is minutes away
 	resp, err := fetch(k.http, r)
 	switch {
 	case err != nil:

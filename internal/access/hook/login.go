@@ -87,8 +87,8 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	if who.Rules, err = auth.ParseRules(a.Fields, r, where); err != nil {
 		return auth.Identity{Err: err}, auth.HookUnavailable
 	}
-	// If this request fails, the client is told to try again. Connecting it with fewer rights would
-	// silently drop the messages of an MQTT 3 client.
+	// If the superuser request fails, the client is told to try again. If it were connected with
+	// fewer rights instead, an MQTT 3 client's messages would be dropped silently.
 	isSuperuser, err := l.askSuperuser(context.Background(), q)
 	if err != nil {
 		return auth.Identity{Err: err}, auth.HookUnavailable

@@ -2,8 +2,9 @@
 // its tokens. It speaks the protocols of other brokers (see presets.go), so that servers written
 // for them work unchanged.
 //
-// It fails closed: a response grants access only if the preset lists it as an allow, and only if it
-// requires no feature that this broker lacks.
+// The package fails closed. A response grants access only if the configured preset (the protocol of
+// one broker) defines it as granting access, and only if it requires no feature that this broker
+// lacks.
 package hook
 
 import (
@@ -41,7 +42,7 @@ type Hook struct {
 	// body, and "" sends no body.
 	Body    *string
 	Headers []string // "name: value"
-	Answer  string   // AnswerJSON, AnswerStatus, AnswerText, or "" for the preset's
+	Answer  string   // AnswerJSON, AnswerStatus, AnswerText, or "" for the preset's default
 	Timeout time.Duration
 	Cache   time.Duration
 }

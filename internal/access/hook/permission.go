@@ -92,8 +92,8 @@ func (p *Permissions) Authorize(ctx context.Context, question *auth.AuthzRequest
 	return auth.AuthzResult{Allowed: a.Decision == Allow, Abstained: a.Decision == Ignore, Until: a.Until}, err
 }
 
-// askResources asks about the exchange and the queue that RabbitMQ would use. topic is the answer
-// about the topic, which was an allow.
+// askResources asks about the exchange and the queue that RabbitMQ would use. It is called after
+// the server has allowed the topic, and the last argument is that answer.
 func (p *Permissions) askResources(ctx context.Context, q call, question *auth.AuthzRequest, topic Answer) (Answer, error) {
 	type access struct{ resource, name, permission string }
 	needed := []access{{"exchange", "amq.topic", q.values["permission"]}}

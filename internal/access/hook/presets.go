@@ -101,7 +101,7 @@ func decodeAny(r *response) (Answer, error) {
 	return b.answer()
 }
 
-// decodeStatus lets the status decide, unless the body contradicts it.
+// decodeStatus decides by the HTTP status code, unless the body contradicts it.
 func decodeStatus(r *response) (Answer, error) {
 	if r.status/100 != 2 {
 		return r.refusal()
@@ -167,8 +167,9 @@ func decodeRabbitMQ(r *response) (Answer, error) {
 }
 
 // goAuthDecoder returns the decoder for an http_response_mode of mosquitto-go-auth. If the mode is
-// not configured, it accepts only unambiguous allows. Assuming the plugin's default, status, would
-// turn the error messages of a server in text mode into allows.
+// not configured, only responses that unambiguously allow the request are accepted. The plugin's
+// default mode is "status", but assuming that mode would grant access when a server in text mode
+// returns an error message.
 func goAuthDecoder(mode string) decoder {
 	return func(r *response) (Answer, error) {
 		if r.status/100 != 2 {

@@ -53,8 +53,8 @@ func (r *response) statusError() error {
 	return fmt.Errorf("unexpected status %d %s", r.status, http.StatusText(r.status))
 }
 
-// refusal decodes a status that is not an allow. The result is a denial, except that a server-side
-// problem or a redirect is an error.
+// refusal decodes an HTTP status code that does not grant access. The result is a denial, except
+// that a server-side problem or a redirect is an error.
 func (r *response) refusal() (Answer, error) {
 	switch {
 	case r.status/100 == 2:
@@ -65,8 +65,8 @@ func (r *response) refusal() (Answer, error) {
 	return Answer{}, r.statusError()
 }
 
-// meaning classifies a body independently of the protocol. If a body has several meanings, the
-// greatest value wins.
+// meaning classifies a body independently of the protocol. If a body has several meanings, the one
+// with the highest numeric value wins.
 type meaning int
 
 const (
@@ -82,7 +82,7 @@ type body struct {
 	text    string // without surrounding white space
 	fields  map[string]any
 	meaning meaning
-	// authoritative is set if fields may carry permissions and an expiry.
+	// authoritative is set if the body's JSON fields may carry permissions and an expiry time.
 	authoritative bool
 	asked         Values
 }
@@ -214,7 +214,8 @@ func meaningOfResult(value any) meaning {
 	switch value {
 	case "allow", "ok":
 		return allows
-	case true, "success": // no broker defines these, so only a status can make them an allow
+	// no broker defines these values, so only the status code can grant access
+	case true, "success":
 		return silent
 	case false:
 		return denies
@@ -240,8 +241,8 @@ func isEmpty(value any) bool {
 	return value == nil || value == ""
 }
 
-// answerIf is like answer, for a protocol that has exactly one way to allow. isAllow reports
-// whether the body uses it.
+// answerIf is like body.answer, for a protocol that has exactly one way to allow a request. isAllow
+// is true if the body has that form.
 func (b *body) answerIf(isAllow bool) (Answer, error) {
 	if b.meaning == allows && !isAllow {
 		b.meaning = garbled
@@ -272,8 +273,9 @@ func (b *body) answer() (Answer, error) {
 	return Answer{Decision: Allow, Fields: b.fields, Expires: expires}, nil
 }
 
-// checkSupported rejects an allow that also requests a modification we do not implement. Most such
-// modifications isolate tenants, who would otherwise share all topics.
+// checkSupported rejects a response that allows a request but also asks for a modification that
+// this broker does not implement. Most such modifications isolate tenants, who would otherwise
+// share all topics.
 func (b *body) checkSupported() error {
 	for _, name := range []string{"mountpoint", "modifiers", "clientid_override", "zone_override"} {
 		if !isEmpty(b.fields[name]) {
@@ -306,7 +308,8 @@ func parseExpiry(value any) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	number, _ := value.(json.Number)
-	seconds, err := number.Float64() // Python's time.time() has a fraction
+	// servers that use Python's time.time() send fractional seconds
+	seconds, err := number.Float64()
 	switch now := time.Now(); {
 	case err != nil || seconds > float64(now.UnixMilli()/2):
 		return time.Time{}, errors.New("expire_at is not a Unix time in seconds")

@@ -23,7 +23,7 @@ type template []part
 // part is literal text, followed by a placeholder unless name is empty.
 type part struct{ text, name string }
 
-// parseTemplate parses s, and rejects placeholders that are not in names.
+// parseTemplate parses s, and rejects placeholders that are not among the given names.
 func parseTemplate(s string, names []string) (t template, err error) {
 	for s != "" {
 		text, rest, found := strings.Cut(s, "${")

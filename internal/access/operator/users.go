@@ -99,8 +99,8 @@ func (u *Users) Names(role Role) (all []string) {
 	return all
 }
 
-// RolesIn returns the role of each user whose line states one. The result is empty for a client
-// password file.
+// RolesIn returns the role of each user whose line in the file specifies a role. The result is
+// empty for a client password file.
 func RolesIn(file []byte) map[string]Role {
 	all := map[string]Role{}
 	for line := range bytes.Lines(file) {

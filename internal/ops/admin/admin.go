@@ -35,7 +35,8 @@ type Options struct {
 	Settings []Setting
 	Bans     *ban.List
 
-	// ShareBans sends changes to Bans to the other nodes. It is nil on a standalone node.
+	// ShareBans sends this node's changes to the ban list to the other nodes. It is nil on a
+	// standalone node.
 	ShareBans func(context.Context) error
 
 	// Snapshot returns the current metrics, or nil until they are available.

@@ -33,7 +33,8 @@ func banOf(b *ban.Ban) Ban {
 	return out
 }
 
-// Bans lists the bans in effect. after is BanPage.Next, or "" for the first page.
+// Bans lists the bans in effect. after is the Next field of the previous page, or "" for the first
+// page.
 func (a *Admin) Bans(after string, limit int) BanPage {
 	kind, value, _ := strings.Cut(after, ":")
 	bans, more := a.opts.Bans.Page(ban.Key{Kind: ban.Kind(kind), Value: value}, limit)

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// ClientState tells whether a client is connected, and to which node.
+// ClientState indicates whether a client is connected, and to which node.
 type ClientState string
 
 // The states of a client.

@@ -32,9 +32,10 @@ const (
 	searchTime = 100 * time.Millisecond
 )
 
-// Clients returns a page of the clients whose IDs begin with search, or contain it if it has the
-// form *text*. The page starts after the client ID after. It merges this node's connections with
-// the stored sessions of all nodes into one ordered list.
+// Clients returns a page of the clients that match a search term. The term matches a prefix of the
+// client ID, or a substring if it has the form *text*. after is the last client ID of the previous
+// page. This node's connections and the stored sessions of all nodes are merged into one ordered
+// list.
 func (a *Admin) Clients(search, after string, limit int) (*ClientPage, error) {
 	q := &store.ClientQuery{After: after, Limit: min(max(limit, 1), MaxPageSize), Deadline: time.Now().Add(searchTime)}
 	q.Prefix, q.Substring = splitSearch(search)
@@ -87,9 +88,9 @@ func splitSearch(s string) (prefix, part string) {
 	return strings.TrimSuffix(s, "*"), ""
 }
 
-// onlineClients returns, in order, the first clients of this node that match q. It returns up to
-// q.Limit+1, so that the caller can tell whether another page follows. If last is not empty,
-// clients that sort after it are skipped.
+// onlineClients returns the first clients of this node that match q, in sorted order. It returns up
+// to q.Limit+1, so that the caller can tell whether another page follows. If last is not empty,
+// client IDs that sort after it are skipped.
 func (a *Admin) onlineClients(q *store.ClientQuery, last string) []*session.Client {
 	compare := a.opts.Store.CompareClients
 	var first []*session.Client

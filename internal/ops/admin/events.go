@@ -53,8 +53,8 @@ type events struct {
 	actions     ring
 	// repeated maps each refusal in the ring to its event ID, so that repeats increment its Count.
 	repeated map[repetition]int64
-	// pendingCloses is an upper bound on the events in disconnects for which the server has decided
-	// to close the connection, but the connection has not ended yet.
+	// pendingCloses is an upper bound on the number of disconnect events that are incomplete,
+	// because the server has decided to close the connection but the connection has not ended yet.
 	pendingCloses int
 }
 
@@ -155,8 +155,9 @@ func (ev *events) connection(e *session.Event) {
 	}
 }
 
-// findPendingCloseLocked returns the event that report recorded when the server decided to close
-// this connection, or nil. That event is reused for the disconnect, because it carries the hint.
+// findPendingCloseLocked returns the event that events.report recorded when the server decided to
+// close this connection, or nil if there is none. That event is reused for the disconnect, because
+// it carries the hint.
 func (ev *events) findPendingCloseLocked(end *session.Event) *Event {
 	const near = 64 // other connections may have ended in between
 	if ev.pendingCloses == 0 {
@@ -264,7 +265,7 @@ func (r *ring) find(id int64) *Event {
 }
 
 // cloneTruncated returns a truncated copy of s. The copy matters because s may be a substring of a
-// large buffer, which it would keep alive.
+// large buffer, and keeping s would keep that buffer alive.
 func cloneTruncated(s string) string { return strings.Clone(truncate(s)) }
 
 // truncateOwned is like cloneTruncated, for a string that is not a substring of another. It copies
@@ -304,7 +305,8 @@ func (h *History) RecordAction(e Event) {
 	h.events.putEventLocked(&h.events.actions, &e)
 }
 
-// format fills in the text fields that connection and report deferred.
+// format fills in the text fields that events.connection and events.report left to be formatted
+// later.
 func (e *Event) format() {
 	if e.Address == "" && e.peer.IsValid() {
 		e.Address = e.peer.String()

@@ -48,8 +48,8 @@ type explainer struct {
 	fallbackCause string  // the cause to report if no recent message was found and no check fails
 }
 
-// Explain diagnoses whether messages on a topic reach a client, and if not, why. If either name or
-// client is empty, only the other is checked. It may block on the store.
+// Explain diagnoses whether messages on a topic reach a client, and if not, why. If either the
+// topic or the client ID is empty, only the other one is checked. It may block on the store.
 func (a *Admin) Explain(name, client string) (*Explanation, error) {
 	if name == "" && client == "" {
 		return nil, &Error{Kind: Invalid, Title: "nothing to explain", Hint: "specify a topic, a client ID, or both"}
@@ -171,14 +171,14 @@ func (e *explainer) refusedPublish() *Event {
 	})
 }
 
-// lacksRocketMQTopic reports whether ev is a refusal because the first-level topic of name has no
-// RocketMQ topic. It matches the text of the store's error.
+// lacksRocketMQTopic reports whether ev records a publish that was refused because RocketMQ has no
+// topic for the first level of the given MQTT topic. It matches the text of the store's error.
 func lacksRocketMQTopic(ev *Event, name string) bool {
 	return strings.Contains(ev.About, fmt.Sprintf("%v: first-level topic %q ", store.ErrTopic, firstLevel(name)))
 }
 
-// firstLevel returns the first-level topic, after which the RocketMQ topic is named. A leading
-// slash is ignored.
+// firstLevel returns the first-level topic, which determines the name of the RocketMQ topic. A
+// leading slash is ignored.
 func firstLevel(name string) string { return topic.First(strings.TrimPrefix(name, "/")) }
 
 func hasFact(ev *Event, name, value string) bool {

@@ -13,8 +13,8 @@ func normalize(name string) string {
 	return strings.ToLower(strings.Trim(strings.ReplaceAll(strings.ReplaceAll(name, " ", ""), "//", "/"), "/"))
 }
 
-// nearestMiss returns the filter that comes closest to matching a topic that none of them matches,
-// and a suffix that describes the difference.
+// nearestMiss is called when none of the filters matches a topic. It returns the filter that comes
+// closest, and a suffix for the explanation that describes the difference.
 func nearestMiss(filters []string, name string) (filter, why string) {
 	best := -1
 	for _, f := range filters {
@@ -35,7 +35,7 @@ func nearestMiss(filters []string, name string) (filter, why string) {
 	return filter, why
 }
 
-// compare scores how close filter comes to matching name, and explains why it does not match.
+// compare scores how close a filter comes to matching a topic, and explains why it does not match.
 func compare(filter, name string) (near int, why string) {
 	const nearMatch = 1000 // higher than any number of matching levels
 	switch {

@@ -34,7 +34,7 @@ const (
 	RecordInterval = 10 * time.Second
 
 	finePoints    = 360
-	finePerCoarse = 6 // fine points that are averaged into one coarse point
+	finePerCoarse = 6 // the number of 10-second points that are averaged into one per-minute point
 	coarsePoints  = 1440
 	oldEvery      = 5 * time.Minute
 	oldSamples    = 12
@@ -120,7 +120,8 @@ type points struct {
 }
 
 func (p *points) put(at time.Time, values []float64) {
-	if len(p.times) == p.capacity { // shifting is cheap: the slices are short, and puts are rare
+	// shifting is cheap, because the slices are short and points are added rarely
+	if len(p.times) == p.capacity {
 		p.times = append(p.times[:0], p.times[1:]...)
 		p.values = append(p.values[:0], p.values[len(values):]...)
 	}

@@ -59,8 +59,8 @@ const (
 	minRateInterval = 2 * time.Second // the shortest interval over which a rate is computed
 )
 
-// snapshots caches the metrics snapshots that were taken on demand. now is the latest, before is
-// the one that preceded it, and base is the one against which rates are computed.
+// snapshots caches the metrics snapshots that were taken on demand. The now field holds the latest
+// snapshot, and the before field holds the previous one. Rates are computed against the base field.
 type snapshots struct{ now, before, base sample }
 
 // takeSnapshots returns a current snapshot, and an earlier one for computing rates. Where possible,

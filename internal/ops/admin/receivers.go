@@ -23,7 +23,7 @@ func (a *Admin) Receivers(name string) (r Receivers) {
 	a.opts.Router.Match(name, func(s *router.Subscription) {
 		c, is := s.Target.(*session.Client)
 		if !is {
-			return // a shared subscription group or a watch
+			return // the target is a shared subscription group or a topic watch, not a client
 		}
 		r.Count++
 		if len(r.Clients) < maxMembers && !slices.Contains(r.Clients, c.ID()) {

@@ -43,8 +43,9 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 	return p, err
 }
 
-// eachRetained calls f for the retained messages that follow the cursor after. It reads in batches,
-// so it may exceed limit. If messages remain, it calls more with the cursor from which to continue.
+// eachRetained calls f for the retained messages that match filter, starting from the given
+// pagination cursor. It reads in batches, so it may exceed the limit. If messages remain, it passes
+// the cursor for the next page to the second callback.
 func (a *Admin) eachRetained(filter, after string, limit int, f func(*store.Record), more func(next string)) error {
 	var end []store.Position
 	for _, q := range a.opts.Store.Queues(filter) {
@@ -72,8 +73,9 @@ func (a *Admin) eachRetained(filter, after string, limit int, f func(*store.Reco
 // maxCleared is the maximum number of retained messages that one request can clear.
 const maxCleared = 100_000
 
-// ClearRetained deletes the retained messages whose topics match filter, provided that there are
-// exactly expect of them. As MQTT specifies, current subscribers receive an empty message for each.
+// ClearRetained deletes the retained messages whose topics match filter, but only if their number
+// is exactly the expected count. As MQTT specifies, current subscribers receive an empty message
+// for each.
 func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error) {
 	if err := checkFilter(filter); err != nil {
 		return 0, err

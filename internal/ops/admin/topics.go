@@ -20,16 +20,17 @@ type topics struct {
 	mu          sync.Mutex
 	windowStart time.Time
 	counts      map[string]*traffic
-	before      map[string]*traffic // the counts of the previous window, whose length is in lasted
-	lasted      time.Duration
+	// the counts of the previous window; the lasted field holds that window's length
+	before map[string]*traffic
+	lasted time.Duration
 }
 
 type traffic struct{ messages, bytes int64 }
 
 func newTopics() *topics { return &topics{counts: map[string]*traffic{}} }
 
-// OnPublish is the callback for session.Options.Sample. It counts one sampled message, which
-// represents times messages.
+// OnPublish is the callback for session.Options.Sample. It counts one sampled message. times is the
+// number of messages that the sample represents.
 func (h *History) OnPublish(topic string, bytes, times int) {
 	t := h.topics
 	now := time.Now()

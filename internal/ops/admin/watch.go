@@ -41,7 +41,7 @@ type watch struct {
 	// timer ends the watch when it is idle. It is nil until the watch has started, and is guarded
 	// by watches.mu.
 	timer   *time.Timer
-	started chan struct{} // closed once the watch has started, or has failed with err
+	started chan struct{} // closed once the watch has started or failed; a failure is in err
 	err     error
 
 	mu       sync.Mutex
@@ -56,7 +56,7 @@ func (w *watch) Deliver(rec *store.Record, _ []*router.Subscription) {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.sub.Wants(rec.Position) { // readBack gets this message from the log
+	if !w.sub.Wants(rec.Position) { // readBack gets this message from the log instead
 		return
 	}
 	w.count++
@@ -73,8 +73,8 @@ func (w *watch) Deliver(rec *store.Record, _ []*router.Subscription) {
 }
 
 // Messages returns the recent messages whose topics match filter. The first call for a filter
-// searches the log and starts a watch, which collects new messages until there has been no call for
-// 30 s. Messages may block on the store.
+// searches the log and starts a watch. The watch collects new messages until 30 s pass without a
+// call for that filter. This method may block on the store.
 func (a *Admin) Messages(filter string) (Watched, error) {
 	if err := checkFilter(filter); err != nil {
 		return Watched{}, err
@@ -186,8 +186,9 @@ func (ws *watches) close() {
 	ws.all = nil
 }
 
-// readBack searches the log for the last matching messages before ends. It starts with a short
-// range, and widens it until it has enough messages or readBackTime has passed.
+// readBack searches the log for the last matching messages before the given end positions. It
+// starts with a short range, and widens the range until it has enough messages or readBackTime has
+// passed.
 func (a *Admin) readBack(filter string, ends []store.Position) []Seen {
 	until := time.Now().Add(readBackTime)
 	q := &store.Query{Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) }}
@@ -207,7 +208,8 @@ func (a *Admin) readBack(filter string, ends []store.Position) []Seen {
 	return found
 }
 
-// readEnd returns the matching messages among the last back offsets before end.
+// readEnd returns the matching messages just before the given end position. back is the number of
+// offsets to search.
 func (a *Admin) readEnd(end store.Position, back int64, q *store.Query, until time.Time) (found []Seen) {
 	for at := max(0, end.Offset-back); at < end.Offset && time.Now().Before(until); {
 		recs, next, _, err := a.opts.Store.Read(store.Position{Queue: end.Queue, Offset: at}, q, readBackBytes)

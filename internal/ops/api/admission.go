@@ -13,15 +13,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
-// Decoding and validating JSON takes many times the memory of the text. So the role is checked
-// before a body is read, and there are limits on the size of a body, on its number of values, and
-// on the total size of all bodies in flight.
+// Decoding and validating JSON takes many times as much memory as the text itself. The caller's
+// role is therefore checked before a body is read. There are also limits on the size of a body, on
+// the number of values in it, and on the total size of all bodies in flight.
 const (
 	maxBody       = 4 << 20 // bytes
 	maxBodyValues = 4096
 
-	smallBody  = 64 << 10 // bytes; the connection limit bounds the total of these
-	bodyBudget = 8 << 20  // total bytes of larger bodies in flight
+	// bytes; only the connection limit bounds the total of bodies up to this size
+	smallBody  = 64 << 10
+	bodyBudget = 8 << 20 // total bytes of larger bodies in flight
 	bodyWait   = 700 * time.Millisecond
 )
 

@@ -19,8 +19,8 @@ type Gate struct {
 	origins  *http.CrossOriginProtection
 
 	// Forwarders are the proxies whose X-Forwarded-For header is trusted, so that one client's
-	// failed attempts do not lock out all others behind the same proxy. It must be set before the
-	// Gate is used.
+	// failed attempts do not lock out all others behind the same proxy. The field must be set
+	// before the Gate is used.
 	Forwarders listen.Networks
 }
 
@@ -81,8 +81,8 @@ func (g *Gate) wrap(next http.Handler) http.Handler {
 	})
 }
 
-// setHeaders sets the security headers. Among other things, they forbid resources from other
-// origins and framing.
+// setHeaders sets the security headers. Among other things, they forbid loading resources from
+// other origins and embedding the page in a frame.
 func setHeaders(h http.Header) {
 	h.Set("Content-Security-Policy",
 		"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; "+
@@ -96,7 +96,7 @@ func setHeaders(h http.Header) {
 }
 
 // identify authenticates a request by its cookie or by HTTP Basic authentication. It also returns
-// the function behind StillValid, which may be nil.
+// the function that StillValid calls, which may be nil.
 func (g *Gate) identify(r *http.Request) (who operator.Caller, valid func() bool, problem *Fault) {
 	from := g.addressOf(r)
 	if g.accounts == nil {

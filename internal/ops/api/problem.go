@@ -80,7 +80,7 @@ func (p *Fault) write(w http.ResponseWriter) {
 }
 
 // Waiting returns the handler that is used during startup and shutdown. It responds with 503 and
-// the error from ready.
+// the error that the ready function returns.
 func Waiting(ready func() error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		p := &Fault{Title: "the node is starting or stopping", Status: http.StatusServiceUnavailable, Hint: "try again in a moment"}

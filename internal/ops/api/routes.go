@@ -86,7 +86,7 @@ type response[T any] struct{ Body T }
 func route[I, O any](api *API, right operator.Right, method, path, summary string, f func(ctx context.Context, in *I) (O, error)) {
 	op := huma.Operation{
 		OperationID: operationID(method, path), Method: method, Path: path, Summary: summary,
-		// huma rejects a body of exactly its limit
+		// huma rejects a body whose size is exactly the limit
 		Security: []map[string][]string{{"basic": {}}}, MaxBodyBytes: maxBody + 1,
 		Middlewares: huma.Middlewares{requireRight(right), api.limitBody},
 	}

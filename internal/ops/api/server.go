@@ -34,8 +34,8 @@ const (
 	shutdownTimeout = time.Second // grace period for requests in flight
 )
 
-// Server serves HTTP on a TCP port for browsers and programs, and on a Unix socket for commands run
-// by the owner of the process.
+// Server serves HTTP on a TCP port for browsers and programs, and on a Unix socket for command-line
+// use by the user who owns the process.
 type Server struct {
 	gate                   *Gate
 	next                   atomic.Pointer[http.Handler]
@@ -46,8 +46,8 @@ type Server struct {
 	served                 sync.WaitGroup
 }
 
-// NewServer returns a Server that is not listening yet. It sends requests to first until Use is
-// called. log receives errors about individual connections.
+// NewServer returns a Server that is not listening yet. The given handler serves all requests until
+// Use is called. log receives errors about individual connections.
 func NewServer(gate *Gate, first http.Handler, log slog.Handler) *Server {
 	s := &Server{gate: gate}
 	s.next.Store(&first)
@@ -69,7 +69,7 @@ func NewServer(gate *Gate, first http.Handler, log slog.Handler) *Server {
 	return s
 }
 
-// Use sends all further requests to next.
+// Use replaces the handler for all further requests.
 func (s *Server) Use(next http.Handler) { s.next.Store(&next) }
 
 // Listen starts serving on addr, which has the form host:port. It returns the bound address,

@@ -242,8 +242,8 @@ func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/login", http.StatusSeeOther)
 }
 
-// localPath returns to if it is a path on this console, and "/" otherwise. This prevents an open
-// redirect through the login page.
+// localPath returns its argument if that is a path on this console, and "/" otherwise. This
+// prevents an open redirect through the login page.
 func localPath(to string) string {
 	u, err := url.Parse(to)
 	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") ||
@@ -254,7 +254,7 @@ func localPath(to string) string {
 }
 
 // Waiting returns the handler that is used during startup and shutdown. It responds with 503 and
-// the error from ready.
+// the error that the ready function returns.
 func Waiting(ready func() error) http.Handler {
 	mux, all, program := http.NewServeMux(), sync.OnceValue(parsePages), api.Waiting(ready)
 	mux.Handle("GET /static/", static())

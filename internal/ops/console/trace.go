@@ -34,7 +34,7 @@ func (c *Console) stopTrace(r *http.Request) (string, error) {
 	return "/follow?client=" + url.QueryEscape(client) + "&filter=" + url.QueryEscape(filter), nil
 }
 
-// after formats the time between the first step of a message and at.
+// after formats the time from the first step of a message to the given time.
 func after(steps []admin.FollowedStep, at time.Time) string {
 	return fmt.Sprintf("+%.1f ms", float64(at.Sub(steps[0].Time).Microseconds())/1000)
 }

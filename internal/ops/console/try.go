@@ -46,8 +46,9 @@ func (c *Console) connectTestClient(w http.ResponseWriter, r *http.Request) {
 	<-ended
 }
 
-// endWithLogin calls end when the operator who sent the request is removed, logs out, or has a
-// change of password or role.
+// endWithLogin calls the end function as soon as the login behind the request becomes invalid. That
+// happens when the operator logs out or is removed, or when the operator's password or role
+// changes.
 func endWithLogin(ctx, request context.Context, end func()) {
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()

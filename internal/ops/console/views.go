@@ -173,8 +173,9 @@ func (c *Console) settings(*http.Request) (string, any, error) {
 	return "settings", p, nil
 }
 
-// search redirects to the client with exactly that ID, or to the topics page if the term looks like
-// a topic, or else to the client list.
+// search handles the search box. It redirects to a client's page if the search term is exactly that
+// client's ID, and to the topics page if the term looks like a topic. Otherwise it redirects to the
+// client list.
 func (c *Console) search(r *http.Request) (string, any, error) {
 	words := strings.TrimSpace(r.URL.Query().Get("search"))
 	if words != "" && c.Admin.IsClient(words) {

@@ -1,6 +1,6 @@
 package metrics
 
-// Alert is a condition that needs an operator's attention, evaluated in the process.
+// Alert is a condition that needs an operator's attention. The broker evaluates it itself.
 // packaging/monitoring/alerts.yaml has the same alerts for Prometheus, which has a longer history
 // to work with.
 type Alert struct {
@@ -105,7 +105,8 @@ func Active(now, before *Snapshot) (all []Alert) {
 	return all
 }
 
-// Average returns the mean of the observations made since before, or 0 if there were none.
+// Average returns the mean of the observations that h has gained since the given earlier histogram,
+// or 0 if there were none.
 func (h *Histogram) Average(before *Histogram) float64 {
 	count := h.count()
 	sum := h.Sum

@@ -11,9 +11,9 @@ import (
 
 const namespace = "rocketmqtt"
 
-// newRegistry returns a registry with the broker's metrics from read, the Go runtime and process
-// metrics, the build information and, if it is not empty, the node's address. The broker's metrics
-// are omitted while read returns nil.
+// newRegistry returns a registry with the broker's metrics, the Go runtime and process metrics, and
+// the build information. It includes the node's address unless that is empty. The broker's metrics
+// come from the read function, and are omitted while it returns nil.
 func newRegistry(read func() *Snapshot, address string) *prometheus.Registry {
 	r := prometheus.NewPedanticRegistry()
 	r.MustRegister(

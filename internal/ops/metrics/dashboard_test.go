@@ -144,7 +144,8 @@ type layout struct {
 	id, y int
 }
 
-// place arranges graphs in rows. The width is in Grafana's grid columns, of which the page has 24.
+// place arranges graphs in rows. The width is in Grafana grid columns, and a page is 24 columns
+// wide.
 func (b *layout) place(graphs []graph, width, height int) list {
 	panels := list{}
 	for i, g := range graphs {

@@ -11,7 +11,7 @@ type family struct {
 	kind       prometheus.ValueType
 	labels     []string
 	values     func(*Snapshot, put)
-	histogram  func(*Store) Histogram // set instead of values for a histogram
+	histogram  func(*Store) Histogram // for a histogram, this is set instead of the values field
 }
 
 const (
@@ -29,7 +29,7 @@ func labeled(kind prometheus.ValueType, name, label string, values func(*Snapsho
 	return family{name: name, help: help, kind: kind, labels: []string{label}, values: values}
 }
 
-// embedded returns a family that only exists with the embedded log.
+// embedded returns a family that exists only when the broker uses the embedded log.
 func embedded(kind prometheus.ValueType, name string, value func(*Store) int64, help string) family {
 	return family{name: name, help: help, kind: kind, values: func(s *Snapshot, p put) {
 		if s.Store != nil {

@@ -221,7 +221,7 @@ func TestNodeInfo(t *testing.T) {
 	}
 }
 
-// The Go and process metrics are available before the first snapshot is.
+// The Go and process metrics are available even before the first snapshot.
 func TestNoSnapshotYet(t *testing.T) {
 	var names []string
 	for _, f := range gather(t, nil) {

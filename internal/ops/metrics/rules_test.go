@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// rule is one Prometheus alerting rule. Its expression may only use metrics that families declares.
+// rule is one Prometheus alerting rule. Its expression may only use metrics that the families
+// function declares.
 type rule struct {
 	name, expr, duration, severity string
 	summary, remedy                string
@@ -114,7 +115,8 @@ func quoteYAML(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") 
 
 var metricName = regexp.MustCompile(namespace + `_\w+`)
 
-// The rule files, including the Helm chart's, match rules and only use metrics that exist.
+// The rule files, including the one in the Helm chart, match the rules defined here and only use
+// metrics that exist.
 func TestRules(t *testing.T) {
 	var names []string
 	for _, f := range families() {

@@ -19,7 +19,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// server is a Server on a free port. alive and ready set the results of its health checks.
+// server is a Server on a free port. Its alive and ready fields set the results of the health
+// checks.
 type server struct {
 	*Server
 	t            *testing.T

@@ -2,8 +2,8 @@ package metrics
 
 import "time"
 
-// Snapshot holds the values of all metrics at one moment. Counters start at zero with the process.
-// Every label value has its own field, so no client or topic can add a series.
+// Snapshot holds the values of all metrics at one moment. Counters start at zero when the process
+// starts. Every label value has its own field, so no client or topic can add a series.
 type Snapshot struct {
 	Connections Connections
 	Sessions    Sessions
@@ -54,15 +54,16 @@ type Closings struct{ Slow, Timeout, Protocol, TakenOver int64 }
 
 // Sessions holds the metrics of client sessions.
 type Sessions struct {
-	Connected, Stored         int64
-	Subscriptions, Filters    int64
-	Shared                    int64 // shared subscription groups
-	Sending, Receiving        int64 // messages in flight
-	Behind                    int64 // sessions and groups that are catching up
-	FurthestBehind            int64 // the largest lag, in offsets
-	CatchUps                  int64 // switches from live delivery to catch-up
-	MissedOffsets             int64
-	CatchUpBytes, BudgetWaits int64 // use of maxCatchUpBytes, and waits for it
+	Connected, Stored      int64
+	Subscriptions, Filters int64
+	Shared                 int64 // shared subscription groups
+	Sending, Receiving     int64 // messages in flight
+	Behind                 int64 // sessions and groups that are catching up
+	FurthestBehind         int64 // the largest lag, in offsets
+	CatchUps               int64 // switches from live delivery to catch-up
+	MissedOffsets          int64
+	// bytes of maxCatchUpBytes in use, and how often a session waited for room
+	CatchUpBytes, BudgetWaits int64
 }
 
 // Traffic counts the MQTT traffic in one direction.
@@ -147,9 +148,10 @@ type SessionLog struct {
 	Resets, SnapshotsLoaded              int64 // counted per queue
 	Read, Rejected, Unreadable, Appended int64 // records
 	Taken, Waited                        int64 // sessions lost to other nodes, forced takeovers
-	Fences, Fenced                       int64 // times this node fenced another, and was fenced
-	Refused                              int64 // session changes
-	WillsDropped                         int64
+	// times that this node fenced another node, times that it was fenced
+	Fences, Fenced int64
+	Refused        int64 // session changes
+	WillsDropped   int64
 }
 
 // Retained holds the metrics of the retained messages that all nodes share, and of their log.

@@ -10,8 +10,9 @@ import (
 // Message is one traced message with its steps in chronological order.
 type Message struct {
 	Topic string
-	From  string         // the publisher; empty for another node's client or an application
-	At    store.Position // Offset is -1 if the message has no position, or none yet
+	// the publisher; empty if that was a client of another node or an application
+	From  string
+	At    store.Position // Offset is -1 if the message has no position or has not been stored yet
 	Steps []Step
 }
 

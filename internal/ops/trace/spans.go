@@ -46,7 +46,7 @@ type delivery struct {
 }
 
 const (
-	maxQueuedSteps = 10_000 // further steps are dropped and counted
+	maxQueuedSteps = 10_000 // steps beyond this limit are dropped and counted
 	maxOpenSpans   = 10_000 // above this, all open spans are discarded
 	spanBatch      = 500
 	flushInterval  = time.Second
@@ -101,7 +101,8 @@ func (s *Exporter) Run(ctx context.Context) {
 	}
 }
 
-// spanOf returns the span that step completes. If step opens a span instead, it returns false.
+// spanOf returns the span that the given step completes. If the step opens a span instead, it
+// returns false.
 func (s *Exporter) spanOf(step *Step) (span, bool) {
 	if len(s.received)+len(s.sent) > maxOpenSpans {
 		clear(s.received)
@@ -246,7 +247,8 @@ func (s *Exporter) send(ctx context.Context, batch []span) error {
 	req.URL.RawQuery = s.query
 	res, err := s.client.Do(req)
 	if err != nil {
-		return fmt.Errorf("%s: %w", s.url, errors.Unwrap(err)) // err itself would reveal the query
+		// unwrap the error, because its own text would reveal the URL's query
+		return fmt.Errorf("%s: %w", s.url, errors.Unwrap(err))
 	}
 	defer func() { _ = res.Body.Close() }()
 	if _, err := io.Copy(io.Discard, io.LimitReader(res.Body, 1<<16)); err != nil {

@@ -55,15 +55,15 @@ const (
 type Step struct {
 	Time   time.Time
 	Kind   StepKind
-	Client string // the publisher up to Stored, and a subscriber after that
+	Client string // the publisher for the steps up to Stored, and a subscriber for later steps
 	Topic  string // empty if only the position is known
 	QoS    byte
 	Detail string
 
 	// Publish links the Received, Refused and Stored steps of one publish. It is 0 for other steps.
 	Publish uint64
-	// At is the message's position, which is set from Stored onward and identifies the message on
-	// all nodes. Its Offset is -1 if there is no position or it is unknown.
+	// At is the message's position, which identifies the message on all nodes. It is set for the
+	// Stored step and later steps. Its Offset is -1 if there is no position or it is unknown.
 	At store.Position
 }
 
@@ -184,7 +184,7 @@ func (f *Tracer) setLocked(all []*rule, keep func(*rule) bool) {
 }
 
 // Wants reports whether any rule selects a message with the given topic, client and publisher hash.
-// It counts a step against each matching rule, and removes rules that have ended.
+// It counts one step toward the limit of each matching rule, and removes rules that have ended.
 func (f *Tracer) Wants(name, client string, origin uint64) bool {
 	rules := f.rules.Load()
 	if rules == nil {

@@ -17,16 +17,18 @@ import (
 // Cursor is a reader's progress in one queue.
 type Cursor struct {
 	Queue store.Queue
-	// the router delivers the records from Next on; otherwise they are read from the store
+	// if true, the router delivers the records starting at Next; otherwise they are read from the
+	// store
 	Live        bool
 	Unavailable bool // the last read found the queue unavailable
 
-	// Pending is set before a Read, and stays set if that returns store.ErrPending. Setting it
-	// afterwards could miss the call of store.Query.Ready.
+	// Pending is set before a Read, and stays set if the Read returns store.ErrPending. If it were
+	// only set after the Read, a call to store.Query.Ready could be missed.
 	Pending bool
 
-	Next  int64 // all records below this offset have been processed
-	Since int64 // if not 0, Next is unknown and has to be looked up from this time (store.Log.At)
+	Next int64 // all records below this offset have been processed
+	// if not 0, Next is unknown and has to be looked up from this timestamp (store.Log.At)
+	Since int64
 }
 
 // IsBlocked reports whether the queue cannot be read right now. A timer or a callback unblocks it.
@@ -54,7 +56,7 @@ func (l *List) At(q store.Queue) *Cursor {
 	return &(*l)[len(*l)-1]
 }
 
-// AddLive adds a live cursor at each position in start whose queue has no cursor yet.
+// AddLive adds a live cursor at each of the given positions, unless its queue already has a cursor.
 func (l *List) AddLive(start []store.Position) {
 	for _, p := range start {
 		if c := l.At(p.Queue); c.Next == 0 && c.Live {
@@ -63,9 +65,9 @@ func (l *List) AddLive(start []store.Position) {
 	}
 }
 
-// Resume adds catch-up cursors for one subscription of a resumed session. They begin at the
-// positions in start or, in the other queues, at the time since. If several subscriptions cover a
-// queue, the earliest start wins.
+// Resume adds catch-up cursors for one subscription of a resumed session. A cursor begins at its
+// queue's position in start. If the queue has no such position, the cursor begins at the time given
+// by since. If several subscriptions cover a queue, the earliest start wins.
 func (l *List) Resume(start []store.Position, since int64, queues []store.Queue) {
 	begin := func(q store.Queue, next, since int64) {
 		switch c := l.At(q); {
@@ -89,9 +91,10 @@ func (l *List) Resume(start []store.Position, since int64, queues []store.Queue)
 	}
 }
 
-// Behind returns a cursor that is not live, preferring one that is not blocked, or nil if all are
-// live. It picks queues round-robin, starting after last, the queue that was read last. Otherwise a
-// queue that fills faster than its messages are acknowledged would starve the others.
+// Behind returns a cursor that is not live, preferring one that is not blocked. It returns nil if
+// all cursors are live. It picks queues round-robin, starting after the given queue, which is the
+// one that was read last. Otherwise a queue that fills faster than its messages are acknowledged
+// would starve the others.
 func (l List) Behind(last store.Queue) *Cursor {
 	var blocked *Cursor
 	first := 1 + slices.IndexFunc(l, func(c Cursor) bool { return c.Queue == last })
@@ -162,7 +165,7 @@ func (l List) Freeze(done func(store.Queue) int64) {
 }
 
 // Positions returns the position of the next message in each queue, omitting queues whose offset is
-// unknown. done is the same as for Freeze.
+// unknown. done returns how far the router has delivered a queue.
 func (l List) Positions(done func(store.Queue) int64) []store.Position {
 	v := make([]store.Position, 0, len(l))
 	for _, c := range l {
@@ -179,7 +182,8 @@ func (l List) Positions(done func(store.Queue) int64) []store.Position {
 }
 
 // Together returns copies of the cursors that have to be read together with c. These are c itself
-// and the available catch-up cursors of the queues in spread. See store.Log.Spread.
+// and the catch-up cursors of the available queues in spread, which lists the queues that share a
+// topic's messages. See store.Log.Spread.
 func (l List) Together(c *Cursor, spread []store.Queue) []Cursor {
 	all := []Cursor{*c}
 	for _, q := range spread {
@@ -190,8 +194,9 @@ func (l List) Together(c *Cursor, spread []store.Queue) []Cursor {
 	return all
 }
 
-// FallBack switches the live cursors of the queues in spread to catch-up. It is called when one of
-// these queues falls behind, because live messages from the others would overtake its older ones.
+// FallBack switches the cursors of the given queues from live delivery to catch-up. The queues
+// share a topic's messages (store.Log.Spread). It is called when the reader falls behind in one of
+// them, because live messages from the others would overtake the older messages in that queue.
 func (l List) FallBack(spread []store.Queue, done func(store.Queue) int64) {
 	for _, q := range spread {
 		if c := l.Find(q); c != nil && c.Live {
@@ -200,9 +205,10 @@ func (l List) FallBack(spread []store.Queue, done func(store.Queue) int64) {
 	}
 }
 
-// Join makes the cursors of a page live if they have reached the end of their queues. They switch
-// together, because live messages from one queue would overtake the backlog of the others. tries
-// counts the pages for which that failed. After joinTries, each cursor may switch on its own.
+// Join switches the cursors of a page to live delivery if they have reached the end of their
+// queues. They switch together, because live messages from one queue would overtake the backlog of
+// the others. tries counts the pages after which they could not all switch. Once it reaches
+// joinTries, each cursor may switch on its own.
 func (l List) Join(p *Page, next func(store.Queue) int64, tries *int) {
 	reached := func(at store.Position) bool { return at.Offset >= next(at.Queue) }
 	all := !slices.ContainsFunc(p.Next, func(at store.Position) bool { return !reached(at) })
@@ -225,7 +231,7 @@ func Has(v []store.Position, q store.Queue) bool {
 	return slices.ContainsFunc(v, func(p store.Position) bool { return p.Queue == q })
 }
 
-// Below reports whether p is below its queue's entry in v.
+// Below reports whether p is before the position that v has for the same queue.
 func Below(p store.Position, v []store.Position) bool {
 	for _, at := range v {
 		if at.Queue == p.Queue {

@@ -51,9 +51,10 @@ func Locate(log store.Log, c Cursor) (store.Position, error) {
 	return at, err
 }
 
-// ReadPage reads about the given number of bytes of records that match q, starting at the cursors
-// in from. The page is nil if the read revealed that the queue is spread, in which case the caller
-// has to read again. On error, at identifies the queue that failed.
+// ReadPage reads the records that match q, starting at the given cursors, up to roughly the given
+// number of bytes. The page is nil if the read revealed that the queue has to be read together with
+// others (store.Log.Spread), in which case the caller has to read again. On error, the returned
+// position identifies the queue that failed.
 func ReadPage(log store.Log, from []Cursor, q *store.Query, bytes int) (p *Page, at store.Position, err error) {
 	p = new(Page)
 	for _, c := range from {

@@ -10,8 +10,8 @@ type Pause struct{ running, ended bool }
 // pauseTime is the length of the pause. After it, the reader fills whatever room there is.
 const pauseTime = 2 * time.Millisecond
 
-// Ready reports whether to read now, given the free slots and the total size of the window. If not,
-// the callback then is called when the pause is over.
+// Ready reports whether to read now, given the number of free slots and the total size of the
+// window. If it returns false, the callback is called when the pause is over.
 func (p *Pause) Ready(free, window int, then func()) bool {
 	if free >= min(64, (window+1)/2) || p.ended {
 		p.ended = false

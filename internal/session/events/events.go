@@ -56,7 +56,7 @@ type Log struct {
 
 	mu      sync.Mutex
 	waiting []event       // in order
-	bytes   int           // total size of waiting
+	bytes   int           // total size of the waiting events
 	idle    chan struct{} // closed when the sending goroutine exits; nil if it is not running
 	closed  bool          // no more events are accepted
 }
@@ -75,7 +75,7 @@ func (e *event) finish() {
 	}
 }
 
-// awaited is the completion for an event that a goroutine waits for.
+// awaited is the store.Completion for an event that a goroutine is waiting for.
 type awaited struct {
 	log    *Log
 	stored chan struct{}
@@ -103,7 +103,7 @@ func New(o Options) *Log {
 // Stats returns the Log's live counters.
 func (l *Log) Stats() *Stats { return &l.stats }
 
-// Add queues an event. It does not block, and does not keep e.
+// Add queues an event. It does not block, and keeps no reference to e.
 func (l *Log) Add(e *session.Event) {
 	ev := event{level: level(e.Client), body: body(e, l.opts.Node), stored: e.Stored}
 	if !l.put(ev) {
@@ -135,7 +135,8 @@ func (l *Log) put(ev event) bool {
 	return true
 }
 
-// send appends events to the store until the buffer is empty. Close and Wait wait for it.
+// send appends events to the store until the buffer is empty. Close and Wait both wait for it to
+// return.
 func (l *Log) send() {
 	for {
 		ev, ok := l.next()
@@ -206,8 +207,8 @@ func (l *Log) Close(ctx context.Context) error {
 	return fmt.Errorf("%d client events were not stored: %w", lost, ctx.Err())
 }
 
-// Wait blocks until the sending goroutine has exited. After Close, this happens at the latest when
-// the store is closed.
+// Wait blocks until the sending goroutine has exited. Once Close has been called, the goroutine
+// exits no later than when the store is closed.
 func (l *Log) Wait() {
 	l.mu.Lock()
 	idle := l.idle

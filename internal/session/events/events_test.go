@@ -23,7 +23,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// gate is a store whose Append blocks until the gate is opened, and then completes with err.
+// gate is a store whose Append blocks until the gate is opened, and then completes with the error
+// in its err field.
 type gate struct {
 	open chan struct{} // closing the channel opens the gate
 	err  error
@@ -239,7 +240,7 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// Event.Stored is closed once the store has completed the event, or the event is dropped.
+// Event.Stored is closed once the store has finished appending the event, or the event is dropped.
 func TestStored(t *testing.T) {
 	g := shut()
 	l := newLog(g, 0)

@@ -16,7 +16,8 @@ const (
 // assign IDs sequentially, so there are no collisions. For other clients, the Receive Maximum
 // bounds the length of a search.
 type Receipts struct {
-	slots []receiptSlot // the length is a power of two, and at most three quarters are used
+	// the length is a power of two, and at most three quarters of the slots are used
+	slots []receiptSlot
 	used  int
 	moved int // the number of entries that a collision displaced from their home slot
 }

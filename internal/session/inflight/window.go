@@ -41,9 +41,9 @@ func (w *Window) Shrink() {
 	}
 }
 
-// Add inserts e under a new packet ID and returns that ID. It returns 0 if the window already has
-// limit entries, or 65,535. IDs are assigned sequentially, skipping those that are in use
-// [MQTT-2.2.1-3].
+// Add inserts e under a new packet ID and returns that ID. It returns 0 if the number of entries
+// has reached the given limit or 65,535. IDs are assigned sequentially, skipping those that are in
+// use [MQTT-2.2.1-3].
 func (w *Window) Add(e Entry, limit int) uint16 {
 	if w.used >= min(limit, 65535) {
 		return 0

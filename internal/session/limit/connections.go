@@ -1,5 +1,5 @@
 // Package limit holds the rate limits and quotas that keep one client, address or user from taking
-// resources from the others. It reads no clock: callers pass the time.
+// resources from the others. It never reads the clock itself, so callers pass in the current time.
 package limit
 
 import (
@@ -18,10 +18,12 @@ type Quota struct {
 }
 
 const (
-	// connectBurst is long enough to let a whole fleet behind one address reconnect at once.
+	// connectBurst is the period over which the connect rate is averaged. It is long enough to let
+	// a whole fleet behind one address reconnect at once.
 	connectBurst = 100 * time.Second
-	// failedPause is the interval between attempts from an address with too many failures. A device
-	// with a wrong password tries about three times per second, so its neighbors still get in.
+	// failedPause is the minimum interval between attempts from an address with too many failures.
+	// A device with a wrong password tries about three times per second, so other devices behind
+	// the same address can still connect.
 	failedPause = 100 * time.Millisecond
 	// idleAfter is how long an address or user without connections is remembered.
 	idleAfter = 2 * connectBurst
@@ -51,13 +53,14 @@ type Client struct {
 	Slot *Slot
 }
 
-// Slot records whether a connection is counted. Connections.mu guards it.
+// Slot records whether a connection is counted against the quotas. Connections.mu guards it.
 type Slot struct{ taken bool }
 
 type usage struct {
 	connections int
 	seen        time.Time
-	due         time.Time // when the CONNECTs so far would have finished at the allowed rate
+	// the time by which the CONNECTs so far would have been spread out at the allowed rate
+	due         time.Time
 	failures    int       // consecutive authentication failures
 	nextAttempt time.Time // the earliest next attempt after too many failures
 }
@@ -74,7 +77,7 @@ func network(a netip.AddrPort) netip.Addr {
 	return addr
 }
 
-// track returns the usage of key, and creates it if necessary.
+// track returns the usage entry for key, creating it if necessary.
 func track[K comparable](all *map[K]*usage, key K, now time.Time) *usage {
 	if *all == nil {
 		*all = map[K]*usage{}
@@ -136,8 +139,8 @@ func (u *usage) allowConnect(now time.Time, rate int) bool {
 	return true
 }
 
-// reaches reports whether u, which may be nil, has at least limit connections. A limit of 0 means
-// no limit.
+// reaches reports whether the number of connections in u has reached the limit. u may be nil, and a
+// limit of 0 means no limit.
 func (u *usage) reaches(limit int) bool { return u != nil && limit != 0 && u.connections >= limit }
 
 // Attempt counts a CONNECT from addr before it is authenticated.
@@ -176,7 +179,8 @@ func (g *Connections) Failed(addr netip.AddrPort, now time.Time) {
 	track(&g.addresses, network(addr), now).failures++
 }
 
-// Authenticated counts a CONNECT of the client's user, and resets the failures of its address.
+// Authenticated counts a CONNECT against the rate limit of the client's user, and resets the
+// failure count of the client's address.
 func (g *Connections) Authenticated(c Client, now time.Time) *mqtt.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -210,8 +214,8 @@ func (g *Connections) Acquire(c Client, now time.Time) *mqtt.Error {
 	return nil
 }
 
-// CheckTakeover returns the error that Acquire would return for c once old, a connection of the
-// same user, has been released.
+// CheckTakeover returns the error that Acquire would return for c after the old connection has been
+// released. Both connections belong to the same user.
 func (g *Connections) CheckTakeover(c, old Client) *mqtt.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -3,14 +3,15 @@ package limit
 import "time"
 
 const (
-	// publishBurst is how much unused rate a client can save up.
+	// publishBurst is how much unused allowance a client can save up for a burst.
 	publishBurst = time.Second
-	// clockInterval is the cost that may accumulate before the clock is read again.
+	// clockInterval is how much cost (see PublishCost) may accumulate before the clock is read
+	// again.
 	clockInterval = time.Millisecond
 )
 
-// PublishCost returns the time that a message of size bytes takes at the stricter of two rates. A
-// rate of zero is no limit.
+// PublishCost returns how much time a message of the given size uses up under the stricter of the
+// two rate limits. A rate of zero means no limit.
 func PublishCost(size, messagesPerSecond int, bytesPerSecond int64) (cost time.Duration) {
 	if messagesPerSecond != 0 {
 		cost = time.Second / time.Duration(messagesPerSecond)
@@ -24,7 +25,7 @@ func PublishCost(size, messagesPerSecond int, bytesPerSecond int64) (cost time.D
 // Bucket is the token bucket of one publisher. It is not safe for concurrent use.
 type Bucket struct {
 	due       time.Time
-	uncounted time.Duration // cost that due does not include yet
+	uncounted time.Duration // cost that has not been added to the due field yet
 }
 
 // Take counts a message and reports whether it has to wait until Due.
@@ -40,5 +41,6 @@ func (b *Bucket) Take(cost time.Duration, clock func() time.Time) (wait bool) {
 	return b.due.After(now)
 }
 
-// Due returns when the messages so far would have been published at the allowed rate.
+// Due returns the time by which the messages counted so far would have been published at the
+// allowed rate.
 func (b *Bucket) Due() time.Time { return b.due }

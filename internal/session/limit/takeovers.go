@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// takeoverWindow distinguishes a client that reconnects once from two clients that share an ID.
+	// takeoverWindow is the period within which a second takeover is taken to mean that two clients
+	// share an ID, rather than that one client has reconnected.
 	takeoverWindow = time.Minute
 	// maxTakeovers limits the number of remembered client IDs. At the limit, old entries are
 	// evicted first.

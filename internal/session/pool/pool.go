@@ -24,8 +24,8 @@ const (
 	// Live is for everything that connected clients wait for: QoS 2 deliveries, retained messages,
 	// shared subscriptions, and sessions that briefly fell behind.
 	Live Lane = iota
-	// Backlog is for sessions that catch up after being offline. After an outage that is the whole
-	// fleet, and other work should not wait behind it.
+	// Backlog is for sessions that catch up after being offline. After an outage, every client does
+	// so at once, and other work should not wait behind them.
 	Backlog
 
 	// None means that a task has nothing more to do.
@@ -107,7 +107,7 @@ func (p *Pool) loop(l Lane) {
 // runLocked runs t, and releases mu while it does.
 func (p *Pool) runLocked(t Task, l Lane) {
 	f := t.TaskState()
-	if f.running { // it is running in the other lane
+	if f.running { // the task is running in the other lane
 		f.again[l] = true
 		return
 	}
@@ -145,8 +145,8 @@ func (p *Pool) Idle() bool {
 	return len(p.lanes[Live].queue)+len(p.lanes[Backlog].queue) == 0 && p.running == 0
 }
 
-// Func returns a function that schedules do in the live lane. do is run again as long as it returns
-// true.
+// Func wraps the given function in a task, and returns a function that schedules the task in the
+// live lane. The task is run again as long as the wrapped function returns true.
 func (p *Pool) Func(do func() (again bool)) (schedule func()) {
 	t := &funcTask{do: do}
 	return func() { p.Schedule(t) }

@@ -4,8 +4,8 @@ package router
 // and $share are reserved.
 //
 // Other names that begin with $ are ordinary topics, except that a leading wildcard does not match
-// them. Firmware written for cloud services publishes to $oc, $thing, $iothub, $aws, $dp and $sys.
-// Names that only RocketMQ reserves (topic.Reserved) are allowed too.
+// them. They are allowed because firmware written for cloud services publishes to $oc, $thing,
+// $iothub, $aws, $dp and $sys. Names that only RocketMQ reserves (topic.Reserved) are allowed too.
 func MayPublish(first string) bool { return first != "$SYS" && first != "$share" }
 
 // MaySubscribe is like MayPublish for the first level of a filter, but also allows $SYS.

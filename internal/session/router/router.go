@@ -21,7 +21,8 @@ type Router struct {
 // New returns an empty router.
 func New() *Router { return &Router{trie: topic.NewTrie[*list]()} }
 
-// Add adds s. It receives the messages that are passed to Deliver after Add has returned.
+// Add adds a subscription, which then receives the matching messages that are passed to Deliver
+// after Add has returned.
 func (r *Router) Add(s *Subscription) {
 	r.trie.Update(s.Filter, func(l *list, found bool) (*list, bool) {
 		if !found {

@@ -11,7 +11,7 @@ type scratch struct {
 	lists []*list
 	one   [1]*Subscription
 	many  []*Subscription   // matching subscriptions whose targets have more than one subscription
-	seen  map[Target]int    // each target's index in group
+	seen  map[Target]int    // each target's index in the group field
 	group [][]*Subscription // the matching subscriptions of each target
 	order []Target          // targets in the order of their first match
 }

@@ -1,5 +1,5 @@
 // Package router finds the subscriptions that match each message's topic, and passes the message to
-// their owners.
+// the owners of those subscriptions.
 //
 // The store calls Deliver for live delivery, and sessions call Add and Remove. Deliver never waits
 // for Add or Remove.
@@ -19,8 +19,8 @@ type Target interface {
 	Deliver(rec *store.Record, subs []*Subscription)
 }
 
-// Subscription is one topic filter of one target. Target and Filter are constant while it is
-// routed.
+// Subscription is one topic filter of one target. Target and Filter must not change while the
+// subscription is in the router.
 type Subscription struct {
 	Target Target
 	// Filter is the topic filter without "$share/name/".
@@ -45,7 +45,7 @@ type Subscription struct {
 	slot int         // index in its list; guarded by the trie's writer lock
 }
 
-// Wants reports whether the record at p is at or after the start of s.
+// Wants reports whether the record at position p is at or after the subscription's start.
 func (s *Subscription) Wants(p store.Position) bool {
 	if p.Offset < 0 {
 		return true // a QoS 0 message without an offset is always new
@@ -58,7 +58,7 @@ func (s *Subscription) Wants(p store.Position) bool {
 	return true
 }
 
-// SetMany sets whether the target has more than one subscription. It must be set on all of them
-// before the second one is added. The router then groups the target's matches, so that it receives
-// each message only once [MQTT-3.3.4-2].
+// SetMany sets whether the target has more than one subscription. The flag must be set on all of
+// the target's subscriptions before the second one is added. The router then groups their matches,
+// so that the target receives each message only once [MQTT-3.3.4-2].
 func (s *Subscription) SetMany(many bool) { s.many.Store(many) }

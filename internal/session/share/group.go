@@ -32,19 +32,20 @@ type Group struct {
 	ended   bool
 	members []member            // the connected members
 	stored  map[string]struct{} // the client IDs of members with a persistent session
-	// the start of the first persistent member; see store.Group.Founded
+	// the start positions of the first persistent member; see store.Group.Founded
 	founded  []store.Position
 	since    int64 // store.Group.Since
 	turn     int
 	cursors  cursor.List
 	lastRead store.Queue // the queue that was read last
 	tries    int         // see cursor.List.Join
-	// messages returned by departed members; dispatched first, in order
+	// unacknowledged messages that departed members gave back; dispatched first, in order
 	returned    []store.Position
 	outstanding map[store.Position]struct{} // unacknowledged messages, including those in returned
-	// QoS 2 deliveries that another node or an earlier run has started
+	// QoS 2 deliveries that were started by another node or before a restart
 	qos2Started map[store.Position]struct{}
-	// QoS 0 messages below these offsets were handled, or predate the members on this node
+	// QoS 0 messages below these offsets were already handled, or were published before any member
+	// joined on this node
 	pastQoS0 map[store.Queue]int64
 	dirty    bool
 	retrying bool // the retry timer is running
@@ -63,7 +64,7 @@ func (gs *Groups) newGroup(name, filter string, start []store.Position) *Group {
 	g.sub.Target = g
 	g.sub.Filter = filter
 	g.query = store.Query{Filters: []string{filter}, Match: matches(filter), Ready: g.storeIsReady}
-	if g.groups.clustered { // the cursors are set when the node acquires units
+	if g.groups.clustered { // the cursors are set when the node acquires units; see part
 		g.founded = start
 		return g
 	}
@@ -121,7 +122,7 @@ func (g *Group) dispatchQoS0Locked(rec *store.Record) {
 	}
 }
 
-// skipQoS0Locked marks the QoS 0 messages below the offset next as handled.
+// skipQoS0Locked marks the QoS 0 messages below the given offset as handled.
 func (g *Group) skipQoS0Locked(q store.Queue, next int64) {
 	if g.pastQoS0 == nil {
 		g.pastQoS0 = map[store.Queue]int64{}
@@ -142,13 +143,13 @@ func (g *Group) cursorLocked(q store.Queue) *cursor.Cursor {
 }
 
 // dispatchOrWaitLocked is like dispatchLocked. If no member accepts rec, it also marks the group as
-// waiting, so that the next member with room schedules it.
+// waiting, so that the next member to gain room schedules the group's task.
 func (g *Group) dispatchOrWaitLocked(rec *store.Record) bool {
 	if g.dispatchLocked(rec) {
 		return true
 	}
 	g.waiting.Store(true)
-	// retry, because a member may have gained room before waiting was set
+	// retry, because a member may have gained room before g.waiting was set
 	if !g.dispatchLocked(rec) {
 		return false
 	}
@@ -238,8 +239,8 @@ func (g *Group) storeIsReady() {
 }
 
 // findRoomLocked returns how many more messages the members can accept in total. It returns 0 if
-// they have no room, or if the group is pausing for more room. In both cases the group is scheduled
-// again later.
+// they have no room, or if the group is briefly waiting for more acknowledgments (cursor.Pause). In
+// both cases the group is scheduled again later.
 func (g *Group) findRoomLocked() int {
 	g.waiting.Store(true) // set first, because a member may gain room during the loop
 	free, window := 0, 0

@@ -27,8 +27,9 @@ type Options struct {
 	Router   *router.Router
 	Log      *throttle.Logger
 	Counters Counters
-	// Task returns a function that schedules run. Calls of run must not overlap, and may block on
-	// the store. If run returns true, it must be scheduled again immediately.
+	// Task wraps run in a background task, and returns a function that schedules the task. Calls to
+	// run must not overlap, and may block on the store. If run returns true, the task must be
+	// scheduled again immediately.
 	Task func(run func() (again bool)) (schedule func())
 }
 
@@ -103,7 +104,8 @@ func (gs *Groups) list() []*Group {
 }
 
 // Join makes m a connected member of the named group, replacing its previous membership if it has
-// one. A new group starts at through.Start or, in other queues, at the time since. See
+// one. through is the member's subscription. A new group starts at that subscription's Start
+// positions. In queues that have no such position, it starts at the time given by since. See
 // store.Subscription.
 func (gs *Groups) Join(m Member, name string, through *router.Subscription, since int64) *Group {
 	gs.mu.Lock()
@@ -159,8 +161,8 @@ func (gs *Groups) Leave(m Member, name string) *Group {
 	return g
 }
 
-// Leave removes m from the connected members. Unless permanently is set, m remains an offline
-// member. Groups.EndUnused must be called afterwards.
+// Leave removes m from the connected members. The client remains an offline member unless the
+// permanently flag is set. Groups.EndUnused must be called afterwards.
 func (g *Group) Leave(m Member, permanently bool) {
 	g.mu.Lock()
 	g.members = slices.DeleteFunc(g.members, func(o member) bool { return o.Member == m })
@@ -206,9 +208,9 @@ func (gs *Groups) Requeue(name string, messages []store.Position) bool {
 	return g != nil
 }
 
-// Adopt is called after m has left the named group. If that ended the group, it transfers the
-// group's unacknowledged messages to the session of m, so that their delivery is completed even
-// after a crash [MQTT-3.10.4-3]. It reports whether there were any.
+// Adopt is called after m has left the named group. If m was the last member, Adopt transfers the
+// group's unacknowledged messages to the member's session, so that their delivery is completed even
+// after a crash [MQTT-3.10.4-3]. It reports whether there were any such messages.
 func (gs *Groups) Adopt(m Member, name string) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()

@@ -12,8 +12,8 @@ type Member interface {
 	ID() string
 	// IsPersistent reports whether the client remains a member after its connection ends.
 	IsPersistent() bool
-	// Joined is called when the client has joined g. From then on, it must call g.Resume whenever
-	// it gains room.
+	// Joined is called when the client has joined g. From then on, the member must call g.Resume
+	// whenever it has room for more messages.
 	Joined(g *Group)
 	// Room returns how many more messages the member can accept, and the total size of its window.
 	Room() (free, window int)

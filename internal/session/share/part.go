@@ -13,26 +13,28 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// part is this node's share of a group in a cluster: the units whose messages it dispatches, and
-// the state of its reports to the other nodes. Group.mu guards all fields except changed.
+// part is this node's share of a group in a cluster. A group's messages are divided into partitions
+// called units (store.ShareUnits), and each node dispatches the units that it holds. Nodes notify
+// each other of their state by writing reports to the store. part tracks this node's units and
+// reports. Group.mu guards all fields except the changed flag.
 //
-// A standalone node permanently holds all units and uses none of the other fields. It has no one to
-// report to, and a QoS 0 message that arrives right after SUBACK could not wait for a report.
+// A standalone node permanently holds all units and uses none of the other fields. It has no other
+// node to report to, and a QoS 0 message that arrives right after SUBACK cannot wait for a report.
 //
 // A report is retried until the store accepts it, so it takes effect locally as soon as it is
 // created. The node stops dispatching the units that the report releases, and forgets the messages
-// that it returns.
+// that the report gives back.
 type part struct {
 	units store.Units
-	// the cursors of units that are ahead of the group's cursors; nil for the others
+	// for each unit, its cursors that are ahead of the group's cursors, or nil if there are none
 	ahead   [store.ShareUnits][]store.Position
-	changed atomic.Bool // store.Shares.Share has to be read again
+	changed atomic.Bool // the assignment has to be read again with store.Shares.Share
 
 	share           store.Share        // the last assignment read; Version is 0 if there is none
 	report          *store.ShareReport // the report that the store has not accepted yet, or nil
-	reporting       bool               // report is being written
+	reporting       bool               // a report is being written
 	reports         int                // the number of reports that the store has accepted
-	reportedMembers int                // Members of the last accepted report
+	reportedMembers int                // the Members field of the last accepted report
 	joins           []chan error       // callers of Await that wait for the next report
 }
 
@@ -112,7 +114,8 @@ func (g *Group) applyShareLocked(sh *store.Share, queues []store.Queue) {
 		p.units = 0
 	}
 	p.share, p.reportedMembers = *sh, sh.Members
-	p.units &= sh.Mine // other nodes took any missing units after declaring this node dead
+	// any units that are missing were taken by other nodes after they declared this node dead
+	p.units &= sh.Mine
 	g.since = sh.Since
 	g.qos2Started = map[store.Position]struct{}{}
 	for _, at := range sh.QoS2Started {
@@ -147,8 +150,9 @@ func (g *Group) redispatchLocked(at store.Position) {
 	}
 }
 
-// takeUnitsLocked starts dispatching newly acquired units from their stored positions. If that
-// moves a cursor back, the units that the node already held are recorded as being ahead of it.
+// takeUnitsLocked starts dispatching newly acquired units from their stored positions. If this
+// moves one of the group's cursors back, the previous position is kept in part.ahead for the units
+// that the node already held.
 func (g *Group) takeUnitsLocked(units store.Units, queues []store.Queue) {
 	p := &g.part
 	if p.units == 0 { // the cursors belong to units that this node no longer holds
@@ -202,7 +206,7 @@ func (g *Group) rewindCursorLocked(q store.Queue, units store.Units) {
 }
 
 // firstOffsetLocked returns the lowest stored offset in q among the given units. known is false if
-// one of them has no offset in q, and so starts at the group's creation time.
+// one of the units has no offset in q, which means that it starts at the group's creation time.
 func (g *Group) firstOffsetLocked(q store.Queue, units store.Units) (offset int64, known bool) {
 	known = true
 	found := false
@@ -245,8 +249,8 @@ func (g *Group) isReportDueLocked() bool {
 	return len(g.members) > 0 && (sh.Members == 0 || (sh.Give&p.units|sh.Take) != 0) || g.isLeavingLocked()
 }
 
-// isLeavingLocked reports whether the last member on this node has left, and the node still has to
-// report that or to release units or messages.
+// isLeavingLocked reports whether the node is still leaving the group. That is the case if its last
+// member has left, but it has yet to report this or to release its units or messages.
 func (g *Group) isLeavingLocked() bool {
 	return len(g.members) == 0 && (g.part.share.Members > 0 || g.part.units != 0 || len(g.returned) > 0)
 }
@@ -308,8 +312,9 @@ func (g *Group) newReportLocked() *store.ShareReport {
 	return r
 }
 
-// trimAheadLocked drops those of unit u's cursors that the group's cursors (next) have caught up
-// with, or all of them if this node no longer holds u. It returns a copy of the remaining ones.
+// trimAheadLocked removes the cursors of unit u that are no longer ahead of the group's cursors,
+// which are passed in next. If this node no longer holds the unit, it removes all of the unit's
+// cursors. It returns a copy of the remaining ones.
 func (g *Group) trimAheadLocked(u int, next []store.Position) []store.Position {
 	v := &g.part.ahead[u]
 	*v = slices.DeleteFunc(*v, func(p store.Position) bool {
@@ -322,7 +327,7 @@ func (g *Group) trimAheadLocked(u int, next []store.Position) []store.Position {
 	return slices.Clone(*v)
 }
 
-// reported is the completion of a report.
+// reported is the store.Completion for writing a report.
 type reported struct{ g *Group }
 
 // Appended implements store.Completion.
@@ -344,8 +349,8 @@ func (r reported) Appended(_ uint64, _ store.Position, err error) {
 	if err != nil && !errors.Is(err, store.ErrTakenOver) && !errors.Is(err, store.ErrClosed) {
 		g.opts.Log.Warn("failed to store the progress of a shared subscription; will retry", "group", g.name, "err", err)
 	}
-	// after ErrTakenOver, this node was declared dead: reread the assignment, and leave the retry
-	// to saveReport
+	// ErrTakenOver means that this node was declared dead, so reread the assignment and leave the
+	// retry to saveReport
 	if err == nil || errors.Is(err, store.ErrTakenOver) {
 		g.scheduleSync()
 	}
@@ -408,12 +413,12 @@ func (gs *Groups) retire(g *Group) {
 	}
 }
 
-// handoffTimeout is how long a shutdown waits to report that this node has no members left. If it
-// times out, the other nodes eventually find out on their own.
+// handoffTimeout is how long a shutdown waits while the node reports that it has no members left.
+// After a timeout, the other nodes eventually find out on their own.
 const handoffTimeout = 2 * time.Second
 
-// AwaitHandoff waits until all groups have been handed off to the other nodes, until ctx is done,
-// or for handoffTimeout. All members must have left.
+// AwaitHandoff waits until all groups have been handed off to the other nodes. It gives up when ctx
+// is done or after handoffTimeout. All members must have left.
 func (gs *Groups) AwaitHandoff(ctx context.Context) {
 	gs.mu.Lock()
 	if !gs.clustered || len(gs.byName) == 0 {

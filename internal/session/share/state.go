@@ -53,7 +53,7 @@ func (gs *Groups) VisitConnected(visit func(cursor.List)) (count int) {
 	return len(groups)
 }
 
-// AppendReaders appends the progress of the groups to all. See store.Events.Readers.
+// AppendReaders appends the progress of each group to the given slice. See store.Events.Readers.
 func (gs *Groups) AppendReaders(all []store.Reader) []store.Reader {
 	for _, g := range gs.list() {
 		all = g.appendReaders(all)

@@ -14,20 +14,21 @@ import (
 const (
 	// willTimeout is how long a CONNECT waits for the wills of earlier connections.
 	willTimeout = 4 * time.Second
-	// A will that another node is publishing is polled at intervals that double from minWillPoll to
-	// maxWillPoll.
+	// While another node is publishing a will, the store is polled at intervals that double from
+	// minWillPoll up to maxWillPoll.
 	minWillPoll = 2 * time.Millisecond
 	maxWillPoll = 100 * time.Millisecond
 )
 
 var errWillTimeout = errors.New("timed out waiting for the store")
 
-// Await returns once no earlier connection of the client has a will that is due.
+// Await publishes the wills of the client's earlier connections that are due, and waits until none
+// remain.
 func (p *Publisher) Await(client string) error {
 	var timeout <-chan time.Time
 	for poll := minWillPoll; ; poll = min(2*poll, maxWillPoll) {
-		// The store is checked before the wills in flight, because it forgets a QoS 0 will before
-		// the will is delivered.
+		// The store is checked before this node's list of wills in flight, because the store
+		// forgets a QoS 0 will before that will has been delivered.
 		earlier, err := p.opts.Store.EarlierWills(client)
 		if err != nil {
 			return err
@@ -66,9 +67,10 @@ func (p *Publisher) Await(client string) error {
 	}
 }
 
-// beginWillForConnect starts to publish a will without taking one of the sweep's slots, so that a
-// returning client does not wait behind the wills of a whole node. Limits.PendingConnects bounds
-// these wills. It returns nil during shutdown.
+// beginWillForConnect starts to publish a will without taking a token from Publisher.slots, so that
+// a reconnecting client does not wait behind the wills of all clients of a node.
+// Limits.PendingConnects bounds the number of wills that are started this way. It returns nil
+// during shutdown.
 func (p *Publisher) beginWillForConnect(o store.PendingWill) *willInFlight {
 	p.closeMu.Lock()
 	defer p.closeMu.Unlock()

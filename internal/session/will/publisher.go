@@ -42,7 +42,7 @@ type Publisher struct {
 	slots     chan struct{} // holds a token for each will in flight
 	running   sync.WaitGroup
 
-	closeMu sync.Mutex // held while a client starts a will; taken before mu
+	closeMu sync.Mutex // held while PublishNow or Await starts to publish a will; taken before mu
 	closing bool
 
 	mu       sync.Mutex
@@ -57,8 +57,8 @@ func NewPublisher(opts Options) *Publisher {
 	}
 }
 
-// InGrace reports whether the node has just started, so that the clients of its previous run may
-// still reconnect.
+// InGrace reports whether the node is within the grace period after startup, in which clients that
+// were connected before the restart may still reconnect.
 func (p *Publisher) InGrace() bool { return p.opts.Now().Before(p.graceEnds) }
 
 // BeginShutdown stops PublishNow and Await from publishing more wills. PublishDue is not affected.
@@ -71,8 +71,8 @@ func (p *Publisher) BeginShutdown() {
 // Wait blocks until no will is in flight.
 func (p *Publisher) Wait() { p.running.Wait() }
 
-// PublishNow starts to publish the will of a connection whose end is durable. If too many are in
-// flight, it leaves the will to PublishDue.
+// PublishNow starts to publish the will of a connection whose disconnect has been stored durably.
+// If too many wills are in flight, it leaves this one to PublishDue.
 func (p *Publisher) PublishNow(w store.PendingWill) {
 	p.closeMu.Lock()
 	defer p.closeMu.Unlock()
@@ -97,7 +97,8 @@ type willInFlight struct {
 	err  error // valid once done is closed
 }
 
-// begin registers a will. If it is in flight already, begin returns that entry and false.
+// begin registers a will as in flight. If the will is already in flight, begin returns the existing
+// entry and false.
 func (p *Publisher) begin(client string, id uint64) (w *willInFlight, isNew bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -133,7 +134,8 @@ func (p *Publisher) first(client string) *willInFlight {
 	return nil
 }
 
-// PublishDue starts to publish all wills that are due. It returns early if end is closed.
+// PublishDue starts to publish all wills that are due. It returns early if the given channel is
+// closed.
 func (p *Publisher) PublishDue(end <-chan struct{}) {
 	for p.publishPendingWills(end) {
 	}
@@ -193,7 +195,8 @@ func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 	switch {
 	case err == nil:
 	case errors.Is(err, ErrStopping):
-		// the append is still pending, so w stays registered to keep a sweep from repeating it
+		// the append is still pending, so w stays registered to keep PublishDue from publishing the
+		// will again
 		return
 	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrTopic): // no retry can succeed
 		withdrawErr := p.opts.Append(&store.Message{Client: o.Client, Will: true, WillID: o.Will.ID, Withdrawn: true})

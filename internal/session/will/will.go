@@ -65,8 +65,8 @@ func (p *Publisher) willMessage(client string, w *store.Will) *store.Message {
 	return msg
 }
 
-// MayCancel reports whether a CONNECT may cancel the will of the stored session s, instead of
-// causing it to be published.
+// MayCancel reports whether a new CONNECT might cancel the will of the stored session s, rather
+// than cause it to be published.
 func MayCancel(s *store.Session) bool {
 	return s != nil && s.Will != nil && (s.Will.Delay > 0 || s.Stopped || s.Connected)
 }
