@@ -18,7 +18,7 @@ type ClientQuery struct {
 	Prefix    string    // list only IDs with this prefix
 	Substring string    // list only IDs that contain this string
 	Limit     int       // maximum number of clients to return; must be positive
-	Deadline  time.Time // when to return a partial page; zero for no deadline
+	Deadline  time.Time // time after which the page may be cut short; zero for no deadline
 }
 
 // ClientInfo summarizes a stored client.

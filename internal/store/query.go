@@ -14,8 +14,8 @@ import (
 type Query struct {
 	// Filters are MQTT topic filters without $share. A message is wanted if one of them matches.
 	Filters []string
-	// Match makes the final decision on a topic. It is called for the topics that Filters may
-	// match.
+	// Match reports whether the reader wants a topic. The store uses Filters only to narrow down
+	// the candidates, and then calls Match for the topic of each candidate.
 	Match func(topic string) bool
 	// Ready, if not nil, lets Read return ErrPending instead of waiting for the store to index a
 	// backlog. The store then calls Ready, on any goroutine, when Read can make progress.

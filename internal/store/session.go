@@ -43,21 +43,22 @@ type Sessions interface {
 	// does not block. If the client is connected to another node, that node is notified
 	// asynchronously.
 	Announce(client, principal string)
-	// Gone releases a client ID that was acquired by Announce, or by Connect for a session that is
-	// not stored. It does nothing if this node does not own the client ID.
+	// Gone gives up this node's ownership of a client ID that has no stored session, whether the
+	// node became the owner through Announce or through Connect. It does nothing if this node does
+	// not own the client ID.
 	Gone(client string)
 
 	// Load returns the client's session as recorded in the session log, or nil if there is none.
 	Load(client string) (*Session, error)
-	// Expired lists up to max clients whose sessions expired at or before now.
+	// Expired lists up to max clients whose sessions expired at or before the given time.
 	Expired(now time.Time, max int) ([]string, error)
-	// PendingWills lists up to max will messages that this node should publish now, which it does
-	// by appending them with Message.Will set. Their clients may have reconnected since, to any
-	// node.
+	// PendingWills lists up to max will messages that this node should publish now. The node
+	// publishes a will by appending it with Message.Will set. The client of a listed will may
+	// already have reconnected, to this node or another one.
 	//
 	// Wills that still belong to a stored session come first, followed by wills whose sessions have
-	// ended. The second kind is paginated: pass "" as from on the first call, and next on later
-	// calls. next is empty on the last page.
+	// ended. The second kind is paginated: the from argument is "" on the first call, and the
+	// returned next value on later calls. next is empty on the last page.
 	PendingWills(now time.Time, from string, max int) (list []PendingWill, next string, err error)
 	// EarlierWills lists the wills of the client's earlier connections that are due and no longer
 	// belong to its session. The owner of the client ID publishes them before it sends CONNACK.
@@ -85,8 +86,9 @@ type Session struct {
 	// Cursor holds one position per queue. Every message below it has been acknowledged or skipped,
 	// except for the messages in Inflight.
 	Cursor []Position
-	// Follows is true if the owning node's checkpoints advance this session. The effective cursor
-	// is then the later of Cursor and that node's last Checkpoint. Inflight applies either way.
+	// Follows is true if Checkpoint changes from the node that owns the session advance its cursor.
+	// The effective cursor is then the later of Cursor and that node's last checkpoint. The
+	// messages in Inflight are unacknowledged in either case.
 	Follows bool
 	// Inflight lists the messages that were sent but not yet acknowledged. It is exact for QoS 2.
 	// The QoS 1 entries are those of the last Progress change, minus any whose packet ID has since
@@ -97,8 +99,8 @@ type Session struct {
 	Sent2 []Position
 	// Received lists the packet IDs of incoming QoS 2 messages whose PUBREL has not arrived.
 	Received []uint16
-	// Pending lists incoming QoS 2 messages that may or may not have been stored. Only the store
-	// itself uses it.
+	// Pending lists incoming QoS 2 messages whose write has no recorded result yet, so they may or
+	// may not have been stored. Only the store itself uses this field.
 	Pending []Receipt
 	// Will is the session's will message, or nil.
 	Will *Will
@@ -107,8 +109,9 @@ type Session struct {
 	// Stopped is true if the connection ended because its node shut down. See Change.Stops.
 	Stopped bool
 	// SentUpTo holds, per queue, the offset below which messages may already have been sent. It
-	// normally comes from the last Detach. If Connected is true, Connect sets it to where the log
-	// ended when this node opened the store, and so does Load in a standalone store.
+	// normally comes from the last Detach. If Connected is true, there was no Detach, so
+	// Sessions.Connect uses the offset at which the log ended when this node opened the store. In a
+	// standalone store, Sessions.Load uses that offset too.
 	SentUpTo []Position
 	// UncleanDisconnect is true if the progress of the last connection is not known exactly,
 	// because its node could not record it. Only a clustered store sets it. SentUpTo then covers
@@ -149,8 +152,9 @@ type Will struct {
 	HasExpiry bool
 	Expiry    uint32 // message expiry interval in seconds, counted from publication
 	Forward   []byte // see Message.Forward
-	// Granted is true if the client's credentials carried the permission to publish the will. They
-	// are no longer available when the will is due, so the permission is not checked again.
+	// Granted is true if the permission to publish the will came from the client's credentials. The
+	// credentials are no longer available when the will is due, so the permission is not checked
+	// again.
 	Granted bool
 }
 
@@ -162,26 +166,26 @@ type PendingWill struct {
 	// Stopped is true if the connection ended because its node shut down or crashed. The client can
 	// then cancel the will by reconnecting before it is published.
 	Stopped bool
-	// Busy is true if another node is publishing the will, or if it is being withdrawn. Only
-	// EarlierWills sets it.
+	// Busy is true if another node is publishing the will, or if the will is being withdrawn (see
+	// Message.Withdrawn). Only EarlierWills sets this field.
 	Busy bool
 }
 
 // Immediately is the value of Change.WillAt for a will that is due as soon as the connection ends.
 const Immediately int64 = 1
 
-// Receipt describes an incoming QoS 2 message that is about to be stored. It is used by stores that
-// keep messages apart from the session log, and therefore cannot write a message and its packet ID
-// atomically.
+// Receipt describes an incoming QoS 2 message that is about to be stored. Stores that keep messages
+// separate from the session log need receipts, because they cannot write a message and its packet
+// ID atomically.
 type Receipt struct {
 	PacketID uint16
-	// Key is unique to the message, and is stored with it on every attempt.
+	// Key uniquely identifies the message. Every attempt to store the message uses the same key.
 	Key string
 	// Sum is a hash of the topic and payload. A PUBLISH with the same packet ID but a different
 	// hash is a different message.
 	Sum   uint64
 	At    Position // if the message was stored, it is in this queue, at or above this offset
-	Since int64    // earliest time at which it can have been stored, in Unix milliseconds
+	Since int64    // earliest possible time of storage, in Unix milliseconds
 }
 
 // Inflight is a message that was sent to a client and is not yet fully acknowledged.
@@ -204,7 +208,7 @@ type Group struct {
 	Since   int64      // Subscription.Since of the group's first subscription
 	Cursor  []Position // see Session.Cursor
 	// Outstanding lists the messages that were dispatched to members and are not yet acknowledged.
-	// They are the exceptions to Cursor.
+	// They are still pending even if they are below Cursor.
 	Outstanding []Position
 	// QoS2Started lists the messages whose QoS 2 delivery has started. Each is bound to one session
 	// and must not be sent to another member [MQTT-4.8.2-4].
@@ -230,12 +234,12 @@ const (
 	// set, the existing session is deleted first. This is the kind that Sessions.Connect takes. The
 	// owner may also pass it to Sessions.Change to update those three fields.
 	Connect ChangeKind = iota + 1
-	// Detach records the end of the connection. It stores Expiry, ExpiresAt and SentUpTo, and
-	// stores Cursor and Inflight as Progress does. The will becomes due at WillAt, or is discarded
-	// if WillAt is 0.
+	// Detach records the end of the connection. It stores Expiry, ExpiresAt and SentUpTo. Like a
+	// Progress change, it also stores Cursor and Inflight. The will becomes due at WillAt, or is
+	// discarded if WillAt is 0.
 	//
-	// Stops means that the connection ended because the node is shutting down, through no fault of
-	// the client. If the client then reconnects before its will is published, the will is
+	// The Stops field is true if the connection ended because the node is shutting down, through no
+	// fault of the client. If the client then reconnects before its will is published, the will is
 	// discarded, even if the client starts a clean session.
 	Detach
 	// Remove deletes the session and all its state, including its group memberships. If WillAt is
@@ -253,7 +257,8 @@ const (
 	// Inflight[0].Group is set, it adds the message to Group.QoS2Started instead of advancing
 	// Session.Sent2.
 	Send2
-	// Pubrec marks the QoS 2 message with the packet ID Inflight[0].PacketID as released.
+	// Pubrec records a PUBREC. It sets Released on the in-flight QoS 2 message whose packet ID is
+	// Inflight[0].PacketID.
 	Pubrec
 	// Done2 removes the completed QoS 2 message with the packet ID Inflight[0].PacketID. If it came
 	// through the group Inflight[0].Group, it stays in Group.QoS2Started until the group's cursor
@@ -276,7 +281,7 @@ const (
 	// store itself writes it; see Message.Will.
 	WillDone
 
-	// The remaining kinds are for stores that keep messages apart from the session log.
+	// The remaining kinds are for stores that keep messages separate from the session log.
 
 	// Receive adds Receipt to Session.Pending, replacing any receipt with the same packet ID.
 	Receive

@@ -31,13 +31,14 @@ type Shares interface {
 	Clustered() bool
 	// Groups lists all groups. It is meant to be called at startup.
 	Groups() ([]Group, error)
-	// Share returns this node's assignment in a group, as far as the node has read the session log,
-	// or nil if the group does not exist. Share.Redo contains only the messages that were added
-	// after the version seen.
+	// Share returns this node's assignment in a group, based on the part of the session log that
+	// the node has read so far. It returns nil if the group does not exist. seen is the last
+	// Share.Version that the caller saw, and Share.Redo contains only the messages that were added
+	// after that version.
 	Share(filter string, seen int64) (*Share, error)
-	// Report publishes this node's state in a group to the other nodes, and takes ownership of r.
-	// done is called once Share reflects the report. After an error, the caller should send the
-	// same report again.
+	// Report publishes this node's state in a group to the other nodes. The store takes ownership
+	// of r, and calls done once the Share method reflects the report. After an error, the caller
+	// should send the same report again.
 	Report(r *ShareReport, done Completion, token uint64)
 }
 
@@ -50,18 +51,20 @@ type Share struct {
 	Since      int64      // Subscription.Since of the group's first subscription
 	Members    int        // number of members on this node, as last reported
 
-	// Mine is the set of units that this node holds. It dispatches only their messages.
+	// Mine is the set of units that this node holds. The node dispatches only the messages in these
+	// units.
 	Mine Units
 	// Give is the subset of Mine that this node should release to other nodes.
 	Give Units
 	// Take is the set of units that no node holds and that this node should acquire.
 	Take Units
-	// At holds the last reported cursor of each unit in Mine. All messages below it have been
-	// dispatched, except for those in Redo. In a queue that the cursor does not list, the unit
-	// begins at the time Since.
+	// At holds the last reported cursor of each unit in Mine. All of a unit's messages below its
+	// cursor have been dispatched, except for those in Redo. If the cursor has no position for a
+	// queue, the unit starts in that queue at the time given by Since.
 	At [ShareUnits][]Position
-	// Redo lists messages of Mine that were dispatched before and must be dispatched again. It
-	// contains only those added after the version passed to Shares.Share.
+	// Redo lists messages in this node's units that were dispatched before and must be dispatched
+	// again. It contains only the messages that were added after the version passed to
+	// Shares.Share.
 	Redo []Position
 
 	// QoS2Started lists the messages whose QoS 2 delivery has started. Each is bound to one session
@@ -69,8 +72,8 @@ type Share struct {
 	QoS2Started []Position
 }
 
-// ShareReport is a node's report on its state in a shared subscription group. Progress that it
-// reports for units that it does not hold is ignored.
+// ShareReport is a node's report on its state in a shared subscription group. Progress is ignored
+// for units that the node does not hold.
 type ShareReport struct {
 	Filter string // "$share/name/filter"
 	// Start is where the group begins if this report creates it, which happens if the group does
@@ -78,13 +81,15 @@ type ShareReport struct {
 	Start []Position
 	Since int64 // see Share.Since
 	// Generation is the Share.Generation of the group that the report refers to, or 0 if the node
-	// does not know it yet. If it does not match, only Members and Take are applied.
+	// does not know it yet. If it differs from the group's current generation, only Members and
+	// Take are applied.
 	Generation int64
 	Seen       int64 // the latest Share.Version that the node has seen
 
 	Members int // number of members that are connected to this node
-	// Units is the set of units that the node holds. It has processed their messages below Cursor,
-	// or below the unit's entry in Ahead, except for those in Outstanding.
+	// Units is the set of units that the node holds. The node has processed all messages of these
+	// units below Cursor, except for those in Outstanding. For a unit that has an entry in Ahead,
+	// that entry replaces Cursor.
 	Units  Units
 	Cursor []Position   // see Session.Cursor
 	Ahead  []ShareAhead // cursors of the units that are ahead of Cursor

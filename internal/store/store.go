@@ -80,10 +80,10 @@ type Message struct {
 	Expires int64  // Unix milliseconds, or 0 if the message never expires
 	Forward []byte // encoded MQTT 5 properties to forward (mqtt.Publish.Forward)
 
-	// Tag and Key are for applications that consume the store without MQTT. RocketMQ consumers
-	// filter by the tag and look messages up by the key. Neither may contain white space or control
-	// characters, so they are not taken from messages that clients publish. The embedded log
-	// ignores them.
+	// Tag and Key are for applications that read messages directly from the store instead of over
+	// MQTT. RocketMQ consumers filter by the tag and look messages up by the key. Neither field may
+	// contain white space or control characters, so neither is filled in from messages that clients
+	// publish. The embedded log ignores both.
 	Tag string // defaults to MQTT_COMMON
 	Key string // optional
 
@@ -126,8 +126,8 @@ type Order struct {
 	Time      int64 // when the record was stored, in Unix milliseconds by that log's clock
 }
 
-// Before reports whether the record with order o was stored before the other one. The result is
-// exact if both are in the same physical log, and otherwise relies on their timestamps.
+// Before reports whether o's record was stored before the other record. The result is exact if both
+// records are in the same physical log, and otherwise relies on their timestamps.
 func (o *Order) Before(other *Order) bool {
 	if o.Log == other.Log {
 		return o.LogOffset < other.LogOffset
@@ -166,40 +166,41 @@ type Log interface {
 	// Watch makes the store pass the messages that match filter to the sink. filter must not have a
 	// $share prefix. Calls are reference counted, so each needs its own Unwatch.
 	//
-	// Watch returns the starting position in each queue. Any message that any node appends after
-	// the call gets that offset or a later one. A queue that is missing from the result is
-	// unavailable or does not exist yet. Once it becomes available, the sink receives its messages
-	// from a point before the call.
+	// Watch returns the starting position in each queue. A message that any node appends after the
+	// call gets at least that offset. A queue that is missing from the result is unavailable or
+	// does not exist yet. Once such a queue becomes available, the sink receives its messages,
+	// starting with ones from before the call.
 	//
-	// Watch may block on the network. If it fails, nothing is watched.
+	// Watch may block on the network. If it fails, the filter is not watched.
 	//
-	// Watch and Queues also accept the filter P2P, which adds nothing to the messages that the sink
-	// receives. A store that consumes only some topics returns the queues of the topics that it has
-	// consumed since startup.
+	// Watch and Queues also accept the pseudo filter P2P, although watching it does not make the
+	// sink receive any additional messages. For that filter, a store that consumes only some topics
+	// returns the queues of all topics that it has consumed since startup.
 	Watch(filter string) ([]Position, error)
 	Unwatch(filter string)
 	// Queues lists the known queues that may contain messages matching filter. The list is complete
 	// if the filter is being watched.
 	Queues(filter string) []Queue
-	// Spread lists the queues, including q, over which a producer distributes the messages of a
-	// single topic. It returns nil if every topic is in a single queue as far as the store knows.
-	// Reading a queue may reveal that it belongs to such a set.
+	// Spread handles producers that distribute the messages of a single topic over several queues.
+	// If q is one of those queues, Spread lists them all, including q. It returns nil if, as far as
+	// the store knows, each topic is in a single queue. The store may discover such a set of queues
+	// only when one of them is read.
 	//
-	// The sink receives such messages in their original order. A caller that reads the queues must
-	// restore that order from Record.Order. Spread does not block.
+	// The sink receives the messages of such a topic in their original order. A caller that reads
+	// the queues must restore that order from Record.Order. Spread does not block.
 	Spread(q Queue) []Queue
 
-	// At returns an offset in q at or below the first record that was stored at or after ms, a time
-	// in Unix milliseconds. It may block on the network.
+	// At maps a time, given in Unix milliseconds, to an offset in q. The offset is no higher than
+	// that of the first record stored at or after that time. At may block on the network.
 	At(q Queue, ms int64) (int64, error)
 
 	// Read returns the records of from.Queue that match q, in order, starting at from.Offset. next
-	// is the offset to continue from, which is above every record that Read examined. Read stops
-	// after about maxBytes or at the end of the durable records, and may stop earlier. At the end
-	// of the queue it returns no records, and next equals from.Offset.
+	// is the offset at which to continue, and is higher than that of any record that Read examined.
+	// Read stops after about maxBytes or at the end of the durable records, and may stop earlier.
+	// At the end of the queue it returns no records, and next equals from.Offset.
 	//
-	// If the records at from have expired, Read continues with the oldest stored record and returns
-	// no error. missed is the number of offsets that it skipped.
+	// If the records at the starting position have expired, Read continues with the oldest stored
+	// record and returns no error. missed is the number of offsets that it skipped.
 	//
 	// After ErrUnavailable, the caller should retry later. After ErrPending, it should retry once
 	// q.Ready has been called.
@@ -207,7 +208,7 @@ type Log interface {
 
 	// Get returns the record at p. It returns ErrExpired if the record is no longer stored, and
 	// ErrUnavailable if the caller should retry later. A message stays available for as long as it
-	// is retained.
+	// is its topic's retained message.
 	Get(p Position) (Record, error)
 }
 
@@ -215,11 +216,11 @@ type Log interface {
 // with Retain set.
 type Retained interface {
 	// FindRetained returns one page of the unexpired retained messages that match filter, which
-	// must not have a $share prefix. The store defines their order. Pass "" as after on the first
-	// call, and next on later calls; next is empty on the last page. A page holds at most about
-	// maxBytes, and may hold less.
+	// must not have a $share prefix. The store defines their order. The after argument is "" on the
+	// first call, and the returned next value on later calls. next is empty on the last page. A
+	// page holds at most about maxBytes, and may hold less.
 	//
-	// FindRetained first waits until the store has applied every message below the positions in at.
+	// FindRetained first waits until the store has applied every message below the given positions.
 	// The records have Retain set, and have the same positions as when they were passed to the
 	// sink.
 	FindRetained(filter, after string, at []Position, maxBytes int) (recs []Record, next string, err error)
@@ -236,24 +237,26 @@ type Retained interface {
 // Events holds the callbacks of a store. They may be called on any goroutine, and only Records may
 // block. Any of them may be nil.
 type Events struct {
-	// Records is the sink, which receives messages for live delivery. It receives at least the
-	// watched messages, each once it is durable, in queue order. Calls for the same queue never
-	// overlap. QoS 0 messages that are not written to the log arrive in separate calls, which may
-	// be concurrent. The slice is valid only during the call, but the bytes of the records stay
-	// valid.
+	// Records is the sink, which receives messages for live delivery. It receives every message
+	// that matches a watched filter, and possibly others. Messages arrive in queue order, after
+	// they have become durable. Calls for the same queue never overlap. QoS 0 messages that are not
+	// written to the log arrive in separate calls, which may be concurrent. The slice is valid only
+	// during the call, but the bytes of the records stay valid.
 	Records func(batch []Record)
 	// OwnerChanged is called when another node takes over a client ID that this node owned or had
-	// announced. The caller of the store must close the connection (reason code 0x8E) and then
-	// write Detach or Remove, or call Gone, as usual. Detach and Remove complete even if there is
-	// nothing left to write. The call may come late, after the connection has already ended.
+	// announced. The broker must close the connection (reason code 0x8E) and then clean up as
+	// usual, by writing a Detach or Remove change or by calling Gone. Those changes complete even
+	// if there is nothing left to write. OwnerChanged may be called after the connection has
+	// already ended.
 	OwnerChanged func(client string)
 	// GroupChanged is called when this node's assignment in a shared subscription group may have
 	// changed, even if the node has no members in that group. Only a clustered store calls it.
 	GroupChanged func(filter string)
-	// RetainedLate is called for a message that set its topic's retained message, or deleted it if
-	// Payload is empty, and that was applied only after Watch had returned a higher position. A
-	// client that subscribed in between received the message neither from the sink nor from
-	// FindRetained. After the call, FindRetained reflects it.
+	// RetainedLate is called when the store applies a retained message late, after Watch has
+	// already returned a position above that message. A client that subscribed in the meantime
+	// received the message neither from the sink nor from FindRetained. The message sets its
+	// topic's retained message, or deletes it if Payload is empty. After the call, FindRetained
+	// reflects the change.
 	//
 	// RetainedLate must not call the store. Only a clustered store calls it.
 	RetainedLate func(rec *Record)

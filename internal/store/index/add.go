@@ -18,13 +18,13 @@ type Record struct {
 // addChunk is the maximum number of records that are added without releasing the lock.
 const addChunk = 256
 
-// Add indexes the offset range r of queue q. records must contain all messages in r, in order, and
-// should number no more than a few thousand. Offsets that are already covered are ignored. Add
-// blocks while both memtables are full.
+// Add indexes the offset range r of queue q. The records must include all messages in r, in order,
+// and there should be no more than a few thousand of them. Offsets that are already covered are
+// ignored. Add blocks while both memtables are full.
 func (x *Index) Add(q store.Queue, r Range, records []Record) { x.add(q, r, records, true) }
 
 // TryAdd is like Add, for callers that must not block on the disk. If both memtables are full, it
-// leaves a gap.
+// leaves the range unindexed.
 func (x *Index) TryAdd(q store.Queue, r Range, records []Record) { x.add(q, r, records, false) }
 
 func (x *Index) add(q store.Queue, r Range, records []Record, wait bool) {

@@ -7,12 +7,12 @@ import (
 )
 
 // When many clients reconnect to a node that has no index, all their sessions reach the same gap.
-// Instead of scanning it, they wait without blocking a goroutine, while one goroutine per queue
-// indexes the gap piece by piece.
+// Instead of each scanning the gap, the sessions wait without blocking a goroutine, while one
+// goroutine per queue indexes the gap piece by piece.
 //
-// After each piece, a single reader is resumed. A lone reader therefore streams its backlog, and a
-// large number of readers do not repeat their lookups for every piece. The others are resumed when
-// their gaps are closed.
+// After each piece, only one reader is resumed. This lets a lone reader stream its backlog, and
+// keeps a large number of readers from repeating their lookups for every piece. The other readers
+// are resumed when their gaps are fully indexed.
 
 const (
 	maxConcurrentFills = 8
@@ -37,9 +37,9 @@ type waiter struct {
 	ready func() // nil for the background build
 }
 
-// Await requests that the gaps between from and end be indexed. If query.Ready is set, Await
-// returns store.ErrPending and Ready is called later. Otherwise it blocks and returns nil. In both
-// cases, the reader then calls Find again.
+// Await requests that the gaps in the range [from, end) be indexed. If query.Ready is set, Await
+// returns store.ErrPending and Ready is called later. Otherwise Await blocks until the reader can
+// make progress, and returns nil. In both cases, the reader then calls Find again.
 func (x *Index) Await(q store.Queue, from, end int64, query *store.Query) error {
 	w := &waiter{Range{from, end}, query.Ready}
 	var done chan struct{}
@@ -147,8 +147,8 @@ func (x *Index) removeSatisfiedLocked(q store.Queue, b *backfill, served *waiter
 }
 
 // choose returns the waiter to serve next, or nil. The newest gap comes first, because all readers
-// need it, and so that a session that was offline briefly does not wait for one that was offline
-// for days.
+// need it. This order also keeps a session that was offline briefly from waiting for one that was
+// offline for days.
 func (b *backfill) choose() (chosen *waiter) {
 	highest := int64(math.MinInt64 + nearby)
 	for query, w := range b.waiters {

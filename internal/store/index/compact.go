@@ -200,9 +200,10 @@ func (x *Index) Expire(q store.Queue, offset int64) {
 	x.floors[q] = max(x.floors[q], offset)
 }
 
-// Trim drops the runs that cover only expired messages. oldest maps some of the queues to the
-// offset of their oldest message. Other queues are assumed to have expired to the same extent,
-// which is safe because dropping a run never affects results.
+// Trim drops the runs that cover only expired messages. The argument maps some of the queues to the
+// offset of their oldest message. If all of a run's messages in those queues have expired, Trim
+// assumes that its messages in other queues have expired too. That is safe because dropping a run
+// never affects results.
 func (x *Index) Trim(oldest map[store.Queue]int64) {
 	if x == nil {
 		return

@@ -45,7 +45,8 @@ func (c coverage) after(q store.Queue, offset int64) *span {
 	return nil
 }
 
-// gap returns the first range from offset on that is not covered. The last gap ends at MaxInt64.
+// gap returns the first range at or after offset that the index does not cover. The last gap ends
+// at MaxInt64.
 func (c coverage) gap(q store.Queue, offset int64) Range {
 	for {
 		s := c.after(q, offset)

@@ -96,8 +96,8 @@ func (x *Index) lockPlan(query *store.Query) (*plan, *sync.Mutex) {
 	return p, &state.mu
 }
 
-// Find returns the next step for a reader at the offset from, which must be below end. A nil query
-// matches every message. The step's End is in (from, end].
+// Find returns the next step for a reader that wants the offsets in [from, end). The range must not
+// be empty. A nil query matches every message. The step's End is in (from, end].
 func (x *Index) Find(q store.Queue, from, end int64, query *store.Query) Step {
 	if x == nil || query == nil {
 		return ScanStep(from, end)
@@ -146,8 +146,8 @@ func clip(ranges []Range, bounds Range) []Range {
 	return ranges
 }
 
-// lookUp searches one span after another until it has enough ranges, or reaches end or a gap. If it
-// stops at a gap, it also returns the end of that gap.
+// lookUp searches one span after another until it has enough ranges, or reaches a gap or the end
+// offset. If it stops at a gap, it also returns the offset at which that gap ends.
 func (x *Index) lookUp(p *plan, q store.Queue, from, end int64) (f found, gapEnd int64) {
 	s := newSearch(p)
 	defer s.release()

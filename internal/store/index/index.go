@@ -31,8 +31,8 @@ type Options struct {
 	// Fill reads the first part of a gap, at least one offset, and passes it to Add. It may instead
 	// call Expire if that part has expired. Calls for the same queue never overlap.
 	Fill func(q store.Queue, gap Range) error
-	// Reserve reports whether there is space for a file of the given size. If it is nil, there
-	// always is.
+	// Reserve reports whether there is space for a file of the given size. If Reserve is nil, space
+	// is assumed to be available.
 	Reserve func(bytes int64) bool
 }
 
@@ -65,7 +65,8 @@ type Index struct {
 	nextNumber uint64 // number of the next memtable; see runID
 	backfills  map[store.Queue]*backfill
 
-	// Files that unlock removes and closes, so that no I/O happens under the lock.
+	// Runs whose files must be removed or closed. The unlock method does this after it releases mu,
+	// so that no I/O happens under the lock.
 	toRemove, toClose []*run
 }
 
@@ -196,8 +197,9 @@ func (x *Index) unlock() {
 // run can be stale if a crash truncated the log and its offsets were reused, or if the log was
 // replaced. The store must call Verify before it first uses the index for q.
 //
-// matches reports whether the record at offset has the Sum that was passed to Add, or has expired.
-// One match validates all lower offsets, because a log changes only at its end.
+// The matches callback must return true if the record at offset has the Sum that was passed to Add,
+// or if the record has expired. One match validates all lower offsets, because a log changes only
+// at its end.
 func (x *Index) Verify(q store.Queue, matches func(offset int64, sum uint64) (bool, error)) error {
 	if x == nil {
 		return nil
@@ -230,8 +232,8 @@ func (x *Index) lastStoredSpan(q store.Queue) *span {
 	return nil
 }
 
-// dropStale durably removes the run of s. If the file reappeared after a crash, newer runs would
-// hide it from Verify.
+// dropStale durably removes the run that holds the span s. If the file reappeared after a crash,
+// Verify would miss it, because Verify stops at the newest valid run.
 func (x *Index) dropStale(s *span) error {
 	x.mu.Lock()
 	for s.run.merging {
@@ -239,7 +241,8 @@ func (x *Index) dropStale(s *span) error {
 	}
 	x.retireLocked(s.run)
 	x.unlock()
-	if err := x.opts.FS.RemoveAll(x.path(s.run.id)); err != nil { // unlock only logs its errors
+	// the unlock method only logs removal errors
+	if err := x.opts.FS.RemoveAll(x.path(s.run.id)); err != nil {
 		return err
 	}
 	return x.syncDir()

@@ -229,7 +229,8 @@ func FuzzRun(f *testing.F) {
 	testutil.Must(f, err)
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		_, _ = decodePostings(nil, b) // call it directly, because checksums shield it in a file
+		// call the decoder directly, because in a file the checksums reject bad input first
+		_, _ = decodePostings(nil, b)
 		fs := vfs.NewMem()
 		testutil.Must(t, fs.MkdirAll("index", 0o750))
 		file, err := fs.Create("index/"+runID{}.fileName(), "")
@@ -267,7 +268,8 @@ func BenchmarkAdd(b *testing.B) {
 	}
 }
 
-// BenchmarkFind looks up a single command that is followed by the telemetry of 10,000 devices.
+// BenchmarkFind looks up a single command message in a log where telemetry from 10,000 devices
+// follows it.
 func BenchmarkFind(b *testing.B) {
 	topics := fleetTopics(100_000, 10_000)
 	for i := 1; i < len(topics); i += 1000 {

@@ -69,7 +69,7 @@ func (f *fixture) end(q store.Queue) int64 {
 	return 0
 }
 
-// write appends messages to a log from offset on, without indexing them.
+// write appends messages to a log, starting at the given offset, without indexing them.
 func (f *fixture) write(q store.Queue, offset int64, topics ...string) []Record {
 	records := make([]Record, len(topics))
 	for i, name := range topics {

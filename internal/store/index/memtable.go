@@ -39,14 +39,14 @@ type slot struct {
 	// arena, where its capacity is n rounded up to a power of two.
 	inline [1]posting
 
-	// The list of a level also tracks its distinct topics. The newest one is stored here, and the
-	// others in a linked list.
+	// The posting list for a topic level also tracks the distinct topics of its messages. The
+	// newest topic is stored here, and the others in a linked list.
 	topics topicNode
 }
 
-// topicNode is a node in a linked list of topics. It packs a topic's term and the 16-bit length of
-// the list from this node on. next is an index into memtable.topics. The length is 0 if topics are
-// not tracked, and saturates at maxTopics+1.
+// topicNode is a node in a linked list of topics. It packs a topic's term together with the 16-bit
+// length of the list that starts at this node. The length is 0 if topics are not tracked, and
+// saturates at maxTopics+1. The next field is an index into memtable.topics.
 type topicNode struct {
 	high, low uint32 // split in two so that a slot is 32 bytes
 	next      uint32
@@ -90,8 +90,8 @@ func (m *memtable) slot(key uint64) *slot {
 	}
 }
 
-// prefetch loads the slots of several messages into the CPU cache. These loads overlap, whereas add
-// would wait for each in turn.
+// prefetch loads the slots of several messages into the CPU cache. The CPU can run these loads in
+// parallel, whereas the add method would stall on each cache miss in turn.
 func (m *memtable) prefetch(s *span, messages []topicTerms) {
 	for i := range messages {
 		t := &messages[i]

@@ -70,7 +70,7 @@ type piece struct {
 	head *listHead
 }
 
-// mergeLists writes the lists of all inputs to w. It aborts when stopped returns true.
+// mergeLists writes the lists of all inputs to w. It aborts when the stopped callback returns true.
 func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) {
 	// front holds the next term of each input, with the input's number in the low byte. Finding its
 	// minimum needs no branches, which would be mispredicted on random terms.

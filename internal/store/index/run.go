@@ -60,9 +60,9 @@ type run struct {
 	retired bool // removed from the index; the last user closes the file
 }
 
-// runID identifies a run by the range of memtables that went into it, which are numbered
-// consecutively. If a crash leaves both the inputs and the output of a merge, the IDs distinguish
-// them.
+// runID identifies a run by the numbers of the first and last memtables that went into it.
+// Memtables are numbered consecutively. If a crash leaves both the inputs and the output of a merge
+// on disk, the IDs distinguish them.
 type runID struct{ first, last uint64 }
 
 func (id runID) fileName() string { return fmt.Sprintf("%010d-%010d.run", id.first, id.last) }
@@ -173,8 +173,8 @@ type listHead struct {
 	pos   int64  // file position of a long list
 	short []byte // the postings of a short list; nil for a long one
 
-	// topics holds the encoded terms of the distinct topics in the list of a level. It is empty if
-	// there are more than maxTopics, and for other kinds of lists.
+	// topics holds the encoded terms of the list's distinct topics, if the list is for a topic
+	// level. It is empty for other kinds of lists, and if there are more than maxTopics topics.
 	topics []byte
 }
 
@@ -182,7 +182,7 @@ func appendTerm(b []byte, t term) []byte {
 	return binary.LittleEndian.AppendUint16(binary.LittleEndian.AppendUint32(b, uint32(t)), uint16(t>>32))
 }
 
-// readBucket appends the list heads of a bucket to dst. They alias the buffer of data.
+// readBucket appends the list heads of a bucket to dst. They alias the buffer of the given window.
 func (r *run) readBucket(dst []listHead, bucket uint64, directory, data *window) ([]listHead, error) {
 	b, err := directory.read(int64(bucket)*directoryEntry, directoryEntry)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 )
 
 // runWriter writes the file of a run, in the format described in run.go. Lists must be written in
-// the order of their terms. Write errors are deferred until finish. Its memory use does not depend
-// on the size of the run.
+// the order of their terms. Write errors are reported only by the finish method. The writer's
+// memory use does not depend on the size of the run.
 type runWriter struct {
 	footer          *footer
 	directory, data output
@@ -105,7 +105,7 @@ func (w *runWriter) encodePending() {
 	w.end, w.pending = w.pending.to, posting{}
 }
 
-// writeBlock writes w.block, padded to size.
+// writeBlock writes w.block, padded to the given size.
 func (w *runWriter) writeBlock(size int) {
 	b := w.block[:size]
 	clear(b[len(w.block):])

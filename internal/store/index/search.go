@@ -70,8 +70,8 @@ func (s *search) searchSpan(sp *span, f *found) error {
 	return nil
 }
 
-// uniteHits sorts and merges the hits, and keeps at most s.limit of those below end. It returns the
-// offset up to which the hits are complete.
+// uniteHits sorts and merges the hits, drops those at or above the end offset, and keeps at most
+// s.limit of the rest. It returns the offset up to which the hits are complete.
 func (s *search) uniteHits(end uint32) uint32 {
 	slices.SortFunc(s.hits, func(a, b posting) int { return cmp.Compare(a.from, b.from) })
 	united := s.hits[:0]
@@ -91,9 +91,9 @@ func (s *search) uniteHits(end uint32) uint32 {
 	return end
 }
 
-// searchFilter adds to s.hits the offsets within bounds that have all the terms, and returns the
-// offset that it reached. It leaves the clauses sorted for the next span, with the most selective
-// one first.
+// searchFilter finds the offsets within bounds whose messages have the terms of all the clauses,
+// and adds them to s.hits. It returns the offset up to which it searched. It leaves the clauses
+// sorted for the next span, with the most selective one first.
 func (s *search) searchFilter(sp *span, clauses []clause, bounds posting) (end uint32, err error) {
 	defer slices.SortStableFunc(clauses, func(a, b clause) int { return cmp.Compare(a.postings, b.postings) })
 	end, narrow, err := s.intersect(sp, clauses, bounds, len(clauses) > 1)
@@ -103,12 +103,13 @@ func (s *search) searchFilter(sp *span, clauses []clause, bounds posting) (end u
 	return end, err
 }
 
-// intersect implements searchFilter by intersecting posting lists. It opens a list only once an
+// intersect implements searchFilter by intersecting posting lists. It opens a list only after an
 // offset has matched all earlier lists, so a filter that matches nothing in the span usually costs
 // one lookup.
 //
-// If mayYield is set and it opens a long list with few distinct topics, it stops before its first
-// hit and returns that list as narrow.
+// If mayYield is set, intersect gives up when it opens a list with many postings but few distinct
+// topics (see isNarrow). It then returns that list without having added any hits, so that the
+// caller can use readTopics instead.
 func (s *search) intersect(sp *span, clauses []clause, bounds posting, mayYield bool) (end uint32, narrow *listHead, err error) {
 	opened, first := 0, len(s.hits)
 	candidate := bounds
@@ -145,10 +146,11 @@ func (s *search) intersect(sp *span, clauses []clause, bounds posting, mayYield 
 // isNarrow reports whether the list has several postings for each of its topics.
 func (h *listHead) isNarrow() bool { return len(h.topics) > 0 && h.size > 2*int64(len(h.topics)) }
 
-// readTopics implements searchFilter for a filter with a narrow list. For example, the list for a
-// device's ID has all its telemetry, and the list for "cmd" has the commands of all devices, so
-// intersecting them would be slow. But the device has few topics. One sample message per topic
-// shows whether that topic matches, and if so, the topic's own list is the result.
+// readTopics implements searchFilter for a filter with a narrow list, one that has many postings
+// but few distinct topics. For example, the list for a device's ID has all of the device's
+// telemetry, and the list for "cmd" has the commands of all devices, so intersecting the two would
+// be slow. The device has only a few topics, however. readTopics tests one sample message per topic
+// against the filter, and reads the posting list of each topic that matches.
 //
 // The result is wrong only if two of those few topics hash to the same term, which happens in fewer
 // than one in 10^11 lists.
@@ -163,7 +165,8 @@ func (s *search) readTopics(sp *span, clauses []clause, narrow *listHead, bounds
 	return bounds.to, err
 }
 
-// topicMatches reports whether a topic in the list of level has all terms of the clauses.
+// topicMatches reports whether a topic has the terms of all the clauses. whole is the term of the
+// whole topic, and level is the term of the narrow list in which the topic was found.
 func (s *search) topicMatches(sp *span, clauses []clause, level, whole term) (bool, error) {
 	key := matchKey{&clauses[0], whole}
 	if matches, known := s.plan.matches[key]; known {
@@ -248,8 +251,8 @@ func (s *search) findHeads(r *run, t term) (heads []listHead, err error) {
 type cursor struct {
 	postings []posting // remaining postings of the current block
 	head     *listHead // nil for a list in memory
-	next     int64     // the block after the current one
-	passed   uint32    // offset at which the blocks before next end
+	next     int64     // number of the block after the current one
+	passed   uint32    // end offset of the blocks that were read or skipped
 	length   uint32    // length of the span
 	buffer   []posting
 }

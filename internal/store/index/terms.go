@@ -18,8 +18,8 @@ const (
 	termBits  = 48
 	termBytes = termBits / 8
 
-	// maxTopics is the maximum number of distinct topics that the list of a level records. See
-	// search.readTopics.
+	// maxTopics is the maximum number of distinct topics that are recorded in the posting list for
+	// a topic level. See search.readTopics.
 	maxTopics = 32
 
 	// maxLevels is the number of topic levels that are indexed. Only exact filters can select by

@@ -22,8 +22,8 @@ func SyncDir(fs vfs.FS, dir string) error {
 }
 
 // MakeDir creates dir and its missing parents one level at a time, and syncs each new entry before
-// it creates the next. After a crash, only the deepest existing directory may not be durable, so
-// MakeDir syncs that one again first.
+// it creates the next. If an earlier call crashed, only the entry of the deepest existing directory
+// can be unsynced, so MakeDir starts by syncing that entry.
 func MakeDir(fs vfs.FS, dir string) error {
 	var missing []string
 	for {

@@ -39,7 +39,7 @@ func (f *haltingFS) do(op func() error) error {
 	return nil
 }
 
-// file is like do, for an operation that opens a file for writing.
+// file is the variant of the do method for operations that open a file for writing.
 func (f *haltingFS) file(open func() (vfs.File, error)) (vfs.File, error) {
 	file := vfs.File(discardFile{})
 	err := f.do(func() error {

@@ -19,8 +19,8 @@ type Keeper struct {
 	OnFailure func(error)
 
 	failure atomic.Pointer[error]
-	// using is held for reading while the database is in use. It is acquired before any of the
-	// owner's locks.
+	// using is read-locked while the database is in use. It is acquired before any of the owner's
+	// locks.
 	using  sync.RWMutex
 	closed bool // guarded by using
 }
@@ -41,8 +41,9 @@ func (k *Keeper) Fail(err error) {
 	}
 }
 
-// Use keeps the database open until done is called. It returns store.ErrClosed if the database is
-// already closed. It is not reentrant: a goroutine must call done before it calls Use again.
+// Use keeps the database open until the returned function is called. It returns store.ErrClosed if
+// the database is already closed. Use is not reentrant, so a goroutine must call the returned
+// function before it calls Use again.
 func (k *Keeper) Use() (done func(), err error) {
 	k.using.RLock()
 	if k.closed {

@@ -75,13 +75,13 @@ func openLocked(o *OpenOptions, lock *pebble.Lock) (*pebble.DB, error) {
 	return db, nil
 }
 
-// noStopWrites is high enough that writes never stall on compactions, which could block them
-// forever if compactions keep failing on unreadable data. Writes still wait for flushes, but those
-// never fail (see haltingFS).
+// noStopWrites is a stall threshold so high that writes never wait for compactions. Otherwise
+// writes could block forever if compactions kept failing on unreadable data. Writes still wait for
+// flushes, but flushes never fail (see haltingFS).
 const noStopWrites = 1 << 20
 
-// compactions returns the minimum and maximum number of concurrent compactions. After a failure
-// they are pointless, because their output is discarded and their input may be missing.
+// compactions returns the minimum and maximum number of concurrent compactions. Compactions are
+// pointless after a failure, because their output is discarded and their input may be missing.
 func (o *OpenOptions) compactions() (atLeast, atMost int) {
 	if o.Failed() != nil {
 		return 0, 1

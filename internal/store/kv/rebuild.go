@@ -36,8 +36,8 @@ func MarkDamaged(fsys vfs.FS, dir string) error {
 }
 
 // OpenOrRebuild opens a view that its owner can rebuild. If the view is corrupt, it is replaced
-// with an empty one, and rebuilt describes the corruption. load receives the database and reads the
-// owner's initial state from it. It may be called twice.
+// with an empty one, and the rebuilt result describes the corruption. The load callback receives
+// the database and reads the owner's initial state from it. The callback may be called twice.
 func OpenOrRebuild(o *OpenOptions, load func(db *pebble.DB) error) (rebuilt, err error) {
 	if err := MakeDir(o.FS, o.Dir); err != nil {
 		return nil, err

@@ -80,7 +80,8 @@ func TestDamagedViewIsRebuilt(t *testing.T) {
 	}
 }
 
-// An error from load also triggers a rebuild. A view that another process has locked is left alone.
+// An error from the load callback also triggers a rebuild. A view that another process has locked
+// is left alone.
 func TestViewThatDoesNotLoad(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "view")
 	tries, errShort := 0, errors.New("truncated value")

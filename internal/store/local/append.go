@@ -46,9 +46,9 @@ func (s *Store) checkSize(m *store.Message) error {
 	return nil
 }
 
-// prepareQoS0 checks the size of a QoS 0 message before its delivery. If the message is retained,
-// it is also written to the log, solely to update the view, so that a client that subscribes after
-// the delivery finds it.
+// prepareQoS0 checks the size of a QoS 0 message before its delivery. A retained message is also
+// written to the log, solely to update the view, so that clients that subscribe after the delivery
+// can find the message.
 func (s *Store) prepareQoS0(m *store.Message) error {
 	if err := s.checkSize(m); err != nil || !m.Retain {
 		return err
@@ -142,8 +142,8 @@ func (s *Store) putBody(kind byte, body []byte, done store.Completion, token uin
 	return nil
 }
 
-// awaitBatchLocked waits until the pending batch has room for n bytes, and returns it. It releases
-// mu while it waits.
+// awaitBatchLocked waits until the pending batch has room for n bytes, and returns that batch. It
+// releases mu while it waits.
 func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 	for {
 		if s.refuse != nil {

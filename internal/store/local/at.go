@@ -33,8 +33,8 @@ func (s *Store) At(_ store.Queue, ms int64) (int64, error) {
 	}
 }
 
-// searchSegment returns the offset of the first record in segment i whose time is at least ms, or
-// the end of the segment if there is none.
+// searchSegment returns the offset of the first record in segment i that is timestamped at or after
+// the given time, or the end of the segment if there is no such record.
 func (s *Store) searchSegment(segs segments, i int, end, ms int64) (int64, error) {
 	r := s.newScanner(segs, end)
 	defer r.release()
@@ -57,9 +57,9 @@ func (s *Store) searchSegment(segs segments, i int, end, ms int64) (int64, error
 	return low, nil
 }
 
-// ignoreCorruption returns nil for store.ErrCorrupt, leaving it to Read to report the damage. An
-// interrupted search still has a valid result, because every record below its lower bound is older
-// than the requested time.
+// ignoreCorruption turns store.ErrCorrupt into nil, because Read will report the damage. A binary
+// search that stops at a corrupt record can still return its lower bound, because every record
+// below that bound is older than the requested time.
 func ignoreCorruption(err error) error {
 	if errors.Is(err, store.ErrCorrupt) {
 		return nil

@@ -23,8 +23,8 @@ type batch struct {
 	size   int            // total bytes in chunks
 	views  int            // number of records that change the view
 
-	// The committer sets durable, segment and at. Every record below the offset durable has been
-	// synced.
+	// The committer sets this field and the next two. Every record below the offset in durable has
+	// been synced.
 	durable int64
 	segment *segment
 	at      int64 // file position of the first record in segment

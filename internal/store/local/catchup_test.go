@@ -157,8 +157,8 @@ func TestCatchUpReadsWhatMatches(t *testing.T) {
 	}
 }
 
-// A data directory that an older version wrote, or that has lost its derived data, is indexed only
-// once.
+// If a data directory was written by an older version or has lost its derived data, the log is read
+// only once to rebuild the index, however many readers need it.
 func TestIndexIsRebuilt(t *testing.T) {
 	a := fillArchive(t, archived, archived/4)
 	defer func() { a.close(t) }()

@@ -27,7 +27,7 @@ type clock struct {
 	fixed func() time.Time // Options.Clock; if set, it overrides the other fields
 
 	began time.Time    // a reading of the monotonic clock
-	start int64        // the store time at began, in Unix milliseconds
+	start int64        // store time of that reading, in Unix milliseconds
 	ahead atomic.Int64 // system time minus store time at the last check, in milliseconds
 }
 
@@ -52,9 +52,9 @@ func (c *clock) now() time.Time {
 	return time.UnixMilli(c.start).Add(time.Since(c.began))
 }
 
-// resume restarts the clock from last, the time of the last record, plus the downtime. ahead is how
-// far the system clock was ahead during the previous run. If the downtime is negative or
-// implausibly long, resume ignores it and returns it as jump.
+// resume restarts the clock at the time of the last record plus the downtime. ahead is how far the
+// system clock was ahead of the store time during the previous run. A downtime that is negative or
+// implausibly long is not added, and is returned as a jump of the system clock instead.
 func (c *clock) resume(last, ahead int64) (jump time.Duration) {
 	c.began = time.Now()
 	wall := c.wall().UnixMilli()
@@ -68,8 +68,8 @@ func (c *clock) resume(last, ahead int64) (jump time.Duration) {
 	return downtime
 }
 
-// detectJump returns how far the system clock has jumped since the last jump, or 0 if that is less
-// than minClockJump.
+// detectJump returns how far the system clock has moved relative to the store time since the last
+// detected jump, or 0 if the difference is less than minClockJump.
 func (c *clock) detectJump() (jump time.Duration) {
 	if c.fixed != nil {
 		return 0

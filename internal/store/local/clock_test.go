@@ -19,9 +19,9 @@ func (m *systemClock) set(to time.Time)    { m.by.Store(int64(time.Until(to))) }
 func (m *systemClock) now() time.Time      { return time.Now().Round(0).Add(time.Duration(m.by.Load())) }
 func (m *systemClock) add(d time.Duration) { m.by.Add(int64(d)) }
 
-// Changing the system clock makes stored data expire neither earlier nor later, whether the broker
-// is running, stopped or has crashed at the time. This also holds if the clock starts in 1970 or
-// years in the future. Real downtime does count toward expiry.
+// Changing the system clock does not affect when stored data expires, whether the broker is
+// running, stopped or crashed at the time. This also holds if the clock starts in 1970 or years in
+// the future. Real downtime does count toward expiry.
 func TestSystemClockJumps(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	for name, first := range map[string]time.Time{"right": time.Now(), "1970": time.Unix(60, 0), "ahead": time.Now().Add(2 * year)} {

@@ -15,8 +15,9 @@ import (
 // and the finisher, run the last two stages in parallel.
 //
 // Waking a goroutine costs more than processing a small batch. So when no other batch is in flight,
-// the committer also finishes the batch, or an event loop's goroutine runs both stages itself. In
-// that case, the goroutine hands its event loop to another one before it blocks on the disk.
+// one goroutine runs both of those stages: either the committer or the goroutine of a network event
+// loop. An event loop's goroutine hands the loop over to another goroutine before it blocks on the
+// disk.
 
 // BeginBatch implements server.Batcher.
 func (s *Store) BeginBatch() { s.batchers.Add(1) }
@@ -45,12 +46,13 @@ func (s *Store) EndBatch() {
 	}
 }
 
-// needsDisk reports whether committing b may block on the disk, for a sync, a new segment or a read
-// from the view.
+// needsDisk reports whether committing b may block on the disk, in order to sync, create a segment
+// or read from the view.
 func (s *Store) needsDisk(b *batch) bool { return !s.opts.NoSync || b.views > 0 || s.needsRoll(b) }
 
-// isForCommitterLocked reports whether the pending batch is large enough for the committer to sync
-// it right away, in parallel with the rest of the event loop's iteration.
+// isForCommitterLocked reports whether the pending batch is so large that the committer, rather
+// than an event loop, should commit it. The sync then starts right away, and overlaps with the rest
+// of the event loop's iteration.
 func (s *Store) isForCommitterLocked() bool {
 	const maxInline = 16
 	return !s.opts.NoSync && len(s.pending.items) > maxInline
@@ -199,7 +201,7 @@ func (s *Store) finishBatch(b *batch) {
 		s.delivered.Store(b.next())
 		s.onDelivered.wakeWaiters()
 	}
-	b.reset() // the batch itself is no longer referenced, although its records may be
+	b.reset() // nothing refers to the batch anymore, but its records may still be in use
 	select {
 	case s.free <- b:
 	default:
@@ -239,8 +241,9 @@ func (s *Store) complete(b *batch) {
 	}
 }
 
-// notify calls the completions of b: those of type afterSink if delivered is true, and the others
-// if it is false. It reports whether it skipped any.
+// notify calls the completions of b in one of two passes. If delivered is false, it calls the
+// ordinary completions. If delivered is true, it calls those of type afterSink. It reports whether
+// it skipped any that belong to the other pass.
 func (b *batch) notify(delivered bool) (skipped bool) {
 	for i := range b.items {
 		it := &b.items[i]

@@ -48,8 +48,9 @@ func (s *Store) shouldPublishWill(stored *store.Session, resumes bool) bool {
 	return !discard && (!resumes || stored.WillAt <= s.now())
 }
 
-// connectChange returns the change to write for a new connection, or nil if none is needed. exists
-// is true if the client has a stored session, and resumes is true if the connection resumes it.
+// connectChange returns the change to write for a new connection, or nil if no change is needed.
+// The exists argument is true if the client has a stored session, and resumes is true if the
+// connection resumes that session.
 func connectChange(c *store.Change, exists, resumes bool) *store.Change {
 	switch {
 	case resumes || c.Expiry != 0 || c.Will != nil:

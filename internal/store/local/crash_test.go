@@ -98,8 +98,8 @@ func (h *history) steps(n int) {
 				s.Message.Payload = append(fmt.Appendf(nil, "%06d ", h.seq), make([]byte, h.rng.IntN(h.opts.payload))...)
 			}
 			will := s.Message != nil && s.Message.Will
-			// The store checks only acknowledged changes to see whether the will exists, so wait
-			// for them.
+			// The store decides whether the will exists from acknowledged changes only, so wait
+			// until all earlier steps are acknowledged.
 			if will {
 				wg.Wait()
 			}
@@ -271,20 +271,21 @@ func (h *history) workload() error {
 type workloadConfig struct {
 	local.Options
 	payload int   // maximum payload size in bytes
-	step    int64 // inject a fault only at every step-th operation; 0 means all
+	step    int64 // distance between the operations that get a fault; 0 means 1
 }
 
-// small uses segments so small that a few dozen steps fill several of them.
+// small returns a configuration with segments so small that a few dozen steps fill several of them.
 func small() workloadConfig {
 	return workloadConfig{Options: local.Options{SegmentSize: 4096, RecentBytes: 2048, MaxRecord: 64 << 10}, payload: 500}
 }
 
-// large writes batches that span many disk blocks, of which a crash may keep any subset.
+// large returns a configuration whose batches span many disk blocks. Any subset of those blocks may
+// survive a crash.
 func large() workloadConfig {
 	return workloadConfig{Options: local.Options{SegmentSize: 64 << 10, RecentBytes: 2048, MaxRecord: 64 << 10}, payload: 9000, step: 3}
 }
 
-// withRetention makes retention delete segments constantly.
+// withRetention returns a configuration in which retention constantly deletes segments.
 func withRetention() workloadConfig {
 	s := small()
 	s.RetentionBytes, s.CheckInterval, s.step = 8192, time.Millisecond, 3

@@ -214,9 +214,9 @@ func everything() *store.Query {
 	return &store.Query{Filters: []string{"#"}, Match: func(string) bool { return true }}
 }
 
-// checkDetected corrupts a segment and checks that Open or a read detects it, and that all other
-// records are intact. If the last segment is destroyed entirely, the error may name the previous
-// segment, before, instead.
+// checkDetected corrupts a segment and checks that Open or a read detects the corruption, and that
+// all other records are intact. If the last segment is destroyed entirely, the error may name the
+// previous segment instead, whose path is given in the before argument.
 func (w *sampleLog) checkDetected(t *testing.T, path, before string, what func(b []byte) []byte) error {
 	t.Helper()
 	s, err := w.damage(t, path, what)
@@ -368,9 +368,9 @@ func TestViewCorruption(t *testing.T) {
 	}
 }
 
-// After a crash, recovery truncates the log at the first bad record, provided that the record may
-// not have been synced. Here that is true only of the last record. Corruption before it makes Open
-// fail, and a truncated file yields an intact prefix of the log.
+// After a crash, recovery truncates the log at the first bad record, unless that record is known to
+// have been synced. In this test, all records but the last are known to be synced, so corrupting
+// one of them makes Open fail. A truncated file yields an intact prefix of the log.
 func TestTornTail(t *testing.T) {
 	w := write(t, false)
 	segments := w.segments(t)
@@ -409,8 +409,9 @@ func TestTornTail(t *testing.T) {
 	})
 }
 
-// checkPrefix opens a corrupted log. It must contain a prefix of the written records, including all
-// offsets below least, and must accept new messages after them.
+// checkPrefix corrupts a log and opens it. The log must contain a prefix of the written records,
+// and must accept new messages after them. least is the offset below which no record may be
+// missing.
 func (w *sampleLog) checkPrefix(t *testing.T, path string, what func([]byte) []byte, least int64) error {
 	t.Helper()
 	s, err := w.damage(t, path, what)
@@ -425,7 +426,7 @@ func (w *sampleLog) checkPrefix(t *testing.T, path string, what func([]byte) []b
 	}
 	left := &sampleLog{recs: map[int64]string{at.Offset: fresh.Topic + " " + string(fresh.Payload)}}
 	for offset, rec := range w.recs {
-		if offset < at.Offset-1 { // the start record lies in between
+		if offset < at.Offset-1 { // the new run's start record precedes the new message
 			left.recs[offset] = rec
 		}
 	}

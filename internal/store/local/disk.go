@@ -13,16 +13,16 @@ import (
 
 // disk tracks the free disk space, so that publishes are refused before the disk is full.
 //
-// As the free space approaches the reserve, the store deletes old messages that are not pending for
-// any session (room.go).
+// As the free space approaches the reserve (Options.DiskReserve), the store deletes old messages
+// that are not pending for any session (room.go).
 //
 // Below the reserve, messages and new subscriptions are refused with store.ErrFull. Deletions of
 // retained messages and all other session changes are still accepted, because they are small and
 // either free space (Remove, Unsubscribe, Done2), let subscribers drain their backlog (Connect,
 // Send2, Progress), or are bookkeeping.
 //
-// Below a quarter of the reserve, those are refused as well so that they cannot fill the disk. A
-// write that fails with ENOSPC would fail the store and require a restart.
+// Below a quarter of the reserve, even those writes are refused, so that they cannot fill the disk.
+// A write that fails with ENOSPC would fail the store and require a restart.
 type disk struct {
 	fs      vfs.FS
 	dir     string
@@ -91,8 +91,9 @@ func (d *disk) recordWrite(n int64) (measured bool) {
 	return true
 }
 
-// reserveForIndex reports whether the topic index may write a file of n bytes, and if so accounts
-// for them. The index never uses the reserve, because the log must not run out of space.
+// reserveForIndex reports whether the topic index may write a file of n bytes, and if so, deducts
+// that size from the free space. The index never uses the disk reserve, because the log must not
+// run out of space.
 func (d *disk) reserveForIndex(n int64) bool {
 	d.measureLevel()
 	d.freeMu.Lock()
@@ -111,8 +112,8 @@ func (d *disk) reserveForIndex(n int64) bool {
 func (d *disk) refusesMessages() bool { return d.level.Load() != enough }
 
 // lacks reports whether there is too little space for n bytes of in-flight messages. That is the
-// case if the disk is already below the reserve, or if writing them would leave less than half of
-// the reserve, which the view needs.
+// case if the free space is already below the reserve, or if the write would leave less than half
+// of the reserve. The view needs that half.
 func (d *disk) lacks(n int64) bool {
 	if d.refusesMessages() {
 		return true
@@ -146,8 +147,9 @@ func (d *disk) isExempt(m *store.Message) bool {
 	return m.Retain && len(m.Payload) == 0 && d.level.Load() != critical
 }
 
-// refusesChange reports whether a change of this kind must be refused for lack of space. full
-// reports whether messages are being refused, as opposed to waiting for space to be freed.
+// refusesChange reports whether a change of this kind must be refused for lack of space. The full
+// callback returns true if messages are being refused, and false if publishers are only waiting for
+// space to be freed.
 func (d *disk) refusesChange(kind store.ChangeKind, full func() bool) bool {
 	switch d.level.Load() {
 	case enough:

@@ -42,7 +42,8 @@ func (s *Store) fail(what string, cause error) error {
 	if errors.Is(cause, syscall.ENOSPC) || errors.Is(cause, syscall.EDQUOT) {
 		advice = "free space on the disk or lower the retention, then restart; acknowledged messages are safe"
 	}
-	if errors.Is(cause, fs.ErrNotExist) { // Pebble or the log noticed before watchFiles did
+	// Pebble or the log found the file missing before watchFiles did
+	if errors.Is(cause, fs.ErrNotExist) {
 		cause = fmt.Errorf("%w: part of %s %w", cause, s.opts.Dir, kv.ErrFileGone)
 	}
 	if errors.Is(cause, kv.ErrFileGone) {

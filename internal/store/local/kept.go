@@ -14,13 +14,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Before a segment is deleted, the messages in it that are still pending for a session are copied
-// to the view, keyed by their offsets. These are called kept messages. Read and Get look for them
-// when an offset is below the start of the log.
+// Before a segment is deleted, any of its messages that are still pending for a session are copied
+// to the view, keyed by their offsets. These copies are called kept messages. Read and Get look for
+// them when an offset is below the start of the log.
 //
-// The view is flushed before a segment is removed in any case, and that makes the copies durable.
-// If a crash interrupts the process, the leftover copies are at or above the start of the log,
-// where they are never read.
+// The copies need no sync of their own, because the view is always flushed before a segment is
+// removed. If a crash happens before the removal, the leftover copies have offsets at or above the
+// start of the log, so they are never read.
 //
 // Only the goroutine that removes segments writes kept messages.
 
@@ -28,7 +28,7 @@ import (
 // stored in the view.
 type keptState struct {
 	first int64 // first offset of the log when this state was written
-	floor int64 // pending messages from this offset on are kept; older ones have expired
+	floor int64 // lowest offset for which pending messages are kept; older ones have expired
 	count int64 // number of kept messages
 	bytes int64 // total size of the kept messages
 }
@@ -48,8 +48,9 @@ func (k *keptState) decode(b []byte) error {
 
 func keptKey(offset int64) []byte { return view.NumberKey(keyKept, offset, "") }
 
-// openKept loads the state of the kept messages. If an older version that does not keep messages
-// has shortened the log since the state was written, it discards them all.
+// openKept loads the state of the kept messages. It discards all kept messages if an older broker
+// version has deleted segments since the state was written, because such a version does not keep
+// their pending messages.
 func (s *Store) openKept() error {
 	if err := s.removeDroppedSegments(); err != nil {
 		return err
@@ -117,8 +118,8 @@ func (s *Store) copyPending(base int64, l *recordList) error {
 }
 
 // eachKept calls f for each kept record with an offset in [from, end), until f returns an error.
-// kv.Stop ends the iteration without an error. For a record with a bad checksum, it calls damaged
-// instead.
+// kv.Stop ends the iteration without an error. For a record with a bad checksum, eachKept calls the
+// damaged callback instead of f.
 func (s *Store) eachKept(from, end int64, f func(h *header, value []byte) error, damaged func(offset int64) error) error {
 	return kv.Range(s.view.db, keptKey(from), keptKey(end), func(key, value []byte) error {
 		h, ok := parseHeader(value, s.salt)
@@ -141,7 +142,8 @@ func (s *Store) skipDamaged(offset int64) error {
 func (s *Store) readKept(from, base int64, q *store.Query, maxBytes int) ([]store.Record, int64, error) {
 	r := s.newReader(q, maxBytes)
 	next, err := r.run(s.topics.kept, from, base, r.readKept)
-	// With a partial result, drop the error. The next call will run into it again.
+	// If some records were read, return them without the error. The next call will hit the error
+	// again.
 	if err != nil && len(r.recs) == 0 {
 		return nil, next, fmt.Errorf("read kept messages: %w", err)
 	}
@@ -198,8 +200,9 @@ func (s *Store) recordAt(key []byte) (rec store.Record, found bool, err error) {
 	return rec, err == nil, err
 }
 
-// dropKept deletes kept messages, oldest first, for as long as shouldDrop returns true for the next
-// message and the state so far. The messages count as lost, and reason is logged.
+// dropKept deletes kept messages, oldest first, until shouldDrop returns false. shouldDrop receives
+// the header of the next message and the state after the deletions so far. The deleted messages are
+// counted as lost, and the given reason is logged.
 func (s *Store) dropKept(reason string, shouldDrop func(h *header, k *keptState) bool) error {
 	k := *s.kept.Load()
 	if k.count == 0 {
@@ -233,7 +236,8 @@ func (s *Store) putKept(b *pebble.Batch, k *keptState) error {
 	if err := b.Set([]byte{keyKeptState}, k.encode(), nil); err != nil {
 		return err
 	}
-	// Publish the state first, so that a reader learns of the expiry before it misses a message.
+	// Publish the new state first, so that a reader that finds a message missing already knows that
+	// it has expired.
 	s.kept.Store(k)
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("write to the view: %w", err)
@@ -268,7 +272,7 @@ func (s *Store) pruneKept() error {
 	b := s.view.db.NewBatch()
 	defer b.Close() //nolint:errcheck // only frees memory
 	from := int64(0)
-	// Use one range deletion for each gap between two messages that stay.
+	// Use one range deletion for each gap between two messages that are still pending.
 	gap := func(to int64) error {
 		if to <= from {
 			return nil

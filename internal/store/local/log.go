@@ -37,12 +37,12 @@ import (
 type Store struct {
 	opts       Options
 	log        *slog.Logger
-	limitedLog *throttle.Logger // rate-limited, for messages that clients can trigger
+	limitedLog *throttle.Logger // rate-limited, for log messages that clients can trigger
 	logDir     string
 	salt       uint32 // initial value of all record checksums in this log
 	lock       closer // the directory's lock file
 
-	mu         sync.Mutex // guards the fields down to slab
+	mu         sync.Mutex // guards the following fields, up to and including slab
 	work       sync.Cond  // the committer waits here for work
 	room       sync.Cond  // publishers wait here for room in the batch or on the disk
 	pending    *batch

@@ -54,8 +54,8 @@ func (p queueCompletion) Appended(token uint64, at store.Position, err error) {
 	p.done.Appended(token, at, err)
 }
 
-// Append writes m at QoS 1 or higher, because the embedded log does not store QoS 0 messages. It
-// saves the original QoS after the properties.
+// Append writes m with a QoS of at least 1, because the embedded log does not store QoS 0 messages.
+// It saves the original QoS in an extra byte at the end of Message.Forward.
 func (s *multiQueueStore) Append(m *store.Message, done store.Completion, token uint64) {
 	sum := fnv.New32a()
 	sum.Write([]byte(m.Topic))

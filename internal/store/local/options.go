@@ -38,8 +38,8 @@ type Options struct {
 	IndexRunRecords int
 
 	// LendBytes is the size of the largest QoS 0 payload that is passed to the sink without being
-	// copied. The sink may use such a payload, and Record.Forward, only until it returns. With 0,
-	// every message is copied, so the sink may keep it.
+	// copied. The payload and Record.Forward of such a message are valid only until the sink
+	// returns. If LendBytes is 0, every message is copied, and the sink may keep the copy.
 	LendBytes int
 
 	// MaxRetained limits the number of retained messages per first-level topic. 0 means no limit.
@@ -54,7 +54,8 @@ type Options struct {
 	// DropWills discards a stored will when its client reconnects. It is for a broker that does not
 	// publish wills.
 	DropWills bool
-	// NoWillGrace publishes a will even if its connection was ended by a broker restart.
+	// NoWillGrace makes the store publish a will even if a broker restart ended the client's
+	// connection. By default, such a will is discarded when the client reconnects.
 	NoWillGrace bool
 
 	// DiskReserve is the free space in bytes below which publishes are refused. The default is 256
@@ -63,8 +64,8 @@ type Options struct {
 	// NoSync acknowledges appends before they are synced (ASYNC_FLUSH). The log is then synced
 	// every FlushInterval.
 	NoSync bool
-	// FlushInterval is the time between syncs with NoSync, and so bounds what a power loss can
-	// lose. The default is 500 ms.
+	// FlushInterval is the time between syncs when NoSync is set. It limits how much data can be
+	// lost in a power failure. The default is 500 ms.
 	FlushInterval time.Duration
 	// CheckInterval is how often retention and free space are checked. The default is 1 s.
 	CheckInterval time.Duration

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// A message that is pending for a session outlives RetentionTime. A segment whose records are all
-// older than that is called overdue. Its pending messages are copied to the view (kept.go), and
-// then it is deleted. Once the view has reached its limit for such messages, overdue segments stay
-// in place. Overdue pending messages are deleted only when disk space is so low that publishes
-// would otherwise be refused.
+// A message that is pending for a session outlives RetentionTime. A segment is called overdue when
+// all its records are older than RetentionTime. The segment's pending messages are then copied to
+// the view (kept.go), and the segment is deleted. Once the view has reached its limit for such
+// messages, overdue segments stay in place. Overdue pending messages are deleted only when disk
+// space is so low that publishes would otherwise be refused.
 
 // Reasons for deleting pending messages.
 const (
@@ -18,7 +18,8 @@ const (
 	reasonSizeLimit = "the log is larger than retentionBytes"
 )
 
-// maxExpiredAtOnce is the maximum number of segments that one scan of the sessions covers.
+// maxExpiredAtOnce is the maximum number of overdue segments that are processed per scan of the
+// sessions.
 const maxExpiredAtOnce = 64
 
 // overdue lists the oldest segments whose records are all older than RetentionTime.
@@ -34,8 +35,9 @@ func (s *Store) overdue() segments {
 	return segs[:n]
 }
 
-// expireSegments deletes overdue segments and keeps their pending messages. Finding those takes a
-// scan of all sessions, so it pauses between scans to use at most 5% of a core.
+// expireSegments deletes overdue segments and keeps their pending messages. Finding the pending
+// messages requires a scan of all sessions, so expireSegments leaves enough time between scans to
+// use at most 5% of a core.
 func (s *Store) expireSegments() error {
 	segs := s.overdue()
 	began := time.Now()
@@ -61,7 +63,8 @@ func (s *Store) expireSegments() error {
 }
 
 // dropOverdue deletes pending messages that are older than RetentionTime, oldest first, in order to
-// free need bytes. It returns the number of bytes freed, which may be less.
+// free the requested number of bytes. It returns the number of bytes actually freed, which may be
+// lower.
 func (s *Store) dropOverdue(need int64) (freed int64, err error) {
 	if s.opts.RetentionTime <= 0 {
 		return 0, nil

@@ -25,11 +25,12 @@ import (
 // offsets have been collected, the records are scanned and collection starts over.
 const maxPendingSetSize = 100_000
 
-// pendingSet describes the messages below the offset end that are pending for some of the sessions.
+// pendingSet describes which messages are pending for a subset of the sessions. It covers only
+// offsets below its end field.
 type pendingSet struct {
 	end      int64
 	filters  *topic.Trie[int64] // per filter, the offset from which messages are pending
-	p2p      map[string]int64   // the same for P2P messages, per recipient
+	p2p      map[string]int64   // per recipient, the offset from which P2P messages are pending
 	inflight map[int64]struct{} // offsets of in-flight messages
 	query    store.Query        // all filters, for lookups in the topic index
 	n        int
@@ -40,8 +41,8 @@ func newPendingSet(end int64) *pendingSet {
 	return &pendingSet{end: end, filters: topic.NewTrie[int64](), p2p: map[string]int64{}, inflight: map[int64]struct{}{}}
 }
 
-// addFilter adds the messages at or above the offset from that match one of the client's filters.
-// The filter must not have a $share prefix.
+// addFilter adds the messages that match one filter of a client, starting at the given offset. The
+// filter must not have a $share prefix.
 func (c *pendingSet) addFilter(client, filter string, from int64) {
 	if from >= c.end {
 		return
@@ -138,7 +139,8 @@ type recordList struct {
 	// offsets is the offset range of the segment. A record's number is its distance from the start
 	// of that range. The range is empty for the list of kept messages.
 	offsets index.Range
-	// each visits the records in order. It may skip records that are outside the sorted ranges.
+	// each visits the records in order. The ranges must be sorted, and records outside them may be
+	// skipped.
 	each  func(ranges []index.Range, visit visitor) error
 	marks []uint64 // one bit per record
 	count int64    // number of marked records
@@ -178,9 +180,9 @@ func (l *recordList) markPending(c *pendingSet, x *index.Index, now int64) error
 	})
 }
 
-// markPendingRecords marks the records in lists that are pending for any session or group. All the
-// records must be below end. It returns the lowest offset from which any of those readers
-// continues.
+// markPendingRecords marks the records in the given lists that are pending for any session or
+// group. All the records must have offsets below end. It returns the lowest offset at which any
+// session or group will resume reading.
 func (s *Store) markPendingRecords(end int64, lists ...*recordList) (lowest int64, err error) {
 	now := s.now()
 	lowest = math.MaxInt64
@@ -234,7 +236,7 @@ func (s *Store) markPendingRecords(end int64, lists ...*recordList) (lowest int6
 }
 
 // addSession adds the messages that are pending for a stored session, except for unread messages of
-// its shared subscriptions. It returns the lowest offset from which the session continues.
+// its shared subscriptions. It returns the lowest offset at which the session will resume reading.
 func (c *pendingSet) addSession(sess *store.Session) (lowest int64) {
 	lowest = math.MaxInt64
 	cursor := offsetIn(sess.Cursor, 0)

@@ -81,8 +81,8 @@ func (m *marks) nearest(base, offset int64) (near, pos int64) {
 	return -1, 0
 }
 
-// findMarks returns the first or the last index entry, as chosen by pick, among the blocks from low
-// to high.
+// findMarks returns one index entry from the blocks numbered low through high. The pick function
+// selects the entry by moving the iterator to the first or the last key.
 func (v *sessionView) findMarks(low, high int64, pick func(*pebble.Iterator) bool) (m marks, found bool, err error) {
 	if low > high {
 		return m, false, nil

@@ -83,7 +83,7 @@ func (s *Store) readLog(segs segments, from, end int64, q *store.Query, maxBytes
 	next, err := r.run(s.topics.log, from, end, r.readRange)
 	r.scan.release()
 	if recs := r.records(); len(recs) > 0 {
-		return recs, next, nil // the next call will run into any error again
+		return recs, next, nil // if there was an error, the next call will hit it again
 	}
 	if bad := (*corruption)(nil); errors.As(err, &bad) {
 		next = s.nextReadableOffset(&r.scan, max(next, bad.offset))
@@ -125,13 +125,15 @@ func (r *reader) wants(topic string) bool {
 	return r.q == nil || r.q.Match == nil || r.q.Match(topic)
 }
 
-// fits reports whether the result has room for a record of that size. The first one always fits.
+// fits reports whether the result has room for a record of the given size. The first record always
+// fits.
 func (r *reader) fits(size int) bool {
 	return recordWeight+size <= r.left || len(r.recs)+len(r.recent) == 0
 }
 
-// run calls read for each range that the topic index x selects, until the result is full. It
-// returns the offset to continue from, and read does the same for its range.
+// run asks the topic index x which offset ranges may match, and passes each range to the read
+// callback until the result is full. Both run and the callback return the offset at which to
+// continue.
 func (r *reader) run(x *index.Index, from, end int64, read func(index.Range) (int64, error)) (next int64, err error) {
 	for next = from; next < end && r.left > 0 && r.budget > 0; {
 		step := x.Find(0, next, end, r.q)
@@ -161,7 +163,7 @@ func (r *reader) readRange(part index.Range) (int64, error) {
 	switch {
 	case ok:
 		return r.readRecent(batches, part), nil
-	// The ring has dropped this range in the meantime. Stop here to keep the records in order.
+	// The ring has evicted this range in the meantime. Stop here to keep the records in order.
 	case len(r.recent) > 0:
 		return part.From, nil
 	}

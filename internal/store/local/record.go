@@ -20,10 +20,11 @@ import (
 // The head CRC covers the rest of the header, and the body CRC covers the body. Both are CRC32C
 // seeded with the log's random salt, so that bytes in a payload cannot be mistaken for a record.
 //
-// offset - lag is a sync watermark: every record below that offset was durable when this record was
-// written. Recovery uses it to classify a bad record. Below some watermark it is corruption, and
-// above all watermarks it is a torn write. Only the first record of a batch carries a watermark,
-// because the disk may persist the end of a batch and lose its beginning.
+// The value offset - lag is a sync watermark: every record below the watermark was durable when
+// this record was written. Recovery uses watermarks to classify a bad record. If the record is
+// below any watermark, it had been synced and is corrupt. Otherwise it is a torn write. Only the
+// first record of a batch carries a watermark, because the disk may persist the end of a batch and
+// lose its beginning.
 //
 // The body of a message is as follows. The flags indicate which of the parts in brackets are
 // present.
@@ -136,7 +137,7 @@ func isZero(b []byte) bool {
 type messageLayout struct {
 	h     header
 	fixed [maxFixed]byte
-	n     int // bytes of fixed that are in use
+	n     int // number of bytes used in the fixed array
 }
 
 // layOutMessage computes the header and the fixed-size parts of the record for m.

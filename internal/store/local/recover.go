@@ -17,9 +17,9 @@ import (
 //
 //  1. Read the header of every segment. All must have the same salt, and each must refer to its
 //     predecessor.
-//  2. Read the last segment in full. The log ends at the first invalid record. However, if a later
-//     valid record has a sync watermark above it (record.go), or the view knows of synced records
-//     after it, then it is corruption rather than a torn write, and Open fails.
+//  2. Read the last segment in full. The log ends at the first invalid record, which is normally
+//     a torn write. If that record is known to have been synced, it is corrupt, and Open fails. The
+//     evidence is either the sync watermark of a later record (record.go) or the view's state.
 //  3. Rewrite the end of the log and zero the rest of the file. Records after the last known sync
 //     may exist only in the page cache, which can even hold data that a failed sync has lost.
 //  4. Replay the records that the view does not reflect yet. Corruption among them also makes Open
@@ -208,8 +208,9 @@ func (s *Store) readTail(last *segment) (t logTail, err error) {
 	return t, s.validateTail(last, &r, &t)
 }
 
-// validateTail checks that the log may be truncated at t. It returns an error if the invalid data
-// there had been synced, because that means corruption rather than a torn write.
+// validateTail checks that the log may be truncated at the end that t describes. It returns an
+// error if the invalid data after that point had been synced, because that means corruption rather
+// than a torn write.
 func (s *Store) validateTail(last *segment, r *scanner, t *logTail) error {
 	rest := make([]byte, t.size-t.pos)
 	n, err := r.file.ReadAt(rest, t.pos)
@@ -231,8 +232,8 @@ func (s *Store) validateTail(last *segment, r *scanner, t *logTail) error {
 	return nil
 }
 
-// findWatermarkAbove searches b for a valid record whose sync watermark shows that the record at
-// offset had been synced. It returns the record's index in b, or -1.
+// findWatermarkAbove searches b for a valid record whose sync watermark proves that the given
+// offset had been synced. It returns the byte position of that record in b, or -1.
 func findWatermarkAbove(b []byte, offset int64, salt uint32) int {
 	le := binary.LittleEndian
 	for i := 1; i+recordHeader <= len(b); i++ {

@@ -96,7 +96,7 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 	switch {
 	case len(m.Payload) == 0:
 		return nil
-	case m.QoS == 0: // At QoS 1 and 2, a full disk rejects the whole publish instead.
+	case m.QoS == 0: // For QoS 1 and 2, a full disk makes the whole publish fail instead.
 		if err := s.awaitDiskSpace(recordSize(m)); err != nil {
 			return err
 		}
@@ -121,7 +121,8 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 // true for the rest of the run.
 func (s *Store) MayHaveRetained() bool { return s.sawRetained.Load() || s.view.retained.Load() > 0 }
 
-// hasExpired reports whether the retained message rec, whose header is h, has expired at now.
+// hasExpired reports whether the retained message rec, whose header is h, has expired by the given
+// time.
 func (s *Store) hasExpired(h *header, rec *store.Record, now int64) bool {
 	return retaindb.HasExpired(rec, h.time, now, s.opts.RetainFor.Milliseconds())
 }

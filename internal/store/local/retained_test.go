@@ -118,8 +118,8 @@ func TestRetainedBytesAreLimited(t *testing.T) {
 	r.refused("a", large)
 }
 
-// Expired retained messages are no longer found, and soon stop counting toward the limit. A message
-// that replaced one of them is not affected.
+// Expired retained messages are no longer found, and soon stop counting toward the limit. If a
+// message is replaced before it expires, the replacement has its own expiry time.
 func TestRetainedExpire(t *testing.T) {
 	r := newRetainedFixture(t, local.Options{RetainFor: time.Hour, MaxRetained: 100, CheckInterval: time.Millisecond})
 	for i := range 100 {

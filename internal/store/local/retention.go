@@ -95,9 +95,9 @@ func (s *Store) tolerateScanError(err error) error {
 	return nil
 }
 
-// shrink deletes the oldest segments while the log is larger than RetentionBytes. Their pending
-// messages are kept, up to half of that limit and no more than disk.maxKeptBytes. Beyond that, the
-// oldest messages are deleted even though they are pending.
+// shrink deletes the oldest segments while the log is larger than RetentionBytes. It keeps their
+// pending messages, but only up to half of RetentionBytes or disk.maxKeptBytes, whichever is less.
+// Beyond that size, the oldest messages are deleted even though they are pending.
 func (s *Store) shrink() error {
 	limit := s.opts.RetentionBytes
 	for limit > 0 && s.size() > limit {
@@ -144,8 +144,9 @@ func (s *Store) findPending(segs segments) (lists []*recordList, lowest int64, e
 	return lists, lowest, nil
 }
 
-// eachRecord visits the records of seg that are in the sorted ranges. next is the segment after
-// seg. Corrupt records are logged and skipped, so they are lost when the segment is deleted.
+// eachRecord visits the records of seg that fall in the given ranges, which must be sorted. next is
+// the segment after seg. Corrupt records are logged and skipped, so they are lost when the segment
+// is deleted.
 func (s *Store) eachRecord(seg, next *segment, ranges []index.Range, visit visitor) error {
 	r := s.newScanner(segments{seg, next}, next.prevEnd)
 	defer r.release()
@@ -180,11 +181,11 @@ func (s *Store) eachRecord(seg, next *segment, ranges []index.Range, visit visit
 	return nil
 }
 
-// dropOldest deletes the oldest segment, after copying the records marked in pending to the view.
-// If pending is nil, nothing is copied, and all older kept messages are deleted too. lowest is the
-// lowest offset from which any session continues.
+// dropOldest deletes the oldest segment, after copying the marked records of the pending list to
+// the view. If the list is nil, nothing is copied, and all older kept messages are deleted too.
+// lowest is the lowest offset at which any session will resume reading.
 //
-// The view is flushed before the file is removed, because afterwards it is the only copy of the
+// The view is flushed before the file is removed, because the view then holds the only copy of the
 // session state and pending messages from that segment.
 func (s *Store) dropOldest(pending *recordList, lowest int64) error {
 	segs := *s.segs.Load()

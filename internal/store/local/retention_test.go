@@ -101,8 +101,8 @@ func (k *retentionFixture) base(name string) (at int64) {
 	return at
 }
 
-// check reads the whole log. Offsets below first must be reported as missed, and all other messages
-// must be present.
+// check reads the whole log. first is the offset at which the log should start. Lower offsets must
+// be reported as missed, and all other messages must be present.
 func (k *retentionFixture) check(first int64) {
 	k.Helper()
 	var got []string

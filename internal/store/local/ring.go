@@ -51,8 +51,8 @@ func (r *ring) add(b *batch, lastSum uint64) {
 // because add clears the entries that it evicts.
 const ringChunk = 64
 
-// from appends to dst up to ringChunk batches that overlap the range from offset to end. It returns
-// false if offset is older than the ring.
+// from appends to dst the batches that overlap the range [offset, end), at most ringChunk of them.
+// It returns false if offset is older than the oldest batch in the ring.
 func (r *ring) from(offset, end int64, dst []recentBatch) ([]recentBatch, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 // that already. The cost is write amplification: pending messages are written once more, and again
 // whenever Pebble compacts them.
 
-// minReclaimRatio is the minimum fraction of the deleted segments' size that must be freed. Below
-// it, copying their pending messages costs more than it gains.
+// minReclaimRatio is the minimum fraction of their size that deleting segments must free. Below
+// this ratio, copying their pending messages is not worth the space gained.
 const minReclaimRatio = 1.0 / 8
 
 // spaceState is shared between the publishers that wait for disk space and the goroutine that frees
@@ -71,7 +71,7 @@ func (s *Store) makeRoom() error {
 	s.disk.measureLevel()
 	need := s.disk.bytesToFree(needed, s.opts.SegmentSize)
 	began := time.Now()
-	// The last attempt freed nothing, and another one would be expensive, so back off.
+	// If the last attempt freed nothing, back off, because another attempt would be expensive.
 	if need > 0 && (none || needed == 0) && began.Before(s.nextReclaim) {
 		s.wakeSpaceWaiters(none && s.disk.lacks(needed))
 		return nil
@@ -98,7 +98,7 @@ func (s *Store) makeRoom() error {
 	return nil
 }
 
-// wakeSpaceWaiters wakes the publishers that are waiting for disk space. exhausted is true if no
+// wakeSpaceWaiters wakes the publishers that are waiting for disk space. The argument is true if no
 // more space can be freed.
 func (s *Store) wakeSpaceWaiters(none bool) {
 	s.mu.Lock()
@@ -108,8 +108,9 @@ func (s *Store) wakeSpaceWaiters(none bool) {
 	s.logDiskLevel()
 }
 
-// sealLastSegment starts a new segment and waits until the previous one can be deleted. It returns
-// false if that segment is too small to be worth it, or if the store stops.
+// sealLastSegment closes the last segment, starts a new one, and waits until the closed segment can
+// be deleted. It returns false if the last segment is too small to be worth deleting, or if the
+// store stops.
 func (s *Store) sealLastSegment() bool {
 	segs := *s.segs.Load()
 	last := segs[len(segs)-1]
@@ -132,8 +133,9 @@ func (s *Store) sealLastSegment() bool {
 	}
 }
 
-// reclaim deletes as many of the oldest segments as it takes to free need bytes, or all that can be
-// deleted. It returns the number of bytes freed, which is 0 if there is too little to gain.
+// reclaim deletes the oldest segments until it has freed the requested number of bytes or no more
+// segments can be deleted. It returns the number of bytes freed, which is 0 if there is too little
+// to gain.
 func (s *Store) reclaim(need int64) (gained int64, err error) {
 	if time.Since(s.lastPrune.at) > 10*s.lastPrune.took {
 		if err := s.pruneKept(); err != nil {

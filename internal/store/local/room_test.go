@@ -16,8 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// readAll returns the payloads of the messages to one topic, starting at from. It fails the test if
-// any have expired.
+// readAll returns the payloads of the messages published to one topic, starting at the given
+// position. It fails the test if any have expired.
 func readAll(t *testing.T, s *local.Store, from store.Position, filter string) (payloads []string) {
 	t.Helper()
 	for {
@@ -44,9 +44,9 @@ func smallDisk(fs *crashfs.FS) local.Options {
 	}
 }
 
-// Retained pictures that add up to six times the disk size are all accepted, at every QoS. A
-// session that is offline throughout keeps its pending messages in order, both the unread and the
-// unacknowledged ones. The last picture of each camera stays retained.
+// Cameras publish retained pictures that add up to six times the disk size, and all are accepted,
+// at every QoS. A session that is offline throughout keeps its pending messages in order, both the
+// unread and the unacknowledged ones. The last picture of each camera stays retained.
 func TestUnneededMessagesAreDeletedToFreeSpace(t *testing.T) {
 	opts := smallDisk(crashfs.New(1))
 	s, err := local.Open(opts)

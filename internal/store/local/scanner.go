@@ -74,9 +74,9 @@ func (r *scanner) open(i int) error {
 	return nil
 }
 
-// seek moves the scanner to the record at offset. nearOffset and near are a hint: the offset and
-// file position of that record or of an earlier one in the same segment. A nearOffset below the
-// start of the segment means that there is no hint.
+// seek moves the scanner to the record at offset. The other two arguments are a hint: nearOffset is
+// the offset of that record or of an earlier one in the same segment, and near is its file
+// position. A nearOffset below the start of the segment means that there is no hint.
 func (r *scanner) seek(offset, nearOffset, near int64) error {
 	i := max(r.segs.find(offset), 0)
 	if r.file == nil || r.seg != i || r.offset > offset {

@@ -32,7 +32,7 @@ import (
 const (
 	segmentHeader  = 64
 	segmentMagic   = "RMQTTLOG"
-	segmentVersion = 2 // also covers the formats of records and of the view
+	segmentVersion = 2 // also the version of the record and view formats
 	segmentSuffix  = ".log"
 )
 

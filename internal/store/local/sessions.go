@@ -17,7 +17,7 @@ func (s *Store) Load(client string) (sess *store.Session, err error) {
 		sess, head, err = view.Load(snap, client)
 		if err == nil && sess != nil && head.Connected {
 			sess.SentUpTo = []store.Position{{Offset: s.opened}}
-			sess.ExpiresAt = head.ExpiresAt // 0 unless the broker crashed while it was connected
+			sess.ExpiresAt = head.ExpiresAt // 0 unless the broker crashed with the client connected
 		}
 		return err
 	})
@@ -51,7 +51,7 @@ func (s *Store) Report(_ *store.ShareReport, done store.Completion, token uint64
 	done.Appended(token, store.Position{}, nil)
 }
 
-// Expired implements store.Sessions. The session that expired first comes first.
+// Expired implements store.Sessions. The clients are sorted by expiry time, earliest first.
 func (s *Store) Expired(now time.Time, max int) (clients []string, err error) {
 	err = s.withView(func() error { clients, err = view.Expired(s.view.db, now, max, nil); return err })
 	return clients, err

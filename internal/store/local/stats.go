@@ -25,7 +25,7 @@ type Stats struct {
 	Lost         int64     // pending messages that were deleted to free space
 	DiskFree     int64     // free bytes, measured at most a second ago
 	DiskReserve  int64
-	Full, Failed bool // messages are refused for lack of space, or permanently
+	Full, Failed bool // messages are refused for lack of space (Full) or permanently (Failed)
 
 	IndexBytes      int64 // size of the topic index on disk
 	IndexEvictions  int64 // times that the topic index reached its size limit

@@ -23,7 +23,8 @@ const (
 	fillRecords = 4096
 	fillBytes   = 16 << 20
 
-	// fillReadAhead is small because the next call has to read any unused data again.
+	// fillReadAhead is small because any data that one Fill call reads ahead but does not use must
+	// be read again by the next call.
 	fillReadAhead = 16 << 10
 )
 
@@ -37,7 +38,8 @@ type topicIndexes struct {
 	stats index.Stats
 	wake  chan struct{}
 
-	// The growth of the log since the last signal on wake. Only the finisher uses these fields.
+	// How much the log has grown since the indexer was last woken. Only the finisher uses these
+	// fields.
 	newRecords, newBytes int
 
 	records []index.Record // scratch buffer for fillFromRing
@@ -167,8 +169,9 @@ func (s *Store) fillFromRing(gap index.Range) bool {
 	return next > gap.From
 }
 
-// appendIndexRecords appends the batch's messages, from the given offset on, to dst. Only the last
-// record of the batch gets a sum, which is enough because every Add ends with such a record.
+// appendIndexRecords appends the batch's messages to dst, starting at the given offset. Only the
+// last record of the batch gets a Sum. That is enough because every call to index.Index.Add ends
+// with the last record of a batch.
 func (b *recentBatch) appendIndexRecords(dst []index.Record, from int64) []index.Record {
 	for i := range b.recs {
 		if rec := &b.recs[i]; rec.Offset >= from {

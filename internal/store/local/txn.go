@@ -16,8 +16,8 @@ type txn struct {
 
 func (v *sessionView) txn() *txn { return &txn{Txn: view.Begin(v.db), v: v, state: v.state} }
 
-// commit makes the applied records visible. It records that the view reflects all offsets below
-// next, and that the log was synced up to durable.
+// commit makes the applied records visible. It also stores two offsets: next, below which the view
+// reflects every record, and durable, up to which the log has been synced.
 func (t *txn) commit(next, durable int64) error {
 	t.state.next, t.state.durable = next, durable
 	t.state.sessions = t.v.state.sessions + t.Sessions()
@@ -88,7 +88,7 @@ func (t *txn) change(h *header, c *store.Change) error {
 	return t.Change(t.at(h), c)
 }
 
-// at returns the offset, time and run of the record with header h.
+// at returns the offset and time of the record with header h, and the run that wrote it.
 func (t *txn) at(h *header) *view.Record {
 	return &view.Record{Offset: h.offset, Time: h.time, Run: t.state.run}
 }

@@ -112,9 +112,9 @@ func (v *sessionView) publish() {
 	v.written.Store(v.state.next)
 }
 
-// applyBatch applies b to the view. A batch of plain messages that does not complete an index block
-// writes nothing to Pebble, unless forceWrite is set, in which case at least the viewState is
-// written.
+// applyBatch applies b to the view. It writes nothing to Pebble if the batch has only plain
+// messages and does not complete a block of the position index. With forceWrite, it always writes
+// at least the viewState.
 func (v *sessionView) applyBatch(b *batch, forceWrite bool) error {
 	t := v.txn()
 	defer t.Close()
@@ -164,8 +164,9 @@ func (v *sessionView) commitLogStart(k *keptState) error {
 	return v.flushAll()
 }
 
-// markLogDurable records that the whole log has been synced, so that the next Open detects a
-// missing end. Only the updating goroutine may call it, and only when no batch is in flight.
+// markLogDurable records that the whole log has been synced, so that the next Open can detect
+// records that are missing from its end. Only the updating goroutine may call it, and only when no
+// batch is in flight.
 func (v *sessionView) markLogDurable() error {
 	t := v.txn()
 	defer t.Close()

@@ -40,9 +40,10 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 		s.appendMessage(&msg, done, token)
 		return
 	}
-	// A QoS 0 message leaves no record that would show that it was published, so the will is
-	// deleted before it is delivered. It is retained before it is deleted, because otherwise a
-	// crash could leave a retained "online" status for a dead client.
+	// A QoS 0 message leaves no record in the log to show that it was published, so the will is
+	// deleted before the message is delivered. A retained will is stored as the topic's retained
+	// message before that deletion. Otherwise a crash could leave a retained "online" status for a
+	// dead client.
 	msg.Client, msg.Will = "", false
 	if !m.Withdrawn {
 		err = s.prepareQoS0(&msg)
@@ -127,8 +128,8 @@ func (s *Store) willsOfSessions(now time.Time, max int) (list []store.PendingWil
 // rather than because the client went away.
 func lostByServer(sess *store.Session) bool { return sess.Stopped || sess.Connected }
 
-// detachWill copies the will of a session that is about to end or be resumed, and stores it under
-// the client ID so that it is still published.
+// detachWill copies the will of a session that is about to end or be resumed. It stores the copy
+// under the client ID, so that the will is still published.
 func (t *txn) detachWill(client string) error {
 	head, err := t.Head(client)
 	if err != nil || head == nil {

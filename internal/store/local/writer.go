@@ -32,8 +32,8 @@ const (
 
 var zeroBlock [zerosAhead]byte
 
-// fillAhead writes zeros from pos, the end of the records, unless zeros are already there. It does
-// not extend the file beyond limit.
+// fillAhead preallocates space by writing zeros at pos, where the records end, unless zeros are
+// already there. It does not extend the file beyond the given limit.
 func (w *writer) fillAhead(pos, limit int64) error {
 	n := min(zerosAhead, limit-pos)
 	if pos <= w.filled || n <= 0 {
@@ -82,8 +82,8 @@ func (w *writer) sync() error {
 	return w.syncAndUnlock(w.end)
 }
 
-// syncAndUnlock makes the records below end durable. After a failure, every later sync fails too,
-// because the kernel reports a lost write only once.
+// syncAndUnlock makes all records below the given offset durable. After a failure, every later sync
+// fails too, because the kernel reports a lost write only once.
 func (w *writer) syncAndUnlock(end int64) error {
 	defer w.syncing.Unlock()
 	if w.syncErr != nil || w.durable.Load() == end {
@@ -112,8 +112,9 @@ func (w *writer) close() error {
 	return nil
 }
 
-// lag returns the lag field for a record at offset, given that all records below durable are
-// synced. It returns noWatermark if the distance does not fit in the field.
+// lag returns the value of the lag field for the record at offset. durable is the offset below
+// which all records are synced. If the distance between the two does not fit in the field, lag
+// returns noWatermark.
 func lag(offset, durable int64) uint32 {
 	return uint32(min(offset-durable, noWatermark))
 }
@@ -174,8 +175,8 @@ func (s *Store) rollNow() error {
 }
 
 // maxUnsynced is the number of unsynced bytes that triggers a sync before Options.FlushInterval has
-// passed. A segment must be synced before the next one starts, and this limit keeps publishers from
-// waiting long for that.
+// passed. A segment must be synced before the next one starts, and this limit keeps that sync
+// short, because publishers wait for it.
 const maxUnsynced = 4 << 20
 
 // syncInBackground starts a sync of the records that were acknowledged without one. Writes continue

@@ -18,8 +18,9 @@ const (
 	pieceBytes   = 16 << 10 // maximum size of a buffer that small values share
 )
 
-// HasExpired reports whether a retained message has expired at now. Times are in Unix milliseconds.
-// keep is the maximum lifetime of a retained message in milliseconds, or 0 for no limit.
+// HasExpired reports whether a retained message has expired, given its publish time and the current
+// time, both in Unix milliseconds. keep is the maximum lifetime of a retained message in
+// milliseconds, or 0 for no limit.
 func HasExpired(rec *store.Record, published, now, keep int64) bool {
 	return rec.Expires != 0 && now > rec.Expires || keep > 0 && now-published > keep
 }

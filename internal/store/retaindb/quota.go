@@ -16,17 +16,18 @@ type Quota struct {
 	Bytes  int64 // maximum total size
 }
 
-// HasRoom reports whether a message of the given size fits regardless of its topic, given the
-// number and total size of all retained messages. If it does, the caller can skip Fits and its
-// database reads.
+// HasRoom reports whether a message of the given size fits regardless of its topic. The other
+// arguments are the number and total size of all retained messages. If HasRoom returns true, the
+// caller can skip Fits and its database reads.
 func (q Quota) HasRoom(size, messages, bytes int64) bool {
 	return (q.Bytes <= 0 || bytes+size <= q.Bytes) && (q.Topics <= 0 || messages < q.Topics)
 }
 
-// Fits checks whether a message of size bytes may be stored under key, replacing any existing one.
-// It returns store.ErrQuota if not, or an error from r. count is the key of the counter for the
-// message's first-level topic, and have is the total size of all retained messages. A message that
-// is no larger than the one it replaces always fits.
+// Fits checks whether a message of the given size may be stored under key, replacing any existing
+// message. It returns store.ErrQuota if the message does not fit, or the error from reading r.
+// count is the key of the counter for the message's first-level topic. The last argument is the
+// total size of all retained messages. A message that is no larger than the one it replaces always
+// fits.
 func (q Quota) Fits(r pebble.Reader, key, count []byte, size, have int64) error {
 	old, done, err := r.Get(key)
 	if err != nil && !errors.Is(err, pebble.ErrNotFound) {

@@ -24,16 +24,17 @@ func TopicKey(kind byte, name string) []byte {
 	return b
 }
 
-// walkTopics calls take, in key order, with the value of each topic that matches filter, which must
-// not have a $share prefix. It starts after the key after, or at the beginning if that is empty.
-// The iterator must be bounded to keys of the given kind, and each value is valid only during the
-// call.
+// walkTopics passes the value of each topic that matches filter to the take callback, in key order.
+// The filter must not have a $share prefix. The after argument is the key returned by the previous
+// walk, or "" to start at the beginning. The iterator must be bounded to keys of the given kind,
+// and each value is valid only during the callback.
 //
-// The walk stops once it has examined steps keys, or when take reports that it is full, in which
-// case that topic is left for the next walk. It returns the key to resume after, or "" at the end.
+// The walk examines no more keys than the steps argument allows. It also stops when the callback
+// reports that the page is full, in which case the current topic is left for the next walk.
+// walkTopics returns the key after which to resume, or "" at the end.
 //
-// The cost is proportional to the matches. For each "+", the walk visits every value of that level,
-// but below each one only the keys that may match.
+// The cost is proportional to the number of matches. For each "+", the walk visits every distinct
+// name at that level, but under each name it visits only the keys that may match.
 func walkTopics(
 	it *pebble.Iterator, kind byte, filter, after string, steps int, take func(value []byte) (full bool, err error),
 ) (next string, err error) {
@@ -76,14 +77,14 @@ type walk struct {
 	key  []byte // scratch buffer for seek
 }
 
-// seek moves to the first topic that sorts at or after to.
+// seek moves to the first topic that sorts at or after the given key.
 func (w *walk) seek(to []byte) bool {
 	w.key = append(append(w.key[:0], w.kind), to...)
 	return w.it.SeekGE(w.key)
 }
 
-// jump moves forward to the first topic that sorts at or after to. It tries the next key first,
-// because that is usually the right one and is much cheaper than a seek.
+// jump moves forward to the first topic that sorts at or after the given key. It tries the
+// iterator's next key first, because that is usually the right one and is much cheaper than a seek.
 func (w *walk) jump(to []byte) bool {
 	return w.it.Next() && (bytes.Compare(w.it.Key()[1:], to) >= 0 || w.seek(to))
 }
@@ -108,8 +109,8 @@ func newTopicFilter(filter string) (f topicFilter) {
 // isWildcard reports whether level i is "+".
 func (f *topicFilter) isWildcard(i int) bool { return len(f.levels[i]) == 1 && f.levels[i][0] == '+' }
 
-// matchKey reports whether key, a topic in key form, matches the filter. jump is the smallest
-// greater key that could match, or nil if there is none.
+// matchKey reports whether key, a topic in key form, matches the filter. It also returns the
+// smallest later key that could match, or nil if there is none.
 func (f *topicFilter) matchKey(key []byte) (match bool, jump []byte) {
 	if key[0] == '$' && (len(f.levels) == 0 || f.isWildcard(0)) { // [MQTT-4.7.2-1]
 		return false, []byte{'$' + 1}
@@ -160,8 +161,8 @@ func (f *topicFilter) firstMatchUnder(prefix []byte, i int) []byte {
 	return f.buf
 }
 
-// nextSibling returns the smallest key that has a greater value than key at the last "+" before
-// level i, or nil if there is no such "+".
+// nextSibling finds the last "+" in the filter before level i, and returns the smallest later key
+// that has a different name at the level of that "+". It returns nil if there is no such "+".
 func (f *topicFilter) nextSibling(key []byte, i int) []byte {
 	for i--; i >= 0 && !f.isWildcard(i); i-- {
 	}

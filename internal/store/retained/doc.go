@@ -1,19 +1,20 @@
 // Package retained shares retained messages between nodes. It defines the records of a log that all
-// nodes read, each of which sets the retained message of one topic, and maintains a local view of
-// that log.
+// nodes read, and maintains a local view of that log. Each record sets the retained message of one
+// topic.
 //
 // A record contains the whole message and its position in the message log. If two records of a
-// topic refer to the same queue, the higher offset wins regardless of the order of the records, so
-// the retained message is always the topic's last one in the message log. A topic may move to
-// another queue when a broker is unavailable. Between queues, the later record wins, and the view
-// remembers the topic's positions in earlier queues (head.before) so that it can ignore late
-// records from them. All nodes read the same records and therefore reach the same state.
+// topic refer to the same queue of the message log, the one with the higher message offset wins,
+// regardless of the order of the records. The retained message is therefore always the topic's last
+// one in the message log. A topic may move to another queue when a RocketMQ broker is unavailable.
+// If two records refer to different queues, the later record wins. The view remembers the topic's
+// positions in earlier queues (head.before), so that it can ignore late records for those queues.
+// All nodes read the same records and therefore reach the same state.
 //
 // A record with an empty payload deletes its topic's retained message. It is kept as a tombstone
 // for as long as an older record may still arrive (tombstoneTTL).
 //
-// Brokers trim old records, so each record is rewritten before that happens (View.Renew). A
-// rewritten record keeps the message's position and has flagRewritten set. It carries no new
+// RocketMQ brokers trim old records, so each record is rewritten before that happens (View.Renew).
+// A rewritten record keeps the message's position and has flagRewritten set. It carries no new
 // information, so it never overrides an original record from another queue.
 //
 // A record is encoded as follows:

@@ -28,8 +28,8 @@ const (
 
 // head is the metadata that the view keeps with an entry's record.
 type head struct {
-	offset int64 // offset of the record in the log, or lost if it must be rewritten
-	stored int64 // store time of the record, in Unix milliseconds
+	offset int64 // log offset of the record; the constant lost if it must be rewritten
+	stored int64 // when the log stored the record, in Unix milliseconds
 	// before holds the topic's highest position in each queue that it used earlier, most recent
 	// first.
 	before []store.Position
@@ -98,7 +98,8 @@ func (e *entry) compare(r *record) order {
 			return older
 		}
 	}
-	if r.rewritten && !e.rec.rewritten { // the original of a rewritten record predates the entry
+	// a rewritten record copies an original that is older than the entry
+	if r.rewritten && !e.rec.rewritten {
 		return older
 	}
 	return newer

@@ -24,7 +24,7 @@ func openOnDisk(b *testing.B, dir string) *View {
 	return v
 }
 
-// fill lets v read one 128-byte message per topic, in batches of 100 as under heavy load.
+// fill feeds the view one 128-byte message per topic, in batches of 100 to simulate heavy load.
 func fill(b *testing.B, v *View, round int64) {
 	var waits [benchQueues][]view.Entry
 	read := func(q int) {

@@ -14,9 +14,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// tombstoneTTL is how long after a tombstone the record of an older message may still arrive, in
-// milliseconds of log time. Such a record comes from a node that was paused between appending a
-// message and appending its record.
+// tombstoneTTL is how long a tombstone is kept, in milliseconds of log time. The record of an older
+// message may still arrive during that time, if a node was paused between appending the message and
+// appending its record.
 const tombstoneTTL = 10 * 60 * 1000
 
 // maxPurge limits the number of tombstones that one Read purges.
@@ -29,9 +29,10 @@ func (v *View) Next(q int) (next int64, note []byte) {
 	return v.queues[q].next, v.queues[q].note
 }
 
-// Read applies the records of queue q. The entries must start at Next and be in order. next is the
-// offset that follows them, and note is opaque data that Next returns to the reader. An error means
-// that the view has failed: the entries were not applied, and nothing more can be.
+// Read applies the records of queue q. The entries must be in order and start at the offset that
+// Next returns. next is the offset that follows them, and note is opaque data that Next returns to
+// the reader. An error means that the view has failed: the entries were not applied, and no later
+// ones can be.
 func (v *View) Read(q int, entries []view.Entry, next int64, note []byte) error {
 	err := v.write(q, func(t *txn) error {
 		for i := range entries {
@@ -165,7 +166,7 @@ func (t *txn) drop(e *entry) error {
 	return t.tally(name, -1, -int64(len(e.value())))
 }
 
-// tally adds n messages and size bytes to the counters for a topic.
+// tally adds n to the message count and size to the byte count for a topic.
 func (t *txn) tally(name string, n, size int64) error {
 	t.qu.count += n
 	t.qu.bytes += size
@@ -321,12 +322,12 @@ func (t *txn) markLost(e *entry) error {
 	return t.put(&prev, e)
 }
 
-// Rebuild makes the view reread queue q from offset from, after the queue has been truncated or
-// replaced. Entries that are not found in the log again are rewritten.
+// Rebuild makes the view reread queue q, starting at the given offset, after the queue has been
+// truncated or replaced. Entries that are not found in the log again are rewritten.
 //
-// gap means that the log has trimmed records which this node had not read. Entries that are not
-// found again may then have been deleted in the meantime, so they are dropped. The exception is an
-// empty queue, which shows that no other node was running.
+// gap is true if the log has trimmed records that this node had not read. In that case, entries
+// that are not found again are dropped instead, because they may have been deleted in the meantime.
+// If the queue is empty, however, no other node was running, and the entries are still rewritten.
 func (v *View) Rebuild(q int, from int64, gap bool) error {
 	err := v.write(q, func(t *txn) error {
 		t.qu.caughtUp, t.qu.note, t.qu.next = false, nil, from
@@ -376,16 +377,17 @@ func (t *txn) commitPartial() error {
 	return t.Apply()
 }
 
-// Limits on the number and total size of the entries that one call to scanEntries returns, and on
-// how many it examines in background work.
+// Limits for one call to scanEntries: the number and total size of the entries that it returns, and
+// the number of entries that it examines for a background task.
 const (
 	maxScanEntries = 1000
 	maxScanBytes   = 4 << 20
 	maxScanSteps   = 100_000
 )
 
-// scanEntries returns a batch of the entries of one kind that satisfy want, starting at the key
-// from. It examines at most limit entries. next is the key to continue at, or nil at the end.
+// scanEntries returns a batch of entries of one kind for which the want callback returns true. It
+// starts at the given key and examines at most limit entries. next is the key at which to continue,
+// or nil at the end.
 func scanEntries(r pebble.Reader, from []byte, kind byte, limit int, want func(e *entry) bool) (batch []*entry, next []byte, err error) {
 	steps, size := 0, 0
 	err = kv.Range(r, from, []byte{kind + 1}, func(key, value []byte) error {

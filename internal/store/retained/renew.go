@@ -10,13 +10,14 @@ import (
 // RenewOptions selects the records that Renew returns.
 type RenewOptions struct {
 	Queues []view.RefreshCutoff // for each queue of the log, which records will be trimmed soon
-	// Chosen reports whether this node is the live node responsible for a topic. Lost records are
-	// rewritten regardless.
+	// Chosen reports whether this node is the live node responsible for a topic. Records that are
+	// missing from the log are rewritten regardless of which node is responsible.
 	Chosen func(topic string) bool
 }
 
 // Renew returns a batch of records that the caller must append to the log again, omitting expired
-// messages. Pass "" as after to start, and then the returned next, which is "" at the end.
+// messages. The after argument is "" on the first call, and the returned next value on later calls.
+// next is "" at the end.
 func (v *View) Renew(after string, opts *RenewOptions) (recs [][]byte, next string, err error) {
 	done, err := v.keeper.Use()
 	if err != nil {
@@ -59,8 +60,8 @@ func (v *View) Renew(after string, opts *RenewOptions) (recs [][]byte, next stri
 const sweepSteps = 1000
 
 // Sweep removes a batch of expired retained messages from this node's view. They become tombstones,
-// so that an older message cannot replace them. Pass "" as after to start, and then the returned
-// next, which is "" at the end.
+// so that an older message cannot replace them. The after argument is "" on the first call, and the
+// returned next value on later calls. next is "" at the end.
 func (v *View) Sweep(after string) (next string, err error) {
 	if v.stats.Messages.Load() == 0 {
 		return "", nil

@@ -21,8 +21,8 @@ type simLog struct {
 
 func (l *simLog) end() int64 { return l.first + int64(len(l.entries)) }
 
-// isGone reports whether the record with the given seq, which was at offset next-1, has been
-// truncated.
+// isGone reports whether a truncation has removed the record with sequence number seq. next is the
+// offset that followed that record.
 func (l *simLog) isGone(next, seq int64) bool {
 	return next > l.first && (next > l.end() || l.seqs[next-1-l.first] != seq)
 }

@@ -44,9 +44,10 @@ type sim struct {
 	// message log.
 	last  [simTopics]int64
 	known [simTopics]simRecord // each topic's last message that has a durable record
-	seen  [simTopics]int64     // offset of each topic's last message that has had any record stored
-	ended [simTopics]int64     // like seen, for messages with an empty payload
-	steps []string             // the most recent steps, for failure messages
+	// per topic, offset of the last message for which a record was ever stored
+	seen  [simTopics]int64
+	ended [simTopics]int64 // like the seen field, but only for messages with an empty payload
+	steps []string         // the most recent steps, for failure messages
 
 	count struct{ published, stored, doubled, truncations, trims, gaps, crashes, healed int }
 }

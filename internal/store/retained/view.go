@@ -28,10 +28,10 @@ type Options struct {
 	MaxBytes  int64         // maximum total size of the retained messages [no limit]
 	KeepFor   time.Duration // how long retained messages are kept [forever]
 
-	// Late is called for a message that becomes its topic's retained message although it is below a
-	// position passed to View.Watch. A subscription that starts at that position has received it
-	// neither as a live message nor as a retained one. Late is called before Find can return the
-	// message, and must not block.
+	// Late is called when a message becomes its topic's retained message after a higher position
+	// has already been passed to View.Watch. A subscription that starts at that position has
+	// received the message neither live nor as a retained message. Late is called before Find can
+	// return the message, and must not block.
 	Late func(rec *store.Record)
 	Now  func() int64 // Now returns the current time in Unix milliseconds.
 	// Failed is called once if the view cannot be written. No records are applied after that. It
@@ -40,8 +40,9 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// View holds the retained messages that result from the log. Its methods may be called
-// concurrently, except that calls to Begin, Read and Rebuild for the same queue must not overlap.
+// View holds the current retained messages, built from the records of the log. Its methods may be
+// called concurrently, except that calls to Begin, Read and Rebuild for the same queue must not
+// overlap.
 type View struct {
 	opts  Options
 	db    *pebble.DB
@@ -53,9 +54,10 @@ type View struct {
 	readMu sync.Mutex
 	queues []queue // guarded by readMu
 
-	mu       sync.Mutex
-	next     []int64               // by queue, the committed value of queue.next
-	advanced chan struct{}         // closed when next advances; nil if there are no waiters
+	mu   sync.Mutex
+	next []int64 // by queue, the committed value of queue.next
+	// closed when an offset in next advances; nil if there are no waiters
+	advanced chan struct{}
 	watched  map[store.Queue]int64 // see Watch
 }
 
@@ -63,8 +65,8 @@ type View struct {
 type queue struct {
 	next         int64 // next offset to read
 	count, bytes int64 // number and total size of the retained messages in this queue
-	// The offset at which reading resumed after a gap, or 0. Entries whose records are below it may
-	// have been deleted since.
+	// The offset at which reading resumed after the log had trimmed unread records, or 0. An entry
+	// whose record is below this offset may have been deleted by one of the trimmed records.
 	gap   int64
 	found bool // records have been read since the gap
 	note  []byte

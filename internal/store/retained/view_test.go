@@ -69,7 +69,7 @@ func (w *world) append(recs ...[]byte) {
 	}
 }
 
-// read lets v read the log to its end.
+// read feeds the view all log records that it has not read yet.
 func (w *world) read(v *View) *View {
 	w.t.Helper()
 	next, _ := v.Next(0)
@@ -222,8 +222,8 @@ func TestTombstones(t *testing.T) {
 	check(t, kv.Each(v.db, []byte{keyTombstoneTime}, func(key, _ []byte) error { return fmt.Errorf("%q was not purged", key) }))
 }
 
-// renew returns all records that Renew wants to rewrite. Records stored before dropped count as
-// already trimmed.
+// renew returns all records that Renew wants to rewrite. The dropped argument is the time before
+// which records count as already trimmed.
 func (w *world) renew(v *View, chosen bool, dropped int64) [][]byte {
 	w.t.Helper()
 	d := RenewOptions{
@@ -302,8 +302,9 @@ func TestLogTruncated(t *testing.T) {
 	}
 }
 
-// A node has missed records that were trimmed. Messages that the other nodes did not rewrite have
-// been deleted. If the log is empty, however, no other node was running, and the messages are kept.
+// If a node has missed records that were trimmed, it treats the messages that the other nodes did
+// not rewrite as deleted. If the log is empty, however, no other node was running, and the node
+// keeps the messages.
 func TestGap(t *testing.T) {
 	for name, c := range map[string]struct {
 		there bool

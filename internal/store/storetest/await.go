@@ -38,7 +38,8 @@ func (w *waiter) wait(t *testing.T) (store.Position, error) {
 
 var errTimeout = errors.New("an append never completed")
 
-// await is like wait, but returns a timeout as an error, so that any goroutine can call it.
+// await is like the wait method, but it returns an error on a timeout instead of failing the test,
+// so any goroutine can call it.
 func (w *waiter) await() (store.Position, error) {
 	select {
 	case a := <-w.done:
@@ -101,7 +102,7 @@ func atLeast(n, got int) error {
 	return nil
 }
 
-// poll waits until check returns nil.
+// poll waits until the check function returns nil.
 func poll(t *testing.T, what string, check func() error) {
 	t.Helper()
 	var err error

@@ -17,7 +17,7 @@ type fixture struct {
 	backend Backend
 	clock   *Clock
 	raw     store.Store      // the store as the backend opened it
-	store   store.Store      // raw, restricted to the backend's prefix; nil while closed
+	store   store.Store      // the raw store, restricted to the backend's prefix; nil while closed
 	begin   []store.Position // queue positions at the start of the case; nil until known
 	sink    *recorder
 	changed chan string // filters passed to Events.GroupChanged
@@ -145,8 +145,8 @@ func (f *fixture) load(client string) *store.Session {
 	return s
 }
 
-// expectConsistent fails the test unless check returns nil. With a single queue it must do so
-// immediately, and with many queues eventually.
+// expectConsistent fails the test unless the check function returns nil. If the store has a single
+// queue, the check must pass immediately. If it has many queues, the check must pass eventually.
 func (f *fixture) expectConsistent(what string, check func() error) {
 	f.Helper()
 	if f.backend.ManyQueues {
@@ -156,8 +156,8 @@ func (f *fixture) expectConsistent(what string, check func() error) {
 	}
 }
 
-// orderKey returns the key within which messages are ordered: the topic if the store has many
-// queues, and otherwise the same key for all messages.
+// orderKey returns a key such that messages with the same key are ordered. The key is the topic if
+// the store has many queues, and a constant otherwise.
 func (f *fixture) orderKey(topic string) string {
 	if f.backend.ManyQueues {
 		return topic

@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// noteStore is implemented by a session log that can serve a store whose messages are kept
+// noteStore is implemented by stores that can act as the session log for messages that are stored
 // elsewhere. The tests of notes and pending receipts are skipped for other stores.
 type noteStore interface {
 	// Note returns a copy of the value of the last Note change for q, or nil.

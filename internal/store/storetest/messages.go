@@ -180,8 +180,8 @@ func testOrder(f *fixture) {
 	}
 }
 
-// expectCompletedInOrder checks that each message in all completed once, in order and without an
-// error. A message's token is its index.
+// expectCompletedInOrder checks that each of the given messages completed once, in order and
+// without an error. A message's token is its index.
 func (f *fixture) expectCompletedInOrder(got []result, all []store.Message) {
 	f.Helper()
 	next := map[string][]uint64{}

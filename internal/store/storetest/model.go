@@ -77,8 +77,8 @@ func (m *Model) Clone() *Model {
 	return &c
 }
 
-// Open records that the store was opened at now, in Unix milliseconds, with its log ending at end.
-// If end is nil, SentUpTo of connected sessions is not checked.
+// Open records that the store was opened. The arguments are the end of the log and the current time
+// in Unix milliseconds. If end is nil, SentUpTo is not checked for connected sessions.
 func (m *Model) Open(end []store.Position, now int64) {
 	m.run++
 	m.opened = end
@@ -135,7 +135,7 @@ func (m *Model) Received(client string, id uint16) {
 	}
 }
 
-// Apply applies a change that was made at now, in Unix milliseconds.
+// Apply applies a change that was made at the given time, in Unix milliseconds.
 func (m *Model) Apply(c *store.Change, now int64) {
 	m.step++
 	if s := m.sessions[c.Client]; s != nil && s.Will != nil && c.WillAt == store.Immediately &&
@@ -384,7 +384,7 @@ func (m *Model) Groups() []store.Group {
 	return NormalizeGroups(out)
 }
 
-// Expired lists the clients whose sessions have expired at now, sorted.
+// Expired returns a sorted list of the clients whose sessions have expired by the given time.
 func (m *Model) Expired(now int64) []string {
 	var out []string
 	for id, s := range m.sessions {
@@ -406,7 +406,7 @@ func (m *Model) RetainedTopics() []string { return slices.Sorted(maps.Keys(m.ret
 // Notes lists the queues that have a note, sorted.
 func (m *Model) Notes() []store.Queue { return slices.Sorted(maps.Keys(m.notes)) }
 
-// PendingWills lists the clients whose wills are due at now, sorted.
+// PendingWills returns a sorted list of the clients whose wills are due by the given time.
 func (m *Model) PendingWills(now int64) []string {
 	var out []string
 	for _, w := range m.detachedWills {

@@ -18,10 +18,11 @@ type Script struct {
 	Rng        *rand.Rand
 	Now        func() time.Time
 	NoRetained bool // generate no retained messages
-	// Changelog adds the changes for stores that keep messages apart from the session log.
+	// Changelog enables the kinds of changes that are used by stores that keep messages separate
+	// from the session log.
 	Changelog bool
-	// Shared omits checkpoints and detached wills, whose rules in a shared store the model does not
-	// know. See Backend.Shared.
+	// Shared omits checkpoints and detached wills, because the model does not implement the rules
+	// that a shared store has for them. See Backend.Shared.
 	Shared bool
 
 	wills map[string]uint64 // number of wills generated per client
@@ -111,8 +112,8 @@ func (s *Script) fill(c *store.Change) {
 	}
 }
 
-// randomWillAt returns either 0 or store.Immediately, which publishes the will of a session that is
-// being removed or resumed.
+// randomWillAt returns either 0 or store.Immediately. The latter publishes the will of a session
+// that is being removed or resumed.
 func (s *Script) randomWillAt() int64 {
 	if s.Shared || s.Rng.IntN(2) == 0 {
 		return 0
@@ -201,7 +202,8 @@ func (f *fixture) compare(m *Model) error {
 	return compareRetained(f.store, m)
 }
 
-// undated is a store whose sessions have no creation time, so that it is left out of comparisons.
+// undated wraps a store and clears the creation time of its sessions, so that comparisons ignore
+// that field.
 type undated struct{ store.Store }
 
 func (u undated) Load(client string) (*store.Session, error) {
@@ -212,8 +214,8 @@ func (u undated) Load(client string) (*store.Session, error) {
 	return s, err
 }
 
-// Compare returns an error that describes how the store differs from the model at now, or nil if
-// they match.
+// Compare returns an error that describes how the store differs from the model at the given time,
+// or nil if they match.
 func Compare(s store.Store, m *Model, now time.Time) error {
 	if err := compareChangelog(s, m, now); err != nil {
 		return err
@@ -264,8 +266,9 @@ func compareChangelog(s store.Store, m *Model, now time.Time) error {
 	return nil
 }
 
-// willsOf lists the clients whose wills are due, sorted. The page size of seven exceeds the number
-// of stored sessions, whose wills are not paginated.
+// willsOf returns a sorted list of the clients whose wills are due. Wills that still belong to a
+// session are not paginated, so the page size of seven is chosen to exceed the number of stored
+// sessions.
 func willsOf(s store.Store, now time.Time) (clients []string, err error) {
 	for from := ""; ; {
 		list, next, err := s.PendingWills(now, from, 7)

@@ -201,7 +201,8 @@ func testWills(f *fixture) {
 	due("detached with DISCONNECT", time.Hour)
 
 	if f.backend.Shared {
-		// In a shared store, the log's time decides when other nodes notice a lost connection.
+		// Skip the rest for a shared store, where the log's clock, not the test clock, determines
+		// when other nodes notice a lost connection.
 		return
 	}
 	connect("a", will)

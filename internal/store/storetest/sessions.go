@@ -110,7 +110,8 @@ func testChanges(f *fixture) {
 }
 
 // exerciseOutgoingQoS2 tests the changes for outgoing QoS 2 messages. It leaves two more messages
-// in flight in want: packet ID 7, which is released, and packet ID 3, which is not.
+// in flight and adds them to the expected session: packet ID 7, which is released, and packet ID 3,
+// which is not.
 func (f *fixture) exerciseOutgoingQoS2(want *store.Session) {
 	f.Helper()
 	qos1 := want.Inflight
@@ -263,8 +264,8 @@ func testCheckpoint(f *fixture) {
 	// In a shared store, the other nodes immediately finalize the sessions of a stopped node.
 	follow = !f.backend.Shared
 	check("the process died")
-	// The checkpoints of a new run do not apply to sessions that have not connected to it, nor to a
-	// reconnected session until it reports progress.
+	// The checkpoints of a new run apply to a session only after its client has reconnected in that
+	// run and the session has reported progress.
 	f.change(store.Change{Kind: store.Checkpoint, Cursor: atAll(200)})
 	check("a checkpoint of a later run")
 	connect("follows", "ahead")
@@ -327,8 +328,8 @@ func testConnectedDuringCrash(f *fixture) {
 	f.expired(restart+10_000, "detached", "ten", "zero")
 }
 
-// expired checks that the sessions that have expired at now, in Unix milliseconds, are want, in any
-// order.
+// expired checks that exactly the wanted sessions, in any order, have expired by the given time,
+// which is in Unix milliseconds.
 func (f *fixture) expired(now int64, want ...string) {
 	f.Helper()
 	got, err := f.store.Expired(time.UnixMilli(now), 1000)

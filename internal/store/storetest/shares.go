@@ -26,8 +26,8 @@ type sharing struct {
 	next store.ShareReport
 }
 
-// report sends the next report and waits until it has been applied. change modifies only this
-// report.
+// report sends the next report and waits until it has been applied. The change callback modifies
+// this report, but not later ones.
 func (s *sharing) report(change func(*store.ShareReport)) {
 	s.f.Helper()
 	r := s.next
@@ -48,7 +48,7 @@ func (s *sharing) part() *store.Share {
 	return sh
 }
 
-// observe bases the next report on sh.
+// observe updates the next report from the assignment that the store returned.
 func (s *sharing) observe(sh *store.Share) {
 	s.next.Generation, s.next.Seen, s.next.Units = sh.Generation, sh.Version, sh.Mine
 }

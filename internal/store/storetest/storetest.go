@@ -49,8 +49,9 @@ type Backend struct {
 	// instead of the test clock, a node that closes the store leaves its connected sessions to the
 	// other nodes, and a checkpoint takes effect after a short delay.
 	Shared bool
-	// Spread makes an external producer send messages to a topic of the open store, one at a time,
-	// each to a different queue than the previous one. It is nil if the store has one queue.
+	// Spread makes an external producer send messages to a topic of the open store, one at a time.
+	// Each message goes to a different queue than the previous one. Spread is nil if the store has
+	// only one queue.
 	Spread func(t *testing.T, topic string, payloads []string)
 	// Now returns the timestamp that records get. If it is nil, they use the test clock.
 	Now func() time.Time

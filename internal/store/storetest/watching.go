@@ -8,11 +8,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// testWatched replaces the fixture's "#" with narrower filters, and checks that watches are
-// reference counted.
+// testWatched replaces the fixture's watch on "#" with narrower filters, and checks that watches
+// are reference counted.
 func testWatched(f *fixture) {
 	f.store.Unwatch("#")
-	defer f.watch("#") // the fixture unwatches it when it closes
+	defer f.watch("#") // the fixture unwatches "#" when it closes
 	f.watch("w/#")
 	f.watch("w/#")
 	f.watch("+")
@@ -64,8 +64,9 @@ func testWatch(f *fixture) {
 	}
 }
 
-// testAt queries times before, at, between and after the records. The test only knows that each
-// record was stored no earlier than the time that it read before publishing.
+// testAt queries times before, at, between and after the timestamps of the records. The exact
+// timestamps are unknown, so the test reads the clock before each publish and uses that as a lower
+// bound.
 func testAt(f *fixture) {
 	const n = 5
 	var since []int64

@@ -5,7 +5,7 @@ import (
 )
 
 // Change applies c, which is part of the record r. A change to a session or group that does not
-// exist is ignored, because its writer lost a race against Remove.
+// exist is ignored, because it means that a concurrent Remove reached the log first.
 func (t *Txn) Change(r *Record, c *store.Change) error {
 	t.rec = r
 	if err := Validate(c); err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// checkpoint is the stored form of a run's last store.Checkpoint.
+// checkpoint is the stored form of the last store.Checkpoint of a run, which is one process
+// lifetime of a node.
 type checkpoint struct {
 	at     int64 // offset of the checkpoint's record
 	cursor []store.Position

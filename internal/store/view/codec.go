@@ -143,7 +143,7 @@ func appendPosition(b []byte, p *store.Position) []byte {
 	return binary.AppendVarint(binary.AppendUvarint(b, uint64(p.Queue)), p.Offset)
 }
 
-// appendList appends a list in the format that the function list reads.
+// appendList appends a count followed by the elements. The list function decodes this format.
 func appendList[T any](b []byte, list []T, one func(b []byte, v *T) []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(list)))
 	for i := range list {

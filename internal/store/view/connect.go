@@ -42,9 +42,9 @@ func (t *Txn) endConnection(client string, head *Head) error {
 	return t.setWill(client, nil)
 }
 
-// endFollowing fixes the cursor of a session whose previous connection ended without a Detach. It
-// applies the last checkpoint of that connection's run and stops following checkpoints, because
-// those of a later run say nothing about that connection's progress.
+// endFollowing freezes the cursor of a session whose previous connection ended without a Detach. It
+// applies the last checkpoint of that connection's run, and then stops the session from following
+// checkpoints, because the checkpoints of a later run say nothing about that connection's progress.
 func (t *Txn) endFollowing(client string, head *Head) error {
 	key := sessionKey(client, partProgress)
 	value, err := t.Get(key)

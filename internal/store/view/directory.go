@@ -72,8 +72,9 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.ClientInfo, n
 	return found, "", nil
 }
 
-// nextPrefixKey returns the smallest key after name whose client ID may start with prefix, or nil
-// if there is none. name itself must not start with prefix.
+// nextPrefixKey returns the smallest key that sorts after the client ID name and may belong to a
+// client ID with the given prefix. It returns nil if there is no such key. name itself must not
+// have the prefix.
 func nextPrefixKey(prefix string, name []byte) []byte {
 	length := max(len(name), len(prefix))
 	// All IDs of this length that have the prefix sort before name.

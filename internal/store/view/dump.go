@@ -20,9 +20,9 @@ func Dump(r pebble.Reader, client string) ([]byte, error) {
 	return w.encode(nil), nil
 }
 
-// Replace overwrites the stored session with a dump made by Dump. An empty dump deletes the
-// session. Groups that the session belongs to both before and after keep their progress. If the
-// dump cannot be decoded or is invalid, Replace changes nothing and returns store.ErrCorrupt.
+// Replace overwrites the stored session with the output of Dump. An empty dump deletes the session.
+// A group keeps its progress if both the old and the new session are members of it. If the dump
+// cannot be decoded or is invalid, Replace changes nothing and returns store.ErrCorrupt.
 func (t *Txn) Replace(r *Record, client string, dump []byte) error {
 	t.rec = r
 	if len(dump) == 0 {
@@ -99,8 +99,8 @@ func (t *Txn) restore(w *sessionState) error {
 	return err
 }
 
-// keys calls set for every key and value of the session except the head. It is the inverse of
-// decodePart.
+// keys passes every key and value of the session, except for the head, to the set callback. It is
+// the inverse of decodePart.
 func (w *sessionState) keys(set func(key, value []byte)) {
 	client, s := w.session.Client, &w.session
 	set(sessionKey(client, partProgress), w.progress.encode(nil))

@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
 )
 
-// After any sequence of changes, a session that is dumped and restored into another view is
-// identical there. So are the expiry, will and group lists.
+// After any sequence of changes, dumping a session and restoring it into another view yields an
+// identical session. The expiry, will and group lists of the two views match as well.
 func TestDumpAndReplace(t *testing.T) {
 	complexSessions, listed := 0, map[string]int{}
 	for seed := range uint64(30) {

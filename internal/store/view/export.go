@@ -9,9 +9,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// The functions in this file copy parts of one view to another for a snapshot. Dump and Replace may
-// normalize a session, because every node applies the result. A snapshot must behave exactly like
-// the original, so it consists of the stored values themselves.
+// The functions in this file copy parts of one view to another for a snapshot. They copy the stored
+// values verbatim, because a view that is loaded from a snapshot must behave exactly like the
+// original. In contrast, Dump and Replace may normalize a session, because every node applies the
+// same dump.
 
 // ExportSession appends the stored values of a session to dst. It appends nothing if the session
 // does not exist.

@@ -118,8 +118,9 @@ func (t *Txn) groupProgress(c *store.Change) error {
 	return t.putGroup(filter, g)
 }
 
-// PruneQoS2Started deletes a group's records of started QoS 2 deliveries that are below its cursor
-// and not in pending. Those messages will never be dispatched again.
+// PruneQoS2Started deletes a group's records of started QoS 2 deliveries for messages that will
+// never be dispatched again. These are the messages that are below the group's cursor, according to
+// the below callback, and are not in the pending list.
 func (t *Txn) PruneQoS2Started(filter string, below func(p store.Position) bool, pending []store.Position) error {
 	t.lockGroups()
 	prefix := groupKey(filter, partStarted)

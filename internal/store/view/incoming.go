@@ -51,8 +51,8 @@ func (t *Txn) receipted(client string, id uint16) error {
 	return t.Set(idKey(client, partReceived, id), nil)
 }
 
-// deleteIfExists deletes a key that rarely exists. Checking first avoids writing a tombstone on
-// most releases.
+// deleteIfExists deletes a key that rarely exists. Checking first avoids writing a tombstone for
+// most Release changes.
 func (t *Txn) deleteIfExists(key []byte) error {
 	if exists, err := t.Has(key); err != nil || !exists {
 		return err

@@ -57,12 +57,12 @@ func decodeGroupKey(groups *[]store.Group, key, value []byte) error {
 // Skip reports whether to omit a client from a list. A nil Skip omits none.
 type Skip func(client string) (bool, error)
 
-// Expired lists up to max clients whose sessions have expired at now, earliest first.
+// Expired lists up to max clients whose sessions have expired by the given time, earliest first.
 func Expired(r pebble.Reader, now time.Time, max int, skip Skip) ([]string, error) {
 	return listDue(r, keyExpiry, now, max, skip)
 }
 
-// WillsDue lists up to max clients whose wills are due at now, earliest first.
+// WillsDue lists up to max clients whose wills are due by the given time, earliest first.
 func WillsDue(r pebble.Reader, now time.Time, max int, skip Skip) ([]string, error) {
 	return listDue(r, keyWill, now, max, skip)
 }
@@ -86,7 +86,8 @@ func LoadWillsDue(r pebble.Reader, now time.Time, max int, skip Skip) (sessions 
 	return sessions, nil
 }
 
-// listDue lists the clients in a time index whose time is at or before now.
+// listDue lists the clients in the expiry index or the will index whose entries are due by the
+// given time.
 func listDue(r pebble.Reader, kind byte, now time.Time, max int, skip Skip) ([]string, error) {
 	var clients []string
 	err := kv.Range(r, []byte{kind}, NumberKey(kind, now.UnixMilli()+1, ""), func(key, _ []byte) error {

@@ -12,8 +12,8 @@ import (
 )
 
 // Load returns a session and its Head, or nil if the session does not exist. r must be a snapshot
-// or have no concurrent writers. SentUpTo is that of the last Detach. If the session is connected,
-// Cursor includes the last checkpoint of its run.
+// or have no concurrent writers. Session.SentUpTo comes from the last Detach. If the client is
+// connected, Session.Cursor includes the last checkpoint of the run in which it connected.
 func Load(r pebble.Reader, client string) (*store.Session, *Head, error) {
 	w, err := read(r, client)
 	if err != nil || w == nil {
@@ -30,8 +30,8 @@ type sessionState struct {
 	// qos2 lists the outgoing QoS 2 messages in resend order: PUBRELs in the order of their
 	// PUBRECs, then PUBLISHes in the order in which they were sent [MQTT-4.6.0-1], [MQTT-4.6.0-4].
 	qos2 []outgoingQoS2
-	// session holds Client and Will, as well as Subscriptions, Received, Pending and Sent2 in key
-	// order. load fills in the other fields.
+	// session has only some of its fields set: Client, Will, and the lists Subscriptions, Received,
+	// Pending and Sent2, which are in key order. The load method fills in the rest.
 	session store.Session
 }
 

@@ -10,8 +10,8 @@ import (
 // startup after a crash with many connected sessions.
 const startChunk = 10000
 
-// EndRunsBelow marks as lost the connections of all runs before r.Run. It is for a session log that
-// is used by one process at a time and whose run numbers increase. Session expiry counts from
+// EndRunsBelow marks all connections from runs before r.Run as lost. It is meant for a session log
+// that only one process uses at a time, with increasing run numbers. Session expiry counts from
 // r.Time, the earliest time at which the connections are known to have ended.
 func (t *Txn) EndRunsBelow(r *Record) error {
 	for {
@@ -74,8 +74,8 @@ func (t *Txn) MarkConnectionLost(r *Record, client string) error {
 	return t.putHead(client, head)
 }
 
-// ApplyFinalCheckpoint applies the last checkpoint of a run that has ended to one of its sessions.
-// Checkpoints no longer advance the session after that.
+// ApplyFinalCheckpoint advances a session to the last checkpoint of its run, after that run has
+// ended. Later checkpoints do not advance the session.
 func (t *Txn) ApplyFinalCheckpoint(client string) error {
 	head, err := t.Head(client)
 	if err != nil || head == nil {

@@ -24,8 +24,8 @@ type Record struct {
 
 // Entry is a raw record of a log from which a view is built.
 type Entry struct {
-	// Offset is higher than that of the previous entry, or equal to it if both are in the same
-	// message.
+	// Offset is higher than the previous entry's offset, or equal to it if one log message holds
+	// both entries.
 	Offset int64
 	Time   int64 // when it was stored, in Unix milliseconds
 	Data   []byte
@@ -37,7 +37,8 @@ type RefreshCutoff struct {
 	// Records stored before this time are rewritten by the node that is responsible for them.
 	Before int64
 	// Records stored before this time have already been deleted from the log. The responsible node
-	// may have started later and never seen them, so every node that knows them rewrites them.
+	// may have started later and never seen them, so every node that has read such a record
+	// rewrites it.
 	Dropped int64
 }
 
@@ -50,7 +51,7 @@ type Txn struct {
 	// Groups is held from the first read of a group until the writes are committed. It may be nil
 	// if there are no concurrent transactions.
 	Groups sync.Locker
-	locked bool // Groups is held
+	locked bool // the Groups lock is held
 
 	db       *pebble.DB
 	b        *pebble.Batch // nil until the first write

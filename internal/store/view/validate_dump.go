@@ -14,8 +14,8 @@ var (
 	errNotStarted = errors.New("an in-flight QoS 2 message is above the highest started position")
 )
 
-// validate returns an error if no sequence of changes could have produced this session. Load
-// returns any session that passes exactly as it was stored.
+// validate returns an error if no sequence of changes could have produced this session. If a
+// session is valid, Load returns it exactly as it was stored.
 func (w *sessionState) validate() error {
 	s := &w.session
 	switch {

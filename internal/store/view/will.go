@@ -41,8 +41,8 @@ func (t *Txn) WillDone(client string) error {
 	return t.setWill(client, nil)
 }
 
-// scheduleWill sets the time at which the session's will is due, or deletes the will if due is 0.
-// The caller must store head afterwards.
+// scheduleWill sets the time at which the session's will is due, or deletes the will if that time
+// is 0. The caller must store the updated head afterwards.
 func (t *Txn) scheduleWill(client string, head *Head, due int64) error {
 	if due == 0 {
 		return t.setWill(client, nil)

@@ -9,7 +9,7 @@ import (
 )
 
 // span is a byte range of a file that a failed sync has lost. Reads still return the new data, but
-// the disk holds old.
+// the disk holds the bytes in the old field.
 type span struct {
 	at   int64
 	size int64 // length of the range, which may exceed len(old)
@@ -98,7 +98,8 @@ func (f *crashFile) SyncData() error { return f.Sync() }
 // SyncTo implements vfs.File. It makes nothing durable.
 func (f *crashFile) SyncTo(int64) (bool, error) { return false, nil }
 
-// noteSync records a successful sync if the file still has data that an earlier failed sync lost.
+// noteSync is called after a successful sync. It adds the file to FS.retried if the file still has
+// data that an earlier failed sync lost.
 func (f *FS) noteSync(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -107,8 +108,8 @@ func (f *FS) noteSync(name string) {
 	}
 }
 
-// markRewritten records a write of n bytes at position at. Those bytes are no longer lost, because
-// the next sync will write them.
+// markRewritten records a write of n bytes at the given file position. Those bytes are no longer
+// lost, because the next sync will write them.
 func (f *FS) markRewritten(name string, at, n int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

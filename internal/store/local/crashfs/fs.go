@@ -36,7 +36,7 @@ const (
 
 // Fault describes a single injected failure.
 type Fault struct {
-	At   int64                  // the At-th matching operation after Set fails, counting from 1
+	At   int64                  // which matching operation fails, counting from 1 after FS.Set
 	Ops  Op                     // the kinds of operations that match; 0 means OpAny
 	Only func(name string) bool // the files that match; nil means all
 	Err  error                  // the error to return; nil means a crash
@@ -200,8 +200,8 @@ func (f *FS) decide(op Op, name string) outcome {
 	return outcome{}
 }
 
-// do runs an operation fully, partially or not at all, depending on the faults. For a write of n
-// bytes, run receives the number of bytes to write.
+// do runs an operation fully, partially or not at all, depending on the faults. For a write, n is
+// its size, and the run callback receives the number of bytes that it should actually write.
 func (f *FS) do(op Op, name string, n int, run func(n int) error) error {
 	f.freeze.RLock()
 	v := f.decide(op, name)
