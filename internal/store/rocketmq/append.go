@@ -7,12 +7,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 )
 
-// Append sends m to the queue of its topic; see store.Store. The message is copied only once, when
-// it is encoded directly into the queue's current batch.
+// Append sends m to the RocketMQ queue that its topic maps to; see store.Store. The message is
+// copied only once, when it is encoded directly into the queue's current batch.
 //
-// Append blocks indefinitely while that batch is full or MaxPendingBytes is reached, and for up to
-// QueueFailover to find the queue of a new topic. A QoS 0 message completes as soon as it is
-// queued. If RocketMQ then does not accept it, it is dropped and counted.
+// Append blocks, with no timeout, while that batch is full or MaxPendingBytes is reached. For a new
+// topic, it may also block for up to QueueFailover while it looks up the queue. A QoS 0 message
+// completes as soon as it is queued. If RocketMQ then does not accept the message, it is dropped
+// and counted.
 func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 	g := s.producer
 	var r produce.Recorder // nil unless the message is retained

@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Bans are distributed as notes in the registry, which every node tails, so they need no additional
-// topic or permission.
+// Bans are distributed as notes (small records) in the registry, a system topic that every node
+// tails. They therefore need no additional topic or permission.
 const (
 	banTag = "MQTT_SYS_BAN"
 	// banInterval is how often a node writes automatic bans, retries failed writes, and rewrites
@@ -54,9 +54,9 @@ func (s *Store) shareBansPeriodically() {
 	}
 }
 
-// ShareBans writes the bans that RocketMQ does not have or is about to delete. It writes to every
-// broker, so that a node that starts during an outage still finds them, and succeeds if at least
-// one broker stores them.
+// ShareBans writes to RocketMQ the bans that are not stored there or are about to be deleted. It
+// writes to every broker, so that a node that starts during an outage still finds the bans. It
+// succeeds if at least one broker stores them.
 func (s *Store) ShareBans(ctx context.Context) error {
 	var queues []*cluster.Queue
 	var due int64

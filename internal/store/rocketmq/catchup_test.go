@@ -18,8 +18,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A returning session reads only its own messages, whether the index was built by the tailer,
-// survived a restart, or has to be backfilled on a new node.
+// A resumed session reads only the messages that match its filters. This holds whether the index
+// was built by the tailer, survived a restart, or has to be backfilled on a new node.
 func TestCatchUpSkips(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	p := &fixture{cluster: c, dir: t.TempDir(), clock: storetest.NewClock(), recent: 1}
@@ -120,7 +120,8 @@ func TestCatchUpSkips(t *testing.T) {
 	testutil.Must(t, s.Close())
 }
 
-// A topic stays consumed while a stored session would use its index, also after a restart.
+// A node keeps consuming a topic as long as an offline session would use the topic's index, even
+// after a restart.
 func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 	p := &fixture{cluster: rocketmqtest.Shared(t), dir: t.TempDir(), clock: storetest.NewClock()}
 	s, err := p.open()

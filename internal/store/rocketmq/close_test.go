@@ -14,7 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
-// The store can close even if a QoS 2 message is waiting for a session log whose broker is down.
+// The store can close even if a QoS 2 message is waiting for the session log and the log's broker
+// is down.
 func TestCloseWhileSessionLogIsUnavailable(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})

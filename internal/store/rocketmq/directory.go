@@ -14,7 +14,7 @@ func (s *Store) Clients(q *store.ClientQuery) (found []store.ClientInfo, next st
 
 // eachSubscription implements consume.Options.EachSubscription.
 func (s *Store) eachSubscription(visit func(*store.Subscription) (more bool)) {
-	// The error can be ignored, because a failing view stops the store.
+	// The error can be ignored, because the store stops if its local view of the session log fails.
 	_ = s.SessionLog().EachSubscription(visit)
 }
 
@@ -24,7 +24,7 @@ func (s *Store) CompareClients(a, b string) int { return cmp.Compare(a, b) }
 // Nodes returns the other nodes that this node believes to be alive.
 func (s *Store) Nodes() []changelog.Node { return s.SessionLog().Nodes() }
 
-// BrokerState is this node's knowledge of a RocketMQ broker.
+// BrokerState is the state of a RocketMQ broker as seen by this node.
 type BrokerState struct {
 	Name, Address string
 	Unavailable   bool // the broker accepts no messages, so they go to other brokers

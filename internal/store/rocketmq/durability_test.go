@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// brokerConf returns a GET_BROKER_CONFIG response with the default settings followed by the
-// overrides in more. Version 4.9 lacks the replication settings.
+// brokerConf returns a GET_BROKER_CONFIG response that has the default settings followed by the
+// given space-separated overrides. Version 4.9 lacks the replication settings.
 func brokerConf(version, more string) string {
 	conf := "flushDiskType=ASYNC_FLUSH\nbrokerRole=ASYNC_MASTER\ntransientStorePoolEnable=false\nenableDLegerCommitLog=false\n"
 	if version != "4.9" {

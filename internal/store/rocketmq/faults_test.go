@@ -85,8 +85,8 @@ func runFaults(t *testing.T, seed uint64, lmq java.Dispatch) {
 	testutil.Eventually(t, "all bytes are released", func() bool { return s.producer.PendingBytes() == 0 })
 }
 
-// checkLog checks that originals are in order, and that each duplicate is marked with a range that
-// includes its original.
+// checkLog checks that the original messages are in order, and that each duplicate is marked as a
+// resend with a search range that includes its original.
 func checkLog(t *testing.T, b *testkit.FakeBroker) {
 	t.Helper()
 	b.Mu.Lock()

@@ -59,8 +59,9 @@ func TestHandoffKeepsSentUpTo(t *testing.T) {
 	}
 }
 
-// After a forced takeover, the previous node may have sent any message stored until a moment ago,
-// including messages stored after the new node began to read the queue.
+// After a forced takeover, the new node must assume that the previous node sent every message
+// stored up to the takeover. This includes messages stored after the new node began to read the
+// queue.
 func TestForcedTakeover(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	here, there := openNode(t, c), openNode(t, c)
@@ -84,8 +85,8 @@ func TestForcedTakeover(t *testing.T) {
 	t.Errorf("SentUpTo is %v, but %v may have been sent", old.SentUpTo, last)
 }
 
-// After a forced takeover, SentUpTo also lists unreachable queues, with an unknown end. The session
-// finds that end later by searching for a time in the future.
+// After a forced takeover, SentUpTo also lists unreachable queues, with an unknown end offset. The
+// session finds the end offset later by searching the queue for a timestamp in the future.
 func TestForcedTakeoverWithUnavailableQueue(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	here, there := openNode(t, c), openNode(t, c)

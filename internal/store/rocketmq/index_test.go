@@ -20,8 +20,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// scriptedQueue is the only queue of the topic t. The test writes to it directly, because no real
-// broker can be made to store a request late.
+// scriptedQueue is the only queue of topic "t". The test writes to it directly, because a real
+// broker cannot be made to store a request late.
 type scriptedQueue struct {
 	t      *testing.T
 	farm   *testkit.FakeCluster
@@ -120,8 +120,8 @@ func (q *scriptedQueue) read(from int64, filter string) (all []store.Record) {
 	}
 }
 
-// scan returns the keys of the original messages that match filter, starting at the message with
-// the key first.
+// scan returns the keys of the original messages that match filter. It starts at the message whose
+// key is given in the first argument.
 func (q *scriptedQueue) scan(first, filter string) (keys []string) {
 	seen := map[string]bool{}
 	for _, m := range q.log() {
@@ -208,8 +208,8 @@ func TestIndexEqualsScan(t *testing.T) {
 	}
 }
 
-// A tailer that starts between a resend and its late original drops the original. It rereads a
-// large part of the queue only for QoS 2.
+// If a tailer starts after a resend but before the late-arriving original, it still drops the
+// original as a duplicate. Only QoS 2 messages make it reread a large part of the queue.
 func TestTailerLooksBackOnDemand(t *testing.T) {
 	for _, c := range []struct {
 		name           string

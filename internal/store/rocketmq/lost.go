@@ -10,13 +10,13 @@ import (
 
 // RocketMQ can lose all of its data while nodes are running, for example when an operator deletes a
 // broker's store or restores it from a backup. Nodes recover without a restart. They recreate the
-// system topics (see cluster/missing.go) and rewrite the records that they know (see
+// system topics (see cluster/missing.go) and rewrite the records from their local state (see
 // registry/renew.go and package changelog).
 
 // losses tracks which data losses have already been logged. The zero value is ready to use.
 type losses struct {
 	mu sync.Mutex
-	// Generation of the connection on which each broker's last loss was seen.
+	// For each broker, the generation of the pull connection on which data loss was last detected.
 	logged map[*cluster.Broker]uint64
 }
 
@@ -41,8 +41,8 @@ func (s *Store) dataLost(q *cluster.Queue, messages int64) {
 		"hint", "nodes rewrite the sessions, retained messages and topic names that they know; undelivered messages are lost")
 }
 
-// newNodeLog creates a shared log with the given queues. o holds only the options that are specific
-// to that log.
+// newNodeLog creates a log that all nodes share and that consists of the given queues. The caller
+// sets only the log-specific options in o.
 func (s *Store) newNodeLog(o nodelog.Options, names []cluster.QueueName) *nodelog.Log {
 	o.Cluster, o.Registry, o.Logs, o.Producer, o.IDs, o.Truncated = s.cluster, s.registry, s.logs, s.producer, s.ids, s.dataLost
 	return nodelog.New(o, names)

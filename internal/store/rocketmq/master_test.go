@@ -12,8 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// A queue that ends before the checkpoint counts as truncated only if the response came from the
-// master, because a slave may be lagging.
+// A queue that ends before the checkpoint counts as truncated only if the master reported that end,
+// because a slave may be lagging.
 func TestSlaveIsBehind(t *testing.T) {
 	p, other := testkit.StartPeer(t), testkit.StartPeer(t)
 	p.AddTopic("log", 1)

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// topicOn returns the n-th MQTT topic under t whose messages go to a queue on the given broker.
+// topicOn returns the n-th MQTT topic under "t/" whose messages go to a queue on the given broker.
 func topicOn(t *testing.T, s *testStore, broker string, n int) string {
 	t.Helper()
 	for i := range 1000 {
@@ -42,7 +42,7 @@ func TestMessagesOfADeadBrokerMoveInOrder(t *testing.T) {
 	for p := range publishers {
 		wg.Go(func() {
 			for i := range each {
-				// Pace the publishers, so that many messages are published during and after the
+				// Throttle the publishers, so that many messages are published during and after the
 				// move.
 				if i > 0 && i%10 == 0 {
 					mark := i / 10 * publishers
@@ -154,8 +154,8 @@ func TestQoS2MovesWithItsReceipt(t *testing.T) {
 	}
 }
 
-// A QoS 2 message that is waiting for the session log when its broker fails moves together with the
-// other messages, ahead of later ones.
+// If the target broker of a QoS 2 message fails while the message is waiting for the session log,
+// the message moves to another broker with the others and stays ahead of later messages.
 func TestQoS2WaitingForSessionLogMovesInOrder(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 2, "t")
 	s := startStore(t, f, Options{})

@@ -55,8 +55,9 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-// build creates and connects the store's components without contacting RocketMQ. A lower-level
-// component calls a higher-level one through a closure, because the latter is created later.
+// build creates the store's components and wires them together, without contacting RocketMQ.
+// Lower-level components call higher-level ones through closures, because the higher-level ones are
+// created later.
 func (s *Store) build() {
 	o := &s.opts
 	s.cluster = cluster.New(cluster.Options{
@@ -136,8 +137,8 @@ func (s *Store) Accepting() error {
 	return s.cluster.Accepting()
 }
 
-// Durability describes which failures acknowledged messages survive, based on the last known broker
-// settings. powerLoss is true only if they are certain to survive a power loss.
+// Durability describes the failures that acknowledged messages survive, based on the last known
+// broker settings. powerLoss is true only if the messages are certain to survive a power loss.
 func (s *Store) Durability() (powerLoss bool, text string) { return s.cluster.Durability() }
 
 // awaitRocketMQ retries the startup steps that need RocketMQ until they succeed. It logs which step
@@ -163,8 +164,8 @@ func (s *Store) awaitRocketMQ(ctx context.Context) error {
 
 const (
 	openRetryDelay  = 2 * time.Second
-	waitLogInterval = time.Minute // interval at which the wait for RocketMQ is logged
-	// Shorter interval that applies when the reason has changed.
+	waitLogInterval = time.Minute // interval between log messages while waiting for RocketMQ
+	// Shorter interval that applies when the reason for waiting has changed.
 	waitLogMinInterval = 10 * time.Second
 )
 
@@ -210,7 +211,8 @@ func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 	})
 }
 
-// trimInterval is how often the index drops the entries of messages that RocketMQ has deleted.
+// trimInterval is how often the entries of messages that RocketMQ has deleted are removed from the
+// topic index.
 const trimInterval = time.Minute
 
 // runMaintenance performs the consumer's periodic cleanup until the store closes.
@@ -231,9 +233,9 @@ func (s *Store) runMaintenance() {
 	}
 }
 
-// Close calls CloseWithin with enough time for all pending messages: QueueFailover for the first
-// broker, the same again for messages that move to another broker, and a little more for the last
-// request.
+// Close calls CloseWithin with a timeout that is long enough for all pending messages. It allows
+// QueueFailover for a message's original broker, another QueueFailover for the broker that the
+// message may move to, and a little more for the last request.
 func (s *Store) Close() error {
 	return s.CloseWithin(2*s.opts.QueueFailover + produce.RequestTimeout + sessions.LeaveTimeout)
 }
@@ -244,8 +246,8 @@ func (s *Store) Close() error {
 func (s *Store) CloseWithin(timeout time.Duration) error {
 	s.closing.Do(func() {
 		until := time.Now().Add(timeout)
-		// Reserve time for Leave, so that it reaches the healthy brokers even if others are
-		// unresponsive.
+		// Reserve time for Leave, so that its records reach the healthy brokers even if other
+		// brokers are unresponsive.
 		leaveTime := min(sessions.LeaveTimeout, timeout/3)
 		s.producer.Close(time.Until(until)-leaveTime, s.Budgets()...)
 		s.java.FinishMoves()

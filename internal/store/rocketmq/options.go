@@ -18,7 +18,8 @@ import (
 // value selects the default given in brackets.
 type Options struct {
 	Client *remoting.Client // the caller closes it after closing the store
-	// Directory for this node's views and index; must not be shared between processes.
+	// Dir holds this node's topic index and its views, the local state built from the shared logs.
+	// It must not be shared between processes.
 	Dir    string
 	Logger *slog.Logger
 
@@ -27,8 +28,8 @@ type Options struct {
 	Problems *cluster.Problems
 
 	Prefix registry.Prefix // prefix of the system topics [MQTT_SYS_]
-	// SessionExpiry is the maximum session expiry interval, used only to warn if it exceeds the
-	// brokers' retention. Negative means no limit.
+	// SessionExpiry is the maximum session expiry interval. It is used only to log a warning if it
+	// exceeds the brokers' retention. A negative value means no limit.
 	SessionExpiry time.Duration
 	Timers        changelog.Timers // timing of failure detection and session handoff
 	// Called before Append blocks; see server.Server.BeforeWait [none].
@@ -48,11 +49,11 @@ type Options struct {
 	MaxFirstTopics int
 	// TopicQueues is the number of queues per broker for a newly created topic [8].
 	TopicQueues int32
-	// QueueFailover is how long an unresponsive broker is retried. After that, messages move to
-	// another broker, which gets the same amount of time [10 s].
+	// QueueFailover is how long sends to an unresponsive broker are retried. After that, the
+	// messages move to another broker, where they are retried for the same length of time [10 s].
 	QueueFailover time.Duration
-	// RequireSendOK makes a publish fail on statuses such as FLUSH_DISK_TIMEOUT, even though the
-	// message has been stored.
+	// RequireSendOK makes a publish fail if the broker responds with a status such as
+	// FLUSH_DISK_TIMEOUT instead of SEND_OK, even though the message has been stored.
 	RequireSendOK bool
 	// RouteInterval is the interval between route refreshes for topics in use [5 s].
 	RouteInterval time.Duration
@@ -63,8 +64,8 @@ type Options struct {
 	// MaxPendingBytes limits the total size of encoded messages that RocketMQ has not acknowledged.
 	// Beyond it, publishers block [64 MiB].
 	MaxPendingBytes int64
-	// MaxRecentBytes limits the total size of the recent records that are cached for sessions that
-	// have almost caught up [64 MiB].
+	// MaxRecentBytes limits the size of the cache of recently delivered records, which serves
+	// sessions that have almost caught up [64 MiB].
 	MaxRecentBytes int64
 	// MaxIndexBytes limits the size of the topic index on disk. A negative value disables the index
 	// [1 GiB].

@@ -69,8 +69,8 @@ type publisherLoad struct {
 	stored []string // topic and payload of each acknowledged message
 }
 
-// publishInterval yields a few thousand messages per second in total. A higher rate would only
-// waste CPU time during an outage.
+// publishInterval yields a few thousand messages per second across all publishers. A higher rate
+// would only waste CPU time during an outage.
 const publishInterval = 5 * time.Millisecond
 
 func publishOn(s *Store, publishers int) *publisherLoad {

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// aclRemark is the remark with which access control on 4.9.7 denies a request
+// aclRemark is the remark that RocketMQ 4.9.7 returns when access control denies a request
 // (PlainPermissionManager).
 const aclRemark = "org.apache.rocketmq.acl.common.AclException: No default permission for t, " +
 	"org.apache.rocketmq.acl.plain.PlainPermissionManager.checkPerm(PlainPermissionManager.java:601)"
@@ -81,8 +81,9 @@ func TestAccessControlWithoutACode(t *testing.T) {
 	}
 }
 
-// A topic with cleanup.policy=COMPACTION requires KEYS, and rejects other messages with the same
-// code as an oversized message. The error must quote the broker instead of blaming the size.
+// A topic with cleanup.policy=COMPACTION rejects messages that have no KEYS property, using the
+// same response code as for an oversized message. The error must quote the broker's remark instead
+// of blaming the size.
 func TestErrorQuotesTheBroker(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
@@ -97,7 +98,8 @@ func TestErrorQuotesTheBroker(t *testing.T) {
 	}
 }
 
-// A broker that has reached its LMQ quota gets the message with only the LMQs that it already has.
+// If a broker has reached its LMQ quota, the message is resent with only the LMQs that already
+// exist on that broker.
 func TestBrokerLMQQuota(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Version, f.KV = "V5_5_0", map[string]string{"t": "t/+,t/#"}

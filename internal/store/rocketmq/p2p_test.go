@@ -8,8 +8,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// store.P2P covers the topics that are tailed from startup: the static topics, the listed topics,
-// and with them the default topic. Watching it does not start tailing any topic.
+// The pseudo-filter store.P2P covers the topics that are tailed from startup: the static topics,
+// the topics that the name servers list for Java proxies and, if there are any of those, the
+// default topic. Watching store.P2P does not start tailing any topic.
 func TestP2PTopics(t *testing.T) {
 	p := testkit.StartPeer(t)
 	s := openRoutingStore(t, p.Server.Addr(), Options{})

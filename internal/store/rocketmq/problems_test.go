@@ -18,7 +18,7 @@ import (
 // Both during startup and later, a node logs what is wrong with RocketMQ, where, and how to fix it.
 // Once the problem is fixed, the node continues without a restart.
 func TestProblemsOfARealBroker(t *testing.T) {
-	// Nothing listens on that address.
+	// The broker registers an address on which nothing listens.
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, BrokerIP: "127.0.0.2"})
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	testutil.Must(t, err)

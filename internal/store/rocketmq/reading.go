@@ -19,11 +19,12 @@ func (s *Store) Next(q store.Queue) int64 { return s.consumer.Next(q) }
 // Queues returns the queues that may contain messages matching filter; see store.Store.
 func (s *Store) Queues(filter string) []store.Queue { return s.consumer.Queues(filter) }
 
-// Spread returns all queues of q's topic if other writers spread messages over them; see
-// store.Store.
+// Spread returns all queues of q's topic if RocketMQ applications or Java proxies write to the
+// topic, because they spread messages over all of its queues; see store.Store.
 func (s *Store) Spread(q store.Queue) []store.Queue { return s.consumer.Spread(q) }
 
-// At returns the offset of the first message stored at or after a time; see store.Store.
+// At returns the offset of the first message in q that was stored at or after the given time; see
+// store.Store.
 func (s *Store) At(q store.Queue, ms int64) (int64, error) { return s.consumer.At(q, ms) }
 
 // Watch starts tailing the topics that may contain messages matching filter; see store.Store.
@@ -38,13 +39,13 @@ func (s *Store) Watch(filter string) ([]store.Position, error) {
 // Unwatch undoes one call of Watch.
 func (s *Store) Unwatch(filter string) { s.consumer.Unwatch(filter) }
 
-// Read returns the records that match q, starting at a position; see store.Store.
+// Read returns the records that match the query q, starting at the given position; see store.Store.
 func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
 	return s.consumer.Read(from, q, maxBytes)
 }
 
-// Get returns the record at a position; see store.Store. A retained message remains available after
-// the brokers have deleted it.
+// Get returns the record at the given position; see store.Store. A retained message remains
+// available after the brokers have deleted it.
 func (s *Store) Get(at store.Position) (rec store.Record, err error) {
 	rec, err = s.consumer.Get(at)
 	if err != nil {

@@ -17,7 +17,8 @@ import (
 )
 
 // publishTwoBatches publishes n messages to t/a, so that the first message forms one batch and all
-// others form a second batch. plan handles the requests after the first, numbered from 0.
+// others form a second batch. The first request always succeeds. The plan callback decides the
+// outcome of the later requests, which are numbered from 0.
 func publishTwoBatches(
 	t *testing.T, o Options, n int, plan func(n int, batch []testkit.Sent) testkit.Reply,
 ) (*testkit.FakeCluster, *testStore, *testkit.Results) {
@@ -210,8 +211,8 @@ func TestBusyBrokerIsNotMarkedFailed(t *testing.T) {
 	}
 }
 
-// When a message times out, a later message that is queued after it keeps being retried until its
-// own deadline.
+// When a message times out, the messages queued after it are still retried until their own
+// deadlines.
 func TestEachMessageHasItsOwnDeadline(t *testing.T) {
 	const failover = time.Second
 	f := testkit.StartFakeCluster(t, 1, "t")

@@ -70,8 +70,8 @@ func (c *resultCounter) Appended(_ uint64, _ store.Position, err error) {
 	<-c.room
 }
 
-// BenchmarkAppend measures an append against a broker that costs nothing, with 64 publishers that
-// each have up to 16 messages in flight.
+// BenchmarkAppend measures Append against a stub broker that responds instantly, with 64 publishers
+// that each have up to 16 messages in flight.
 func BenchmarkAppend(b *testing.B) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -137,9 +137,9 @@ func appendAll(b *testing.B, s *Store, publishers int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 }
 
-// BenchmarkRocketMQ compares the store with the bare client on a real broker. The store runs with
-// 64 publishers that each have either 1 or 16 messages in flight. The client runs with 64 single
-// messages in flight, and with 16 batches of 32 in flight.
+// BenchmarkRocketMQ compares the store with direct use of the remoting client, on a real broker.
+// The store runs with 64 publishers that each have either 1 or 16 messages in flight. The client
+// runs once with 64 single messages in flight, and once with 16 batches of 32 messages in flight.
 func BenchmarkRocketMQ(b *testing.B) {
 	c := rocketmqtest.Shared(b)
 	p := &fixture{cluster: c, dir: b.TempDir(), clock: storetest.NewClock()}
@@ -195,8 +195,8 @@ func appendSync(b *testing.B, s *Store, publishers int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 }
 
-// sendBare sends b.N messages to all queues of topic t using only the remoting client, with
-// inFlight concurrent requests of size messages each.
+// sendBare sends b.N messages, spread over the queues of topic "t", using only the remoting client.
+// inFlight is the number of concurrent requests, and size is the number of messages per request.
 func sendBare(b *testing.B, s *openedStore, inFlight, size int) {
 	b.Helper()
 	queues := s.cluster.KnownTopic("t").Writable()

@@ -13,9 +13,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// sendingNode opens a store that sends the messages of topic t to the real broker b. The system
-// topics are on an in-memory broker, because the test configures b to keep messages unreadable in
-// its memory, which would stall the session log. The store is closed when the test ends.
+// sendingNode opens a store that sends the messages of topic "t" to the real broker b. The system
+// topics are on an in-memory broker, because the test configures b to buffer messages in its own
+// memory, where they cannot be read. That would stall the session log. The store is closed when the
+// test ends.
 func sendingNode(t *testing.T, b *rocketmqtest.Broker, o Options) *testStore {
 	t.Helper()
 	f := testkit.StartFakeCluster(t, 1, "t")
@@ -26,8 +27,8 @@ func sendingNode(t *testing.T, b *rocketmqtest.Broker, o Options) *testStore {
 	return startStore(t, f, o)
 }
 
-// Three settings of a real broker have the effect that the code and docs/rocketmq.md assume:
-// buffering messages in the broker's own memory, a SYNC_MASTER that waits for no slave, and an LMQ
+// On a real broker, three configurations behave as the code and docs/rocketmq.md assume: buffering
+// messages in the broker's own memory, a SYNC_MASTER that does not wait for a slave, and an LMQ
 // quota.
 func TestSettingsOfARealBroker(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V550, BrokerConf: map[string]string{

@@ -16,9 +16,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// BenchmarkStart measures how long a node on a real RocketMQ takes to become ready, both without
-// and with an existing view. Each session in the log connects, subscribes to one filter and
-// disconnects. The log also has ten heartbeats per session.
+// BenchmarkStart measures how long a node on a real RocketMQ takes to become ready, with and
+// without an existing local view of the session log. Each session in the log connects, subscribes
+// to one filter and disconnects. The log also has ten heartbeats per session.
 func BenchmarkStart(b *testing.B) {
 	c := rocketmqtest.Shared(b)
 	sessions := testutil.Scale(b, 2000)

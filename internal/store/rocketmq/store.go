@@ -23,7 +23,7 @@ type Store struct {
 	client *remoting.Client
 	log    *throttle.Logger
 	ids    *message.IDs
-	node   string // random ID of this run, stored in every message
+	node   string // random ID of this process run, stored in every message
 	stats  Stats
 
 	cluster *cluster.Cluster // brokers, topics and queues
@@ -35,7 +35,7 @@ type Store struct {
 	logs     *queuelog.Logs    // reads queues and maps their offsets
 	losses   losses            // data losses that have been logged
 
-	*sessions.Keeper // stores the sessions and sends the messages that depend on one
+	*sessions.Keeper // stores the sessions, and sends QoS 2 messages and wills
 	*retain.Messages // the retained messages; nil if they are disabled
 
 	ctx    context.Context // canceled by Close

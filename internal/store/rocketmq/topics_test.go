@@ -35,8 +35,8 @@ func (i *inbox) has(what string) bool {
 	return slices.Contains(i.received, what)
 }
 
-// Client messages never go to RocketMQ's internal topics. Messages that an earlier version stored
-// in a topic named after a broker are still delivered.
+// Client messages never go to RocketMQ's internal topics, such as the topic named after a broker.
+// Messages that an earlier rocketmqtt version stored in such a topic are still delivered.
 
 func TestRocketMQInternalTopics(t *testing.T) {
 	c := rocketmqtest.Shared(t)
@@ -84,8 +84,8 @@ func sendAsApp(t *testing.T, s *Store, to, name, payload string) {
 	}
 }
 
-// If an application is the first to send to a topic that some client subscribes to by name,
-// subscribers to # receive the message too, on any node.
+// Suppose that only a RocketMQ application has sent to a first-level topic. If some client's filter
+// names that topic literally, subscribers to # receive the messages too, on any node.
 
 func TestSubscribedTopicsAreKnown(t *testing.T) {
 	c := rocketmqtest.Shared(t)

@@ -34,10 +34,10 @@ func (p *positionSink) all() map[string]store.Position {
 	return maps.Clone(p.at)
 }
 
-// After a queue is truncated, all nodes assign the same positions to new messages, above all
-// earlier positions, so that a session can resume on any of them. This holds both for nodes that
-// had read the lost messages and for nodes that start later, even if the registry was truncated
-// too.
+// After a queue is truncated, all nodes assign the same positions to new messages, so that a
+// session can resume on any node. The new positions are higher than all earlier ones. This holds
+// both for nodes that had read the lost messages and for nodes that start later, even if the
+// registry was truncated too.
 func TestNodesAgreeOnPositionsAfterTruncation(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
 	var seen []*positionSink

@@ -13,9 +13,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A broker restarts with a truncated log, at the same or a different address, and receives more
-// messages than it lost before this node contacts it again. All new messages are delivered, whether
-// the node was tailing the topic, had just started at its end, or had stopped tailing it.
+// A broker restarts with a truncated log, at the same or a different address. Before this node
+// contacts it again, it receives more messages than it lost. All new messages are delivered,
+// whether the node was tailing the topic, had just started tailing at the end of the queue, or had
+// stopped tailing.
 func TestNewMessagesAfterTruncation(t *testing.T) {
 	for _, moved := range []bool{false, true} {
 		for _, c := range []string{"tailing", "started at the end", "stopped tailing"} {
@@ -79,8 +80,8 @@ func TestNewMessagesAfterTruncation(t *testing.T) {
 	}
 }
 
-// After a truncation, the position that is recorded for a new message is above those of the lost
-// messages, even if the topic is not being tailed at the time.
+// After a truncation, a new message gets a higher position than the lost messages had, even if the
+// topic is not being tailed at the time.
 func TestPositionAfterTruncation(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Topics["t"] = 1
@@ -145,8 +146,8 @@ func TestAnotherBrokerAtTheAddress(t *testing.T) {
 	}
 }
 
-// If the consume queue file with the next messages is missing, the broker responds with a higher
-// next offset, and readers skip ahead instead of waiting.
+// If the consume queue file that holds the next messages is missing, the broker responds with a
+// higher next offset, and readers skip ahead instead of waiting.
 func TestMissingQueueFile(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Topics["t"] = 1

@@ -14,8 +14,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// When messages are sent individually, only one per topic is in flight, so none is reordered. All
-// go to one queue, because the broker's version is unknown and it may lose LMQ entries.
+// When messages are sent individually, only one per MQTT topic is in flight, so none is reordered.
+// All messages go to one queue, because a broker of unknown version may lose LMQ entries if several
+// queues are used.
 func TestUnbatchedKeepsOrder(t *testing.T) {
 	const publishers, each = 16, 100
 	f := testkit.StartFakeCluster(t, 1, "t")

@@ -35,8 +35,8 @@ func openOnShared(t *testing.T) (*rocketmqtest.Cluster, *openedStore, *checkingS
 	return c, s, h
 }
 
-// A node eventually stops tailing a topic that has no watches. A new watch receives each message
-// published after it exactly once.
+// A node eventually stops tailing a topic that has no watches. If the topic is watched again, each
+// message published from then on is delivered exactly once.
 func TestWatchAgain(t *testing.T) {
 	_, s, a := openOnShared(t)
 	const each = 50
@@ -86,8 +86,8 @@ type errFunc func(error)
 // Appended implements store.Completion.
 func (f errFunc) Appended(_ uint64, _ store.Position, err error) { f(err) }
 
-// When a tailed topic gains queues that no subscription knows of, their messages are delivered from
-// the first one on.
+// When a tailed topic gains new queues, every message in those queues is delivered, although no
+// subscription has a start position in them.
 func TestNewQueuesAreTailed(t *testing.T) {
 	c, s, a := openOnShared(t)
 	broker, topic := c.Broker(0).Addr, freshName(t, "grows")
@@ -115,8 +115,8 @@ func TestNewQueuesAreTailed(t *testing.T) {
 	testutil.Eventually(t, "the last message arrives", func() bool { return a.count("new queue, later") == 1 })
 }
 
-// A subscription made just after a topic is created, while other watches were already waiting for
-// the topic, starts after every message that has been acknowledged.
+// A subscription that is made just after a topic is created starts after all acknowledged messages,
+// even if other watches were already waiting for the topic to exist.
 func TestWatchRightAfterTopicCreation(t *testing.T) {
 	_, s, _ := openOnShared(t)
 	for i := range 5 {

@@ -17,15 +17,16 @@ const (
 // no requests. A Broker is created when its name first appears in a route or in the broker list,
 // and is never removed. Its methods are safe for concurrent use.
 type Broker struct {
-	Name         string
-	Number       int                    // index of the broker in this process, from 0; see Table
-	LogID        uint64                 // hash of Name; see store.Order
-	master       atomic.Pointer[string] // host:port of the master; nil until a master is known
-	Listed       atomic.Bool            // whether the latest broker list includes its master
-	everListed   atomic.Bool            // whether any broker list has included its master
-	failed       atomic.Bool            // see HasFailed
-	unresponsive atomic.Bool            // see IsUnresponsive
-	probeQueue   atomic.Pointer[Queue]  // queue that probes query; nil if the broker has none
+	Name   string
+	Number int                    // index of the broker in this process, from 0; see Table
+	LogID  uint64                 // hash of Name; see store.Order
+	master atomic.Pointer[string] // host:port of the master; nil until a master is known
+	// whether the latest broker list includes this broker's master
+	Listed       atomic.Bool
+	everListed   atomic.Bool           // whether any broker list has included this broker's master
+	failed       atomic.Bool           // see HasFailed
+	unresponsive atomic.Bool           // see IsUnresponsive
+	probeQueue   atomic.Pointer[Queue] // the queue used for probes; nil if the broker has none
 
 	mu           sync.Mutex
 	probeBackoff time.Duration // current delay before the failed broker is probed
@@ -57,8 +58,8 @@ func (c *Cluster) setMaster(b *Broker, addr string) {
 // HasFailed reports whether the producer gave up on the broker and no probe has succeeded since.
 func (b *Broker) HasFailed() bool { return b.failed.Load() }
 
-// IsUnresponsive reports whether a request to the broker got no response since the last time that
-// the node looked for new masters.
+// IsUnresponsive reports whether any request to the broker has gone unanswered since the node last
+// checked for new masters.
 func (b *Broker) IsUnresponsive() bool { return b.unresponsive.Load() }
 
 // MarkFailed records that a broker accepted no messages for QueueFailover. Until the broker

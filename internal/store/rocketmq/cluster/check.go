@@ -24,8 +24,8 @@ const (
 )
 
 // checker detects problems that do not show up in RocketMQ's responses to ordinary requests. It
-// runs on one goroutine from before the store is open until it closes, and checks the brokers in
-// parallel.
+// runs on one goroutine, which starts while the store is opening and ends when the store closes. It
+// checks the brokers in parallel.
 type checker struct {
 	cluster *Cluster
 	health  map[*Broker]*health
@@ -179,8 +179,8 @@ func (c *checker) checkTopicType(topic string, b *Broker) bool {
 	return true
 }
 
-// noteNameServers reports or resolves the problems that no name server responds and that no broker
-// is registered.
+// noteNameServers reports or resolves two problems: that no name server responds, and that no
+// broker is registered.
 func (c *Cluster) noteNameServers(info remoting.ClusterInfo, err error) {
 	const where = "name servers"
 	if err != nil && (errors.Is(err, context.Canceled) || c.Context.Err() != nil) {

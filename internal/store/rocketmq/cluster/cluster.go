@@ -12,7 +12,8 @@ import (
 )
 
 // Cluster tracks the brokers, topics and queues of a RocketMQ cluster that this process has seen.
-// It never forgets any that existed, so its size is proportional to that of the RocketMQ cluster.
+// It never forgets one that has existed, so its size is proportional to the size of the RocketMQ
+// cluster.
 type Cluster struct {
 	opts    Options
 	Client  *remoting.Client
@@ -29,7 +30,7 @@ type Cluster struct {
 	queueCount     atomic.Int32 // number of queues created so far
 	// Broker and cluster names; nil until known; copy-on-write.
 	reservedNames atomic.Pointer[map[string]struct{}]
-	durability    atomic.Pointer[durability] // which failures acknowledged messages survive
+	durability    atomic.Pointer[durability] // the failures that acknowledged messages survive
 	// Message retention by broker name; used only by CheckDurability.
 	retention map[string]time.Duration
 	// Last known durability settings by broker name; used only by CheckDurability.
@@ -41,7 +42,7 @@ type Cluster struct {
 	brokers  map[string]*Broker
 	queues   map[store.Queue]*Queue
 	existing map[string]*Topic // topics that have queues
-	absent   map[string]*Topic // topics without queues that are in use or awaited
+	absent   map[string]*Topic // topics without queues that callers hold or are waiting for
 	// For each topic that this process created, the brokers that still lack it.
 	lacking map[string]map[string]bool
 }
@@ -87,7 +88,8 @@ type Stats struct {
 	RouteErrors   atomic.Int64 // failed requests to name servers
 	BrokersFailed atomic.Int64 // times that a broker was marked as failed
 	TopicsCreated atomic.Int64 // topics created, counted once per broker
-	Forgotten     atomic.Int64 // nonexistent topics that were evicted because too many were awaited
+	// nonexistent topics that were no longer polled because there were too many
+	Forgotten atomic.Int64
 }
 
 // New returns an empty Cluster.
@@ -100,8 +102,8 @@ func New(o Options) *Cluster {
 	}
 }
 
-// BeforeWait must be called before a publish blocks, because the publishing goroutine may be
-// running an event loop.
+// BeforeWait calls Options.BeforeWait. It must be called before a publish blocks, because the
+// publishing goroutine may be running an event loop.
 func (c *Cluster) BeforeWait() {
 	if c.opts.BeforeWait != nil {
 		c.opts.BeforeWait()

@@ -89,9 +89,9 @@ func (t *Topic) isOnAll(brokers []string) bool {
 // createTopic creates a topic on every broker that has a master and lacks the topic. It never
 // modifies an existing topic, because reducing the number of queues would make messages unreadable.
 //
-// It succeeds if at least one broker has the topic, and returns the brokers that have it. Brokers
-// that did not respond get the topic later from repairTopics. It is safe for two nodes to create
-// the same topic concurrently, because both send the same settings.
+// It succeeds if at least one broker has the topic, and returns the brokers that have it. On
+// brokers that did not respond, repairTopics creates the topic later. It is safe for two nodes to
+// create the same topic concurrently, because both send the same settings.
 func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (have []string, err error) {
 	if err := c.FetchBrokers(ctx); err != nil {
 		return nil, err

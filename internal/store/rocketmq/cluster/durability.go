@@ -17,7 +17,7 @@ const (
 	durabilityTimeout  = 3 * time.Second // timeout for fetching the settings of all brokers
 )
 
-// durability describes which failures acknowledged messages survive, given the settings of all
+// durability describes the failures that acknowledged messages survive, given the settings of all
 // brokers.
 type durability struct {
 	powerLoss bool // whether messages survive a power loss
@@ -27,9 +27,9 @@ type durability struct {
 // brokerDurability describes how safely one broker stores acknowledged messages.
 type brokerDurability struct {
 	level      durabilityLevel
-	setting    string // the broker setting that determines level
+	setting    string // the broker setting that determines the durability level
 	replicated bool   // whether a slave also has each acknowledged message
-	skipsSlave bool   // whether the broker is a SYNC_MASTER that waits for no slave
+	skipsSlave bool   // whether the broker is a SYNC_MASTER that does not wait for a slave
 }
 
 type durabilityLevel int
@@ -44,8 +44,8 @@ const (
 	durabilityDisk
 )
 
-// Durability describes which failures acknowledged messages survive, based on the last known broker
-// settings. powerLoss is true only if they are certain to survive a power loss.
+// Durability describes the failures that acknowledged messages survive, based on the last known
+// broker settings. powerLoss is true only if the messages are certain to survive a power loss.
 func (c *Cluster) Durability() (powerLoss bool, text string) {
 	p := c.durability.Load()
 	return p.powerLoss, p.text
@@ -66,7 +66,8 @@ func (c *Cluster) CheckDurability(ctx context.Context) {
 	defer cancel()
 	masters := c.Masters()
 	if before := c.durability.Load(); before != nil && len(masters) == 0 {
-		return // All brokers are unavailable, which does not change how safe their messages are.
+		// All brokers are unavailable. That does not affect durability, so keep the last result.
+		return
 	}
 	brokers := map[string]brokerDurability{}
 	var mu sync.Mutex
@@ -119,7 +120,7 @@ func parseDurability(conf map[string]string) brokerDurability {
 	switch {
 	case conf["flushDiskType"] == "":
 		return brokerDurability{}
-	// The next master may lack the message, in which case the old master discards it.
+	// After a failover, the new master may lack the message, and the old master then discards it.
 	case is("enableControllerMode") && !is("allAckInSyncStateSet"):
 		k.level, k.setting = durabilityWeak, "enableControllerMode=true without allAckInSyncStateSet=true"
 	case conf["flushDiskType"] == "SYNC_FLUSH":
@@ -147,7 +148,7 @@ func waitsForSlave(conf map[string]string) bool {
 	return atLeastTwo("inSyncReplicas")
 }
 
-// durabilityText describes, for each level, which failures acknowledged messages survive.
+// durabilityText describes, for each level, the failures that acknowledged messages survive.
 var durabilityText = [...]string{
 	durabilityUnknown:   "acknowledged messages survive a crash of this process; the brokers' flushDiskType is not known",
 	durabilityWeak:      "acknowledged messages survive a crash of this process, but not always a broker crash",
@@ -156,8 +157,8 @@ var durabilityText = [...]string{
 	durabilityDisk:      "acknowledged messages survive a power loss",
 }
 
-// durabilityOf returns the durability of the weakest broker. strict means that the node rejects
-// messages that a broker could not store as durably as it is configured to.
+// durabilityOf returns the durability of the weakest broker. If strict is true, the node fails any
+// message that a broker stored with weaker durability than configured.
 func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 	worst := brokerDurability{level: durabilityDisk + 1}
 	if len(brokers) == 0 {

@@ -112,7 +112,7 @@ func TestCanceledFetchDoesNotFailOthers(t *testing.T) {
 }
 
 // Topic filters can name topics that do not exist. The cluster polls for a bounded number of such
-// topics until they exist or no caller waits for them.
+// topics, until each one exists or no caller is waiting for it.
 func TestTopicsThatDoNotExist(t *testing.T) {
 	p := testkit.StartPeer(t)
 	s := openCluster(t, p.Server.Addr(), Options{RouteInterval: 20 * time.Millisecond})
@@ -142,6 +142,6 @@ func TestTopicsThatDoNotExist(t *testing.T) {
 	for i := range maxAbsent + 100 {
 		s.ReleaseTopic(s.HoldTopic(fmt.Sprintf("n%d", i), true))
 	}
-	// A topic whose route is being refreshed counts until the refresh has released it.
+	// A topic whose route is being refreshed counts toward the limit until the refresh releases it.
 	testutil.Eventually(t, "the number of missing topics is within its limit", func() bool { return absent() <= maxAbsent })
 }

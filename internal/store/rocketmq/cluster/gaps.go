@@ -7,11 +7,11 @@ import (
 )
 
 // A stored message contains the queue offset that it was assigned when it was written. If the
-// broker's consume queue lacks some messages, later messages are served at lower offsets than they
-// contain, and the broker's storeerror.log shows "[BUG]logic queue order maybe wrong". DLedger
-// brokers of version 5.x lose messages this way when they restart after a crash (see dledger5). A
-// reader that trusted the offset inside the message would skip other messages and eventually read
-// past the end of the queue.
+// broker's consume queue lacks some messages, later messages are served at offsets that are lower
+// than the ones stored in them, and the broker's storeerror.log shows "[BUG]logic queue order maybe
+// wrong". DLedger brokers of version 5.x lose messages this way when they restart after a crash
+// (see dledger5). A reader that trusted the offset inside the message would skip other messages and
+// eventually read past the end of the queue.
 
 // Byte offsets of fields in a stored message. They are the same in all format versions.
 const (
@@ -21,8 +21,9 @@ const (
 )
 
 // renumber overwrites the offset inside each message of a pull response with the offset at which
-// the broker served it, and returns the largest difference. offset is the offset of the pull
-// request. Responses from which the broker filtered out messages are left unchanged.
+// the broker served the message, and returns the largest difference between the two. The second
+// argument is the offset of the pull request. Responses from which the broker filtered out messages
+// are left unchanged.
 func renumber(res *remoting.PullResult, offset int64) (gap int64) {
 	n := int64(0)
 	eachOffset(res.Body, func([]byte) { n++ })

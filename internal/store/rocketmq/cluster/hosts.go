@@ -15,7 +15,7 @@ type host struct {
 	queues    []*Queue // every queue that any route has listed, indexed by ID
 	usable    int      // queues with an ID below this are both readable and writable
 	writePerm bool     // whether the last route that listed the broker had PermWrite
-	// When routes stopped listing the broker or its master; zero if they list both.
+	// When the routes stopped listing the broker or its master; zero while they list both.
 	droppedAt time.Time
 }
 
@@ -31,7 +31,8 @@ const (
 )
 
 // rank returns the current rank of h. A killed broker disappears from routes within seconds but may
-// restart right away, so it keeps its rank, and its topics, for a grace period.
+// restart right away. It therefore keeps its rank for a grace period, so that its MQTT topics do
+// not move to other brokers.
 func (h *host) rank(now time.Time, grace time.Duration) hostRank {
 	switch {
 	case !h.writePerm:
@@ -174,8 +175,9 @@ func (t *Topic) publishQueuesLocked(now time.Time, grace time.Duration) {
 	}
 }
 
-// updateWritable recomputes the writable set after a broker has failed or recovered. If always is
-// false, it does so only for a topic with a dropped broker, whose grace period may have ended.
+// updateWritable recomputes the writable set after a broker has failed or recovered. If the always
+// argument is false, it does so only if a broker has been dropped from the topic's route, because
+// that broker's grace period may have ended.
 func (t *Topic) updateWritable(now time.Time, grace time.Duration, always bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

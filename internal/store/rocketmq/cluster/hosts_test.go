@@ -53,8 +53,8 @@ func TestWritable(t *testing.T) {
 		{"a b", "a b"},
 		{"a b-readonly", "a"},
 		{"a-readonly", ""},
-		// A broker that the route has dropped keeps its topics for QueueFailover, and then loses
-		// them.
+		// A broker that is dropped from the route keeps its MQTT topics for QueueFailover, and then
+		// loses them.
 		{"a b-dropped:5s", "a b"},
 		{"a b-gone:5s", "a b"},
 		{"a b-gone:10s", "a"},

@@ -49,8 +49,8 @@ func (c *Cluster) checkUniqueAddr(q *Queue, addr string, info remoting.ClusterIn
 }
 
 // refreshMasters fetches the broker list if any broker is unresponsive, because that broker may
-// have a new master. All nodes must learn of a new master at about the same time: a node that is
-// late cannot write its heartbeats, so the other nodes would declare it dead.
+// have a new master. All nodes must learn of a new master at about the same time. A node that
+// learns of it late cannot write its heartbeats, so the other nodes would declare that node dead.
 func (c *Cluster) refreshMasters() {
 	unresponsive := false
 	for _, b := range c.allBrokers() {
@@ -61,5 +61,5 @@ func (c *Cluster) refreshMasters() {
 	}
 	ctx, cancel := context.WithTimeout(c.Context, probeTimeout)
 	defer cancel()
-	_ = c.FetchBrokers(ctx) // refreshRoutes logs name server outages.
+	_ = c.FetchBrokers(ctx) // The error is ignored, because refreshRoutes logs name server outages.
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// A broker can lack a topic and still have its messages. Slaves replicate the commit log
-// immediately, but the topic list only every 10 s, and a slave that is promoted in between never
-// receives the newest topics. It answers every send and pull with CodeTopicNotExist until the topic
-// is created again, at which point the messages become readable.
+// A broker can have a topic's messages without having the topic. Slaves replicate the commit log
+// immediately but the topic list only every 10 s, so a slave that is promoted in between never
+// receives the newest topics. It answers every send and pull for such a topic with
+// CodeTopicNotExist until the topic is created again, at which point the messages become readable.
 
 // deletionGrace is longer than mqadmin needs to delete a topic, first from the brokers and then
 // from the name servers. If routes still list the topic after this time, it is not being deleted.
@@ -57,10 +57,10 @@ func (c *Cluster) RestoreIfMissing(q *Queue, err error) {
 	})
 }
 
-// RestoreTopic recreates q's topic on its broker with the previous number of queues. If routes no
-// longer list the broker, the topic was deleted on purpose, and it is recreated only if publish is
-// true. System topics are always recreated, even on a new, empty broker that has taken the name of
-// a lost one.
+// RestoreTopic recreates q's topic on its broker with the previous number of queues. If the routes
+// no longer list the broker, the topic was deleted on purpose, and it is recreated only for a
+// publish, which the last argument indicates. System topics are always recreated, even on a new,
+// empty broker that has taken the name of a lost one.
 func (c *Cluster) RestoreTopic(ctx context.Context, q *Queue, publish bool) error {
 	t, err := c.FetchTopic(ctx, q.Name.Topic)
 	if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {

@@ -12,13 +12,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// Problems tracks the current problems with RocketMQ that an operator can fix. It logs one line
-// when a problem begins, with the fix in the hint field, and another when it is resolved. Health
-// checks show the same problems.
+// Problems tracks the current RocketMQ problems that an operator can fix. It logs one line when a
+// problem begins, with the fix in the hint field, and another when it is resolved. Health checks
+// show the same problems.
 //
-// The remoting client reports every error response here, so packages that wait or are rejected do
-// not have to explain why. All other problems are reported by WatchProblems and FetchBrokers. The
-// methods are safe for concurrent use.
+// The remoting client reports every error response here, so a package whose requests are delayed or
+// rejected does not have to log the cause itself. All other problems are reported by WatchProblems
+// and FetchBrokers. The methods are safe for concurrent use.
 type Problems struct {
 	log *slog.Logger
 	now func() time.Time
@@ -62,8 +62,9 @@ const (
 type causeInfo struct {
 	text     string
 	hint     string
-	resolved string        // log message for when the problem is resolved
-	ttl      time.Duration // expiry after the last observation; 0 means that it lasts until resolve
+	resolved string // log message for when the problem is resolved
+	// time from the last observation to expiry; 0 if the problem never expires
+	ttl time.Duration
 }
 
 func (c cause) info() causeInfo {
@@ -179,8 +180,8 @@ func (t *Problems) has(c cause, where string) bool {
 // HasFullDisk reports whether the broker at addr is rejecting messages because its disk is full.
 func (t *Problems) HasFullDisk(addr string) bool { return t.has(diskFull, addr) }
 
-// resolveOld resolves problems that have not been observed recently, and silently drops broker
-// problems whose address is not in brokers.
+// resolveOld resolves the problems that have not been observed recently. It silently drops problems
+// with any broker whose address is not in the given set.
 func (t *Problems) resolveOld(brokers map[string]bool) {
 	var over []problemKey
 	t.mu.Lock()
@@ -236,7 +237,8 @@ func (t *Problems) ObserveError(e *remoting.ResponseError) {
 	}
 }
 
-// howToGrant explains how to grant a missing permission in the ACL version that denied it.
+// howToGrant explains how to grant a missing permission, for the ACL version that denied the
+// request.
 func howToGrant(d remoting.Denied) string {
 	switch {
 	case d.Permission == "admin":

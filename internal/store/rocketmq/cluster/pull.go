@@ -18,7 +18,7 @@ var ErrStop = errors.New("iteration stopped")
 const RetryDelay = 250 * time.Millisecond
 
 // PullGroup is the consumer group of all pulls. The Java proxy uses the same group, so existing ACL
-// rules also apply to this broker. The prefix marks it as a system group, which does not have to be
+// rules also apply to rocketmqtt. The prefix marks it as a system group, which does not have to be
 // created on the brokers.
 const PullGroup = "CID_RMQ_SYS_LMQ_PULL"
 
@@ -40,8 +40,8 @@ type PullResponse struct {
 	Err error
 }
 
-// StartPull requests up to limit messages from q, starting at a broker offset. The returned channel
-// is buffered, so the caller may abandon it.
+// StartPull requests a limited number of messages from q, starting at a broker offset. The returned
+// channel is buffered, so the caller may abandon it.
 func (c *Cluster) StartPull(q *Queue, offset int64, limit int32, hold time.Duration) <-chan PullResponse {
 	answer := make(chan PullResponse, 1)
 	c.Pull(q, offset, limit, hold, func(res remoting.PullResult, err error) { answer <- PullResponse{res, err} })
@@ -76,7 +76,7 @@ func pullTimeoutFor(hold time.Duration) time.Duration {
 }
 
 // AwaitPull waits for the response to a pull, or until ctx is done. If the broker has restarted,
-// the response may come from a different log than earlier responses did.
+// its log may have been truncated or replaced since earlier responses.
 func (c *Cluster) AwaitPull(ctx context.Context, q *Queue, answer <-chan PullResponse) (remoting.PullResult, error) {
 	return c.AwaitPoll(ctx, q, answer, nil)
 }
@@ -84,8 +84,8 @@ func (c *Cluster) AwaitPull(ctx context.Context, q *Queue, answer <-chan PullRes
 // ErrOverdue means that a long poll got no response although its queue has a new message.
 var ErrOverdue = errors.New("the long poll response is overdue")
 
-// AwaitPoll is like AwaitPull, but for a long poll. It returns ErrOverdue when it receives from
-// overdue.
+// AwaitPoll is like AwaitPull, but for a long poll. It returns ErrOverdue if the overdue channel is
+// signaled first.
 func (c *Cluster) AwaitPoll(
 	ctx context.Context, q *Queue, answer <-chan PullResponse, overdue <-chan struct{},
 ) (remoting.PullResult, error) {
@@ -103,8 +103,8 @@ func (c *Cluster) AwaitPoll(
 }
 
 // ReadError wraps the error of a request about q. The result always says that the store is either
-// temporarily unavailable or closed, because no broker error proves that the messages are gone, so
-// the reader should retry.
+// temporarily unavailable or closed. Readers should retry after any broker error, because none of
+// them proves that the messages are gone.
 func (c *Cluster) ReadError(q *Queue, err error) error {
 	if c.Context.Err() != nil {
 		return store.ErrClosed

@@ -32,12 +32,13 @@ func (n QueueName) String() string {
 // keeps its state while its broker is unavailable. Other packages keep their per-queue state in a
 // Table.
 type Queue struct {
-	Name      QueueName
-	Key       store.Queue // cached result of Name.Key
-	Number    int         // index of the queue in this process, from 0; see Table
-	Broker    *Broker
-	Spread    *atomic.Bool // shared by all queues of the topic; nil if only nodes write to it
-	warnedGap atomic.Bool  // whether missing messages have been logged for this queue
+	Name   QueueName
+	Key    store.Queue // cached result of Name.Key
+	Number int         // index of the queue in this process, from 0; see Table
+	Broker *Broker
+	// see HasOtherWriters; shared by the topic's queues; nil if only nodes write to it
+	Spread    *atomic.Bool
+	warnedGap atomic.Bool // whether missing messages have been logged for this queue
 }
 
 // HasOtherWriters reports whether RocketMQ applications or Java proxies write to q's topic. Unlike

@@ -7,10 +7,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// errStaticTopic means that a topic is a static topic (mqadmin updateStaticTopic). Such a topic has
-// logical queues, which have their own IDs and offsets and can move between brokers. This process
-// treats it as a topic that does not exist and cannot be created, so messages published under that
-// first-level topic go to the default topic.
+// errStaticTopic means that a topic is a static topic in RocketMQ's sense (mqadmin
+// updateStaticTopic). Such a topic has logical queues, which have their own IDs and offsets and can
+// move between brokers. This process treats it as a topic that does not exist and cannot be
+// created, so messages published under that first-level topic go to the default topic.
 var errStaticTopic = fmt.Errorf("static topics are not supported: %w, %w", ErrRefused, remoting.ErrTopicNotExist)
 
 // fetchRouteLocked fetches a topic's route from the name servers and filters it down to the

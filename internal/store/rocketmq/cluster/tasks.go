@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Tasks tracks the goroutines of a store. Unlike with sync.WaitGroup, a goroutine may be started
-// while Wait is waiting for the last one, which is necessary because a broker response can start a
-// goroutine at any time. The zero value is ready to use.
+// Tasks tracks the goroutines of a store. Unlike sync.WaitGroup, it allows a goroutine to be
+// started while Wait is waiting for the last one to exit. This is necessary because a broker
+// response can start a goroutine at any time. The zero value is ready to use.
 type Tasks struct {
 	mu   sync.Mutex
 	n    int

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Broker responses can start tasks while a closing store waits for the last one. This test relies
-// on the race detector.
+// A broker response can start a task while a closing store is waiting for its last task to end.
+// This test relies on the race detector.
 func TestTasksStartDuringWait(t *testing.T) {
 	for range 200 {
 		var all Tasks

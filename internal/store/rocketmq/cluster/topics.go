@@ -72,7 +72,7 @@ func (t *Topic) Writable() []*Queue {
 	return nil
 }
 
-// IsPresent reports whether the topic existed at the last response from the name servers.
+// IsPresent reports whether the topic exists, according to the last response from the name servers.
 func (t *Topic) IsPresent() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -149,7 +149,9 @@ func (c *Cluster) updateTopicLocked(ctx context.Context, t *Topic) (changed bool
 	default:
 		c.stats.RouteErrors.Add(1)
 		if ctx.Err() != nil {
-			return false, err // Only this caller timed out, so the result must not be shared.
+			// Only this caller's context expired, so the error must not be shared with other
+			// callers.
+			return false, err
 		}
 	}
 	t.lastFetch, t.lastErr = n, err
@@ -202,7 +204,8 @@ func (c *Cluster) unwant(topic string) {
 	}
 }
 
-// dropAbsentLocked forgets a topic without queues if it is neither held nor awaited.
+// dropAbsentLocked forgets a topic that has no queues, unless a caller holds it or is waiting for
+// it to exist.
 func (c *Cluster) dropAbsentLocked(t *Topic) {
 	if c.absent[t.Name] == t && t.users == 0 && !t.wanted {
 		delete(c.absent, t.Name)

@@ -35,7 +35,8 @@ type Decoded struct {
 	Record   store.Record // the caller fills in Position
 	Key      []byte       // the UNIQ_KEY property; nil if the message has none
 	FromNode bool         // whether a rocketmqtt node wrote the message
-	Resent   bool         // whether the message is a resend, so that the original may precede it
+	// whether the message is a resend, in which case the original may precede it
+	Resent bool
 	// Whether a Java proxy stored the message as a redelivery for one of its own clients.
 	retry    bool
 	After    ResentAfter // where the original may be; valid only if Resent is true
@@ -49,8 +50,9 @@ type Decoder struct {
 	bodies    *message.Decompressor
 	topics    [internSize]string // indexed by hash; a colliding topic replaces the previous one
 	mqttProps mqtt.Properties
-	arena     []byte // decoded values of the current message; never grown while any is in use
-	wire      []byte // encoded MQTT 5 properties of the current message
+	// decoded values of the current message; never reallocated while they are in use
+	arena []byte
+	wire  []byte // encoded MQTT 5 properties of the current message
 }
 
 // NewDecoder returns a Decoder.
@@ -64,8 +66,8 @@ func NewDecoder() *Decoder {
 
 // Decode decodes a message that was written by a node, a Java proxy or a RocketMQ application. An
 // error means that the message can never be delivered, for example because its body is corrupt or
-// it has no valid topic, and the result is then the zero value. Other invalid properties are
-// dropped, because they are no reason to lose the message.
+// it has no valid topic. The result is then the zero value. Any other invalid property is simply
+// dropped, so that the message is not lost.
 func (d *Decoder) Decode(m *message.Message) (Decoded, error) {
 	st, err := d.DecodeAny(m)
 	if err == nil && st.retry {
@@ -233,9 +235,9 @@ func (f *fields) origin() uint64 {
 	return n
 }
 
-// readTopic returns the MQTT topic on which to deliver the message: the topic that an application
-// specified, or else the topic that it was published to. If that is not a valid MQTT topic name, it
-// falls back to the name of the RocketMQ topic.
+// readTopic returns the MQTT topic on which to deliver the message. This is the topic that an
+// application specified, or else the topic that the message was published to. If the result is not
+// a valid MQTT topic name, readTopic falls back to the name of the RocketMQ topic.
 func (d *Decoder) readTopic(f *fields, m *message.Message) (string, error) {
 	name := d.namedTopic(f)
 	if !validTopic(name) {

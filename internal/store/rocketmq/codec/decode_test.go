@@ -48,7 +48,7 @@ func TestTopicOfForeignMessages(t *testing.T) {
 		"INNER_MULTI_DISPATCH\x01%LMQ%%p2p%c%\x02originMqttTopic\x01t1/p2p/c/x\x02": "t1/p2p/c/x",
 		"INNER_MULTI_DISPATCH\x01%LMQ%t1%r1%\x02originMqttTopic\x01t1/a\x02" + real: "real/x",
 		"INNER_MULTI_DISPATCH\x01,\x02":                                             "t1",
-		// Not only a retry LMQ.
+		// The list has an ordinary LMQ in addition to the retry LMQ.
 		"INNER_MULTI_DISPATCH\x01%LMQ%%retry%c%,%LMQ%t1%r1%\x02": "t1/r1",
 		"INNER_MULTI_DISPATCH\x01%\x02":                          "/",
 	} {

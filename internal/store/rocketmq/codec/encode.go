@@ -120,7 +120,7 @@ const (
 )
 
 // Encoded is a message in the form in which it is sent to RocketMQ. Its slices are valid until the
-// Encoder is used again, and Body may alias the payload. The caller may append to both.
+// Encoder is used again, and Body may alias the payload. The caller may append to Body and Props.
 type Encoded struct {
 	Props   []byte
 	Body    []byte
@@ -137,10 +137,10 @@ type Encoder struct {
 	err       error // first error from appending a property
 }
 
-// Encode encodes a publish. node is the random ID of this run and key is the message ID (see
-// message.IDs); neither may be empty. The error wraps store.ErrTooLarge if the topic and the MQTT 5
-// properties do not fit into a RocketMQ message. m may contain anything that MQTT allows, because
-// none of its content becomes a property name.
+// Encode encodes a publish. node is the random ID of this process run and key is the message ID
+// (see message.IDs); neither may be empty. If the topic and the MQTT 5 properties do not fit into a
+// RocketMQ message, it returns an error that wraps store.ErrTooLarge. The message may contain
+// anything that MQTT allows, because none of its content becomes a property name.
 func (e *Encoder) Encode(m *store.Message, node string, key []byte) (Encoded, error) {
 	// Encoding only makes the topic and properties larger, so this check bounds the work up front.
 	if n := len(m.Topic) + len(m.Forward); n > MaxProperties {
@@ -265,8 +265,8 @@ func (e *Encoder) putTopic(name string) {
 	putPlain(e, PropTopic, name)
 }
 
-// putText appends a property with an arbitrary value, verbatim under name if possible, and
-// otherwise as base64 under name64.
+// putText appends a property with an arbitrary value. If possible, it stores the value verbatim.
+// Otherwise it stores the value as base64 and uses name64 as the property name.
 func (e *Encoder) putText(name, name64 string, value []byte) {
 	if len(value) == 0 || bytes.IndexByte(value, 1) >= 0 || bytes.IndexByte(value, 2) >= 0 || !utf8.Valid(value) {
 		e.putBase64(name64, value)
@@ -297,8 +297,8 @@ func badForward(m *store.Message, err error) error {
 	return fmt.Errorf("publish to %.200q: MQTT 5 properties: %w", m.Topic, err)
 }
 
-// ResentAfter bounds the search for the original of a resent message. The original, if it exists,
-// has a broker offset of at least Offset and was stored no earlier than Since.
+// ResentAfter bounds the search for the original of a resent message. If the original was stored,
+// its broker offset is at least Offset and its store time is no earlier than Since.
 type ResentAfter struct {
 	Offset int64
 	Since  int64 // Unix milliseconds; the broker's clock may differ by up to a minute
@@ -325,8 +325,8 @@ func ParseResentAfter(value []byte) (ResentAfter, bool) {
 	return ResentAfter{Offset: o, Since: s}, true
 }
 
-// ResentAfterOf returns where the original of a resent message may be. It returns false if the
-// message is not a resend.
+// ResentAfterOf returns the range in which to search for the original of a resent message. It
+// returns false if the message is not a resend.
 func ResentAfterOf(m *message.Message) (ResentAfter, bool) {
 	value, _ := message.Property(m.Properties, PropResentAfter)
 	return ParseResentAfter(value)

@@ -45,9 +45,9 @@ func FirstLevel(name string) string {
 	return name
 }
 
-// FirstLevelOfFilter returns the first level shared by all topics that filter matches. If the
-// filter begins with a wildcard, it can match any first-level topic, so all is true and first is
-// empty. For example, "+/x" also matches "/x", whose first-level topic is "x".
+// FirstLevelOfFilter returns the first-level topic shared by all topics that filter matches. A
+// filter that begins with a wildcard can match any first-level topic, in which case the results are
+// "" and true. For example, "+/x" also matches "/x", whose first-level topic is "x".
 func FirstLevelOfFilter(filter string) (first string, all bool) {
 	first = FirstLevel(filter)
 	if first == "+" || first == "#" {

@@ -17,13 +17,13 @@ const maxForeign = 256
 
 // appendForeign appends the custom properties of a RocketMQ application's message to dst as MQTT 5
 // user properties. Custom properties are those that Java's Message.putUserProperty accepts and that
-// have no meaning to rocketmqtt or the Java proxy. They keep their order in the stored message,
-// although RocketMQ clients do not preserve the order in which the producer set them.
+// have no meaning to rocketmqtt or the Java proxy. They are appended in the order in which they are
+// stored, which may differ from the order in which the producer set them.
 //
-// A value that is not UTF-8 or contains control characters is converted to base64, and its name
-// gets the suffix Base64, because clients may close the connection when they receive such a string
-// [MQTT-1.5.4-1]. A property whose name has that problem is dropped. The result aliases props where
-// possible.
+// A value that is not UTF-8 or contains control characters is converted to base64, and the property
+// name gets the suffix Base64, because clients may close the connection when they receive such a
+// string [MQTT-1.5.4-1]. If the name itself is such a string, the property is dropped. The result
+// aliases props where possible.
 func (f *fields) appendForeign(dst []mqtt.UserProperty, props []byte) []mqtt.UserProperty {
 	for name, value, rest, ok := message.Next(props); ok && len(dst) < maxForeign; name, value, rest, ok = message.Next(rest) {
 		switch {

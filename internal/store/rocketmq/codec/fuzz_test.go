@@ -60,7 +60,7 @@ func checkKnownProperties(t *testing.T, props []byte) {
 	}
 }
 
-// Any stored message decodes to either a deliverable record or an error.
+// Decoding an arbitrary stored message yields either a deliverable record or an error.
 func FuzzRecords(f *testing.F) {
 	var e Encoder
 	out, err := e.Encode(fullMessage(), testNode, []byte(testKey))

@@ -111,8 +111,8 @@ func (r *jsonReader) members(f func(name, value []byte)) {
 	})
 }
 
-// list reads comma-separated elements between the delimiters first and last, calling one to read
-// each element.
+// list reads a comma-separated list that is enclosed in the given delimiters. It calls the callback
+// once to read each element.
 func (r *jsonReader) list(first, last byte, one func()) {
 	if r.expect(first); r.next(last) {
 		return

@@ -87,11 +87,12 @@ func IsSafeLMQName(name []byte) bool {
 }
 
 // appendDispatch appends the value of INNER_MULTI_DISPATCH, the list of LMQs, for a message
-// published to the topic name. wildcards holds the distinct registered filters of the topic's first
-// level. The names, together with the bytes that the broker adds for them, take at most room bytes.
-// allow decides whether an LMQ whose name the publisher controls may be used.
+// published to the given topic. wildcards holds the distinct filters that are registered for the
+// topic's first level. room is the maximum number of bytes for the names, including the bytes that
+// the broker adds for each. The allow callback decides whether an LMQ whose name the publisher
+// controls may be used.
 //
-// n is the number of names appended, and omitted is the number that had to be omitted.
+// It returns the extended buffer, the number of names appended, and the number of names omitted.
 func appendDispatch(dst []byte, name string, wildcards []Wildcard, room int, allow func(name string) bool) (out []byte, n, omitted int) {
 	d := dispatch{value: dst, from: len(dst), room: room, allow: allow}
 	if client, is := topic.P2P(name); is {
@@ -119,10 +120,11 @@ type dispatch struct {
 	n, omitted int
 }
 
-// exact adds the LMQ of the topic itself and returns its name. It omits topics whose LMQ would look
-// like a client's private LMQ, because p2p messages have their own topic format and only a client's
-// Java proxy may write to its retry LMQ. It also omits topics that begin with '%', which would be
-// indistinguishable from the leading slash of those names.
+// exact adds the LMQ of the topic itself and returns the LMQ's name. It omits topics that begin
+// with /p2p/ or /retry/, because their LMQs would look like a client's private LMQs. Real p2p
+// messages have their own topic format, and only a client's Java proxy may write to the client's
+// retry LMQ. It also omits topics that begin with '%', because in an LMQ name that character is
+// indistinguishable from a leading slash.
 func (d *dispatch) exact(name string) string {
 	if strings.HasPrefix(name, "/p2p/") || strings.HasPrefix(name, "/retry/") || strings.HasPrefix(name, "%") {
 		d.omitted++
@@ -179,8 +181,8 @@ func (e *Encoder) AddLMQs(out Encoded, name string, wildcards []Wildcard, allow 
 	return Encoded{Props: e.props[:len(e.props):len(e.props)], Body: out.Body, HasLMQs: true}, omitted
 }
 
-// FilterLMQs returns a message's properties without the LMQs for which has returns false. omitted
-// is the number of LMQs removed.
+// FilterLMQs returns a message's properties with only the LMQs that the callback accepts. It also
+// returns the number of LMQs removed.
 func FilterLMQs(props []byte, has func(name string) (bool, error)) (out []byte, omitted int, err error) {
 	value, _ := message.Property(props, PropDispatch)
 	var kept []string

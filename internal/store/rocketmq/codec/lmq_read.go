@@ -11,11 +11,12 @@ var errRetry = errors.New("the message is a Java proxy's redelivery to one of it
 
 // topicFromLMQs derives an MQTT topic from a message's list of LMQ names, or returns nil if it
 // cannot. The last name without a wildcard is used, as in the Java proxy
-// (LmqQueueStoreManager.toLmqMessage). keep must return a writable copy of its argument.
+// (LmqQueueStoreManager.toLmqMessage). The keep callback must return a writable copy of its
+// argument.
 //
-// The Java proxy treats t1/r1 and t1/r1/ as the same topic, and its LMQ names end in a slash. Here
-// they are different topics, and clients subscribe to t1/r1, so the trailing slash is removed.
-// Private LMQs (/p2p/client/) keep it.
+// The Java proxy treats t1/r1 and t1/r1/ as the same topic, and its LMQ names end in a slash. In
+// rocketmqtt they are different topics, and clients subscribe to t1/r1, so the trailing slash is
+// removed. It is kept only for private LMQs (/p2p/client/).
 func topicFromLMQs(names []byte, keep func([]byte) []byte) []byte {
 	var last []byte
 	eachLMQ(names, func(name []byte) {

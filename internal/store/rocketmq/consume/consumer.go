@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Consumer tails the RocketMQ topics that have subscribers and passes their messages to the sink.
-// It also serves the reads of sessions that are catching up.
+// Consumer tails the RocketMQ topics that have subscribers and passes their messages to the sink,
+// the callback for live delivery. It also serves the reads of sessions that are catching up.
 type Consumer struct {
 	opts     Options
 	cluster  *cluster.Cluster
@@ -42,8 +42,8 @@ type Options struct {
 
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own.
 	DefaultTopic string
-	// MaxRecentBytes limits the total size of the recent records that are cached for sessions that
-	// have almost caught up.
+	// MaxRecentBytes limits the size of the cache of recently delivered records, which serves
+	// sessions that have almost caught up.
 	MaxRecentBytes  int64
 	MaxIndexBytes   int64 // maximum size of the topic index on disk
 	IndexRunRecords int   // see index.Options.MemtableRecords
@@ -52,8 +52,8 @@ type Options struct {
 	// false.
 	EachSubscription func(visit func(*store.Subscription) (more bool))
 
-	// NotifiedUpTo returns the logical offset just after the last message in q that this node has
-	// acknowledged to its publisher.
+	// NotifiedUpTo returns the logical offset just after the last message in q whose publisher this
+	// node has acknowledged.
 	NotifiedUpTo func(q *cluster.Queue) int64
 }
 
@@ -82,7 +82,8 @@ func (c *Consumer) now() int64 { return c.opts.Clock().UnixMilli() }
 // HasTrailingSlashes reports whether this node has read a message whose topic ends in a slash.
 func (c *Consumer) HasTrailingSlashes() bool { return c.trailingSlashes.Load() }
 
-// Subscribed returns the first-level topics that subscriptions name literally.
+// Subscribed returns the first-level topics that appear literally, not as a wildcard, in
+// subscription filters.
 func (c *Consumer) Subscribed() []string { return c.tail.subscribed() }
 
 // PutDecoder returns a decoder from GetDecoder to the pool.

@@ -17,9 +17,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// The topic index is keyed by logical offsets, which always identify the same messages. Tailers add
-// the messages that they read, and fill adds any others that returning sessions need. Both omit
-// duplicates, so a reader can deliver every message that the index returns.
+// The topic index is keyed by logical offsets, because a logical offset is never reused for another
+// message. Tailers index the messages that they read, and Consumer.fill indexes any others that
+// resumed sessions need. Both omit duplicates, so a reader can deliver every message that the index
+// returns.
 
 // Approximate limits on how much one call of fill pulls.
 const (
@@ -71,8 +72,8 @@ type verification struct {
 	done atomic.Bool
 }
 
-// verifyIndex must succeed before the index is used for q. RocketMQ's data may have been replaced
-// while this node was down.
+// verifyIndex checks the index against the contents of q, because RocketMQ's data may have been
+// replaced while this node was down. It must succeed before the index is used for q.
 func (c *Consumer) verifyIndex(q *queuelog.Log) error {
 	x := c.index.Load()
 	v := c.verified.Find(q.Number)
@@ -96,7 +97,7 @@ func (c *Consumer) verifyIndex(q *queuelog.Log) error {
 	return nil
 }
 
-// hasMessage reports whether the message at a logical offset still has the fingerprint sum. It is
+// hasMessage reports whether the message at a logical offset still has the given fingerprint. It is
 // the callback for index.Index.Verify.
 func (c *Consumer) hasMessage(ctx context.Context, q *queuelog.Log, logical int64, sum uint64) (matches bool, err error) {
 	if err := c.logs.EnsureCurrent(ctx, q); err != nil {
@@ -121,8 +122,9 @@ func (c *Consumer) hasMessage(ctx context.Context, q *queuelog.Log, logical int6
 	return matches && err == nil, nil
 }
 
-// fill implements index.Options.Fill by indexing a range that the index does not cover yet. Its
-// pulls are shared, so the readers that it wakes find their messages in the pull cache.
+// fill implements index.Options.Fill by indexing a range that the index does not cover yet. It uses
+// shared pulls, so the readers that are waiting for the range find their messages in the pull
+// cache.
 func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	q, err := c.logs.FindLog(key)
 	if err != nil {
@@ -135,7 +137,7 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	p := c.logs.NewPuller(q, 0)
 	p.Share, p.Next = true, q.Offsets.Broker(gap.From)
 	p.Limit = min(q.Offsets.Broker(gap.To), p.Next+fillMessages)
-	// The offsets in between were lost in a truncation.
+	// The offsets from gap.From up to next were lost in a truncation.
 	if next := q.Offsets.Logical(p.Next); next > gap.From {
 		x.Add(key, index.Range{From: gap.From, To: min(next, gap.To)}, nil)
 		return nil
@@ -166,7 +168,8 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	switch {
 	case p.Epoch != q.Offsets.Epoch():
 		return queuelog.ErrOffsetsChanged
-	// Readers scan the expired range, which is how they learn that they missed messages.
+	// The start of the range has expired. Readers scan that part themselves, which is how they
+	// learn that they missed messages.
 	case p.Oldest > start:
 		x.Expire(key, q.Offsets.Logical(p.Oldest))
 		gap.From = q.Offsets.Logical(p.Oldest)

@@ -10,9 +10,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// A topic that no connected client needs is still consumed while a stored session would use its
-// index, so that the index is current when a sleeping fleet wakes up. A node does not start on a
-// topic for that reason alone: its devices may never connect here.
+// A node keeps consuming a topic that no connected client needs as long as an offline session would
+// use the topic's index. The index is then up to date when many sleeping devices reconnect.
+// However, a node does not start consuming a topic for that reason alone, because those devices may
+// never connect to this node.
 
 // Linger is how long a topic is still consumed after its last watch ends, because most clients
 // reconnect.
@@ -26,7 +27,8 @@ func (c *Consumer) LeaveIdle(now time.Time) {
 	}
 	began := time.Now()
 	awaited := c.findAwaited(idle)
-	// The search may scan all sessions, so keep it to about 1% of the time.
+	// The search may scan all sessions, so delay the next one to spend only about 1% of the time
+	// searching.
 	recheck := now.Add(100 * time.Since(began))
 	for _, name := range idle {
 		if c.tail.leaveOrKeep(c, name, awaited[name], recheck) {
@@ -52,8 +54,8 @@ func (t *tail) findIdle(c *Consumer, now time.Time) (idle []string) {
 	return idle
 }
 
-// leaveOrKeep stops consuming a topic that is still idle, unless keep is true, in which case the
-// linger period restarts at recheck. It reports whether it stopped.
+// leaveOrKeep stops consuming a topic if it is still idle, and reports whether it did so. If keep
+// is true, it does not stop, but restarts the topic's linger period at the time given by recheck.
 func (t *tail) leaveOrKeep(c *Consumer, name string, keep bool, recheck time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -71,8 +73,8 @@ func (t *tail) leaveOrKeep(c *Consumer, name string, keep bool, recheck time.Tim
 	return true
 }
 
-// findAwaited returns the subset of the given RocketMQ topics whose index a stored session would
-// use.
+// findAwaited returns those of the given RocketMQ topics for which some stored session would use
+// the index.
 func (c *Consumer) findAwaited(topics []string) map[string]bool {
 	awaited := map[string]bool{}
 	if !c.HasIndex() {

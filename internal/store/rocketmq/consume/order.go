@@ -13,20 +13,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// Nodes write all messages of an MQTT topic to one queue, but RocketMQ producers, including Java
-// proxies, spread messages over all queues of a topic. A broker has a single commit log for all
-// queues, and each message has a physical offset in it. Once a topic contains messages from other
-// writers, its tailers therefore deliver messages in commit log order.
+// Nodes write all messages of an MQTT topic to one queue, but other RocketMQ producers, including
+// Java proxies, spread messages over all queues of a topic. A broker has a single commit log for
+// all queues, and each message has a physical offset in it. Once a topic contains messages from
+// such other writers, its tailers therefore deliver messages in commit log order.
 //
 // Before a tailer delivers a message, it makes sure that no other queue of the topic on the same
-// broker still has an older one. This is the case if the other queue's tailer is holding a newer
-// message, or if the broker reported that queue as fully read after the message was pulled. Tailers
-// on different brokers do not wait for each other.
+// broker has an older undelivered message. A queue is known to have none if its tailer is waiting
+// to deliver a newer message. It is also known to have none if, after the message was pulled, the
+// broker reported an end offset that the queue's tailer has already reached. Tailers on different
+// brokers do not wait for each other.
 
-// A message waits for older ones in steps. The limit is a number of steps rather than a deadline,
-// so that a process that was paused does not give up immediately.
+// A tailer waits for older messages in steps of fixed length. The limit is a number of steps rather
+// than a deadline, so that a process that was paused does not give up immediately.
 const (
-	// After each step, a queue whose message has not arrived is pulled again.
+	// After each step, any queue whose expected message has not arrived is pulled again.
 	orderStep = 100 * time.Millisecond
 	// After this many steps, the other tailers stop waiting for that queue.
 	orderSteps = 30
@@ -52,7 +53,8 @@ type lane struct {
 	next        int64 // broker offset just after the last message read; -1 before the tailer starts
 	readThrough int64 // all unread messages of the queue have a physical offset above this
 	hasUnread   bool  // whether the queue is known to have an unread message
-	// The unread message did not arrive in time, so the queue is ignored until its next response.
+	// Whether the unread message failed to arrive in time. If so, the other tailers ignore the
+	// queue until its next pull response.
 	stalled bool
 
 	overdue chan struct{} // see queuelog.Puller.Overdue
@@ -62,8 +64,8 @@ func newOrdering(c *Consumer, otherWriters *atomic.Bool) *ordering {
 	return &ordering{c: c, otherWriters: otherWriters, changed: make(chan struct{})}
 }
 
-// Spread returns all queues of a queue's topic if other writers spread messages over them; see
-// store.Store.
+// Spread returns all queues of the given queue's topic if RocketMQ applications or Java proxies
+// write to the topic, because they spread messages over all of its queues; see store.Store.
 func (c *Consumer) Spread(key store.Queue) []store.Queue {
 	q := c.cluster.FindQueue(key)
 	if q == nil || !q.HasOtherWriters() {
@@ -100,8 +102,8 @@ func (o *ordering) notifyLocked() {
 	o.changed = make(chan struct{})
 }
 
-// read records that l has been read up to the broker offset next. held contains the physical
-// offsets of the messages that were read but not delivered yet.
+// read records that the lane's queue has been read up to the given broker offset. held contains the
+// physical offsets of the messages that have been read but not delivered yet.
 func (o *ordering) read(l *lane, next int64, held []int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -115,8 +117,8 @@ func (o *ordering) read(l *lane, next int64, held []int64) {
 	}
 }
 
-// await blocks until l may deliver some of the messages with the given physical offsets, and
-// returns how many. If ctx is done, it returns all of them.
+// await blocks until the lane may deliver at least one of the messages with the given physical
+// offsets, and returns the number that it may deliver. If ctx is done, it allows all of them.
 func (o *ordering) await(ctx context.Context, l *lane, physical []int64) int {
 	step, steps := time.NewTicker(orderStep), 0
 	defer step.Stop()
@@ -149,8 +151,9 @@ func (o *ordering) await(ctx context.Context, l *lane, physical []int64) int {
 	}
 }
 
-// findBoundLocked returns the physical offset below which l may deliver messages. If the bound is
-// not above first, unknown lists the lanes whose end offsets must be fetched.
+// findBoundLocked returns the physical offset below which lane l may deliver messages. The argument
+// first is the physical offset of the lane's next message. If the bound depends on queues whose end
+// offsets must be fetched, it returns 0 and the lanes of those queues.
 func (o *ordering) findBoundLocked(l *lane, first int64) (below int64, unknown []*lane) {
 	below = math.MaxInt64
 	for _, other := range o.lanes {

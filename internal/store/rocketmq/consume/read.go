@@ -15,11 +15,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// Read returns the records that match q, starting at a position; see store.Store.
+// Read returns the records that match the query q, starting at the given position; see store.Store.
 //
-// A queue that this node tails is read only as far as its tailer has progressed. Finding the end of
-// the queue then needs no request, and the order that the tailers establish also holds for the
-// reader.
+// If this node tails the queue, Read goes no further than the tailer has. It then needs no request
+// to find the end of the queue, and the delivery order that the tailers establish also holds for
+// the reader.
 func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
 	qu, err := c.logs.FindLog(from.Queue)
 	if err != nil {
@@ -39,7 +39,8 @@ func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs
 	switch end := tl.next.Load(); {
 	case from.Offset == end:
 		return nil, end, 0, nil
-	case from.Offset > end: // Another node was ahead of this one, or the queue was truncated.
+	// The position comes from a node that was ahead of this one, or the queue was truncated.
+	case from.Offset > end:
 		return nil, from.Offset, 0, r.checkOffset()
 	case slices.Contains(q.Filters, qu.Name.Topic+"/#"): // The index would return every message.
 		return r.read(nil, end)
@@ -84,7 +85,7 @@ func (t *tail) tailer(q *cluster.Queue) *tailer {
 	return f.tailers[q.Key]
 }
 
-// Get returns the record at a position; see store.Store.
+// Get returns the record at the given position; see store.Store.
 func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
 	q, err := c.logs.FindLog(at.Queue)
 	if err != nil {
@@ -118,7 +119,8 @@ func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
 		if m.QueueOffset != offset {
 			return gone
 		}
-		// A caller that knows the position may also get a Java proxy's redelivery.
+		// Unlike Read, Get also returns redeliveries stored by a Java proxy, because the caller has
+		// asked for this position.
 		st, err := decoder.DecodeAny(m)
 		if err != nil {
 			return fmt.Errorf("%w: %w", gone, err)

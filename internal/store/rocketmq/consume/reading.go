@@ -16,7 +16,7 @@ const (
 	lookupWeight = 16 // cost of one index lookup, in examined messages
 
 	// Wanted messages with at most this many unwanted ones between them are fetched in one pull,
-	// because a pull costs both sides about as much as ten small messages.
+	// because an extra pull costs the node and the broker about as much as ten small messages.
 	maxUnwanted = 4
 
 	// maxFetches limits the number of concurrent pulls that one Read uses for scattered messages.
@@ -45,7 +45,7 @@ type reading struct {
 	duplicates queuelog.Duplicates
 }
 
-// connect prepares the read for pulling from the broker.
+// connect prepares r to pull from the broker.
 func (r *reading) connect() error {
 	if r.ctx != nil {
 		return nil
@@ -79,7 +79,8 @@ func (r *reading) checkOffset() error {
 
 func (r *reading) isFull() bool { return r.left <= 0 || r.examined >= maxExamined }
 
-// read reads up to the logical offset end, guided by the index x, which may be nil.
+// read reads records up to the given logical offset. It uses the index, which may be nil, to skip
+// unwanted messages.
 func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, missed int64, err error) {
 	for next = r.from; next < end && !r.isFull() && err == nil; {
 		step := x.Find(r.q.Key, next, end, r.query)
@@ -98,8 +99,8 @@ func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, mi
 	return r.result(next, err)
 }
 
-// result returns the records below next. An error is returned only if no progress was made before
-// it.
+// result returns the records collected so far, and the offset at which to continue. A read error is
+// returned only if the read made no progress.
 func (r *reading) result(next int64, err error) ([]store.Record, int64, int64, error) {
 	switch {
 	case errors.Is(err, queuelog.ErrBeyondEnd) && next == r.from:
@@ -131,8 +132,8 @@ func groupRanges(ranges []index.Range) (all []fetch) {
 	return all
 }
 
-// readStep reads the ranges of an index step that begins at next, and returns the offset at which
-// to continue.
+// readStep reads the ranges returned by one index lookup, starting at the given offset. It returns
+// the offset at which to continue.
 func (r *reading) readStep(next int64, step *index.Step) (int64, error) {
 	fetches := groupRanges(step.Ranges)
 	for i := range fetches {
@@ -165,7 +166,8 @@ func (r *reading) countSkipped(from, to int64) {
 	}
 }
 
-// readRecent reads from the tailer's ring. ok is false if the ring does not reach back that far.
+// readRecent reads a range from the tailer's cache of recent records. ok is false if the cache does
+// not reach back that far.
 func (r *reading) readRecent(part index.Range) (next int64, ok bool) {
 	return r.recent.each(part, func(rec *store.Record) (more bool) {
 		if r.query.Match(rec.Topic) {
@@ -202,8 +204,8 @@ func (r *reading) startFetches(fetches []fetch) error {
 	return nil
 }
 
-// pull reads the messages of f from RocketMQ, and returns the offset at which to continue. exact
-// means that the index listed exactly these messages, so they include no duplicates.
+// pull reads the messages of f from RocketMQ, and returns the offset at which to continue. If exact
+// is true, the index listed exactly these messages, so they need no check for duplicates.
 func (r *reading) pull(f *fetch, exact bool) (next int64, err error) {
 	p, ranges := f.puller, f.ranges
 	start := p.Next

@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// If a queue is truncated during a read, the read fails, so that the offset that it reached is not
-// mistaken for an offset among the new messages.
+// If a queue is truncated during a read, the read fails. Otherwise the offset that it had reached
+// could be mistaken for the offset of a message stored after the truncation.
 func TestTruncationDuringRead(t *testing.T) {
 	q := &queuelog.Log{}
 	q.Offsets.Truncate(15)

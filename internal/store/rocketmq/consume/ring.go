@@ -80,8 +80,9 @@ func (r *ring) has(offset int64) bool {
 	return ok
 }
 
-// each calls visit for the records in part until visit returns false, and returns the offset at
-// which to continue. ok is false if the ring, which may be nil, does not cover the start of part.
+// each calls visit for the records in the given range until visit returns false, and returns the
+// offset at which to continue. ok is false if the ring is nil or does not cover the start of the
+// range.
 func (r *ring) each(part index.Range, visit func(*store.Record) (more bool)) (next int64, ok bool) {
 	if r == nil {
 		return 0, false

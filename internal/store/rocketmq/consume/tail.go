@@ -24,7 +24,7 @@ type tail struct {
 	closed          bool
 	literalWatches  map[string]int // number of watches for each literal first-level topic
 	wildcardWatches int            // number of watches whose filter begins with a wildcard
-	// Since when there have been wildcard watches, in Unix milliseconds.
+	// When the number of wildcard watches last rose from zero, in Unix milliseconds.
 	wildcardSince int64
 	topics        map[string]*topicTail // keyed by RocketMQ topic
 	stopped       map[string]*topicTail // the most recently stopped topicTail of each topic
@@ -37,7 +37,7 @@ type topicTail struct {
 	ready chan struct{} // closed when the tailers of all reachable queues have begun, or err is set
 	err   error         // why tailing could not begin
 
-	idle time.Time // since when the topic has had no watch; guarded by tail.mu
+	idle time.Time // when the topic became unwatched; guarded by tail.mu
 
 	previous *topicTail // the topic's previous topicTail, which must finish first; may be nil
 	running  sync.WaitGroup
@@ -89,7 +89,8 @@ func (c *Consumer) Queues(filter string) []store.Queue {
 	return all
 }
 
-// At returns the logical offset of the first message stored at or after a time; see store.Store.
+// At returns the logical offset of the first message stored at or after the given time; see
+// store.Store.
 func (c *Consumer) At(key store.Queue, ms int64) (int64, error) {
 	q, err := c.logs.FindLog(key)
 	if err != nil {
@@ -143,7 +144,7 @@ func (t *tail) tailers() []*tailer {
 	return all
 }
 
-// subscribed returns the first-level topics that subscriptions name literally.
+// subscribed returns the first-level topics that appear literally in subscription filters.
 func (t *tail) subscribed() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -23,21 +23,22 @@ type tailer struct {
 	c      *Consumer
 	q      *queuelog.Log
 	order  *ordering
-	lane   *lane // this queue's lane in order
+	lane   *lane // this queue's lane in the ordering
 	recent ring
 	next   *atomic.Int64 // see Consumer.Next
 
-	// If the queue's end is unknown at first, start at this store time, in Unix milliseconds.
+	// Store time at which to start if the queue's end offset could not be fetched, in Unix
+	// milliseconds.
 	since int64
 	// Whether the goroutine has started; guarded by topicTail.mu.
 	started bool
-	begun   chan struct{} // closed when next is set
-	// Closed when next is set or the broker has failed to respond.
+	begun   chan struct{} // closed once the start offset is known
+	// Closed once the start offset is known or the broker has failed to respond.
 	tried     chan struct{}
 	triedOnce sync.Once // closes tried
 	// End of the queue when the tailer was created; Offset is -1 if unknown.
 	end queuelog.Checkpoint
-	// Logical offset below which later subscriptions receive no messages.
+	// Lowest logical offset at which a new subscription may start.
 	floor atomic.Int64
 	// Last seen broker offset of the queue's first message; -1 if unknown.
 	oldest atomic.Int64
@@ -45,7 +46,7 @@ type tailer struct {
 
 	// The remaining fields are used only by the tailer's goroutine.
 	puller queuelog.Puller
-	// Just after the last message read; never beyond Offsets.LastRead.
+	// The point just after the last message read; never beyond Offsets.LastRead.
 	checkpoint queuelog.Checkpoint
 	decoder    *codec.Decoder
 	duplicates queuelog.Duplicates
@@ -91,8 +92,8 @@ func (f *tailer) fetchEnd(ctx context.Context) error {
 	return nil
 }
 
-// raiseFloor records that the queue has reached the logical offset end, so that later subscriptions
-// start no earlier.
+// raiseFloor records that the queue has reached the given logical offset, so that later
+// subscriptions do not start below it.
 func (f *tailer) raiseFloor(end int64) {
 	for was := f.floor.Load(); end > was && !f.floor.CompareAndSwap(was, end); was = f.floor.Load() {
 	}
@@ -104,7 +105,7 @@ func (f *tailer) noteUnavailable(err error) {
 	f.triedOnce.Do(func() { close(f.tried) })
 }
 
-// beginBefore starts the tailer at the store time since, in Unix milliseconds, or at f.since if
+// beginBefore starts the tailer at the given store time, in Unix milliseconds, or at f.since if
 // that is earlier.
 func (f *tailer) beginBefore(ctx context.Context, since int64) {
 	f.since = min(f.since, since)
@@ -113,7 +114,8 @@ func (f *tailer) beginBefore(ctx context.Context, since int64) {
 	}
 }
 
-// beginSince starts the tailer at the first message stored at or after f.since.
+// beginSince starts the tailer at the first message stored at or after f.since, less a margin for
+// clock skew.
 func (f *tailer) beginSince(ctx context.Context) error {
 	if err := f.c.logs.EnsureCurrent(ctx, f.q); err != nil {
 		return err
@@ -213,8 +215,9 @@ func (f *tailer) pollOnce(ctx context.Context) error {
 	return nil
 }
 
-// adopt applies the truncations that other nodes have recorded. If a note was read on a newer
-// connection than the last response, it is left for compare to detect.
+// adopt applies the truncations that other nodes have recorded in the registry. It skips a
+// truncation whose note was read on a newer connection than the last pull response, and leaves it
+// for compare to detect.
 func (f *tailer) adopt() {
 	f.c.logs.AdoptKnown(f.q)
 }
@@ -298,7 +301,8 @@ func (f *tailer) deliverInOrder(ctx context.Context, recs []store.Record, from, 
 			break
 		}
 		next := recs[n].Offset
-		f.deliver(recs[:n], from, next, 0) // The bytes are charged to the last part.
+		// The size of the whole response is accounted for with the last part.
+		f.deliver(recs[:n], from, next, 0)
 		from, recs, physical = next, recs[n:], physical[n:]
 		f.order.read(f.lane, f.checkpoint.Offset, physical)
 	}

@@ -34,9 +34,9 @@ func (c *Consumer) Unwatch(filter string) {
 	}
 }
 
-// countWatch adds delta to the number of watches of filter. It returns the time, in Unix
-// milliseconds, since which other watches with a leading wildcard have existed, or 0 if there are
-// none.
+// countWatch adds delta to the number of watches of filter. If watches with a leading wildcard
+// already existed, it returns the time at which they began, in Unix milliseconds. Otherwise it
+// returns 0.
 func (t *tail) countWatch(filter string, delta int, now int64) (wildcardSince int64) {
 	first, all := codec.FirstLevelOfFilter(filter)
 	t.mu.Lock()
@@ -97,8 +97,9 @@ func (c *Consumer) tailAll(topics []string, wildcardSince int64) ([]store.Positi
 	return v, errs
 }
 
-// tailTopic makes sure that a topic is tailed from a point before this call, and returns the start
-// positions. A queue whose end is unknown starts at the store time since, in Unix milliseconds.
+// tailTopic makes sure that a topic is tailed, starting no later than this call, and returns the
+// start positions. If the end of a queue cannot be fetched, its tailer starts at the store time
+// given by the since argument, in Unix milliseconds.
 func (c *Consumer) tailTopic(topic string, since, wildcardSince int64) ([]store.Position, error) {
 	f, created := c.tail.getOrAddTopic(c, topic, since)
 	if f == nil {
@@ -143,8 +144,8 @@ func (c *Consumer) beginNew(f *topicTail) {
 		if !tl.hasBegun() {
 			return
 		}
-		// The tailer starts earlier for the sake of earlier watches, but this watch must start at
-		// the end.
+		// The tailer starts at an earlier offset to serve the existing watches, but the new watch
+		// must start at the end of the queue.
 		if end, err := c.logs.FindEnd(ctx, tl.q); err == nil {
 			tl.raiseFloor(end)
 		}
@@ -200,7 +201,7 @@ func (t *tail) removeTopic(f *topicTail) {
 // awaitPrevious waits until the topic's previous topicTail has finished.
 func (f *topicTail) awaitPrevious() {
 	if b := f.previous; b != nil {
-		b.mu.Lock()   // After this point it starts no more tailers.
+		b.mu.Lock()   // Once the lock has been acquired, b starts no more tailers.
 		b.mu.Unlock() //nolint:staticcheck // the empty critical section is a barrier
 		b.running.Wait()
 		f.previous = nil
@@ -210,9 +211,9 @@ func (f *topicTail) awaitPrevious() {
 // setUpTopic fetches the topic's route and starts a tailer at the end of each queue. If the name
 // servers do not respond, it uses the last known route.
 //
-// If filters with a leading wildcard should have covered the topic already, but this node did not
-// know of it, the tailers start at the store time wildcardSince instead. The new subscription still
-// receives only later messages.
+// Existing filters with a leading wildcard may have missed messages because this node did not know
+// of the topic. In that case the tailers start earlier, at the store time wildcardSince. The new
+// subscription still receives only messages published after it was made.
 func (c *Consumer) setUpTopic(f *topicTail, wildcardSince int64) error {
 	f.awaitPrevious()
 	ctx, cancel := c.cluster.QueryContext()
@@ -228,8 +229,8 @@ func (c *Consumer) setUpTopic(f *topicTail, wildcardSince int64) error {
 		}
 	}
 	fresh := c.fetchEnds(ctx, f, r.Queues())
-	// Check the registry after fetching the ends. If the topic is still unregistered then, no node
-	// can have written a message below them.
+	// Check the registry after fetching the end offsets. If the topic is still unregistered at this
+	// point, no node can have written a message below those offsets.
 	if wildcardSince > 0 && c.registry.IsRegistered(ctx, f.topic) {
 		forEachTailer(fresh, func(tl *tailer) { tl.beginBefore(ctx, wildcardSince) })
 	} else {
@@ -297,9 +298,9 @@ func (f *topicTail) startTailers(c *Consumer) {
 	}
 }
 
-// positions returns the start positions for a new watch in the queues whose tailer has begun. Every
-// message that this node has acknowledged to its publisher is below these positions, even if the
-// tailer has not read it yet.
+// positions returns the start positions for a new watch, one for each queue whose tailer has begun.
+// Every message whose publisher this node has acknowledged is below these positions, even if the
+// tailer has not read the message yet.
 func (f *topicTail) positions() []store.Position {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -312,8 +313,8 @@ func (f *topicTail) positions() []store.Position {
 	return v
 }
 
-// RouteChanged starts tailing the new queues of a topic. If the topic is not being tailed but a
-// filter with a leading wildcard is watched, it starts tailing the topic.
+// RouteChanged starts tailing the new queues of a topic. If the topic is not being tailed yet,
+// RouteChanged starts tailing it only if some watched filter has a leading wildcard.
 func (c *Consumer) RouteChanged(topic string) {
 	t := &c.tail
 	t.mu.Lock()
@@ -328,8 +329,9 @@ func (c *Consumer) RouteChanged(topic string) {
 	}
 }
 
-// tailNewQueues starts tailing the queues that were added since f began. They start at the time
-// when f began, because some of their messages may be older than the new route.
+// tailNewQueues starts tailing the queues that were added to the topic after tailing began. The new
+// tailers start at the store time f.since, because a queue may have received messages before this
+// node fetched the new route.
 func (c *Consumer) tailNewQueues(f *topicTail) {
 	select {
 	case <-f.ready:

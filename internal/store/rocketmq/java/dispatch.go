@@ -11,7 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// Dispatch controls when messages are also written to LMQs, which Java proxy clients read from.
+// Dispatch controls when messages are also written to LMQs, the queues that the clients of Java
+// proxies read from.
 type Dispatch string
 
 // The values of Dispatch. With Auto, messages are written to LMQs while Java proxies share the
@@ -22,8 +23,8 @@ const (
 	Never  Dispatch = "never"
 )
 
-// AddLMQs adds the list of LMQs to the message that e has just encoded. omitted is the number of
-// LMQs that the message should be in but cannot be.
+// AddLMQs adds the list of LMQs to the message that e has just encoded. It also returns the number
+// of LMQs that had to be omitted from the list.
 func (p *Proxies) AddLMQs(e *codec.Encoder, topic string, out codec.Encoded) (with codec.Encoded, left int) {
 	table := p.wildcards.Load()
 	if table == nil {
@@ -31,8 +32,8 @@ func (p *Proxies) AddLMQs(e *codec.Encoder, topic string, out codec.Encoded) (wi
 	}
 	first := codec.FirstLevel(topic)
 	if !p.registry.OwnsTopic(first) {
-		// Java proxies read the RocketMQ topic named after the first level, but this message goes
-		// to another one.
+		// Java proxies read only the RocketMQ topic named after the first level, and this message
+		// goes to a different topic.
 		return out, 0
 	}
 	out, left = e.AddLMQs(out, topic, (*table)[first], p.mayWrite)
@@ -45,7 +46,8 @@ func (p *Proxies) AddLMQs(e *codec.Encoder, topic string, out codec.Encoded) (wi
 	return out, left
 }
 
-// mayWrite reports whether a message may be written to an LMQ, and counts the LMQ toward the limit.
+// mayWrite reports whether a message may be written to an LMQ, and counts the LMQ toward
+// Settings.MaxLMQs.
 func (p *Proxies) mayWrite(name string) bool {
 	return p.written.add(xxhash.Sum64String(name), time.Now())
 }
@@ -85,7 +87,7 @@ type nameSet struct {
 }
 
 // nameTTL is the minimum time for which a name stays in a nameSet. It equals the default
-// fileReservedTime, because a broker keeps an LMQ as long as its messages.
+// fileReservedTime, because a broker keeps an LMQ for as long as it keeps the LMQ's messages.
 const nameTTL = 72 * time.Hour
 
 // add adds the name with the given hash to the set. It returns false if the name is new and the set

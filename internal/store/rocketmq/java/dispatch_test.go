@@ -106,8 +106,9 @@ func TestJavaProxiesAreDetected(t *testing.T) {
 	}
 }
 
-// A node that starts shortly after the last Java proxy stopped writes LMQs from its first message
-// on, because that proxy's clients have yet to reconnect. A node that starts much later does not.
+// A node that starts shortly after the last Java proxy stopped writes even its first message to
+// LMQs, because that proxy's clients have yet to reconnect. A node that starts much later does not
+// write LMQs.
 func TestRecentJavaProxiesAreDetected(t *testing.T) {
 	for _, c := range []struct {
 		ago  time.Duration
@@ -159,7 +160,8 @@ func TestOneQueueOnBrokersThatLoseEntries(t *testing.T) {
 	}
 }
 
-// The number of client-named LMQs is bounded, and LMQs beyond the limit are counted as omitted.
+// The number of LMQs with client-controlled names is bounded, and LMQs beyond the limit are counted
+// as omitted.
 func TestLMQsAreBounded(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	f.KV = map[string]string{"t": "t/#"}

@@ -12,8 +12,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// kvTopics tails the first-level topics in the name servers' comma-separated list kvFirstTopics as
-// if they were static topics, for as long as they are listed. It is not safe for concurrent use.
+// kvTopics tails the first-level topics that the name servers list, separated by commas, under the
+// KV config key kvFirstTopics. It treats them like static topics for as long as they are listed. It
+// is not safe for concurrent use.
 type kvTopics struct {
 	p       *Proxies
 	watched map[string]bool

@@ -21,7 +21,7 @@ import (
 // While LMQs are being written, a client may reconnect to a Java proxy at any time, and the Java
 // proxy resumes from the client's LMQ offsets (see missed.go). When a session's connection ends,
 // this node therefore advances those offsets to the first entry that the session has not finished
-// with. An offset never moves backward.
+// with, that is, not yet sent or still unacknowledged. An offset never moves backward.
 //
 // For example, suppose that c1 received entries 0 to 41 of the LMQ of t1/a from a Java proxy and
 // entries 42 to 50 from this node, and has not acknowledged 49. Its offset moves from 42 to 49, so
@@ -49,7 +49,8 @@ type moveQueue struct {
 type departure struct {
 	client  string
 	filters []string
-	// The session has finished with all messages below these positions, except for open.
+	// The session has finished with all messages below these positions, except for those listed in
+	// the open field.
 	cursor []store.Position
 	open   []store.Position // messages that the client has not acknowledged
 }
@@ -59,7 +60,8 @@ const redeliveryHint = "these clients will receive duplicates if they reconnect 
 
 // MoveOffsets schedules the LMQ offsets of a session to be advanced after its connection has ended.
 // filters holds the session's non-shared filters and store.P2P. The session has finished with all
-// messages below cursor, except for those at the positions in open.
+// messages below the cursor positions, except for the unacknowledged messages that the last
+// argument lists.
 //
 // MoveOffsets does not block, and does nothing unless LMQs are being written. It retains the
 // slices.
@@ -123,7 +125,7 @@ func (p *Proxies) FinishMoves() {
 }
 
 // moveSession moves the offsets of one session: one for each of its filters, and one for its retry
-// LMQ, which holds the messages that it had not acknowledged to Java proxies.
+// LMQ. The retry LMQ holds the messages that Java proxies sent and the client did not acknowledge.
 func (p *Proxies) moveSession(one *departure) {
 	ctx, cancel := context.WithTimeout(p.ctx, moveTimeout)
 	defer cancel()
@@ -150,7 +152,8 @@ func (p *Proxies) moveSession(one *departure) {
 	}
 }
 
-// moveOnEachBroker moves the offset of one LMQ on each broker to the value that find returns.
+// moveOnEachBroker moves the offset of one LMQ on each broker to the value that the find callback
+// returns for that broker.
 func (p *Proxies) moveOnEachBroker(
 	ctx context.Context, one *departure, lists [][]*queuelog.Log, group, lmq string, find func(lmqRef) (at int64, move bool, err error),
 ) {
@@ -232,9 +235,9 @@ func (p *Proxies) eachEntry(ctx context.Context, l lmqRef, from, to int64, f fun
 }
 
 // findFirstPending returns the first entry in a filter's LMQ that the client still has to receive
-// if it reconnects to a Java proxy. move is false if the stored offset should stay as it is, either
-// because it is correct or because the entry could not be determined. oldest is the result of
-// findOldestUnfinished.
+// if it reconnects to a Java proxy. The second result is false if the stored offset should not
+// change, either because it is already correct or because the entry could not be determined. The
+// last argument is the result of findOldestUnfinished.
 func (p *Proxies) findFirstPending(
 	ctx context.Context, one *departure, filter, group string, l lmqRef, oldest int64,
 ) (at int64, move bool, err error) {
@@ -258,10 +261,11 @@ func (p *Proxies) findFirstPending(
 	return at, known && (!hasOffset || old < at || old > end), err
 }
 
-// findOtherSpelling returns the first entry in [from, to) that does not match filter here although
-// Java proxies consider its topic the same, as with t1/a and t1/a/. The client has not received
-// such an entry from this node. It returns to if there is none. Only the first page of entries is
-// checked, or more pages if topics with a trailing slash are in use.
+// findOtherSpelling returns the first entry in [from, to) whose topic matches filter on a Java
+// proxy but not on this node, as t1/a/ does for the filter t1/a. The client has not received such
+// an entry from this node. If there is none, it returns the end of the range. It checks only the
+// first page of entries, or up to maxScanPages pages if this node has seen topics with a trailing
+// slash.
 func (p *Proxies) findOtherSpelling(ctx context.Context, filter string, l lmqRef, from, to int64) (int64, error) {
 	if filter == store.P2P {
 		return to, nil
@@ -304,10 +308,10 @@ func (p *Proxies) findFirstUnacknowledged(ctx context.Context, one *departure, g
 	return at, at > old, err
 }
 
-// findFirstUnfinished returns the first entry that the session has not finished with, or end if
-// there is none. It scans pages backward until it reaches one that the session has finished
-// completely, and known is false if it gave up before that. findOldestUnfinished covers unfinished
-// messages that are further back.
+// findFirstUnfinished returns the first entry that the session has not finished with, or the end
+// offset of the LMQ if there is none. It scans backward, page by page, until it reaches a page with
+// no unfinished entries. The second result is false if it gave up before reaching such a page.
+// Unfinished messages that are further back are handled by findOldestUnfinished.
 func (p *Proxies) findFirstUnfinished(ctx context.Context, one *departure, l lmqRef, end int64) (first int64, known bool, err error) {
 	first = end
 	for range maxScanPages {
@@ -375,7 +379,8 @@ func (p *Proxies) findOldestUnfinished(ctx context.Context, one *departure, b *c
 	return oldest, nil
 }
 
-// findEntrySince returns the offset of the first LMQ entry that was stored at or after ms.
+// findEntrySince returns the offset of the first LMQ entry that was stored at or after the given
+// time, in Unix milliseconds.
 func (p *Proxies) findEntrySince(ctx context.Context, l lmqRef, ms int64) (int64, error) {
 	first, err := p.client.MinOffset(ctx, l.b.Addr(), l.name, 0)
 	if err != nil {

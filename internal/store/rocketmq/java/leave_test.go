@@ -131,8 +131,8 @@ func TestMoveOffsets(t *testing.T) {
 	}
 }
 
-// An offset does not move past a message that the client has not received because only Java proxies
-// consider its topic a match.
+// An offset does not move past a message whose topic matches the filter only on Java proxies,
+// because the client has not received that message from this node.
 func TestMoveOffsetsStopsAtOtherSpelling(t *testing.T) {
 	entries := make([]lmqEntry, 300)
 	for i := range entries {
@@ -161,8 +161,8 @@ func TestMoveOffsetsStopsAtOtherSpelling(t *testing.T) {
 	}
 }
 
-// The offset of the retry LMQ moves past the messages that the client has acknowledged to this
-// node, but not past the others.
+// The offset of the retry LMQ moves past the messages that the client has acknowledged on this
+// node, but not past unacknowledged ones.
 func TestMoveOffsetsOfRetryLMQ(t *testing.T) {
 	const name = "%LMQ%c %LMQ%%retry%c%"
 	var entries []lmqEntry

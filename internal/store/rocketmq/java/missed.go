@@ -28,18 +28,20 @@ import (
 
 const (
 	missedTimeout = cluster.QueryTimeout // timeout of all requests for one filter
-	// Limit on LMQ entries read; queues not seen by then start at the time of the last entry.
+	// Limit on LMQ entries read. Queues that do not appear among them are read starting at the
+	// store time of the last entry.
 	maxMissedEntries = 1024
-	// Limit on queues that are searched by time; with more, they start at their end.
+	// Limit on queues that are searched by time. If there are more, the session starts at the end
+	// of each of them.
 	maxSearchedQueues = 64
-	// Entries per pull, which is also the brokers' default limit.
+	// Entries per pull; equals the brokers' default limit.
 	lmqPageSize    = 32
 	failureBackoff = 10 * time.Second // how long a broker is skipped after a failed request
 )
 
-// FindMissed finds the messages matching filter that a client has not received from Java proxies.
-// It returns the position of the first such message in each queue that has one. filter may be
-// store.P2P.
+// FindMissed finds the messages that match filter and that a client has not received from Java
+// proxies. For each queue that has such messages, it returns the position of the first one. The
+// filter may be store.P2P.
 //
 // FindMissed changes nothing on the brokers and blocks for at most missedTimeout. An unresponsive
 // broker is logged once per outage.
@@ -151,9 +153,9 @@ func (p *Proxies) findMissedOn(ctx context.Context, queues []*queuelog.Log, grou
 	return w.found, err
 }
 
-// addLostEntries compensates for a broker that may have lost LMQ entries. It makes each queue start
-// no later than the store time of the last entry that the client received, which is the one before
-// the given offset.
+// addLostEntries compensates for a broker that may have lost LMQ entries. It moves the start
+// position in each queue back to the store time of the last entry that the client received, unless
+// the position is already earlier. That entry is the one just before the given LMQ offset.
 func (w *missedWalk) addLostEntries(ctx context.Context, queues []*queuelog.Log, at int64) error {
 	if len(queues) > maxSearchedQueues {
 		return nil
@@ -192,7 +194,7 @@ func (w *missedWalk) addLostEntries(ctx context.Context, queues []*queuelog.Log,
 }
 
 // readOffset returns the LMQ offset that a Java proxy has stored for a client's consumer group.
-// found is false if there is none.
+// hasOffset is false if there is none.
 func (p *Proxies) readOffset(ctx context.Context, b *cluster.Broker, group, lmq string) (at int64, hasOffset bool, err error) {
 	at, err = p.client.ConsumerOffset(ctx, b.Addr(), group, lmq, 0)
 	switch {
@@ -237,7 +239,7 @@ func (w *missedWalk) run(ctx context.Context, at int64) error {
 			at = next
 			continue
 		case outcome == remoting.Truncated && res.MinOffset < res.MaxOffset:
-			at = res.MinOffset // The whole LMQ expired, and its offsets have restarted since.
+			at = res.MinOffset // The whole LMQ expired, and its offsets then started over.
 			continue
 		case outcome != remoting.Messages:
 			return nil
@@ -267,8 +269,9 @@ func (w *missedWalk) noteEntry(ctx context.Context, m *message.Message) error {
 	return nil
 }
 
-// addUnseen makes the queues that did not appear among the first maxMissedEntries entries start at
-// the store time of the last of those entries, unless there are too many such queues.
+// addUnseen adds start positions for the queues that did not appear among the first
+// maxMissedEntries entries. It searches each of them for the store time of the last entry read. If
+// there are more than maxSearchedQueues such queues, it only logs a warning.
 func (w *missedWalk) addUnseen(ctx context.Context) error {
 	if len(w.unseen) > maxSearchedQueues {
 		w.p.log.Warn("a client missed too many messages on Java proxies and may lose some",

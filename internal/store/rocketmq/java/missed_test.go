@@ -151,8 +151,8 @@ func TestMissed(t *testing.T) {
 	}
 }
 
-// Brokers of version 5.1 lose LMQ entries, so the client starts at the store time of the last entry
-// that it received, whether or not later messages are in the LMQ.
+// Brokers of version 5.1 lose LMQ entries, so the client resumes at the store time of the last
+// entry that it received, whether or not the LMQ lists any later messages.
 func TestMissedEntriesThatWereLost(t *testing.T) {
 	for version, want := range map[string]map[uint32]int64{"V5_1_4": {0: 2, 1: 1, 2: 0, 3: 0}, "V5_4_0": {0: 4}} {
 		l := &lmqBroker{
@@ -193,7 +193,7 @@ func TestMissedHasALimit(t *testing.T) {
 	}
 }
 
-// If a broker also returns 0 for a missing offset, 0 is treated as missing, so that a new client
+// If a broker reports a missing offset as 0, offset 0 is treated as missing, so that a new client
 // does not receive the backlog.
 func TestMissedZero(t *testing.T) {
 	for _, version := range []string{"V4_9_7", ""} {

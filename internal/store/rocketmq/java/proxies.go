@@ -29,7 +29,8 @@ type Proxies struct {
 	stats    *Stats
 	ctx      context.Context // canceled when the store closes
 
-	// Registered filters by first-level topic; nil while LMQs are not written; copy-on-write.
+	// Registered wildcard filters, keyed by first-level topic; copy-on-write. It is nil while LMQs
+	// are not being written.
 	wildcards atomic.Pointer[map[string][]codec.Wildcard]
 	written   nameSet // LMQs that this node has written to
 	// Client offsets that this node has moved, by consumer group and LMQ.
@@ -43,13 +44,14 @@ type Proxies struct {
 // selects the default given in brackets.
 type Settings struct {
 	Dispatch Dispatch // when messages are written to LMQs [Auto]
-	// Limit on client-named LMQs that this node writes to within a few days [20,000].
+	// Limit on the distinct LMQs with client-controlled names that this node writes to within a few
+	// days [20,000].
 	MaxLMQs    int
 	RetryTopic string // topic in which Java proxies store unacknowledged messages [not read]
 
 	// Listed, if set, makes the node tail the first-level topics that the name servers list under
-	// ALL_FIRST_TOPICS, up to Options.MaxFirstTopics of them. It reports whether clients may use a
-	// listed topic. If it is nil, the list is not read.
+	// ALL_FIRST_TOPICS, up to Options.MaxFirstTopics of them. The function reports whether clients
+	// may use a listed topic. If Listed is nil, the list is not read.
 	Listed func(first string) bool
 }
 

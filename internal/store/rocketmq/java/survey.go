@@ -16,7 +16,7 @@ import (
 type evidence struct {
 	proxies  map[string]bool // IDs of the running Java proxies
 	sessions map[string]bool // consumer groups of their clients
-	last     time.Time       // when they last consumed an event; zero if unknown
+	last     time.Time       // when a Java proxy last consumed an event; zero if unknown
 	notes    []string        // remarks about individual brokers
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 // maxRetries is the maximum number of unacknowledged messages that are redelivered to a client that
-// arrives from a Java proxy. A Java proxy keeps up to 32 messages per session in flight, and treats
-// them as consumed.
+// moves here from a Java proxy. A Java proxy keeps up to 32 messages per session in flight, and
+// treats them as consumed.
 const maxRetries = 256
 
 // FindUnacknowledged returns the positions of the messages that Java proxies sent to a client but

@@ -16,10 +16,11 @@ import (
 
 const (
 	// Interval between checks for Java proxies and their registered wildcards. It is short because
-	// their clients miss any message published before the first Java proxy is detected.
+	// the clients of a Java proxy miss any message published before this node detects the first
+	// proxy.
 	checkInterval = time.Second
-	// How long LMQs are still written after the last Java proxy was seen, for clients that have yet
-	// to move in either direction. It equals the default fileReservedTime.
+	// How long LMQs are still written after the last Java proxy was seen, for clients that may
+	// still move to or from a Java proxy. It equals the default fileReservedTime.
 	linger            = 72 * time.Hour
 	checkTimeout      = 4 * time.Second // timeout of all requests in one check
 	maxWildcards      = 1000            // limit on wildcard filters per first-level topic
@@ -31,12 +32,12 @@ const (
 	// Namespace in the name servers' KV config
 	// (org.apache.rocketmq.mqtt.ds.meta.MetaPersistManagerSample).
 	kvNamespace = "LMQ"
-	// Key in kvNamespace, without which a Java proxy does not start.
+	// Key in kvNamespace that lists the first-level topics. A Java proxy does not start without it.
 	kvFirstTopics = "ALL_FIRST_TOPICS"
 )
 
 // watchState is the state that is kept between checks for Java proxies. It is used by Open, and
-// then only by the goroutine of watch.
+// then only by the goroutine that runs Proxies.watch.
 type watchState struct {
 	seen     time.Time       // when a Java proxy was last known to be running
 	answered map[string]bool // brokers that have responded to findLastProxies
@@ -109,7 +110,7 @@ func (p *Proxies) logDispatchBegins(members []string) {
 	}
 }
 
-// findLastProxies asks each broker, once, when Java proxies were last running. That is the store
+// findLastProxies asks each broker, once, when Java proxies were last running. It uses the store
 // time of the last message that their consumer group consumed.
 func (p *Proxies) findLastProxies(ctx context.Context) {
 	w := &p.watching
@@ -147,7 +148,8 @@ func (p *Proxies) findLastProxies(ctx context.Context) {
 	})
 }
 
-// needsLMQs reports whether Java proxies are running, according to members, or ran recently.
+// needsLMQs reports whether Java proxies are running or ran recently. members lists the current
+// members of their consumer group.
 func (p *Proxies) needsLMQs(members []string) bool {
 	w := &p.watching
 	if len(members) > 0 {
@@ -256,8 +258,8 @@ func (p *Proxies) noteIgnored(left int) {
 }
 
 // readWildcards parses the Java proxies' KV config, which maps each first-level topic to a
-// comma-separated list of filters. omitted is the number of unusable filters. Filters without a
-// wildcard are skipped silently, because every topic has its own LMQ anyway.
+// comma-separated list of filters. It also returns the number of unusable filters. Filters without
+// a wildcard are skipped silently, because every topic has its own LMQ anyway.
 func readWildcards(table map[string]string) (wild map[string][]codec.Wildcard, left int) {
 	wild = map[string][]codec.Wildcard{}
 	for first, filters := range table {

@@ -40,15 +40,15 @@ type Options struct {
 	IDs      *message.IDs
 
 	Name   string // human-readable name of the log
-	Impact string // what is affected while a broker is unavailable, for log messages
+	Impact string // describes the effect of a broker outage, for use in log messages
 
-	// Fail is called when the view has failed, which stops the store.
+	// Fail is called when the view has failed. It stops the store.
 	Fail   func(error)
 	Failed <-chan struct{} // Failed is closed when the store has failed.
 	// Truncated is called when a queue has lost its last messages.
 	Truncated func(q *cluster.Queue, messages int64)
-	// Unwritable is called when q's broker stops accepting records, once per outage for all queues
-	// on that broker.
+	// Unwritable is called when q's broker stops accepting records. It is called once per outage,
+	// not once for each queue on that broker.
 	Unwritable func(q *cluster.Queue, err error)
 	// Elapsed is the clock for Record.Deadline. If it is nil, records are retried for as long as
 	// the store is open.
@@ -61,14 +61,15 @@ type Options struct {
 // View is the state that a node derives from a Log. Its errors are local failures from which only a
 // restart recovers.
 type View interface {
-	// Next returns the offset at which to continue reading queue q, and the note that was passed to
-	// the last Read.
+	// Next returns the offset at which to continue reading queue q, and the checkpoint note that
+	// was passed to the last Read.
 	Next(q int) (next int64, note []byte)
 	// Seek receives the end offset of queue q before reading starts or resumes. Seek, Read and
 	// Begin may change the result of Next. Reading then continues at the new offset, and Begin is
 	// called again.
 	Seek(q int, end int64) error
-	// Read applies the entries of queue q that start at Next. next is the offset that follows them.
+	// Read applies entries of queue q, starting at the offset that Next returns. The argument next
+	// is the offset that follows the entries.
 	Read(q int, entries []view.Entry, next int64, note []byte) error
 	// Begin is called when the reader has caught up with the end of queue q.
 	Begin(q int) error

@@ -32,14 +32,15 @@ type Reader struct {
 	catchUpErr error // why the reader has not caught up; nil once it has
 	readErr    error // error of the last read attempt; nil if it succeeded
 
-	pull         queuelog.Puller
-	checkpoint   queuelog.Checkpoint
-	end          int64         // broker offset of the queue's end at the last comparison
+	pull       queuelog.Puller
+	checkpoint queuelog.Checkpoint
+	// end of the queue as a broker offset, as of the last call of compare
+	end          int64
 	endFetchedAt time.Time     // when end was fetched
 	round        time.Duration // duration of the previous catch-up round; 0 if there was none
 	compared     bool          // whether checkpoint has been compared with the queue
 	caughtUp     bool          // whether View.Begin has been called since reading last restarted
-	generation   uint64        // generation of the connection on which checkpoint was compared
+	generation   uint64        // connection generation as of the last call of compare
 	down         bool          // whether the current outage has been recorded
 }
 
@@ -207,9 +208,9 @@ func (r *Reader) step(ctx context.Context) error {
 }
 
 // needsAnotherRound reports whether catching up took so long that many new records may have been
-// written meanwhile. In that case the reader first catches up with the new end, because a node that
-// starts serving far behind makes its clients wait. It returns false once a round is no faster than
-// the previous one.
+// written in the meantime. In that case the reader catches up again, because clients would have to
+// wait if the node started serving while far behind. It returns false once a round is no faster
+// than the previous one.
 func (r *Reader) needsAnotherRound() bool {
 	took := time.Since(r.endFetchedAt)
 	if took < time.Second || r.round != 0 && took >= r.round {
@@ -240,8 +241,9 @@ func (r *Reader) compare(ctx context.Context) error {
 		if err := r.rebuild(c.First, true); err != nil {
 			return err
 		}
-	// The checkpoint cannot be verified if it names no message, or if that message was trimmed and
-	// others follow it. Any records that the view has and the queue lacks are rewritten.
+	// The checkpoint cannot be verified if it identifies no message, or if its message has been
+	// deleted and later messages exist. Read the queue again from its beginning. Any records that
+	// are in the view but not in the queue are then rewritten.
 	case !known, r.checkpoint.Offset == c.First && 0 < c.First && c.First < c.End:
 		if err := r.rebuild(c.First, false); err != nil {
 			return err
@@ -268,7 +270,8 @@ func (r *Reader) loadCheckpoint() (known bool) {
 	return r.checkpoint.Time != 0 || next == 0
 }
 
-// rebuild restarts reading at the broker offset from, where the queue begins; see View.Rebuild.
+// rebuild restarts reading at the given broker offset, which is the beginning of the queue; see
+// View.Rebuild.
 func (r *Reader) rebuild(from int64, gap bool) error {
 	r.restartAt(from)
 	if err := r.log.view.Rebuild(r.q.Number, from, gap); err != nil {

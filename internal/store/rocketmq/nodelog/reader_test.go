@@ -94,8 +94,9 @@ func (v resumingView) Rebuild(_ int, _ int64, gap bool) error {
 	return nil
 }
 
-// If the last message that a node read has been trimmed, the log may have been truncated and
-// refilled up to the same offset. The node must not build on it, and must not discard its state.
+// If the broker has deleted the last message that a node read, the log may have been truncated and
+// refilled up to the same offset. The node must reread the log instead of trusting its checkpoint,
+// but must not discard its state.
 func TestTrimmedCheckpointIsNotTrusted(t *testing.T) {
 	for end, want := range map[string]bool{"5": false, "9": true} {
 		p := testkit.StartPeer(t)

@@ -17,7 +17,8 @@ import (
 
 const (
 	tag = "MQTT_SYS" // RocketMQ tag of the messages of all system logs
-	// Limit on the records in one message, in bytes, unless a single record is larger.
+	// Limit on the total size of the records in one message, in bytes. A single record may exceed
+	// it.
 	maxBody = 512 << 10
 )
 
@@ -100,7 +101,7 @@ func (w *Writer) endBatchLocked() []Record {
 	return next
 }
 
-// send sends a batch of records as one message. If that fails, it retries after the delay wait.
+// send sends a batch of records as one message. If that fails, it retries after the given delay.
 func (w *Writer) send(batch []Record, wait time.Duration) {
 	addr, err := w.q.MasterAddr()
 	if err != nil {
@@ -152,8 +153,8 @@ func (w *Writer) handleSuccess(batch []Record, offset int64) {
 	}
 }
 
-// handleFailure resends the records of a failed message after the delay wait, except for those that
-// have expired or can never be written.
+// handleFailure resends the records of a failed message after the given delay, except for those
+// that have expired or can never be written.
 func (w *Writer) handleFailure(batch []Record, wait time.Duration, err error) {
 	l := w.log
 	l.cluster.RestoreIfMissing(w.q.Queue, err)
@@ -218,7 +219,7 @@ func (w *Writer) partition(batch []Record, now time.Duration, err error) (retry,
 			retry = append(retry, r)
 		}
 	}
-	// One of the records is the cause, so retry with only the first.
+	// One of the records caused the rejection, so retry with only the first record.
 	if permanent && len(retry) > 1 {
 		w.mu.Lock()
 		w.waiting = slices.Concat(retry[1:], w.waiting)
@@ -228,15 +229,15 @@ func (w *Writer) partition(batch []Record, now time.Duration, err error) (retry,
 	return retry, failed
 }
 
-// Failure returns the error of the last write attempt, or nil if it succeeded, and the time at
-// which writes began to fail, on the clock of Options.Elapsed.
+// Failure returns the time at which writes began to fail, on the clock of Options.Elapsed, and the
+// error of the last write attempt. The error is nil if that attempt succeeded.
 func (w *Writer) Failure() (since time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.failingSince, w.writeErr
 }
 
-// IsBehind reports whether the broker is accepting writes but records are queued in addition to the
+// IsBehind reports whether the broker is accepting writes but more records are queued behind the
 // in-flight message.
 func (w *Writer) IsBehind() bool {
 	w.mu.Lock()

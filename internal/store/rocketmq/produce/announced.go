@@ -1,8 +1,9 @@
 package produce
 
-// announced is a message that is about to enter an outbox. Its Sender has recorded the target queue
-// in the session log, and releases the message once that record is durable. The outbox tracks it in
-// the meantime so that a failover moves it together with the other messages.
+// announced is a message that is waiting to enter an outbox. Its Sender has recorded the target
+// queue in the session log, and adds the message to the outbox once that record is durable. The
+// outbox tracks the message in the meantime, so that a failover moves it together with the other
+// messages.
 type announced struct {
 	Item
 	raw []byte // the encoded message

@@ -13,7 +13,7 @@ import (
 // Limits on batches.
 const (
 	MaxBatchMessages = 1024 // messages in one request
-	minBatchMessages = 8    // lower bound of the batch limit when the broker is busy
+	minBatchMessages = 8    // a busy broker never reduces the batch limit below this
 
 	// Bytes reserved per message for the property that marks a resend (codec.AppendResentAfter).
 	ResendOverhead = 64
@@ -42,8 +42,9 @@ type batch struct {
 
 // Item is one message in a batch.
 type Item struct {
-	Topic    string           // MQTT topic
-	done     store.Completion // receives the result; nil if Sender receives it or no one does
+	Topic string // MQTT topic
+	// receives the result; nil if Sender receives it or no result is needed
+	done     store.Completion
 	token    uint64
 	Sender   Sender        // receives the result; nil for most messages
 	Size     int64         // bytes acquired from Producer.budget

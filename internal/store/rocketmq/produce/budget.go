@@ -17,8 +17,8 @@ type Budget struct {
 	used     atomic.Int64
 
 	queued  atomic.Int32  // len(waiters)
-	closing atomic.Bool   // whether close has been called
-	idle    chan struct{} // closed once close has been called and all bytes are released
+	closing atomic.Bool   // whether Budget.close has been called
+	idle    chan struct{} // closed once the budget is closed and all bytes are released
 
 	mu      sync.Mutex
 	waiters []budgetWaiter // in FIFO order
@@ -51,7 +51,8 @@ func (b *Budget) Acquire(n int64) error {
 	t := budgetWaiter{n: n, ok: make(chan error, 1)}
 	b.mu.Lock()
 	b.waiters = append(b.waiters, t)
-	// Increment before retrying, because Release checks the counter after it frees bytes.
+	// Increment the waiter count before retrying, because Release checks the count after it frees
+	// bytes.
 	b.queued.Add(1)
 	b.grantLocked()
 	b.mu.Unlock()

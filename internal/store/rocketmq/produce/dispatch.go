@@ -9,23 +9,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// A broker acknowledges a message once it is in the commit log. One dispatcher thread then makes
-// the messages of all topics readable, in order. Publishers can outrun that thread by a minute, and
-// the session log, which CONNECTs and heartbeats depend on, then lags by as much.
+// A broker acknowledges a message once it is in the commit log. A single dispatcher thread then
+// makes the messages of all topics readable, in order. Publishers can get a minute ahead of that
+// thread. The session log, which CONNECTs and heartbeats depend on, then also lags by a minute.
 //
-// So each broker has a window of messages that are acknowledged but not known to be readable, like
-// TCP's congestion window. A probe polls the end of a queue until the newest acknowledged message
-// is readable. The window shrinks when a probe is slow, and publishers wait while it is full.
+// The producer therefore keeps a window for each broker, similar to TCP's congestion window. It
+// limits the number of messages that are acknowledged but not known to be readable. A probe polls
+// the end offset of a queue until the newest acknowledged message is readable. The window shrinks
+// when a probe is slow, and publishers wait while the window is full.
 
 const (
 	minWindow   = 2 << 10 // window sizes are in messages
 	firstWindow = 16 << 10
 	maxWindow   = 64 << 10
 
-	// The window shrinks when a probe takes longer than targetLag, and grows below half of that.
+	// The window shrinks when a probe takes longer than targetLag, and grows when a probe takes
+	// less than half as long.
 	targetLag = 400 * time.Millisecond
-	// probeTimeout ends a probe, so that publishers still make progress when other producers cause
-	// the lag.
+	// probeTimeout limits the duration of a probe, so that publishers still make progress when
+	// other producers cause the lag.
 	probeTimeout = 2 * time.Second
 
 	minProbePoll = 2 * time.Millisecond
@@ -35,7 +37,7 @@ const (
 // dispatchWindow limits how far this node can run ahead of one broker's dispatcher.
 type dispatchWindow struct {
 	producer *Producer
-	full     atomic.Bool // lets publishers skip mu
+	full     atomic.Bool // lets publishers skip the lock while the window has room
 
 	mu      sync.Mutex
 	opened  sync.Cond
@@ -69,7 +71,8 @@ func (w *dispatchWindow) await() {
 	}
 }
 
-// noteAcked records that q has acknowledged n more messages, which end at the broker offset end.
+// noteAcked records that the broker has acknowledged n more messages in q. end is the broker offset
+// just after the last of them.
 func (w *dispatchWindow) noteAcked(q *cluster.Queue, end, n int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,7 +80,8 @@ func (w *dispatchWindow) noteAcked(q *cluster.Queue, end, n int64) {
 	w.updateLocked()
 }
 
-// updateLocked opens or closes the window, and starts a probe once a quarter of it is used.
+// updateLocked blocks or unblocks publishers depending on whether the window is full. It starts a
+// probe once a quarter of the window is in use.
 func (w *dispatchWindow) updateLocked() {
 	if !w.probing && w.unread >= w.size/4 {
 		w.probing = true
@@ -89,8 +93,9 @@ func (w *dispatchWindow) updateLocked() {
 	}
 }
 
-// probe returns how long it takes for q to become readable up to end. It returns early if the
-// broker does not respond, because the sends will detect that failure themselves.
+// probe measures how long it takes for q to become readable up to the given broker offset. It
+// returns early if the broker does not respond, because the send requests will detect that failure
+// anyway.
 func (w *dispatchWindow) probe(q *cluster.Queue, end int64) time.Duration {
 	c, began := w.producer.cluster, time.Now()
 	ctx, cancel := context.WithTimeout(c.Context, probeTimeout)

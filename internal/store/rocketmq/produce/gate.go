@@ -7,12 +7,12 @@ import (
 
 // gate preserves message order while messages move to another queue. While the gate is closed,
 // Options.SelectQueue may start to return different queues, and pending messages move to those
-// queues. A message that is published in the meantime must not get there first.
+// queues. A message that is published in the meantime must not reach its new queue ahead of them.
 //
-// A publish therefore reads the gate's epoch before it selects its queue, and the outbox accepts
-// the message only if the epoch is still the same under the outbox's lock. Either the move then
-// finds the message in the old outbox, or the message lines up after the moved ones in the new
-// outbox.
+// A publish therefore reads the gate's epoch before it selects its queue. The outbox checks the
+// epoch again under its own lock, and accepts the message only if the epoch is unchanged. As a
+// result, either the move finds the message in the old outbox, or the message is queued after the
+// moved ones in the new outbox.
 //
 // A move holds the gate like a lock, and may wait for the network or the session log while it does.
 // For a publish, the gate costs one atomic read.

@@ -12,9 +12,9 @@ import (
 )
 
 // Brokers of version 5.5 with enableLmqQuota=true keep at most maxLmqConsumeQueueNum LMQs. They
-// reject a message that would create another one, without saying which LMQ is new. Because the
-// message matters more than the LMQ, the producer asks which of the message's LMQs already exist
-// and resends it with only those.
+// reject a message that would create another one, without saying which LMQ is new. Storing the
+// message matters more than creating the LMQ, so the producer asks which of the message's LMQs
+// already exist and resends the message with only those.
 //
 // For example, if a message lists %LMQ%t%new% and %LMQ%t%#% and the broker has only the latter,
 // Java proxy clients that subscribe to t/# still receive the message.

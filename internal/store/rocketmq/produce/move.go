@@ -26,11 +26,12 @@ func (p *Producer) FailOver(br *cluster.Broker) {
 	}
 }
 
-// moveMessages moves the messages in o whose topics now map to other queues. It checks for such
-// messages before it closes the gate, because there usually is no other queue, and
-// Options.SelectQueue may take a long time to find that out.
+// moveMessages moves the messages in o whose topics now map to other queues. It checks whether
+// there are any before it closes the gate, because usually no other queue is available, and
+// Options.SelectQueue may take a long time to determine that.
 func (p *Producer) moveMessages(o *Outbox) {
-	// Wait for any FailOver in progress, because topics map to new queues only after it.
+	// Wait for any FailOver in progress, because topics map to new queues only after it has
+	// finished.
 	p.gate.epoch()
 	if len(p.findNewQueues(o)) == 0 {
 		return
@@ -160,8 +161,9 @@ func (p *Producer) putMoved(m *moving) {
 // messages.
 const routeTimeout = 3 * time.Second
 
-// reroute is called when the broker has rejected b because of its queue. It fetches the route again
-// and moves the messages whose topics now map to other queues. The remaining messages fail.
+// reroute is called when the broker has rejected batch b because the queue no longer accepts
+// messages. It fetches the route again and moves the messages whose topics now map to other queues.
+// The remaining messages fail.
 func (o *Outbox) reroute(b *batch, err error) {
 	p := o.producer
 	ctx, cancel := context.WithTimeout(p.cluster.Context, routeTimeout)
@@ -186,8 +188,8 @@ func (p *Producer) moveByNewRoute(ctx context.Context, o *Outbox) error {
 	o.mu.Lock()
 	o.requested = false
 	o.mu.Unlock()
-	// Try the name servers before closing the gate, so that publishers are not blocked if they do
-	// not respond.
+	// Query the name servers before closing the gate, so that unresponsive name servers do not
+	// block publishers.
 	if _, err := p.cluster.Client.Route(ctx, o.Log.Name.Topic); err != nil && cluster.IsUnreachable(err) {
 		p.moveMessages(o)
 		return err

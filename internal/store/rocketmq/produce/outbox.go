@@ -13,13 +13,13 @@ import (
 )
 
 // Outbox holds the messages that are waiting to be appended to one queue. One batch is in flight at
-// a time while later messages accumulate in the next batch. There is no timer: if nothing is in
-// flight, a message is sent immediately. Messages wait while an earlier batch is retried, so the
-// queue receives them in the order of the Append calls despite failures.
+// a time, while later messages accumulate in the next batch, called the filling batch. There is no
+// timer: if nothing is in flight, a message is sent immediately. Messages wait while an earlier
+// batch is retried, so the queue receives them in the order of the Append calls despite failures.
 //
-// Append blocks when the filling batch has reached MaxBatchBytes or limit messages. Only messages
-// that have already waited elsewhere, for the session log or in another outbox, can start
-// additional batches, and Producer.budget bounds those.
+// Append blocks when the filling batch has reached MaxBatchBytes or the current limit on messages
+// per batch. Only messages that have already waited elsewhere, for the session log or in another
+// outbox, can start additional batches. Producer.budget bounds the size of those batches.
 type Outbox struct {
 	producer *Producer
 	Log      *queuelog.Log
@@ -29,7 +29,8 @@ type Outbox struct {
 	room     sync.Cond // signaled when the filling batch may have room
 	waiters  int       // number of goroutines waiting for room
 	inFlight *batch    // the batch that is in flight or waiting to be resent; nil if there is none
-	// A request for inFlight is outstanding, so only its callback may touch the batch.
+	// Whether a request for the in-flight batch is outstanding. If so, only the request's callback
+	// may touch the batch.
 	requested bool
 	queue     []*batch // the batches that follow inFlight; the last one is filling
 	// Maximum number of messages in a new batch; reduced while the broker is busy.
@@ -59,8 +60,8 @@ func newOutbox(p *Producer, q *cluster.Queue) *Outbox {
 	return o
 }
 
-// put adds a message to the filling batch, waiting for room if necessary. It adds nothing and
-// returns false if the topic's queue may have changed since epoch.
+// put adds a message to the filling batch, waiting for room if necessary. If the gate has closed
+// since epoch was read, the topic's queue may have changed, so put adds nothing and returns false.
 func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 	o.window.await()
 	o.mu.Lock()
@@ -99,9 +100,9 @@ func (o *Outbox) admitLocked(e *Item, epoch uint64) (*batch, bool) {
 	}
 }
 
-// findBatchLocked returns the batch for the next message, which has the given size and lists LMQs
-// if lmq is true. If the filling batch is full, it starts a new batch if extra is true, and
-// otherwise returns nil.
+// findBatchLocked returns the batch to which a message of the given size should be added. lmq says
+// whether the message lists LMQs. If the filling batch is full, findBatchLocked returns nil, unless
+// the extra argument allows it to start a new batch.
 func (o *Outbox) findBatchLocked(size int64, lmq, extra bool) *batch {
 	if n := len(o.queue); n > 0 {
 		if last := o.queue[n-1]; last.hasRoomFor(size, o.producer.opts.MaxBatchBytes, o.limit, lmq) {
@@ -142,9 +143,9 @@ func (o *Outbox) wakeWaitersLocked() {
 	}
 }
 
-// A request times out at the deadline of its first message, bounded by RequestTimeout and
-// minRequestTimeout. Without the lower bound, messages that waited for a slow batch would time out
-// immediately, and it would be unknown whether they are in the queue.
+// A request times out at the deadline of its first message, but its timeout is clamped between
+// minRequestTimeout and RequestTimeout. Without the lower bound, messages that waited for a slow
+// batch would time out immediately, and it would be unknown whether they were stored.
 const (
 	RequestTimeout    = 3 * time.Second
 	minRequestTimeout = time.Second
@@ -215,8 +216,8 @@ func (o *Outbox) addOutcomeLocked(out outcome) {
 }
 
 // notify reports the queued results in order, unless another goroutine is already doing so. The
-// remoting client's goroutines must not block, so if mayWait is false, notify passes results that
-// involve a Sender to a new goroutine.
+// remoting client's goroutines must not block, so they set mayWait to false. Results that involve a
+// Sender are then reported on a new goroutine.
 func (o *Outbox) notify(mayWait bool) {
 	o.mu.Lock()
 	if o.notifying {
@@ -276,18 +277,18 @@ func (o *Outbox) notifyOutcome(out *outcome) {
 	p.budget.Release(size)
 }
 
-// noteTruncation records that the queue was truncated at the broker offset truncatedAt, so that new
-// messages may be stored from that offset on.
+// noteTruncation records that the queue was truncated at the given broker offset, which is where
+// the broker stores the next message.
 func (o *Outbox) noteTruncation(truncatedAt int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.acked = min(o.acked, truncatedAt)
 }
 
-// ensureCurrent brings the queue's offset mapping up to date before Senders persist positions. A
-// new connection may lead to a truncated log, and of two retained messages the one with the higher
-// position wins. It retries, because the pull connection may recover a little later than the send
-// connection.
+// ensureCurrent brings the queue's offset mapping up to date before Senders persist positions.
+// After a reconnect, the broker's log may have been truncated. Positions must reflect that, because
+// the retained message with the higher position wins. ensureCurrent retries after an error, because
+// the pull connection may recover a little later than the send connection.
 func (o *Outbox) ensureCurrent() {
 	ctx, cancel := o.producer.cluster.QueryContext()
 	defer cancel()

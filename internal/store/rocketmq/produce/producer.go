@@ -24,7 +24,8 @@ type Producer struct {
 	cluster *cluster.Cluster
 	logs    *queuelog.Logs
 	stats   *Stats
-	// Origin of all deadlines, which makes them independent of the wall clock; see Elapsed.
+	// Reference point for all deadlines, so that they are independent of the wall clock; see
+	// Elapsed.
 	began time.Time
 
 	budget Budget
@@ -48,7 +49,7 @@ type Options struct {
 	Logs      *queuelog.Logs
 	Stats     *Stats
 	IDs       *message.IDs
-	Node      string // random ID of this run, stored in every message
+	Node      string // random ID of this process run, stored in every message
 	Clock     func() time.Time
 	Monotonic func() time.Time
 
@@ -72,7 +73,7 @@ type Stats struct {
 	Appended    atomic.Int64 // messages that RocketMQ has acknowledged
 	Sends       atomic.Int64 // send requests
 	Resent      atomic.Int64 // send requests that were retries
-	Refused     atomic.Int64 // QoS 1 and 2 messages that failed, as reported to their publisher
+	Refused     atomic.Int64 // QoS 1 and 2 messages whose failure was reported to the publisher
 	DroppedQoS0 atomic.Int64 // QoS 0 messages that RocketMQ did not accept
 	// Messages stored with weaker durability than configured, as reported by a status such as
 	// FLUSH_DISK_TIMEOUT.
@@ -102,8 +103,8 @@ type scratch struct {
 // now returns the current time in Unix milliseconds.
 func (p *Producer) now() int64 { return p.opts.Clock().UnixMilli() }
 
-// Encode encodes m and calls use with the result, which is valid only during that call. key is the
-// message ID. If it is empty, a new ID is generated.
+// Encode encodes m and passes the result to the callback. The result is valid only until the
+// callback returns. key is the message ID. If it is empty, a new ID is generated.
 func (p *Producer) Encode(m *store.Message, key string, use func(out codec.Encoded, key string) error) error {
 	sc := p.scratches.Get().(*scratch)
 	defer p.scratches.Put(sc)
@@ -128,8 +129,8 @@ func (p *Producer) addLMQs(e *codec.Encoder, topic string, out codec.Encoded) co
 	return out
 }
 
-// WithOutbox calls use with the outbox of the queue that selectQueue returns. No message moves to
-// another queue until use returns.
+// WithOutbox calls the use callback with the outbox of the queue that selectQueue returns. No
+// message moves to another queue until the callback returns.
 func (p *Producer) WithOutbox(selectQueue func() (*cluster.Queue, error), use func(*Outbox) error) error {
 	for {
 		epoch := p.gate.epoch()
@@ -144,10 +145,10 @@ func (p *Producer) WithOutbox(selectQueue func() (*cluster.Queue, error), use fu
 	}
 }
 
-// Elapsed returns how long this process has been running, and is the clock for all deadlines. Time
-// during which the process was paused is excluded, because brokers must not be blamed for it.
-// Elapsed reads the clock before the paused time, so that a pause between the two reads makes the
-// result too small rather than too large.
+// Elapsed returns how long this process has been running, and is the clock for all deadlines. It
+// excludes time during which the process was paused, so that a pause is not mistaken for a slow
+// broker. Elapsed reads the clock first and the total pause time second, so that a pause between
+// the two reads makes the result too small rather than too large.
 func (p *Producer) Elapsed() time.Duration {
 	d := p.opts.Monotonic().Sub(p.began)
 	return d - p.opts.Pulse().Stopped()
@@ -215,10 +216,10 @@ func (p *Producer) findOutboxes(keep func(*Outbox) bool) []*Outbox {
 // that are still pending after that were either not stored or have an unknown outcome. Their
 // publishers get no acknowledgment and will resend them.
 //
-// Close also closes and waits for the budgets in others, because the record of a retained message
-// is written after the message itself. It must be called before the store's context is canceled,
-// and before the client and the session log are closed. The session log completes the QoS 2
-// messages that are waiting for it.
+// Close also closes the additional budgets that are passed to it and waits for them to drain,
+// because the record of a retained message is written after the message itself. Close must be
+// called before the store's context is canceled, and before the client and the session log are
+// closed. QoS 2 messages that are waiting for the session log are completed by the session log.
 func (p *Producer) Close(timeout time.Duration, others ...*Budget) {
 	p.closed.Store(true)
 	budgets := append([]*Budget{&p.budget}, others...)

@@ -35,7 +35,7 @@ func (p *Producer) Append(m *store.Message, r Recorder, done store.Completion, t
 }
 
 // EncodeEntry returns a message encoded as a batch entry. If resend is true, it marks the message
-// as a resend whose original may be in the range given by after.
+// as a resend, and the last argument tells readers where to search for the original.
 func EncodeEntry(out codec.Encoded, resend bool, after codec.ResentAfter) ([]byte, error) {
 	props := out.Props
 	if resend {
@@ -71,7 +71,7 @@ func (p *Producer) enqueue(e *Item, out codec.Encoded) error {
 	}
 }
 
-// CountRefusal counts a QoS 1 or 2 message that a Sender has failed.
+// CountRefusal counts a QoS 1 or 2 message whose failure was reported by its Sender.
 func (p *Producer) CountRefusal() { p.stats.Refused.Add(1) }
 
 // Refuse reports to a publisher that its message was not accepted.

@@ -141,10 +141,10 @@ func appendMarked(dst, raw []byte, after codec.ResentAfter) ([]byte, error) {
 // sendAgain schedules b to be resent after a backoff. b remains the in-flight batch, so later
 // messages cannot overtake it.
 //
-// If the broker is dead, the batch is resent to the same queue, and all later messages wait, until
-// the deadline of its first message (see Producer.Deadline). Then the messages that certainly did
-// not reach the broker move to a queue on another broker and get a new deadline (see move.go). The
-// others fail, because they may already be in the queue.
+// If the broker is dead, the batch keeps being resent to the same queue until the deadline of its
+// first message (see Producer.Deadline), and all later messages wait. At that point, the messages
+// that certainly did not reach the broker move to a queue on another broker and get a new deadline
+// (see move.go). The others fail, because they may already be in the original queue.
 func (o *Outbox) sendAgain(b *batch, err error) {
 	const lower, upper = 20 * time.Millisecond, 500 * time.Millisecond
 	delay := min(lower<<min(b.tries, 8), upper)
@@ -164,8 +164,8 @@ func (o *Outbox) sendAgain(b *batch, err error) {
 // in-flight batch, but its messages may have moved.
 func (o *Outbox) resumeBatch(b *batch) {
 	p := o.producer
-	// Read the clock only once, so that every message that expires below had a chance to move
-	// first.
+	// Read the clock only once, so that no message expires without first having had a chance to
+	// move.
 	now, refusal := p.Elapsed(), o.unavailableError(b.err)
 	finished := p.abandoned.Load()
 	if finished {
@@ -287,8 +287,8 @@ func (o *Outbox) unavailableError(err error) error {
 		store.ErrUnavailable, o.Log.Name.Broker, o.Log.Name.Topic, what, o.producer.opts.QueueFailover, advice, err)
 }
 
-// errNotDurable is the error for a message that was stored with weaker durability than
-// RequireSendOK requires.
+// errNotDurable is the error for a message that was stored with weaker durability than configured,
+// when RequireSendOK is set.
 var errNotDurable = errors.New("stored, but not as durably as requireSendOk=true requires")
 
 // isAppended reports whether a message that failed with err is nevertheless in the queue.

@@ -5,8 +5,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// Sender is the owner of a message that needs more work on completion than notifying the publisher.
-// QoS 2 messages, will messages and retained messages have one. The outbox calls its methods.
+// Sender owns a message whose completion involves more than notifying the publisher. QoS 2
+// messages, will messages and retained messages each have a Sender. The outbox calls its methods.
 type Sender interface {
 	// Ended reports the result of the message, which is stored at the given position unless err is
 	// set. If maybeStored is true, the message may be in the queue despite err, or may be in it

@@ -21,13 +21,13 @@ const (
 // unbatched sends the messages of a batch individually, because brokers do not create LMQ entries
 // for batched messages.
 //
-// Brokers process requests concurrently, so only one message per MQTT topic is in flight at a time,
-// which preserves its order. Messages with different topics are sent concurrently and may be stored
-// in any order. After an error no new requests start. The messages that were not stored remain the
-// outbox's in-flight batch, so later messages cannot overtake them.
+// Brokers process requests concurrently, so to preserve the order within an MQTT topic, only one
+// message per topic is in flight at a time. Messages with different topics are sent concurrently
+// and may be stored in any order. After an error, no new requests are started. The messages that
+// were not stored stay in the outbox's in-flight batch, so later messages cannot overtake them.
 type unbatched struct {
 	o *Outbox
-	b *batch // not modified until finish
+	b *batch // not modified until finish is called
 
 	addr string
 

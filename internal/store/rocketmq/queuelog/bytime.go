@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// FindByTime returns the broker offset of the first message in q that was stored at or after ms, in
-// Unix milliseconds. If there is no such message, it returns the end of the queue.
+// FindByTime returns the broker offset of the first message in q that was stored at or after the
+// given time, in Unix milliseconds. If there is no such message, it returns the end of the queue.
 func (l *Logs) FindByTime(ctx context.Context, q *Log, ms int64) (int64, error) {
 	wait := func(ctx context.Context, _ *cluster.Queue, response <-chan cluster.PullResponse) (remoting.PullResult, error) {
 		return l.awaitPull(ctx, q, response, nil)
@@ -22,7 +22,8 @@ func (l *Logs) FindByTime(ctx context.Context, q *Log, ms int64) (int64, error) 
 	return l.findByTime(ctx, q, ms, wait)
 }
 
-// findByTime implements FindByTime, using wait to receive the responses to its pulls.
+// findByTime implements FindByTime. It receives the responses to its pulls through the wait
+// callback.
 func (l *Logs) findByTime(
 	ctx context.Context, q *Log, ms int64, wait func(context.Context, *cluster.Queue, <-chan cluster.PullResponse) (remoting.PullResult,
 		error),
@@ -44,14 +45,15 @@ func (l *Logs) findByTime(
 	})
 }
 
-// FirstSince returns the offset of the first entry in a log that was stored at or after ms, in Unix
-// milliseconds, or the end of the log if there is none. The log begins at offset first or later.
-// pull fetches the entry at an offset and a few that follow.
+// FirstSince returns the offset of the first entry in a log that was stored at or after the time
+// ms, in Unix milliseconds, or the end of the log if there is none. The argument first is a lower
+// bound on the log's offsets. The pull callback fetches the entry at an offset and a few that
+// follow.
 //
-// near is the result of the broker's own search by time. On 5.x it is exact. On 4.9 it may be any
-// message of that millisecond, the nearest message before or after it, or the last message of a
-// consume queue file (ConsumeQueue.getOffsetInQueueByTime). FirstSince therefore checks the
-// messages around near, and continues with an exponential search if necessary.
+// The argument near is the result of the broker's own search by time. On 5.x it is exact. On 4.9 it
+// may be any message of that millisecond, the nearest message before or after that time, or the
+// last message of a consume queue file (ConsumeQueue.getOffsetInQueueByTime). FirstSince therefore
+// checks the messages around that offset, and continues with an exponential search if necessary.
 func FirstSince(ms, first, near int64, pull func(at int64) (remoting.PullResult, error)) (int64, error) {
 	low, high := first, int64(math.MaxInt64) // The result is in [low, high].
 	at := max(first, near-1)
@@ -78,7 +80,8 @@ func FirstSince(ms, first, near int64, pull func(at int64) (remoting.PullResult,
 			low = max(low, boundary)
 		case n > 0:
 			low, high = max(low, boundary), min(high, boundary)
-		default: // Any entries between at and the first returned one are missing.
+		// Any entries between the requested offset and the first returned entry are missing.
+		default:
 			high = min(high, at)
 		}
 		if low >= high {

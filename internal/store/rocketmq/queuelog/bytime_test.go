@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// timedLog is a fake queue in which the messages below first have expired and those selected by
-// gone cannot be read.
+// timedLog is a fake queue. Messages at offsets below timedLog.first have expired, and those for
+// which timedLog.gone returns true cannot be read.
 type timedLog struct {
 	times []int64
 	first int64
@@ -43,8 +43,8 @@ func (l *timedLog) pull(at int64) (remoting.PullResult, error) {
 	return r, nil
 }
 
-// FirstSince finds the first message at or after a time whatever the broker's own search returned,
-// and needs only one pull if that result was exact.
+// FirstSince finds the first message at or after a given time, regardless of what the broker's own
+// search returned. It needs only one pull if the broker's result was exact.
 func TestFirstSince(t *testing.T) {
 	times := []int64{10, 10, 20, 20, 20, 20, 20, 20, 30, 40}
 	for _, first := range []int64{0, 3, 10} {

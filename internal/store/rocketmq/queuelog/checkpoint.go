@@ -37,8 +37,8 @@ func CheckpointAfter(m *message.Message) Checkpoint {
 // It compares the queue with the last checkpoint when this process first uses the queue, and after
 // every reconnect to the broker. As long as the connections are unchanged, it sends no request.
 //
-// The send connection is checked as well, because after a broker restart it may already have been
-// replaced while the loss of the pull connection has not been noticed yet.
+// It checks the send connection as well as the pull connection. After a broker restart, the client
+// may reconnect for sends before it notices that the pull connection is gone.
 func (l *Logs) EnsureCurrent(ctx context.Context, q *Log) error {
 	addr := q.Broker.Addr()
 	if conn := q.Offsets.conn.Load(); conn != 0 && conn == l.cluster.Client.Generation(addr, remoting.LinkPull) &&
@@ -80,7 +80,7 @@ func (l *Logs) loadCheckpointLocked(ctx context.Context, q *Log) error {
 	if err := l.readTruncationsLocked(ctx, q); err != nil {
 		return err
 	}
-	// A different message now has that broker offset.
+	// The checkpointed message was lost, and its broker offset now belongs to another message.
 	if q.Offsets.LogicalBefore(cp.Offset) != before {
 		cp = &Checkpoint{Offset: q.Offsets.Broker(before)}
 	}
@@ -88,9 +88,9 @@ func (l *Logs) loadCheckpointLocked(ctx context.Context, q *Log) error {
 	return nil
 }
 
-// checkGeneration verifies that a response received on the given connection generation comes from
-// the log that q's offset mapping describes. Errors are retryable, and the caller must translate
-// its offsets again before retrying.
+// checkGeneration verifies that q's offset mapping is valid for a response that was received on the
+// given connection generation. Errors are retryable, and the caller must translate its offsets
+// again before retrying.
 func (l *Logs) checkGeneration(ctx context.Context, q *Log, generation uint64) error {
 	if conn := q.Offsets.conn.Load(); conn == 0 || conn == generation {
 		return nil
@@ -135,8 +135,8 @@ func (l *Logs) compareLocked(ctx context.Context, q *Log) (Comparison, error) {
 	return c, nil
 }
 
-// truncateLocked records that q was truncated at the broker offset truncatedAt. The lost messages
-// extended up to the logical offset next. The caller must hold q.Offsets.mu.
+// truncateLocked records that q was truncated at the broker offset truncatedAt. The last argument
+// is the logical offset just after the lost messages. The caller must hold q.Offsets.mu.
 func (l *Logs) truncateLocked(ctx context.Context, q *Log, truncatedAt, next int64) error {
 	if err := l.noteTruncationLocked(ctx, q, truncatedAt, next); err != nil {
 		return err
@@ -167,7 +167,8 @@ func (l *Logs) CheckpointAt(ctx context.Context, q *Log, offset int64) (Checkpoi
 	return cp, cluster.EachMessage(res.Body, func(m *message.Message) error {
 		if m.QueueOffset == offset-1 {
 			cp = CheckpointAfter(m)
-			// Detect other writers early, before any reader continues from here.
+			// Detect writers other than nodes early, before any reader continues from this
+			// checkpoint.
 			if _, fromNode := codec.KeyOf(m); !fromNode {
 				q.NoteOtherWriters()
 			}
@@ -176,8 +177,8 @@ func (l *Logs) CheckpointAt(ctx context.Context, q *Log, offset int64) (Checkpoi
 	})
 }
 
-// Comparison is the result of comparing a queue with a checkpoint. Its bounds come from a single
-// response, and therefore from the same log.
+// Comparison is the result of comparing a queue with a checkpoint. First and End come from a single
+// response, so they describe the same version of the broker's log.
 type Comparison struct {
 	First, End int64  // broker offsets of the first message and of the end of the queue
 	Truncated  int64  // broker offset of a truncation below the checkpoint; -1 if there was none

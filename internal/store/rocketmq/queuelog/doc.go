@@ -3,6 +3,6 @@
 // twice. This package gives each message a permanent position that is the same on all nodes, and
 // detects duplicates.
 //
-// A broker offset is the offset that RocketMQ uses. A logical offset is the permanent one; see
-// Offsets.
+// A broker offset is the offset that RocketMQ assigns to a message. A logical offset is the
+// permanent offset that positions use; see Offsets.
 package queuelog

@@ -13,10 +13,10 @@ import (
 )
 
 // A node resends a message if the outcome of the first request is unknown, so a queue can contain a
-// message twice. The resend is marked with the range in which the original may be
+// message twice. The resend is marked with the range in which the original may be stored
 // (codec.ResentAfter), so readers need no state for ordinary messages. A reader that encounters a
-// resend looks back for the original. The original can also arrive late and be stored after the
-// resend; late.go handles that case.
+// resend searches that range for the original. The original can also arrive late and be stored
+// after the resend; late.go handles that case.
 
 // Duplicates detects duplicates for one reader of a queue. It is not safe for concurrent use.
 type Duplicates struct {
@@ -73,8 +73,8 @@ func (d *Duplicates) findOriginal(ctx context.Context, key []byte, after codec.R
 	return offset, nil
 }
 
-// readKeys collects the keys from the earliest offset at which the original can be up to offset. It
-// reuses the keys collected for the previous resend if possible.
+// readKeys collects the keys of the messages between the earliest possible offset of the original
+// and the offset of the resend. If possible, it reuses the keys collected for the previous resend.
 func (d *Duplicates) readKeys(ctx context.Context, after codec.ResentAfter, offset int64) error {
 	from := d.to
 	epoch := d.Q.Offsets.Epoch()
@@ -102,8 +102,8 @@ func (d *Duplicates) readKeys(ctx context.Context, after codec.ResentAfter, offs
 	return nil
 }
 
-// findSearchStart returns the lowest broker offset at which the original of the resend at offset
-// can be.
+// findSearchStart returns the lowest broker offset at which the original of a resent message can be
+// stored.
 func (l *Logs) findSearchStart(ctx context.Context, q *Log, after codec.ResentAfter, offset int64) (int64, error) {
 	from, err := l.FindByTime(ctx, q, after.Since-store.ClockSkew)
 	return min(max(from, after.Offset), offset), err
@@ -141,8 +141,9 @@ func (l *Logs) scan(ctx context.Context, q *Log, from, to int64, f func(*message
 	return nil
 }
 
-// FindKey searches for the message with the given key at or after a position. It scans the messages
-// stored between since and the latest time at which the message could have been sent.
+// FindKey searches for the message with the given key at or after a position. It scans only the
+// messages stored between the given time and the latest time at which the message could have been
+// sent.
 func (l *Logs) FindKey(ctx context.Context, at store.Position, since int64, key string) (found store.Position, ok bool, err error) {
 	q, err := l.FindLog(at.Queue)
 	if err != nil {

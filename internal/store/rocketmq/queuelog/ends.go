@@ -7,12 +7,12 @@ import (
 
 // endQueries coalesces requests for the end offset of a queue. A caller that arrives while a
 // request is in flight waits for the next request, which it shares with all other waiting callers.
-// When many sessions move at once, this keeps the number of requests low, and still gives each
-// caller the result of a request that was sent after it arrived.
+// This keeps the number of requests low when many sessions move to this node at once. Each caller
+// still gets the result of a request that was sent after the caller arrived.
 type endQueries struct {
 	mu      sync.Mutex
 	running *endQuery // the most recently started request; nil before the first
-	next    *endQuery // the request to send when running completes; nil if no caller is waiting
+	next    *endQuery // the request to send after the running one; nil if no caller is waiting
 }
 
 // endQuery is one request to the broker.
@@ -22,8 +22,8 @@ type endQuery struct {
 	err  error
 }
 
-// join returns the request to wait for. If leader is true, the caller must send that request once
-// before has completed.
+// join returns the request that the caller must wait for. If leader is true, the caller must also
+// send that request, once the previous request (the second result) has completed.
 func (e *endQueries) join() (a, before *endQuery, leader bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -67,8 +67,8 @@ func (l *Logs) findEndNow(ctx context.Context, q *Log) (int64, error) {
 }
 
 // ReadEnd returns the broker offset of the end of q. It uses a pull, because a pull response can be
-// verified to come from the expected log. It pulls at the last checkpoint, where there is little to
-// read.
+// checked against q's offset mapping. It pulls at the last checkpoint, so that the response
+// contains little data.
 func (l *Logs) ReadEnd(ctx context.Context, q *Log) (int64, error) {
 	if err := l.EnsureCurrent(ctx, q); err != nil {
 		return 0, err

@@ -10,22 +10,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// The first request for a message can reach the broker after its resend. Such a late original
-// carries no mark, so a reader can recognize it only by the key of the resend, which was stored at
-// most lateWindow earlier. A reader that started between the two has to look back.
+// The first request for a message can reach the broker after its resend. Such a late original is
+// not marked, so a reader can recognize it only because it has the same key as the resend, which
+// was stored at most lateWindow earlier. A reader that started after the resend has to look back
+// for it.
 //
-// It does so only when it encounters a message that could be a late original, and uses the broker's
-// store times to decide how far. On a busy queue that is still many messages, so the full window is
-// read only for QoS 2. QoS 0 and 1 allow a duplicate and use a short lookback.
+// The reader looks back only when it encounters a message that could be a late original, and uses
+// the broker's store times to decide how far. On a busy queue the window holds many messages, so it
+// is read in full only for QoS 2. QoS 0 and 1 tolerate a duplicate and use a short lookback.
 const (
 	shortLookback = 256 // number of messages to look back for QoS 0 and 1
 
-	maxResentKeys = 1 << 16 // keys in each of the two generations
+	maxResentKeys = 1 << 16 // limit on the keys in each of the two generations of resends.keys
 	maxReadRanges = 64
 )
 
-// resends holds what all readers of a queue know about the resent messages in it. All offsets are
-// broker offsets.
+// resends holds the information about a queue's resent messages that its readers share. All offsets
+// are broker offsets.
 type resends struct {
 	hasKeys    atomic.Bool // lets readers skip the lock on queues without resends
 	lookbackMu sync.Mutex  // held during a lookback, so that concurrent readers share its result
@@ -88,8 +89,8 @@ func (r *resends) hasBeforeLocked(key []byte, offset int64) bool {
 	return false
 }
 
-// addRange records that a range was read, and returns it merged with the known ranges that it
-// touches.
+// addRange records that a range was read. It merges the range with any known ranges that overlap or
+// adjoin it, and returns the merged range.
 func (r *resends) addRange(epoch int64, joined readRange) readRange {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -113,8 +114,8 @@ func (r *resends) addRange(epoch int64, joined readRange) readRange {
 // lateWindow returns how long after its resend an original can still arrive, in milliseconds.
 func (l *Logs) lateWindow() int64 { return 2 * l.opts.QueueFailover.Milliseconds() }
 
-// Observe must be called for every message that the reader encounters, whether it wants the message
-// or not, and before IsDuplicate.
+// Observe records that the reader has encountered a message. It must be called for every message,
+// even one that the reader does not want, and before IsDuplicate.
 func (d *Duplicates) Observe(st *codec.Decoded, offset, storedAt int64) {
 	if epoch := d.Q.Offsets.Epoch(); epoch != d.readEpoch || offset != d.read.to || d.read.to == 0 {
 		d.Share()
@@ -150,7 +151,8 @@ func (d *Duplicates) isLate(ctx context.Context, st *codec.Decoded, offset int64
 	return d.Q.resends.hasBefore(d.readEpoch, st.Key, offset), nil
 }
 
-// lookBack extends d.read backward to the store time since, but not below the offset lowest.
+// lookBack extends d.read backward until it reaches the given store time or the given lowest
+// offset, whichever comes first.
 func (d *Duplicates) lookBack(ctx context.Context, since, lowest int64) error {
 	all := &d.Q.resends
 	all.lookbackMu.Lock()

@@ -6,23 +6,25 @@ import (
 	"sync/atomic"
 )
 
-// Offsets translates between a queue's broker offsets and the logical offsets that positions
-// consist of.
+// Offsets translates between a queue's broker offsets and the logical offsets that are used in
+// positions.
 //
 // A position must never be reused, but a broker offset can be. Brokers serve messages before
 // flushing them, so a crash can truncate a queue, after which the same offsets are assigned to
 // different messages. Until the first truncation, logical offsets equal broker offsets. After that,
-// the bits above epochShift hold the number of truncations, so the logical offsets of new messages
-// are higher than any that a node has ever used.
+// the bits above epochShift hold the number of truncations, called the epoch, so the logical
+// offsets of new messages are higher than any that a node has ever used.
 //
 // For example, if a queue is truncated for the first time at offset 100, the next message has the
 // logical offset 1<<44 + 100. A session that had read up to offset 120 continues with that message.
 type Offsets struct {
 	truncations atomic.Pointer[[]truncation] // nil if the queue was never truncated; copy-on-write
 
-	// The furthest that this node has read, or where it started; raised only by the queue's tailer.
+	// The furthest checkpoint that this node has read to, or the one at which it started. Only the
+	// queue's tailer advances it.
 	last atomic.Pointer[Checkpoint]
-	// Generation of the pull connection on which last was verified; 0 if it never was.
+	// Generation of the pull connection on which the last checkpoint was verified; 0 if it was
+	// never verified.
 	conn atomic.Uint64
 
 	sends atomic.Uint64 // generation of the send connection at that time; 0 if there was none
@@ -49,8 +51,9 @@ func (o *Offsets) Epoch() int64 {
 	return 0
 }
 
-// truncation maps the logical offsets starting at Logical to the broker offsets starting at Broker,
-// up to the next truncation. Both fields increase within a list of truncations.
+// truncation maps a range of logical offsets to broker offsets. The range begins at the logical
+// offset Logical, which corresponds to the broker offset Broker, and extends to the next
+// truncation. Both fields increase within a list of truncations.
 type truncation struct {
 	Logical, Broker int64
 }
@@ -113,8 +116,8 @@ func (o *Offsets) LogicalBefore(broker int64) int64 {
 	return o.Logical(broker-1) + 1
 }
 
-// forgetLocked drops truncations that affect only broker offsets below min, where all messages have
-// expired.
+// forgetLocked drops the truncations that affect only expired messages. The argument is the lowest
+// broker offset that has not expired.
 func (o *Offsets) forgetLocked(min int64) {
 	old := o.truncations.Load()
 	if old == nil {
@@ -137,8 +140,8 @@ func (o *Offsets) Truncate(truncatedAt int64) {
 // started. It returns nil if there is none.
 func (o *Offsets) LastRead() *Checkpoint { return o.last.Load() }
 
-// Raise records that this node has read up to the given checkpoint. It returns false if the queue
-// has been truncated since epoch. Only the queue's tailer calls it.
+// Raise records that this node has read up to the given checkpoint. It returns false if the given
+// epoch is out of date because the queue has been truncated. Only the queue's tailer calls it.
 func (o *Offsets) Raise(at *Checkpoint, epoch int64) bool {
 	last := o.last.Load()
 	if epoch != o.Epoch() {

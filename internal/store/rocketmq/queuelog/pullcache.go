@@ -13,9 +13,9 @@ import (
 
 // pullCache lets readers share pulls, because sessions that reconnect together often need the same
 // messages. A reader joins a pull that is in flight for its offset, or reuses a recent response
-// that contains the offset. The first reader decodes the messages for all of them. No pull crosses
-// a multiple of pullBlockSize, so that readers become aligned. The cache is bounded in size and
-// evicts the oldest responses first.
+// that contains the offset. The first reader decodes the messages for all readers. No pull crosses
+// a multiple of pullBlockSize, so readers that start at different offsets soon request the same
+// blocks. The cache is bounded in size and evicts the oldest responses first.
 type pullCache struct {
 	mu     sync.Mutex
 	known  map[blockKey][]*sharedPull

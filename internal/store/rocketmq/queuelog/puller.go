@@ -13,8 +13,8 @@ import (
 // pullAhead is the number of pulls that a reader keeps in flight while it is behind.
 const pullAhead = 4
 
-// awaitPull waits like cluster.AwaitPoll, and then verifies that the response comes from the log
-// that q's offset mapping describes.
+// awaitPull waits like cluster.AwaitPoll, and then verifies that q's offset mapping is valid for
+// the response.
 func (l *Logs) awaitPull(
 	ctx context.Context, q *Log, response <-chan cluster.PullResponse, overdue <-chan struct{},
 ) (remoting.PullResult, error) {
@@ -25,8 +25,8 @@ func (l *Logs) awaitPull(
 	return res, err
 }
 
-// PullOnce pulls up to limit messages at a broker offset of q. It verifies that the response comes
-// from the log that q's offset mapping describes.
+// PullOnce pulls a limited number of messages at a broker offset of q. It verifies that q's offset
+// mapping is valid for the response.
 func (l *Logs) PullOnce(ctx context.Context, q *Log, offset int64, limit int32) (remoting.PullResult, error) {
 	return l.awaitPull(ctx, q, l.cluster.StartPull(q.Queue, offset, limit, 0), nil)
 }
@@ -45,11 +45,12 @@ type Puller struct {
 	// The shared pull whose response Pull returned last; nil if it was not shared.
 	shared      *sharedPull
 	step        int64 // estimated number of messages in a full response
-	serialPulls int   // pulls left to make without read-ahead, after mispredicting the next offset
+	serialPulls int   // remaining pulls without read-ahead, after a mispredicted offset
 
 	// Overdue, if not nil, signals that the queue has a message that the long poll has not
-	// returned. A broker misses a message that arrives while it is suspending the poll, and checks
-	// again only at the next message or after up to 5 s (PullRequestHoldService).
+	// returned. This happens if a message arrives just as the broker is suspending the poll. The
+	// broker then checks again only when the next message arrives, or after up to 5 s
+	// (PullRequestHoldService).
 	Overdue <-chan struct{}
 }
 
@@ -64,9 +65,9 @@ func (l *Logs) NewPuller(q *Log, next int64) Puller {
 	return Puller{L: l, Q: q, Next: next, Epoch: q.Offsets.Epoch()}
 }
 
-// Pull returns the messages at p.Next. The broker may wait up to hold for messages to arrive. After
-// processing them, the caller must call Advance. Pull returns ErrOffsetsChanged if the queue was
-// truncated in the meantime.
+// Pull returns the messages at p.Next. The argument hold is how long the broker may wait for
+// messages to arrive. After processing the messages, the caller must call Advance. Pull returns
+// ErrOffsetsChanged if the queue was truncated in the meantime.
 func (p *Puller) Pull(ctx context.Context, hold time.Duration) (remoting.PullResult, error) {
 	var overdue <-chan struct{}
 	if len(p.inFlight) == 0 {
@@ -100,9 +101,10 @@ func (p *Puller) Start() {
 // ErrBeyondEnd means that a Puller's offset is past the end of its queue.
 var ErrBeyondEnd = errors.New("the offset is beyond the end of the queue")
 
-// Each calls visit for the messages from p.Next up to p.Limit or the end of the queue, until visit
-// returns false. It leaves p.Next after the last message that visit accepted without an error, and
-// returns the number of offsets that had expired. visit must not modify the messages.
+// Each calls visit for the messages from p.Next up to p.Limit, which must be set, or up to the end
+// of the queue. It stops early if visit returns false. It leaves p.Next after the last message that
+// visit accepted without an error, and returns the number of offsets that had expired. The callback
+// must not modify the messages.
 func (p *Puller) Each(ctx context.Context, d *codec.Decoder, visit func(*Message) (more bool, err error)) (missed int64, err error) {
 	for more := true; more && p.Next < p.Limit; {
 		res, err := p.Pull(ctx, 0)
@@ -196,7 +198,8 @@ func (p *Puller) predictNext(offset int64) int64 { return offset + min(p.step, p
 // Advance moves past res, which contained n messages. If the queue has more messages, it starts
 // read-ahead pulls.
 func (p *Puller) Advance(res *remoting.PullResult, n int64) {
-	// A shared pull that got all it requested says nothing about the broker's limit.
+	// A shared pull that returned as many messages as it requested does not reveal the broker's
+	// limit per response.
 	if p.shared == nil || n < p.shared.limit {
 		p.step = n
 	}

@@ -42,8 +42,8 @@ type knownTruncations struct {
 	generation uint64 // generation of the connection on which the note was first read
 }
 
-// applyNote applies a note with the given store time in Unix milliseconds. A note with the same
-// epoch as the known one came second, so it only refreshes the store time.
+// applyNote applies a note that has the given store time, in Unix milliseconds. If a note with the
+// same epoch is already known, the first note wins, and only the store time is updated.
 func (b *truncations) applyNote(e *truncationNote, at int64, generation uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -98,8 +98,8 @@ func (l *Logs) NotesLost(notes *cluster.Queue) {
 	})
 }
 
-// toRenew returns the notes that must be rewritten, because they were lost or isOld returns true
-// for them.
+// toRenew returns the notes that must be rewritten, because they were lost or because isOld reports
+// them as old.
 func (b *truncations) toRenew(isOld func(q store.Queue, at int64) bool) []truncationNote {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -144,14 +144,14 @@ func (l *Logs) readTruncationsLocked(ctx context.Context, q *Log) error {
 }
 
 // noteTruncationLocked records that q was truncated at the broker offset truncatedAt, unless
-// another node has already recorded it. The lost messages had been read up to the logical offset
-// next. If it returns an error, the truncation has not been applied. The caller must hold
-// q.Offsets.mu.
+// another node has already recorded the truncation. The last argument is the logical offset up to
+// which the lost messages had been read. After an error, the truncation has not been applied. The
+// caller must hold q.Offsets.mu.
 func (l *Logs) noteTruncationLocked(ctx context.Context, q *Log, truncatedAt, next int64) error {
 	if err := l.shareTruncation(ctx, q, q.Offsets.withTruncation(truncatedAt)); err != nil {
 		return err
 	}
-	// The registry is not writable, so apply the truncation only on this node.
+	// If the note could not be written to the registry, apply the truncation only on this node.
 	if !l.adoptLocked(q) {
 		q.Offsets.Truncate(truncatedAt)
 	}
@@ -239,8 +239,9 @@ func (l *Logs) EnsureMapped(ctx context.Context, q *Log, at int64) error {
 	return nil
 }
 
-// AdoptKnown applies the truncations that other nodes have recorded to q's offset mapping, unless
-// their note was read on a newer connection than the one on which q was last verified.
+// AdoptKnown updates q's offset mapping with the truncations that other nodes have recorded. It
+// does nothing if their note was read on a newer connection than the one on which q was last
+// verified.
 func (l *Logs) AdoptKnown(q *Log) {
 	known := l.truncations.of(q.Key)
 	if epochOf(known.list) <= q.Offsets.Epoch() || known.generation > q.Offsets.conn.Load() {

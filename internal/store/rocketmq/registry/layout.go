@@ -22,11 +22,12 @@ import (
 // layout, lists the queues that the topic had when it was created.
 //
 // Nodes that start at the same time may compute different layouts, so a node first writes its
-// layout as a proposal. The winner is the first proposal on the first broker, in name order, that
-// has any. A node that has determined the winner writes it to all brokers marked as settled, and a
-// settled layout is authoritative on whichever broker it is found.
+// layout as a proposal. Of the brokers that hold a proposal, the one whose name sorts first
+// decides, and its earliest proposal wins. A node that has determined the winner marks it as
+// settled and writes it to all brokers. A settled layout is authoritative, regardless of which
+// broker holds it.
 const (
-	// queues of a system log on each broker that exists when the topic is created
+	// number of queues that a system log gets on each broker when its topic is created
 	LogQueuesPerBroker = 8
 
 	layoutTag = "MQTT_SYS_LAYOUT"
@@ -86,7 +87,7 @@ func (r *Registry) LayoutOf(ctx context.Context, topic string) ([]cluster.QueueN
 			return nil, err
 		}
 		// If RocketMQ has just lost its data, running nodes are rewriting the layout that they use.
-		// Read the layout again, because theirs may have been stored first.
+		// Read the layout again, because their layout may have been stored before this one.
 		if first, err := r.readLayout(ctx, topic); err == nil && first != nil {
 			l = first
 		}

@@ -28,12 +28,13 @@ func freshName(t testing.TB, name string) string {
 	return fmt.Sprintf("%s-%d", name, time.Now().UnixNano())
 }
 
-// knows reports whether a filter that begins with a wildcard covers a first-level topic on s.
+// knows reports whether, on node s, filters that begin with a wildcard cover the given first-level
+// topic.
 
 func knows(s *testNode, first string) bool { return slices.Contains(s.TopicsOf("#"), first) }
 
-// When one node publishes to a new topic, wildcard filters cover it on other nodes, both on running
-// nodes and on nodes that start later.
+// When one node publishes to a new topic, wildcard filters cover that topic on all other nodes,
+// whether they are already running or start later.
 
 func TestOtherNodesFindNewTopics(t *testing.T) {
 	c := rocketmqtest.Shared(t)
@@ -210,8 +211,8 @@ func TestTwoBrokers(t *testing.T) {
 	t.Run("paused", func(t *testing.T) { brokerPaused(t, c, s) })
 }
 
-// brokerKilled checks that the topics of a killed broker first wait for it, then move to the other
-// broker, and move back after the restart.
+// brokerKilled checks that the topics of a killed broker first wait for it to return, then move to
+// the other broker, and move back after it restarts.
 
 func brokerKilled(t *testing.T, c *rocketmqtest.Cluster, s *testNode, r *cluster.Topic) {
 	killed := s.cluster.BrokerNamed(c.Broker(1).Name)
@@ -240,8 +241,8 @@ func brokerKilled(t *testing.T, c *rocketmqtest.Cluster, s *testNode, r *cluster
 		func() bool { return len(s.cluster.KnownTopic("made-meanwhile").Writable()) == 4 })
 }
 
-// brokerPaused checks that a hung broker is not used until it responds, and then gets the topics
-// that it missed.
+// brokerPaused checks that a hung broker is not used until it responds again, and that topics
+// created in the meantime are then created on it too.
 
 func brokerPaused(t *testing.T, c *rocketmqtest.Cluster, s *testNode) {
 	slow := openNode(t, c.Namesrv(), nodeOptions{RouteInterval: 100 * time.Millisecond, TopicQueues: 2})
@@ -267,15 +268,15 @@ func brokerPaused(t *testing.T, c *rocketmqtest.Cluster, s *testNode) {
 	})
 	testutil.Eventually(t, "the topic is created on the recovered broker",
 		func() bool { return len(slow.cluster.KnownTopic("made-half").Writable()) == 4 })
-	// Notes go to a random broker, so five of them probably use both. Reading must continue on the
-	// broker that lost its connections and hung.
+	// Each note goes to a random broker, so five notes probably reach both brokers. The node must
+	// still read notes from the broker that lost its connections and hung.
 	for _, first := range []string{"after-1", "after-2", "after-3", "after-4", "after-5"} {
 		selectedTopic(t, slow, first+"/a")
 		testutil.Eventually(t, first+" is found by the other node", func() bool { return knows(s, first) })
 	}
 }
 
-// droppedFor returns how long the topic's routes have been missing a broker.
+// droppedFor returns how long a broker has been absent from the topic's routes.
 
 func droppedFor(r *cluster.Topic, b *cluster.Broker) time.Duration {
 	since := r.DroppedAt(b)

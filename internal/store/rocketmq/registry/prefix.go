@@ -1,10 +1,11 @@
 package registry
 
 // Prefix is the common prefix of the system topic names of one installation. Nodes form a cluster
-// if and only if they use the same RocketMQ and the same prefix.
+// if and only if they use the same RocketMQ cluster and the same prefix.
 //
-// Every prefix begins with DefaultPrefix. All versions reserve such names (topic.Reserved), so no
-// client of any installation can publish or subscribe to the system topics of another installation.
+// Every prefix begins with DefaultPrefix. All rocketmqtt versions reserve such names
+// (topic.Reserved), so no client of any installation can publish or subscribe to the system topics
+// of another installation.
 type Prefix string
 
 // DefaultPrefix is the prefix of an installation that does not choose one.

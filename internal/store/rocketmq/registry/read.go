@@ -64,7 +64,8 @@ func (r *Registry) startNoteReaders() {
 }
 
 // IsRegistered reports whether any node has registered the first-level topic f. Unless f is already
-// known, it reads all notes to find out. It returns true if a broker does not respond.
+// known, it reads all notes to find out. If a broker does not respond, it assumes that f is
+// registered.
 func (r *Registry) IsRegistered(ctx context.Context, f string) bool {
 	if (*r.firstTopics.Load())[f] != nil {
 		return true
@@ -90,7 +91,8 @@ func (r *Registry) ReadNotes(ctx context.Context, q *cluster.Queue) error {
 	reader := &noteReader{registry: r, q: q}
 	added, err := reader.readAll(ctx)
 	for _, first := range added {
-		// The background reader no longer sees this topic as new, so it has to be looked up here.
+		// The background reader will no longer treat this topic as new, so its route has to be
+		// fetched here.
 		r.cluster.Tasks.Go(func() { r.findRegistered(first) })
 	}
 	return err
@@ -207,8 +209,8 @@ func (r *noteReader) applyNotes(body []byte) (added []string) {
 	return r.registry.addFirstTopics(entries)
 }
 
-// applyNote applies one note and reports whether the message was a valid note. First-level topics
-// are collected in entries.
+// applyNote applies one note and reports whether the message was a valid note. If the note
+// registers a first-level topic, applyNote only adds the topic to the entries map.
 func (r *noteReader) applyNote(m *message.Message, entries map[string]entry) bool {
 	t := r.registry
 	tag, _ := message.Property(m.Properties, "TAGS")
@@ -239,8 +241,8 @@ func (r *Registry) logReadFailure(err error) {
 		"hint", "until it responds, filters that begin with + or # miss first-level topics that are newly registered on it")
 }
 
-// ReadNotesOnce reads the notes on a broker unless this node has already done so, in which case the
-// background reader picks up newer notes.
+// ReadNotesOnce reads the notes on a broker, unless this node has already done so. After the first
+// read, the background reader picks up newer notes.
 func (r *Registry) ReadNotesOnce(ctx context.Context, of *cluster.Broker) error {
 	q := r.QueueOn(of)
 	if q == nil || r.notes.wasRead(of) {

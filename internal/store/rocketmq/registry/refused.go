@@ -30,9 +30,9 @@ func (r *Registry) isRefused(name string) bool {
 }
 
 // noteRefused remembers that RocketMQ refused to create a topic. Clients control the names and may
-// use a different one for each device, so the table is bounded. While it is full, all other names
-// are treated as refused until old entries expire. Evicting entries early would cause a request to
-// RocketMQ for every publish.
+// use a different one for each device, so the table is bounded. While a shard of the table is full,
+// every name that hashes to it is treated as refused until old entries expire. Evicting entries
+// early would cause a request to RocketMQ for every publish.
 func (r *Registry) noteRefused(name string, err error) {
 	now := time.Now()
 	r.mu.Lock()

@@ -57,7 +57,8 @@ type Options struct {
 	DefaultTopic string
 	// MaxFirstTopics limits the number of first-level topics that get their own RocketMQ topic.
 	MaxFirstTopics int
-	// QueueFailover is the longest that a publish waits for its topic.
+	// QueueFailover is the maximum time that a publish waits for its RocketMQ topic to be found or
+	// created.
 	QueueFailover time.Duration
 	// ReplacedBrokers maps each permanently lost broker to its replacement; see Locate.
 	ReplacedBrokers map[string]string
@@ -66,7 +67,8 @@ type Options struct {
 	Choose func(topic string, qs []*cluster.Queue) *cluster.Queue
 	// Changed is called when a first-level topic is new or its RocketMQ topic gains queues.
 	Changed func(first string)
-	// Subscribed returns the first-level topics that this node's subscriptions name literally.
+	// Subscribed returns the first-level topics that appear literally in this node's subscription
+	// filters.
 	Subscribed func() []string
 	// Lost is called when a queue of the registry may have lost its notes.
 	Lost func(q *cluster.Queue)
@@ -109,7 +111,6 @@ func (r *Registry) ClientTopics() []string {
 // SetListed sets the first-level topics that the name servers list for Java proxies.
 func (r *Registry) SetListed(topics []string) { r.listed.Store(&topics) }
 
-// OnNote registers read as the handler for all notes with the given tag, including those that this
-// node wrote. The handler returns false if the note is malformed. OnNote must be called before
-// Open.
+// OnNote registers a handler for all notes with the given tag, including those that this node
+// wrote. The handler returns false if the note is malformed. OnNote must be called before Open.
 func (r *Registry) OnNote(tag string, read func(Note) bool) { r.notes.handlers[tag] = read }

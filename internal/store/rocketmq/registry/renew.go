@@ -14,13 +14,13 @@ import (
 )
 
 // The state that nodes share (notes, sessions and retained messages) is stored in RocketMQ topics.
-// Brokers delete messages after fileReservedTime, and earlier when their disk is nearly full.
-// Running nodes therefore rewrite every record that is still needed when it is halfway to being
-// deleted, and immediately if it is lost. A broker has a single commit log for all topics and
-// deletes from its beginning, so one cutoff time per broker determines which records must be
-// rewritten.
+// Brokers delete messages after fileReservedTime, or earlier if their disk is nearly full. Running
+// nodes therefore rewrite every record that is still needed once it is halfway through the
+// retention period, or immediately if it is lost. A broker has a single commit log for all topics
+// and deletes the oldest messages first, so one cutoff time per broker determines which records
+// must be rewritten.
 const (
-	// Interval between checks of where the brokers' logs begin, plus up to 50% jitter.
+	// Interval between checks of each broker's oldest message. Up to 50% jitter is added.
 	retentionCheckInterval = 2 * time.Second
 	renewRetryDelay        = 10 * time.Second // delay before a failed rewrite is retried
 	// Interval between requests for fileReservedTime, which can change at run time.
@@ -31,9 +31,9 @@ const (
 type renewal struct {
 	lost    chan struct{} // signals that lost records must be rewritten now; capacity 1
 	retryAt atomic.Int64  // when to retry failed rewrites, in Unix milliseconds; 0 if none failed
-	// This node starts rewriting once the previous cutoff is within this fraction of the retention
-	// period from deletion. Each node picks a random value, so usually one node does the work for
-	// all.
+	// This node starts a rewrite when records stored at the previous cutoff time have less than
+	// this fraction of the retention period left. Each node picks a random fraction, so usually one
+	// node starts first and does the work for all.
 	fraction float64
 
 	mu      sync.Mutex
@@ -45,7 +45,7 @@ type renewal struct {
 type retention struct {
 	reserved time.Duration // the broker's fileReservedTime
 	asked    time.Time     // when fileReservedTime was last requested
-	first    int64         // last seen minimum offset of the queue from retentionProbeQueue
+	first    int64         // last seen minimum offset of the queue that retentionProbeQueue returns
 	// store time of the broker's oldest message; 0 if it has deleted none
 	oldestAt int64
 	cutoff   view.RefreshCutoff // cutoff of the current or last rewrite; guarded by renewal.mu
@@ -68,12 +68,13 @@ func (r *Registry) RenewNow() {
 // RenewLater schedules Renew to retry failed rewrites after a delay.
 func (r *Registry) RenewLater() { r.renewal.retryAt.Store(r.now() + renewRetryDelay.Milliseconds()) }
 
-// Renew rewrites notes that brokers are about to delete or have lost, until the store closes. It
-// calls others to do the same for the other system topics. The argument is true if brokers are
-// about to delete messages, and false if records were only lost or a rewrite is being retried.
+// Renew rewrites notes that brokers are about to delete or have lost, until the store closes. After
+// each round, it invokes the callback to rewrite the records of the other system topics. The
+// callback's argument is true if brokers are about to delete messages, and false if records were
+// only lost or a rewrite is being retried.
 //
-// Renew starts once the store is open, but waits briefly before its first check. Nodes that start
-// together then know about each other, so only one of them rewrites the records.
+// Renew starts once the store is open, but waits briefly before its first check. This gives nodes
+// that start together time to discover each other, so that only one of them rewrites the records.
 func (r *Registry) Renew(others func(expiring bool)) {
 	for r.cluster.Context.Err() == nil {
 		wait := time.NewTimer(retentionCheckInterval + rand.N(retentionCheckInterval/2))
@@ -115,8 +116,8 @@ func (r *Registry) checkRetention(ctx context.Context, now int64) (expiring bool
 	return expiring
 }
 
-// fetchRetention updates and returns the retention of one broker. Values that the broker does not
-// provide keep their previous state.
+// fetchRetention updates and returns the retention of one broker. If the broker does not provide a
+// value, the previous value is kept.
 func (r *Registry) fetchRetention(ctx context.Context, b *cluster.Broker) *retention {
 	r.renewal.mu.Lock()
 	t := r.renewal.brokers[b.Name]

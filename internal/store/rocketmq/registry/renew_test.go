@@ -67,8 +67,9 @@ func storedMessage(offset, at int64) []byte {
 	return b
 }
 
-// A broker with a nearly full disk deletes recent messages, and a broker with access control does
-// not reveal its retention. In both cases the age of the oldest message determines the retention.
+// A broker with a nearly full disk deletes messages early, and a broker with access control does
+// not reveal its retention. In both cases the retention is derived from the age of the oldest
+// message.
 func TestRetentionFromOldestMessage(t *testing.T) {
 	p := testkit.StartPeer(t)
 	s := openNode(t, p.Server.Addr(), nodeOptions{})

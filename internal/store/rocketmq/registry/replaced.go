@@ -12,8 +12,8 @@ import (
 // broker would stay unavailable forever. Options.ReplacedBrokers assigns them to another broker.
 // For example, if broker-a replaces broker-b, queue 3 of MQTT_SYS_SESSION on broker-b becomes queue
 // 3 of the topic MQTT_SYS_SESSION_broker-b on broker-a. To the nodes this looks like a queue that
-// has lost all of its data, so they rewrite the records that they know about. The mapping depends
-// only on the configuration, which must therefore be the same on all nodes.
+// has lost all of its data, so they rewrite the records from their local state. The mapping depends
+// only on the configuration, so ReplacedBrokers must be the same on all nodes.
 
 // Locate returns the current location of a system log queue, taking replaced brokers into account.
 func (r *Registry) Locate(name cluster.QueueName) cluster.QueueName {

@@ -4,9 +4,9 @@ import (
 	"context"
 )
 
-// RegisterSubscribed registers a first-level topic that a subscription names literally, provided
-// that an application has created a RocketMQ topic for it. From then on, filters that begin with a
-// wildcard cover the topic on all nodes. If registration fails, Refresh retries it.
+// RegisterSubscribed registers a first-level topic that appears literally in a subscription filter,
+// provided that an application has created a RocketMQ topic for it. From then on, filters that
+// begin with a wildcard cover the topic on all nodes. If registration fails, Refresh retries it.
 func (r *Registry) RegisterSubscribed(f string) {
 	if (*r.firstTopics.Load())[f] != nil || !r.canHaveOwnTopic(f) {
 		return // The topic is already known, or cannot have its own RocketMQ topic.
@@ -21,8 +21,8 @@ func (r *Registry) RegisterSubscribed(f string) {
 	}
 }
 
-// registerAllSubscribed registers every first-level topic that this node's subscriptions name
-// literally.
+// registerAllSubscribed registers every first-level topic that appears literally in this node's
+// subscription filters.
 func (r *Registry) registerAllSubscribed() {
 	for _, f := range r.opts.Subscribed() {
 		r.RegisterSubscribed(f)

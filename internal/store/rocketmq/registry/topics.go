@@ -215,8 +215,8 @@ func (r *Registry) ensureOwnTopicExclusive(ctx context.Context, f string, t *clu
 	return isNew, nil
 }
 
-// DisownTopics redirects new messages of the given first-level topics to the default topic, because
-// brokers or clusters now have these names.
+// DisownTopics redirects new messages under the given first-level topics to the default topic. The
+// names now belong to brokers or clusters, and RocketMQ uses topics with such names internally.
 func (r *Registry) DisownTopics(names map[string]struct{}) {
 	for f, known := range *r.firstTopics.Load() {
 		if _, reserved := names[f]; reserved && known.own.Swap(nil) != nil {
@@ -296,8 +296,8 @@ func (r *Registry) TopicsOf(filter string) []string {
 }
 
 // canHoldClientMessages reports whether the RocketMQ topic f may contain client messages. A topic
-// named after a broker or cluster does so only if clients used the name before that broker
-// appeared.
+// named after a broker or cluster contains them only if clients used the name before the broker or
+// cluster appeared.
 func (r *Registry) canHoldClientMessages(f string) bool {
 	reserved, _ := r.cluster.IsReserved(f)
 	return codec.LegalTopic(f) && (!reserved || (*r.firstTopics.Load())[f] != nil)

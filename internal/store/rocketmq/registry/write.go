@@ -18,17 +18,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// The registry is a system topic (see Prefix) with one queue on each broker. Before a node
-// publishes the first message under a first-level topic that has its own RocketMQ topic, it
-// registers that topic by writing a note whose body is the name. This tells all nodes which
-// RocketMQ topics a filter that begins with a wildcard must cover. It does not matter which queue
-// holds a note, or how many times.
+// The registry is a system topic (see Prefix) with one queue on each broker. A node registers a
+// first-level topic by writing a note whose body is the topic's name. It does so before it
+// publishes the first message to that topic's own RocketMQ topic. The notes tell all nodes which
+// RocketMQ topics to read for a filter that begins with a wildcard. It does not matter which queue
+// holds a note, or how many copies of it exist.
 const (
 	firstLevelTag = "MQTT_SYS"
 
 	sendTimeout = 3 * time.Second // timeout for writing a note to one broker
 
-	// How long writes are suspended after access control denies one.
+	// How long writes are suspended after access control denies a write.
 	writeSuspension = 10 * time.Minute
 )
 
@@ -39,7 +39,7 @@ type notes struct {
 	warnedReadDenied atomic.Bool // whether the denial of read access has been logged
 	// Queues that have a running reader; used while opening the store, and then only by Refresh.
 	tailed map[store.Queue]struct{}
-	// Readers that have not been started yet; used by the same goroutines as tailed.
+	// Readers that are not started yet; used while opening the store, and then only by Refresh.
 	readers map[store.Queue]*noteReader
 
 	handlers map[string]func(Note) bool // keyed by tag; see OnNote
@@ -217,7 +217,7 @@ func (r *Registry) renewFirstTopics(ctx context.Context) {
 func (r *Registry) needsRenewal(f *firstLevel) bool {
 	e := r.newestOf(f)
 	if e.at == 0 {
-		// If neither holds, it is a static topic that has never been published to.
+		// A topic that meets neither condition is a static topic that has never been published to.
 		return f.own.Load() != nil || f.registered.Load()
 	}
 	return r.IsOld(e.queue, e.at)

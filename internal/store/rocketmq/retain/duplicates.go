@@ -9,11 +9,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// originalFinder finds the originals of messages that this node has resent to one queue. The resend
-// was acknowledged, but an earlier attempt may have been stored before it, in which case readers
+// originalFinder finds the originals of messages that this node has resent to one queue. Even if a
+// resend is acknowledged, an earlier attempt may have been stored before it, in which case readers
 // drop the resend (see package queuelog). The record of a retained message must therefore hold the
 // position of the original. A single goroutine handles the searches in order, and runs only while
-// there are any. The zero value is ready to use.
+// searches are waiting. The zero value is ready to use.
 type originalFinder struct {
 	mu      sync.Mutex
 	waiting []ackedResend // bounded by Messages.budget

@@ -20,8 +20,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Messages manages the retained messages of all nodes, which are stored in a RocketMQ topic, and
-// this node's view of them. A nil *Messages means that retained messages are disabled.
+// Messages manages the RocketMQ topic that stores the retained messages of all nodes, and this
+// node's local view of that topic. A nil *Messages means that retained messages are disabled.
 type Messages struct {
 	opts     Options
 	cluster  *cluster.Cluster
@@ -34,8 +34,8 @@ type Messages struct {
 	dir    string // directory of the view
 	view   *retained.View
 	queues []*queue
-	// Limits the size of unwritten records. A goroutine may wait for the producer's budget while
-	// holding this one, but never the other way around.
+	// Limits the total size of unwritten records. A goroutine may wait for the producer's budget
+	// while it holds bytes from this budget, but never the other way around.
 	budget    produce.Budget
 	late      atomic.Pointer[func(*store.Record)]
 	published atomic.Bool // whether a retained message has been published through this node
@@ -63,8 +63,8 @@ type Options struct {
 
 	Topic string // RocketMQ topic of the retained message log
 	Dir   string // parent directory of this node's view
-	// NewLog creates a shared log with the given queues. o holds only the options that are specific
-	// to that log.
+	// NewLog creates a log that all nodes share and that consists of the given queues. The caller
+	// sets only the log-specific options in o.
 	NewLog func(o nodelog.Options, names []cluster.QueueName) *nodelog.Log
 
 	QueueFailover   time.Duration // see rocketmq.Options
@@ -74,16 +74,18 @@ type Options struct {
 	// FailView stops the store because the view of the named log in dir has failed.
 	FailView func(log, dir string, err error)
 	Failed   <-chan struct{} // Failed is closed when the store has failed.
-	// Chosen reports whether this node is the live node that is responsible for rewriting a topic's
-	// retained message.
+	// Chosen reports whether, among the live nodes, this node is the one responsible for rewriting
+	// a topic's retained message.
 	Chosen func(topic string) bool
 }
 
 // Stats holds the monotonic counters of Messages.
 type Stats struct {
-	// Messages that were stored but failed, because their retained record could not be written.
+	// Publishes that failed because their retained record could not be written, although the
+	// message itself was stored.
 	NotRetained atomic.Int64
-	// Times that a log queue could not be read to its end for a new subscription.
+	// Times that a new subscription was served without reading a queue of the retained message log
+	// to its end.
 	RetainedUnread atomic.Int64
 }
 
@@ -222,8 +224,8 @@ func (l *Messages) rewrite(recs [][]byte) {
 
 // FindRetained returns the retained messages that match filter; see store.Store. The result
 // includes every message that any node acknowledged before the call, except for those on
-// unresponsive brokers. A message that was not acknowledged yet, but precedes the subscription's
-// start, is reported later through store.Events.RetainedLate.
+// unresponsive brokers. A message that has not been acknowledged yet, but is stored before the
+// subscription's start position, is reported later through store.Events.RetainedLate.
 func (l *Messages) FindRetained(filter, after string, _ []store.Position, maxBytes int) (recs []store.Record, next string, err error) {
 	if l == nil {
 		return nil, "", nil
@@ -276,8 +278,9 @@ func (l *Messages) waitFor(ctx context.Context, q *queue) {
 	}
 }
 
-// RoomToRetain returns an error if m must be appended without its Retain flag; see store.Store.
-// Retained messages that this node has deleted free up their quota immediately.
+// RoomToRetain returns an error if m cannot be retained and must be appended without its Retain
+// flag; see store.Store. When this node deletes a retained message, its quota becomes available
+// immediately.
 func (l *Messages) RoomToRetain(m *store.Message) error {
 	if l == nil || l.view.HasRoom(m) {
 		return nil
@@ -332,7 +335,8 @@ func (l *Messages) GetRetained(at store.Position) (rec store.Record, found bool)
 	return rec, found && err == nil
 }
 
-// NoteWatched records the start positions of a new subscription.
+// NoteWatched records the start positions of a new subscription, which determine the retained
+// messages that are reported as late.
 func (l *Messages) NoteWatched(at []store.Position) {
 	if l != nil {
 		l.view.Watch(at)

@@ -25,8 +25,8 @@ func (l *Messages) warnUnwritable(q *cluster.Queue, err error) {
 		"hint", "until it responds, retained publishes to some topics are rejected")
 }
 
-// checkWritable returns an error if writes to this queue have been failing for at least timeout, in
-// which case new retained messages for it should be rejected.
+// checkWritable returns an error if writes to this queue have been failing for at least the given
+// timeout. New retained messages whose records belong in this queue should then be rejected.
 func (q *queue) checkWritable(now, timeout time.Duration) error {
 	since, err := q.Writer.Failure()
 	if err == nil || now-since < timeout {
@@ -93,7 +93,7 @@ func (r *pendingRecord) Write(at store.Position, err error, maybeStored bool, do
 	}})
 }
 
-// record appends the record, with at as the message's position.
+// record appends the record for a message that is stored at the given position.
 func (r *pendingRecord) record(at store.Position, due time.Duration, done func(error)) {
 	retained.SetPosition(r.rec, at)
 	r.q.Writer.Append(nodelog.Record{Data: r.rec, Deadline: due, Done: func(err error) {

@@ -3,8 +3,10 @@
 // each such message both before it is sent and after it is stored, so the message is stored exactly
 // once, regardless of when a node crashes.
 //
-// For example, suppose that client c1 publishes a QoS 2 message with packet ID 7. The node makes
-// the receipt {7, key, position} durable before it sends the message. If the node is then killed,
+// For example, suppose that client c1 publishes a QoS 2 message with packet ID 7. Before the node
+// sends the message, it writes a receipt to the session log and waits until it is durable. The
+// receipt holds the packet ID, the message's key and a queue position. If the node is then killed,
 // c1 resends the message to another node. That node finds the receipt, searches the queue for the
-// key starting at the position, and does not send the message again if it is already there.
+// key starting at the recorded position, and does not send the message again if it is already
+// there.
 package sessions

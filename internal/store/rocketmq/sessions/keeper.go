@@ -17,7 +17,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Keeper stores the sessions in the session log, and sends the messages that depend on a session.
+// Keeper stores the sessions in the session log. It also sends QoS 2 messages and will messages,
+// because they depend on a session.
 type Keeper struct {
 	// These three fields all refer to the session log, and are nil until Open. The embedded
 	// interfaces supply the methods that Keeper does not need to intercept.
@@ -51,8 +52,8 @@ type Options struct {
 
 	Topic string // RocketMQ topic of the session log
 	Dir   string // parent directory of this node's view
-	// NewLog creates a shared log with the given queues. o holds only the options that are specific
-	// to that log.
+	// NewLog creates a log that all nodes share and that consists of the given queues. The caller
+	// sets only the log-specific options in o.
 	NewLog func(o nodelog.Options, names []cluster.QueueName) *nodelog.Log
 
 	Timers          changelog.Timers // all values must be set
@@ -140,11 +141,11 @@ func (k *Keeper) BusyQueue(b *cluster.Broker) *cluster.Queue {
 }
 
 // RenewOld rewrites the session log records that brokers are about to delete. expiring is true if
-// the cutoff has advanced since the last call.
+// the registry's renewal cutoff has advanced since the last call.
 func (k *Keeper) RenewOld(expiring bool) { k.sessionLog.renewOld(expiring) }
 
-// FailView stops the store because the view in dir has failed, and the store cannot work without
-// its views. log is the human-readable name of the view's log.
+// FailView stops the store because the view in dir has failed. The store cannot work without its
+// views. The first argument is the human-readable name of the log from which the view was built.
 func (k *Keeper) FailView(log, dir string, err error) { k.sessionLog.failView(log, dir, err) }
 
 // LeaveTimeout is normally enough time for Leave to finish.

@@ -7,22 +7,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
 )
 
-// After this process has been paused, other nodes may have taken over all of its clients. When it
-// resumes, it therefore first appends a heartbeat to the session log and reads up to that
-// heartbeat, which tells it about every takeover. Until then a gate is closed: the node does not
-// process packets from clients, write to clients, or send from its outboxes. This avoids duplicates
-// of QoS 1 messages that other nodes have already handled. Sessions and QoS 2 do not depend on the
-// gate, because the session log decides their outcome.
+// While this process is paused, other nodes may take over all of its clients. When it resumes, it
+// therefore first appends a heartbeat to the session log and reads the log up to that heartbeat,
+// which reveals every takeover. Until then a gate is closed: the node does not process packets from
+// clients, write to clients, or send from its outboxes. This avoids duplicates of QoS 1 messages
+// that other nodes have already handled. The correctness of sessions and of QoS 2 does not depend
+// on the gate, because the session log decides their outcome.
 //
-// An unavailable broker does not close the gate, and after a pause the node waits for it only
-// briefly. The node cannot tell whether other nodes can reach that broker, and if none can, no
-// session stored there can have been taken over.
+// An unavailable broker does not close the gate, and after a pause the node waits only briefly for
+// such a broker. The node cannot tell whether other nodes can reach that broker, and if none can,
+// no session stored there can have been taken over.
 
 // how long to wait for an unresponsive session log queue; longer than produce.RequestTimeout
 const pauseTimeout = 5 * time.Second
 
-// Pulse returns the gate that callers must wait for, once per batch of work, before they act on
-// behalf of a client.
+// Pulse returns the pause gate. Before callers act on behalf of a client, they must wait for the
+// gate to open, once per batch of work.
 func (k *Keeper) Pulse() *pulse.Pulse { return k.pulse }
 
 // runPulse ticks the pause detector until the store closes. It runs on its own goroutine, because
@@ -50,8 +50,8 @@ func (l *sessionLog) runPulse() {
 	}
 }
 
-// hasCaughtUp reports whether every record that was in the session log at the time woke has been
-// applied, except for records on unresponsive brokers.
+// hasCaughtUp reports whether this node has applied every record that was in the session log at the
+// given wake-up time, except for records on unresponsive brokers.
 func (l *sessionLog) hasCaughtUp(woke time.Time) bool {
 	// Errors are ignored at first, because requests that were in flight during the pause time out
 	// even if the broker is healthy.

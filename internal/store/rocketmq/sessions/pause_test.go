@@ -30,7 +30,8 @@ func TestOutboxesAtThePauseGate(t *testing.T) {
 	s.Publish("t/a", "before", results, 0)
 	results.WaitAppended(1)
 
-	release := f.System.HoldSessionLog() // The gate stays closed until a new heartbeat returns.
+	// The gate stays closed until the node reads back a new heartbeat.
+	release := f.System.HoldSessionLog()
 	clock.jump(2 * time.Hour)
 	s.Publish("t/a", "late", results, 1)
 	if one := results.Wait(2)[1]; !errors.Is(one.Err, store.ErrUnavailable) || !errors.Is(one.Err, produce.ErrPaused) {
@@ -61,8 +62,8 @@ func TestOutboxesAtThePauseGate(t *testing.T) {
 	}
 }
 
-// The time of a pause does not count against a broker. The batch that was in flight is resent to
-// the same queue, and no message moves.
+// Time spent in a pause does not count toward a broker's failover timeout. The batch that was in
+// flight is resent to the same queue, and no message moves.
 func TestBatchInFlightDuringPause(t *testing.T) {
 	const stop = time.Hour
 	f := testkit.StartFakeCluster(t, 2, "t")

@@ -33,20 +33,21 @@ type receipt struct {
 	id     uint16
 	topic  string
 
-	// Records the message as retained; nil if it is not retained or the record was already passed
-	// on.
+	// Records the message as retained. It is nil if the message is not retained or the Recorder has
+	// already been called.
 	retain produce.Recorder
 
 	outbox atomic.Pointer[produce.Outbox] // the outbox that the message goes to
-	// Sequence number of the last Receive record; earlier completions are ignored.
+	// Sequence number of the last Receive record. Completions of earlier records are ignored.
 	seq atomic.Uint64
 	// The last receipt written to the session log; Key is empty if there was none.
 	durable store.Receipt
 
-	// A receipt whose message is stored is kept for as long as a connection may have loaded the
-	// session without seeing that, because the client will then resend the message on that
-	// connection. The following fields are guarded by receipts.mu.
-	stored bool // whether the message is stored, in which case at is its position
+	// A connection may have loaded the session before the session log showed the message as stored,
+	// and the client will then resend the message on that connection. The receipt of a stored
+	// message is kept for as long as that is possible. The following fields are guarded by
+	// receipts.mu.
+	stored bool // whether the message is stored; if so, the next field holds its position
 	at     store.Position
 	logged bool // whether Receipted is durable, so that any later load of the session sees it
 	loaded bool // whether the session was loaded before Receipted was durable
@@ -54,7 +55,8 @@ type receipt struct {
 	waiters []waiter // guarded by receipts.mu
 	// Whether the message is being sent, rather than only pending; guarded by receipts.mu.
 	inFlight bool
-	// Whether the session has ended, so that the outcome is not logged; guarded by receipts.mu.
+	// Whether the session has ended, in which case the outcome is not written to the session log;
+	// guarded by receipts.mu.
 	sessionEnded bool
 }
 
@@ -78,7 +80,7 @@ func (rs *receipts) append(m *store.Message, retain produce.Recorder, done store
 	case err != nil:
 		rs.k.producer.Refuse(m, done, token, err)
 		return
-	// The message is already in flight, and all of its waiters are notified together.
+	// The message is already in flight. This publisher is notified when that attempt ends.
 	case r == nil:
 		return
 	}
@@ -93,9 +95,9 @@ func (rs *receipts) append(m *store.Message, retain produce.Recorder, done store
 	}
 }
 
-// findStored searches for a pending message in its queue, and reports whether the search completed
-// r, either by finding the message or by failing. Like a send, it waits up to QueueFailover for an
-// unavailable queue.
+// findStored searches the queue for the message of a pending receipt. It reports whether that
+// completed the receipt, which happens if the message is found or the search fails. Like a send, it
+// waits up to QueueFailover for an unavailable queue.
 func (rs *receipts) findStored(r *receipt) bool {
 	ctx, cancel := context.WithTimeout(rs.k.ctx, rs.k.opts.QueueFailover)
 	defer cancel()
@@ -120,7 +122,7 @@ func (rs *receipts) findStored(r *receipt) bool {
 
 // searchOnce makes one search attempt for findStored.
 func (rs *receipts) searchOnce(ctx context.Context, r *receipt) (at store.Position, ok bool, err error) {
-	// This run has not fetched the topic's route yet.
+	// This process has not fetched the topic's route yet.
 	if rs.k.cluster.FindQueue(r.durable.At.Queue) == nil {
 		_, _ = rs.k.registry.SelectQueue(r.topic) // If this fails, FindKey reports the error.
 	}
@@ -197,7 +199,8 @@ func (r *receipt) MoveTo(to *produce.Outbox, e *produce.Item, raw []byte) bool {
 	return true
 }
 
-// MaybeSentElsewhere implements produce.Sender. No other node sends this message.
+// MaybeSentElsewhere implements produce.Sender. It always returns false, because no other node
+// sends this message.
 func (r *receipt) MaybeSentElsewhere() (after codec.ResentAfter, maybeSent bool) { return after, false }
 
 // Appended implements store.Completion for the Receive record.
@@ -280,8 +283,8 @@ func (w waiter) notify(at store.Position, err error) {
 const maxWaiters = 8
 
 // receipts holds the QoS 2 messages of persistent sessions that are in flight or whose outcome is
-// unknown. Their number is bounded by the Receive Maximum of each client that is connected, or was
-// connected when it published them.
+// unknown. For each client, their number is bounded by Receive Maximum, even if the client has
+// since disconnected.
 type receipts struct {
 	k       *Keeper
 	mu      sync.Mutex
@@ -303,7 +306,7 @@ func (rs *receipts) enter(m *store.Message, w waiter) (r *receipt, pending bool,
 		rs.putLocked(r)
 	case r.stored && r.durable.Sum == sum:
 		return r, false, nil
-	case r.stored: // The previous message was released, and the client is reusing its packet ID.
+	case r.stored: // The client has released the previous message and is reusing its packet ID.
 		r = &receipt{set: rs, client: m.Client, id: m.PacketID, durable: store.Receipt{Sum: sum}}
 		rs.putLocked(r)
 	// The previous message failed, and the client is reusing its packet ID.
@@ -354,8 +357,9 @@ func (rs *receipts) markStored(r *receipt, at store.Position) {
 	r.stored, r.at = true, at
 }
 
-// leave ends r's current attempt and returns its waiters. If keep is true, r remains as a pending
-// receipt. A receipt whose message is stored is removed later, once Receipted is durable.
+// leave ends r's current send attempt and returns its waiters. If keep is true, r remains as a
+// pending receipt. If the message was stored, the receipt is removed later, once the Receipted
+// record is durable.
 func (rs *receipts) leave(r *receipt, keep bool) []waiter {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -228,7 +228,7 @@ func TestQoS2WaitsForQueueToRecover(t *testing.T) {
 }
 
 // In MQTT 5, a client may reuse a packet ID after an error. The new message must not be mistaken
-// for the first one, whatever happened to that.
+// for the first one, whether or not the first one was stored.
 func TestQoS2PacketIDReuseAfterUnknownOutcome(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	var lost atomic.Bool
@@ -254,9 +254,9 @@ func TestQoS2PacketIDReuseAfterUnknownOutcome(t *testing.T) {
 	}
 }
 
-// A connection that loads the session while the previous connection's message is in flight does not
-// see its packet ID. When the client resends the message after it has been stored, it must not be
-// stored again.
+// If a new connection loads the session while the previous connection's message is in flight, the
+// session does not list the message's packet ID. When the client resends the message after it has
+// been stored, it must not be stored again.
 func TestQoS2StoredAfterSessionLoadIsNotSentTwice(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	arrived, release := make(chan struct{}), make(chan struct{})

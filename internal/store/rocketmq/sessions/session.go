@@ -81,7 +81,7 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 	}
 	for _, t := range k.findTopics(sess.Subscriptions) {
 		r := k.cluster.KnownTopic(t)
-		if r == nil { // This run has not fetched the topic's route yet.
+		if r == nil { // This process has not fetched the topic's route yet.
 			var err error
 			if r, err = k.cluster.FetchTopic(ctx, t); err != nil {
 				continue

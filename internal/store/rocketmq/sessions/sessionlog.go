@@ -42,7 +42,7 @@ type sessionLog struct {
 const (
 	// connectMargin is how long a CONNECT waits for RocketMQ, in addition to the handoff timeout.
 	connectMargin = 4 * time.Second
-	// snapshotTimeout is how long startup waits for a snapshot that the log does not contain yet.
+	// snapshotTimeout is how long startup waits for a required snapshot to appear in the log.
 	snapshotTimeout = 20 * time.Second
 	tickInterval    = 100 * time.Millisecond
 	flushInterval   = time.Minute // bounds how much of the session log is read again after a crash
@@ -77,15 +77,15 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	from.Read(ctx, l)
 	k.cluster.Tasks.Go(l.runTimers)
 	k.cluster.Tasks.Go(l.repeatHeartbeats)
-	// The node must notice its own pause before the other nodes can have fenced it.
+	// The node must detect any pause that is long enough for the other nodes to have fenced it.
 	k.pulse = pulse.New(k.opts.Timers.FenceAfter/2, k.opts.Monotonic)
 	k.cluster.Tasks.Go(l.runPulse)
 	l.awaitSnapshots(ctx)
 	return l, nil
 }
 
-// awaitSnapshots delays startup for as long as this node would refuse sessions for lack of a
-// snapshot.
+// awaitSnapshots delays startup, for at most snapshotTimeout, while this node would have to refuse
+// sessions because a snapshot is missing.
 func (l *sessionLog) awaitSnapshots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
@@ -96,8 +96,8 @@ func (l *sessionLog) awaitSnapshots(ctx context.Context) {
 	}
 }
 
-// Begin implements nodelog.View. It schedules a renewal, because Registry.Renew skips a queue while
-// it is catching up.
+// Begin implements nodelog.View. It schedules a rewrite of old records, because Registry.Renew
+// skips a queue while this node is catching up with it.
 func (l *sessionLog) Begin(n int) error {
 	err := l.Changelog.Begin(n)
 	l.caughtUp.Store(true)
@@ -118,8 +118,8 @@ func (l *sessionLog) Unavailable(n int) error {
 	}
 	_, err := l.queues[n].Writer.Failure()
 	if outcome, answered := cluster.OutcomeOf(err); answered && outcome == remoting.Busy {
-		// A broker reports busy for any request that has queued for 200 ms, and usually accepts the
-		// next one, so let Connect wait.
+		// A broker rejects any request that has been queued for 200 ms as busy, but usually accepts
+		// the next one, so let Connect wait.
 		return nil
 	}
 	return err

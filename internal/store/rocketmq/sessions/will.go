@@ -34,8 +34,8 @@ type willSend struct {
 	client string
 	id     uint64
 	topic  string
-	// Records the message as retained; nil if it is not retained or the record was already passed
-	// on.
+	// Records the message as retained. It is nil if the message is not retained or the Recorder has
+	// already been called.
 	retain produce.Recorder
 	done   store.Completion
 	token  uint64
@@ -107,7 +107,7 @@ func (w *willSend) findSent(before changelog.Claim) (at store.Position, found bo
 	k := w.k
 	ctx, cancel := context.WithTimeout(k.ctx, k.opts.QueueFailover)
 	defer cancel()
-	// This run has not fetched the topic's route yet.
+	// This process has not fetched the topic's route yet.
 	if k.cluster.FindQueue(before.At.Queue) == nil {
 		_, _ = k.registry.SelectQueue(w.topic) // If this fails, FindKey reports the error.
 	}
@@ -169,8 +169,8 @@ func (w *willSend) Appended(_ uint64, _ store.Position, err error) {
 	}
 }
 
-// put adds the message to its outbox. It marks the message as already moved so that it stays there,
-// because a move would first have to be recorded in the session log.
+// put adds the message to its outbox. It marks the message as already moved, which keeps it in that
+// outbox, because a move to another queue would first have to be recorded in the session log.
 func (w *willSend) put() {
 	raw := w.raw
 	w.raw = nil
@@ -206,9 +206,9 @@ func (w *willSend) Ended(at store.Position, err error, maybeStored bool) {
 	w.fail(err)
 }
 
-// recordSent marks the will as sent in the session log, and then notifies the caller. A retained
-// will is recorded as retained first. Until it is marked as sent, the will stays claimed, so a
-// retry finds the stored message.
+// recordSent marks the will as sent in the session log, and then notifies the caller. If the will
+// is retained, its retained record is written first. The will stays claimed until it is marked as
+// sent, so a retry finds the stored message.
 func (w *willSend) recordSent(at store.Position, maybeStored bool) {
 	if r := w.retain; r != nil {
 		w.retain = nil

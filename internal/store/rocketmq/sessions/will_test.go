@@ -102,8 +102,8 @@ func TestWillOfAnotherNode(t *testing.T) {
 	testutil.Eventually(t, "all bytes are released", func() bool { return s.PendingBytes() == 0 })
 }
 
-// A will that its client is no longer allowed to publish is marked as sent without sending a
-// message.
+// If a client is no longer authorized to publish its will, the will is marked as sent but no
+// message is sent.
 func TestWillThatIsWithdrawn(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	s := storekit.Open(t, f, rocketmq.Options{})

@@ -20,8 +20,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// FakeCluster is an in-memory name server with in-memory brokers. The brokers unpack batches, and
-// the test decides what happens to each. They refuse to create topics.
+// FakeCluster is an in-memory name server with in-memory brokers. The brokers unpack batches and
+// refuse to create topics. The test decides how they handle each send request.
 type FakeCluster struct {
 	NameServer *remotingtest.Server
 	Brokers    []*FakeBroker
@@ -43,8 +43,8 @@ type FakeBroker struct {
 	Cluster *FakeCluster
 	Name    string
 	Server  *remotingtest.Server
-	// Plan decides the fate of the n-th send request, counting from 0, and may block. If it is nil,
-	// every request succeeds. It must be set before the first request.
+	// Plan decides the outcome of the n-th send request, counting from 0, and may block. If it is
+	// nil, every request succeeds. It must be set before the first request.
 	Plan func(n int, batch []Sent) Reply
 	// Hook, if set, sees each request first and reports whether it has handled the request. It must
 	// be set before the first request.
@@ -294,9 +294,9 @@ func (m *Sent) Properties() map[string]string {
 	return all
 }
 
-// TruncateQueue truncates queue 0 of topic t at the offset end. It then appends n application
-// messages with the payloads "prefix 0" to "prefix n-1", stored one millisecond apart starting at
-// the time from.
+// TruncateQueue truncates queue 0 of topic "t" at the given offset. It then appends n application
+// messages whose payloads are the given text, a space, and a number from 0 to n-1. Their store
+// times begin at the given time and are one millisecond apart.
 func (b *FakeBroker) TruncateQueue(end int, what string, n int, from int64) {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
@@ -325,8 +325,8 @@ func Payloads(list []Sent) string {
 	return strings.Join(all, " ")
 }
 
-// StopBroker stops a broker and waits until the client has noticed. Before that, a request written
-// to the dead connection would have an unknown outcome.
+// StopBroker stops a broker and waits until the client has noticed. Without the wait, a request
+// could be written to the dead connection and would have an unknown outcome.
 func StopBroker(t *testing.T, client *remoting.Client, b *FakeBroker) {
 	t.Helper()
 	b.Server.Stop()

@@ -74,7 +74,7 @@ func Kinds(changes []store.Change) (kinds []store.ChangeKind) {
 }
 
 // SyncChanges is like Changes, but first waits until every change that the node has already
-// submitted for the client is stored. To do so, it appends a change without effect after them.
+// submitted for the client is stored. To do so, it appends a no-op change after them.
 func (s *SystemBroker) SyncChanges(t testing.TB, node store.Sessions, client string) []store.Change {
 	t.Helper()
 	done := NewResults(t)
@@ -84,7 +84,7 @@ func (s *SystemBroker) SyncChanges(t testing.TB, node store.Sessions, client str
 }
 
 // WillSteps returns the steps that are stored in the session log for one will, in order. Each is
-// "claimed", "sent" or "released". claim is the last claim among them.
+// "claimed", "sent" or "released". It also returns the last claim among them.
 func (s *SystemBroker) WillSteps(client string, id uint64) (steps []string, claim changelog.Claim) {
 	s.eachRecord(client, func(kind byte, body *view.Decoder) {
 		for kind == kindWill && len(body.B) > 0 {

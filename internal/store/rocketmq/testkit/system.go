@@ -15,9 +15,9 @@ const (
 	sessionTopic = systemPrefix + "SESSION"
 )
 
-// SystemBroker stores the system topics of a FakeCluster, with one queue each. It is separate from
-// the other brokers, so that the session log keeps working when a test stops or scripts them. The
-// name server lists it only in the routes of the system topics.
+// SystemBroker stores the system topics of a FakeCluster, each of which has one queue. It is
+// separate from the other brokers, so that the session log keeps working when a test stops them or
+// scripts their responses. The name server lists it only in the routes of the system topics.
 type SystemBroker struct {
 	broker *FakeBroker
 
@@ -38,9 +38,9 @@ func startSystemBroker(t testing.TB, f *FakeCluster) *SystemBroker {
 	return s
 }
 
-// HoldSessionLog withholds the responses to pulls of the session log until release is called.
-// Records are still stored, but no node reads them, so no change completes and no heartbeat
-// returns.
+// HoldSessionLog withholds the responses to pulls of the session log until the returned function is
+// called. Records are still stored, but no node reads them, so no change completes and no node
+// reads back its heartbeats.
 func (s *SystemBroker) HoldSessionLog() (release func()) {
 	s.setHeld(true)
 	return func() { s.setHeld(false) }
@@ -67,8 +67,8 @@ func (s *SystemBroker) handle(r *remotingtest.Request) {
 	s.answerPullsLocked()
 }
 
-// answerPullsLocked answers the pulls that have messages or have expired. Expiry needs no timer,
-// because every heartbeat of a node leads here.
+// answerPullsLocked answers the pulls that have messages or have expired. No timer is needed for
+// expiry, because this function runs whenever a node writes a heartbeat.
 func (s *SystemBroker) answerPullsLocked() {
 	var waiting []parkedPull
 	for _, p := range s.parked {

@@ -46,7 +46,7 @@ func (l *LogBuffer) String() string {
 	return l.buf.String()
 }
 
-// Count returns the number of occurrences of substr in the output.
+// Count returns the number of times that the given substring occurs in the output.
 func (l *LogBuffer) Count(what string) int { return strings.Count(l.String(), what) }
 
 // HasLine reports whether any single line contains all of the given substrings.
