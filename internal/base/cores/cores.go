@@ -22,12 +22,12 @@ func Count() int {
 	return runtime.GOMAXPROCS(0)
 }
 
-// AddSpareProcs raises GOMAXPROCS above Count, unless it is set in the environment. Only the main
-// program should call it.
+// AddSpareProcs raises GOMAXPROCS above Count, unless GOMAXPROCS is set in the environment. Only
+// the main program should call it.
 //
 // A goroutine that blocks in a system call keeps its processor until the runtime's monitor thread
 // takes it away. With one event loop per core in epoll_wait and a sync in progress, no processor is
-// left. Other goroutines then wait up to 10 ms for the monitor, and the monitor polls every 20 µs,
+// left. Other goroutines then wait up to 10 ms for the monitor. The monitor also polls every 20 µs,
 // which accounts for a quarter of the CPU time at low load.
 func AddSpareProcs() {
 	if n := runtime.GOMAXPROCS(0); os.Getenv("GOMAXPROCS") == "" && count.CompareAndSwap(0, int32(n)) {

@@ -18,10 +18,11 @@ import (
 const (
 	// Interval is how often Poll should be called.
 	Interval = 300 * time.Millisecond
-	// QuietTime is how long a file must be unchanged if it is not known to be complete.
+	// QuietTime is how long a file must stay unchanged before it is loaded, if it is not known to
+	// be complete.
 	QuietTime = 3 * time.Second
-	// OpenTime is how long a file must be unchanged if a writer still has it open. It keeps a
-	// writer that never closes the file from delaying a revocation forever.
+	// OpenTime is how long a file must stay unchanged before it is loaded, if a writer still has it
+	// open. It keeps a writer that never closes the file from delaying a revocation forever.
 	OpenTime = time.Minute
 )
 
@@ -34,8 +35,8 @@ const (
 	closed
 )
 
-// Load reads files and returns a function that applies them. The function is not called if a file
-// changed while it was being read.
+// Load reads files and returns a function that applies their contents. That function is not called
+// if a file changed while it was being read.
 type Load func() (apply func(), err error)
 
 // Result is the outcome of reloading one set of files.
@@ -61,7 +62,7 @@ type file struct {
 	path    string
 	loaded  os.FileInfo // state when the set was last loaded; nil if the file was missing
 	seen    os.FileInfo // state at the last Poll
-	changed time.Time   // when seen last changed
+	changed time.Time   // when a Poll last saw the state change
 	writer  writerState
 }
 
@@ -71,8 +72,8 @@ func New() *Watcher { return &Watcher{events: &notifier{}} }
 // Close releases the Watcher's operating system resources.
 func (w *Watcher) Close() { w.events.close() }
 
-// Add loads a set of files now, and again whenever one of them changes. paths is called again by
-// ReloadAll. Empty paths are skipped.
+// Add loads a set of files now, and again whenever one of them changes. The paths function lists
+// the files, and ReloadAll calls it again. Empty paths are skipped.
 func (w *Watcher) Add(load Load, paths func() []string) error {
 	s := &set{paths: paths, load: load}
 	w.sets = append(w.sets, s)

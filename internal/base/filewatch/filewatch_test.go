@@ -44,7 +44,8 @@ func (w *watched) write(path, text string) {
 	testutil.Must(w.t, os.WriteFile(path, []byte(text), 0o600))
 }
 
-// expect polls for d, checks what was applied, and returns the number of failures.
+// expect polls for the duration d, checks which contents were applied, and returns the number of
+// failed loads.
 func (w *watched) expect(d time.Duration, want ...string) (failures int) {
 	w.t.Helper()
 	for end := w.now.Add(d); w.now.Before(end); w.now = w.now.Add(Interval) {

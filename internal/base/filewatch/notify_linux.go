@@ -102,7 +102,8 @@ func (n *notifier) apply(t target, mask uint32) {
 
 func (n *notifier) close() {
 	if n.open {
-		_ = unix.Close(n.fd) // nothing was written to it
+		// the error is irrelevant, because nothing was written to the descriptor
+		_ = unix.Close(n.fd)
 		n.open = false
 	}
 }

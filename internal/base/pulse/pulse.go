@@ -29,11 +29,11 @@ type Pulse struct {
 	limit time.Duration
 	now   func() time.Time
 	began time.Time
-	// The gate stays open until this many nanoseconds after began, even without another tick.
+	// until is when the gate closes unless there is another tick, in nanoseconds since Pulse.began.
 	until atomic.Int64
 
-	mu   sync.Mutex    // guards the following fields, and increases of until
-	open sync.Cond     // signaled when until increases
+	mu   sync.Mutex    // guards the following fields, and is held to increase Pulse.until
+	open sync.Cond     // signaled when Pulse.until increases
 	last time.Time     // time of the last tick, or of the last detected pause
 	woke time.Time     // when the last pause was detected; zero while the gate is open
 	gap  time.Duration // total duration of the pauses that Tick has not reported yet
@@ -41,8 +41,9 @@ type Pulse struct {
 	stopped atomic.Int64 // total duration of all detected pauses, in nanoseconds
 }
 
-// New returns an open Pulse that treats a gap of more than limit between two ticks as a pause. now
-// must return times with a monotonic clock reading, as time.Now does.
+// New returns a Pulse whose gate is open. If the gap between two ticks exceeds the given limit, it
+// counts as a pause. The now function must return times with a monotonic clock reading, as time.Now
+// does.
 func New(limit time.Duration, now func() time.Time) *Pulse {
 	p := &Pulse{limit: limit, now: now, began: now()}
 	p.open.L = &p.mu
@@ -89,8 +90,8 @@ func (p *Pulse) Stopped() time.Duration {
 }
 
 // Tick records that the process is running. It returns how long the process was paused since the
-// previous Tick, or 0 if it was not. After a pause the gate stays closed until Open, and it has
-// already been closed for every caller since the pause.
+// previous Tick, or 0 if there was no pause. A pause closes the gate for every caller immediately,
+// even before Tick detects it, and the gate stays closed until Open is called.
 func (p *Pulse) Tick() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -146,7 +147,7 @@ func (p *Pulse) Close() {
 	p.open.Broadcast()
 }
 
-// keepOpenLocked keeps the gate open until limit after the last tick.
+// keepOpenLocked keeps the gate open until the pause limit has elapsed since the last tick.
 func (p *Pulse) keepOpenLocked() {
 	p.until.Store(int64(p.last.Add(p.limit).Sub(p.began)))
 	p.open.Broadcast()

@@ -11,7 +11,7 @@ const (
 	step  = 100 * time.Millisecond
 )
 
-// tickFor calls Tick regularly for d, and fails the test if it detects a pause.
+// tickFor calls Tick regularly for the duration d, and fails the test if a pause is detected.
 func tickFor(t *testing.T, p *Pulse, d time.Duration) {
 	t.Helper()
 	for range d / step {

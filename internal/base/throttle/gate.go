@@ -14,8 +14,8 @@ type Gate struct {
 	waiting    atomic.Int64
 }
 
-// NewGate returns a Gate that admits slots callers at a time, and lets up to maxWaiting more wait
-// for at most timeout.
+// NewGate returns a Gate with the given number of slots. Up to maxWaiting additional callers may
+// wait for a slot, each until the timeout expires.
 func NewGate(slots, maxWaiting int, timeout time.Duration) *Gate {
 	return &Gate{slots: make(chan struct{}, slots), maxWaiting: int64(maxWaiting), timeout: timeout}
 }

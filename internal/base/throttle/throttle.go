@@ -34,8 +34,8 @@ const (
 	maxValueLen = 256 // maximum length of a value in bytes
 )
 
-// Logger is a rate-limited wrapper around slog.Logger, for lines that clients cause. It is safe for
-// concurrent use.
+// Logger is a rate-limited wrapper around slog.Logger, for log lines that clients can trigger. It
+// is safe for concurrent use.
 type Logger struct {
 	log    *slog.Logger
 	period time.Duration
@@ -58,7 +58,7 @@ type cause struct {
 	windowStart time.Time
 }
 
-// New returns a Logger that writes to log, with now as its clock.
+// New returns a Logger that writes to the given slog.Logger. The now function is its clock.
 func New(log *slog.Logger, period time.Duration, now func() time.Time) *Logger {
 	return &Logger{log: log, period: period, now: now, causes: map[causeKey]*cause{}}
 }
@@ -118,7 +118,7 @@ func findReasonAndSubject(args []any) (reason, subject string) {
 }
 
 // Handler returns a handler for the loggers of other libraries, whose messages are not constants.
-// All of their lines share the cause msg.
+// All of their lines are rate-limited as a single cause, identified by msg.
 func (l *Logger) Handler(msg string) slog.Handler { return handler{l, msg} }
 
 type handler struct {

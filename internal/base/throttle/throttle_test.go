@@ -72,7 +72,8 @@ func TestBurst(t *testing.T) {
 	})
 }
 
-// A client that fails continuously suppresses neither other clients nor other reasons.
+// A client that fails continuously does not suppress the lines of other clients, or lines with
+// other reasons.
 func TestNoisyClientDoesNotHideOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := newTest(slog.LevelInfo)
@@ -120,7 +121,8 @@ func TestHosts(t *testing.T) {
 	})
 }
 
-// Arbitrarily many distinct client IDs and reasons fill neither the log nor memory.
+// Neither the log nor memory grows without bound, however many distinct client IDs and reasons
+// there are.
 func TestManyDistinctValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := newTest(slog.LevelInfo)

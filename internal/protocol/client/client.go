@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	connectTimeout    = 10 * time.Second
-	disconnectTimeout = time.Second // wait for the broker to close the connection after DISCONNECT
+	connectTimeout = 10 * time.Second
+	// how long to wait for the broker to close the connection after DISCONNECT
+	disconnectTimeout = time.Second
 	forever           = 365 * 24 * time.Hour
 	maxAcks           = 64 // maximum number of acknowledgments per write
 )
@@ -137,7 +138,7 @@ func dialWebSocket(ctx context.Context, o *Options) (net.Conn, error) {
 		}
 		return nil, err
 	}
-	ws.SetReadLimit(-1) // subscribed messages may have any size
+	ws.SetReadLimit(-1) // incoming messages may have any size
 	return websocket.NetConn(context.Background(), ws, websocket.MessageBinary), nil
 }
 
@@ -232,8 +233,8 @@ func (c *Client) end(err error) {
 	}
 }
 
-// Close sends DISCONNECT and waits for the broker to close the connection, which shows that it has
-// read everything. It returns an error if the broker rejected one of the last packets.
+// Close sends DISCONNECT and waits for the broker to close the connection, which shows that the
+// broker has read everything. It returns an error if the broker rejected one of the last packets.
 func (c *Client) Close() error {
 	wasClosing := c.markClosing()
 	if wasClosing || c.conn.Send(&mqtt.Disconnect{}) == nil {
@@ -247,8 +248,8 @@ func (c *Client) Close() error {
 	return c.Err()
 }
 
-// markClosing records that the connection is expected to end. It reports whether that was already
-// the case, which means that DISCONNECT has been sent.
+// markClosing records that the connection is expected to end. It reports whether the connection was
+// already marked as closing, in which case DISCONNECT has been sent.
 func (c *Client) markClosing() (wasClosing bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -33,7 +33,8 @@ func LimitHTTP(srv *http.Server, limit int) *HTTPLimit {
 	return l
 }
 
-// Authenticated protects the connection of a request from eviction while it is busy.
+// Authenticated marks a request's connection as authenticated, which protects it from eviction
+// while it is busy.
 func Authenticated(ctx context.Context) {
 	if c, ok := ctx.Value(connKey{}).(*limitedConn); ok {
 		c.limit.update(c, func(c *limitedConn) { c.authenticated = true })
@@ -49,7 +50,7 @@ func (l *HTTPLimit) update(c *limitedConn, change func(*limitedConn)) {
 	l.freed.Broadcast()
 }
 
-// Listener returns inner with the limit applied.
+// Listener wraps inner in a listener that enforces the limit.
 func (l *HTTPLimit) Listener(inner net.Listener) net.Listener {
 	return &limitedListener{Listener: inner, limit: l}
 }

@@ -19,9 +19,10 @@ const (
 )
 
 // Hosts calls open for the given port on each host. A host is an IP address, "*" for all
-// interfaces, or a name, which stands for those of its addresses that belong to this machine. Port
-// "0" selects a free port, which is then used for all hosts. Hosts returns the first address that
-// open returned. After an error, the listeners that were already opened stay open.
+// interfaces, or a name. For a name, every address that it resolves to and that belongs to this
+// machine is opened. Port "0" selects a free port, which is then used for all hosts. Hosts returns
+// the first address that open returned. After an error, the listeners that were already opened stay
+// open.
 func Hosts(ctx context.Context, hosts []string, port string, open func(addr string) (net.Addr, error), log *slog.Logger) (net.Addr, error) {
 	o := opening{open: open, log: log, port: port, done: map[string]bool{}}
 	for _, host := range hosts {

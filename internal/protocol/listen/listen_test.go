@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// fakeOpener records the addresses that it is asked to open, and fails for those in fails.
+// fakeOpener records the addresses that it is asked to open. Opening an address that is listed in
+// the fails field returns an error.
 type fakeOpener struct {
 	addrs []string
 	fails map[string]error

@@ -1,7 +1,7 @@
 package mqtt
 
-// Decode decodes the acknowledgement whose type the caller has set in a.Type. Any error is an
-// *Error, and leaves a undefined.
+// Decode decodes an acknowledgement. The caller must set a.Type first. Any error is an *Error, and
+// leaves the packet's fields undefined.
 func (a *Ack) Decode(v Version, flags byte, body []byte) error {
 	*a = Ack{Type: a.Type, User: reuse(a.User)}
 	if a.Type < PUBACK || a.Type > PUBCOMP {

@@ -1,6 +1,6 @@
 package mqtt
 
-// Decode decodes an AUTH packet. Any error is an *Error, and leaves a undefined.
+// Decode decodes an AUTH packet. Any error is an *Error, and leaves the packet's fields undefined.
 func (a *Auth) Decode(v Version, flags byte, body []byte) error {
 	*a = Auth{User: reuse(a.User)}
 	if err := (Header{Type: AUTH, Flags: flags}).Check(v); err != nil {

@@ -1,7 +1,7 @@
 package mqtt
 
 // Decode decodes a CONNACK packet. For versions before MQTT 5, it converts the return code to the
-// equivalent reason code. Any error is an *Error, and leaves c undefined.
+// equivalent reason code. Any error is an *Error, and leaves the packet's fields undefined.
 func (c *Connack) Decode(v Version, flags byte, body []byte) error {
 	*c = Connack{User: reuse(c.User)}
 	if err := checkVersionFlags(CONNACK, v, flags); err != nil {

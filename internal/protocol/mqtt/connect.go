@@ -6,13 +6,13 @@ import "math"
 // ignored. Policy checks, such as the length, characters or absence of the client identifier, are
 // left to the server.
 //
-// Any error is an *Error, and leaves c undefined except for Version and RequestProblem, which the
-// server needs for its response. With UnsupportedProtocolVersion, c.Version is the version to
+// Any error is an *Error, and leaves all fields undefined except Version and RequestProblem, which
+// the server needs for its response. With UnsupportedProtocolVersion, c.Version is the version to
 // respond in, or 0 if the peer may not be speaking MQTT at all.
 //
-// Bridges of mosquitto and of compatible brokers set bit 7 of the protocol level, so levels 0x83
-// and 0x84 mean MQTT 3.1 and 3.1.1 with Bridge set. The subscriptions of a bridge use No Local and
-// Retain As Published, which an MQTT 3 client has no other way to request.
+// When mosquitto or a compatible broker connects as a bridge, it sets bit 7 of the protocol level,
+// so levels 0x83 and 0x84 mean MQTT 3.1 and 3.1.1 with Bridge set. The subscriptions of a bridge
+// use No Local and Retain As Published, which an MQTT 3 client has no other way to request.
 func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 	*c = Connect{ReceiveMaximum: math.MaxUint16, RequestProblem: true, User: reuse(c.User)}
 	if err := checkFlags(CONNECT, flags); err != nil {
@@ -154,8 +154,8 @@ func (w *Will) properties(r *reader) {
 }
 
 // credentials reads the user name and password. In MQTT 3.1, the remaining length takes precedence
-// over their flags, for compatibility with MQTT 3 clients. A packet that ends before these fields
-// is therefore valid and has no credentials.
+// over the User Name and Password flags, for compatibility with MQTT 3 clients. A packet that ends
+// before these fields is therefore valid and has no credentials.
 func (c *Connect) credentials(r *reader) {
 	missing := func() bool { return c.Version == V31 && r.err == nil && len(r.b) == 0 }
 	if c.HasUsername = c.HasUsername && !missing(); c.HasUsername {

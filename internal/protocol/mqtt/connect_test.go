@@ -206,8 +206,8 @@ func TestConnect(t *testing.T) { testGolden(t, connectGolden) }
 // TestConnectRejects checks the reason codes with which invalid CONNECT packets are rejected.
 func TestConnectRejects(t *testing.T) { testRejected(t, connectInvalid) }
 
-// TestConnectVersion checks in which version the server must respond to a CONNECT that it cannot
-// decode, such as one with an unsupported version [MQTT-3.1.2-1 -2].
+// TestConnectVersion checks which protocol version the server must use to respond to a CONNECT that
+// it cannot decode, such as one with an unsupported version [MQTT-3.1.2-1 -2].
 func TestConnectVersion(t *testing.T) {
 	for _, row := range []struct {
 		name, bytes string

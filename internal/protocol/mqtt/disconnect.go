@@ -2,7 +2,7 @@ package mqtt
 
 // Decode decodes a DISCONNECT packet. Rules that depend on the CONNECT packet or on the direction,
 // such as those for the Session Expiry Interval [MQTT-3.14.2-2], are left to the caller. Any error
-// is an *Error, and leaves d undefined.
+// is an *Error, and leaves the packet's fields undefined.
 func (d *Disconnect) Decode(v Version, flags byte, body []byte) error {
 	*d = Disconnect{User: reuse(d.User)}
 	if err := checkVersionFlags(DISCONNECT, v, flags); err != nil {

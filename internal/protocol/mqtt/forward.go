@@ -53,7 +53,7 @@ func (p *Properties) Append(dst []byte) []byte {
 	return appendUsers(dst, p.User)
 }
 
-// forwarder collects the properties of a block that the server forwards. As long as they are
+// forwarder collects the forwarded properties from a property block. As long as they are
 // contiguous, out is a subslice of the block. After the first gap, they are copied into buf.
 type forwarder struct {
 	out      []byte

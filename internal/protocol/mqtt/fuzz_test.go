@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Every decoder is fuzzed against the same properties, which checkDecode lists. The corpus in
+// Every decoder is fuzzed against the invariants that checkDecode lists. The corpus in
 // testdata/fuzz holds interesting inputs that fuzzing has found. The seeds come from the tables of
 // the other tests.
 
@@ -57,7 +57,7 @@ func fuzz(f *testing.F, types ...Type) {
 	})
 }
 
-// checkDecode checks the properties that must hold for any input:
+// checkDecode checks the invariants that must hold for any input:
 //
 //   - Decode neither panics nor modifies its input.
 //   - Any error has a reason code that can be sent to the peer.

@@ -81,7 +81,7 @@ type golden struct {
 	v         Version
 	bytes     string
 	want      codec
-	reencoded string // the expected encoding of want, if it differs from bytes
+	reencoded string // the expected encoding of the want field, if it differs from the bytes field
 }
 
 func testGolden(t *testing.T, rows []golden) {

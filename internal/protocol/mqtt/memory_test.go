@@ -29,8 +29,8 @@ func decodeCost(t Type, v Version, flags byte, body []byte) (cost uint64, err er
 // allocLimit returns the number of bytes that decoding body may allocate.
 func allocLimit(body []byte) uint64 { return uint64(2*len(body) + 64<<10) }
 
-// withProperties returns before, followed by a property block with n copies of prop, followed by
-// after.
+// withProperties returns a body that consists of a prefix (before), a property block with n copies
+// of prop, and a suffix (after).
 func withProperties(before, prop string, n int, after string) []byte {
 	b := wire(before)
 	at := len(b)
@@ -130,9 +130,9 @@ func TestClaimedLengths(t *testing.T) {
 	}
 }
 
-// TestReusedPacketReleasesMemory checks that, after it has decoded another packet, a reused packet
-// struct retains neither the capacity that a huge packet needed nor any reference to an earlier
-// body.
+// TestReusedPacketReleasesMemory checks that a reused packet struct releases memory when it decodes
+// the next packet. It must keep neither the capacity that a huge packet needed nor any reference to
+// an earlier body.
 func TestReusedPacketReleasesMemory(t *testing.T) {
 	small := wire("0001't' 00")
 	var p Publish

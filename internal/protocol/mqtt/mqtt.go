@@ -170,7 +170,7 @@ type Outgoing struct {
 	Retain   bool
 	Topic    string // empty if TopicAlias replaces it
 	PacketID uint16
-	// Forward is described at Publish.Forward. Before MQTT 5, it is ignored, and so are all
+	// Forward has the same format as Publish.Forward. Before MQTT 5, it is ignored, and so are all
 	// following fields except PayloadLen.
 	Forward          []byte
 	HasMessageExpiry bool

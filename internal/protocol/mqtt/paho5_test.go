@@ -225,11 +225,11 @@ func TestDecodePaho5Packets(t *testing.T) {
 	}
 }
 
-// leniency is a known reason for which we reject a packet that Paho accepts. Any other such
+// leniency is a known case in which Paho accepts a packet that we reject. Any other such
 // disagreement is a bug in our decoder. Paho is a client library, so it trusts the server to follow
 // the rules.
 type leniency struct {
-	reason string // our reason, or its suffix if it starts with a property name
+	reason string // our error's reason, without any leading property name
 	only   []Type // the affected packet types; nil means all
 	why    string
 }

@@ -10,8 +10,8 @@ const maxRetainedForward = 4 << 10
 // properties are not contiguous, Forward is a copy that is valid until the next call of Decode.
 //
 // Subscription identifiers are decoded too. The server must check that a client does not send them
-// [MQTT-3.3.4-6], and that the topic alias is in range. Any error is an *Error, and leaves p
-// undefined.
+// [MQTT-3.3.4-6], and that the topic alias is in range. Any error is an *Error, and leaves the
+// packet's fields undefined.
 func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 	p.reset()
 	if err := checkPublishFlags(flags); err != nil {

@@ -1,7 +1,7 @@
 package mqtt
 
-// Decode decodes a SUBACK or UNSUBACK packet, whose type the caller has set in s.Type. Any error is
-// an *Error, and leaves s undefined.
+// Decode decodes a SUBACK or UNSUBACK packet. The caller must set s.Type first. Any error is an
+// *Error, and leaves the packet's fields undefined.
 func (s *Suback) Decode(v Version, flags byte, body []byte) error {
 	*s = Suback{Type: s.Type, Codes: reuse(s.Codes), User: reuse(s.User)}
 	if s.Type != SUBACK && s.Type != UNSUBACK {
@@ -67,8 +67,8 @@ func (s *Suback) Append(dst []byte, v Version) []byte {
 	}
 	for _, c := range s.Codes {
 		if v < V5 && c >= UnspecifiedError {
-			// 3.1.1: [MQTT-3.9.3-2]. MQTT 3.1 defines no failure code, so its clients get the same
-			// one.
+			// 3.1.1: [MQTT-3.9.3-2]. MQTT 3.1 defines no failure code, so its clients get the 3.1.1
+			// code too.
 			c = UnspecifiedError
 		}
 		dst = append(dst, byte(c))

@@ -4,7 +4,7 @@ import "bytes"
 
 // Decode decodes a SUBSCRIBE packet. It does not check whether the filters are well formed or
 // permitted, because SUBACK reports that separately for each filter. Any error is an *Error, and
-// leaves s undefined.
+// leaves the packet's fields undefined.
 func (s *Subscribe) Decode(v Version, flags byte, body []byte) error {
 	*s = Subscribe{Filters: reuse(s.Filters), User: reuse(s.User)}
 	if err := checkVersionFlags(SUBSCRIBE, v, flags); err != nil {

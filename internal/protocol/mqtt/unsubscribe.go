@@ -1,6 +1,7 @@
 package mqtt
 
-// Decode decodes an UNSUBSCRIBE packet. Any error is an *Error, and leaves u undefined.
+// Decode decodes an UNSUBSCRIBE packet. Any error is an *Error, and leaves the packet's fields
+// undefined.
 func (u *Unsubscribe) Decode(v Version, flags byte, body []byte) error {
 	*u = Unsubscribe{Filters: reuse(u.Filters), User: reuse(u.User)}
 	if err := checkVersionFlags(UNSUBSCRIBE, v, flags); err != nil {

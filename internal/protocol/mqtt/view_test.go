@@ -26,7 +26,7 @@ func (v *view) add(name string, value any) {
 	}
 }
 
-// present adds *p to the view unless p is nil. Unlike add, it also lists a zero value.
+// present adds *p to the view unless p is nil. Unlike view.add, it does not omit a zero value.
 func present[T any](v *view, name string, p *T) {
 	if p != nil {
 		*v = append(*v, fmt.Sprintf("%s %v", name, *p))

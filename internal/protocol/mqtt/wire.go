@@ -14,9 +14,9 @@ func protocolError(reason string) *Error { return &Error{Code: ProtocolError, Re
 // A user property takes 48 bytes in memory but as few as 5 on the wire, and a filter takes 32 bytes
 // but as few as 4. Without a limit, a packet could make the receiver allocate ten times its size.
 // This limit admits every packet with up to 1,000 such entries, however short they are. It admits
-// any number of entries if a user property takes at least 24 bytes on the wire (48 if Forward must
-// be copied) and a filter at least 16. Every allocation is charged against the limit before it is
-// made.
+// any number of entries if each user property takes at least 24 bytes on the wire (48 if Forward
+// must be copied) and each filter takes at least 16. Every allocation is charged against the limit
+// before it is made.
 const allowance = 48 << 10
 
 // maxRetainedEntries is the largest capacity of a slice that is reused for the next packet.
@@ -26,7 +26,7 @@ const maxRetainedEntries = 256
 // later read returns a zero value. Callers therefore only need to check err before they branch on a
 // value, and at the end.
 type reader struct {
-	b       []byte // the unread bytes of the body, or of the property block while in one
+	b       []byte // the unread bytes of the body, or of the property block being read
 	err     error
 	budget  int // bytes that decoding this packet may still allocate
 	prepaid int // bytes already charged for entries that have not been read yet
@@ -175,9 +175,9 @@ const (
 	userSize   = 48 // UserProperty
 )
 
-// add appends e, which takes size bytes in memory, to dst. If dst is full, add uses next to count
-// the remaining entries, up to the first error, and allocates space for all of them at once.
-// Growing by doubling would allocate up to three times as much as needed.
+// add appends the entry e to dst. size is the entry's size in memory. If dst is full, add calls
+// next repeatedly to count the remaining entries, up to the first error, and allocates space for
+// all of them at once. Growing by doubling would allocate up to three times as much as needed.
 func add[T any](r *reader, dst []T, e T, size int, next func(ahead *reader) bool) []T {
 	if r.prepaid >= size {
 		r.prepaid -= size
@@ -241,9 +241,10 @@ func appendBytes(dst, b []byte) []byte {
 	return append(appendUint16(dst, uint16(len(b))), b...)
 }
 
-// insertLength inserts the length of dst[at:] at index at, as a variable byte integer. For small
-// packets, moving a few bytes is simpler than computing every length in advance, and hardly slower.
-// Outgoing does compute its lengths in advance, because PUBLISH packets can be large.
+// insertLength inserts the length of dst[at:] in front of those bytes, as a variable byte integer.
+// For small packets, moving a few bytes is simpler than computing every length in advance, and
+// hardly slower. Outgoing does compute its lengths in advance, because PUBLISH packets can be
+// large.
 func insertLength(dst []byte, at int) []byte {
 	n := len(dst) - at
 	var scratch [MaxHeader]byte

@@ -113,7 +113,7 @@ func TestWriteTimeout(t *testing.T) {
 		states[got.n] = got.err
 	}
 	// The requests that the socket accepted, including the partially written one, fail with
-	// ErrUnknown. All later ones fail with ErrNotSent.
+	// ErrUnknown. All later requests fail with ErrNotSent.
 	unknowns := 0
 	for unknowns < 64 && errors.Is(states[unknowns], ErrUnknown) {
 		unknowns++

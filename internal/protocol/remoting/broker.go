@@ -49,9 +49,9 @@ func (c *Client) BrokerVersion(ctx context.Context, addr, topic string) (string,
 	return describeVersion(r.version), nil
 }
 
-// describeVersion returns the name of a constant of the enum MQVersion.Version. Starting at V4_0_0,
-// the enum has ten minor versions per major version and ten patch versions per minor version, and
-// each version is preceded by its snapshot.
+// describeVersion returns the name of the MQVersion.Version constant with the given ordinal.
+// Starting at V4_0_0, that enum has ten minor versions per major version and ten patch versions per
+// minor version, and each version is preceded by its snapshot.
 func describeVersion(ordinal int32) string {
 	const first, perMajor, perMinor, perPatch = 212, 200, 20, 2
 	if ordinal < first {

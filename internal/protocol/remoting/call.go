@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// await submits a request with done as its callback, and waits for the result. If ctx is done
-// first, the request is dropped.
+// await submits a request and waits for its callback to deliver the result. If ctx is done first,
+// the request is dropped.
 func await[T any](ctx context.Context, addr string, submit func(done func(T, error)) (*conn, int32)) (T, error) {
 	type outcome struct {
 		value T
@@ -43,7 +43,8 @@ func (c *Client) callWithExtraTimeout(ctx context.Context, addr string, cmd *com
 	})
 }
 
-// deadline returns the earlier of the deadline of ctx and RequestTimeout plus extra from now.
+// deadline returns the current time plus RequestTimeout and the extra timeout, or the deadline of
+// ctx if that is earlier.
 func (c *Client) deadline(ctx context.Context, extra time.Duration) time.Time {
 	own := time.Now().Add(c.opts.RequestTimeout + extra)
 	if d, ok := ctx.Deadline(); ok && d.Before(own) {

@@ -42,7 +42,7 @@ type peerKey struct {
 	link Link
 }
 
-// peer is the state of an address and link that persists across connections.
+// peer is the state of one address and link pair that persists across connections.
 type peer struct {
 	conn     *conn     // nil if there is no connection
 	failures int       // consecutive connections that never received a frame
@@ -96,8 +96,8 @@ func (c *Client) Generation(addr string, link Link) uint64 {
 	return 0
 }
 
-// EndPulls closes the pull connection to an address that a broker no longer uses. Its long polls
-// fail immediately, instead of waiting there for messages that now arrive elsewhere.
+// EndPulls closes the pull connection to an address that a broker no longer uses. The connection's
+// long polls fail immediately, instead of waiting for messages that now arrive at another address.
 func (c *Client) EndPulls(addr string) {
 	if cn := c.connected(addr, LinkPull); cn != nil {
 		cn.fail(errBrokerMoved)
@@ -114,9 +114,9 @@ func (c *Client) connected(addr string, link Link) *conn {
 	return nil
 }
 
-// submit queues a request, and returns the connection and opaque that conn.drop needs to cancel it.
-// If the request cannot be queued, submit fails p on the calling goroutine and returns a nil
-// connection.
+// submit queues a request, and returns the connection and the request ID (opaque) that conn.drop
+// needs to cancel it. If the request cannot be queued, submit fails p on the calling goroutine and
+// returns a nil connection.
 func (c *Client) submit(addr string, link Link, cmd *command, p *pending) (*conn, int32) {
 	p.queuedAt, p.code = time.Now(), cmd.code
 	if !p.deadline.After(p.queuedAt) {

@@ -37,7 +37,7 @@ const (
 	CodeNotSupported        int32 = 3 // the peer does not support the request code
 	CodeMessageIllegal      int32 = 13
 	CodeServiceNotAvailable int32 = 14
-	// denied by the perm of the broker or topic, or by access control
+	// denied by the permissions (perm) of the broker or topic, or by access control
 	CodeNoPermission      int32 = 16
 	CodeTopicNotExist     int32 = 17
 	CodeQueryNotFound     int32 = 22
@@ -56,9 +56,9 @@ const (
 )
 
 // The language and version that this client reports. The version is an ordinal of class MQVersion
-// (212+20*minor+2*patch+1 in 4.x), and affects how peers respond. From V4_9_4 on, name servers
-// respond in standard JSON. After V5_3_1, a broker that is shutting down responds with GO_AWAY
-// instead of not responding at all.
+// (212+20*minor+2*patch+1 in 4.x), and affects how peers respond. Name servers respond in standard
+// JSON to clients of V4_9_4 or later. A broker that is shutting down responds with GO_AWAY to
+// clients later than V5_3_1, instead of not responding at all.
 const (
 	languageGo     = 9   // class LanguageCode
 	versionOrdinal = 493 // V5_4_0

@@ -23,8 +23,8 @@ var errBrokerMoved = errors.New("the broker has moved to another address")
 var errTooLarge = errors.New("request is too large")
 
 // conn is one connection, from before it is dialed until it is lost. It never reconnects. It has
-// three goroutines, which exit when it is lost and which Client.Close waits for: run dials and
-// writes, read reads, and watchDeadlines expires requests.
+// three goroutines: conn.run dials and writes, conn.read reads responses, and conn.watchDeadlines
+// expires requests. They exit when the connection is lost, and Client.Close waits for them.
 //
 // Each queued byte has a position in the connection's outgoing stream. base is the position of
 // out[0], so all bytes below base have been handed to the socket.
@@ -38,15 +38,15 @@ type conn struct {
 
 	ctx    context.Context // canceled when the connection is lost
 	cancel context.CancelFunc
-	wake   chan struct{} // capacity 1; signals that out has data to write
-	tick   chan struct{} // capacity 1; signals that next has moved earlier
+	wake   chan struct{} // capacity 1; signals that there are frames to write
+	tick   chan struct{} // capacity 1; signals that conn.next has moved earlier
 
 	lastFrameAt atomic.Int64 // when the last frame arrived, in Unix nanoseconds; 0 if none has
 
 	mu      sync.Mutex
 	nc      net.Conn          // nil while dialing
 	out     []byte            // frames that have not been handed to the socket yet
-	spare   []byte            // buffer to reuse as the next out
+	spare   []byte            // buffer to reuse for conn.out
 	base    uint64            // stream position of out[0]
 	writing int               // size of the write in progress, in bytes
 	pending map[int32]pending // keyed by opaque, which is the request ID
@@ -135,8 +135,8 @@ func (c *conn) drop(opaque int32, cause error) {
 	}
 }
 
-// unqueueFramesLocked removes the frames of ps from the write buffer, and adjusts the stream
-// positions of the frames that follow them.
+// unqueueFramesLocked removes the frames of the given requests from the write buffer, and adjusts
+// the stream positions of the frames that follow them.
 func (c *conn) unqueueFramesLocked(ps []pending) {
 	slices.SortFunc(ps, func(a, b pending) int { return cmp.Compare(a.start, b.start) })
 	first := int(ps[0].start - c.base)
@@ -172,8 +172,8 @@ func (c *conn) cause() error {
 // Only the first call has an effect.
 func (c *conn) fail(cause error) { c.failAt(cause, nil) }
 
-// failAt is like fail. If sent is not nil, the writer knows that the socket accepted no more than
-// the first *sent bytes of the stream.
+// failAt is like fail, but lets the writer report how much was sent. If sent is not nil, the socket
+// has accepted at most the first *sent bytes of the stream.
 func (c *conn) failAt(cause error, sent *uint64) {
 	c.mu.Lock()
 	if c.dead != nil {

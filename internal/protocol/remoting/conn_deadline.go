@@ -12,11 +12,11 @@ import (
 var errSilent = errors.New("the peer is not responding")
 
 const (
-	// minSilence is the shortest timeout whose expiry can cause errSilent.
+	// minSilence is the shortest request timeout that can trigger errSilent.
 	minSilence = time.Second
-	// maxExpiryDelay is how late an expired deadline may be noticed and still cause errSilent. A
-	// longer delay means that this process was paused or starved, so responses may be waiting to be
-	// read.
+	// maxExpiryDelay is the longest delay in noticing an expired deadline that still triggers
+	// errSilent. A longer delay means that this process was paused or starved, so responses may be
+	// waiting to be read.
 	maxExpiryDelay = time.Second
 	// deadlineResolution is the precision of deadlines. It limits how often the pending requests
 	// are scanned.

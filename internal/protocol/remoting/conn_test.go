@@ -124,7 +124,8 @@ func TestSilentPeerIsDropped(t *testing.T) {
 	}
 	quiet.Store(true)
 	other := sendMany(c, s.Addr(), 1, time.Hour, nil)
-	// An expiry that is noticed late on a busy machine is ignored, so send several requests.
+	// Send several requests, because a timeout that a busy machine notices late does not count as a
+	// silent peer.
 	for k := range 10 {
 		sendMany(c, s.Addr(), 1, time.Duration(k+1)*(minSilence+100*time.Millisecond), nil)
 	}

@@ -17,7 +17,7 @@ const (
 )
 
 // run dials, and then writes the queued frames until the connection is lost. It adds the reader
-// goroutine to readers.
+// goroutine to the given WaitGroup.
 func (c *conn) run(readers *sync.WaitGroup) {
 	nc, err := c.dial()
 	if err != nil {

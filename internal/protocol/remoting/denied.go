@@ -34,7 +34,7 @@ func (e *ResponseError) Denied() (Denied, bool) {
 			return Denied{}, true
 		}
 	}
-	return Denied{}, false // caused by the perm of a broker or topic
+	return Denied{}, false // caused by the permissions (perm) of a broker or topic
 }
 
 // deniedPlain implements Denied for ACL 1.0, which reports denials as generic exceptions
@@ -58,8 +58,8 @@ func (e *ResponseError) deniedPlain() (Denied, bool) {
 // requiredPermission returns the permission that ACL 2.0 requires for a request code, on both the
 // topic and the group (see DefaultAuthorizationContextBuilder, and RocketMQAction on the request
 // headers). If any of several permissions would do, it returns the one that other requests need
-// too. ACL 1.0 only has Pub and Sub, and requires nothing where this function returns Get
-// (PlainAccessValidator).
+// too. ACL 1.0 only has Pub and Sub, and requires no permission for the requests that need Get in
+// ACL 2.0 (PlainAccessValidator).
 func requiredPermission(request int32) string {
 	switch request {
 	case codeSendMessageV2, codeSendBatch:

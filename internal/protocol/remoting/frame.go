@@ -63,7 +63,8 @@ func (f *frameReader) next() (header, []byte, error) {
 }
 
 // bytes reads n bytes into dst, or into a new slice if dst is too small. The length comes from the
-// peer and is not trusted, so the slice is never larger than twice the bytes that have arrived.
+// peer and is not trusted, so the slice is never more than twice as large as the data received so
+// far.
 func (f *frameReader) bytes(dst []byte, n int) ([]byte, error) {
 	if n == 0 {
 		return dst[:0], nil

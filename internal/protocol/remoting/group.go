@@ -34,9 +34,9 @@ func (c *Client) ConsumerIDs(ctx context.Context, addr, group string) ([]string,
 	return j.IDs, nil
 }
 
-// LastConsumed returns the store timestamp, by the broker's clock, of the newest message on that
-// broker that a consumer group has consumed. It returns the zero time if the broker has no offset
-// for the group, or no longer has those messages.
+// LastConsumed returns the store timestamp of the newest message that a consumer group has consumed
+// on a broker. The timestamp is from the broker's clock. It returns the zero time if the broker has
+// no offset for the group, or no longer has the consumed messages.
 func (c *Client) LastConsumed(ctx context.Context, addr, group string) (time.Time, error) {
 	cmd := command{code: codeConsumeStats}
 	cmd.str("consumerGroup", group)

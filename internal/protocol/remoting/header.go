@@ -137,8 +137,9 @@ func unmarshalHeader(b []byte) (header, error) {
 	return h, nil
 }
 
-// jsonExt holds fields that are a JSON object on the wire, but pairs in memory. That form is no
-// larger than the JSON, and lets the same code read the fields of both header types.
+// jsonExt holds header fields, which are a JSON object on the wire but use the binary encoding of
+// type pairs in memory. That form is no larger than the JSON, and lets the same code read the
+// fields of both header types.
 type jsonExt []byte
 
 // MarshalJSON implements json.Marshaler.

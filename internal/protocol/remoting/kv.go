@@ -64,7 +64,8 @@ func decodeTable(body []byte) (map[string]string, error) {
 	return j.Table, err
 }
 
-// asNotFound wraps err with the sentinel error meaning if it is a response with CodeQueryNotFound.
+// asNotFound adds the given sentinel error to err if err is a response with CodeQueryNotFound.
+// Other errors are returned unchanged.
 func asNotFound(err, meaning error) error {
 	var r *ResponseError
 	if errors.As(err, &r) && r.Code == CodeQueryNotFound {

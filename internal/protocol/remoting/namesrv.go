@@ -10,9 +10,9 @@ import (
 // errNoNamesrv means that Options.Namesrv is empty.
 var errNoNamesrv = errors.New("no name server is configured")
 
-// invokeNamesrv sends a request to the name server that responded last, and then to the others in
-// turn until one responds. All name servers have the same routes, because brokers register with
-// each of them.
+// invokeNamesrv sends a request to the name server that responded most recently, and then to the
+// others in turn until one responds. All name servers have the same routes, because brokers
+// register with each of them.
 func (c *Client) invokeNamesrv(ctx context.Context, build func(*command)) (reply, error) {
 	all := c.opts.Namesrv
 	if len(all) == 0 {
@@ -49,9 +49,9 @@ func (c *Client) invokeOneNamesrv(ctx context.Context, addr string, left int, bu
 	return c.invoke(ctx, addr, &cmd)
 }
 
-// isDefinitive reports whether err is an error response that every name server would give. That is
-// not the case if the name server is starting (code 1, "name server not ready"), busy or shutting
-// down.
+// isDefinitive reports whether err is an error response that every name server would give. Errors
+// from a name server that is starting (code 1, "name server not ready"), busy or shutting down are
+// not definitive.
 func isDefinitive(err error) bool {
 	var r *ResponseError
 	if !errors.As(err, &r) {

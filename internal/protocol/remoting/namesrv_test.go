@@ -57,7 +57,7 @@ func TestNamesrvFailoverInOneContext(t *testing.T) {
 	up := remotingtest.Start(t, b.Handle)
 	silent := remotingtest.Start(t, func(*remotingtest.Request) {})
 	c := client(t, Options{Namesrv: []string{silent.Addr(), up.Addr()}})
-	// Retry, because half a second each may not be enough on a busy machine.
+	// Retry, because half a second per name server may not be enough on a busy machine.
 	testutil.Eventually(t, "a route", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()

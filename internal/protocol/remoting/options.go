@@ -38,8 +38,8 @@ type Options struct {
 	// WriteTimeout is how long a write may block before the connection is considered lost. The
 	// default is 10 s.
 	WriteTimeout time.Duration
-	// BackoffMin is the delay after the first failed dial, which doubles with each further failure.
-	// Calls during the delay fail immediately. The default is 100 ms.
+	// BackoffMin is the delay after the first failed dial. The delay doubles with each further
+	// failure, and calls made during it fail immediately. The default is 100 ms.
 	BackoffMin time.Duration
 	// BackoffMax is the longest delay between dials. The default is 5 s.
 	BackoffMax time.Duration

@@ -44,7 +44,8 @@ type PullResult struct {
 	MaxOffset     int64  // the offset after the last message
 	Body          []byte // concatenated stored messages; owned by the caller
 	SuggestBroker int64  // ID of the broker that should serve the next pull; 0 is the master
-	Generation    uint64 // of the connection that delivered the response; see Client.Generation
+	// generation of the connection that delivered the response; see Client.Generation
+	Generation uint64
 }
 
 // Outcome is the meaning of a pull response for the consumer.
@@ -94,7 +95,8 @@ func (r *PullResult) Outcome(offset int64) (o Outcome, next int64) {
 
 // Pull requests messages from a broker and calls done with the result. It never blocks. The
 // deadline must be more than r.Suspend in the future. r may be reused as soon as Pull returns. done
-// may run before Pull returns, and the package documentation describes on which goroutines it runs.
+// may run before Pull returns. See the package documentation for the goroutines on which it can
+// run.
 func (c *Client) Pull(addr string, r *PullRequest, deadline time.Time, done func(PullResult, error)) {
 	var cmd command
 	r.fill(&cmd)

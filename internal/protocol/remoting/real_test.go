@@ -400,7 +400,9 @@ func (r *realBroker) restart(t *testing.T) {
 			polled <- err
 		})
 	if _, err := r.c.PullSync(ctx, r.addr, &PullRequest{Topic: "restart", MaxMsgs: 1}); err != nil {
-		t.Fatal(err) // This uses the same link, so the long poll has been sent by now.
+		// This pull shares its connection with the long poll, so the long poll has been sent by
+		// now.
+		t.Fatal(err)
 	}
 	before := r.c.Generation(r.addr, LinkPull)
 	if err := r.cluster.Broker(0).Kill(); err != nil {

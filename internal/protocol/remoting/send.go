@@ -16,8 +16,8 @@ type SendRequest struct {
 	Born    time.Time
 	Flag    int32
 	// Properties holds the encoded properties, at most 32,000 bytes. Check the brokers' limits
-	// before raising that. It must be empty for a batch, because brokers before 5.4 apply it on top
-	// of each message's own properties.
+	// before raising this maximum. Properties must be empty for a batch, because brokers before 5.4
+	// apply it on top of each message's own properties.
 	Properties string
 	Body       []byte // for a batch, the encoded messages
 	Batch      bool   // use SEND_BATCH_MESSAGE instead of SEND_MESSAGE_V2
@@ -49,8 +49,8 @@ type SendResult struct {
 }
 
 // Send sends r to a broker and calls done with the result. It never blocks. r and the data that it
-// points to are copied before Send returns. done may run before Send returns, and the package
-// documentation describes on which goroutines it runs.
+// points to are copied before Send returns. done may run before Send returns. See the package
+// documentation for the goroutines on which it can run.
 //
 // If the deadline passes while r is still queued, r is never written and done receives ErrNotSent.
 // If it passes later, done receives ErrUnknown.

@@ -9,7 +9,7 @@ type SendOutcome uint8
 // log, so a sender that retries must mark them as possible duplicates. After any other outcome,
 // none of the messages are in the log.
 const (
-	// The cause is unknown. It may be permanent, and may be a single message in a batch.
+	// The cause is unknown. It may be permanent, and may concern only one message in a batch.
 	Unexplained SendOutcome = iota
 	// All, some or none of the messages are in the log. A retry may succeed.
 	MaybeAppended
@@ -19,7 +19,8 @@ const (
 	NoQueue        // the broker has no such topic or queue
 	TooLarge       // a message or the entire request is too large
 	MessageRefused // the topic does not accept one of the messages
-	// The LMQ quota is exhausted. The broker would accept the message without its LMQ.
+	// The quota for light message queues (LMQs) is exhausted. The broker would accept the message
+	// if it named no LMQ.
 	LMQQuotaExceeded
 )
 
@@ -67,9 +68,9 @@ var sendErrors = [...]struct {
 	{CodeSystemError, "UNKNOWN_ERROR", MaybeAppended},
 	{CodeSystemError, "store putMessage return null", MaybeAppended},
 
-	// Access control in 5.x responds with a code, whereas PlainPermissionManager in 4.9 to 5.2
-	// throws an exception. Both run before any other processing. The same code is used for
-	// brokerPermission and for topics that must not be sent to
+	// Access control in 5.x responds with NO_PERMISSION, whereas PlainPermissionManager in 4.9 to
+	// 5.2 throws an exception. Both run before any other processing. NO_PERMISSION is also used for
+	// brokerPermission and for topics that do not allow sends
 	// (AbstractSendMessageProcessor.msgCheck).
 	{CodeNoPermission, "", Forbidden},
 	{CodeSystemError, "org.apache.rocketmq.acl.common.AclException", Forbidden},

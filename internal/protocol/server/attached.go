@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 )
 
-// readiness is a bit set that describes the state of an attached socket.
+// readiness is a bit set that describes the state of a socket that is attached to an event loop.
 type readiness = uint32
 
 const (
@@ -60,8 +60,8 @@ func (s *sock) attach(ls *loops) error {
 	return errors.Join(tcp.Close(), l.poller.add(fd, s.c))
 }
 
-// use prevents the descriptor from being closed, and thus reused, until release is called. It
-// returns false after Close.
+// use keeps the file descriptor open until release is called, so that its number cannot be reused.
+// It returns false after Close.
 func (s *sock) use() bool {
 	for {
 		users := s.users.Load()
@@ -131,8 +131,8 @@ type backlog struct {
 	size  atomic.Int64 // copy of queue.size that can be read without mu
 }
 
-// maxBacklog can only be reached by a peer that provokes responses, such as WebSocket pongs,
-// without reading them.
+// maxBacklog limits the size of a backlog. A peer reaches it only by triggering responses, such as
+// WebSocket pongs, and not reading them.
 const maxBacklog = 4 * maxEncoded
 
 var errBacklog = errors.New("the client is not reading")
@@ -184,8 +184,8 @@ func (s *sock) dropBacklog() {
 	}
 }
 
-// claim records new readiness for an attached connection. It reports whether the caller has become
-// responsible for reading it.
+// claim adds r to the readiness of an attached connection. It reports whether the caller has become
+// the connection's reader.
 func (c *conn) claim(r readiness) bool {
 	was := c.readiness.Or(r | claimed)
 	if was&awaited != 0 {

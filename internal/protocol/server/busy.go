@@ -21,8 +21,8 @@ func (b *busyClient) Packet(h mqtt.Header, body []byte) bool {
 	return false
 }
 
-// busyConnack returns a CONNACK that refuses the CONNECT with the given body, in the client's
-// protocol version.
+// busyConnack returns a CONNACK that refuses the connection, in the client's protocol version. body
+// is the body of the client's CONNECT.
 func busyConnack(body []byte) []byte {
 	level := mqtt.Version(0)
 	if name := 2; len(body) > name {

@@ -15,18 +15,18 @@ type Handler interface {
 	Accept(conn session.Conn, peer session.Peer) Client
 }
 
-// Client receives the events of one connection. Packet, Bad and MaxPacket are called sequentially
-// by the connection's reader. The other methods may be called on any goroutine, even while Packet
-// is running. No method is called after Closed.
+// Client receives the events of one connection. Packet, InvalidPacket and MaxPacket are called
+// sequentially by the connection's reader. The other methods may be called on any goroutine, even
+// while Packet is running. No method is called after Closed.
 type Client interface {
 	// Packet handles one packet. If it returns false, the server stops reading and closes the
 	// connection. body points into a buffer that is reused after Packet returns. While Packet
 	// blocks, no more input is read and the keep-alive timeout is suspended. See
 	// session.Conn.Waits.
 	Packet(h mqtt.Header, body []byte) bool
-	// InvalidPacket is called instead of Packet, at most once, with an *mqtt.Error if the input is
-	// not a valid packet or is too large. It sends the response that the protocol version requires,
-	// and the server then closes the connection.
+	// InvalidPacket is called instead of Packet if the input is not a valid packet or is too large.
+	// It is called at most once, and err is an *mqtt.Error. It sends the response that the protocol
+	// version requires, and the server then closes the connection.
 	InvalidPacket(err error)
 	// MaxPacket returns the current maximum packet size in bytes, including the fixed header. The
 	// server calls it for each packet until Connected returns true, and once more after that.
@@ -46,11 +46,11 @@ type Client interface {
 	// Drained is called once when the output queue has room again after session.Conn.Full has
 	// returned true.
 	Drained()
-	// Quiet is called once each time that no packet has arrived for a few seconds. It must not
+	// Quiet is called once whenever the client has sent no packet for a few seconds. It must not
 	// block.
 	Quiet()
-	// Discarded is called before Closed if PUBLISH packets were read ahead but not handled. If
-	// truncated is set, the socket may have held more of them.
+	// Discarded is called before Closed if PUBLISH packets were read ahead (see readahead.go) but
+	// never handled. If truncated is set, more of them may have been left unread in the socket.
 	Discarded(publishes int, truncated bool)
 	// Closed is the last call, and is made exactly once, after reading and writing have ended. It
 	// may block.

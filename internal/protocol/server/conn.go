@@ -15,7 +15,8 @@ import (
 // conn is one client connection. It implements session.Conn.
 //
 // It has one reader at a time, which is either its event loop or a dedicated goroutine. While it
-// has output, it also has one writer at a time. All times are measured in scanner ticks.
+// has output, it also has one writer at a time. All times are measured in scanner ticks (see
+// scan.go).
 type conn struct {
 	sock   sock
 	l      *listener
@@ -25,15 +26,16 @@ type conn struct {
 	index  int           // position in Server.conns; guarded by Server.mu
 
 	// Only the reader uses these fields.
-	in            *chunk     // unhandled input; nil while idle
-	ahead         *readAhead // input that follows c.in; nil unless the client is throttled
-	step          uint64     // the loop step that the reader is executing, or 0
-	lastRead      int        // size of the last read in bytes
-	packetSize    int        // size of the packet at the start of c.in; 0 if unknown
-	maxPacket     int        // 0 until connected
-	connected     bool
-	hot           bool // a read has filled its buffer, so larger buffers are used
-	needsQuickAck bool // The last packet of a small read gets no response. See quickAckFD.
+	in         *chunk     // unhandled input; nil while idle
+	ahead      *readAhead // input that follows c.in; nil unless the client is throttled
+	step       uint64     // the loop step that the reader is executing, or 0
+	lastRead   int        // size of the last read in bytes
+	packetSize int        // size of the packet at the start of c.in; 0 if unknown
+	maxPacket  int        // 0 until connected
+	connected  bool
+	hot        bool // a read has filled its buffer, so larger buffers are used
+	// The last read was small and ended with a packet that gets no response. See quickAckFD.
+	needsQuickAck bool
 	// The connection exceeds Options.MaxConn, and is only kept open to refuse its CONNECT.
 	overLimit bool
 
@@ -61,14 +63,14 @@ type conn struct {
 	writer       writerState
 	writable     bool // the socket has become writable since the last write began
 	wantsDrained bool // Full has returned true, so Drained must be called
-	// Nothing more is queued, and the connection ends when the queue is empty.
+	// No new output is accepted, and the connection ends when the queue is empty.
 	closing bool
 	flushed bool // closing is set and the queue has been written
 	// A write has failed, but the remaining input of a throttled client is still being handled.
 	writeFailed bool
 	dead        bool           // the socket is closed or broken
 	ended       bool           // Closed has been called, so no other callbacks may follow
-	lingering   bool           // writing has finished, and end will close the socket
+	lingering   bool           // writing has finished, and conn.end will close the socket
 	wake        chan struct{}  // closed when any of these fields changes; see await
 	reason      string         // why the connection ended
 	calls       sync.WaitGroup // running callbacks, such as Drained and KeepAliveExpired
@@ -117,12 +119,12 @@ func (c *conn) tls() *tls.Conn {
 	return t
 }
 
-// serveOffLoop calls serve on a goroutine that holds no event loop.
+// serveOffLoop calls serve from a goroutine that is not running an event loop.
 func (c *conn) serveOffLoop() { c.serve(0, math.MaxInt) }
 
-// serve reads and handles packets until the connection ends or, if it is attached, has no more
-// input. After limit bytes it returns early with more set, and the caller remains the connection's
-// reader.
+// serve reads and handles packets until the connection ends or, for an attached connection, until
+// no more input is available. Once it has read limit bytes, it returns early with more == true, and
+// the caller remains the connection's reader.
 func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 	c.step = step
 	for !c.stop.Load() {
@@ -165,9 +167,10 @@ func (c *conn) wakeReader() {
 }
 
 // end finishes the connection. It writes the queued output, notifies the session, and then gives
-// the client time to read the output. The session is notified before that wait, so that a new
-// connection that takes over the session is not delayed by a client that has gone away. After
-// StopReading, the session is notified first, because it still has something to send.
+// the client time to read the output. Notifying the session before that wait ensures that a
+// vanished client does not delay a new connection that takes over the session. After StopReading,
+// the session is notified even before the output is written, because it still has something to
+// send.
 func (c *conn) end() {
 	var unhandled []byte
 	if c.in != nil {
@@ -290,8 +293,8 @@ func (c *conn) wakeWaitersLocked() {
 	}
 }
 
-// goCallback runs f, which calls the Client, on a new goroutine. Client.Closed is not called until
-// f has returned. If the connection has already ended, f is not run.
+// goCallback runs the Client callback f on a new goroutine. Client.Closed is not called until f has
+// returned. If the connection has already ended, f is not run.
 func (c *conn) goCallback(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,8 +8,8 @@ import "fmt"
 // and each listener needs one.
 const reservedFDs = 300
 
-// fewConnections is the threshold for a warning at startup: the open file limit is considered low
-// if it allows fewer connections.
+// fewConnections is the threshold for a startup warning, which is logged if the open file limit
+// allows fewer connections than this.
 const fewConnections = 1000
 
 // fitFileLimit lowers Options.MaxConn to the number of connections that the open file limit allows.
@@ -23,7 +23,8 @@ func (s *Server) fitFileLimit(openFiles uint64) error {
 		return fmt.Errorf("server: the open file limit is %d, but at least %d is required: raise it (ulimit -n, or LimitNOFILE in systemd)",
 			openFiles, o.MaxRefusing+reservedFDs+1)
 	}
-	// The limit is logged with each refused connection, and also now if it is very low.
+	// The limit is logged whenever a connection is refused. If it is very low, it is also logged at
+	// startup.
 	s.fdLimited = true
 	if room < fewConnections {
 		s.log.Warn("low open file limit restricts the number of connections", "openFiles", openFiles,
@@ -33,8 +34,8 @@ func (s *Server) fitFileLimit(openFiles uint64) error {
 	return nil
 }
 
-// Warnings returns the problems of the server that need an operator's attention. Each has the form
-// "cause; remedy".
+// Warnings returns the server problems that need an operator's attention. Each has the form "cause;
+// remedy".
 func (s *Server) Warnings() []string {
 	if !s.fdLimited || s.opts.MaxConn >= fewConnections {
 		return nil

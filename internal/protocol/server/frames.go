@@ -24,8 +24,8 @@ func (e closeFrameError) Error() string {
 }
 
 // wsStream presents the payloads of a WebSocket's binary frames as a continuous byte stream
-// [MQTT-6.0.0-2]. Reading can stop at any byte and resume later. An event loop needs that, but the
-// readers of WebSocket libraries do not support it.
+// [MQTT-6.0.0-2]. Reading can stop at any byte and resume later, which an event loop requires and
+// WebSocket libraries do not support.
 type wsStream struct {
 	c      *conn
 	inner  io.ReadWriter  // the socket, or the TLS connection on top of it
@@ -63,8 +63,8 @@ func (w *wsStream) Read(b []byte) (n int, err error) {
 	return 0, cmp.Or(w.err, err)
 }
 
-// decode strips the framing from b in place, and returns the number of MQTT bytes that are now at
-// its start. It stops at the first error.
+// decode strips the framing from b in place, leaving the MQTT bytes at the start of b, and returns
+// their length. It stops at the first error.
 func (w *wsStream) decode(b []byte) (n int) {
 	for rest := b; len(rest) > 0 && w.err == nil; {
 		if !w.inPayload {

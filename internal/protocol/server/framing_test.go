@@ -128,8 +128,8 @@ func TestLargePackets(t *testing.T) {
 	})
 }
 
-// Invalid input is passed to Bad. The client receives the response even though the server did not
-// read all of its input.
+// Invalid input is passed to InvalidPacket. The client receives the response even though the server
+// did not read all of its input.
 func TestInvalidInput(t *testing.T) {
 	for _, c := range []struct {
 		name string

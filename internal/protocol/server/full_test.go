@@ -9,9 +9,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Bytes that a loop is currently writing do not count toward the high-water mark. A client that
-// reads everything is therefore never full, however long the loop takes to account for the
-// completed write.
+// Bytes that a loop is currently writing do not count toward the high-water mark. The queue of a
+// client that reads everything is therefore never full, however long the loop takes to account for
+// the completed write.
 func TestFullIgnoresWriteInProgress(t *testing.T) {
 	const size, high = 1000, 64 << 10
 	h := start(t, Options{HighWater: high, LowWater: 1 << 10}, nil)

@@ -22,9 +22,9 @@ func heap() int64 {
 	return int64(m.HeapInuse + m.StackInuse)
 }
 
-// 500 sockets each send a CONNECT one byte at a time. One that claims 256 MB is rejected as soon as
-// its header is complete. One of an allowed size that never completes only uses memory for the
-// bytes received, and is closed by the connect timeout.
+// 500 sockets each send a CONNECT one byte at a time. A CONNECT that claims 256 MB is rejected as
+// soon as its header is complete. A CONNECT that has an allowed size but never completes uses
+// memory only for the bytes received, and the connect timeout closes its socket.
 func TestDribblingConnect(t *testing.T) {
 	const sockets = 500
 	for _, c := range []struct {

@@ -34,8 +34,8 @@ type Listener struct {
 	TLS *tls.Config
 
 	// Origins lists the web pages that may connect to a WS or WSS listener. Without this check, any
-	// page that a user visits could use a broker that requires no authentication and is only
-	// reachable from that user's machine. Each entry is a path.Match pattern:
+	// page that a user visits could connect to a local broker that requires no authentication, even
+	// if only that user's machine can reach the broker. Each entry is a path.Match pattern:
 	//
 	//   - "https://example.com" matches exactly that origin.
 	//   - "example.com:3000" matches any scheme.
@@ -49,15 +49,16 @@ type Listener struct {
 	// Balancers are the addresses of load balancers. Their connections must start with a PROXY
 	// header of version 1 or 2, and connections from other addresses must not.
 	Balancers listen.Networks
-	// ProxyCertificates enables trusting the client certificate that a load balancer reports in its
-	// PROXY header.
+	// ProxyCertificates makes the listener trust the client certificate that a load balancer
+	// reports in its PROXY header.
 	ProxyCertificates bool
 	// Forwarders are the HTTP proxies whose X-Forwarded-For header is trusted.
 	Forwarders listen.Networks
 	// GuardRebinding enables protection against DNS rebinding, which a listener needs if it admits
 	// clients without a password. See mayBeRebound.
 	GuardRebinding bool
-	// Hosts are the names of this machine, which a DNS rebinding attack cannot use.
+	// Hosts are this machine's own host names. They are exempt from GuardRebinding, because a DNS
+	// rebinding attack cannot use them.
 	Hosts []string
 }
 
@@ -95,8 +96,8 @@ type listener struct {
 // costly for devices on metered links.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 30 * time.Second, Count: 4}
 
-// Listen binds to an address and returns it, including the port that was chosen. Connections are
-// not accepted until Start is called.
+// Listen binds to an address and returns the bound address, including the chosen port. Connections
+// are not accepted until Start is called.
 func (s *Server) Listen(ctx context.Context, o Listener) (net.Addr, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -231,7 +232,8 @@ func (l *listener) newConn(nc net.Conn) *conn {
 // handshake reads the PROXY header and performs the TLS handshake, on the connection's own
 // goroutine.
 func (l *listener) handshake(c *conn) (*tls.ConnectionState, error) {
-	if l.web == nil { // For WebSocket, net/http has already done both.
+	// For WebSocket, net/http has already read the PROXY header and performed the TLS handshake.
+	if l.web == nil {
 		if err := c.sock.readHeader(); err != nil {
 			return nil, err
 		}

@@ -6,14 +6,15 @@ import (
 )
 
 // On Linux, each socket belongs to one of several event loops, and a connection has no goroutine of
-// its own. In one turn, a loop reads every ready connection and handles its packets, lets the store
-// commit the records that they appended, and writes once to each connection that has output.
+// its own. In one iteration, called a turn, a loop reads every ready connection and handles its
+// packets, lets the store commit the resulting records, and writes once to each connection that has
+// output.
 //
-// A loop is a role that one goroutine holds at a time. Handlers are ordinary code that may block.
-// Before one does, the loop is handed over to a new goroutine, and the old goroutine keeps only the
-// connection that it was serving. A handover is safe at any time and from any goroutine, so the
-// scanner also forces one when a handler blocks without notice. See docs/design/event-loop.md for
-// the rationale.
+// A loop is not tied to a goroutine, but only one goroutine, its holder, runs it at a time. Packet
+// handlers are ordinary code that may block. Before a handler blocks, the loop is handed over to a
+// new goroutine, and the old goroutine keeps only the connection that it was serving. A handover is
+// safe at any time and from any goroutine, so the scanner also forces one when a handler blocks
+// without warning. See docs/design/event-loop.md for the rationale.
 
 const (
 	maxLoops   = 32
@@ -35,8 +36,9 @@ type loop struct {
 	batcher Batcher
 	done    chan struct{} // closed when the loop has ended
 
-	// step identifies the step that the holder is executing, or is 0 between steps. The goroutine
-	// that changes it to 0 holds the loop.
+	// step identifies the step that the holder is executing, or is 0 between steps. A step serves
+	// one connection or commits one batch. Whichever goroutine resets step to 0 becomes, or
+	// remains, the holder of the loop.
 	step    atomic.Uint64
 	watched uint64 // value of step at the scanner's last tick; only the scanner uses it
 

@@ -33,7 +33,8 @@ type Options struct {
 	WriteTimeout time.Duration
 	// CloseTimeout limits the time for writing the queued output after Close [2 s].
 	CloseTimeout time.Duration
-	// Linger is how long a client then has to read the last packets and close its socket [1 s].
+	// Linger is how long a client has, after that output is written, to read the last packets and
+	// close its socket [1 s].
 	Linger time.Duration
 	// FlushTimeout limits the time that Shutdown spends flushing all connections [5 s].
 	FlushTimeout time.Duration
@@ -41,8 +42,8 @@ type Options struct {
 	// HighWater is the number of queued bytes above which Conn.Full returns true [256 KiB], and
 	// LowWater is the number at which Client.Drained is called [64 KiB]. Some packets, such as
 	// acknowledgements, are queued even when the connection is full, and HardCap limits their total
-	// size [1 MiB]. At 1/16 of HardCap the server stops reading from the client, and above HardCap
-	// it closes the connection.
+	// size [1 MiB]. When they exceed 1/16 of HardCap, the server stops reading from the client, and
+	// when they exceed HardCap, it closes the connection.
 	HighWater int
 	LowWater  int
 	HardCap   int
@@ -54,15 +55,15 @@ type Options struct {
 	// reason code 0x97.
 	MaxPartial int64
 
-	// Pulse suspends packet handling and writing after the process has been paused [never
-	// suspends].
+	// Pulse suspends packet handling and writing after the process has been paused, until the node
+	// has caught up [never suspends].
 	Pulse *pulse.Pulse
 
 	// Batcher is notified when a turn of an event loop begins and ends [none].
 	Batcher Batcher
 
-	// Stopping is the second step of Shutdown, and receives its context. It should notify the
-	// clients and close their connections [does nothing].
+	// Stopping is called as the second step of Shutdown, with the context passed to Shutdown. It
+	// should notify the clients and close their connections [does nothing].
 	Stopping func(ctx context.Context)
 
 	// tick is the scanner's interval [a tenth of the shortest timeout, between 10 ms and 500 ms].
@@ -72,7 +73,7 @@ type Options struct {
 	loops    int           // number of event loops [one per core, at most maxLoops]
 }
 
-// Batcher is a store that commits everything that one turn of an event loop appends as one batch.
+// Batcher is a store that commits all the appends from one turn of an event loop in a single batch.
 type Batcher interface {
 	// BeginBatch announces that EndBatch will be called soon. Calls from different loops may
 	// overlap.

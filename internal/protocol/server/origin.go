@@ -34,13 +34,14 @@ func (o *Listener) allows(r *http.Request, peer netip.Addr) bool {
 	})
 }
 
-// mayBeRebound reports whether a request whose Origin equals its Host may come from a foreign page.
-// With DNS rebinding, the owner of a page points its name at this broker, so both headers carry
-// that name. This cannot work with an IP address, with a name of this machine, or over TLS.
+// mayBeRebound reports whether a request whose Origin equals its Host may come from a third-party
+// page. In a DNS rebinding attack, the owner of a page points the page's host name at this broker,
+// so both headers carry that name. The attack does not work with an IP address, with one of this
+// machine's own names, or over TLS.
 //
 // Libraries such as Paho also send the Host as their Origin, and devices may use any name for the
-// broker. So a request from another machine is only suspect if it comes from a browser. A page
-// cannot change the User-Agent of a WebSocket.
+// broker. A request from another machine is therefore suspect only if it comes from a browser. The
+// User-Agent header shows that reliably, because a page cannot change it for a WebSocket.
 func (o *Listener) mayBeRebound(r *http.Request, name string, peer netip.Addr) bool {
 	name = strings.ToLower(name)
 	if _, err := netip.ParseAddr(name); err == nil || !o.GuardRebinding || r.TLS != nil ||

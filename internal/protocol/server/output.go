@@ -2,8 +2,8 @@ package server
 
 import "sync"
 
-// connsPerWriter is the number of waiting connections per writer above which another writer is
-// started.
+// connsPerWriter is the maximum number of waiting connections per writer. Above it, another writer
+// is started.
 const connsPerWriter = 64
 
 // outputList holds the attached connections that have output, oldest first. The longer the list,
@@ -31,8 +31,8 @@ func (o *outputList) init(maxWriters int) {
 	}
 }
 
-// push adds a connection. Its writer state must just have become writerBusy, which ensures that it
-// is in the list at most once.
+// push adds a connection to the list. The caller must have just set the connection's writer state
+// to writerBusy, which ensures that it is in the list at most once.
 func (o *outputList) push(c *conn) {
 	o.mu.Lock()
 	if o.tail == nil {

@@ -95,7 +95,7 @@ func TestTakeoverDuringPause(t *testing.T) {
 }
 
 // The server can be shut down while the gate is closed, provided that the owner of the Pulse
-// eventually closes it.
+// eventually calls Pulse.Close.
 func TestShutdownWhilePaused(t *testing.T) {
 	p := newPausable()
 	h := start(t, Options{Pulse: p.Pulse, FlushTimeout: 10 * time.Millisecond}, nil)

@@ -15,7 +15,7 @@ import (
 // poller is the epoll instance of a loop. Each socket is registered once, in edge-triggered mode.
 type poller struct {
 	epoll, wakeup int // file descriptors
-	stride        int // this poller serves every stride-th descriptor
+	stride        int // number of pollers, which divide the descriptors among them
 	events        [256]unix.EpollEvent
 
 	mu    sync.Mutex
@@ -167,9 +167,10 @@ func writeFD(fd int, bufs [][]byte) (n int, err error) {
 
 // quickAckFD makes the kernel send a TCP ACK for the received data immediately. Otherwise the
 // kernel waits up to 40 ms for a response to carry the ACK, and a client that uses Nagle's
-// algorithm, such as Paho for Python, delays its next packet until then. It is only called after
-// packets that get no response, because calling it after every read would cost 20% more CPU time.
-// QoS 0 messages are excluded, because such clients simply send them in larger batches.
+// algorithm, such as Paho for Python, delays its next packet until then. quickAckFD is only called
+// after packets that get no response, because calling it after every read would cost 20% more CPU
+// time. It is not called after QoS 0 messages, because a client that uses Nagle's algorithm simply
+// sends those in larger batches.
 func quickAckFD(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) }
 
 func closeWriteFD(fd int) { _ = unix.Shutdown(fd, unix.SHUT_WR) }

@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	minChunk = 512       // size of the smallest pooled chunk in bytes
-	maxChunk = 256 << 10 // size of the largest; bigger chunks are left to the garbage collector
-	classes  = 10        // number of size classes, minChunk<<i up to maxChunk
+	minChunk = 512 // size of the smallest pooled chunk in bytes
+	// size of the largest pooled chunk; bigger ones are left to the garbage collector
+	maxChunk = 256 << 10
+	classes  = 10 // number of size classes, minChunk<<i up to maxChunk
 
 	notPooled = -1 // class of a chunk that is larger than maxChunk
 	reference = -2 // class of a chunk that refers to memory it does not own

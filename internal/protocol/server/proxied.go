@@ -27,7 +27,7 @@ type proxied struct {
 	// client is nil if the address is unknown, or if the connection is the load balancer's own
 	// health check.
 	client atomic.Pointer[netip.AddrPort]
-	// commonName is from the client certificate that the load balancer has verified.
+	// commonName is the common name of the client certificate that the load balancer has verified.
 	commonName string
 	rest       []byte // bytes that were read past the end of the header
 }
@@ -35,8 +35,8 @@ type proxied struct {
 var errNoHeader = errors.New("no PROXY header")
 
 // readHeader reads the PROXY header on its first call, if the peer is a load balancer. The header
-// is mandatory for load balancers and is never auto-detected. Otherwise, a client behind a load
-// balancer that sends no header could forge its own [PROXY protocol, 2].
+// is mandatory for load balancers and is never auto-detected. Otherwise, if a load balancer sent no
+// header, its clients could forge their own [PROXY protocol, 2].
 func (s *sock) readHeader() error {
 	p := s.proxied
 	if p == nil {
@@ -69,9 +69,11 @@ func (s *sock) readHeader() error {
 	return p.err
 }
 
-// verifiedCommonName returns the common name in a version 2 header, or "". HAProxy also reports the
-// name of a certificate that failed verification, if it is set to ignore such errors, and it
-// reports success if there was no certificate [PROXY protocol, 2.2.6].
+// verifiedCommonName returns the common name of the verified client certificate in a version 2
+// header, or "" if there is none. It checks both that a certificate was presented and that it was
+// verified. HAProxy can be configured to ignore verification errors, and then reports the name of
+// an invalid certificate. It also reports success if there was no certificate at all [PROXY
+// protocol, 2.2.6].
 func verifiedCommonName(h *proxyproto.Header) string {
 	tlvs, err := h.TLVs()
 	if err != nil {

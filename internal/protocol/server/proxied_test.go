@@ -137,7 +137,8 @@ func TestProxyHeaderRefused(t *testing.T) {
 					expectEnd(t, nc)
 				}
 			}
-			// In this case, logging is the session's job.
+			// If no handshake failed, the error went to the Client, so log it as a real session
+			// would.
 			if h.Stats().Handshakes == 0 && c.log != "" {
 				for _, err := range h.next().failures() {
 					if rejection := (*mqtt.Error)(nil); errors.As(err, &rejection) {

@@ -9,8 +9,8 @@ type queue struct {
 }
 
 const (
-	// CopiedPayload is the size in bytes up to which SendPublish copies a payload. For small
-	// payloads, a copy is cheaper than an additional buffer in the write.
+	// CopiedPayload is the size in bytes of the largest payload that SendPublish copies. Copying a
+	// small payload is cheaper than adding a buffer to the write.
 	CopiedPayload = 4 << 10
 
 	largeChunk = 32 << 10 // the largest chunk size that a queue allocates

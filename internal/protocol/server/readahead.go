@@ -84,8 +84,8 @@ func (c *conn) bufferReadAhead(a *readAhead, b []byte, err error) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.buf = append(a.buf, b...)
-	// Otherwise the reader is waiting for input, and must see the PINGREQ itself to reset the
-	// keep-alive timeout.
+	// If a.wanted is false, the reader is waiting for input, and must see the PINGREQ itself to
+	// reset the keep-alive timeout.
 	if a.wanted {
 		c.answerPingsLocked(a)
 	}

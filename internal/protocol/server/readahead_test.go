@@ -26,7 +26,7 @@ func throttling(t *testing.T) (h *harness, release chan struct{}) {
 				case <-release:
 				case <-t.Context().Done():
 				}
-				r.conn.Send(connack) // any answer will do
+				r.conn.Send(connack) // any packet will do as a response
 			}
 			return r.answer(h)
 		}

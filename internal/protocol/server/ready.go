@@ -34,8 +34,9 @@ type acceptFailure struct {
 }
 
 // acceptError returns the error that currently prevents l from accepting connections, or nil. A
-// failing accept is retried at least once per maxAcceptBackoff, but a successful one blocks until
-// the next client connects. An older error therefore means that the listener has recovered.
+// failing accept is retried at least once per maxAcceptBackoff, whereas a working accept blocks
+// until the next client connects. If no error has occurred recently, the listener has therefore
+// recovered.
 func (l *listener) acceptError() error {
 	f := l.failed.Load()
 	if f == nil || time.Since(f.at) > 2*maxAcceptBackoff {

@@ -9,8 +9,9 @@ import (
 const (
 	smallRead = 2 << 10  // initial size of the read buffer in bytes
 	largeRead = 32 << 10 // size of the read buffer for a busy connection
-	// aliveBytes is the size of a read that resets the keep-alive timeout even if it completes no
-	// packet. A client cannot send PINGREQ while it is sending a large packet over a slow link.
+	// aliveBytes is the minimum size of a read that resets the keep-alive timeout without
+	// completing a packet. This is needed because a client cannot send PINGREQ while it is sending
+	// a large packet over a slow link.
 	aliveBytes = 1000
 	// maxQuickAckRead is the size of the largest read that can trigger a quick TCP ACK.
 	maxQuickAckRead = 512
@@ -49,8 +50,8 @@ func (c *conn) prepareIdle() {
 }
 
 // readSpace returns the buffer to read into, which is never empty. If c.in is full, it holds the
-// start of a packet. It then grows to at most twice the bytes received so far, regardless of the
-// length that the packet claims.
+// start of an incomplete packet, and readSpace enlarges it. The new size is at most twice the bytes
+// received so far, regardless of the length that the packet claims.
 func (c *conn) readSpace() []byte {
 	in, p := c.in, &c.s.inPool
 	switch {
@@ -146,8 +147,9 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 	return handled, c.compactInput()
 }
 
-// handlePacket passes one packet to the Client. While too much output is queued for the client, it
-// waits first, because handling more packets would only queue more responses.
+// handlePacket passes one packet to the Client. If too much output is queued for the client, it
+// first waits for the queue to drain, because handling more packets would only queue more
+// responses.
 func (c *conn) handlePacket(h mqtt.Header, body []byte) bool {
 	if c.full.Load() {
 		c.awaitOutputRoom()
@@ -176,9 +178,9 @@ func (c *conn) handlePacket(h mqtt.Header, body []byte) bool {
 // Waits before it blocks.
 func isQuick(t mqtt.Type) bool { return t >= mqtt.PUBLISH && t <= mqtt.PUBCOMP || t == mqtt.PINGREQ }
 
-// growStack grows the stack to the size that CONNECT needs, while the stack is still shallow.
-// Letting it grow in several steps, with a copy each time, would account for an eighth of the cost
-// of a CONNECT.
+// growStack grows the goroutine's stack to the size that handling a CONNECT needs, while the call
+// stack is still shallow. Letting it grow in several steps, with a copy each time, would account
+// for an eighth of the cost of a CONNECT.
 //
 //go:noinline
 func growStack() {

@@ -126,7 +126,7 @@ func TestHandshakeFailuresAreExplained(t *testing.T) {
 				}
 				return
 			}
-			// The session logs this, like every error that is passed to Client.Bad.
+			// The session logs this, like every error that is passed to Client.InvalidPacket.
 			if c.kind == TCP {
 				r := h.next()
 				r.waitClosed()

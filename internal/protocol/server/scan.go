@@ -21,8 +21,8 @@ func (s *Server) ticks(d time.Duration) uint32 {
 	return uint32(min(max((d+s.opts.tick-1)/s.opts.tick, 1), math.MaxInt32))
 }
 
-// since returns the number of ticks from then to now. It is negative if then is slightly in the
-// future.
+// since returns now minus then, in ticks. The result is negative if the timestamp is slightly in
+// the future.
 func since(now, then uint32) int32 { return int32(now - then) }
 
 // limits holds the timeouts of Options, converted to ticks.

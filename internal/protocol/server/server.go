@@ -124,8 +124,8 @@ func (s *Server) add(l *listener) error {
 	return nil
 }
 
-// admit registers c. It returns false if the server is stopping, or has no capacity even to refuse
-// the CONNECT.
+// admit registers c. It returns false if the server is stopping, or if both Options.MaxConn and
+// Options.MaxRefusing have been reached.
 func (s *Server) admit(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

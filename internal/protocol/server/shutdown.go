@@ -77,7 +77,9 @@ func (s *Server) killAll() {
 	s.mu.Unlock()
 	for _, c := range conns {
 		c.kill(stoppingReason, true)
-		c.sock.abort() // kill skips connections that are only waiting for the client to close.
+		// Abort the socket directly, because kill skips connections that are only waiting for the
+		// client to close.
+		c.sock.abort()
 	}
 }
 

@@ -49,7 +49,8 @@ func (s *sock) Read(b []byte) (int, error) {
 		return n, err
 	}
 	s.handshake.record(b[:n])
-	if l := s.c.l; l.kind == WS { // net/http would respond without logging anything.
+	// Detect a wrong protocol here, because net/http would reject it without logging anything.
+	if l := s.c.l; l.kind == WS {
 		if rejection := l.kind.wrongPort(s.handshake.protocol); rejection != nil {
 			l.logRefusal(s.peer(), rejection)
 			return 0, rejection
@@ -125,9 +126,10 @@ func (s *sock) closeWrite() {
 // maxLinger is the maximum number of bytes that linger discards.
 const maxLinger = 4 << 20
 
-// linger discards input until the peer closes the connection, for at most d. Closing a socket with
-// unread input resets the connection, and the peer might then miss the last packets, which explain
-// why it was disconnected. A pipe is unbuffered, so its peer has already read everything.
+// linger discards input until the peer closes the connection or the timeout d expires. Closing a
+// socket with unread input resets the connection, and the peer might then miss the last packets,
+// which explain why it was disconnected. An in-process pipe does not need to linger, because it is
+// unbuffered and its peer has already read everything.
 func (s *sock) linger(d time.Duration, b []byte) {
 	if _, ok := s.unattached().(pipe); ok {
 		return

@@ -85,8 +85,8 @@ func (a *authority) issue(name string) (cert, key string) {
 	return writePEM(a.t, "CERTIFICATE", der), writePEM(a.t, "PRIVATE KEY", b)
 }
 
-// client returns a client configuration that trusts a. It presents a certificate issued by issuer,
-// or none if issuer is nil.
+// client returns a client configuration that trusts this CA. It presents a certificate signed by
+// issuer, or none if issuer is nil.
 func (a *authority) client(issuer *authority, version uint16) *tls.Config {
 	a.t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS10, MaxVersion: version}
@@ -96,7 +96,7 @@ func (a *authority) client(issuer *authority, version uint16) *tls.Config {
 		if err != nil {
 			a.t.Fatal(err)
 		}
-		// Config.Certificates would not be sent if the server does not list their CA.
+		// A certificate in Config.Certificates would not be sent unless the server lists its CA.
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
 	}
 	return c
@@ -117,7 +117,7 @@ func writePEM(t *testing.T, kind string, der []byte) string {
 	return f.Name()
 }
 
-// files returns a server configuration with a certificate issued by a.
+// files returns a server configuration with a certificate issued by this CA.
 func (a *authority) files(f TLSFiles) *tls.Config {
 	a.t.Helper()
 	f.Cert, f.Key = a.issue("server")

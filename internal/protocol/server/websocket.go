@@ -19,7 +19,7 @@ import (
 const headerBytes = 8 << 10
 
 // subprotocols lists the WebSocket subprotocols that clients may request [MQTT-6.0.0-3]. MQTT 3.1
-// has a name of its own.
+// uses a different subprotocol name.
 var subprotocols = []string{"mqtt", "mqttv3.1"}
 
 type connKey struct{}
@@ -64,7 +64,7 @@ func (l *listener) upgrade(w http.ResponseWriter, r *http.Request, o *Listener) 
 	if err != nil {
 		l.s.stats.handshakes.Add(1)
 		l.logRefusal(c.sock.peer(), &mqtt.Error{Reason: "WebSocket handshake failed", LogFields: []any{"err", err}})
-		if nc != nil { // Otherwise net/http still owns the connection.
+		if nc != nil { // If nc is nil, net/http still owns the connection.
 			_ = nc.Close()
 		}
 		return

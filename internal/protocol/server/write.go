@@ -24,9 +24,10 @@ const (
 	maxWriteBufs = 32 // maximum number of buffers in one write
 	// approximate bytes written to one connection before moving to the next
 	turnBytes = 256 << 10
-	// the same limit for TLS and WebSocket, whose output may have to be copied
+	// replaces turnBytes for TLS and WebSocket, whose output may have to be copied
 	maxEncoded = 64 << 10
-	// lowMemoryHighWater replaces Options.HighWater while the total exceeds Options.MaxQueued.
+	// lowMemoryHighWater replaces Options.HighWater while the output queued for all clients exceeds
+	// Options.MaxQueued.
 	lowMemoryHighWater = 4 << 10
 )
 
@@ -59,7 +60,7 @@ func (c *conn) send(b, payload []byte) {
 			LogFields: []any{"limit", c.s.opts.HighWater + c.s.opts.HardCap, "hint", hintSlowClient},
 		}
 		c.markDeadLocked(e.Reason)
-		// Closing a socket may block, and a sender must not.
+		// Closing a socket may block, so do it on another goroutine. Send must never block.
 		c.goCallbackLocked(func() { c.sock.abort(); c.client.Disconnecting(e) })
 	}
 	c.mu.Unlock()
@@ -229,8 +230,8 @@ func (c *conn) writeStream(bufs [][]byte, limit int) (written int, err error) {
 	return written, nil
 }
 
-// completeWrite accounts for a write of n bytes that returned err. It returns false if the writer
-// has ended.
+// completeWrite updates the connection after a write that returned n and err. It returns false if
+// the writer has ended.
 func (c *conn) completeWrite(n int, err error) bool {
 	c.s.stats.bytesOut.Add(uint64(n))
 	c.mu.Lock()

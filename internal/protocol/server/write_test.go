@@ -29,7 +29,7 @@ func numbers(sender, seq, size int) []byte {
 	return binary.BigEndian.AppendUint32(b, uint32(size))
 }
 
-// readNumbered reads and verifies one packet that numbered has built.
+// readNumbered reads and verifies one packet that was built by the function numbered.
 func readNumbered(t *testing.T, r io.Reader) (sender, seq int) {
 	t.Helper()
 	var one [1]byte
@@ -235,7 +235,8 @@ func TestUnreadResponsesStopReading(t *testing.T) {
 	}
 }
 
-// Once the total exceeds MaxQueued, each connection may queue only a little.
+// Once the output queued for all clients exceeds MaxQueued, each connection may queue only a small
+// amount.
 func TestMaxQueued(t *testing.T) {
 	h := start(t, Options{MaxQueued: 300 << 10}, nil)
 	const clients = 5

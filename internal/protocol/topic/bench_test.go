@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// fleet is a number of filters that resemble the subscriptions of devices and back ends. One in ten
-// has a wildcard. Filters are generated on demand, so that only the trie retains them.
+// fleet is a set of filters that resemble the subscriptions of devices and back ends. Its value is
+// the number of filters, and one in ten has a wildcard. Filters are generated on demand, so that
+// only the trie retains them.
 type fleet int
 
 const perDevice = 10 // filters per device

@@ -77,8 +77,8 @@ func newChurnTest(t *testing.T, r vocabulary, stable, names int) *churnTest {
 }
 
 // read matches one random name. The result must contain each matching stable filter exactly once,
-// in a version at least as new as the one stored before the read, and no filter that does not
-// match.
+// and no filter that does not match. Each stable filter's version must be at least the one stored
+// before the read began.
 func (c *churnTest) read(r *rand.Rand, dst []stamp, minVersions []uint64, counts map[string]int) []stamp {
 	k := r.IntN(len(c.names))
 	minVersions = minVersions[:0]

@@ -6,9 +6,9 @@ import (
 )
 
 // node is a node of the radix tree. The edge from its parent spans one or more levels, which may
-// include "+". The first level is the key of the item that holds the node, and the others are in
-// rest. Both are immutable. To lengthen or shorten an edge, the writer replaces the node with a new
-// one that has the same children.
+// include "+". The first level is the key of the item that holds the node, and the other levels are
+// in the rest field. The edge is immutable. To lengthen or shorten it, the writer replaces the node
+// with a new one that has the same children.
 //
 // Every node except the root has a value or at least two children.
 type node[V any] struct {
@@ -40,9 +40,10 @@ func (n *node[V]) degree() int {
 	return n.children.size()
 }
 
-// match appends the values of all matching filters in the subtree of n, given that name has matched
-// up to pos. It follows the literal child in a loop and recurses only into the "+" child, so the
-// recursion depth is bounded by the number of "+" levels in a filter.
+// match appends the values of all filters in the subtree of n that match the topic name. The part
+// of the name before pos has already been matched. match follows the literal child in a loop and
+// recurses only into the "+" child, so the recursion depth is bounded by the number of "+" levels
+// in a filter.
 func (t *Trie[V]) match(dst []V, n *node[V], name string, pos int) []V {
 	for n != nil {
 		if v := n.multi.Load(); v != nil {
@@ -65,8 +66,9 @@ func (t *Trie[V]) match(dst []V, n *node[V], name string, pos int) []V {
 	return dst
 }
 
-// literal descends from n to the child for the level of name at pos. It returns that child and the
-// position up to which name has then matched, or nil if no such child matches.
+// literal returns the child of n whose edge matches the topic name starting at pos, ignoring the
+// "+" child. It also returns the position of the first level after that edge. The child is nil if
+// none matches.
 func (t *Trie[V]) literal(n *node[V], name string, pos int) (*node[V], int) {
 	if n.children.root.Load() == nil {
 		return nil, 0
@@ -83,8 +85,8 @@ func (t *Trie[V]) literal(n *node[V], name string, pos int) (*node[V], int) {
 	return &it.val, next
 }
 
-// matchRest matches the levels of rest against the levels of name that start at pos. On success, it
-// returns the position of the next level in name.
+// matchRest matches the remainder of an edge (node.rest) against the topic name, starting at pos.
+// On success, it returns the position of the next level in the name.
 func matchRest(rest, name string, pos int) (int, bool) {
 	for at := 1; at <= len(rest); { // rest starts with '/'
 		if pos > len(name) {
@@ -100,8 +102,8 @@ func matchRest(rest, name string, pos int) (int, bool) {
 	return pos, true
 }
 
-// lookup returns the node for the levels of path that start at pos, or nil. Unlike match, it treats
-// "+" as a literal.
+// lookup returns the node for path[pos:], or nil if there is none. Unlike match, it treats "+" as a
+// literal.
 func (t *Trie[V]) lookup(path string, pos int) *node[V] {
 	n := &t.root
 	for pos <= len(path) {
@@ -158,9 +160,8 @@ func withEdge[V any](n *node[V], edge string) *item[node[V]] {
 	return it
 }
 
-// insert sets a value in the node for the levels of path that start at pos, and creates the node if
-// necessary. New nodes are fully built before they become visible to readers. Only the writer may
-// call it.
+// insert sets a value in the node for path[pos:], creating the node if necessary. New nodes are
+// fully built before they become visible to readers. Only the writer may call it.
 func (t *Trie[V]) insert(path string, pos int, multi bool, v *V) {
 	n := &t.root
 	for pos <= len(path) {
@@ -184,9 +185,10 @@ func (t *Trie[V]) insert(path string, pos int, multi bool, v *V) {
 	n.value(multi).Store(v)
 }
 
-// fork splits the edge from n to its child it, after the first c bytes of the child's rest, and
-// inserts a new node at the split. If tail is empty, the new node holds v. Otherwise tail has the
-// form "/level...", and becomes the edge from the new node to a new leaf that holds v.
+// fork splits the edge from n to the given child, and inserts a new node at the split. c is the
+// number of bytes of the child's rest field that stay above the split. If tail is empty, the new
+// node holds v. Otherwise tail has the form "/level...", and becomes the edge from the new node to
+// a new leaf that holds v.
 func (t *Trie[V]) fork(n *node[V], it *item[node[V]], c int, tail string, multi bool, v *V) {
 	mid := newNode[V](it.key + it.val.rest[:c])
 	t.attach(&mid.val, withEdge(&it.val, it.val.rest[c+1:]))
@@ -200,8 +202,8 @@ func (t *Trie[V]) fork(n *node[V], it *item[node[V]], c int, tail string, multi 
 	t.attach(n, mid)
 }
 
-// remove deletes a value from the node for the levels of path that start at pos, and removes or
-// merges nodes that are no longer needed. The value must exist. Only the writer may call it.
+// remove deletes a value from the node for path[pos:], and removes or merges nodes that are no
+// longer needed. The value must exist. Only the writer may call it.
 func (t *Trie[V]) remove(path string, pos int, multi bool) {
 	var grandparent, parent *node[V] // ancestors of the target node
 	var parentItem, it *item[node[V]]

@@ -17,9 +17,9 @@ func P2P(name string) (client string, ok bool) {
 }
 
 // Addressee returns the ID of the client that receives messages on this topic without subscribing,
-// or "" if there is none. It recognizes the names that P2P does, and also /p2p/client/, which is
-// the topic of a message that a RocketMQ application sends to the client's LMQ. The result is a
-// substring of name, so nothing is allocated.
+// or "" if there is none. It recognizes the same names as P2P, and also /p2p/client/. A message has
+// that topic if a RocketMQ application sent it to the client's light message queue (LMQ). The
+// result is a substring of name, so nothing is allocated.
 func Addressee(name string) string {
 	if private, ok := strings.CutPrefix(name, "/p2p/"); ok {
 		client, _, _ := strings.Cut(private, "/")

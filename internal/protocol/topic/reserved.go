@@ -2,10 +2,11 @@ package topic
 
 import "strings"
 
-// Reserved reports whether RocketMQ or this project uses the RocketMQ topic with this name
-// internally, so that it must not hold client messages. Clients can still use such a name as a
+// Reserved reports whether name is a RocketMQ topic that RocketMQ or this project uses internally,
+// and that therefore must not hold client messages. Clients can still use such a name as a
 // first-level topic, but their messages are stored in another RocketMQ topic (defaultTopic). Every
-// broker and cluster also has a topic named after it, but only the name servers know those names.
+// broker and cluster also has a topic named after it. Reserved does not cover those, because only
+// the name servers know their names.
 //
 // The names come from TopicValidator, TopicConfigManager and MixAll in RocketMQ 4.9.7 to 5.5.0, and
 // from ProxyConfig.

@@ -116,8 +116,9 @@ func (s *set[T]) size() int {
 	return 0
 }
 
-// each calls f for each item, and stops and returns false as soon as f does. Items that are added
-// or removed concurrently may or may not be visited. Every other item is visited exactly once.
+// each calls f for each item. If f returns false, each stops and returns false. Items that are
+// added or removed concurrently may or may not be visited. Every other item is visited exactly
+// once.
 func (s *set[T]) each(f func(*item[T]) bool) bool {
 	t := s.root.Load()
 	switch {
@@ -160,8 +161,8 @@ func newTable[T any](n int) *table[T] {
 	return &table[T]{tags: make([]atomic.Uint32, slots), items: make([]atomic.Pointer[item[T]], slots)}
 }
 
-// putIn stores an item in the table that at points to, and reports whether the key is new. It
-// creates or replaces the table if necessary.
+// putIn stores an item in the table held by the given atomic pointer, and reports whether the key
+// is new. It creates or replaces the table if necessary.
 func putIn[T any](at *atomic.Pointer[table[T]], tag uint32, it *item[T]) bool {
 	t := at.Load()
 	if t == nil {
@@ -178,8 +179,8 @@ func putIn[T any](at *atomic.Pointer[table[T]], tag uint32, it *item[T]) bool {
 	return true
 }
 
-// removeIn deletes the item with the given key from the table that at points to, and reports
-// whether it existed. It may replace the table with a smaller one.
+// removeIn deletes a key from the table held by the given atomic pointer, and reports whether the
+// key existed. It may replace the table with a smaller one.
 func removeIn[T any](at *atomic.Pointer[table[T]], tag uint32, key string) bool {
 	t := at.Load()
 	if t == nil {

@@ -73,7 +73,7 @@ func (t *table[T]) check(tt *testing.T) {
 }
 
 // A set behaves like a map while it grows, splits into shards, shrinks and merges again. This holds
-// for a good hash function, and for ones that collide completely, on the slot or on the shard.
+// for a good hash function, and for bad ones under which keys share a hash, a slot or a shard.
 func TestSetIsAMap(t *testing.T) {
 	good := NewTrie[int]().hash
 	hashes := map[string]func(string) uint32{

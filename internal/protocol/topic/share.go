@@ -17,14 +17,14 @@ var (
 
 // ParseShare splits the topic filter of a SUBSCRIBE or UNSUBSCRIBE packet. For
 // "$share/name/filter", it returns the share name, the inner filter and true. Any other filter is
-// returned unchanged as inner, with shared set to false. Only the "$share/name/" prefix is
-// validated, so inner must still pass [ValidFilter]. The results are substrings of filter, and any
-// error is one of the ErrShare variables.
+// returned unchanged as the inner filter, together with false. Only the "$share/name/" prefix is
+// validated, so the inner filter must still pass [ValidFilter]. The results are substrings of
+// filter, and any error is one of the ErrShare variables.
 //
 // "$share" and "$share/x" are errors. The specification requires a share name and a filter after
 // "$share" [MQTT-4.8.2-1, -2], and as ordinary filters they could not match any topic that clients
-// may publish to. Nested shares are rejected because inner would be mistaken for another shared
-// subscription wherever it is stored on its own.
+// may publish to. Nested shares are rejected because the inner filter would be mistaken for another
+// shared subscription wherever it is stored on its own.
 func ParseShare(filter string) (group, inner string, shared bool, err error) {
 	first, next := level(filter, 0)
 	if first != sharePrefix {

@@ -91,8 +91,8 @@ func (t *Trie[V]) Get(filter string) (v V, ok bool) {
 
 // Update calls f with the current value of filter and whether it exists. It then stores the value
 // that f returns or, if keep is false, removes the filter. filter should satisfy [ValidFilter],
-// which bounds its depth. The trie retains a filter without wildcards without copying it, so it
-// should not be a substring of a larger string.
+// which bounds its depth. If the filter has no wildcards, the trie retains the string itself
+// instead of a copy, so it should not be a substring of a larger string.
 //
 // f is called exactly once, with the writer lock held. It must be quick and must not update this
 // trie, but it may read it.
@@ -127,9 +127,9 @@ func (t *Trie[V]) Len() int { return int(t.count.Load()) }
 // hash returns the hash of key for the find, put and remove methods of a set.
 func (t *Trie[V]) hash(key string) uint32 { return uint32(maphash.String(t.seed, key)) }
 
-// splitFilter removes a trailing "#" from a filter that has a wildcard. The levels of path that
-// start at pos identify the filter's node, and multi selects one of the node's two values. The
-// filter "#" belongs to the root, so for it pos is past the end of path.
+// splitFilter removes a trailing "#" from a filter that has a wildcard. path[pos:] identifies the
+// filter's node, and multi selects one of the node's two values. The filter "#" belongs to the
+// root, so in that case pos is past the end of path.
 func splitFilter(filter string) (path string, pos int, multi bool) {
 	if filter == "#" {
 		return "", 1, true

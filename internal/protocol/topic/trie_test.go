@@ -174,7 +174,7 @@ func (r vocabulary) filter() string {
 	return strings.Join(ls, "/")
 }
 
-// checkMatches checks that the trie finds exactly those filters for name that Match accepts.
+// checkMatches checks that the trie and Match agree on which filters match the given name.
 func checkMatches(t *testing.T, tr *Trie[string], filters map[string]string, name string) {
 	t.Helper()
 	got := tr.MatchAppend(nil, name)
@@ -336,9 +336,9 @@ func (t *Trie[V]) Range(yield func(filter string, v V) bool) {
 	}
 }
 
-// each calls yield for each filter in the subtree of n, and stops and returns false as soon as
-// yield does. path is the path from the root to n. It is nil for the root, which distinguishes the
-// root from an empty first level.
+// each calls yield for each filter in the subtree of n. If yield returns false, each stops and
+// returns false. path is the path from the root to n. It is nil for the root, which distinguishes
+// the root from an empty first level.
 func (n *node[V]) each(path []byte, yield func(string, V) bool) bool {
 	if v := n.here.Load(); v != nil && !yield(string(path), *v) {
 		return false

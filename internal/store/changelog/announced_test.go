@@ -21,7 +21,8 @@ func TestEndedConnectionDoesNotAffectTheNext(t *testing.T) {
 	slow.paused = true
 	quick.connectAndLeave("c")
 	w.settle()
-	slow.connectAndLeave("c") // rejected, because this node has not read the earlier visit
+	// rejected, because this node has not read the records of the earlier connection
+	slow.connectAndLeave("c")
 	w.mustConnect(quick, "c")
 	slow.paused = false
 	w.settle()

@@ -12,7 +12,7 @@ import (
 
 // chain holds this node's unfinished work for one key. Each record names the previous record of its
 // key as its base, so the records form a chain and only one of them can be in flight at a time.
-// Changelog.mu guards it.
+// Changelog.mu guards all fields.
 type chain struct {
 	key      string
 	q        int
@@ -26,22 +26,23 @@ type chain struct {
 	// willSteps are sent before the queued changes, regardless of which node owns the client ID.
 	willSteps []queuedChange
 	request   *connectRequest // the connection that is waiting to own the client ID, or nil
-	// nextRequest is a connection that starts to wait once the previous one has been handed off, or
-	// nil.
+	// nextRequest is a connection request that is deferred until the previous connection's session
+	// has been handed off, or nil.
 	nextRequest *connectRequest
 	// In roleHandingOff, final is the change to send to the new owner in the final record.
 	final    *queuedChange
 	deadline time.Time
-	// In roleConnecting, the offset after a connect record whose outcome depends on a state record
-	// from another node (legacy_request.go), or 0.
+	// awaitingState is nonzero in roleConnecting while the outcome of the connect record depends on
+	// a state record from another node (legacy_request.go). It is the connect record's offset plus
+	// one.
 	awaitingState int64
 
 	withdraw []uint64      // IDs of the wills that this node is withdrawing (withdraw.go)
 	restore  *store.Change // restores the will that the pending connect canceled
 
 	// In roleHandingOff, refused means that the closing connection never owned the client ID. Its
-	// last change must then leave the session alone, which this node may own through another
-	// connect record.
+	// last change must then not affect the session, because this node may own that session through
+	// another connect record.
 	refused bool
 }
 
@@ -49,13 +50,14 @@ type chain struct {
 type role byte
 
 const (
-	// roleOutsider does not own the client ID, but may change a session that has no owner.
+	// roleOutsider means that the node does not own the client ID. It may still change a session
+	// that has no owner.
 	roleOutsider   role = iota
-	roleConnecting      // it has appended a connect record, or is about to
-	roleWaiting         // its connect record was accepted, and it is waiting for the handoff
+	roleConnecting      // the node has appended a connect record, or is about to
+	roleWaiting         // the node's connect record was accepted, and it awaits the handoff
 	roleOwner
-	roleHandingOff // it has lost the client ID and is waiting for its connection to close
-	roleReleasing  // it owns a client ID that no local connection uses, and is about to release it
+	roleHandingOff // the node has lost the client ID and is waiting for its connection to close
+	roleReleasing  // the node is about to release a client ID that no local connection uses
 )
 
 // queuedChange is an encoded change, group report or will step, with the completion to call when
@@ -91,7 +93,7 @@ type connectRequest struct {
 	abandoned      bool                              // the caller has stopped waiting
 	// rejected means that a connect record for this request was read back and rejected.
 	rejected bool
-	// superseded means that the client has connected to another node since; see noteRival.
+	// superseded means that the client has since connected to another node; see noteRival.
 	superseded bool
 }
 
@@ -100,8 +102,8 @@ type inFlightRecord struct {
 	record
 	items    []queuedChange
 	readBack *outcome // the record's outcome, if it was read back before the queue was ready
-	// stale means that the changes were made without ownership and another node has owned the
-	// client since, so they are not retried.
+	// stale means that the record's changes must not be retried. They were made while this node did
+	// not own the client ID, and another node has owned it since.
 	stale bool
 
 	request   *connectRequest // set for a connect record
@@ -146,8 +148,8 @@ const (
 )
 
 // Change appends ch to the session log. done is called when the record has been read back, with nil
-// if it was accepted and with store.ErrTaken if it was rejected. A store.Checkpoint is sent with a
-// later heartbeat instead, and done is called immediately.
+// if it was accepted and with store.ErrTakenOver if it was rejected. A store.Checkpoint is sent
+// with a later heartbeat instead, and done is called immediately.
 func (c *Changelog) Change(ch *store.Change, done store.Completion, token uint64) {
 	it := queuedChange{kind: ch.Kind, done: done, token: token, shutdown: ch.Stops}
 	if err := view.Validate(ch); err != nil {
@@ -178,7 +180,7 @@ func (c *Changelog) setCheckpoint(v []store.Position) {
 	}
 }
 
-// queueChange adds a change to those that wait for the chain's next record.
+// queueChange queues a change for the chain's next record.
 func (c *Changelog) queueChange(ch *chain, it queuedChange) {
 	c.trackPending(ch, &it)
 	ch.queued = append(ch.queued, it)
@@ -299,7 +301,8 @@ func (c *Changelog) advance(ch *chain, e *effects) {
 	case roleConnecting:
 		switch {
 		case ch.awaitingState != 0:
-		// sending the connect record could disconnect a later connection
+		// drop the abandoned request, because its connect record could disconnect a later
+		// connection
 		case ch.request.abandoned && ch.restore == nil:
 			ch.request, ch.role = nil, roleOutsider
 			c.reconcile(ch, e)
@@ -346,7 +349,8 @@ func (c *Changelog) finishHandoff(ch *chain, e *effects) {
 	e.call(func() { final.notifyCaller(nil) })
 	ch.final, ch.role, ch.refused = nil, roleOutsider, false
 	switch {
-	// through an abandoned connect record, or an accepted duplicate of a refused one
+	// this node owns the ID through an abandoned connect record, or an accepted duplicate of a
+	// refused one
 	case ch.head.owner == c.local[ch.q].nodeID:
 		ch.role = roleReleasing
 		c.advance(ch, e)
@@ -399,8 +403,8 @@ func (f *inFlightRecord) appendTo(q int, e *effects) {
 
 // resendOvertaken is called when this node has read back its heartbeat with sequence number seq. A
 // record that was appended before that heartbeat and is still in flight may be lost, because a
-// truncation also removes records that no node has read yet. Such records are appended again
-// unchanged, so at most one of the duplicates is accepted.
+// truncation also removes records that no node has read yet. Such records are appended again. They
+// are unchanged, so at most one copy of each is accepted.
 func (c *Changelog) resendOvertaken(q int, seq uint64, e *effects) {
 	list := c.local[q].sent
 	var inFlight []sentRecord
@@ -426,7 +430,7 @@ func (c *Changelog) onReadBack(ch *chain, o *outcome, e *effects) {
 	switch {
 	case f.withdraws:
 	case f.kind == kindConnect:
-		// otherwise that request was abandoned and a newer one is waiting
+		// ignore the record if its request was abandoned and a newer one is waiting
 		if ch.role == roleConnecting && f.request == ch.request {
 			c.onConnectReadBack(ch, o, e)
 		}
@@ -440,7 +444,7 @@ func (c *Changelog) onReadBack(ch *chain, o *outcome, e *effects) {
 			return
 		}
 	case f.kind == kindLeft:
-		// otherwise a local connection has requested the client ID in the meantime
+		// the role has changed if a local connection has requested the client ID in the meantime
 		if ch.role == roleReleasing {
 			ch.role = roleOutsider
 		}
@@ -482,7 +486,8 @@ func (c *Changelog) onChangesReadBack(ch *chain, f *inFlightRecord, valid bool, 
 		c.completeChange(it, valid, ch.key, e)
 		ended = ended || ends
 	}
-	if !valid && ch.role == roleOutsider { // the changes queued after them are stale too
+	// any changes queued after the rejected ones are stale too
+	if !valid && ch.role == roleOutsider {
 		c.rejectQueued(ch, func(*queuedChange) bool { return true }, e)
 	}
 	if valid && ended && (ch.role == roleOwner || ch.role == roleHandingOff) {

@@ -54,8 +54,8 @@ type Options struct {
 	NewID  func() uint64 // NewID generates node IDs, which must not be 0 [random].
 	Logger *slog.Logger  // [no logging]
 
-	// Finalize declares that no node of version 04ad1fd will join again, so sessions no longer need
-	// to be rewritten for such nodes. A new installation does not need it.
+	// Finalize declares that no node of version 04ad1fd (see legacy.go) will join again, so
+	// sessions no longer need to be rewritten for such nodes. A new installation does not need it.
 	Finalize  bool
 	Snapshots SnapshotLimits
 
@@ -126,10 +126,11 @@ type Changelog struct {
 	sessions     atomic.Int64
 	snapshotTurn atomic.Uint32 // see continueSnapshots
 
-	mu      sync.Mutex // guards the fields below
-	chains  map[string]*chain
-	waiting map[*chain]struct{} // chains that are waiting for a handoff or a requested state
-	local   []localQueue        // by queue
+	mu     sync.Mutex // guards the fields below
+	chains map[string]*chain
+	// chains that are waiting for a handoff or for the answer to a state request
+	waiting map[*chain]struct{}
+	local   []localQueue // by queue
 	// processID is the process ID for node IDs generated from now on (process.go).
 	processID    uint64
 	seq          uint64 // sequence number of the last record that this node created
@@ -146,7 +147,7 @@ type localQueue struct {
 	originTime int64  // see queue.originTimeLocked
 
 	ready          bool      // the queue has been read to its end, and chains react to new records
-	readyAt        time.Time // when ready last became true
+	readyAt        time.Time // when the ready field last became true
 	awaitsSnapshot bool      // the queue has been read to its end without a usable snapshot
 
 	sent       []sentRecord // chain records that may be in flight, in the order they were sent
@@ -163,17 +164,19 @@ type queue struct {
 	// lockQueues.
 	readMu sync.Mutex
 
-	next   int64 // next offset to read
-	origin int64 // offset at which this node started to read if it is guessing, otherwise 0
-	// firstTime is the store time of the first record that the state derives from, in Unix
-	// milliseconds.
-	firstTime    int64
-	clock        int64     // the log's clock: the highest store time so far, in Unix milliseconds
-	lastPurge    int64     // value of clock at the last complete purge of tombstones
-	note         []byte    // opaque data that the reader passed to Read
-	atEnd        bool      // the queue has been read up to where it ended when reading started
+	next int64 // next offset to read
+	// offset at which this node started to read if it is guessing (legacy_guess.go), otherwise 0
+	origin int64
+	// firstTime is the store time of the first record that the queue's state is derived from, in
+	// Unix milliseconds.
+	firstTime int64
+	clock     int64  // the log's clock: the highest store time so far, in Unix milliseconds
+	lastPurge int64  // value of clock at the last complete purge of tombstones
+	note      []byte // opaque data that the reader passed to Read
+	// the reader has reached the offset that was the queue's end when reading started
+	atEnd        bool
 	serving      bool      // atEnd is true and this node serves the queue's sessions
-	servingSince time.Time // when serving last became true
+	servingSince time.Time // when the serving field last became true
 	peers        map[uint64]*peer
 	heartbeats   heartbeats
 	snapshots    snapshots
@@ -220,15 +223,18 @@ type Stats struct {
 	Unreadable atomic.Int64
 	Appended   atomic.Int64 // records appended, not counting retries by the Log
 	Taken      atomic.Int64 // client ids that another node took over from this one
-	// The number of takeovers by this node in which the previous owner did not hand off in time.
+	// ForcedTakeovers counts this node's takeovers in which the previous owner did not hand off the
+	// session in time.
 	ForcedTakeovers atomic.Int64
-	// Fences counts the fence records that this node appended, and Fenced the times that other
-	// nodes fenced it.
+	// Fences counts the fence records that this node appended. Fenced counts how often other nodes
+	// fenced this node.
 	Fences, Fenced atomic.Int64
 	Refused        atomic.Int64 // changes refused because of Options.MaxPending
-	// Forks counts the sessions and groups for which this node discarded its own version.
+	// Forks counts the sessions and groups whose history differed between nodes, and for which this
+	// node discarded its own version.
 	Forks atomic.Int64
-	// Resets counts the queue resets, in which this node replaced its state or no node had one.
+	// Resets counts how often this node replaced a queue's state with a different history, or
+	// started over because no node had the state.
 	Resets          atomic.Int64
 	SnapshotsLoaded atomic.Int64
 	WillsDropped    atomic.Int64 // wills dropped because their client had too many pending wills

@@ -3,17 +3,19 @@ package changelog
 import "github.com/rocketmqtt/rocketmqtt/internal/store"
 
 // checkpointBuffer delays checkpoints until it is safe to publish them in one queue's heartbeats. A
-// checkpoint (store.Checkpoint) is the position of all of this node's sessions that are caught up.
-// It depends on the changes made before it, because they record the in-flight messages that it
-// passes. It must therefore not be published until those changes have been read back.
+// checkpoint (store.Checkpoint) is the common position of all of this node's sessions that are
+// caught up. It may move past in-flight messages, which only the earlier changes record. It must
+// therefore not be published until those changes have been read back.
 //
 // Changes are counted in two alternating generations, so that a steady stream of new changes cannot
 // delay a checkpoint forever. Changelog.mu guards the buffer.
 type checkpointBuffer struct {
 	current []store.Position // the checkpoint that heartbeats may publish
-	// next becomes current when the previous generation has been read back. It may be nil.
-	next   []store.Position
-	latest []store.Position // the newest checkpoint, which follows next; may be nil
+	// next replaces the current checkpoint once all changes of the previous generation have been
+	// read back. It may be nil.
+	next []store.Position
+	// the newest checkpoint, which waits its turn after the next one; may be nil
+	latest []store.Position
 
 	generation int    // the generation of new changes, 0 or 1
 	pending    [2]int // number of changes that have not been read back, by generation
@@ -46,7 +48,8 @@ func (v *checkpointBuffer) advance() {
 			return
 		}
 		v.next, v.latest = v.latest, nil
-		// that generation has no pending changes, because the previous checkpoint became current
+		// the other generation has no pending changes, because the previous checkpoint became
+		// current
 		v.generation = 1 - v.generation
 	}
 }

@@ -56,7 +56,7 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 				k.ExpiresAt = session.ExpiresAt
 			}
 		}
-		if k.Persistent || h.owner != 0 { // otherwise the key exists only for a pending will
+		if k.Persistent || h.owner != 0 { // skip keys that exist only for a pending will
 			found = append(found, k)
 		}
 		return nil

@@ -8,11 +8,13 @@
 // The log is divided into queues. A key is a client ID or a shared subscription group, and its hash
 // selects its queue. Each record names a base: the offset and store time of the last accepted
 // record of its key that the writer had read. The record is accepted only if its base is still the
-// key's last accepted record (validate.go). Accepted records are applied to a view in Pebble.
+// key's last accepted record. This is called the base rule (validate.go). Each node applies the
+// accepted records to its view, a local Pebble database.
 //
-// Two nodes at the same offset of a queue have the same state. To guarantee that, a node never
-// starts in the middle of the log, but at a snapshot (snapshot*.go) or at offset 0. Version 04ad1fd
-// does not give this guarantee, and the files legacy*.go let a node work alongside that version.
+// Two nodes at the same offset of a queue have the same state. To guarantee that, a node always
+// starts at a snapshot (snapshot*.go) or at offset 0, never in the middle of the log. The earlier
+// version 04ad1fd does not give this guarantee, and the files legacy*.go let a node work alongside
+// that version.
 //
 // # The path of a change
 //
@@ -31,10 +33,10 @@
 // # Nodes and wills
 //
 // A node has a random ID per run and queue, and appends heartbeats to every queue. As long as it
-// can read its own heartbeats back, it fences the nodes whose heartbeats are missing, and their
-// sessions lose their owner. A fenced node finds out when it reads the fence record, and continues
-// under a new ID without its clients. The log also decides which wills are due, and live nodes
-// claim them one at a time (wills.go).
+// can read its own heartbeats back, it fences (declares dead) the nodes whose heartbeats are
+// missing, and their sessions lose their owner. A node learns that it was fenced when it reads the
+// fence record, and continues under a new ID without its clients. The log also decides which wills
+// are due, and live nodes claim them one at a time (wills.go).
 //
 // The package starts no goroutines and never waits for the log. It is driven entirely by Read and
 // Tick, so it can run in a deterministic simulation.

@@ -276,8 +276,8 @@ func detach(client string, offset int64) store.Change {
 	return store.Change{Kind: store.Detach, Client: client, Expiry: 1000, ExpiresAt: 1 << 50, Cursor: at, SentUpTo: at}
 }
 
-// olderThan returns the argument for Renew and SetRetention that marks all records older than d as
-// about to be trimmed.
+// olderThan returns retention cutoffs for Renew and SetRetention, which mark all records older than
+// d as about to be trimmed.
 func (c *Changelog) olderThan(d time.Duration) []view.RefreshCutoff {
 	return slices.Repeat([]view.RefreshCutoff{{Before: c.opts.Now().Add(-d).UnixMilli()}}, len(c.queues))
 }

@@ -14,11 +14,11 @@ import (
 type head struct {
 	last int64 // offset of the last accepted record
 	// uncertain means that this node has missed the key's earlier records and cannot validate new
-	// ones (legacy_guess.go). last is then none or a guess.
+	// ones (legacy_guess.go). The last field is then either none or a guess.
 	uncertain  bool
 	maxBase    int64   // highest base seen in the records of an uncertain key, or none
 	candidates []int64 // offsets of the later records that other nodes may have accepted
-	time       int64   // store time of the record at last, in Unix milliseconds
+	time       int64   // store time of the last accepted record, in Unix milliseconds
 	// since is the store time of the oldest record that is needed to reconstruct the key: its
 	// latest state record, or else its first record. A new session does not advance it, because the
 	// connect record that starts the session can be validated only against its base.
@@ -28,18 +28,19 @@ type head struct {
 	// unclean means that an earlier connection ended without a record, so its exact progress is
 	// unknown.
 	unclean bool
-	// tombstone means that the key has no session and no owner; the head only preserves last, until
-	// tombstoneTTL after time.
+	// tombstone means that the key has no session and no owner. The head then only preserves the
+	// offset of the last record, and expires tombstoneTTL after that record was stored.
 	tombstone bool
 
 	principal string           // principal of the owner's connection
 	sentUpTo  []store.Position // store.Session.SentUpTo as the previous owner left it
 
-	// newSession means that the session started after prevOwner served the client, so its final
-	// record only decides the will.
+	// newSession means that the session started after prevOwner served the client, so prevOwner's
+	// final record only decides whether its will is due.
 	newSession bool
-	wills      []pendingWill // pending wills that have left the session, oldest first (wills.go)
-	// ID of the will that left the session most recently since the last connect record, or 0
+	// pending wills that have been moved out of the session, oldest first (wills.go)
+	wills []pendingWill
+	// ID of the last will that was moved out of the session since the last connect record, or 0
 	lastMovedWill uint64
 	// shutdownWill means that the session's will was left by a node that shut down gracefully, so a
 	// client that returns in time cancels it (cancelShutdownWill). It does not affect validation.
@@ -56,8 +57,8 @@ func (h *head) isBase(r *record) bool {
 	return r.base == h.last && (r.base == none || r.baseTime == h.time)
 }
 
-// versionTime returns the store time of the newest original record that h reflects, looking through
-// state records.
+// versionTime returns the store time of the newest original record that h reflects. For a state
+// record, that is the time of the record from which the state was derived.
 func (h *head) versionTime() int64 {
 	if h.sourceTime != 0 {
 		return h.sourceTime
@@ -185,7 +186,7 @@ func (x *txn) head(key string) (*head, error) {
 	return h, nil
 }
 
-// put replaces the head prev, which may be nil, with h, and updates the indexes.
+// put stores h as the key's head and updates the indexes. prev is the previous head, or nil.
 func (x *txn) put(key string, prev, h *head) error {
 	if prev != nil && prev.owner != h.owner && prev.owner != 0 {
 		if err := x.Delete(numberKey(keyOwned, x.q, prev.owner, key)); err != nil {
@@ -247,8 +248,8 @@ func (x *txn) deleteTombstone(key string, h *head) error {
 // is not done on every read because it costs as much as applying several records.
 const purgeInterval = tombstoneTTL / 10
 
-// purgeTombstones deletes a bounded number of the tombstones that have expired by now. It reports
-// whether it has deleted all of them.
+// purgeTombstones deletes a bounded number of the tombstones that have expired at the given log
+// time. It reports whether it has deleted all of them.
 func (x *txn) purgeTombstones(now int64) (done bool, err error) {
 	const limit = 64
 	prefix := queueKey(keyTombstone, x.q)

@@ -20,8 +20,8 @@ type heartbeats struct {
 	nextAt     time.Time // when the next heartbeat is due
 	// lastAccepted is the append time of the last heartbeat that was read back and accepted.
 	lastAccepted time.Time
-	// caughtUpAt follows lastAccepted, but only after the records before that heartbeat have been
-	// acted on.
+	// caughtUpAt is set to lastAccepted once this node has acted on all records before that
+	// heartbeat.
 	caughtUpAt    time.Time
 	lastReadAt    time.Time             // when the last accepted heartbeat was read back
 	published     map[store.Queue]int64 // checkpoint positions published by accepted heartbeats
@@ -106,10 +106,10 @@ func (c *Changelog) tick(q int, now time.Time, e *effects) {
 	}
 }
 
-// Begin must be called when queue q has been read to its end after Open, Rebuild or a change of
-// Next. From then on this node appends heartbeats, and it serves the queue's sessions unless it is
-// waiting for a snapshot. Like Read, Begin may change Next, in which case the caller continues
-// reading there.
+// Begin must be called when queue q has been read to its end after Open, after Rebuild, or after
+// Next has jumped to another offset. From then on this node appends heartbeats, and it serves the
+// queue's sessions unless it is waiting for a snapshot. Like Read, Begin may change the offset that
+// Next returns, in which case the caller continues reading at that offset.
 func (c *Changelog) Begin(q int) error {
 	var e effects
 	defer e.run(c)
@@ -171,8 +171,8 @@ func (qu *queue) resetDeadlinesLocked(now time.Time) {
 }
 
 // extendDeadlinesLocked extends the heartbeat timeout of every peer by d, the time for which this
-// node could not read its own heartbeats back. It could not have read theirs either, so that time
-// must not count against them. readMu must be held.
+// node could not read its own heartbeats back. It could not have read the peers' heartbeats either,
+// so that time must not count against them. readMu must be held.
 func (qu *queue) extendDeadlinesLocked(d time.Duration, now time.Time) {
 	for _, p := range qu.peers {
 		for _, at := range []*time.Time{&p.lastSeen, &p.lastAccepted} {
@@ -193,9 +193,9 @@ func (c *Changelog) CaughtUpAt(q int) time.Time {
 	return c.queues[q].heartbeats.caughtUpAt
 }
 
-// oldestHeartbeatLocked returns a time before which everything that other nodes wrote to any queue
-// is in the view. That is the minimum, over all queues, of the append time of this node's last
-// accepted heartbeat. It returns the zero time if some queue has no such heartbeat yet. Every
+// oldestHeartbeatLocked returns a time up to which the view contains everything that other nodes
+// wrote to any queue. It is the minimum, over all queues, of the append time of this node's last
+// accepted heartbeat. The result is the zero time if some queue has no such heartbeat yet. Every
 // queue's readMu must be held.
 func (c *Changelog) oldestHeartbeatLocked() time.Time {
 	oldest := c.queues[0].heartbeats.lastAccepted
@@ -279,7 +279,7 @@ func (c *Changelog) leaveQueue(q int, e *effects) {
 	defer c.mu.Unlock()
 	c.leaving = true
 	c.lastHeartbeats.set(q, nil, time.Time{})
-	// otherwise the node has written nothing to this queue
+	// no fence is needed if the node has written nothing to this queue
 	if (qu.serving || qu.peers[c.local[q].nodeID] != nil) && !c.closed {
 		c.appendFence(q, c.local[q].nodeID, none, e)
 	}

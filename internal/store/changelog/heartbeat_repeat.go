@@ -25,8 +25,8 @@ func (s *lastHeartbeats) set(q int, heartbeat []byte, now time.Time) {
 	s.byQueue[q] = lastHeartbeat{heartbeat, now}
 }
 
-// takeDue returns a copy of queue q's heartbeat, and sets its append time to now. It returns nil if
-// there is none or it was last appended after the time before.
+// takeDue returns a copy of queue q's heartbeat, and updates its append time. It returns nil if
+// there is no heartbeat, or if the heartbeat was last appended after the cutoff (before).
 func (s *lastHeartbeats) takeDue(q int, before, now time.Time) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,10 +37,10 @@ func (s *lastHeartbeats) takeDue(q int, before, now time.Time) []byte {
 	return bytes.Clone(s.byQueue[q].record)
 }
 
-// RepeatHeartbeats appends the last heartbeat again to each queue that this node has sent none to
-// for two heartbeat intervals. The heartbeat may have been lost, or the node may be too busy to
-// read it back. Tick calls RepeatHeartbeats, but a dedicated goroutine should call it too, because
-// Tick blocks while a queue is being read.
+// RepeatHeartbeats appends the last heartbeat again to each queue in which this node has not
+// appended one for two heartbeat intervals. The heartbeat may have been lost, or the node may be
+// too busy to read it back. Tick calls RepeatHeartbeats, but a dedicated goroutine should call it
+// too, because Tick blocks while a queue is being read.
 func (c *Changelog) RepeatHeartbeats() {
 	now := c.opts.Now()
 	for q := range c.queues {

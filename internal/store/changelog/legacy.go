@@ -8,13 +8,13 @@ import (
 // The files legacy*.go are needed only to run alongside nodes of version 04ad1fd, which has no
 // snapshots, and to read a log that such nodes wrote. A 04ad1fd node starts in the middle of the
 // log and guesses which records were accepted (legacy_guess.go). It requests the state of
-// individual sessions from other nodes (legacy_request.go), which also correct its wrong guesses
-// (legacy_late.go, legacy_fork.go). It relies on every session being rewritten before the log trims
-// it (legacy_renew.go).
+// individual sessions from other nodes (legacy_request.go), and those nodes also correct its wrong
+// guesses (legacy_late.go, legacy_fork.go). It relies on every session being rewritten before the
+// session's records are trimmed from the log (legacy_renew.go).
 //
 // A synced node behaves like a 04ad1fd node that has read the whole log: it never guesses, and it
 // answers and corrects the others. A node of the current version guesses only if the upgrade is not
-// finalized and the log has no usable snapshot, and only until the next snapshot.
+// finalized and the log has no usable snapshot. It stops guessing at the next snapshot.
 //
 // The rest of the package calls only Renew and the functions in this file.
 
@@ -28,7 +28,7 @@ const (
 	finalized // the operator has finalized the upgrade
 )
 
-// after returns the phase that results from reading a heartbeat with announcement a.
+// after returns the phase that results from reading a heartbeat with the given announcement.
 func (p phase) after(a *announcement) phase {
 	if !a.supported {
 		return upgrading
@@ -54,7 +54,8 @@ type legacyQueue struct {
 	forks forks
 }
 
-// beginGuessingLocked starts to build queue q's empty state by guessing. readMu must be held.
+// beginGuessingLocked starts to build the state of queue q from scratch by guessing. readMu must be
+// held.
 func (c *Changelog) beginGuessingLocked(q int) {
 	qu := &c.queues[q]
 	qu.snapshots.status, qu.origin = guessing, qu.snapshots.first
@@ -68,8 +69,9 @@ func (c *Changelog) resetLegacyLocked(q int) {
 	c.publishOriginTimeLocked(q)
 }
 
-// checkBase applies the base rule, with the exceptions that 04ad1fd makes. h is the head of the
-// record's key, and checkBase may modify it. If the record is accepted, the caller applies it to h.
+// checkBase applies the base rule (head.isBase), with the exceptions that 04ad1fd makes. h is the
+// head of the record's key, and checkBase may modify it. If the record is accepted, the caller
+// applies the record to h.
 func (x *txn) checkBase(r *record, h *head, o *outcome) (accepted bool, err error) {
 	// Reject the request even if no node can answer it, because a node that returns later may still
 	// know the key.

@@ -18,8 +18,8 @@ import (
 
 const (
 	maxRejected = 256 // rejected records remembered per queue; the oldest is evicted first
-	// maxForks limits the forks waiting to be ended; any further fork is detected again at its next
-	// record.
+	// maxForks limits the number of unresolved forks that are remembered. Any further fork is
+	// detected again at its next record.
 	maxForks = 1000
 )
 
@@ -40,8 +40,8 @@ type fork struct {
 	deadline time.Time
 }
 
-// note records a fork if the record that x has just processed belongs to another branch. A state
-// record of this node that arrived too late to end a fork is treated the same way.
+// note remembers a fork if the record that x has just processed belongs to another branch. It also
+// does so for a state record with which this node tried to end a fork, but which arrived too late.
 func (f *forks) note(x *txn, rec *readRecord) {
 	if rec.accepted || rec.before == nil || rec.before.uncertain || !x.isAlive(rec.node) {
 		return
@@ -83,7 +83,8 @@ func (c *Changelog) endForksLocked(q int, now time.Time, e *effects) error {
 }
 
 // secondBase returns the second base of a state record, in the base fields of an otherwise empty
-// record. The second base is encoded after the head and the dump, where earlier versions ignore it.
+// record. The second base is encoded after the head and the session or group, where earlier
+// versions ignore it.
 func (r *record) secondBase() (on record, ok bool) {
 	if r.kind != kindState {
 		return on, false

@@ -38,7 +38,7 @@ func startFork(t *testing.T) (w *world, veteran, newcomer *node) {
 	veteran.connect("c", store.Change{Clean: true, Expiry: 1000})
 	check(t, newcomer.c.Read(q, nil, int64(len(w.log[q])), nil))
 	w.settle()
-	// alternate, so that no base of the newcomer is above the veteran's last record
+	// the nodes take turns, so that the newcomer never names a base above the veteran's last record
 	for _, filter := range []string{"a", "b"} {
 		veteran.change(subscribe("c", filter))
 		newcomer.change(subscribe("c", "lost/"+filter))

@@ -6,33 +6,35 @@ import (
 	"time"
 )
 
-// A node that starts reading a trimmed queue does not know the earlier history of its keys, so it
-// cannot validate their records. The offset at which it started is its origin. For each such
-// uncertain key, the node accepts nothing until it sees a state record, which is appended for every
-// key before the key's records are trimmed (Changelog.Renew).
+// A node that starts reading a trimmed queue does not know the earlier history of the queue's keys,
+// so it cannot validate their records. Such keys are called uncertain, and the offset at which the
+// node started is its origin. The node accepts nothing for an uncertain key until it sees a state
+// record. One is appended for every key before the key's records are trimmed (Changelog.Renew).
 //
-// The node guesses whether that state record was accepted from the bases that it has seen so far.
+// The node uses the bases that it has seen so far to guess whether that state record was accepted.
 // If an earlier record had a higher base, the state was rejected. If an earlier record had the same
 // base, either of the two may have been rejected, and the node assumes that the state was accepted.
-// If that guess is wrong, the state is appended again (legacy_late.go), and the node corrects
-// itself regardless of what it has built on the first state (correctsGuess).
+// If that guess is wrong, the state is appended again (legacy_late.go). The node then adopts the
+// new state, even if it has accepted further records on top of the first one (correctsGuess).
 //
 // A record within tombstoneTTL of the origin may be a duplicate of a trimmed record. In that window
 // the node never assumes that a key is new, and it is certain of a state only once another record
-// has been based on it. Every key that still exists has been rewritten since then.
+// has named that state as its base. Every key that still exists has been rewritten since the
+// origin.
 //
 // Guessing ends when no live node has read more of the log, because the missing history is then
 // lost to all nodes. Heartbeats carry their writer's origin, so every node reaches that conclusion
-// from the log, at the same record. A node that was offline and returns with its view reaches it
-// too. It treats as new every key that the others had to treat as new, including keys whose history
-// they had read only in part (wasAssumedNew).
+// from the log, at the same record. So does a node that was offline and returns with its view. If
+// the other nodes had to treat a key as new, the returning node does too, even if they had read
+// part of the key's history (wasAssumedNew).
 
-// listenTime is how long a node that starts in the middle of the log waits for nodes that have read
-// more before it announces its origin.
+// listenTime is how long a node that starts in the middle of the log waits before announcing its
+// origin, so that it can first hear from nodes that have read more.
 const listenTime = 10 * time.Second
 
-// announcedOrigin returns the origin to put in this node's heartbeats. It is 0 if the node has read
-// the whole log, or during listenTime, while it cannot tell yet whether another node has read more.
+// announcedOrigin returns the origin to put in this node's heartbeats. It returns 0 if the node has
+// read the whole log. It also returns 0 during listenTime, because the node cannot tell yet whether
+// another node has read more.
 func (qu *queue) announcedOrigin(now time.Time) int64 {
 	if now.Sub(qu.servingSince) < listenTime {
 		return 0
@@ -40,8 +42,9 @@ func (qu *queue) announcedOrigin(now time.Time) int64 {
 	return qu.origin
 }
 
-// mayBeKnown reports whether some live node may have read the record at offset. It considers only
-// nodes that writer can have learned about from its own part of the log.
+// mayBeKnown reports whether some live node may have read the record at the given offset. It
+// considers only the nodes that the given writer could have learned about from the part of the log
+// that it has read.
 func (x *txn) mayBeKnown(offset int64, writer uint64) bool {
 	w := x.peers[writer]
 	if w == nil {
@@ -80,21 +83,22 @@ func (x *txn) wasAssumedNew(r *record, prev *head) bool {
 // tombstoneTTL of this node's origin.
 func (x *txn) nearOrigin() bool { return x.origin > 0 && x.rec.Time < x.firstTime+tombstoneTTL }
 
-// predatesOrigin reports whether a state record shows that a key which this node treated as new
-// existed before its origin. That happens when a broker trims records that have not been rewritten
-// yet. Only a writer that is known to be alive is trusted, because a dead node's records may arrive
-// late.
+// predatesOrigin reports whether a state record shows that a key existed before this node's origin,
+// although this node treated the key as new. That happens when a broker trims records that have not
+// been rewritten yet. Only a writer that is known to be alive is trusted, because a dead node's
+// records may arrive late.
 func (x *txn) predatesOrigin(r *record, prev *head) bool {
 	p := x.peers[r.node]
 	return r.kind == kindState && r.base != none && r.base < x.origin && prev.maxBase == none && p != nil && !p.fenced
 }
 
 // correctsGuess reports whether the state record r shows that this node was wrong to accept the
-// previous state record. That is the case if r's writer has read more of the log, and has accepted
-// a record after the previous state's base but not the previous state itself.
+// previous state record. That is the case if r's writer has read more of the log and, after the
+// previous state's base, has accepted some other record instead of that state.
 //
-// A state that restores truncated records proves nothing. Neither does a base that is above
-// everything accepted here and that this node has not read, because it may have been truncated.
+// A state record that restores truncated records proves nothing. Neither does one whose base is
+// unknown to this node and later than every record that it has accepted, because that base may have
+// been truncated.
 func (x *txn) correctsGuess(r *record, prev *head) bool {
 	if r.kind != kindState || prev.maxBase == none || r.base <= prev.maxBase || !x.hasReadMore(r.node) || !x.allSupportRules(1) {
 		return false
@@ -114,9 +118,9 @@ func (x *txn) hasReadMore(node uint64) bool {
 	return p != nil && !p.fenced && p.origin < x.origin
 }
 
-// noteOtherBase remembers a record that was rejected because of its base, if this node learned the
-// key from a state record. Nodes that have read more may have accepted the record (see
-// correctsGuess).
+// noteOtherBase remembers a record that was rejected because of its base, provided that this node
+// learned about the key from a state record. Nodes that have read more may have accepted the
+// rejected record (see correctsGuess).
 func (x *txn) noteOtherBase(r *record, prev *head) error {
 	if prev == nil || prev.uncertain || prev.maxBase == none {
 		return nil
@@ -145,8 +149,8 @@ func (x *txn) isUncertain(r *record, prev *head) bool {
 	return x.mayBeKnown(x.origin-1, r.node)
 }
 
-// maxCandidates is how many records are remembered for an uncertain key. A record whose base is not
-// among them is rejected, until the next state record.
+// maxCandidates is how many records are remembered for an uncertain key. Until the next state
+// record, any record whose base is not among them is rejected.
 const maxCandidates = 16
 
 // guessBase reports whether a record of an uncertain key should be treated as having a valid base.
@@ -178,9 +182,9 @@ func (x *txn) guessBase(r *record, h *head) (accept bool, err error) {
 	return false, nil
 }
 
-// isBaseLost reports whether the record's base was certainly lost in a truncation: this node has
-// read that offset, and would remember a record of the key there. Nodes that have read more reject
-// such a record, even if it is a state record.
+// isBaseLost reports whether the record's base was certainly lost in a truncation. That is the case
+// if this node has read the base's offset, and would have remembered a record of the key there, but
+// does not. Nodes that have read more reject a record with a lost base, even a state record.
 func (x *txn) isBaseLost(r *record, h *head) bool {
 	if r.base < x.origin || x.rec.Time-r.baseTime >= tombstoneTTL || slices.Contains(h.candidates, r.base) {
 		return false
@@ -196,10 +200,10 @@ func (x *txn) putUncertain(key string, prev, h *head) error {
 	return x.put(key, prev, h)
 }
 
-// distrustKeysOf handles a fence that this node cannot validate. If the fence is within the first
-// seconds after the origin, nodes that have read more may have accepted it and changed the fenced
-// node's sessions and groups. This node therefore waits for their next state records, as if it had
-// started reading after the fence.
+// distrustKeysOf handles a fence that this node cannot validate. If the fence was stored in the
+// first few seconds after the origin, nodes that have read more may have accepted it and changed
+// the fenced node's sessions and groups. This node therefore waits for the next state record of
+// each of those keys, as if it had started reading after the fence.
 func (x *txn) distrustKeysOf(node uint64, fence *record) error {
 	if fence.base >= x.origin || x.rec.Time >= x.firstTime+maxSilence || !x.mayBeKnown(x.origin-1, fence.node) {
 		return nil
@@ -237,14 +241,15 @@ func (x *txn) allSupportRules(rules int64) bool {
 // than the timeout after which other nodes fence it.
 const maxSilence = 5000
 
-// isSilent reports whether this node has read no heartbeat from p, although it has read enough of
-// the log to have seen one if p were alive.
+// isSilent reports whether this node has read no heartbeat from the peer p, despite having read
+// enough of the log to see one from any live node.
 func (x *txn) isSilent(p *peer) bool { return p.last == none && x.rec.Time >= x.firstTime+maxSilence }
 
-// knowsLastHeartbeat reports whether this node can tell if base is p's last accepted heartbeat.
-// Near the origin of a trimmed log, that heartbeat may be gone. It is then assumed to be the last
-// one if no other has been read for long enough. This node may also have read a mere repetition of
-// it, which checkHeartbeatBase detects from the bases.
+// knowsLastHeartbeat reports whether this node can tell if the given base is the last accepted
+// heartbeat of the peer p. Near the origin of a trimmed log, that heartbeat may have been trimmed.
+// The base is then assumed to be correct if the peer has been silent for long enough. This node may
+// also have read only a repetition of that heartbeat, which checkHeartbeatBase detects by comparing
+// bases.
 func (x *txn) knowsLastHeartbeat(base int64, p *peer) bool {
 	switch {
 	case base == p.last || !x.nearOrigin():

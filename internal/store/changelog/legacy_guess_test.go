@@ -136,8 +136,8 @@ func (w *world) appendState(n *node, key string, lost bool) {
 	e.run(n.c)
 }
 
-// A state record whose base was truncated is rejected, even by a node that has read no other record
-// of the key, or only one state record at the start of the log.
+// A state record whose base was truncated is rejected. This holds even on a node that has read no
+// other record of the key, or has read only one state record at the start of the log.
 func TestStateOnALostBase(t *testing.T) {
 	for _, renewed := range []bool{false, true} {
 		w := newLegacyWorld(t, 1)
@@ -219,8 +219,8 @@ func TestTrimmedHistoryKnownToPeer(t *testing.T) {
 	}
 }
 
-// A node that knew the trimmed records returns after being offline. It treats as new the keys that
-// the other nodes had to treat as new.
+// A node that had read the trimmed records returns after being offline. If the other nodes had to
+// treat a key as new, it does so too.
 func TestReturningNodeDiscardsTrimmedHistory(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
@@ -343,8 +343,8 @@ func TestAnswerComesTooLate(t *testing.T) {
 	w.mustAgree("c")
 }
 
-// A client is served on the basis of a late answer. The node is then corrected, and the client's
-// next connection gets the true session.
+// A node serves a client using an answer that was stored too late. The node is then corrected, and
+// the client's next connection gets the correct session.
 func TestClientServedFromLateAnswer(t *testing.T) {
 	w, a, b := answerTooLate(t)
 	a.paused = true
@@ -364,8 +364,8 @@ func TestClientServedFromLateAnswer(t *testing.T) {
 	w.mustAgree("c")
 }
 
-// While a node of an earlier version is alive, whose heartbeats announce no rules version, all
-// nodes validate records as that version does.
+// An earlier version announces no rules version in its heartbeats. While a node of that version is
+// alive, all nodes validate records as it does.
 func TestWrongGuessWithEarlierVersion(t *testing.T) {
 	w, a, b := answerTooLate(t)
 	q := a.c.queueOf("c")

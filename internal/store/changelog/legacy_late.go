@@ -10,9 +10,10 @@ import (
 
 // A state record is late if it is stored after another record with the same base. It is rejected,
 // but a node that has read less of the log mistakes it for the key's last record (legacy_guess.go).
-// Its writer therefore appends the state again immediately (appendNeededStateLocked). Because the
-// writer may die first, every node that can recognize a late state notes it in its view, and
-// appends the state itself if the writer is fenced.
+// The writer of the late state therefore appends the state again immediately
+// (appendNeededStateLocked). The writer may die before it can do so. Every node that recognizes a
+// late state therefore records it in its own view, and appends the correct state if the writer is
+// fenced.
 
 // maxLateStates limits how many late states one Tick examines.
 const maxLateStates = 1000
@@ -30,8 +31,9 @@ func (rec *readRecord) isLateState() bool {
 		rec.before.needsStateSince(rec.baseTime)
 }
 
-// needsStateSince reports whether this node is certain of the key and has accepted no state record
-// for it since the given store time.
+// needsStateSince reports whether the key needs a new state record from this node. It does if the
+// key is not uncertain and this node has accepted no state record for it since the given store
+// time.
 func (h *head) needsStateSince(at int64) bool {
 	return h.last != none && !h.uncertain && h.sourceTime == 0 && h.since <= at
 }

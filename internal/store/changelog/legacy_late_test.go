@@ -91,7 +91,8 @@ func TestMisledNodeIsCorrected(t *testing.T) {
 }
 
 // startAfterOutdatedState kills the first node while the second node's state record for key is in
-// flight. It then trims the log up to that record, including the fence, and starts a new node.
+// flight. It then trims everything before that record, including the first node's fence, and starts
+// a new node.
 func (w *world) startAfterOutdatedState(key string) *node {
 	w.t.Helper()
 	dead, writer := w.nodes[0], w.nodes[1]

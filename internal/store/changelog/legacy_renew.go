@@ -9,11 +9,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Renew appends state records for the keys that depend on records which the log will trim soon, as
-// given for each queue by retention. This node rewrites the keys that it owns, the unowned keys
-// that the rendezvous hash assigns to it, and the unowned keys whose records have already been
-// trimmed. One call examines a bounded number of keys, starting at from. It returns the key to
-// continue at, or "" when it is done.
+// Renew appends state records for the keys whose records the log will trim soon. The retention
+// argument gives the cutoff for each queue. This node rewrites the keys that it owns, the unowned
+// keys that the rendezvous hash assigns to it, and the unowned keys whose records have already been
+// trimmed. One call examines a bounded number of keys, starting at the given key. It returns the
+// key at which the next call should start, or "" when all keys have been examined.
 //
 // Renew does nothing unless an upgrade from 04ad1fd is in progress.
 func (c *Changelog) Renew(from string, retention []view.RefreshCutoff) (next string, err error) {
@@ -75,8 +75,8 @@ func (c *Changelog) needsRenewal(key string, h *head, retention view.RefreshCuto
 	return h.owner == 0 && h.since < retention.Dropped || c.isResponsible(key, h)
 }
 
-// revivesOldKeyLocked reports whether a record of this node has revived an old key that Renew
-// skipped because it was a tombstone at the time. mu must be held.
+// revivesOldKeyLocked reports whether a record written by this node has revived an old key. Renew
+// skips tombstones, so such a key has not been rewritten. mu must be held.
 func (c *Changelog) revivesOldKeyLocked(q int, rec *readRecord) bool {
 	retention := c.local[q].retention
 	return rec.mine && rec.accepted && rec.kind != kindState && rec.before != nil && rec.before.tombstone &&

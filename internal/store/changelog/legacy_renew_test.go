@@ -137,8 +137,8 @@ func TestSharesState(t *testing.T) {
 	}
 }
 
-// A node that starts reading between a heartbeat and its repetition validates the fence of that
-// heartbeat's writer in the same way as all other nodes.
+// A node starts reading between a heartbeat and its repetition. When the heartbeat's writer is
+// fenced, this node validates the fence in the same way as all other nodes.
 func TestLogBeginsBeforeRepeatedHeartbeat(t *testing.T) {
 	w := newLegacyWorld(t, 2)
 	a := w.nodes[0]

@@ -28,8 +28,8 @@ func (qu *queue) originTimeLocked() int64 {
 	return max(qu.firstTime, 1)
 }
 
-// publishOriginTimeLocked copies the queue's origin time to where chains can read it under mu.
-// readMu must be held.
+// publishOriginTimeLocked copies the queue's origin time to localQueue, where chains can read it
+// under mu. readMu must be held.
 func (c *Changelog) publishOriginTimeLocked(q int) {
 	originTime := c.queues[q].originTimeLocked()
 	c.mu.Lock()
@@ -37,8 +37,9 @@ func (c *Changelog) publishOriginTimeLocked(q int) {
 	c.local[q].originTime = originTime
 }
 
-// isStateRequestedLocked reports whether the record's writer needs the state of its key, and this
-// node has read more of the log than the writer. mu must be held.
+// isStateRequestedLocked reports whether this node should answer a record with the state of its
+// key. It should if the record's writer needs that state and has read less of the log than this
+// node. mu must be held.
 func (c *Changelog) isStateRequestedLocked(q int, rec *readRecord) bool {
 	if rec.base != none || rec.baseTime == 0 || rec.mine || c.local[q].originTime != 0 && c.local[q].originTime >= rec.baseTime {
 		return false
@@ -48,13 +49,14 @@ func (c *Changelog) isStateRequestedLocked(q int, rec *readRecord) bool {
 	if rec.kind == kindState {
 		return true
 	}
-	// after that, the writer can tell by itself that a key is new
+	// once tombstoneTTL has passed since the writer's origin, the writer can tell by itself that a
+	// key is new
 	return !rec.accepted || c.queues[q].clock < rec.baseTime+tombstoneTTL
 }
 
 // requestStateLocked appends a state request when another node has written a record that this node
-// cannot validate. It does so for the first such record of a key, and again whenever their number
-// reaches a power of two. mu must be held.
+// cannot validate. It does so for the first such record of a key, and again whenever the number of
+// such records reaches a power of two. mu must be held.
 func (c *Changelog) requestStateLocked(q int, rec *readRecord, e *effects) {
 	if c.local[q].originTime == 0 || rec.mine || rec.accepted || rec.kind == kindState || rec.isStateRequest() ||
 		rec.before == nil || !rec.before.uncertain || rec.before.last != none || bits.OnesCount(uint(len(rec.before.candidates))) != 1 {
@@ -69,8 +71,8 @@ func (c *Changelog) appendStateRequest(q int, key string, e *effects) {
 	e.appends = append(e.appends, pendingAppend{q, r.append(nil)})
 }
 
-// requestAllStatesLocked requests the states of the unknown keys that were read before the end of
-// the queue was reached, up to maxStateRequests. readMu and mu must be held.
+// requestAllStatesLocked requests the state of each key that is still unknown when this node
+// reaches the end of the queue, up to maxStateRequests. readMu and mu must be held.
 func (c *Changelog) requestAllStatesLocked(q int, e *effects) error {
 	if c.local[q].originTime == 0 {
 		return nil

@@ -99,7 +99,7 @@ func (c *Changelog) loadPeers(q int) error {
 	})
 }
 
-// headOf returns the current head of a client ID. If there is none, the result's last field is
+// headOf returns the current head of a client ID. If there is no head, it returns one with last ==
 // none.
 func (c *Changelog) headOf(client string) (head, error) {
 	h := head{last: none}

@@ -13,9 +13,10 @@ import (
 // not already own the client ID or have another caller waiting for it.
 //
 // done is called once, when the connect record has been accepted and the previous owner has handed
-// off the session or timed out. It receives the session as it was left, or nil if there was none or
-// ch.Clean is set. The error is store.ErrPrincipal if the client ID belongs to another principal,
-// and store.ErrTaken if another node has requested it in the meantime.
+// off the session or timed out. It receives the session as the previous connection left it, or nil
+// if there was no session or ch.Clean is set. The error is store.ErrPrincipal if the client ID
+// belongs to another principal, and store.ErrTakenOver if another node has requested the ID in the
+// meantime.
 func (c *Changelog) Connect(ch *store.Change, done func(old *store.Session, err error)) {
 	if err := c.whyUnavailable(c.queueOf(ch.Client)); err != nil {
 		done(nil, fmt.Errorf("%w: %w", store.ErrUnavailable, err))
@@ -102,8 +103,8 @@ func (c *Changelog) submitNextConnect(ch *chain, e *effects) {
 	}
 }
 
-// rejectQueued completes the queued changes that match which with store.ErrTaken, without sending
-// them.
+// rejectQueued drops the queued changes that satisfy the given predicate, and completes them with
+// store.ErrTakenOver.
 func (c *Changelog) rejectQueued(ch *chain, which func(it *queuedChange) bool, e *effects) {
 	n := 0
 	for i := range ch.queued {
@@ -118,8 +119,9 @@ func (c *Changelog) rejectQueued(ch *chain, which func(it *queuedChange) bool, e
 }
 
 // Abandon tells the Changelog that the caller of Connect has stopped waiting. If the connect record
-// is accepted anyway, this node withdraws its will and releases the client ID. Abandon returns
-// false if it is too late, because done has been called or is about to be.
+// is accepted anyway, this node withdraws the connection's will and releases the client ID. Abandon
+// returns false if it is too late, because the callback of Connect has been called or is about to
+// be.
 func (c *Changelog) Abandon(client string) bool {
 	var e effects
 	defer e.run(c)
@@ -155,7 +157,7 @@ func (c *Changelog) onConnectReadBack(ch *chain, o *outcome, e *effects) {
 	case !o.accepted && j.superseded && ch.hasEnded():
 		ch.request, ch.role = nil, roleOutsider
 		c.rejectQueued(ch, func(*queuedChange) bool { return true }, e)
-	case !o.accepted: // advance retries it, based on the record that came first
+	case !o.accepted: // advance retries the record, with the record that came first as its base
 		j.rejected = true
 	// the queue was reread and contains a later connect record
 	case ch.head.owner != c.local[ch.q].nodeID:
@@ -170,14 +172,13 @@ func (c *Changelog) onConnectReadBack(ch *chain, o *outcome, e *effects) {
 	}
 }
 
-// noteRival is called when another node's connect record is accepted while this node's own has not
-// been accepted yet.
+// noteRival is called when another node's connect record is accepted before this node's own.
 //
-// An announced connection is served immediately, so it may end before its connect record is
-// accepted. For example, a client clears its session on node A, disconnects, and connects to node
-// B. If A retried its rejected connect record, that would end the connection and the session on B.
-// A therefore gives up if B's record comes after its own first attempt. If B's record comes before
-// it, B's connection may be the older one, so A continues if there is a session to clear.
+// An announced connection (see Announce) is served immediately, so it may end before its connect
+// record is accepted. For example, a client clears its session on node A, disconnects, and connects
+// to node B. If A retried its rejected connect record, that would end the connection and the
+// session on B. A therefore gives up if B's record comes after A's first attempt. If B's record
+// comes first, B's connection may be the older one, so A retries if there is a session to clear.
 func (j *connectRequest) noteRival(o *outcome) { j.superseded = j.rejected || o.transient }
 
 // hasEnded reports whether an announced connection has ended before its connect record was
@@ -292,8 +293,8 @@ func (c *Changelog) yieldConnect(ch *chain, e *effects) {
 }
 
 // failConnect fails the chain's connect request with err. For an announced connection, the chain
-// then waits for the connection's last change, so that this change cannot end a session that
-// belongs to another connection.
+// then waits for the connection's last change and intercepts it, so that the change cannot end
+// another connection's session.
 func (c *Changelog) failConnect(ch *chain, err error, e *effects) {
 	j := ch.request
 	ch.request, ch.role = nil, roleOutsider

@@ -235,8 +235,8 @@ func TestFencedNodeContinues(t *testing.T) {
 	w.mustAgree("c")
 }
 
-// A node that starts without a view, or restarts with its own, ends up with the same state as the
-// others.
+// A node ends up with the same state as the others, whether it starts without a view or restarts
+// with its existing one.
 func TestFreshNode(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mustConnect(w.nodes[0], "c")

@@ -11,8 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A group has members in every queue. None of them may be lost when the queues are read
-// concurrently.
+// A group has members in every queue. No member may be lost when the queues are read concurrently.
 func TestConcurrentQueueReads(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]

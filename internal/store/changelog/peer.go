@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// peer is an entry in a queue's node table.
+// peer is an entry in a queue's node table, which lists the nodes that have written to the queue.
 type peer struct {
 	last        int64  // offset of the node's last accepted heartbeat, or none
 	assumedBase int64  // the trimmed base that checkHeartbeatBase assumed to be correct, or none
@@ -15,8 +15,8 @@ type peer struct {
 	origin      int64  // the node has read nothing below this offset (legacy_guess.go)
 	process     uint64 // ID of the node's process, or 0 if no heartbeat has been read
 	fenced      bool
-	// rules is the version of the validation rules in the node's heartbeats, or 0 if they do not
-	// announce one.
+	// rules is the version of the validation rules that the node's heartbeats announce, or 0 if
+	// they announce none.
 	rules int64
 
 	// The remaining fields use this process's clock and are not persisted.
@@ -46,7 +46,7 @@ const (
 const maxHeartbeatLag = 30 * time.Second
 
 // fencedPeerTTL is the minimum time for which a fenced node is remembered, in milliseconds of log
-// time. Records from it that arrive even later are validated by their base alone.
+// time. If one of its records arrives even later, that record is validated by its base alone.
 const fencedPeerTTL = 24 * 3600 * 1000
 
 func (p *peer) encode(b []byte) []byte {
@@ -73,8 +73,8 @@ func (p *peer) decode(b []byte) error {
 	return d.Err
 }
 
-// peerOf returns a node's entry in the node table, adding it if necessary. A node may own keys
-// before its first heartbeat, and it must be fenced if it dies at that point.
+// peerOf returns a node's entry in the node table, adding it if necessary. A node needs an entry
+// even before its first heartbeat, because it may already own keys and must be fenced if it dies.
 func (x *txn) peerOf(node uint64) (*peer, error) {
 	if p := x.peers[node]; p != nil {
 		return p, nil
@@ -118,8 +118,8 @@ func (x *txn) isAlive(node uint64) bool {
 }
 
 // mayPublish reports whether a node that has claimed a will is still alive and may publish it. A
-// claim adds its node to the node table (see put), so an unknown node must have been fenced more
-// than fencedPeerTTL ago.
+// claim adds the claimant to the node table (see txn.put), so an unknown node must have been fenced
+// more than fencedPeerTTL ago.
 func mayPublish(peers map[uint64]*peer, node uint64) bool {
 	p := peers[node]
 	return p != nil && !p.fenced

@@ -8,14 +8,14 @@ import (
 )
 
 // A node has a separate ID in each queue and is fenced in each queue separately. Shared
-// subscriptions are the only state that spans queues: a group's units are recorded in the group's
-// queue, but its QoS 2 deliveries are recorded in the queues of the receiving sessions. A node that
-// is fenced in the group's queue must therefore not start deliveries in other queues after its
-// units have been taken over.
+// subscriptions are the only state that spans queues. A group's units (see share.go) are recorded
+// in the group's queue, but its QoS 2 deliveries are recorded in the queues of the receiving
+// sessions. A node that is fenced in the group's queue must therefore not start deliveries in other
+// queues after its units have been taken over.
 //
-// To prevent that, each heartbeat names its process, and no node takes over the units until that
-// process is fenced in all queues. By then the deliveries that it started are in the view, and any
-// later ones are rejected.
+// To enforce this, each heartbeat names its process, and no node takes over the units until that
+// process is fenced in all queues. By then the deliveries that the process started are in the view,
+// and any later ones are rejected.
 //
 // A process that has been fenced in one queue continues under a new process ID. Its node IDs in the
 // other queues keep the old process ID until they are fenced too.
@@ -41,8 +41,8 @@ func processOf(r *record) uint64 {
 }
 
 // isPartlyFencedLocked reports whether a process that is fenced in one queue is still alive in
-// another. A node whose process is not known yet counts as such a case. It calls f for each of
-// these live node IDs. Every queue's readMu must be held.
+// another. A live node whose process is not known yet is assumed to belong to such a process. f is
+// called for each live node ID that is found. Every queue's readMu must be held.
 func (c *Changelog) isPartlyFencedLocked(f func(q int, node uint64, p *peer)) (found bool) {
 	dead := map[uint64]bool{}
 	for q := range c.queues {
@@ -65,14 +65,15 @@ func (c *Changelog) isPartlyFencedLocked(f func(q int, node uint64, p *peer)) (f
 	return found
 }
 
-// fenceEverywhereLocked fences each partly fenced process in the remaining queues, wherever this
-// node can read its own heartbeats. It returns false until all of those fences have been read back.
-// Every queue's readMu must be held.
+// fenceEverywhereLocked fences each partly fenced process in the queues where it is still alive,
+// skipping any queue in which this node cannot read its own heartbeats. It returns false until all
+// of the necessary fences have been read back. Every queue's readMu must be held.
 func (c *Changelog) fenceEverywhereLocked(now time.Time, e *effects) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !c.isPartlyFencedLocked(func(q int, node uint64, p *peer) {
-		// a node without a process ID has sent no heartbeat yet, so wait for one or for its timeout
+		// a node without a process ID has sent no heartbeat yet, so wait until it sends one or
+		// times out
 		if p.process != 0 && c.readsOwnHeartbeatsLocked(q, now) && now.Sub(p.lastFenceAttempt) >= c.opts.HeartbeatInterval {
 			p.lastFenceAttempt = now
 			c.appendFence(q, node, p.last, e)

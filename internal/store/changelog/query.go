@@ -19,8 +19,9 @@ func (c *Changelog) Groups() ([]store.Group, error) {
 	return view.Groups(c.db)
 }
 
-// Expired lists up to max client IDs whose sessions expired at or before now and which this node is
-// responsible for removing. One node is responsible for each client ID.
+// Expired lists up to max client IDs whose sessions have expired by the given time. It lists only
+// the sessions that this node is responsible for removing. One node is responsible for each client
+// ID.
 func (c *Changelog) Expired(now time.Time, max int) ([]string, error) {
 	done, err := c.keeper.Use()
 	if err != nil {

@@ -16,12 +16,13 @@ func (c *Changelog) Next(q int) (next int64, note []byte) {
 	return c.queues[q].next, c.queues[q].note
 }
 
-// Read applies the records of queue q. The entries must start at Next, and be in order and without
-// gaps. next is the offset that follows them, and note is opaque data that Next returns to the
-// reader. An error means that the view has failed and nothing more can be applied.
+// Read applies the records of queue q. The entries must start at the offset that Next returns, and
+// be in order and without gaps. next is the offset that follows them, and note is opaque data that
+// Next later returns to the reader. An error means that the view has failed and nothing more can be
+// applied.
 //
-// Afterwards Next may differ from next, because the node needs to load a snapshot. The reader must
-// then continue at Next, and call Begin when it reaches the end again.
+// If the node needs to load a snapshot, Next returns a different offset than the one passed to
+// Read. The reader must then continue at that offset, and call Begin when it reaches the end again.
 func (c *Changelog) Read(q int, entries []Entry, next int64, note []byte) error {
 	for more := true; more; {
 		// A snapshot describes the state right after the message that contains its begin record, so
@@ -55,8 +56,8 @@ func countThroughBegin(entries []Entry) int {
 	return len(entries)
 }
 
-// readPart applies one part of a batch and runs its effects. It reports whether reading must
-// continue at an offset other than next.
+// readPart applies one part of a batch and runs its effects. It reports whether the reader must
+// jump to another offset instead of continuing sequentially.
 func (c *Changelog) readPart(q int, entries []Entry, next int64, note []byte) (jumped bool, err error) {
 	var read []readRecord
 	err = c.updateQueue(q, func(qu *queue) (err error) {
@@ -119,7 +120,7 @@ type readRecord struct {
 
 	beginsSnapshot bool
 	unsynced       bool // this node is waiting for a snapshot, so the outcome is meaningless
-	upgrading      bool // the phase was upgrading as of this record
+	upgrading      bool // an upgrade from 04ad1fd was in progress at this record
 }
 
 // currentHead returns the key's head after the record, or nil if it has none.
@@ -330,15 +331,15 @@ func (c *Changelog) notifyGroups(rec *readRecord, e *effects) {
 	}
 }
 
-// onFenced is called when this node has been fenced in queue q, either by another node or, if left
-// is true, by itself. It no longer owns any key in that queue.
+// onFenced is called when this node has been fenced in queue q, and therefore no longer owns any
+// key there. left is true if the node fenced itself (see Leave).
 func (c *Changelog) onFenced(q int, left bool, e *effects) {
 	if !left {
 		c.log.Error("this node was declared dead by other nodes; disconnecting its clients", "queue", q,
 			"hint", "it did not write heartbeats to the session log in time; check for a paused process or a slow broker")
 	}
-	// Earlier records of this batch may have produced appends that use the new ID but assume the
-	// ownership of the old one.
+	// Drop the appends that earlier records of this batch have produced. They may carry the new
+	// node ID but rely on ownership that the old ID held.
 	e.appends = nil
 	for _, ch := range c.listChainsLocked(q) {
 		// the record carries the old ID, so it will be ignored when it is read back

@@ -18,9 +18,10 @@ const (
 	kindTake
 	// kindFinal hands off the session's position from the previous owner to the new one.
 	kindFinal
-	// kindChanges changes a session. It is written by the owner, or by any node if there is none.
+	// kindChanges changes a session. It is written by the owner, or by any node if the session has
+	// no owner.
 	kindChanges
-	kindLeft // releases a client ID that its owner has no connection for
+	kindLeft // releases a client ID for which the owner has no connection
 	// kindState rewrites a key's full state, because its records were lost or will be trimmed.
 	kindState
 	// kindWill claims or releases pending wills, or marks them as sent (wills.go).

@@ -12,10 +12,10 @@ import (
 )
 
 // A log can be truncated, deleted, or replaced by an empty or older one. A node that notices this
-// saves the state of each key outside the view and rereads the queue from its start. When it
-// reaches the end, it appends a state record for every key whose saved state is newer than the
-// log's. All nodes that knew the key do so, and the first record is accepted; a node that has a
-// newer state then tries again.
+// sets aside the state of each key and rereads the queue from its start. When it reaches the end,
+// it appends a state record for every key whose saved state is newer than the state in the log. All
+// nodes that knew the key do so, and the first record is accepted. A node that has a newer state
+// then tries again.
 //
 // The saved states are stored in the database, so the repair survives a restart and needs no memory
 // even for a million sessions.
@@ -38,8 +38,8 @@ func (r *savedState) decode(b []byte) error {
 }
 
 // isNeeded reports whether the saved state is newer than the key's current head h. A state that
-// another node has restored is as old as the records it was derived from. Offsets are compared only
-// if the times are equal, because they may belong to different logs.
+// another node has restored counts as being as old as the records that it was derived from. Offsets
+// are compared only if the times are equal, because the offsets may belong to different logs.
 func (r *savedState) isNeeded(h *head) bool {
 	at := h.versionTime()
 	return h.last == none || at < r.time || at == r.time && h.sourceTime == 0 && h.last < r.last
@@ -52,11 +52,11 @@ const (
 	repairInterval = time.Second // delay before the restored keys are checked again
 )
 
-// Rebuild discards the state of queue q so that it can be rebuilt from the log, which now starts at
-// offset from. The caller must continue reading at Next and then call Begin. Any state that the log
-// turns out to lack is appended again.
+// Rebuild discards the state of queue q so that it can be rebuilt from the log. from is the log's
+// new first offset. The caller must continue reading at the offset that Next returns, and then call
+// Begin. Any state that turns out to be missing from the log is appended again.
 //
-// gap means that the log has trimmed records which this node had not read. Its state is then
+// If gap is true, the log has trimmed records that this node had not read. The node's state is then
 // outdated, and is not restored.
 func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 	return c.updateQueue(q, func(qu *queue) error {
@@ -64,7 +64,7 @@ func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 		switch s := &qu.snapshots; {
 		case gap:
 			keep = dropSaved
-		// the state does not come from a snapshot that is still being replayed
+		// save the state unless it comes from a snapshot that is still being replayed
 		case s.status == synced && qu.next > s.latest.end, s.status == guessing:
 			keep = keepAll
 		}
@@ -83,7 +83,7 @@ const (
 	keepAll
 )
 
-// clearLocked empties the state of queue q, whose log now starts at offset from. readMu must be
+// clearLocked empties the state of queue q. from is the log's new first offset. readMu must be
 // held.
 func (c *Changelog) clearLocked(q int, from int64, keep keepMode) error {
 	qu := &c.queues[q]
@@ -147,8 +147,8 @@ func (c *Changelog) keysOf(q int) (keys []string, err error) {
 	return keys, err
 }
 
-// saveAndRemove removes a key from the view. Depending on keep, it first saves the key's state for
-// repair, unless a newer state is already saved.
+// saveAndRemove removes a key from the view. If the keepMode requires it, the key's state is first
+// saved for repair, unless a newer state is already saved.
 func (c *Changelog) saveAndRemove(x *txn, key string, keep keepMode) error {
 	h, err := c.headOf(key)
 	if err != nil {
@@ -231,8 +231,8 @@ func (c *Changelog) reopenChainsLocked(q int, e *effects) error {
 	return nil
 }
 
-// repairProgress tracks the repair of a queue, which makes repeated rounds over the saved states
-// until none is needed.
+// repairProgress tracks the repair of a queue. The repair makes repeated passes, called rounds,
+// over the saved states until none of them is needed.
 type repairProgress struct {
 	active     bool      // the database may contain saved states
 	next       string    // the key at which the current round continues
@@ -321,10 +321,10 @@ func (c *Changelog) findLostLocked(ch *chain) {
 	}
 }
 
-// onRepairReadBack is called when a state record sent for repair has been read back. If it was
-// rejected because another node's record came first, that node may have had an older state, so the
-// check is repeated. If it was rejected because the key cannot be validated yet (legacy_guess.go),
-// the next round retries it, and a client that is connecting must try again.
+// onRepairReadBack is called when a state record sent for repair has been read back. If the record
+// was rejected because another node's record came first, the saved state is compared again, since
+// that node may have had an older state. If it was rejected because the key cannot be validated yet
+// (legacy_guess.go), the next round retries it, and a client that is connecting must try again.
 func (c *Changelog) onRepairReadBack(ch *chain, valid bool, e *effects) {
 	switch {
 	case valid:
@@ -343,18 +343,19 @@ func (c *Changelog) resumeInFlight(ch *chain, e *effects) {
 	case f == nil:
 	case f.readBack != nil && f.readBack.accepted:
 		c.onReadBack(ch, f.readBack, e)
-	// it is either still in flight or lost
+	// the record is either still in flight or lost
 	case f.readBack == nil && ch.head.isBase(&f.record) && f.node == c.local[ch.q].nodeID:
 		f.appendTo(ch.q, e)
 	case f.readBack == nil && f.request != nil && (f.request.done != nil || f.request.abandoned) && ch.head.versionTime() > f.baseTime:
-		// A snapshot may have skipped the record. Other records can be repeated safely, but a
-		// second connect record would make the will of the first one due.
+		// The record may have been accepted in the part of the log that a snapshot skipped. Other
+		// records can be repeated safely, but a second connect record would make the first one's
+		// will due.
 		c.cancelInFlight(ch, e)
 		ch.withdrawWillOf(f.request)
 		if f.request == ch.request {
 			c.failConnect(ch, errUnconfirmed, e)
 		}
-	default: // it was rejected, or can no longer be accepted
+	default: // the record was rejected, or can no longer be accepted
 		c.cancelInFlight(ch, e)
 	}
 }

@@ -142,8 +142,8 @@ func (l *fileLog) fill(sessions int) {
 	}
 }
 
-// reconnect writes the connect and disconnect records of session i, with a record for changes
-// between them unless that is nil.
+// reconnect writes the connect and disconnect records of session i. If changes is not nil, it
+// writes a changes record with that body between them.
 func (l *fileLog) reconnect(i int, changes []byte) {
 	const expiry = 7 * 86400
 	key, last := replayClient(i), &l.sessions[i]

@@ -8,15 +8,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A shared subscription group is a key without an owner, so any live node may write to it. Its
-// records carry store.ShareReport values. Whether a report takes effect, and for which units,
-// depends only on the preceding state. Concurrent writers therefore need no coordination: if two
-// nodes take the same unit, the first one gets it.
+// A shared subscription group is a key without an owner, so any live node may write to it. A
+// group's messages are divided into partitions called units (store.ShareUnits), each of which is
+// held by at most one node. The group's records carry store.ShareReport values. Whether a report
+// takes effect, and for which units, depends only on the preceding state. Concurrent writers
+// therefore need no coordination: if two nodes take the same unit, the first one gets it.
 //
 // Moving a unit takes two records. Its holder releases it and reports its position, and then the
-// assigned node takes it. Messages that are in flight to the old holder's members stay with them,
-// so each message goes to one member. When a node is fenced, it loses its units, and the messages
-// in flight to its members are redelivered.
+// assigned node takes it. Messages that are in flight to the old holder's members stay with those
+// members, so each message goes to one member. When a node is fenced, it loses its units, and the
+// messages in flight to its members are redelivered.
 
 // shareName returns the key of a group. It cannot collide with a client ID, because MQTT strings
 // must not contain U+0000 [MQTT-1.5.4-2].
@@ -53,11 +54,11 @@ type shareNode struct {
 // dispatches.
 type shareUnit struct {
 	holder uint64 // ID of the node that holds the unit, or 0
-	// orphaned means that the unit has no holder because its last holder was fenced, so cursor may
-	// be behind.
+	// orphaned means that the unit has no holder because its last holder was fenced, so its cursor
+	// may be out of date.
 	orphaned bool
-	// Messages below cursor are done, unless they are outstanding or await redelivery. It is sorted
-	// by queue.
+	// cursor is the unit's position in each queue, sorted by queue. Messages below it are done,
+	// unless they are outstanding or await redelivery.
 	cursor       []store.Position
 	redeliveries []redelivery // messages that the holder must deliver again
 }
@@ -70,8 +71,8 @@ type redelivery struct {
 	since int64
 }
 
-// newShare returns the group that the report at offset creates, or nil if the report has no
-// members.
+// newShare returns the group that is created by a report at the given offset, or nil if the report
+// has no members.
 func newShare(r *store.ShareReport, offset int64) *share {
 	if r.Members == 0 {
 		return nil
@@ -96,7 +97,7 @@ func (s *share) find(id uint64) (int, bool) {
 	return slices.BinarySearchFunc(s.nodes, id, func(n shareNode, id uint64) int { return cmp.Compare(n.id, id) })
 }
 
-// report applies the report that node id wrote at offset.
+// report applies a report that the given node wrote at the given offset.
 func (s *share) report(id uint64, r *store.ShareReport, offset int64) {
 	s.version = offset
 	i, ok := s.find(id)
@@ -124,7 +125,7 @@ func (s *share) report(id uint64, r *store.ShareReport, offset int64) {
 	}
 }
 
-// progress advances the units that node id holds, and releases those that it gives up.
+// progress advances the units that the reporting node holds, and releases those that it gives up.
 func (s *share) progress(id uint64, r *store.ShareReport) {
 	for u := range s.units {
 		un := &s.units[u]

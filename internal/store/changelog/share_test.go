@@ -12,7 +12,7 @@ import (
 
 const jobs = "$share/g/jobs"
 
-// sharer models the session layer's state for the group jobs on one node.
+// sharer models one node's session-layer state for the group named "jobs".
 type sharer struct {
 	n            *node
 	members      int

@@ -77,8 +77,8 @@ func (x *txn) shareChanges(r *record, filter string) error {
 	return x.putShare(filter, s)
 }
 
-// shareChange applies one encoded operation to the group s and returns the result. In both, nil
-// means that the group does not exist.
+// shareChange applies one encoded operation to the group s and returns the resulting group. A nil
+// argument or result means that the group does not exist.
 func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*share, error) {
 	switch {
 	case b[0] == shareEnds && s != nil && len(s.nodes) == 0:
@@ -102,8 +102,8 @@ func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*shar
 	return s, x.PruneQoS2Started(filter, s.isBelowCursor, s.pending())
 }
 
-// fenceShares removes a node from each of the queue's groups that it takes part in, and calls
-// changed with the result. changed is responsible for writing to the view.
+// fenceShares removes a node from all groups in the queue that it belongs to. It passes each
+// updated group to the callback, which is responsible for writing it to the view.
 func (x *txn) fenceShares(node uint64, changed func(filter string, s *share) error) error {
 	prefix := queueKey(keyShare, x.q)
 	var filters []string
@@ -147,7 +147,8 @@ func (x *txn) replaceShare(filter string, dump []byte, o *outcome) error {
 			s.fence(node, x.rec.Offset)
 			o.outdated = true
 		} else if err := x.addPeer(node); err != nil {
-			// the node may be dead and unknown to this log, and must be fenced then
+			// addPeer is needed so that the node can be fenced if it is dead but unknown to this
+			// log
 			return err
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// groupWatch tracks the groups that need action after some time has passed. The times are when this
-// node observed the condition. To modify it, hold either Changelog.watchMu and one queue's readMu,
-// or every queue's readMu.
+// groupWatch tracks the groups that need action after a delay. Each time in its maps is when this
+// node observed the group's condition. Modifying it requires either Changelog.watchMu together with
+// one queue's readMu, or the readMu of every queue.
 type groupWatch struct {
 	// Groups with orphaned units. This node takes none of those units until it has read everything
 	// that the dead holder wrote to the other queues.
@@ -54,8 +54,8 @@ func (c *Changelog) noteSharesLocked(notes []shareNote, now time.Time) {
 	}
 }
 
-// lockQueues locks every queue's readMu until done is called, which gives the caller a consistent
-// view across queues.
+// lockQueues locks every queue's readMu, which gives the caller a consistent view across queues.
+// The returned function unlocks them.
 func (c *Changelog) lockQueues() (done func()) {
 	for q := range c.queues {
 		c.queues[q].readMu.Lock()
@@ -67,7 +67,7 @@ func (c *Changelog) lockQueues() (done func()) {
 	}
 }
 
-// Report appends this node's report on its part in a group; see store.Store.
+// Report appends this node's report about a group to the log; see store.Store.
 func (c *Changelog) Report(r *store.ShareReport, done store.Completion, token uint64) {
 	it := queuedChange{done: done, token: token}
 	err := view.ValidateName(r.Filter)
@@ -80,7 +80,7 @@ func (c *Changelog) Report(r *store.ShareReport, done store.Completion, token ui
 	}
 }
 
-// Share returns this node's part in a group; see store.Store.
+// Share returns the state of a group as it concerns this node; see store.Store.
 func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -108,7 +108,7 @@ func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 	return out, err
 }
 
-// part returns the units that node me holds, and those that it should give up or take.
+// part returns the units that the given node holds, and those that it should give up or take.
 func (s *share) part(me uint64, filter string, seen int64) *store.Share {
 	out := &store.Share{Version: s.version, Generation: s.created, Founded: s.start, Since: s.since}
 	if n := s.node(me); n != nil {
@@ -146,12 +146,12 @@ func (s *share) orphanedUnits() (us store.Units) {
 	return us
 }
 
-// maxTickets caps the number of a node's members that count toward its share of the units.
+// maxTickets caps how many of a node's members count toward its share of the units.
 const maxTickets = 64
 
 // assignee returns the node that should hold unit u, or 0 if no node has members. It uses a
-// rendezvous hash in which each connected member is one ticket. All nodes and versions must compute
-// the same result.
+// rendezvous hash in which a node gets one entry, or ticket, for each connected member. All nodes
+// and versions must compute the same result.
 func (s *share) assignee(filter string, u int) uint64 {
 	var best, bestWeight uint64
 	unitKey := slices.Concat([]byte(filter), []byte{byte(u)})
@@ -203,8 +203,8 @@ func (c *Changelog) watchShares(e *effects) {
 // are still members or another node is responsible for deleting it.
 const idleRecheckInterval = time.Minute
 
-// filtersBefore returns the groups whose time is before limit. They are sorted to keep the
-// simulation deterministic.
+// filtersBefore returns the filters of the groups whose recorded time is earlier than limit. They
+// are sorted to keep the simulation deterministic.
 func filtersBefore(times map[string]time.Time, limit time.Time) (filters []string) {
 	for filter, at := range times {
 		if limit.After(at) {
@@ -215,9 +215,10 @@ func filtersBefore(times map[string]time.Time, limit time.Time) (filters []strin
 	return filters
 }
 
-// isGroupUnusedLocked reports whether this node should delete an idle group. It must be the
-// responsible node, and no offline session may be a member. The view includes at least the sessions
-// written before the last connected member left. readMu must be held.
+// isGroupUnusedLocked reports whether this node should delete an idle group. That requires this
+// node to be responsible for the group, and no offline session to be a member. By this point, the
+// view includes at least the sessions that were written before the last connected member left.
+// readMu must be held.
 func (c *Changelog) isGroupUnusedLocked(filter string) bool {
 	h, err := c.headOf(shareName(filter))
 	if err != nil || !c.isResponsibleLocked(shareName(filter), &h) {

@@ -27,8 +27,9 @@ type simClient struct {
 	// State of the oracle.
 	regs    [simParts]register
 	tenures []*simTenure
-	seq     int64 // a node that has read up to this seq has seen every acknowledged change
-	// willSeq is like seq, for acknowledged will claims, which imply nothing about ownership.
+	seq     int64 // a node that has read up to this simMeta.seq has seen every acknowledged change
+	// willSeq is the equivalent of seq for acknowledged will claims, which imply nothing about
+	// ownership.
 	willSeq       int64
 	expiresAt     time.Time
 	created       int64
@@ -227,7 +228,8 @@ func (conn *simConn) willID() int64 {
 	return conn.will.id
 }
 
-// clear makes room for a new connection of the same client on the same node.
+// clear tries to end a connection, to make room for a new connection of the same client on the same
+// node.
 func (s *sim) clear(conn *simConn) {
 	switch conn.state {
 	case simJoining:

@@ -52,8 +52,8 @@ func (s *sim) heal() {
 	s.count.healed++
 }
 
-// calm runs the cluster for d without faults or delays. Connections that were taken over are
-// closed. If closeUnused is true, so are connections that no device uses.
+// calm runs the cluster for the duration d without faults or delays. It closes the connections that
+// were taken over and, if closeUnused is true, those that no device uses.
 func (s *sim) calm(d time.Duration, closeUnused bool) {
 	for i, end := 0, s.now.Add(d); s.now.Before(end); i++ {
 		s.now = s.now.Add(100 * time.Millisecond)
@@ -302,9 +302,10 @@ func (s *sim) same(n, m *simNode, q int) {
 	}
 }
 
-// sameRecord checks that two nodes which both know the last accepted record of a key agree on it,
-// even for a tombstone. It returns false if the nodes cannot be compared because one is waiting for
-// a state record (legacy_guess.go), which must not happen once the faults have stopped.
+// sameRecord checks that two nodes agree on the last accepted record of a key, even for a
+// tombstone, if both know that record. It returns false if the nodes cannot be compared because one
+// is waiting for a state record (legacy_guess.go). That must not happen once the faults have
+// stopped.
 func (s *sim) sameRecord(n, m *simNode, key string) bool {
 	a, err := n.c.headOf(key)
 	b, err2 := m.c.headOf(key)
@@ -332,8 +333,8 @@ func (n *simNode) isRequesting(key string) bool {
 	return n.isSending(key, func(r *record) bool { return r.base == none })
 }
 
-// isCorrecting reports whether the other node learned the key from a late state, and this node has
-// the correcting state record in flight (legacy_late.go).
+// isCorrecting reports whether this node has a state record in flight that corrects a late state,
+// which the other node has accepted (legacy_late.go).
 func (n *simNode) isCorrecting(key string, own, other *head) bool {
 	return other.maxBase != none && n.isSending(key, func(r *record) bool {
 		return r.kind == kindState && r.base == own.last && r.base > other.maxBase

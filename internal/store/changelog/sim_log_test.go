@@ -25,8 +25,9 @@ type simTruncation struct {
 	to  int64
 }
 
-// isGone reports whether the entry with the given seq, which was at offset next-1, has been
-// truncated. If so, it also returns the offset that the queue was truncated to.
+// isGone reports whether the last entry that a node has read was truncated. That entry had the
+// given seq and was at offset next-1. If it was truncated, isGone also returns the offset that the
+// queue was truncated to.
 func (qu *simQueue) isGone(next, seq int64) (gone bool, lost int64) {
 	if next <= qu.first {
 		return false, 0
@@ -67,8 +68,8 @@ type simPacket struct {
 // maxDelay is the longest delay of a record or its duplicate. It is well below tombstoneTTL.
 const maxDelay = 4 * time.Minute
 
-// simRetention is the age at which the log trims records. Half of it exceeds tombstoneTTL plus
-// maxDelay.
+// simRetention is the age at which the log trims records. It is more than twice the sum of
+// tombstoneTTL and maxDelay.
 const simRetention = 40 * time.Minute
 
 // Append implements Log.
@@ -235,8 +236,8 @@ func (s *sim) truncate() {
 	}
 }
 
-// relaxChecks relaxes the oracle for all clients in queue q after it has lost even its old records.
-// A node with an outdated view may be the first to restore its state.
+// relaxChecks relaxes the oracle for all clients in queue q after the queue has lost even its old
+// records. A node with an outdated view may be the first to restore a session.
 func (s *sim) relaxChecks(q int) {
 	for _, c := range s.clients {
 		if c.q == q {
@@ -327,7 +328,7 @@ func (qu *simQueue) oldestTime() int64 {
 	return qu.entries[0].Time
 }
 
-// drop trims all but the newest keep entries.
+// drop trims the queue, keeping only the given number of the newest entries.
 func (qu *simQueue) drop(keep int) {
 	at := len(qu.entries) - keep
 	qu.entries, qu.meta = qu.entries[at:], qu.meta[at:]

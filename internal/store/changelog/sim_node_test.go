@@ -32,7 +32,7 @@ type simNode struct {
 	atEnd    [simQueues]bool
 	begun    [simQueues]bool  // the node has reached the end of the queue and serves its sessions
 	goal     [simQueues]int64 // where the queue ended when the node started to read it
-	ids      map[uint64]bool  // the node IDs that it has used in this run
+	ids      map[uint64]bool  // the node IDs used in this run
 
 	conns          []*simConn    // by client
 	sent           []simSent     // by client, the last record that the node appended
@@ -53,8 +53,8 @@ type simNode struct {
 
 type simSent struct{ node, number uint64 }
 
-// simReadBack identifies a record that was read back, and the call during which the node appended
-// its next record.
+// simReadBack identifies a record that was read back, and the Changelog call during which the node
+// appended its next record.
 type simReadBack struct{ seq, call int64 }
 
 // completedSeq returns the seq of the record that the node's current callback refers to.
@@ -235,8 +235,8 @@ func (s *sim) readEntries(n *simNode, q int, entries []Entry, meta []simMeta) {
 	s.afterRead(n, q)
 }
 
-// followJump reports whether the node wants to continue at an offset other than next, and if so
-// restarts its reader.
+// followJump reports whether the node wants to jump to another offset instead of continuing
+// sequentially, and if so restarts its reader.
 func (s *sim) followJump(n *simNode, q int, next int64) bool {
 	now, _ := n.c.Next(q)
 	if now != next {
@@ -247,8 +247,8 @@ func (s *sim) followJump(n *simNode, q int, next int64) bool {
 	return now != next
 }
 
-// isRereading reports whether a query has failed. A failure is allowed only while the queue is
-// being read.
+// isRereading reports whether a query has failed because the queue is being read. Any other error
+// fails the simulation.
 func (n *simNode) isRereading(q int, err error) bool {
 	if n.begun[q] || !errors.Is(err, store.ErrUnavailable) {
 		n.s.must(err)
@@ -353,7 +353,7 @@ func (s *sim) restartReading(n *simNode, q int) {
 	}
 }
 
-// renew makes a node rewrite the keys whose records are older than after.
+// renew makes a node rewrite the keys whose records are older than the given age.
 func (n *simNode) renew(after time.Duration) {
 	retention := n.c.olderThan(after)
 	for q := range retention {

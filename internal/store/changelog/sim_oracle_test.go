@@ -28,7 +28,8 @@ type simWrite struct {
 	id    int64
 	value int64
 	by    *Changelog
-	stays bool // a connect record, which may still be accepted after other writes have completed
+	// the write is a connect record, which may still be accepted after other writes have completed
+	stays bool
 	// For a claim, removesWill is the will that it removes from the session. The claim may be
 	// accepted as long as that will may exist.
 	removesWill int64
@@ -40,8 +41,8 @@ func (r *register) issue(w simWrite, value int64) {
 	r.maybe = append(r.maybe, w)
 }
 
-// accept notes that write id was accepted at seq, which rules out most of the writes issued before
-// it.
+// accept notes that the write with the given ID was accepted at seq. That rules out most of the
+// writes issued before it.
 func (r *register) accept(id, seq int64) {
 	for i := range r.maybe {
 		if r.maybe[i].id != id {
@@ -58,7 +59,7 @@ func (r *register) accept(id, seq int64) {
 	}
 }
 
-// reject notes that write id was rejected.
+// reject notes that the write with the given ID was rejected.
 func (r *register) reject(id int64) {
 	for i := range r.maybe {
 		if r.maybe[i].id == id {
@@ -68,8 +69,8 @@ func (r *register) reject(id int64) {
 	}
 }
 
-// observe notes that a new owner has found value. That owner's own earlier writes may still be
-// accepted.
+// observe notes that a new owner has found the given value in the session. That owner's own earlier
+// writes may still be accepted.
 func (r *register) observe(value, seq int64, by *Changelog) {
 	r.value, r.seq = value, seq
 	r.maybe = r.keep(r.maybe, by)
@@ -203,7 +204,7 @@ func (c *simClient) mayBeGone() bool {
 	return c.tainted || c.regs[regPrincipal].allows(0) || !c.s.now.Before(c.expiresAt)
 }
 
-// check verifies the session p, as found by a node that has read every acknowledged change.
+// check verifies a session that was found by a node that has read every acknowledged change.
 func (c *simClient) check(p *simSessionParts, will bool, where string) {
 	if c.tainted {
 		return
@@ -235,8 +236,8 @@ func (c *simClient) adopt(p *simSessionParts, seq int64, by *Changelog) {
 	}
 }
 
-// taint relaxes the checks for a client after acknowledged records were lost. Which of them are
-// restored depends on which node is first.
+// taint relaxes the checks for a client after acknowledged records were lost. Which of those
+// records are restored depends on which node repairs the log first.
 func (c *simClient) taint(seq int64) {
 	c.tainted, c.taintSeq = true, seq
 	for _, t := range c.tenures {
@@ -284,8 +285,8 @@ func (c *simClient) step(t *simTenure, seq int64) {
 	}
 }
 
-// checkExclusive checks that tenure b did not start between the start of a and its last accepted
-// change.
+// checkExclusive checks that two tenures do not overlap: the second must not start between the
+// start of the first and the first one's last accepted change.
 func (c *simClient) checkExclusive(a, b *simTenure) {
 	if a != b && a.connectSeq < b.connectSeq && b.connectSeq < a.lastStep {
 		c.s.failf("%s: node %d became the owner at %d and had a change accepted at %d, but node %d became the owner at %d",
@@ -300,8 +301,8 @@ func (t *simTenure) fenced(s *sim, seq int64) {
 	}
 }
 
-// joined is called when a node's Connect has succeeded. It returns false if that ownership is
-// already known to have ended.
+// joined is called when a node's Connect has succeeded. It returns false if the resulting ownership
+// is already known to have ended.
 func (c *simClient) joined(conn *simConn, old *store.Session) bool {
 	s, n := c.s, conn.n
 	if conn.connectSeq == 0 {
@@ -338,7 +339,7 @@ func (c *simClient) joined(conn *simConn, old *store.Session) bool {
 	return true
 }
 
-// checkResumed verifies and adopts the session old, which conn's node found after reading every
+// checkResumed verifies and adopts the session that the connection's node found after reading every
 // acknowledged change.
 func (c *simClient) checkResumed(conn *simConn, old *store.Session) {
 	if conn.clean && old != nil {

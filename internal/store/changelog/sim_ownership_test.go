@@ -8,10 +8,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// This file inspects the log to check what the oracle in sim_oracle_test.go cannot see, because a
-// violation would cause only QoS 1 duplicates or nothing that a device could notice. It checks that
-// sessions are handed off, that expired sessions are not resumed, and that a dead node's records
-// are rejected.
+// This file inspects the log to check properties that the oracle in sim_oracle_test.go cannot see,
+// because a violation would cause only QoS 1 duplicates or have no effect on devices. It checks
+// that sessions are handed off, that expired sessions are not resumed, and that a dead node's
+// records are rejected.
 
 // inspect extracts the details that the oracle needs from a newly stored record.
 func (m *simMeta) inspect(r *record) {
@@ -44,7 +44,7 @@ func (s *sim) writer(q int, seq int64) uint64 {
 	return 0
 }
 
-// recordsOf returns the records of a key whose seq is strictly between above and below.
+// recordsOf returns a key's records for which above < seq < below.
 func (qu *simQueue) recordsOf(key string, above, below int64) (list []simMeta) {
 	from, _ := qu.index(above + 1)
 	to, _ := qu.index(below)
@@ -56,8 +56,7 @@ func (qu *simQueue) recordsOf(key string, above, below int64) (list []simMeta) {
 	return list
 }
 
-// mayBeFenced reports whether the queue has a fence for node whose seq is strictly between above
-// and below.
+// mayBeFenced reports whether the queue has a fence for the given node with above < seq < below.
 func (qu *simQueue) mayBeFenced(node uint64, above, below int64) bool {
 	return slices.ContainsFunc(qu.recordsOf(nodeKey(node), above, below), func(m simMeta) bool { return m.kind == kindFence })
 }
@@ -81,7 +80,8 @@ func (c *simClient) checkHandoff(conn *simConn, old *store.Session) {
 	}
 	since := qu.recordsOf(c.name, t.connectSeq, conn.n.seen[c.q]+1)
 	if slices.ContainsFunc(since, func(m simMeta) bool { return m.kind == kindConnect }) {
-		return // another node already owns the client, and old reflects its changes
+		// another node already owns the client, and the loaded session reflects that node's changes
+		return
 	}
 	// last holds the possible offsets of the last accepted record
 	last, uncertain := []int64{qu.first + int64(at)}, false
@@ -138,8 +138,8 @@ func (c *simClient) checkNotExpired(conn *simConn, old *store.Session) {
 	}
 }
 
-// fromFenced returns the indexes of the key records in a batch whose writers the node already knows
-// to be fenced.
+// fromFenced returns the indexes of the records in a batch whose writers this node already knows to
+// be fenced. It ignores heartbeats and fences.
 func (n *simNode) fromFenced(q int, meta []simMeta) (list []int) {
 	for i := range meta {
 		m := &meta[i]

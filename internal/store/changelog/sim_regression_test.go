@@ -109,8 +109,8 @@ func TestRefusedConnectAcceptedLater(t *testing.T) {
 	mustOwnNothing(t, a, "c")
 }
 
-// A node owns a session through an abandoned CONNECT. It releases the session without removing it,
-// even though another principal's connection was refused and ended on the same node.
+// A node owns a session through an abandoned CONNECT, and another principal's connection is refused
+// and ends on the same node. The node must release the session without removing it.
 func TestEndOfRefusedConnectionOnOwner(t *testing.T) {
 	w := newWorld(t, 2)
 	a := w.nodes[0]
@@ -159,8 +159,8 @@ func TestRepairIsLostBeforeItWasRead(t *testing.T) {
 	mustOwnNothing(t, a, "c")
 }
 
-// truncate removes the records of queue q from offset lost onward. All nodes then rebuild their
-// views and append the states that the log lacks.
+// truncate removes the records of queue q from the given offset onward. All nodes then rebuild
+// their views and append the states that the log lacks.
 func (w *world) truncate(q, lost int) {
 	w.t.Helper()
 	w.log[q] = w.log[q][:lost]

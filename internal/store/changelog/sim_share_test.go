@@ -68,7 +68,7 @@ func (s *sim) share() {
 	s.reportShare(n, sh)
 }
 
-// reportShare makes a node read its part in a group and send a report. It returns false if the
+// reportShare makes a node read its state in a group and send a report. It returns false if the
 // group is stable, so that the report contains nothing new.
 func (s *sim) reportShare(n *simNode, sh *simShare) bool {
 	if sh.pending {
@@ -104,7 +104,7 @@ func (s *sim) reportShare(n *simNode, sh *simShare) bool {
 }
 
 // checkShare checks that a node is asked to give up only units that it holds, and to take only
-// units that it does not.
+// units that it does not hold.
 func (s *sim) checkShare(n *simNode, sh *store.Share) {
 	if sh.Give&^sh.Mine != 0 || sh.Take&sh.Mine != 0 {
 		s.failf("node %d holds units %016b, but is asked to give %016b and take %016b", n.slot, sh.Mine, sh.Give, sh.Take)

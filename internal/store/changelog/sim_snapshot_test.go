@@ -89,7 +89,7 @@ func (s *sim) checkState(n *simNode, q int, keep bool) {
 	}
 }
 
-// describeState returns everything that the results of later records of queue q depend on.
+// describeState returns all the state that can affect the outcome of later records in queue q.
 func (c *Changelog) describeState(q int) (string, error) {
 	qu := &c.queues[q]
 	b := fmt.Appendf(nil, "lineage %d since %d clock %d sessions %d\n", qu.snapshots.lineage, qu.firstTime, qu.clock, qu.sessions)
@@ -177,7 +177,7 @@ func (s *sim) noteSnapshotRecord(q int, r *record) {
 	s.relaxChecks(q)
 }
 
-// hasSnapshot reports whether a node can start from the queue without help.
+// hasSnapshot reports whether a node can start from the queue without help from other nodes.
 func (qu *simQueue) hasSnapshot() bool { return qu.first == 0 || qu.snapshots.latest.begin >= qu.first }
 
 // trimToSnapshot trims records before the latest snapshot, whether or not all nodes have read them.

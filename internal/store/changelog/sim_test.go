@@ -59,15 +59,15 @@ type sim struct {
 // simCount counts the events in a simulation.
 type simCount struct {
 	connects, joined, changes, steps2, delivered, taken, fenced, rebuilt, crashes, trimmed, dropped, healed, reads int64
-	// Wills that were published, certainly due, certainly canceled, sent as duplicates, and
-	// released.
+	// Counts of wills that were published, were certainly due, were certainly canceled, were sent
+	// as duplicates, and were released.
 	wills, dueWills, canceled, duplicates, released int64
 	// Wills that were superseded by an "online" message, withdrawn, and restored.
 	superseded, withdrawn, restored int64
 	// Snapshots loaded, resets in the log, and comparisons of two states at one offset.
 	loaded, resets, compared int64
-	// Graceful shutdowns, the wills that were certainly due after one, and those canceled by a
-	// timely reconnect.
+	// Counts of graceful shutdowns, of wills that were certainly due after a shutdown, and of wills
+	// that a timely reconnect canceled.
 	stops, dueAfterShutdown, spared int64
 }
 
@@ -366,7 +366,7 @@ func regressionSeeds() []uint64 {
 	}
 }
 
-// With an even seed the log may lose records. See eraOf for the versions of the nodes.
+// With an even seed the log may lose records. See eraOf for which versions the nodes run.
 func TestSimulation(t *testing.T) {
 	total := new(simTotal)
 	defer func() { t.Log(total) }()

@@ -66,8 +66,8 @@ func (s *sim) note(what string, node, q int, key string, args ...int64) {
 	s.trace.n++
 }
 
-// format returns the most recent steps in order, preceded by the earlier steps that affect many
-// clients or concern a key named in failure.
+// format returns the most recent steps in order. They are preceded by any earlier steps that affect
+// many clients or concern a key named in the failure message.
 func (t *simTrace) format(failure string) string {
 	const last = 100
 	var b strings.Builder

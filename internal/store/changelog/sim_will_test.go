@@ -21,9 +21,10 @@ const (
 	simDeadline = 10 * time.Second
 	simSendLate = 5 * time.Second // maximum delay of a message whose sender has stopped waiting
 	// simLateKeys is how long readers remember the key of a message that is marked as resent.
-	simLateKeys   = 20 * time.Second
-	simClockSkew  = time.Minute
-	simPauseLimit = 3 * time.Second // a longer pause closes the gate of the outboxes
+	simLateKeys  = 20 * time.Second
+	simClockSkew = time.Minute
+	// a longer pause closes the gate (package pulse), which blocks sends
+	simPauseLimit = 3 * time.Second
 	// simGrace is the time for clients to reconnect after their node shuts down
 	// (session.Options.WillGrace).
 	simGrace       = 4 * time.Second
@@ -77,8 +78,8 @@ func (n *simNode) pause(d time.Duration) {
 // elapsed returns the process's running time, excluding long pauses.
 func (n *simNode) elapsed() time.Duration { return n.s.now.Sub(simEpoch) - n.pausedTotal }
 
-// gateOpen reports whether the gate of the outboxes is open, which requires that the node has
-// caught up with the session log since its last long pause.
+// gateOpen reports whether the gate (package pulse) lets the node send messages. The gate is open
+// if the node has caught up with the session log since its last long pause.
 func (n *simNode) gateOpen() bool {
 	if !n.awake() {
 		return false
@@ -219,8 +220,8 @@ func (x *simSending) Appended(_ uint64, _ store.Position, err error) {
 	n.outbox = append(n.outbox, x)
 }
 
-// sendWill makes a node's outbox send a will. Unless calm is true, the send may be paused, lost,
-// delayed or left with an unknown result.
+// sendWill makes a node send a will. Unless calm is true, the send may be paused, lost, delayed or
+// left with an unknown result.
 func (n *simNode) sendWill(calm bool) {
 	if len(n.outbox) == 0 || !n.gateOpen() {
 		return

@@ -109,8 +109,8 @@ func (w *simWill) publishedOnce() {
 	}
 }
 
-// noteBirth is called when conn has published "online". No will of an earlier connection may be
-// published after that.
+// noteBirth is called when a connection has published its birth message, "online". No will of an
+// earlier connection may be published after that.
 func (c *simClient) noteBirth(conn *simConn) {
 	conn.online = true
 	for _, w := range c.wills {
@@ -164,7 +164,8 @@ func (w *simWill) leftSession(n *simNode, by simWrite) {
 	case r.value == w.id && seq != 0:
 		r.accept(by.id, seq)
 		c.willSeq = max(c.willSeq, seq)
-	// its connect record was accepted unnoticed, so the session may have another will by now
+	// the oracle missed that the will's connect record was accepted, so the session may have
+	// another will by now
 	case r.allows(w.id):
 	default:
 		r.reject(by.id)
@@ -234,7 +235,7 @@ func (s *sim) willsAtRecord(q int, r *record) {
 			switch ch, _ := view.ParseChange(d.Bytes()); ch.Kind {
 			case store.WillDone:
 				s.client(r.key).shutdownWillCanceled()
-			case store.Connect: // chain.restore
+			case store.Connect: // this change restores a will; see chain.restore
 				s.count.restored++
 				s.wills[int64(ch.Will.ID)].restoredBy = r.node
 				s.client(r.key).issueWill(int64(ch.Will.ID))
@@ -333,8 +334,9 @@ func (c *simClient) spared(conn *simConn) {
 	}
 }
 
-// shutdownWillCanceled is called when a node has removed the will that a graceful shutdown left,
-// because the client has reconnected. This holds even if the new connection fails.
+// shutdownWillCanceled is called when a node has removed a will that was left by a graceful
+// shutdown, because the client has reconnected. The will stays canceled even if the new connection
+// fails.
 func (c *simClient) shutdownWillCanceled() {
 	for _, w := range c.wills {
 		w.disturbed = w.disturbed || w.stops
@@ -354,8 +356,8 @@ func (s *sim) endedWills() (list []*simWill) {
 	return list
 }
 
-// checkAllPublished checks that each will in list that is certainly due has been published, and
-// stops tracking them all. Their connections must have ended long ago.
+// checkAllPublished checks that each of the given wills has been published if it is certainly due,
+// and then stops tracking all of them. Their connections must have ended long ago.
 func (s *sim) checkAllPublished(list []*simWill) {
 	dropped := s.droppedWills()
 	for _, w := range list {

@@ -114,8 +114,8 @@ func (n *simNode) change(ch *store.Change, d *simDone) {
 	n.c.Change(ch, d, 0)
 }
 
-// submit submits a change that sets one part of the session to value, and calls then if it is
-// accepted.
+// submit submits a change that sets one part of the session to the given value. The callback is
+// called if the change is accepted.
 func (conn *simConn) submit(part int, value int64, ch *store.Change, then func()) {
 	d := &simDone{s: conn.s, n: conn.n, c: conn.client, conn: conn, kind: ch.Kind, write: conn.s.write(conn.n), then: then}
 	if ch.Kind == store.Send2 {
@@ -172,7 +172,8 @@ func (conn *simConn) subscribe() {
 // change.
 func (conn *simConn) send2() {
 	id := 1 + conn.s.rng.IntN(simIDs)
-	// next2 is 0 if the session was never resumed, and the device may already have seen its offsets
+	// next2 is 0 if the session was never resumed, in which case the device may already have seen
+	// the session's offsets
 	if conn.out[id].at != 0 || conn.next2 == 0 {
 		return
 	}
@@ -366,7 +367,7 @@ func (conn *simConn) progress() {
 	conn.n.change(ch, d)
 }
 
-// moveTo advances the session's cursor to at.
+// moveTo advances the session's cursor to the given offset.
 func (conn *simConn) moveTo(at int64) {
 	conn.cursor = max(conn.cursor, at)
 	conn.client.cursorMax = max(conn.client.cursorMax, conn.cursor)
@@ -463,7 +464,7 @@ func (s *sim) finishAs(conn *simConn, how simEnd) {
 	conn.n.change(ch, d)
 }
 
-// mayOwn reports whether the connection may have become the owner and may still be.
+// mayOwn reports whether the connection may have acquired the client ID and may still own it.
 func (conn *simConn) mayOwn() bool {
 	c := conn.client
 	if conn.taken {

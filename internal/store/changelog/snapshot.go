@@ -40,31 +40,32 @@ const (
 	// stranded means that the log has no usable snapshot. The node serves no sessions and waits for
 	// the next snapshot.
 	stranded
-	// guessing replaces stranded during an upgrade from 04ad1fd, and the node does serve sessions.
-	// See legacy.go.
+	// guessing is used instead of stranded during an upgrade from 04ad1fd. Unlike a stranded node,
+	// a guessing node serves sessions. See legacy.go.
 	guessing
 	// superseded means that the node has read the end record of a snapshot that it must load.
 	superseded
 )
 
-// snapshots is what a node knows about the snapshots of a queue. queue.readMu guards it.
+// snapshots holds a node's information about the snapshots of a queue. queue.readMu guards it.
 type snapshots struct {
 	status status
 	first  int64 // first offset of the log when the state was last cleared
 
-	// lineage identifies the reset that the state descends from, or is 0 if it descends from the
-	// start of the log. A node loads every complete snapshot that has a different lineage.
+	// lineage identifies the reset that the state descends from, or is 0 if the state descends from
+	// the start of the log. A reset is a snapshot that an unsynced node writes because no synced
+	// node is left. A node loads every complete snapshot whose lineage differs from its own.
 	lineage uint64
 	attempt attempt          // the snapshot in progress
 	latest  completeSnapshot // the latest complete snapshot
-	records int64            // records applied since the begin record of latest
+	records int64            // records applied since the begin record of the latest snapshot
 
 	phase  phase
 	served bool // this node has served clients from the current state
 
 	// The remaining fields are not persisted.
 	limit  int64 // while seeking or loading, the offset at which to stop
-	window int64 // while seeking, how many offsets before limit are being searched
+	window int64 // while seeking, the number of offsets being searched, which end at limit
 	// found is the offset of the begin record that the search has found, or that is being loaded.
 	found int64
 	// conclusive is used while seeking. It is true if the window contains a heartbeat that would
@@ -73,11 +74,14 @@ type snapshots struct {
 	prevStatus status // while superseded, the previous status
 	beginning  bool   // this node's begin record is in flight
 	partial    []byte // while loading, the start of an item that continues in the next chunk
-	// progressed is when a record of attempt was last read, or this node appended a begin record.
-	progressed      time.Time
-	requested       bool // an unsynced node has read past latest, so it needs a new snapshot
-	others          map[uint64]announcement
-	heartbeatsAlone int // own heartbeats read since the last heartbeat from another synced node
+	// progressed is when a record of the current attempt was last read, or when this node last
+	// appended a begin record.
+	progressed time.Time
+	// an unsynced node has read past the latest snapshot, so it needs a new one
+	requested bool
+	others    map[uint64]announcement
+	// number of this node's heartbeats read since the last one from another synced node
+	heartbeatsAlone int
 	writer          *snapshotWriter
 }
 
@@ -193,8 +197,8 @@ func (s *snapshots) noteHeartbeat(r *record, mine bool, now time.Time) announcem
 
 const maxAnnouncements = 1024
 
-// encode returns the persisted form of s. It includes next so that decodeSnapshots can detect a
-// view that 04ad1fd has advanced after a rollback.
+// encode returns the persisted form of s. It includes the next offset to read, so that
+// decodeSnapshots can detect that 04ad1fd has advanced the view after a rollback.
 func (s *snapshots) encode(next int64) []byte {
 	b := []byte{byte(s.status), byte(s.phase), boolByte(s.latest.reset), boolByte(s.served)}
 	b = binary.BigEndian.AppendUint64(b, s.lineage)
@@ -207,8 +211,8 @@ func (s *snapshots) encode(next int64) []byte {
 	return b
 }
 
-// decodeSnapshots is the inverse of snapshots.encode. It returns false unless b was stored while
-// the view was at offset next.
+// decodeSnapshots is the inverse of snapshots.encode. It returns false unless the encoded offset
+// equals the view's next offset to read.
 func decodeSnapshots(b []byte, next int64) (s snapshots, ok bool) {
 	if len(b) < 4 || status(b[0]) > superseded {
 		return s, false

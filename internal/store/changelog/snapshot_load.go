@@ -27,7 +27,8 @@ func (c *Changelog) Seek(q int, end int64) error {
 		switch {
 		case s.status != unread:
 		case end <= s.first:
-		// a snapshot could skip an in-flight record; see resumeInFlight
+		// read from the start, because a snapshot could skip an in-flight record; see
+		// resumeInFlight
 		case s.first == 0 && (end <= firstWindow || c.hasRecordsInFlight(q)):
 		default:
 			s.status, s.limit = seeking, end
@@ -67,8 +68,8 @@ func (qu *queue) widenSearch(window int64) {
 	qu.next, qu.note = max(s.first, s.limit-window), nil
 }
 
-// readFromStartLocked starts to build an empty state from the first record in the log. readMu must
-// be held.
+// readFromStartLocked starts to build the state from scratch, beginning with the first record in
+// the log. readMu must be held.
 func (c *Changelog) readFromStartLocked(q int) {
 	qu := &c.queues[q]
 	s := &qu.snapshots
@@ -113,8 +114,8 @@ func (c *Changelog) seekLocked(q int, entries []Entry, next int64) {
 	}
 }
 
-// beginLoading starts to build an empty state from the snapshot between the offsets begin and
-// limit.
+// beginLoading starts to build the state from scratch by loading a snapshot. begin is the offset of
+// its begin record, and limit is the offset at which to stop.
 func (qu *queue) beginLoading(begin, limit int64) {
 	s := &qu.snapshots
 	*s = newSnapshots(s.first, s.phase)
@@ -273,8 +274,9 @@ func (c *Changelog) applySnapshotLocked(x *txn, rec *readRecord) error {
 // adoptLocked starts to replace the state with the snapshot whose end record was just read. readMu
 // must be held.
 //
-// After a reset, this node restores the state that the reset lacks, just as it does after a
-// truncation. Otherwise a node that was isolated for a few seconds could erase all sessions.
+// If the snapshot is a reset, this node afterwards restores any state that the snapshot lacks, just
+// as it does after a truncation. Otherwise a node that was isolated for a few seconds could erase
+// all sessions.
 func (c *Changelog) adoptLocked(q int) error {
 	qu := &c.queues[q]
 	s := &qu.snapshots

@@ -26,16 +26,16 @@ const (
 // SnapshotLimits control the frequency and rate of snapshots. A zero value selects the default
 // shown in brackets.
 type SnapshotLimits struct {
-	// MinRecords is the minimum number of records that a queue must receive before their number
-	// alone triggers a snapshot [5,000].
+	// MinRecords is the minimum number of records that a queue must receive before the record count
+	// triggers a snapshot [5,000].
 	MinRecords int64
 	// ChunkBytes is the size of a chunk. A node writes at most one chunk per Tick, across all
 	// queues [128 KiB].
 	ChunkBytes int
 }
 
-// SetRetention tells the Changelog which records of each queue the log will trim soon. A snapshot
-// that is among them is replaced by a new one.
+// SetRetention tells the Changelog which records of each queue the log will trim soon. If the
+// latest snapshot is among them, a new one is written.
 func (c *Changelog) SetRetention(retention []view.RefreshCutoff) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,8 +104,8 @@ func (qu *queue) allSupportSnapshots(me uint64) bool {
 	return true
 }
 
-// isSnapshotDueLocked reports whether some node needs a snapshot, too many records follow the
-// latest one, or it will be trimmed soon.
+// isSnapshotDueLocked reports whether a new snapshot is due. It is due if some node needs one, if
+// too many records follow the latest snapshot, or if the latest snapshot will be trimmed soon.
 func (c *Changelog) isSnapshotDueLocked(q int) bool {
 	qu := &c.queues[q]
 	s := &qu.snapshots
@@ -117,9 +117,9 @@ func (c *Changelog) isSnapshotDueLocked(q int) bool {
 	return s.requested || s.records > c.maxRecordsLocked(q) || retention != nil && oldest < retention.Before
 }
 
-// maxRecordsLocked returns how many records may follow the latest snapshot, which is two fifths of
-// its keys. Replaying a record costs 2.5 times as much as loading a key, so a startup takes at most
-// twice as long as loading the snapshot.
+// maxRecordsLocked returns how many records may follow the latest snapshot. The limit is two fifths
+// of the number of keys in the snapshot. Replaying a record costs 2.5 times as much as loading a
+// key, so a startup takes at most twice as long as loading the snapshot.
 func (c *Changelog) maxRecordsLocked(q int) int64 {
 	qu := &c.queues[q]
 	return max(c.opts.Snapshots.MinRecords, max(qu.snapshots.latest.keys, qu.sessions)*2/5)
@@ -141,7 +141,7 @@ type snapshotWriter struct {
 	// mu is held while a record is produced. No other lock is acquired while it is held.
 	mu   sync.Mutex
 	view *pebble.Snapshot // nil once closed
-	// Pebble key of the next head, or nil once all items have been added to pending
+	// Pebble key of the next head, or nil once all items have been added to the pending buffer
 	from    []byte
 	pending []byte
 	keys    int64

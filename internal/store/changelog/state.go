@@ -7,8 +7,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// stateOf returns the body of a state record, which consists of the head and the session or group,
-// if there is one. q is the key's queue.
+// stateOf returns the body of a state record, which consists of the key's head followed by its
+// session or group, if any. q is the key's queue.
 func stateOf(r pebble.Reader, q int, key string, h *head) ([]byte, error) {
 	dump, err := dump(r, q, key)
 	if err != nil {
@@ -56,8 +56,8 @@ func (c *Changelog) Chosen(key string) bool {
 	return qu.serving && qu.isChosenLocked(key, me)
 }
 
-// isChosenLocked implements Chosen for a key in this queue, where this node's ID is me. readMu must
-// be held.
+// isChosenLocked implements Chosen for a key in this queue, given this node's ID. readMu must be
+// held.
 func (qu *queue) isChosenLocked(key string, me uint64) bool {
 	best, bestWeight := me, rendezvousWeight(key, me)
 	for node, p := range qu.peers {

@@ -16,8 +16,8 @@ type Timers struct {
 	FenceAfter time.Duration
 	// HandoffTimeout is how long the previous owner of a session has to hand it off [1 s].
 	HandoffTimeout time.Duration
-	// WillGrace is how long after a node's last heartbeat its clients may reconnect without their
-	// wills being published [no grace].
+	// WillGrace is how long a dead node's clients have to reconnect before their wills are
+	// published, counted from the node's last heartbeat [no grace].
 	WillGrace time.Duration
 }
 

@@ -22,23 +22,23 @@ type txn struct {
 	rec       *view.Record
 	shares    []shareNote // groups that the current record has changed
 
-	droppedWills int64 // wills dropped because their client had too many
+	droppedWills int64 // wills dropped because their client had too many pending
 	malformed    error // why part of the current record was skipped, or nil
 }
 
 // outcome is the result of validating and applying a record.
 type outcome struct {
 	accepted bool
-	// before and after are the key's head before and after the record. before is nil for a new key,
-	// and after is nil for a rejected record.
+	// before and after hold the key's head as it was before and after the record. The first is nil
+	// for a new key, and the second is nil for a rejected record.
 	before, after  *head
 	sessionPresent bool // for a connect record: an existing session is resumed
 	// transient marks a connect record that has no will and whose session ends with the connection.
 	transient bool
 	refused   bool // for a connect record: the client ID belongs to another principal
 
-	// forked means that the record has replaced a different history of its key that this node had
-	// accepted. Changes that existed only in that history are lost.
+	// forked means that this node had accepted a different history of the key, which the record has
+	// replaced. Changes that existed only in that history are lost.
 	forked bool
 
 	// outdated means that a state record names a node that was fenced before the record was stored.
@@ -253,9 +253,9 @@ func (x *txn) applyFinal(r *record, h *head, o *outcome) error {
 // record that contains it.
 var errMisplaced = errors.New("change does not belong in this record")
 
-// parse decodes a change for client, which must be of kind k or, if k is 0, of any kind allowed in
-// a changes record. It returns false for a change that is damaged or from a later version. All
-// nodes skip such a change, so that one writer cannot stop the cluster.
+// parse decodes a change for the given client. The change must be of kind k or, if k is 0, of any
+// kind allowed in a changes record. parse returns false for a change that is damaged or from a
+// later version. All nodes skip such a change, so that one writer cannot stop the cluster.
 func (x *txn) parse(b []byte, client string, k store.ChangeKind) (c store.Change, ok bool) {
 	c, err := view.ParseChange(b)
 	if err == nil && (c.Client != client || k != 0 && c.Kind != k || k == 0 && !allowedInChanges(c.Kind)) {
@@ -344,8 +344,8 @@ func (x *txn) applyState(r *record, h *head, o *outcome) error {
 		return err
 	}
 	then.sourceTime = then.versionTime()
-	// this node learned the key from a state record, and correctsGuess needs the base of the latest
-	// one
+	// this node learned about the key from a state record, and correctsGuess needs the base of the
+	// latest state record
 	if h.maxBase != none {
 		h.maxBase = r.base
 	}

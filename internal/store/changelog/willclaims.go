@@ -9,8 +9,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// claimGrace is how long a will must have been due before any node may claim it. The responsible
-// node may be overloaded, or may not publish wills at all (enableMetaModule=false).
+// claimGrace is how long a will must have been due before nodes other than the responsible one may
+// claim it. The responsible node may be overloaded, or may not publish wills at all
+// (enableMetaModule=false).
 const claimGrace = time.Second
 
 // ownerGrace replaces claimGrace while the client is connected to a live node, which may be about
@@ -60,8 +61,8 @@ func (c *Changelog) dueWillsInSessions(now time.Time, max int) (list []store.Pen
 	return list, nil
 }
 
-// collectPendingWills appends to list the key's pending wills that this node has claimed or may
-// claim.
+// collectPendingWills appends the key's pending wills to the given list, if this node has claimed
+// them or may claim them.
 func (c *Changelog) collectPendingWills(key string, now time.Time, list []store.PendingWill) ([]store.PendingWill, error) {
 	h, err := c.headOf(key)
 	if err != nil || c.checkReady(key) != nil {
@@ -150,10 +151,10 @@ func (c *Changelog) mayClaim(key string, since int64, now time.Time) (bool, erro
 	return c.isResponsibleLocked(key, &h) || now.UnixMilli()-since >= grace.Milliseconds(), err
 }
 
-// cancelShutdownWill removes the will of a client whose node shut down gracefully and that has
-// reconnected before any node claimed the will. This takes a separate record before the connect
-// record, so that all versions reach the same result. Earlier versions consider a will due whenever
-// a connect record ends its session.
+// cancelShutdownWill removes a will that was left by a graceful node shutdown, because its client
+// has reconnected before any node claimed the will. The removal is a separate record before the
+// connect record, so that all versions reach the same result. Earlier versions consider a will due
+// whenever a connect record ends its session.
 func (c *Changelog) cancelShutdownWill(ch *chain, e *effects) {
 	done := view.AppendChange(nil, &store.Change{Kind: store.WillDone, Client: ch.key})
 	c.send(ch, kindChanges, view.AppendBytes(nil, done), nil, e)
@@ -209,10 +210,10 @@ func (c *Changelog) WillStatus(client string, id uint64) (claim Claim, mine, ok 
 	return Claim{}, false, s != nil && s.Will != nil && s.Will.ID == id, nil
 }
 
-// ClaimWill tries to make this node the publisher of a will. The claim succeeds if before is still
-// the claim that WillStatus returns and no other live node holds it. done is called with nil once
-// the log has decided, and WillStatus then shows the result. An error means that no decision was
-// made.
+// ClaimWill tries to make this node the publisher of a will. before is the claim that WillStatus
+// returned. The new claim succeeds if that claim is still current and no other live node holds it.
+// done is called with nil once the log has decided, and WillStatus then shows the result. An error
+// means that no decision was made.
 func (c *Changelog) ClaimWill(client string, id uint64, before, claim Claim, done store.Completion) {
 	c.enqueueWillStep(client, &willStep{op: willClaim, id: id, prevSince: before.Since, claim: claim}, done)
 }
@@ -264,7 +265,7 @@ func (c *Changelog) sendWills(ch *chain, e *effects) {
 	c.send(ch, kindWill, body, items, e)
 }
 
-// isStaleRelease reports whether a step releases a claim that node no longer holds because it was
+// isStaleRelease reports whether a step releases a claim that the given node has lost by being
 // fenced. Another node may have taken over the claim, sent the will and died. The release would
 // then erase the only record of where to look for that message.
 func (h *head) isStaleRelease(step []byte, node uint64) bool {
@@ -294,8 +295,8 @@ func (c *Changelog) onWillsReadBack(ch *chain, f *inFlightRecord, valid bool, e 
 	}
 }
 
-// countDroppedWills counts and logs the wills that x has dropped because their client had too many
-// pending.
+// countDroppedWills counts and logs the wills that the transaction has dropped because their client
+// had too many pending wills.
 func (c *Changelog) countDroppedWills(x *txn) {
 	if x.droppedWills > 0 {
 		c.stats.WillsDropped.Add(x.droppedWills)

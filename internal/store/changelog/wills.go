@@ -45,8 +45,8 @@ type pendingWill struct {
 }
 
 // Claim tells where to look for a will message that may have been sent. If the message is in the
-// log, it is in the queue of At, at or above that offset, and was stored no earlier than Since, in
-// Unix milliseconds. If Since is 0, the message has not been sent.
+// log, it is in At.Queue at or after At.Offset, and was stored no earlier than Since (in Unix
+// milliseconds). If Since is 0, the message has not been sent.
 type Claim struct {
 	At    store.Position
 	Since int64
@@ -123,7 +123,7 @@ func (d *decoder) decodePendingWills() (list []pendingWill) {
 	return list
 }
 
-// claimedBy reports whether node has claimed one of the key's wills.
+// claimedBy reports whether the given node has claimed one of the key's wills.
 func (h *head) claimedBy(node uint64) bool {
 	return h != nil && slices.ContainsFunc(h.wills, func(w pendingWill) bool { return w.claimant == node })
 }
@@ -177,7 +177,8 @@ func (x *txn) moveSessionWill(key string, h *head, undecided bool) error {
 }
 
 // settleWillAtConnect decides what happens to a session's will when its client connects again
-// [MQTT-3.1.2-8] [MQTT-3.1.3-9]. h must still have the owner from before the connect record.
+// [MQTT-3.1.2-8] [MQTT-3.1.3-9]. It must be called before h.owner is updated for the connect
+// record.
 func (x *txn) settleWillAtConnect(r *record, h *head, session *view.Head, o *outcome) error {
 	ends := !o.sessionPresent
 	h.lastMovedWill = 0

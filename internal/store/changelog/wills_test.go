@@ -260,8 +260,8 @@ func TestWillClaimedBeforeTheClientIsBack(t *testing.T) {
 	}
 }
 
-// In a takeover, the will is due if the previous owner says so or does not answer. A delayed will
-// is due only if the session also ends.
+// In a takeover, the will is due if the previous owner reports it as due or does not answer. A
+// delayed will is due only if the session also ends.
 func TestWillAtTakeover(t *testing.T) {
 	handOff := func(kind store.ChangeKind, at int64) func(*world, *node) {
 		return func(w *world, n *node) {

@@ -21,13 +21,13 @@ import (
 // A refused CONNECT may also have canceled the delayed will of the connection before it. That will
 // is restored before this node gives up the client ID, since the client may never return.
 
-// willOutcome is what a record did to the will of the previous connection. It is not stored, and no
-// record is validated against it.
+// willOutcome describes a record's effect on the will of the previous connection. It is not stored,
+// and no record is validated against it.
 type willOutcome struct {
 	canceled     *store.Will // the will that was canceled by the client's return
 	disconnected bool        // the previous owner reported that its connection left no will
 	lost         []uint64    // wills that are due because their node did not hand the session off
-	lostBy       peer        // the node that failed to hand it off
+	lostBy       peer        // the node that failed to hand off the session
 }
 
 func (o *willOutcome) noteLost(id uint64, by *peer) {
@@ -36,8 +36,8 @@ func (o *willOutcome) noteLost(id uint64, by *peer) {
 	}
 }
 
-// withdrawWillOf schedules the withdrawal of the will of an abandoned connect record that was
-// accepted.
+// withdrawWillOf schedules the withdrawal of a request's will. It is used when an abandoned
+// request's connect record has been accepted.
 func (ch *chain) withdrawWillOf(j *connectRequest) {
 	if j.willID != 0 {
 		ch.withdraw, j.willID = append(ch.withdraw, j.willID), 0
@@ -110,9 +110,9 @@ func (c *Changelog) sendRestore(ch *chain, e *effects) bool {
 	return true
 }
 
-// isInGraceLocked reports whether, at now (in Unix milliseconds), the clients of a silent node may
-// still reconnect without their wills being published. A node that has just started allows the full
-// grace period, because the clients may have had no node to reconnect to. mu must be held.
+// isInGraceLocked reports whether the clients of a silent node may still reconnect without their
+// wills being published. now is in Unix milliseconds. If this node has just started, it allows the
+// full grace period, because the clients may have had no node to reconnect to. mu must be held.
 func (c *Changelog) isInGraceLocked(q int, silent *peer, now int64) bool {
 	heartbeat := silent.time
 	if silent.fenced { // silent.time is the time of the fence

@@ -41,7 +41,7 @@ func TestNoWillOfAnAbandonedConnect(t *testing.T) {
 	}
 }
 
-// The delayed will that an abandoned CONNECT canceled is published after all.
+// If an abandoned CONNECT has canceled a delayed will, that will is restored and published.
 func TestAbandonedConnectRestoresTheEarlierWill(t *testing.T) {
 	w := newWorld(t, 2)
 	a := w.nodes[0]

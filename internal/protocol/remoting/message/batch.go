@@ -63,7 +63,7 @@ func batchEntrySize(body, props int64) (uint32, error) {
 }
 
 // DecodeBatchEntry decodes the first entry of the batch b, and returns the remaining bytes. Errors
-// wrap ErrTruncated or ErrCorrupt. After an error, rest is empty, because the following bytes
+// wrap ErrTruncated or ErrCorrupt. After an error, no remaining bytes are returned, because they
 // cannot be trusted.
 func DecodeBatchEntry(b []byte) (e BatchEntry, rest []byte, err error) {
 	if len(b) < batchFixed {

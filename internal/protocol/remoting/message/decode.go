@@ -25,10 +25,10 @@ const (
 //
 // Every length is checked against b, and the lengths of the parts must add up to the size of the
 // message, as the broker also requires of its commit log (CommitLog.checkMessageAndReturnSize).
-// Errors wrap ErrTruncated, ErrBlank, ErrMagic or ErrCorrupt. After ErrCorrupt, rest starts after
-// the declared size of the message, so that a reader can skip it, and m has the QueueID,
-// QueueOffset and PhysicalOffset for logging. If the declared size is itself invalid, and after all
-// other errors, m and rest are empty.
+// Errors wrap ErrTruncated, ErrBlank, ErrMagic or ErrCorrupt. After ErrCorrupt, rest starts where
+// the message's declared size says it ends, so that a reader can skip the message, and m has the
+// QueueID, QueueOffset and PhysicalOffset for logging. After any other error, or if the declared
+// size is itself invalid, m and rest are empty.
 //
 // The body may be compressed (see Decompressor) and may be a batch (see Unwrap). Decode neither
 // decompresses nor unwraps it, because both take memory that not every reader wants to spend.
@@ -109,8 +109,8 @@ func (m *Message) decodeTail(f *fields) error {
 	return nil
 }
 
-// fields consumes fields from the front of b. After the first invalid field, bad holds the reason
-// and all reads return zero values.
+// fields consumes fields from the front of b. After the first invalid field, fields.bad holds the
+// reason and all reads return zero values.
 type fields struct {
 	b   []byte
 	bad string

@@ -163,7 +163,8 @@ func (d *Decompressor) unzstd(dst, src []byte) ([]byte, error) {
 	case err == nil:
 		z.src.Reset(nil) // Do not let the pool retain the body.
 		d.zstd.Put(z)
-	// The frame header declares an excessive content size instead of a window size.
+	// This error means that the frame header has no window size, and declares an excessive content
+	// size instead.
 	case errors.Is(err, zstd.ErrDecoderSizeExceeded):
 		err = ErrTooLarge
 	}

@@ -27,7 +27,7 @@ const upperHex = "0123456789ABCDEF"
 //
 // A generator never repeats an ID within a month. Its time never decreases, even if the clock does,
 // and it advances by a millisecond when the counter wraps around. As in Java, an ID can recur in
-// another month, if the same process has the same one of 65,536 counter values in the same
+// another month, but only if the process reaches the same counter value (one of 65,536) at the same
 // millisecond of the month.
 type IDs struct {
 	prefix []byte // address, process ID and random bytes in hexadecimal

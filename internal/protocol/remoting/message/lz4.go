@@ -152,8 +152,9 @@ func appendLimited(dst, b []byte, limit int) ([]byte, error) {
 	return append(dst, b...), nil
 }
 
-// appendMatch appends n bytes that are copied from a distance of back bytes before the end of dst,
-// unless the result would exceed limit. The source may overlap the bytes being appended.
+// appendMatch appends n bytes to dst, copied from earlier in dst, unless the result would exceed
+// limit. back is the distance from the end of dst to the start of the source. The source may
+// overlap the bytes being appended.
 func appendMatch(dst []byte, back, n, limit int) ([]byte, error) {
 	if n > limit-len(dst) {
 		return dst, ErrTooLarge

@@ -16,9 +16,9 @@ const (
 )
 
 // MaxProperties is the maximum total size of a message's properties in bytes, because their length
-// is a signed 16-bit integer. Callers must stay well below this limit of the format, because the
-// broker adds properties of its own. Above 32,764 bytes in a batch, 4.9.7 and 5.1.4 respond with
-// SEND_OK but corrupt the following data in their commit log.
+// is a signed 16-bit integer. Callers must stay well below this limit, because the broker adds
+// properties of its own. If the properties of a batch entry exceed 32,764 bytes, brokers 4.9.7 and
+// 5.1.4 respond with SEND_OK but corrupt the data that follows in their commit log.
 const MaxProperties = 1<<15 - 1
 
 // ErrProperty means that a property cannot be encoded so that every reader gets it back unchanged.

@@ -13,8 +13,8 @@ import (
 // Handle as its Handler. Exported fields must be set before the first request.
 type Broker struct {
 	Name string // broker name; defaults to broker-a
-	// Old imitates 4.9, which has unquoted keys in routes, has no GET_TOPIC_CONFIG, and returns
-	// offset 0 if none is stored.
+	// Old imitates RocketMQ 4.9, which has unquoted keys in routes, has no GET_TOPIC_CONFIG, and
+	// returns offset 0 if none is stored.
 	Old bool
 	// Hook is called first for each request. If it returns true, the request is not handled any
 	// further.
