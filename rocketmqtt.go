@@ -35,11 +35,12 @@ type Broker struct {
 	err  error // set before done is closed
 }
 
-// tempDirPlaceholder is the value of dataDir if the caller has not set one.
+// tempDirPlaceholder is the value of dataDir if the caller has not set one. Start replaces it with
+// a new temporary directory.
 const tempDirPlaceholder = "a temporary directory"
 
-// defaults returns settings that avoid conflicts with other programs on the machine. They are
-// passed as the environment, so Options.Set overrides them.
+// defaults returns settings that avoid conflicts with other programs on the machine. They have the
+// form of environment variables, which have a lower precedence than Options.Set.
 func defaults() []string {
 	return []string{
 		"ROCKETMQTT_MQTT_PORT=0", "ROCKETMQTT_MQTT_WS_PORT=off", "ROCKETMQTT_EXPORTER_PORT=off",
@@ -101,8 +102,8 @@ func (b *Broker) Addr() string {
 // connection. It is unbuffered, so the client must keep reading while it writes.
 func (b *Broker) Dial() (net.Conn, error) { return b.node.Dial() }
 
-// Done returns a channel that is closed once the broker has stopped, because Close was called, its
-// context is done or its store failed.
+// Done returns a channel that is closed once the broker has stopped. The broker stops when Close is
+// called, when its context is done or when its store fails.
 func (b *Broker) Done() <-chan struct{} { return b.done }
 
 // Err returns the error that stopped the broker. It returns nil while the broker is running and

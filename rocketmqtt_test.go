@@ -96,7 +96,8 @@ func TestDir(t *testing.T) {
 	start(t, rocketmqtt.Options{Dir: dir})
 }
 
-// Options.Set works like the conf files, and Start returns the reason if the broker cannot start.
+// Options.Set accepts the same keys as the conf files. If the broker cannot start, Start returns
+// the reason.
 func TestSet(t *testing.T) {
 	b := start(t, rocketmqtt.Options{
 		Set: map[string]string{"username": "fleet", "secretKey": "s3cret", "mqttPort": "off", "mqttWsPort": "0"},

@@ -18,7 +18,7 @@ type capacity struct {
 	base     map[string]*outcome // by scenario name
 	growths  []growth
 	steps    map[string][]step // by growth name
-	failures map[string]string // by growth name: why larger steps are missing
+	failures map[string]string // why the larger sizes are missing, by growth name
 }
 
 // The scenarios that provide the broker's base memory and the cost of a message and a CONNECT.
@@ -35,7 +35,7 @@ func baseScenarios() []string { return []string{baseStart, baseQoS0, baseQoS1, b
 type host struct {
 	name   string
 	memory float64 // bytes
-	cores  float64 // in cores of the measured machine
+	cores  float64 // CPU capacity, in cores of the machine that ran the benchmark
 }
 
 const gib = 1 << 30
@@ -84,7 +84,7 @@ func (c *capacity) write(name string) error {
 	return os.WriteFile(name, []byte(c.page()), 0o644)
 }
 
-// hasCurve reports whether g has enough points to draw a line.
+// hasCurve reports whether a growth experiment has enough points to draw a line.
 func (c *capacity) hasCurve(g growth) bool { return len(c.steps[g.name]) > 1 }
 
 func (c *capacity) curve(g growth) *chart.Curve {
@@ -214,7 +214,8 @@ func (c *capacity) writeSection(b *strings.Builder, g growth) {
 	fmt.Fprintf(b, "| %s | memory MiB | bytes each | CPU µs | startup ms |\n| --- | --- | --- | --- | --- |\n", g.items)
 	for _, s := range steps {
 		memory, each, start := "-", "-", "-"
-		// A custom deliver function creates the items only after memory has been measured.
+		// Memory is shown only without a custom deliver function, because such a function creates
+		// the items after memory has been measured.
 		if g.deliver == nil {
 			memory, each = number(float64(s.memory)/(1<<20)), number(float64(s.memory)/float64(s.n))
 		}

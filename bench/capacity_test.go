@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestCapacity runs the command against the real broker, as a user would. The page must have
-// figures and a chart for every growth.
+// TestCapacity runs the command against the real broker, as a user would. The generated page must
+// have figures and a chart for every growth experiment.
 func TestCapacity(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "capacity.md")
 	if err := compare(options{

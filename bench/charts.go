@@ -63,8 +63,8 @@ func (t *table) charts() (map[string][]byte, error) {
 			row := chart.Series{Name: k.Name, Color: i}
 			for _, s := range scenarios {
 				rounds := t.outcomes[s.name][k.Name]
-				// A broker that misses the rate gets no bar. Its latency grows with the length of
-				// the run and would dwarf the other bars.
+				// A broker that fails to reach the target rate gets no bar. Its latency grows with
+				// the length of the run and would dwarf the other bars.
 				if slices.ContainsFunc(rounds, func(o *outcome) bool { return o.missedRate }) {
 					rounds = nil
 				}

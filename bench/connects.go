@@ -13,8 +13,8 @@ import (
 // Sizes of the CONNECT scenarios.
 const (
 	stormClients = 5_000
-	// Upper bound, set by the limit on open files. A fast broker accepts thousands during the
-	// warm-up alone.
+	// This upper bound comes from the limit on open files. A fast broker accepts thousands of
+	// clients during the warm-up alone.
 	sequentialClients = 10_000
 	resumedClients    = 2_500 // upper bound on resumed sessions
 	setupConcurrency  = 64    // concurrent CONNECTs while creating sessions
@@ -97,7 +97,8 @@ func (b *bench) storm(m *meter, s load.Connects) (*outcome, error) {
 	return b.connect(m, s, (*load.Connected).Close)
 }
 
-// connect connects the clients of s and measures the cost. It calls end to close their connections.
+// connect connects the clients of a workload and measures the cost. It calls the given function to
+// close their connections.
 func (b *bench) connect(m *meter, s load.Connects, end func(*load.Connected)) (*outcome, error) {
 	s.OnMeasure = m.record
 	r, err := load.Connect(s)

@@ -46,7 +46,7 @@ func footprintScenarios() []scenario {
 	}
 }
 
-// memoryGrowth runs f, and returns the broker's resident memory afterwards and how much it grew.
+// memoryGrowth runs f, and returns the broker's resident memory afterward along with the increase.
 func (b *bench) memoryGrowth(p *peer.Process, f func() error) (now, by int64, err error) {
 	before, err := b.settledMemory(p)
 	if err != nil {
@@ -133,7 +133,8 @@ func subscribeRun(b *bench, p *peer.Process) (*outcome, error) {
 	return o, nil
 }
 
-// subscribeOnce subscribes one client to all filters, and returns the filters granted per second.
+// subscribeOnce subscribes one client to all filters, and returns the number of filters granted per
+// second.
 func subscribeOnce(p *peer.Process, filters []string) (rate float64, err error) {
 	c, _, err := load.Dial(p.Addr, "subscriber", true)
 	if err != nil {

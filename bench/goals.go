@@ -21,8 +21,9 @@ func latencyP999(o *outcome) float64 {
 	return float64(o.latency.Quantile(0.999)) / float64(time.Microsecond)
 }
 
-// goal is a target for the median of one of rocketmqtt's figures. If other names a broker, the
-// target is limit times that broker's median in the same run. Otherwise it is limit itself.
+// goal is a target for the median of one of rocketmqtt's figures. If the field other names a
+// broker, the target is that broker's median in the same run, multiplied by the field limit.
+// Otherwise the target is the limit itself.
 type goal struct {
 	scenario string
 	ours     string
@@ -65,7 +66,8 @@ func allGoals() []goal {
 	}
 }
 
-// isInGoal reports whether a goal compares the result of this broker in this scenario with another.
+// isInGoal reports whether the given broker's result in the given scenario is part of a goal that
+// compares two brokers.
 func isInGoal(scenario, broker string) bool {
 	return slices.ContainsFunc(allGoals(), func(g goal) bool {
 		return g.scenario == scenario && g.other != "" && (g.ours == broker || g.other == broker)
@@ -97,7 +99,8 @@ func (g *goal) row(t *table) string {
 	return fmt.Sprintf("| %s | at %s %s %s | %s | %s |\n", title, side, number(wanted), unit.name, number(result), yesOrNo(met))
 }
 
-// maxSyncOverhead is how much longer than an fdatasync a durable PUBACK may take.
+// maxSyncOverhead is the most by which the latency of a durable PUBACK may exceed that of an
+// fdatasync.
 const maxSyncOverhead = 300 * time.Microsecond
 
 // writeGoals writes the table that shows which goals are met.

@@ -22,12 +22,12 @@ type growth struct {
 	about string
 	steps []int
 
-	// add creates n items in the broker. They exist until end is called. end may be nil.
+	// add creates n items in the broker. It returns a function that removes them, which may be nil.
 	add func(b *bench, p *peer.Process, n int) (end func(), err error)
 	// deliver measures deliveries while the items exist. If it is nil, the load is 2,000 QoS 1
 	// messages per second on unrelated topics.
 	deliver func(b *bench, p *peer.Process, n int) (*outcome, error)
-	// persistent is true if the items survive a restart of the broker.
+	// persistent is true if the items survive a broker restart.
 	persistent bool
 	// custom, if set, replaces the whole measurement. It is for items that do not live in a single
 	// broker.
@@ -217,7 +217,7 @@ func (b *bench) grow(ctx context.Context, o options) error {
 	return c.write(o.out)
 }
 
-// steps returns the sizes at which g is measured. A quick run uses only the first two.
+// steps returns the sizes at which an experiment is measured. A quick run uses only the first two.
 func (b *bench) steps(g growth) []int {
 	if b.quick {
 		return g.steps[:2]

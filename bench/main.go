@@ -39,7 +39,8 @@ import (
 type options struct {
 	quick  bool
 	rounds int
-	// goalRounds is the least number of rounds for the results that a goal compares.
+	// goalRounds is the minimum number of rounds for any result that a goal compares with another
+	// broker's.
 	goalRounds int
 	measure    time.Duration
 	budget     time.Duration
@@ -222,8 +223,8 @@ func (b *bench) rounds(ctx context.Context, t *table, all []scenario, o options)
 	return true
 }
 
-// runAndRecord runs one scenario against one broker and adds the outcome to t. A failure becomes a
-// note in the report and does not stop the benchmark.
+// runAndRecord runs one scenario against one broker and adds the outcome to the table. A failure
+// becomes a note in the report and does not stop the benchmark.
 func runAndRecord(t *table, s scenario, k peer.Kind, round int, run func() (*outcome, error)) {
 	out, err := run()
 	if err != nil {

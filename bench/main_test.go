@@ -67,7 +67,7 @@ func TestScenarios(t *testing.T) {
 		}
 		f := o.faults
 		if !s.durable && s.name != "offline" {
-			f.Lost = 0 // QoS 0 may be lost
+			f.Lost = 0 // QoS 0 messages may be lost
 		}
 		if !f.None() || o.value <= 0 || o.memory <= 0 {
 			t.Errorf("%s: %v, %d bytes,%s", s.name, o.value, o.memory, faultText(o.faults))
@@ -94,7 +94,7 @@ func TestGoalsNameScenarios(t *testing.T) {
 	}
 }
 
-// A result of half the target meets a goal if and only if lower is better.
+// A result that is half of the target meets the goal if and only if lower values are better.
 func TestGoals(t *testing.T) {
 	result := func(v float64) []*outcome {
 		o := &outcome{value: v, perMsg: v}

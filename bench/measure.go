@@ -38,11 +38,11 @@ type bench struct {
 	timeout  time.Duration
 	programs string
 	base     string // parent of the brokers' directories
-	once     bool   // set by a scenario to make fetch run only once
+	once     bool   // set by a scenario so that fetch does not repeat its measurement
 }
 
-// retryLonger runs a measurement. If a busy machine let no message through, it retries with a
-// longer measurement time.
+// retryLonger runs a measurement. If no message got through because the machine was busy, it
+// retries with a longer measurement time.
 func retryLonger[T any](b *bench, run func() (T, error)) (T, error) {
 	defer func(original time.Duration) { b.measure = original }(b.measure)
 	for {
@@ -129,15 +129,15 @@ func (m *meter) outcome(messages uint64, elapsed time.Duration) *outcome {
 	}
 }
 
-// run runs a load against p and measures the cost per delivery.
+// run runs a workload against a broker and measures the cost per delivery.
 func (b *bench) run(p *peer.Process, s load.Spec) (*outcome, error) {
 	m := b.meter(p)
 	s.Addr, s.Payload = p.Addr, payload
 	return b.load(m, s, func(r *load.Result) uint64 { return r.Delivered })
 }
 
-// load runs s for the default measurement time, unless s sets its own. count selects the number
-// that the rate and the costs are based on.
+// load runs a workload for the default measurement time, unless the spec sets its own. The count
+// function extracts the number of messages on which the rate and the costs are based.
 func (b *bench) load(m *meter, s load.Spec, count func(*load.Result) uint64) (*outcome, error) {
 	s.Warmup, s.Measure, s.Timeout, s.OnMeasure = warmup, cmp.Or(s.Measure, b.measure), cmp.Or(b.timeout, defaultTimeout), m.record
 	r, err := load.Run(s)
@@ -155,7 +155,7 @@ func (b *bench) load(m *meter, s load.Spec, count func(*load.Result) uint64) (*o
 
 func share(used, wall time.Duration) float64 { return float64(used) / float64(max(wall, 1)) }
 
-// flood runs s for the default measurement time.
+// flood runs a workload for the default measurement time.
 func (b *bench) flood(p *peer.Process, s load.Spec) (*outcome, error) { return b.run(p, s) }
 
 // publish publishes the messages that a scenario needs as setup. It fails unless all of them are

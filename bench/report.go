@@ -108,8 +108,8 @@ func writeOverview(b *strings.Builder, t *table) {
 
 func (u unit) better(a, b float64) bool { return a > b != u.lowerIsBetter && a != b }
 
-// ratio formats a/ours. The ratio is bold if a is better than ours by more than the noise margin of
-// 2%.
+// ratio formats the ratio of another broker's result to rocketmqtt's. The ratio is bold if the
+// other broker is better by more than the noise margin of 2%.
 func (u unit) ratio(a, ours float64) string {
 	if ours <= 0 || a <= 0 {
 		return "-"

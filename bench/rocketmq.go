@@ -21,7 +21,8 @@ type comparison struct {
 	senders []sender
 }
 
-// sender produces one row of a comparison.
+// sender is one way of running a comparison's scenario, such as through a node or with the bare
+// RocketMQ client. It produces one row of the comparison.
 type sender struct {
 	name string
 	run  func(f *testbed) (*outcome, error)
@@ -31,13 +32,13 @@ type sender struct {
 type testbed struct {
 	*bench
 	cluster *rocketmq.Cluster
-	// published holds the publishers' messages as a node stores them, so that the bare client can
-	// send identical ones.
+	// published holds the publishers' messages in the form in which a node stores them, so that the
+	// bare client can send identical ones.
 	published []rocketmq.Message
 }
 
-// clusterTimeout must exceed 5 s, which is how long a broker may hold a long poll that missed the
-// notification for its message.
+// clusterTimeout must exceed 5 s. A broker may hold a long poll for that long if the poll misses
+// the notification that a message has arrived.
 const clusterTimeout = 20 * time.Second
 
 func newTestbed(b *bench, cluster *rocketmq.Cluster) *testbed {
@@ -46,8 +47,8 @@ func newTestbed(b *bench, cluster *rocketmq.Cluster) *testbed {
 	return &testbed{bench: &copied, cluster: cluster}
 }
 
-// selectComparisons returns the comparisons that o selects. If RocketMQ cannot run, for example
-// without a JDK, it prints a warning and returns none.
+// selectComparisons returns the comparisons that the options select. If RocketMQ cannot run, for
+// example because there is no JDK, it prints a warning and returns nothing.
 func selectComparisons(o options) []comparison {
 	if o.brokers != "" {
 		return nil

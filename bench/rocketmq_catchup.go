@@ -15,12 +15,14 @@ const (
 	returnSame   = 200  // total messages if every client receives all of them
 	returnTopics = 8    // topics over which the shared messages are spread
 
-	noRing  = "maxRecentBytes=1MB" // so that the messages are no longer in memory
+	// a small cache, so that the missed messages are no longer in memory
+	noRing  = "maxRecentBytes=1MB"
 	noIndex = "rocketmqtt, maxIndexBytes=0"
 )
 
-// returnComparisons compare how sessions read missed messages from RocketMQ. The messages of all
-// clients are in one RocketMQ topic, so without an index each session reads them all.
+// returnComparisons returns the comparisons in which reconnecting sessions read their missed
+// messages from RocketMQ. The messages of all clients are in one RocketMQ topic, so without an
+// index each session reads them all.
 func returnComparisons() []comparison {
 	return []comparison{
 		{

@@ -85,8 +85,8 @@ func takeOver(clean bool) func(*testbed) (*outcome, error) {
 	}
 }
 
-// bareEcho measures the minimum cost of a CONNECT, which is appending one message and reading it
-// back.
+// bareEcho measures how long the bare client takes to append one message and read it back, which is
+// the minimum cost of a CONNECT.
 func (f *testbed) bareEcho() (*outcome, error) {
 	m := f.meter()
 	r, err := f.cluster.Tail(rocketmq.Tail{Payload: clusterPayload, Warmup: warmup, Measure: f.measure, OnMeasure: m.record})

@@ -57,7 +57,7 @@ func (f *testbed) measureReplay(p *peer.Process) (*outcome, error) {
 	return replayRun(f.bench, p, f.size(clusterRetained))
 }
 
-// withProcess starts one broker of kind k, calls run and stops the broker.
+// withProcess starts one broker of kind k, passes it to the given function and then stops it.
 func (f *testbed) withProcess(k peer.Kind, run func(*peer.Process) (*outcome, error)) (o *outcome, err error) {
 	return f.withProcesses(1, k, func(p []*peer.Process) (*outcome, error) { return run(p[0]) })
 }

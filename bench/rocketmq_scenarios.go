@@ -19,7 +19,8 @@ const (
 	clusterWindow     = 32
 	batchSize         = 32
 	batchesInFlight   = 16
-	// Low rates are measured this many times longer, to get enough samples for the 99th percentile.
+	// The measurement time is multiplied by this factor at low rates, to get enough samples for the
+	// 99th percentile.
 	lowRateFactor = 3
 )
 
@@ -30,12 +31,13 @@ const (
 	batches     = "bare batches"
 )
 
-// singleSendWindows returns the in-flight limits at which single sends are measured.
+// singleSendWindows returns the in-flight limits at which unbatched sends are measured.
 func singleSendWindows() []int { return []int{16, 64, 256} }
 
 func singleSends(inFlight int) string { return fmt.Sprintf("bare sends, %d in flight", inFlight) }
 
-// smallRow returns the name of the variant of row whose messages have no property other than an ID.
+// smallRow returns the name for a variant of the given row in which messages have no property other
+// than an ID.
 func smallRow(row string) string { return row + ", small" }
 
 var messages = unit{name: "messages/s"}
@@ -106,12 +108,12 @@ func (f *testbed) publishedMessages() []rocketmq.Message { return f.published }
 
 func smallMessages(*testbed) []rocketmq.Message { return rocketmq.Small(clusterPayload) }
 
-// withNodes starts n nodes, calls run and stops them.
+// withNodes starts n nodes, passes them to the given function and then stops them.
 func (f *testbed) withNodes(n int, run func([]*peer.Process) (*outcome, error)) (*outcome, error) {
 	return f.withProcesses(n, peer.OnRocketMQ(f.cluster.Namesrv()), run)
 }
 
-// withProcesses starts n brokers of kind k, calls run and stops them.
+// withProcesses starts n brokers of kind k, passes them to the given function and then stops them.
 func (f *testbed) withProcesses(n int, k peer.Kind, run func([]*peer.Process) (*outcome, error)) (o *outcome, err error) {
 	var all []*peer.Process
 	defer func() {
@@ -175,8 +177,8 @@ func tailOutcome(m *meter, r *rocketmq.TailResult) *outcome {
 	return o
 }
 
-// atRate records whether the target rate was reached, and makes the median delivery latency the
-// result.
+// atRate records whether the target rate was reached, and sets the outcome's result to the median
+// delivery latency.
 func atRate(o *outcome, rate float64) *outcome {
 	if o != nil {
 		o.missedRate = o.value < 0.98*rate
@@ -184,7 +186,7 @@ func atRate(o *outcome, rate float64) *outcome {
 	return medianDelivery(o)
 }
 
-// medianDelivery makes the median delivery latency the result.
+// medianDelivery sets the outcome's result to the median delivery latency.
 func medianDelivery(o *outcome) *outcome {
 	if o != nil {
 		o.value = float64(o.latency.Quantile(0.5)) / float64(time.Microsecond)
@@ -192,7 +194,8 @@ func medianDelivery(o *outcome) *outcome {
 	return o
 }
 
-// publishers returns the load that floods the given nodes.
+// publishers returns a workload whose publishers are spread over the given nodes and send as fast
+// as they can.
 func publishers(p []*peer.Process) load.Spec {
 	s := load.Spec{QoS: 1, Payload: clusterPayload, Window: clusterWindow}
 	for i := range clusterPublishers {

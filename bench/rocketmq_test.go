@@ -63,7 +63,7 @@ func TestRocketMQ(t *testing.T) {
 	}
 }
 
-// A run preserves the part of the file that it did not measure, in any order of runs.
+// A run preserves the part of RESULTS.md that it did not measure, whichever part is measured first.
 func TestResultsAreMerged(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "RESULTS.md")
 	f := func(r results, want string) {

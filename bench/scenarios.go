@@ -28,7 +28,7 @@ type scenario struct {
 	about string
 	unit  unit
 
-	durable bool // the result depends on durability, so the variants run too
+	durable bool // the result depends on durability, so each broker's durability variants also run
 	latency bool // show the latency columns
 	run     func(b *bench, p *peer.Process) (*outcome, error)
 }
@@ -127,7 +127,7 @@ func pairScenario(qos byte, n int) scenario {
 	}
 }
 
-// withDefaultWindows returns s with the default flow control limits for its QoS.
+// withDefaultWindows returns a copy of the spec with the default flow control limits for its QoS.
 func withDefaultWindows(s load.Spec) load.Spec {
 	s.Window, s.Credit = window, credit1
 	if s.QoS == 0 {

@@ -21,7 +21,7 @@ type table struct {
 	finished  bool
 
 	onRocketMQ bool // the tables include RocketMQ's CPU time
-	properties int  // mean property bytes that a node adds to a flood message
+	properties int  // mean size, in bytes, of the properties that a node adds to a flood message
 }
 
 func newTable(kinds []peer.Kind) *table {
@@ -39,7 +39,7 @@ func (t *table) add(s scenario, k peer.Kind, o *outcome) {
 	t.outcomes[s.name][k.Name] = append(t.outcomes[s.name][k.Name], o)
 }
 
-// note adds a note to a scenario, unless it already has the same one.
+// note adds a note to a scenario, unless the scenario already has that note.
 func (t *table) note(s scenario, text string) {
 	if !slices.Contains(t.notes[s.name], text) {
 		t.notes[s.name] = append(t.notes[s.name], text)

@@ -225,9 +225,9 @@ const (
 	payloadSize     = 100
 )
 
-// flood publishes as fast as the node acknowledges, until topic returns nil for message i.
-// Publisher p sends the messages with i%floodPublishers == p. flood returns the number of
-// acknowledged messages.
+// flood publishes as fast as the node acknowledges, and returns the number of acknowledged
+// messages. The callback returns the topic of message i, or nil to stop. Publisher p sends the
+// messages for which i%floodPublishers == p.
 func (l *lab) flood(n *peer.Process, topic func(dst []byte, i int) []byte) int {
 	var total atomic.Int64
 	l.each(floodPublishers, floodPublishers, func(p int) {

@@ -47,14 +47,15 @@ func (b *bench) close() (err error) {
 	return errors.Join(err, os.RemoveAll(b.base))
 }
 
-// lab is one run of a scenario on one target. The first error ends the run: every wait returns, and
-// no further row is recorded.
+// lab is one run of a scenario on one target (a broker setup). The first error ends the run, after
+// which every wait returns immediately and no more rows are recorded.
 type lab struct {
 	*bench
 	target string
-	first  string // first-level topic, new in each run so that runs can share a RocketMQ
-	nodes  []*peer.Process
-	rows   []row
+	// first-level topic; each run has its own, so that runs can share a RocketMQ cluster
+	first string
+	nodes []*peer.Process
+	rows  []row
 
 	ctx  context.Context
 	fail context.CancelCauseFunc
@@ -153,7 +154,7 @@ func (l *lab) pause(d time.Duration) {
 	}
 }
 
-// until polls until ok returns true, and fails the run on timeout.
+// until polls until the given condition is true, and fails the run on timeout.
 func (l *lab) until(what string, ok func() bool) {
 	for deadline := time.Now().Add(timeout); l.ctx.Err() == nil && !ok(); l.pause(5 * time.Millisecond) {
 		if time.Now().After(deadline) {

@@ -24,7 +24,7 @@ func (l *lab) pace(n int, d time.Duration, f func(i int)) {
 func (l *lab) pacedSeconds() int { return max(1, int(l.duration.Seconds()/6)) }
 
 // onePerSecond makes each publisher send one 16-byte message per second to its own topic, and
-// measures until all messages are delivered. subscribe connects the subscribers.
+// measures until all messages are delivered. The subscribe callback connects the subscribers.
 func (l *lab) onePerSecond(publishers int, subscribe func(n *peer.Process, receive func([]byte))) {
 	n := l.startNode()
 	if n == nil {
@@ -207,8 +207,8 @@ var scaleOut = scenario{
 				receive: func(payload []byte) { received.Load().add(age(payload)) },
 			})
 		}
-		// The layout that makes the nodes consume the telemetry runs last, because they keep
-		// consuming it afterwards.
+		// The layout in which commands and telemetry share a first-level topic runs last. It makes
+		// the nodes consume the telemetry, and they keep doing so afterward.
 		for group, layout := range []struct{ what, first string }{
 			{"commands in a separate first-level topic", commands}, {"commands in the same first-level topic as telemetry", l.first},
 		} {

@@ -54,10 +54,11 @@ func main() {
 // scenario is a workload with its description for the report.
 type scenario struct {
 	name, title, about string
-	per                string // the unit that CPU time is reported per, such as "device"
-	targets            []string
-	sizes              []int
-	run                func(l *lab, size int)
+	// the unit of work by which CPU time is divided in the report, such as "device"
+	per     string
+	targets []string
+	sizes   []int
+	run     func(l *lab, size int)
 }
 
 func scenarios() []scenario {

@@ -28,8 +28,8 @@ type fleet struct {
 
 func (f *fleet) session(group, i int) string { return fmt.Sprintf("%s-%d-%d", f.first, group, i) }
 
-// createSessions creates an offline session for every stride-th device. kind returns an index into
-// filterKinds.
+// createSessions creates an offline session for one in every stride devices. The callback picks
+// each session's filter by returning an index into filterKinds.
 func (f *fleet) createSessions(n *peer.Process, group, stride int, kind func(i int) int) {
 	f.createTopic(n, f.first)
 	f.each(f.devices/stride, 200, func(i int) {
@@ -133,8 +133,8 @@ var returning = scenario{
 		f.createSessions(n, 1, 1, anyKind)
 		before := l.usage().read
 		f.fillBacklog(n, 200*f.devices)
-		// On RocketMQ the node has read each message twice: from its publisher, and from the
-		// broker.
+		// On RocketMQ the node has read each message twice, once from its publisher and once from
+		// the RocketMQ broker.
 		backlog := l.usage().read - before - int64(201*f.devices)*publishSize
 		if l.target == standalone {
 			backlog = int64(l.metric(n, "store_log_bytes"))

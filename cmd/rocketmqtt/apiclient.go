@@ -91,7 +91,7 @@ func (a *apiClient) get(ctx context.Context, path string, query url.Values, out 
 	return json.NewDecoder(body).Decode(out)
 }
 
-// joinNonEmpty joins the non-empty strings with sep.
+// joinNonEmpty joins the non-empty strings with the given separator.
 func joinNonEmpty(between string, all ...string) string {
 	var some []string
 	for _, s := range all {

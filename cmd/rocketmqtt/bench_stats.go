@@ -24,8 +24,8 @@ type sequence struct {
 	next uint64 // highest number received, plus one
 }
 
-// add records message n. It reports whether n is new, and whether it is not above the highest
-// number received so far.
+// add records the sequence number n. It reports whether n is new, and whether n is late, meaning
+// that it does not exceed the highest number received so far.
 func (s *sequence) add(n uint64) (isNew, late bool) {
 	for uint64(len(s.bits)) <= n/64 {
 		s.bits = append(s.bits, 0)
@@ -60,8 +60,8 @@ func (s *receiver) add(m *mqtt.Publish) (more bool) {
 	return true
 }
 
-// histogram records durations with a relative error of at most 2%. It has 64 buckets for each power
-// of two of nanoseconds.
+// histogram records durations in nanoseconds with a relative error of at most 2%. It has 64 buckets
+// for each power of two.
 type histogram struct {
 	counts  [64 * 58]atomic.Int64
 	maximum atomic.Int64

@@ -14,7 +14,7 @@ func TestBench(t *testing.T) {
 	to := startBroker(t, nil)
 	for name, c := range map[string]struct {
 		args           []string
-		sent, received int64 // 0 accepts any positive number
+		sent, received int64 // expected totals; 0 accepts any positive number
 	}{
 		"one to one":        {[]string{"--pub", "3", "--sub", "3", "--rate", "50"}, 75, 75},
 		"fewer subscribers": {[]string{"--pub", "5", "--sub", "2", "--rate", "50", "-q", "2"}, 125, 125},

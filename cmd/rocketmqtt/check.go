@@ -19,8 +19,8 @@ type checkCommand struct {
 	Topic  string `placeholder:"TOPIC" help:"Show what a client may do with this topic or topic filter, and which rule decides."`
 }
 
-// surveyTimeout limits the wait for RocketMQ, which need not be running when a configuration is
-// checked.
+// surveyTimeout limits the wait for RocketMQ, because RocketMQ may not be running when a
+// configuration is checked.
 const surveyTimeout = 5 * time.Second
 
 func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
@@ -83,7 +83,7 @@ func writeSurvey(w io.Writer, cfg *config.Config) error {
 
 // writeRetention warns if sessions can outlive their messages on RocketMQ.
 func writeRetention(w io.Writer, cfg *config.Config) error {
-	const timeout = 2 * time.Second // RocketMQ need not be running
+	const timeout = 2 * time.Second // short, because RocketMQ may not be running
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for _, f := range node.ExamineRetention(ctx, cfg) {

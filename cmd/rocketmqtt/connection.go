@@ -149,7 +149,7 @@ func (c *connection) findNode(o *client.Options) error {
 func (c *connection) parseURL(o *client.Options) (topic string, err error) {
 	u, err := url.Parse(c.URL)
 	if err != nil {
-		// The error would quote the URL, and with it the password.
+		// Omit the parser's error, because it quotes the URL, including the password.
 		return "", usageError("-L: not a valid URL: percent-encode special characters in the user name and the password")
 	}
 	if u.User == nil && strings.Contains(u.Host, ":") && strings.Contains(u.Fragment+u.RawQuery, "@") {

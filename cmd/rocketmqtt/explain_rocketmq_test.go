@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
-// On RocketMQ, explain reports maxFirstTopics as the cause for a first-level topic beyond that
-// limit, and finds no problem for a topic within it.
+// On RocketMQ, the explain command names maxFirstTopics as the cause if a first-level topic exceeds
+// that limit. It finds no problem with a topic within the limit.
 func TestExplainTopicBeyondMaxFirstTopics(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	data := filepath.Join(t.TempDir(), "data")

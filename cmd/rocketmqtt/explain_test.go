@@ -11,7 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// poll repeats a command until it exits with code and its output contains want.
+// poll repeats a command until it exits with the given status and its output contains the expected
+// text.
 func poll(t *testing.T, want string, code int, args ...string) {
 	t.Helper()
 	var got int
@@ -22,8 +23,8 @@ func poll(t *testing.T, want string, code int, args ...string) {
 	}, func() string { return fmt.Sprintf("exit status %d\n%s%s", got, out, stderr) })
 }
 
-// Local commands query the node without a password. explain prints the cause on one line and the
-// remedy on the next.
+// Local commands query the node without a password. The explain command prints the cause on one
+// line and the remedy on the next.
 func TestExplainAndTop(t *testing.T) {
 	dir := t.TempDir()
 	acl := filepath.Join(dir, "acl.conf")

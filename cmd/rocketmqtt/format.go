@@ -18,7 +18,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// printer prints messages in the format that the flags of sub select.
+// printer prints messages in the format that the flags of the sub command select.
 type printer struct {
 	command *subCommand
 	to      io.Writer
@@ -130,7 +130,7 @@ func checkFormat(format string) error {
 
 var escapes = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\t`, "\t", `\r`, "\r", `\0`, "\x00", `\e`, "\x1b", `\a`, "\a")
 
-// format expands the conversions of mosquitto_sub's -F option.
+// format expands the format specifiers of mosquitto_sub's -F option.
 func (p *printer) format(format string, m *mqtt.Publish, now time.Time) []byte {
 	format = escapes.Replace(format)
 	var out []byte

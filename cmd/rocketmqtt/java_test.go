@@ -32,7 +32,8 @@ func inJavaConf(t *testing.T, command string, set ...string) *exec.Cmd {
 	return cmd
 }
 
-// For the Java proxy's conf files, check lists the ignored keys and the differences in behavior.
+// For the Java proxy's conf files, the check command lists the ignored keys and the differences in
+// behavior.
 func TestCheckOfJavaConf(t *testing.T) {
 	const golden = "testdata/java-conf.check"
 	cmd := inJavaConf(t, "check", "NAMESRV_ADDR=", "store=embedded")
@@ -57,7 +58,7 @@ func TestCheckOfJavaConf(t *testing.T) {
 	}
 }
 
-// check succeeds even if RocketMQ is not running, and reports that the query failed.
+// The check command succeeds even if RocketMQ is not running, and reports that the query failed.
 func TestCheckWithoutRocketMQ(t *testing.T) {
 	cmd := inJavaConf(t, "check", "NAMESRV_ADDR="+porttest.Addr(t))
 	out, err := cmd.Output()

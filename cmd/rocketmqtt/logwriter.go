@@ -8,8 +8,8 @@ import (
 )
 
 // logWriter is the destination of the log. Write normally blocks until the line has been written,
-// so that a crash loses no lines. It does not keep waiting for a reader that has stalled or exited.
-// In that case, lines are dropped and counted until the reader accepts them again.
+// so that a crash loses no lines. If the process that reads the log has stalled or exited, Write
+// stops waiting. Lines are then dropped and counted until the reader accepts them again.
 type logWriter struct {
 	w             io.Writer
 	reportDropped func(lost int64) // writes the number of dropped lines to w

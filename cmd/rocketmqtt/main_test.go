@@ -146,7 +146,7 @@ func TestCommandLine(t *testing.T) {
 	}
 }
 
-// waitFor returns the next line that contains text.
+// waitFor returns the next line that contains the given text.
 func waitFor(t *testing.T, lines *bufio.Scanner, text string) string {
 	t.Helper()
 	for lines.Scan() {
@@ -158,7 +158,7 @@ func waitFor(t *testing.T, lines *bufio.Scanner, text string) string {
 	return ""
 }
 
-// serve logs that it is ready, and exits with status 0 after SIGTERM or SIGINT.
+// The serve command logs that it is ready, and exits with status 0 after SIGTERM or SIGINT.
 func TestServeStopsOnSignal(t *testing.T) {
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		t.Run(s.String(), func(t *testing.T) {

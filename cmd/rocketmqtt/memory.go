@@ -14,8 +14,8 @@ import (
 
 const (
 	memoryTick = 5 * time.Second
-	// minimum time between two releases, which are also at least releaseCostFactor times the last
-	// one's duration apart
+	// Two releases of memory are at least minReleaseInterval apart. The pause is also at least
+	// releaseCostFactor times as long as the previous release took.
 	minReleaseInterval = time.Minute
 	releaseCostFactor  = 200
 )
@@ -39,8 +39,8 @@ func readHeapStats() heapStats {
 	return heapStats{s[0].Value.Uint64(), s[1].Value.Uint64(), s[2].Value.Uint64(), s[3].Value.Uint64()}
 }
 
-// isIdle reports whether little was allocated since before, which is one memoryTick older than m,
-// and much of the heap is unused.
+// isIdle reports whether the process has allocated little since the previous sample and much of the
+// heap is unused. The argument is the previous sample, taken one memoryTick earlier.
 func (m *heapStats) isIdle(before *heapStats) bool {
 	return m.allocated-before.allocated < m.live/10 && m.used+m.free > m.live+m.live/4
 }

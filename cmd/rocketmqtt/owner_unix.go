@@ -12,8 +12,8 @@ import (
 	"syscall"
 )
 
-// keepOwner gives f the owner and group of old, so that the broker can still read a file after root
-// has changed it.
+// keepOwner gives f the owner and group of the file that it replaces, so that the broker can still
+// read the file after root has changed it.
 func keepOwner(f *os.File, old fs.FileInfo) error {
 	was, ok := old.Sys().(*syscall.Stat_t)
 	now, err := f.Stat()

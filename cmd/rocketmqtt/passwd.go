@@ -183,7 +183,8 @@ func replaceFile(path string, b []byte) error {
 	return nil
 }
 
-// writeReplacement gives f the owner and mode of path, and then writes b to f and syncs it.
+// writeReplacement gives f the owner and mode of the file at path, writes the new contents to f,
+// and syncs it.
 func writeReplacement(f *os.File, path string, b []byte) error {
 	old, err := os.Stat(path)
 	switch {

@@ -88,7 +88,8 @@ func TestPasswd(t *testing.T) {
 	}
 }
 
-// passwd warns about a file that the broker would reject, and leaves the invalid line unchanged.
+// The passwd command warns about a file that the broker would reject, and leaves the invalid line
+// unchanged.
 func TestPasswdInDamagedFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "passwords")
 	if err := os.WriteFile(file, []byte("bob:plain\n"), 0o600); err != nil {

@@ -43,7 +43,7 @@ func (p *property) unknownError() error {
 	return usageError("-D %s %s: unknown or unsupported property", p.packet, p.name)
 }
 
-// number parses the value as a whole number up to limit.
+// number parses the value as a whole number that must not exceed the given limit.
 func (p *property) number(limit uint32) (uint32, error) {
 	n, err := strconv.ParseUint(p.value, 10, 32)
 	if err != nil || n > uint64(limit) {
@@ -52,8 +52,8 @@ func (p *property) number(limit uint32) (uint32, error) {
 	return uint32(n), nil
 }
 
-// setProperties calls set for each property of the given packet type, except for user properties,
-// which it appends to users.
+// setProperties handles the -D flags for one packet type. It appends user properties to the given
+// slice, and passes every other property to the callback.
 func (c *connection) setProperties(packet string, users *[]mqtt.UserProperty, set func(*property) error) error {
 	for i := range c.Property {
 		switch p := &c.Property[i]; {

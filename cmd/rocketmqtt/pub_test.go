@@ -48,7 +48,8 @@ func run(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-// sub prints what pub sends, for every input option and output format, and both exit with status 0.
+// The sub command prints what the pub command sends, for every input option and output format. Both
+// exit with status 0.
 func TestPubAndSub(t *testing.T) {
 	to := startBroker(t, nil)
 	file := filepath.Join(t.TempDir(), "message")
@@ -89,7 +90,8 @@ func TestPubAndSub(t *testing.T) {
 	}
 }
 
-// With --retained-only, sub prints the retained messages and exits, even if there are none.
+// With --retained-only, the sub command prints the retained messages and exits, even if there are
+// none.
 func TestSubRetained(t *testing.T) {
 	to := startBroker(t, nil)
 	sub := append([]string{"sub", "-t", "r/#", "-v", "--retained-only"}, to...)
@@ -179,8 +181,8 @@ func TestPubFindsTheNode(t *testing.T) {
 	}
 }
 
-// sub exits with status 0 on a signal. With -c it resumes its session on the next run, so each
-// message is printed once.
+// The sub command exits with status 0 on a signal. With -c it resumes its session on the next run,
+// so each message is printed once.
 func TestSubStopsOnSignal(t *testing.T) {
 	to := startBroker(t, nil)
 	sub := append([]string{"sub", "-t", "s", "-i", "me", "-c", "-q", "1"}, to...)

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// attachPasswords joins each password that begins with a dash to its flag. The parser would
-// otherwise treat the password as a flag and print it in an error.
+// attachPasswords merges a password flag and its value into one argument if the password begins
+// with a dash. The parser would otherwise treat the password as a flag and print it in an error.
 func attachPasswords(args []string) (out []string) {
 	for i := 0; i < len(args); i++ {
 		if (args[i] == "-P" || args[i] == "--password") && i+1 < len(args) && strings.HasPrefix(args[i+1], "-") {

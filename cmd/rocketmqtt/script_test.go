@@ -44,7 +44,8 @@ func releaseDir(t *testing.T) string {
 	return h
 }
 
-// runScript runs a script from the bin directory of h and checks its exit status and output.
+// runScript runs a script from the bin directory of the release in h, and checks its exit status
+// and output.
 func runScript(t *testing.T, h, name string, code int, want string, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -99,8 +100,8 @@ func TestScriptFailures(t *testing.T) {
 	runScript(t, h, "meta.sh", 0, "nothing to start", "start")
 }
 
-// If the configured RocketMQ is unavailable, start reports that the broker is still waiting for it,
-// and stop ends the wait cleanly.
+// If the configured RocketMQ is unavailable, "mqtt.sh start" reports that the broker is still
+// waiting for it, and "mqtt.sh stop" ends the wait cleanly.
 func TestScriptWaitsForRocketMQ(t *testing.T) {
 	t.Setenv("ROCKETMQ_MQTT_START_WAIT", "1")
 	h := releaseDir(t)

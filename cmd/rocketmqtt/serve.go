@@ -78,7 +78,7 @@ func (s *serveCommand) reload(log *slog.Logger, level *slog.LevelVar, service *s
 	service.Reloading()
 	select {
 	case to <- next:
-	default: // the node is still starting and has not received the previous one
+	default: // the node is still starting and has not picked up the previous reload
 		log.Info("a configuration reload is already pending")
 	}
 }

@@ -20,9 +20,9 @@ type signalHandler struct {
 	terminalClosed func() bool
 }
 
-// untilSignal returns a context that is canceled by the first SIGINT or SIGTERM. It calls stopping
-// just before that, and calls reload on SIGHUP. The caller must call done to release the signal
-// handler.
+// untilSignal returns a context that is canceled by the first SIGINT or SIGTERM. The stopping
+// callback runs just before the cancellation, and the reload callback runs on SIGHUP. The caller
+// must call the returned function to release the signal handler.
 //
 // A second signal exits the process immediately. A user who signals twice does not want to wait for
 // a graceful shutdown, and acknowledged messages are already on disk.

@@ -37,8 +37,9 @@ type subCommand struct {
 }
 
 const (
-	exitTimeout     = 27               // same as mosquitto_sub
-	retainedTimeout = time.Second      // silence after which no more retained messages are expected
+	exitTimeout = 27 // same as mosquitto_sub
+	// no more retained messages are expected once none has arrived for this long
+	retainedTimeout = time.Second
 	maxRetryDelay   = 30 * time.Second // between connection attempts
 )
 
@@ -161,7 +162,7 @@ func (s *subCommand) listen(ctx context.Context, o *client.Options, wanted *mqtt
 		case <-ctx.Done():
 		}
 		pause = min(2*pause, maxRetryDelay)
-		// the old messages were already printed
+		// do not request past messages again, because they have already been printed
 		wanted.User = slices.DeleteFunc(wanted.User, func(u mqtt.UserProperty) bool { return string(u.Key) == "rocketmqtt-from" })
 	}
 }

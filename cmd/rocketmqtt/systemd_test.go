@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// systemd is notified when the broker is ready, is alive, reloads its configuration and stops.
+// The broker sends systemd watchdog pings, and notifies it when it is ready, when it reloads its
+// configuration and when it stops.
 func TestSystemdNotifications(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "notify")
 	systemd, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
@@ -21,8 +22,8 @@ func TestSystemdNotifications(t *testing.T) {
 	if err := systemd.SetReadDeadline(time.Now().Add(testutil.Timeout)); err != nil {
 		t.Fatal(err)
 	}
-	// expect waits for state, and fails on any other notification except for watchdog pings, which
-	// may arrive at any time.
+	// expect waits for the given notification. It fails on any other notification except for
+	// watchdog pings, which may arrive at any time.
 	expect := func(state string) {
 		t.Helper()
 		for b := make([]byte, 100); ; {

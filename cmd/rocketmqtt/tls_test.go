@@ -16,7 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 )
 
-// writeCertificate writes a self-signed certificate for name and its key, and returns their paths.
+// writeCertificate writes a private key and a self-signed certificate for the given name, and
+// returns their paths.
 func writeCertificate(t *testing.T, name string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -41,7 +42,8 @@ func writeCertificate(t *testing.T, name string) (cert, key string) {
 	return cert, key
 }
 
-// Over TLS and secure WebSocket, pub accepts a valid certificate. Otherwise it fails with a hint.
+// Over TLS and secure WebSocket, the pub command accepts a valid certificate, and rejects an
+// invalid one with a hint.
 func TestPubOverTLS(t *testing.T) {
 	cert, key := writeCertificate(t, "localhost")
 	other, _ := writeCertificate(t, "localhost")

@@ -80,7 +80,7 @@ func (t *topCommand) fetchStats(ctx context.Context, a *apiClient) (*topStats, e
 		&found.Clients); err != nil || len(found.Clients) > 0 {
 		return &found, err
 	}
-	// the chosen order lists no clients, so show those that are sent the most
+	// the chosen sort order yields no clients, so show the clients that receive the most messages
 	return &found, a.get(ctx, "/clients/top", url.Values{"by": {admin.BySent}, "limit": {fmt.Sprint(t.Count)}}, &found.Clients)
 }
 

@@ -42,7 +42,8 @@ func (l *loader) checkAudience() {
 	}
 }
 
-// pinsClaim reports whether the named claim must have a value that the client cannot choose.
+// pinsClaim reports whether the named claim is required to have a fixed value, as opposed to one
+// that the client can choose.
 func pinsClaim(claims []string, name string) bool {
 	return slices.ContainsFunc(claims, func(claim string) bool {
 		value, found := strings.CutPrefix(claim, name+"=")
@@ -64,7 +65,7 @@ func sharedProvider(keysURL string) string {
 	}
 	switch {
 	case in("microsoftonline.com", "microsoftonline.us", "microsoftonline.cn", "login.microsoft.com", "windows.net",
-		// these hosts are one customer's storage
+		// hosts that contain ".core." are a single customer's storage
 		"chinacloudapi.cn", "ciamlogin.com", "login.live.com") && !strings.Contains(host, ".core."):
 		return "Microsoft Entra ID"
 	case in("googleapis.com", "gstatic.com", "accounts.google.com") && !in("storage.googleapis.com") &&

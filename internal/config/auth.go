@@ -62,9 +62,11 @@ func authMethods() []authMethod {
 	}
 }
 
-// chooseMethods derives the login key if it is not set, and checks that each method has the keys it
-// requires. Setting a method's key shows that clients are meant to authenticate, so it is an error
-// if the login key then lists no method other than anonymous. It reports whether all checks passed.
+// chooseMethods derives the login key if it is not set, and checks that each authentication method
+// has the keys it requires. It reports whether all checks passed.
+//
+// An operator who sets a method's key intends clients to authenticate. It is therefore an error to
+// set such a key while the login key lists only anonymous.
 func (l *loader) chooseMethods() (ok bool) {
 	c, errs := l.config, len(l.errs)
 	var ready, unused []string
@@ -110,12 +112,12 @@ func (l *loader) chooseMethods() (ok bool) {
 }
 
 // isSecurityTypo reports whether an unknown key is probably a misspelling of a key that controls
-// authentication or authorization. nearest is the most similar existing key.
+// authentication or authorization. The second argument is the most similar existing key.
 func isSecurityTypo(unknown, nearest string) bool {
 	switch nearest {
 	case "allowAnonymous":
 		return false
-	case "login": // unrelated words such as "plugin" are also similar to it
+	case "login": // be stricter, because unrelated words such as "plugin" also resemble "login"
 		return editDistance(strings.ToLower(unknown), nearest) == 1
 	}
 	return slices.ContainsFunc(slices.Concat(authKeys(), permissionKeys(), hookKeys(), listenerKeys()),

@@ -20,8 +20,8 @@ func (l *loader) complete(confDir string) {
 	l.checkSizes()
 }
 
-// completeP2P enables p2p topics by default on RocketMQ, because the installation may be migrating
-// from the Java proxy, which always delivers them.
+// completeP2P enables point-to-point (p2p) topics by default on RocketMQ, because the installation
+// may be migrating from the Java proxy, which always supports them.
 func (l *loader) completeP2P() {
 	if c := l.config; !l.isSet("p2p") {
 		c.Topics.P2P = c.Store.Type == StoreRocketMQ
@@ -40,8 +40,8 @@ func (l *loader) checkEventTopic() {
 }
 
 // completeOrigins allows all origins by default if WebSocket clients must authenticate, because a
-// page that does not know the credentials can do no harm. Client certificates do not qualify,
-// because browsers present them automatically.
+// web page that does not know the credentials can do no harm. Client certificates do not count as
+// authentication here, because browsers present them automatically.
 func (l *loader) completeOrigins() {
 	if c := l.config; !l.isSet("allowedOrigins") && c.webSocketsNeedPassword() {
 		c.Listeners.AllowedOrigins, l.reasons["allowedOrigins"] = []string{"*"}, "default: clients must authenticate"

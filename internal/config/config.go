@@ -17,8 +17,8 @@ import (
 var ErrInvalid = errors.New("invalid configuration")
 
 // Config is a validated configuration, grouped by subject. Every field holds its effective value,
-// including defaults that depend on other keys. A Config is not modified after Load returns. The
-// key declarations (see Keys) document each field and name the key that sets it.
+// including defaults that depend on other keys. A Config is not modified after Load returns. Each
+// field is documented by the declaration of the key that sets it; see Keys.
 //
 // File paths are absolute or relative to the working directory. An empty path means that the file
 // is not configured.
@@ -99,11 +99,11 @@ type Console struct {
 // Connections holds the limits that the network server enforces.
 type Connections struct {
 	Max            int
-	ConnectTimeout time.Duration // time allowed until CONNECT has been received in full
+	ConnectTimeout time.Duration // time allowed for a client to send its complete CONNECT
 	MaxPacket      int           // largest packet that a client may send, in bytes
-	// queued bytes above which a connection is sent no more PUBLISH packets
+	// sending of PUBLISH packets pauses when a connection has more than this many bytes queued
 	HighWater int
-	LowWater  int // queued bytes at which sending resumes
+	LowWater  int // sending resumes when the queued bytes fall to this level
 }
 
 // Shutdown configures graceful shutdown.
@@ -122,7 +122,7 @@ type Sessions struct {
 	MaxInflightQoS2  int           // QoS 2 messages in flight to an MQTT 3 client
 	TopicAliases     int
 	MaxSubscriptions int
-	MaxPersistent    int // persistent sessions of all clients together
+	MaxPersistent    int // maximum number of persistent sessions across all clients
 }
 
 // Topics configures which MQTT topics get special treatment.
@@ -140,7 +140,7 @@ type Quotas struct {
 	UserConnectRate    int   // new connections per second per user
 	FailedLogins       int   // consecutive authentication failures per address
 	QueuedMessages     int   // messages queued for one offline session
-	PendingConnects    int   // CONNECT packets that use the store concurrently
+	PendingConnects    int   // CONNECT packets that may be using the store at the same time
 	PublishRate        int   // messages per second per client
 	PublishBytes       int64 // bytes per second per client
 
@@ -157,7 +157,8 @@ type Auth struct {
 	SecretKey      string // key for signature authentication
 	BindClientID   string // an auth.Binding
 	AllowAnonymous bool
-	LoopbackOnly   bool // anonymous clients must be local, because allowAnonymous is not set
+	// anonymous clients must connect from this machine, because allowAnonymous is not set
+	LoopbackOnly bool
 }
 
 // JWT configures authentication with JSON Web Tokens.
@@ -179,14 +180,15 @@ type ACL struct {
 
 // Store selects the store and configures its use of the local disk.
 type Store struct {
-	Type            string // StoreEmbedded or StoreRocketMQ
-	DataDir         string
-	SyncFlush       bool // acknowledge messages only after fsync
-	SegmentSize     int64
-	RetentionTime   time.Duration // Never means no limit
-	RetentionBytes  int64         // 0 means no limit
-	DiskReserve     int64         // free bytes below which publishes are rejected
-	MaxIndexBytes   int64         // 0 disables the topic index; Auto lets the store decide
+	Type           string // StoreEmbedded or StoreRocketMQ
+	DataDir        string
+	SyncFlush      bool // acknowledge messages only after fsync
+	SegmentSize    int64
+	RetentionTime  time.Duration // Never means no limit
+	RetentionBytes int64         // 0 means no limit
+	// publishes are rejected when the disk has fewer free bytes than this
+	DiskReserve     int64
+	MaxIndexBytes   int64 // 0 disables the topic index; Auto lets the store decide
 	MaxCatchUpBytes int64
 }
 
@@ -204,7 +206,7 @@ type RocketMQ struct {
 	ReplacedBrokers map[string]string
 
 	StaticFirstTopics []string // first-level topics without duplicates
-	// for first-level topics without a RocketMQ topic; empty rejects them
+	// stores first-level topics that have no RocketMQ topic; if empty, they are rejected
 	DefaultTopic    string
 	MaxFirstTopics  int
 	TopicQueues     int // queues per broker in a newly created topic
@@ -215,16 +217,17 @@ type RocketMQ struct {
 
 	RetryTopic  string // retry topic of the Java proxies, or empty
 	LMQDispatch string // LMQAuto, LMQAlways or LMQNever
-	MaxLMQs     int    // LMQs that clients can make this node write to
+	// maximum number of light message queues (LMQs) that clients can make this node write to
+	MaxLMQs int
 }
 
 // Cluster configures how this node identifies itself and cooperates with other nodes.
 type Cluster struct {
 	LocalAddress      string // label of this node
-	SystemTopicPrefix string // identifies the installation
+	SystemTopicPrefix string // prefix of the internal topics; identifies the installation
 	HeartbeatInterval time.Duration
 	NodeTimeout       time.Duration // time without a heartbeat before a node is declared dead
-	HandoffTimeout    time.Duration // time to wait for the previous owner of a session
+	HandoffTimeout    time.Duration // time to wait for a session's previous node to hand it off
 	FinalizeUpgrade   bool          // no node of version 04ad1fd or earlier will join again
 }
 

@@ -24,10 +24,12 @@ func consoleKeys() []Key {
 	}
 }
 
-// completeConsole decides who can reach the console. Without console users it listens only on
-// loopback, and it is off by default if it would let local users bypass client authentication or
-// the ACL. The default port yields to any other key that uses the same port, so that a valid
-// configuration never fails because of a port that it does not mention.
+// completeConsole decides who can reach the console. If no console users are configured, the
+// console listens only on loopback. In that case it is also off by default if it would let local
+// users bypass client authentication or the ACL.
+//
+// If consolePort is not set and another key uses its default port, the console is turned off. A
+// valid configuration therefore never fails because of a port that it does not mention.
 func (l *loader) completeConsole(confDir string) {
 	c := l.config
 	c.Console.UsersFile = resolve(confDir, c.Console.UsersFile)

@@ -119,7 +119,8 @@ func replaceSection(t *testing.T, doc, name, text string) string {
 	return head + begin + text + end + tail
 }
 
-// golden compares a file in the repository with want. With -update, it rewrites the file instead.
+// golden compares a file in the repository with the expected text. With -update, it rewrites the
+// file instead.
 func golden(t *testing.T, path, want string) {
 	t.Helper()
 	path = filepath.Join(root, path)

@@ -28,8 +28,8 @@ type setting struct {
 	file  string // base name of the conf file; empty for other sources
 }
 
-// readDir reads the conf files in dir. A missing file is treated as empty, but it is an error if
-// all are missing, because the directory name is then probably mistyped.
+// readDir reads the conf files in dir. A missing file is treated as empty. It is an error if all of
+// them are missing, because the directory name is then probably mistyped.
 func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -67,9 +67,9 @@ func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 	return settings, warnings, errs
 }
 
-// findMisnamed returns the entry that differs from name only in letter case or by a .txt suffix, or
-// "" if there is none. Both mistakes are common on Windows, which hides extensions and ignores
-// case.
+// findMisnamed returns the directory entry that differs from the given name only in letter case or
+// by a .txt suffix, or "" if there is none. Both mistakes are common on Windows, which hides
+// extensions and ignores case.
 func findMisnamed(entries []os.DirEntry, name string) string {
 	for _, e := range entries {
 		if strings.TrimSuffix(strings.ToLower(e.Name()), ".txt") == name {
@@ -79,7 +79,7 @@ func findMisnamed(entries []os.DirEntry, name string) string {
 	return ""
 }
 
-// lostBackslashes returns a warning for each entry from which parsing drops a backslash.
+// lostBackslashes returns a warning for each entry that contains a backslash that the parser drops.
 func lostBackslashes(path string, b []byte) (warnings []string) {
 	for _, l := range logicalLines(b) {
 		if m := droppedBackslash.FindSubmatch(l.text); m != nil {
@@ -111,7 +111,8 @@ func ReadFile(path string, maxBytes int64) ([]byte, error) {
 	return b, nil
 }
 
-// permissionHint returns the command that lets this process read a file.
+// permissionHint returns a shell command that the operator can run to give this process read access
+// to a file.
 func permissionHint(path string) string {
 	if os.Getgid() < 0 { // Windows
 		return ""

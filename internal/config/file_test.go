@@ -37,7 +37,8 @@ func TestParseFile(t *testing.T) {
 	}
 }
 
-// FuzzParseFile compares parsing entry by entry with the library's parse of the whole file.
+// FuzzParseFile checks that parsing a file entry by entry gives the same result as letting the
+// properties library parse the whole file.
 func FuzzParseFile(f *testing.F) {
 	for _, s := range []string{"a=1\nb=2", "a=\\\n  b\\\n", "#\\\na", "a\\\\\nb", "\\\n\\\n#c=d", "a=\\u12\n", "\r\r\na\f=b", "\\"} {
 		f.Add([]byte(s))

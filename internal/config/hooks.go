@@ -72,8 +72,8 @@ func hookKeys() []Key {
 	}
 }
 
-// bodies parses a request body, which may be any text. The value off yields an empty body, and nil
-// means that the key is not set.
+// bodies parses a request body, which may be any text. The value "off" yields an empty body,
+// whereas an unset key yields nil.
 func bodies() kind[*string] {
 	return kind[*string]{
 		allowed: "text, or off", freeText: true,
@@ -126,9 +126,9 @@ func (l *loader) completeHooks() {
 	l.completeRabbitURL("httpResourceUrl", &o.ResourceURL, "/resource", o.ACL.URL, "/topic")
 }
 
-// completeRabbitURL derives one of RabbitMQ's four URLs from another. If that is impossible, the
-// operator must set the key or turn it off explicitly, because the server may rely on that request
-// to deny access.
+// completeRabbitURL derives one of the four URLs of RabbitMQ's HTTP auth backend from another of
+// them. If that is impossible, the operator must set the key or turn it off explicitly, because the
+// server may rely on that request to deny access.
 func (l *loader) completeRabbitURL(key string, url *string, suffix, from, fromSuffix string) {
 	isRabbit := l.config.HTTP.Preset == hook.RabbitMQ
 	if l.isSet(key) && !isRabbit {

@@ -9,8 +9,8 @@ import (
 // conf files. It covers the keys that the files set, the defaults that differ, and behavior that no
 // key controls.
 //
-// It lists nothing unless the files were written for the Java proxy. Such files can be recognized
-// because that proxy does not start without some keys that are ignored here, such as
+// It lists nothing unless the files were written for the Java proxy. Such files are easy to
+// recognize, because the Java proxy requires some keys that this broker ignores, such as
 // eventNotifyRetryTopic and metaAddr.
 func (l *loader) reportDifferences() {
 	if !l.isJavaConf() {

@@ -25,7 +25,7 @@ type Key struct {
 	Allowed string // description of the accepted values
 	Doc     string // description for the documentation and the conf files
 	Java    bool   // the Java proxy has a key with this name
-	// if set, this Java proxy key is accepted but ignored for this reason
+	// if not empty, the reason why this Java proxy key is accepted but ignored
 	IgnoredReason string
 	// how the key's effect differs from the Java proxy, if it does
 	JavaDifference string
@@ -79,8 +79,8 @@ type option func(*Key)
 // java marks a key that the Java proxy also has.
 func java(k *Key) { k.Java = true }
 
-// differs records how a key's effect differs from the Java proxy. The text follows the key's name,
-// so it starts with a verb.
+// differs records how a key's effect differs from its effect in the Java proxy. The text is printed
+// after the key's name, so it must start with a verb.
 func differs(how string) option { return func(k *Key) { k.JavaDifference = how } }
 
 // javaDefault records the Java proxy's default for a key whose default is different here.
@@ -88,8 +88,8 @@ func javaDefault(def string) option { return func(k *Key) { k.JavaDefault = def 
 
 func secret(k *Key) { k.Secret = true }
 
-// secretQuery marks a key whose value is a URL. Its query is masked because it may contain a
-// secret.
+// secretQuery marks a key whose value is a URL. The URL's query string is masked, because it may
+// contain a secret.
 func secretQuery(k *Key) {
 	k.Redact = func(v string) string {
 		base, query, _ := strings.Cut(v, "?")
@@ -103,8 +103,8 @@ func secretQuery(k *Key) {
 	}
 }
 
-// keepSpaces marks a key whose value must match another system's byte for byte. The Java proxy does
-// not trim values either.
+// keepSpaces marks a key whose value must not be trimmed, because it has to match a value in
+// another system byte for byte. The Java proxy does not trim values either.
 func keepSpaces(k *Key) { k.KeepSpaces = true }
 
 // reloadable marks a key that the node applies on SIGHUP.
@@ -112,7 +112,8 @@ func reloadable(k *Key) { k.Reloadable = true }
 
 func alias(names ...string) option { return func(k *Key) { k.Aliases = names } }
 
-// key declares a key whose value is parsed by t and stored in the Config field that field returns.
+// key declares a configuration key. The kind t parses its value, and the function field returns a
+// pointer to the Config field that stores the result.
 func key[T any](file, name, def string, t kind[T], field func(*Config) *T, doc string, opts ...option) Key {
 	k := Key{
 		Name: name, File: file, Default: def, Allowed: t.allowed, Doc: doc, FreeText: t.freeText,
@@ -146,8 +147,8 @@ func ignored(file, why string, names ...string) []Key {
 	return keys
 }
 
-// Changed returns the names of the keys that differ between old and next and that require a restart
-// to take effect.
+// Changed returns the names of the keys that differ between two configurations and that require a
+// restart to take effect.
 func Changed(old, next *Config) (names []string) {
 	for _, k := range Keys() {
 		if k.get != nil && !k.Reloadable && k.get(old) != k.get(next) {

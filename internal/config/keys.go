@@ -364,8 +364,8 @@ func logKeys() []Key {
 	}
 }
 
-// javaKeys returns the keys that have no effect here. They are accepted so that a conf directory
-// written for the Java proxy works unchanged.
+// javaKeys returns the Java proxy's keys that have no effect in this broker. They are accepted so
+// that a conf directory written for the Java proxy works unchanged.
 func javaKeys() []Key {
 	var all []Key
 	add := func(keys []Key) { all = append(all, keys...) }

@@ -17,7 +17,7 @@ import (
 
 // kind describes a type of value: which values are allowed, and how they are parsed and formatted.
 type kind[T any] struct {
-	allowed  string // follows "want" in error messages
+	allowed  string // describes the allowed values; printed after the word "want" in error messages
 	parse    func(string) (T, error)
 	format   func(T) string
 	freeText bool // every value is accepted
@@ -70,7 +70,8 @@ func bools() kind[bool] {
 	}
 }
 
-// texts accepts any text. The loader trims surrounding whitespace first, unless the key keeps it.
+// texts accepts any text. The loader trims surrounding whitespace first, unless the key has
+// KeepSpaces set.
 func texts() kind[string] {
 	return kind[string]{
 		allowed: "text", freeText: true,
@@ -108,7 +109,8 @@ func oneOf(values ...string) kind[string] {
 	}
 }
 
-// flushTypes parses RocketMQ's names for acknowledging after fsync (true) and before it (false).
+// flushTypes parses RocketMQ's names for the flush modes. The result is true if messages are
+// acknowledged after fsync, and false if they are acknowledged before it.
 func flushTypes() kind[bool] {
 	words := oneOf("SYNC_FLUSH", "ASYNC_FLUSH")
 	return kind[bool]{
@@ -160,7 +162,7 @@ func hosts() kind[[]string] {
 		switch {
 		case err == nil && len(v) == 0:
 			return nil, errNotAllowed
-		// separate listeners would conflict
+		// use one listener for all interfaces, because separate listeners would conflict
 		case slices.Contains(v, allInterfaces), slices.Contains(v, "0.0.0.0") && slices.Contains(v, "::"):
 			return []string{allInterfaces}, err
 		}
@@ -338,8 +340,8 @@ func timeUnits() []unit {
 	}
 }
 
-// parseWithUnit parses a whole number followed by any name of one of the units. bare reports
-// whether the unit was omitted.
+// parseWithUnit parses a whole number followed by the name or alias of one of the given units. The
+// result bare reports whether the unit was omitted.
 func parseWithUnit(s string, units []unit) (n int64, bare bool, err error) {
 	digits := strings.TrimRight(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ ")
 	word := strings.TrimSpace(s[len(digits):])
@@ -389,10 +391,11 @@ func sizes(low, high int64) kind[int64] {
 	}
 }
 
-// Auto represents the value auto of a size key, which derives the size from other keys.
+// Auto represents the value "auto" of a size key, which means that the size is derived from other
+// keys.
 const Auto = -1
 
-// sizesOrAuto is like sizes, but also accepts auto.
+// sizesOrAuto is like sizes, but also accepts "auto".
 func sizesOrAuto(low, high int64) kind[int64] {
 	k := sizes(low, high)
 	return kind[int64]{
@@ -418,11 +421,12 @@ func sizeInts(low, high int) kind[int] {
 	return kind[int]{
 		allowed: k.allowed,
 		parse:   func(s string) (int, error) { n, err := k.parse(s); return int(n), err },
-		format:  strconv.Itoa, // plain numbers, as the Java proxy writes these keys
+		// format as a plain number, which is how the Java proxy writes these keys
+		format: strconv.Itoa,
 	}
 }
 
-// durations parses a duration between low and high. If allowNever is set, it also accepts never.
+// durations parses a duration between low and high. If allowNever is set, it also accepts "never".
 func durations(low, high time.Duration, allowNever bool) kind[time.Duration] {
 	show := func(d time.Duration) string { return formatWithUnit(int64(d), timeUnits()) }
 	allowed := fmt.Sprintf("a duration from %s to %s, with unit ms, s, m, h or d", show(low), show(high))

@@ -56,8 +56,8 @@ func listenerKeys() (all []Key) {
 	return all
 }
 
-// prefixesOrOff is like prefixes, but also accepts off. That yields an empty list, whereas an unset
-// key yields nil.
+// prefixesOrOff is like prefixes, but also accepts "off". That value yields an empty list, whereas
+// an unset key yields nil.
 func prefixesOrOff() kind[[]netip.Prefix] {
 	k := prefixes()
 	parse, format := k.parse, k.format
@@ -141,8 +141,8 @@ func (c *Config) AdmitsAnonymous(listener *Listener) bool {
 	return slices.Contains(listener.Methods, auth.LoginAnonymous)
 }
 
-// keyListingMethod returns the key that lists an authentication method, or "" if none does. The
-// keys of disabled listeners are ignored.
+// keyListingMethod returns a key whose value lists the given authentication method, or "" if there
+// is none. The keys of disabled listeners are ignored.
 func (l *loader) keyListingMethod(login string) string {
 	if slices.Contains(l.config.Auth.Methods, login) {
 		return "login"

@@ -11,14 +11,14 @@ import (
 // Options lists the sources of a configuration. The zero value yields the defaults.
 type Options struct {
 	ConfDir string   // directory of the conf files; if empty, none are read
-	DataDir string   // like --set dataDir=..., but takes precedence over it
+	DataDir string   // like --set dataDir=..., but with a higher precedence
 	Set     []string // "key=value"
 	Environ []string // "NAME=value", as returned by os.Environ
 
-	// Validate checks what can only be checked by using it, such as certificates and password
-	// files. It is called once every key has a valid value, even if the keys contradict each other,
-	// so that all errors are reported together. If it is nil, only the conf files are read.
-	// node.LoadConfig sets it.
+	// Validate checks the things that can only be checked by loading them, such as certificates and
+	// password files. It is called once every key has a valid value, even if the keys contradict
+	// each other, so that all errors are reported together. If it is nil, Load reads no files other
+	// than the conf files. node.LoadConfig sets this field.
 	Validate func(*Config) Validation
 }
 
@@ -74,7 +74,7 @@ type loader struct {
 	index    map[string]*Key
 	config   *Config
 	report   *Report
-	settings map[string]setting // the winning setting for each Key.Name
+	settings map[string]setting // the setting with the highest precedence, by Key.Name
 	reasons  map[string]string  // explanation of each derived value, by Key.Name
 	entries  map[string]int     // see Validation.Entries
 	errs     []error
@@ -165,8 +165,8 @@ func (l *loader) find(name string) *Key {
 }
 
 // reportUnknown reports a setting whose key does not exist, and suggests the most similar key. This
-// is a warning, unless the setting comes from a conf file or --set and looks like a misspelled
-// security key.
+// is normally a warning. It is an error if the key looks like a misspelled security key and comes
+// from a conf file or --set.
 func (l *loader) reportUnknown(s setting) {
 	hint := ""
 	if env, ok := strings.CutPrefix(s.from, envPrefix); ok {
@@ -191,16 +191,17 @@ func (l *loader) reportUnknown(s setting) {
 			return
 		}
 	}
-	// A secret that was wrapped onto a line of its own parses as a key without a value. Base64
-	// padding turns into a value that consists only of equals signs.
+	// If a secret is accidentally wrapped onto a line of its own, it parses as a key without a
+	// value, so mask such keys. Base64 padding would parse as a value that consists only of equals
+	// signs.
 	if hint == "" && strings.Trim(s.value, "= \t") == "" {
 		s.key = hidden
 	}
 	l.warn("%s: unknown key %q%s", s.from, s.key, hint)
 }
 
-// showKey returns the key at the start of text and masks the rest, which may be a secret. If text
-// does not start with a key, all of it is masked.
+// showKey prepares text for display. If the text starts with a key, showKey keeps the key and masks
+// the rest, which may be a secret. Otherwise it masks the whole text.
 func (l *loader) showKey(text string) string {
 	end := strings.IndexFunc(text+" ", func(r rune) bool { return !unicode.IsLetter(r) })
 	switch {
@@ -269,8 +270,10 @@ func (l *loader) withSource(key string) string {
 	return key + " (default)"
 }
 
-// spelledLike returns key as an environment variable if other was set through the environment,
-// which is typical in containers. Otherwise it returns key unchanged.
+// spelledLike returns the name of a key in the form that the operator used for another key, which
+// is the first argument. If that other key was set through the environment, as is typical in
+// containers, the result is the name of an environment variable. Otherwise it is the plain key
+// name.
 func (l *loader) spelledLike(said, key string) string {
 	if strings.HasPrefix(l.settings[said].from, envPrefix) {
 		return envPrefix + envName(key)

@@ -427,7 +427,7 @@ func TestBalancers(t *testing.T) {
 	}
 }
 
-// The metrics port has no authentication, so exposing the broker to clients does not expose it.
+// The metrics port has no authentication, so it is not exposed just because the MQTT ports are.
 func TestExporter(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -469,7 +469,7 @@ func TestRetainMsgExpire(t *testing.T) {
 	}
 }
 
-// onRocketMQ returns the settings that select the RocketMQ store, followed by set.
+// onRocketMQ returns the settings that select the RocketMQ store, followed by the given settings.
 func onRocketMQ(set ...string) []string {
 	return append([]string{"NAMESRV_ADDR=127.0.0.1:9876", "enableMetaModule=false"}, set...)
 }

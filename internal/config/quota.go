@@ -2,15 +2,15 @@ package config
 
 import "strings"
 
-// autoQuota represents the value auto of maxConnPerAddress and maxConnPerUser, which derives the
-// quota from maxConn.
+// autoQuota represents the value "auto" of maxConnPerAddress and maxConnPerUser, which means that
+// the quota is derived from maxConn.
 const autoQuota = -1
 
 // minAutoQuota is the lowest automatic quota. It exempts small installations, where one load
 // balancer or one user may legitimately use all of maxConn.
 const minAutoQuota = 90_000
 
-// quotas parses a number of connections or auto.
+// quotas parses a number of connections or "auto".
 func quotas() kind[int] {
 	number := ints(0, 100_000_000)
 	return kind[int]{

@@ -112,7 +112,7 @@ func firstTopics() kind[[]string] {
 	})
 }
 
-// topicNames parses a RocketMQ topic name. The value off yields the empty string.
+// topicNames parses a RocketMQ topic name. The value "off" yields the empty string.
 func topicNames() kind[string] {
 	return kind[string]{
 		allowed: "a topic name of up to 127 letters, digits, _ and -, or off",
@@ -134,8 +134,8 @@ func topicNames() kind[string] {
 	}
 }
 
-// systemPrefix is the required start of every systemTopicPrefix, because all versions of the broker
-// deny clients access to topics that start with it.
+// systemPrefix is the string that every systemTopicPrefix must start with, because all versions of
+// rocketmqtt deny clients access to topics with this prefix.
 const systemPrefix = "MQTT_SYS_"
 
 // The length limit leaves room for the rest of a topic's name, and for the name of a replaced

@@ -14,7 +14,8 @@ func TestSystemTopicPrefix(t *testing.T) {
 			t.Errorf("%q: got %q", prefix, c.Cluster.SystemTopicPrefix)
 		}
 	}
-	// Clients could publish to a system topic whose name does not begin with MQTT_SYS_.
+	// These prefixes are rejected, because clients could publish to a system topic whose name does
+	// not begin with MQTT_SYS_.
 	for _, prefix := range []string{"STAGING_", "MQTT_SYS", "MQTT_SYS_a/b", "MQTT_SYS_%", "MQTT_SYS_ä", longest + "x"} {
 		_, _, err := Load(Options{Set: []string{"systemTopicPrefix=" + prefix}})
 		if err == nil || !strings.Contains(err.Error(), "want MQTT_SYS_ followed by") {

@@ -58,8 +58,8 @@ func (l *loader) summary() (access, limits []string) {
 	return access, limits
 }
 
-// describeMethods describes a listener's authentication methods. If own is nil, the listener uses
-// the global methods.
+// describeMethods describes a listener's authentication methods. The argument is the listener's own
+// list of methods, or nil if it uses the global ones.
 func (l *loader) describeMethods(own []string) (all []string) {
 	c := l.config
 	names, here := own, false

@@ -10,8 +10,8 @@ import (
 )
 
 // DecodeText converts the contents of a text file to UTF-8 without a byte order mark. It recognizes
-// UTF-8 and UTF-16, which some Windows editors and shells produce. Other encodings cannot be
-// detected reliably, so they are returned unchanged.
+// UTF-8, and also the UTF-16 that some Windows editors and shells produce. Other encodings cannot
+// be detected reliably, so such input is returned unchanged.
 func DecodeText(b []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(b, []byte("\xef\xbb\xbf")):
@@ -55,11 +55,11 @@ func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 }
 
 var (
-	// windowsPath matches a file key whose value is an unescaped Windows path. Java properties
-	// would require its backslashes to be doubled.
+	// windowsPath matches a line that sets a file key to an unescaped Windows path. The Java
+	// properties format would require the path's backslashes to be doubled.
 	windowsPath = regexp.MustCompile(`(?im)^([ \t\f]*\w+File[ \t]*[=: \t][ \t]*)((?:[a-z]:|\\)\\[^\\\r\n][^\r\n]*)`)
-	// droppedBackslash matches a backslash before a letter with which it does not form an escape
-	// sequence. Java properties silently drop such a backslash.
+	// droppedBackslash matches a backslash followed by a letter, unless the two form an escape
+	// sequence. The Java properties format silently drops such a backslash.
 	droppedBackslash = regexp.MustCompile(`^(?:[^\\]|\\[^a-zA-Z]|\\[tnrfu])*\\([a-eg-mo-qsv-zA-Z])`)
 	// trailingComment matches text after a value that looks like a comment.
 	trailingComment = regexp.MustCompile(`\s[#!]`)

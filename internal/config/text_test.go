@@ -125,8 +125,8 @@ func TestMisnamedFile(t *testing.T) {
 	}
 }
 
-// Variables that Kubernetes sets for a Service named like a key are ignored, with a single warning
-// for all of them.
+// Kubernetes sets environment variables for each Service, and their names can collide with keys.
+// Such variables are ignored, with a single warning for all of them.
 func TestKubernetes(t *testing.T) {
 	c, r := mustLoad(t, Options{Environ: []string{
 		"ROCKETMQTT_MQTT_SERVICE_HOST=10.96.12.7", "ROCKETMQTT_MQTT_SERVICE_PORT=1883", "ROCKETMQTT_MQTT_SERVICE_PORT_MQTT_TLS=8883",

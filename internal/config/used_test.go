@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// A key whose field is never read silently does nothing. A field counts as read if the code that
-// consumes the configuration selects it by name.
+// Every Config field must be read somewhere, because its key would otherwise silently do nothing. A
+// field counts as read if the code that consumes the configuration refers to it by name.
 func TestEveryFieldIsUsed(t *testing.T) {
 	read := map[string]bool{}
 	var files []string

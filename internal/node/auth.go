@@ -19,7 +19,7 @@ type authenticators struct {
 	chain  *auth.Chain                   // for listeners without their own methods
 	all    auth.Authenticator            // dispatches to the chain of the client's listener
 	shared map[string]auth.Authenticator // methods that several chains may share, by name
-	trust  *auth.Trust                   // wraps all; nil without TLS
+	trust  *auth.Trust                   // wraps the field all; nil without TLS
 	files  *filewatch.Watcher
 	hook   *hook.Login  // nil without httpLoginUrl
 	keySet *hook.KeySet // nil without jwtKeysUrl
@@ -41,7 +41,8 @@ func (l *authenticators) close() {
 	}
 }
 
-// open builds the chains and loads their files. After an error, close releases what was opened.
+// open builds the authentication chains and loads their files. After an error, the caller must call
+// close to release whatever was opened.
 func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 	names := slices.Clone(c.Auth.Methods)
 	if c.Auth.AllowAnonymous && !slices.Contains(names, auth.LoginAnonymous) {
@@ -76,8 +77,8 @@ func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 // buildChain creates the named authentication methods in order. If loopbackOnly is set, anonymous
 // clients must connect from this machine.
 func (l *authenticators) buildChain(names []string, loopbackOnly bool, c *config.Config, log *slog.Logger) (all []auth.Method, err error) {
-	// with the signature method last, it decides every client that sends a user name, so such a
-	// client gets its specific error
+	// Put the signature method last. It then handles every client that sends a user name, so such a
+	// client gets that method's specific error.
 	if slices.Equal(names, []string{auth.LoginSignature, auth.LoginAnonymous}) {
 		names = []string{auth.LoginAnonymous, auth.LoginSignature}
 	}
@@ -158,7 +159,8 @@ func hookOptions(c *config.Config, log *slog.Logger) hook.Options {
 	return o
 }
 
-// recheckTick returns session.Options.RecheckTick.
+// recheckTick returns the value for session.Options.RecheckTick, which is how often to look for
+// clients that are due for a recheck.
 func recheckTick(c *config.Config) time.Duration {
 	switch {
 	case c.HTTP.Recheck > 0:

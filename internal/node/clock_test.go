@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
-// Sessions expire by the embedded store's clock, which ignores changes to the system clock. Events
-// are timestamped with the system clock.
+// Session expiry is based on the embedded store's clock, which ignores changes to the system clock.
+// Events are timestamped with the system clock.
 func TestSessionsUseStoreClock(t *testing.T) {
 	ahead := func() time.Time { return time.Now().Add(1000 * time.Hour) }
 	s, err := local.Open(local.Options{Dir: t.TempDir(), DiskReserve: -1, Wall: ahead})

@@ -34,8 +34,8 @@ type console struct {
 // socketName is the name of the Unix socket in dataDir that local commands connect to.
 const socketName = "api.sock"
 
-// openConsole opens the console port. It runs before the node accepts clients, so that an operator
-// can see there what startup is waiting for.
+// openConsole opens the console port. It runs before the node accepts clients, so that the console
+// can show an operator what the node is waiting for during startup.
 func (n *Node) openConsole(ctx context.Context) error {
 	c := &n.console
 	c.started, c.history = time.Now(), admin.NewHistory()
@@ -113,9 +113,9 @@ func (n *Node) consoleWarnings() []string {
 	return all
 }
 
-// makeHandlerOnDemand defers creating a handler until its first request. Templates and schemas
-// would make up three quarters of a new node's heap, and the garbage collector would scan them in
-// every cycle while messages flow.
+// makeHandlerOnDemand defers creating a handler until its first request. The templates and schemas
+// of the handlers would otherwise make up three quarters of a new node's heap, and the garbage
+// collector would scan them in every cycle.
 func makeHandlerOnDemand(newHandler func() http.Handler) http.Handler {
 	handler := sync.OnceValue(newHandler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) })

@@ -9,9 +9,10 @@ import (
 	"strings"
 )
 
-// storeTypeFile is the file that records which store a data directory belongs to. The embedded
-// store keeps messages and sessions in the directory. On RocketMQ, it holds only sessions, whose
-// positions refer to RocketMQ queues. Neither store can use the other's data.
+// storeTypeFile is the name of the file that records which store a data directory belongs to. The
+// embedded store keeps messages and sessions in the directory. The RocketMQ store keeps only
+// sessions there, and their positions refer to RocketMQ queues. Neither store can use the other's
+// data.
 const storeTypeFile = "store"
 
 // claimDataDir records which store uses dir. It fails if dir already belongs to the other store.
@@ -21,7 +22,7 @@ func claimDataDir(dir, use string) error {
 	switch was := strings.Trim(string(text), "\x00 \r\n"); {
 	case was == use:
 		return nil
-	// empty means that the file is missing, or was truncated or zeroed by a power loss
+	// An empty value means that the file is missing, or that a power loss truncated or zeroed it.
 	case was != "":
 		return fmt.Errorf("dataDir %s was created with store=%s and cannot be used with store=%s; use a separate directory for each store",
 			dir, was, use)

@@ -115,8 +115,8 @@ func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
 	return cluster.ExamineRetention(ctx, client, negativeIfNever(cfg.Sessions.MaxExpiry))
 }
 
-// accountRefused is the prefix of a line from cluster.Troubles. The other rejections reported there
-// concern permissions that only this check needs, so they are ignored.
+// accountRefused is the start of the line in which cluster.Troubles reports rejected credentials.
+// Other rejections are ignored, because they concern permissions that only this check needs.
 const accountRefused = "RocketMQ does not accept the account"
 
 // lastCause returns the innermost error of a formatted error chain. The outer errors are redundant,
@@ -218,7 +218,7 @@ func examineDiscards(ctx context.Context, cfg *config.Config) []Finding {
 			discarded, _ = strconv.ParseFloat(value, 64)
 		}
 	}
-	const minDiscarded = 10_000 // fewer are too cheap to warn about
+	const minDiscarded = 10_000 // discarding fewer messages costs too little to warn about
 	if discarded < minDiscarded || discarded <= read/2 {
 		return nil
 	}
@@ -231,8 +231,8 @@ func examineDiscards(ctx context.Context, cfg *config.Config) []Finding {
 	}}
 }
 
-// examineHealth queries the node's readiness endpoint. ready is false only if the node responds
-// that it is not ready.
+// examineHealth queries the node's readiness endpoint. It returns ready == false only if the node
+// responds that it is not ready.
 func examineHealth(ctx context.Context, cfg *config.Config) (found []Finding, ready bool) {
 	if !cfg.Metrics.Enabled || cfg.Metrics.Port == config.Off {
 		return nil, true
@@ -261,7 +261,8 @@ func examineHealth(ctx context.Context, cfg *config.Config) (found []Finding, re
 	return found, true
 }
 
-// dialHost returns a host through which this machine can reach a listener bound to addrs.
+// dialHost returns a host at which this machine can reach a listener that is bound to the given
+// addresses.
 func dialHost(addrs []string) string {
 	if len(addrs) == 0 || addrs[0] == "*" || addrs[0] == "0.0.0.0" || addrs[0] == "::" {
 		return "localhost"

@@ -18,7 +18,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// expiredCertificate writes a certificate that expired yesterday and its key. It returns the
+// expiredCertificate writes a private key and a certificate that expired yesterday. It returns the
 // settings that use them.
 func expiredCertificate(t *testing.T) (set []string) {
 	t.Helper()

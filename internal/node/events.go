@@ -31,8 +31,8 @@ func (n *Node) onClientEvent(e *session.Event) {
 	}
 }
 
-// closeEvents flushes the remaining client events to the store until ctx is done. Events that are
-// dropped at that point are logged, but do not make the shutdown fail.
+// closeEvents flushes the remaining client events to the store, giving up when ctx is done. If it
+// has to drop events, it logs that, but the shutdown does not fail.
 func (n *Node) closeEvents(ctx context.Context) {
 	if n.events == nil {
 		return
@@ -42,8 +42,8 @@ func (n *Node) closeEvents(ctx context.Context) {
 	}
 }
 
-// nodeName returns label, or the host name if label is empty. Events come from several nodes, so
-// each event must identify its node.
+// nodeName returns the given label, or the host name if the label is empty. Events come from
+// several nodes, so each event must identify its node.
 func nodeName(label string) string {
 	if label != "" {
 		return label

@@ -52,7 +52,7 @@ func (s blockingStore) Close() error {
 }
 
 // A store that does not accept events delays shutdown by at most two thirds of stopTimeout, and
-// does not make it fail.
+// does not make the shutdown fail.
 func TestStopWithPendingEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(logBuffer)

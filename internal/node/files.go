@@ -60,7 +60,8 @@ func loadJWTSecret(c *config.Config) (*auth.Keys, error) {
 
 func readJWTSecret(c *config.Config) ([]byte, error) {
 	b, err := config.ReadFile(c.JWT.SecretFile, config.MaxFileSize)
-	// omit the path, because the operator may have set the key to the secret itself
+	// omit the path from the error, because the operator may have mistakenly set jwtSecretFile to
+	// the secret itself
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.New("no such file: the value must be the path of a file that contains the secret")
 	}

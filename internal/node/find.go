@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// FindNode returns the address at which this machine can reach the node that runs with cfg. secure
-// is nil if the connection does not use TLS.
+// FindNode returns the address at which this machine can reach the node that runs with cfg. It also
+// returns the TLS configuration for the connection, which is nil if TLS is not used.
 func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
 	host := dialHost(cfg.Listeners.BindAddress)
 	if cfg.Listeners.TCP.Port != config.Off {

@@ -7,8 +7,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// locator returns session.Options.Locate. On RocketMQ, it describes a message's position with the
-// names that RocketMQ's tools and consumers use. For the embedded store it returns nil.
+// locator returns the function for session.Options.Locate. On RocketMQ, that function describes a
+// message's position with the names that RocketMQ's tools and consumers use. For the embedded
+// store, locator returns nil.
 func (n *Node) locator() func(store.Position) []mqtt.UserProperty {
 	if n.rocketmq == nil {
 		return nil

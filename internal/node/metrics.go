@@ -198,7 +198,8 @@ func fillChangelog(to *metrics.SessionLog, from *changelog.Stats) {
 	to.Fences, to.Fenced = from.Fences.Load(), from.Fenced.Load()
 }
 
-// fillRetained does nothing if from is nil, which means that retained messages are disabled.
+// fillRetained copies the statistics of retained messages into the metrics. It does nothing if the
+// statistics are nil, which means that retained messages are disabled.
 func fillRetained(to *metrics.Retained, from *retained.Stats) {
 	if from == nil {
 		return

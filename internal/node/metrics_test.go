@@ -19,8 +19,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 )
 
-// assignUnique sets every number in v to a unique value by incrementing *n. It calls each with the
-// field's path and the value.
+// assignUnique sets every number in v to a unique value by incrementing *n. It passes each field's
+// path and new value to the callback.
 func assignUnique(v reflect.Value, path string, n *int64, each func(path string, n int64)) {
 	next := func() int64 { *n++; each(path, *n); return *n }
 	switch at := v.Addr().Interface().(type) {
@@ -61,7 +61,7 @@ func assignUnique(v reflect.Value, path string, n *int64, each func(path string,
 	}
 }
 
-// visitNumbers calls each with every number in v.
+// visitNumbers passes every number in v to the callback.
 func visitNumbers(v reflect.Value, each func(n int64)) {
 	switch at := v.Interface().(type) {
 	case time.Time:

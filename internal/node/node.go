@@ -52,12 +52,13 @@ type Node struct {
 	router     *router.Router
 	sessions   *session.Manager
 	server     *server.Server
-	serving    atomic.Pointer[server.Server] // server, for use by the store, which starts earlier
-	exporter   *metrics.Server               // nil if metrics are disabled
-	console    console
-	addrs      map[server.Kind]net.Addr
-	metrics    net.Addr    // address of the exporter
-	started    atomic.Bool // all fields above are set and no longer change
+	// same as the field server, but safe for the store to read, because the store starts earlier
+	serving  atomic.Pointer[server.Server]
+	exporter *metrics.Server // nil if metrics are disabled
+	console  console
+	addrs    map[server.Kind]net.Addr
+	metrics  net.Addr    // address of the exporter
+	started  atomic.Bool // all fields above are set and no longer change
 }
 
 // Run serves clients until ctx is done, and then shuts down gracefully. It returns an error if the
@@ -84,9 +85,9 @@ func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Cont
 }
 
 // start opens the store, binds all listeners and starts serving. The metrics port opens first, so
-// that a supervisor can check the node's health while it recovers a long log or waits for RocketMQ.
-// That wait lasts until ctx is done. After an error, the caller must call Stop to release whatever
-// has started.
+// that a supervisor can check the node's health while the node recovers a long log or waits for
+// RocketMQ. It stops waiting for RocketMQ when ctx is done. After an error, the caller must call
+// Stop to release whatever has started.
 func (n *Node) start(ctx context.Context) (err error) {
 	n.troubles = cluster.NewProblems(n.log)
 	if n.client, err = newClient(n.cfg, n.troubles); err != nil {
@@ -212,7 +213,8 @@ func negativeIfNever(d time.Duration) time.Duration {
 func (n *Node) serverOptions() server.Options {
 	c := n.cfg
 	var batcher server.Batcher
-	// nil when standalone, because no other node can take over the clients during a pause
+	// The gate blocks work after the process has been paused; see package pulse. It is nil when
+	// standalone, because no other node can take over the clients during a pause.
 	var gate *pulse.Pulse
 	if n.rocketmq != nil {
 		gate = n.rocketmq.Pulse()

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
-// watchACL loads aclFile and reloads it whenever it changes. It returns nil if that key is not set.
+// watchACL loads aclFile and reloads it whenever it changes. It returns nil if aclFile is not set.
 func (n *Node) watchACL() (*acl.Rules, error) {
 	if n.cfg.ACL.File == "" {
 		return nil, nil
@@ -72,8 +72,9 @@ func ExplainPermissions(cfg *config.Config, client, user, name string) ([]string
 	return appendServerDecisions(cfg, &auth.Request{ClientID: client, HasUsername: user != "", Username: user}, filter, filterOnly, lines)
 }
 
-// appendServerDecisions appends the decisions of the httpAclUrl server to lines, if that key is
-// set. filterOnly means that filter is not a topic name, so publishing to it is not checked.
+// appendServerDecisions asks the server at httpAclUrl, if one is configured, and appends its
+// decisions to the given lines. If filterOnly is true, the filter is not a valid topic name, so the
+// permission to publish is not checked.
 func appendServerDecisions(cfg *config.Config, client *auth.Request, filter string, filterOnly bool, lines []string) ([]string, error) {
 	if cfg.HTTP.ACL.URL == "" {
 		return lines, nil

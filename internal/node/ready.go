@@ -80,8 +80,8 @@ func (n *Node) warnings() []string {
 
 const nameServerTimeout = 2 * time.Second
 
-// startupStatus returns an error that describes what startup is waiting for. If no problem is known
-// yet, it queries the name servers itself.
+// startupStatus returns an error that describes what the node is waiting for during startup. If no
+// problem is known yet, it queries the name servers itself.
 func (n *Node) startupStatus() error {
 	if n.client == nil {
 		return errors.New("starting: opening the store")

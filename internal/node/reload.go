@@ -16,9 +16,9 @@ type Control struct {
 	Settings   []config.Value        // effective configuration, for display in the console
 	Ready      func(*Node)           // called when clients can connect, and after each reload
 
-	// Watchdog is called periodically, each time after every component has returned its statistics.
-	// It is therefore not called while a component is stuck. If WatchdogInterval is set, it is the
-	// longest interval between calls.
+	// Watchdog is called periodically. Before each call the node collects statistics from every
+	// component, so the calls stop while any component is stuck. If WatchdogInterval is set, it is
+	// the longest interval between calls.
 	Watchdog         func()
 	WatchdogInterval time.Duration
 }
@@ -118,13 +118,14 @@ func (n *Node) applyFiles(results []filewatch.Result) {
 	}
 }
 
-// watch loads one file now, and again when it changes.
+// watch loads a file immediately, and reloads it whenever it changes.
 func watch[T any](w *filewatch.Watcher, path string, c *config.Config, load func(*config.Config) (T, error), use func(T)) error {
 	read := func() (T, error) { return load(c) }
 	return w.Add(loader(read, use), func() []string { return []string{path} })
 }
 
-// loader combines a function that reads a value with one that applies it into a filewatch.Load.
+// loader builds a filewatch.Load from two functions: one that reads a value and one that applies
+// it.
 func loader[T any](read func() (T, error), use func(T)) filewatch.Load {
 	return func() (apply func(), err error) {
 		value, err := read()

@@ -77,7 +77,8 @@ func (st *status) values(s *exporter.Snapshot, now time.Time) map[string]string 
 	} {
 		v["$SYS/broker/"+name] = fmt.Sprint(n)
 	}
-	if s.Store != nil { // only the embedded store belongs to this node
+	// set only for the embedded store, because RocketMQ's storage is not this node's own
+	if s.Store != nil {
 		v["$SYS/broker/store/messages/count"] = fmt.Sprint(s.Store.NextOffset - s.Store.FirstOffset)
 		v["$SYS/broker/store/messages/bytes"] = fmt.Sprint(s.Store.Bytes)
 	}

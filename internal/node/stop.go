@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// finalWait is how long connections get to finish after the store that blocked them has closed.
+// finalWait is how long to wait, after closing the store, for the connections that were blocked on
+// it.
 const finalWait = time.Second
 
 // Stop shuts down every component that has started, in this order:
@@ -26,7 +27,7 @@ func (n *Node) Stop() error {
 	until := time.Now().Add(n.cfg.Shutdown.DrainTime + n.cfg.Shutdown.Timeout)
 	ctx, cancel := context.WithDeadline(context.Background(), until)
 	defer cancel()
-	// the remaining third is reserved for the store
+	// reserve the last third of the timeout for closing the store
 	early, cancelEarly := context.WithTimeout(ctx, n.cfg.Shutdown.DrainTime+n.cfg.Shutdown.Timeout*2/3)
 	defer cancelEarly()
 	n.deactivateConsole()

@@ -122,8 +122,8 @@ func checkReservedTopics(c *config.Config) error {
 	return nil
 }
 
-// maxIndexBytes converts the key to the stores' convention, in which 0 selects the default and -1
-// disables the index.
+// maxIndexBytes converts the maxIndexBytes setting to the stores' convention, in which 0 selects
+// the default and -1 disables the index.
 func maxIndexBytes(c *config.Config) int64 {
 	if c.Store.MaxIndexBytes == config.Auto {
 		return 0
@@ -140,7 +140,9 @@ func localOptions(n *Node) local.Options {
 		RetentionBytes: c.Store.RetentionBytes,
 		DiskReserve:    c.Store.DiskReserve,
 		MaxIndexBytes:  maxIndexBytes(c),
-		LendBytes:      server.CopiedPayload, // sessions keep only the topic of a QoS 0 message
+		// safe, because payloads up to this size are copied when sent, and sessions keep only the
+		// topic of a QoS 0 message
+		LendBytes: server.CopiedPayload,
 
 		MaxRetained:      int64(c.Meta.MaxRetained),
 		MaxRetainedBytes: c.Meta.MaxRetainedBytes,
@@ -203,15 +205,15 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 	}
 }
 
-// hostAddress returns configured if it is valid. Otherwise it returns the first global unicast
-// address of this machine, preferring IPv4, or the zero Addr if there is none.
+// hostAddress returns the given address if it is valid. Otherwise it returns the first global
+// unicast address of this machine, preferring IPv4, or the zero Addr if there is none.
 func hostAddress(said netip.Addr) netip.Addr {
 	if said.IsValid() {
 		return said
 	}
 	all, err := net.InterfaceAddrs()
 	if err != nil {
-		return said // the store has a default
+		return said // the store uses a default for the zero Addr
 	}
 	return firstAddress(all)
 }

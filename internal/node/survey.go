@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 )
 
-// SurveyJava inspects the configured RocketMQ, and describes what a migration from its Java proxies
-// would currently involve.
+// SurveyJava inspects the configured RocketMQ cluster, and describes what it would currently take
+// to migrate from the Java proxies that use it.
 func SurveyJava(ctx context.Context, cfg *config.Config) ([]string, error) {
 	client, err := newClient(cfg, cluster.NewProblems(slog.New(slog.DiscardHandler)))
 	if err != nil {

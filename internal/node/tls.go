@@ -19,8 +19,8 @@ type identity struct {
 
 // openTLS loads and watches the TLS files. It returns nil if TLS is off.
 //
-// The CAs are also loaded separately, so that a broken server certificate or CRL cannot keep a
-// CA trusted after it was removed.
+// The client CAs are also reloaded on their own. Otherwise a broken server certificate or CRL would
+// block the reload, and a CA would stay trusted after the operator removed it.
 func (n *Node) openTLS() (*tls.Config, error) {
 	if !n.cfg.TLS.Enabled {
 		return nil, nil
@@ -50,7 +50,7 @@ func (n *Node) openTLS() (*tls.Config, error) {
 	return id.Config(), nil
 }
 
-// useTLS makes new connections use next.
+// useTLS makes new connections use the given TLS configuration.
 func (n *Node) useTLS(next *tls.Config) {
 	next.VerifyConnection = n.auth.trust.VerifyConnection
 	id := n.identity

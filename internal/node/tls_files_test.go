@@ -82,7 +82,7 @@ func TestTLSConfig(t *testing.T) {
 	}
 }
 
-// Each error names the key of the invalid file.
+// Each error names the configuration key that refers to the invalid file.
 func TestTLSFilesRefused(t *testing.T) {
 	cert, key := newKeyPair(t)
 	_, otherKey := newKeyPair(t)
@@ -114,8 +114,8 @@ func TestTLSFilesRefused(t *testing.T) {
 	}
 }
 
-// RocketMQ's certificates are verified with the configured CAs, or else with the system's. A
-// relative path starts at the conf directory.
+// RocketMQ's certificates are verified with the configured CAs or, if there are none, with the
+// system CAs. A relative path is resolved against the conf directory.
 func TestRocketMQTLSConfig(t *testing.T) {
 	cert, _ := newKeyPair(t)
 	conf := confDir(t, config.ServiceConf, "NAMESRV_ADDR=127.0.0.1:9876\n", "rocketmq-ca.crt", cert)
@@ -135,8 +135,8 @@ func TestRocketMQTLSConfig(t *testing.T) {
 	}
 }
 
-// Clients that support only RSA key exchange can connect only with tlsRsaKeyExchange=true. Other
-// clients can always connect, and use ECDHE.
+// Clients that support only RSA key exchange need tlsRsaKeyExchange=true to connect. Other clients
+// can always connect, and use ECDHE.
 func TestRSAKeyExchange(t *testing.T) {
 	k, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {

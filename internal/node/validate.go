@@ -60,7 +60,7 @@ func validate(c *config.Config) config.Validation {
 	return v.Validation
 }
 
-// check records err as an error in the given key. It reports whether err is nil.
+// check records a non-nil err as a problem with the given key. It reports whether err is nil.
 func (v *validator) check(key string, err error) bool {
 	if err != nil {
 		v.Errors = append(v.Errors, config.KeyError{Key: key, Err: err})
@@ -122,7 +122,8 @@ func (v *validator) checkTLS() {
 	c := v.cfg
 	if _, err := loadServerTLS(c); err != nil {
 		failure := &config.KeyError{Key: "enableTlsSever", Err: err}
-		errors.As(err, &failure) // prefer the key of the file that failed to load
+		// if the error names the configuration key of the file that failed to load, use that key
+		errors.As(err, &failure)
 		v.Errors = append(v.Errors, *failure)
 		return
 	}

@@ -54,7 +54,7 @@ func (c *workload) sessionsOnBroker(broker int) (selected []*roamer) {
 	return selected
 }
 
-// streamsOf returns the streams of the writers among the given sessions.
+// streamsOf returns the streams that the given sessions publish.
 func streamsOf(selected []*roamer) (all []*stream) {
 	for _, r := range selected {
 		if w, ok := r.role.(*writer); ok {

@@ -11,7 +11,7 @@ import (
 )
 
 // One of three nodes shuts down gracefully. Its clients move to the other nodes, except for a tenth
-// that die. Only the wills of the dead clients are published, once each.
+// that never reconnect. Only the wills of those clients are published, once each.
 func TestFleetOfAStoppedNode(t *testing.T) {
 	nodes := startNodes(t, 3, fleetOptions(t))
 	f := &fleet.Fleet{

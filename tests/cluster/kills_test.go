@@ -71,8 +71,8 @@ func (c *workload) awaitNodeEmpty(at int) {
 }
 
 // moveHalfTo moves every second session to a node. The sessions alternate between sending
-// DISCONNECT, dropping the old connection, and leaving it open to be taken over. A session that the
-// node refuses tries again.
+// DISCONNECT, dropping the old connection, and leaving it open to be taken over. If the node
+// refuses a session, the session retries.
 func (c *workload) moveHalfTo(to int) {
 	c.t.Helper()
 	for i, r := range c.roamers {
@@ -90,7 +90,8 @@ func (c *workload) moveHalfTo(to int) {
 // rollingRestart gracefully stops and restarts the nodes one after another.
 func (c *workload) rollingRestart(nodes []*broker.Broker) {
 	c.t.Helper()
-	for _, r := range c.roamers { // so that report covers only the rolling restart
+	// reset the statistics, so that the report covers only the rolling restart
+	for _, r := range c.roamers {
 		r.resetTimings()
 		r.mu.Lock()
 		r.offline, r.takeover = nil, nil

@@ -43,7 +43,7 @@ func startNodes(t *testing.T, n int, o broker.Options) []*broker.Broker {
 	return all
 }
 
-// startWithRelay starts three nodes, of which the first reaches RocketMQ through the relay.
+// startWithRelay starts three nodes. The first one reaches RocketMQ through the relay.
 func startWithRelay(t *testing.T, r *relay.Relay, o broker.Options) []*broker.Broker {
 	t.Helper()
 	relayed := o

@@ -13,9 +13,9 @@ import (
 
 const (
 
-	// publishInterval keeps the message rate low. Every node reads every step of a QoS 2 delivery
-	// from the session log, and a node that starts with an empty directory reads the whole log,
-	// which is slow under the race detector.
+	// publishInterval keeps the message rate low, because reading the session log is slow under the
+	// race detector. Every node reads every step of each QoS 2 delivery from that log, and a node
+	// that starts with an empty directory reads the whole log.
 	publishInterval = 50 * time.Millisecond
 )
 

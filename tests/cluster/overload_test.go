@@ -23,7 +23,7 @@ import (
 )
 
 // A broker limited to a quarter of a core accepts a whole fleet that connects at once. The test
-// logs the connect rate, along with the rate of the same broker with only 20 CONNECTs in flight.
+// logs the connect rate and, for comparison, the rate with only 20 CONNECTs in flight.
 func TestConnectStorm(t *testing.T) {
 	t.Setenv("GOMAXPROCS", "1")
 	const users = 1000

@@ -14,8 +14,8 @@ import (
 )
 
 // A node is paused, either briefly or until it is declared dead, and its clients move to other
-// nodes. When the node resumes it is unaware of this, but it must not acknowledge or act on the
-// packets that were sent to it during the pause.
+// nodes. When the node resumes, it does not know that they have moved. Even so, it must not
+// acknowledge or act on the packets that were sent to it during the pause.
 func TestPause(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	o := nodeOptions(cluster, broker.Failover())
@@ -206,7 +206,8 @@ func (h *manualClient) resumeElsewhere() {
 	h.expectAck(h.current, mqtt.PUBCOMP, idQoS2)
 }
 
-// checkOld reads the old connection after the node has resumed. The node may only disconnect it.
+// checkOld reads from the old connection after the node has resumed. The only thing that the node
+// may do on that connection is disconnect the client.
 func (h *manualClient) checkOld() {
 	h.t.Helper()
 	for {

@@ -14,8 +14,8 @@ import (
 // rocketMQPause is longer than the 5 s that a CONNECT waits for RocketMQ.
 const rocketMQPause = 7 * time.Second
 
-// The retained messages show which devices are connected, regardless of why the devices
-// reconnected.
+// The retained status messages correctly show which devices are online, regardless of why the
+// devices reconnected.
 func TestPresence(t *testing.T) {
 	graces := []string{"10s"}
 	if testutil.Long {

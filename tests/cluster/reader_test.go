@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// reader subscribes to one filter and validates every message it receives. session.mu guards its
-// state.
+// reader is a client that subscribes to one filter and validates every message it receives. Its
+// state is guarded by session.mu.
 type reader struct {
 	*session
 	qos     byte

@@ -30,12 +30,12 @@ type roamer struct {
 	addrs  []string // addresses of the nodes
 	at     int      // index of the current node; guarded by session.mu
 	moves  chan moveRequest
-	stable bool // an unexpected disconnect or a refused CONNECT is a fault
+	stable bool // if set, an unexpected disconnect or a refused CONNECT fails the test
 
 	// Guarded by session.mu.
 	refused   map[string]int // number of failed CONNECTs, by reason
 	takeover  []time.Duration
-	offline   []time.Duration // from an unexpected disconnect to the next CONNACK
+	offline   []time.Duration // durations from an unexpected disconnect to the next CONNACK
 	abandoned []*link         // connections left open by leaveAbandoned
 }
 
@@ -89,7 +89,8 @@ func (r *roamer) node() int {
 	return r.at
 }
 
-// connectAny tries the nodes in turn, starting at index at, until one accepts the connection.
+// connectAny tries the nodes in turn, starting at the given index, until one accepts the
+// connection.
 func (r *roamer) connectAny(ctx context.Context, at int) (*link, error) {
 	var (
 		l   *link

@@ -22,10 +22,10 @@ const (
 	shareHeld = 5
 )
 
-// A node with two of the four members of a shared subscription group shuts down while messages are
-// published, as in an upgrade. One of its members resumes on another node. The other never returns,
-// so its unacknowledged messages go to the remaining members. In the end the group has acknowledged
-// every message.
+// A shared subscription group has four members, two of them on a node that shuts down while
+// messages are published, as in an upgrade. One of those two resumes on another node. The other
+// never returns, so its unacknowledged messages go to the remaining members. In the end the group
+// has acknowledged every message.
 func TestSharedSubscriptionOnShutdown(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, 3, nodeOptions(rocketmqtest.Shared(t), broker.NoFailover(), "drainTime=1s"))
@@ -101,8 +101,8 @@ func (g *group) member(ctx context.Context, id string, addrs []string, held int,
 	}
 }
 
-// consume subscribes and acknowledges messages until the connection ends, always leaving the latest
-// held messages unacknowledged.
+// consume subscribes and acknowledges messages until the connection ends. It always leaves the
+// given number of most recent messages unacknowledged.
 func (g *group) consume(conn *wire.Conn, held int, joined func()) {
 	if conn.Send(&mqtt.Subscribe{
 		PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("$share/g/share-leaves/#"), QoS: 1}},

@@ -43,7 +43,7 @@ func (s *stream) attempts(n int) int {
 	return s.sent[n]
 }
 
-// answered records that the server accepted or refused message n with the given code.
+// answered records the reason code with which the server accepted or refused message n.
 func (s *stream) answered(n int, code mqtt.ReasonCode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,7 +63,8 @@ func (s *stream) count() (begun, acked, refused int) {
 	return len(s.sent), s.numAcked, s.refused
 }
 
-// firstMissing returns the first acknowledged sequence number that is not in seen, or -1.
+// firstMissing returns the first acknowledged sequence number that is missing from the given map,
+// or -1 if there is none.
 func (s *stream) firstMissing(seen map[int]int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

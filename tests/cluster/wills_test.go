@@ -29,9 +29,9 @@ type willKind struct {
 	persistent bool
 	qos        byte
 	delay      uint32
-	// then is the client's action: "" does nothing, "resumes" resumes the session on another node,
-	// "begins" starts a clean session on another node, and "left" sends DISCONNECT before the node
-	// dies.
+	// The field then selects what the client does: "" does nothing, "resumes" resumes the session
+	// on another node, "begins" starts a clean session on another node, and "left" sends DISCONNECT
+	// before the node dies.
 	then     string
 	expected bool
 }
@@ -71,8 +71,8 @@ type willScenario struct {
 	last time.Time      // when the last will arrived
 }
 
-// newWillScenario connects the clients to the node at addr, and the subscriber to the node at
-// watch.
+// newWillScenario connects the clients with wills to the node at the first address, and the
+// subscriber to the node at the second.
 func newWillScenario(t *testing.T, firstLevel, addr, watch string) *willScenario {
 	t.Helper()
 	m := &willScenario{t: t, firstLevel: firstLevel, got: map[string]int{}}
@@ -144,8 +144,9 @@ func (m *willScenario) read(w *wire.Conn) {
 	}
 }
 
-// reconnect connects the clients that resume or restart their session to the node at addr. They
-// connect concurrently, because each may have to wait for its unresponsive previous node.
+// reconnect connects to the node at addr every client that is meant to resume its session or start
+// a new one. The clients connect concurrently, because each may have to wait for its unresponsive
+// previous node.
 func (m *willScenario) reconnect(addr string) {
 	m.t.Helper()
 	var going sync.WaitGroup
@@ -185,8 +186,8 @@ func (m *willScenario) missing() string {
 	return strings.Join(list, " ")
 }
 
-// awaitWills waits until all expected wills have arrived, and logs how long after since the last
-// one did.
+// awaitWills waits until all expected wills have arrived, and logs the delay between the given time
+// and the arrival of the last will.
 func (m *willScenario) awaitWills(since time.Time) {
 	m.t.Helper()
 	testutil.Eventually(m.t, "all expected wills arrive", func() bool { return m.missing() == "" }, m.missing)
@@ -317,9 +318,10 @@ func willsOfAStoppedNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	m.checkExactlyOnce()
 }
 
-// Nodes with and without the meta module run together, as they do while the setting is being
-// changed. A node without the module does not accept wills from its own clients. It leaves the
-// wills from other nodes to the nodes that have the module, even if it owns the sessions by then.
+// Nodes with and without the meta module run together, as they do while enableMetaModule is being
+// changed. A node without the module does not accept wills from its own clients. It also does not
+// publish wills that other nodes accepted, even if it has since become the owner of the sessions.
+// The nodes that have the module publish them.
 func willsWithoutMetaOnOneNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	off := nodeOptions(cluster, broker.Failover(), "willGrace=0")
 	off.AllowErrors = true // it logs an error when it refuses a will

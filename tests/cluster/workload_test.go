@@ -14,10 +14,11 @@ import (
 
 // workload is a set of readers and writers whose sessions move between nodes.
 type workload struct {
-	t       *testing.T
-	addrs   []string
-	stable  bool
-	ordered bool // delivery order is checked, because no topic moves to another queue
+	t      *testing.T
+	addrs  []string
+	stable bool
+	// check the delivery order, which is guaranteed as long as no topic moves to another queue
+	ordered bool
 	readers []*reader
 	writers []*writer
 	roamers []*roamer
@@ -134,8 +135,8 @@ func (c *workload) moveAll(selected []*roamer, to []int) {
 	c.t.Logf("%d clients were served by other nodes within %v", len(selected), time.Since(began).Round(time.Millisecond))
 }
 
-// publish starts the writers. Each publishes one message per interval until it has sent limit
-// messages or drain is called.
+// publish starts the writers. Each publishes one message per interval until it reaches the given
+// limit or drain is called.
 func (c *workload) publish(interval time.Duration, limit int) {
 	for _, w := range c.writers {
 		c.writing.Go(func() { w.publish(c.stop, interval, limit) })

@@ -10,9 +10,9 @@ import (
 
 const maxInFlight = 20 // maximum number of unacknowledged messages per writer
 
-// writer publishes one stream. On a new connection it retransmits the unacknowledged packets in
-// order and with the same packet IDs: PUBLISH with DUP, or PUBREL if PUBREC had arrived
-// [MQTT-4.4.0-1]. session.mu guards its state.
+// writer is a client that publishes one stream. On a new connection it retransmits the
+// unacknowledged packets in order and with the same packet IDs: PUBLISH with DUP, or PUBREL if
+// PUBREC had arrived [MQTT-4.4.0-1]. Its state is guarded by session.mu.
 type writer struct {
 	*session
 	*stream
@@ -35,7 +35,8 @@ func newWriter(id string, v mqtt.Version, s *stream) *writer {
 	return w
 }
 
-// publish sends one message per interval, until stop is closed or limit messages have been sent.
+// publish sends one message per interval, until the stop channel is closed or the given limit is
+// reached.
 func (w *writer) publish(stop <-chan struct{}, interval time.Duration, limit int) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

@@ -52,7 +52,8 @@ func nothingAfterRefusal(r *run) {
 	sub.ReceiveMessage(r.topic, "end", 1)
 }
 
-// CONNACK precedes both the responses to requests sent along with CONNECT and any pending messages.
+// CONNACK is sent before any pending messages, and before the responses to packets that were
+// pipelined after CONNECT.
 func connackFirst(r *run) {
 	sub := r.connect("sub", mqtttest.Persistent)
 	sub.Subscribe(r.topic, 1)
@@ -83,7 +84,8 @@ func acknowledgeFlags(r *run) {
 	}
 }
 
-// The client first creates a session, so that the broker could wrongly set Session Present.
+// The client first creates a session, so that the test can detect a refusal that wrongly has
+// Session Present set.
 func badLogin(r *run) {
 	c := r.dialTo(r.login)
 	c.MustSend(r.hello("", login, mqtttest.Persistent))

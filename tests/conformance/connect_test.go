@@ -195,8 +195,9 @@ func clientIDIllFormed(r *run) {
 	r.expectEachRefused(r.connectBytes(0x02, str("\xff")), r.connectBytes(0x02, str("\xed\xa0\x80")), r.connectBytes(0x02, str("a\x00")))
 }
 
-// The identifiers cover every required length and, between them, every required character. Each
-// MQTT version uses different identifiers, because the versions run in parallel.
+// The identifiers cover every length that a server must accept and, taken together, every character
+// that it must accept. Each MQTT version uses different identifiers, because the versions run in
+// parallel.
 func clientIDs(r *run) {
 	const all = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	at := 0

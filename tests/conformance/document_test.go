@@ -174,8 +174,8 @@ func byID(list []coverage) map[string][]coverage {
 	return m
 }
 
-// testedBy returns the kind of a statement's row, and either links to its tests or the reason why
-// it has none.
+// testedBy returns the value of row.kind for a statement, along with either links to the
+// statement's tests or the reason why it has none.
 func testedBy(t *testing.T, root string, s *statement, tests []coverage) (kind, text string) {
 	t.Helper()
 	var by []string

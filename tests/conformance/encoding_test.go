@@ -67,8 +67,8 @@ func byteOrderMark(r *run) {
 }
 
 // The broker rejects a Remaining Length, Property Length or Subscription Identifier that is encoded
-// with an extra byte. Its own packets are checked by an equally strict decoder, at sizes around
-// which the length encoding grows.
+// with an extra byte. The broker's own packets are checked by an equally strict decoder, using
+// sizes just below and above the points where the length needs another byte.
 func longLengths(r *run) {
 	r.expectEachDisconnects(mqtt.MalformedPacket,
 		[]byte{0xC0, 0x80, 0x00},
@@ -97,7 +97,8 @@ func illFormedPairs(r *run) {
 func sentFlags(r *run) {
 	c := r.rawClient()
 	var got []byte
-	// want holds the first byte of each packet that the broker must have sent after this step.
+	// For each step, want holds the first byte of each packet that the broker must send in
+	// response.
 	for _, step := range []struct{ send, want []byte }{
 		{r.hello("").Append(nil, r.v), []byte{0x20}},
 		{packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{2}), []byte{0x90}},

@@ -42,7 +42,7 @@ type client struct {
 	r *run
 }
 
-// dial opens a connection to the broker without authentication. It sends nothing.
+// dial opens a connection to the broker that requires no authentication. It sends nothing.
 func (r *run) dial() *client { return r.dialTo(r.open) }
 
 func (r *run) dialTo(b *broker.Broker) *client {
@@ -66,7 +66,8 @@ func receiveMaximum(n uint16) edit { return func(p *mqtt.Connect) { p.ReceiveMax
 
 func packetSize(n uint32) edit { return func(p *mqtt.Connect) { p.MaximumPacketSize = n } }
 
-// connect returns a client whose CONNECT was accepted. Its client identifier ends in name.
+// connect returns a client whose CONNECT was accepted. Its client identifier ends with the given
+// name.
 func (r *run) connect(name string, edits ...edit) *client {
 	r.Helper()
 	c, _ := r.connack(name, edits...)

@@ -202,8 +202,8 @@ func subscriptionIdentifiers(r *run) {
 	}
 }
 
-// A message that also matches a shared subscription is delivered separately for it, with only that
-// subscription's identifier.
+// If a message matches both an ordinary and a shared subscription, the shared subscription gets a
+// separate delivery that carries only its own identifier.
 func subscriptionIdentifiersPerDelivery(r *run) {
 	sub := r.connect("sub")
 	sub.Subscribe(r.topic, 1, subscriptionID(1))

@@ -59,7 +59,8 @@ func (c *raw) frame() (first byte, body []byte) {
 	return first, body
 }
 
-// readUntil reads packets until one has the first byte last, and returns the first byte of each.
+// readUntil reads packets until one begins with the given byte, and returns the first byte of every
+// packet that it read.
 func (c *raw) readUntil(last byte) []byte {
 	c.r.Helper()
 	var all []byte

@@ -111,8 +111,8 @@ func expiry(seconds uint32) edit {
 	}
 }
 
-// If the session is still present, reconnecting has restarted its expiry timer, so the client
-// disconnects again and waits longer.
+// If the session is still present when the client reconnects, the reconnect restarts its expiry
+// timer. The client therefore disconnects again and waits longer.
 func sessionExpires(r *run) {
 	c := r.connect("", mqtttest.Persistent, expiry(1))
 	c.Subscribe(r.topic, 1)

@@ -31,7 +31,8 @@ func sharedFilters(r *run) {
 		},
 		[]string{
 			"$share/g/" + r.topic, "$share/g/" + r.topic + "/#", "$share/g//" + r.topic, "$share/\u00e9 $/+/" + r.topic,
-			"$shared/g/" + r.topic, "$SHARE/g/" + r.topic, // these are not shared
+			// these filters are not shared subscriptions
+			"$shared/g/" + r.topic, "$SHARE/g/" + r.topic,
 		},
 	)
 }
@@ -49,9 +50,9 @@ func sharedQoS(r *run) {
 	}
 }
 
-// startUnackedShare creates a group of two members, and returns the second. The first member
-// receives a QoS 2 message and leaves without acknowledging it. The second joins before the first
-// leaves.
+// startUnackedShare creates a shared subscription group with two members, and returns the second
+// member. The first member receives a QoS 2 message and leaves without acknowledging it. The second
+// joins before the first leaves.
 func (r *run) startUnackedShare(leaves func(first *client)) (second *client) {
 	r.Helper()
 	filter := "$share/g/" + r.topic

@@ -150,8 +150,8 @@ func nothingLostByReplacing(r *run) {
 	<-again
 }
 
-// A SUBSCRIBE with three filters, one of them listed twice, behaves like a sequence of separate
-// SUBSCRIBEs.
+// A SUBSCRIBE with three distinct filters, one of them listed twice, behaves like a sequence of
+// separate SUBSCRIBEs.
 func severalFilters(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	codes := sub.SubscribePacket(&mqtt.Subscribe{PacketID: 9, Filters: []mqtt.SubscribeFilter{

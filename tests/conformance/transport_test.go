@@ -22,7 +22,7 @@ func transportTests() []test {
 	}
 }
 
-// dialWS opens a WebSocket connection to the broker without authentication.
+// dialWS opens a WebSocket connection to the broker that requires no authentication.
 func (r *run) dialWS(protocols ...string) *websocket.Conn {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)

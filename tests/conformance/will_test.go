@@ -39,8 +39,9 @@ func will(name, payload string, qos byte, edits ...func(w *mqtt.Will)) edit {
 
 func delayed(seconds uint32) func(w *mqtt.Will) { return func(w *mqtt.Will) { w.Delay = seconds } }
 
-// expectNoWill checks that no will is pending for sub, which must be subscribed to r.topic. It
-// drops a new client and verifies that its will arrives first.
+// expectNoWill checks that no will is pending for the given subscriber, which must be subscribed to
+// r.topic. It connects another client with a will, drops that connection, and verifies that this
+// will is the first to arrive.
 func (r *run) expectNoWill(sub *client) {
 	r.Helper()
 	r.connect("mark", will(r.topic, "mark", 1)).Drop()
@@ -156,8 +157,9 @@ func willRetained(r *run) {
 	late.receiveRetained(r.topic, "will", 1)
 }
 
-// The password is a signature of the client identifier, so successful authentication shows that
-// those fields were parsed correctly. The delivered will shows the same for the will fields.
+// The password is a signature of the client identifier, so successful authentication shows that the
+// identifier and the credentials were parsed correctly. The delivered will message shows that the
+// will fields were parsed correctly too.
 func payloadOrderWithWill(r *run) {
 	sub := r.dialTo(r.login)
 	sub.MustSend(r.hello("sub", login))

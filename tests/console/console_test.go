@@ -124,7 +124,8 @@ func (br *browser) open(path string) {
 	br.do(chromedp.Navigate(br.url+path), chromedp.WaitVisible(chromedp.CSS("main")))
 }
 
-// waitForText waits until the page contains text. The browser may navigate in the meantime.
+// waitForText waits until the page contains the given text. The browser may navigate in the
+// meantime.
 func (br *browser) waitForText(text string) {
 	br.t.Helper()
 	var err error
@@ -251,8 +252,8 @@ func (br *browser) checkNoViolations() {
 	}
 }
 
-// Every page escapes client names, fits its window and loads nothing from other origins, in light,
-// dark and phone layouts.
+// Every page HTML-escapes client-supplied names, fits its window and loads nothing from other
+// origins. The test covers the light, dark and phone layouts.
 func TestPages(t *testing.T) {
 	br := startBrowser(t, nil)
 	br.populate()

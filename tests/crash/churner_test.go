@@ -7,22 +7,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// churner creates and ends sessions and subscriptions, and checks on every connection that the
-// broker kept the state that it acknowledged. Session Present must be accurate, and a subscription
-// must exist after SUBACK and be gone after UNSUBACK, regardless of outages.
+// churner is a client that creates and ends sessions and subscriptions. On every connection it
+// checks that the broker has kept all acknowledged changes, regardless of outages. Session Present
+// must be accurate, and a subscription must exist after SUBACK and be gone after UNSUBACK.
 type churner struct {
 	peer
 	subs   [slots]belief
 	lastID uint16
 	round  int // counts the rounds of probe messages, which reveal the existing subscriptions
 
-	arrived map[int]bool      // slots whose probe message of this round has arrived
+	arrived map[int]bool      // the slots whose probe message has arrived in this round
 	answers map[uint16][]byte // reason codes of the acknowledged packets, by packet ID
 }
 
 const (
-	// Each slot is a topic that the churner can subscribe to. It subscribes to the last slot, home,
-	// on every connection.
+	// A slot is a topic that the churner can subscribe to. The last slot is called home, and the
+	// churner subscribes to it on every connection.
 	slots      = 4
 	home       = slots - 1
 	linger     = 200 * time.Millisecond // how long a connection may stay open while idle
@@ -85,8 +85,8 @@ func (w *churner) randomMode() sessionMode {
 	}[w.rand.IntN(numModes)]
 }
 
-// updateBeliefs updates the beliefs about the subscriptions, given whether their session still
-// exists.
+// updateBeliefs updates what the client knows about its subscriptions. The argument says whether
+// the session that holds them still exists.
 func (w *churner) updateBeliefs(present belief) {
 	for i := range w.subs {
 		if present == no || present == maybe && w.subs[i] == yes {
@@ -210,7 +210,8 @@ func (w *churner) nextID() uint16 {
 	return w.lastID
 }
 
-// await handles packets until all returns true. up is false if the connection ended first.
+// await handles packets until the given condition is true. It returns up == false if the connection
+// ends first.
 func (w *churner) await(l *link, all func() bool) (up bool, err error) {
 	deadline := time.After(responseTimeout)
 	for !all() {

@@ -105,8 +105,8 @@ func (s *groupLedger) missing() string {
 	return missing(s.wants, func(st *stream) int64 { return s.seen[st].below })
 }
 
-// numberSet is a set of sequence numbers. It contains all numbers less than below, plus those in
-// above.
+// numberSet is a set of sequence numbers. It contains every number that is less than the field
+// below, plus the numbers in the field above.
 type numberSet struct {
 	below int64
 	above map[int64]struct{}
@@ -127,7 +127,7 @@ func (s *numberSet) add(n int64) bool {
 	}
 }
 
-// matchingStreams returns the streams for which matches is true.
+// matchingStreams returns the streams that satisfy the given predicate.
 func matchingStreams(all []*stream, matches func(*stream) bool) []*stream {
 	return slices.DeleteFunc(slices.Clone(all), func(s *stream) bool { return !matches(s) })
 }

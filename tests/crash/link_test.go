@@ -6,8 +6,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
 
-// link is one connection. A separate goroutine reads it, so that its client can wait for other
-// events at the same time.
+// link is one connection. A separate goroutine reads from it, so that the client can wait for
+// packets and for other events at the same time.
 type link struct {
 	conn  *wire.Conn
 	epoch int64    // the trial's epoch just before the connection was opened

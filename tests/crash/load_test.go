@@ -16,9 +16,10 @@ import (
 const (
 	stopEvery = 5 // number of kills between graceful shutdowns
 
-	momentTimeout = 60 * time.Second // how long to wait for a moment to occur under load
+	// how long to wait for the chosen protocol step to occur under load
+	momentTimeout = 60 * time.Second
 
-	// The windows are small, so that each of them fills up at times.
+	// The flow control windows are small, so that each of them fills up from time to time.
 	receiveMaximum = 40
 	sendWindow     = 100
 )
@@ -82,8 +83,9 @@ func (tr *trial) downAt(t *testing.T, rng *rand.Rand, down func(), what string, 
 		began.Sub(tr.began).Seconds(), what, i, at, n, time.Since(began).Round(time.Millisecond))
 }
 
-// randomMoment picks a moment and how many times it must occur. Small counts hit the broker soon
-// after startup, and large counts hit it under steady load.
+// randomMoment picks a protocol step, and how many times it must occur before the broker is killed.
+// With a small count the kill comes soon after startup, and with a large count it comes under
+// steady load.
 func randomMoment(rng *rand.Rand) (moment, int) {
 	if rng.IntN(4) == 0 {
 		return rare()[rng.IntN(len(rare()))], 1 + rng.IntN(10)
@@ -235,7 +237,7 @@ func (c *workload) end() error {
 		peers = append(peers, &s.peer)
 	}
 	for _, p := range peers {
-		// present, discarded, absent
+		// resume the session, discard it, and check that it is gone
 		for _, h := range []sessionMode{persistent(), {clean: true}, persistent()} {
 			l, _, err := p.connect(h)
 			if err != nil {

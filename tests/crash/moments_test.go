@@ -23,8 +23,8 @@ const (
 	removed   moment = "UNSUBACK"
 )
 
-// frequent returns the moments that occur hundreds of times per second, and rare returns the
-// others.
+// frequent returns the moments that occur hundreds of times per second. The function rare returns
+// the others.
 func frequent() []moment {
 	return []moment{published, stored1, stored2, releasing, released, sent1, sent2, acked1, received2, released2, done2}
 }

@@ -61,8 +61,9 @@ type sessionMode struct {
 
 func persistent() sessionMode { return sessionMode{expiry: neverExpires} }
 
-// connect connects, retrying across outages, and checks that the broker's Session Present flag is
-// accurate. present reports whether an existing session was resumed, as far as the client can tell.
+// connect connects to the broker, retrying across outages, and checks that the Session Present flag
+// is accurate. The result present reports whether an existing session was resumed, as far as the
+// client can tell.
 func (p *peer) connect(h sessionMode) (l *link, present belief, err error) {
 	for began := time.Now(); ; {
 		epoch, err := p.tr.awaitUp()

@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/fleet"
 )
 
-// On a standalone broker, the retained messages show which devices are connected after they have
-// reconnected.
+// After devices have reconnected to a standalone broker, their retained status messages correctly
+// show which of them are online.
 func TestPresence(t *testing.T) {
 	for _, grace := range []string{"5s", "0"} {
 		for name, restart := range map[string]func(*broker.Broker){

@@ -21,9 +21,11 @@ type publisher struct {
 	streams []*stream
 	// lowestID makes the publisher use the lowest free packet ID, so that IDs are reused
 	// immediately. Otherwise it uses consecutive IDs.
-	lowestID         bool
-	delayPubrelOneIn int // delays one in this many PUBRELs until the next tick; 0 for none
-	dropOneIn        int // drops the connection on one in this many ticks; 0 for never
+	lowestID bool
+	// on average, one in this many PUBRELs is delayed until the next tick; 0 for none
+	delayPubrelOneIn int
+	// on average, the connection is dropped once in this many ticks; 0 for never
+	dropOneIn int
 
 	inFlight       []*outgoing // in the order sent
 	lastID         uint16
@@ -39,8 +41,8 @@ type outgoing struct {
 	resumed  bool // first sent on an earlier connection
 }
 
-// publish sends up to limit more messages per stream, or until stop is closed, and returns once all
-// of them are acknowledged.
+// publish sends new messages until each stream has sent limit more of them or the stop channel is
+// closed. It returns once all of them are acknowledged.
 func (p *publisher) publish(stop <-chan struct{}, limit int64) error {
 	until := map[*stream]int64{}
 	for _, s := range p.streams {
@@ -96,7 +98,7 @@ func (p *publisher) pubrel(s *outgoing) wire.Packet {
 	return &mqtt.Ack{Type: mqtt.PUBREL, PacketID: s.id}
 }
 
-// serve runs one connection until it ends or the publisher is done.
+// serve handles one connection until the connection ends or the publisher is done.
 func (p *publisher) serve(l *link, stop <-chan struct{}, until map[*stream]int64) (done bool, err error) {
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()

@@ -14,9 +14,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-// sendPoint describes the fate of a send to RocketMQ when the node is killed. The kill comes after
-// the node has sent the message, and for QoS 2 durably recorded it, but before it receives
-// RocketMQ's response.
+// sendPoint describes what happens to a RocketMQ send request that is in flight when the node is
+// killed. At that point the node has sent the message and, for QoS 2, has durably recorded it, but
+// has not received RocketMQ's response.
 type sendPoint struct {
 	name      string
 	fault     func(*relay.Relay) <-chan struct{}
@@ -39,9 +39,9 @@ func sendPoints() []sendPoint {
 	}
 }
 
-// A message is in flight to RocketMQ when the node is killed. Whatever happens to that send, once
-// the publisher completes the handshake the message is delivered in order, and exactly once at QoS
-// 2.
+// A message is in flight to RocketMQ when the node is killed. Whatever happens to that request, the
+// message is delivered in order after the publisher completes the handshake. At QoS 2 it is
+// delivered exactly once.
 func TestKillBetweenSendAndResponse(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	r := relay.New(t, c)

@@ -11,15 +11,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// step is a point at which the broker is killed during the handshake of a message with packet ID 1
-// and payload "one".
+// step is a point in a QoS handshake at which the broker is killed. The message has packet ID 1 and
+// the payload "one".
 type step struct {
 	name   string
 	before func(*stepClient) // the handshake up to the kill
 	after  func(*stepClient) // the rest of the handshake
 }
 
-// fromPublisher returns the steps of a publish.
+// fromPublisher returns the steps of the handshake between a publisher and the broker.
 func fromPublisher() []step {
 	return []step{
 		{
@@ -78,8 +78,9 @@ func testKillBetweenStepsOfPublisher(t *testing.T, on broker.Options) {
 	})
 }
 
-// fromSubscriber returns the steps of a delivery. In each, the subscriber has received the PUBLISH
-// before the kill, and the after function must leave nothing in flight.
+// fromSubscriber returns the steps of the handshake between the broker and a subscriber. In every
+// step the subscriber has received the PUBLISH before the kill, and step.after must leave nothing
+// in flight.
 func fromSubscriber() []step {
 	var id uint16
 	received := func(qos byte) func(*stepClient) {
@@ -278,8 +279,8 @@ func (k *stepClient) checkAgain(p *mqtt.Publish, id uint16) {
 	}
 }
 
-// receiveUntil completes deliveries up to and including the one with payload last, and returns
-// their payloads.
+// receiveUntil receives and acknowledges messages up to and including the one with the given
+// payload, and returns their payloads.
 func (k *stepClient) receiveUntil(last string) (got []string) {
 	k.t.Helper()
 	for {

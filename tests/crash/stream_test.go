@@ -7,8 +7,8 @@ import (
 )
 
 // stream is the sequence of messages, numbered from 0, that one publisher sends to one topic at one
-// QoS. The publisher retransmits each message in order until it is acknowledged, so every message
-// must reach, in order, every session that subscribed before the first one.
+// QoS. The publisher retransmits each message in order until it is acknowledged. A session that
+// subscribed before the stream began must therefore receive every message, in order.
 type stream struct {
 	index     int
 	publisher string
@@ -78,7 +78,7 @@ func (s *stream) state() string {
 }
 
 const (
-	largeEvery = 64 // one in this many messages has largeBytes
+	largeEvery = 64 // one in this many messages has a payload of size largeBytes
 	largeBytes = 4 << 10
 	smallBytes = 64
 )

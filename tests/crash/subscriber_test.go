@@ -17,7 +17,8 @@ type subscriber struct {
 	filters        []filter
 	ledger         ledger
 	maxDelayedAcks int // number of acknowledgments that it may delay until the next tick
-	dropOneIn      int // drops the connection on one in this many packets; 0 for never
+	// on average, the connection is dropped once in this many packets; 0 for never
+	dropOneIn int
 	// number of broker restarts for which it stays offline after its first few messages
 	offlineRestarts int
 
@@ -25,7 +26,7 @@ type subscriber struct {
 	unackedQoS1 map[uint16]message  // unacknowledged QoS 1 messages of this connection
 	// the connection on which each QoS 2 packet ID was last released
 	releasedOn map[uint16]int
-	// number of this connection's messages whose final acknowledgment is not sent yet
+	// number of messages received on this connection whose PUBACK or PUBCOMP has not been sent yet
 	inFlight     int
 	pendingAcks  []pendingAck
 	resubscribed bool // a SUBSCRIBE was sent on this connection
@@ -164,7 +165,7 @@ const (
 	resubscribeOneIn = 200
 )
 
-// serve runs one connection until it ends or the subscriber is done.
+// serve handles one connection until the connection ends or the subscriber is done.
 func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err error) {
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
@@ -213,8 +214,8 @@ func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err er
 	}
 }
 
-// shouldDrop reports whether the subscriber should now close the connection without DISCONNECT,
-// which loses its pending acknowledgments.
+// shouldDrop reports whether the subscriber should now close the connection without sending
+// DISCONNECT or its pending acknowledgments.
 func (s *subscriber) shouldDrop() bool {
 	if s.offlineRestarts > 0 && s.got >= offlineAfter || s.dropOneIn > 0 && s.rand.IntN(s.dropOneIn) == 0 {
 		s.note("drops the connection", 0, message{}, false)

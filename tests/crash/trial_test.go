@@ -39,7 +39,7 @@ type trial struct {
 	up    chan struct{} // closed and replaced each time the broker has restarted
 }
 
-// newTrial starts a broker on the store selected by the options in on.
+// newTrial starts a trial and its broker. The given options select the store.
 func newTrial(t *testing.T, on broker.Options, set ...string) *trial {
 	tr := &trial{began: time.Now(), up: make(chan struct{}), level: "crash-" + strconv.FormatUint(rand.Uint64(), 36)}
 	// go test -artifacts keeps the directory
@@ -80,12 +80,12 @@ func (tr *trial) outage(down func()) {
 	tr.up = make(chan struct{})
 }
 
-// stayedUp reports whether the broker has been up continuously since epoch was read, in which case
-// no outage can explain an error.
+// stayedUp reports whether the broker has been up continuously since the caller read the given
+// epoch. If so, no outage can explain an error.
 func (tr *trial) stayedUp(epoch int64) bool { return epoch%2 == 0 && tr.epoch.Load() == epoch }
 
-// nextUp returns a channel that is closed when the broker has recovered from the current outage, or
-// else from the next one.
+// nextUp returns a channel that is closed when the broker has recovered from the current outage or,
+// if it is up now, from the next outage.
 func (tr *trial) nextUp() <-chan struct{} {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()

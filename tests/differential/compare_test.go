@@ -34,11 +34,11 @@ func texts(all []difference) string {
 // compare returns the differences between the two brokers, connection by connection. It compares
 // packet types, reason codes, Session Present, topic, payload, QoS, DUP, RETAIN, properties,
 // subscription identifiers, and whether the connection closes. It also compares the order of
-// packets of the same type, and for PUBLISH the order per topic, published QoS and delivered QoS
-// [MQTT-4.6.0-1 to -6]. It ignores values that a broker is free to choose (see packet), and the
-// order across topics and QoS levels.
+// packets of the same type. For PUBLISH, order matters only among messages with the same topic,
+// published QoS and delivered QoS [MQTT-4.6.0-1 to -6]. Values that a broker is free to choose are
+// ignored (see packet).
 //
-// If used is not nil, it counts how often each rule changed the outcome.
+// If the map is not nil, compare counts in it how often each rule changed the outcome.
 func compare(o outcome, used map[string]int) (differences []difference) {
 	for _, r := range rules() {
 		if used == nil {

@@ -11,7 +11,7 @@ import (
 
 const (
 	pairs       = 2 // number of broker pairs, among which the scripts are divided
-	maxFailures = 3 // a pair stops after this many scripts with differences
+	maxFailures = 3 // a pair stops once this many of its scripts have shown differences
 )
 
 // TestSameAsMosquitto runs scripts with consecutive seeds.

@@ -7,10 +7,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// These constants set the size of a script. sharer is the index of the client that has only shared
-// subscriptions, in groups with no other members. In a larger group the broker could pick any
-// member, and a client with both kinds of subscription could not tell which one a delivery came
-// from.
+// These constants set the size of a script. The client with index sharer has only shared
+// subscriptions, and is the only member of its groups. In a larger group the broker could pick any
+// member, and a client with both shared and ordinary subscriptions could not tell which one a
+// delivery came from.
 const (
 	clients   = 4
 	sharer    = clients - 1
@@ -104,8 +104,8 @@ func (g *generator) connect(c int) {
 		if g.chance(30) {
 			o.aliasMax = uint16(1 + g.IntN(3))
 		}
-		// Such a client acknowledges everything, because the delivery of a message that waits for
-		// room in the window would depend on later subscriptions.
+		// A client with a Receive Maximum acknowledges every message. Otherwise messages would wait
+		// for room in its window, and their delivery would depend on later subscriptions.
 		if g.chance(25) {
 			o.receiveMax, o.acks = uint16(1+g.IntN(3)), ackAll
 		}

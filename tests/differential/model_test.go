@@ -17,11 +17,12 @@ type model struct {
 type session struct {
 	version mqtt.Version
 	online  bool
-	midQoS2 bool        // the client may have sent a PUBREC without the PUBCOMP
+	midQoS2 bool        // the client may have sent a PUBREC but not yet the PUBCOMP
 	options connectStep // from the last CONNECT, with the expiry as updated by DISCONNECT
 	filters map[string]subscription
 	changed int // the step that last changed filters
-	// the step that dropped the connection, unless a later connection has ended in another way
+	// index of the step that dropped the connection; reset to never when a connection ends in
+	// another way
 	dropped int
 }
 
@@ -60,8 +61,8 @@ func (s *session) matching(name string) (subs []subscription) {
 	return subs
 }
 
-// apply applies a step to the model, and returns the step adjusted to the current state. ok is
-// false if the step is not possible.
+// apply applies a step to the model, and returns the step adjusted to the current state. It returns
+// ok == false if the step is not possible.
 func (m *model) apply(i int, st step) (_ step, ok bool) {
 	s := &m.sessions[st.client]
 	if st.op == restart && !m.survives() || st.op != connect && st.op != restart && !s.online {
@@ -132,10 +133,10 @@ func (m *model) publish(s *session, i int, st *step) {
 	for _, msg := range st.messages {
 		m.sentAt[msg.number], m.messages[msg.number] = i, msg
 	}
-	// In two cases, an interrupted publish is replaced with a normal one. Without a persistent
-	// session, the resent PUBLISH would be a new message. A publisher that is subscribed to its own
-	// message could receive it either before or after losing the connection, because [MQTT 5.0,
-	// 4.3.3] lets a broker deliver at PUBLISH or at PUBREL.
+	// In two cases, an interrupted publish is replaced with a normal one. First, without a
+	// persistent session the resent PUBLISH would be a new message. Second, a publisher that
+	// subscribes to its own topic could receive the message either before or after losing the
+	// connection, because [MQTT 5.0, 4.3.3] lets a broker deliver at PUBLISH or at PUBREL.
 	if st.op == interrupt && (!s.isPersistent() || len(s.matching(st.messages[0].topic)) > 0) {
 		st.op = publish
 	}

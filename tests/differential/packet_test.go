@@ -15,7 +15,7 @@ type packet struct {
 	conn   int // number of the client's connection within the script
 	kind   mqtt.Type
 	order  string // packets with the same ordering key must arrive in the same order
-	number int    // number of the message that it refers to; 0 for none
+	number int    // number of the message that the packet refers to; 0 for none
 
 	qos  byte
 	dup  bool
@@ -117,14 +117,14 @@ func connackPacket(v mqtt.Version, p *mqtt.Connack) packet {
 	return packet{kind: mqtt.CONNACK, code: p.Code, text: text}
 }
 
-// publishPacket converts a received PUBLISH, reading the message number from its payload. sent
-// holds the messages of the script.
+// publishPacket converts a received PUBLISH to a packet, reading the message number from its
+// payload. The argument sent holds the messages of the script.
 func publishPacket(p *mqtt.Publish, name string, sent map[int]message) packet {
 	got := packet{kind: mqtt.PUBLISH, qos: p.QoS, dup: p.Dup, ids: slices.Clone(p.SubscriptionIDs)}
 	slices.Sort(got.ids)
 	// several subscriptions may share an identifier
 	got.ids = slices.Compact(got.ids)
-	// on error it stays 0, which no message has
+	// on error the number stays 0, which matches no message
 	_, _ = fmt.Sscanf(string(p.Payload), "%d", &got.number)
 	m := sent[got.number]
 	got.order = fmt.Sprintf("%q published at QoS %d, delivered at QoS %d", name, m.qos, p.QoS)

@@ -48,7 +48,8 @@ type link struct {
 }
 
 const (
-	// The test times out before this does. Closing the socket interrupts a read.
+	// The read timeout is longer than the test's own timeout. To interrupt a read, close the
+	// socket.
 	readTimeout = time.Hour
 	keepAlive   = 3600 // seconds
 )

@@ -20,8 +20,8 @@ import (
 // message that is reassigned within a shared subscription (see below) is sent with the
 // subscription's current QoS, so each shared filter always uses the same QoS.
 
-// rule is an allowed difference between the brokers. apply removes the difference where the reason
-// in why holds, and nowhere else.
+// rule is an allowed difference between the brokers. The field why explains when the difference is
+// allowed, and apply removes it from an outcome in exactly those cases.
 type rule struct {
 	name  string
 	why   string
@@ -107,8 +107,8 @@ func each(all *[clients][]packet, kind mqtt.Type, f func(c int, p *packet)) {
 	}
 }
 
-// counterpart returns the mosquitto packet that corresponds to p, or nil unless there is exactly
-// one.
+// counterpart returns the mosquitto packet that corresponds to p. It returns nil if there is no
+// such packet or more than one.
 func (o *outcome) counterpart(c int, p *packet) (found *packet) {
 	for i := range o.mosquitto[c] {
 		if q := &o.mosquitto[c][i]; q.kind == p.kind && q.conn == p.conn && q.number == p.number {
@@ -130,8 +130,8 @@ func mergeDuplicates(o *outcome) {
 	}
 }
 
-// merged collapses the duplicates of each message into the first one with the highest QoS, and
-// keeps one PUBREL per message.
+// merged replaces the duplicates of each message with a single copy, the first that has the highest
+// QoS. It also keeps only one PUBREL per message.
 func merged(all []packet) (kept []packet) {
 	for _, p := range all {
 		if p.kind != mqtt.PUBLISH && p.kind != mqtt.PUBREL {
@@ -197,7 +197,8 @@ func pubrelTwice(o *outcome) {
 }
 
 // requireDisconnect requires rocketmqtt to send a DISCONNECT with the given code on every MQTT 5
-// connection that the step closes. It does so by adding that packet to mosquitto's side.
+// connection that the step closes. It does so by adding such a DISCONNECT to the packets received
+// from mosquitto.
 func requireDisconnect(o *outcome, op operation, code mqtt.ReasonCode) {
 	if o.step.op != op {
 		return
@@ -238,8 +239,8 @@ func betweenShares(o *outcome) {
 	}
 }
 
-// sortShares sorts the packets at the given indexes, which all belong to one topic, if several
-// subscriptions match it or used to match it.
+// sortShares sorts the packets at the given indexes, which all belong to one topic. It does nothing
+// unless several shared subscriptions match that topic or used to match it.
 func (o *outcome) sortShares(all []packet, at []int) {
 	seen := map[int]bool{}
 	several := false

@@ -13,14 +13,14 @@ type pair struct {
 	used            map[string]int // number of steps in which each rule allowed a difference
 }
 
-// result is the result of running a script. If there are no differences, the whole script ran.
+// result is the result of running a script. If it has no differences, the script ran to the end.
 type result struct {
 	differences []difference
 	transcript  string
 }
 
-// run runs a script up to the first step with differences. timeout is how long to wait for expected
-// packets. After an error the brokers can no longer be used.
+// run runs a script, and stops after the first step in which the brokers differ. The timeout limits
+// each wait for expected packets. After an error the brokers can no longer be used.
 func (p *pair) run(sc *script, timeout time.Duration) (result, error) {
 	p.runs++
 	p.mosquitto.reset(p.runs, sc, timeout)
@@ -109,7 +109,7 @@ func write(b *strings.Builder, name string, all *[clients][]packet) {
 	}
 }
 
-// clone returns a copy for compare, whose rules modify the outcome.
+// clone returns a copy of the outcome to pass to compare, because the rules modify the outcome.
 func (o *outcome) clone() outcome {
 	c := *o
 	for i := range clients {

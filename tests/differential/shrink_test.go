@@ -12,8 +12,8 @@ const (
 	shrinkBudget  = time.Minute
 )
 
-// shrink minimizes a script by removing steps, and then messages and filters, as long as differs
-// still returns true and time remains.
+// shrink minimizes a script by removing steps, and then messages and filters. It keeps a removal
+// only if the brokers still differ, and stops when its time budget runs out.
 func shrink(sc script, differs func(*script) bool) script {
 	deadline := time.Now().Add(shrinkBudget)
 	try := func(candidate script) bool {

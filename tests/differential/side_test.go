@@ -16,7 +16,7 @@ type side struct {
 	timeout time.Duration // how long to wait for expected packets
 	readers sync.WaitGroup
 
-	mu       sync.Mutex // guards the fields below, and the peers as documented on peer
+	mu       sync.Mutex // guards the fields below and most fields of the peers; see peer
 	more     chan struct{}
 	messages map[int]message // the script's messages, by number
 	peers    [clients]*peer
@@ -63,7 +63,7 @@ func (s *side) wakeWaitersLocked() {
 	s.more = make(chan struct{})
 }
 
-// wait waits until ok returns true. It calls ok with mu held.
+// wait blocks until the given condition is true. The condition is evaluated with mu held.
 func (s *side) wait(what string, ok func() bool) error {
 	if s.waitFor(func() bool {
 		s.mu.Lock()
@@ -75,7 +75,8 @@ func (s *side) wait(what string, ok func() bool) error {
 	return fmt.Errorf("%s: no %s within %s", s.broker.Kind(), what, s.timeout)
 }
 
-// waitFor calls ok after every packet, and reports whether it returned true before the timeout.
+// waitFor evaluates the given condition after every packet, and reports whether it became true
+// before the timeout.
 func (s *side) waitFor(ok func() bool) bool {
 	deadline := time.After(s.timeout)
 	for {
@@ -103,7 +104,7 @@ func (s *side) counts() (n [clients]int) {
 	return n
 }
 
-// since returns the packets received after counts returned n.
+// since returns the packets received after an earlier call to counts, whose result is passed as n.
 func (s *side) since(n [clients]int) (got [clients][]packet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,8 +114,8 @@ func (s *side) since(n [clients]int) (got [clients][]packet) {
 	return got
 }
 
-// ping makes a round trip on every connection, after which all packets that the broker had queued
-// for it have arrived.
+// ping sends PINGREQ on every connection and waits for PINGRESP. By then, all packets that the
+// broker had queued for the connection have arrived.
 func (s *side) ping() error {
 	var open []*link
 	var want []int

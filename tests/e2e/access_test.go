@@ -261,8 +261,8 @@ func TestBans(t *testing.T) {
 	})
 }
 
-// No API request, with any role or none, raises the broker's memory above 256 MiB. The test also
-// logs the slowest response time.
+// No API request raises the broker's memory above 256 MiB, whatever the caller's role and even if
+// the caller has none. The test also logs the slowest response time.
 func TestAPIMemory(t *testing.T) {
 	users, console := filepath.Join(t.TempDir(), "users"), porttest.Addr(t)
 	hash, err := auth.HashPassword("p", 101)

@@ -8,8 +8,8 @@ import (
 	"github.com/eclipse/paho.golang/paho/session/state"
 )
 
-// pahoSession wraps Paho's session to work around a race in v0.23.0, which panics when it replies
-// to a PUBREC from a connection that it has just abandoned. The wrapper drops such packets.
+// pahoSession wraps Paho's session to work around a race in v0.23.0. That version panics when it
+// replies to a PUBREC from a connection that it has just abandoned. The wrapper drops such packets.
 type pahoSession struct {
 	*state.State
 

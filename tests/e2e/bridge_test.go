@@ -47,8 +47,8 @@ func TestMosquittoBridge(t *testing.T) {
 
 const bridgeState = "$SYS/broker/connection/+/state"
 
-// checkQueuedAtBridge publishes on one side while the other side is down, and checks that a
-// persistent session on the other side receives all of the messages after the restart.
+// checkQueuedAtBridge publishes on one side of the bridge while the other side is down. It checks
+// that a persistent session on the stopped side receives all of the messages after the restart.
 func checkQueuedAtBridge(t *testing.T, from, to *broker.Broker, o outage) {
 	t.Helper()
 	topic := fmt.Sprintf("away/%s/%s", o.name, to.Kind())
@@ -71,9 +71,9 @@ func checkQueuedAtBridge(t *testing.T, from, to *broker.Broker, o outage) {
 	}
 }
 
-// checkRetainedAtBridge is like checkQueuedAtBridge, for a bridge that does not request a
-// persistent session, such as that of mosquitto 2.0.11 with MQTT 5. Only retained messages arrive
-// in that case.
+// checkRetainedAtBridge is like checkQueuedAtBridge, but for a bridge that does not request a
+// persistent session, as is the case for mosquitto 2.0.11 with MQTT 5. Only retained messages
+// arrive over such a bridge.
 func checkRetainedAtBridge(t *testing.T, from, to *broker.Broker, o outage) {
 	t.Helper()
 	o.down(to)

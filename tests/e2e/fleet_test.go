@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/fleet"
 )
 
-// The broker restarts gracefully, as in an upgrade, and a tenth of its clients die in the meantime.
-// Only the wills of the dead clients are published, once each.
+// The broker restarts gracefully, as in an upgrade, and a tenth of its clients never reconnect.
+// Only the wills of those clients are published, once each.
 func TestFleetOverRestart(t *testing.T) {
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt})
 	f := &fleet.Fleet{Name: "fleet", Size: 1000, Home: b.TCP, Fallbacks: []string{b.TCP}}

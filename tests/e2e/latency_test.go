@@ -12,8 +12,8 @@ import (
 )
 
 // Paho for Python leaves Nagle's algorithm on. A client that is subscribed to its own topic sends a
-// PUBACK and then the next PUBLISH, which must not wait 40 ms for the kernel's delayed ACK of the
-// PUBACK.
+// PUBACK and then the next PUBLISH. That PUBLISH must not be held up for 40 ms by the kernel's
+// delayed TCP ACK for the PUBACK.
 func TestPahoPythonEchoLatency(t *testing.T) {
 	const (
 		warmup  = 20 // initial rounds, in which the kernel always acknowledges immediately

@@ -21,8 +21,8 @@ type library struct {
 	// open returns a factory for clients that live until the test ends.
 	open func(t *testing.T, b *broker.Broker) func() client
 
-	// groupsUser is set if the library groups user properties by name, and so loses their order
-	// across names.
+	// groupsUser is set if the library groups user properties by name, and therefore does not
+	// preserve the order of properties with different names.
 	groupsUser bool
 	// knowsRetain is set if the library honors Retain Available.
 	knowsRetain bool
@@ -41,8 +41,8 @@ type client interface {
 	inbox() *inbox
 }
 
-// connectOptions configures a connection. persistent means Clean Session 0 before MQTT 5, and Clean
-// Start 0 with a session expiry in MQTT 5.
+// connectOptions configures a connection. The field persistent selects Clean Session 0 before MQTT
+// 5, and Clean Start 0 with a session expiry in MQTT 5.
 type connectOptions struct {
 	version    mqtt.Version
 	id         string
@@ -95,8 +95,8 @@ type props struct {
 	Format        byte        `json:"format,omitempty"`
 }
 
-// libraries returns the client libraries. Only the long tests use those that need Python or
-// Node.js.
+// libraries returns the client libraries. The libraries that need Python or Node.js are used only
+// in the long tests.
 func libraries() []library {
 	if !testutil.Long {
 		return []library{autopahoLibrary()}

@@ -46,8 +46,8 @@ func runTool(t *testing.T, name string, args ...string) {
 	}
 }
 
-// canPublish reports whether mosquitto_pub can connect and publish with args, and returns its
-// output.
+// canPublish reports whether mosquitto_pub can connect and publish with the given arguments, and
+// returns its output.
 func canPublish(t *testing.T, b *broker.Broker, version string, args ...string) (ok bool, printed string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
@@ -210,7 +210,8 @@ func TestLoginOfAListener(t *testing.T) {
 	}
 }
 
-// certificates is a test CA that writes the certificates it issues to dir as PEM files.
+// certificates is a test CA. It writes the certificates that it issues to a directory, as PEM
+// files.
 type certificates struct {
 	t          *testing.T
 	dir        string
@@ -440,8 +441,8 @@ func TestHTTPLogin(t *testing.T) {
 }
 
 // A whole fleet reconnects at once, each device with its own credentials, and all devices are
-// eventually accepted. Devices that the broker is too busy to authenticate are told to retry. The
-// scale factor applies to the cost of the password hash.
+// eventually accepted. When the broker is too busy to authenticate a device, it tells the device to
+// retry. ROCKETMQTT_TEST_SCALE multiplies the iteration count of the password hash.
 func TestFleetLogsIn(t *testing.T) {
 	const devices = 1500
 	iterations := testutil.Scale(t, 101)

@@ -193,7 +193,7 @@ func TestMosquittoMeta(t *testing.T) {
 		s.want(topic + "/r 1 kept")
 		dying := mosquittoCommand(t.Context(), program(t, "mosquitto_sub"), on, version,
 			[]string{"-t", topic + "/nothing", "-E", "--will-topic", topic + "/w", "--will-payload", "gone", "--will-qos", "1"})
-		// it sends DISCONNECT, so its will is discarded
+		// mosquitto_sub exits with a DISCONNECT, so its will is discarded
 		if out, err := dying.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
@@ -206,7 +206,7 @@ func TestMosquittoMeta(t *testing.T) {
 		} {
 			cmd := mosquittoCommand(t.Context(), program(t, "mosquitto_pub"), off, version, args)
 			out, err := cmd.CombinedOutput()
-			// it cleared RETAIN because CONNACK has Retain Available 0
+			// mosquitto_pub may clear RETAIN itself, because CONNACK has Retain Available 0
 			heeded := version == "mqttv5" && strings.Contains(string(out), ", r0, ")
 			if err == nil && !heeded {
 				t.Errorf("mosquitto_pub %q succeeded:\n%s", args, out)

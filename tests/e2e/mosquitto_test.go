@@ -54,9 +54,9 @@ type subscriber struct {
 	lines stream[string]
 }
 
-// mosquittoSub starts mosquitto_sub and returns once it has subscribed. Its own confirmation stays
-// buffered when the output is a pipe, so this function publishes probes until it prints one. format
-// is passed to its -F flag.
+// mosquittoSub starts mosquitto_sub and returns once it has subscribed. The program's own
+// confirmation stays buffered when its output is a pipe, so this function publishes probe messages
+// until the program prints one. The format argument is passed to the -F flag.
 func mosquittoSub(t *testing.T, b *broker.Broker, version, format string, args ...string) *subscriber {
 	t.Helper()
 	probe := fmt.Sprint("probe/", rand.Uint64())
@@ -101,8 +101,8 @@ func mosquittoLeave(t *testing.T, b *broker.Broker, version string, args ...stri
 	}
 }
 
-// read collects the subscriber's output lines, except for probes. It closes ready on the first
-// probe.
+// read collects the subscriber's output lines, except for probe messages. It closes the ready
+// channel when the first probe arrives.
 func (s *subscriber) read(out io.Reader, probe string, ready chan<- struct{}) {
 	lines := bufio.NewScanner(out)
 	lines.Buffer(nil, 1<<20)

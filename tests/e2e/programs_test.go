@@ -59,8 +59,8 @@ func javaLibrary(name string, versions ...mqtt.Version) library {
 	}
 }
 
-// user is one program with one MQTT version, and holds the clients that are connected during the
-// outages.
+// user is one client program with one MQTT version. It holds the clients that are connected when an
+// outage begins.
 type user struct {
 	library
 	version mqtt.Version
@@ -103,7 +103,8 @@ func TestPrograms(t *testing.T) {
 		each("before-"+o.name, func(u *user, t *testing.T) { u.beforeOutage(t, i) })
 		o.down(b)
 		for _, u := range users {
-			// The broker is down and never sees this, but it stops Node-RED from reconnecting.
+			// The broker is down and never sees this disconnect, which only stops Node-RED from
+			// reconnecting.
 			_ = u.dies.disconnect()
 		}
 		b.Start()
@@ -151,8 +152,8 @@ func (u *user) connectReconnecting(t *testing.T) {
 	mustSubscribe(t, u.stays, u.topic+"/stays/#", 2)
 }
 
-// offlineMessages is the number of messages per outage and QoS that are published to an offline
-// session.
+// offlineMessages is the number of messages that are published to an offline session for each
+// outage and each QoS.
 const offlineMessages = 5
 
 func (u *user) offlineTopics() pair {

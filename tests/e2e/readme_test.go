@@ -20,8 +20,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// The quick start commands in README.md work as written, and print the message that the README says
-// they do. The test overrides the ports and the data directory through the environment.
+// The quick start commands in README.md work as written, and print the output that the README
+// shows. The test overrides the ports and the data directory through the environment.
 func TestReadme(t *testing.T) {
 	doc := readQuickStart(t)
 	root, err := broker.Root()

@@ -20,7 +20,7 @@ func outages() []outage {
 }
 
 // durable returns options that make mosquitto save its sessions on every change. By default it
-// saves them on shutdown, so it could not be compared after a kill.
+// saves them on shutdown, so a kill would lose them and make a comparison impossible.
 func durable() broker.Options {
 	return broker.Options{Conf: []string{"log_type error", "autosave_on_changes true", "autosave_interval 1"}}
 }
@@ -73,7 +73,7 @@ type pair [2]struct {
 	qos   byte
 }
 
-// publish publishes the numbers from first to end-1 on both topics.
+// publish publishes the numbers in the range [first, end) on both topics.
 func (p pair) publish(t *testing.T, pub client, v mqtt.Version, first, end int) {
 	t.Helper()
 	mustConnect(t, pub, connectOptions{version: v, id: prefix(t) + "-publisher"})
@@ -85,7 +85,8 @@ func (p pair) publish(t *testing.T, pub client, v mqtt.Version, first, end int) 
 	mustDisconnect(t, pub)
 }
 
-// want receives the numbers from first to end-1, in order within each topic.
+// want receives the numbers in the range [first, end), and checks that they are in order within
+// each topic.
 func (p pair) want(t *testing.T, sub client, first, end int) {
 	t.Helper()
 	next, qos := map[string]int{}, map[string]byte{}
@@ -160,7 +161,7 @@ func testReconnect(t *testing.T, start starter) {
 }
 
 // publishAll publishes the numbers from 0 to total-1 under a first-level topic, alternating between
-// QoS 1 and QoS 2. It sends each number to progress once it is acknowledged.
+// QoS 1 and QoS 2. It sends each number on the progress channel once the message is acknowledged.
 func publishAll(pub client, first string, total int, progress chan<- int) error {
 	defer close(progress)
 	for i := range total {

@@ -48,7 +48,7 @@ func TestGarbage(t *testing.T) {
 }
 
 // sendGarbage sends garbage on the given number of connections, and waits until the broker has
-// closed each.
+// closed all of them.
 func sendGarbage(t *testing.T, b *broker.Broker, conns int, seed uint64) {
 	t.Helper()
 	var all errgroup.Group
@@ -70,7 +70,7 @@ func sendGarbage(t *testing.T, b *broker.Broker, conns int, seed uint64) {
 }
 
 // input returns the bytes that one connection sends: random bytes, a valid CONNECT followed by
-// random bytes, or a valid conversation with some corruptions.
+// random bytes, or a sequence of valid packets that is corrupted in a few places.
 func input(rng *rand.Rand) []byte {
 	switch rng.IntN(4) {
 	case 0:
@@ -151,8 +151,8 @@ func corrupt(rng *rand.Rand, b []byte) []byte {
 	return slices.Insert(b, at, noise(rng, end-at)...)
 }
 
-// sendInPieces writes b in random pieces, half-closes the connection, and reads until the broker
-// closes it.
+// sendInPieces writes b in chunks of random size, half-closes the connection, and reads until the
+// broker closes it.
 func sendInPieces(rng *rand.Rand, nc net.Conn, b []byte) error {
 	_ = nc.SetDeadline(time.Now().Add(testutil.Timeout))
 	for len(b) > 0 {

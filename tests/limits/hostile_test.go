@@ -40,7 +40,7 @@ func TestUnfinishedConnect(t *testing.T) {
 		name    string
 		addr    string
 		begin   []byte // sent immediately
-		dribble bool   // then send a byte at intervals
+		dribble bool   // after begin, send one byte at a time, with pauses
 		maxCost int64  // memory limit for all sockets together, in bytes
 	}{
 		{"CONNECT claims 256 MB", b.TCP, []byte{0x10, 0xFF, 0xFF, 0xFF, 0x7F}, true, 8 * mib},
@@ -111,8 +111,8 @@ func TestIncompletePublish(t *testing.T) {
 		each    = 16 * kib // memory limit for a client that sends only a few bytes
 		kept    = 4 * mib  // memory that the runtime keeps after serving its first clients
 		sent    = 16 * mib // bytes sent by the one client that sends a lot
-		// Memory may be this multiple of sent: the buffer, the smaller buffer that it replaced, and
-		// as much again in uncollected garbage.
+		// Memory may grow by this multiple of the bytes sent. That allows for the read buffer, the
+		// smaller buffer that it replaced, and the same amount again in uncollected garbage.
 		copies = 4
 	)
 	b := start(t, "maxPacketSizeInByte=268435455", "segmentSize=1GB")

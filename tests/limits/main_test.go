@@ -46,9 +46,9 @@ func rss(t testing.TB, b *broker.Broker) int64 {
 	return n
 }
 
-// settledRSS waits until the broker's resident memory is stable and no more than bound, and returns
-// it. The Go runtime collects garbage every two minutes even when idle, and then releases excess
-// memory, so there is no point in waiting much longer than that.
+// settledRSS waits until the broker's resident memory is stable and does not exceed bound, and
+// returns it. The Go runtime collects garbage every two minutes even when idle, and then releases
+// excess memory, so there is no point in waiting much longer than that.
 func settledRSS(t testing.TB, b *broker.Broker, bound int64) int64 {
 	t.Helper()
 	const (
@@ -82,7 +82,7 @@ func hello(v mqtt.Version, id string) *mqtt.Connect {
 	return &mqtt.Connect{Version: v, CleanStart: true, ClientID: []byte(id), RequestProblem: true}
 }
 
-// makePersistent makes the session of c outlive its connection.
+// makePersistent changes a CONNECT so that its session outlives the connection.
 func makePersistent(c *mqtt.Connect) *mqtt.Connect {
 	c.CleanStart, c.SessionExpiry = false, 3600
 	return c

@@ -51,7 +51,7 @@ func cpuTime(t testing.TB, b *broker.Broker) time.Duration {
 	return sum
 }
 
-// Connections cannot use up the file descriptors that the store needs for new files, without which
+// Connections cannot use up the file descriptors that the store needs for new files. If they did,
 // the broker would have to stop.
 func TestFewDescriptors(t *testing.T) {
 	const (
@@ -78,8 +78,9 @@ func TestFewDescriptors(t *testing.T) {
 	}
 }
 
-// When the broker runs out of file descriptors, it keeps serving existing connections, logs the fix
-// at a limited rate, and does not spin. It accepts new connections once descriptors are available.
+// When the broker runs out of file descriptors, it keeps serving existing connections and does not
+// busy-loop. It logs a rate-limited message that says how to fix the problem, and accepts new
+// connections once descriptors are available.
 func TestNoDescriptors(t *testing.T) {
 	const room = 20
 	b := start(t)

@@ -31,16 +31,16 @@ const (
 	filter1, filter2 = "one/#", "two/#"
 
 	// slowBound limits the broker's memory growth while it receives 240 MB that four subscribers do
-	// not consume. It allows for the cached tail of the log (16 MiB), batches in flight, 256 KiB
-	// send queues, and as much again in uncollected garbage.
+	// not consume. It allows for the cached tail of the log (16 MiB), batches in flight and 256 KiB
+	// send queues, plus the same amount again in uncollected garbage.
 	slowBound = 96 * mib
 )
 
-// Subscribers that stop reading or acknowledging use a bounded amount of broker memory, however
-// much is published, and other subscribers are unaffected. When they continue, they receive all QoS
-// 1 and QoS 2 messages in order.
+// Subscribers that stop reading or acknowledging use a bounded amount of broker memory, no matter
+// how much is published, and other subscribers are unaffected. When the stalled subscribers resume,
+// they receive all QoS 1 and QoS 2 messages in order.
 func TestSubscribersThatStop(t *testing.T) {
-	// exceeds the kernel's buffers, so the broker's queues fill up
+	// a window this large exceeds the kernel's buffers, so the broker's queues fill up
 	b := start(t, "maxInflight=8192")
 	before := settledRSS(t, b, afterStart)
 
@@ -49,7 +49,7 @@ func TestSubscribersThatStop(t *testing.T) {
 	stopped2 := newConsumer(t, b, "stopped2", filter2, 2, publishedQoS2)
 	silent := newConsumer(t, b, "silent", filter1, 1, publishers*published)
 	zero := newConsumer(t, b, "zero", filter1, 0, 0)
-	// the others are limited by their receive windows
+	// shrink these socket buffers; the other two subscribers are limited by their receive windows
 	for _, c := range []*consumer{stopped, zero} {
 		if err := c.conn.Net().(*net.TCPConn).SetReadBuffer(4 * kib); err != nil {
 			t.Fatal(err)
@@ -271,7 +271,7 @@ func (c *consumer) resume() (err error) {
 }
 
 // readWindow reads the messages sent to a client that has acknowledged nothing, and checks that
-// their number equals its Receive Maximum. A PINGRESP marks the end of them.
+// their number equals the client's Receive Maximum. A PINGRESP marks the end of the messages.
 func (c *consumer) readWindow(t *testing.T) {
 	t.Helper()
 	testutil.Must(t, c.conn.Send(wire.Ping{}))
@@ -303,8 +303,8 @@ func (c *consumer) release() error {
 	return nil
 }
 
-// awaitClosedByBroker waits until the broker closes the connection of a client that does not read,
-// which the client sees as a failing write.
+// awaitClosedByBroker waits until the broker closes the connection of a client that does not read.
+// The client detects the close when a write fails.
 func awaitClosedByBroker(t *testing.T, c *wire.Conn) {
 	t.Helper()
 	const writeTimeout = 30 * time.Second // the broker's write timeout

@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// The messages that a throttled client has sent are delivered, in order, however its connection
-// ends.
+// The messages that a throttled client has sent are delivered in order, no matter how its
+// connection ends.
 func TestThrottledClientLosesNothing(t *testing.T) {
 	const rate = 100
 	b := start(t, fmt.Sprint("maxPublishRate=", rate))
@@ -25,7 +25,7 @@ func TestThrottledClientLosesNothing(t *testing.T) {
 			2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { c.MustSend(&mqtt.Disconnect{}); _ = c.Close() }, false,
 		},
 		"close": {2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { _ = c.Close() }, true},
-		// At the rate limit, these messages would take longer than the test.
+		// At the rate limit, delivering this many messages would outlast the test.
 		"takeover": {
 			100 * rate, func(t *testing.T, _ *mqtttest.Client, p *mqtt.Connect) { mqtttest.Connect(t, b.TCP, p).Disconnect() }, true,
 		},

@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// While the disk is full, the broker is alive but not ready. It becomes ready again without a
-// restart once space is freed.
+// While the disk is full, the broker passes its liveness check but fails its readiness check. It
+// becomes ready again without a restart once space is freed.
 func TestReadyAndFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	var disk syscall.Statfs_t

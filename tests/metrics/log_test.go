@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 )
 
-// Misbehaving clients cannot flood the log. Each cause gets a burst of ten lines and then one per
-// second, and long client-supplied names are truncated.
+// Misbehaving clients cannot flood the log. Each kind of problem is limited to a burst of ten lines
+// and then one line per second, and long client-supplied names are truncated.
 func TestLogIsBounded(t *testing.T) {
 	b := start(t, "username=u", "secretKey=k", "bindAddress=127.0.0.1", "allowAnonymous=true")
 	long := bytes.Repeat([]byte("x"), 5_000)

@@ -114,7 +114,7 @@ func expect(t *testing.T, b *broker.Broker, what string, want values) {
 	}, func() string { return strings.Join(wrong, "\n") })
 }
 
-// client is a connection that counts its bytes.
+// client is a connection that counts the bytes that it transfers.
 type client struct {
 	*mqtttest.Client
 	nc *counted

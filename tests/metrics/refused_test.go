@@ -137,8 +137,8 @@ func TestDropped(t *testing.T) {
 		values{`messages_dropped_total{reason="too_large"}`: 3, `messages_dropped_total{reason="full"}`: dropped})
 }
 
-// A subscriber that does not acknowledge lags by the messages that it has not received. The lag
-// disappears once it acknowledges.
+// The lag of a subscriber that does not acknowledge reflects the messages that it has not yet
+// received. The lag drops to zero once the subscriber acknowledges.
 func TestCatchUp(t *testing.T) {
 	b := start(t)
 	sub := connect(t, b, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 2 })

@@ -57,7 +57,7 @@ func TestTraffic(t *testing.T) {
 	})
 }
 
-// The log's metrics are consistent with what was appended.
+// The metrics of the embedded log are consistent with the records that were appended to it.
 func TestStore(t *testing.T) {
 	b := start(t, "segmentSize=1MB", "maxPacketSizeInByte=262144", "retentionBytes=2MB")
 	pub := connect(t, b, "pub")

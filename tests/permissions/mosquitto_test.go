@@ -183,8 +183,8 @@ func (a *testClient) drain(t *testing.T) map[string]bool {
 }
 
 // compare fails the test for each decision that differs. It tolerates the cases in which mosquitto
-// 2.0 grants more because a client ID or user name contains / or begins with $, and returns their
-// number.
+// 2.0 is more permissive because a client ID or user name contains / or begins with $, and returns
+// the number of such cases.
 func compare(t *testing.T, rules *acl.Rules, clients []testClient, names []string, what string, theirs []map[string]bool) (tolerated int) {
 	t.Helper()
 	for i := range clients {

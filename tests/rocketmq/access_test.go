@@ -20,8 +20,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// With access control and TLS enabled, a node needs only the right credentials and CA certificate.
-// With wrong ones it logs which setting to change and serves no clients.
+// With access control and TLS enabled on RocketMQ, a node needs only the right credentials and CA
+// certificate. If either is wrong, the node logs which setting to change and serves no clients.
 func TestAccess(t *testing.T) {
 	acl := &rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: "12345678"}
 	for _, o := range []rocketmqtest.Options{
@@ -65,9 +65,9 @@ func access(t *testing.T, o rocketmqtest.Options) {
 	}
 }
 
-// checkPermissions starts nodes whose accounts have the permissions that docs/rocketmq.md requires,
-// or fewer. A missing permission is named in the log. With all permissions, every feature works and
-// RocketMQ refuses nothing.
+// checkPermissions starts nodes whose accounts have all or only some of the permissions that
+// docs/rocketmq.md requires. A node's log names any missing permission. With all permissions, every
+// feature works and RocketMQ refuses no request.
 func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret string) []string) {
 	t.Helper()
 	const secret = "12345678"
@@ -87,7 +87,8 @@ func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, se
 	names, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}, TLS: c.ClientTLS()})
 	testutil.Must(t, err)
 	defer names.Close()
-	// Simulate past Java proxies, so that the node also queries the brokers about them.
+	// Make it look as if Java proxies once ran here, so that the node also queries the brokers
+	// about them.
 	testutil.Must(t, names.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "TBW102"))
 	n := node(t, c, account("documented", []string{"Pub", "Sub", "Get", "Create"}, sub)...)
 	var box mqtttest.Inbox

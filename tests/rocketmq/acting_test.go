@@ -74,7 +74,7 @@ func TestActingMaster(t *testing.T) {
 	}
 
 	copied()
-	testutil.Must(t, master.Kill()) // permanently
+	testutil.Must(t, master.Kill()) // the master never comes back
 	testutil.Must(t, slave.Kill())
 	slave.Conf("brokerRole", "")
 	slave.Conf("brokerId", "0")

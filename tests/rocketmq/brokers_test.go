@@ -16,9 +16,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Topics are spread over the brokers. When a broker is killed, its topics move to the other one
-// after queueFailover. The messages in its queues and the sessions stored on it become available
-// again when it restarts.
+// Topics are spread over two RocketMQ brokers. When one is killed, its topics fail over to the
+// other after queueFailover. The messages and sessions that are stored on the killed broker become
+// available again when it restarts.
 func TestBrokers(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2, SyncFlush: true})
 	o := nodeOptions(c, "queueFailover=3s")
@@ -50,7 +50,7 @@ func TestBrokers(t *testing.T) {
 	testutil.Must(t, c.Broker(1).Kill())
 	l.awaitStall(t, "a broker is down", time.Second)
 	l.awaitProgress(t, "its topics have failed over", 20)
-	// its messages on the killed broker remain pending
+	// this session resumes, but its messages on the killed broker remain pending
 	mqtttest.ConnectAsync(t, nodes[0].TCP, ids[0], &offline[0], mqtttest.Persistent)
 	if _, err := mqtttest.OpenAsync(nodes[1].TCP, ids[1], &offline[1], mqtttest.Persistent); err == nil ||
 		!strings.Contains(err.Error(), "Server unavailable") {

@@ -11,9 +11,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Topics that begin with $, which firmware built for some cloud services uses, work like any other
-// topic for live delivery, retained messages, wills and shared subscriptions. The only difference
-// is that a filter that begins with a wildcard does not match them [MQTT-4.7.2-1].
+// Firmware built for some cloud services uses topics that begin with $. Such topics work like any
+// other for live delivery, retained messages, wills and shared subscriptions. The only difference
+// is that they are not matched by filters that begin with a wildcard [MQTT-4.7.2-1].
 func TestDollarTopics(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)

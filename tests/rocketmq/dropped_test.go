@@ -16,8 +16,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// A broker deletes all of its commit log except the newest file, as it does when its disk is nearly
-// full. A running node rewrites the state that it knows, so a new node still gets that state.
+// A RocketMQ broker deletes all of its commit log except the newest file, as it does when its disk
+// is nearly full. A running node then writes its state to RocketMQ again, so a node that starts
+// later still finds that state.
 func TestLogIsDropped(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, BrokerConf: map[string]string{
 		"fileReservedTime": "1", "mappedFileSizeCommitLog": "4194304", "cleanResourceInterval": "1000",
@@ -63,9 +64,9 @@ func TestLogIsDropped(t *testing.T) {
 	}
 }
 
-// dropLog makes the broker delete everything that it has stored so far. Brokers expire files by
-// modification time, so it backdates them. A broker first checks for expired files one minute after
-// startup.
+// dropLog makes the broker delete everything that it has stored so far. It backdates the commit log
+// files, because brokers expire files by modification time. A broker first checks for expired files
+// one minute after startup.
 func dropLog(t *testing.T, c *rocketmqtest.Cluster, device *mqtttest.Async) {
 	t.Helper()
 	rmq := admin(t, c)

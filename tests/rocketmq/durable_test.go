@@ -82,11 +82,11 @@ func TestDurable(t *testing.T) {
 }
 
 // steadyInterval is a publish interval that QoS 2 subscribers can keep up with on a busy machine,
-// even under the race detector. They have to catch up while the streams continue.
+// even under the race detector. The subscribers have to catch up while publishing continues.
 const steadyInterval = 50 * time.Millisecond
 
-// A session that missed many messages, interleaved with messages it is not subscribed to, receives
-// all of them in order.
+// A session misses many messages, which are interleaved with messages on topics that it does not
+// subscribe to. It receives all of the missed messages in order.
 func TestManyMissed(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -122,8 +122,8 @@ func TestManyMissed(t *testing.T) {
 	}
 }
 
-// flood publishes n messages to the subscribed topic of writer w, and half as many to another
-// topic.
+// flood publishes n messages to the topic of writer w, which has a subscriber, and half as many to
+// another topic.
 func flood(c *mqtttest.Async, w, n int) error {
 	const concurrency = 200
 	var waits []<-chan mqtttest.Result

@@ -49,8 +49,8 @@ func goExamples(t *testing.T) command {
 	}
 }
 
-// javaExamples runs the examples with the jars that were fetched for the servers, which must be the
-// version named in pom.xml.
+// javaExamples runs the Java examples with the jars that were downloaded for the RocketMQ servers.
+// The version of those jars must match pom.xml.
 func javaExamples(t *testing.T) command {
 	t.Helper()
 	dir := example(t, "java")

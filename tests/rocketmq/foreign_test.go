@@ -24,8 +24,8 @@ func TestForeign(t *testing.T) {
 	checkForeign(t, c, node(t, c))
 }
 
-// checkForeign checks that a plain RocketMQ producer can send to the clients of n, and that a
-// RocketMQ consumer can read the messages they publish.
+// checkForeign checks that a plain RocketMQ producer can send to the clients of the given node, and
+// that a RocketMQ consumer can read the messages that those clients publish.
 func checkForeign(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	t.Helper()
 	const topic = "orders"

@@ -13,8 +13,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Brokers that elect their master with DLedger lose the master repeatedly. The test uses 4.9.7,
-// because 5.2 and later lose messages in this scenario; see internal/store/rocketmq/cluster.
+// A group of brokers that elect their master with DLedger repeatedly loses its master. The test
+// uses RocketMQ 4.9.7, because 5.2 and later lose messages in this scenario; see
+// internal/store/rocketmq/cluster.
 func TestDLedger(t *testing.T) {
 	killMasters(t, rocketmqtest.Options{Version: rocketmqtest.V497, Brokers: 3, Group: rocketmqtest.DLedger})
 }
@@ -52,12 +53,12 @@ func killMasters(t *testing.T, o rocketmqtest.Options) {
 	for i := range testutil.Scale(t, 2) {
 		master, err := c.Master()
 		testutil.Must(t, err)
-		// Any acknowledgment from now on implies that the slaves have every message that the master
-		// made readable while it had no replicas.
+		// While the master had no replicas, it made messages readable without replicating them. A
+		// new acknowledgment shows that the slaves now have all of those messages.
 		l.awaitProgress(t, fmt.Sprint("all brokers in sync before kill ", i), 2)
 		testutil.Must(t, master.Kill())
-		// Restart it immediately, because two of three DLedger brokers can wait forever for the
-		// third.
+		// Restart the killed broker immediately, because two of three DLedger brokers can wait
+		// forever for the third.
 		testutil.Must(t, master.Start())
 		l.awaitProgress(t, fmt.Sprint("new master after kill ", i), 20)
 		if back := metric(t, nodes[0], "rocketmq_log_went_back_total"); back != 0 {

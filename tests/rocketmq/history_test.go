@@ -22,7 +22,7 @@ func user(key, value string) []mqtt.UserProperty {
 	return []mqtt.UserProperty{{Key: []byte(key), Value: []byte(value)}}
 }
 
-// checkHistory publishes to an existing first-level topic on one node, whose acknowledgments report
+// checkHistory publishes to an existing first-level topic on one node. The acknowledgments report
 // the position of each message in RocketMQ. A client that subscribes later on the other node
 // requests the history and receives all of the messages.
 func (s *site) checkHistory() {
@@ -54,7 +54,7 @@ func (s *site) checkHistory() {
 		if at["topic"] != "across" || at["broker"] == "" {
 			t.Errorf("message %d has the wrong position %v", i, at)
 		}
-		// A broker extends the queue shortly after it acknowledges the message.
+		// A broker adds a message to its queue shortly after acknowledging it.
 		testutil.Eventually(t, "the message is the last in its queue", func() bool {
 			end, err := rmq.MaxOffset(t.Context(), s.c.Broker(0).Addr, "across", int32(queue))
 			return err == nil && at["offset"] == fmt.Sprint(end-1)

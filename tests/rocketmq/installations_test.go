@@ -20,7 +20,8 @@ func TestTwoInstallations(t *testing.T) {
 		}
 	}
 
-	// The same client ID has a session in each, and each has its own shared subscription group.
+	// The same client ID has a separate session in each installation, and shared subscription
+	// groups are separate too.
 	var inboxA, inboxB mqtttest.Inbox
 	deviceA := mqtttest.ConnectAsync(t, a.TCP, "device", &inboxA, mqtttest.Persistent)
 	deviceB := mqtttest.ConnectAsync(t, b.TCP, "device", &inboxB, mqtttest.Persistent)
@@ -41,8 +42,8 @@ func TestTwoInstallations(t *testing.T) {
 	expectRetained(t, "the first installation", "installations/#", map[string]string{"installations/a": "from a"}, a)
 	expectRetained(t, "the second installation", "installations/#", map[string]string{"installations/b": "from b"}, b)
 
-	// A client that publishes to the name of the other installation's session log reaches only
-	// MQTT subscribers: the message is stored in the default topic.
+	// A client publishes to a topic that is named like the other installation's session log. The
+	// message is stored in the default topic, so it reaches only MQTT subscribers.
 	name := two.SystemTopicPrefix() + "SESSION/x"
 	testutil.Must(t, deviceA.Subscribe(1, name))
 	testutil.Must(t, deviceA.Publish(name, "not a record", 1))

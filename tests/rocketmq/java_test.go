@@ -22,8 +22,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Java proxies and nodes share one RocketMQ cluster. The test runs on each version that supports
-// LMQs.
+// Java proxies and nodes share one RocketMQ cluster. The test runs on each RocketMQ version that
+// supports light message queues (LMQs).
 func TestJavaProxies(t *testing.T) {
 	versions := []string{rocketmqtest.V540, rocketmqtest.V514, rocketmqtest.V497}
 	for _, v := range versions {
@@ -54,9 +54,9 @@ func newLMQSite(t *testing.T, version string) *lmqSite {
 	return &lmqSite{t: t, c: c, rmq: admin(t, c), addr: c.Broker(0).Addr}
 }
 
-// node starts a node whose publishes wait as long as the test's timeout. Messages for LMQs are sent
-// one at a time, so on a slow machine the broker can report that it is busy for longer than the
-// default queueFailover.
+// node starts a node whose queueFailover is as long as the test's timeout. Messages for LMQs are
+// sent one at a time, so on a slow machine the broker can report that it is busy for longer than
+// the default queueFailover.
 func (s *lmqSite) node(set ...string) *broker.Broker {
 	s.t.Helper()
 	return node(s.t, s.c, append(set, "queueFailover=60s")...)
@@ -91,9 +91,9 @@ func (s *lmqSite) checkNeverDispatch() {
 	n.Stop()
 }
 
-// checkPoison publishes, with lmqDispatch=always, every kind of message that could stall the
-// broker's dispatch to queues, and then kills the broker. After each step, newly published messages
-// must still be delivered.
+// checkPoison sets lmqDispatch=always and publishes every kind of message that could stall the
+// broker's dispatch to its queues. It then kills the broker. After each step, newly published
+// messages must still be delivered.
 func (s *lmqSite) checkPoison() {
 	t := s.t
 	filters := manyFilters()
@@ -170,8 +170,8 @@ func manyFilters() []string {
 	return filters
 }
 
-// checkJavaFormats checks that a node's clients receive the messages that a RocketMQ application
-// wrote for clients of Java proxies, and the messages that Java proxies wrote.
+// checkJavaFormats checks that a node's clients receive messages in two formats: the one that
+// RocketMQ applications use to reach clients of Java proxies, and the one that Java proxies write.
 func (s *lmqSite) checkJavaFormats() {
 	t := s.t
 	n := s.node()
@@ -266,9 +266,9 @@ func properties(m *message.Message) map[string]string {
 	return all
 }
 
-// checkJavaReaders uses RocketMQ's Java client to read the LMQs while many clients publish through
-// the nodes. It must receive every message in order. The nodes start writing to LMQs when they
-// detect that client, as they would for a Java proxy.
+// checkJavaReaders uses RocketMQ's Java client to read the LMQs while many MQTT clients publish
+// through the nodes. The Java client must receive every message in order. The nodes start writing
+// to LMQs when they detect it, as they would for a Java proxy.
 func (s *lmqSite) checkJavaReaders() *javaNode {
 	const publishers, messages = 64, 64 * 32
 	t := s.t
@@ -306,9 +306,9 @@ func (s *lmqSite) checkJavaReaders() *javaNode {
 	return reader
 }
 
-// publishAll publishes a total of messages from the given number of publishers, without waiting for
-// acknowledgments in between. Each publisher has its own topic, and the publishers are spread over
-// the nodes.
+// publishAll publishes the given total number of messages, divided among the publishers, without
+// waiting for acknowledgments in between. Each publisher has its own topic, and the publishers are
+// spread over the nodes.
 func publishAll(nodes []*broker.Broker, publishers, messages int) error {
 	var wg sync.WaitGroup
 	errs := make([]error, publishers)

@@ -23,9 +23,10 @@ type javaNode struct {
 	in   io.Writer
 	stop func() // kills the process, like kill -9; idempotent
 
-	mu        sync.Mutex
-	read      map[string][]string // bodies in order of arrival, by LMQ or by client and filter
-	output    []string            // the last lines of its other output
+	mu sync.Mutex
+	// message bodies in order of arrival, keyed by LMQ or by client and filter
+	read      map[string][]string
+	output    []string // the last lines of the process's other output
 	ready     bool
 	done      int // number of completed commands
 	requested int

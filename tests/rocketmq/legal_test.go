@@ -57,8 +57,8 @@ func (s *site) canary(b *mqtttest.Inbox, after string) {
 	testutil.Must(s.t, err)
 }
 
-// try publishes p on a new connection, and reports whether it was accepted. In MQTT 5 a refusal
-// must have a reason code, in either the PUBACK or a DISCONNECT.
+// try publishes a message on a new connection, and reports whether it was accepted. In MQTT 5 a
+// refusal must have a reason code, in either the PUBACK or a DISCONNECT.
 func (s *site) try(p *mqtt.Publish, change ...func(*mqtt.Connect)) bool {
 	s.t.Helper()
 	c := mqtttest.ConnectAsync(s.t, s.a.TCP, "legal", &mqtttest.Inbox{}, change...)

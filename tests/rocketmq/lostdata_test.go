@@ -17,8 +17,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// fleet is a set of devices on three nodes whose RocketMQ cluster loses its data. Each node has one
-// subscriber that stays connected and one with an offline session.
+// fleet is a set of devices on three nodes, for a test in which RocketMQ loses its data. Each node
+// has one subscriber that stays connected and one with an offline session.
 type fleet struct {
 	t       *testing.T
 	c       *rocketmqtest.Cluster
@@ -100,12 +100,12 @@ func (f *fleet) retain(what string) {
 		f.retry("retain "+topic, func() error { return mqtttest.Wait(d.Retain(topic, what, 1), topic) })
 		f.retained[topic] = what
 	}
-	// Wait until the nodes have read the messages, because any that no node has read are lost with
-	// the broker's store.
+	// Wait until the nodes have read the messages, because a message that no node has read is lost
+	// along with the broker's store.
 	expectRetained(f.t, what, "lost/kept/#", f.retained, f.nodes...)
 }
 
-// retry calls do until it succeeds, as a device would.
+// retry repeats an operation until it succeeds, as a device would.
 func (f *fleet) retry(what string, do func() error) {
 	f.t.Helper()
 	var err error

@@ -1,6 +1,6 @@
-// Package rocketmq runs nodes on real RocketMQ servers, with the meta module off by default. It
-// tests that a message published on one node reaches the subscribers on all nodes, despite failures
-// of brokers, name servers and nodes.
+// Package rocketmq runs nodes on real RocketMQ servers, by default with the meta module (retained
+// messages and wills) disabled. It tests that a message published on one node reaches the
+// subscribers on all nodes, despite failures of brokers, name servers and nodes.
 package rocketmq
 
 import (
@@ -21,8 +21,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
-// node starts a node for a test in which no node fails. On a private cluster it uses the production
-// timers, because such tests are about RocketMQ failures.
+// node starts a node for a test in which no node fails. If the test has its own RocketMQ cluster,
+// the node uses the production timeouts, because such tests are about RocketMQ failures.
 func node(t *testing.T, c *rocketmqtest.Cluster, set ...string) *broker.Broker {
 	t.Helper()
 	o := nodeOptions(c, set...)
@@ -40,7 +40,8 @@ func failoverNode(t *testing.T, c *rocketmqtest.Cluster, set ...string) *broker.
 	return broker.Start(t, o)
 }
 
-// nodeOptions returns the options for a node with the meta module off and the production timers.
+// nodeOptions returns the options for a node with the meta module disabled and the production
+// timeouts for failure detection.
 func nodeOptions(c *rocketmqtest.Cluster, set ...string) broker.Options {
 	// Allow control characters, because RocketMQ must handle every topic that MQTT allows.
 	set = append([]string{"localAddress=127.0.0.1", "allowControlCharacters=true"}, set...)
@@ -56,7 +57,8 @@ func admin(t *testing.T, c *rocketmqtest.Cluster) *remoting.Client {
 	return client
 }
 
-// metric returns the value of one of a node's metrics. name omits the "rocketmqtt_" prefix.
+// metric returns the value of one of a node's metrics. The name is given without the "rocketmqtt_"
+// prefix.
 func metric(t testing.TB, b *broker.Broker, name string) float64 {
 	t.Helper()
 	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}

@@ -178,8 +178,8 @@ func (tr *attempts) recordLatency(d time.Duration) {
 	}
 }
 
-// firstLevel picks a first-level topic. It is usually an existing one, and otherwise a new one or
-// one that is not a valid RocketMQ topic name.
+// firstLevel picks a first-level topic. It usually picks an existing one, and occasionally a new
+// one or one that is not a valid RocketMQ topic name.
 func (tr *attempts) firstLevel(i int, r *rand.Rand) string {
 	switch n := r.IntN(20); {
 	case n == 0 && tr.made.Add(1) <= tr.maxNewTopics():
@@ -190,8 +190,8 @@ func (tr *attempts) firstLevel(i int, r *rand.Rand) string {
 	return fmt.Sprint("pool-", r.IntN(6))
 }
 
-// randomTarget generates a filter that has never been used before, except that it sometimes returns
-// "#".
+// randomTarget generates a filter and a matching topic. The filter is either "#" or one that has
+// never been used before.
 func (tr *attempts) randomTarget(i int, r *rand.Rand) target {
 	f := tr.firstLevel(i, r)
 	switch r.IntN(10) {

@@ -118,8 +118,8 @@ func (m *mixedSite) publish(topic string, n int) []string {
 	return said
 }
 
-// checkLive checks live delivery on both sides, for an exact topic, a wildcard filter and P2P
-// messages.
+// checkLive checks live delivery on both the Java proxy and the nodes, for an exact topic, a
+// wildcard filter and point-to-point (P2P) messages.
 func (m *mixedSite) checkLive() {
 	m.java.do("subscribe", "jc", "mixed/a")
 	m.java.do("subscribe", "jc", "mixed/+")
@@ -160,9 +160,9 @@ func (m *mixedSite) checkNewClient() {
 	}
 }
 
-// checkMove moves a client from the Java proxy to a node and back. On each side the client first
-// receives, exactly once, the messages that it did not get on the other side, and then new ones.
-// The same applies to its P2P messages and to messages that it left unacknowledged.
+// checkMove moves a client from the Java proxy to a node and back. After each move the client first
+// receives, exactly once, the messages that it had not received before the move, and then new ones.
+// This includes its P2P messages and the messages that it left unacknowledged.
 func (m *mixedSite) checkMove(id, filter, lmq string) {
 	t := m.t
 	own, p2p := "mixed/m", "mixed/p2p/"+id
@@ -210,8 +210,8 @@ func (m *mixedSite) checkMove(id, filter, lmq string) {
 	m.java.do("disconnect", id)
 }
 
-// expectExactly waits until an inbox has the given messages, and checks that it has each once and
-// no others.
+// expectExactly waits until an inbox has the given messages, and checks that it has no duplicates
+// and no other messages.
 func expectExactly(t *testing.T, box *mqtttest.Inbox, want []string) {
 	t.Helper()
 	testutil.Eventually(t, fmt.Sprint(len(want), " messages arrive"), func() bool {

@@ -38,7 +38,7 @@ func TestManyNames(t *testing.T) {
 	}
 }
 
-// churnClients runs the clients numbered from to to-1.
+// churnClients runs the clients whose numbers are in the range [from, to).
 func (s *lmqSite) churnClients(n *broker.Broker, from, to int) {
 	const concurrency = 32
 	ids := make(chan int)

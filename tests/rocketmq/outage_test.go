@@ -92,8 +92,8 @@ func restartNamesrv(t *testing.T, c *rocketmqtest.Cluster, l *load, n *broker.Br
 	}
 }
 
-// longOutage tests an outage that is longer than queueFailover. Publishes are refused in the way
-// that each MQTT version allows, and memory stays bounded.
+// longOutage tests an outage that is longer than queueFailover. Publishes are refused by whatever
+// means the client's MQTT version provides, and memory stays bounded.
 func longOutage(t *testing.T, c *rocketmqtest.Cluster) {
 	o := nodeOptions(c, "queueFailover=2s", "maxPendingBytes=8MB", "maxRecentBytes=8MB")
 	// refusals are logged as errors, and the test measures memory

@@ -9,10 +9,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A message published to FIRST/p2p/CLIENT-ID reaches that client without a SUBSCRIBE, on any node,
-// and is kept while its session is offline. The sender can be an MQTT client or a RocketMQ
-// producer. FIRST is either a static first-level topic or one that the name servers list for Java
-// proxies.
+// A message published to FIRST/p2p/CLIENT-ID reaches that client on any node without a SUBSCRIBE,
+// and is kept while the client is offline. The sender can be an MQTT client or a RocketMQ producer.
+// FIRST is a first-level topic that is either listed in staticFirstTopics or registered with the
+// name servers for Java proxies.
 func TestP2P(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -70,7 +70,7 @@ func TestP2P(t *testing.T) {
 	}
 }
 
-// expectProduced waits for a produced message and checks its topic.
+// expectProduced waits for a message from a RocketMQ producer and checks its topic.
 func expectProduced(t *testing.T, box *mqtttest.Inbox, p produced) {
 	t.Helper()
 	d, err := box.Await(p.body)

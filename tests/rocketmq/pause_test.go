@@ -16,7 +16,7 @@ import (
 )
 
 // A node is paused for 12 s. In the meantime its client moves to another node, which declares the
-// first one dead. When the first node resumes, it neither acknowledges nor stores the messages
+// paused node dead. When the paused node resumes, it neither acknowledges nor stores the messages
 // waiting on the client's old connection, at any QoS. It then serves new clients normally.
 func TestPausedNode(t *testing.T) {
 	t.Parallel()
@@ -56,7 +56,7 @@ func TestPausedNode(t *testing.T) {
 		testutil.Must(t, other.Publish("stopped/a", fmt.Sprint("after ", i), byte(i%3)))
 		testutil.Must(t, moved.Publish("stopped/a", fmt.Sprint("there ", i), byte(i%3)))
 	}
-	// ordered after everything that this node has sent to that queue
+	// this message is stored after everything else that the resumed node has sent to the same queue
 	testutil.Must(t, other.Publish("stopped/a", "last", 1))
 	for _, box := range []*mqtttest.Inbox{&got, &left} {
 		for _, want := range []string{"last", "after 9", "there 9"} {

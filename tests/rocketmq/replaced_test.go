@@ -14,7 +14,8 @@ import (
 )
 
 // checkBrokerReplaced removes the second broker permanently. A node that is configured with
-// replacedBrokers still serves the sessions and retained messages that were stored on it.
+// replacedBrokers still serves the sessions and retained messages that were stored on the removed
+// broker.
 func checkBrokerReplaced(t *testing.T, c *rocketmqtest.Cluster) {
 	const topics = 8
 	o := nodeOptions(c, "queueFailover=3s", "enableMetaModule=true")

@@ -12,9 +12,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A "#" subscription receives all of a large number of retained messages, both on a node that was
-// running when they were published and on one that starts afterward. The test logs how long this
-// takes.
+// A large number of retained messages are published, and a "#" subscription receives all of them.
+// This holds both on a node that was running at the time and on one that starts afterward. The test
+// logs how long the delivery takes.
 func TestRetainedMany(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)

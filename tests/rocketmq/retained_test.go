@@ -90,7 +90,7 @@ func (r *race) settled(by *mqtttest.Async) map[string]string {
 }
 
 // agree waits until all nodes have the same retained messages. A message that was in flight on the
-// disrupted node may be stored late, and then applies on all nodes.
+// disrupted node may be stored late, in which case it takes effect on all nodes.
 func (r *race) agree(what string, nodes []*broker.Broker) {
 	r.t.Helper()
 	var all []map[string]string
@@ -114,11 +114,11 @@ func (r *race) retainedAt(n *broker.Broker) map[string]string {
 	return box.Latest()
 }
 
-// Writers on all nodes concurrently publish retained messages to the same topics. Every node,
-// including one that starts later, ends up with the last message in the log. If a node is paused,
-// partitioned from RocketMQ or killed in the meantime, the nodes still agree, although a message
-// that was stored but never acknowledged may not be retained. Later updates and deletions apply on
-// all nodes.
+// Writers on all nodes concurrently publish retained messages to the same topics. For each topic,
+// every node ends up retaining the message that is last in the log, even a node that starts later.
+// If a node is paused, partitioned from RocketMQ or killed in the meantime, the nodes still agree,
+// although a message that was stored but never acknowledged might not be retained. Later updates
+// and deletions take effect on all nodes.
 func TestRetainedIsTheSameEverywhere(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -176,10 +176,10 @@ func TestRetainedIsTheSameEverywhere(t *testing.T) {
 		func() bool { return metric(t, nodes[0], "rocketmq_retained_messages") == 0 })
 }
 
-// A message reaches RocketMQ but the response is lost, so the node sends it again. Both for
-// retention and for subscribers, the message counts at the position of its first send. A message
-// retained between the two sends therefore wins, and a client that subscribes between them receives
-// the winner.
+// A retained message reaches RocketMQ but the response is lost, so the node sends it again. The
+// position of the first copy determines the message's order, both as a retained message and for
+// live subscribers. Another message that is retained between the two sends therefore wins, and a
+// client that subscribes between the sends receives that other message.
 func TestRetainedSentTwice(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -308,8 +308,8 @@ func TestRetainedWhileOfflineInNewTopic(t *testing.T) {
 	}
 }
 
-// subscribeAndLeave creates an offline session with pending retained messages. Its Receive Maximum
-// is 1, and more than one message matches.
+// subscribeAndLeave creates an offline session with pending retained messages. Messages stay
+// pending because the client's Receive Maximum is 1 and more than one message matches.
 func subscribeAndLeave(t *testing.T, addr, id, filter string) {
 	t.Helper()
 	c := mqtttest.Connect(t, addr, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), SessionExpiry: 3600, ReceiveMaximum: 1})

@@ -139,7 +139,8 @@ func (h *releaseDir) ready(t *testing.T) {
 	testutil.Eventually(t, "ready", func() bool { return strings.Contains(h.log(t), "msg=ready") }, func() string { return h.log(t) })
 }
 
-// runScript runs one of the release's scripts and checks that its output contains want.
+// runScript runs one of the release's scripts and checks that its output contains the expected
+// text.
 func runScript(t *testing.T, dir, name, want string, args ...string) {
 	t.Helper()
 	// Do not use t.Context, because this also runs in a cleanup, after that context is canceled.

@@ -58,7 +58,7 @@ func twoClusters(t *testing.T, c *rocketmqtest.Cluster) {
 }
 
 // revokeWritePermission revokes and restores a broker's write permission under load. Publishes move
-// to the other broker, and none is refused or lost.
+// to the other broker, and no message is refused or lost.
 func revokeWritePermission(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	rmq, b := admin(t, c), c.Broker(1)
 	var box mqtttest.Inbox
@@ -108,8 +108,8 @@ func revokeWritePermission(t *testing.T, c *rocketmqtest.Cluster, n *broker.Brok
 	l.awaitDelivery(t, "the subscriber", &box, 2, false)
 }
 
-// staticTopic creates a static topic, which has logical queues. The node logs that it is
-// unsupported, and stores its messages in the default topic instead.
+// staticTopic creates one of RocketMQ's static topics, which have logical queues. The node logs
+// that such topics are unsupported, and stores the messages in the default topic instead.
 func staticTopic(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	testutil.Must(t, c.Admin(t.Context(), "updateStaticTopic", "-t", "static", "-qn", "4", "-b", "broker-a,broker-b"))
 	var box mqtttest.Inbox

@@ -77,8 +77,8 @@ func (c *shareGroup) move(from, to *broker.Broker) {
 	}
 }
 
-// checkDuplicates fails the test if a QoS 2 message arrived more than once. A QoS 1 message may do
-// so if its acknowledgment was lost or not yet persisted.
+// checkDuplicates fails the test if a QoS 2 message arrived more than once. A QoS 1 message may be
+// duplicated if its acknowledgment was lost or not yet persisted.
 func (c *shareGroup) checkDuplicates(again int) {
 	c.t.Helper()
 	c.t.Logf("%d of %d messages arrived more than once", again, c.sent)
@@ -94,8 +94,8 @@ func (c *shareGroup) state() (s string) {
 	return s
 }
 
-// awaitAllNodesServed waits until the members on every node have received a message. since holds
-// each inbox's earlier size.
+// awaitAllNodesServed waits until the members on every node have received a new message. The
+// argument holds the earlier size of each inbox.
 func (c *shareGroup) awaitAllNodesServed(since []int) {
 	c.t.Helper()
 	testutil.Eventually(c.t, "the members on every node receive messages", func() bool {
@@ -190,9 +190,9 @@ func TestSharedNodeKilled(t *testing.T) {
 	}
 }
 
-// A QoS 2 message that a node sent to a member before it read the member's DISCONNECT belongs to
-// that member's session [MQTT-4.8.2-4]. No other member gets it [MQTT-4.8.2-5], and it is not lost:
-// the member receives it when it returns, at any node.
+// A node sends a QoS 2 message to a member just before it reads the member's DISCONNECT. The
+// message belongs to that member's session [MQTT-4.8.2-4], so no other member gets it
+// [MQTT-4.8.2-5]. The member receives it after reconnecting to any node.
 func TestSharedMessageCrossesDisconnect(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)

@@ -11,10 +11,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// checkSpread sends each message to the next of 8 queues once the previous one is acknowledged, as
-// RocketMQ's producers do. Four devices must receive them in that order: one that is connected, one
-// that was offline, one that repeatedly moves between nodes, and the only member of a shared
-// subscription.
+// checkSpread sends messages round-robin to 8 queues, as RocketMQ's producers do, and waits for
+// each acknowledgment before sending the next message. Four devices must receive the messages in
+// the order sent: one that is connected, one that was offline, one that repeatedly moves between
+// nodes, and the only member of a shared subscription.
 func (s *site) checkSpread() {
 	t := s.t
 	const topic, queues = "spread", 8

@@ -24,16 +24,17 @@ type stream struct {
 	size        int           // payloads are padded to this many bytes
 	interval    time.Duration // time between messages
 
-	mu       sync.Mutex
-	began    []time.Time
-	answered int               // number of messages with a response, which are the first ones sent
+	mu    sync.Mutex
+	began []time.Time
+	// number of messages that have a response; these are always the earliest ones sent
+	answered int
 	acked    []int             // numbers of the messages that the server accepted
 	refused  []mqtttest.Result // responses to the messages that it refused
 	longest  time.Duration     // longest time to a response
 }
 
-// run publishes until stop is closed, and then waits for all responses. It returns early if the
-// connection ends.
+// run publishes until the stop channel is closed, and then waits for all responses. It returns
+// early if the connection ends.
 func (s *stream) run(c *mqtttest.Async, stop <-chan struct{}) {
 	pace := time.NewTicker(s.interval)
 	defer pace.Stop()
@@ -110,9 +111,9 @@ func (s *stream) oldestWait() time.Duration {
 	return time.Since(s.began[s.answered])
 }
 
-// check validates the messages of s that a subscriber has received so far. The first count
-// acknowledged messages must all be present, in order if ordered is set, and without duplicates if
-// they were delivered at QoS 2.
+// check validates the messages of this stream that a subscriber has received so far. The argument
+// count says how many of the acknowledged messages must be present, starting from the first. QoS 2
+// deliveries must not be duplicated. The order is checked only if ordered is true.
 func (s *stream) check(b *mqtttest.Inbox, granted byte, ordered bool, count int) error {
 	s.mu.Lock()
 	acked := append([]int(nil), s.acked[:count]...)
@@ -238,7 +239,7 @@ func (l *load) awaitDelivery(t testing.TB, who string, b *mqtttest.Inbox, grante
 	t.Helper()
 	for _, s := range l.streams {
 		var err error
-		count := s.numAcked() // fix the count, because the stream may still be running
+		count := s.numAcked() // read the count only once, because the stream may still be running
 		testutil.Eventually(t, who+" receives all messages", func() bool {
 			err = s.check(b, granted, ordered, count)
 			return err == nil

@@ -15,8 +15,8 @@ import (
 )
 
 // checkMigration follows the migration in docs/from-java.md and its rollback, without changing any
-// setting. All Java proxies stop, nodes serve their clients, and then a Java proxy takes over
-// again. Each client receives every message exactly once, whenever it was published.
+// setting. All Java proxies stop, nodes take over their clients, and then a Java proxy takes over
+// again. Each client receives every message exactly once, no matter when the message was published.
 func (m *mixedSite) checkMigration(set []string) {
 	t := m.t
 	fleet := make([]*switcher, testutil.Scale(t, 100))
@@ -122,7 +122,7 @@ func publishToEach(t *testing.T, at *broker.Broker, fleet []*switcher, what stri
 	return said
 }
 
-// forEachClient calls do for all clients concurrently.
+// forEachClient calls the given function for all clients concurrently.
 func forEachClient(t *testing.T, fleet []*switcher, do func(*switcher) error) {
 	t.Helper()
 	var all sync.WaitGroup

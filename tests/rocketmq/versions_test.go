@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// maxFirstTopics is the value of that setting on the nodes of TestVersions.
+// maxFirstTopics is the limit on first-level topics that the nodes of TestVersions are configured
+// with.
 const maxFirstTopics = 12
 
 // site is a RocketMQ cluster of one version, with two nodes.
@@ -51,10 +52,10 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// A filter whose first level is a wildcard receives all messages of a topic that is created after
-// the subscription. This holds even if another client on the same node subscribes to that topic
-// before the node has discovered it. No topic has been registered in this cluster yet, so discovery
-// takes a while.
+// checkLateTopic subscribes to a filter whose first level is a wildcard, and checks that it
+// receives all messages of a topic that is created afterward. This must hold even if another client
+// on the same node subscribes to the topic before the node has discovered it. No topic has been
+// registered in this cluster yet, so discovery takes a while.
 func (s *site) checkLateTopic() {
 	t := s.t
 	var all mqtttest.Inbox

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	width       = 760 // points
+	width       = 760 // in typographic points
 	barWidth    = 9
 	groupGap    = 22
 	margins     = 70 // height reserved for the title, legend and axis labels of a bar chart

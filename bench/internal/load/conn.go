@@ -102,8 +102,8 @@ func (c *Conn) send(b []byte) error {
 	return nil
 }
 
-// receive reads one packet from a socket in blocking mode. It reads at most step bytes at a time,
-// so that it does not consume any part of the next packet.
+// receive reads one packet from a socket in blocking mode. The argument step limits the size of
+// each read, so that no part of the next packet is consumed.
 func (c *Conn) receive(p *minimqtt.Packet, step int) error {
 	var b []byte
 	for {
@@ -161,7 +161,8 @@ func (c *Conn) flush() error {
 func (c *Conn) hasRoom() bool { return !c.blocked && len(c.out) < maxOut }
 
 // read reads from the socket once, appending to the bytes left over from the previous read. It
-// parses each complete packet into p and passes it to the packet callback. buf is scratch space.
+// parses each complete packet into p and passes it to the packet callback. It uses buf as scratch
+// space.
 func (c *Conn) read(buf []byte, p *minimqtt.Packet, packet func(*Conn, *minimqtt.Packet) error) error {
 	kept := copy(buf, c.rest)
 	n, err := unix.Read(c.fd, buf[kept:])

@@ -61,7 +61,7 @@ type connecting struct {
 	result   *Connected
 }
 
-// Connect runs the workload s. If it succeeds, the caller must call Disconnect or Close on the
+// Connect runs a Connects workload. If it succeeds, the caller must call Disconnect or Close on the
 // result.
 func Connect(s Connects) (*Connected, error) {
 	runtime.LockOSThread()
@@ -104,8 +104,8 @@ func (c *connecting) run() error {
 	return nil
 }
 
-// updatePhase starts the measurement after the warm-up, and stops new connections when the time is
-// up or all clients have dialed.
+// updatePhase starts the measurement after the warm-up, and stops opening connections when the time
+// is up or all clients have dialed.
 func (c *connecting) updatePhase() {
 	switch {
 	case c.begin == 0:

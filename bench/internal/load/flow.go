@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	maxRunTime = time.Minute // time limit for a load and its setup, on top of Spec.Measure
+	maxRunTime = time.Minute // time limit for a workload and its setup, in addition to Spec.Measure
 	idlePoll   = 5           // poll timeout in milliseconds when there is nothing to send
 	ackSize    = 16 << 10
 	burst      = 1024 // maximum messages per publisher between two polls
 )
 
-// flow is the state of a running load.
+// flow is the state of a running workload.
 type flow struct {
 	*loop
 	spec     Spec
 	pubs     []*publisher
 	subs     []*subscriber
-	fan      uint64 // subscribers that receive each message
+	fan      uint64 // number of subscribers that receive each message
 	mark     uint32
 	turn     int // index of the publisher that sends next
 	stopped  bool
@@ -39,7 +39,7 @@ type flow struct {
 	result   *Result
 }
 
-// Run runs the load s. It returns early with an error if the broker closes a connection.
+// Run runs a workload. It returns early with an error if the broker closes a connection.
 func Run(s Spec) (*Result, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -94,7 +94,8 @@ func (f *flow) connect() error {
 	return nil
 }
 
-// broker returns the address that a client connects to: own if it is set, otherwise f.spec.Addr.
+// broker returns the address that a client connects to. This is the client's own address setting if
+// it has one, and Spec.Addr otherwise.
 func (f *flow) broker(own netip.AddrPort) netip.AddrPort {
 	if own.IsValid() {
 		return own
@@ -241,8 +242,8 @@ func (f *flow) done() bool {
 	return quiet || !missing && inFlight == 0
 }
 
-// writeOff counts all outstanding deliveries as lost, so that publishers that are waiting for
-// credit can continue. A delivery that still arrives later counts as reordered instead.
+// writeOff counts all outstanding deliveries as lost, so that publishers that are blocked by
+// Spec.Credit can continue. If such a delivery arrives after all, it counts as reordered instead.
 func (f *flow) writeOff() {
 	for _, s := range f.subs {
 		for i := range s.sequences {

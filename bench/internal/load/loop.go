@@ -26,7 +26,7 @@ type loop struct {
 	p      minimqtt.Packet // the packet being handled
 	base   time.Time
 	packet func(*Conn, *minimqtt.Packet) error
-	// failed is called when a read fails. If it returns an error, the load ends.
+	// failed is called when a read fails. If it returns an error, the workload ends.
 	failed func(*Conn, error) error
 	// woke is called when a poll returns, before the events are handled.
 	woke func()
@@ -51,8 +51,8 @@ func (l *loop) add(c *Conn) error {
 	return l.watch(unix.EPOLL_CTL_ADD, c.fd, len(l.conns)-1, false)
 }
 
-// watch adds or modifies fd in the epoll set. Its events carry index, which identifies the
-// connection or the timer.
+// watch adds fd to the epoll set or modifies its entry. Its events carry the given index, which
+// identifies the connection or the timer.
 func (l *loop) watch(op, fd, index int, writable bool) error {
 	e := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(index)}
 	if writable {

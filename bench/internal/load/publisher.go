@@ -64,9 +64,9 @@ func (p *publisher) takePacketID(at int64) uint16 {
 	return id
 }
 
-// acked handles a PUBACK, PUBREC or PUBCOMP. ok reports whether the message was in flight and this
-// is the acknowledgment that it expected next. done reports whether the exchange is complete, in
-// which case at is the message's scheduled send time.
+// acked handles a PUBACK, PUBREC or PUBCOMP. The result ok reports whether this is the next
+// expected acknowledgment of a message in flight. The result done reports whether the exchange is
+// complete, in which case acked also returns the message's scheduled send time.
 func (p *publisher) acked(kind byte, qos byte, id uint16) (at int64, done, ok bool) {
 	if id == 0 || int(id) > len(p.phases) {
 		return 0, false, false

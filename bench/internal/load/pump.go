@@ -2,7 +2,7 @@ package load
 
 import "time"
 
-// pump lets the publishers send. more reports whether a publisher could send again immediately.
+// pump lets the publishers send. It reports whether any of them could send again immediately.
 func (f *flow) pump() (more bool, err error) {
 	if f.spec.Rate > 0 {
 		return f.pumpRate()
@@ -29,7 +29,7 @@ func (f *flow) pump() (more bool, err error) {
 }
 
 // allowed returns how many messages all publishers together may send now. A few messages are not
-// worth a system call, so it returns 0 until an eighth of the credit is available.
+// worth a system call, so it returns 0 until an eighth of Spec.Credit is available.
 func (f *flow) allowed() int {
 	left := 1 << 30
 	if f.spec.Total > 0 {
@@ -46,7 +46,7 @@ func (f *flow) allowed() int {
 	return min(n, left)
 }
 
-// fill queues up to n messages for p, as far as its window and buffer allow.
+// fill queues up to n messages for a publisher, as many as its window and buffer allow.
 func (f *flow) fill(p *publisher, n int) (made int) {
 	at := f.now()
 	for made < n && p.conn.hasRoom() && (f.spec.QoS == 0 || p.n > 0) {

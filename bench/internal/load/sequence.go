@@ -21,7 +21,8 @@ const (
 	duplicate                // already received
 )
 
-// observe records the arrival of number n. missed is the number of messages skipped to reach it.
+// observe records the arrival of sequence number n. It returns the kind of arrival, and how many
+// numbers were skipped to reach n.
 func (s *sequence) observe(n uint64) (v arrival, missed uint64) {
 	if n < s.next {
 		if s.fill(n) {

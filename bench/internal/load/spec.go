@@ -26,8 +26,8 @@ type Subscriber struct {
 	Session string
 }
 
-// Spec describes a load. Publishing stops after Warmup and Measure, or after Total messages if
-// Total is set.
+// Spec describes a workload. Publishing stops once Warmup and Measure have elapsed or, if Total is
+// set, once that many messages have been published.
 type Spec struct {
 	Addr        netip.AddrPort
 	QoS         byte // for both publishes and subscriptions
@@ -43,8 +43,8 @@ type Spec struct {
 	Warmup, Measure time.Duration
 	// Total is the number of messages to publish. Setting it disables the warm-up.
 	Total int
-	// Expect is the number of deliveries to expect from messages that were published earlier. They
-	// are measured from the first SUBSCRIBE or CONNECT.
+	// Expect is the number of deliveries to expect from messages that were published earlier. The
+	// measurement then starts at the first SUBSCRIBE or CONNECT.
 	Expect  int
 	Timeout time.Duration
 
@@ -52,8 +52,8 @@ type Spec struct {
 	OnMeasure func(begin bool)
 }
 
-// Result is the result of a load. Counts and latencies cover the measurement, while Faults covers
-// the whole run.
+// Result is the result of a workload. Counts and latencies cover only the measurement period, while
+// Faults covers the whole run.
 type Result struct {
 	Elapsed   time.Duration
 	Sent      uint64 // messages published

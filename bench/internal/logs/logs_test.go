@@ -26,17 +26,17 @@ type appendLog interface {
 
 // BenchmarkLogs shows why the embedded store has its own log. Three logs append typical QoS 1
 // messages (a 64-byte payload and a 32-byte topic), singly and in groups of 64. The embedded store
-// is measured as a whole, including the work that the other two would need on top: encoding, the
-// view, the cache for readers and a completion for each publisher. It forms its own groups from the
-// messages that arrive during a sync, so the benchmark submits the next group while the previous
-// one is in flight.
+// is measured as a whole, including work that would have to be added on top of the other two:
+// encoding, maintaining the state derived from the log (the view), caching records for readers, and
+// notifying each publisher. The embedded store forms its own groups from the messages that arrive
+// during a sync, so the benchmark submits the next group while the previous one is in flight.
 //
-// Compare CPU time, because the duration of a sync depends on the disk. As a bare log, raft-wal is
-// the cheapest, and it preallocates its files, which makes syncs cheaper still. It was rejected for
-// two reasons: it keeps its state in a bbolt database outside the vfs through which our tests
-// simulate crashes, and it pulls in Raft, bbolt and parts of etcd. Pebble costs as much as the
-// embedded store without doing the extra work, and it exits the process when a write to its log
-// fails.
+// Compare CPU time rather than elapsed time, because the duration of a sync depends on the disk. As
+// a bare log, raft-wal is the cheapest, and it preallocates its files, which makes syncs cheaper
+// still. It was rejected for two reasons. First, it keeps its state in a bbolt database, which
+// bypasses the virtual file system that our tests use to simulate crashes. Second, it pulls in
+// Raft, bbolt and parts of etcd. Pebble costs as much as the embedded store without doing the extra
+// work, and it exits the process when a write to its log fails.
 func BenchmarkLogs(b *testing.B) {
 	for _, log := range []struct {
 		name string

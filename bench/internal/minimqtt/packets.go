@@ -1,9 +1,9 @@
-// Package minimqtt implements the subset of MQTT 3.1.1 that the load generator needs: setup
-// packets, PUBLISH templates in which only the packet ID, sequence number and timestamp are
-// patched, and a parser that does not copy the caller's buffer.
+// Package minimqtt implements the subset of MQTT 3.1.1 that the load generator needs. It has the
+// packets for connection setup, a parser that does not copy the caller's buffer, and PUBLISH
+// templates in which only the packet ID, sequence number and timestamp change between messages.
 //
 // It is deliberately separate from internal/protocol/mqtt, so that the generator can detect bugs in
-// the broker's codec and its own cost does not change with that codec.
+// the broker's codec, and so that changes to that codec do not affect the generator's cost.
 package minimqtt
 
 import "encoding/binary"

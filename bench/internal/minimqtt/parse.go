@@ -55,8 +55,8 @@ func (p *Packet) Parse(b []byte) (int, error) {
 	return n + length, err
 }
 
-// header returns the size of the fixed header and the remaining length. n is 0 if the header is
-// incomplete.
+// header returns the size of the fixed header and the Remaining Length. The size is 0 if the header
+// is incomplete.
 func header(b []byte) (n, length int, err error) {
 	for i := 1; i < len(b); i++ {
 		if i > 4 {

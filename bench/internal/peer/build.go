@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Build compiles the named programs into dir, skipping any that are not built from Go sources here.
-// module is the directory of the bench module.
+// Build compiles the named programs into dir, skipping any that are not built from Go sources in
+// this repository. The first argument is the directory of the bench module.
 func Build(module, dir string, names ...string) error {
 	module, err := filepath.Abs(module)
 	if err != nil {

@@ -30,7 +30,8 @@ type Kind struct {
 
 const noExporter = "exporterPort=off"
 
-// Node returns rocketmqtt with the given settings and with its metrics port enabled.
+// Node returns a Kind that runs rocketmqtt with the given settings and with its metrics port
+// enabled.
 func Node(settings ...string) Kind {
 	return Kind{Name: Ours, Program: "rocketmqtt", args: withSettings(settings...), metrics: true}
 }
@@ -84,22 +85,24 @@ func Kinds() []Kind {
 	}
 }
 
-// OnRocketMQ returns rocketmqtt on the RocketMQ with the given name server, with the given settings
-// and with the meta module disabled.
+// OnRocketMQ returns a Kind that runs rocketmqtt on RocketMQ, using the given name server and
+// settings. The meta module is disabled.
 func OnRocketMQ(namesrv string, settings ...string) Kind {
 	return Kind{
 		Name: Ours, Program: "rocketmqtt", args: withSettings(append(settings, "NAMESRV_ADDR="+namesrv, "enableMetaModule=false")...),
 	}
 }
 
-// Retaining is like OnRocketMQ, but allows up to limit retained messages per first-level topic.
+// Retaining is like OnRocketMQ, but enables the meta module. The limit is the maximum number of
+// retained messages per first-level topic.
 func Retaining(namesrv string, limit int) Kind {
 	return Kind{
 		Name: Ours, Program: "rocketmqtt", args: withSettings("NAMESRV_ADDR="+namesrv, "enableMetaModule=true", retainedLimit(limit)),
 	}
 }
 
-// Embedded returns standalone rocketmqtt with the given limit on retained messages.
+// Embedded returns a Kind that runs standalone rocketmqtt with the given limit on retained
+// messages.
 func Embedded(limit int) Kind {
 	return Kind{Name: Ours, Program: "rocketmqtt", args: withSettings("flushDiskType=SYNC_FLUSH", retainedLimit(limit))}
 }
@@ -126,8 +129,8 @@ func withSettings(settings ...string) func(string, string, int) ([]string, error
 }
 
 // mosquitto configures mosquitto with two limits raised. By default it queues 1,000 messages for an
-// offline client and drops the rest, and it allows 20 messages in flight where the other brokers
-// allow 1,024 or more.
+// offline client and drops the rest, and it allows only 20 messages in flight, whereas the other
+// brokers allow 1,024 or more.
 func mosquitto(_, dir string, port int) ([]string, error) {
 	conf := "listener " + strconv.Itoa(port) + " 127.0.0.1\nallow_anonymous true\nuser root\nlog_type error\n" +
 		"max_queued_messages 0\nmax_inflight_messages 1024\nset_tcp_nodelay true\n"

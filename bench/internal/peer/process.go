@@ -23,7 +23,7 @@ const (
 // Process is a running broker with its own directory.
 type Process struct {
 	Addr    netip.AddrPort
-	Metrics string // URL; empty unless the Kind is a Node
+	Metrics string // URL of the metrics endpoint; empty unless the Kind was created by Node
 
 	args   []string
 	cmd    *exec.Cmd
@@ -31,7 +31,8 @@ type Process struct {
 	exited chan struct{}
 }
 
-// Start starts a broker and returns once it accepts connections. Its files are created under base.
+// Start starts a broker and returns once it accepts connections. The broker's files are created
+// under the base directory.
 func Start(k Kind, programs, base string) (*Process, error) {
 	dir, err := os.MkdirTemp(base, k.Program+"-")
 	if err != nil {
@@ -58,7 +59,7 @@ func (p *Process) Restart() (time.Duration, error) {
 	return time.Since(began), err
 }
 
-// Crash kills the broker with SIGKILL. Resume or Stop must follow.
+// Crash kills the broker with SIGKILL. The caller must then call Resume or Stop.
 func (p *Process) Crash() {
 	_ = p.cmd.Process.Kill() // it may already have exited
 	<-p.exited

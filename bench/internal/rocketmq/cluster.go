@@ -1,6 +1,7 @@
-// Package rocketmq runs the RocketMQ on which nodes are benchmarked, and provides their baseline: a
-// bare client that sends and pulls with the same requests on the same machine, but without MQTT.
-// The bare client has no sessions, does not acknowledge deliveries and does no topic matching.
+// Package rocketmq runs the RocketMQ cluster on which nodes are benchmarked. It also provides the
+// baseline that nodes are compared with: a bare client that sends and pulls with the same requests
+// on the same machine, but without MQTT. The bare client has no sessions, does not acknowledge
+// deliveries and does no topic matching.
 package rocketmq
 
 import (
@@ -19,15 +20,16 @@ const (
 	// Queues is the number of queues per topic.
 	Queues = 8
 
-	// First is the RocketMQ topic, and therefore the first-level topic, that nodes read and write
-	// at a low rate. It is created in advance and is kept free of the backlog that floods leave.
+	// First is the name of the RocketMQ topic that nodes read and write at a low rate. It is also
+	// the first level of the corresponding MQTT topics. It is created in advance, and floods use a
+	// different topic so that their backlog does not affect it.
 	First = "bench"
 	// Flooded is the topic that both the nodes and the bare client flood, so that they write to the
 	// same queues.
 	Flooded = "bench-flood"
 
-	// tailed is the topic for the bare client's latency runs. It is separate so that nodes that
-	// consume First do not read those messages.
+	// tailed is the topic on which the bare client measures latency. It is separate from First, so
+	// that the nodes do not read those messages.
 	tailed = "bench-tail"
 
 	setupTimeout = 30 * time.Second

@@ -29,7 +29,8 @@ type Flood struct {
 	OnMeasure func(begin bool)
 }
 
-// FloodResult is the result of a Flood. Except for Refused, it covers only the measurement.
+// FloodResult is the result of a Flood. Except for Refused, its fields cover only the measurement
+// period.
 type FloodResult struct {
 	Elapsed time.Duration
 	Stored  uint64          // messages that the broker has acknowledged
@@ -85,7 +86,8 @@ func (t *turns) takeMessages(dst []*Message, n int) []*Message {
 	return dst
 }
 
-// Flood runs the flood that spec describes.
+// Flood sends messages as fast as the given spec allows, and returns the throughput and latency
+// measurements.
 func (c *Cluster) Flood(spec Flood) (*FloodResult, error) {
 	client, err := c.client()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 const (
 	idProperty = "UNIQ_KEY"
-	idBytes    = 32 // on a host with an IPv4 address
+	idBytes    = 32 // length of a message ID on a host with an IPv4 address
 )
 
 // brokerProperties are the properties that the broker adds to a message.
@@ -29,8 +29,8 @@ type Message struct {
 	after  []byte // encoded properties after the ID
 }
 
-// Small returns one message per queue with no property other than the ID, as a plain producer would
-// send.
+// Small returns one message per queue. Like the messages of a plain producer, they have no property
+// other than the ID.
 func Small(payload int) []Message {
 	all := make([]Message, Queues)
 	for i := range all {

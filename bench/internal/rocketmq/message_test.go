@@ -40,8 +40,8 @@ func TestFloodStoresItsMessages(t *testing.T) {
 	}
 }
 
-// checkStored checks that the queues contain only the wanted messages, and at least minCount of
-// them. It returns the number found.
+// checkStored checks that the queues contain at least minCount messages, all of which are among the
+// expected ones. It returns the number of messages found.
 func checkStored(t *testing.T, c *Cluster, want []Message, minCount int) (found int) {
 	t.Helper()
 	client, err := c.client()

@@ -15,8 +15,8 @@ const (
 	pullBatchSize   = 32               // messages per pull, the maximum that brokers return
 )
 
-// reader long-polls one queue. It issues each following pull from the connection's reader
-// goroutine.
+// reader long-polls one queue. When a response arrives, it issues the next pull from the
+// connection's reader goroutine.
 type reader struct {
 	t     *tail
 	queue int32

@@ -20,8 +20,8 @@ import (
 // arrivalTimeout is how long to wait for outstanding messages.
 const arrivalTimeout = 2 * time.Second
 
-// Tail describes a latency run. One bare client sends single messages to the queues in turn at a
-// fixed rate, while a second client long-polls the same queues.
+// Tail describes a latency measurement. One bare client sends single messages round-robin to the
+// queues at a fixed rate, while a second client long-polls the same queues.
 type Tail struct {
 	// Rate is in messages per second. If it is 0, each message is sent once the previous one has
 	// been read.
@@ -34,8 +34,8 @@ type Tail struct {
 	OnMeasure func(begin bool)
 }
 
-// TailResult is the result of a Tail. Latencies run from the scheduled send time and cover the
-// measurement, while the fault counts cover the whole run.
+// TailResult is the result of a latency measurement. Latencies are measured from the scheduled send
+// time and cover only the measurement period, while the fault counts cover the whole run.
 type TailResult struct {
 	Elapsed   time.Duration
 	Delivered uint64
@@ -50,7 +50,7 @@ type TailResult struct {
 	Behind  stats.Histogram // until the message is actually sent
 }
 
-// tail is the state of a running Tail.
+// tail is the state of a running latency measurement.
 type tail struct {
 	spec           Tail
 	addr           string
@@ -71,7 +71,8 @@ type tail struct {
 	result     TailResult
 }
 
-// Tail runs the latency run that spec describes.
+// Tail measures the latency from sending a message to receiving it, using the given rate and
+// payload size.
 func (c *Cluster) Tail(spec Tail) (*TailResult, error) {
 	t := &tail{
 		spec: spec, addr: c.addr, mark: rand.Uint32(), base: time.Now(), complete: make(chan struct{}), arrival: make(chan struct{}, 1),
@@ -232,7 +233,8 @@ func (t *tail) isMeasuredLocked(at int64) bool {
 	return t.begin > 0 && at >= t.begin && (t.end == 0 || at < t.end)
 }
 
-// checkCompleteLocked wakes await once sending has stopped and no message is outstanding.
+// checkCompleteLocked wakes the caller of await once sending has stopped and no message is
+// outstanding.
 func (t *tail) checkCompleteLocked() {
 	if t.stopped && t.acked+t.refused == t.sent && t.got == t.acked {
 		t.stopped = false // close the channel only once

@@ -20,7 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const logSize = 64 << 20 // written as a ring, so that a sync never changes the file's size
+// the log is used as a ring buffer, so that a sync never changes the file's size
+const logSize = 64 << 20
 
 type conn struct {
 	fd      int // -1 once closed
@@ -28,7 +29,7 @@ type conn struct {
 	lastID  uint16
 }
 
-// batch holds the PUBLISH packets of one write and their senders.
+// batch holds the PUBLISH packets of one log write and the connections that sent them.
 type batch struct {
 	packets []byte
 	senders []*conn
@@ -136,7 +137,8 @@ func (f *floor) read(c *conn, buf []byte) {
 	c.in = append(c.in[:0], b...)
 }
 
-// split returns the first packet of b and its body, or nil if it is incomplete.
+// split returns the first packet in b along with that packet's body, or nil if the packet is
+// incomplete.
 func split(b []byte) (packet, body []byte) {
 	if len(b) < 2 {
 		return nil, nil
@@ -193,7 +195,7 @@ func (f *floor) syncBatches() {
 	}
 }
 
-// deliver acknowledges and forwards the messages of b, and empties it.
+// deliver acknowledges and forwards the messages of a batch, and then empties the batch.
 func (f *floor) deliver(b *batch) {
 	rest := b.packets
 	for _, sender := range b.senders {

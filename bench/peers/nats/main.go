@@ -29,7 +29,8 @@ func main() {
 }
 
 // serve runs the broker until SIGTERM. MaxAckPending is raised from its default of 1,024 to match
-// the other brokers' windows. NATS limits the total over a session's subscriptions to 65,535.
+// the other brokers' windows. NATS limits the sum of this value across a session's subscriptions to
+// 65,535.
 func serve(port int, dir string, always bool) error {
 	s, err := server.NewServer(&server.Options{
 		ServerName: "bench", Host: "127.0.0.1", Port: server.RANDOM_PORT,

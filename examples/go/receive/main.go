@@ -20,7 +20,8 @@ func main() {
 	if len(os.Args) != 3 {
 		log.Fatal("usage: receive NAMESRV TOPIC")
 	}
-	namesrv, topic := os.Args[1], os.Args[2] // the topic is the first level of the MQTT topics
+	// the RocketMQ topic has the same name as the first level of the MQTT topics
+	namesrv, topic := os.Args[1], os.Args[2]
 	c, err := rocketmq.NewPushConsumer(
 		consumer.WithNameServer([]string{namesrv}),
 		consumer.WithGroupName("receive-"+topic),

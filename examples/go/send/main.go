@@ -27,7 +27,8 @@ func main() {
 	check(err)
 	check(p.Start())
 
-	topic, _, _ := strings.Cut(mqttTopic, "/") // the RocketMQ topic must be the first level
+	// the RocketMQ topic must be the first level of the MQTT topic
+	topic, _, _ := strings.Cut(mqttTopic, "/")
 	m := primitive.NewMessage(topic, []byte(payload))
 	m.WithProperty("mqttTopic", mqttTopic)
 	m.WithProperty("contentType", "text/plain")     // an MQTT 5 property

@@ -12,15 +12,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Async is a connection that is read by a background goroutine, which acknowledges each message
-// immediately, stores it in the Inbox, and completes the QoS handshakes of outgoing publishes. Its
-// methods may be called from any goroutine.
+// Async is a connection that is read by a background goroutine. That goroutine acknowledges each
+// message immediately, stores it in the Inbox, and completes the QoS handshakes of outgoing
+// publishes. The methods of Async may be called from any goroutine.
 type Async struct {
 	Inbox          *Inbox
 	SessionPresent bool
 
-	// Ended is closed when the connection has ended. Only then may the next two fields be read,
-	// which hold the content of the broker's DISCONNECT.
+	// Ended is closed when the connection has ended. The next two fields hold the content of the
+	// broker's DISCONNECT, and must not be read before then.
 	Ended            chan struct{}
 	DisconnectCode   mqtt.ReasonCode
 	DisconnectReason string
@@ -51,7 +51,8 @@ func (r Result) Check() error {
 	return r.Err
 }
 
-// Wait waits for a result and checks it. The argument what describes the request in error messages.
+// Wait waits for a result and checks it. The string argument describes the request in error
+// messages.
 func Wait(result <-chan Result, what string) error {
 	select {
 	case r := <-result:
@@ -194,8 +195,8 @@ func (c *Async) complete(id uint16, r Result) {
 	}
 }
 
-// request calls build with a free packet identifier and sends the resulting packet. The returned
-// channel always receives exactly one result.
+// request allocates a packet identifier, passes it to the given function, and sends the packet that
+// the function builds. The returned channel always receives exactly one result.
 func (c *Async) request(build func(id uint16) wire.Packet) <-chan Result {
 	result := make(chan Result, 1)
 	c.mu.Lock()

@@ -76,8 +76,8 @@ func Open(addr string, p *mqtt.Connect) (*wire.Conn, *mqtt.Connack, error) {
 	return conn, ack, nil
 }
 
-// OpenRetrying is like Open, for a node that may be waiting for RocketMQ. Like a real device, it
-// retries while the broker responds with "server unavailable".
+// OpenRetrying is like Open, but suits a node that may be waiting for RocketMQ. Like a real device,
+// it retries while the broker responds with "server unavailable".
 func OpenRetrying(addr string, p *mqtt.Connect) (conn *wire.Conn, ack *mqtt.Connack, err error) {
 	testutil.Within(testutil.Timeout, func() bool {
 		conn, ack, err = Open(addr, p)
@@ -129,11 +129,11 @@ func Subscription(id uint16, qos byte, filters ...string) *mqtt.Subscribe {
 }
 
 // Disconnect sends DISCONNECT and waits until the broker has closed the connection. The goroutine
-// that reads conn must close ended when its read fails.
+// that reads from conn must close the given channel when its read fails.
 //
-// MQTT has no reply to DISCONNECT, so the close is the only sign that the broker has read it. A
-// test that continues earlier races with the broker, which may still deliver messages to the
-// client.
+// MQTT has no reply to DISCONNECT, so the closed connection is the only sign that the broker has
+// read the packet. A test that does not wait for it races with the broker, which may still deliver
+// messages to the client.
 func Disconnect(conn *wire.Conn, ended <-chan struct{}) {
 	_ = conn.Send(&mqtt.Disconnect{}) // fails only if the connection has already ended
 	select {

@@ -12,8 +12,8 @@ const (
 )
 
 // CreateAccount creates an account on all brokers. The cluster must run 5.4.0 or newer with
-// Options.ACL. The account is allowed only the actions in rights, which are listed by resource, as
-// in {"Topic:fleet": {"Pub", "Sub"}, "Group:*": {"Sub"}}.
+// Options.ACL. The account may perform only the given actions, which are listed by resource, as in
+// {"Topic:fleet": {"Pub", "Sub"}, "Group:*": {"Sub"}}.
 func (c *Cluster) CreateAccount(account ACL, rights map[string][]string) error {
 	type entry struct {
 		Resource string   `json:"resource"`

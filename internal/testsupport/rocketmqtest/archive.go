@@ -13,12 +13,13 @@ import (
 const archivesDir = "archives" // next to lib in each version's directory
 
 // archivesPath returns the directory for the class archives of one RocketMQ version and one JDK.
-// lib is the version's jar directory, and java is the JDK's executable. The directory may not exist
-// yet. The JDK is identified by its "release" file, and the result is "" if it has none.
+// Its arguments are the version's jar directory and the JDK's java executable. The directory may
+// not exist yet. The JDK is identified by its "release" file, and the result is "" if that file is
+// missing.
 //
 // An archive holds the classes that a server loads, in the JVM's in-memory format (class data
-// sharing). Mapping it makes startup 25% cheaper. The JVM ignores an archive that was made by a
-// different JVM or from different jars.
+// sharing). Memory-mapping the archive makes startup 25% cheaper. The JVM ignores an archive that
+// was made by a different JVM or from different jars.
 func archivesPath(lib, java string) string {
 	java, err := filepath.EvalSymlinks(java)
 	if err != nil {

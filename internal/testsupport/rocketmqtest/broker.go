@@ -19,7 +19,8 @@ const commitLogFileSize = 64 << 20
 type Broker struct {
 	*Server
 
-	lastRegisterRequest time.Time // when it was last asked to register; used only during Start
+	// when the broker was last asked to register with the name server; used only during Start
+	lastRegisterRequest time.Time
 }
 
 func brokerName(i int) string { return "broker-" + string(rune('a'+i)) }
@@ -57,8 +58,8 @@ func (b *Broker) configure() {
 		"flushDiskType":           "ASYNC_FLUSH",
 		// otherwise messages are deleted when the disk is 85% full
 		"cleanFileForciblyEnable": "false",
-		// The minimum, in milliseconds; the default is 30 s. A restarted name server does not know
-		// the broker for up to this long.
+		// This is the shortest allowed period, in milliseconds; the default is 30 s. A restarted
+		// name server may be unaware of the broker for up to one period.
 		"registerNameServerPeriod": "10000",
 	} {
 		b.conf[key] = value
@@ -92,8 +93,8 @@ func (b *Broker) reduceIdleCPU() {
 	b.conf["timerGetMessageThreadNum"] = "1"
 }
 
-// Start is like Server.Start, but first removes empty consume queue files. A kill can leave one
-// behind if it comes after the file is created but before it is sized, and a 4.9.7 broker then
+// Start is like Server.Start, but first removes empty consume queue files. A broker that is killed
+// between creating such a file and setting its size leaves it empty, and a 4.9.7 broker then
 // refuses to start ("length not matched message store config value").
 func (b *Broker) Start() error {
 	if err := removeEmpty(filepath.Join(b.store(), "consumequeue")); err != nil {

@@ -32,8 +32,8 @@ type Cluster struct {
 // registered with the name server. The caller must close the cluster.
 func Launch(o Options) (*Cluster, error) { return launch(o, "") }
 
-// launch implements Launch. If archive is not "", the servers write class archives to that
-// directory.
+// launch implements Launch. If the archive argument is not empty, it names the directory to which
+// the servers write their class archives.
 func launch(o Options, archive string) (*Cluster, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (c *Cluster) launch() error {
 	return err
 }
 
-// each calls do for all brokers in parallel.
+// each calls the given function for all brokers in parallel.
 func (c *Cluster) each(do func(*Broker) error) error {
 	errs := make([]error, len(c.brokers))
 	var wg sync.WaitGroup

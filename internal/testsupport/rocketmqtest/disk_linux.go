@@ -2,7 +2,8 @@ package rocketmqtest
 
 import "syscall"
 
-// usedDisk returns the usage of the disk that holds dir, in percent, computed as brokers do.
+// usedDisk returns the usage of the disk that holds dir, in percent. It uses the same formula as
+// RocketMQ's brokers.
 func usedDisk(dir string) (percent uint64, err error) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err != nil {

@@ -27,8 +27,9 @@ const (
 // GroupName is the broker name shared by all brokers of a group.
 const GroupName = "broker-group"
 
-// spareAddr returns the address of the one port, out of a server's four, that RocketMQ does not use
-// by default. A broker uses it for DLedger, and a name server for its controller.
+// spareAddr returns the address of the spare port. Each server has four ports, and this is the one
+// that RocketMQ does not use by default. A broker uses it for DLedger, and a name server uses it
+// for its controller.
 func (p ports) spareAddr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p.listen()-1)) }
 
 // joinGroups configures the brokers for the cluster's replication mode. It must be called after
@@ -54,8 +55,8 @@ func (c *Cluster) joinGroups() {
 			}
 		case DLedger:
 			b.Conf("enableDLegerCommitLog", "true")
-			// A broker stays a slave until it is elected. As a master it would accept messages
-			// before it knows where its queues end, and lose some of them.
+			// Keep the broker a slave until it is elected. If it started as a master, it would
+			// accept messages before it knows where its queues end, and would lose some of them.
 			b.Conf("brokerRole", "SLAVE")
 			b.Conf("brokerId", "1")
 			b.Conf("dLegerGroup", GroupName)
@@ -88,8 +89,8 @@ func (c *Cluster) configureNamesrv() {
 	c.namesrv.Conf("controllerStorePath", c.dir+"/controller")
 }
 
-// masterAddr matches the address of the broker with ID 0 in the cluster info, whose JSON does not
-// always quote numeric keys.
+// masterAddr matches the address of the broker with ID 0 in the cluster info. That response is not
+// valid JSON if its numeric keys are unquoted, so the pattern accepts both forms.
 var masterAddr = regexp.MustCompile(`[{,]"?0"?:"([^"]+)"`)
 
 // Master waits until the name server lists a running master for the group, and returns it. With
@@ -127,9 +128,9 @@ func (c *Cluster) inSync(ctx context.Context) bool {
 	return err == nil && strings.Contains(string(a.body), `"notInSyncReplicas":[]`)
 }
 
-// knowsSlaves reports whether the master considers all other brokers to be in sync, which it learns
-// later than the controller does. While it has no in-sync slaves, the master lets consumers read
-// messages that are not yet replicated (CommitLog.getConfirmOffset).
+// knowsSlaves reports whether the master considers all other brokers to be in sync. The master
+// learns this later than the controller does. While it has no in-sync slaves, it lets consumers
+// read messages that are not yet replicated (CommitLog.getConfirmOffset).
 func (c *Cluster) knowsSlaves(ctx context.Context, master *Broker) bool {
 	a, err := c.request(ctx, master.Addr, getHAStatus, nil, nil)
 	return err == nil && strings.Contains(string(a.body), fmt.Sprintf(`"inSyncSlaveNums":%d`, len(c.brokers)-1))

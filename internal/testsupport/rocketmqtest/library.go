@@ -32,9 +32,9 @@ const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0">
 </project>
 `
 
-// cacheDir returns the directory that holds version/lib for each fetched version. It is per user
-// instead of per checkout, because a version never changes and all versions take 440 MB with their
-// archives. Set XDG_CACHE_HOME to move it.
+// cacheDir returns the cache directory, which has a subdirectory VERSION/lib for each fetched
+// version. It is per user instead of per checkout, because a version never changes and all versions
+// together take 440 MB with their archives. Set XDG_CACHE_HOME to move it.
 func cacheDir() (string, error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {

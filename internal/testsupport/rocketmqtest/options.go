@@ -17,8 +17,8 @@ type Options struct {
 	Brokers int
 	Group   Group
 
-	// OtherCluster puts the last broker in a separate cluster named OtherCluster. The other brokers
-	// are in DefaultCluster.
+	// OtherCluster puts the last broker in a separate RocketMQ cluster named "OtherCluster". The
+	// other brokers are in "DefaultCluster".
 	OtherCluster bool
 
 	// BrokerConf holds additional settings for every broker.conf, such as enableLmq and

@@ -12,7 +12,7 @@ const (
 )
 
 // SetPermission changes the brokerPermission of a running broker: 6 is read-write, 4 is read-only,
-// and 2 is write-only. The name server has the new value by the time it returns.
+// and 2 is write-only. When SetPermission returns, the name server has the new value.
 func (b *Broker) SetPermission(ctx context.Context, perm int) error {
 	b.Conf("brokerPermission", strconv.Itoa(perm))
 	return b.register(ctx)

@@ -7,7 +7,7 @@ import (
 
 const pollInterval = 10 * time.Millisecond
 
-// poll calls done until it returns true or an error, or until ctx is done.
+// poll calls the given function repeatedly until it returns true or an error, or until ctx is done.
 func poll(ctx context.Context, done func() (bool, error)) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

@@ -7,8 +7,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 )
 
-// Each server reserves portsEach ports and listens at index listenPort within them, because a
-// broker also uses listenPort-2 (fast port) and listenPort+1 (HA port).
+// Each server reserves portsEach consecutive ports, and listenPort is the index of its main port
+// among them. A broker also uses the main port minus 2 (fast port) and the main port plus 1 (HA
+// port).
 const (
 	portsEach  = 4
 	listenPort = 2

@@ -12,9 +12,10 @@ import (
 )
 
 // Program returns an unstarted command that runs a Java program with the jars of a RocketMQ version
-// on its class path, typically an application that uses RocketMQ's own client. source is a single
-// source file or a class name. dir becomes the program's home directory, where the client writes
-// its logs. The process is killed when ctx is done and, on Linux, when the test process exits.
+// on its class path. The program is typically an application that uses RocketMQ's own client. The
+// argument source is a single source file or a class name, and dir becomes the program's home
+// directory, where the client writes its logs. The process is killed when ctx is done and, on
+// Linux, when the test process exits.
 func Program(ctx context.Context, version, source, dir string, args ...string) (*exec.Cmd, error) {
 	lib, err := Fetch(ctx, version)
 	if err != nil {
@@ -32,9 +33,9 @@ func Program(ctx context.Context, version, source, dir string, args ...string) (
 	return cmd, nil
 }
 
-// adminTries is the maximum number of times mqadmin is run if its requests time out. The 5 s
-// timeout is not configurable, and the first request must load Netty and the JSON parser within it,
-// which can take longer on a busy machine.
+// adminTries is the maximum number of times mqadmin is run if its requests time out. Its 5 s
+// timeout is not configurable. The first request includes loading Netty and the JSON parser, which
+// can take longer than that on a busy machine.
 const adminTries = 5
 
 // Admin runs mqadmin, RocketMQ's administration tool, against the cluster. If mqadmin fails or

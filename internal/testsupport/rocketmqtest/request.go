@@ -27,8 +27,8 @@ type response struct {
 	body []byte
 }
 
-// isRegistered reports whether the name server knows a broker at addr. Pass "" and look only at the
-// error to check that the name server responds.
+// isRegistered reports whether the name server knows a broker at addr. To check only that the name
+// server responds, pass an empty address and look at the error.
 func (c *Cluster) isRegistered(ctx context.Context, addr string) (bool, error) {
 	a, err := c.request(ctx, c.Namesrv(), clusterInfo, nil, nil)
 	if err != nil {

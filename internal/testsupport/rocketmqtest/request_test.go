@@ -60,8 +60,8 @@ func expectSendRejected(t *testing.T, b *Broker, sign *ACL, code int) {
 	}
 }
 
-// awaitMessageCount waits until the broker has exactly want readable messages. A message becomes
-// readable a few milliseconds after it is written.
+// awaitMessageCount waits until the broker has exactly the given number of readable messages. A
+// message becomes readable a few milliseconds after it is written.
 func awaitMessageCount(t *testing.T, b *Broker, want int64) {
 	t.Helper()
 	var have int64

@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 )
 
-// ClusterEnv names the environment variable that holds the directory of a cluster that another
-// process serves. If it is set, Shared uses that cluster.
+// ClusterEnv names the environment variable that holds the directory of a cluster run by another
+// process (see Cluster.Serve). If it is set, Shared uses that cluster.
 const ClusterEnv = "ROCKETMQTT_TEST_CLUSTER"
 
 const socketName = "control.sock"
 
-// Serve lets the test processes of several packages share c, until the result is closed. They need
-// env in their environment.
+// Serve lets the test processes of several packages share the cluster until the returned Closer is
+// closed. Those processes must have the returned NAME=value pair in their environment.
 func (c *Cluster) Serve() (env string, _ io.Closer, err error) {
 	server := rpc.NewServer()
 	if err := server.RegisterName("Owner", &owner{c}); err != nil {

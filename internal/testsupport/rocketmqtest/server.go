@@ -43,8 +43,9 @@ type Server struct {
 
 // run is one lifetime of the server process.
 type run struct {
-	cmd          *exec.Cmd
-	exited       chan struct{} // closed when the process has exited, after which state may be read
+	cmd *exec.Cmd
+	// closed when the process has exited; only then may the field state be read
+	exited       chan struct{}
 	state        *os.ProcessState
 	outputOffset int64 // size of the output file when this run began
 }
@@ -126,9 +127,9 @@ func (s *Server) command() (*exec.Cmd, error) {
 }
 
 // jvmFlags returns the flags that RocketMQ's own scripts use for JDK 9 and newer, plus flags that
-// favor fast startup or, if benchmark is set, steady-state performance. Fast startup skips bytecode
-// verification, which accounts for a fifth of the startup cost. A later JDK may drop that flag, so
-// the JVM is told to ignore unknown flags.
+// favor fast startup or, for a benchmark, steady-state performance. One of the startup flags
+// disables bytecode verification, which accounts for a fifth of the startup cost. A later JDK may
+// drop that flag, so the JVM is told to ignore unknown flags.
 func jvmFlags(benchmark bool) []string {
 	flags := []string{
 		"--add-exports", "java.base/jdk.internal.ref=ALL-UNNAMED",
@@ -169,7 +170,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 	return err
 }
 
-// hasPrinted reports whether text appears in the output that this run has written.
+// hasPrinted reports whether this run has written the given text to the output file.
 func (l *run) hasPrinted(output, what string) (bool, error) {
 	b, err := os.ReadFile(output)
 	return err == nil && strings.Contains(string(b[min(l.outputOffset, int64(len(b))):]), what), err

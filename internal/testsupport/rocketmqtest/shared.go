@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// process is the cluster that this test process uses. There is at most one at a time, because two
-// busy clusters on two cores starve each other until timeouts fire.
+// process tracks the cluster that this test process uses. There is at most one cluster at a time,
+// because two busy clusters on two cores starve each other until timeouts fire.
 var process struct {
 	sync.Mutex
 	shared  *Cluster
@@ -97,7 +97,7 @@ func (c *Cluster) SystemTopicPrefix() string {
 	return defaultPrefix
 }
 
-// RestartBroker kills the first broker with SIGKILL, starts it again, and waits until it serves.
+// RestartBroker kills the first broker with SIGKILL, starts it again, and waits until it is ready.
 func (c *Cluster) RestartBroker() error {
 	if c.owner != nil {
 		return c.owner.Call("Owner.RestartBroker", struct{}{}, &struct{}{})

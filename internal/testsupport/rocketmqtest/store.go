@@ -55,7 +55,8 @@ func (b *Broker) LoseStore() error {
 	return os.RemoveAll(b.store())
 }
 
-// StoreDir returns storePathRootDir, for tests that corrupt the files in it.
+// StoreDir returns the broker's store directory (storePathRootDir), for tests that corrupt the
+// files in it.
 func (b *Broker) StoreDir() string { return b.store() }
 
 func copyTree(to, from string) error {

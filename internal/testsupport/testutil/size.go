@@ -16,8 +16,8 @@ const (
 	SeedEnv = "ROCKETMQTT_TEST_SEED"
 )
 
-// Size returns the size of a workload: the argument quick under "make test" or long under "make
-// test-long", multiplied by the scale factor.
+// Size returns the size of a workload. It picks the first size under "make test" or the second
+// under "make test-long", and multiplies it by the factor in ScaleEnv.
 func Size(t testing.TB, quick, long int) int {
 	t.Helper()
 	if Long {
@@ -26,7 +26,7 @@ func Size(t testing.TB, quick, long int) int {
 	return Scale(t, quick)
 }
 
-// Scale returns n times the scale factor, rounded up.
+// Scale returns n times the factor in ScaleEnv, rounded up.
 func Scale(t testing.TB, n int) int {
 	t.Helper()
 	text := os.Getenv(ScaleEnv)
@@ -56,9 +56,9 @@ func Seed(t testing.TB) uint64 {
 	return seed
 }
 
-// Seeds returns Size(t, quick, long) consecutive seeds, of which the first is chosen as in Seed. If
-// SeedEnv is set, it returns only that seed. The caller is responsible for reporting which seed
-// failed.
+// Seeds returns consecutive seeds, starting with one that is chosen as in Seed. The number of seeds
+// is Size(t, quick, long). If SeedEnv is set, Seeds returns only that seed. The caller is
+// responsible for reporting which seed failed.
 func Seeds(t testing.TB, quick, long int) []uint64 {
 	t.Helper()
 	if seed, chosen := chosenSeed(t); chosen {

@@ -12,15 +12,16 @@ import (
 // assert that something happens, not how quickly.
 const Timeout = 60 * time.Second
 
-// Polling starts fast, which suits in-process conditions, and backs off, which suits conditions
-// that need a request.
+// Polling starts with a short interval, for conditions that can be checked in-process. It then
+// backs off, for conditions whose check needs a request.
 const (
 	firstInterval = time.Millisecond
 	maxInterval   = 16 * time.Millisecond
 )
 
-// Eventually polls until ok returns true. After Timeout it fails the test with a message that
-// includes the results of the state functions. It must be called on the test's goroutine.
+// Eventually polls until the given condition is true. After Timeout it fails the test with a
+// message that includes the results of the state functions. It must be called on the test's
+// goroutine.
 func Eventually(t testing.TB, what string, ok func() bool, state ...func() string) {
 	t.Helper()
 	if Within(Timeout, ok) {
@@ -32,14 +33,14 @@ func Eventually(t testing.TB, what string, ok func() bool, state ...func() strin
 	t.Fatalf("timed out after %v: %s", Timeout, what)
 }
 
-// Within polls for at most d, and reports whether ok returned true.
+// Within polls a condition for at most the given duration, and reports whether it became true.
 func Within(d time.Duration, ok func() bool) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
 	return Poll(ctx, ok)
 }
 
-// Poll polls until ctx ends, and reports whether ok returned true.
+// Poll polls a condition until ctx is done, and reports whether it became true.
 func Poll(ctx context.Context, ok func() bool) bool {
 	for interval := firstInterval; !ok(); interval = min(2*interval, maxInterval) {
 		select {

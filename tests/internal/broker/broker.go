@@ -56,8 +56,8 @@ type Options struct {
 	Dir  string   // data directory
 
 	// Cluster is the RocketMQ cluster that the node runs on. The meta module is disabled unless Set
-	// enables it. If Cluster is nil, the node uses the RocketMQ in NamesrvEnv, or else the embedded
-	// log.
+	// enables it. If Cluster is nil, the node uses the name server in NamesrvEnv or, if that
+	// variable is not set, the embedded log.
 	Cluster *rocketmqtest.Cluster
 	// Namesrv replaces the address of the cluster's name server, for a node behind a relay.
 	Namesrv string
@@ -72,8 +72,8 @@ type Options struct {
 	// tree; see Released.
 	Program string
 
-	// NoRace runs a binary without the race detector even if the test has it. Use it for
-	// measurements and for nodes that read a lot of data.
+	// NoRace runs a binary without the race detector even if the test itself was built with it. Use
+	// it for measurements and for nodes that read a lot of data.
 	NoRace bool
 
 	// Exporter enables the metrics and health endpoints at Broker.Exporter.
@@ -96,8 +96,9 @@ type Broker struct {
 
 // run is one lifetime of the broker process.
 type run struct {
-	cmd       *exec.Cmd
-	exited    chan struct{} // closed when the process has exited, after which state may be read
+	cmd *exec.Cmd
+	// closed when the process has exited; only then may the field state be read
+	exited    chan struct{}
 	state     *os.ProcessState
 	logOffset int64 // size of the log file when this run began
 }

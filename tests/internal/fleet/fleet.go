@@ -23,8 +23,9 @@ const (
 	maxDialing = 100 // maximum number of devices connecting at the same time
 )
 
-// Fleet is a set of Size devices, of which every tenth dies when its connection ends. Their client
-// IDs and topics begin with Name.
+// Fleet is a set of simulated devices. Every tenth device dies when its connection ends, and the
+// others reconnect. Size is the number of devices, and Name is the prefix of their client IDs and
+// topics.
 type Fleet struct {
 	Name      string
 	Size      int
@@ -121,7 +122,7 @@ func (f *Fleet) Watch(addr string) {
 
 // CheckWills waits until the surviving devices have reconnected and the wills of the dead devices
 // have arrived. It fails the test if a will arrives twice or belongs to a surviving device. The
-// argument since is used only to log how long recovery took.
+// given time is used only to log how long recovery took.
 func (f *Fleet) CheckWills(since time.Time) {
 	f.t.Helper()
 	f.settled.Wait()

@@ -42,8 +42,8 @@ type device struct {
 	refused sync.Map
 }
 
-// Start connects the devices to home, and returns once the retained messages show all of them as
-// online. When they reconnect, they use the addresses in fallbacks.
+// Start connects the devices to the first address, and returns once the retained messages show all
+// of them as online. When they reconnect, they use the fallback addresses.
 func (p *Presence) Start(t testing.TB, home string, fallbacks ...string) {
 	t.Helper()
 	p.t, p.dialing = t, make(chan struct{}, 2000)
@@ -185,9 +185,10 @@ func (p *Presence) handshake(d *device, n int, conn *wire.Conn, hello *mqtt.Conn
 }
 
 // Check waits until a subscriber at addr sees the surviving devices as online and the others as
-// offline, and checks that this state is stable. It also fails the test if the Watch subscriber
-// received a will after the birth message of a later connection, or received the will of a refused
-// CONNECT. It returns the number of wills that the Watch subscriber received for surviving devices.
+// offline, and checks that this state is stable. It also checks the subscriber that Watch created,
+// which must not have received a will after the birth message of a later connection, or the will of
+// a refused CONNECT. Check returns the number of wills of surviving devices that this subscriber
+// received.
 func (p *Presence) Check(addr string) (survivorWills int) {
 	p.t.Helper()
 	began := time.Now()

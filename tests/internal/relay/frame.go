@@ -44,8 +44,9 @@ type frameReader struct{ *bufio.Reader }
 
 func newFrameReader(r io.Reader) frameReader { return frameReader{bufio.NewReaderSize(r, 64<<10)} }
 
-// readBatch waits for one frame, and returns it with the complete frames that arrived with it. A
-// delay then applies to the batch, and does not limit the number of frames per second.
+// readBatch waits for one frame, and returns it along with any other complete frames that have
+// already arrived. An injected delay then applies once per batch, and does not limit the number of
+// frames per second.
 func (r frameReader) readBatch() ([]frame, error) {
 	var batch []frame
 	for len(batch) == 0 || r.Buffered() >= lengthSize {

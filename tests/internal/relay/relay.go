@@ -34,14 +34,16 @@ type Relay struct {
 	sends   sendFault
 }
 
-// link is one connection of the node, and the connection to RocketMQ that serves it.
+// link is a connection from the node, paired with the relay's corresponding connection to RocketMQ.
 type link struct {
 	node, server net.Conn
 
 	// Guarded by Relay.mu.
 	pending map[uint32]bool // IDs of unanswered send requests; true if the request was held
 	held    []byte
-	detach  bool // requests were held, so the server side outlives the node's side
+	// requests were held, so the connection to RocketMQ stays open after the node's connection
+	// closes
+	detach bool
 }
 
 // New starts a relay for a cluster with one broker. It is closed when the test ends.
@@ -100,7 +102,7 @@ func (r *Relay) serve(node net.Conn, to string, responses filter) {
 	r.forward(l, server, node, responses)
 }
 
-// add registers a link, and reports whether it may be used, which is false after Cut.
+// add registers a link and reports whether it may be used. It returns false after Cut.
 func (r *Relay) add(l *link) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -164,8 +166,8 @@ func (r *Relay) Cut() {
 // Stall stops the traffic in both directions. The connections stay open.
 func (r *Relay) Stall() { r.stall(false) }
 
-// Mute stalls the responses but lets requests through. Calling Cut before Heal loses the stalled
-// responses.
+// Mute stalls the responses but lets requests through. If Cut is called before Heal, the stalled
+// responses are lost.
 func (r *Relay) Mute() { r.stall(true) }
 
 func (r *Relay) stall(responsesOnly bool) {

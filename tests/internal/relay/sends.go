@@ -23,9 +23,9 @@ const (
 	dropSendResponses
 )
 
-// HoldSends keeps send requests from reaching RocketMQ until Heal. Like bytes in transit, the held
-// requests outlive the node; see DeliverHeld and DiscardHeld. The returned channel is closed when
-// the first request is held.
+// HoldSends keeps send requests from reaching RocketMQ until Heal is called. Like bytes in transit,
+// the held requests can still be delivered after the node has died; see DeliverHeld and
+// DiscardHeld. The returned channel is closed when the first request is held.
 func (r *Relay) HoldSends() <-chan struct{} { return r.setSendMode(holdSends) }
 
 // DropSendResponses lets RocketMQ store messages but drops its responses until Heal. The returned
