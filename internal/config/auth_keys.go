@@ -15,19 +15,18 @@ import (
 func authKeys() []Key {
 	return []Key{
 		key(ServiceConf, "login", "", methodLists(), func(c *Config) *[]string { return &c.Auth.Methods },
-			"Authentication methods, in the order in which they are tried. "+
-				"The first method that recognizes the client decides. Default: the methods whose keys are set, "+
-				"in the order of the allowed values. See docs/security.md."),
+			"Authentication methods, in the order in which they are tried. The first method that recognizes the client decides. "+
+				"Default: every method that is configured, in the order in which the allowed values are listed. See docs/security.md."),
 		key(ServiceConf, "passwordFile", "", files(), func(c *Config) *string { return &c.Auth.PasswordFile },
 			"File of client user names and password hashes, in the format of mosquitto's password_file. "+
 				"Edit it with rocketmqtt passwd FILE USER. Changes take effect within a second. "+
-				"A relative path starts at the conf directory."),
+				"A relative path is resolved against the conf directory."),
 		key(ServiceConf, "jwtSecretFile", "", files(), func(c *Config) *string { return &c.JWT.SecretFile },
 			"File that contains the secret for JSON Web Tokens signed with HS256, HS384 or HS512. "+
-				"The whole file is the secret, except for trailing newlines. A relative path starts at the conf directory."),
+				"The whole file is the secret, except for trailing newlines. A relative path is resolved against the conf directory."),
 		key(ServiceConf, "jwtKeyFile", "", files(), func(c *Config) *string { return &c.JWT.KeyFile },
 			"File that contains the public keys for JSON Web Tokens signed with RSA, ECDSA or Ed25519, "+
-				"as PEM or as a JSON Web Key Set. A relative path starts at the conf directory."),
+				"as PEM or as a JSON Web Key Set. A relative path is resolved against the conf directory."),
 		key(ServiceConf, "jwtKeysUrl", "", urls(), func(c *Config) *string { return &c.JWT.KeysURL },
 			"URL of an identity provider's JSON Web Key Set. It is fetched every jwtKeysRefresh, "+
 				"and whenever a token refers to an unknown key. Also set aud and iss in jwtClaims.", secretQuery),
@@ -40,7 +39,7 @@ func authKeys() []Key {
 			"Token claim that holds the user name, as a string or a number. Use dots to select a nested claim."),
 		key(ServiceConf, "jwtClaims", "", claims(), func(c *Config) *[]string { return &c.JWT.Claims },
 			"Claims that a token must have, such as aud=mqtt,realm_access.roles=device,serial=${clientid}. "+
-				"If a claim is a list or a scope, it must contain the value. "+
+				"If the token's claim is a list or a scope, it must contain the given value. "+
 				"${clientid} and ${username} stand for the values that the client sends."),
 		key(ServiceConf, "certificateUser", "", oneOf(auth.CommonName, auth.DNSName, auth.URIName, auth.EmailName),
 			func(c *Config) *string { return &c.Auth.CertUser },
@@ -49,7 +48,8 @@ func authKeys() []Key {
 				"If this is set or login lists certificate, clients that present a certificate need no password. Default: commonName."),
 		key(ServiceConf, "username", "", texts(), func(c *Config) *string { return &c.Auth.Username },
 			"User name for signature authentication.", java, keepSpaces,
-			differs("is required before any other packet from a client is processed; a session belongs to the user that created it")),
+			differs("requires a client to authenticate before any other packet is processed; a session belongs to the user "+
+				"that created it")),
 		key(ServiceConf, "secretKey", "", texts(), func(c *Config) *string { return &c.Auth.SecretKey },
 			"Key for signature authentication. A client's password is Base64(HMAC-SHA1(secretKey, client ID)).", java, keepSpaces, secret),
 		key(ServiceConf, "bindClientId", string(auth.BindOff),
@@ -62,7 +62,7 @@ func authKeys() []Key {
 		key(ServiceConf, "allowAnonymous", "", bools(), func(c *Config) *bool { return &c.Auth.AllowAnonymous },
 			"Accept clients without authentication. If an authentication method is also configured, "+
 				"this applies only to clients that send neither a user name nor a password. "+
-				"Default: only from this machine, and only if no method is configured."),
+				"Default: such clients are accepted only from this machine, and only if no method is configured."),
 	}
 }
 

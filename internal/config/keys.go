@@ -10,21 +10,21 @@ import (
 func listenKeys() []Key {
 	return []Key{
 		key(ConnectConf, "bindAddress", "", hosts(), func(c *Config) *[]string { return &c.Listeners.BindAddress },
-			"Addresses that the MQTT listeners bind to. Default: all interfaces if an authentication method is configured "+
-				"(like the Java proxy), otherwise localhost, which means 127.0.0.1 and ::1. "+
-				"To accept other machines without authentication, also set allowAnonymous=true."),
+			"Addresses that the MQTT listeners bind to. Default: all interfaces if an authentication method is configured (like "+
+				"the Java proxy), otherwise localhost, which means 127.0.0.1 and ::1. "+
+				"To accept clients from other machines without authentication, also set allowAnonymous=true."),
 		key(ConnectConf, "mqttPort", "1883", ports(), func(c *Config) *Port { return &c.Listeners.TCP.Port },
 			"Port for MQTT over TCP.", java),
 		key(ConnectConf, "mqttWsPort", "8888", ports(), func(c *Config) *Port { return &c.Listeners.WS.Port },
 			"Port for MQTT over WebSocket, on any path, with the subprotocol mqtt. It does not accept TLS; use mqttWssPort for that.", java,
-			differs("does not accept TLS, which uses mqttWssPort; the Java proxy serves TLS on the same port")),
+			differs("does not accept TLS, so use mqttWssPort for that; the Java proxy serves TLS on the same port")),
 		key(ConnectConf, "allowedOrigins", "localhost,127.0.0.1,::1", origins(),
 			func(c *Config) *[]string { return &c.Listeners.AllowedOrigins },
 			"Origins of the web pages that may connect over WebSocket. "+
 				"Pages from the broker's own host and port are also allowed, "+
-				"unless the host name could be the result of DNS rebinding. "+
-				"Default: * if all clients must authenticate, otherwise only pages served by this machine, "+
-				"because any website could otherwise use a broker on its visitor's network."),
+				"unless the host name could be the result of DNS rebinding. Default: * if all clients must authenticate. "+
+				"Otherwise, only pages served by this machine are allowed, "+
+				"so that a website cannot use a broker on its visitor's network."),
 		key(ConnectConf, "proxyProtocolTrustedIPs", "", prefixes(), func(c *Config) *[]netip.Prefix { return &c.Listeners.Balancers },
 			"Load balancers that send the PROXY protocol, version 1 or 2 (HAProxy: send-proxy-v2). "+
 				"Each of their connections to an MQTT port must begin with a PROXY header, "+
@@ -45,7 +45,7 @@ func listenKeys() []Key {
 		key(ConnectConf, "mqttWssPort", "off", ports(), func(c *Config) *Port { return &c.Listeners.WSS.Port },
 			"Port for MQTT over WebSocket with TLS. Requires enableTlsServer=true."),
 		key(ConnectConf, "sslServerCertFile", "mqtt.crt", files(), func(c *Config) *string { return &c.TLS.CertFile },
-			"Server certificate chain in PEM format. A relative path starts at the conf directory.", java, reloadable),
+			"Server certificate chain in PEM format. A relative path is resolved against the conf directory.", java, reloadable),
 		key(ConnectConf, "sslServerKeyFile", "mqtt.key", files(), func(c *Config) *string { return &c.TLS.KeyFile },
 			"Private key of the server certificate, in unencrypted PEM format.", java,
 			differs("must not be encrypted"), reloadable),
@@ -72,7 +72,7 @@ func exporterKeys() []Key {
 			"HTTP port for Prometheus metrics (/metrics) and health checks (/healthz and /readyz). See docs/metrics.md.", java,
 			differs("serves metrics under different names, and only at /metrics (docs/metrics.md); /-/healthy works as in the Java proxy")),
 		key(ConnectConf, "exporterAddress", localhost, hosts(), func(c *Config) *[]string { return &c.Metrics.Address },
-			"Addresses that exporterPort listens on. It is independent of bindAddress because the port has no "+
+			"Addresses that exporterPort listens on. This key is independent of bindAddress because the port has no "+
 				"authentication. The Java proxy listens on all interfaces."),
 		key(ConnectConf, "enablePrometheus", "true", bools(), func(c *Config) *bool { return &c.Metrics.Enabled },
 			"Enables exporterPort; false is equivalent to exporterPort=off. "+
@@ -103,14 +103,15 @@ func connectionKeys() []Key {
 			"Size of a client's write buffer, in bytes, at which the broker resumes sending it PUBLISH packets.", java),
 		key(ConnectConf, "stopTimeout", "6s", durations(time.Second, 10*time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Shutdown.Timeout },
-			"Maximum time that a shutdown waits for clients and for RocketMQ. Docker kills the process after 10 s."),
+			"Maximum time that a shutdown waits for clients and for RocketMQ. Note that Docker kills the process after 10 s by default."),
 		key(ConnectConf, "drainTime", "0", durations(0, time.Hour, false), func(c *Config) *time.Duration { return &c.Shutdown.DrainTime },
 			"Period over which a node disconnects its clients at shutdown, "+
-				"so that they do not all reconnect to the other nodes at once. stopTimeout starts after it. "+
+				"so that they do not all reconnect to the other nodes at once. stopTimeout starts when this period ends. "+
 				"0 disconnects all clients at once."),
 		key(ConnectConf, "serverReference", "", texts(), func(c *Config) *string { return &c.Shutdown.ServerReference },
 			"Server that MQTT 5 clients are redirected to at shutdown, such as mqtt.example.com:1883. "+
-				"If this is set, they are disconnected with 0x9C and this Server Reference instead of 0x8B."),
+				"If this is set, they are disconnected with 0x9C instead of 0x8B, "+
+				"and the DISCONNECT carries this value as its Server Reference."),
 	}
 }
 
@@ -129,20 +130,22 @@ func clientKeys() []Key {
 			"Maximum number of unacknowledged QoS 1 and 2 messages sent to a client. "+
 				"The client's Receive Maximum applies if it is lower. For QoS 2 messages to MQTT 3 clients, see maxInflightQoS2."),
 		key(ConnectConf, "maxInflightQoS2", "20", ints(1, math.MaxUint16), func(c *Config) *int { return &c.Sessions.MaxInflightQoS2 },
-			"Maximum number of QoS 2 messages in flight to an MQTT 3 client. Some old clients lose messages beyond 20. "+
-				"Raise it if your clients are newer and receive many QoS 2 messages."),
+			"Maximum number of QoS 2 messages in flight to an MQTT 3 client. "+
+				"Some old clients lose messages if more than 20 are in flight. "+
+				"Raise the limit if your clients are newer and receive many QoS 2 messages."),
 		key(ConnectConf, "topicAliasMaximum", "32", ints(0, math.MaxUint16), func(c *Config) *int { return &c.Sessions.TopicAliases },
-			"Maximum number of topic aliases per MQTT 5 client, in each direction. 0 disables aliases, for clients that mishandle them.",
+			"Maximum number of topic aliases per MQTT 5 client, in each direction. "+
+				"0 disables aliases, which helps with clients that mishandle them.",
 			java),
 		key(ConnectConf, "maxSubscriptions", "10000", ints(1, 1_000_000), func(c *Config) *int { return &c.Sessions.MaxSubscriptions },
 			"Maximum number of topic filters per client. Further subscriptions are rejected with 0x97."),
 		key(ConnectConf, "allowControlCharacters", "false", bools(), func(c *Config) *bool { return &c.Topics.AllowControlCharacters },
-			"Allow clients to publish to topics that contain control characters. "+
-				"Some subscribers cannot handle them: Paho for Java loses its connection repeatedly. "+
+			"Allow clients to publish to topics that contain control characters. Some subscribers cannot handle such topics. "+
+				"For example, Paho for Java loses its connection repeatedly. "+
 				"If false, such messages are rejected with 0x90, and MQTT 3 clients are disconnected."),
 		key(ConnectConf, "maxSessions", "1000000", ints(1, 100_000_000), func(c *Config) *int { return &c.Sessions.MaxPersistent },
-			"Maximum total number of persistent sessions. A client that would create another one is refused with 0x97 (3 in "+
-				"MQTT 3). Existing sessions can still be resumed."),
+			"Maximum total number of persistent sessions. A client that would create another one is refused with 0x97 (return "+
+				"code 3 in MQTT 3). Existing sessions can still be resumed."),
 	}
 }
 
@@ -151,27 +154,27 @@ func quotaKeys() []Key {
 	return []Key{
 		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000),
 			func(c *Config) *int { return &c.Quotas.AddressConnectRate },
-			"Maximum new connections per second from one address, averaged over 100 s, "+
-				"so the default allows a burst of 100000. Further connections are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
+			"Maximum new connections per second from one address, averaged over 100 s, so the default allows a burst of 100000. "+
+				"Further connections are refused with 0x9F (return code 3 in MQTT 3). 0 means no limit."),
 		key(ConnectConf, "maxConnPerAddress", "auto", quotas(), func(c *Config) *int { return &c.Quotas.AddressConnections },
 			"Maximum concurrent connections from one address, or from one /64 network for IPv6. "+
-				"Further connections are refused with 0x97 (3 in MQTT 3). auto means 90% of maxConn, but at least 90000. "+
-				"0 means that only maxConn applies. "+
-				"Behind a load balancer, all clients share its address unless proxyProtocolTrustedIPs is set."),
+				"Further connections are refused with 0x97 (return code 3 in MQTT 3). "+
+				"auto means 90% of maxConn, but at least 90000. 0 means that only maxConn applies. "+
+				"Behind a load balancer, all clients share the load balancer's address unless proxyProtocolTrustedIPs is set."),
 		key(ConnectConf, "maxConnectRatePerUser", "10000", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.UserConnectRate },
 			"Maximum new connections per second for one authenticated user, averaged over 100 s. "+
-				"Further connections are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
+				"Further connections are refused with 0x9F (return code 3 in MQTT 3). 0 means no limit."),
 		key(ConnectConf, "maxConnPerUser", "auto", quotas(), func(c *Config) *int { return &c.Quotas.UserConnections },
 			"Maximum concurrent connections for one user. 0 means that only maxConn applies. "+
 				"auto means 90% of maxConn, but at least 90000. If username is set, auto is the same as 0, "+
 				"because a whole fleet shares that user."),
 		key(ConnectConf, "maxFailedLogins", "100", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FailedLogins },
-			"Consecutive authentication failures from one address after which it is throttled. "+
+			"Number of consecutive authentication failures after which an address is throttled. "+
 				"Until an attempt succeeds, only ten attempts per second are checked, "+
-				"and the rest are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
+				"and the rest are refused with 0x9F (return code 3 in MQTT 3). 0 means no limit."),
 		key(ConnectConf, "flappingLimit", "0", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FlappingLimit },
-			"Number of connections per minute to one node above which a client ID is banned for flappingBanTime. "+
-				"0 disables automatic bans."),
+			"Maximum number of times per minute that a client ID may connect to one node. "+
+				"A client ID that exceeds it is banned for flappingBanTime. 0 disables automatic bans."),
 		key(ConnectConf, "flappingBanTime", "5m", durations(time.Second, 24*time.Hour, false),
 			func(c *Config) *time.Duration { return &c.Quotas.FlappingBanTime },
 			"How long an automatic ban lasts."),
@@ -179,14 +182,15 @@ func quotaKeys() []Key {
 			"Maximum number of QoS 1 and 2 messages queued for an offline session, like mosquitto's max_queued_messages. "+
 				"The oldest are delivered and the rest are dropped. Shared subscriptions are not limited. 0 means no limit."),
 		key(ConnectConf, "maxPendingConnects", "1024", ints(1, 1_000_000), func(c *Config) *int { return &c.Quotas.PendingConnects },
-			"Maximum number of CONNECT packets with a persistent session or a will that are processed concurrently. "+
-				"Up to 32 times as many can wait, for at most 5 s. The rest are refused with 0x89 (3 in MQTT 3) so that "+
-				"their clients retry."),
+			"Maximum number of CONNECT packets that are processed concurrently. "+
+				"Only those with a persistent session or a will count. Up to 32 times as many can wait, for at most 5 s. "+
+				"The rest are refused with 0x89 (return code 3 in MQTT 3) so that their clients retry."),
 		key(ConnectConf, "maxPublishRate", "1000000", ints(0, 100_000_000), func(c *Config) *int { return &c.Quotas.PublishRate },
 			"Maximum messages per second that one client may publish. A faster client is throttled: its messages wait in a 1 "+
 				"MB buffer, and then in its socket. 0 means no limit."),
 		key(ConnectConf, "maxPublishBytes", "1GB", sizes(0, 1<<40), func(c *Config) *int64 { return &c.Quotas.PublishBytes },
-			"Maximum bytes per second that one client may publish. A faster client is throttled as for maxPublishRate. 0 means no limit."),
+			"Maximum bytes per second that one client may publish. A faster client is throttled in the same way as for "+
+				"maxPublishRate. 0 means no limit."),
 	}
 }
 
@@ -196,7 +200,8 @@ func storeKeys() []Key {
 			"Where messages are stored. Default: rocketmq if NAMESRV_ADDR is set, otherwise embedded."),
 		key(ServiceConf, "dataDir", "data", files(), func(c *Config) *string { return &c.Store.DataDir },
 			"Data directory, which is created if it is missing. --data-dir also sets it. "+
-				"A relative path starts at the working directory. Standalone, it holds the embedded store. "+
+				"A relative path is resolved against the working directory. "+
+				"In standalone mode, the directory holds the embedded store. "+
 				"On RocketMQ, it holds this node's copy of the sessions of all nodes, which is rebuilt if it is lost. "+
 				"Each node needs its own directory."),
 		key(ServiceConf, "flushDiskType", "SYNC_FLUSH", flushTypes(), func(c *Config) *bool { return &c.Store.SyncFlush },
@@ -205,7 +210,7 @@ func storeKeys() []Key {
 				"On RocketMQ, the brokers' own flushDiskType applies instead."),
 		key(ServiceConf, "segmentSize", "64MB", sizes(1<<20, 1<<30), func(c *Config) *int64 { return &c.Store.SegmentSize },
 			"Size of one segment file of the embedded log. The log is deleted one segment at a time. "+
-				"On RocketMQ, this key, retentionTime, retentionBytes and diskReserve have no effect."),
+				"On RocketMQ, this key has no effect, and neither do retentionTime, retentionBytes and diskReserve."),
 		key(ServiceConf, "retentionTime", "3d", durations(time.Minute, 3650*24*time.Hour, true),
 			func(c *Config) *time.Duration { return &c.Store.RetentionTime },
 			"Age at which messages are deleted. Messages that are pending for a session are kept until they expire, "+
@@ -219,9 +224,8 @@ func storeKeys() []Key {
 				"If that frees too little, publishes are rejected with 0x97 until space is available."),
 		key(ServiceConf, "maxIndexBytes", "auto", sizesOrAuto(0, 1<<50), func(c *Config) *int64 { return &c.Store.MaxIndexBytes },
 			"Disk space in dataDir for the topic index, which lets a resumed session read only its own messages. "+
-				"At the limit, the oldest part of the index is dropped, "+
-				"and sessions scan that part of the log instead. auto means 1GB on RocketMQ; "+
-				"standalone, the index shrinks with the log. 0 disables the index."),
+				"At the limit, the oldest part of the index is dropped, and sessions scan that part of the log instead. "+
+				"On RocketMQ, auto means 1GB. In standalone mode, it means that the index shrinks with the log. 0 disables the index."),
 		key(ServiceConf, "maxCatchUpBytes", "128MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.Store.MaxCatchUpBytes },
 			"Memory for payloads of 4KB or more that were read from the log and are waiting for slow clients. "+
 				"Sessions that receive the same message share one copy. "+
@@ -236,9 +240,9 @@ func eventKeys() []Key {
 				"to that client without a subscription. On RocketMQ, this applies to the first-level topics in "+
 				"staticFirstTopics and ALL_FIRST_TOPICS, which must be the same on all nodes. Default: true on RocketMQ, otherwise false."),
 		key(ServiceConf, "clientEventTopic", "off", topicNames(), func(c *Config) *string { return &c.Topics.ClientEvents },
-			"First-level topic, and RocketMQ topic, for the events that report when clients connect and disconnect, and why. "+
-				"Each event is published to this name followed by a slash and the client ID. "+
-				"Clients may subscribe to it but not publish to it. See docs/client-events.md."),
+			"First-level topic for the events that report when and why clients connect and disconnect. "+
+				"It is also the name of their RocketMQ topic. Each event is published to this name followed by a slash and the "+
+				"client ID. Clients may subscribe to these topics but not publish to them. See docs/client-events.md."),
 	}
 }
 
@@ -257,9 +261,9 @@ func rocketmqKeys() []Key {
 				"NAMESRV_ADDR and in each broker's brokerIP1."),
 		key(ServiceConf, "rocketmqCaCertFile", "", files(), func(c *Config) *string { return &c.RocketMQ.CAFile },
 			"CAs that issue the certificates of the name servers and brokers, in PEM format. "+
-				"A relative path starts at the conf directory. Default: the system's CAs."),
+				"A relative path is resolved against the conf directory. Default: the system's CAs."),
 		key(ServiceConf, "rocketmqCluster", "", texts(), func(c *Config) *string { return &c.RocketMQ.ClusterName },
-			"RocketMQ cluster to use (brokerClusterName) if the name servers know several. "+
+			"RocketMQ cluster to use (brokerClusterName) if several clusters are registered with the name servers. "+
 				"Default: all brokers are treated as one cluster.", keepSpaces),
 		key(ServiceConf, "replacedBrokers", "", replacements(), func(c *Config) *map[string]string { return &c.RocketMQ.ReplacedBrokers },
 			"RocketMQ brokers that were permanently removed, each paired with the broker that takes over its share of the "+
@@ -277,9 +281,9 @@ func rocketmqKeys() []Key {
 				"Nodes with the same prefix form one cluster. "+
 				"To run two installations on one RocketMQ, give each its own prefix, such as MQTT_SYS_STAGING_."),
 		key(ServiceConf, "defaultTopic", "MQTT_DEFAULT", topicNames(), func(c *Config) *string { return &c.RocketMQ.DefaultTopic },
-			"RocketMQ topic for messages whose first-level topic cannot have its own RocketMQ topic because the name is not "+
-				"valid in RocketMQ, maxFirstTopics is reached, or the topic cannot be created. "+
-				"With off, such messages and subscriptions are rejected."),
+			"RocketMQ topic for messages whose first-level topic cannot have its own RocketMQ topic. "+
+				"That is the case if the name is not valid in RocketMQ, maxFirstTopics has been reached, "+
+				"or the topic cannot be created. With off, such messages and subscriptions are rejected."),
 		key(ServiceConf, "maxFirstTopics", "256", ints(1, 100_000), func(c *Config) *int { return &c.RocketMQ.MaxFirstTopics },
 			"Maximum number of first-level topics that get their own RocketMQ topic. Any further ones use defaultTopic."),
 		key(ServiceConf, "topicQueueNums", "8", ints(1, 1024), func(c *Config) *int { return &c.RocketMQ.TopicQueues },
@@ -303,29 +307,31 @@ func rocketmqKeys() []Key {
 		key(ServiceConf, "finalizeUpgrade", "false", bools(), func(c *Config) *bool { return &c.Cluster.FinalizeUpgrade },
 			"Set to true once you are sure that no node will be rolled back to version 04ad1fd or earlier. "+
 				"Nodes then stop rewriting every session for those versions. "+
-				"It takes effect on all nodes once no such version is running. A new installation does not need it."),
+				"The setting takes effect on all nodes once no node is running such a version. A new installation does not need it."),
 		key(ServiceConf, "requireSendOk", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.RequireSendOK },
-			"Decides what happens when a broker stores a message less durably than it is configured to (FLUSH_DISK_TIMEOUT, "+
-				"FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE). If true, the publish is rejected so that the client can retry. "+
-				"If false, it is acknowledged and counted in the metrics."),
+			"Decides what happens when a broker stores a message with less durability than it is configured for "+
+				"(FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE). "+
+				"If true, the publish is rejected so that the client can retry. If false, it is acknowledged and counted in the metrics."),
 		key(ServiceConf, "maxPendingBytes", "64MB", sizes(8<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxPendingBytes },
 			"Memory for messages that RocketMQ has not acknowledged yet. At the limit, publishers wait."),
 		key(ServiceConf, "maxRecentBytes", "64MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxRecentBytes },
-			"Memory for caching the newest messages, so that clients that briefly fall behind do not cause them to be read "+
-				"from RocketMQ again."),
+			"Memory for caching the newest messages, so that they do not have to be read from RocketMQ again when a client "+
+				"briefly falls behind."),
 		key(ServiceConf, "lmqDispatch", LMQAuto, oneOf(LMQAuto, LMQAlways, LMQNever),
 			func(c *Config) *string { return &c.RocketMQ.LMQDispatch },
 			"Whether messages are also written to the LMQs that the clients of Java proxies read. "+
 				"Such messages are sent individually instead of in batches. "+
-				"auto does so while Java proxies use the same RocketMQ and for 3 days afterward, "+
+				"With auto, messages are written to LMQs while Java proxies use the same RocketMQ and for 3 days afterward, "+
 				"so that clients can move in either direction."),
 		key(ServiceConf, "clientRetryTopic", "off", topicNames(), func(c *Config) *string { return &c.RocketMQ.RetryTopic },
 			"RocketMQ topic in which Java proxies store the messages that their clients have not acknowledged. "+
-				"A client that moves here from a Java proxy receives those messages first. This broker never writes to the topic.", java),
+				"A client that moves from a Java proxy to rocketmqtt receives those messages first. "+
+				"rocketmqtt never writes to the topic.", java),
 		key(ServiceConf, "maxLmqQueues", "20000", ints(1, 10_000_000), func(c *Config) *int { return &c.RocketMQ.MaxLMQs },
 			"Maximum number of per-topic and per-client LMQs that this node writes to within 3 to 6 days. "+
-				"Each LMQ uses a file descriptor on a broker, so clients that invent topics could otherwise exhaust them. "+
-				"Beyond the limit, messages do not get their own LMQ."),
+				"Each LMQ uses a file descriptor on a broker, so without a limit, "+
+				"clients that use many different topics could exhaust the broker's file descriptors. "+
+				"Beyond the limit, messages are not written to additional LMQs of these kinds."),
 	}
 }
 
@@ -335,7 +341,7 @@ func metaKeys() []Key {
 			"Enables retained messages and wills, and consumes the first-level topics that the name servers list in "+
 				"ALL_FIRST_TOPICS. If false, retained messages and wills are rejected and not stored, and the list is not read."),
 		key(ServiceConf, "willGrace", "10s", durations(0, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.Meta.WillGrace },
-			"Time that clients have to reconnect after their node stops before their wills are published. "+
+			"Grace period in which the clients of a stopped node can reconnect before their wills are published. "+
 				"It starts at the shutdown if other nodes are running, and otherwise at the next startup. "+
 				"With 0, the wills are published immediately."),
 		key(ServiceConf, "retainMsgExpire", "never", milliseconds(time.Second, 3650*24*time.Hour, true),

@@ -85,15 +85,15 @@ func families() []family {
 func connections() []family {
 	return []family{
 		single(gauge, "connections_open", func(s *Snapshot) int64 { return int64(s.Connections.Open) },
-			"Open network connections, including those that have not sent CONNECT yet."),
+			"Number of open network connections, including those that have not sent CONNECT yet."),
 		single(gauge, "connections_limit", func(s *Snapshot) int64 { return int64(s.Connections.Limit) },
 			"The connection limit: maxConn, or less if the process's open file limit is too low. "+
 				"If connections_open approaches it, raise both maxConn and the open file limit."),
 		single(counter, "connections_accepted_total", func(s *Snapshot) int64 { return s.Connections.Accepted },
-			"Network connections accepted, including those that were then refused because of the connection limit."),
+			"Number of network connections accepted, including those that were then refused because of the connection limit."),
 		single(counter, "connects_total", func(s *Snapshot) int64 { return s.Connections.Connects },
-			"CONNECT packets accepted. An unexpectedly high rate means that clients are losing their connections: see "+
-				"connections_closed_total and the log."),
+			"Number of CONNECT packets accepted. An unexpectedly high rate means that clients are losing their connections. "+
+				"See connections_closed_total and the log."),
 		labeled(counter, "connections_refused_total", "reason", func(s *Snapshot, p put) {
 			r := &s.Connections.Refused
 			p(r.Limit, "limit")
@@ -103,10 +103,10 @@ func connections() []family {
 			p(r.Quota, "quota")
 			p(r.Unsupported, "unsupported")
 			p(r.Unavailable, "unavailable")
-		}, "Connections refused. limit: maxConn was reached. handshake: the TLS or WebSocket handshake failed. "+
+		}, "Number of connections refused. limit: maxConn was reached. handshake: the TLS or WebSocket handshake failed. "+
 			"login: wrong credentials, or not authorized. protocol: no valid CONNECT. "+
-			"quota: maxSessions was reached, or the disk is full. unsupported: the client requires a feature that this "+
-			"broker lacks. unavailable: the node is shutting down, or its store is not responding."),
+			"quota: maxSessions was reached, or the disk is full. unsupported: the client requires a feature that this broker "+
+			"lacks. unavailable: the node is shutting down, or its store is not responding."),
 		labeled(counter, "logins_total", "login", func(s *Snapshot, p put) {
 			l := &s.Logins
 			p(l.File, "file")
@@ -115,22 +115,23 @@ func connections() []family {
 			p(l.Certificate, "certificate")
 			p(l.Signature, "signature")
 			p(l.Anonymous, "anonymous")
-		}, "Successful authentications by method; see the login setting. Failures are counted in connections_refused_total."),
+		}, "Number of successful authentications, by method (see the login setting). Failures are counted in connections_refused_total."),
 		single(counter, "logins_unavailable_total", func(s *Snapshot) int64 { return s.Logins.Unavailable },
-			"Clients told to retry because the httpLoginUrl server or the jwtKeysUrl keys were unavailable. The log has the cause."),
+			"Number of clients that were refused temporarily because the server at httpLoginUrl or jwtKeysUrl was unavailable. "+
+				"The log has the cause."),
 		single(counter, "logins_busy_total", func(s *Snapshot) int64 { return s.Logins.Busy },
-			"Clients told to retry because too many password checks were in progress. "+
-				"If this keeps growing, use cheaper password hashes: see docs/security.md."),
+			"Number of clients that were refused temporarily because too many password checks were in progress. "+
+				"If this keeps growing, use cheaper password hashes (see docs/security.md)."),
 		single(gauge, "bans", func(s *Snapshot) int64 { return s.Bans },
-			"Active bans, including automatic ones. The limit is 100,000. "+
-				"Connections refused by a ban are counted in connections_refused_total with the reason login."),
+			"Number of active bans, including automatic ones. The limit is 100,000. "+
+				"Connections refused because of a ban are counted in connections_refused_total with reason=login."),
 		labeled(counter, "permissions_asked_total", "answer", func(s *Snapshot, p put) {
 			a := &s.Permissions
 			p(a.Allowed, "allow")
 			p(a.Denied, "deny")
 			p(a.Ignored, "ignore")
 			p(a.Unavailable, "unavailable")
-		}, "Requests to the httpAclUrl server, excluding those answered from httpAclCache. "+
+		}, "Number of requests to the httpAclUrl server, excluding those answered from httpAclCache. "+
 			"unavailable: the server timed out or sent an invalid response, so the publish or subscription was refused. "+
 			"The log has the cause."),
 		labeled(counter, "connections_closed_total", "reason", func(s *Snapshot, p put) {
@@ -139,66 +140,68 @@ func connections() []family {
 			p(c.Timeout, "timeout")
 			p(c.Protocol, "protocol")
 			p(c.TakenOver, "taken_over")
-		}, "Connections closed by the broker. slow: the client did not read the data sent to it. "+
+		}, "Number of connections closed by the broker. slow: the client did not read the data sent to it. "+
 			"timeout: the client sent no CONNECT, left a packet incomplete, or exceeded its keep-alive. "+
-			"protocol: a protocol violation; see the log. taken_over: another connection used the same client ID; "+
-			"if this keeps growing, two clients share an ID."),
+			"protocol: a protocol violation; see the log. taken_over: another connection used the same client ID; if this keeps "+
+			"growing, two clients share an ID."),
 		single(counter, "accept_errors_total", func(s *Snapshot) int64 { return s.Connections.AcceptErrors },
-			"Times the operating system failed to accept a connection. Raise the process's open file limit (ulimit -n, LimitNOFILE)."),
+			"Number of times the operating system failed to accept a connection. "+
+				"Raise the process's open file limit (ulimit -n, LimitNOFILE)."),
 		single(counter, "network_received_bytes_total", func(s *Snapshot) int64 { return s.In.Bytes },
-			"Bytes of MQTT packets received, excluding TLS and WebSocket framing."),
+			"Total size of the MQTT packets received, excluding TLS and WebSocket framing."),
 		single(counter, "network_sent_bytes_total", func(s *Snapshot) int64 { return s.Out.Bytes },
-			"Bytes of MQTT packets sent, excluding TLS and WebSocket framing."),
+			"Total size of the MQTT packets sent, excluding TLS and WebSocket framing."),
 		single(counter, "network_received_packets_total", func(s *Snapshot) int64 { return s.In.Packets },
-			"MQTT packets received, of all types."),
+			"Number of MQTT packets received, of all types."),
 		single(counter, "network_sent_packets_total", func(s *Snapshot) int64 { return s.Out.Packets },
-			"MQTT packets sent, of all types."),
+			"Number of MQTT packets sent, of all types."),
 		single(gauge, "output_queue_bytes", func(s *Snapshot) int64 { return s.Connections.QueuedBytes },
 			"Memory used by data waiting to be written to clients. If it stays high, "+
 				"clients or their networks are too slow for their subscriptions."),
 		single(gauge, "input_buffer_bytes", func(s *Snapshot) int64 { return s.Connections.PartialBytes },
 			"Memory used by data that was read from clients but not yet processed."),
 		single(counter, "packets_discarded_total", func(s *Snapshot) int64 { return s.Connections.Discarded },
-			"Packets discarded because their connection was closing. Any QoS 1 and 2 messages among them are resent when the "+
-				"client reconnects."),
+			"Number of packets discarded because their connection was closing. "+
+				"Any QoS 1 and 2 messages among them are resent when the client reconnects."),
 	}
 }
 
 func sessions() []family {
 	return []family{
 		single(gauge, "sessions_connected", func(s *Snapshot) int64 { return s.Sessions.Connected },
-			"Sessions with a connected client."),
+			"Number of sessions with a connected client."),
 		single(gauge, "sessions_stored", func(s *Snapshot) int64 { return s.Sessions.Stored },
-			"Persistent sessions, whether connected or not. New ones are refused at maxSessions: raise it, or lower maxSessionExpiry."),
+			"Number of persistent sessions, whether connected or not. New ones are refused once maxSessions is reached. "+
+				"In that case, raise maxSessions or lower maxSessionExpiry."),
 		single(gauge, "subscriptions", func(s *Snapshot) int64 { return s.Sessions.Subscriptions },
-			"Subscriptions of connected sessions."),
+			"Number of subscriptions that belong to connected sessions."),
 		single(gauge, "shared_subscriptions", func(s *Snapshot) int64 { return s.Sessions.Shared },
-			"Shared subscription groups, including those whose members are all offline."),
+			"Number of shared subscription groups, including those whose members are all offline."),
 		single(gauge, "filters", func(s *Snapshot) int64 { return s.Sessions.Filters },
-			"Distinct topic filters among all subscriptions and groups."),
+			"Number of distinct topic filters among all subscriptions and groups."),
 	}
 }
 
 func messages() []family {
 	return []family{
 		labeled(counter, "messages_received_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.In.Messages }),
-			"PUBLISH packets received, including duplicates and refused ones."),
+			"Number of PUBLISH packets received, including duplicates and refused ones."),
 		labeled(counter, "messages_sent_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.Out.Messages }),
-			"PUBLISH packets sent, including redeliveries."),
+			"Number of PUBLISH packets sent, including redeliveries."),
 		labeled(counter, "payload_received_bytes_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.In.Payload }),
-			"Payload bytes of the messages in messages_received_total."),
+			"Number of payload bytes in the messages counted by messages_received_total."),
 		labeled(counter, "payload_sent_bytes_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.Out.Payload }),
-			"Payload bytes of the messages in messages_sent_total."),
+			"Number of payload bytes in the messages counted by messages_sent_total."),
 		labeled(counter, "acks_received_total", "packet", byPacket(func(s *Snapshot) *Acks { return &s.In.Acks }),
-			"Acknowledgments received: puback, pubrec and pubcomp from subscribers, and pubrel from publishers."),
+			"Number of acknowledgments received: puback, pubrec and pubcomp from subscribers, and pubrel from publishers."),
 		labeled(counter, "acks_sent_total", "packet", byPacket(func(s *Snapshot) *Acks { return &s.Out.Acks }),
-			"Acknowledgments sent: puback, pubrec and pubcomp to publishers, and pubrel to subscribers."),
+			"Number of acknowledgments sent: puback, pubrec and pubcomp to publishers, and pubrel to subscribers."),
 		labeled(gauge, "inflight_messages", "direction", func(s *Snapshot, p put) {
 			p(s.Sessions.Receiving, "in")
 			p(s.Sessions.Sending, "out")
-		}, "QoS 1 and 2 messages in flight on connected sessions. in: waiting for the broker's acknowledgment; "+
-			"a high value means a slow disk (see store_append_seconds) or slow RocketMQ brokers. "+
-			"out: waiting for a client's acknowledgment."),
+		}, "Number of QoS 1 and 2 messages in flight on connected sessions. "+
+			"in: waiting for the broker's acknowledgment; a high value means a slow disk (see store_append_seconds) or slow "+
+			"RocketMQ brokers. out: waiting for a client's acknowledgment."),
 		labeled(counter, "messages_dropped_total", "reason", func(s *Snapshot, p put) {
 			d := &s.Dropped
 			p(d.Full, "full")
@@ -207,12 +210,12 @@ func messages() []family {
 			p(d.SharedGone, "shared_gone")
 			p(d.NotRetained, "not_retained")
 			p(d.QueueLimit, "queue_limit")
-		}, "Messages dropped, counted once per receiver. full: a QoS 0 message for a slow client whose backlog reached "+
-			"highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. "+
-			"shared_gone: a QoS 2 message of a shared subscription whose member's session ended. "+
+		}, "Number of messages dropped, counted once per recipient. full: a QoS 0 message for a slow client whose backlog "+
+			"reached highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. "+
+			"shared_gone: a QoS 2 message was assigned to a shared subscription member, and that member's session ended. "+
 			"not_retained: delivered but not retained; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded."),
 		single(counter, "publishes_held_back_total", func(s *Snapshot) int64 { return s.Connections.Throttled },
-			"Publishes that were throttled because their client exceeded maxPublishRate or maxPublishBytes."),
+			"Number of publishes that were throttled because their client exceeded maxPublishRate or maxPublishBytes."),
 		labeled(counter, "publishes_refused_total", "reason", func(s *Snapshot, p put) {
 			r := &s.Rejected
 			p(r.Topic, "topic")
@@ -223,13 +226,15 @@ func messages() []family {
 			p(r.Quota, "quota")
 			p(r.Failed, "failed")
 			p(r.Throttled, "throttled")
-		}, "Publishes refused. The publisher is notified unless noted otherwise. topic: no client may publish to the topic. "+
-			"denied: this client lacks permission (see docs/permissions.md); MQTT 3 clients are not notified. "+
-			"retain: retained messages are disabled (enableMetaModule=false). "+
-			"full: free up disk space or lower the retention. too_large: above the store's size limit, including properties. "+
+		}, "Number of publishes refused. The publisher is notified unless noted otherwise. "+
+			"topic: no client may publish to the topic. denied: this client lacks permission (see docs/permissions.md); MQTT 3 "+
+			"clients are not notified. retain: retained messages are disabled (enableMetaModule=false). "+
+			"full: the store is full; free up disk space or lower the retention. "+
+			"too_large: above the store's size limit, including properties. "+
 			"quota: delivered but not retained; see maxRetainedTopicNum and maxRetainedBytes. "+
 			"failed: the store failed or is closed, or RocketMQ did not accept the message within queueFailover. "+
-			"throttled: the connection closed while throttled by maxPublishRate or maxPublishBytes; the publisher is not notified."),
+			"throttled: the connection closed while the client was throttled by maxPublishRate or maxPublishBytes; the publisher "+
+			"is not notified."),
 	}
 }
 
@@ -241,7 +246,7 @@ func clientEvents() []family {
 				p(e.Full, "dropped_full")
 				p(e.Refused, "dropped_refused")
 			}
-		}, "Client event messages; only present if clientEventTopic is set. stored: written to the store. "+
+		}, "Number of client event messages. The metric exists only if clientEventTopic is set. stored: written to the store. "+
 			"dropped_full: events occurred faster than the store accepted them. dropped_refused: the store refused them; see the log."),
 	}
 }
@@ -249,29 +254,30 @@ func clientEvents() []family {
 func logging() []family {
 	return []family{
 		single(counter, "log_lines_dropped_total", func(s *Snapshot) int64 { return s.LogDropped },
-			"Log lines dropped because the reader of the log has stalled or exited. Check where the process's standard error goes."),
+			"Number of log lines dropped because the program that reads the log has stalled or exited. "+
+				"Check where the process's standard error goes."),
 	}
 }
 
 func catchUp() []family {
 	return []family{
 		single(gauge, "catching_up_sessions", func(s *Snapshot) int64 { return s.Sessions.Behind },
-			"Connected sessions and shared subscription groups that are catching up from the log, "+
+			"Number of connected sessions and shared subscription groups that are catching up from the log, "+
 				"because they reconnected or receive more slowly than messages are published."),
 		single(gauge, "catch_up_lag_offsets", func(s *Snapshot) int64 { return s.Sessions.FurthestBehind },
 			"The largest lag among the sessions and groups that are catching up, in log records, "+
-				"including records of other topics. If it keeps growing, "+
-				"that client will lose messages to retention: spread the load with a shared subscription, "+
-				"or raise retentionTime (on RocketMQ, the brokers' fileReservedTime)."),
+				"including records of other topics. If it keeps growing, messages will be deleted before the lagging client "+
+				"reads them. Spread the load with a shared subscription, or raise retentionTime (on RocketMQ, "+
+				"the brokers' fileReservedTime)."),
 		single(counter, "catch_ups_total", func(s *Snapshot) int64 { return s.Sessions.CatchUps },
-			"Times a session or shared subscription group could not keep up and switched from live delivery to catch-up."),
+			"Number of times a session or shared subscription group could not keep up and switched from live delivery to catch-up."),
 		single(gauge, "catch_up_bytes", func(s *Snapshot) int64 { return s.Sessions.CatchUpBytes },
-			"Bytes of large payloads that were read from the log and are waiting for slow clients. Limited by maxCatchUpBytes."),
+			"Total size of the large payloads that were read from the log and are waiting for slow clients. Limited by maxCatchUpBytes."),
 		single(counter, "catch_up_waits_total", func(s *Snapshot) int64 { return s.Sessions.BudgetWaits },
-			"Times a session had to delay a large message because maxCatchUpBytes was reached."),
+			"Number of times a session had to delay a large message because maxCatchUpBytes was reached."),
 		single(counter, "missed_offsets_total", func(s *Snapshot) int64 { return s.Sessions.MissedOffsets },
-			"Log records that were deleted before a session read them, including records of other topics. "+
-				"If this grows, sessions stay offline for longer than retentionTime (on RocketMQ, "+
+			"Number of log records that were deleted before a session read them, including records of other topics. "+
+				"If this grows, either clients are staying offline for longer than retentionTime (on RocketMQ, "+
 				"the brokers' fileReservedTime), or retentionBytes is too small."),
 	}
 }
@@ -279,53 +285,55 @@ func catchUp() []family {
 func storeLog() []family {
 	return []family{
 		embeddedHistogram("store_append_seconds", func(s *Store) Histogram { return s.Append },
-			"Time from the first append of a batch until its publishers are notified, "+
-				"which is how long a publisher waits for PUBACK. One observation per batch."),
+			"Time from the first append to a batch until the batch's publishers are notified. "+
+				"This is how long a publisher waits for PUBACK. There is one observation per batch."),
 		embeddedHistogram("store_sync_seconds", func(s *Store) Histogram { return s.Sync },
 			"Duration of one log sync (fdatasync). A high value means a slow or shared disk. A publisher waits for one or two syncs."),
 		embeddedHistogram("store_batch_records", func(s *Store) Histogram { return s.Batch },
-			"Records made durable by one write and sync."),
+			"Number of records made durable by one write and sync."),
 		embedded(counter, "store_written_bytes_total", func(s *Store) int64 { return s.WrittenBytes },
-			"Bytes of records written to the log, both messages and session changes."),
+			"Total size of the records written to the log, including both messages and session changes."),
 		embedded(counter, "store_append_waits_total", func(s *Store) int64 { return s.Waits },
-			"Times an append waited because the current batch was full, which means that publishers are faster than the disk."),
+			"Number of times an append waited because the current batch was full, which means that publishers are faster than the disk."),
 		embedded(gauge, "store_first_offset", func(s *Store) int64 { return s.FirstOffset },
 			"Offset of the oldest record in the log's segment files."),
 		embedded(gauge, "store_next_offset", func(s *Store) int64 { return s.NextOffset },
-			"Offset of the next record. Its increase is the number of records written."),
+			"Offset of the next record. It increases by one for each record that is written."),
 		embedded(gauge, "store_segments", func(s *Store) int64 { return s.Segments },
-			"Segment files in the log."),
+			"Number of segment files in the log."),
 		embedded(gauge, "store_log_bytes", func(s *Store) int64 { return s.Bytes },
 			"Size of the log. Limited by retentionBytes and retentionTime."),
 		embedded(gauge, "store_oldest_segment_timestamp_seconds", func(s *Store) int64 { return s.Oldest.Unix() },
 			"Creation time of the oldest segment. Older messages have been deleted."),
 		embedded(counter, "store_retention_segments_total", func(s *Store) int64 { return s.DroppedSegments },
-			"Segments deleted by retention."),
+			"Number of segments deleted by retention."),
 		embedded(counter, "store_retention_bytes_total", func(s *Store) int64 { return s.DroppedBytes },
-			"Bytes of the segments deleted by retention."),
+			"Total size of the segments deleted by retention."),
 		embedded(counter, "store_early_segments_total", func(s *Store) int64 { return s.FreedSegments },
-			"Segments deleted before retentionTime, because the disk was nearly full or the log exceeded retentionBytes. "+
-				"Messages that were pending for a session were kept."),
+			"Number of segments deleted before retentionTime, because the disk was nearly full or the log exceeded "+
+				"retentionBytes. Messages that were pending for a session were kept."),
 		embedded(gauge, "store_kept_messages", func(s *Store) int64 { return s.Kept },
-			"Messages from deleted segments that are kept because they are still pending for a session."),
+			"Number of messages that are kept after their segment was deleted, because they are still pending for a session."),
 		embedded(gauge, "store_kept_bytes", func(s *Store) int64 { return s.KeptBytes },
-			"Size of the messages in store_kept_messages."),
+			"Total size of the messages counted by store_kept_messages."),
 		embedded(counter, "store_pending_deleted_total", func(s *Store) int64 { return s.LostMessages },
-			"Messages that were deleted while pending for a session: the log exceeded retentionBytes, "+
-				"or the disk was nearly full and they were older than retentionTime."),
+			"Number of messages that were deleted while pending for a session. "+
+				"Either the log exceeded retentionBytes, or the disk was nearly full and the messages were older than retentionTime."),
 		embedded(gauge, "store_index_bytes", func(s *Store) int64 { return s.IndexBytes },
 			"Size of the topic index on disk."),
 		embedded(counter, "store_index_backfilled_offsets_total", func(s *Store) int64 { return s.IndexBackfilled },
-			"Offsets that had to be indexed while returning sessions waited. This is normal after an upgrade or a crash."),
+			"Number of offsets that had to be indexed while returning sessions waited. This is normal after an upgrade or a crash."),
 		embedded(counter, "store_index_evictions_total", func(s *Store) int64 { return s.IndexEvictions },
-			"Times the topic index reached maxIndexBytes and its oldest part was dropped. Sessions have to scan that part of the log."),
+			"Number of times the topic index reached maxIndexBytes and its oldest part was dropped. "+
+				"Sessions have to scan that part of the log."),
 		embedded(gauge, "retained_messages", func(s *Store) int64 { return s.Retained },
-			"Retained messages. Limited per first-level topic by maxRetainedTopicNum."),
+			"Number of retained messages. Limited per first-level topic by maxRetainedTopicNum."),
 		embedded(gauge, "retained_bytes", func(s *Store) int64 { return s.RetainedBytes },
 			"Size of all retained messages. Limited by maxRetainedBytes."),
 		single(gauge, "store_survives_power_loss", func(s *Snapshot) int64 { return boolValue(s.SurvivesPowerLoss) },
-			"1 if acknowledged messages survive a power loss (flushDiskType=SYNC_FLUSH; "+
-				"with store=rocketmq, on every broker). If 0, the ready line in the log states what they do survive."),
+			"1 if acknowledged messages survive a power loss. That requires flushDiskType=SYNC_FLUSH, "+
+				"which with store=rocketmq must be set on every broker. If 0, "+
+				"the ready line in the log states which failures they survive."),
 	}
 }
 
