@@ -5,7 +5,7 @@ func permissionKeys() []Key {
 	return []Key{
 		key(ServiceConf, "aclFile", "", files(), func(c *Config) *string { return &c.ACL.File },
 			"File of rules for what clients may publish and read, in the format of mosquitto's acl_file. "+
-				"Changes take effect within a second. A relative path starts at the conf directory. "+
+				"Changes take effect within a second. A relative path is resolved against the conf directory. "+
 				"Default: every client may use every topic. See docs/permissions.md."),
 		key(ServiceConf, "deniedPublish", DeniedAcknowledge, oneOf(DeniedAcknowledge, DeniedClose),
 			func(c *Config) *string { return &c.ACL.DeniedPublish },

@@ -151,7 +151,7 @@ func TestInvalidInput(t *testing.T) {
 			r.waitClosed()
 			bad := r.failures()
 			if e := (*mqtt.Error)(nil); len(bad) != 1 || !errors.As(bad[0], &e) || e.Code != c.code {
-				t.Errorf("Bad was called with %v", bad)
+				t.Errorf("InvalidPacket was called with %v", bad)
 			}
 		})
 	}

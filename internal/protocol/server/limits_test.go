@@ -96,7 +96,7 @@ func TestMaxPartial(t *testing.T) {
 	r.waitClosed()
 	bad := r.failures()
 	if len(bad) != 1 || !strings.Contains(bad[0].Error(), "too much memory") {
-		t.Errorf("Bad was called with %v", bad)
+		t.Errorf("InvalidPacket was called with %v", bad)
 	}
 }
 

@@ -91,7 +91,7 @@ func (r *recorder) Packet(h mqtt.Header, body []byte) bool {
 }
 
 func (r *recorder) InvalidPacket(err error) {
-	r.checkNotClosed("Bad")
+	r.checkNotClosed("InvalidPacket")
 	r.mu.Lock()
 	r.bad = append(r.bad, err)
 	r.mu.Unlock()

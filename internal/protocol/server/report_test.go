@@ -131,7 +131,7 @@ func TestHandshakeFailuresAreExplained(t *testing.T) {
 				r := h.next()
 				r.waitClosed()
 				if bad := r.failures(); len(bad) != 1 || bad[0].Error() != c.want {
-					t.Errorf("Bad was called with %q", bad)
+					t.Errorf("InvalidPacket was called with %q", bad)
 				}
 				return
 			}

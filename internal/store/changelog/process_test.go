@@ -53,7 +53,7 @@ func TestPartlyFencedNodeKeepsNoUnits(t *testing.T) {
 		t.Errorf("the other node holds units %016b, want all", ss[1].units)
 	}
 	if !begun.done || !errors.Is(begun.err, store.ErrTakenOver) {
-		t.Errorf("late delivery: done %v, error %v; want ErrTaken", begun.done, begun.err)
+		t.Errorf("late delivery: done %v, error %v; want ErrTakenOver", begun.done, begun.err)
 	}
 	if sh := ss[1].part(t); len(sh.QoS2Started) != 0 {
 		t.Errorf("the late delivery was started: %v", sh.QoS2Started)

@@ -200,7 +200,7 @@ func TestTakeoverDuringReread(t *testing.T) {
 	q := a.c.queueOf("c")
 	w.truncate(q, len(w.log[q]))
 	if !errors.Is(x.err, store.ErrTakenOver) {
-		t.Errorf("connect result: %+v, want ErrTaken", x)
+		t.Errorf("connect result: %+v, want ErrTakenOver", x)
 	}
 }
 

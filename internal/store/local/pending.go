@@ -187,8 +187,8 @@ func (s *Store) markPendingRecords(end int64, lists ...*recordList) (lowest int6
 	now := s.now()
 	lowest = math.MaxInt64
 	c := newPendingSet(end)
-	settle := func(maxBatchBytes int) error {
-		if c.n <= maxBatchBytes {
+	settle := func(limit int) error {
+		if c.n <= limit {
 			return nil
 		}
 		for _, l := range lists {
