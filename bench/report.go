@@ -88,7 +88,7 @@ func writeOverview(b *strings.Builder, t *table) {
 		best, name := 0.0, "-"
 		for _, k := range t.kinds {
 			v := summarize(t.outcomes[s.name][k.Name], value)
-			if k.Program == "rocketmqtt" || v.N == 0 {
+			if k.Program == "rocketmqtt" || k.Program == "floor" || v.N == 0 {
 				continue
 			}
 			if name == "-" || s.unit.better(v.Median, best) {
