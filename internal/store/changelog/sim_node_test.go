@@ -241,6 +241,9 @@ func (s *sim) followJump(n *simNode, q int, next int64) bool {
 	now, _ := n.c.Next(q)
 	if now != next {
 		s.note(stepJump, n.slot, q, "", now, int64(n.c.queues[q].snapshots.status))
+		if n.c.queues[q].snapshots.status == loading {
+			s.taintInFlight(n, q)
+		}
 		n.goal[q] = max(n.goal[q], next)
 		s.restartReading(n, q)
 	}
@@ -335,13 +338,21 @@ func (s *sim) rebuild(n *simNode, q int, lost int64, gap bool) {
 	s.count.rebuilt++
 	n.goal[q] = qu.end()
 	s.restartReading(n, q)
-	for _, c := range s.clients {
-		if ch := n.c.chains[c.name]; gap && c.q == q && ch != nil && ch.inFlight != nil {
-			c.taint(s.seq) // the node may never learn whether that record was accepted
-		}
+	if gap {
+		s.taintInFlight(n, q)
 	}
 	s.must(n.c.Rebuild(q, qu.first, gap))
 	s.seek(n, q)
+}
+
+// taintInFlight is called when a node skips part of a queue. It may then never learn whether its
+// records in flight were accepted, and reports them as failed.
+func (s *sim) taintInFlight(n *simNode, q int) {
+	for _, c := range s.clients {
+		if ch := n.c.chains[c.name]; c.q == q && ch != nil && ch.inFlight != nil {
+			c.taint(s.seq)
+		}
+	}
 }
 
 func (s *sim) restartReading(n *simNode, q int) {
