@@ -10,7 +10,8 @@ func consoleKeys() []Key {
 		key(ConnectConf, "consolePort", "9091", ports(), func(c *Config) *Port { return &c.Console.Port },
 			"Port of the web console and the HTTP API; see docs/console.md. "+
 				"If the port is in use, the node logs a warning and runs without a console. "+
-				"If clients must authenticate or aclFile is set, the default is off unless consoleUsers or consolePassword is set."),
+				"If clients must authenticate, or aclFile or httpAclUrl is set, "+
+				"the default is off unless consoleUsers or consolePassword is set."),
 		key(ConnectConf, "consoleAddress", "", hosts(), func(c *Config) *[]string { return &c.Console.Address },
 			"Addresses that consolePort listens on. Access from other machines requires consoleUsers or consolePassword. "+
 				"Default: all interfaces if one of them is set, otherwise localhost without authentication."),
@@ -43,7 +44,7 @@ func (l *loader) completeConsole(confDir string) {
 	if !l.isSet("consolePort") {
 		other := l.keyUsingPort(c.Console.Port)
 		switch {
-		case !login && (c.HasAuthMethod() || c.ACL.File != ""):
+		case !login && (c.HasAuthMethod() || c.ACL.File != "" || c.HTTP.ACL.URL != ""):
 			c.Console.Port, l.reasons["consolePort"] = Off,
 				"default: clients are restricted, and neither consoleUsers nor consolePassword is set"
 		case other != "":

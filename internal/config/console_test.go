@@ -34,6 +34,7 @@ func TestConsole(t *testing.T) {
 		{nil, 9091, localhost},
 		{[]string{"passwordFile=" + passwords}, Off, localhost},
 		{[]string{"aclFile=" + acl}, Off, localhost},
+		{[]string{"httpAclUrl=https://h/acl"}, Off, localhost},
 		{[]string{"passwordFile=" + passwords, "consolePort=9000"}, 9000, localhost},
 		{[]string{"passwordFile=" + passwords, "consoleUsers=" + users}, 9091, allInterfaces},
 		{[]string{"consolePassword=long-enough"}, 9091, allInterfaces},
