@@ -37,7 +37,8 @@ func TestEveryFieldIsUsed(t *testing.T) {
 		})
 	}
 	typ := reflect.TypeFor[Config]()
-	read["Listeners.Balancers"] = true // Load copies it to each Listener
+	// Load copies these to each Listener.
+	read["Listeners.Balancers"], read["Listeners.BindAddress"] = true, true
 	for i := range typ.NumField() {
 		group := typ.Field(i)
 		names := []string{group.Name}

@@ -14,9 +14,8 @@ import (
 // FindNode returns the address at which this machine can reach the node that runs with cfg. It also
 // returns the TLS configuration for the connection, which is nil if TLS is not used.
 func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
-	host := dialHost(cfg.Listeners.BindAddress)
 	if cfg.Listeners.TCP.Port != config.Off {
-		return net.JoinHostPort(host, cfg.Listeners.TCP.Port.String()), nil, nil
+		return net.JoinHostPort(dialHost(cfg.Listeners.TCP.BindAddress), cfg.Listeners.TCP.Port.String()), nil, nil
 	}
 	if cfg.Listeners.TLS.Port == config.Off {
 		return "", nil, errors.New("both mqttPort and mqttTlsPort are off: specify the broker's address")
@@ -34,7 +33,7 @@ func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
 			return nil
 		},
 	}
-	return net.JoinHostPort(host, cfg.Listeners.TLS.Port.String()), secure, nil
+	return net.JoinHostPort(dialHost(cfg.Listeners.TLS.BindAddress), cfg.Listeners.TLS.Port.String()), secure, nil
 }
 
 // SocketPath returns the path of the Unix socket on which the node that runs with cfg serves local
