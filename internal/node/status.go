@@ -112,7 +112,7 @@ func sum(byQoS [3]int64) int64 { return byQoS[0] + byQoS[1] + byQoS[2] }
 
 func dropped(s *exporter.Snapshot) int64 {
 	d := &s.Dropped
-	return d.Full + d.Expired + d.TooLarge + d.SharedGone
+	return d.Full + d.Expired + d.TooLarge + d.SharedGone + d.QueueLimit
 }
 
 func retainedCount(s *exporter.Snapshot) int64 {

@@ -80,11 +80,11 @@ func refused(s *metrics.Snapshot) int64 {
 
 func publishesRefused(s *metrics.Snapshot) int64 {
 	r := &s.Rejected
-	return r.Topic + r.Denied + r.Retain + r.Full + r.TooLarge + r.Quota + r.Failed
+	return r.Topic + r.Denied + r.Retain + r.Full + r.TooLarge + r.Quota + r.Failed + r.Throttled
 }
 
 func dropped(s *metrics.Snapshot) int64 {
-	return s.Dropped.Full + s.Dropped.Expired + s.Dropped.TooLarge + s.Dropped.SharedGone
+	return s.Dropped.Full + s.Dropped.Expired + s.Dropped.TooLarge + s.Dropped.SharedGone + s.Dropped.QueueLimit
 }
 
 // syncSeconds returns the average time that a publisher waited for the embedded log between the two
