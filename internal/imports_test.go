@@ -286,7 +286,7 @@ func forbidden() map[string][]string {
 		"internal/access/acl":       {"net", "os", "time"},
 		"internal/session/inflight": {"net", "os", "time"},
 		"internal/session/router":   {"net", "os"},
-		"internal/session":          {"net", "os"}, // it sees only packets
+		"internal/session":          {"net", "os"}, // sessions see only packets
 		"internal/session/share":    {"net", "os"},
 		"internal/session/cursor":   {"net", "os"},
 		"internal/session/limit":    {},

@@ -22,7 +22,7 @@ type Options struct {
 	Validate func(*Config) Validation
 }
 
-// Value is one key of the effective configuration.
+// Value is one setting in the effective configuration.
 type Value struct {
 	Key    string
 	Value  string // masked when the key is a secret

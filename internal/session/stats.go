@@ -45,7 +45,7 @@ func (t *Traffic) publish(qos byte, payload int) int64 {
 	return t.Messages[qos].Add(1)
 }
 
-// sampleInterval is the number of incoming messages per call of Options.Sample.
+// sampleInterval is the number of incoming messages per call to Options.Sample.
 const sampleInterval = 64
 
 func (t *Traffic) ack(p mqtt.Type) { t.Acks[p-mqtt.PUBACK].Add(1) }

@@ -275,7 +275,7 @@ type Store interface {
 	Shares
 	Retained
 
-	// Start registers the callbacks. It must be called once, before the first call of Append,
+	// Start registers the callbacks. It must be called once, before the first call to Append,
 	// Connect or Watch.
 	Start(e Events)
 	// Failed returns a channel that is closed when the store has failed permanently. Err then

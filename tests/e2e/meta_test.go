@@ -153,13 +153,13 @@ func TestMetaOff(t *testing.T) {
 				pub := open()
 				mustConnect(t, pub, connectOptions{version: v, id: fmt.Sprintf("%s-pub%d%s", topic, qos, payload)})
 				m := message{Topic: topic + "/retained", QoS: qos, Retain: true, Payload: []byte(payload)}
-				if l.knowsRetain { // the library refuses to send it
+				if l.knowsRetain { // the library refuses to send a retained message
 					if _, err := pub.publish(m); err == nil {
 						t.Errorf("QoS %d: the library published a retained message", qos)
 					}
 					continue
 				}
-				go pub.publish(m) //nolint:errcheck // it is not answered
+				go pub.publish(m) //nolint:errcheck // the broker disconnects without replying
 				code := pub.inbox().downs.next(t, "disconnect of the publisher")
 				if v == mqtt.V5 && code != byte(mqtt.RetainNotSupported) {
 					t.Errorf("QoS %d: disconnected with %#x, want Retain Not Supported", qos, code)

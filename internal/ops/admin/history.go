@@ -15,7 +15,7 @@ type History struct {
 	topics *topics
 
 	mu     sync.Mutex
-	last   sample // from the last call of Record
+	last   sample // from the last call to Record
 	fine   points // one point per Record, for an hour
 	coarse points // one point per minute, for a day
 	sums   []float64

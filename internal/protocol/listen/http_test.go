@@ -42,7 +42,7 @@ func serveHTTP(t *testing.T, limit int, h http.HandlerFunc) (dial func(send stri
 	testutil.Must(t, err)
 	srv := &http.Server{Handler: h}
 	limited := LimitHTTP(srv, limit).Listener(SkipProxyHeader(l, Networks{netip.MustParsePrefix("127.0.0.0/8")}))
-	go srv.Serve(limited) //nolint:errcheck // it ends with Close
+	go srv.Serve(limited) //nolint:errcheck // Serve returns when the server is closed
 	t.Cleanup(func() { testutil.Must(t, srv.Close()) })
 	return func(send string) net.Conn {
 		c, err := net.Dial("tcp", l.Addr().String())

@@ -7,7 +7,7 @@ import "math"
 const maxRetainedForward = 4 << 10
 
 // Decode decodes a PUBLISH packet. All slices alias body, with one exception: if the forwarded
-// properties are not contiguous, Forward is a copy that is valid until the next call of Decode.
+// properties are not contiguous, Forward is a copy that is valid until the next call to Decode.
 //
 // Subscription identifiers are decoded too. The server must check that a client does not send them
 // [MQTT-3.3.4-6], and that the topic alias is in range. Any error is an *Error, and leaves the

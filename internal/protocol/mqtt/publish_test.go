@@ -136,8 +136,8 @@ func isSubslice(buf, part []byte) bool {
 	return false
 }
 
-// TestProperties checks that Forward can be decoded again, and that properties which are not
-// forwarded are rejected.
+// TestProperties checks that the forwarded properties (Publish.Forward) survive a round trip, and
+// that Decode rejects those that are never forwarded, such as a topic alias.
 func TestProperties(t *testing.T) {
 	want := Properties{
 		HasPayloadFormat: true, PayloadFormat: 1, ContentType: []byte("c"), ResponseTopic: []byte("r/t"),

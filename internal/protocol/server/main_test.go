@@ -50,7 +50,7 @@ type recorder struct {
 	ended     atomic.Bool
 	noRecord  atomic.Bool // respond to packets without recording them
 	closed    chan string
-	room      chan struct{} // if set, receives a value for each call of Drained
+	room      chan struct{} // if set, receives a value for each call to Drained
 
 	mu          sync.Mutex
 	packets     []string

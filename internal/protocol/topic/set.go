@@ -77,7 +77,7 @@ func (s *set[T]) find(h uint32, key string) *item[T] {
 	return nil
 }
 
-// put adds an item, or replaces the item with the same key. Calls of put and remove must be
+// put adds an item, or replaces the item with the same key. Calls to put and remove must be
 // serialized.
 func (s *set[T]) put(h uint32, it *item[T]) {
 	t := s.root.Load()
@@ -92,7 +92,7 @@ func (s *set[T]) put(h uint32, it *item[T]) {
 	}
 }
 
-// remove deletes the item with the given key, if there is one. Calls of put and remove must be
+// remove deletes the item with the given key, if there is one. Calls to put and remove must be
 // serialized.
 func (s *set[T]) remove(h uint32, key string) {
 	t := s.root.Load()

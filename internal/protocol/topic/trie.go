@@ -13,7 +13,7 @@ import (
 // The read methods (MatchAppend, Get and Len) take no locks, and may run concurrently with each
 // other and with a writer. If a filter is updated concurrently, a reader sees either its old or its
 // new value. A filter that exists for the duration of the call is always found. Once Update has
-// returned, its effect is visible to every later reader. Calls of Update are serialized.
+// returned, its effect is visible to every later reader. Calls to Update are serialized.
 //
 // Values are copied, so V should be a pointer or similarly small. The trie only synchronizes the
 // replacement of a value, so any data that the value points to should not change while it is in the

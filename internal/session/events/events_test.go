@@ -186,8 +186,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// If the store is blocked, Close returns at its deadline and counts the buffered events. The
-// goroutine exits once the store is closed.
+// If the store is blocked, Close returns at its deadline with an error that says how many events
+// are still buffered. The goroutine exits once the store is closed.
 func TestCloseInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := shut()

@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// scratch holds the reusable memory for one call of Deliver.
+// scratch holds the reusable memory for one call to Deliver.
 type scratch struct {
 	lists []*list
 	one   [1]*Subscription

@@ -183,8 +183,9 @@ func (x *txn) guessBase(r *record, h *head) (accept bool, err error) {
 }
 
 // isBaseLost reports whether the record's base was certainly lost in a truncation. That is the case
-// if this node has read the base's offset, and would have remembered a record of the key there, but
-// does not. Nodes that have read more reject a record with a lost base, even a state record.
+// if this node has read past the base's offset without seeing a record of the key there, and cannot
+// have forgotten one. Nodes that have read more reject a record with a lost base, even a state
+// record.
 func (x *txn) isBaseLost(r *record, h *head) bool {
 	if r.base < x.origin || x.rec.Time-r.baseTime >= tombstoneTTL || slices.Contains(h.candidates, r.base) {
 		return false

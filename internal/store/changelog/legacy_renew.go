@@ -57,7 +57,7 @@ func (c *Changelog) Renew(from string, retention []view.RefreshCutoff) (next str
 }
 
 // findQueuesToRenew reports for each queue whether its keys must be rewritten. It excludes queues
-// that are still being read, because their view may be days old.
+// on which this node has not caught up yet, because their view may be days old.
 func (c *Changelog) findQueuesToRenew() []bool {
 	defer c.lockQueues()()
 	renew := make([]bool, len(c.queues))

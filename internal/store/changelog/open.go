@@ -146,7 +146,7 @@ func (c *Changelog) Load(client string) (*store.Session, error) {
 	}
 	defer done()
 	snap := c.db.NewSnapshot()
-	defer snap.Close() //nolint:errcheck // it only reads
+	defer snap.Close() //nolint:errcheck // the snapshot is read-only
 	s, _, err := view.Load(snap, client)
 	if err != nil || s == nil || !s.Connected {
 		return s, err

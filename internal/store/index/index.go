@@ -50,7 +50,7 @@ type Index struct {
 	hasher hasher
 	closed atomic.Bool
 	tasks  sync.WaitGroup
-	slots  chan struct{} // semaphore that limits concurrent calls of Fill
+	slots  chan struct{} // semaphore that limits concurrent calls to Fill
 
 	mu         sync.Mutex
 	changed    sync.Cond // signaled when a flush or a merge ends
@@ -136,7 +136,7 @@ func (x *Index) loadRun(id runID) bool {
 		err = r.readFooter()
 	}
 	if err != nil || len(x.runs) > 0 && r.hasher != x.hasher || slices.ContainsFunc(r.spans, x.covered.overlaps) {
-		_ = file.Close() // it was only read
+		_ = file.Close() // nothing was written to the file
 		return false
 	}
 	x.hasher = r.hasher

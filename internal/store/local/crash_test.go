@@ -326,7 +326,7 @@ func TestCrashAtEveryOperation(t *testing.T) {
 				h.fs = h.fs.Restart()
 				if n%3 == 0 {
 					h.fs.Set(crashfs.Fault{At: 1 + h.rng.Int64N(25)})
-					h.start() //nolint:errcheck // the fault may crash it
+					h.start() //nolint:errcheck // recovery may hit the injected fault
 					h.stop()
 					h.fs = h.fs.Restart()
 				}

@@ -94,7 +94,7 @@ func (s *Store) readLog(segs segments, from, end int64, q *store.Query, maxBytes
 	return nil, next, err
 }
 
-// reader holds the state of one call of Read.
+// reader holds the state of one call to Read.
 type reader struct {
 	s      *Store
 	q      *store.Query

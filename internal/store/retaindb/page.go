@@ -46,7 +46,7 @@ func FindRetained(
 	return p.recs, next, nil
 }
 
-// page collects the records for one call of FindRetained.
+// page collects the records for one call to FindRetained.
 type page struct {
 	decode DecodeRetained
 	left   int // remaining size of the page, in bytes

@@ -69,7 +69,7 @@ func walkTopics(
 	return string(w.last), nil
 }
 
-// walk holds the state of one call of walkTopics.
+// walk holds the state of one call to walkTopics.
 type walk struct {
 	it   *pebble.Iterator
 	kind byte

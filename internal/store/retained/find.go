@@ -38,7 +38,7 @@ func (v *View) Get(at store.Position) (rec store.Record, found bool, err error) 
 	}
 	defer done()
 	snap := v.db.NewSnapshot()
-	defer snap.Close() //nolint:errcheck // it only reads
+	defer snap.Close() //nolint:errcheck // the snapshot is read-only
 	name, err := kv.Get(snap, positionKey(at))
 	if err != nil || name == nil {
 		return rec, false, err

@@ -27,7 +27,7 @@ func (s *Store) Nodes() []changelog.Node { return s.SessionLog().Nodes() }
 // BrokerState is the state of a RocketMQ broker as seen by this node.
 type BrokerState struct {
 	Name, Address string
-	Unavailable   bool // the broker accepts no messages, so they go to other brokers
+	Unavailable   bool // the broker is not accepting messages, so they go to other brokers
 	Full          bool // the broker's disk is full
 }
 

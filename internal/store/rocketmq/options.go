@@ -23,8 +23,8 @@ type Options struct {
 	Dir    string
 	Logger *slog.Logger
 
-	// Problems receives the client's error responses, and lets health checks report problems while
-	// Open is still waiting [a private instance].
+	// Problems collects the error responses that Client receives from RocketMQ, so that health
+	// checks can report them while Open is still waiting. If it is nil, the store creates its own.
 	Problems *cluster.Problems
 
 	Prefix registry.Prefix // prefix of the system topics [MQTT_SYS_]

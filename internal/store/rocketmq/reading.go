@@ -36,7 +36,7 @@ func (s *Store) Watch(filter string) ([]store.Position, error) {
 	return v, err
 }
 
-// Unwatch undoes one call of Watch.
+// Unwatch undoes one call to Watch.
 func (s *Store) Unwatch(filter string) { s.consumer.Unwatch(filter) }
 
 // Read returns the records that match the query q, starting at the given position; see store.Store.

@@ -51,7 +51,7 @@ func (r *Range) lock(n int) error {
 			return err
 		}
 		r.locks = append(r.locks, lock)
-		l, err := net.Listen("tcp", ":"+strconv.Itoa(port)) //nolint:gosec // some servers listen on all addresses; this is closed at once
+		l, err := net.Listen("tcp", ":"+strconv.Itoa(port)) //nolint:gosec // only probes the port; servers may need it on all addresses
 		if err != nil {
 			return err
 		}

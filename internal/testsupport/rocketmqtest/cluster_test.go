@@ -19,8 +19,8 @@ const fastestVersion = V497
 // maxMessageSize is a broker's default limit on the message body, in bytes.
 const maxMessageSize = 4 << 20
 
-// A broker's store can be restored from a snapshot or deleted, and the broker can restart with its
-// store at a different address.
+// A broker's store can be restored from a snapshot or deleted, and the broker keeps its store when
+// it restarts at a different address.
 func TestStore(t *testing.T) {
 	b := Start(t, Options{Version: fastestVersion}).Broker(0)
 	mustSend(t, b, nil)

@@ -18,7 +18,7 @@ import (
 // also write arbitrary bytes or close the connection.
 type Handler func(*Request)
 
-// Server listens on 127.0.0.1.
+// Server is a test server that listens on 127.0.0.1 and passes every request to a [Handler].
 type Server struct {
 	tb      testing.TB
 	addr    string

@@ -22,7 +22,7 @@ import (
 // resumed sessions need. Both omit duplicates, so a reader can deliver every message that the index
 // returns.
 
-// Approximate limits on how much one call of fill pulls.
+// Approximate limits on how much one call to fill pulls.
 const (
 	fillMessages = 4096
 	fillBytes    = 8 << 20

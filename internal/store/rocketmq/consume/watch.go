@@ -27,7 +27,7 @@ func (c *Consumer) Watch(filter string) ([]store.Position, error) {
 	return v, nil
 }
 
-// Unwatch undoes one call of Watch.
+// Unwatch undoes one call to Watch.
 func (c *Consumer) Unwatch(filter string) {
 	if filter != store.P2P {
 		c.tail.countWatch(filter, -1, 0)

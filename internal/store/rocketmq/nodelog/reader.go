@@ -34,13 +34,13 @@ type Reader struct {
 
 	pull       queuelog.Puller
 	checkpoint queuelog.Checkpoint
-	// end of the queue as a broker offset, as of the last call of compare
+	// end of the queue as a broker offset, as of the last call to compare
 	end          int64
 	endFetchedAt time.Time     // when end was fetched
 	round        time.Duration // duration of the previous catch-up round; 0 if there was none
 	compared     bool          // whether checkpoint has been compared with the queue
 	caughtUp     bool          // whether View.Begin has been called since reading last restarted
-	generation   uint64        // connection generation as of the last call of compare
+	generation   uint64        // connection generation as of the last call to compare
 	down         bool          // whether the current outage has been recorded
 }
 

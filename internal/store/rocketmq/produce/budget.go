@@ -106,7 +106,7 @@ func (b *Budget) grantLocked() {
 	}
 }
 
-// close fails all current and future calls of Acquire.
+// close fails all current and future calls to Acquire.
 func (b *Budget) close() {
 	b.closing.Store(true)
 	b.mu.Lock()

@@ -19,7 +19,7 @@ import (
 // the broker's store times to decide how far. On a busy queue the window holds many messages, so it
 // is read in full only for QoS 2. QoS 0 and 1 tolerate a duplicate and use a short lookback.
 const (
-	shortLookback = 256 // number of messages to look back for QoS 0 and 1
+	shortLookback = 256 // length of the lookback at QoS 0 and 1, in messages
 
 	maxResentKeys = 1 << 16 // limit on the keys in each of the two generations of resends.keys
 	maxReadRanges = 64

@@ -54,7 +54,7 @@ type notes struct {
 // Note is a record that a node has written to the registry.
 type Note struct {
 	queue      *cluster.Queue // the registry queue that holds the note
-	Body       []byte         // valid only during the call of the handler
+	Body       []byte         // valid only until the handler returns
 	StoredAt   int64          // Unix milliseconds
 	Generation uint64         // generation of the connection on which the note was read
 }

@@ -286,7 +286,7 @@ func TestQoS2StoredAfterSessionLoadIsNotSentTwice(t *testing.T) {
 	released := testkit.NewResults(t)
 	s.Change(&store.Change{Kind: store.Release, Client: "c", PacketID: 1}, released, 0)
 	released.WaitAppended(1)
-	publishQoS2(s, 1, "x", a, 2) // After PUBREL, the same packet ID and payload are a new message.
+	publishQoS2(s, 1, "x", a, 2) // after PUBREL, an identical PUBLISH counts as a new message
 	a.WaitAppended(3)
 	if got := f.Brokers[0].Appended(); len(got) != 2 {
 		t.Errorf("appended %d times", len(got))
