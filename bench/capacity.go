@@ -237,7 +237,7 @@ func describeTrend(steps []step, items string) string {
 	lowest := 0.0
 	for i, s := range steps {
 		if i > 0 && s.deliveries.perMsg > notableIncrease*lowest {
-			return fmt.Sprintf("**With %s %s, a delivery costs %.1f times as much** as at the cheapest smaller size.",
+			return fmt.Sprintf("**With %s %s, a delivery costs %.1f times as much** as it does at best with fewer.",
 				count(s.n), items, s.deliveries.perMsg/lowest)
 		}
 		if i == 0 || s.deliveries.perMsg < lowest {

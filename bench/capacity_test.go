@@ -74,7 +74,7 @@ func TestDescribeTrend(t *testing.T) {
 		t.Error(s)
 	}
 	if s := describeTrend(steps(100, 90, 180),
-		"filters"); s != "**With 1,000 filters, a delivery costs 2.0 times as much** as at the cheapest smaller size." {
+		"filters"); s != "**With 1,000 filters, a delivery costs 2.0 times as much** as it does at best with fewer." {
 		t.Error(s)
 	}
 }

@@ -215,7 +215,7 @@ func (f *fleet) connectAll(n *peer.Process) []*client {
 
 var nodeLoss = scenario{
 	name: "loss", title: "Loss of a node", per: "device", targets: ourTargets, sizes: []int{1000, 10_000},
-	about: "The node that serves all devices is killed with `kill -9`. Three telemetry messages and one command per device are\n" +
+	about: "The node that serves all devices is killed with `kill -9`. For each device, three telemetry messages and one command are\n" +
 		"published, and then all devices connect at once: to a second node on RocketMQ, and to the restarted\n" +
 		"node in standalone mode. Latency is measured from CONNACK to the arrival of the command.",
 	run: func(l *lab, devices int) {

@@ -208,7 +208,8 @@ func examineDiscards(ctx context.Context, cfg *config.Config) []Finding {
 	if cfg.Store.Type != config.StoreRocketMQ || !cfg.Metrics.Enabled || cfg.Metrics.Port == config.Off {
 		return nil
 	}
-	_, lines, _ := getLines(ctx, exporterURL(cfg, "/metrics")) // examineHealth reports a failure to connect
+	// examineHealth reports a failure to connect
+	_, lines, _ := getLines(ctx, exporterURL(cfg, "/metrics"))
 	var read, discarded float64
 	for _, line := range lines {
 		switch name, value, _ := strings.Cut(line, " "); name {

@@ -17,7 +17,8 @@ func vectors() map[string]string {
 		"sha":    "$6$AAECAwQFBgcICQoL$9adGnvXbm0yY3NRbGOh93Sh6RlEQLWVTN8azzdKn9qLsAisk4YqJ5OyrOqbOkJxjY0YEq5DqRYWUQZgdzzbbpQ==",
 		"pbkdf2": "$7$101$AAECAwQFBgcICQoL$IpgH3VQ91wmfiqnHyCcv5LkCSTVCZJR4RN98JP+Z86mYpyKLciwvQFATmKYSP1f5GH3TSr/yHeGj1Fz1SoMhag==",
 		"argon": "$argon2id$v=19$m=47104,t=1,p=1$" +
-			"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8gISIjJCUmJygpKissLS4vMDEyMzQ1Njc4OTo7PD0+Pw$aF9LGXBkEoiOUik2tyfZ0KkRaBjcoieC37QaHCPwK9BOFjhdUEkXL+rBYixZy8ssfdE4wD8vude2PJjJdVrtng",
+			"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8gISIjJCUmJygpKissLS4vMDEyMzQ1Njc4OTo7PD0+Pw$" +
+			"aF9LGXBkEoiOUik2tyfZ0KkRaBjcoieC37QaHCPwK9BOFjhdUEkXL+rBYixZy8ssfdE4wD8vude2PJjJdVrtng",
 		"scram": "SCRAM-SHA-256$4096:AAECAwQFBgcICQoLDA0ODw==$" +
 			"gJ4pC97thnuVQBJdGIO+xGHlnKL1Zx2S+230NRJ3HR8=:KGKxEt3VINf+beX/v4NCNbxlZg8u9RrT3JVaR+py5ig=",
 		"argon, 2": "$argon2id$v=19$m=64,t=2,p=2$AAECAwQFBgcICQoLDA0ODw$50nl4iZZrOITn2NVCDNP/WG5N716TsBnD5VsmqHwHnU",

@@ -285,7 +285,7 @@ func catchUp() []family {
 func storeLog() []family {
 	return []family{
 		embeddedHistogram("store_append_seconds", func(s *Store) Histogram { return s.Append },
-			"Time from the first append to a batch until the batch's publishers are notified. "+
+			"Time from a batch's first append until its publishers are notified. "+
 				"This is how long a publisher waits for PUBACK. There is one observation per batch."),
 		embeddedHistogram("store_sync_seconds", func(s *Store) Histogram { return s.Sync },
 			"Duration of one log sync (fdatasync). A high value means a slow or shared disk. A publisher waits for one or two syncs."),

@@ -276,7 +276,7 @@ func (w *missedWalk) addUnseen(ctx context.Context) error {
 	if len(w.unseen) > maxSearchedQueues {
 		w.p.log.Warn("a client missed too many messages on Java proxies and may lose some",
 			"light queue", w.lmq, "read", maxMissedEntries, "queues", len(w.unseen),
-			"hint", "it will not receive missed messages from queues that do not appear among the entries read")
+			"hint", "only the start of its LMQ was read, so it skips the backlog of some queues")
 		return nil
 	}
 	for _, q := range w.unseen {
