@@ -203,8 +203,20 @@ func (c *Changelog) completeConnect(ch *chain, e *effects) {
 	case !j.sessionPresent:
 		e.call(func() { j.done(nil, nil) })
 	default:
-		e.call(func() { j.done(c.Load(ch.key)) })
+		e.call(func() { j.done(c.loadOwn(ch.key, j.principal)) })
 	}
+}
+
+// loadOwn returns the session of key if it belongs to principal. The view already includes the rest
+// of the batch that was just read, in which the session may have ended and another user may have
+// started a new one. This node then loses the client ID right away, and must not resume that
+// session.
+func (c *Changelog) loadOwn(key, principal string) (*store.Session, error) {
+	s, err := c.Load(key)
+	if s != nil && s.Principal != principal {
+		return nil, err
+	}
+	return s, err
 }
 
 // onAccepted is called for every accepted record whose key has a chain on this node, after ch.head
