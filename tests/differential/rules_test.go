@@ -170,8 +170,9 @@ func droppedDuplicates(o *outcome) {
 }
 
 func resentIDs(o *outcome) {
+	// Only mosquitto's DUP flag is tested, because a message that a group reassigns has none.
 	each(&o.ours, mqtt.PUBLISH, func(c int, p *packet) {
-		if q := o.counterpart(c, p); q != nil && p.dup && q.dup && o.sessions[c].changed > o.sentAt[p.number] {
+		if q := o.counterpart(c, p); q != nil && q.dup && o.sessions[c].changed > o.sentAt[p.number] {
 			p.ids = q.ids
 		}
 	})
