@@ -91,7 +91,7 @@ func TestRealRocketMQ(t *testing.T) {
 	testutil.Eventually(t, "doctor reports the missing RocketMQ broker",
 		func() bool { return strings.Contains(doctorReport(t, cfg, Credentials{}), "2 no broker is registered") })
 	testutil.Eventually(t, "not ready while the RocketMQ broker is unavailable", func() bool {
-		return r.responds(t, "/readyz", http.StatusServiceUnavailable, "not accepting messages: no broker") &&
+		return r.responds(t, "/readyz", http.StatusServiceUnavailable, "not accepting messages: no RocketMQ broker") &&
 			r.responds(t, "/metrics", http.StatusOK, "\nrocketmqtt_rocketmq_unavailable 1\n")
 	})
 	if err := c.Broker(0).Start(); err != nil {
