@@ -54,7 +54,7 @@ func TestValidationErrors(t *testing.T) {
 		"the path of a file that contains the secret": {"jwtSecretFile=s3cret"},
 		"header 1 is malformed":                       {"httpLoginUrl=http://h/x", "httpLoginHeaders=s3cret"},
 		"users:1: the password":                       {"consoleUsers=users"},
-		"already defines the user admin":                                {"consoleUsers=admins", "consolePassword=long-enough"},
+		"already defines the user admin":              {"consoleUsers=admins", "consolePassword=long-enough"},
 		"sslServerCertFile (default): open ":          {"enableTlsSever=true"},
 		"rocketmqCaCertFile (--set): open /missing":   {namesrv, "rocketmqTls=true", "rocketmqCaCertFile=/missing"},
 		"rocketmqCaCertFile (--set)":                  {namesrv, "rocketmqTls=true", "rocketmqCaCertFile=" + os.Args[0]},
