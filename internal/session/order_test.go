@@ -43,8 +43,10 @@ func TestOrderBehindBacklog(t *testing.T) {
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("other", "fills the window", 1)
 	first := sub.wantPublish("other", "fills the window", 1)
+	// Checkpoints also advance the end of the log, so the router may never reach it.
+	before := b.store.Next(0)
 	pub.send("t", "offline", 1, retainedBirth)
-	testutil.Eventually(t, "the will is routed", func() bool { return b.m.opts.Router.Done(queueOf("t")) == b.store.Next(0) })
+	testutil.Eventually(t, "the will is routed", func() bool { return b.m.opts.Router.Done(queueOf("t")) > before })
 	pub.send("t", "online", 0, retainedBirth)
 	pub.send("t", "follows", 0)
 	pub.send("t", "offline again", 1, retainedBirth)
