@@ -117,6 +117,51 @@ func TestMessagesLeaveReadOnlyQueue(t *testing.T) {
 	}
 }
 
+// The node can learn that a queue is read-only before the queue's broker rejects a message.
+func TestNewRouteDoesNotReorderMessages(t *testing.T) {
+	f := testkit.StartFakeCluster(t, 2, "t")
+	a0 := f.Brokers[0]
+	reject := make(chan struct{})
+	a0.Plan = func(int, []testkit.Sent) testkit.Reply {
+		<-reject
+		return testkit.Reply{Code: 16, Remark: "the broker sending message is forbidden"}
+	}
+	waiting := make(chan struct{}, 1)
+	s := startStore(t, f, Options{RouteInterval: time.Hour, BeforeWait: func() {
+		select {
+		case waiting <- struct{}{}:
+		default:
+		}
+	}})
+	topic := topicOn(t, s, "broker-a", 0)
+	a := testkit.NewResults(t)
+	s.publish(topic, "0", a, 0)
+	a0.Mu.Lock()
+	a0.ReadOnly = true
+	a0.Mu.Unlock()
+	if _, err := s.cluster.FetchTopic(t.Context(), "t"); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-waiting:
+	default:
+	}
+	published := make(chan struct{})
+	go func() {
+		defer close(published)
+		s.publish(topic, "1", a, 1)
+	}()
+	select {
+	case <-waiting:
+	case <-published:
+	}
+	close(reject)
+	a.WaitAppended(2)
+	if got := testkit.Payloads(f.Brokers[1].Appended()); got != "0 1" {
+		t.Errorf("the other broker has %q", got)
+	}
+}
+
 func TestRejectionByWritableQueueFailsThePublish(t *testing.T) {
 	_, _, a := publishTwoBatches(t, Options{}, 2, func(int, []testkit.Sent) testkit.Reply {
 		return testkit.Reply{Code: 16, Remark: "no permission"}

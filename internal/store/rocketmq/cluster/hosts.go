@@ -123,6 +123,7 @@ func (c *Cluster) addQueuesLocked(t *Topic, h *host, n int32) (bool, error) {
 	for id := int32(before); id < n; id++ {
 		name := QueueName{Topic: t.Name, Broker: h.broker.Name, ID: id}
 		q := c.NewQueue(name, h.broker, &t.otherWriters)
+		q.topic = t
 		if other, ok := c.registerQueue(q); !ok {
 			// Two queues have the same 64-bit hash. This is extremely unlikely, but their positions
 			// would be indistinguishable.
@@ -171,6 +172,12 @@ func (t *Topic) publishQueuesLocked(now time.Time, grace time.Duration) {
 		t.all.Store(&all)
 	}
 	if open := writable(t.hosts, now, grace); !slices.Equal(open, t.Writable()) {
+		isOpen := make(map[*Queue]bool, len(open))
+		for _, q := range open {
+			isOpen[q] = true
+		}
+		withdrawn := slices.DeleteFunc(slices.Clone(all), func(q *Queue) bool { return isOpen[q] })
+		t.withdrawn.Store(&withdrawn)
 		t.writable.Store(&open)
 	}
 }

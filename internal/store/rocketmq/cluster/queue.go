@@ -36,9 +36,21 @@ type Queue struct {
 	Key    store.Queue // cached result of Name.Key
 	Number int         // index of the queue in this process, from 0; see Table
 	Broker *Broker
+	topic  *Topic // nil unless a route lists the queue
 	// see HasOtherWriters; shared by the topic's queues; nil if only nodes write to it
 	Spread    *atomic.Bool
 	warnedGap atomic.Bool // whether missing messages have been logged for this queue
+}
+
+// Withdrawn returns the queues of q's topic that do not accept messages. The caller must not modify
+// the slice.
+func (q *Queue) Withdrawn() []*Queue {
+	if q.topic != nil {
+		if p := q.topic.withdrawn.Load(); p != nil {
+			return *p
+		}
+	}
+	return nil
 }
 
 // HasOtherWriters reports whether RocketMQ applications or Java proxies write to q's topic. Unlike

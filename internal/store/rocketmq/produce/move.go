@@ -201,6 +201,32 @@ func (p *Producer) moveByNewRoute(ctx context.Context, o *Outbox) error {
 	return err
 }
 
+// awaitWithdrawn waits until the outboxes of the withdrawn queues of q's topic are empty. Any
+// goroutine may fetch a route, and does so without closing the gate. If that route withdraws a
+// queue, a message for q could overtake its publisher's earlier messages, which move only after
+// the broker has rejected them. A failed broker needs no wait, because FailOver closes the gate.
+func (p *Producer) awaitWithdrawn(q *cluster.Queue) {
+	for _, old := range q.Withdrawn() {
+		o := p.outboxes.Find(old.Number)
+		if o == nil || old == q || old.Broker.HasFailed() || o.isEmpty() {
+			continue
+		}
+		p.cluster.BeforeWait()
+		ctx, cancel := context.WithTimeout(p.cluster.Context, p.opts.QueueFailover+routeTimeout)
+		for ctx.Err() == nil && !old.Broker.HasFailed() && !o.isEmpty() {
+			cluster.Pause(ctx, minProbePoll)
+		}
+		cancel()
+	}
+}
+
+// isEmpty reports whether o has no message that is waiting or in flight.
+func (o *Outbox) isEmpty() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.inFlight == nil && len(o.queue) == 0 && len(o.announced) == 0
+}
+
 // hasItems reports whether b still contains messages.
 func (o *Outbox) hasItems(b *batch) bool {
 	o.mu.Lock()

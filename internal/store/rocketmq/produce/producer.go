@@ -138,6 +138,7 @@ func (p *Producer) WithOutbox(selectQueue func() (*cluster.Queue, error), use fu
 		if err != nil {
 			return err
 		}
+		p.awaitWithdrawn(q)
 		if p.gate.enter(epoch) {
 			defer p.gate.leave()
 			return use(p.OutboxOf(q))

@@ -59,6 +59,7 @@ func (p *Producer) enqueue(e *Item, out codec.Encoded) error {
 		q, err := p.opts.SelectQueue(e.Topic)
 		ok := false
 		if err == nil {
+			p.awaitWithdrawn(q)
 			ok, err = p.OutboxOf(q).put(e, out, epoch)
 		}
 		if err != nil {
