@@ -51,8 +51,10 @@ type Config struct {
 
 // Listeners configures the ports that clients connect to.
 type Listeners struct {
-	// TCP, TLS, WS and WSS hold the effective settings of each listener.
-	TCP, TLS, WS, WSS Listener
+	// TCP, TLS, WS and WSS hold the keys of the predefined listeners.
+	TCP, TLS, WS, WSS Predefined
+	// Named holds the listeners that listener.NAME keys declare, including disabled ones.
+	Named map[string]*Listener
 
 	BindAddress []string       // default for Listener.BindAddress
 	Balancers   []netip.Prefix // default for Listener.Balancers
@@ -62,8 +64,8 @@ type Listeners struct {
 	Forwarders        []netip.Prefix // peers whose X-Forwarded-For header is trusted
 }
 
-// Listener configures one MQTT port.
-type Listener struct {
+// Predefined holds the keys of one of the four listeners that need no declaration.
+type Predefined struct {
 	Port        Port           // Off if disabled, or if the listener needs TLS and TLS is off
 	BindAddress []string       // hosts in the format of package listen
 	Methods     []string       // if nil, Auth.Methods and Auth.AllowAnonymous apply
@@ -79,6 +81,11 @@ type TLS struct {
 	CRLFile           string // revocation lists for client certificates
 	RSAKeyExchange    bool   // also offer cipher suites with RSA key exchange
 	RequireClientCert bool   // if false, a client certificate is verified only when presented
+
+	// Only named listeners have keys for these fields.
+	ClientCADir string
+	MinVersion  string
+	Ciphers     []string
 }
 
 // Metrics configures the HTTP port for metrics and health checks.
@@ -176,6 +183,7 @@ type JWT struct {
 type ACL struct {
 	File          string // if empty, no file restricts the clients
 	DeniedPublish string // DeniedAcknowledge or DeniedClose
+	DeniedWill    string // DeniedRefuse or DeniedDrop
 }
 
 // Store selects the store and configures its use of the local disk.
@@ -264,6 +272,8 @@ const (
 
 	DeniedAcknowledge = "acknowledge"
 	DeniedClose       = "close"
+	DeniedRefuse      = "refuse"
+	DeniedDrop        = "drop"
 )
 
 // Never represents an infinite duration.

@@ -36,8 +36,9 @@ type Key struct {
 	FreeText       bool                // the value may be any text, including quotes
 	Reloadable     bool                // a change takes effect on SIGHUP, without a restart
 
-	set func(*Config, string) error
-	get func(*Config) string
+	field string // last part of the name if the key belongs to a section
+	set   func(*Config, string) error
+	get   func(*Config) string
 }
 
 // value returns the key's effective value in c, with secrets masked.
@@ -149,8 +150,12 @@ func ignored(file, why string, names ...string) []Key {
 
 // Changed returns the names of the keys that differ between two configurations and that require a
 // restart to take effect.
-func Changed(old, next *Config) (names []string) {
-	for _, k := range Keys() {
+func Changed(old, next *Config) []string {
+	return append(changedKeys(Keys(), old, next), changedSections(old, next)...)
+}
+
+func changedKeys(keys []Key, old, next *Config) (names []string) {
+	for _, k := range keys {
 		if k.get != nil && !k.Reloadable && k.get(old) != k.get(next) {
 			names = append(names, k.Name)
 		}

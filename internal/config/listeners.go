@@ -10,7 +10,7 @@ import (
 
 // listenerInUse is an enabled Listener together with the prefix of its keys.
 type listenerInUse struct {
-	*Listener
+	*Predefined
 	key string
 	tls bool
 }
@@ -34,12 +34,12 @@ func (c *Config) listenersInUse() (all []listenerInUse) {
 func listenerKeys() (all []Key) {
 	for _, one := range []struct {
 		key string
-		at  func(*Config) *Listener
+		at  func(*Config) *Predefined
 	}{
-		{"mqtt", func(c *Config) *Listener { return &c.Listeners.TCP }},
-		{"mqttWs", func(c *Config) *Listener { return &c.Listeners.WS }},
-		{"mqttTls", func(c *Config) *Listener { return &c.Listeners.TLS }},
-		{"mqttWss", func(c *Config) *Listener { return &c.Listeners.WSS }},
+		{"mqtt", func(c *Config) *Predefined { return &c.Listeners.TCP }},
+		{"mqttWs", func(c *Config) *Predefined { return &c.Listeners.WS }},
+		{"mqttTls", func(c *Config) *Predefined { return &c.Listeners.TLS }},
+		{"mqttWss", func(c *Config) *Predefined { return &c.Listeners.WSS }},
 	} {
 		port := one.key + "Port"
 		all = append(all,
@@ -83,7 +83,7 @@ func prefixesOrOff() kind[[]netip.Prefix] {
 func (l *loader) completeListeners() {
 	c := l.config
 	for _, listener := range []struct {
-		*Listener
+		*Predefined
 		key string
 	}{{&c.Listeners.TCP, "mqtt"}, {&c.Listeners.WS, "mqttWs"}, {&c.Listeners.TLS, "mqttTls"}, {&c.Listeners.WSS, "mqttWss"}} {
 		bind := listener.key + "BindAddress"
@@ -134,7 +134,7 @@ func (c *Config) AllBalancers() (all []netip.Prefix) {
 }
 
 // AdmitsAnonymous reports whether a client can connect to a listener without credentials.
-func (c *Config) AdmitsAnonymous(listener *Listener) bool {
+func (c *Config) AdmitsAnonymous(listener *Predefined) bool {
 	if listener.Methods == nil {
 		return c.Auth.AllowAnonymous
 	}

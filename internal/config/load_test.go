@@ -43,8 +43,8 @@ func TestDefaults(t *testing.T) {
 	here := []string{"localhost"}
 	want := &Config{
 		Listeners: Listeners{
-			TCP: Listener{Port: 1883, BindAddress: here}, TLS: Listener{Port: Off, BindAddress: here},
-			WS: Listener{Port: 8888, BindAddress: here}, WSS: Listener{Port: Off, BindAddress: here},
+			TCP: Predefined{Port: 1883, BindAddress: here}, TLS: Listener{Port: Off, BindAddress: here},
+			WS: Predefined{Port: 8888, BindAddress: here}, WSS: Listener{Port: Off, BindAddress: here},
 			BindAddress: here, AllowedOrigins: []string{"localhost", "127.0.0.1", "::1"},
 		},
 		TLS:         TLS{CertFile: "mqtt.crt", KeyFile: "mqtt.key"},
@@ -62,7 +62,7 @@ func TestDefaults(t *testing.T) {
 		},
 		Auth: Auth{AllowAnonymous: true, LoopbackOnly: true, BindClientID: "off"},
 		JWT:  JWT{In: TokenInPassword, UserClaim: "sub", KeysRefresh: 5 * time.Minute},
-		ACL:  ACL{DeniedPublish: DeniedAcknowledge},
+		ACL:  ACL{DeniedPublish: DeniedAcknowledge, DeniedWill: DeniedRefuse},
 		HTTP: hook.Options{
 			MaxConnections: 256, Login: hook.Hook{Timeout: 5 * time.Second}, ACL: hook.Hook{Timeout: 5 * time.Second, Cache: time.Minute},
 		},

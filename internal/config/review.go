@@ -48,7 +48,7 @@ func (c *Config) reviewListener(listener listenerInUse) Exposure {
 		methods = c.Auth.Methods
 	}
 	methods = slices.DeleteFunc(slices.Clone(methods), func(m string) bool { return m == auth.LoginAnonymous })
-	anonymous, exposed := c.AdmitsAnonymous(listener.Listener), !onLoopback(listener.BindAddress)
+	anonymous, exposed := c.AdmitsAnonymous(listener.Predefined), !onLoopback(listener.BindAddress)
 	needsCertificate := listener.tls && c.TLS.RequireClientCert
 	how := "with authentication by " + strings.Join(methods, ", ")
 	switch {

@@ -54,7 +54,7 @@ func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 	}
 	l.chain = auth.NewChain(common...)
 	all := &auth.ByListener{Authenticator: l.chain, Overrides: map[string]auth.Authenticator{}}
-	for kind, listener := range map[server.Kind]*config.Listener{
+	for kind, listener := range map[server.Kind]*config.Predefined{
 		server.TCP: &c.Listeners.TCP, server.TLS: &c.Listeners.TLS, server.WS: &c.Listeners.WS, server.WSS: &c.Listeners.WSS,
 	} {
 		if listener.Methods == nil {

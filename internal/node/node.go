@@ -263,7 +263,7 @@ func (n *Node) listen(ctx context.Context) error {
 	hostname, _ := os.Hostname() // on error, only the configured names identify this machine
 	for _, l := range []struct {
 		kind server.Kind
-		on   *config.Listener
+		on   *config.Predefined
 	}{
 		{server.TCP, &n.cfg.Listeners.TCP},
 		{server.TLS, &n.cfg.Listeners.TLS},

@@ -8,6 +8,7 @@ import (
 // The certificate fields that can supply the user name.
 const (
 	CommonName = "commonName"
+	Subject    = "subject"
 	DNSName    = "dns"
 	URIName    = "uri"
 	EmailName  = "email"
