@@ -25,6 +25,9 @@ type nodeFlags struct {
 // requestTimeout is the timeout of an API request.
 const requestTimeout = 5 * time.Second
 
+// errNoLocalNode means that a request failed because the local node's socket is unreachable.
+var errNoLocalNode = errors.New("cannot connect to a node")
+
 // apiClient queries the HTTP API of one node.
 type apiClient struct {
 	http http.Client
@@ -50,9 +53,9 @@ func (n *nodeFlags) connect() (*apiClient, error) {
 		if err != nil {
 			return nil,
 				fmt.Errorf(
-					"cannot connect to a node at %s: %w\nrun this command as the broker's user, "+
+					"%w at %s: %w\nrun this command as the broker's user, "+
 						"with the same --conf and --data-dir; rocketmqtt doctor checks whether the broker is running",
-					socket, errors.Unwrap(err))
+					errNoLocalNode, socket, errors.Unwrap(err))
 		}
 		return nc, nil
 	}
@@ -62,33 +65,55 @@ func (n *nodeFlags) connect() (*apiClient, error) {
 	}, nil
 }
 
+// maxJSONResponse limits the size of a response that is decoded in memory.
+const maxJSONResponse = 16 << 20
+
 // get sends a GET request and decodes the JSON response into out.
 func (a *apiClient) get(ctx context.Context, path string, query url.Values, out any) error {
-	at := a.base.JoinPath("/api/v1", path)
-	at.RawQuery = query.Encode()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), http.NoBody)
+	req, err := a.newRequest(ctx, http.MethodGet, path, query, http.NoBody)
 	if err != nil {
 		return err
 	}
-	resp, err := a.http.Do(req)
+	resp, err := sendRequest(&a.http, req)
 	if err != nil {
-		var wrapped *url.Error
-		if errors.As(err, &wrapped) {
-			return wrapped.Err // omit the URL, which may contain a password
-		}
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	const limit = 16 << 20
-	body := io.LimitReader(resp.Body, limit)
-	if resp.StatusCode != http.StatusOK {
-		var problem struct{ Title, Detail, Hint string }
-		if json.NewDecoder(body).Decode(&problem) != nil || problem.Title == "" {
-			return fmt.Errorf("the node responded with %s", resp.Status)
+	return json.NewDecoder(io.LimitReader(resp.Body, maxJSONResponse)).Decode(out)
+}
+
+func (a *apiClient) newRequest(ctx context.Context, method, path string, query url.Values, body io.Reader) (*http.Request, error) {
+	at := a.base.JoinPath("/api/v1", path)
+	at.RawQuery = query.Encode()
+	return http.NewRequestWithContext(ctx, method, at.String(), body)
+}
+
+// sendRequest returns the response if its status is 200, and otherwise the node's explanation as an
+// error.
+func sendRequest(client *http.Client, req *http.Request) (*http.Response, error) {
+	resp, err := client.Do(req)
+	if err != nil {
+		var wrapped *url.Error
+		if errors.As(err, &wrapped) {
+			return nil, wrapped.Err // omit the URL, which may contain a password
 		}
-		return errors.New(joinNonEmpty(": ", problem.Title, problem.Detail) + strings.TrimSuffix("\n"+problem.Hint, "\n"))
+		return nil, err
 	}
-	return json.NewDecoder(body).Decode(out)
+	if resp.StatusCode != http.StatusOK {
+		defer func() { _ = resp.Body.Close() }()
+		return nil, decodeProblem(io.LimitReader(resp.Body, maxJSONResponse), resp.Status)
+	}
+	return resp, nil
+}
+
+// decodeProblem converts the API's problem details to an error. If r holds something else, the
+// error quotes status.
+func decodeProblem(r io.Reader, status string) error {
+	var problem struct{ Title, Detail, Hint string }
+	if json.NewDecoder(r).Decode(&problem) != nil || problem.Title == "" {
+		return fmt.Errorf("the node responded with %s", status)
+	}
+	return errors.New(joinNonEmpty(": ", problem.Title, problem.Detail) + strings.TrimSuffix("\n"+problem.Hint, "\n"))
 }
 
 // joinNonEmpty joins the non-empty strings with the given separator.
