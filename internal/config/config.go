@@ -214,6 +214,8 @@ type RocketMQ struct {
 	ReplacedBrokers map[string]string
 
 	StaticFirstTopics []string // first-level topics without duplicates
+	// whether first-level topics that contain a percent sign get their own RocketMQ topics
+	PercentFirstTopics bool
 	// stores first-level topics that have no RocketMQ topic; if empty, they are rejected
 	DefaultTopic    string
 	MaxFirstTopics  int

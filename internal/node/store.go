@@ -187,6 +187,8 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		FinalizeUpgrade: c.Cluster.FinalizeUpgrade,
 		BeforeWait:      n.beforeStoreWaits,
 
+		PercentFirstTopics: c.RocketMQ.PercentFirstTopics,
+
 		StaticFirstTopics: c.RocketMQ.StaticFirstTopics,
 		Cluster:           c.RocketMQ.ClusterName,
 		ReplacedBrokers:   c.RocketMQ.ReplacedBrokers,

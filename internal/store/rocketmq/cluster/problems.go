@@ -108,7 +108,8 @@ func (c cause) info() causeInfo {
 	default:
 		return causeInfo{
 			text: "a RocketMQ topic is not configured for normal messages", resolved: "the topic is now configured for normal messages",
-			hint: "run mqadmin updateTopic with -a +message.type=NORMAL, because devices publish only normal messages",
+			hint: "devices publish normal messages to it, so move them to another first-level topic; " +
+				"changing the topic's type would break the applications that send messages of that type",
 		}
 	}
 }

@@ -144,9 +144,9 @@ func (t *tail) tailers() []*tailer {
 	return all
 }
 
-// subscribed returns the first-level topics that appear literally in subscription filters.
+// subscribed returns the topics that are being tailed, including those that do not exist yet.
 func (t *tail) subscribed() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Collect(maps.Keys(t.literalWatches))
+	return slices.Collect(maps.Keys(t.topics))
 }

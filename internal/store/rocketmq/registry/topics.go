@@ -63,7 +63,7 @@ func (r *Registry) checkTopics() error {
 			store.ErrTopic, d)
 	}
 	for _, f := range r.opts.StaticFirstTopics {
-		if !codec.LegalTopic(f) {
+		if !r.LegalTopic(f) {
 			return fmt.Errorf("%w: staticFirstTopics: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _",
 				store.ErrTopic, f)
 		}
@@ -73,6 +73,14 @@ func (r *Registry) checkTopics() error {
 		}
 	}
 	return nil
+}
+
+// LegalTopic reports whether this node may use a first-level topic as the name of a RocketMQ topic.
+func (r *Registry) LegalTopic(f string) bool {
+	if r.opts.PercentFirstTopics {
+		return codec.LegalPercentTopic(f)
+	}
+	return codec.LegalTopic(f)
 }
 
 // SelectQueue returns the queue for publishes to an MQTT topic. It may block for up to
@@ -106,7 +114,7 @@ func (r *Registry) cachedTopic(f string) *cluster.Topic {
 // canHaveOwnTopic reports whether a first-level topic has its own RocketMQ topic, or would get one
 // if RocketMQ allowed its creation.
 func (r *Registry) canHaveOwnTopic(f string) bool {
-	if !codec.LegalTopic(f) || f == r.opts.DefaultTopic {
+	if !r.LegalTopic(f) || f == r.opts.DefaultTopic {
 		return false
 	}
 	if reserved, known := r.cluster.IsReserved(f); reserved || !known {
@@ -297,10 +305,11 @@ func (r *Registry) TopicsOf(filter string) []string {
 
 // canHoldClientMessages reports whether the RocketMQ topic f may contain client messages. A topic
 // named after a broker or cluster contains them only if clients used the name before the broker or
-// cluster appeared.
+// cluster appeared. A registered topic with a percent sign contains them even if PercentFirstTopics
+// is off on this node.
 func (r *Registry) canHoldClientMessages(f string) bool {
 	reserved, _ := r.cluster.IsReserved(f)
-	return codec.LegalTopic(f) && (!reserved || (*r.firstTopics.Load())[f] != nil)
+	return r.LegalTopic(f) && !reserved || (*r.firstTopics.Load())[f] != nil
 }
 
 // AddFirstLevel adds a first-level topic on this node, so that filters that begin with a wildcard
