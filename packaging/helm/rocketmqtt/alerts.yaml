@@ -3,7 +3,7 @@ groups:
   - name: rocketmqtt
     rules:
       - alert: RocketmqttDown
-        expr: 'up{job=~".*rocketmqtt.*"} == 0'
+        expr: 'up{job=~".*rocketmqtt.*"} == 0 or up == 0 and on (job, instance) last_over_time(rocketmqtt_build_info[1d])'
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -52,7 +52,7 @@ groups:
           summary: "Sessions are being taken over repeatedly."
           description: "{{ $labels.instance }}: Two clients share a client ID, which the log names. Give each client a unique ID."
       - alert: RocketmqttSubscribersFallBehind
-        expr: 'min_over_time(rocketmqtt_catch_up_lag_offsets[3h]) > 10000 and delta(rocketmqtt_catch_up_lag_offsets[3h]) > 0'
+        expr: 'min_over_time(rocketmqtt_catch_up_lag_offsets[3h]) > 10000 and rocketmqtt_catch_up_lag_offsets > rocketmqtt_catch_up_lag_offsets offset 3h'
         for: 0m
         labels: {severity: warning}
         annotations:
