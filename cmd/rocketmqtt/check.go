@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,8 @@ import (
 
 type checkCommand struct {
 	source
+	brokerFlags
+	Save   string `placeholder:"DIR" help:"With a mosquitto.conf: write its translation to connect.conf and service.conf in this directory."`
 	Client string `placeholder:"ID" help:"With --topic: the client ID to check."`
 	User   string `placeholder:"NAME" help:"With --topic: the authenticated user name. Default: an anonymous client."`
 	Topic  string `placeholder:"TOPIC" help:"Show what a client may do with this topic or topic filter, and which rule decides."`
@@ -24,9 +27,17 @@ type checkCommand struct {
 const surveyTimeout = 5 * time.Second
 
 func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
-	cfg, report, err := c.load()
+	l, err := c.loadWith(c.brokerFlags)
+	cfg, report := l.cfg, l.report
 	if c.Topic != "" || c.Client != "" || c.User != "" {
 		return c.explain(cfg, err, stdout, stderr)
+	}
+	if l.translation != nil {
+		return c.translate(l, err, stdout, stderr)
+	}
+	if c.Save != "" {
+		printError(stderr, cmp.Or(err, errors.New("--save requires --conf with a mosquitto.conf")))
+		return exitUsage
 	}
 	werr := report.Write(stdout)
 	if werr == nil && err == nil && len(report.JavaDifferences) > 0 && cfg.Store.Type == config.StoreRocketMQ {
@@ -42,6 +53,24 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 	if err != nil {
 		printError(stderr, err)
 		return exitUsage
+	}
+	return exitOK
+}
+
+// translate prints the translation of a mosquitto.conf, and saves it if --save is set. err is the
+// error from loading the configuration, if any.
+func (c *checkCommand) translate(l loaded, err error, stdout, stderr io.Writer) (code int) {
+	werr := writeTranslation(stdout, l)
+	if err != nil {
+		printError(stderr, err)
+		return exitUsage
+	}
+	if werr == nil && c.Save != "" {
+		werr = saveTranslation(c.Save, l.translation)
+	}
+	if werr != nil {
+		printError(stderr, werr)
+		return exitFailed
 	}
 	return exitOK
 }

@@ -2,6 +2,7 @@
 // Apache RocketMQ.
 //
 //	rocketmqtt serve [--conf DIR] [--data-dir DIR] [--set KEY=VALUE]...
+//	rocketmqtt -c mosquitto.conf [-p PORT] [-v]
 //	rocketmqtt check [--conf DIR] [--data-dir DIR] [--set KEY=VALUE]... [--client ID] [--user NAME] [--topic TOPIC]
 //	rocketmqtt doctor [--conf DIR] [--data-dir DIR] [--set KEY=VALUE]... [--user NAME --password PASSWORD]
 //	rocketmqtt explain [TOPIC] [--client ID] [--conf DIR] [--data-dir DIR]
@@ -25,7 +26,6 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
 // Exit statuses.
@@ -51,13 +51,14 @@ type commands struct {
 
 // source holds the flags that specify where the configuration comes from.
 type source struct {
-	Conf    string   `placeholder:"DIR" env:"ROCKETMQTT_CONF" help:"Directory that contains connect.conf, service.conf and meta.conf (Java properties)."`
+	Conf    string   `placeholder:"PATH" aliases:"config-file" env:"ROCKETMQTT_CONF" help:"Directory that contains connect.conf, service.conf and meta.conf (Java properties), or a mosquitto.conf."`
 	DataDir string   `placeholder:"DIR" help:"Data directory; short for --set dataDir=DIR."`
 	Set     []string `placeholder:"KEY=VALUE" sep:"none" help:"Set a configuration key. May be repeated."`
 }
 
 func (s *source) load() (*config.Config, *config.Report, error) {
-	return node.LoadConfig(config.Options{ConfDir: s.Conf, DataDir: s.DataDir, Set: s.Set, Environ: os.Environ()})
+	l, err := s.loadWith(brokerFlags{})
+	return l.cfg, l.report, err
 }
 
 // command is a subcommand. Its run method returns the exit status of the process.
@@ -77,6 +78,7 @@ func execute(args []string, stdout, stderr io.Writer) (code int) {
 		printError(stderr, err)
 		return exitFailed
 	}
+	addShortConfFlag(parser.Model.Children)
 	if len(args) > 0 && slices.Contains([]string{"pub", "sub", "bench"}, args[0]) {
 		// these commands use -h for the host, like mosquitto's tools
 		parser.Model.HelpFlag.Short = 0

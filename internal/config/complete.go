@@ -17,6 +17,7 @@ func (l *loader) complete(confDir string) {
 	l.completePorts()
 	l.completeConsole(confDir)
 	l.completeTLS(confDir)
+	l.completeProcess(confDir)
 	l.checkSizes()
 }
 
@@ -116,7 +117,8 @@ func (l *loader) checkSizes() {
 		l.fail("%s=%d must be less than %s=%d", l.withSource("lowWater"), c.Connections.LowWater, l.withSource("highWater"),
 			c.Connections.HighWater)
 	}
-	if int64(c.Connections.MaxPacket) > c.Store.SegmentSize/2 {
+	// A larger message gets an oversized segment, which matters only if the sizes were planned.
+	if l.isSet("segmentSize", "retentionBytes") && int64(c.Connections.MaxPacket) > c.Store.SegmentSize/2 {
 		l.fail("%s=%d must be at most half of %s=%d", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket,
 			l.withSource("segmentSize"), c.Store.SegmentSize)
 	}

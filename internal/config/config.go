@@ -40,6 +40,7 @@ type Config struct {
 	Cluster     Cluster
 	Meta        Meta
 	Log         Log
+	Process     Process
 
 	// HTTP configures the servers that authenticate and authorize clients. A URL is empty if there
 	// is no such server.
@@ -130,6 +131,9 @@ type Sessions struct {
 	TopicAliases     int
 	MaxSubscriptions int
 	MaxPersistent    int // maximum number of persistent sessions across all clients
+
+	ClientIDPrefix string // text that every client ID must begin with
+	MaxPayload     int    // 0 means no limit
 }
 
 // Topics configures which MQTT topics get special treatment.
@@ -137,6 +141,8 @@ type Topics struct {
 	AllowControlCharacters bool
 	P2P                    bool   // clients receive their p2p topics without subscribing
 	ClientEvents           string // first-level topic of client events; empty disables them
+
+	SysInterval time.Duration // 0 disables the statistics under $SYS
 }
 
 // Quotas holds the limits that protect clients from each other. A value of 0 means no limit.
@@ -198,6 +204,9 @@ type Store struct {
 	DiskReserve     int64
 	MaxIndexBytes   int64 // 0 disables the topic index; Auto lets the store decide
 	MaxCatchUpBytes int64
+
+	Persistence    bool // if false, the embedded store is in memory and DataDir is unused
+	MaxMemoryBytes int64
 }
 
 // RocketMQ configures the store when Store.Type is StoreRocketMQ.
@@ -249,6 +258,7 @@ type Meta struct {
 	RetainFor        time.Duration // Never means no limit
 	MaxRetained      int           // retained messages per first-level topic
 	MaxRetainedBytes int64
+	RetainAvailable  bool // if false, clients cannot use retained messages even if Enabled is true
 }
 
 // Log configures logging and the export of traces.
@@ -256,6 +266,13 @@ type Log struct {
 	Level         slog.Level
 	Format        string // LogText or LogJSON
 	TraceEndpoint string // OpenTelemetry collector, or empty
+
+	Destinations  []string // LogToStderr and so on; never empty
+	File          string
+	Facility      string
+	Timestamp     bool
+	Connections   bool
+	Subscriptions bool
 }
 
 // Values of the fields that select one of several options.

@@ -68,7 +68,8 @@ func Keys() []Key {
 	var all []Key
 	for _, group := range [][]Key{
 		listenKeys(), listenerKeys(), exporterKeys(), consoleKeys(), connectionKeys(), clientKeys(), quotaKeys(),
-		authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), eventKeys(), logKeys(), metaKeys(), javaKeys(),
+		authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), eventKeys(), logKeys(),
+		memoryKeys(), policyKeys(), processKeys(), metaKeys(), javaKeys(),
 	} {
 		all = append(all, group...)
 	}

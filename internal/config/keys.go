@@ -365,7 +365,7 @@ func metaKeys() []Key {
 func logKeys() []Key {
 	return []Key{
 		key(ServiceConf, "logLevel", "info", levels(), func(c *Config) *slog.Level { return &c.Log.Level },
-			"Minimum level of the messages that are logged to standard error.", reloadable),
+			"Minimum level of the messages that are logged.", reloadable),
 		key(ServiceConf, "otlpEndpoint", "", urls(), func(c *Config) *string { return &c.Log.TraceEndpoint },
 			"OpenTelemetry collector that receives the spans of traced messages through OTLP over HTTP, such as http://localhost:4318.",
 			secretQuery),

@@ -68,7 +68,7 @@ func TestDefaults(t *testing.T) {
 		},
 		Store: Store{
 			Type: StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: 64 << 20, RetentionTime: 72 * time.Hour,
-			DiskReserve: 256 << 20, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20,
+			DiskReserve: 256 << 20, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20, Persistence: true, MaxMemoryBytes: 256 << 20,
 		},
 		RocketMQ: RocketMQ{
 			DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second,
@@ -77,8 +77,12 @@ func TestDefaults(t *testing.T) {
 		Cluster: Cluster{
 			SystemTopicPrefix: "MQTT_SYS_", HeartbeatInterval: time.Second, NodeTimeout: 6 * time.Second, HandoffTimeout: time.Second,
 		},
-		Meta: Meta{Enabled: true, WillGrace: 10 * time.Second, RetainFor: Never, MaxRetained: 1_000_000, MaxRetainedBytes: 1 << 30},
-		Log:  Log{Level: slog.LevelInfo, Format: LogText},
+		Meta: Meta{
+			Enabled: true, WillGrace: 10 * time.Second, RetainFor: Never, MaxRetained: 1_000_000, MaxRetainedBytes: 1 << 30,
+			RetainAvailable: true,
+		},
+		Topics: Topics{SysInterval: 10 * time.Second},
+		Log:    Log{Level: slog.LevelInfo, Format: LogText, Destinations: []string{LogToStderr}, Facility: FacilityDaemon, Timestamp: true},
 	}
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("got  %+v\nwant %+v", c, want)

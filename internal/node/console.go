@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
@@ -95,7 +94,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 			n.applyFiles([]filewatch.Result{{Err: err}})
 		}
 	}
-	if err := c.server.ListenOnSocket(ctx, filepath.Join(n.cfg.Store.DataDir, socketName)); err != nil {
+	if err := c.server.ListenOnSocket(ctx, SocketPath(n.cfg)); err != nil {
 		n.log.Info("failed to open the API socket; local commands cannot query this node", "err", err)
 	}
 }

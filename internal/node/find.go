@@ -38,7 +38,12 @@ func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
 
 // SocketPath returns the path of the Unix socket on which the node that runs with cfg serves local
 // commands.
-func SocketPath(cfg *config.Config) string { return filepath.Join(cfg.Store.DataDir, socketName) }
+func SocketPath(cfg *config.Config) string {
+	if !cfg.Store.Persistence {
+		return memorySocketPath(cfg)
+	}
+	return filepath.Join(cfg.Store.DataDir, socketName)
+}
 
 // SignatureCredentials returns the credentials with which the given client ID passes signature
 // authentication. They are empty if cfg does not use that method.

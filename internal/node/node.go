@@ -162,13 +162,16 @@ func (n *Node) sessionOptions() session.Options {
 		CloseDenied:       c.ACL.DeniedPublish == config.DeniedClose,
 		Log:               n.log,
 		// Sessions learn whether the meta module is enabled only through Capabilities.
-		Capabilities: session.Capabilities{Retain: c.Meta.Enabled, Will: c.Meta.Enabled},
+		Capabilities: session.Capabilities{Retain: c.Meta.Enabled && c.Meta.RetainAvailable, Will: c.Meta.Enabled},
 		WillGrace:    c.Meta.WillGrace,
 
 		Binding:     auth.Binding(c.Auth.BindClientID),
 		Bans:        n.bans,
 		Flapping:    ban.NewFlapping(n.bans, c.Quotas.FlappingLimit, c.Quotas.FlappingBanTime),
 		RecheckTick: recheckTick(c),
+
+		Policy:           session.Policy{ClientIDPrefix: c.Sessions.ClientIDPrefix, MaxPayload: c.Sessions.MaxPayload},
+		LogSubscriptions: c.Log.Subscriptions,
 
 		ServerReference: c.Shutdown.ServerReference,
 		Limits: session.Limits{

@@ -31,7 +31,10 @@ func (n *Node) readyAttrs() []any {
 		args = append(args, "namesrv", strings.Join(n.cfg.RocketMQ.NameServers, ";"), "systemTopicPrefix", n.cfg.Cluster.SystemTopicPrefix)
 	}
 	_, promise := n.describeDurability()
-	return append(args, "data", n.cfg.Store.DataDir, "sessions", n.store.CountSessions(), "promise", promise)
+	if n.cfg.Store.Persistence {
+		args = append(args, "data", n.cfg.Store.DataDir)
+	}
+	return append(args, "sessions", n.store.CountSessions(), "promise", promise)
 }
 
 // describeDurability reports whether an acknowledged message survives a power loss, and describes
@@ -40,6 +43,8 @@ func (n *Node) describeDurability() (powerLoss bool, text string) {
 	switch {
 	case n.rocketmq != nil:
 		return n.rocketmq.Durability()
+	case !n.cfg.Store.Persistence:
+		return false, "messages and sessions are kept in memory, and are lost when the broker stops (persistence=false)"
 	case n.cfg.Store.SyncFlush:
 		return true, "acknowledged messages survive a power loss (SYNC_FLUSH)"
 	}

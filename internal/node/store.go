@@ -63,6 +63,9 @@ func newClient(c *config.Config, troubles *cluster.Problems) (*remoting.Client, 
 
 // openStore opens the embedded log or the RocketMQ store. It waits for RocketMQ until ctx is done.
 func (n *Node) openStore(ctx context.Context) error {
+	if !n.cfg.Store.Persistence {
+		return n.openMemoryStore()
+	}
 	var err error
 	if n.client != nil {
 		if err = checkReservedTopics(n.cfg); err != nil {

@@ -72,6 +72,9 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	if fault := c.identify(p); fault != nil {
 		return fault
 	}
+	if fault := c.m.opts.Policy.checkConnect(c.id, p); fault != nil {
+		return fault
+	}
 	if fault := c.login.checkAuthMethod(p); fault != nil {
 		return fault
 	}

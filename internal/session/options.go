@@ -63,6 +63,10 @@ type Options struct {
 	Bans        *ban.List     // nil disables bans
 	Flapping    *ban.Flapping // nil disables automatic bans
 
+	Policy Policy
+	// LogSubscriptions logs each subscription that a client adds or removes.
+	LogSubscriptions bool
+
 	// WillGrace is the grace period in which the clients of a stopped node can reconnect before
 	// their wills are published. 0 means no grace period.
 	WillGrace time.Duration

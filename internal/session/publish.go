@@ -51,6 +51,9 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 		return in.reject(p, err)
 	}
 	in.checked = name
+	if in.env.opts.Policy.exceedsPayload(p.Payload) {
+		return in.dropLargePayload(p, name)
+	}
 	switch d, err := in.authz.authorizePublish(p, name); {
 	case d.Allowed:
 	case !in.isLive(): // the connection ended while waiting for the authorization server

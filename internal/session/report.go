@@ -99,7 +99,7 @@ const (
 	mayNotRead            = "the client may not read any topic that matches this filter"
 	mayNotPublishWill     = "the client may not publish to its will topic"
 	authorizerUnavailable = "the authorization server is unavailable"
-	enableHint            = "set enableMetaModule=true to enable them"
+	enableHint            = "set enableMetaModule=true to enable them; retained messages also need retainAvailable=true"
 	shuttingDown          = "the server is shutting down"
 	tooManySessions       = "there are too many persistent sessions"
 )

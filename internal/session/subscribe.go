@@ -43,6 +43,9 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 		}
 		codes[i] = mqtt.ReasonCode(s.QoS) // rewindLocked may have lowered the QoS
 		c.writeSubscription(s, w, uint64(i))
+		if c.m.opts.LogSubscriptions {
+			c.m.opts.Log.Info("client subscribed", "client", c.id, "filter", string(p.Filters[i].Filter), "qos", byte(codes[i]))
+		}
 	}
 	w.complete(-1, nil)
 	return nil
@@ -251,6 +254,8 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 	for i, f := range p.Filters {
 		if !c.unsubscribeOne(string(f), w, uint64(i)) {
 			w.Codes[i] = mqtt.NoSubscriptionExisted
+		} else if c.m.opts.LogSubscriptions {
+			c.m.opts.Log.Info("client unsubscribed", "client", c.id, "filter", string(f))
 		}
 	}
 	w.complete(-1, nil)
