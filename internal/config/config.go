@@ -102,6 +102,8 @@ type Console struct {
 	Address   []string // hosts in the format of package listen
 	UsersFile string
 	Password  string // password of the user admin
+
+	TopicTreeBytes int64 // memory limit of the topic tree; 0 turns it off
 }
 
 // Connections holds the limits that the network server enforces.

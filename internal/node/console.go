@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 	pages "github.com/rocketmqtt/rocketmqtt/internal/ops/console"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -23,6 +24,7 @@ import (
 type console struct {
 	started  time.Time
 	history  *admin.History
+	topics   *topictree.Tree
 	accounts *operator.Accounts // nil if the console requires no authentication
 	gate     *api.Gate
 	server   *api.Server
@@ -73,7 +75,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Node: nodeName(n.cfg.Cluster.LocalAddress), Started: c.started, Sessions: n.sessions, Store: n.store,
 		Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
 		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans,
-		Warnings: n.consoleWarnings, Durability: n.describeDurability,
+		Warnings: n.consoleWarnings, Durability: n.describeDurability, Topics: c.topics,
 	}
 	for _, v := range n.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))

@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
@@ -110,6 +111,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	}
 	n.openTracing()
 	n.router = router.New()
+	n.console.topics = topictree.Attach(n.router, n.cfg.Console.TopicTreeBytes)
 	options := n.sessionOptions()
 	options.Auth = n.auth.all
 	if options.Rules, err = n.watchACL(); err != nil {
@@ -147,7 +149,6 @@ func (n *Node) sessionOptions() session.Options {
 	o := session.Options{
 		Event:    n.onClientEvent,
 		Report:   n.console.history.OnReport,
-		Sample:   n.console.history.OnPublish,
 		Tracer:   n.tracing.Tracer,
 		Reserved: c.Topics.ClientEvents,
 		P2P:      c.Topics.P2P,

@@ -85,10 +85,6 @@ type Options struct {
 	// of its operations fails. It may run on any goroutine with the client's locks held, so it must
 	// not block or call the client.
 	Report func(*Report)
-	// Sample, if not nil, is called for one in 64 published messages, with the topic, the payload
-	// size and the number of messages that the sample represents. It has the same restrictions as
-	// Report.
-	Sample func(topic string, bytes, times int)
 	// Tracer records the steps of traced messages. nil disables tracing.
 	Tracer *trace.Tracer
 	// Reserved, if not empty, is a first-level topic that clients may not publish to, in addition

@@ -37,9 +37,7 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	if err != nil {
 		return err
 	}
-	if n := in.env.stats.In.publish(p.QoS, len(p.Payload)); n%sampleInterval == 0 && in.env.opts.Sample != nil {
-		in.env.opts.Sample(name, len(p.Payload), sampleInterval)
-	}
+	in.env.stats.In.publish(p.QoS, len(p.Payload))
 	in.count.Add(1)
 	in.throttle(len(body))
 	if p.Retain && !in.env.opts.Capabilities.Retain {

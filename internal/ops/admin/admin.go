@@ -2,7 +2,8 @@
 // console call it, and the command line reaches it through the API.
 //
 // Every result is a point-in-time copy of bounded size, and lists are paginated by the last key
-// that the caller saw. Apart from History, nothing is counted or stored until someone asks for it.
+// that the caller saw. Apart from History and the topic tree, nothing is counted or stored until
+// someone asks for it.
 //
 // The names of the result types are also the schema names in the OpenAPI document, so renaming one
 // changes the API.
@@ -15,6 +16,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -31,6 +33,7 @@ type Options struct {
 	Store    Store
 	Router   *router.Router
 	History  *History
+	Topics   *topictree.Tree
 	Tracer   *trace.Tracer
 	Settings []Setting
 	Bans     *ban.List
@@ -80,6 +83,7 @@ type Admin struct {
 	snapshots  snapshots  // guarded by snapshotMu
 
 	watches watches
+	merger  retainedMerger
 }
 
 // New returns an Admin for a running node. The caller must call Close.
@@ -88,5 +92,6 @@ func New(o Options) *Admin { return &Admin{opts: o} }
 // Close stops all topic watches. It must be called before the router and the store are closed.
 func (a *Admin) Close() {
 	a.watches.close()
+	a.merger.close()
 	a.discardScan()
 }

@@ -12,7 +12,6 @@ import (
 // It is safe for concurrent use.
 type History struct {
 	events *events
-	topics *topics
 
 	mu     sync.Mutex
 	last   sample // from the last call to Record
@@ -43,7 +42,7 @@ const (
 // NewHistory returns an empty History.
 func NewHistory() *History {
 	return &History{
-		events: newEvents(), topics: newTopics(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints},
+		events: newEvents(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints},
 		sums: make([]float64, len(allSeries)),
 	}
 }

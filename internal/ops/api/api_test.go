@@ -165,6 +165,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 	query := map[string]string{
 		"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2",
 		"DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1",
+		"GET /messages/history": "?filter=a/%23", "GET /topic": "?name=a/b",
 	}
 	body := map[string]string{
 		"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,
@@ -176,7 +177,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		for method, op := range map[string]*huma.Operation{
 			http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodDelete: item.Delete,
 		} {
-			if op == nil {
+			if op == nil || path == "/payload" { // see TestTopicRoutes
 				continue
 			}
 			key := method + " " + path

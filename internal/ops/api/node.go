@@ -59,10 +59,10 @@ func (api *API) nodeRoutes() {
 			return api.admin.Events(admin.EventQuery(*in)), nil
 		})
 	type topTopics struct {
-		By    string `query:"by" enum:"messages,bytes" default:"messages"`
-		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20"`
+		By    string `query:"by" enum:"messages,bytes" default:"messages" doc:"Whether to rank by messages or by payload bytes."`
+		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20" doc:"The maximum number of topics."`
 	}
-	route(api, operator.View, http.MethodGet, "/topics/top", "List the topics that this node's clients publish to most",
+	route(api, operator.View, http.MethodGet, "/topics/top", "List the busiest topics of the topic tree",
 		func(_ context.Context, in *topTopics) ([]admin.Loud, error) {
 			return api.admin.TopTopics(in.By == "bytes", in.Limit), nil
 		})

@@ -90,6 +90,9 @@ func route[I, O any](api *API, right operator.Right, method, path, summary strin
 		Security: []map[string][]string{{"basic": {}}}, MaxBodyBytes: maxBody + 1,
 		Middlewares: huma.Middlewares{requireRight(right), api.limitBody},
 	}
+	if method == http.MethodDelete {
+		op.Middlewares = append(op.Middlewares, allowSlowAction)
+	}
 	huma.Register(api.huma, op, func(ctx context.Context, in *I) (*response[O], error) {
 		out, err := f(ctx, in)
 		if err != nil {
@@ -127,25 +130,6 @@ func Audit(ctx context.Context, log *slog.Logger, history *admin.History, action
 
 func (api *API) audit(ctx context.Context, action, about string, err error) {
 	Audit(ctx, api.log, api.history, action, about, err)
-}
-
-// LogPayloadAccess logs that a user has read payloads. The logger is rate limited, because an open
-// page reads them every few seconds.
-func LogPayloadAccess(log *throttle.Logger, who operator.Caller, about string) {
-	log.Info("payloads read", "about", about, "user", who.Name, "from", who.From)
-}
-
-// hidePayloads removes the payloads from messages unless the caller may read them, in which case it
-// logs the access.
-func (api *API) hidePayloads(ctx context.Context, about string, messages []admin.Seen) {
-	who := CallerOf(ctx)
-	if who.Role.May(operator.Manage) {
-		LogPayloadAccess(api.throttledLog, who, about)
-		return
-	}
-	for i := range messages {
-		messages[i].Payload, messages[i].Encoding = nil, ""
-	}
 }
 
 // decodePayload returns the payload of a message to publish.

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
@@ -23,6 +22,7 @@ type overviewPage struct {
 	Slowest   []admin.Busy
 	Busiest   []admin.Busy
 	TopTopics []admin.Loud
+	Coverage  admin.Coverage
 	Day       bool
 	Plots     []plot
 }
@@ -30,7 +30,7 @@ type overviewPage struct {
 func (c *Console) overview(r *http.Request) (string, any, error) {
 	p := &overviewPage{
 		Overview: c.Admin.Overview(), Nodes: c.Admin.Nodes(), Day: r.URL.Query().Get("span") == "day",
-		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.TopTopics(false, fewRows),
+		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.TopTopics(false, fewRows), Coverage: c.Admin.TopicCoverage(),
 	}
 	if len(p.Slowest) == 0 {
 		p.Busiest = c.Admin.Top(admin.BySent, fewRows)
@@ -104,15 +104,7 @@ func (c *Console) topics(r *http.Request) (string, any, error) {
 	if p.Single() {
 		p.Receivers = c.Admin.Receivers(p.Filter)
 	}
-	if who := api.CallerOf(r.Context()); who.Role.May(operator.Manage) {
-		api.LogPayloadAccess(c.payloadLog, who, p.Filter)
-	} else {
-		for _, list := range [][]admin.Seen{p.Watched.Messages, p.Retained.Messages} {
-			for i := range list {
-				list[i].Payload = nil
-			}
-		}
-	}
+	api.GuardContent(r.Context(), c.payloadLog, p.Filter, api.EachMessage(p.Watched.Messages, p.Retained.Messages)...)
 	return "topics", p, nil
 }
 
