@@ -25,10 +25,7 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 		printError(stderr, err)
 		return exitUsage
 	}
-	findings := make([]node.Finding, 0, len(report.Warnings))
-	for _, w := range report.Warnings {
-		findings = append(findings, node.Finding{Level: node.Doubtful, Text: "configuration: " + w})
-	}
+	findings := node.ExamineSettings(report)
 	findings = append(findings, node.Examine(context.Background(), cfg, node.Credentials{User: d.User, Password: d.Password})...)
 	findings = append(findings, node.ExamineSecurity(cfg)...)
 	for _, f := range findings {

@@ -65,6 +65,9 @@ func (s *source) loadWith(flags brokerFlags) (l loaded, err error) {
 	if l.cfg, l.report, err = node.LoadConfig(o); err == nil && l.translation != nil {
 		l.suggestImport()
 	}
+	if s.Conf == "" {
+		l.report.Warnings = append(l.report.Warnings, unusedConfWarnings(usualConfDirs())...)
+	}
 	return l, err
 }
 

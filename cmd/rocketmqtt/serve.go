@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
@@ -48,7 +49,8 @@ func (s *serveCommand) run(stdout, stderr io.Writer) (code int) {
 	service := systemd.New(os.Getenv, log)
 	reload := make(chan *config.Config, 1)
 	stopping := func() { service.Stopping(cfg.Shutdown.DrainTime + cfg.Shutdown.Timeout + stopMargin) }
-	ctx, done := untilSignal(log, stopping, func() { s.reload(logs, service, reload) })
+	var invalid atomic.Pointer[error] // the result of the last reload
+	ctx, done := untilSignal(log, stopping, func() { invalid.Store(new(s.reload(logs, service, reload))) })
 	defer done()
 	pid := pidFile{cfg.Process.PIDFile, log}
 	pid.writeIfMissing()
@@ -57,7 +59,7 @@ func (s *serveCommand) run(stdout, stderr io.Writer) (code int) {
 	go releaseMemory(ctx)
 	var first sync.Once
 	err = node.Run(ctx, cfg, log, node.Control{
-		Reload: reload, LogDropped: logs.writer.dropped.Load, Settings: report.Values,
+		Reload: reload, ReloadError: &invalid, LogDropped: logs.writer.dropped.Load, Settings: report.Values,
 		Ready: func(n *node.Node) {
 			first.Do(func() {
 				pid.write()
@@ -91,14 +93,15 @@ func (s *serveCommand) loadAndDropRoot() (loaded, error) {
 }
 
 // reload reloads the configuration and passes it to the node. An invalid configuration is logged
-// and ignored. The log file is reopened in either case, because it may have been rotated.
-func (s *serveCommand) reload(logs *logging, service *systemd.Service, to chan<- *config.Config) {
+// and ignored, and its error is returned. The log file is reopened in either case, because it may
+// have been rotated.
+func (s *serveCommand) reload(logs *logging, service *systemd.Service, to chan<- *config.Config) error {
 	next, err := s.loadWith(s.brokerFlags)
 	if err != nil {
 		logs.apply(logs.cfg)
 		logs.log.Warn("configuration is invalid and was not reloaded; keeping the previous version",
 			"err", strings.ReplaceAll(err.Error(), "\n", " "))
-		return
+		return err
 	}
 	logs.apply(next.cfg)
 	service.Reloading()
@@ -107,6 +110,7 @@ func (s *serveCommand) reload(logs *logging, service *systemd.Service, to chan<-
 	default: // the node is still starting and has not picked up the previous reload
 		logs.log.Info("a configuration reload is already pending")
 	}
+	return nil
 }
 
 // logging is the log of a running broker, with the parts that a reload can change.

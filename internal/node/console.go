@@ -54,6 +54,7 @@ func (n *Node) openConsole(ctx context.Context) error {
 	c.server = api.NewServer(c.gate, pages.Waiting(n.checkReadiness),
 		throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, console"))
 	if n.cfg.Console.Port == config.Off {
+		n.logConsoleOff()
 		return nil
 	}
 	var err error
@@ -75,7 +76,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Node: nodeName(n.cfg.Cluster.LocalAddress), Started: c.started, Sessions: n.sessions, Store: n.store,
 		Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
 		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans,
-		Warnings: n.consoleWarnings, Durability: n.describeDurability, Topics: c.topics,
+		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
 	}
 	for _, v := range n.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))
@@ -99,19 +100,6 @@ func (n *Node) activateConsole(ctx context.Context) {
 	if err := c.server.ListenOnSocket(ctx, SocketPath(n.cfg)); err != nil {
 		n.log.Info("failed to open the API socket; local commands cannot query this node", "err", err)
 	}
-}
-
-// consoleWarnings returns the node's warnings plus the security warnings, which the unauthenticated
-// /readyz endpoint must not reveal.
-func (n *Node) consoleWarnings() []string {
-	all := append(n.warnings(), n.cfg.Risks...)
-	if keys := n.auth.keySet; keys != nil {
-		if err := keys.Err(); err != nil {
-			all = append(all,
-				"failed to fetch jwtKeysUrl: "+err.Error()+"; until a fetch succeeds, keys that the provider has withdrawn remain valid")
-		}
-	}
-	return all
 }
 
 // makeHandlerOnDemand defers creating a handler until its first request. The templates and schemas

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -97,8 +97,9 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 			found[i].Text = before + " does not answer: " + lastCause(why)
 		}
 	}
-	for _, line := range troubles.Lines() { // requests that RocketMQ rejected during the check
-		if p := admin.ProblemOf(line); strings.HasPrefix(p.Text, accountRefused) {
+	// Other rejections are ignored, because they concern permissions that only this check needs.
+	for _, p := range troubles.List() {
+		if p.Name == cluster.AccountRejected {
 			return append([]Finding{{Level: Broken, Text: p.Text, Hint: p.Hint}}, found...)
 		}
 	}
@@ -114,10 +115,6 @@ func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
 	defer client.Close()
 	return cluster.ExamineRetention(ctx, client, negativeIfNever(cfg.Sessions.MaxExpiry))
 }
-
-// accountRefused is the start of the line in which cluster.Troubles reports rejected credentials.
-// Other rejections are ignored, because they concern permissions that only this check needs.
-const accountRefused = "RocketMQ does not accept the account"
 
 // lastCause returns the innermost error of a formatted error chain. The outer errors are redundant,
 // because each finding already says what was attempted.
@@ -249,14 +246,14 @@ func examineHealth(ctx context.Context, cfg *config.Config) (found []Finding, re
 		}, true
 	}
 	if status != http.StatusOK {
-		p := admin.ProblemOf(lines[0])
+		p := health.ParseLine("", lines[0])
 		// the RocketMQ findings report the error more concisely
 		text, _, _ := strings.Cut(p.Text, " err=")
 		return []Finding{{Level: Broken, Text: "the local broker is not ready: " + text, Hint: p.Hint}}, false
 	}
 	found = []Finding{{Text: "the local broker is ready: " + url}}
 	for _, l := range lines[1:] {
-		p := admin.ProblemOf(l)
+		p := health.ParseLine("", l)
 		found = append(found, Finding{Level: Doubtful, Text: p.Text, Hint: p.Hint})
 	}
 	return found, true

@@ -49,7 +49,8 @@ func (n *Node) snapshot() *metrics.Snapshot {
 		s.LogDropped = n.control.LogDropped()
 	}
 	fillServer(s, n.server.Stats())
-	fillSessions(s, n.sessions.Stats(), n.sessions.Snapshot())
+	sessions := n.sessions.Snapshot()
+	fillSessions(s, n.sessions.Stats(), sessions)
 	fillLogins(&s.Logins, n.auth.chain.Stats())
 	if n.authorizer != nil {
 		fillAnswers(&s.Permissions, n.authorizer.Stats())
@@ -59,6 +60,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	}
 	s.Bans = int64(n.bans.Count())
 	s.Sessions.Stored = n.store.CountSessions()
+	s.Sessions.Offline = max(s.Sessions.Stored-int64(sessions.Persistent), 0)
 	s.Sessions.CatchUpBytes = n.sessions.CatchUpBytes()
 	s.Sessions.Filters = int64(n.router.Filters())
 	s.SurvivesPowerLoss, _ = n.describeDurability()
@@ -68,6 +70,8 @@ func (n *Node) snapshot() *metrics.Snapshot {
 		fillEvents(s.Events, n.events.Stats())
 	}
 	if n.rocketmq != nil {
+		// other nodes have clients too
+		s.Sessions.Offline = n.rocketmq.SessionLog().Tally().Offline()
 		s.RocketMQ = &metrics.RocketMQ{}
 		fillRocketMQ(s.RocketMQ, n.rocketmq.Stats())
 		fillChangelog(&s.RocketMQ.Sessions, n.rocketmq.ChangelogStats())

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 )
 
@@ -65,22 +66,13 @@ func (n *Node) checkReadiness() error {
 		return n.startupStatus()
 	}
 	if err := n.server.Ready(); err != nil {
-		return err
+		return &health.Error{Err: err, Problem: health.Problem{Name: "NotAcceptingClients", Text: err.Error(), Link: "/clients",
+			Hint: "unless the node is stopping, raise maxConn and the process's open file limit"}}
 	}
 	if err := n.store.Accepting(); err != nil {
 		return fmt.Errorf("not accepting messages: %w", err)
 	}
 	return nil
-}
-
-// warnings returns the problems that an operator should fix but that do not prevent serving
-// clients.
-func (n *Node) warnings() []string {
-	all := n.troubles.Lines()
-	if n.started.Load() {
-		all = append(all, n.server.Warnings()...)
-	}
-	return all
 }
 
 const nameServerTimeout = 2 * time.Second

@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/filewatch"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -15,6 +17,9 @@ type Control struct {
 	LogDropped func() int64          // returns the number of dropped log lines
 	Settings   []config.Value        // effective configuration, for display in the console
 	Ready      func(*Node)           // called when clients can connect, and after each reload
+
+	// ReloadError points to the result of the last attempt to load the configuration again.
+	ReloadError *atomic.Pointer[error]
 
 	// Watchdog is called periodically. Before each call the node collects statistics from every
 	// component, so the calls stop while any component is stuck. If WatchdogInterval is set, it is
@@ -80,6 +85,7 @@ func (n *Node) reload(next *config.Config) {
 	if n.identity != nil && next.TLS.Enabled {
 		n.identity.files, n.identity.renewed = next, ""
 	}
+	n.status.problems.ClearAll(fileNotReloaded) // the paths may have changed
 	n.applyFiles(n.auth.files.ReloadAll())
 	if n.identity != nil && n.identity.renewed != "" {
 		args = append(args, "renewed", n.identity.renewed)
@@ -95,7 +101,11 @@ func (n *Node) reload(next *config.Config) {
 	if n.auth.keySet != nil {
 		n.auth.keySet.Fetch()
 	}
+	n.status.problems.ClearAll(restartRequired)
 	if keys := config.Changed(n.cfg, next); len(keys) > 0 {
+		n.status.problems.Raise("", health.Problem{
+			Name: restartRequired, Text: "changed settings are not in effect yet: " + strings.Join(keys, ", "), Hint: "restart the node",
+		})
 		args = append(args, "needRestart", strings.Join(keys, ","))
 	}
 	n.log.Info("configuration reloaded", args...)
@@ -108,8 +118,13 @@ func (n *Node) applyFiles(results []filewatch.Result) {
 		if r.Err != nil {
 			n.log.Warn("failed to reload a file; keeping the previous version", "err", r.Err,
 				"hint", "fix the file and it will be reloaded")
+			n.status.problems.Raise(r.Path, health.Problem{
+				Name: fileNotReloaded, Text: "a file failed to reload, so its previous version is still in effect: " + r.Err.Error(),
+				Hint: "fix the file and it will be reloaded; the node would not start with it",
+			})
 			continue
 		}
+		n.status.problems.Clear(fileNotReloaded, r.Path)
 		n.log.Info("file reloaded", "file", r.Path)
 		changed = true
 	}

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
+	"fmt"
 	"sync"
 	"time"
 
@@ -20,7 +22,7 @@ func (n *Node) openTracing() {
 	f := &tracing{cancel: end}
 	onStep := n.logStep
 	if n.cfg.Log.TraceEndpoint != "" {
-		spans := trace.NewExporter(n.cfg.Log.TraceEndpoint, nodeName(n.cfg.Cluster.LocalAddress), func(err error) {
+		spans := trace.NewExporter(n.cfg.Log.TraceEndpoint, nodeName(n.cfg.Cluster.LocalAddress), n.traceScope(), func(err error) {
 			n.log.Warn("failed to export spans to the OpenTelemetry collector", "err", err, "key", "otlpEndpoint")
 		})
 		f.sender.Go(func() { spans.Run(ctx) })
@@ -31,6 +33,14 @@ func (n *Node) openTracing() {
 	}
 	f.Tracer = trace.New(time.Now, onStep)
 	n.tracing = f
+}
+
+// traceScope returns a string that the nodes of one cluster share, and that no other broker has.
+func (n *Node) traceScope() string {
+	if n.rocketmq == nil {
+		return rand.Text()
+	}
+	return fmt.Sprint(n.cfg.Cluster.SystemTopicPrefix, " ", n.rocketmq.SessionLog().Began())
 }
 
 func (f *tracing) close() {

@@ -48,6 +48,10 @@ func validate(c *config.Config) config.Validation {
 	}
 	if rules, err := loadACL(c); v.check("aclFile", err) && rules != nil {
 		v.Entries["aclFile"] = rules.Len()
+		if rules.CountUsers() > 0 && !c.AnyListenerAuthenticates() {
+			v.warn("aclFile", "the user sections of %s never apply, because no listener authenticates its clients and so all "+
+				"clients are anonymous: set passwordFile or another authentication method", c.ACL.File)
+		}
 	}
 	if c.HTTP.ACL.URL != "" {
 		_, err := hook.NewPermissions(c.HTTP)

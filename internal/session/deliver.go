@@ -113,7 +113,11 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 			out.schedule()
 		}
 	}
-	if !p.Live || rec.Offset < p.Next {
+	if !p.Live {
+		out.postponed++
+		return
+	}
+	if rec.Offset < p.Next {
 		return
 	}
 	read := out.authz.checkReadLocked(rec.Topic)

@@ -8,6 +8,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
+// The values of Report.What that other packages act on.
+const (
+	ReportRefused             = msgRefused
+	ReportPublishRefused      = msgPublishRefused
+	ReportSubscriptionRefused = msgSubscriptionRefused
+	ReportNotSent             = msgNotSent
+	ReportDisconnected        = "client cut off"
+)
+
 // The log messages for problems with a client. The field "reason" gives the cause.
 const (
 	msgRefused             = "client refused"
@@ -24,7 +33,7 @@ const (
 func reportKind(msg string) string {
 	switch msg {
 	case msgDisconnected:
-		return "client cut off"
+		return ReportDisconnected
 	case msgThrottled:
 		return "client held back"
 	}

@@ -63,7 +63,8 @@ type Sessions interface {
 	// EarlierWills lists the wills of the client's earlier connections that are due and no longer
 	// belong to its session. The owner of the client ID publishes them before it sends CONNACK.
 	EarlierWills(client string) ([]PendingWill, error)
-	// CountSessions returns the number of persistent sessions.
+	// CountSessions returns the number of persistent sessions. It omits the sessions with an expiry
+	// interval of 0, which only hold the will of a client.
 	CountSessions() int64
 }
 

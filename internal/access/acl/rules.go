@@ -12,6 +12,14 @@ type Rules struct {
 // Len returns the number of rules.
 func (r *Rules) Len() int { return r.count }
 
+// CountUsers returns the number of users that have a section. Anonymous clients are not a user.
+func (r *Rules) CountUsers() int {
+	if _, anonymous := r.users[""]; anonymous {
+		return len(r.users) - 1
+	}
+	return len(r.users)
+}
+
 // For returns the permissions of one client. user is the authenticated user name, or empty for an
 // anonymous client. entries are the rules from the authentication method, or nil if it supplied
 // none.

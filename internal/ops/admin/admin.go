@@ -48,8 +48,8 @@ type Options struct {
 	Ready func() error
 	// Accepting returns an error if the store cannot accept messages.
 	Accepting func() error
-	// Warnings lists the problems that need attention, each in the form "problem; remedy".
-	Warnings func() []string
+	// Problems lists the problems of the components that Admin cannot inspect itself.
+	Problems func() []Problem
 	// Durability describes which failures an acknowledged message survives.
 	Durability func() (powerLoss bool, text string)
 	// Brokers lists the RocketMQ brokers. It is nil on a standalone node, which uses the embedded
@@ -80,7 +80,7 @@ type Admin struct {
 	scan   scan       // guarded by scanMu
 
 	snapshotMu sync.Mutex // held while a metrics snapshot is taken
-	snapshots  snapshots  // guarded by snapshotMu
+	snapshot   sample     // the latest one; guarded by snapshotMu
 
 	watches watches
 	merger  retainedMerger

@@ -113,6 +113,9 @@ func (c *Client) fillFromSession(s *store.Session) {
 	if s.ExpiresAt != 0 {
 		c.Session.Expires = new(time.UnixMilli(s.ExpiresAt))
 	}
+	if s.Expiry == 0 { // the store only holds the client's will
+		c.Session = nil
+	}
 	for i := range s.Subscriptions {
 		c.Filters = append(c.Filters, c.filterOf(&s.Subscriptions[i], nil))
 	}

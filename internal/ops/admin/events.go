@@ -30,13 +30,18 @@ type Event struct {
 	peer    netip.AddrPort  // formatted into Address on demand
 	code    mqtt.ReasonCode // formatted into Code on demand, if hasCode is set
 	hasCode bool
-	key     repetition // refusals only
+	last    time.Time // the time of the last occurrence
+	details details
+	// The remaining fields are for refusals only.
+	key      repetition
+	variants int // the number of later events that differ from this one only in their subject
 }
 
 const (
 	maxDisconnects = 5000
 	maxRefusals    = 5000
 	maxActions     = 1000
+	maxVariants    = 20 // see events.countRepeat
 	repeatWindow   = 10 * time.Second
 	maxText        = 256 // maximum bytes per stored string, because clients control some of them
 )
@@ -62,6 +67,7 @@ type events struct {
 type repetition struct {
 	what, client, reason string
 	address              netip.Addr
+	subject              string // see events.countRepeat
 }
 
 func newEvents() *events {
@@ -119,13 +125,14 @@ func (ev *events) addEventLocked(r *ring) *Event {
 	e := r.add()
 	ev.last++
 	e.ID, e.Time, e.Count = ev.last, ev.now(), 1
+	e.last = e.Time
 	return e
 }
 
 // putEventLocked adds a copy of e to r, and assigns its ID and time.
 func (ev *events) putEventLocked(r *ring, e *Event) {
 	to := ev.addEventLocked(r)
-	e.ID, e.Time, e.Count = to.ID, to.Time, max(e.Count, to.Count)
+	e.ID, e.Time, e.last, e.Count = to.ID, to.Time, to.Time, max(e.Count, to.Count)
 	*to = *e
 }
 
@@ -179,20 +186,22 @@ func (ev *events) findPendingCloseLocked(end *session.Event) *Event {
 
 // report records that a client was refused, disconnected or not served. A client can trigger this
 // thousands of times per second, so a repeat costs only a lookup.
-func (ev *events) report(r *session.Report) {
-	key := repetition{r.What, truncate(r.Client), truncate(r.Error.Reason), r.Peer.Addr.Addr()}
-	if r.What != closedByServer && ev.countRepeat(key) {
+func (ev *events) report(r *session.Report, d *details) {
+	key := repetition{what: r.What, client: truncate(r.Client), reason: truncate(r.Error.Reason), address: r.Peer.Addr.Addr()}
+	if r.What != session.ReportDisconnected && ev.countRepeat(&key, d.subject()) {
 		return
 	}
 	e := eventOf(r)
+	e.details = d.clone()
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
-	if r.What == closedByServer {
+	if r.What == session.ReportDisconnected {
 		ev.pendingCloses++
 		ev.putEventLocked(&ev.disconnects, &e)
 		return
 	}
-	key.client, key.reason = e.Client, e.Reason // keep the cloned strings, not the caller's
+	// do not keep the caller's strings
+	key.client, key.reason, key.subject = e.Client, e.Reason, strings.Clone(key.subject)
 	e.key = key
 	if out := ev.refusals.nextEvicted(); out != nil && ev.repeated[out.key] == out.ID {
 		delete(ev.repeated, out.key)
@@ -201,27 +210,42 @@ func (ev *events) report(r *session.Report) {
 	ev.repeated[key] = ev.last
 }
 
-const (
-	disconnected = "disconnected"
-	// the session.Report.What for a connection that the server closes
-	closedByServer = "client cut off"
-)
+const disconnected = "disconnected"
 
 // countRepeat increments the count of a recent identical refusal, and reports whether there was
-// one.
-func (ev *events) countRepeat(key repetition) bool {
+// one. If not, it sets key.subject for the new event.
+//
+// A client's first refusal has a key without a subject. Refusals of other topics or filters get
+// their own events, but only up to maxVariants, so that one client cannot evict everyone's events.
+// Any further ones are counted in one more event.
+func (ev *events) countRepeat(key *repetition, subject string) bool {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
-	id, known := ev.repeated[key]
-	if !known {
-		return false
+	now := ev.now()
+	same := ev.findRepeatLocked(key, now)
+	if first := same; first != nil && first.details.subject() != subject {
+		key.subject = subject
+		if same = ev.findRepeatLocked(key, now); same == nil {
+			if first.variants++; first.variants > maxVariants {
+				key.subject = "\x00" // not a valid topic
+				same = ev.findRepeatLocked(key, now)
+			}
+		}
 	}
-	before := ev.refusals.find(id)
-	if before == nil || ev.now().Sub(before.Time) >= repeatWindow {
-		return false
+	if same != nil {
+		same.Count++
+		same.last = now
 	}
-	before.Count++
-	return true
+	return same != nil
+}
+
+func (ev *events) findRepeatLocked(key *repetition, now time.Time) *Event {
+	if id, known := ev.repeated[*key]; known {
+		if e := ev.refusals.find(id); e != nil && now.Sub(e.Time) < repeatWindow {
+			return e
+		}
+	}
+	return nil
 }
 
 func eventOf(r *session.Report) Event {
@@ -288,13 +312,6 @@ func truncate(s string) string {
 	}
 	return s[:end]
 }
-
-// OnEvent is the callback for session.Options.Event. It records disconnects and does not block.
-func (h *History) OnEvent(e *session.Event) { h.events.connection(e) }
-
-// OnReport is the callback for session.Options.Report. It records the client problems that are also
-// logged, and does not block.
-func (h *History) OnReport(r *session.Report) { h.events.report(r) }
 
 // RecordAction records an operator's action.
 func (h *History) RecordAction(e Event) {

@@ -157,9 +157,9 @@ func TestWatchStartsDuringTraffic(t *testing.T) {
 // The overview reports rates, and problems with their remedies.
 func TestOverview(t *testing.T) {
 	s := &metrics.Snapshot{Store: &metrics.Store{}, Connections: metrics.Connections{Limit: 10, Open: 1}}
-	warnings := []string{}
+	var problems []admin.Problem
 	n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-		o.Snapshot, o.Warnings = func() *metrics.Snapshot { return s }, func() []string { return warnings }
+		o.Snapshot, o.Problems = func() *metrics.Snapshot { return s }, func() []admin.Problem { return problems }
 	}})
 	before := *s
 	n.History.Record(&before, time.Now().Add(-10*time.Second))
@@ -168,7 +168,7 @@ func TestOverview(t *testing.T) {
 		o.Rates.Received < 50 || o.Rates.Received > 100 {
 		t.Errorf("%+v", o)
 	}
-	warnings = []string{"a broker is unavailable; start it"}
+	problems = []admin.Problem{{Name: "BrokerDown", Text: "a broker is unavailable", Hint: "start it"}}
 	if o := n.Admin.Overview(); o.Health != admin.HealthWarning || len(o.Problems) != 1 || o.Problems[0].Hint != "start it" {
 		t.Errorf("%+v", o)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -15,9 +16,10 @@ import (
 // Explanation follows a message's path to a client step by step, up to the first thing that blocks
 // it.
 type Explanation struct {
-	Steps  []Step `json:"steps"`
-	Cause  string `json:"cause,omitempty" doc:"Why the message does not arrive. Absent if this node found no problem."`
-	Remedy string `json:"remedy,omitempty"`
+	Steps   []Step `json:"steps"`
+	Cause   string `json:"cause,omitempty" doc:"Why the message does not arrive. Absent if this node found no problem."`
+	Remedy  string `json:"remedy,omitempty"`
+	Unknown string `json:"unknown,omitempty" doc:"What this node could not check. If it is present, the absence of a cause does not mean that the message arrives."`
 }
 
 // Step is the finding of one check.
@@ -119,8 +121,8 @@ func (e *explainer) checkStore() bool {
 	if err == nil {
 		return true
 	}
-	p := ProblemOf(err.Error())
-	return e.stop("this node is not accepting messages: "+p.Text, cmp.Or(p.Hint, "run rocketmqtt doctor to find the cause"))
+	p := health.Of(err, Problem{Hint: "run rocketmqtt doctor to find the cause"})
+	return e.stop("this node is not accepting messages: "+p.Text, p.Hint)
 }
 
 // checkPublishes looks for recent messages on the topic, and for recent publishes that were

@@ -7,11 +7,11 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -176,7 +176,9 @@ func tryPublish(c *mqtttest.Client, topic string) {
 // A store that accepts no messages is reported as the cause, regardless of the topic.
 func TestExplainFullDisk(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-		o.Accepting = func() error { return fmt.Errorf("1 byte is free; free space: %w", store.ErrFull) }
+		o.Accepting = func() error {
+			return &health.Error{Problem: health.Problem{Text: "the disk is full: 1 byte is free", Hint: "free space"}}
+		}
 	}})
 	n.Connect("back end").Publish("fleet/7/set", "on", 1)
 	e, err := n.Admin.Explain("fleet/7/set", "")

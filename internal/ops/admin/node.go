@@ -48,7 +48,7 @@ func (a *Admin) setting(key string) string {
 type Group struct {
 	Name    string   `json:"name" doc:"$share/name/filter"`
 	Members []string `json:"members" doc:"The client IDs of up to 100 members that are connected to this node or have a persistent session."`
-	Count   int      `json:"count" doc:"The total number of members."`
+	Count   int      `json:"count" doc:"The number of such members. It omits members without a persistent session on other nodes."`
 	Pending int      `json:"pending" doc:"Messages that members on this node have not acknowledged yet."`
 	Lag     int64    `json:"lag" doc:"How far this node's part of the group is behind the end of the log, in records."`
 }
@@ -101,11 +101,13 @@ type Storage struct {
 type Log struct {
 	Messages    int64     `json:"records" doc:"Records in the log, both messages and session changes."`
 	Bytes       int64     `json:"bytes"`
-	Oldest      time.Time `json:"oldest" doc:"Records from before this time have been deleted."`
+	Oldest      time.Time `json:"oldest" doc:"The log holds every record since this time."`
+	Trimmed     bool      `json:"trimmed" doc:"Older records have been deleted. If false, the log still begins with its first record."`
+	Kept        int64     `json:"kept" doc:"Messages from the deleted part of the log that are kept because they are pending for a session."`
 	DiskFree    int64     `json:"diskFree" doc:"Free disk space in bytes."`
 	DiskReserve int64     `json:"diskReserve" doc:"Publishes are refused if fewer bytes than this are free."`
 	Full        bool      `json:"full"`
-	Wait        float64   `json:"wait" doc:"The recent average time until a published message is durable, in seconds."`
+	Wait        float64   `json:"wait" doc:"The average time until a publish is acknowledged, in seconds. It covers the last 5 to 15 s or, if nothing was written in that time, the time since startup."`
 	Retained    int64     `json:"retained"`
 }
 
@@ -143,7 +145,7 @@ func (a *Admin) Storage() Storage {
 func logOf(s *metrics.Store) *Log {
 	return &Log{
 		Messages: s.NextOffset - s.FirstOffset, Bytes: s.Bytes, Oldest: s.Oldest, DiskFree: s.DiskFree, DiskReserve: s.DiskReserve,
-		Full: s.Full, Retained: s.Retained,
+		Trimmed: s.FirstOffset > 0, Kept: s.Kept, Full: s.Full, Retained: s.Retained,
 	}
 }
 

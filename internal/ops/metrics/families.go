@@ -105,8 +105,9 @@ func connections() []family {
 			p(r.Unavailable, "unavailable")
 		}, "Number of connections refused. limit: maxConn was reached. handshake: the TLS or WebSocket handshake failed. "+
 			"login: wrong credentials, or not authorized. protocol: no valid CONNECT. "+
-			"quota: maxSessions was reached, or the disk is full. unsupported: the client requires a feature that this broker "+
-			"lacks. unavailable: the node is shutting down, or its store is not responding."),
+			"quota: maxSessions or a limit per address or user was reached, or the disk is full. "+
+			"unsupported: the client requires a feature that this broker "+
+			"lacks. unavailable: the node is busy or shutting down, or its store is not responding."),
 		labeled(counter, "logins_total", "login", func(s *Snapshot, p put) {
 			l := &s.Logins
 			p(l.File, "file")
@@ -143,7 +144,7 @@ func connections() []family {
 		}, "Number of connections closed by the broker. slow: the client did not read the data sent to it. "+
 			"timeout: the client sent no CONNECT, left a packet incomplete, or exceeded its keep-alive. "+
 			"protocol: a protocol violation; see the log. taken_over: another connection used the same client ID; if this keeps "+
-			"growing, two clients share an ID."),
+			"growing, clients share an ID, or reconnect before their previous connection has closed."),
 		single(counter, "accept_errors_total", func(s *Snapshot) int64 { return s.Connections.AcceptErrors },
 			"Number of times the operating system failed to accept a connection. "+
 				"Raise the process's open file limit (ulimit -n, LimitNOFILE)."),
@@ -171,8 +172,10 @@ func sessions() []family {
 		single(gauge, "sessions_connected", func(s *Snapshot) int64 { return s.Sessions.Connected },
 			"Number of sessions with a connected client."),
 		single(gauge, "sessions_stored", func(s *Snapshot) int64 { return s.Sessions.Stored },
-			"Number of persistent sessions, whether connected or not. New ones are refused once maxSessions is reached. "+
-				"In that case, raise maxSessions or lower maxSessionExpiry."),
+			"Number of persistent sessions, whether connected or not. On RocketMQ, every node reports those of the whole cluster. "+
+				"New ones are refused once maxSessions is reached. In that case, raise maxSessions or lower maxSessionExpiry."),
+		single(gauge, "sessions_offline", func(s *Snapshot) int64 { return s.Sessions.Offline },
+			"Number of persistent sessions whose client is not connected. On RocketMQ, every node reports those of the whole cluster."),
 		single(gauge, "subscriptions", func(s *Snapshot) int64 { return s.Sessions.Subscriptions },
 			"Number of subscriptions that belong to connected sessions."),
 		single(gauge, "shared_subscriptions", func(s *Snapshot) int64 { return s.Sessions.Shared },
@@ -304,7 +307,7 @@ func storeLog() []family {
 		embedded(gauge, "store_log_bytes", func(s *Store) int64 { return s.Bytes },
 			"Size of the log. Limited by retentionBytes and retentionTime."),
 		embedded(gauge, "store_oldest_segment_timestamp_seconds", func(s *Store) int64 { return s.Oldest.Unix() },
-			"Creation time of the oldest segment. Older messages have been deleted."),
+			"Creation time of the oldest segment. If store_first_offset is above 0, older segments have been deleted."),
 		embedded(counter, "store_retention_segments_total", func(s *Store) int64 { return s.DroppedSegments },
 			"Number of segments deleted by retention."),
 		embedded(counter, "store_retention_bytes_total", func(s *Store) int64 { return s.DroppedBytes },

@@ -23,6 +23,24 @@ type Snapshot struct {
 	LogDropped int64 // log lines dropped because their reader stalled
 }
 
+// MessagesDropped returns the number of messages that did not reach a receiver, counted once per
+// receiver. It excludes Drops.NotRetained, because those messages were delivered.
+func (s *Snapshot) MessagesDropped() int64 {
+	d := &s.Dropped
+	return d.Full + d.Expired + d.TooLarge + d.SharedGone + d.QueueLimit
+}
+
+// RetainedMessages returns the number of retained messages in either store.
+func (s *Snapshot) RetainedMessages() int64 {
+	switch {
+	case s.RocketMQ != nil:
+		return s.RocketMQ.Retained.Messages
+	case s.Store != nil:
+		return s.Store.Retained
+	}
+	return 0
+}
+
 // Connections holds the metrics of network connections.
 type Connections struct {
 	Open, Limit        int
@@ -54,7 +72,8 @@ type Closings struct{ Slow, Timeout, Protocol, TakenOver int64 }
 
 // Sessions holds the metrics of client sessions.
 type Sessions struct {
-	Connected, Stored      int64
+	Connected              int64
+	Stored, Offline        int64 // persistent sessions, and those of them that have no connection
 	Subscriptions, Filters int64
 	Shared                 int64 // shared subscription groups
 	Sending, Receiving     int64 // messages in flight

@@ -70,6 +70,21 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 // CompareClients compares client IDs in the order that Clients uses.
 func (c *Changelog) CompareClients(a, b string) int { return cmp.Compare(a, b) }
 
+// Tally returns the counts of the persistent sessions of all nodes.
+func (c *Changelog) Tally() *view.Tally { return &c.tally }
+
+// Began returns the store time of the first record of the session log, in Unix milliseconds.
+// Snapshots preserve it, so it distinguishes this cluster from others without any coordination.
+func (c *Changelog) Began() int64 {
+	if len(c.queues) == 0 {
+		return 0
+	}
+	q := &c.queues[0]
+	q.readMu.Lock()
+	defer q.readMu.Unlock()
+	return q.firstTime
+}
+
 // Node describes another process that shares the session log.
 type Node struct {
 	ID   uint64

@@ -32,6 +32,7 @@ func (t *txn) commit(next, durable int64) error {
 		return err
 	}
 	t.v.state = t.state
+	t.v.tally.Add(t.Txn)
 	t.v.publish()
 	return nil
 }

@@ -16,10 +16,10 @@ import (
 // sessionView is the Pebble database that holds the state derived from the log. One goroutine at a
 // time updates it, either the finisher or Open during replay. Any goroutine may read it.
 type sessionView struct {
-	s        *Store
-	db       *pebble.DB
-	state    viewState    // as of the last applied batch; only the updating goroutine uses it
-	sessions atomic.Int64 // copy of state.sessions for other goroutines
+	s     *Store
+	db    *pebble.DB
+	state viewState // as of the last applied batch; only the updating goroutine uses it
+	tally view.Tally
 
 	retained, retainedBytes atomic.Int64 // copies of the state fields for other goroutines
 
@@ -80,7 +80,7 @@ func openView(s *Store) (*sessionView, error) {
 		return nil, err
 	}
 	v.db = db
-	err = v.load(keyState, v.state.decode)
+	err = errors.Join(v.load(keyState, v.state.decode), v.tally.Load(db))
 	if err == nil {
 		err = v.load(keyFirst, func(b []byte) error { d := view.Decoder{B: b}; v.first = d.Int(); return d.Err })
 	}
@@ -106,7 +106,6 @@ func (v *sessionView) load(key byte, decode func([]byte) error) error {
 }
 
 func (v *sessionView) publish() {
-	v.sessions.Store(v.state.sessions)
 	v.retained.Store(v.state.retained)
 	v.retainedBytes.Store(v.state.retainedBytes)
 	v.written.Store(v.state.next)

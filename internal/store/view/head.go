@@ -78,6 +78,12 @@ func (t *Txn) MarkAbsent(client string) { t.lastHead = headCache{valid: true, cl
 // putHead writes a session's Head and adds the session to the indexes. unindex removes it from
 // them.
 func (t *Txn) putHead(client string, h *Head) error {
+	old, err := t.Head(client) // cached, because the caller has just read or removed the session
+	if err != nil {
+		return err
+	}
+	t.tally.add(old, -1)
+	t.tally.add(h, 1)
 	for _, e := range h.indexEntries() {
 		if err := t.Set(NumberKey(e.letter, e.n, client), nil); err != nil {
 			return err

@@ -93,7 +93,8 @@ func Start(t testing.TB, o Options) *Node {
 		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Tracer: so.Tracer,
 		Bans: bans, Topics: topics,
 		Settings: []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}},
-		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting, Warnings: func() []string { return nil },
+		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting,
+		Problems:   func() []admin.Problem { return nil },
 		Durability: func() (bool, string) { return true, "acknowledged messages survive a power loss" },
 	}
 	if o.Admin != nil {
