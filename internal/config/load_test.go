@@ -43,8 +43,8 @@ func TestDefaults(t *testing.T) {
 	here := []string{"localhost"}
 	want := &Config{
 		Listeners: Listeners{
-			TCP: Predefined{Port: 1883, BindAddress: here}, TLS: Listener{Port: Off, BindAddress: here},
-			WS: Predefined{Port: 8888, BindAddress: here}, WSS: Listener{Port: Off, BindAddress: here},
+			TCP: Predefined{Port: 1883, BindAddress: here}, TLS: Predefined{Port: Off, BindAddress: here},
+			WS: Predefined{Port: 8888, BindAddress: here}, WSS: Predefined{Port: Off, BindAddress: here},
 			BindAddress: here, AllowedOrigins: []string{"localhost", "127.0.0.1", "::1"},
 		},
 		TLS:         TLS{CertFile: "mqtt.crt", KeyFile: "mqtt.key"},
