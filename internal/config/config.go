@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 )
 
@@ -57,8 +56,8 @@ type Listeners struct {
 	// Named holds the listeners that listener.NAME keys declare, including disabled ones.
 	Named map[string]*Listener
 
-	BindAddress []string       // default for Listener.BindAddress
-	Balancers   []netip.Prefix // default for Listener.Balancers
+	BindAddress []string       // default for Predefined.BindAddress
+	Balancers   []netip.Prefix // default for Predefined.Balancers
 
 	AllowedOrigins    []string       // allowed WebSocket origins; see server.Listener.Origins
 	ProxyCertificates bool           // trust client certificates reported in PROXY headers
@@ -73,7 +72,7 @@ type Predefined struct {
 	Balancers   []netip.Prefix // peers that must begin their connections with a PROXY header
 }
 
-// TLS configures the TLS listeners.
+// TLS configures the predefined TLS listeners, or one named listener.
 type TLS struct {
 	Enabled           bool
 	CertFile          string // certificate chain in PEM format
@@ -88,6 +87,9 @@ type TLS struct {
 	MinVersion  string
 	Ciphers     []string
 }
+
+// HasClientCAs reports whether client certificates are verified.
+func (t *TLS) HasClientCAs() bool { return t.ClientCAFile != "" || t.ClientCADir != "" }
 
 // Metrics configures the HTTP port for metrics and health checks.
 type Metrics struct {
@@ -316,9 +318,7 @@ func (p Port) String() string {
 
 // HasAuthMethod reports whether an authentication method other than anonymous is configured for the
 // listeners that do not have their own list of methods.
-func (c *Config) HasAuthMethod() bool {
-	return slices.ContainsFunc(c.Auth.Methods, func(l string) bool { return l != auth.LoginAnonymous })
-}
+func (c *Config) HasAuthMethod() bool { return hasAuthMethod(c.Auth.Methods) }
 
 // LocalIP returns localAddress as an IP address, or the zero Addr if it is not one.
 func (c *Config) LocalIP() netip.Addr {

@@ -40,6 +40,8 @@ type Listener struct {
 	Balancers         []netip.Prefix
 	ProxyCertificates bool
 	Forwarders        []netip.Prefix
+
+	globalKeys map[string]string // see Key
 }
 
 // Values of Listener.Protocol.
@@ -135,7 +137,7 @@ func clientFields(s instance[Listener]) []Key {
 		field(s, "allowEmptyClientId", "true", bools(), func(l *Listener) *bool { return &l.AllowEmptyClientID },
 			"Assign an ID to a client that sends none. If false, such a client is refused with 0x85."),
 		field(s, "assignedClientIdPrefix", "", texts(), func(l *Listener) *string { return &l.AssignedIDPrefix },
-			"Start of the IDs that are assigned to clients. Default: the same as on the predefined listeners."),
+			"Start of the IDs that are assigned to clients. Default: auto-."),
 	}
 }
 

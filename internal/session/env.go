@@ -28,7 +28,7 @@ type env struct {
 	connections limit.Connections
 	sys         sys.Values
 	payloads    payloadBudget
-	rules       atomic.Pointer[acl.Rules] // see Manager.SetRules
+	policies    policies
 	// bytes of QoS 0 messages held for all clients; see order.go
 	heldQoS0 atomic.Int64
 	stop     chan struct{} // closed by Manager.Close
@@ -110,7 +110,7 @@ func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 	if w.Granted {
 		return true
 	}
-	d := e.rules.Load().For(client, principal, nil).MayPublish(w.Topic)
+	d := e.policies.mayPublishWill(client, principal, w)
 	if !d.Allowed {
 		e.stats.Rejected[RejectedDenied].Add(1)
 		e.log.Warn("dropped a will message because the client may no longer publish to its topic", "client", client,

@@ -23,7 +23,7 @@ func New(opts Options) (*Manager, error) {
 	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1)}
 	m.opts, m.stop = opts, make(chan struct{})
 	m.connections.Address, m.connections.User, m.connections.MaxFailures = opts.Limits.Address, opts.Limits.User, opts.Limits.FailedLogins
-	m.rules.Store(opts.Rules)
+	m.policies = newPolicies(&opts)
 	m.log = throttle.New(opts.Log, 10*time.Second, opts.Now)
 	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]int64{}
 	m.work = pool.New()

@@ -22,7 +22,7 @@ type Request struct {
 	Password    []byte
 	CleanStart  bool
 	Remote      netip.AddrPort
-	Listener    string               // "tcp", "tls", "ws" or "wss"
+	Listener    string               // name of the listener, such as "tcp"
 	TLS         *tls.ConnectionState // nil without TLS
 
 	// ProxyCommonName is the common name of a client certificate that a trusted load balancer has

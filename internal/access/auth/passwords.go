@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -38,26 +39,50 @@ type user struct {
 
 // ParsePasswords parses a password file. The error is a *LineError for the first invalid line.
 func ParsePasswords(b []byte) (*Passwords, error) {
-	p := &Passwords{users: map[string]*user{}}
-	number := 0
-	for line := range bytes.Lines(b) {
-		number++
-		u, err := parseUser(string(line))
-		if err == nil && u != nil && p.users[u.name] != nil {
-			err = errors.New("the user already appears on an earlier line: delete one of the two")
-		}
-		if err != nil {
-			return nil, &LineError{number, err}
-		}
-		if u != nil {
-			p.users[u.name] = u
-			p.all = append(p.all, u)
-			if u.hash.kind == scramHash {
-				p.scram = append(p.scram, u)
-			}
-		}
+	p, invalid := SalvagePasswords(b)
+	if len(invalid) > 0 {
+		return nil, invalid[0]
 	}
 	return p, nil
+}
+
+// maxLineErrors is the maximum number of invalid lines that are reported for one file.
+const maxLineErrors = 10
+
+// SalvagePasswords parses a password file that may contain invalid lines, and reports the first few
+// of them. It leaves out every user who is named on an invalid line or on two lines, because it is
+// unknown which password was meant.
+func SalvagePasswords(b []byte) (p *Passwords, invalid []*LineError) {
+	p = &Passwords{users: map[string]*user{}}
+	excluded, number := map[string]bool{}, 0
+	for line := range strings.Lines(string(b)) {
+		number++
+		u, err := parseUser(line)
+		if u != nil && p.users[u.name] != nil {
+			err = errors.New("the user already appears on an earlier line: delete one of the two")
+		}
+		switch name, _, named := strings.Cut(line, ":"); {
+		case err != nil:
+			if named {
+				excluded[strings.TrimSpace(name)] = true
+			}
+			if len(invalid) < maxLineErrors {
+				invalid = append(invalid, &LineError{number, err})
+			}
+		case u != nil:
+			p.users[u.name], p.all = u, append(p.all, u)
+		}
+	}
+	p.all = slices.DeleteFunc(p.all, func(u *user) bool { return excluded[u.name] })
+	for name := range excluded {
+		delete(p.users, name)
+	}
+	for _, u := range p.all {
+		if u.hash.kind == scramHash {
+			p.scram = append(p.scram, u)
+		}
+	}
+	return p, invalid
 }
 
 // LineError is an error on a specific line of a file.
@@ -159,6 +184,10 @@ func NewPasswordFile(p *Passwords) *PasswordFile {
 	f.current.Store(p)
 	return f
 }
+
+// ShareLimit makes f and other count against one limit on concurrent hashing. It must be called
+// before f is used.
+func (f *PasswordFile) ShareLimit(other *PasswordFile) { f.gate = other.gate }
 
 // Reload replaces the users. The identities of users who were removed, or whose hash changed,
 // become invalid.

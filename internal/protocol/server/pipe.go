@@ -10,7 +10,7 @@ import (
 // the data.
 func (s *Server) Dial() (net.Conn, error) {
 	ours, theirs := net.Pipe()
-	l := &listener{s: s, kind: TCP}
+	l := &listener{s: s, name: string(TCP), kind: TCP}
 	c := l.admit(pipe{ours})
 	if c == nil {
 		return nil, fmt.Errorf("connect to the broker: it is shutting down or has reached its connection limit: %w", net.ErrClosed)
