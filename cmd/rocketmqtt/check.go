@@ -20,6 +20,8 @@ type checkCommand struct {
 	Client string `placeholder:"ID" help:"With --topic: the client ID to check."`
 	User   string `placeholder:"NAME" help:"With --topic: the authenticated user name. Default: an anonymous client."`
 	Topic  string `placeholder:"TOPIC" help:"Show what a client may do with this topic or topic filter, and which rule decides."`
+
+	Listener string `placeholder:"NAME" help:"With --topic: the listener to check, such as tcp. Default: all of them."`
 }
 
 // surveyTimeout limits the wait for RocketMQ, because RocketMQ may not be running when a
@@ -29,7 +31,7 @@ const surveyTimeout = 5 * time.Second
 func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 	l, err := c.loadWith(c.brokerFlags)
 	cfg, report := l.cfg, l.report
-	if c.Topic != "" || c.Client != "" || c.User != "" {
+	if c.Topic != "" || c.Client != "" || c.User != "" || c.Listener != "" {
 		return c.explain(cfg, err, stdout, stderr)
 	}
 	if l.translation != nil {
@@ -82,9 +84,9 @@ func (c *checkCommand) explain(cfg *config.Config, err error, stdout, stderr io.
 	switch {
 	case err != nil:
 	case c.Topic == "":
-		err = errors.New("--client and --user require --topic")
+		err = errors.New("--listener, --client and --user require --topic")
 	default:
-		lines, err = node.ExplainPermissions(cfg, c.Client, c.User, c.Topic)
+		lines, err = node.ExplainPermissions(cfg, c.Listener, c.Client, c.User, c.Topic)
 	}
 	if err != nil {
 		printError(stderr, err)

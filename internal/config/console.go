@@ -45,9 +45,9 @@ func (l *loader) completeConsole(confDir string) {
 		}
 	}
 	if !l.isSet("consolePort") {
-		other := l.keyUsingPort(c.Console.Port)
+		other := c.portKey(c.Console.Port)
 		switch {
-		case !login && (c.HasAuthMethod() || c.ACL.File != "" || c.HTTP.ACL.URL != ""):
+		case !login && c.RestrictsClients():
 			c.Console.Port, l.reasons["consolePort"] = Off,
 				"default: clients are restricted, and neither consoleUsers nor consolePassword is set"
 		case other != "":
@@ -61,31 +61,11 @@ func (l *loader) completeConsole(confDir string) {
 		l.fail("%s=%s exposes the console to other machines without authentication: set consoleUsers or consolePassword",
 			l.withSource("consoleAddress"), strings.Join(c.Console.Address, ","))
 	}
-	if other := l.keyUsingPort(c.Console.Port); other != "" {
+	if other := c.portKey(c.Console.Port); other != "" {
 		l.fail("%s and %s are both %s", l.withSource(other), l.withSource("consolePort"), c.Console.Port)
 	}
 	const minPasswordLength = 8
 	if n := len(c.Console.Password); n > 0 && n < minPasswordLength {
 		l.warn("%s: a password of %d characters is easy to guess", l.withSource("consolePassword"), n)
 	}
-}
-
-// keyUsingPort returns the key of the listener that uses port, or "" if there is none.
-func (l *loader) keyUsingPort(port Port) string {
-	c := l.config
-	for _, p := range []struct {
-		key  string
-		port Port
-	}{
-		{"mqttPort", c.Listeners.TCP.Port},
-		{"mqttTlsPort", c.Listeners.TLS.Port},
-		{"mqttWsPort", c.Listeners.WS.Port},
-		{"mqttWssPort", c.Listeners.WSS.Port},
-		{"exporterPort", c.Metrics.Port},
-	} {
-		if p.port == port && port > 0 {
-			return p.key
-		}
-	}
-	return ""
 }

@@ -34,9 +34,18 @@ func (c *Config) Listener(name string) *Listener {
 	return nil
 }
 
-// InProcessListener returns the settings for clients in the broker's own process. They are those of
-// mqttPort, even if that port is off.
-func (c *Config) InProcessListener() *Listener { return predefinedListeners()[0].listener(c) }
+// InProcessListener returns the listener whose settings apply to clients in the broker's own process,
+// such as the console's test client. That is the one for mqttPort, even if the port is off. If it is
+// off and a named listener restricts its clients, it is the first such listener instead, so that
+// these clients are not exempt from every restriction.
+func (c *Config) InProcessListener() *Listener {
+	for _, l := range c.AllListeners() {
+		if c.Listeners.TCP.Port == Off && !l.IsPredefined() && l.restrictsClients() {
+			return l
+		}
+	}
+	return predefinedListeners()[0].listener(c)
+}
 
 // Key returns the name of the key that decides one of the listener's settings, for use in messages.
 // The argument is the last part of a listener.NAME key.
@@ -70,6 +79,9 @@ func (l *Listener) enabled() bool { return l.Port != Off || l.Socket != "" }
 
 // authenticates reports whether the listener has an authentication method other than anonymous.
 func (l *Listener) authenticates() bool { return hasAuthMethod(l.Methods) }
+
+// IdentifiesUsers reports whether a client of the listener can have a user name.
+func (l *Listener) IdentifiesUsers() bool { return l.authenticates() || l.TrustUsername }
 
 // restrictsClients reports whether the listener has a setting that limits who may connect or which
 // topics they may use.

@@ -139,26 +139,34 @@ func ExamineSecurity(cfg *config.Config) (found []Finding) {
 	return found
 }
 
-// examineCertificate reports when the certificate of the TLS listeners expires.
-func examineCertificate(cfg *config.Config, now time.Time) []Finding {
-	files, err := loadServerTLS(cfg)
+// examineCertificate reports when the certificates of the TLS listeners expire.
+func examineCertificate(cfg *config.Config, now time.Time) (found []Finding) {
+	seen := map[string]bool{}
+	for _, l := range cfg.AllListeners() {
+		if l.TLS.Enabled && !seen[l.TLS.CertFile] {
+			seen[l.TLS.CertFile] = true
+			found = append(found, examineCertificateOf(l, now)...)
+		}
+	}
+	return found
+}
+
+func examineCertificateOf(l *config.Listener, now time.Time) []Finding {
+	files, err := loadServerTLS(l)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error(), Hint: "TLS listeners cannot start with these files"}}
 	}
-	if files == nil {
-		return nil
-	}
 	cert, err := x509.ParseCertificate(files.Certificates[0].Certificate[0])
 	if err != nil {
-		return []Finding{{Level: Broken, Text: cfg.TLS.CertFile + ": " + err.Error()}}
+		return []Finding{{Level: Broken, Text: l.TLS.CertFile + ": " + err.Error()}}
 	}
 	f := Finding{
-		Text: fmt.Sprintf("certificate %s: valid until %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly)),
+		Text: fmt.Sprintf("certificate %s: valid until %s", l.TLS.CertFile, cert.NotAfter.Format(time.DateOnly)),
 		Hint: "renew it; no restart is needed",
 	}
 	switch {
 	case now.After(cert.NotAfter):
-		f.Level, f.Text = Broken, fmt.Sprintf("certificate %s: expired on %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly))
+		f.Level, f.Text = Broken, fmt.Sprintf("certificate %s: expired on %s", l.TLS.CertFile, cert.NotAfter.Format(time.DateOnly))
 	case now.Add(renewBefore).After(cert.NotAfter):
 		f.Level = Doubtful
 	default:

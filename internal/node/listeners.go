@@ -23,10 +23,14 @@ func servedListeners(c *config.Config) []*config.Listener {
 	return all
 }
 
-// sessionListeners returns session.Options.Listeners, without the ACL rules.
+// sessionListeners returns session.Options.Listeners, without the ACL rules. The predefined listeners
+// have no entry, because the global options describe them.
 func sessionListeners(c *config.Config) map[string]*session.Listener {
 	all := map[string]*session.Listener{}
-	for _, l := range servedListeners(c) {
+	for _, l := range c.AllListeners() {
+		if l.IsPredefined() {
+			continue
+		}
 		all[l.Name] = &session.Listener{
 			Binding: auth.Binding(l.BindClientID), MaxQoS: byte(l.MaxQoS), TopicAliases: l.TopicAliases,
 			RequireClientID: !l.AllowEmptyClientID, AssignedIDPrefix: l.AssignedIDPrefix,

@@ -226,6 +226,7 @@ func (n *Node) serverOptions() server.Options {
 	}
 	return server.Options{
 		Batcher:        batcher,
+		DialListener:   c.InProcessListener().Name,
 		Handler:        handler{n.sessions},
 		Log:            n.log,
 		MaxConn:        c.Connections.Max,

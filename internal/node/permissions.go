@@ -17,8 +17,9 @@ import (
 // watchACLs loads the ACL files into o, and reloads each one whenever it changes.
 func (n *Node) watchACLs(o *session.Options) error {
 	byPath := map[string][]string{n.cfg.ACL.File: {""}} // "" stands for Options.Rules
-	for _, l := range servedListeners(n.cfg) {
-		byPath[l.ACLFile] = append(byPath[l.ACLFile], l.Name)
+	for name := range o.Listeners {
+		path := n.cfg.Listeners.Named[name].ACLFile
+		byPath[path] = append(byPath[path], name)
 	}
 	delete(byPath, "")
 	for path, listeners := range byPath {

@@ -8,17 +8,11 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 )
 
 // readyAttrs returns the fields of the "ready" log line, which both people and scripts read.
 func (n *Node) readyAttrs() []any {
-	var args []any
-	for _, k := range []server.Kind{server.TCP, server.TLS, server.WS, server.WSS} {
-		if a := n.addrs[k]; a != nil {
-			args = append(args, string(k), a.String())
-		}
-	}
+	args := n.listenerAttrs()
 	if n.metrics != nil {
 		args = append(args, "metrics", n.metrics.String())
 		if n.cfg.HealthIsLocalOnly() {

@@ -82,13 +82,9 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 // require one.
 func (n *Node) reload(next *config.Config) {
 	var args []any
-	if n.identity != nil && next.TLS.Enabled {
-		n.identity.files, n.identity.renewed = next, ""
-	}
 	n.status.problems.ClearAll(fileNotReloaded) // the paths may have changed
-	n.applyFiles(n.auth.files.ReloadAll())
-	if n.identity != nil && n.identity.renewed != "" {
-		args = append(args, "renewed", n.identity.renewed)
+	if renewed := n.reloadFiles(next); renewed != "" {
+		args = append(args, "renewed", renewed)
 	}
 	if n.authorizer != nil {
 		n.authorizer.ClearCache()

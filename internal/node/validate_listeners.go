@@ -18,6 +18,9 @@ func (v *validator) checkListeners() {
 		defer func() { seen[key] = true }()
 		return !seen[key]
 	}
+	if c := v.cfg; c.ACL.File != "" && first("aclFile") { // the node loads it even if no listener uses it
+		v.checkACL("aclFile", c.ACL.File)
+	}
 	for _, l := range servedListeners(v.cfg) {
 		if key := l.Key("passwordFile"); l.PasswordFile != "" && slices.Contains(l.Methods, auth.LoginFile) && first(key) {
 			v.checkPasswords(key, l.PasswordFile)
@@ -52,6 +55,13 @@ func (v *validator) checkACL(key, path string) {
 		return
 	}
 	v.Entries[key] = rules.Len()
+	hasUsers := slices.ContainsFunc(servedListeners(v.cfg), func(l *config.Listener) bool {
+		return l.ACLFile == path && l.IdentifiesUsers()
+	})
+	if rules.CountUsers() > 0 && !hasUsers {
+		v.warn(key, "the user sections of %s never apply, because no listener that uses the file authenticates its clients and "+
+			"so all of them are anonymous: set passwordFile or another authentication method", path)
+	}
 	for _, line := range rules.Warnings() {
 		v.warn(key, "%s", line)
 	}

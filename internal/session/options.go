@@ -34,6 +34,11 @@ type Options struct {
 	// Rules decide which topics clients may publish to and read. nil allows everything. See
 	// Manager.SetRules.
 	Rules *acl.Rules
+	// Listeners holds the settings of individual listeners, by Peer.Listener.
+	Listeners map[string]*Listener
+	// DropDeniedWill accepts a client without its will if it may not publish to the will's topic. By
+	// default, the client is refused.
+	DropDeniedWill bool
 	// Authorizer is the optional authorization server. Its denials override Rules.
 	Authorizer auth.Authorizer
 	// ReauthorizeInterval is how often Authorizer is asked again about existing subscriptions. If

@@ -33,6 +33,9 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	if len(p.SubscriptionIDs) > 0 {
 		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBLISH from a client contains a subscription identifier"} // [MQTT-3.3.4-6]
 	}
+	if p.QoS > in.authz.policy.MaxQoS { // [MQTT-3.2.2-11]
+		return in.authz.policy.qosTooHigh()
+	}
 	name, err := in.topicOf(p)
 	if err != nil {
 		return err
@@ -87,7 +90,7 @@ func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	i := int(p.TopicAlias) - 1
-	if i >= in.env.opts.Limits.TopicAliases {
+	if i >= in.authz.policy.TopicAliases {
 		return "", &mqtt.Error{Code: mqtt.TopicAliasInvalid, Reason: "the topic alias exceeds the Topic Alias Maximum"}
 	}
 	if len(p.Topic) == 0 {

@@ -71,7 +71,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	}
 	s := &subscription{retainHandling: f.RetainHandling}
 	s.Filter = inner
-	s.QoS = f.QoS
+	s.QoS = min(f.QoS, c.authz.policy.MaxQoS) // [MQTT-3.2.2-10]
 	s.NoLocal = f.NoLocal
 	s.RetainAsPublished = f.RetainAsPublished
 	// a bridge must not get its own messages back, and needs the original RETAIN flag in order to
@@ -85,7 +85,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	} else {
 		s.Target = c
 	}
-	return s, mqtt.ReasonCode(f.QoS), nil
+	return s, mqtt.ReasonCode(s.QoS), nil
 }
 
 // route activates s, replacing any existing subscription with the same filter [MQTT-3.8.4-3]. It

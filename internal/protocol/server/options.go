@@ -59,6 +59,9 @@ type Options struct {
 	// has caught up [never suspends].
 	Pulse *pulse.Pulse
 
+	// DialListener is the listener name that the clients of Dial have ["tcp"].
+	DialListener string
+
 	// Batcher is notified when a turn of an event loop begins and ends [none].
 	Batcher Batcher
 
