@@ -74,7 +74,8 @@ func (s *site) dial(listener string) net.Conn {
 func (s *site) expect(nc net.Conn, code mqtt.ReasonCode, id string, options ...mqtttest.Option) *mqtttest.Client {
 	s.t.Helper()
 	c := mqtttest.New(s.t, nc, mqtt.V5)
-	if ack := c.Handshake(mqtttest.Hello(id, options...)); ack.Code != code {
+	c.MustSend(mqtttest.Hello(id, options...))
+	if ack := mqtttest.Expect[mqtt.Connack](c); ack.Code != code {
 		s.t.Fatalf("client %q: got %v, want %v", id, ack.Code, code)
 	}
 	return c

@@ -22,7 +22,7 @@ import (
 type authorizer struct {
 	*link
 	subs   *subscriptionSet
-	policy *policy // of the client's listener
+	policy *listenerPolicy // of the client's listener
 
 	perms atomic.Pointer[acl.Permissions] // nil allows everything
 	// nil without Options.Authorizer; set during authentication

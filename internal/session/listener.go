@@ -27,20 +27,20 @@ type Listener struct {
 	AssignedIDPrefix string // defaults to "auto-"
 }
 
-// policy is a Listener in use.
-type policy struct {
+// listenerPolicy is a Listener in use.
+type listenerPolicy struct {
 	Listener
 	tag   uint32                    // see store.Will.Listener
 	rules atomic.Pointer[acl.Rules] // replaces Listener.Rules; see Manager.SetRules
 }
 
 // policies holds the policy of each listener by name. The entry for "" applies to all others.
-type policies map[string]*policy
+type policies map[string]*listenerPolicy
 
 func newPolicies(o *Options) policies {
 	all := policies{}
 	add := func(name string, l Listener) {
-		p := &policy{Listener: l, tag: crc32.ChecksumIEEE([]byte(name))} // 0 for ""
+		p := &listenerPolicy{Listener: l, tag: crc32.ChecksumIEEE([]byte(name))} // 0 for ""
 		p.rules.Store(l.Rules)
 		p.Rules, p.AssignedIDPrefix = nil, cmp.Or(l.AssignedIDPrefix, "auto-")
 		all[name] = p
@@ -52,12 +52,12 @@ func newPolicies(o *Options) policies {
 	return all
 }
 
-func (all policies) of(listener string) *policy { return cmp.Or(all[listener], all[""]) }
+func (all policies) of(listener string) *listenerPolicy { return cmp.Or(all[listener], all[""]) }
 
 // mayPublishWill applies the current rules of the listener that accepted a will. If this node has no
 // such listener, the rules of every listener must allow the will.
 func (all policies) mayPublishWill(client, principal string, w *store.Will) (d acl.Decision) {
-	var own, others []*policy
+	var own, others []*listenerPolicy
 	for _, p := range all {
 		if p.tag == w.Listener {
 			own = append(own, p)
@@ -77,7 +77,7 @@ func (all policies) mayPublishWill(client, principal string, w *store.Will) (d a
 }
 
 // checkConnect refuses a CONNECT that exceeds the limits of the listener.
-func (p *policy) checkConnect(c *mqtt.Connect) *mqtt.Error {
+func (p *listenerPolicy) checkConnect(c *mqtt.Connect) *mqtt.Error {
 	switch {
 	case p.RequireClientID && len(c.ClientID) == 0:
 		return &mqtt.Error{
@@ -89,7 +89,7 @@ func (p *policy) checkConnect(c *mqtt.Connect) *mqtt.Error {
 	return nil
 }
 
-func (p *policy) qosTooHigh() *mqtt.Error {
+func (p *listenerPolicy) qosTooHigh() *mqtt.Error {
 	return &mqtt.Error{
 		Code: mqtt.QoSNotSupported, Reason: "the QoS exceeds the listener's maximum", LogFields: []any{"limit", p.MaxQoS, "key", "maxQos"},
 	}
