@@ -90,11 +90,13 @@ func (p *passwdCommand) change(stdout, stderr io.Writer) error {
 		return err
 	}
 	_, err = auth.ParsePasswords(next)
+	effect := "ignores the line"
 	if len(operator.RolesIn(next)) > 0 {
 		_, err = operator.ParseUsers(next)
+		effect = "rejects the file"
 	}
 	if err != nil {
-		printError(stderr, fmt.Errorf("warning: %s: %w; the broker rejects the file until this is fixed", p.File, err))
+		printError(stderr, fmt.Errorf("warning: %s: %w; the broker %s until this is fixed", p.File, err, effect))
 	}
 	_, err = fmt.Fprintf(stdout, "%s: user %s %s\n", p.File, p.User, done)
 	return err

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -152,7 +153,7 @@ func ignored(file, why string, names ...string) []Key {
 // Changed returns the names of the keys that differ between two configurations and that require a
 // restart to take effect.
 func Changed(old, next *Config) []string {
-	return append(changedKeys(Keys(), old, next), changedSections(old, next)...)
+	return slices.Concat(changedKeys(Keys(), old, next), changedSections(old, next), changedEncryption(old, next))
 }
 
 func changedKeys(keys []Key, old, next *Config) (names []string) {

@@ -150,6 +150,9 @@ func (l *loader) completeListenerAddress(one *Listener) {
 		one.BindAddress, l.reasons[bind] = []string{allInterfaces}, "default: authentication is configured"
 	default:
 		one.BindAddress, l.reasons[bind] = []string{localhost}, "default: no authentication is configured"
+		if key := one.Key("allowAnonymous"); l.isSet(key) && one.AllowAnonymous {
+			l.warnOnlyLocal(key, bind)
+		}
 	}
 }
 
@@ -173,6 +176,17 @@ func (l *loader) completeListenerTLS(one *Listener) {
 	if t.Enabled && t.MinVersion < "1.2" {
 		l.warn("%s: TLS versions before 1.2 are insecure", l.withSource(one.Key("tlsMinVersion")))
 	}
+}
+
+// changedEncryption returns the certFile keys that turn TLS on or off. A reload can only replace a
+// certificate.
+func changedEncryption(old, next *Config) (keys []string) {
+	for _, l := range next.AllListeners() {
+		if before := old.Listener(l.Name); before != nil && before.TLS.Enabled != l.TLS.Enabled {
+			keys = append(keys, l.Key("certFile"))
+		}
+	}
+	return keys
 }
 
 func (l *loader) checkListenerMethods(one *Listener) {

@@ -163,15 +163,19 @@ func (l *loader) checkProxyCertificates(key string, on bool, balancers []netip.P
 	}
 }
 
-// warnIfOnlyLocal explains that allowAnonymous=true does not open the ports to other machines,
-// which users of mosquitto expect.
 func (l *loader) warnIfOnlyLocal() {
 	c := l.config
 	chosen := slices.ContainsFunc(c.AllListeners(), func(one *Listener) bool { return l.isSet(one.Key("bindAddress")) })
 	if l.isSet("allowAnonymous") && c.Auth.AllowAnonymous && !l.isSet("bindAddress") && !chosen && !c.acceptsRemoteClients() {
-		l.warn("%s: clients can still connect only from this machine; set %s=* to accept others, or %[2]s=localhost to keep it so",
-			l.withSource("allowAnonymous"), l.spelledLike("allowAnonymous", "bindAddress"))
+		l.warnOnlyLocal("allowAnonymous", "bindAddress")
 	}
+}
+
+// warnOnlyLocal explains that allowing anonymous clients does not open a port to other machines,
+// which users of mosquitto expect.
+func (l *loader) warnOnlyLocal(anonymousKey, bindKey string) {
+	l.warn("%s: clients can still connect only from this machine; set %s=* to accept others, or %[2]s=localhost to keep it so",
+		l.withSource(anonymousKey), l.spelledLike(anonymousKey, bindKey))
 }
 
 // warnIfBypassed warns about a listener that undermines the restrictions of another one.

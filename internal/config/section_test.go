@@ -49,4 +49,10 @@ func TestChangedSections(t *testing.T) {
 	if got := strings.Join(Changed(old, next), " "); got != "listener.a.port listener.b listener.c" {
 		t.Error(got)
 	}
+	plain, _ := mustLoad(t, withListener("@port=1"))
+	secure, _ := mustLoad(t, withListener("@port=1 @certFile=c @keyFile=k"))
+	renewed, _ := mustLoad(t, withListener("@port=1 @certFile=d @keyFile=k"))
+	if !slices.Equal(Changed(plain, secure), []string{"listener.a.certFile"}) || Changed(secure, renewed) != nil {
+		t.Errorf("enabling TLS: %q, another certificate: %q", Changed(plain, secure), Changed(secure, renewed))
+	}
 }
