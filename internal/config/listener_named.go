@@ -42,8 +42,8 @@ func (l *loader) anyKeyOf(one *Listener) string {
 	return "listener." + one.Name
 }
 
-// turnOffDefaultPort gives a port to the named listener that asks for it, if another key has it only
-// by default.
+// turnOffDefaultPort gives a port to the named listener that asks for it, if another key has it
+// only by default.
 func (l *loader) turnOffDefaultPort(port Port, wantedBy string) {
 	c := l.config
 	for key, at := range map[string]*Port{
@@ -223,15 +223,16 @@ func (l *loader) checkPorts() {
 	}
 }
 
-// conflictsWith reports whether two listeners certainly cannot both be opened. They may share a port
-// on different addresses.
+// conflictsWith reports whether two listeners certainly cannot both be opened. They may share a
+// port on different addresses.
 func (l *Listener) conflictsWith(other *Listener) bool {
 	if l.Address() != other.Address() || l.Port == 0 {
 		return false
 	}
-	return l.Socket != "" || slices.Contains(other.BindAddress, allInterfaces) || slices.ContainsFunc(l.BindAddress, func(host string) bool {
-		return host == allInterfaces || slices.Contains(other.BindAddress, host)
-	})
+	return l.Socket != "" || slices.Contains(other.BindAddress, allInterfaces) || slices.ContainsFunc(l.BindAddress,
+		func(host string) bool {
+			return host == allInterfaces || slices.Contains(other.BindAddress, host)
+		})
 }
 
 // portKey returns the key of a listener or of the exporter that uses port, or "" if there is none.

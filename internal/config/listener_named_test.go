@@ -76,7 +76,7 @@ func TestListenerWarnings(t *testing.T) {
 	for settings, want := range map[string]string{
 		"allowAnonymous=true":                       "set bindAddress=* to accept others",
 		"allowAnonymous=true bindAddress=localhost": "",
-		"@port=1 @allowAnonymous=true": "set listener.a.bindAddress=* to accept others",
+		"@port=1 @allowAnonymous=true":              "set listener.a.bindAddress=* to accept others",
 		"allowAnonymous=true passwordFile=p":        "",
 		"@port=1 @passwordFile=p":                   "mqttPort (default) is open without the restrictions of listener a",
 		"@port=1883 @passwordFile=p mqttWsPort=off": "",

@@ -34,10 +34,10 @@ func (c *Config) Listener(name string) *Listener {
 	return nil
 }
 
-// InProcessListener returns the listener whose settings apply to clients in the broker's own process,
-// such as the console's test client. That is the one for mqttPort, even if the port is off. If it is
-// off and a named listener restricts its clients, it is the first such listener instead, so that
-// these clients are not exempt from every restriction.
+// InProcessListener returns the listener whose settings apply to clients in the broker's own
+// process, such as the console's test client. That is the one for mqttPort, even if the port is
+// off. If it is off and a named listener restricts its clients, it is the first such listener
+// instead, so that these clients are not exempt from every restriction.
 func (c *Config) InProcessListener() *Listener {
 	for _, l := range c.AllListeners() {
 		if c.Listeners.TCP.Port == Off && !l.IsPredefined() && l.restrictsClients() {

@@ -91,7 +91,8 @@ func (c *Config) reviewAccess() (all []Exposure) {
 		all = append(all, e)
 	}
 	hasUsers := slices.ContainsFunc(logins, func(m string) bool { return m != auth.LoginAnonymous && m != auth.LoginSignature })
-	if unbound := namesOf(listeners, func(l *Listener) bool { return !auth.Binding(l.BindClientID).Enabled() }); hasUsers && unbound != nil {
+	if unbound := namesOf(listeners, func(l *Listener) bool { return !auth.Binding(l.BindClientID).Enabled() }); hasUsers &&
+		unbound != nil {
 		all = append(all, Exposure{
 			"bindClientId is off" + onListeners(unbound, listeners) + ", so a user can take another user's client ID, " +
 				"access that client's %c topics and delete its offline session",

@@ -24,7 +24,8 @@ func cipherSuitesWithRSA() (all []uint16) {
 // names. It also returns the names that it had to skip.
 func cipherSuitesNamed(names []string) (ids []uint16, skipped []string) {
 	known := slices.DeleteFunc(append(tls.CipherSuites(), tls.InsecureCipherSuites()...), func(s *tls.CipherSuite) bool {
-		return !strings.Contains(s.Name, "_WITH_") || strings.Contains(s.Name, "RC4") // TLS 1.3, or forbidden [RFC 7465]
+		// TLS 1.3, or forbidden [RFC 7465]
+		return !strings.Contains(s.Name, "_WITH_") || strings.Contains(s.Name, "RC4")
 	})
 	for _, name := range names {
 		i := slices.IndexFunc(known, func(s *tls.CipherSuite) bool { return name == s.Name || name == openSSLName.Replace(s.Name) })

@@ -23,8 +23,8 @@ func servedListeners(c *config.Config) []*config.Listener {
 	return all
 }
 
-// sessionListeners returns session.Options.Listeners, without the ACL rules. The predefined listeners
-// have no entry, because the global options describe them.
+// sessionListeners returns session.Options.Listeners, without the ACL rules. The predefined
+// listeners have no entry, because the global options describe them.
 func sessionListeners(c *config.Config) map[string]*session.Listener {
 	all := map[string]*session.Listener{}
 	for _, l := range c.AllListeners() {
@@ -96,7 +96,8 @@ func wordingOf(l *config.Listener) *strings.Replacer {
 
 // listenerAttrs returns the address of each listener as log fields.
 func (n *Node) listenerAttrs() (args []any) {
-	for _, k := range []server.Kind{server.TCP, server.TLS, server.WS, server.WSS} { // scripts may rely on this order
+	// scripts may rely on this order
+	for _, k := range []server.Kind{server.TCP, server.TLS, server.WS, server.WSS} {
 		if a := n.addrs[string(k)]; a != nil {
 			args = append(args, string(k), a.String())
 		}

@@ -143,7 +143,9 @@ func TestResumedSessionFollowsItsNewListener(t *testing.T) {
 	device.ReceiveMessage("other/live", "5", 1)
 
 	lines, err := ExplainPermissions(s.cfg, "", "device", "", "secret/#")
-	want := []string{"listener in:", "  subscribe yes, because aclFile is not set", "listener out:", "  subscribe no, because no rule matches"}
+	want := []string{
+		"listener in:", "  subscribe yes, because aclFile is not set", "listener out:", "  subscribe no, because no rule matches",
+	}
 	if err != nil || !slices.Equal(lines, want) {
 		t.Errorf("%v, %q", err, lines)
 	}
@@ -221,7 +223,8 @@ func TestListenersHaveTheirOwnTLS(t *testing.T) {
 		"an old version":    dial("a", caA, keyA, tls.VersionTLS12),
 		"another suite":     dial("b", caB, keyB, tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256),
 	} {
-		_, _ = nc.Write(mqtttest.Hello("c").Append(nil, mqtt.V5)) // a failed handshake also fails the read
+		// a failed handshake also fails the read
+		_, _ = nc.Write(mqtttest.Hello("c").Append(nil, mqtt.V5))
 		if _, err := nc.Read(make([]byte, 1)); err == nil {
 			t.Errorf("%s was accepted", name)
 		}

@@ -48,8 +48,8 @@ func (l *authenticators) openTLS(listener *config.Listener, log *slog.Logger) (*
 	return id, l.files.Add(own, func() []string { return append([]string{id.files.TLS.CertFile, id.files.TLS.KeyFile}, id.caPaths()...) })
 }
 
-// caPaths returns the paths to watch for changes of the client CAs. The directory itself changes when
-// a CA is added or removed.
+// caPaths returns the paths to watch for changes of the client CAs. The directory itself changes
+// when a CA is added or removed.
 func (id *identity) caPaths() []string {
 	t := &id.files.TLS
 	files, _ := listCADir(t.ClientCADir) // loading the CAs reports the error
@@ -81,8 +81,9 @@ func (id *identity) use(next *tls.Config, log *slog.Logger) {
 	log.Info("TLS files renewed", args...)
 }
 
-// reloadFiles reloads all files, and takes the TLS settings from next. A listener that next turns off
-// or no longer encrypts keeps its settings until a restart. The result describes what was renewed.
+// reloadFiles reloads all files, and takes the TLS settings from next. A listener that next turns
+// off or no longer encrypts keeps its settings until a restart. The result describes what was
+// renewed.
 func (n *Node) reloadFiles(next *config.Config) (renewed string) {
 	for _, id := range n.auth.identities {
 		id.renewed = nil

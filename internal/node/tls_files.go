@@ -16,8 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// loadServerTLS loads the certificate, the key and the client CAs of a TLS listener. Every error is a
-// *config.KeyError.
+// loadServerTLS loads the certificate, the key and the client CAs of a TLS listener. Every error is
+// a *config.KeyError.
 func loadServerTLS(l *config.Listener) (*tls.Config, error) {
 	cert, err := loadKeyPair(l)
 	if err != nil {

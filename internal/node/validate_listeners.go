@@ -10,15 +10,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// checkListeners loads the password, ACL and TLS files of all listeners. A key that several listeners
-// share is checked once.
+// checkListeners loads the password, ACL and TLS files of all listeners. A key that several
+// listeners share is checked once.
 func (v *validator) checkListeners() {
 	seen := map[string]bool{}
 	first := func(key string) bool {
 		defer func() { seen[key] = true }()
 		return !seen[key]
 	}
-	if c := v.cfg; c.ACL.File != "" && first("aclFile") { // the node loads it even if no listener uses it
+	// the node loads it even if no listener uses it
+	if c := v.cfg; c.ACL.File != "" && first("aclFile") {
 		v.checkACL("aclFile", c.ACL.File)
 	}
 	for _, l := range servedListeners(v.cfg) {

@@ -12,8 +12,8 @@ import (
 )
 
 // A session belongs to a user, not to a listener. Its backlog is a position in the log, and each
-// message is checked when it is sent. A connection therefore receives only what the rules of its own
-// listener allow, wherever the session was created. A will may be published long after its
+// message is checked when it is sent. A connection therefore receives only what the rules of its
+// own listener allow, wherever the session was created. A will may be published long after its
 // connection has ended, so it records its listener.
 
 // Listener holds the settings of one listener. They replace Options.Rules, Options.Binding and
@@ -54,8 +54,8 @@ func newPolicies(o *Options) policies {
 
 func (all policies) of(listener string) *listenerPolicy { return cmp.Or(all[listener], all[""]) }
 
-// mayPublishWill applies the current rules of the listener that accepted a will. If this node has no
-// such listener, the rules of every listener must allow the will.
+// mayPublishWill applies the current rules of the listener that accepted a will. If this node has
+// no such listener, the rules of every listener must allow the will.
 func (all policies) mayPublishWill(client, principal string, w *store.Will) (d acl.Decision) {
 	var own, others []*listenerPolicy
 	for _, p := range all {

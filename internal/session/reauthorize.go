@@ -72,9 +72,9 @@ func (m *Manager) reauthorizeDue(all bool) {
 	}
 }
 
-// SetRules replaces the ACL rules of the named entries of Options.Listeners, or Options.Rules if none
-// is named. It applies them to connected clients and their existing subscriptions. nil means that
-// there is no ACL file.
+// SetRules replaces the ACL rules of the named entries of Options.Listeners, or Options.Rules if
+// none is named. It applies them to connected clients and their existing subscriptions. nil means
+// that there is no ACL file.
 func (m *Manager) SetRules(rules *acl.Rules, listeners ...string) {
 	if len(listeners) == 0 {
 		listeners = []string{""}

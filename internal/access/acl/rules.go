@@ -45,8 +45,8 @@ func (r *Rules) For(client, user string, entries []Entry) *Permissions {
 	return p
 }
 
-// section holds the rules of one user in the ACL file. Its filters are matched literally, even if they
-// contain %c or %u.
+// section holds the rules of one user in the ACL file. Its filters are matched literally, even if
+// they contain %c or %u.
 type section struct {
 	rules []rule // denies come first
 	index *topic.Trie[*filterRules]

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// The parser gives every valid line the meaning that it has in mosquitto. The functions in this file
-// recognize lines where that meaning is probably not the intended one.
+// The parser gives every valid line the meaning that it has in mosquitto. The functions in this
+// file recognize lines where that meaning is probably not the intended one.
 
 var (
 	trailingComment  = regexp.MustCompile(`\s(#|//|;)`)
@@ -44,7 +44,8 @@ func (p *parser) suspectRule(kind string, e Entry) string {
 	word, _, spaced := strings.Cut(strings.ReplaceAll(e.Filter, "\t", " "), " ")
 	switch text := suspectText(e.Filter, "topic filter"); {
 	case spaced && new(Entry).setAccess(word):
-		return word + " is part of the topic filter: a line has one access type, followed by a space, and deny covers both reading and writing"
+		return word +
+			" is part of the topic filter: a line has one access type, followed by a space, and deny covers both reading and writing"
 	case text != "":
 		return text
 	case kind == "topic" && hasPlaceholder(e.Filter):

@@ -23,9 +23,10 @@ type attributeSET []struct {
 	Value asn1.RawValue
 }
 
-// formatSubject formats a DER subject like openssl x509 -subject -nameopt RFC2253, which is the user
-// name that ACL files for mosquitto contain. pkix.Name.String is no substitute, because it reorders
-// attributes and prints email addresses in hexadecimal. The result is "" for a malformed subject.
+// formatSubject formats a DER subject like openssl x509 -subject -nameopt RFC2253, which is the
+// user name that ACL files for mosquitto contain. pkix.Name.String is no substitute, because it
+// reorders attributes and prints email addresses in hexadecimal. The result is "" for a malformed
+// subject.
 func formatSubject(der []byte) string {
 	var sets []attributeSET
 	if rest, err := asn1.Unmarshal(der, &sets); err != nil || len(rest) > 0 {

@@ -164,8 +164,8 @@ func (s *sock) peer() netip.AddrPort {
 	return s.addr
 }
 
-// addrOf returns the address of a socket's peer. The peer of a Unix socket is on this machine, so it
-// gets the loopback address.
+// addrOf returns the address of a socket's peer. The peer of a Unix socket is on this machine, so
+// it gets the loopback address.
 func addrOf(nc net.Conn) netip.AddrPort {
 	if _, ok := nc.(*net.UnixConn); ok {
 		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0)

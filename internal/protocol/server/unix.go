@@ -40,8 +40,8 @@ func listenUnix(ctx context.Context, path string, mode fs.FileMode) (net.Listene
 	return l, nil
 }
 
-// removeStaleSocket removes the socket file that a crashed process has left behind. It never removes
-// another type of file, or a socket that is still in use.
+// removeStaleSocket removes the socket file that a crashed process has left behind. It never
+// removes another type of file, or a socket that is still in use.
 func removeStaleSocket(ctx context.Context, path string) error {
 	info, err := os.Lstat(path)
 	switch {
