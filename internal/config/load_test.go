@@ -49,7 +49,7 @@ func TestDefaults(t *testing.T) {
 		},
 		TLS:         TLS{CertFile: "mqtt.crt", KeyFile: "mqtt.key"},
 		Metrics:     Metrics{Enabled: true, Address: here, Port: 9090},
-		Console:     Console{Port: 9091, Address: here},
+		Console:     Console{Port: 9091, Address: here, TopicTreeBytes: 160 << 20},
 		Connections: Connections{Max: 100_000, ConnectTimeout: 10 * time.Second, MaxPacket: 1 << 20, HighWater: 262_144, LowWater: 16_384},
 		Shutdown:    Shutdown{Timeout: 6 * time.Second},
 		Sessions: Sessions{
