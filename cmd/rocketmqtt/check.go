@@ -34,6 +34,9 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 	if c.Topic != "" || c.Client != "" || c.User != "" || c.Listener != "" {
 		return c.explain(cfg, err, stdout, stderr)
 	}
+	if err == nil {
+		err = node.CheckDataDir(cfg)
+	}
 	if l.translation != nil {
 		return c.translate(l, err, stdout, stderr)
 	}

@@ -10,6 +10,8 @@
 //	rocketmqtt pub -t TOPIC -m MESSAGE [-q QOS] [-r] [-h HOST -p PORT] [-u NAME -P PASSWORD]
 //	rocketmqtt sub -t FILTER [-v] [--from 1h] [-h HOST -p PORT] [-u NAME -P PASSWORD]
 //	rocketmqtt bench [--pub N] [--sub N] [--rate N] [-q QOS] [--time TIME] [-h HOST -p PORT]
+//	rocketmqtt backup FILE|- [--console URL] [--conf DIR] [--data-dir DIR]
+//	rocketmqtt restore FILE|- [--verify-only] [--force] [--conf DIR] [--data-dir DIR]
 //	rocketmqtt passwd [--delete] FILE USER
 //	rocketmqtt version
 //
@@ -45,6 +47,8 @@ type commands struct {
 	Pub     pubCommand     `cmd:"" help:"Publish messages, like mosquitto_pub."`
 	Sub     subCommand     `cmd:"" help:"Subscribe and print messages, like mosquitto_sub. Can also replay stored messages."`
 	Bench   benchCommand   `cmd:"" help:"Measure a broker's throughput, latency and message loss."`
+	Backup  backupCommand  `cmd:"" help:"Write a consistent archive of a running or stopped standalone broker."`
+	Restore restoreCommand `cmd:"" help:"Verify an archive, and restore the data directory from it."`
 	Passwd  passwdCommand  `cmd:"" help:"Set a user's password in a password file, or remove the user."`
 	Version versionCommand `cmd:"" help:"Print the version."`
 }

@@ -20,6 +20,7 @@ import (
 type serveCommand struct {
 	source
 	brokerFlags
+	RebuildView bool `help:"Rebuild a damaged view even if that loses the sessions and messages from deleted segments."`
 }
 
 // stopMargin is the extra time that systemd is asked to allow for shutdown, beyond drainTime and
@@ -58,12 +59,14 @@ func (s *serveCommand) run(stdout, stderr io.Writer) (code int) {
 	cores.AddSpareProcs()
 	go releaseMemory(ctx)
 	var first sync.Once
-	err = node.Run(ctx, cfg, log, node.Control{
+	var current atomic.Pointer[node.Node] // runNode replaces the node to rebuild its view
+	err = s.runNode(ctx, cfg, log, node.Control{
 		Reload: reload, ReloadError: &invalid, LogDropped: logs.writer.dropped.Load, Settings: report.Values,
 		Ready: func(n *node.Node) {
+			current.Store(n)
 			first.Do(func() {
 				pid.write()
-				go logs.output.topic.run(ctx.Done(), n.PublishLog)
+				go logs.output.topic.run(ctx.Done(), func(severity string, line []byte) { current.Load().PublishLog(severity, line) })
 			})
 			service.Ready()
 		},

@@ -77,6 +77,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
 		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans,
 		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
+		Backup: n.backupWriter(),
 	}
 	for _, v := range n.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))

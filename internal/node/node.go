@@ -37,6 +37,7 @@ type Node struct {
 	log        *slog.Logger
 	control    Control
 	status     status
+	dataDir    dataDir
 	auth       *authenticators
 	bans       *ban.List
 	authorizer *hook.Permissions // nil unless httpAclUrl is set

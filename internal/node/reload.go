@@ -26,6 +26,9 @@ type Control struct {
 	// the longest interval between calls.
 	Watchdog         func()
 	WatchdogInterval time.Duration
+
+	// RebuildView allows the embedded store to rebuild a damaged view even if that loses data.
+	RebuildView bool
 }
 
 func (c *Control) ready(n *Node) {

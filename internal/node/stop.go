@@ -55,7 +55,7 @@ func (n *Node) Stop() error {
 	if clientsErr != nil && n.server != nil {
 		clientsErr = n.awaitConnections()
 	}
-	errs := []error{clientsErr, closed, n.closeConsole(ctx)}
+	errs := []error{clientsErr, closed, n.closeConsole(ctx), n.dataDir.close()}
 	if n.exporter != nil {
 		errs = append(errs, n.exporter.Shutdown(ctx))
 	}

@@ -72,7 +72,7 @@ func (n *Node) openStore(ctx context.Context) error {
 			return err
 		}
 	}
-	if err = claimDataDir(n.cfg.Store.DataDir, n.cfg.Store.Type); err != nil {
+	if n.dataDir, err = openDataDir(n.cfg, n.log); err != nil {
 		return err
 	}
 	if n.bans, err = ban.Open(filepath.Join(n.cfg.Store.DataDir, bansFile), time.Now); err != nil {
@@ -154,6 +154,7 @@ func localOptions(n *Node) local.Options {
 		DropWills:        !c.Meta.Enabled,
 		NoWillGrace:      c.Meta.WillGrace == 0,
 		NoSync:           !c.Store.SyncFlush,
+		RebuildView:      n.control.RebuildView,
 		BeforeWait:       n.beforeStoreWaits,
 		Logger:           n.log,
 	}
@@ -176,7 +177,7 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		Bans:     n.bans,
 
 		Client:   n.client,
-		Dir:      c.Store.DataDir,
+		Dir:      n.dataDir.views,
 		Logger:   n.log,
 		Problems: n.troubles,
 		Context:  ctx,

@@ -49,6 +49,7 @@ func validate(c *config.Config) config.Validation {
 	if c.Console.Port != config.Off && (c.Console.UsersFile != "" || c.Console.Password != "") {
 		v.checkConsoleUsers()
 	}
+	v.checkUnusedData()
 	v.checkListeners()
 	return v.Validation
 }

@@ -11,6 +11,7 @@ package admin
 
 import (
 	"context"
+	"io"
 	"sync"
 	"time"
 
@@ -41,6 +42,9 @@ type Options struct {
 	// ShareBans sends this node's changes to the ban list to the other nodes. It is nil on a
 	// standalone node.
 	ShareBans func(context.Context) error
+
+	// Backup writes an archive of the data directory. It is nil on RocketMQ.
+	Backup func(io.Writer) error
 
 	// Snapshot returns the current metrics, or nil until they are available.
 	Snapshot func() *metrics.Snapshot

@@ -177,7 +177,8 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		for method, op := range map[string]*huma.Operation{
 			http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodDelete: item.Delete,
 		} {
-			if op == nil || path == "/payload" { // see TestTopicRoutes
+			// Downloads and streams have their own tests.
+			if op == nil || op.Responses["200"].Content["application/json"] == nil {
 				continue
 			}
 			key := method + " " + path
@@ -247,6 +248,8 @@ func TestRoles(t *testing.T) {
 		{"bob", http.MethodDelete, "/client?id=dev-1", "", http.StatusForbidden},
 		{"bob", http.MethodDelete, "/retained?filter=a&expect=1", "", http.StatusForbidden},
 		{"bob", http.MethodPost, "/publish", `{"not":"valid"}`, http.StatusForbidden},
+		{"bob", http.MethodGet, "/backup", "", http.StatusForbidden},
+		{"shop", http.MethodGet, "/backup", "", http.StatusForbidden},
 		{"bob", http.MethodGet, "/bans", "", http.StatusOK},
 		{"bob", http.MethodPost, "/bans", `{"kind":"user","value":"alice"}`, http.StatusForbidden},
 		{"bob", http.MethodDelete, "/bans?kind=user&value=bob", "", http.StatusForbidden},

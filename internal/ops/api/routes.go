@@ -55,6 +55,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.clientRoutes()
 	api.messageRoutes()
 	api.traceRoutes()
+	api.backupRoutes()
 	api.banRoutes()
 	api.explainRoutes()
 	mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
