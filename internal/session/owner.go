@@ -33,6 +33,9 @@ func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, faul
 // checkSession runs the checks that depend on the stored session, which may be nil. It changes
 // nothing in the store.
 func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Error {
+	if fault := c.checkReservedID(); fault != nil {
+		return fault
+	}
 	limits := &c.m.opts.Limits
 	if stored == nil && limits.expiry(p.SessionExpiry) != 0 && c.m.opts.Store.CountSessions() >= limits.Sessions {
 		return &mqtt.Error{

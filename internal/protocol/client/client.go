@@ -32,6 +32,7 @@ type Options struct {
 	Addr      string      // host:port
 	TLS       *tls.Config // nil disables TLS
 	WebSocket string      // URL path; empty disables WebSocket
+	LocalAddr net.Addr    // the address to connect from; nil lets the system choose
 	Connect   mqtt.Connect
 	// maximum QoS 1 and 2 messages in flight, capped by the broker's Receive Maximum; 0 means 20
 	Window int
@@ -90,7 +91,7 @@ func (r *Refusal) Error() string {
 func Dial(ctx context.Context, o *Options) (*Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	nc, err := dial(ctx, o)
+	nc, err := Open(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -114,23 +115,34 @@ func Dial(ctx context.Context, o *Options) (*Client, error) {
 	return c, nil
 }
 
-func dial(ctx context.Context, o *Options) (net.Conn, error) {
+// Open opens the TCP, TLS or WebSocket connection that o describes. It does not send CONNECT.
+func Open(ctx context.Context, o *Options) (net.Conn, error) {
+	dialer := &net.Dialer{LocalAddr: o.LocalAddr}
 	if o.WebSocket != "" {
-		return dialWebSocket(ctx, o)
+		return dialWebSocket(ctx, dialer, o)
 	}
 	if o.TLS != nil {
-		return (&tls.Dialer{Config: o.TLS}).DialContext(ctx, "tcp", o.Addr)
+		return (&tls.Dialer{NetDialer: dialer, Config: o.TLS}).DialContext(ctx, "tcp", o.Addr)
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", o.Addr)
+	return dialer.DialContext(ctx, "tcp", o.Addr)
 }
 
-func dialWebSocket(ctx context.Context, o *Options) (net.Conn, error) {
+func dialWebSocket(ctx context.Context, dialer *net.Dialer, o *Options) (net.Conn, error) {
 	scheme := "ws"
 	if o.TLS != nil {
 		scheme = "wss"
 	}
+	transport := &http.Transport{TLSClientConfig: o.TLS, DialContext: dialer.DialContext}
+	defer transport.CloseIdleConnections() // left by a failed upgrade
+	checkRedirect := func(next *http.Request, via []*http.Request) error {
+		const maxRedirects = 10
+		if len(via) >= maxRedirects || o.TLS != nil && next.URL.Scheme != "https" {
+			return errors.New("the server redirects too often, or to an address without TLS")
+		}
+		return nil
+	}
 	ws, resp, err := websocket.Dial(ctx, scheme+"://"+o.Addr+o.WebSocket, &websocket.DialOptions{
-		HTTPClient: &http.Client{Transport: &http.Transport{TLSClientConfig: o.TLS}}, Subprotocols: []string{"mqtt"},
+		HTTPClient: &http.Client{Transport: transport, CheckRedirect: checkRedirect}, Subprotocols: []string{"mqtt"},
 	})
 	if err != nil {
 		if resp != nil && resp.Body != nil {
