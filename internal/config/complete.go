@@ -24,6 +24,7 @@ func (l *loader) complete(confDir string) {
 	l.completeConsole(confDir)
 	l.completeTLS(confDir)
 	l.completeProcess(confDir)
+	l.completeBridges(confDir)
 	l.checkSizes()
 }
 

@@ -23,6 +23,7 @@ var ErrInvalid = errors.New("invalid configuration")
 // is not configured.
 type Config struct {
 	Listeners   Listeners
+	Bridges     map[string]*Bridge // by name
 	TLS         TLS
 	Metrics     Metrics
 	Console     Console

@@ -11,6 +11,7 @@ import (
 func sections() []section {
 	return []section{
 		listenerSection(),
+		bridgeSection(),
 	}
 }
 

@@ -58,6 +58,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	if n.embedded != nil {
 		fillStore(s, n.embedded.Stats())
 	}
+	s.Bridges = n.bridgeMetrics()
 	s.Bans = int64(n.bans.Count())
 	s.Sessions.Stored = n.store.CountSessions()
 	s.Sessions.Offline = max(s.Sessions.Stored-int64(sessions.Persistent), 0)

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
@@ -50,6 +51,7 @@ type Node struct {
 	tracing    *tracing
 	router     *router.Router
 	sessions   *session.Manager
+	bridges    *bridge.Set
 	server     *server.Server
 	// same as the field server, but safe for the store to read, because the store starts earlier
 	serving  atomic.Pointer[server.Server]
@@ -132,6 +134,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if err := n.listen(ctx); err != nil {
 		return err
 	}
+	n.startBridges(ctx)
 	if err := n.server.Start(); err != nil {
 		return err
 	}

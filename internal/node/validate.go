@@ -51,6 +51,7 @@ func validate(c *config.Config) config.Validation {
 	}
 	v.checkUnusedData()
 	v.checkListeners()
+	v.checkBridges()
 	return v.Validation
 }
 

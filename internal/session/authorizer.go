@@ -70,6 +70,9 @@ func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decisi
 
 // applyRules rebuilds the client's permissions if its listener's rules have changed.
 func (az *authorizer) applyRules() {
+	if az.trusted {
+		return
+	}
 	az.mu.Lock()
 	defer az.mu.Unlock()
 	rules, may := az.policy.rules.Load(), az.perms.Load()

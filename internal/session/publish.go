@@ -167,11 +167,11 @@ func (in *receiver) ackDuplicateLocked(id uint16) bool {
 }
 
 // awaitQuotaLocked enforces the Receive Maximum. An MQTT 5 client learns the limit from CONNACK, so
-// exceeding it is an error [MQTT-3.3.4-9]. For an MQTT 3 client, the call blocks until there is
-// room.
+// exceeding it is an error [MQTT-3.3.4-9]. For an MQTT 3 client, or a bridge that may be relaying
+// MQTT 3, the call blocks until there is room.
 func (in *receiver) awaitQuotaLocked() error {
 	limit := in.env.opts.Limits.ReceiveMaximum
-	if in.version == mqtt.V5 {
+	if in.version == mqtt.V5 && !in.trusted {
 		if in.quotaUsed() >= limit {
 			return &mqtt.Error{
 				Code: mqtt.ReceiveMaximumExceeded, Reason: "the client has more messages in flight than the Receive Maximum allows",
@@ -268,6 +268,9 @@ func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 		return mqtt.SessionTakenOver
 	}
 	in.env.stats.Rejected[rejection(err)].Add(1)
+	if in.trusted && errors.Is(err, store.ErrTooLarge) {
+		return mqtt.TopicNameInvalid // a bridge retries after Quota exceeded, but not after this code
+	}
 	return in.storeCode(err, msgPublishRefused)
 }
 

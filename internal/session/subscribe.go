@@ -141,7 +141,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
 		c.retained.requestReplayLocked(s, old)
 		return true
 	}
-	if c.subs.countFiltersLocked() >= c.m.opts.Limits.Subscriptions {
+	if c.subs.countFiltersLocked() >= c.m.opts.Limits.Subscriptions && !c.trusted {
 		return false
 	}
 	s.Start = start

@@ -65,6 +65,8 @@ type Options struct {
 	Queues func() []Queue
 	// Peers lists the other nodes that share the store. It is nil on a standalone node.
 	Peers func() []Node
+	// Bridges lists the outgoing bridges. It may be nil.
+	Bridges func() []Bridge
 }
 
 // Store is the part of the store that Admin uses.

@@ -57,6 +57,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.traceRoutes()
 	api.backupRoutes()
 	api.banRoutes()
+	api.bridgeRoutes()
 	api.explainRoutes()
 	mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
 		(&Fault{

@@ -74,7 +74,7 @@ func boolValue(b bool) int64 {
 func families() []family {
 	var all []family
 	for _, group := range [][]family{
-		connections(), sessions(), messages(), clientEvents(), logging(), catchUp(), storeLog(), storeDisk(),
+		connections(), sessions(), messages(), clientEvents(), bridges(), logging(), catchUp(), storeLog(), storeDisk(),
 		rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster(),
 	} {
 		all = append(all, group...)

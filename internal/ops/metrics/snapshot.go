@@ -17,6 +17,8 @@ type Snapshot struct {
 	RocketMQ    *RocketMQ // nil with store=embedded
 	Events      *Events   // nil if client events are disabled
 
+	Bridges map[string]*Bridge // by configured name
+
 	SurvivesPowerLoss bool // acknowledged messages survive a power loss
 	Failed            bool // the store has failed and accepts no more writes
 

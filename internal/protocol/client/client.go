@@ -274,3 +274,6 @@ func (c *Client) isClosing() bool {
 	defer c.mu.Unlock()
 	return c.closing
 }
+
+// IsWebSocketClose reports whether err means that the server closed a WebSocket connection.
+func IsWebSocketClose(err error) bool { return websocket.CloseStatus(err) != -1 }
