@@ -2,9 +2,12 @@ package bridge
 
 import (
 	"fmt"
-	"strings"
+	"net/url"
 	"sync/atomic"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // State is what a bridge is doing on this node.
@@ -59,7 +62,7 @@ type Status struct {
 	Connects, Sent, Received, Echoes int64
 	Dropped                          [dropReasons]int64
 
-	Problems []string // each in the form "problem; remedy"
+	Problems []health.Problem
 }
 
 // Down reports whether the bridge should be connected on this node but has failed to.
@@ -88,7 +91,7 @@ type condition struct {
 func (b *bridge) report(state State, address Address, err error) {
 	text := ""
 	if err != nil {
-		text = strings.ReplaceAll(fmt.Sprintf("%.500s", err), "; ", ", ")
+		text = fmt.Sprintf("%.500s", err)
 	}
 	b.mu.Lock()
 	c := &b.condition
@@ -113,7 +116,7 @@ func (b *bridge) noteDrop(kind Drop, direction, topic, reason string) {
 	b.log.Warn("bridge dropped a message", "bridge", b.config.Name, "direction", direction, "topic", topic, "reason", reason)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.condition.lastDrop, b.condition.droppedAt = strings.ReplaceAll(reason, "; ", ", "), time.Now()
+	b.condition.lastDrop, b.condition.droppedAt = fmt.Sprintf("%.500s", reason), time.Now()
 }
 
 func (b *bridge) noteRefusedFilters(filters []string) {
@@ -171,24 +174,29 @@ func (b *bridge) status() Status {
 	return s
 }
 
-func (c *condition) problems(s *Status) (all []string) {
-	add := func(format string, args ...any) { all = append(all, "bridge "+s.Name+" "+fmt.Sprintf(format, args...)) }
+func (c *condition) problems(s *Status) (all []health.Problem) {
+	add := func(name, text, hint string) {
+		link := "/client?id=" + url.QueryEscape(session.BridgePrefix+s.Name)
+		all = append(all, health.Problem{Name: name, Text: "bridge " + s.Name + " " + text, Hint: hint, Link: link})
+	}
+	down := fmt.Sprintf("is down, with a lag of %d: %s", s.Lag, s.Err)
 	switch {
 	case s.State == Stopped:
-		add("is down: %s; it has startType=once, so restart the node", s.Err)
+		add("BridgeDown", down, "it has startType=once, so restart the node")
 	case s.Down():
-		add("is down: %s; check the remote broker, and the bridge's address, credentials and certificates", s.Err)
+		add("BridgeDown", down, "check the remote broker, and the bridge's address, credentials and certificates")
 	case s.Lagging:
-		add("is lagging by up to %d messages; if the lag keeps growing, raise its maxInflight or forward fewer topics", s.Lag)
+		add("BridgeLagging", fmt.Sprintf("is behind by up to %d messages", s.Lag),
+			"this is normal after an outage; if the lag keeps growing, raise the bridge's maxInflight or forward fewer topics")
 	}
 	if s.State == Connected && len(c.refused) > 0 {
-		add("may not subscribe to %q; check the bridge's permissions on the remote broker", c.refused)
+		add("BridgeSubscriptionRefused", fmt.Sprintf("may not subscribe to %q", c.refused), "check its permissions on the remote broker")
 	}
 	if c.blocked {
-		add("cannot store incoming messages; check the store, while the remote broker keeps the messages")
+		add("BridgeBlocked", "cannot store incoming messages", "fix the store; the remote broker keeps QoS 1 and 2 messages meanwhile")
 	}
 	if c.lastDrop != "" && time.Since(c.droppedAt) < dropProblemTime {
-		add("dropped a message within the last hour: %s; the log names the topic", c.lastDrop)
+		add("BridgeDroppedMessages", "dropped a message within the last hour: "+c.lastDrop, "the log names the topic; see docs/bridges.md")
 	}
 	return all
 }

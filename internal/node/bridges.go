@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
@@ -45,6 +46,16 @@ func (n *Node) describeBridges() (all []admin.Bridge) {
 			b.Dropped += count
 		}
 		all = append(all, b)
+	}
+	return all
+}
+
+func (n *Node) bridgeProblems() (all []health.Problem) {
+	if !n.started.Load() {
+		return nil
+	}
+	for _, s := range n.bridges.Status() {
+		all = append(all, s.Problems...)
 	}
 	return all
 }
