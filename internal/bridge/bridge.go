@@ -19,6 +19,8 @@ import (
 const (
 	// attachInterval is the average time between two attempts to get a bridge's session.
 	attachInterval = time.Second
+	// stopTimeout keeps an unresponsive remote broker from using up the time for a shutdown.
+	stopTimeout = 3 * time.Second
 	// orphanInterval is how often a node of a cluster looks for bridges that no node runs.
 	orphanInterval = 5 * time.Minute
 	// orphanExpiry is how long the backlog of a removed bridge is kept. It is not deleted right
@@ -87,7 +89,7 @@ func Start(ctx context.Context, o Options) *Set {
 	return s
 }
 
-// Stop stops the bridges and waits until their sessions have ended or ctx is done.
+// Stop stops the bridges and waits until their sessions have ended, ctx is done or stopTimeout passes.
 func (s *Set) Stop(ctx context.Context) {
 	if s == nil {
 		return
@@ -96,6 +98,7 @@ func (s *Set) Stop(ctx context.Context) {
 	select {
 	case <-s.stopped:
 	case <-ctx.Done():
+	case <-time.After(stopTimeout):
 	}
 }
 
@@ -118,6 +121,7 @@ func (b *bridge) supervise(ctx context.Context, r *relay) {
 			err := r.run(ctx)
 			b.attached.Store(nil)
 			r.local.session.Closed(err.Error())
+			r.workers.Wait()
 			if ctx.Err() == nil && !b.standBy() {
 				b.report(Disconnected, b.config.Addresses[r.address], err)
 			}

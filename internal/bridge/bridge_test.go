@@ -93,9 +93,10 @@ func TestBacklog(t *testing.T) {
 	for i := range count {
 		sub.ReceiveMessage("t", strconv.Itoa(i), 1)
 	}
-	_, _, err := mqtttest.Open(edge.addr, mqtttest.Hello("$bridge/up"))
-	if !mqtttest.IsRefused(err, mqtt.ClientIDNotValid) {
-		t.Errorf("a client with the bridge's ID got %v", err)
+	for id, code := range map[string]mqtt.ReasonCode{"$bridge/up": mqtt.NotAuthorized, "$bridge/other": mqtt.ClientIDNotValid} {
+		if _, _, err := mqtttest.Open(edge.addr, mqtttest.Hello(id)); !mqtttest.IsRefused(err, code) {
+			t.Errorf("a client with the ID %s got %v", id, err)
+		}
 	}
 }
 

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 )
 
 // message is an outgoing message between its delivery by the session and its acknowledgment.
 type message struct {
 	mqtt.Publish        // as the session delivered it; Dup is set once it has been sent
-	header       []byte // the memory that Publish refers to, except for the payload
+	buffer       []byte // the memory that Publish refers to, except for a large payload
 	size         int
 	malformed    bool
 
@@ -37,17 +38,23 @@ var messages = sync.Pool{New: func() any { return new(message) }}
 
 func newMessage(header, payload []byte) *message {
 	m := messages.Get().(*message)
-	m.header = append(m.header[:0], header...)
-	h, n, err := mqtt.ParseHeader(m.header)
-	if err == nil {
-		err = m.Decode(mqtt.V5, h.Flags, m.header[n:])
+	m.buffer = append(m.buffer[:0], header...)
+	if len(payload) <= server.CopiedPayload { // the store reuses the memory of a small payload
+		m.buffer = append(m.buffer, payload...)
+		payload = m.buffer[len(header):]
+	} else {
+		m.size = len(payload)
 	}
-	m.Payload, m.size, m.malformed = payload, len(header)+len(payload)+messageOverhead, err != nil
+	h, n, err := mqtt.ParseHeader(header)
+	if err == nil {
+		err = m.Decode(mqtt.V5, h.Flags, m.buffer[n:len(header)])
+	}
+	m.Payload, m.size, m.malformed = payload, m.size+cap(m.buffer)+messageOverhead, err != nil
 	return m
 }
 
 func (m *message) recycle() {
-	*m = message{header: m.header}
+	*m = message{buffer: m.buffer}
 	messages.Put(m)
 }
 

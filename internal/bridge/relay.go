@@ -56,9 +56,10 @@ type dialResult struct {
 func newRelay(b *bridge, l *local) *relay {
 	r := &relay{
 		bridge: b, local: l, inbox: newInbox(l.session.Received), echoes: newEchoes(),
-		replay: replay{missed: true, isNew: !l.session.Resumed},
-		dialer: dialer{config: b.config, maxPacket: b.opts.MaxPacket, known: map[int]terms{}},
-		redial: time.NewTimer(0), ping: time.NewTicker(b.config.KeepAlive), backoff: b.config.ReconnectMin,
+		suspect: suspicion{parkTime: b.config.ReconnectMax},
+		replay:  replay{missed: true, isNew: !l.session.Resumed},
+		dialer:  dialer{config: b.config, maxPacket: b.opts.MaxPacket, known: map[int]terms{}},
+		redial:  time.NewTimer(0), ping: time.NewTicker(b.config.KeepAlive), backoff: b.config.ReconnectMin,
 	}
 	r.enter(Connecting, nil)
 	return r
@@ -166,7 +167,7 @@ func (r *relay) send(p wire.Packet) {
 }
 
 func (r *relay) tick(now time.Time) {
-	r.noteLag(now, r.outbox.oldest())
+	r.noteLag(now, r.outbox.oldest(), r.suspect.step == stepParked)
 	if r.remote == nil {
 		r.replay.missed = r.replay.missed || r.local.Full() // the session is dropping QoS 0 messages
 		return
@@ -299,7 +300,7 @@ func (r *relay) disconnect() {
 	r.outbox.requeue()
 }
 
-// stop releases everything but the session.
+// stop closes the remote connection. Its goroutines may take a moment to finish.
 func (r *relay) stop() {
 	r.disconnect()
 	r.redial.Stop()
@@ -318,7 +319,6 @@ func (r *relay) stop() {
 		}
 	}
 	r.counters.held.Store(0)
-	r.workers.Wait()
 }
 
 // enter changes the state, and tells the local subscribers if the bridge went up or down.

@@ -206,3 +206,24 @@ func TestCleanSessionKeepsNoBacklog(t *testing.T) {
 	edge.client("device").Publish("t", "x", 1)
 	edge.await("the message is dropped", func(s *admin.Bridge) bool { return s.Dropped == 1 && s.Lag == 0 })
 }
+
+// A refused message that no later message can convict does not keep QoS 0 messages from flowing.
+func TestLoneRefusedMessage(t *testing.T) {
+	t.Parallel()
+	s := newScript(t)
+	edge := s.edge(".topics=t out 1", ".reconnectMax=1h")
+	device := edge.client("device")
+	device.Publish("t", "bad", 1)
+	for range 3 {
+		p := s.accept(&mqtt.Connack{SessionPresent: true})
+		p.expectPublish("bad")
+		p.close()
+	}
+	p := s.accept(&mqtt.Connack{SessionPresent: true})
+	edge.await("the fourth connection is up", func(s *admin.Bridge) bool { return s.State == "connected" && s.Connects == 4 })
+	device.Publish("t", "passes", 0)
+	p.expectPublish("passes")
+	device.Publish("t", "next", 1)
+	p.ack(mqtt.PUBACK, p.expectPublish("bad").PacketID)
+	p.ack(mqtt.PUBACK, p.expectPublish("next").PacketID)
+}

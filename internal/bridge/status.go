@@ -132,8 +132,8 @@ func (b *bridge) noteIncomingBlocked() {
 }
 
 // noteLag decides whether the bridge is lagging. oldest is when its oldest message in memory
-// arrived, or the zero time.
-func (b *bridge) noteLag(now, oldest time.Time) {
+// arrived, or the zero time. refused means that the remote broker keeps refusing that message.
+func (b *bridge) noteLag(now, oldest time.Time, refused bool) {
 	lag := b.lag()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -141,7 +141,7 @@ func (b *bridge) noteLag(now, oldest time.Time) {
 	if lag < minLag || c.behindSince.IsZero() {
 		c.behindSince = now
 	}
-	stuck := !oldest.IsZero() && now.Sub(oldest) >= lagTime && now.Sub(c.since) >= lagTime
+	stuck := !oldest.IsZero() && now.Sub(oldest) >= lagTime && (refused || now.Sub(c.since) >= lagTime)
 	c.lagging = c.state == Connected && (stuck || now.Sub(c.behindSince) >= lagTime)
 }
 

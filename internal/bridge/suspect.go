@@ -1,5 +1,7 @@
 package bridge
 
+import "time"
+
 // An MQTT 3 broker can only refuse a message by closing the connection, and the MQTT 5 reason codes
 // for "not now" and "not this message" overlap. Retrying forever would let one message block the
 // bridge, and giving up after some attempts would lose messages while the remote broker's disk is
@@ -14,6 +16,8 @@ const (
 	stepSingle                // messages are sent one at a time
 	stepControl               // a later message is sent ahead of the suspect
 	stepConfirm               // the later message was accepted, so the suspect is sent again
+	// no later message can serve as a control, so the suspect waits while QoS 0 messages pass it
+	stepParked
 )
 
 // suspicion finds a message that the remote broker refuses permanently.
@@ -23,13 +27,23 @@ type suspicion struct {
 	controls  int    // counts the control messages, so that each attempt picks another one
 	convicted uint64 // the message that has failed one confirmation
 	lastTopic string // the topic of the last message that was dropped
+
+	parkTime    time.Duration // how long stepParked lasts
+	parkedUntil time.Time
 }
 
 // next returns the index of the queued message to send next, or -1 if none may be sent now.
 func (s *suspicion) next(o *outbox) int {
+	if s.step == stepParked && len(o.queued) > 0 && (s.control(o.queued[1:]) >= 0 || time.Now().After(s.parkedUntil)) {
+		s.step = stepSingle
+	}
 	switch {
 	case len(o.queued) == 0 || s.step != stepPipelined && o.firstUnaccepted() != nil:
 		return -1
+	case s.step == stepParked && len(o.queued) == 1:
+		return -1
+	case s.step == stepParked:
+		return 1
 	case s.step == stepControl:
 		return s.control(o.queued[1:]) + 1
 	case o.queued[0].number > s.upTo:
@@ -71,16 +85,15 @@ func (s *suspicion) refused(m *message, o *outbox) (drop, now bool) {
 		s.controls++
 		return false, false
 	case m.number > s.upTo: // most likely an ordinary connection loss
-		s.step, s.upTo = stepPipelined, o.flight[len(o.flight)-1].number
+		s.step, s.upTo = stepPipelined, max(m.number, o.flight[len(o.flight)-1].number)
 		return false, familiar
 	case s.step == stepPipelined:
 		s.step = stepSingle
 		return false, true
 	case s.step == stepSingle:
-		if s.control(o.queued) < 0 {
-			return false, false // m blocks nothing
+		if s.step = stepControl; s.control(o.queued) < 0 {
+			s.step, s.parkedUntil = stepParked, time.Now().Add(s.parkTime)
 		}
-		s.step = stepControl
 		return false, true
 	}
 	s.step = stepSingle

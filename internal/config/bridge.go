@@ -218,6 +218,7 @@ func (l *loader) fillBridgeDefaults(b *Bridge, prefix string) {
 	} else if !l.isSet(prefix + "reconnectMin") {
 		b.ReconnectMin = min(b.ReconnectMin, b.ReconnectMax)
 	}
+	b.KeepAlive = b.KeepAlive.Truncate(time.Second) // the unit in CONNECT
 	b.SessionExpiry = math.MaxUint32
 	if b.sessionExpiry != Never {
 		b.SessionExpiry = uint32(b.sessionExpiry / time.Second)

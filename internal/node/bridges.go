@@ -2,9 +2,13 @@ package node
 
 import (
 	"context"
+	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -66,4 +70,43 @@ func (v *validator) checkBridges() {
 		_, err := b.TLS.Load()
 		v.check("bridge."+b.Name+".address", err)
 	}
+}
+
+// examineBridges reports the state and lag of each bridge, from the running node's metrics.
+func examineBridges(ctx context.Context, cfg *config.Config) (found []Finding) {
+	if len(cfg.Bridges) == 0 || !cfg.Metrics.Enabled || cfg.Metrics.Port == config.Off {
+		return nil
+	}
+	// examineHealth reports a failure to connect
+	_, lines, err := getLines(ctx, exporterURL(cfg, "/metrics"))
+	if err != nil {
+		return nil
+	}
+	values := map[string]float64{}
+	for _, line := range lines {
+		if series, value, _ := strings.Cut(line, " "); strings.HasPrefix(series, "rocketmqtt_bridge_") {
+			values[series], _ = strconv.ParseFloat(value, 64)
+		}
+	}
+	for _, b := range cfg.AllBridges() {
+		series := func(name string) string { return fmt.Sprintf("rocketmqtt_bridge_%s{bridge=%q}", name, b.Name) }
+		lag, known := values[series("lag_records")]
+		f, state := Finding{}, "connected"
+		switch {
+		case !known:
+			found = append(found, Finding{
+				Level: Doubtful, Text: "bridge " + b.Name + ": unknown to the running node", Hint: "restart the node to apply the configuration",
+			})
+			continue
+		case values[series("down")] == 1:
+			f.Level, state, f.Hint = Broken, "down", "GET /api/v1/bridges and the log give the cause"
+		case values[series("lagging")] == 1:
+			f.Level, state = Doubtful, "connected but lagging"
+		case values[series("connected")] == 0:
+			state = "idle, connecting, or running on another node"
+		}
+		f.Text = fmt.Sprintf("bridge %s: %s, lag %.0f", b.Name, state, lag)
+		found = append(found, f)
+	}
+	return found
 }

@@ -17,6 +17,7 @@ const (
 // Package admin adds those that it derives from metrics and client events.
 func (n *Node) problems() []health.Problem {
 	all := append(n.publicProblems(), n.status.problems.List()...)
+	all = append(all, n.bridgeProblems()...)
 	for _, risk := range n.cfg.Risks {
 		all = append(all, health.ParseLine("InsecureConfiguration", risk))
 	}

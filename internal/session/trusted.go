@@ -35,7 +35,7 @@ type Trusted struct {
 // Attach connects conn to the session of the named bridge. It takes the session over if another
 // node has it. window is the number of QoS 1 and 2 messages that conn accepts at a time.
 func (m *Manager) Attach(conn Conn, name string, clean bool, window int) (*Trusted, error) {
-	c := newClient(m, conn, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:0"), Listener: "bridge"})
+	c := newClient(m, conn, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:0"), Listener: BridgePrincipal})
 	c.trusted, c.version, c.wantsReasons, c.out.sendWindow = true, mqtt.V5, true, window
 	c.id, c.principal = BridgePrefix+name, BridgePrincipal
 	c.origin = xxhash.Sum64String(c.id)
@@ -94,6 +94,9 @@ func (c *Client) checkReservedID() *mqtt.Error {
 // are disabled, and returns an error if no client may publish p.
 func (t *Trusted) Admit(p *mqtt.Publish, name string) *mqtt.Error {
 	p.Retain = p.Retain && t.m.opts.Capabilities.Retain
+	if policy := &t.m.opts.Policy; policy.exceedsPayload(p.Payload) {
+		return policy.payloadTooLarge(mqtt.PacketTooLarge, name, p.Payload)
+	}
 	return t.m.checkTopic(p, name, "")
 }
 

@@ -41,6 +41,9 @@ type lagging struct {
 
 func sampleClient(c *session.Client, at time.Time) (s lagSample, behind bool) {
 	st, connected := c.State()
+	if st.Principal == session.BridgePrincipal { // bridges report their own problems
+		return s, false
+	}
 	return lagSample{at, st.Lag, st.Sent, st.Acknowledged}, connected && st.Behind && st.Postponed >= minPostponed
 }
 
