@@ -33,6 +33,7 @@ type broker struct {
 	t                  *testing.T
 	addr, console, dir string
 	stop               func()
+	clients            []*mqtttest.Client
 }
 
 func newBroker(t *testing.T) *broker {
@@ -70,6 +71,9 @@ func (b *broker) start(settings ...string) *broker {
 		b.t.Fatal(err)
 	}
 	b.stop = sync.OnceFunc(func() {
+		for _, c := range b.clients { // the node would wait for them to close
+			_ = c.Close()
+		}
 		cancel()
 		if err := <-done; err != nil {
 			b.t.Error(err)
@@ -111,7 +115,9 @@ func (b *broker) awaitState(state string) *admin.Bridge {
 
 func (b *broker) client(id string, options ...mqtttest.Option) *mqtttest.Client {
 	b.t.Helper()
-	return mqtttest.Connect(b.t, b.addr, mqtttest.Hello(id, options...))
+	c := mqtttest.Connect(b.t, b.addr, mqtttest.Hello(id, options...))
+	b.clients = append(b.clients, c)
+	return c
 }
 
 func (b *broker) subscriber(id, filter string) *mqtttest.Client {

@@ -128,7 +128,7 @@ func TestExactlyOnceAcrossRestart(t *testing.T) {
 	unanswered := p.expectPublish("unanswered").PacketID
 	p.send(message("in", "first", 2, 7))
 	p.expectAck(mqtt.PUBREC, 7)
-	edge.stop()
+	edge.stop() // waits in vain for the acknowledgments
 
 	sub := edge.start(settings...).subscriber("sub", "in")
 	edge.await("the exchanges are resumed", func(s *admin.Bridge) bool { return s.Lag >= 2 })

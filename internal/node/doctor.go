@@ -182,7 +182,7 @@ func examineBroker(ctx context.Context, cfg *config.Config, login Credentials) [
 	if !ready {
 		return found
 	}
-	return slices.Concat(found, examineDiscards(ctx, cfg), examineMessage(ctx, cfg, login))
+	return slices.Concat(found, examineDiscards(ctx, cfg), examineBridges(ctx, cfg), examineMessage(ctx, cfg, login))
 }
 
 func exporterURL(cfg *config.Config, path string) string {

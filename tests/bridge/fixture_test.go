@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -21,9 +22,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
+
+func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
 // process is a broker that can be killed and started again.
 type process interface {
@@ -190,8 +194,8 @@ func (s *sink) numbers(topic string) (all []int64) {
 func (s *sink) await(topic string, count int64, state ...func() string) (duplicates int64) {
 	s.t.Helper()
 	// wait in steps, so that the timeout applies to a lack of progress
-	for seen := 0; !slices.Contains(s.numbers(topic), count-1); seen = s.inbox.Len() {
-		before := min(seen, s.inbox.Len()-1)
+	for !slices.Contains(s.numbers(topic), count-1) {
+		before := s.inbox.Len()
 		testutil.Eventually(s.t, "more messages arrive on "+topic, func() bool {
 			return s.inbox.Len() > before+1000 || slices.Contains(s.numbers(topic), count-1)
 		}, state...)
