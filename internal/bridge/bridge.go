@@ -89,7 +89,8 @@ func Start(ctx context.Context, o Options) *Set {
 	return s
 }
 
-// Stop stops the bridges and waits until their sessions have ended, ctx is done or stopTimeout passes.
+// Stop stops the bridges and waits until their sessions have ended, ctx is done or stopTimeout
+// passes.
 func (s *Set) Stop(ctx context.Context) {
 	if s == nil {
 		return

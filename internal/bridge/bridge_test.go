@@ -59,7 +59,9 @@ func TestProperties(t *testing.T) {
 		p.ContentType, p.ResponseTopic, p.CorrelationData = []byte("text/plain"), []byte("reply"), []byte{0, 1}
 		p.User, p.HasMessageExpiry, p.MessageExpiry = []mqtt.UserProperty{{Key: []byte("k"), Value: []byte("v")}}, true, 3600
 		pub.PublishPacket(p)
-		want := mqtt.Properties{ContentType: p.ContentType, ResponseTopic: p.ResponseTopic, CorrelationData: p.CorrelationData, User: p.User}
+		want := mqtt.Properties{
+			ContentType: p.ContentType, ResponseTopic: p.ResponseTopic, CorrelationData: p.CorrelationData, User: p.User,
+		}
 		if got := sub.ReceiveMessage("t", "x", 1); string(got.Forward) != string(want.Append(nil)) || got.MessageExpiry == 0 {
 			t.Errorf("the message arrived as %+v", got)
 		}
@@ -214,7 +216,8 @@ func TestTransports(t *testing.T) {
 		{"wss://127.0.0.1:" + wss + "/mqtt?token=hush", ".insecure=false", "cannot validate certificate for 127.0.0.1"},
 		{"mqtts://127.0.0.1:" + tls, ".caFile=" + clientCert, "unknown authority"},
 	} {
-		edge := newBroker(t).start(".address="+c.address, ".topics=t out 1", ".insecure="+strconv.FormatBool(strings.HasPrefix(c.address, "mqtts")),
+		edge := newBroker(t).start(".address="+c.address, ".topics=t out 1",
+			".insecure="+strconv.FormatBool(strings.HasPrefix(c.address, "mqtts")),
 			".caFile="+serverCert, ".certFile="+clientCert, ".keyFile="+clientKey, c.setting)
 		if c.problem == "" {
 			edge.client("device").Publish("t", c.address, 1)

@@ -18,7 +18,8 @@ const (
 	// drainTimeout is how long a shutdown waits for the acknowledgments of messages in flight.
 	drainTimeout = time.Second
 	// maxUnwritten is the amount of output above which the relay stops reading. Only a remote
-	// broker that sends without reading reaches it, because messages are not added above batchBytes.
+	// broker that sends without reading reaches it, because messages are not added above
+	// batchBytes.
 	maxUnwritten = 8 << 20
 )
 
@@ -32,10 +33,11 @@ type relay struct {
 	suspect suspicion
 	echoes  *echoes
 
-	remote   *remote // nil while disconnected
-	setup    setup
-	active   time.Time // when the remote broker last sent anything but PINGRESP, or was sent a message
-	address  int       // the address of the current or last connection
+	remote *remote // nil while disconnected
+	setup  setup
+	// when the remote broker last sent anything but PINGRESP, or was sent a message
+	active   time.Time
+	address  int // the address of the current or last connection
 	state    State
 	draining bool
 	replay   replay
@@ -169,7 +171,8 @@ func (r *relay) send(p wire.Packet) {
 func (r *relay) tick(now time.Time) {
 	r.noteLag(now, r.outbox.oldest(), r.suspect.step == stepParked)
 	if r.remote == nil {
-		r.replay.missed = r.replay.missed || r.local.Full() // the session is dropping QoS 0 messages
+		// the session is dropping QoS 0 messages
+		r.replay.missed = r.replay.missed || r.local.Full()
 		return
 	}
 	r.echoes.tick()
@@ -235,7 +238,8 @@ func (r *relay) adopt(c *remote) {
 	r.remote, r.address = c, c.address
 	r.ping.Reset(c.keepAlive)
 	r.counters.connects.Add(1)
-	if r.state == Idle || r.state == Stopped { // the first address answered just after the other connection ended
+	// the first address answered just after the other connection ended
+	if r.state == Idle || r.state == Stopped {
 		r.enter(Connecting, nil)
 	}
 	if c.address != 0 && !r.config.RoundRobin {

@@ -87,7 +87,8 @@ func FuzzParse(f *testing.F) {
 		rules, _ := ParseRules(text)
 		for _, r := range rules {
 			// quotes cannot be escaped
-			if again, err := ParseRules(r.String()); !slices.Equal(again, []Rule{r}) && !strings.Contains(r.Pattern+r.LocalPrefix+r.RemotePrefix, `"`) {
+			if again, err := ParseRules(r.String()); !slices.Equal(again,
+				[]Rule{r}) && !strings.Contains(r.Pattern+r.LocalPrefix+r.RemotePrefix, `"`) {
 				t.Errorf("%+v is parsed again as %+v, %v", r, again, err)
 			}
 		}
@@ -101,7 +102,8 @@ func FuzzReadFrame(f *testing.F) {
 	f.Add([]byte("\x32\x20\x00\x01t\x00\x01" + strings.Repeat("x", 27)))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		const limit, topicAndID = 16, 65539
-		if got, _ := readFrame(bufio.NewReader(bytes.NewReader(data)), limit); len(got.body) > limit && !got.truncated || len(got.body) > topicAndID {
+		if got, _ := readFrame(bufio.NewReader(bytes.NewReader(data)), limit); len(got.body) > limit && !got.truncated ||
+			len(got.body) > topicAndID {
 			t.Errorf("%d bytes were kept", len(got.body))
 		}
 	})

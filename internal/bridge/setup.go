@@ -32,9 +32,10 @@ const (
 
 // setup is the state of a remote connection's start.
 type setup struct {
-	phase        phase
-	began        time.Time
-	isNewSession bool              // the remote broker does not have the session of the last connection
+	phase phase
+	began time.Time
+	// the remote broker does not have the session of the last connection
+	isNewSession bool
 	requests     map[uint16]string // the filter or topic of each unanswered request
 	lastID       uint16
 	echoed       []string // the filters through which the remote broker returns our own messages

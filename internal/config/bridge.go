@@ -65,7 +65,7 @@ func bridgeSessionFields(s instance[Bridge]) []Key {
 		field(s, "protocolVersion", "3.1.1", versions, func(b *Bridge) *mqtt.Version { return &b.Version },
 			"MQTT version of the connection. Only MQTT 5 forwards properties. It falls back to 3.1.1 if the remote broker refuses it."),
 		field(s, "clientId", "", texts(), func(b *Bridge) *string { return &b.ClientID },
-			"Client ID on the remote broker. Default: HOSTNAME.NAME, or rocketmqtt.NAME in a cluster."),
+			"Client ID on the remote broker. Default: HOSTNAME-NAME, or rocketmqtt-NAME in a cluster."),
 		field(s, "username", "", texts(), func(b *Bridge) *string { return &b.Username }, "User name on the remote broker."),
 		field(s, "password", "", texts(), func(b *Bridge) *string { return &b.Password }, "Password on the remote broker.", secret),
 		field(s, "cleanSession", "false", bools(), func(b *Bridge) *bool { return &b.CleanSession },
@@ -205,7 +205,7 @@ func (l *loader) fillBridgeDefaults(b *Bridge, prefix string) {
 		if err != nil || l.config.Store.Type == StoreRocketMQ {
 			host = "rocketmqtt"
 		}
-		b.ClientID = host + "." + b.Name
+		b.ClientID = strings.ReplaceAll(host+"-"+b.Name, ".", "-") // NATS refuses IDs with dots
 	}
 	if b.NotificationTopic == "" {
 		b.NotificationTopic = "$SYS/broker/connection/" + b.ClientID + "/state"

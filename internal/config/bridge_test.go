@@ -22,7 +22,7 @@ func TestBridgeDefaults(t *testing.T) {
 	}
 	b := c.AllBridges()[0]
 	if b.Addresses[0].URL() != "mqtts://cloud:1883" || !b.LocalCleanSession || b.ReconnectMax != time.Minute ||
-		!strings.HasSuffix(b.ClientID, ".up") || b.NotificationTopic != "$SYS/broker/connection/"+b.ClientID+"/state" {
+		!strings.HasSuffix(b.ClientID, "-up") || b.NotificationTopic != "$SYS/broker/connection/"+b.ClientID+"/state" {
 		t.Errorf("got %+v", b)
 	}
 	for _, v := range report.Values {

@@ -95,7 +95,8 @@ func examineBridges(ctx context.Context, cfg *config.Config) (found []Finding) {
 		switch {
 		case !known:
 			found = append(found, Finding{
-				Level: Doubtful, Text: "bridge " + b.Name + ": unknown to the running node", Hint: "restart the node to apply the configuration",
+				Level: Doubtful, Text: "bridge " + b.Name + ": unknown to the running node",
+				Hint: "restart the node to apply the configuration",
 			})
 			continue
 		case values[series("down")] == 1:

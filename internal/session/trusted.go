@@ -163,7 +163,8 @@ func (m *Manager) ExpireBridge(name string, after time.Duration) (changed bool, 
 		if err != nil {
 			return
 		}
-		ch := &store.Change{Kind: store.Remove, Client: BridgePrefix + name} // another node has just deleted the session
+		// another node has just deleted the session
+		ch := &store.Change{Kind: store.Remove, Client: BridgePrefix + name}
 		if old != nil {
 			old.Expiry, old.ExpiresAt = expiry, 0
 			ch = m.restoringDetach(old)

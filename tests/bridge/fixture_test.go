@@ -46,7 +46,8 @@ func startNATS(t *testing.T) *nats {
 	root, err := broker.Root()
 	testutil.Must(t, err)
 	n := &nats{t: t, addr: porttest.Addr(t), dir: t.TempDir(), program: filepath.Join(t.TempDir(), "nats")}
-	build := exec.CommandContext(t.Context(), "go", "-C", filepath.Join(root, "bench"), "build", "-trimpath", "-o", n.program, "./peers/nats")
+	build := exec.CommandContext(t.Context(), "go", "-C", filepath.Join(root, "bench"), "build", "-trimpath", "-o", n.program,
+		"./peers/nats")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build NATS: %v\n%s", err, out)
 	}
@@ -166,7 +167,8 @@ func startSink(t *testing.T, addr, id, filter string) *sink {
 	var running sync.WaitGroup
 	t.Cleanup(func() { cancel(); running.Wait() })
 	running.Go(func() {
-		for connected := true; connected; connected = ctx.Err() == nil && testutil.Poll(ctx, func() bool { c, err = open(); return err == nil }) {
+		for connected := true; connected; connected = ctx.Err() == nil && testutil.Poll(ctx,
+			func() bool { c, err = open(); return err == nil }) {
 			select {
 			case <-c.Ended:
 			case <-ctx.Done():

@@ -115,8 +115,8 @@ func TestKillsWithMosquitto(t *testing.T) {
 			remote.Stop() // mosquitto saves the sessions only now
 			remote.Start()
 			l.edge.awaitState("connected")
-			// A killed mosquitto loses the messages that it has acknowledged and not delivered, so let
-			// the subscriber read what has been written to it.
+			// A killed mosquitto loses the messages that it has acknowledged and not delivered, so
+			// let the subscriber read what has been written to it.
 			l.run(remote, func() {
 				remote.Pause()
 				previous := -1
@@ -168,7 +168,8 @@ func (e *edge) doctor() string {
 	for _, s := range append(e.settings, "mqttPort="+tcp, "mqttWsPort=off", "exporterPort="+exporter) {
 		args = append(args, "--set", s)
 	}
-	out, _ := exec.CommandContext(e.t.Context(), program, args...).Output() // the status is 1 while the bridge is down
+	// the status is 1 while the bridge is down
+	out, _ := exec.CommandContext(e.t.Context(), program, args...).Output()
 	return string(out)
 }
 
@@ -189,7 +190,8 @@ func TestCluster(t *testing.T) {
 		}, nodes[0].describe, nodes[1].describe)
 		sent := nodes[active].status().Sent
 		s.limit.Add(3000)
-		testutil.Eventually(t, "messages are crossing", func() bool { return nodes[active].status().Sent > sent+300 }, nodes[active].describe)
+		testutil.Eventually(t, "messages are crossing", func() bool { return nodes[active].status().Sent > sent+300 },
+			nodes[active].describe)
 		if a, b := nodes[active].status(), nodes[standby].status(); a.Connects != 1 || b.Connects != 0 {
 			t.Errorf("the nodes competed for the bridge: %+v and %+v", a, b)
 		}

@@ -88,6 +88,7 @@ func rows() []struct {
 		{"Sessions", sessions()},
 		{"Messages", messages()},
 		{"Client events", clientEvents()},
+		{"Bridges", bridges()},
 		{"Log lines", logging()},
 		{"Catch-up", catchUp()},
 		{"Embedded log", storeLog()},
