@@ -133,12 +133,11 @@ func propertiesOf(forward []byte, limit int) *MessageProperties {
 }
 
 // The ID of a message says where to find it again: at a position in the log, in a watch, or as the
-// current retained or last message of its topic.
+// current retained message of its topic.
 const (
 	logIDFormat  = "log-%x-%d"
 	liveIDFormat = "live-%d"
 	RetainedID   = "retained"
-	LastID       = "last"
 )
 
 func logID(p store.Position) string { return fmt.Sprintf(logIDFormat, uint64(p.Queue), p.Offset) }
@@ -166,8 +165,6 @@ func (a *Admin) findRecord(name, id string) (rec store.Record, err error) {
 	scans := func(format string, to ...any) bool { _, err := fmt.Sscanf(id, format, to...); return err == nil }
 	found := false
 	switch {
-	case id == LastID:
-		rec, found = a.lastRecord(name)
 	case id == RetainedID:
 		err = a.eachRetained(name, func(page []store.Record) error { rec, found = page[0], true; return nil })
 	case scans(liveIDFormat, &serial):

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Loud is the traffic on one of the busiest topics.
@@ -187,13 +186,4 @@ func (a *Admin) SearchTopics(text, after string, limit int) TopicMatches {
 		out.Next = page[len(page)-1].Name
 	}
 	return out
-}
-
-// lastRecord returns the last message of a topic if the tree has its whole payload.
-func (a *Admin) lastRecord(name string) (rec store.Record, found bool) {
-	t := a.opts.Topics.Get(name)
-	if t == nil || len(t.Value) < t.Size {
-		return rec, false
-	}
-	return store.Record{Topic: name, Payload: t.Value, QoS: t.QoS, Retain: t.Retain}, true
 }

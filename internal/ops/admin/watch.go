@@ -88,9 +88,14 @@ func (w *watch) Deliver(rec *store.Record, _ []*router.Subscription) {
 		w.skipped++
 		return
 	}
+	w.appendLocked(rec, now)
+}
+
+// appendLocked adds the newest message. arrived is its time if the store has not given it one.
+func (w *watch) appendLocked(rec *store.Record, arrived time.Time) {
 	m := watched{logged: logged{at: rec.Position, seen: w.clock.seenOf(rec, "", maxShownPayload)}}
 	if m.seen.Time == nil {
-		m.seen.Time = new(now.Truncate(time.Millisecond))
+		m.seen.Time = new(arrived.Truncate(time.Millisecond))
 	}
 	if size := len(rec.Payload) + len(rec.Forward); rec.Offset >= 0 {
 		m.seen.ID = logID(rec.Position)
@@ -189,6 +194,7 @@ func (a *Admin) startWatch(w *watch) error {
 	ws := &a.watches
 	_, err := a.opts.Store.Watch(w.sub.Filter)
 	if err == nil {
+		a.addLastValue(w)
 		w.prepend(a.searchLog(w.sub.Filter, a.route(w), maxWatchedMessages))
 	}
 	ws.mu.Lock()
@@ -206,6 +212,28 @@ func (a *Admin) startWatch(w *watch) error {
 		a.unwatchLocked(w)
 	})
 	return nil
+}
+
+// addLastValue starts the watch of a single topic with the topic's last message, if that message is
+// not in the log.
+func (a *Admin) addLastValue(w *watch) {
+	t := a.opts.Topics.Get(w.sub.Filter)
+	if t == nil || t.QoS > 0 || a.opts.Brokers != nil && !strings.HasPrefix(t.Name, "$SYS/") {
+		return
+	}
+	rec := store.Record{Position: store.Position{Offset: -1}, Topic: t.Name, Payload: t.Value, Retain: t.Retain}
+	if t.Retain { // the store has the whole payload and the properties
+		if stored, err := a.findRecord(t.Name, RetainedID); err == nil && stored.QoS == 0 {
+			rec = stored
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(rec.Payload) < t.Size {
+		w.messages = append(w.messages, watched{logged: logged{at: rec.Position, seen: infoOf(t).Last}})
+		return
+	}
+	w.appendLocked(&rec, t.Time)
 }
 
 // route adds w to the router, and returns the positions at which live delivery starts. Earlier

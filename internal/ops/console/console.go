@@ -58,6 +58,8 @@ func New(o Options) *Console {
 	c.handleView("/clients", c.clients)
 	c.handleView("/client", c.client)
 	c.handleView("/topics", c.topics)
+	c.handleView("/retained/clear", c.confirmClear)
+	c.mux.HandleFunc("GET /payload", c.downloadPayload)
 	c.handleView("/activity", c.activity)
 	c.handleView("/storage", c.storage)
 	c.handleView("/settings", c.settings)
@@ -133,6 +135,7 @@ func (c *Console) handleAction(path string, f func(r *http.Request) (then string
 			c.fail(w, r, &admin.Error{Kind: admin.Invalid, Title: "The form could not be read", Detail: err.Error()})
 			return
 		}
+		api.AllowSlowAction(w)
 		then, err := f(r)
 		if err != nil {
 			c.fail(w, r, err)
@@ -279,9 +282,10 @@ func parsePages() pages {
 	all := pages{}
 	for _, name := range []string{
 		"overview", "clients", "client", "topics", "activity", "storage", "settings", "why", "follow", "try", "login", "error", "waiting",
+		"topic", "watch", "clear",
 	} {
 		all[name] = template.Must(template.New(name).Funcs(functions()).ParseFS(files,
-			"pages/frame.html", "pages/parts.html", "pages/"+name+".html"))
+			"pages/frame.html", "pages/parts.html", "pages/topic-parts.html", "pages/"+name+".html"))
 	}
 	return all
 }

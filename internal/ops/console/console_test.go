@@ -125,7 +125,8 @@ func TestNamesAreEscaped(t *testing.T) {
 	q := url.QueryEscape(evil)
 	for path, shows := range map[string]bool{
 		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true,
-		"/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true,
+		"/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true, "/topics?search=" + q: true,
+		"/topics?branch=" + q + "/": true, "/topics?open=" + q + "/": true, "/retained/clear?filter=" + q: true,
 		"/activity": true, "/activity?client=" + q: true, "/storage": true, "/settings": false, "/why": false,
 		"/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true,
 		"/no" + url.PathEscape(evil): true, "/login?to=" + q: false,
@@ -150,7 +151,7 @@ func TestActions(t *testing.T) {
 	if _, at, page := b.get("/search?search=pump-7"); at != "/client?id=pump-7" || !strings.Contains(page, "fleet/7/#") {
 		t.Errorf("the search for a client leads to %s", at)
 	}
-	if _, at, _ := b.get("/search?search=fleet/7/set"); at != "/topics?filter=fleet%2F7%2Fset" {
+	if _, at, _ := b.get("/search?search=fleet/7/set"); at != "/topics?search=fleet%2F7%2Fset" {
 		t.Errorf("the search for a topic leads to %s", at)
 	}
 	_, _, page := b.post("/publish", url.Values{"topic": {"fleet/7/set"}, "payload": {"on"}, "qos": {"1"}, "retain": {"1"}})

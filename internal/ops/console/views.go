@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 const (
@@ -74,40 +73,6 @@ func (c *Console) client(r *http.Request) (string, any, error) {
 	return "client", p, nil
 }
 
-type topicsPage struct {
-	Filter    string
-	Watched   admin.Watched
-	Retained  admin.RetainedPage
-	Receivers admin.Receivers
-	TopTopics []admin.Loud
-}
-
-// Single reports whether the filter is a single topic, without wildcards.
-func (p *topicsPage) Single() bool { return !strings.ContainsAny(p.Filter, "+#") }
-
-func (c *Console) topics(r *http.Request) (string, any, error) {
-	p := &topicsPage{Filter: r.URL.Query().Get("filter")}
-	if p.Filter == "" {
-		p.TopTopics = c.Admin.TopTopics(false, pageRows)
-		return "topics", p, nil
-	}
-	var err error
-	if p.Watched, err = c.Admin.Messages(p.Filter); err != nil {
-		return "", nil, err
-	}
-	retained, err := c.Admin.Retained(p.Filter, "", pageRows)
-	if err != nil {
-		return "", nil, err
-	}
-	p.Retained = *retained
-	p.Retained.Messages = p.Retained.Messages[:min(len(p.Retained.Messages), 2*pageRows)]
-	if p.Single() {
-		p.Receivers = c.Admin.Receivers(p.Filter)
-	}
-	api.GuardContent(r.Context(), c.payloadLog, p.Filter, api.EachMessage(p.Watched.Messages, p.Retained.Messages)...)
-	return "topics", p, nil
-}
-
 type whyPage struct {
 	Topic, Client string
 	*admin.Explanation
@@ -165,18 +130,27 @@ func (c *Console) settings(*http.Request) (string, any, error) {
 	return "settings", p, nil
 }
 
-// search handles the search box. It redirects to a client's page if the search term is exactly that
-// client's ID, and to the topics page if the term looks like a topic. Otherwise it redirects to the
-// client list.
+// search handles the search box. It redirects to the page of a client or a topic if the search term
+// is exactly its name. Otherwise it searches the topics if the term looks like one or matches only
+// topics, and the clients if not.
 func (c *Console) search(r *http.Request) (string, any, error) {
 	words := strings.TrimSpace(r.URL.Query().Get("search"))
-	if words != "" && c.Admin.IsClient(words) {
-		return "", nil, &redirect{"/client?id=" + url.QueryEscape(words)}
+	to := "/clients?search="
+	switch {
+	case words == "":
+	case c.Admin.IsClient(words):
+		to = "/client?id="
+	case strings.ContainsAny(words, "#+") || c.Admin.Topic(words) != nil:
+		to = "/topics?filter="
+	case strings.Contains(words, "/") || c.matchesOnlyTopics(words):
+		to = "/topics?search="
 	}
-	if strings.ContainsAny(words, "/#+") {
-		return "", nil, &redirect{"/topics?filter=" + url.QueryEscape(words)}
-	}
-	return "", nil, &redirect{"/clients?search=" + url.QueryEscape(words)}
+	return "", nil, &redirect{to + url.QueryEscape(words)}
+}
+
+func (c *Console) matchesOnlyTopics(words string) bool {
+	clients, err := c.Admin.Clients(words, "", 1)
+	return err == nil && len(clients.Clients) == 0 && c.Admin.SearchTopics(words, "", 1).Total > 0
 }
 
 func (c *Console) disconnect(r *http.Request) (string, error) {
@@ -210,12 +184,4 @@ func (c *Console) publish(r *http.Request) (string, error) {
 		filter = m.Topic
 	}
 	return "/topics?note=" + note + "&filter=" + url.QueryEscape(filter), err
-}
-
-func (c *Console) clearRetained(r *http.Request) (string, error) {
-	filter := r.PostFormValue("filter")
-	expect, _ := strconv.Atoi(r.PostFormValue("expect")) // ClearRetained rejects a wrong count
-	_, err := c.Admin.ClearRetained(filter, expect)
-	c.audit(r, "clear retained messages", filter+" ("+strconv.Itoa(expect)+")", err)
-	return "/topics?note=cleared&filter=" + url.QueryEscape(filter), err
 }
