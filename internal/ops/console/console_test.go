@@ -239,6 +239,9 @@ func TestTemplates(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, f := range files {
+			if f.IsDir() { // a vendored library; see TestVendoredFilesArePinned
+				continue
+			}
 			b, err := os.ReadFile(dir + "/" + f.Name())
 			if err != nil {
 				t.Fatal(err)

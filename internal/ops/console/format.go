@@ -16,8 +16,8 @@ import (
 func functions() template.FuncMap {
 	return template.FuncMap{
 		"text": showText, "count": count, "rate": rate, "size": size, "ago": ago, "moment": moment, "span": span, "payload": payload,
-		"capital": capital, "after": after, "unshared": unshared, "instant": instant, "age": age, "line": line, "plural": plural,
-		"prefixes": prefixes,
+		"capital": capital, "after": after, "unshared": unshared, "instant": instant, "age": age, "line": oneLine, "plural": plural,
+		"prefixes": prefixes, "spaced": showSpaces,
 		"hasPort": func(address string) bool { return address != "" && address != "invalid AddrPort" },
 		"online":  func(s admin.ClientState) bool { return s == admin.Online },
 		"join":    strings.Join, "iso": func(t time.Time) string { return t.Format(time.RFC3339) },
@@ -46,6 +46,18 @@ func showText(s string) string {
 		}
 	}
 	return b.String()
+}
+
+// showSpaces is like showText for a topic, but also marks the spaces at the start and end of each
+// level. They are a common reason why a subscription does not match.
+func showSpaces(name string) string {
+	levels := strings.Split(showText(name), "/")
+	for i, level := range levels {
+		rest := strings.TrimLeft(level, " ")
+		inner := strings.TrimRight(rest, " ")
+		levels[i] = strings.Repeat("␣", len(level)-len(rest)) + inner + strings.Repeat("␣", len(rest)-len(inner))
+	}
+	return strings.Join(levels, "/")
 }
 
 // payload applies showText to each line of a payload.
@@ -185,8 +197,8 @@ func plural(n any, noun string) string {
 	return count(n) + " " + noun + "s"
 }
 
-// line returns the beginning of a payload as a single line.
-func line(m admin.Seen) string {
+// oneLine returns the beginning of a payload as a single line.
+func oneLine(m admin.Seen) string {
 	const maxRunes = 200
 	whole := strings.Join(strings.Fields(*m.Payload), " ")
 	short := fmt.Sprintf("%.*s", maxRunes, whole)

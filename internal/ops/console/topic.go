@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -30,6 +31,9 @@ type messagesPage struct {
 
 // Link returns the address of this page with one parameter changed.
 func (p *messagesPage) Link(name, value string) string { return withParameter(p.query, name, value) }
+
+// IsSystem reports whether the page shows the node's own values, which are not in the store.
+func (p *messagesPage) IsSystem() bool { return strings.HasPrefix(p.Filter, "$SYS/") }
 
 func (c *Console) loadMessages(r *http.Request, filter string) (p messagesPage, err error) {
 	q := r.URL.Query()

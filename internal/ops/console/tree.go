@@ -113,6 +113,9 @@ func (c *Console) browse(p *treePage) error {
 // IsStart reports whether the page shows the beginning of the whole tree.
 func (p *treePage) IsStart() bool { return p.Search == "" && p.Branch == "" && p.After == "" }
 
+// PercentUsed returns how full the tree is. The tree must be enabled.
+func (p *treePage) PercentUsed() int64 { return 100 * p.Coverage.Bytes / p.Coverage.MaxBytes }
+
 // addRows adds the children of b, each followed by its own children if it is expanded. nested holds
 // the branches for p.expanded.
 func (p *treePage) addRows(b *admin.TopicBranch, nested []admin.TopicBranch, depth int) {
