@@ -159,7 +159,8 @@ func TestSyslogPriority(t *testing.T) {
 	testutil.Must(t, err)
 	defer w.Close()
 	for line, want := range map[string]string{
-		`time=2025-01-01T00:00:00Z level=WARN msg="a level=ERROR"`: "<172>", `{"level":"ERROR","msg":"a"}`: "<171>", "level=INFO msg=a": "<174>",
+		`time=2025-01-01T00:00:00Z level=WARN msg="a level=ERROR"`: "<172>", `{"level":"ERROR","msg":"a"}`: "<171>",
+		"level=INFO msg=a": "<174>",
 	} {
 		_, err := w.Write([]byte(line))
 		testutil.Must(t, err)

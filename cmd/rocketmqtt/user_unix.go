@@ -99,7 +99,7 @@ func checkWritable(cfg *config.Config) error {
 	if cfg.Store.Persistence {
 		paths = append(paths, cfg.Store.DataDir)
 	}
-	for _, l := range cfg.Listeners.Named {
+	for _, l := range cfg.AllListeners() {
 		if l.Socket != "" {
 			paths = append(paths, filepath.Dir(l.Socket))
 		}
@@ -143,7 +143,7 @@ func canWrite(path string) error {
 // depends on the system, so checkPorts binds a socket, but does not listen on it.
 func checkPorts(cfg *config.Config) error {
 	const firstUnprivileged = 1024
-	for _, l := range cfg.Listeners.Named {
+	for _, l := range cfg.AllListeners() {
 		if l.Port <= 0 || l.Port >= firstUnprivileged {
 			continue
 		}

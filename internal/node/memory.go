@@ -31,7 +31,7 @@ func (n *Node) openMemoryStore() (err error) {
 // name is derived from the addresses of the listeners, which no two running nodes can share.
 func memorySocketPath(c *config.Config) string {
 	h := sha256.New()
-	for _, l := range c.Listeners.Named {
+	for _, l := range c.AllListeners() {
 		fmt.Fprintln(h, l.BindAddress, l.Port, l.Socket) //nolint:errcheck // a hash never fails
 	}
 	return filepath.Join(os.TempDir(), fmt.Sprintf("rocketmqtt-%x.sock", h.Sum(nil)[:8]))

@@ -48,6 +48,7 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	defer status.Stop()
 	defer poll.Stop()
 	defer purge.Stop()
+	sys := time.Tick(n.cfg.Topics.SysInterval) // nil if the interval is 0
 	banned := n.bans.Changed()
 	for {
 		select {
@@ -58,8 +59,10 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 		case next := <-reload:
 			n.reload(next)
 			n.control.ready(n)
-		case <-status.C:
+		case <-sys:
 			n.status.publishValues(n)
+		case now := <-status.C:
+			n.status.sample(n, now)
 			if n.control.Watchdog != nil {
 				n.control.Watchdog()
 			}

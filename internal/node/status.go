@@ -59,17 +59,24 @@ func (st *status) countClient(e *session.Event) {
 	}
 }
 
-// publishValues passes the current values to the session manager, which publishes them.
-func (st *status) publishValues(n *Node) {
-	s, now := n.snapshot(), time.Now()
-	if s == nil {
-		return
-	}
+// sample takes a snapshot, which is nil during startup, and adds it to the console's history.
+func (st *status) sample(n *Node, now time.Time) *exporter.Snapshot {
+	s := n.snapshot()
 	// A watchdog can make the calls more frequent. The margin absorbs the jitter of the ticker.
-	if now.Sub(st.recorded) >= admin.RecordInterval*49/50 {
+	if s != nil && now.Sub(st.recorded) >= admin.RecordInterval*49/50 {
 		st.recorded = now
 		n.console.history.Record(s, now)
 		n.console.history.RecordLag(n.sessions, now)
+	}
+	return s
+}
+
+// publishValues passes the current values to the session manager, which publishes them.
+func (st *status) publishValues(n *Node) {
+	now := time.Now()
+	s := st.sample(n, now)
+	if s == nil || n.cfg.Topics.SysInterval == 0 {
+		return
 	}
 	if st.began.IsZero() {
 		st.began, st.last, st.loads = now, now, map[string]*loadAverage{}

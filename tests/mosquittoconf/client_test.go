@@ -111,7 +111,8 @@ type client struct {
 func (r *run) connect(listener string, p persona, id string, options ...mqtttest.Option) *client {
 	hello := mqtttest.Hello(id, options...)
 	hello.KeepAlive = max(hello.KeepAlive, 100)
-	hello.HasUsername, hello.Username, hello.HasPassword, hello.Password = p.user != "", []byte(p.user), p.password != "", []byte(p.password)
+	hello.HasUsername, hello.Username, hello.HasPassword, hello.Password = p.user != "", []byte(p.user),
+		p.password != "", []byte(p.password)
 	if p.noID {
 		hello.ClientID = nil
 	}
@@ -182,7 +183,9 @@ func (c *client) call(request wire.Packet) any {
 	}
 }
 
-func (c *client) subscribe(qos byte, filters ...string) any { return c.call(mqtttest.Subscription(1, qos, filters...)) }
+func (c *client) subscribe(qos byte, filters ...string) any {
+	return c.call(mqtttest.Subscription(1, qos, filters...))
+}
 
 func (c *client) publish(topic, payload string, retain bool) {
 	c.r.t.Helper()

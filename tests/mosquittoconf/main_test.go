@@ -74,8 +74,8 @@ type run struct {
 	remote  *broker.Broker    // nil unless the configuration has a bridge
 
 	seen observations
-	// mosquitto's observations, or nil while mosquitto runs. They say how many messages to wait for,
-	// because rocketmqtt may deliver a message after it has acknowledged it.
+	// mosquitto's observations, or nil while mosquitto runs. They say how many messages to wait
+	// for, because rocketmqtt may deliver a message after it has acknowledged it.
 	reference observations
 }
 

@@ -20,14 +20,18 @@ func scenarios() map[string]scenario {
 	with := func(more ...func(*run)) []func(*run) { return append([]func(*run){admission, exchange}, more...) }
 	const yes, no = "true true", "false false" // for MQTT 3.1.1 and 5
 	return map[string]scenario{
-		"local":  {args: []string{"-p", "${mqtt}"}, steps: with(restart), facts: facts{"mqtt admits stranger": yes, "session present": "false"}},
+		"local": {
+			args: []string{"-p", "${mqtt}"}, steps: with(restart), facts: facts{"mqtt admits stranger": yes, "session present": "false"},
+		},
 		"open":   {steps: with(restart), facts: facts{"ws admits anonymous": yes, "session present": "false", "retained": ""}},
 		"closed": {steps: with(), facts: facts{"mqtt admits anonymous": no, "mqtt admits ann": no}},
 		"debian": {steps: with(restart, serviceFiles), facts: facts{
-			"mqtt admits anonymous": no, "mqtt admits ann": yes, "session present": "true", "retained": "state=kept", "PID file": "true false",
+			"mqtt admits anonymous": no, "mqtt admits ann": yes, "session present": "true", "retained": "state=kept",
+			"PID file": "true false",
 		}},
 		"acl": {steps: with(wills), facts: facts{
-			"mqtt2 admits anonymous": yes, "mqtt admits stranger": no, "mqtt admits bob with a forbidden will": yes, "wills": "public/news=will",
+			"mqtt2 admits anonymous": yes, "mqtt admits stranger": no, "mqtt admits bob with a forbidden will": yes,
+			"wills": "public/news=will",
 		}},
 		"unverified": {steps: with(wills), facts: facts{"mqtt admits wrong password": yes, "wills": "public/news=will"}},
 		"perlistener": {steps: with(), facts: facts{
@@ -54,7 +58,9 @@ func scenarios() map[string]scenario {
 	}
 }
 
-func clientID(listener string, p persona) string { return listener + "-" + strings.ReplaceAll(p.name, " ", "-") }
+func clientID(listener string, p persona) string {
+	return listener + "-" + strings.ReplaceAll(p.name, " ", "-")
+}
 
 // admission records who may connect to each listener, and whether it is bound to all addresses.
 func admission(r *run) {
@@ -89,7 +95,9 @@ func exchange(r *run) {
 		}
 	}
 	for _, c := range clients {
-		for _, topic := range []string{"secret", "inbox", "users/bob", "users/eve", "clients/bob", "clients/mqtt-anonymous", "public/news"} {
+		for _, topic := range []string{
+			"secret", "inbox", "users/bob", "users/eve", "clients/bob", "clients/mqtt-anonymous", "public/news",
+		} {
 			c.publish(topic, c.name, false)
 		}
 	}
