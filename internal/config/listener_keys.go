@@ -16,6 +16,7 @@ type Listener struct {
 	Name        string
 	Port        Port // Off for a Unix socket
 	BindAddress []string
+	IPv6Only    bool
 	Socket      string
 	SocketMode  fs.FileMode
 	Protocol    string // ProtocolMQTT or ProtocolWebSocket
@@ -67,6 +68,8 @@ func addressFields(s instance[Listener]) []Key {
 		field(s, "bindAddress", "", hosts(), func(l *Listener) *[]string { return &l.BindAddress },
 			"Addresses that the port binds to. Default: bindAddress if it is set, all interfaces if the listener has an "+
 				"authentication method, otherwise localhost."),
+		field(s, "ipv6Only", "false", bools(), func(l *Listener) *bool { return &l.IPv6Only },
+			"With bindAddress=::, do not accept IPv4 connections, so that another listener can use the same port on 0.0.0.0."),
 		field(s, "socket", "", files(), func(l *Listener) *string { return &l.Socket },
 			"Path of a Unix socket to listen on instead of a port. A relative path is resolved against the conf directory."),
 		field(s, "socketMode", "0660", fileModes(), func(l *Listener) *fs.FileMode { return &l.SocketMode },

@@ -340,7 +340,7 @@ func credentialsHint(cfg *config.Config, login Credentials) string {
 // sendToSelf subscribes to a unique topic, publishes to it and returns the round-trip time. The
 // topic starts with $, so other clients' wildcard filters do not match it.
 func sendToSelf(ctx context.Context, addr string, cfg *config.Config, login Credentials) (time.Duration, error) {
-	id := "doctor-" + rand.Text()
+	id := cfg.Sessions.ClientIDPrefix + "doctor-" + rand.Text()
 	topic := []byte("$doctor/" + id)
 	if login.User == "" {
 		login = SignatureCredentials(cfg, id)

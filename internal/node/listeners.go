@@ -45,7 +45,7 @@ func (n *Node) listen(ctx context.Context) (err error) {
 	for _, l := range n.cfg.AllListeners() {
 		o := server.Listener{
 			Name: l.Name, Kind: kindOf(l), Socket: l.Socket, SocketMode: l.SocketMode, MaxConn: l.MaxConn, Wording: wordingOf(l),
-			Origins: l.AllowedOrigins, GuardRebinding: l.AllowAnonymous,
+			Origins: l.AllowedOrigins, GuardRebinding: l.AllowAnonymous, IPv6Only: l.IPv6Only,
 			Hosts:     append([]string{hostname, hostname + ".local"}, l.BindAddress...),
 			Balancers: l.Balancers, ProxyCertificates: l.ProxyCertificates, Forwarders: l.Forwarders,
 		}

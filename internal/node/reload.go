@@ -48,7 +48,11 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	defer status.Stop()
 	defer poll.Stop()
 	defer purge.Stop()
-	sys := time.Tick(n.cfg.Topics.SysInterval) // nil if the interval is 0
+	// $SYS needs its own ticker only if its interval differs, so that a snapshot is not taken twice.
+	var sys <-chan time.Time
+	if n.cfg.Topics.SysInterval != every {
+		sys = time.Tick(n.cfg.Topics.SysInterval) // nil if the interval is 0
+	}
 	banned := n.bans.Changed()
 	for {
 		select {
@@ -62,7 +66,11 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 		case <-sys:
 			n.status.publishValues(n)
 		case now := <-status.C:
-			n.status.sample(n, now)
+			if sys == nil {
+				n.status.publishValues(n)
+			} else {
+				n.status.sample(n, now)
+			}
 			if n.control.Watchdog != nil {
 				n.control.Watchdog()
 			}

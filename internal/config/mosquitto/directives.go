@@ -183,7 +183,7 @@ func listenerDirectives() []directive {
 		structural("listener", line, (*translator).beginListener,
 			"`port` and `bindAddress`, or `socket`. The port is the listener's name."),
 		combined("protocol", word, "`protocol`. A listener for `http_api` is skipped with a warning."),
-		combined("socket_domain", word, "`bindAddress`"),
+		combined("socket_domain", word, "`bindAddress` and `ipv6Only`"),
 		combined("bind_interface", text, "`bindAddress` lists the addresses that the interface has at startup."),
 		direct("max_connections", number, "maxConn", limit(1, 10_000_000, 0), ""),
 		direct("max_qos maximum_qos", number, "maxQos", nil, ""),

@@ -167,6 +167,9 @@ func (t *translator) translateAddress(prefix string, l *block) {
 		t.set(prefix+"bindAddress", map[string]string{"ipv4": "127.0.0.1", "ipv6": "::1"}[domain.value], host.from)
 	default:
 		t.set(prefix+"bindAddress", cmp.Or(host.value, everywhere), cmp.Or(host.from, domain.from, port.from))
+		if address == netip.IPv6Unspecified() || domain.value == "ipv6" {
+			t.set(prefix+"ipv6Only", "true", cmp.Or(host.from, domain.from))
+		}
 	}
 }
 

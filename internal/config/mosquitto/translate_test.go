@@ -80,6 +80,7 @@ func TestTranslation(t *testing.T) {
 		{open + "listener 1884 127.0.0.1|listener 1884 ::1|listener 0 /s", "listener.1884-2.bindAddress=::1|listener.unix.socket=/s", ""},
 		{open + "socket_domain ipv4|protocol websockets", "L.bindAddress=0.0.0.0|L.protocol=websocket|L.allowedOrigins=*", ""},
 		{open + "protocol websockets|websockets_origin https://a|websockets_origin https://b", "L.allowedOrigins=https://a,https://b", ""},
+		{open + "socket_domain ipv6|listener 1883 0.0.0.0", "L.bindAddress=::|L.ipv6Only=true|listener.1883-2.ipv6Only=", ""},
 		{open + "listener 8080|protocol http_api", "listener.8080.port=", "the listener is skipped"},
 		{"allow_anonymous true|max_connections 5|listener 1884", "L.maxConn=5|listener.1884.maxConn=", ""},
 		{"allow_anonymous true|max_connections -1|listener 1884", "L.port=", "m.conf:2: max_connections: has no effect"},

@@ -62,6 +62,8 @@ type Listener struct {
 	// Pages from the same host and port as the listener are also allowed, subject to
 	// GuardRebinding.
 	Origins []string
+	// IPv6Only keeps a listener on the address :: from accepting IPv4 connections.
+	IPv6Only bool
 	// Balancers are the addresses of load balancers. Their connections must start with a PROXY
 	// header of version 1 or 2, and connections from other addresses must not.
 	Balancers listen.Networks
@@ -138,6 +140,9 @@ func (l *Listener) name() string { return cmp.Or(l.Name, string(l.Kind)) }
 func (l *Listener) open(ctx context.Context) (net.Listener, error) {
 	if l.Socket != "" {
 		return listenUnix(ctx, l.Socket, l.SocketMode)
+	}
+	if host, _, _ := net.SplitHostPort(l.Addr); l.IPv6Only && host == "::" {
+		return listenConfig().Listen(ctx, "tcp6", l.Addr)
 	}
 	return listen.TCP(ctx, listenConfig(), l.Addr) // package net sets TCP_NODELAY
 }
