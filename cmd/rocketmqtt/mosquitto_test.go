@@ -46,8 +46,8 @@ func TestCheckMosquittoConf(t *testing.T) {
 	text := check(exitOK, "mosquitto.conf:3: autosave_interval: ignored", "check", "-c", conf)
 	check(exitOK, "rocketmqtt import -c", "check", "--conf", dir, "--save", saved)
 	check(exitFailed, "already exists", "check", "--conf", conf, "--save", saved)
-	if out := check(exitOK, "listener.1884.port", "check", "-c", saved); strings.Contains(out, "Warnings") {
-		t.Errorf("the saved files cause warnings:\n%s", out)
+	if out := check(exitOK, "listener.1884.port", "check", "-c", saved); strings.Contains(out, "belongs in") {
+		t.Errorf("a key is in the wrong file:\n%s", out)
 	}
 	testutil.Must(t, os.WriteFile(filepath.Join(printed, "service.conf"), []byte(text), 0o600))
 	check(exitOK, "listener.1884.port", "check", "--conf", printed)

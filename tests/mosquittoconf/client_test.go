@@ -189,7 +189,23 @@ func (c *client) subscribe(qos byte, filters ...string) any {
 
 func (c *client) publish(topic, payload string, retain bool) {
 	c.r.t.Helper()
-	c.call(&mqtt.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: 1, PacketID: 1, Retain: retain})
+	c.publishAll(&mqtt.Publish{Topic: []byte(topic), Payload: []byte(payload), Retain: retain})
+}
+
+// publishAll sends messages at QoS 1 in one write, and waits for all acknowledgments.
+func (c *client) publishAll(messages ...*mqtt.Publish) {
+	c.r.t.Helper()
+	var packets []wire.Packet
+	for i, p := range messages {
+		p.QoS, p.PacketID = 1, uint16(i+1)
+		packets = append(packets, p)
+	}
+	testutil.Must(c.r.t, c.Send(packets...))
+	for acknowledged := 0; acknowledged < len(messages); {
+		if _, ok := c.next().(*mqtt.Ack); ok {
+			acknowledged++
+		}
+	}
 }
 
 // await reads until the client has at least n messages.

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -38,26 +39,35 @@ func TestSameAsMosquitto(t *testing.T) {
 	theirs, err := broker.FindMosquitto()
 	testutil.Must(t, err)
 	certs := newCertificates(t)
+	// The scenarios mostly wait for mosquitto's timers, so all of them run at once. t.Parallel would
+	// run only one per core.
+	var running sync.WaitGroup
 	for name, s := range scenarios() {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			want := play(t, theirs, name, s, certs, nil)
-			for what, fact := range s.facts {
-				if got := strings.Join(want[what], " "); got != fact {
-					t.Errorf("%s: mosquitto has %q, want %q", what, got, fact)
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				want := play(t, theirs, name, s, certs, nil)
+				for what, fact := range s.facts {
+					if got, ok := want[what]; !ok || strings.Join(got, " ") != fact {
+						t.Errorf("%s: mosquitto has %q, want %q", what, got, fact)
+					}
 				}
-			}
-			got := play(t, ours, name, s, certs, want)
-			both := maps.Clone(got)
-			maps.Copy(both, want)
-			for _, what := range slices.Sorted(maps.Keys(both)) {
-				if !slices.Equal(got[what], want[what]) {
-					t.Errorf("%s:\nrocketmqtt: %q\nmosquitto:  %q", what, got[what], want[what])
-				}
-			}
-			t.Logf("%d observations", len(both))
+				compare(t, play(t, ours, name, s, certs, want), want)
+			})
 		})
 	}
+	running.Wait()
+}
+
+func compare(t *testing.T, got, want observations) {
+	t.Helper()
+	both := maps.Clone(got)
+	maps.Copy(both, want)
+	for _, what := range slices.Sorted(maps.Keys(both)) {
+		if !slices.Equal(got[what], want[what]) {
+			t.Errorf("%s:\nrocketmqtt: %q\nmosquitto:  %q", what, got[what], want[what])
+		}
+	}
+	t.Logf("%d observations", len(both))
 }
 
 // observations holds what clients saw, by a description of the question.

@@ -65,7 +65,9 @@ func clientID(listener string, p persona) string {
 // admission records who may connect to each listener, and whether it is bound to all addresses.
 func admission(r *run) {
 	for _, listener := range r.listeners() {
-		if runtime.GOOS == "linux" { // other systems have only one loopback address
+		// Other systems have only one loopback address. With libwebsockets, mosquitto 2.0.11 binds to
+		// all addresses even if the listener line names one.
+		if runtime.GOOS == "linux" && !strings.HasPrefix(listener, "ws") {
 			r.note(listener+" is on all addresses", fmt.Sprint(r.isOpen(listener, "127.0.0.2")))
 		}
 		for _, p := range personas(listener) {
@@ -94,12 +96,13 @@ func exchange(r *run) {
 			}
 		}
 	}
+	topics := []string{"secret", "inbox", "users/bob", "users/eve", "clients/bob", "clients/mqtt-anonymous", "public/news"}
 	for _, c := range clients {
-		for _, topic := range []string{
-			"secret", "inbox", "users/bob", "users/eve", "clients/bob", "clients/mqtt-anonymous", "public/news",
-		} {
-			c.publish(topic, c.name, false)
+		var all []*mqtt.Publish
+		for _, topic := range topics {
+			all = append(all, &mqtt.Publish{Topic: []byte(topic), Payload: []byte(c.name)})
 		}
+		c.publishAll(all...)
 	}
 	for _, c := range clients {
 		c.noteMessages(c.name + " receives")
@@ -114,16 +117,12 @@ func queue(r *run, n int) {
 	sleeper := r.mustConnect("mqtt", "sleeper", mqtttest.V311, mqtttest.Persistent)
 	sleeper.subscribe(1, "queue")
 	sleeper.leave()
-	publisher := r.mustConnect("mqtt", "publisher")
-	const batch = 20 // mosquitto's Receive Maximum
+	publisher := r.mustConnect("mqtt", "publisher", mqtttest.V311) // has no Receive Maximum
+	var all []*mqtt.Publish
 	for i := range n {
-		publisher.send(&mqtt.Publish{Topic: []byte("queue"), Payload: []byte(strconv.Itoa(i)), QoS: 1, PacketID: uint16(i + 1)})
-		if (i+1)%batch == 0 || i+1 == n {
-			for range i%batch + 1 {
-				publisher.next()
-			}
-		}
+		all = append(all, &mqtt.Publish{Topic: []byte("queue"), Payload: []byte(strconv.Itoa(i))})
 	}
+	publisher.publishAll(all...)
 	publisher.publish("state", "kept", true)
 	publisher.leave()
 }
