@@ -36,6 +36,7 @@ func addShortConfFlag(commands []*kong.Node) {
 
 // loaded is the result of loading a configuration.
 type loaded struct {
+	options     config.Options
 	cfg         *config.Config         // nil after an error
 	report      *config.Report         // never nil
 	translation *mosquitto.Translation // nil unless --conf is a mosquitto.conf
@@ -62,6 +63,7 @@ func (s *source) loadWith(flags brokerFlags) (l loaded, err error) {
 	default:
 		o.ConfDir, o.Set = s.Conf, append(flags.settings(), s.Set...)
 	}
+	l.options = o
 	if l.cfg, l.report, err = node.LoadConfig(o); err == nil && l.translation != nil {
 		l.suggestImport()
 	}

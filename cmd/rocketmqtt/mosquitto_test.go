@@ -26,7 +26,7 @@ import (
 func writeMosquittoConf(t *testing.T, dir string, lines ...string) string {
 	t.Helper()
 	path := filepath.Join(dir, "mosquitto.conf")
-	testutil.Must(t, os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o644))
+	testutil.Must(t, os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 	return path
 }
 
@@ -139,9 +139,9 @@ func TestRunAsUser(t *testing.T) {
 	want := self
 	if isRoot {
 		want = nobody.Uid
-		out, err := rocketmqtt(t, "-p", port, "-c", writeMosquittoConf(t, dir, "user nobody")).CombinedOutput()
+		out, err := rocketmqtt(t, "-p", port, "-c", writeMosquittoConf(t, dir, "pid_file "+pid, "user nobody")).CombinedOutput()
 		if exitCode(t, err) != exitUsage || !strings.Contains(string(out), "the user nobody cannot run") {
-			t.Errorf("with files that the user cannot read: %v, %s", err, out)
+			t.Errorf("with a directory that the user cannot write to: %v, %s", err, out)
 		}
 	}
 	testutil.Must(t, os.Chmod(dir, 0o777))

@@ -88,7 +88,8 @@ func (s *serveCommand) loadAndDropRoot() (loaded, error) {
 	if err != nil {
 		return l, err
 	}
-	warning, err := dropRoot(l.cfg, func() error { _, err := s.loadWith(s.brokerFlags); return err })
+	// The options contain the translation, so a mosquitto.conf that only root can read is fine.
+	warning, err := dropRoot(l.cfg, func() error { _, _, err := node.LoadConfig(l.options); return err })
 	if warning != "" {
 		l.report.Warnings = append(l.report.Warnings, strings.ReplaceAll(warning, "\n", " "))
 	}

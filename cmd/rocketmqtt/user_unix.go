@@ -23,10 +23,10 @@ type account struct {
 }
 
 // dropRoot switches permanently to the account in runAsUser, if the process runs as root. It first
-// tries the account out, and calls load to check that the account can read the configuration.
+// tries the account out, and calls load to check that the account can read the configured files.
 //
-// An account that fails the trial is an error, unless runAsUser is auto. mosquitto could not have
-// run with such a configuration either, so staying root does not weaken an existing installation.
+// An account that fails the trial is an error, unless runAsUser is auto. Nobody has chosen the
+// account in that case, so the process stays root and dropRoot returns a warning.
 func dropRoot(cfg *config.Config, load func() error) (warning string, err error) {
 	name, auto := cfg.Process.User, cfg.Process.User == config.UserAuto
 	if os.Geteuid() != 0 || name == "" {
@@ -95,7 +95,11 @@ func (a *account) try(check func() error) (result, err error) {
 
 // checkWritable returns an error if the process could not write the broker's files.
 func checkWritable(cfg *config.Config) error {
-	paths := []string{cfg.Log.File, cfg.Process.PIDFile}
+	paths := []string{cfg.Process.PIDFile}
+	// The broker can run without its log file, so that file counts only if staying root would help.
+	if _, err := os.Stat(filepath.Dir(cfg.Log.File)); cfg.Process.User == config.UserAuto && !errors.Is(err, fs.ErrNotExist) {
+		paths = append(paths, cfg.Log.File)
+	}
 	if cfg.Store.Persistence {
 		paths = append(paths, cfg.Store.DataDir)
 	}

@@ -38,7 +38,10 @@ func personas(listener string) []persona {
 		{name: "no password", user: "dora"},
 		{name: "stranger", user: "eve", password: "eve-secret"},
 	}
-	if !strings.HasPrefix(listener, "tls") {
+	switch {
+	case strings.HasPrefix(listener, "ws"): // mosquitto takes 100 ms for each step of a WebSocket client
+		return []persona{all[0], ann, all[len(all)-1]}
+	case !strings.HasPrefix(listener, "tls"):
 		return all
 	}
 	return append(all,
