@@ -51,7 +51,7 @@ func TestNamedListenerErrors(t *testing.T) {
 		"listener.tls.port=1":                          "choose another name",
 		"@port=1 @bindAddress=*":                       "exposes the broker to other machines",
 		"@port=1 bindAddress=* mqttPort=off":           "exposes the broker to other machines",
-		"@port=1 @allowAnonymous=false":                "no client could connect",
+		"@port=1 allowAnonymous=false":                 "no client could connect",
 		"@port=1 @login=file":                          "lists file: set passwordFile",
 		"@port=1 @login=anonymous @passwordFile=p":     "does not list file",
 		"@port=1 @login=anonymous @allowAnonymous=off": "remove one of them",

@@ -53,6 +53,8 @@ func (l *Listener) review() Exposure {
 	switch {
 	case open:
 		how = "without authentication"
+	case len(l.Methods) == 0:
+		how = "but refuses every client"
 	case l.AllowAnonymous && l.TLS.ClientCAFile == "":
 		how = "with any client certificate issued by a CA in " + l.Key("caDir")
 	case l.AllowAnonymous:

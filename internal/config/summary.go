@@ -89,6 +89,9 @@ func (c *Config) describeTopics(file string) string {
 // describeMethods describes a listener's authentication methods.
 func (l *loader) describeMethods(one *Listener) (all []string) {
 	c := l.config
+	if len(one.Methods) == 0 {
+		return []string{"nobody"}
+	}
 	for _, name := range one.Methods {
 		switch name {
 		case auth.LoginFile:

@@ -1,9 +1,6 @@
 package mosquitto
 
-import (
-	"cmp"
-	"os"
-)
+import "cmp"
 
 func (t *translator) translateTLS(prefix string, l *block) {
 	cert, key, required := l.get("certfile"), l.get("keyfile"), l.get("require_certificate")
@@ -111,9 +108,7 @@ func (t *translator) translateLogin(prefix string, l *block, passwords, anonymou
 		t.set(prefix+"login", "anonymous", anonymous.from)
 		t.set(prefix+"allowAnonymous", "true", anonymous.from)
 		t.set(prefix+"trustUsername", "true", fromDefault)
-	default:
-		t.warn(l.head, "every client is refused, as in mosquitto 2.0; add password_file, or allow_anonymous true")
-		t.set(prefix+"login", "file", l.head.from)
-		t.set(prefix+"passwordFile", os.DevNull, l.head.from)
+	default: // every client is refused
+		t.set(prefix+"allowAnonymous", "false", cmp.Or(anonymous.from, l.head.from))
 	}
 }

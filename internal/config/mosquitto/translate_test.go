@@ -74,7 +74,7 @@ func TestTranslation(t *testing.T) {
 		{"password_file /p", "L.bindAddress=localhost|L.login=file,anonymous|passwordFile=/p", ""},
 		{"protocol websockets", "L.protocol=", "m.conf:1: protocol: has no effect"},
 		{open, "L.bindAddress=*|L.allowAnonymous=true|L.trustUsername=true", ""},
-		{"listener 1883", "L.login=file|L.allowAnonymous=", "m.conf:1: listener: every client is refused"},
+		{"listener 1883", "L.login=|L.allowAnonymous=false", ""},
 		{"\ufeff# c\r|  # c| listener\t1883  ::1 # c\r|allow_anonymous 1 # c\r|", "L.bindAddress=::1|L.login=anonymous", ""},
 		{open + "password_file  a b # c ", "passwordFile=" + cwd + "/a b # c", ""},
 		{open + "listener 1884 127.0.0.1|listener 1884 ::1|listener 0 /s", "listener.1884-2.bindAddress=::1|listener.unix.socket=/s", ""},
