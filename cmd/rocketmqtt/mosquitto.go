@@ -110,7 +110,7 @@ func (l *loaded) suggestImport() {
 	// a missing directory is empty too
 	if entries, _ := os.ReadDir(l.cfg.Store.DataDir); len(entries) == 0 {
 		l.report.Warnings = append(l.report.Warnings, fmt.Sprintf(
-			"%s holds mosquitto's sessions and retained messages; to keep them, stop the broker and run rocketmqtt import -c %s %[1]s",
+			"%s holds mosquitto's sessions and retained messages; to keep them, run rocketmqtt import -c %s %[1]s",
 			t.Database, t.Path))
 	}
 }

@@ -139,7 +139,7 @@ func TestRunAsUser(t *testing.T) {
 	want := self
 	if isRoot {
 		want = nobody.Uid
-		out, err := rocketmqtt(t, "-p", port, "-c", writeMosquittoConf(t, dir, "pid_file "+pid, "user nobody")).CombinedOutput()
+		out, err := rocketmqtt(t, "-p", port, "-c", writeMosquittoConf(t, dir, "persistence true", "user nobody")).CombinedOutput()
 		if exitCode(t, err) != exitUsage || !strings.Contains(string(out), "the user nobody cannot run") {
 			t.Errorf("with a directory that the user cannot write to: %v, %s", err, out)
 		}

@@ -95,10 +95,12 @@ func (a *account) try(check func() error) (result, err error) {
 
 // checkWritable returns an error if the process could not write the broker's files.
 func checkWritable(cfg *config.Config) error {
-	paths := []string{cfg.Process.PIDFile}
-	// The broker can run without its log file, so that file counts only if staying root would help.
-	if _, err := os.Stat(filepath.Dir(cfg.Log.File)); cfg.Process.User == config.UserAuto && !errors.Is(err, fs.ErrNotExist) {
-		paths = append(paths, cfg.Log.File)
+	var paths []string
+	// The broker can run without these files, so they count only if staying root would help.
+	for _, path := range []string{cfg.Log.File, cfg.Process.PIDFile} {
+		if _, err := os.Stat(filepath.Dir(path)); path != "" && cfg.Process.User == config.UserAuto && !errors.Is(err, fs.ErrNotExist) {
+			paths = append(paths, path)
+		}
 	}
 	if cfg.Store.Persistence {
 		paths = append(paths, cfg.Store.DataDir)
@@ -109,9 +111,6 @@ func checkWritable(cfg *config.Config) error {
 		}
 	}
 	for _, path := range paths {
-		if path == "" {
-			continue
-		}
 		if err := canWrite(path); err != nil {
 			return fmt.Errorf("%w; change the owner with chown -R", err)
 		}

@@ -39,7 +39,8 @@ func personas(listener string) []persona {
 		{name: "stranger", user: "eve", password: "eve-secret"},
 	}
 	switch {
-	case strings.HasPrefix(listener, "ws"): // mosquitto takes 100 ms for each step of a WebSocket client
+	case strings.HasPrefix(listener, "ws"):
+		// fewer clients, because mosquitto takes 100 ms for each step on a WebSocket
 		return []persona{all[0], ann, all[len(all)-1]}
 	case !strings.HasPrefix(listener, "tls"):
 		return all

@@ -39,8 +39,8 @@ func TestSameAsMosquitto(t *testing.T) {
 	theirs, err := broker.FindMosquitto()
 	testutil.Must(t, err)
 	certs := newCertificates(t)
-	// The scenarios mostly wait for mosquitto's timers, so all of them run at once. t.Parallel would
-	// run only one per core.
+	// The scenarios mostly wait for mosquitto's timers, so all of them run at once. t.Parallel
+	// would run only one per core.
 	var running sync.WaitGroup
 	for name, s := range scenarios() {
 		running.Go(func() {

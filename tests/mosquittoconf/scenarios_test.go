@@ -65,8 +65,8 @@ func clientID(listener string, p persona) string {
 // admission records who may connect to each listener, and whether it is bound to all addresses.
 func admission(r *run) {
 	for _, listener := range r.listeners() {
-		// Other systems have only one loopback address. With libwebsockets, mosquitto 2.0.11 binds to
-		// all addresses even if the listener line names one.
+		// Other systems have only one loopback address. With libwebsockets, mosquitto 2.0.11 binds
+		// to all addresses even if the listener line names one.
 		if runtime.GOOS == "linux" && !strings.HasPrefix(listener, "ws") {
 			r.note(listener+" is on all addresses", fmt.Sprint(r.isOpen(listener, "127.0.0.2")))
 		}

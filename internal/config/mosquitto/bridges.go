@@ -53,6 +53,11 @@ func (t *translator) translateBridges() {
 		case local.isTrue():
 			t.set(prefix+"notifications", "local", local.from)
 		}
+		if e := b.get("remote_password"); e.value != "" && !b.has("remote_username") &&
+			b.get("bridge_protocol_version").value != "mqttv50" {
+			t.warn(e, "has no effect, as in mosquitto, because remote_username is missing")
+			delete(b.entries, "remote_password")
+		}
 		t.setDirect(prefix, b, perBridge)
 	}
 }

@@ -123,6 +123,7 @@ func TestTranslation(t *testing.T) {
 		{bridged + "restart_timeout 7|keepalive_interval 1|notifications_local_only true|clientid x",
 			"B.reconnectMin=7s|B.reconnectMax=7s|B.keepAlive=5s|B.notifications=local|B.clientId=x", ""},
 		{"connection b|addresses a ::1:8883 # c|topic #|bridge_tls_use_os_certs true", "B.address=mqtts://a:1883,mqtts://[::1]:8883", ""},
+		{bridged + "password p|bridge_session_expiry_interval 0", "B.password=|B.sessionExpiry=1s", "remote_username is missing"},
 		{"connection a/b|address h|topic #|connection a.b|address i|topic #", "bridge.a_b.address=h|bridge.a_b-2.address=i", ""},
 	} {
 		got, err := translateLines(c.lines, Flags{})
@@ -220,7 +221,7 @@ func TestEveryDirectiveHasOneRow(t *testing.T) {
 
 // Conf files that are written from a translation yield the same configuration.
 func TestProperties(t *testing.T) {
-	got, err := translateLines(withTLS+bridged+`remote_password s3\cret é = #|log_dest file /l\og`, Flags{})
+	got, err := translateLines(withTLS+bridged+`username u|remote_password s3\cret é = #|log_dest file /l\og`, Flags{})
 	testutil.Must(t, err)
 	dir := t.TempDir()
 	for _, name := range []string{config.ConnectConf, config.ServiceConf} {

@@ -106,16 +106,17 @@ func expiration(s string) (string, error) {
 	return fmt.Sprintf("%ds", total), nil
 }
 
-// sessionExpiry converts an MQTT 5 Session Expiry Interval, whose highest value means never.
+// sessionExpiry converts an MQTT 5 Session Expiry Interval to the range of our key.
 func sessionExpiry(s string) (string, error) {
+	const tenYears = 3650 * 24 * 60 * 60
 	n, err := strconv.ParseInt(s, 10, 64)
 	switch {
 	case err != nil:
 		return "", errors.New("want a number of seconds")
-	case n < 0 || n >= math.MaxUint32:
+	case n < 0 || n > tenYears:
 		return "never", nil
 	}
-	return fmt.Sprintf("%ds", n), nil
+	return fmt.Sprintf("%ds", max(n, 1)), nil
 }
 
 func facility(s string) (string, error) {
