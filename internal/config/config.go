@@ -31,6 +31,7 @@ type Config struct {
 	Shutdown    Shutdown
 	Sessions    Sessions
 	Topics      Topics
+	Prefixes    Prefixes
 	Quotas      Quotas
 	Auth        Auth
 	JWT         JWT

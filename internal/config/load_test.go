@@ -81,8 +81,8 @@ func TestDefaults(t *testing.T) {
 			Enabled: true, WillGrace: 10 * time.Second, RetainFor: Never, MaxRetained: 1_000_000, MaxRetainedBytes: 1 << 30,
 			RetainAvailable: true,
 		},
-		Topics: Topics{SysInterval: 10 * time.Second},
-		Log:    Log{Level: slog.LevelInfo, Format: LogText, Destinations: []string{LogToStderr}, Facility: FacilityDaemon, Timestamp: true},
+		Topics: Topics{SysInterval: 10 * time.Second}, Prefixes: Prefixes{MaxDelayed: 100_000, MaxDelayedBytes: 256 << 20},
+		Log: Log{Level: slog.LevelInfo, Format: LogText, Destinations: []string{LogToStderr}, Facility: FacilityDaemon, Timestamp: true},
 	}
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("got  %+v\nwant %+v", c, want)

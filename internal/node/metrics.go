@@ -60,6 +60,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	}
 	s.Bridges = n.bridgeMetrics()
 	s.Bans = int64(n.bans.Count())
+	s.Delayed = n.delayedMetrics()
 	s.Sessions.Stored = n.store.CountSessions()
 	s.Sessions.Offline = max(s.Sessions.Stored-int64(sessions.Persistent), 0)
 	s.Sessions.CatchUpBytes = n.sessions.CatchUpBytes()
@@ -131,6 +132,7 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 		TooLarge: from.Rejected[session.RejectedLarge].Load(),
 		Quota:    from.Rejected[session.RejectedQuota].Load(),
 		Failed:   from.Rejected[session.RejectedFailed].Load(),
+		Delayed:  from.Rejected[session.RejectedDelayed].Load(),
 
 		Throttled: from.Rejected[session.RejectedThrottled].Load(),
 	}

@@ -81,7 +81,14 @@ func listenerNames(all []*config.Listener) string {
 }
 
 func explainOn(cfg *config.Config, l *config.Listener, client, user, name string) ([]string, error) {
-	_, filter, _, err := topic.ParseShare(name)
+	if cfg.Prefixes.Delayed && topic.IsDelayed(name) { // permissions apply to the real topic
+		_, inner, err := topic.ParseDelayed(name)
+		if err != nil {
+			return nil, fmt.Errorf("%q: %w", name, err)
+		}
+		name = inner
+	}
+	_, filter, _, err := topic.ParseFilter(name, cfg.Prefixes.Queue)
 	if err != nil || !topic.ValidFilter(filter) {
 		return nil, fmt.Errorf("%q is not a valid topic or topic filter", name)
 	}

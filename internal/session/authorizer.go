@@ -147,7 +147,7 @@ func (az *authorizer) willFault(p *mqtt.Connect) *mqtt.Error {
 	if !p.HasWill {
 		return nil
 	}
-	name := string(p.Will.Topic)
+	name := az.env.realTopic(string(p.Will.Topic))
 	d := az.perms.Load().MayPublish(name)
 	switch {
 	case d.Allowed && az.remote != nil && !d.FromAuth:

@@ -19,6 +19,8 @@ import (
 // env holds the Manager state that the parts of every Client need. It does not depend on Client
 // itself.
 type env struct {
+	prefixes
+
 	opts        Options
 	stats       Stats
 	log         *throttle.Logger
@@ -37,7 +39,7 @@ type env struct {
 // applyRetainQuota clears the RETAIN flag of msg if there is no room to retain the message, and
 // returns the reason as an error. The message can still be delivered to current subscribers.
 func (e *env) applyRetainQuota(msg *store.Message) error {
-	if !msg.Retain {
+	if !msg.Retain || e.isDelayed(msg.Topic) { // a delayed message needs room only when it is due
 		return nil
 	}
 	err := e.opts.Store.RoomToRetain(msg)
@@ -51,7 +53,7 @@ func (e *env) applyRetainQuota(msg *store.Message) error {
 // append appends msg to the store and waits until it is durable or the Manager is closed.
 func (e *env) append(msg *store.Message) error {
 	w := waiter{make(chan error, 1)}
-	e.opts.Store.Append(msg, w, 0)
+	e.submit(msg, msg.Client, "", w, 0)
 	select {
 	case err := <-w.err:
 		return err
@@ -110,7 +112,9 @@ func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 	if w.Granted {
 		return true
 	}
-	d := e.policies.mayPublishWill(client, principal, w)
+	published := *w
+	published.Topic = e.realTopic(w.Topic)
+	d := e.policies.mayPublishWill(client, principal, &published)
 	if !d.Allowed {
 		e.stats.Rejected[RejectedDenied].Add(1)
 		e.log.Warn("dropped a will message because the client may no longer publish to its topic", "client", client,

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -102,6 +103,9 @@ type Options struct {
 	Locate func(store.Position) []mqtt.UserProperty
 	// P2P delivers the messages on a client's p2p topics (topic.Addressee) without a SUBSCRIBE.
 	P2P bool
+	// QueuePrefix and DelayedPublish enable the topic prefixes $queue and $delayed; see prefixes.go.
+	QueuePrefix, DelayedPublish bool
+	DelayedLimits               delayed.Limits // required if DelayedPublish is set
 	// Missed returns, for each queue, the position of the first message that matches filter and
 	// that a migrating client has not received from the Java proxies. It omits queues that have no
 	// such message or cannot be queried. filter may be store.P2P. Missed may block on the network

@@ -48,6 +48,11 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 		// [MQTT-3.2.2-14]
 		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: []any{"topic", name, "hint", enableHint}}
 	}
+	full := name
+	name, malformed := in.env.checkDelayed(full)
+	if malformed != nil {
+		return in.reject(p, malformed)
+	}
 	if err := in.env.checkTopic(p, name, in.checked); err != nil {
 		return in.reject(p, err)
 	}
@@ -64,6 +69,12 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	default:
 		return in.deny(p, name, d)
 	}
+	return in.accept(pub, full)
+}
+
+// accept stores a PUBLISH that has passed all checks.
+func (in *receiver) accept(pub *publishing, name string) error {
+	p := &pub.p
 	in.message(&pub.m, p, name)
 	if err := in.env.applyRetainQuota(&pub.m); err != nil {
 		in.env.stats.Rejected[rejection(err)].Add(1)

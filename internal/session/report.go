@@ -132,6 +132,8 @@ func storeFault(err error) *mqtt.Error {
 		return say(mqtt.QuotaExceeded, "the store is full", "free up disk space, lower retentionTime, or delete abandoned sessions")
 	case errors.Is(err, store.ErrTooLarge):
 		return say(mqtt.QuotaExceeded, "the message is too large for the store", "")
+	case errors.Is(err, store.ErrDelayedQuota):
+		return say(mqtt.QuotaExceeded, "there are too many delayed messages", "raise maxDelayedMessages or maxDelayedBytes")
 	case errors.Is(err, store.ErrQuota):
 		return say(mqtt.QuotaExceeded, "there are too many retained messages", "raise maxRetainedTopicNum or maxRetainedBytes")
 	case errors.Is(err, store.ErrTopic):

@@ -31,6 +31,7 @@ func New(opts Options) (*Manager, error) {
 		m.work.Close()
 		return nil, err
 	}
+	m.delays = m.newScheduler()
 	m.wills = will.NewPublisher(will.Options{
 		Store: opts.Store, Log: m.log, Now: opts.Now, Grace: opts.WillGrace, Stop: m.stop,
 		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuota, Append: m.append,
@@ -41,6 +42,7 @@ func New(opts Options) (*Manager, error) {
 		RetainedLate: m.sendLateRetained, Readers: m.readers,
 	})
 	m.stopped.Go(m.tick)
+	m.stopped.Go(m.publishDelayed)
 	if opts.Authorizer != nil {
 		m.stopped.Go(m.reauthorizeLoop)
 	}

@@ -91,6 +91,7 @@ const (
 	RejectedFailed
 	// the connection ended while the message waited for the rate limit
 	RejectedThrottled
+	RejectedDelayed // there are too many delayed messages
 	rejections
 )
 
@@ -102,6 +103,8 @@ func rejection(err error) Rejection {
 		return RejectedLarge
 	case errors.Is(err, store.ErrQuota):
 		return RejectedQuota
+	case errors.Is(err, store.ErrDelayedQuota):
+		return RejectedDelayed
 	case errors.Is(err, store.ErrTopic):
 		return RejectedTopic
 	}

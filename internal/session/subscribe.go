@@ -55,7 +55,8 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 // code says why. An error closes the connection.
 func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*subscription, mqtt.ReasonCode, error) {
 	filter := string(f.Filter)
-	group, inner, shared, err := topic.ParseShare(filter)
+	c.m.noteQueueUse(filter)
+	group, inner, shared, err := topic.ParseFilter(filter, c.m.opts.QueuePrefix)
 	if err != nil || !topic.ValidFilter(inner) || !router.MaySubscribe(topic.First(inner)) || inner == store.P2P {
 		c.report(msgSubscriptionRefused, &mqtt.Error{
 			Code: mqtt.TopicFilterInvalid, Reason: "the topic filter is invalid, or its first level is reserved",
@@ -252,7 +253,7 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 		Suback: mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: p.PacketID, Codes: make([]mqtt.ReasonCode, len(p.Filters))},
 	}
 	for i, f := range p.Filters {
-		if !c.unsubscribeOne(string(f), w, uint64(i)) {
+		if !c.unsubscribeFilter(string(f), w, uint64(i)) {
 			w.Codes[i] = mqtt.NoSubscriptionExisted
 		} else if c.m.opts.LogSubscriptions {
 			c.m.opts.Log.Info("client unsubscribed", "client", c.id, "filter", string(f))

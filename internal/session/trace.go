@@ -16,7 +16,10 @@ func (l *link) storeMessage(m *store.Message, done store.Completion, token uint6
 	if l.env.opts.Tracer.Enabled() {
 		done = l.tracePublish(m, done)
 	}
-	l.env.opts.Store.Append(m, done, token)
+	if l.env.isDelayed(m.Topic) {
+		l.conn.Waits() // the scheduler may wait for earlier writes
+	}
+	l.env.submit(m, l.id, l.principal, done, token)
 }
 
 // tracePublish records the receipt of m if the message is being traced, and wraps the completion so

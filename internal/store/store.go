@@ -278,6 +278,7 @@ type Store interface {
 	Sessions
 	Shares
 	Retained
+	Delays
 
 	// Start registers the callbacks. It must be called once, before the first call to Append,
 	// Connect or Watch.

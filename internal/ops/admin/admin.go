@@ -74,6 +74,7 @@ type Store interface {
 	store.Log
 	store.Retained
 	store.Directory
+	store.Delays
 	Load(client string) (*store.Session, error)
 	Groups() ([]store.Group, error)
 }

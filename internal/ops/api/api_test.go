@@ -165,7 +165,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 	query := map[string]string{
 		"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2",
 		"DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1",
-		"GET /messages/history": "?filter=a/%23", "GET /topic": "?name=a/b",
+		"GET /messages/history": "?filter=a/%23", "GET /topic": "?name=a/b", "DELETE /delayed": "?expect=0",
 	}
 	body := map[string]string{
 		"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,
@@ -177,8 +177,8 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		for method, op := range map[string]*huma.Operation{
 			http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodDelete: item.Delete,
 		} {
-			// Downloads and streams have their own tests.
-			if op == nil || op.Responses["200"].Content["application/json"] == nil {
+			// Downloads, streams and single delayed messages have their own tests.
+			if op == nil || op.Responses["200"].Content["application/json"] == nil || path == "/delayed/message" {
 				continue
 			}
 			key := method + " " + path

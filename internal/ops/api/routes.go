@@ -58,6 +58,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.backupRoutes()
 	api.banRoutes()
 	api.bridgeRoutes()
+	api.delayedRoutes()
 	api.explainRoutes()
 	mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
 		(&Fault{

@@ -87,6 +87,7 @@ func rows() []struct {
 		{"Connections", connections()},
 		{"Sessions", sessions()},
 		{"Messages", messages()},
+		{"Delayed messages", delayedMessages()},
 		{"Client events", clientEvents()},
 		{"Bridges", bridges()},
 		{"Log lines", logging()},

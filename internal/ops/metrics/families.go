@@ -74,7 +74,7 @@ func boolValue(b bool) int64 {
 func families() []family {
 	var all []family
 	for _, group := range [][]family{
-		connections(), sessions(), messages(), clientEvents(), bridges(), logging(), catchUp(), storeLog(), storeDisk(),
+		connections(), sessions(), messages(), delayedMessages(), clientEvents(), bridges(), logging(), catchUp(), storeLog(), storeDisk(),
 		rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster(),
 	} {
 		all = append(all, group...)
@@ -229,12 +229,14 @@ func messages() []family {
 			p(r.Quota, "quota")
 			p(r.Failed, "failed")
 			p(r.Throttled, "throttled")
+			p(r.Delayed, "delayed_limit")
 		}, "Number of publishes refused. The publisher is notified unless noted otherwise. "+
 			"topic: no client may publish to the topic. denied: this client lacks permission (see docs/permissions.md); MQTT 3 "+
 			"clients are not notified. retain: retained messages are disabled (enableMetaModule=false). "+
 			"full: the store is full; free up disk space or lower the retention. "+
 			"too_large: above the store's size limit, including properties. "+
 			"quota: delivered but not retained; see maxRetainedTopicNum and maxRetainedBytes. "+
+			"delayed_limit: maxDelayedMessages or maxDelayedBytes was reached. "+
 			"failed: the store failed or is closed, or RocketMQ did not accept the message within queueFailover. "+
 			"throttled: the connection closed while the client was throttled by maxPublishRate or maxPublishBytes; the publisher "+
 			"is not notified."),

@@ -11,6 +11,7 @@ type Snapshot struct {
 	Permissions HookResponses // responses of the authorization server
 	Bans        int64         // active bans
 	In, Out     Traffic
+	Delayed     Delayed
 	Dropped     Drops
 	Rejected    Rejections
 	Store       *Store    // nil with store=rocketmq
@@ -103,7 +104,7 @@ type Acks struct{ Puback, Pubrec, Pubrel, Pubcomp int64 }
 type Drops struct{ Full, Expired, TooLarge, SharedGone, NotRetained, QueueLimit int64 }
 
 // Rejections counts refused publishes by reason.
-type Rejections struct{ Topic, Denied, Retain, Full, TooLarge, Quota, Failed, Throttled int64 }
+type Rejections struct{ Topic, Denied, Retain, Full, TooLarge, Quota, Failed, Throttled, Delayed int64 }
 
 // Events counts client event messages by outcome.
 type Events struct{ Stored, Full, Refused int64 }

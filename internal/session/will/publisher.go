@@ -198,7 +198,8 @@ func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 		// the append is still pending, so w stays registered to keep PublishDue from publishing the
 		// will again
 		return
-	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrTopic): // no retry can succeed
+	// No retry can succeed soon, and the client cannot reconnect while its will is pending.
+	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrTopic), errors.Is(err, store.ErrDelayedQuota):
 		withdrawErr := p.opts.Append(&store.Message{Client: o.Client, Will: true, WillID: o.Will.ID, Withdrawn: true})
 		p.opts.Log.Error("failed to publish a will message; dropping it", "client", o.Client, "topic", o.Will.Topic,
 			"err", errors.Join(err, withdrawErr))

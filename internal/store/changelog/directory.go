@@ -33,6 +33,9 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 	}
 	last, scanned := q.After, -1
 	err = kv.Range(c.db, first, kv.PrefixEnd(headKey(q.Prefix)), func(dbKey, value []byte) error {
+		if store.IsDelayedKey(dbKey[1:]) { // these keys sort after all client IDs
+			return kv.Stop
+		}
 		if scanned++; q.ShouldStop(len(found), scanned) {
 			next = last
 			return kv.Stop

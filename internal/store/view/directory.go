@@ -45,6 +45,10 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.ClientInfo, n
 	examined := -1
 	for ok := it.SeekGE(first); ok; {
 		name, rest := splitName(it.Key())
+		if store.IsDelayedKey(name) {
+			ok = it.SeekGE(delayedPrefix(store.DelayedLanes))
+			continue
+		}
 		if !bytes.HasPrefix(name, []byte(q.Prefix)) {
 			if first = nextPrefixKey(q.Prefix, name); first == nil {
 				break

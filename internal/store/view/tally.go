@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
@@ -15,14 +16,22 @@ import (
 // The counts are not stored, so that they cannot go stale when an older version uses the view.
 type Tally struct {
 	persistent, offline atomic.Int64
+	Delayed             DelayedTally // counts the sessions that hold delayed messages
 }
 
 // tallyDelta is a transaction's effect on a Tally.
-type tallyDelta struct{ persistent, offline int64 }
+type tallyDelta struct {
+	persistent, offline int64
+	delayed             delayedDelta
+}
 
 // add counts a session n times. h may be nil.
-func (d *tallyDelta) add(h *Head, n int64) {
+func (d *tallyDelta) add(client string, h *Head, n int64) {
 	if h == nil || h.Expiry == 0 {
+		return
+	}
+	if store.IsDelayedKey(client) {
+		d.delayed.add(client, n)
 		return
 	}
 	d.persistent += n
@@ -36,10 +45,10 @@ func (d *tallyDelta) add(h *Head, n int64) {
 func (t *Tally) Load(r pebble.Reader) error {
 	var all tallyDelta
 	err := kv.Each(r, []byte{keySession}, func(key, value []byte) error {
-		if _, rest := splitName(key); len(rest) == 1 && rest[0] == partHead {
+		if name, rest := splitName(key); len(rest) == 1 && rest[0] == partHead {
 			h, d := Head{}, Decoder{B: value}
 			h.read(&d) // a damaged head is reported when its session is loaded
-			all.add(&h, 1)
+			all.add(string(name), &h, 1)
 		}
 		return nil
 	})
@@ -48,6 +57,8 @@ func (t *Tally) Load(r pebble.Reader) error {
 	}
 	t.persistent.Store(all.persistent)
 	t.offline.Store(all.offline)
+	t.Delayed.messages.Store(all.delayed.messages)
+	t.Delayed.bytes.Store(all.delayed.bytes)
 	return nil
 }
 
@@ -55,6 +66,7 @@ func (t *Tally) Load(r pebble.Reader) error {
 func (t *Tally) Add(x *Txn) {
 	t.persistent.Add(x.tally.persistent)
 	t.offline.Add(x.tally.offline)
+	t.Delayed.add(&x.tally.delayed)
 	x.tally = tallyDelta{}
 }
 
