@@ -24,7 +24,8 @@ func appendAll(t *testing.T, n *admintest.Node, count int, message func(i int) s
 		m.QoS = 1
 		n.Store.Append(&m, nil, 0)
 	}
-	for range 2 { // the second message is acknowledged after the batch of the first has been delivered
+	// the second message is acknowledged after the batch of the first has been delivered
+	for range 2 {
 		_, err := n.Admin.Publish(&admin.Message{Topic: "barrier", QoS: 1})
 		testutil.Must(t, err)
 	}

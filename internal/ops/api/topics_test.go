@@ -18,7 +18,8 @@ func TestTopicRoutes(t *testing.T) {
 	c.PublishPacket(p)
 	testutil.Eventually(t, "the message is delivered", func() bool { return s.node.Admin.Topic("a/b") != nil })
 	for _, path := range []string{
-		"/topics?prefix=a/", "/topics/search?text=B", "/topic?name=a/b", "/messages?filter=a/b", "/messages/history?filter=a/%23", "/retained",
+		"/topics?prefix=a/", "/topics/search?text=B", "/topic?name=a/b", "/messages?filter=a/b",
+		"/messages/history?filter=a/%23", "/retained",
 	} {
 		for user, sees := range map[string]bool{"bob": false, "alice": true} {
 			status, b := s.request(http.MethodGet, path, user, "")

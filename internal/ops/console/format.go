@@ -95,8 +95,8 @@ func count(v any) string {
 	return s[:len(s)-len(digits)] + b.String()
 }
 
-// rate formats a per-second rate. Values below 10 get one decimal place, and those below 0.1 get two,
-// so that a topic with one message per minute does not look idle.
+// rate formats a per-second rate. Values below 10 get one decimal place, and those below 0.1 get
+// two, so that a topic with one message per minute does not look idle.
 func rate(v float64) string {
 	if v > 0 && v < 0.1 {
 		return fmt.Sprintf("%.2f", v)

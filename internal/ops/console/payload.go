@@ -216,7 +216,7 @@ func plotField(newestFirst []admin.Seen, wanted string) (names []string, plotted
 	plotted = names[max(slices.Index(names, wanted), 0)]
 	slices.Reverse(points[plotted])
 	slices.SortStableFunc(points[plotted], func(a, b point) int { return cmp.Compare(a.time, b.time) })
-	c = &chart{ID: "field-chart", Title: "Plot of " + showText(plotted), Series: []chartSeries{{Label: showText(plotted)}}}
+	c = &chart{ID: "field-chart", Title: "Plot of " + showText(plotted), Series: []chartSeries{{Label: beginning([]rune(plotted), 32)}}}
 	for _, p := range points[plotted] {
 		c.Times, c.Series[0].Values = append(c.Times, p.time), append(c.Series[0].Values, p.value)
 	}

@@ -116,7 +116,8 @@ func (c *Console) selectMessage(p *topicPage, id string) {
 	case i >= 0:
 		p.Selected = c.withLongPayload(p.Messages[i])
 	case p.Pinned:
-		if m, err := c.Admin.MessageDetail(p.Filter, id); err == nil { // otherwise the page says that it is gone
+		// otherwise the page says that it is gone
+		if m, err := c.Admin.MessageDetail(p.Filter, id); err == nil {
 			p.Selected = &m
 		}
 	case len(p.Retained.Messages) > 0:
@@ -134,7 +135,8 @@ func (c *Console) selectMessage(p *topicPage, id string) {
 // withLongPayload returns a listed message with as much of its content as the node can show.
 func (c *Console) withLongPayload(m admin.Seen) *admin.Seen {
 	if m.ID != "" && (m.Truncated || m.Properties != nil && m.Properties.Omitted) {
-		if long, err := c.Admin.MessageDetail(m.Topic, m.ID); err == nil { // otherwise the message stays marked as cut
+		// otherwise the message stays marked as cut
+		if long, err := c.Admin.MessageDetail(m.Topic, m.ID); err == nil {
 			long.Time = m.Time
 			return &long
 		}

@@ -14,13 +14,14 @@ const (
 
 // lane buffers recent messages, with one item per topic. Its slices grow on demand.
 type lane struct {
-	mu      sync.Mutex
-	began   int64              // when the first item was added, in the tree's time
-	slots   *[laneSlots]uint16 // hash table with linear probing: 1 + an index into items, or 0
-	items   []item
-	buf     []byte               // the names and values of the items
-	byShard [shardCount][]uint16 // indexes into items
-	_       [64]byte             // keeps the next lane out of this lane's cache lines
+	mu       sync.Mutex
+	began    int64              // when the first item was added, in the tree's time
+	slots    *[laneSlots]uint16 // hash table with linear probing: 1 + an index into items, or 0
+	items    []item
+	previous *item                // of the last message; nil if the lane is empty
+	buf      []byte               // the names and values of the items
+	byShard  [shardCount][]uint16 // indexes into items
+	_        [64]byte             // keeps the next lane out of this lane's cache lines
 }
 
 // item summarizes the messages of one topic in a lane.
@@ -39,10 +40,8 @@ type item struct {
 func (l *lane) name(it *item) []byte  { return l.buf[it.nameAt:][:it.nameLen] }
 func (l *lane) value(it *item) []byte { return l.buf[it.valueAt:][:it.valueLen] }
 
-// add records a message, and reports whether the lane must be flushed.
-func (l *lane) add(rec *store.Record, hash, sequence uint64) (full bool) {
-	it := l.itemFor(rec.Topic, hash)
-	it.sequence = sequence
+// add records a message in its topic's item, and reports whether the lane must be flushed.
+func (l *lane) add(it *item, rec *store.Record) (full bool) {
 	it.messages++
 	it.bytes += uint64(len(rec.Payload))
 	it.size = uint32(len(rec.Payload))
@@ -86,5 +85,5 @@ func (l *lane) itemFor(name string, hash uint64) *item {
 
 func (l *lane) reset() {
 	clear(l.slots[:])
-	l.items, l.buf = l.items[:0], l.buf[:0]
+	l.items, l.buf, l.previous = l.items[:0], l.buf[:0], nil
 }

@@ -51,13 +51,16 @@ func (s *shard) addRetained(tag uint32, rec *store.Record, at int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	name := []byte(rec.Topic)
-	e, slot := s.find(tag, name)
+	e, _ := s.find(tag, name)
 	if e != nil && e.merge == s.merge {
 		return true
 	}
 	if e == nil || e.messages == 0 {
 		valueLen := min(len(rec.Payload), longValue)
-		if s.makeRoom(entryBytes(len(name), s.valueCapacity(valueLen))) {
+		fits := e != nil && valueLen <= int(e.valueCap)
+		hasRoom := !fits && s.makeRoom(entryBytes(len(name), s.valueCapacity(valueLen)))
+		var slot int
+		if e, slot = s.find(tag, name); hasRoom { // makeRoom may have moved the entry and its slot
 			e = s.resize(e, slot, tag, name, valueLen, at)
 		}
 		if e == nil {

@@ -29,8 +29,9 @@ type shard struct {
 	current    int   // the chunk that receives new entries
 
 	evicted int64
-	merge   uint8  // counts the calls to MergeRetained
-	sink    uint64 // keeps the compiler from removing the loads in prefetch
+	merge   uint8   // counts the calls to MergeRetained
+	wanted  []*byte // scratch space for prefetch
+	sink    uint64  // keeps the compiler from removing the loads in prefetch
 }
 
 func (s *shard) bytes() int64 { return s.chunkTotal + int64(len(s.slots))*slotBytes }
@@ -83,6 +84,9 @@ func (s *shard) prefetch(l *lane, items []uint16) {
 	for _, n := range items {
 		sum += s.slots[s.home(tagOf(l.items[n].hash))]
 	}
+	// Finding the entries takes unpredictable branches, which would keep the CPU from running
+	// ahead. The last loop therefore does nothing but load.
+	s.wanted = s.wanted[:0]
 	for _, n := range items {
 		it := &l.items[n]
 		i := s.home(tagOf(it.hash))
@@ -91,9 +95,12 @@ func (s *shard) prefetch(l *lane, items []uint16) {
 		}
 		if s.slots[i] != 0 {
 			chunk, at := s.locate(s.slots[i])
-			last := len(chunk) - 1
-			sum += uint64(chunk[at] + chunk[at+headerBytes] + chunk[min(at+headerBytes+int(it.nameLen)+shortValue-1, last)])
+			end := min(at+headerBytes+int(it.nameLen)+shortValue, len(chunk))
+			s.wanted = append(s.wanted, &chunk[at], &chunk[at+headerBytes], &chunk[end-1])
 		}
+	}
+	for _, b := range s.wanted {
+		sum += uint64(*b)
 	}
 	s.sink = sum
 }
@@ -158,7 +165,7 @@ func (s *shard) resize(old *entry, slot int, tag uint32, name []byte, valueLen i
 }
 
 // makeRoom allocates the memory for one more entry of the given length, and reports whether the
-// limit allowed that.
+// limit allowed that. It invalidates pointers to entries and the indexes of slots.
 func (s *shard) makeRoom(length int) bool {
 	if 4*(s.count+1) > 3*len(s.slots) && !s.growIndex() {
 		return false

@@ -98,8 +98,13 @@ func (t *Tree) Observe(batch []store.Record, hint *int) {
 		if len(l.items) == 0 {
 			t.beginLocked(l)
 		}
-		hash := maphash.String(t.seed, rec.Topic)
-		if full := l.add(rec, hash, t.sequence(hash, *hint)); full {
+		it := l.previous // a publisher often sends several messages to the same topic
+		if it == nil || string(l.name(it)) != rec.Topic {
+			it = l.itemFor(rec.Topic, maphash.String(t.seed, rec.Topic))
+			l.previous = it
+		}
+		it.sequence = t.sequence(it.hash, *hint)
+		if full := l.add(it, rec); full {
 			t.flushLocked(l)
 		}
 	}

@@ -277,6 +277,22 @@ func TestMergeRetained(t *testing.T) {
 	}
 }
 
+// Retained messages that other nodes replace with longer ones make their entries move.
+func TestMergeGrowingValues(t *testing.T) {
+	tree, names := newTree(1<<30), fleet(400, 1)
+	for size := 1; size <= longValue; size *= 2 {
+		testutil.Must(t, tree.MergeRetained(func(add func(*store.Record, time.Time)) error {
+			for _, name := range names {
+				add(&store.Record{Topic: name, Payload: make([]byte, size)}, time.Now())
+			}
+			return nil
+		}))
+		if got := tree.Browse(Page{Limit: 1})[0]; got.Topics != 400 || got.Retained != 400 || len(tree.Get(names[0]).Value) != size {
+			t.Fatalf("with %d bytes: %+v", size, got.Totals)
+		}
+	}
+}
+
 func TestSearchAndSimilar(t *testing.T) {
 	tree := newTree(MinBytes)
 	publish(tree, "home/Küche/temp", "home/hall/Temp", "home/hall/light", "/fleet/7/set ", "fleet/7/sat", "fleet/8/set", "fleet/7/set/x")

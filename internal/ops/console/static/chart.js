@@ -52,6 +52,7 @@
     const grid = { stroke: resolveColor(element, "--edge"), width: 1 };
     const axis = { stroke: resolveColor(element, "--faint"), font, grid, ticks: { show: false } };
     const inZone = (seconds) => new Date((seconds + data.zoneOffset + new Date(seconds * 1000).getTimezoneOffset() * 60) * 1000);
+    const around = (seconds = Date.now() / 1000) => [seconds - 2, seconds + 2];
     // Without a pointer on the chart, the legend shows the newest values.
     const legend = (format) => (plot, value, series, index) => {
       const shown = index === null ? plot.data[series].at(-1) : value;
@@ -63,7 +64,11 @@
       padding: [10, 28, 0, 0],
       tzDate: inZone,
       cursor: { y: false, drag: { x: false, y: false } },
-      scales: { y: data.fromZero ? { range: (_, min, max) => uPlot.rangeNum(0, max || 1, 0.1, true) } : {} },
+      scales: {
+        // uPlot would stretch a single instant to several years
+        x: { range: (plot) => (plot.data[0].at(-1) > plot.data[0][0] ? [plot.data[0][0], plot.data[0].at(-1)] : around(plot.data[0][0])) },
+        y: data.fromZero ? { range: (_, min, max) => uPlot.rangeNum(0, max || 1, 0.1, true) } : {},
+      },
       axes: [
         { ...axis, values: timeTicks, space: 90, size: 42 },
         {
