@@ -16,7 +16,8 @@ type doctorCommand struct {
 
 // Help returns the text that is printed after the usage line.
 func (*doctorCommand) Help() string {
-	return "It changes nothing and takes less than 5 seconds. Exits with status 1 if something prevents message delivery."
+	return "Run it as the broker's user, with the same --conf and --data-dir. It takes less than 5 seconds, and changes nothing " +
+		"apart from its test message. Exits with status 1 if something prevents message delivery."
 }
 
 func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
@@ -33,9 +34,9 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 			code = exitFailed
 		}
 		_, err := fmt.Fprintf(stdout, "%-5s %s\n",
-			[...]string{node.Fine: "ok", node.Doubtful: "warn", node.Broken: "FAIL"}[f.Level], f.Text)
+			[...]string{node.Fine: "ok", node.Doubtful: "warn", node.Broken: "FAIL"}[f.Level], plainText(f.Text))
 		if err == nil && f.Hint != "" {
-			_, err = fmt.Fprintf(stdout, "      %s\n", f.Hint)
+			_, err = fmt.Fprintf(stdout, "      %s\n", plainText(f.Hint))
 		}
 		if err != nil {
 			printError(stderr, err)

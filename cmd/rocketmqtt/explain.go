@@ -60,11 +60,14 @@ func formatExplanation(found *admin.Explanation) string {
 	for _, s := range found.Steps {
 		fmt.Fprintf(&b, "%-9s %s\n", s.About, plainText(s.Text))
 	}
-	if found.Cause == "" {
-		b.WriteString("ok        nothing on this node blocks delivery\n")
-		return b.String()
+	if found.Unknown != "" {
+		fmt.Fprintf(&b, "%-9s %s\n", "UNKNOWN", plainText(found.Unknown))
 	}
-	fmt.Fprintf(&b, "%-9s %s\n%-9s %s\n", "CAUSE", plainText(found.Cause), "", plainText(found.Remedy))
+	if found.Cause != "" {
+		fmt.Fprintf(&b, "%-9s %s\n%-9s %s\n", "CAUSE", plainText(found.Cause), "", plainText(found.Remedy))
+	} else if found.Unknown == "" {
+		b.WriteString("ok        nothing on this node blocks delivery\n")
+	}
 	return b.String()
 }
 

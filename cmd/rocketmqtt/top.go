@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"net/url"
 	"os"
 	"os/signal"
@@ -30,8 +31,8 @@ const topInterval = 2 * time.Second
 
 // Help returns the text that is printed after the usage line.
 func (*topCommand) Help() string {
-	return "Queries the running node. LAG is the number of log records by which a client is behind. " +
-		"UNACKED is the number of messages that it has not acknowledged."
+	return "Queries the running node. LAG is the number of log records by which a client is behind, " +
+		"including records of other topics. UNACKED is the number of messages that it has not acknowledged."
 }
 
 // topStats holds the data that top displays.
@@ -102,9 +103,12 @@ func (f *topStats) String() string {
 	var b strings.Builder
 	o := &f.Overview
 	fmt.Fprintf(&b, "%s  %s clients  in %s/s  out %s/s  lag %s  unacked %s", plural(len(f.Nodes), "node"), thousands(o.Clients),
-		thousands(int64(o.Rates.Received)), thousands(int64(o.Rates.Sent)), thousands(o.Lag), thousands(o.Unacknowledged))
-	if o.Rates.Dropped >= 1 {
-		fmt.Fprintf(&b, "  dropped %s/s", thousands(int64(o.Rates.Dropped)))
+		perSecond(o.Rates.Received), perSecond(o.Rates.Sent), thousands(o.Lag), thousands(o.Unacknowledged))
+	if o.Rates.Dropped > 0 {
+		fmt.Fprintf(&b, "  dropped %s/s", perSecond(o.Rates.Dropped))
+	}
+	if len(f.Nodes) > 1 {
+		b.WriteString("  (this node only)")
 	}
 	b.WriteString("\n")
 	for _, p := range o.Problems {
@@ -117,10 +121,21 @@ func (f *topStats) String() string {
 	}
 	for _, c := range f.Clients {
 		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t  %s\n",
-			thousands(int64(c.Received)), thousands(int64(c.Sent)), thousands(c.Lag), thousands(int64(c.Unacknowledged)), plainText(c.ID))
+			perSecond(c.Received), perSecond(c.Sent), thousands(c.Lag), thousands(int64(c.Unacknowledged)), plainText(c.ID))
 	}
 	_ = table.Flush()
 	return b.String()
+}
+
+// perSecond formats a rate so that a low one does not look like none.
+func perSecond(rate float64) string {
+	switch {
+	case rate > 0 && rate < 0.05:
+		return "<0.1"
+	case rate > 0 && rate < 10:
+		return fmt.Sprintf("%.1f", rate)
+	}
+	return thousands(int64(math.Round(rate)))
 }
 
 func plural(n int, what string) string {

@@ -23,11 +23,17 @@ func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
 	if !l.TLS.Enabled {
 		return addr, nil, nil
 	}
+	secure, err = pinCertificate(l)
+	return addr, secure, err
+}
+
+// pinCertificate returns a client configuration that trusts only the listener's own certificate.
+func pinCertificate(l *config.Listener) (*tls.Config, error) {
 	own, err := loadServerTLS(l)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
-	secure = &tls.Config{
+	return &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection pins the certificate
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if !bytes.Equal(s.PeerCertificates[0].Raw, own.Certificates[0].Certificate[0]) {
@@ -35,8 +41,7 @@ func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
 			}
 			return nil
 		},
-	}
-	return addr, secure, nil
+	}, nil
 }
 
 // commandListener returns the listener that commands on this machine connect to, or nil if no port

@@ -242,6 +242,7 @@ func (n *Node) serverOptions() server.Options {
 		HighWater:      c.Connections.HighWater,
 		LowWater:       c.Connections.LowWater,
 		Pulse:          gate,
+		Refused:        n.console.history.OnRefusal,
 		Stopping:       func(ctx context.Context) { n.sessions.Disconnect(ctx, n.cfg.Shutdown.DrainTime) },
 	}
 }

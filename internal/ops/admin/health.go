@@ -21,9 +21,6 @@ const (
 	HealthCritical = "ill"
 )
 
-// minFailedHandshakes is the number of failed handshakes in a minute that makes a problem.
-const minFailedHandshakes = 10
-
 // problems returns the node's current problems, the critical one first.
 func (a *Admin) problems(now *sample) []Problem {
 	all := []Problem{}
@@ -42,7 +39,7 @@ func (a *Admin) problems(now *sample) []Problem {
 	}
 	all = slices.Concat(all, a.opts.Problems(), h.refusals.problems(now.at), h.flapping.problems(now.at), a.lagProblems())
 	if before := h.sampleBefore(now.at, time.Minute); now.s != nil && before.s != nil {
-		all = slices.Concat(all, handshakeProblems(now, &before), dropProblems(now, &before))
+		all = append(all, dropProblems(now, &before)...)
 	}
 	for i := range all {
 		all[i].Link = cmp.Or(all[i].Link, "/settings")
@@ -66,19 +63,6 @@ func alertLink(name string) string {
 		return "/clients"
 	}
 	return "/storage"
-}
-
-// handshakeProblems reports the clients that fail before CONNECT, which leave no events.
-func handshakeProblems(now, before *sample) []Problem {
-	n := now.s.Connections.Refused.Handshake - before.s.Connections.Refused.Handshake
-	if n < minFailedHandshakes {
-		return nil
-	}
-	return []Problem{{
-		Name: "HandshakesFailing",
-		Text: fmt.Sprintf("%d TLS, WebSocket or PROXY handshakes failed in the last %s", n, seconds(now.at.Sub(before.at))),
-		Hint: `the log lines "client refused" give the address and the reason; rocketmqtt doctor checks the certificate`,
-	}}
 }
 
 // dropCause is one way in which the node can lose a message.

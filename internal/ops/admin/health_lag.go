@@ -27,10 +27,11 @@ type reader struct {
 }
 
 type lagSample struct {
-	at    time.Time
-	lag   int64
-	sent  int64  // clients only
-	acked uint32 // clients only
+	at  time.Time
+	lag int64
+	// These are for clients only; see session.State.
+	sent             int64
+	acked, postponed uint32
 }
 
 // lagging holds the recent samples of the readers that are catching up, oldest first.
@@ -41,10 +42,9 @@ type lagging struct {
 
 func sampleClient(c *session.Client, at time.Time) (s lagSample, behind bool) {
 	st, connected := c.State()
-	if st.Principal == session.BridgePrincipal { // bridges report their own problems
-		return s, false
-	}
-	return lagSample{at, st.Lag, st.Sent, st.Acknowledged}, connected && st.Behind && st.Postponed >= minPostponed
+	// Bridges report their own problems.
+	behind = connected && st.Behind && st.Postponed >= minPostponed && st.Principal != session.BridgePrincipal
+	return lagSample{at, st.Lag, st.Sent, st.Acknowledged, st.Postponed}, behind
 }
 
 // sampleGroups returns the groups that are catching up. It omits those without a connected member,
@@ -112,7 +112,7 @@ func (a *Admin) lagProblems() (all []Problem) {
 		t := trend{r, samples[0], samples[lagSamples-1]}
 		switch {
 		case !behind:
-		case t.last.lag > samples[1].lag && samples[1].lag > t.first.lag && live.lag >= samples[lagSamples-2].lag:
+		case r.isFallingBehind(samples, live):
 			growing = append(growing, t)
 		case r.client != nil && live.sent == t.first.sent && live.acked == t.first.acked:
 			stalled = append(stalled, t)
@@ -137,6 +137,14 @@ func (a *Admin) lagProblems() (all []Problem) {
 		})
 	}
 	return all
+}
+
+// isFallingBehind reports whether the lag has grown throughout the samples, and has not fallen
+// since. The records of other topics must not be the only reason.
+func (r reader) isFallingBehind(samples []lagSample, live lagSample) bool {
+	first, last := &samples[0], &samples[lagSamples-1]
+	return first.lag < samples[1].lag && samples[1].lag < last.lag && live.lag >= samples[lagSamples-2].lag &&
+		(r.client == nil || last.postponed != first.postponed)
 }
 
 // trend holds the oldest and the newest sample of a reader.

@@ -1,11 +1,13 @@
 package admin
 
 import (
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
@@ -70,6 +72,11 @@ func (h *History) OnReport(r *session.Report) {
 	d := detailsOf(r.Error)
 	h.events.report(r, &d)
 	h.refusals.observe(r, &d, h.events.now())
+}
+
+// OnRefusal is the callback for server.Options.Refused. It does not block.
+func (h *History) OnRefusal(peer netip.AddrPort, why *mqtt.Error) {
+	h.OnReport(&session.Report{What: session.ReportRefused, Peer: session.Peer{Addr: peer}, Error: why})
 }
 
 // series defines one time series. Exactly one of total and gauge is set.
