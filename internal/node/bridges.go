@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"strconv"
-	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
@@ -73,20 +71,9 @@ func (v *validator) checkBridges() {
 }
 
 // examineBridges reports the state and lag of each bridge, from the running node's metrics.
-func examineBridges(ctx context.Context, cfg *config.Config) (found []Finding) {
-	if len(cfg.Bridges) == 0 || !cfg.Metrics.Enabled || cfg.Metrics.Port == config.Off {
+func examineBridges(cfg *config.Config, values map[string]float64) (found []Finding) {
+	if values == nil {
 		return nil
-	}
-	// examineHealth reports a failure to connect
-	_, lines, err := getLines(ctx, exporterURL(cfg, "/metrics"))
-	if err != nil {
-		return nil
-	}
-	values := map[string]float64{}
-	for _, line := range lines {
-		if series, value, _ := strings.Cut(line, " "); strings.HasPrefix(series, "rocketmqtt_bridge_") {
-			values[series], _ = strconv.ParseFloat(value, 64)
-		}
 	}
 	for _, b := range cfg.AllBridges() {
 		series := func(name string) string { return fmt.Sprintf("rocketmqtt_bridge_%s{bridge=%q}", name, b.Name) }

@@ -158,7 +158,7 @@ func dialListener(ctx context.Context, l *config.Listener) (*wire.Conn, error) {
 // connect sends CONNECT and returns the client ID, which is empty if the broker chose one and did
 // not reveal it. A refusal is an *mqtt.Error.
 func (n *localNode) connect(ctx context.Context, c *wire.Conn, l *config.Listener, login Credentials) (id string, err error) {
-	id = "doctor-" + rand.Text()
+	id = n.cfg.Sessions.ClientIDPrefix + "doctor-" + rand.Text()
 	if login.User == "" {
 		login = SignatureCredentials(n.cfg, id)
 	}

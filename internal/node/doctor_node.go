@@ -44,7 +44,7 @@ func examineBroker(ctx context.Context, cfg *config.Config, login Credentials) [
 	case n.isDown():
 		return append(found, examineHeldPorts(ctx, cfg)...)
 	}
-	return slices.Concat(found, examineDiscards(n.metrics), n.examineMessage(ctx, login))
+	return slices.Concat(found, examineDiscards(n.metrics), examineBridges(cfg, n.metrics), n.examineMessage(ctx, login))
 }
 
 func findLocalNode(ctx context.Context, cfg *config.Config) *localNode {
