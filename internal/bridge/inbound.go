@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -51,7 +52,7 @@ func (r *relay) handleBatch(b batch) {
 	case b.err == nil || r.remote != c:
 	case isEOF(b.err) || errors.Is(b.err, syscall.ECONNRESET) || client.IsWebSocketClose(b.err):
 		r.lose(errClosed, true)
-	case errors.Is(b.err, os.ErrDeadlineExceeded) || errors.Is(b.err, net.ErrClosed):
+	case errors.Is(b.err, os.ErrDeadlineExceeded) || errors.Is(b.err, context.DeadlineExceeded) || errors.Is(b.err, net.ErrClosed):
 		r.lose(errors.New("the remote broker stopped responding"), false)
 	default:
 		r.lose(b.err, false)

@@ -227,3 +227,25 @@ func TestLoneRefusedMessage(t *testing.T) {
 	p.ack(mqtt.PUBACK, p.expectPublish("bad").PacketID)
 	p.ack(mqtt.PUBACK, p.expectPublish("next").PacketID)
 }
+
+func TestConnectAndRequests(t *testing.T) {
+	t.Parallel()
+	s := newScript(t)
+	edge := s.edge(".topics=a out 1 L/ R/; b in 1", ".protocolVersion=5", ".username=site", ".password=hush", ".keepAlive=2m",
+		".sessionExpiry=1h", ".notifications=true", ".notificationTopic=state", ".attemptUnsubscribe=true", ".outgoingRetain=false")
+	s.accept(&mqtt.Connack{Code: mqtt.BadUserNameOrPassword})
+	edge.await("the cause is reported", func(s *admin.Bridge) bool { return strings.Contains(s.Error, "0x86") })
+	p := s.accept(&mqtt.Connack{SessionPresent: true})
+	if c := p.connect; string(c.Username) != "site" || string(c.Password) != "hush" || c.KeepAlive != 120 || c.SessionExpiry != 3600 ||
+		c.CleanStart || string(c.Will.Topic) != "state" || string(c.Will.Payload) != "0" || c.Will.Retain {
+		t.Errorf("got %+v", c)
+	}
+	p.ack(mqtt.PUBACK, p.expectPublish("1").PacketID)
+	p.grantSubscription(mqtt.GrantedQoS1)
+	var u mqtt.Unsubscribe
+	if p.expect(mqtt.UNSUBSCRIBE, &u); string(u.Filters[0]) != "R/a" {
+		t.Errorf("unsubscribed from %q", u.Filters)
+	}
+	p.send(&mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: u.PacketID, Codes: []mqtt.ReasonCode{mqtt.NoSubscriptionExisted}})
+	edge.awaitState("connected")
+}

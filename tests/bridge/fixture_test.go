@@ -35,7 +35,7 @@ type process interface {
 	Start()
 }
 
-// nats runs the NATS server that the module bench builds, which keeps NATS out of our go.mod.
+// nats runs the NATS server that the module bench pins, which keeps NATS out of our go.mod.
 type nats struct {
 	t                  *testing.T
 	addr, dir, program string
@@ -47,7 +47,7 @@ func startNATS(t *testing.T) *nats {
 	testutil.Must(t, err)
 	n := &nats{t: t, addr: porttest.Addr(t), dir: t.TempDir(), program: filepath.Join(t.TempDir(), "nats")}
 	build := exec.CommandContext(t.Context(), "go", "-C", filepath.Join(root, "bench"), "build", "-trimpath", "-o", n.program,
-		"./peers/nats")
+		"github.com/nats-io/nats-server/v2")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build NATS: %v\n%s", err, out)
 	}
@@ -57,8 +57,10 @@ func startNATS(t *testing.T) *nats {
 }
 
 func (n *nats) Start() {
-	_, port, _ := net.SplitHostPort(n.addr)
-	n.cmd = exec.CommandContext(context.Background(), n.program, "-port", port, "-dir", n.dir)
+	conf := filepath.Join(n.dir, "nats.conf")
+	testutil.Must(n.t, os.WriteFile(conf, fmt.Appendf(nil, `server_name: test, listen: "127.0.0.1:-1", jetstream { store_dir: %q }
+mqtt { listen: %q, ack_wait: "5s" }`, n.dir, n.addr), 0o600))
+	n.cmd = exec.CommandContext(context.Background(), n.program, "-c", conf)
 	n.cmd.SysProcAttr = broker.DieWithTest()
 	testutil.Must(n.t, n.cmd.Start())
 	testutil.Eventually(n.t, "NATS accepts clients", func() bool {
@@ -153,6 +155,8 @@ func (s *stream) publish(c *mqtttest.Async, topic, padding string) {
 type sink struct {
 	t     *testing.T
 	inbox mqtttest.Inbox
+	// the topic on which a broker other than ours reorders messages, or * for all topics
+	unordered string
 }
 
 func startSink(t *testing.T, addr, id, filter string) *sink {
@@ -191,26 +195,33 @@ func (s *sink) numbers(topic string) (all []int64) {
 	return all
 }
 
+// count returns how many different messages, numbered from first on, have arrived on a topic, and
+// how many duplicates of them.
+func (s *sink) count(topic string, first int64) (distinct, duplicates int64) {
+	all := slices.DeleteFunc(s.numbers(topic), func(n int64) bool { return n < first })
+	slices.Sort(all)
+	distinct = int64(len(slices.Compact(all)))
+	return distinct, int64(len(all)) - distinct
+}
+
 // await waits until the first count messages have arrived, and checks that the first copy of each
 // came in order. It returns the number of duplicates.
 func (s *sink) await(topic string, count int64, state ...func() string) (duplicates int64) {
 	s.t.Helper()
 	// wait in steps, so that the timeout applies to a lack of progress
-	for !slices.Contains(s.numbers(topic), count-1) {
-		before := s.inbox.Len()
+	for distinct := int64(-1); distinct < count; {
+		goal := min(distinct+1000, count)
 		testutil.Eventually(s.t, "more messages arrive on "+topic, func() bool {
-			return s.inbox.Len() > before+1000 || slices.Contains(s.numbers(topic), count-1)
+			distinct, duplicates = s.count(topic, 0)
+			return distinct >= goal
 		}, state...)
 	}
 	next := int64(0)
 	for _, n := range s.numbers(topic) {
-		switch {
-		case n > next:
+		if n > next && s.unordered != topic && s.unordered != "*" {
 			s.t.Fatalf("%s: message %d arrived before message %d", topic, n, next)
-		case n == next:
+		} else if n == next {
 			next++
-		default:
-			duplicates++
 		}
 	}
 	return duplicates

@@ -43,25 +43,33 @@ func (l *link) load(count int64, streams ...*stream) {
 	testutil.Eventually(l.t, "messages are crossing", func() bool { return l.edge.status().Sent > sent+count/10 }, l.edge.describe)
 }
 
-// settle checks that every message has crossed in order, and returns the duplicates on the side
-// where the messages were published. A loop shows up there.
-func (l *link) settle(step string) (returned int64) {
+// settle checks that every message has crossed in order.
+func (l *link) settle(step string) {
 	l.t.Helper()
 	out, in := l.out.limit.Load(), l.in.limit.Load()
 	crossed := l.there.await("site/out", out, l.edge.describe) + l.here.await("here/in", in, l.edge.describe)
-	returned = l.here.await("here/out", out) + l.there.await("site/in", in)
+	returned := l.here.await("here/out", out) + l.there.await("site/in", in)
 	testutil.Eventually(l.t, "the lag is 0", func() bool { return l.edge.status().Lag == 0 }, l.edge.describe)
 	l.t.Logf("%s: %d out and %d in, with %d duplicates across the bridge and %d at the origin", step, out, in, crossed, returned)
-	return returned
+}
+
+// checkNoLoop runs both streams without faults, and checks that no message returns to its origin.
+func (l *link) checkNoLoop(count int64) {
+	l.t.Helper()
+	out, in := l.out.limit.Load(), l.in.limit.Load()
+	l.load(count, l.out, l.in)
+	l.settle("no faults")
+	_, returnedHere := l.here.count("here/out", out)
+	_, returnedThere := l.there.count("site/in", in)
+	if returnedHere+returnedThere != 0 {
+		l.t.Errorf("%d outgoing and %d incoming messages came back", returnedHere, returnedThere)
+	}
 }
 
 // run kills each side under load, and ends with an outage of the remote broker.
 func (l *link) run(remote process, killRemote func()) {
 	count := int64(testutil.Scale(l.t, 5000))
-	l.load(count, l.out, l.in)
-	if returned := l.settle("no faults"); returned != 0 {
-		l.t.Errorf("%d messages came back to the broker that they were published on", returned)
-	}
+	l.checkNoLoop(count)
 	for range 3 {
 		l.load(count, l.out, l.in)
 		l.edge.Kill()
@@ -80,11 +88,8 @@ func (l *link) run(remote process, killRemote func()) {
 	l.edge.Kill()
 	l.edge.Start()
 	remote.Start()
-	before := l.settle("outage")
-	l.load(count, l.out, l.in)
-	if after := l.settle("no faults"); after != before {
-		l.t.Errorf("%d messages came back after the faults had ended", after-before)
-	}
+	l.settle("outage")
+	l.checkNoLoop(count)
 }
 
 func TestKillsWithRocketmqtt(t *testing.T) {
@@ -95,7 +100,16 @@ func TestKillsWithRocketmqtt(t *testing.T) {
 func TestKillsWithNATS(t *testing.T) {
 	remote := startNATS(t)
 	l := startLink(t, remote.addr, "protocolVersion=5")
+	// After a connection loss, NATS resends unacknowledged messages only when ack_wait has passed,
+	// and sends newer ones first. A subscriber that stays offline shows the order that NATS stored.
+	l.here.unordered, l.there.unordered = "here/in", "*"
+	recorder := mqtttest.ConnectAsync(t, remote.addr, "recorder", new(mqtttest.Inbox), mqtttest.V311, mqtttest.Persistent)
+	testutil.Must(t, recorder.Subscribe(1, "site/out"))
+	recorder.Disconnect()
 	l.run(remote, remote.Kill)
+	recorded := &sink{t: t}
+	mqtttest.ConnectAsync(t, remote.addr, "recorder", &recorded.inbox, mqtttest.V311, mqtttest.Persistent)
+	recorded.await("site/out", l.out.limit.Load())
 
 	// NATS closes the connection for a topic with a space.
 	device := mqtttest.ConnectAsync(t, l.edge.TCP, "device", new(mqtttest.Inbox))
@@ -108,10 +122,11 @@ func TestKillsWithNATS(t *testing.T) {
 }
 
 func TestKillsWithMosquitto(t *testing.T) {
-	for _, version := range []string{"3.1.1", "5"} {
-		t.Run(version, func(t *testing.T) {
+	for version, scheme := range map[string]string{"3.1.1": "ws", "5": "mqtt"} {
+		t.Run(version+" over "+scheme, func(t *testing.T) {
 			remote := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: []string{"max_inflight_messages 0"}})
-			l := startLink(t, remote.TCP, "protocolVersion="+version)
+			address := map[string]string{"ws": remote.WSURL(), "mqtt": remote.TCP}[scheme]
+			l := startLink(t, remote.TCP, "protocolVersion="+version, "address="+address)
 			remote.Stop() // mosquitto saves the sessions only now
 			remote.Start()
 			l.edge.awaitState("connected")

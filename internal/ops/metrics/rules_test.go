@@ -63,6 +63,14 @@ func rules() []rule {
 				"or split the load with a shared subscription.",
 		},
 		{
+			"BridgeDown", `rocketmqtt_bridge_down == 1`, "5m", warning, "A bridge cannot connect to its remote broker.",
+			"Run rocketmqtt doctor to find the cause. QoS 1 and 2 messages wait in the log meanwhile.",
+		},
+		{
+			"BridgeDropsMessages", `increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped"}[10m]) > 0`,
+			"0m", warning, "A bridge is dropping messages that it cannot forward.", "Read the node's log, which names the topics.",
+		},
+		{
 			"MessagesMissed", `increase(rocketmqtt_missed_offsets_total[10m]) > 0`, "0m", critical,
 			"Clients were offline for longer than messages are kept.", "Raise retentionTime, or on RocketMQ the brokers' fileReservedTime.",
 		},
