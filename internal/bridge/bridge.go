@@ -124,7 +124,7 @@ func (b *bridge) supervise(ctx context.Context, r *relay) {
 			r.local.session.Closed(err.Error())
 			r.workers.Wait()
 			if ctx.Err() == nil && !b.standBy() {
-				b.report(Disconnected, b.config.Addresses[r.address], err)
+				b.setState(Disconnected, b.config.Addresses[r.address], err)
 			}
 		}
 		// The jitter makes it unlikely that two nodes try at once. If they do, the later one takes
@@ -144,7 +144,7 @@ func (b *bridge) standBy() bool {
 	if err != nil || s == nil || !s.ConnectedElsewhere {
 		return false
 	}
-	b.report(Standby, b.config.Addresses[0], nil)
+	b.setState(Standby, b.config.Addresses[0], nil)
 	return true
 }
 
@@ -156,7 +156,7 @@ func (b *bridge) tryAttach(ctx context.Context) *relay {
 	l, err := attach(ctx, b.opts.Sessions, b.config, b.out)
 	if err != nil {
 		if ctx.Err() == nil && !b.standBy() {
-			b.report(Disconnected, b.config.Addresses[0], fmt.Errorf("open the local session: %w", err))
+			b.setState(Disconnected, b.config.Addresses[0], fmt.Errorf("open the local session: %w", err))
 		}
 		return nil
 	}

@@ -329,7 +329,7 @@ func (r *relay) stop() {
 func (r *relay) enter(next State, err error) {
 	was := r.state
 	r.state = next
-	r.report(next, r.config.Addresses[r.address], err)
+	r.setState(next, r.config.Addresses[r.address], err)
 	if next == Connected && was != Connected {
 		r.notifyLocal("1")
 	} else if next != Connected && was == Connected {

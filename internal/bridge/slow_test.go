@@ -1,9 +1,11 @@
-//go:build long
+//go:build long && unix
 
 package bridge_test
 
 import (
+	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -41,7 +43,9 @@ func TestFullDisk(t *testing.T) {
 	edge := newBroker(t).start(settings...)
 	first := s.accept(nil)
 	edge.client("device").Publish("out", "x", 1)
-	edge.start(append(settings, "diskReserve=100000GB")...)
+	var disk syscall.Statfs_t
+	testutil.Must(t, syscall.Statfs(edge.dir, &disk))
+	edge.start(append(settings, fmt.Sprint("diskReserve=", 2*disk.Bavail*uint64(disk.Bsize)))...)
 	first.close()
 	p := s.accept(&mqtt.Connack{SessionPresent: true})
 	p.grantSubscription(mqtt.GrantedQoS1)

@@ -87,8 +87,8 @@ type condition struct {
 	droppedAt   time.Time
 }
 
-// report records and logs a change of state. err is the cause of Disconnected and Stopped.
-func (b *bridge) report(state State, address Address, err error) {
+// setState records and logs a change of state. err is the cause of Disconnected and Stopped.
+func (b *bridge) setState(state State, address Address, err error) {
 	text := ""
 	if err != nil {
 		text = fmt.Sprintf("%.500s", err)
