@@ -121,7 +121,7 @@ func TestViewerSeesNoContent(t *testing.T) {
 func TestVendoredFilesArePinned(t *testing.T) {
 	pins, err := os.ReadFile("static/uplot/README.md")
 	testutil.Must(t, err)
-	for _, name := range []string{"uPlot.iife.min.js", "uPlot.min.css"} {
+	for _, name := range []string{"dist/uPlot.iife.min.js", "dist/uPlot.min.css"} {
 		b, err := os.ReadFile("static/uplot/" + name)
 		testutil.Must(t, err)
 		if !strings.Contains(string(pins), fmt.Sprintf("%x  %s", sha256.Sum256(b), name)) {

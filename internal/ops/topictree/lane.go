@@ -12,19 +12,28 @@ const (
 	laneBytes = 128 << 10
 )
 
-// lane buffers recent messages, with one item per topic. Its slices grow on demand.
+// lane buffers recent messages. While a full buffer drains into the table, the other one fills.
 type lane struct {
-	mu       sync.Mutex
+	mu      sync.Mutex
+	filling buffer
+
+	drainMu  sync.Mutex // locked under mu, and held until draining is empty again
+	draining buffer
+
+	_ [64]byte // keeps the next lane out of this lane's cache lines
+}
+
+// buffer holds one item per topic. Its slices grow on demand.
+type buffer struct {
 	began    int64              // when the first item was added, in the tree's time
 	slots    *[laneSlots]uint16 // hash table with linear probing: 1 + an index into items, or 0
 	items    []item
-	previous *item                // of the last message; nil if the lane is empty
-	buf      []byte               // the names and values of the items
+	previous *item                // of the last message; nil if the buffer is empty
+	data     []byte               // the names and values of the items
 	byShard  [shardCount][]uint16 // indexes into items
-	_        [64]byte             // keeps the next lane out of this lane's cache lines
 }
 
-// item summarizes the messages of one topic in a lane.
+// item summarizes the messages of one topic in a buffer.
 type item struct {
 	hash     uint64
 	sequence uint64 // of the last message
@@ -32,16 +41,16 @@ type item struct {
 	messages uint32
 	size     uint32 // of the last payload
 
-	nameAt, valueAt             uint32 // offsets into lane.buf
+	nameAt, valueAt             uint32 // offsets into buffer.data
 	nameLen, valueLen, valueCap uint16
 	flags                       flags
 }
 
-func (l *lane) name(it *item) []byte  { return l.buf[it.nameAt:][:it.nameLen] }
-func (l *lane) value(it *item) []byte { return l.buf[it.valueAt:][:it.valueLen] }
+func (b *buffer) name(it *item) []byte  { return b.data[it.nameAt:][:it.nameLen] }
+func (b *buffer) value(it *item) []byte { return b.data[it.valueAt:][:it.valueLen] }
 
-// add records a message in its topic's item, and reports whether the lane must be flushed.
-func (l *lane) add(it *item, rec *store.Record) (full bool) {
+// add records a message in its topic's item, and reports whether the buffer is full.
+func (b *buffer) add(it *item, rec *store.Record) (full bool) {
 	it.messages++
 	it.bytes += uint64(len(rec.Payload))
 	it.size = uint32(len(rec.Payload))
@@ -50,10 +59,10 @@ func (l *lane) add(it *item, rec *store.Record) (full bool) {
 	value := rec.Payload[:min(len(rec.Payload), longValue)]
 	it.valueLen = uint16(len(value))
 	if it.valueLen <= it.valueCap {
-		copy(l.buf[it.valueAt:], value)
+		copy(b.data[it.valueAt:], value)
 	} else {
-		it.valueAt, it.valueCap = uint32(len(l.buf)), it.valueLen
-		l.buf = append(l.buf, value...)
+		it.valueAt, it.valueCap = uint32(len(b.data)), it.valueLen
+		b.data = append(b.data, value...)
 	}
 	if rec.Retain {
 		it.flags = it.flags&^flagRetained | flagRetain | flagRetainChanged
@@ -64,26 +73,26 @@ func (l *lane) add(it *item, rec *store.Record) (full bool) {
 			it.flags |= flagRemoved
 		}
 	}
-	return len(l.items) == laneItems || len(l.buf) >= laneBytes
+	return len(b.items) == laneItems || len(b.data) >= laneBytes
 }
 
 // itemFor returns the item of a topic, and adds it if necessary.
-func (l *lane) itemFor(name string, hash uint64) *item {
+func (b *buffer) itemFor(name string, hash uint64) *item {
 	slot := hash % laneSlots
-	for ; l.slots[slot] != 0; slot = (slot + 1) % laneSlots {
-		if it := &l.items[l.slots[slot]-1]; it.hash == hash && string(l.name(it)) == name {
+	for ; b.slots[slot] != 0; slot = (slot + 1) % laneSlots {
+		if it := &b.items[b.slots[slot]-1]; it.hash == hash && string(b.name(it)) == name {
 			return it
 		}
 	}
-	n := uint16(len(l.items))
-	l.slots[slot] = n + 1
-	l.byShard[shardOf(hash)] = append(l.byShard[shardOf(hash)], n)
-	l.items = append(l.items, item{hash: hash, nameAt: uint32(len(l.buf)), nameLen: uint16(len(name))})
-	l.buf = append(l.buf, name...)
-	return &l.items[n]
+	n := uint16(len(b.items))
+	b.slots[slot] = n + 1
+	b.byShard[shardOf(hash)] = append(b.byShard[shardOf(hash)], n)
+	b.items = append(b.items, item{hash: hash, nameAt: uint32(len(b.data)), nameLen: uint16(len(name))})
+	b.data = append(b.data, name...)
+	return &b.items[n]
 }
 
-func (l *lane) reset() {
-	clear(l.slots[:])
-	l.items, l.buf, l.previous = l.items[:0], l.buf[:0], nil
+func (b *buffer) reset() {
+	clear(b.slots[:])
+	b.items, b.data, b.previous = b.items[:0], b.data[:0], nil
 }

@@ -75,20 +75,20 @@ func (s *shard) indexOf(slot uint64) int {
 
 // prefetch loads the slots, and then the entries, that the given items will update. The loads in
 // each loop do not depend on each other, so the CPU waits for many cache misses at once.
-func (s *shard) prefetch(l *lane, items []uint16) {
+func (s *shard) prefetch(b *buffer, items []uint16) {
 	const fitsInCache = 512
 	if s.count < fitsInCache {
 		return
 	}
 	var sum uint64
 	for _, n := range items {
-		sum += s.slots[s.home(tagOf(l.items[n].hash))]
+		sum += s.slots[s.home(tagOf(b.items[n].hash))]
 	}
 	// Finding the entries takes unpredictable branches, which would keep the CPU from running
 	// ahead. The last loop therefore does nothing but load.
 	s.wanted = s.wanted[:0]
 	for _, n := range items {
-		it := &l.items[n]
+		it := &b.items[n]
 		i := s.home(tagOf(it.hash))
 		for s.slots[i] != 0 && tagOf(s.slots[i]) != tagOf(it.hash) {
 			i = s.after(i)
@@ -99,15 +99,15 @@ func (s *shard) prefetch(l *lane, items []uint16) {
 			s.wanted = append(s.wanted, &chunk[at], &chunk[at+headerBytes], &chunk[end-1])
 		}
 	}
-	for _, b := range s.wanted {
-		sum += uint64(*b)
+	for _, p := range s.wanted {
+		sum += uint64(*p)
 	}
 	s.sink = sum
 }
 
 // apply adds the messages that a lane has collected for one topic.
-func (s *shard) apply(l *lane, it *item) {
-	tag, name := tagOf(it.hash), l.name(it)
+func (s *shard) apply(b *buffer, it *item) {
+	tag, name := tagOf(it.hash), b.name(it)
 	e, slot := s.find(tag, name)
 	isLatest := e == nil || it.sequence >= e.sequence
 	if isLatest && it.flags&flagRemoved != 0 {
@@ -117,15 +117,15 @@ func (s *shard) apply(l *lane, it *item) {
 		return
 	}
 	if isLatest && (e == nil || it.valueLen > e.valueCap) {
-		e = s.resize(e, slot, tag, name, int(it.valueLen), l.began)
+		e = s.resize(e, slot, tag, name, int(it.valueLen), b.began)
 	}
-	e.count(l.began, it.messages, it.bytes)
+	e.count(b.began, it.messages, it.bytes)
 	if it.flags&flagRetainChanged != 0 && (isLatest || e.flags&flagRetain == 0) {
 		e.flags, e.merge = e.flags&^flagRetained|it.flags&flagRetained, s.merge
 	}
 	if isLatest {
 		e.sequence = it.sequence
-		e.setLast(l.value(it), it.size, it.flags)
+		e.setLast(b.value(it), it.size, it.flags)
 	}
 }
 

@@ -6,8 +6,8 @@
 //
 //  1. Observe adds the message to a lane, a small buffer that in practice belongs to one core.
 //     Repeated messages on a topic are combined there, so a busy topic takes no shared lock.
-//  2. When the lane is full, or after flushDelay, its contents move to a sharded hash table. Doing
-//     so in bulk lets the CPU overlap the cache misses of a table with a million entries.
+//  2. When the lane is full, or after flushDelay, another goroutine moves its contents to a sharded
+//     hash table. Doing so in bulk lets the CPU overlap the cache misses of a large table.
 //
 // The table is flat, and its memory holds no pointers for the garbage collector to scan. The
 // hierarchy of topics exists only in the results of Browse, which scans the table. Queries thus pay
@@ -66,7 +66,7 @@ type Tree struct {
 	scanMu sync.Mutex // serializes scans, so that queries use at most one core
 }
 
-// Attach returns a tree that observes all messages of r and uses at most maxBytes, plus up to 250
+// Attach returns a tree that observes all messages of r and uses at most maxBytes, plus up to 500
 // KB for each lane in use. If maxBytes is 0, the tree stays empty and costs nothing. Attach must be
 // called before r delivers its first message.
 func Attach(r *router.Router, maxBytes int64) *Tree {
@@ -89,23 +89,24 @@ func (t *Tree) now() int64 { return time.Since(t.started).Milliseconds() }
 // Observe implements router.Observer.
 func (t *Tree) Observe(batch []store.Record, hint *int) {
 	l := t.lockLane(hint)
+	b := &l.filling
 	for i := range batch {
 		rec := &batch[i]
 		if len(rec.Topic) > MaxName {
 			t.tooLong.Add(1)
 			continue
 		}
-		if len(l.items) == 0 {
-			t.beginLocked(l)
+		if len(b.items) == 0 {
+			t.beginLocked(b)
 		}
-		it := l.previous // a publisher often sends several messages to the same topic
-		if it == nil || string(l.name(it)) != rec.Topic {
-			it = l.itemFor(rec.Topic, maphash.String(t.seed, rec.Topic))
-			l.previous = it
+		it := b.previous // a publisher often sends several messages to the same topic
+		if it == nil || string(b.name(it)) != rec.Topic {
+			it = b.itemFor(rec.Topic, maphash.String(t.seed, rec.Topic))
+			b.previous = it
 		}
 		it.sequence = t.sequence(it.hash, *hint)
-		if full := l.add(it, rec); full {
-			t.flushLocked(l)
+		if full := b.add(it, rec); full {
+			t.handOffLocked(l)
 		}
 	}
 	l.mu.Unlock()
@@ -149,12 +150,12 @@ func (t *Tree) sequence(hash uint64, lane int) uint64 {
 	}
 }
 
-// beginLocked prepares an empty lane for its first message. The timer runs only while there is
+// beginLocked prepares an empty buffer for its first message. The timer runs only while there is
 // traffic, so an idle tree never wakes the process.
-func (t *Tree) beginLocked(l *lane) {
-	l.began = t.now()
-	if l.slots == nil {
-		l.slots = new([laneSlots]uint16)
+func (t *Tree) beginLocked(b *buffer) {
+	b.began = t.now()
+	if b.slots == nil {
+		b.slots = new([laneSlots]uint16)
 	}
 	if !t.flushPending.Load() && t.flushPending.CompareAndSwap(false, true) {
 		time.AfterFunc(flushDelay, func() {
@@ -164,41 +165,55 @@ func (t *Tree) beginLocked(l *lane) {
 	}
 }
 
+// handOffLocked lets another goroutine drain the lane's full buffer, which keeps the cache misses
+// of a large table off the event loop. It waits if the previous buffer is still draining, so no
+// message is lost and a lane's buffers reach the table in order.
+func (t *Tree) handOffLocked(l *lane) {
+	l.drainMu.Lock()
+	l.filling, l.draining = l.draining, l.filling
+	go func() {
+		defer l.drainMu.Unlock()
+		t.drain(&l.draining)
+	}()
+}
+
 // flush moves the contents of all lanes to the table.
 func (t *Tree) flush() {
 	for i := range t.lanes {
 		l := &t.lanes[i]
 		l.mu.Lock()
-		if len(l.items) > 0 {
-			t.flushLocked(l)
+		l.drainMu.Lock()
+		if len(l.filling.items) > 0 {
+			t.drain(&l.filling)
 		}
+		l.drainMu.Unlock()
 		l.mu.Unlock()
 	}
 }
 
-// flushLocked empties a lane into the table. It visits the shards that are free first, so it rarely
+// drain empties a buffer into the table. It visits the shards that are free first, so it rarely
 // waits for another lane or for a query.
-func (t *Tree) flushLocked(l *lane) {
+func (t *Tree) drain(b *buffer) {
 	for _, wait := range [...]bool{false, true} {
 		for i := range t.shards {
 			s := &t.shards[i]
 			switch {
-			case len(l.byShard[i]) == 0:
+			case len(b.byShard[i]) == 0:
 				continue
 			case wait:
 				s.mu.Lock()
 			case !s.mu.TryLock():
 				continue
 			}
-			s.prefetch(l, l.byShard[i])
-			for _, n := range l.byShard[i] {
-				s.apply(l, &l.items[n])
+			s.prefetch(b, b.byShard[i])
+			for _, n := range b.byShard[i] {
+				s.apply(b, &b.items[n])
 			}
 			s.mu.Unlock()
-			l.byShard[i] = l.byShard[i][:0]
+			b.byShard[i] = b.byShard[i][:0]
 		}
 	}
-	l.reset()
+	b.reset()
 }
 
 // shardOf and tagOf use different bits of the hash than the stripes and the lanes' slots do.
