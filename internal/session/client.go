@@ -96,7 +96,7 @@ func (c *Client) Run(in pool.Lane) (next pool.Lane) {
 	}
 	c.mu.Lock()
 	c.out.releasePayloadsLocked()
-	own, resends := pool.Live, len(c.out.resend) > 0
+	own, resends := pool.Live, len(c.out.resend) > 0 || c.out.hasImportedLocked()
 	if c.backlog.returning {
 		own = pool.Backlog
 	}
@@ -105,7 +105,7 @@ func (c *Client) Run(in pool.Lane) (next pool.Lane) {
 	switch {
 	case wrongLane && resends:
 		return own
-	case !c.out.resendAll() || !c.retained.replayAll():
+	case !c.out.resendAll() || !c.out.sendImported() || !c.retained.replayAll():
 		return pool.None
 	case wrongLane || c.backlog.catchUp():
 		return own

@@ -149,7 +149,7 @@ func (out *sender) beginCursorLocked(q store.Queue, d *delivery) *cursor.Cursor 
 
 // hasRoomLocked reports whether one more QoS 1 or 2 message may be sent [MQTT-3.3.4-9].
 func (out *sender) hasRoomLocked() bool {
-	return out.hasWindowRoomLocked() && len(out.resend) == 0 && len(out.retained.overtaken) < maxOvertaken
+	return out.hasWindowRoomLocked() && len(out.resend) == 0 && len(out.retained.overtaken) < maxOvertaken && !out.hasImportedLocked()
 }
 
 // hasWindowRoomLocked reports whether the send window and the connection have room for another

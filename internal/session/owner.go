@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // Each client ID has a single owner. Within a node, Manager.claim decides which connection is the
@@ -15,7 +16,7 @@ import (
 // checkStoredSession runs the checks that are possible before this node owns the session. early is
 // the currently stored session, which another node may still be changing.
 func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
-	early, err := c.m.opts.Store.Load(c.id)
+	early, err := c.loadOrAdopt()
 	if err != nil {
 		return nil, c.connackFault(err)
 	}
@@ -55,7 +56,7 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 // user's session while authentication is on.
 func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 	owner := []any{"owner", old.Principal}
-	if old.ConnectedElsewhere || c.principal == "" && !c.m.opts.NoAuth {
+	if old.ConnectedElsewhere || c.principal == "" && !c.m.opts.NoAuth && old.Principal != carrier.Importing {
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: owner}
 	}
 	// The change uses the previous owner's principal, so that nodes of every version accept it.

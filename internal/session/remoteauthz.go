@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // The authorization server (Options.Authorizer) is asked about everything that the rules allow,
@@ -206,7 +207,7 @@ func (az *authorizer) authorizeStored(old *store.Session) *mqtt.Error {
 	var asked []auth.AuthzRequest
 	if old != nil {
 		for i := range old.Subscriptions {
-			if s := subscriptionOf(&old.Subscriptions[i]); !s.p2p() {
+			if s := subscriptionOf(&old.Subscriptions[i]); !s.p2p() && !carrier.IsTopic(s.Filter) {
 				asked = append(asked, az.requestFor(s))
 			}
 		}

@@ -34,6 +34,7 @@ type sender struct {
 	resend   []inflight.Entry
 	deferred []inflight.Entry // resends that wait for an unavailable queue
 	retrying bool             // the retry timer is running
+	imported *importedBacklog // nil unless the session has messages from an import
 
 	payloads []store.Position // the payloads that this client holds in the payloadBudget
 

@@ -97,7 +97,7 @@ func (m *Manager) awaitClients(ctx context.Context) error {
 // loadGroups restores the shared subscription groups from the store.
 func (m *Manager) loadGroups() (err error) {
 	m.groups, err = share.Load(share.Options{
-		Store: m.opts.Store, Router: m.opts.Router, Log: m.log, Task: m.work.Func,
+		Store: unwrappingStore{m.opts.Store}, Router: m.opts.Router, Log: m.log, Task: m.work.Func,
 		Counters: share.Counters{
 			Lagging: &m.stats.Lagging, Full: &m.stats.Dropped[DropFull], Lost: &m.stats.MissedOffsets, Ended: &m.stats.Dropped[DropShared],
 		},
