@@ -13,6 +13,8 @@
 //	rocketmqtt backup FILE|- [--console URL] [--conf DIR] [--data-dir DIR]
 //	rocketmqtt restore FILE|- [--verify-only] [--force] [--conf DIR] [--data-dir DIR]
 //	rocketmqtt passwd [--delete] FILE USER
+//	rocketmqtt export FILE|- [--conf DIR] [--data-dir DIR]
+//	rocketmqtt import FILE|- [--conf DIR] [--data-dir DIR]
 //	rocketmqtt version
 //
 // The exit status is 0 on success or after a requested shutdown, 1 on failure, and 2 if the command
@@ -50,6 +52,8 @@ type commands struct {
 	Backup  backupCommand  `cmd:"" help:"Write a consistent archive of a running or stopped standalone broker."`
 	Restore restoreCommand `cmd:"" help:"Verify an archive, and restore the data directory from it."`
 	Passwd  passwdCommand  `cmd:"" help:"Set a user's password in a password file, or remove the user."`
+	Export  exportCommand  `cmd:"" help:"Write all sessions, their pending messages and the retained messages to a file."`
+	Import  importCommand  `cmd:"" help:"Read an export, or mosquitto's mosquitto.db or dynamic-security.json."`
 	Version versionCommand `cmd:"" help:"Print the version."`
 }
 

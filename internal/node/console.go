@@ -87,6 +87,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.otherNodes
 		o.ShareBans = n.rocketmq.ShareBans
 	}
+	o.Transfer = n.newTransfer(n.sessions.SharedGroups(), n.sessions.Reserve)
 	c.admin = admin.New(o)
 	mux := http.NewServeMux()
 	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, c.history, n.log) }))

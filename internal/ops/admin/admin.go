@@ -39,6 +39,9 @@ type Options struct {
 	Settings []Setting
 	Bans     *ban.List
 
+	// Transfer exports and imports sessions and retained messages. It may be nil in tests.
+	Transfer Transfer
+
 	// ShareBans sends this node's changes to the ban list to the other nodes. It is nil on a
 	// standalone node.
 	ShareBans func(context.Context) error

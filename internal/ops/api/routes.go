@@ -59,6 +59,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.banRoutes()
 	api.bridgeRoutes()
 	api.delayedRoutes()
+	api.transferRoutes()
 	api.explainRoutes()
 	mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
 		(&Fault{
