@@ -178,8 +178,12 @@ func (t *transferFlags) print(w io.Writer, verb string, r *transfer.Report) erro
 }
 
 func formatTransferCounts(r *transfer.Report) string {
+	pending := countOf(r.Pending, "pending message")
+	if r.Delayed > 0 {
+		pending += ", " + countOf(r.Delayed, "delayed message")
+	}
 	return fmt.Sprintf("%s, %s, %s and %s", countOf(r.Sessions, "session"), countOf(r.Subscriptions, "subscription"),
-		countOf(r.Pending, "pending message"), countOf(r.Retained, "retained message"))
+		pending, countOf(r.Retained, "retained message"))
 }
 
 func formatLeftOut(r *transfer.Report) string {

@@ -1,6 +1,14 @@
 package node
 
-import "github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
+)
+
+func delayedLimits(c *config.Config) delayed.Limits {
+	return delayed.Limits{Messages: int64(c.Prefixes.MaxDelayed), Bytes: c.Prefixes.MaxDelayedBytes}
+}
 
 // delayedMetrics returns the current metrics of delayed messages.
 func (n *Node) delayedMetrics() metrics.Delayed {

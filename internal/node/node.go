@@ -24,7 +24,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
@@ -178,8 +177,7 @@ func (n *Node) sessionOptions() session.Options {
 		Policy:           session.Policy{ClientIDPrefix: c.Sessions.ClientIDPrefix, MaxPayload: c.Sessions.MaxPayload},
 		LogSubscriptions: c.Log.Subscriptions,
 
-		QueuePrefix: c.Prefixes.Queue, DelayedPublish: c.Prefixes.Delayed,
-		DelayedLimits: delayed.Limits{Messages: int64(c.Prefixes.MaxDelayed), Bytes: c.Prefixes.MaxDelayedBytes},
+		QueuePrefix: c.Prefixes.Queue, DelayedPublish: c.Prefixes.Delayed, DelayedLimits: delayedLimits(c),
 
 		ServerReference: c.Shutdown.ServerReference,
 		Limits: session.Limits{

@@ -27,7 +27,7 @@ func (n *Node) newTransfer(groups *share.Groups, reserve func(client string) (re
 	o := transfer.Options{
 		Groups: groups, Reserve: reserve, Dir: filepath.Join(c.Store.DataDir, importsDir), Retain: c.Meta.Enabled, P2P: c.Topics.P2P,
 		MaxSessions: int64(c.Sessions.MaxPersistent), MaxSubscriptions: c.Sessions.MaxSubscriptions,
-		MaxSessionExpiry: negativeIfNever(c.Sessions.MaxExpiry),
+		MaxSessionExpiry: negativeIfNever(c.Sessions.MaxExpiry), MaxDelayed: delayedLimits(c),
 	}
 	if n.rocketmq == nil {
 		o.Store, o.Now = n.embedded, n.embedded.Now

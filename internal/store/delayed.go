@@ -111,7 +111,10 @@ func IsDelayedKey[T string | []byte](key T) bool {
 	return len(key) == DelayedKeyLength && key[0] == DelayedMarker && key[1] < DelayedLanes
 }
 
-// SplitDelayedKey returns the parts of a key that satisfies IsDelayedKey.
+// DelayedSequence returns the sequence number in a key that satisfies IsDelayedKey.
+func DelayedSequence(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[10:18])) }
+
+// SplitDelayedKey returns the other parts of a key that satisfies IsDelayedKey.
 func SplitDelayedKey(key string) (lane int, due, size int64) {
 	return int(key[1]), int64(binary.BigEndian.Uint64([]byte(key[2:10]))), int64(binary.BigEndian.Uint32([]byte(key[18:22])))
 }

@@ -34,9 +34,9 @@ func (t *Transfer) Export(ctx context.Context, w io.Writer) error {
 	}
 	header := exportfile.Header{ID: rand.Text(), Created: time.Now().UTC().Truncate(time.Second), Source: source}
 	e := &exporter{Options: t.opts, ctx: ctx, w: exportfile.NewWriter[store.Position](w, header), clock: t.clock()}
-	// Groups come first. A QoS 2 delivery that starts in between is then exported twice instead of
-	// not at all.
-	for _, step := range []func() error{e.writeGroups, e.writeSessions, e.writeRetained} {
+	// Delayed messages and groups come before the sessions. A message that is published in between,
+	// or a QoS 2 delivery that starts, is then exported twice instead of not at all.
+	for _, step := range []func() error{e.writeDelayed, e.writeGroups, e.writeSessions, e.writeRetained} {
 		if err := step(); err != nil {
 			return err
 		}

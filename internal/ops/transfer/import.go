@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
@@ -55,6 +56,9 @@ type importer struct {
 	messages []message // by ID, starting with 1
 	backlogs int       // how many have been begun
 	current  *backlog  // receives the next Pending records; nil if they are skipped
+	// the number of delayed messages in the file, and the total that counts toward MaxDelayed
+	delayedRecords int
+	delayedUsed    delayed.Limits
 
 	groupsMu sync.Mutex          // held while a member of a shared subscription is written
 	groups   map[string]*backlog // by filter, until a member takes the backlog over
@@ -110,6 +114,9 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 		}
 		return nil, err
 	}
+	if err := im.importDelayed(ctx); err != nil {
+		return nil, err
+	}
 	for _, g := range im.groups {
 		g.leaveOut(im, "no member of the shared subscription was imported")
 	}
@@ -157,6 +164,9 @@ func (im *importer) readRecord(r *exportfile.Reader) error {
 		return nil
 	case rec.Pending != nil:
 		return im.addPending(rec.Pending)
+	case rec.Delayed != nil:
+		im.delayedRecords++
+		return nil
 	case rec.LeftOut != nil:
 		im.leaveOut(rec.LeftOut.What, rec.LeftOut.Name, rec.LeftOut.Reason)
 		return nil

@@ -16,6 +16,7 @@ type Report struct {
 	// Pending counts a message once for each session or shared subscription that it is pending for.
 	Pending  int64 `json:"pending"`
 	Retained int64 `json:"retained"`
+	Delayed  int64 `json:"delayed,omitempty" doc:"The number of pending delayed messages."`
 	// Repeated counts the sessions, shared backlogs and retained messages that an earlier import of
 	// the same file has imported.
 	Repeated int64     `json:"repeated"`
@@ -87,6 +88,8 @@ func Verify(in io.Reader) (*Report, error) {
 			report.Pending++
 		case rec.Retained != nil:
 			report.Retained++
+		case rec.Delayed != nil:
+			report.Delayed++
 		case rec.LeftOut != nil:
 			report.LeaveOut(rec.LeftOut.What, rec.LeftOut.Name, rec.LeftOut.Reason, 1)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -47,6 +48,7 @@ type Options struct {
 	MaxSessions      int64
 	MaxSubscriptions int
 	MaxSessionExpiry time.Duration // negative for no limit
+	MaxDelayed       delayed.Limits
 }
 
 // Transfer exports from and imports into one store. It is safe for concurrent use.

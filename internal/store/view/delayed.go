@@ -37,7 +37,7 @@ func DelayedChange(key string, d *store.Delayed) *store.Change {
 // ParseDelayed is the inverse of DelayedChange. If w is nil, the message is spent.
 func ParseDelayed(key, principal string, w *store.Will) (*store.Delayed, error) {
 	in := Decoder{B: []byte(principal)}
-	d := &store.Delayed{Key: key, Publisher: in.String(), User: in.String(), Received: in.Int()}
+	d := &store.Delayed{Key: key, Publisher: in.String(), User: in.String(), Received: in.Int(), Sequence: store.DelayedSequence(key)}
 	_, d.Due, _ = store.SplitDelayedKey(key)
 	m := &d.Message
 	m.Expires, m.Origin = in.Int(), in.Uint()

@@ -39,6 +39,7 @@ type Record struct {
 	Session  *Session  `json:"session,omitempty"`
 	Pending  *Pending  `json:"pending,omitempty"`
 	Retained *Retained `json:"retained,omitempty"`
+	Delayed  *Delayed  `json:"delayed,omitempty"`
 	LeftOut  *LeftOut  `json:"leftOut,omitempty"`
 	End      *End      `json:"end,omitempty"`
 }

@@ -22,9 +22,12 @@ type validator struct {
 }
 
 func (v *validator) check(r *Record) error {
-	set := []bool{r.Message != nil, r.Group != nil, r.Session != nil, r.Pending != nil, r.Retained != nil, r.LeftOut != nil, r.End != nil}
+	set := []bool{
+		r.Message != nil, r.Group != nil, r.Session != nil, r.Pending != nil, r.Retained != nil, r.Delayed != nil, r.LeftOut != nil,
+		r.End != nil,
+	}
 	if i := slices.Index(set, true); i < 0 || slices.Contains(set[i+1:], true) {
-		return errors.New("want exactly one of message, group, session, pending, retained, leftOut and end")
+		return errors.New("want exactly one of message, group, session, pending, retained, delayed, leftOut and end")
 	}
 	switch {
 	case r.Message != nil:
@@ -46,6 +49,8 @@ func (v *validator) check(r *Record) error {
 		if shared, err := validateFilter(r.Group.Filter); err != nil || !shared {
 			return fmt.Errorf("%.80q is not a shared subscription", r.Group.Filter)
 		}
+	case r.Delayed != nil:
+		return r.Delayed.validate()
 	case r.Retained != nil:
 		if r.Retained.QoS > 2 || len(r.Retained.Payload) == 0 {
 			return errors.New("a retained message needs a payload and a QoS from 0 to 2")
