@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/dynsec"
 )
@@ -19,7 +18,6 @@ import (
 type securityFlags struct {
 	PasswordFile string `placeholder:"FILE" help:"For dynamic-security.json: the password file to create. Default: passwords."`
 	ACLFile      string `name:"acl-file" placeholder:"FILE" help:"For dynamic-security.json: the ACL file to create. Default: acl.conf."`
-	AnyClientID  bool   `name:"any-client-id" help:"For dynamic-security.json: also convert the users that are tied to a client ID, and let them use any client ID."`
 }
 
 // maxSecurityFile limits the size of a dynamic-security.json, which is decoded in memory.
@@ -34,13 +32,7 @@ func (c *importCommand) importSecurity(file *io.SectionReader, stdout io.Writer)
 	if err != nil {
 		return err
 	}
-	// The configuration may be invalid until these files exist, and then binds no client IDs.
-	o := dynsec.Options{AnyClientID: c.AnyClientID}
-	if cfg, _, err := c.load(); err == nil {
-		binding := auth.Binding(cfg.Auth.BindClientID)
-		o.ClientIDIsUser = binding == auth.BindEqual || binding == auth.BindReplace
-	}
-	result, err := dynsec.Convert(text, o)
+	result, err := dynsec.Convert(text)
 	if err != nil {
 		return fmt.Errorf("%s: %w\nnothing was imported", c.File, err)
 	}

@@ -16,9 +16,11 @@ import (
 // observeAccess returns which users are admitted, and which topics they can write and read.
 func observeAccess(t *testing.T, addr string) map[string]bool {
 	seen := map[string]bool{}
-	for _, user := range []string{"sensor", "viewer", "bound", "gone", "nobody"} {
-		conn, _, err := mqtttest.Open(addr, mqtttest.Hello("probe-"+user, asUser(user, "secret")))
-		if seen["connect "+user] = err == nil; err == nil {
+	for id, user := range map[string]string{
+		"1": "sensor", "device-9": "bound", "device-8": "bound", "": "pump", "2": "gone", "3": "nobody",
+	} {
+		conn, _, err := mqtttest.Open(addr, mqtttest.Hello(id, asUser(user, "secret")))
+		if seen["connect "+id] = err == nil; err == nil {
 			_ = conn.Close()
 		}
 	}
@@ -82,10 +84,10 @@ func TestDynamicSecurity(t *testing.T) {
 		testutil.Must(t, cmd.Run())
 	}
 	want, got := observeAccess(t, old.TCP), observeAccess(t, broker.Start(t, to).TCP)
-	if !want["sensor writes site/a"] || !want["viewer reads site/a"] || !maps.Equal(got, want) {
+	if !want["connect device-9"] || !want["sensor writes site/a"] || !want["viewer reads site/a"] || !maps.Equal(got, want) {
 		t.Fatalf("the plugin allows\n%v\nand the files allow\n%v", want, got)
 	}
-	cmd := command(t, to, "import", file, "--any-client-id")
+	cmd := command(t, to, "import", file, "--acl-file", file)
 	if cmd.Dir = dir; cmd.Run() == nil {
 		t.Fatal("the import replaced existing files")
 	}

@@ -70,6 +70,8 @@ type Identity struct {
 	Recheck *Recheck
 	// OwnsClientID is set if the credentials are only valid for this client ID.
 	OwnsClientID bool
+	// OnlyClientID, if not empty, is the client ID that the user must send. See Binding.ClientID.
+	OnlyClientID string
 	// Tags is text from the authentication server that has to be passed on to the authorization
 	// server.
 	Tags string

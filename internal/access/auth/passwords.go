@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -30,8 +31,10 @@ type Passwords struct {
 // user is one line of the file.
 type user struct {
 	name string
-	text string // the hash as written in the file
+	text string // the rest of the line
 	hash *hash
+	// the only client ID that the user may use, or "" for any; see clientIDOption
+	clientID string
 	// set when a reload removes the user or changes the hash
 	removed      atomic.Bool
 	lastVerified atomic.Pointer[[sha256.Size]byte] // keyed digest of the last correct password
@@ -112,12 +115,24 @@ func parseUser(line string) (*user, error) {
 	if err := CheckUserName(name); err != nil {
 		return nil, err
 	}
-	h, err := parseHash(text)
+	hashText, quoted, tied := strings.Cut(text, clientIDOption)
+	h, err := parseHash(hashText)
 	if err != nil {
 		return nil, err
 	}
-	return &user{name: name, text: text, hash: h}, nil
+	u := &user{name: name, text: text, hash: h}
+	if u.clientID, _ = strconv.Unquote(quoted); tied && u.clientID == "" {
+		return nil, errors.New(`want a client ID in double quotes: clientid="pump-7"`)
+	}
+	return u, nil
 }
+
+// clientIDOption may follow the hash, to tie the user to a quoted client ID. A parser that does not
+// know it finds a malformed hash, so the restriction cannot be lost unnoticed.
+const clientIDOption = " clientid="
+
+// TieToClientID returns the text that follows the hash of a user who may use only one client ID.
+func TieToClientID(id string) string { return clientIDOption + strconv.Quote(id) }
 
 // CheckUserName returns an error if name cannot be stored in a password file.
 func CheckUserName(name string) error {
@@ -147,10 +162,14 @@ func checkName(name string) error {
 func SetPassword(b []byte, name, hash string) (changed []byte, found bool) {
 	var out bytes.Buffer
 	for line := range bytes.Lines(b) {
-		before, _, ok := strings.Cut(string(line), ":")
+		before, after, ok := strings.Cut(string(line), ":")
 		if !ok || strings.HasPrefix(before, "#") || strings.TrimSpace(before) != name {
 			out.Write(line)
 			continue
+		}
+		// a new password keeps the client ID
+		if i := strings.Index(after, clientIDOption); i >= 0 && hash != "" {
+			hash += strings.TrimRight(after[i:], " \t\r\n")
 		}
 		if !found && hash != "" {
 			fmt.Fprintf(&out, "%s:%s\n", name, hash)
@@ -245,7 +264,9 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	return u.identity(), Allowed
 }
 
-func (u *user) identity() Identity { return Identity{Principal: u.name, StillValid: u.stillValid} }
+func (u *user) identity() Identity {
+	return Identity{Principal: u.name, StillValid: u.stillValid, OnlyClientID: u.clientID}
+}
 
 func (u *user) stillValid() bool { return !u.removed.Load() }
 

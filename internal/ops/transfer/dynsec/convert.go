@@ -9,15 +9,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// Options modify a conversion. A password file cannot tie one user to a client ID, so a user that
-// has one is left out unless these options make that unnecessary.
-type Options struct {
-	// ClientIDIsUser is true if the broker requires every client ID to equal the user name.
-	ClientIDIsUser bool
-	// AnyClientID lets a user that has a client ID connect with any client ID.
-	AnyClientID bool
-}
-
 // Result holds the converted files.
 type Result struct {
 	Passwords, ACL []byte
@@ -28,27 +19,22 @@ type Result struct {
 // LeftOut describes something that the plugin allows and the files do not.
 type LeftOut struct{ What, Name, Reason string }
 
-const (
-	reasonBound = "it is tied to a client ID, which a password file cannot express; " +
-		"set bindClientId=equal if the ID is the user name, or pass --any-client-id"
-	reasonNarrowed = "an ACL file cannot express a grant that overrides a denial, a denial of only reading or only writing, " +
-		"or a topic with %c or %u, so some access was removed; review the section"
-)
+const reasonNarrowed = "an ACL file cannot express a grant that overrides a denial, a denial of only reading or only writing, " +
+	"or a topic with %c or %u, so some access was removed; review the section"
 
 type converter struct {
 	*config
-	Options
 	passwords, acl bytes.Buffer
 	result         Result
 }
 
 // Convert converts the contents of a dynamic-security.json.
-func Convert(text []byte, o Options) (*Result, error) {
+func Convert(text []byte) (*Result, error) {
 	cfg, err := parse(text)
 	if err != nil {
 		return nil, err
 	}
-	c := converter{config: cfg, Options: o}
+	c := converter{config: cfg}
 	const banner = "# Converted from dynamic-security.json by rocketmqtt import.\n"
 	c.passwords.WriteString(banner)
 	c.acl.WriteString(banner + "\n# Anonymous clients, if they may connect.\n")
@@ -76,17 +62,17 @@ func (c *converter) writeUser(u *user) {
 	case auth.CheckUserName(u.Username) != nil:
 		c.leaveOut("user", u.Username, "a password file cannot hold its name")
 		return
-	case u.ClientID != nil && !c.AnyClientID && (!c.ClientIDIsUser || *u.ClientID != u.Username):
-		c.leaveOut("user", u.Username, reasonBound)
-		return
 	}
 	line := u.Username + ":" + cmp.Or(u.EncodedPassword, fmt.Sprintf("$7$%d$%s$%s", u.Iterations, u.Salt, u.Password))
+	if u.ClientID != nil {
+		line += auth.TieToClientID(*u.ClientID)
+	}
 	_, err := auth.ParsePasswords([]byte(line))
 	switch {
 	case u.Password == "" && u.EncodedPassword == "": // it may authenticate with a certificate
 		c.leaveOut("password", u.Username, "the user has none; only its rules were converted")
 	case err != nil || bytes.ContainsAny([]byte(line), "\r\n"):
-		c.leaveOut("user", u.Username, "its password hash is invalid")
+		c.leaveOut("user", u.Username, "its password hash or client ID is invalid")
 		return
 	default:
 		c.passwords.WriteString(line + "\n")

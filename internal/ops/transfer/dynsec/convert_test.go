@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -23,24 +24,11 @@ func sample(t testing.TB) []byte {
 }
 
 func TestUsers(t *testing.T) {
-	for _, c := range []struct {
-		o    Options
-		want string
-	}{
-		{Options{}, "admin sensor viewer"},
-		{Options{ClientIDIsUser: true}, "admin sensor viewer pump"},
-		{Options{AnyClientID: true}, "admin sensor viewer pump bound"},
-	} {
-		r, err := Convert(sample(t), c.o)
-		testutil.Must(t, err)
-		var names []string
-		for _, line := range strings.Split(strings.TrimSpace(string(r.Passwords)), "\n")[1:] {
-			name, _, _ := strings.Cut(line, ":")
-			names = append(names, name)
-		}
-		if strings.Join(names, " ") != c.want || len(names)+len(r.LeftOut) != 7 {
-			t.Errorf("%+v: converted %v, and left out %v", c.o, names, r.LeftOut)
-		}
+	r, err := Convert(sample(t))
+	testutil.Must(t, err)
+	got := regexp.MustCompile(`:\$7\$101\S+`).ReplaceAllString(string(r.Passwords), "")
+	if !strings.HasSuffix(got, ".\nadmin\nsensor\nviewer\npump clientid=\"pump\"\nbound clientid=\"device-9\"\n") || len(r.LeftOut) != 2 {
+		t.Errorf("converted\n%s\nand left out %v", got, r.LeftOut)
 	}
 }
 
@@ -91,7 +79,7 @@ func TestNeverGrantsMore(t *testing.T) {
 		}
 		text, err := json.Marshal(&c)
 		testutil.Must(t, err)
-		r, err := Convert(text, Options{})
+		r, err := Convert(text)
 		testutil.Must(t, err)
 		rules, err := acl.Parse("acl", r.ACL)
 		testutil.Must(t, err)
@@ -115,7 +103,7 @@ func FuzzConvert(f *testing.F) {
 	f.Add([]byte(`{"clients":[{"username":"a","roles":[{"rolename":"r"}]},{"username":"b\nuser c"}],"roles":[{"rolename":"r","acls":[` +
 		`{"acltype":"publishClientSend","topic":"a\nuser x","allow":true},{"acltype":"publishClientSend","topic":"%u/#/ ","allow":false}]}]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		r, err := Convert(text, Options{AnyClientID: true})
+		r, err := Convert(text)
 		if errors.Is(err, ErrInvalid) {
 			return
 		}
