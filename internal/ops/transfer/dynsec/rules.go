@@ -88,17 +88,17 @@ func subscribeRules(roles []*role, dollar []string) (rules []entry) {
 			// $.
 			switch first, _, _ := strings.Cut(generalize(e.Topic), "/"); {
 			case first == "#" && e.Topic == "#":
-				rules = append(rules, withFirstLevels(e, dollar, "/#")...)
+				rules = append(rules, underEach(e, dollar, "/#")...)
 			case first == "+" && (!e.Allow || generalize(e.Topic) == e.Topic):
-				rules = append(rules, withFirstLevels(e, dollar, generalize(e.Topic)[1:])...)
+				rules = append(rules, underEach(e, dollar, generalize(e.Topic)[1:])...)
 			}
 		}
 	}
 	return rules
 }
 
-// withFirstLevels returns a copy of e for each of the given first-level topics, followed by rest.
-func withFirstLevels(e entry, firsts []string, rest string) (all []entry) {
+// underEach returns a copy of e for each of the given first-level topics, followed by rest.
+func underEach(e entry, firsts []string, rest string) (all []entry) {
 	for _, first := range firsts {
 		e.Topic = first + rest
 		all = append(all, e)
