@@ -35,12 +35,16 @@ func (n *Node) openTracing() {
 	n.tracing = f
 }
 
-// traceScope returns a string that the nodes of one cluster share, and that no other broker has.
-func (n *Node) traceScope() string {
+// traceScope returns the scope for trace.NewExporter. On RocketMQ, its value is only known once the
+// node has read the session log, which happens after startup.
+func (n *Node) traceScope() func() string {
 	if n.rocketmq == nil {
-		return rand.Text()
+		random := rand.Text()
+		return func() string { return random }
 	}
-	return fmt.Sprint(n.cfg.Cluster.SystemTopicPrefix, " ", n.rocketmq.SessionLog().Began())
+	return func() string {
+		return fmt.Sprint(n.cfg.Cluster.SystemTopicPrefix, " ", n.rocketmq.SessionLog().Began())
+	}
 }
 
 func (f *tracing) close() {

@@ -55,18 +55,22 @@ func TestInstallations(t *testing.T) {
 	for name, breakIt := range installations() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir, err := os.MkdirTemp("", "truth") // t.TempDir is too long for the path of a socket
-			testutil.Must(t, err)
-			t.Cleanup(func() { testutil.Must(t, os.RemoveAll(dir)) })
-			in := &installation{t: t, dir: dir, addr: porttest.Addr(t)}
-			in.env = []string{
-				"ROCKETMQTT_MQTT_PORT=" + port(in.addr), "ROCKETMQTT_MQTT_WS_PORT=off", "ROCKETMQTT_BIND_ADDRESS=127.0.0.1",
-				"ROCKETMQTT_EXPORTER_PORT=" + port(porttest.Addr(t)), "ROCKETMQTT_LOCAL_ADDRESS=node-1", "ROCKETMQTT_DISK_RESERVE=1MB",
-				"ROCKETMQTT_CONSOLE_PORT=off",
-			}
-			breakIt(in)
+			breakIt(newInstallation(t))
 		})
 	}
+}
+
+func newInstallation(t *testing.T) *installation {
+	dir, err := os.MkdirTemp("", "truth") // t.TempDir is too long for the path of a socket
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, os.RemoveAll(dir)) })
+	in := &installation{t: t, dir: dir, addr: porttest.Addr(t)}
+	in.env = []string{
+		"ROCKETMQTT_MQTT_PORT=" + port(in.addr), "ROCKETMQTT_MQTT_WS_PORT=off", "ROCKETMQTT_BIND_ADDRESS=127.0.0.1",
+		"ROCKETMQTT_EXPORTER_PORT=" + port(porttest.Addr(t)), "ROCKETMQTT_LOCAL_ADDRESS=node-1", "ROCKETMQTT_DISK_RESERVE=1MB",
+		"ROCKETMQTT_CONSOLE_PORT=off",
+	}
+	return in
 }
 
 func startElsewhere(in *installation) {

@@ -137,7 +137,9 @@ func describeRefusal(ev *Event, action string) (why, remedy string) {
 
 func permissionRemedy(user, action string) string {
 	if user == "" {
-		return "allow anonymous clients to " + action + "; the client has not authenticated, so no user section of the ACL applies to it"
+		return "the client is anonymous, so no user section of the ACL applies to it: make it authenticate, " +
+			"or allow anonymous clients to " +
+			action
 	}
 	return fmt.Sprintf("allow user %q to %s; see docs/permissions.md", user, action)
 }

@@ -45,7 +45,7 @@ func (s *Exporter) identify(one *span, parent SpanContext, ended *Step) {
 	stored := ended.At.Offset >= 0
 	seed := rand.Text()
 	if stored {
-		seed = fmt.Sprintf("%s\x00%d\x00%d", s.scope, ended.At.Queue, ended.At.Offset)
+		seed = fmt.Sprintf("%s\x00%d\x00%d", s.scope(), ended.At.Queue, ended.At.Offset)
 	}
 	sum := sha256.Sum256([]byte(seed))
 	one.TraceID, one.SpanID = hex.EncodeToString(sum[:traceIDSize]), hex.EncodeToString(sum[traceIDSize:][:spanIDSize])

@@ -14,10 +14,12 @@ import (
 // This is the example of W3C Trace Context.
 const exampleParent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
+func inScope(name string) func() string { return func() string { return name } }
+
 // Nodes of one cluster agree on a message's trace, and unrelated brokers do not.
 func TestTraceIDs(t *testing.T) {
 	spanIn := func(scope string, step Step) span {
-		one, _ := NewExporter("", "node", scope, nil).spanOf(&step)
+		one, _ := NewExporter("", "node", inScope(scope), nil).spanOf(&step)
 		return one
 	}
 	stored, delivered := Step{Kind: Stored, Publish: 1, At: store.Position{Offset: 42}}, Step{Kind: Sent, At: store.Position{Offset: 42}}
@@ -76,7 +78,7 @@ func TestRetries(t *testing.T) {
 				_, _ = w.Write([]byte(c.body))
 			}
 		}))
-		err := NewExporter(collector.URL, "node", "scope", nil).sendRetrying(t.Context(), []span{{}})
+		err := NewExporter(collector.URL, "node", inScope("a"), nil).sendRetrying(t.Context(), []span{{}})
 		if collector.Close(); (err != nil) != c.fails || requests.Load() != c.requests {
 			t.Errorf("%d %s: %d requests, error %v", c.status, c.body, requests.Load(), err)
 		}
@@ -88,7 +90,7 @@ func TestFlushAtShutdown(t *testing.T) {
 	var outcomes atomic.Int32
 	collector := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { outcomes.Add(1) }))
 	defer collector.Close()
-	s := NewExporter(collector.URL, "node", "scope", func(error) { outcomes.Add(1) })
+	s := NewExporter(collector.URL, "node", inScope("a"), func(error) { outcomes.Add(1) })
 	s.Add(&Step{Kind: Dropped})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

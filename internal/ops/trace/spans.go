@@ -22,7 +22,7 @@ type Exporter struct {
 	url     string
 	query   string // the URL's query, which may contain a secret and is kept out of errors
 	node    string
-	scope   string
+	scope   func() string
 	client  *http.Client
 	failed  func(error)
 	steps   chan Step
@@ -47,9 +47,9 @@ const (
 )
 
 // NewExporter returns an Exporter for the collector at endpoint, for example
-// "http://localhost:4318". scope must be the same on all nodes that share a store, and differ from
-// that of any other broker. failed is called whenever spans are lost.
-func NewExporter(endpoint, node, scope string, failed func(error)) *Exporter {
+// "http://localhost:4318". scope must return the same value on all nodes that share a store, and
+// one that differs from that of any other broker. failed is called whenever spans are lost.
+func NewExporter(endpoint, node string, scope func() string, failed func(error)) *Exporter {
 	endpoint, query, _ := strings.Cut(endpoint, "?")
 	endpoint = strings.TrimSuffix(endpoint, "/")
 	return &Exporter{
