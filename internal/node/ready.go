@@ -60,8 +60,7 @@ func (n *Node) checkReadiness() error {
 		return n.startupStatus()
 	}
 	if err := n.server.Ready(); err != nil {
-		return &health.Error{Err: err, Problem: health.Problem{Name: "NotAcceptingClients", Text: err.Error(), Link: "/clients",
-			Hint: "unless the node is stopping, raise maxConn and the process's open file limit"}}
+		return &health.Error{Err: err, Problem: health.Problem{Name: "NotAcceptingClients", Text: err.Error(), Link: "/clients"}}
 	}
 	if err := n.store.Accepting(); err != nil {
 		return fmt.Errorf("not accepting messages: %w", err)

@@ -101,6 +101,10 @@ func login(password string) mqtttest.Option {
 	}
 }
 
+// statusInterval is the interval of both $SYS and the watchdog, so the watchdog follows each
+// update.
+const statusInterval = 50 * time.Millisecond
+
 // startFleet runs a node in this process, so that the test can decide when $SYS is updated.
 func startFleet(t *testing.T) *fleet {
 	t.Helper()
@@ -113,14 +117,14 @@ func startFleet(t *testing.T) *fleet {
 	cfg, _, err := node.LoadConfig(config.Options{DataDir: filepath.Join(dir, "data"), Set: []string{
 		"bindAddress=127.0.0.1", "mqttPort=" + port(f.mqtt), "mqttWsPort=off", "consolePort=" + port(f.console),
 		"exporterPort=" + port(f.exporter), "aclFile=" + f.acl, "passwordFile=" + writeFile(t, filepath.Join(dir, "users"), passwords(t)),
-		"flushDiskType=ASYNC_FLUSH", "diskReserve=1MB",
+		"flushDiskType=ASYNC_FLUSH", "diskReserve=1MB", "sysInterval=" + statusInterval.String(),
 	}})
 	testutil.Must(t, err)
 	ctx, stop := context.WithCancel(context.Background())
 	ready, done := make(chan struct{}), make(chan error, 1)
 	go func() {
 		done <- node.Run(ctx, cfg, slog.New(slog.DiscardHandler), node.Control{
-			Ready: func(*node.Node) { close(ready) }, WatchdogInterval: 50 * time.Millisecond, Watchdog: f.onUpdate,
+			Ready: func(*node.Node) { close(ready) }, WatchdogInterval: statusInterval, Watchdog: f.onUpdate,
 		})
 	}()
 	select {

@@ -25,8 +25,8 @@ const (
 func (a *Admin) problems(now *sample) []Problem {
 	all := []Problem{}
 	if err := a.opts.Ready(); err != nil {
-		p := health.Of(err, Problem{Name: "NotReady", Hint: "run rocketmqtt doctor to find the cause"})
-		p.Critical = true
+		p := health.Of(err, Problem{Name: "NotReady"})
+		p.Critical, p.Hint = true, cmp.Or(p.Hint, "see any other problems in this list, and the node's log")
 		all = append(all, p)
 	}
 	h := a.opts.History
