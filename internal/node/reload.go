@@ -48,7 +48,8 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	defer status.Stop()
 	defer poll.Stop()
 	defer purge.Stop()
-	// $SYS needs its own ticker only if its interval differs, so that a snapshot is not taken twice.
+	// $SYS needs its own ticker only if its interval differs, so that a snapshot is not taken
+	// twice.
 	var sys <-chan time.Time
 	if n.cfg.Topics.SysInterval != every {
 		sys = time.Tick(n.cfg.Topics.SysInterval) // nil if the interval is 0
