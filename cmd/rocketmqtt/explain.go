@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/tools"
 )
 
 type explainCommand struct {
@@ -74,5 +75,5 @@ func formatExplanation(found *admin.Explanation) string {
 // plainText returns s as one line with terminal control characters escaped, because it may contain
 // names that clients chose.
 func plainText(s string) string {
-	return strings.ReplaceAll(string((&printer{terminal: true}).text([]byte(s))), "\n", " ")
+	return strings.ReplaceAll(string(tools.EscapeControls([]byte(s))), "\n", " ")
 }

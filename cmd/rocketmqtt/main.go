@@ -25,7 +25,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 
 	"github.com/alecthomas/kong"
 
@@ -46,12 +45,12 @@ type commands struct {
 	Doctor  doctorCommand  `cmd:"" help:"Check the broker, RocketMQ and the security settings for problems."`
 	Explain explainCommand `cmd:"" help:"Find out why messages do not reach a client."`
 	Top     topCommand     `cmd:"" help:"Show a running node's activity and its slowest clients."`
-	Pub     pubCommand     `cmd:"" help:"Publish messages, like mosquitto_pub."`
-	Sub     subCommand     `cmd:"" help:"Subscribe and print messages, like mosquitto_sub. Can also replay stored messages."`
+	Pub     toolCommand    `cmd:"" help:"Publish messages, like mosquitto_pub."`
+	Sub     toolCommand    `cmd:"" help:"Subscribe and print messages, like mosquitto_sub. Can also replay stored messages."`
 	Bench   benchCommand   `cmd:"" help:"Measure a broker's throughput, latency and message loss."`
 	Backup  backupCommand  `cmd:"" help:"Write a consistent archive of a running or stopped standalone broker."`
 	Restore restoreCommand `cmd:"" help:"Verify an archive, and restore the data directory from it."`
-	Passwd  passwdCommand  `cmd:"" help:"Set a user's password in a password file, or remove the user."`
+	Passwd  toolCommand    `cmd:"" help:"Set a user's password in a password file, or remove the user."`
 	Export  exportCommand  `cmd:"" help:"Write all sessions, their pending messages and the retained messages to a file."`
 	Import  importCommand  `cmd:"" help:"Read an export, or mosquitto's mosquitto.db or dynamic-security.json."`
 	Version versionCommand `cmd:"" help:"Print the version."`
@@ -75,10 +74,16 @@ type command interface {
 }
 
 func main() {
+	if code, ok := runLinkedTool(os.Args); ok {
+		os.Exit(code)
+	}
 	os.Exit(execute(os.Args[1:], os.Stdout, os.Stderr))
 }
 
 func execute(args []string, stdout, stderr io.Writer) (code int) {
+	if code, ok := runTool(args, toolEnv(stdout, stderr)); ok {
+		return code
+	}
 	var c commands
 	parser, err := kong.New(&c, kong.Name("rocketmqtt"), kong.Writers(stdout, stderr), kong.UsageOnError(),
 		kong.Description("An MQTT 3.1, 3.1.1 and 5 broker that runs standalone or as a cluster on Apache RocketMQ."))
@@ -87,8 +92,8 @@ func execute(args []string, stdout, stderr io.Writer) (code int) {
 		return exitFailed
 	}
 	addShortConfFlag(parser.Model.Children)
-	if len(args) > 0 && slices.Contains([]string{"pub", "sub", "bench"}, args[0]) {
-		// these commands use -h for the host, like mosquitto's tools
+	if len(args) > 0 && args[0] == "bench" {
+		// bench uses -h for the host, like mosquitto's tools
 		parser.Model.HelpFlag.Short = 0
 	}
 	parsed, err := parser.Parse(attachPasswords(args))

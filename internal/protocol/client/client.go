@@ -1,5 +1,5 @@
-// Package client is the MQTT client behind the command-line tools. It handles acknowledgments and
-// keep-alive for a single connection. It does not reconnect, so the caller must dial again.
+// Package client is an MQTT client for a single connection. It handles acknowledgments and
+// keep-alive. It does not reconnect, so the caller must dial again.
 package client
 
 import (
@@ -33,7 +33,10 @@ type Options struct {
 	TLS       *tls.Config // nil disables TLS
 	WebSocket string      // URL path; empty disables WebSocket
 	LocalAddr net.Addr    // the address to connect from; nil lets the system choose
-	Connect   mqtt.Connect
+	// Dial, if it is not nil, opens the socket that TLS and WebSocket then run on.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+
+	Connect mqtt.Connect
 	// maximum QoS 1 and 2 messages in flight, capped by the broker's Receive Maximum; 0 means 20
 	Window int
 
@@ -117,22 +120,36 @@ func Dial(ctx context.Context, o *Options) (*Client, error) {
 
 // Open opens the TCP, TLS or WebSocket connection that o describes. It does not send CONNECT.
 func Open(ctx context.Context, o *Options) (net.Conn, error) {
-	dialer := &net.Dialer{LocalAddr: o.LocalAddr}
+	dial := o.Dial
+	if dial == nil {
+		dial = (&net.Dialer{LocalAddr: o.LocalAddr}).DialContext
+	}
 	if o.WebSocket != "" {
-		return dialWebSocket(ctx, dialer, o)
+		return dialWebSocket(ctx, dial, o)
 	}
-	if o.TLS != nil {
-		return (&tls.Dialer{NetDialer: dialer, Config: o.TLS}).DialContext(ctx, "tcp", o.Addr)
+	nc, err := dial(ctx, "tcp", o.Addr)
+	if err != nil || o.TLS == nil {
+		return nc, err
 	}
-	return dialer.DialContext(ctx, "tcp", o.Addr)
+	config := o.TLS
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(o.Addr) // the dialer has accepted the address
+	}
+	secure := tls.Client(nc, config)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = nc.Close()
+		return nil, err
+	}
+	return secure, nil
 }
 
-func dialWebSocket(ctx context.Context, dialer *net.Dialer, o *Options) (net.Conn, error) {
+func dialWebSocket(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error), o *Options) (net.Conn, error) {
 	scheme := "ws"
 	if o.TLS != nil {
 		scheme = "wss"
 	}
-	transport := &http.Transport{TLSClientConfig: o.TLS, DialContext: dialer.DialContext}
+	transport := &http.Transport{TLSClientConfig: o.TLS, DialContext: dial}
 	defer transport.CloseIdleConnections() // left by a failed upgrade
 	checkRedirect := func(next *http.Request, via []*http.Request) error {
 		const maxRedirects = 10
