@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"strconv"
 	"sync"
 	"time"
 
@@ -140,7 +139,7 @@ func (n *Node) queues() (all []admin.Queue) {
 
 func (n *Node) otherNodes() (all []admin.Node) {
 	for _, other := range n.rocketmq.Nodes() {
-		all = append(all, admin.Node{Name: strconv.FormatUint(other.ID, 16), Seen: &other.Seen})
+		all = append(all, admin.Node{Name: admin.PeerName(other.ID), Seen: &other.Seen})
 	}
 	return all
 }

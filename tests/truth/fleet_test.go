@@ -33,14 +33,15 @@ type fleet struct {
 	// The node takes a function from afterUpdate after each update of $SYS, and waits for it.
 	afterUpdate chan func()
 
-	began, ended time.Time
-	devices      map[string]*device // online or with a persistent session
-	conns        []*recordedConn
-	peak         int
-	retained     int
-	problems     []string          // names, sorted
-	reported     map[string]bool   // the problems that the node has named so far
-	events       map[[2]string]int // occurrences by kind and client ID
+	began, ended  time.Time
+	devices       map[string]*device // online or with a persistent session
+	conns         []*recordedConn
+	peak          int
+	retained      int
+	delayed, bans int
+	problems      []string          // names, sorted
+	reported      map[string]bool   // the problems that the node has named so far
+	events        map[[2]string]int // occurrences by kind and client ID
 	// what each rate of the overview counts, by its name in the API
 	counted map[string][]occurrence
 }
@@ -117,7 +118,7 @@ func startFleet(t *testing.T) *fleet {
 	cfg, _, err := node.LoadConfig(config.Options{DataDir: filepath.Join(dir, "data"), Set: []string{
 		"bindAddress=127.0.0.1", "mqttPort=" + port(f.mqtt), "mqttWsPort=off", "consolePort=" + port(f.console),
 		"exporterPort=" + port(f.exporter), "aclFile=" + f.acl, "passwordFile=" + writeFile(t, filepath.Join(dir, "users"), passwords(t)),
-		"flushDiskType=ASYNC_FLUSH", "diskReserve=1MB", "sysInterval=" + statusInterval.String(),
+		"flushDiskType=ASYNC_FLUSH", "diskReserve=1MB", "sysInterval=" + statusInterval.String(), "delayedPublish=true",
 	}})
 	testutil.Must(t, err)
 	ctx, stop := context.WithCancel(context.Background())
@@ -254,6 +255,15 @@ func (f *fleet) runHealthy() {
 	for i := range 3 {
 		f.disconnect(fmt.Sprint("pump-", i))
 		f.publish(back, fmt.Sprintf("fleet/%d/set", i), "on", 1)
+		f.devices[fmt.Sprint("pump-", i)].waiting++
+		for range i {
+			f.publish(back, fmt.Sprintf("fleet/%d/set", i), "on", 2)
+			f.devices[fmt.Sprint("pump-", i)].waiting++
+		}
+	}
+	for range 2 {
+		f.publish(back, "$delayed/3600/fleet/0/set", "later", 1)
+		f.delayed++
 	}
 	for i := range 4 {
 		f.count(func() { back.PublishRetained(fmt.Sprintf("fleet/%d/config", i), "{}", 1) }, "received")
@@ -302,6 +312,7 @@ func (f *fleet) runFaults() {
 		f.count(func() { f.publish(back, "fleet/image", strings.Repeat("x", 500), 0) }, "dropped")
 		f.events[[2]string{"message not sent", "small"}]++
 	}
+	f.ban("stolen")
 	writeFile(f.t, f.acl, "this is not a rule\n")
 	stuck := f.connect("stuck", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
 	f.subscribe(stuck, "fleet/log", 1)

@@ -34,6 +34,9 @@ func views() []view {
 		{name: "GET /overview", compare: (*fleet).compareOverview},
 		{name: "the overview page", compare: (*fleet).compareOverviewPage},
 		{name: "the clients", compare: (*fleet).compareClients},
+		{name: "the client filters", compare: (*fleet).compareClientFilters},
+		{name: "the backlogs", compare: (*fleet).compareBacklogs},
+		{name: "the bans and the delayed messages", compare: (*fleet).compareBansAndDelayed},
 		{name: "the activity", compare: (*fleet).compareActivity},
 		{name: "the storage", compare: (*fleet).compareStorage},
 		{name: "the metrics", compare: (*fleet).compareMetrics},
@@ -188,7 +191,7 @@ func (f *fleet) compareClients(c *comparison) {
 		default:
 			c.equal(got.ID+": received, sent, unacknowledged, behind", []any{conn.Received, conn.Sent, conn.Unacknowledged, conn.Behind},
 				[]any{d.received, d.sent, d.unacknowledged, d.waiting > 0})
-			c.shows(page, "%s online alice %s MQTT 5 %d %d", got.ID, conn.Address, d.received, d.sent)
+			c.shows(page, "%s online alice %s MQTT 5, tcp %d %d", got.ID, conn.Address, d.received, d.sent)
 		}
 		if d != nil {
 			details := query[admin.Client](f, "/client?id="+got.ID)
@@ -197,22 +200,6 @@ func (f *fleet) compareClients(c *comparison) {
 	}
 	slices.Sort(listed)
 	c.equal("clients", listed, slices.Sorted(maps.Keys(f.devices)))
-}
-
-func (f *fleet) compareActivity(c *comparison) {
-	page, got := f.page("/activity"), map[[2]string]int{}
-	for _, e := range query[admin.EventPage](f, "/events?limit=1000").Events {
-		got[[2]string{e.What, e.Client}] += e.Count
-		switch {
-		case e.Count > 1:
-			c.shows(page, "%s ×%d %s", e.What, e.Count, e.Client)
-		case e.By != "":
-			c.shows(page, "%s by %s %s", e.What, e.By, e.Client)
-		default:
-			c.shows(page, "%s %s", e.What, e.Client)
-		}
-	}
-	c.equal("events", got, f.events)
 }
 
 func (f *fleet) compareStorage(c *comparison) {

@@ -92,6 +92,7 @@ type Admin struct {
 	snapshotMu sync.Mutex // held while a metrics snapshot is taken
 	snapshot   sample     // the latest one; guarded by snapshotMu
 
+	counts  clientCounts
 	watches watches
 	merger  retainedMerger
 }

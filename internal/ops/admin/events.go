@@ -25,11 +25,15 @@ type Event struct {
 	Reason  string    `json:"reason,omitempty"`
 	About   string    `json:"about,omitempty" doc:"Further details, such as the topic."`
 	Hint    string    `json:"hint,omitempty"`
-	Count   int       `json:"count" doc:"The number of occurrences within 10 s of the first one."`
+	Count   int       `json:"count" doc:"The number of occurrences. Identical refusals within 10 s are always one event. Other repeats are merged if fold is set or the node runs out of room for events, and the remaining fields then describe the newest one."`
+
+	First *time.Time `json:"first,omitempty" doc:"The time of the first occurrence, if there are several."`
+	Last  *time.Time `json:"last,omitempty" doc:"The time of the last occurrence, if there are several."`
 
 	peer    netip.AddrPort  // formatted into Address on demand
 	code    mqtt.ReasonCode // formatted into Code on demand, if hasCode is set
 	hasCode bool
+	first   time.Time // the time of the first occurrence
 	last    time.Time // the time of the last occurrence
 	details details
 	// The remaining fields are for refusals only.
@@ -83,6 +87,9 @@ type ring struct {
 	chunks   [][]Event
 	length   int
 	next     int // the index of the oldest event, once the ring is full
+
+	sinceFold  int  // see events.makeRoomLocked
+	overflowed bool // events have been overwritten or folded
 }
 
 const chunkSize = 250
@@ -97,7 +104,7 @@ func (r *ring) add() *Event {
 		return r.slot(r.length - 1)
 	}
 	e := r.slot(r.next)
-	*e = Event{}
+	*e, r.overflowed = Event{}, true
 	r.next = (r.next + 1) % r.capacity
 	return e
 }
@@ -122,17 +129,21 @@ func (r *ring) at(i int) *Event {
 
 // addEventLocked adds an event to r, assigns its ID and time, and returns it.
 func (ev *events) addEventLocked(r *ring) *Event {
+	ev.makeRoomLocked(r)
+	if out := r.nextEvicted(); out != nil && r == &ev.refusals {
+		ev.forgetLocked(out)
+	}
 	e := r.add()
 	ev.last++
 	e.ID, e.Time, e.Count = ev.last, ev.now(), 1
-	e.last = e.Time
+	e.first, e.last = e.Time, e.Time
 	return e
 }
 
 // putEventLocked adds a copy of e to r, and assigns its ID and time.
 func (ev *events) putEventLocked(r *ring, e *Event) {
 	to := ev.addEventLocked(r)
-	e.ID, e.Time, e.last, e.Count = to.ID, to.Time, to.Time, max(e.Count, to.Count)
+	e.ID, e.Time, e.first, e.last, e.Count = to.ID, to.Time, to.Time, to.Time, max(e.Count, to.Count)
 	*to = *e
 }
 
@@ -203,9 +214,6 @@ func (ev *events) report(r *session.Report, d *details) {
 	// do not keep the caller's strings
 	key.client, key.reason, key.subject = e.Client, e.Reason, strings.Clone(key.subject)
 	e.key = key
-	if out := ev.refusals.nextEvicted(); out != nil && ev.repeated[out.key] == out.ID {
-		delete(ev.repeated, out.key)
-	}
 	ev.putEventLocked(&ev.refusals, &e)
 	ev.repeated[key] = ev.last
 }
@@ -330,55 +338,5 @@ func (e *Event) format() {
 	}
 	if e.Code == "" && e.hasCode {
 		e.Code = e.code.String()
-	}
-}
-
-// EventPage is one page of events, newest first.
-type EventPage struct {
-	Events []Event `json:"events"`
-	Next   int64   `json:"next,omitempty" doc:"Pass this as before to get older events. Absent on the last page."`
-}
-
-// EventQuery selects events. An empty field matches every event.
-type EventQuery struct {
-	Client  string
-	Address string // a prefix
-	What    string // a substring, so "refused" also finds "client refused"
-	Before  int64  // only IDs below this one; 0 starts at the newest
-	Limit   int
-}
-
-// Events returns a page of disconnects, refusals and operator actions, newest first. The node keeps
-// up to 11,000 events, in memory only.
-func (a *Admin) Events(q EventQuery) EventPage {
-	ev := a.opts.History.events
-	ev.mu.Lock()
-	defer ev.mu.Unlock()
-	q.Client, q.Limit = cloneTruncated(q.Client), min(max(q.Limit, 1), MaxPageSize)
-	p := EventPage{Events: []Event{}}
-	rings := []*ring{&ev.disconnects, &ev.refusals, &ev.actions}
-	at := make([]int, len(rings))
-	for {
-		newest := -1
-		var e *Event
-		for i, r := range rings {
-			if one := r.at(at[i]); one != nil && (e == nil || one.ID > e.ID) {
-				newest, e = i, one
-			}
-		}
-		if e == nil {
-			return p
-		}
-		at[newest]++
-		e.format()
-		if q.Before != 0 && e.ID >= q.Before || q.Client != "" && e.Client != q.Client ||
-			!strings.HasPrefix(e.Address, q.Address) || !strings.Contains(e.What, q.What) {
-			continue
-		}
-		if len(p.Events) == q.Limit {
-			p.Next = p.Events[q.Limit-1].ID
-			return p
-		}
-		p.Events = append(p.Events, *e)
 	}
 }

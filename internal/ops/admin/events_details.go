@@ -42,7 +42,7 @@ func (d *details) clone() details {
 func (ev *events) hasAllEvents() bool {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
-	return ev.disconnects.nextEvicted() == nil && ev.refusals.nextEvicted() == nil
+	return !ev.disconnects.overflowed && !ev.refusals.overflowed
 }
 
 // newest returns a copy of the disconnect or refusal that occurred last among those that match, or

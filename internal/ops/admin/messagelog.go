@@ -136,10 +136,8 @@ func leaveForNextPage(cursor []store.Position, at store.Position) {
 // longer spans of offsets, each ending where the previous one began. The topic index makes a span
 // without matches cheap, whatever its length.
 type logSearch struct {
-	store store.Log
+	*logReader
 	clock storeClock
-	query *store.Query
-	ready chan struct{}
 	limit int
 
 	end   store.Position // the offsets from here on have been searched; 0 when all have
@@ -147,17 +145,8 @@ type logSearch struct {
 }
 
 func (a *Admin) newLogSearch(filter string, end store.Position, limit int) *logSearch {
-	s := &logSearch{store: a.opts.Store, clock: a.storeClock(), ready: make(chan struct{}, 1), limit: limit, end: end}
-	s.query = &store.Query{
-		Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) },
-		Ready: func() {
-			select {
-			case s.ready <- struct{}{}:
-			default:
-			}
-		},
-	}
-	return s
+	q := &store.Query{Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) }}
+	return &logSearch{logReader: newLogReader(a.opts.Store, q), clock: a.storeClock(), limit: limit, end: end}
 }
 
 // run searches until it has found limit messages or has reached the start of the queue.
@@ -188,7 +177,7 @@ func (s *logSearch) readSpan(ctx context.Context, from int64) error {
 		if len(found) > max(firstLogSpan, 2*s.limit) || len(found) > 1 && bytes > maxSpanBytes {
 			return errSpanTooDense
 		}
-		recs, next, missed, err := s.read(ctx, at)
+		recs, next, missed, err := s.read(ctx, store.Position{Queue: s.end.Queue, Offset: at})
 		if err != nil {
 			return err
 		}
@@ -209,23 +198,41 @@ func (s *logSearch) readSpan(ctx context.Context, from int64) error {
 	return nil
 }
 
+// logReader reads the messages that match a query. Its owner must cancel the query.
+type logReader struct {
+	store store.Log
+	query *store.Query
+	ready chan struct{}
+}
+
+func newLogReader(log store.Log, q *store.Query) *logReader {
+	r := &logReader{store: log, query: q, ready: make(chan struct{}, 1)}
+	q.Ready = func() {
+		select {
+		case r.ready <- struct{}{}:
+		default:
+		}
+	}
+	return r
+}
+
 // read calls Read, and waits for the topic index if necessary. It skips damaged records, which the
 // store has logged.
-func (s *logSearch) read(ctx context.Context, at int64) (recs []store.Record, next, missed int64, err error) {
+func (r *logReader) read(ctx context.Context, at store.Position) (recs []store.Record, next, missed int64, err error) {
 	for ctx.Err() == nil {
-		recs, next, missed, err = s.store.Read(store.Position{Queue: s.end.Queue, Offset: at}, s.query, logReadBytes)
-		if errors.Is(err, store.ErrCorrupt) && next > at {
+		recs, next, missed, err = r.store.Read(at, r.query, logReadBytes)
+		if errors.Is(err, store.ErrCorrupt) && next > at.Offset {
 			err = nil
 		}
 		if !errors.Is(err, store.ErrPending) {
 			return recs, next, missed, err
 		}
 		select {
-		case <-s.ready:
+		case <-r.ready:
 		case <-ctx.Done():
 		}
 	}
-	return nil, at, 0, ctx.Err()
+	return nil, at.Offset, 0, ctx.Err()
 }
 
 // loggedRecord returns the message at a position in one of a topic's queues.

@@ -53,6 +53,7 @@ func (api *API) nodeRoutes() {
 		What    string `query:"what" doc:"A substring of the event's what field, such as refused."`
 		Before  int64  `query:"before" minimum:"0" doc:"The value of next from the previous page."`
 		Limit   int    `query:"limit" minimum:"1" maximum:"1000" default:"50"`
+		Fold    bool   `query:"fold" doc:"Merge all repeats of a disconnect or a refusal of one client into the newest event."`
 	}
 	route(api, operator.View, http.MethodGet, "/events", "List disconnects, refusals and operator actions, newest first",
 		func(_ context.Context, in *events) (admin.EventPage, error) {

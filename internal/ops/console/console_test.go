@@ -122,12 +122,16 @@ func TestNamesAreEscaped(t *testing.T) {
 	}
 	b.node.Connect(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
 	b.node.AwaitEnd(evil + "2")
+	_, err := b.node.Admin.Ban(t.Context(), "client", evil+"2", evil, evil, 0)
+	testutil.Must(t, err)
 	q := url.QueryEscape(evil)
 	for path, shows := range map[string]bool{
 		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true,
 		"/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true, "/topics?search=" + q: true,
 		"/topics?branch=" + q + "/": true, "/topics?open=" + q + "/": true, "/retained/clear?filter=" + q: true,
 		"/activity": true, "/activity?client=" + q: true, "/storage": true, "/settings": false, "/why": false,
+		"/bans": true, "/bans/add?client=" + q: true, "/bans/lift?kind=user&value=" + q: true, "/delayed?client=" + q: true,
+		"/client/disconnect?id=" + q: true, "/client/delete?id=" + q: true, "/clients?address=" + q: true, "/bridges": false,
 		"/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true,
 		"/no" + url.PathEscape(evil): true, "/login?to=" + q: false,
 	} {

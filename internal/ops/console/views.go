@@ -23,7 +23,7 @@ type overviewPage struct {
 	TopTopics []admin.Loud
 	Coverage  admin.Coverage
 	Day       bool
-	Plots     []plot
+	Charts    []*chart
 }
 
 func (c *Console) overview(r *http.Request) (string, any, error) {
@@ -34,43 +34,8 @@ func (c *Console) overview(r *http.Request) (string, any, error) {
 	if len(p.Slowest) == 0 {
 		p.Busiest = c.Admin.Top(admin.BySent, fewRows)
 	}
-	p.Plots = plotsOf(c.Admin.Series(p.Day))
+	p.Charts = chartsOf(c.Admin.Series(p.Day), c.Admin.Storage().Kind == "embedded")
 	return "overview", p, nil
-}
-
-type clientsPage struct {
-	Query string
-	admin.ClientPage
-	After string
-}
-
-func (c *Console) clients(r *http.Request) (string, any, error) {
-	q := r.URL.Query()
-	found, err := c.Admin.Clients(q.Get("search"), q.Get("after"), pageRows)
-	if err != nil {
-		return "", nil, err
-	}
-	return "clients", &clientsPage{q.Get("search"), *found, q.Get("after")}, nil
-}
-
-type clientPage struct {
-	*admin.Client
-	Events      []admin.Event
-	Gone        string // shown if the client no longer exists
-	RequestedID string
-}
-
-func (c *Console) client(r *http.Request) (string, any, error) {
-	id := r.URL.Query().Get("id")
-	p := &clientPage{RequestedID: id, Events: c.Admin.Events(admin.EventQuery{Client: id, Limit: pageRows}).Events}
-	var err error
-	if p.Client, err = c.Admin.Client(id); err != nil {
-		if len(p.Events) == 0 {
-			return "", nil, err
-		}
-		p.Gone = "This client is not connected and has no session."
-	}
-	return "client", p, nil
 }
 
 type whyPage struct {
@@ -92,6 +57,7 @@ func (c *Console) why(r *http.Request) (string, any, error) {
 
 type activityPage struct {
 	Client, What string
+	Unfolded     bool // repeats are listed separately
 	admin.EventPage
 }
 
@@ -99,9 +65,13 @@ func (c *Console) activity(r *http.Request) (string, any, error) {
 	q := r.URL.Query()
 	// an invalid number selects the first page
 	before, _ := strconv.ParseInt(q.Get("before"), 10, 64)
-	p := &activityPage{Client: q.Get("client"), What: q.Get("what")}
-	p.EventPage = c.Admin.Events(admin.EventQuery{Client: p.Client, What: p.What, Before: before, Limit: pageRows})
+	p := &activityPage{Client: q.Get("client"), What: q.Get("what"), Unfolded: q.Get("repeats") == "each"}
+	p.EventPage = c.Admin.Events(admin.EventQuery{Client: p.Client, What: p.What, Before: before, Limit: pageRows, Fold: !p.Unfolded})
 	return "activity", p, nil
+}
+
+func (c *Console) bridges(*http.Request) (string, any, error) {
+	return "bridges", c.Admin.Bridges(), nil
 }
 
 type storagePage struct {
@@ -149,22 +119,8 @@ func (c *Console) search(r *http.Request) (string, any, error) {
 }
 
 func (c *Console) matchesOnlyTopics(words string) bool {
-	clients, err := c.Admin.Clients(words, "", 1)
-	return err == nil && len(clients.Clients) == 0 && c.Admin.SearchTopics(words, "", 1).Total > 0
-}
-
-func (c *Console) disconnect(r *http.Request) (string, error) {
-	id := r.PostFormValue("id")
-	err := c.Admin.Disconnect(id)
-	c.audit(r, "disconnect", id, err)
-	return "/client?note=disconnected&id=" + url.QueryEscape(id), err
-}
-
-func (c *Console) deleteSession(r *http.Request) (string, error) {
-	id := r.PostFormValue("id")
-	err := c.Admin.EndSession(r.Context(), id)
-	c.audit(r, "delete session", id, err)
-	return "/clients?note=deleted", err
+	clients, err := c.Admin.Clients(&admin.ClientQuery{ClientFilter: admin.ClientFilter{Search: words}})
+	return err == nil && clients.Total == 0 && c.Admin.SearchTopics(words, "", 1).Total > 0
 }
 
 func (c *Console) publish(r *http.Request) (string, error) {
@@ -172,6 +128,9 @@ func (c *Console) publish(r *http.Request) (string, error) {
 	m := &admin.Message{
 		Topic: r.PostFormValue("topic"), Payload: []byte(r.PostFormValue("payload")), QoS: byte(max(qos, 0)),
 		Retain: r.PostFormValue("retain") != "",
+	}
+	if m.Retain && len(m.Payload) == 0 && !strings.ContainsAny(m.Topic, "+#") {
+		return "/retained/clear?filter=" + url.QueryEscape(m.Topic), nil // this would delete a message, so ask first
 	}
 	done, err := c.Admin.Publish(m)
 	c.audit(r, "publish", m.Topic, err)

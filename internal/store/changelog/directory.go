@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -15,6 +14,7 @@ import (
 // Clients lists the clients of all nodes, including those whose session ends with the connection;
 // see store.Directory.
 func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, next string, err error) {
+	processes := c.processesByNode()
 	done, err := c.keeper.Use()
 	if err != nil {
 		return nil, "", err
@@ -41,23 +41,16 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 			return kv.Stop
 		}
 		last = string(dbKey[1:])
-		if !strings.Contains(last, q.Substring) {
-			return nil
-		}
 		var h head
 		if err := h.decode(value); err != nil || h.tombstone {
 			return err
 		}
 		k := store.ClientInfo{Client: last, Principal: h.principal, ConnectedElsewhere: h.owner != 0 && h.owner != self[c.queueOf(last)]}
-		session, err := view.HeadOf(c.db, last)
-		if err != nil {
-			return err
+		if k.ConnectedElsewhere {
+			k.Node = processes[h.owner]
 		}
-		if session != nil {
-			k.Persistent, k.Principal = true, session.Principal
-			if !session.Connected {
-				k.ExpiresAt = session.ExpiresAt
-			}
+		if err := c.describeClient(&k, q.WithFilters); err != nil {
+			return err
 		}
 		if k.Persistent || h.owner != 0 { // skip keys that exist only for a pending will
 			found = append(found, k)
@@ -70,8 +63,35 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 	return found, next, nil
 }
 
-// CompareClients compares client IDs in the order that Clients uses.
-func (c *Changelog) CompareClients(a, b string) int { return cmp.Compare(a, b) }
+// describeClient completes k, whose Client field is set, from the client's stored session.
+func (c *Changelog) describeClient(k *store.ClientInfo, withFilters bool) error {
+	session, err := view.HeadOf(c.db, k.Client)
+	if err != nil || session == nil {
+		return err
+	}
+	k.Persistent, k.Principal = session.Expiry != 0, session.Principal
+	if !session.Connected {
+		k.ExpiresAt = session.ExpiresAt
+	}
+	if withFilters {
+		k.Filters, err = view.FiltersOf(c.db, k.Client)
+	}
+	return err
+}
+
+// processesByNode maps the node IDs of all queues to the IDs that Nodes returns.
+func (c *Changelog) processesByNode() map[uint64]uint64 {
+	all := map[uint64]uint64{}
+	for i := range c.queues {
+		q := &c.queues[i]
+		q.readMu.Lock()
+		for id, p := range q.peers {
+			all[id] = p.process
+		}
+		q.readMu.Unlock()
+	}
+	return all
+}
 
 // Tally returns the counts of the persistent sessions of all nodes.
 func (c *Changelog) Tally() *view.Tally { return &c.tally }

@@ -13,7 +13,6 @@
  */
 
 (() => {
-  const height = 200;
   const font = "12px system-ui, sans-serif";
   const lineColors = ["--accent", "--look", "--ill", "--faint"];
   const darkScheme = matchMedia("(prefers-color-scheme: dark)");
@@ -29,6 +28,9 @@
     [1, "{HH}:{mm}:{ss}", ...withDate],
     [0.001, "{HH}:{mm}:{ss}.{fff}", ...withDate],
   ];
+
+  /** @type {(element: HTMLElement) => number} The stylesheet sets the height of the plot. */
+  const heightOf = (element) => parseFloat(getComputedStyle(element).minHeight);
 
   /**
    * Resolves a color of the stylesheet, because a canvas understands neither var nor light-dark.
@@ -60,7 +62,7 @@
     };
     return {
       width: element.clientWidth,
-      height,
+      height: heightOf(element),
       padding: [10, 28, 0, 0],
       tzDate: inZone,
       cursor: { y: false, drag: { x: false, y: false } },
@@ -127,7 +129,7 @@
       if (layout !== this.#layout) this.discardPlot();
       this.#layout = layout;
       this.#plot ??= new uPlot(optionsFor(this, data), columns, this);
-      this.#plot.setSize({ width: this.clientWidth, height });
+      this.#plot.setSize({ width: this.clientWidth, height: heightOf(this) });
       this.#plot.setData(columns);
     }
   }

@@ -22,7 +22,7 @@ func TestClients(t *testing.T) {
 		changes = append(changes, connectChange(name), subscribeChange(name, "a/b", 1))
 	}
 	write(t, db, 1, changes...)
-	slices.SortFunc(all, CompareClients)
+	slices.Sort(all)
 	for _, q := range []store.ClientQuery{
 		{},
 		{Prefix: "d"},
@@ -32,16 +32,15 @@ func TestClients(t *testing.T) {
 		{Prefix: "\xff"},
 		{Prefix: "nobody"},
 		{Prefix: strings.Repeat("d", 300)},
-		{Substring: "7"},
-		{Prefix: "dev-", Substring: "44"},
+		{After: "dev-"},
+		{After: "d4", WithFilters: true},
 		{Prefix: "d", After: "dev-250"},
 		{After: "zzzzzzzzzz"},
 		{Prefix: "dev-", After: "a"},
 	} {
 		var want []string
 		for _, name := range all {
-			if (q.After == "" || CompareClients(name, q.After) > 0) && strings.HasPrefix(name,
-				q.Prefix) && strings.Contains(name, q.Substring) {
+			if name > q.After && strings.HasPrefix(name, q.Prefix) {
 				want = append(want, name)
 			}
 		}
@@ -53,6 +52,9 @@ func TestClients(t *testing.T) {
 			}
 			for _, k := range found {
 				got = append(got, k.Client)
+				if q.WithFilters && !slices.Equal(k.Filters, []string{"a/b"}) {
+					t.Errorf("%q has the filters %q", k.Client, k.Filters)
+				}
 			}
 			if next == "" {
 				break
@@ -60,7 +62,7 @@ func TestClients(t *testing.T) {
 			q.After = next
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("prefix %.10q, substring %q: %d clients, want %d: %q", q.Prefix, q.Substring, len(got), len(want), got)
+			t.Errorf("prefix %.10q, after %q: %d clients, want %d: %q", q.Prefix, q.After, len(got), len(want), got)
 		}
 	}
 }
