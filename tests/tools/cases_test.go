@@ -10,7 +10,11 @@ import (
 
 func allCases() []testCase {
 	cases := slices.Concat(pubCases(), subCases(), formatCases())
-	for _, c := range slices.Concat(connectionCases(), tlsCases(), usageCases()) {
+	for _, c := range usageCases() { // both tools share their parser
+		c.line = "pub -t a -m x " + c.line
+		cases = append(cases, c)
+	}
+	for _, c := range slices.Concat(connectionCases(), tlsCases()) {
 		for _, start := range []string{"pub -t a -m x ", "sub -t a -C 1 "} {
 			both := c
 			both.line, both.messages = start+c.line, []mqtt.Publish{message("a", "x")}
@@ -172,7 +176,7 @@ func subCases() []testCase {
 		"sub -t a/# -C 1 -V 5 --retain-as-published -d -i me", "sub -L mqtt://127.0.0.1:{port}/a/# -C 1",
 		"sub -t a -C 1 -D subscribe subscription-identifier 7",
 	), plain(script{},
-		"sub -t a -E -d -i me", "sub -t a -W 1", "sub -t a -W 1 --quiet -V 5 --will-topic w", "sub", "sub -t a -U a/#/b", "sub -t a -m x",
+		"sub -t a -E -d -i me", "sub -t a -W 2", "sub -t a -W 2 --quiet -V 5 --will-topic w", "sub", "sub -t a -U a/#/b", "sub -t a -m x",
 		"sub -t a --random-filter 0",
 	), []testCase{
 		{line: "sub -t a/# --remove-retained -T a/2 -W 2", script: mixed},
@@ -192,6 +196,7 @@ func subCases() []testCase {
 		{line: "sub -t a -C 2 -v -N", script: empty, differs: "empty messages"},
 		{line: "sub -t a/#/b", differs: "filters"},
 		{line: "sub -t a -T a+", differs: "filters"},
+		{line: "sub -t a -V 5 -c -x 5", differs: "client ID"},
 		{line: "sub -t a -C 0", differs: "numbers"},
 		{line: "sub -t a -W 0.5", differs: "numbers"},
 		{line: "sub -t a -R --retained-only", differs: "--retained-only"},

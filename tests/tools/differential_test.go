@@ -58,9 +58,15 @@ func (c testCase) run(t *testing.T, v variant) outcome {
 // program under its name. The subcommand differs only as documented.
 func TestSameAsMosquitto(t *testing.T) {
 	each(t, allCases(), func(c testCase) string { return c.line }, func(t *testing.T, c testCase) {
-		want, got := c.run(t, original), c.run(t, linked)
+		variants := []variant{original, linked, subcommand}
+		if c.differs != "" {
+			variants = variants[:2]
+		}
+		var outcomes [3]outcome
+		each(t, variants, variant.String, func(t *testing.T, v variant) { outcomes[v] = c.run(t, v) })
+		want, got := outcomes[original], outcomes[linked]
 		if c.unsupported != "" {
-			for i, o := range []outcome{got, c.run(t, subcommand)} {
+			for i, o := range outcomes[linked:] {
 				if o.status != i+1 || !strings.Contains(o.stderr, c.unsupported) || len(o.seen) > 0 {
 					t.Errorf("got %+v, mosquitto %+v", o, want)
 				}
@@ -73,7 +79,7 @@ func TestSameAsMosquitto(t *testing.T) {
 		if c.differs != "" {
 			return
 		}
-		got = c.run(t, subcommand)
+		got = outcomes[subcommand]
 		if a, b := describe(got.seen, true), describe(want.seen, true); !equivalent(got.result, want.result) || a != b {
 			t.Errorf("subcommand:\n%#v\n%s\nmosquitto:\n%#v\n%s", got.result, a, want.result, b)
 		}

@@ -51,7 +51,7 @@ func TestPasswdSameAsMosquitto(t *testing.T) {
 				continue
 			}
 			if got, gotFiles := run(v); got != want || !maps.Equal(gotFiles, wantFiles) {
-				t.Errorf("variant %d: %#v %q\nmosquitto: %#v %q", v, got, gotFiles, want, wantFiles)
+				t.Errorf("%v: %#v %q\nmosquitto: %#v %q", v, got, gotFiles, want, wantFiles)
 			}
 		}
 	})

@@ -24,6 +24,8 @@ const (
 	subcommand                // rocketmqtt pub, sub or passwd
 )
 
+func (v variant) String() string { return [...]string{"mosquitto", "link", "subcommand"}[v] }
+
 var generatedID = regexp.MustCompile(`^(?:mosq-\w{18}|rocketmqtt-\w{10}|(prefix-)\d+)$`)
 
 func testdata(name string) string {
@@ -107,7 +109,7 @@ func split(line string, replacements ...string) (args []string) {
 // each runs a subtest for every case. Several run at once, because some wait for a timeout.
 func each[T any](t *testing.T, cases []T, name func(T) string, test func(*testing.T, T)) {
 	t.Helper()
-	slots := make(chan struct{}, 8)
+	slots := make(chan struct{}, 6)
 	var all sync.WaitGroup
 	for _, c := range cases {
 		slots <- struct{}{}

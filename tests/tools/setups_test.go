@@ -89,7 +89,7 @@ func TestCertificates(t *testing.T) {
 			r := invocation{tool: "pub", dir: dir, args: args, env: strings.Fields(c.env)}.run(t, v)
 			published := strings.Contains(describe(p.stop(t), false), "Publish")
 			if published != (c.problem == "") || published != (r.status == 0) || v == subcommand && !strings.Contains(r.stderr, c.problem) {
-				t.Errorf("variant %d: published %v, %+v", v, published, r)
+				t.Errorf("%v: published %v, %+v", v, published, r)
 			}
 		}
 	})
