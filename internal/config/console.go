@@ -47,7 +47,7 @@ func (l *loader) completeConsole(confDir string) {
 	if !l.isSet("consolePort") {
 		other := c.portKey(c.Console.Port)
 		switch {
-		case !login && c.RestrictsClients():
+		case !login && c.needsConsolePassword():
 			c.Console.Port, l.reasons["consolePort"] = Off,
 				"default: clients are restricted, and neither consoleUsers nor consolePassword is set"
 		case other != "":

@@ -224,8 +224,14 @@ func (c *Config) AnyListenerAuthenticates() bool { return hasAuthMethod(c.AllMet
 
 // RestrictsClients reports whether any listener authenticates its clients or limits their topics.
 func (c *Config) RestrictsClients() bool {
+	return c.needsConsolePassword() || slices.ContainsFunc(c.AllListeners(), (*Listener).restrictsClients)
+}
+
+// needsConsolePassword reports whether a console without users is off by default. Keys such as
+// mqttTlsLogin do not turn it off, because released versions keep it on with them; doctor warns.
+func (c *Config) needsConsolePassword() bool {
 	return c.HasAuthMethod() || c.ACL.File != "" || c.HTTP.ACL.URL != "" ||
-		slices.ContainsFunc(c.AllListeners(), (*Listener).restrictsClients)
+		slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return !l.IsPredefined() && l.restrictsClients() })
 }
 
 // acceptsRemoteClients reports whether clients on other machines can connect.
