@@ -113,8 +113,8 @@ func (m *archiveMeter) clear() {
 	}
 }
 
-// report prints the summary of a successful command.
-func (m *archiveMeter) report(verb string, of *backup.Manifest) {
+// printSummary prints the summary of a successful command.
+func (m *archiveMeter) printSummary(verb string, of *backup.Manifest) {
 	_, _ = fmt.Fprintf(m.w, "%s %s in %v: %d sessions and %d retained messages as of %s\n", verb, formatMegabytes(of.Bytes),
 		time.Since(m.began).Round(time.Millisecond), of.Sessions, of.Retained, of.Created.Format(time.RFC3339))
 }

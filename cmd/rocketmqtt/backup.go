@@ -50,7 +50,7 @@ func (b *backupCommand) run(stdout, stderr io.Writer) (code int) {
 	for _, name := range m.Skipped {
 		printError(stderr, fmt.Errorf("warning: skipped %q, which is not a regular file or has an unsupported name", name))
 	}
-	meter.report("backed up", m)
+	meter.printSummary("backed up", m)
 	return exitOK
 }
 

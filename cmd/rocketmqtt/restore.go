@@ -62,7 +62,7 @@ func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter) (err err
 	}
 	if err = r.Verify(); err == nil {
 		meter.clear()
-		meter.report("verified", &r.Manifest)
+		meter.printSummary("verified", &r.Manifest)
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter) error {
 		return err
 	}
 	meter.clear()
-	meter.report("restored", &r.Manifest)
+	meter.printSummary("restored", &r.Manifest)
 	_, _ = fmt.Fprintf(meter.w, "the data directory is %s\n", dir)
 	if replaced != "" {
 		_, _ = fmt.Fprintf(meter.w, "its previous files are in %s; delete them when you no longer need them\n", replaced)

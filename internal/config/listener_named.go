@@ -194,7 +194,8 @@ func (l *loader) checkListenerMethods(one *Listener) {
 	onlyCertificates := slices.Equal(one.Methods, []string{auth.LoginCertificate})
 	switch {
 	case len(one.Methods) == 0 && l.isSet(one.Key("allowAnonymous")):
-		l.warn("%s: every client is refused: configure a password file, or allow anonymous clients", l.withSource(one.Key("allowAnonymous")))
+		l.warn("%s: every client is refused: configure a password file, or allow anonymous clients",
+			l.withSource(one.Key("allowAnonymous")))
 	case len(one.Methods) == 0:
 		l.fail("%s: no client could connect, because no authentication is configured: set %s, or %s=true",
 			l.withSource(one.addressKey()), "listener."+one.Name+".passwordFile", one.Key("allowAnonymous"))

@@ -85,8 +85,10 @@ func (l *Listener) review() Exposure {
 func (c *Config) reviewAccess() (all []Exposure) {
 	listeners, logins := c.AllListeners(), c.AllMethods()
 	if open := namesOf(listeners, func(l *Listener) bool { return l.ACLFile == "" }); open != nil && c.HTTP.ACL.URL == "" {
-		e := Exposure{"every client" + onListeners(open, listeners) + " may publish to and read every topic",
-			"set aclFile; see docs/permissions.md"}
+		e := Exposure{
+			"every client" + onListeners(open, listeners) + " may publish to and read every topic",
+			"set aclFile; see docs/permissions.md",
+		}
 		if slices.Contains(logins, auth.LoginToken) || slices.Contains(logins, auth.LoginHTTP) {
 			e.Text += ", unless its token or httpLoginUrl restricts it"
 		}

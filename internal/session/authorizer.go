@@ -138,7 +138,7 @@ func (az *authorizer) checkWillPermission(p *mqtt.Connect) *mqtt.Error {
 	}
 	p.HasWill, p.Will = false, mqtt.Will{}
 	az.env.stats.Rejected[RejectedDenied].Add(1)
-	az.env.log.Warn("accepted a client without its will message, because it may not publish to the topic",
+	az.env.log.Warn("dropped the will of a new client, because it may not publish to the topic",
 		append([]any{"client", az.id, "user", az.principal, "address", az.peer.Addr}, fault.LogFields...)...)
 	return nil
 }

@@ -16,8 +16,11 @@ func TestWillFollowsItsListener(t *testing.T) {
 		topic    string
 		want     bool
 	}{
-		{all["a"].tag, "a", true}, {all["a"].tag, "b", false}, {all["b"].tag, "b", true},
-		{removed, "a", false}, {removed, "both", true},
+		{all["a"].tag, "a", true},
+		{all["a"].tag, "b", false},
+		{all["b"].tag, "b", true},
+		{removed, "a", false},
+		{removed, "both", true},
 		{0, "other", true}, // a predefined listener, which has the global rules
 	} {
 		if d := all.mayPublishWill("c", "", &store.Will{Topic: tt.topic, Listener: tt.listener}); d.Allowed != tt.want {

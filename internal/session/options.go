@@ -37,8 +37,8 @@ type Options struct {
 	Rules *acl.Rules
 	// Listeners holds the settings of individual listeners, by Peer.Listener.
 	Listeners map[string]*Listener
-	// DropDeniedWill accepts a client without its will if it may not publish to the will's topic. By
-	// default, the client is refused.
+	// DropDeniedWill accepts a client without its will if it may not publish to the will's topic.
+	// By default, the client is refused.
 	DropDeniedWill bool
 	// Authorizer is the optional authorization server. Its denials override Rules.
 	Authorizer auth.Authorizer
@@ -103,7 +103,8 @@ type Options struct {
 	Locate func(store.Position) []mqtt.UserProperty
 	// P2P delivers the messages on a client's p2p topics (topic.Addressee) without a SUBSCRIBE.
 	P2P bool
-	// QueuePrefix and DelayedPublish enable the topic prefixes $queue and $delayed; see prefixes.go.
+	// QueuePrefix and DelayedPublish enable the topic prefixes $queue and $delayed; see
+	// prefixes.go.
 	QueuePrefix, DelayedPublish bool
 	DelayedLimits               delayed.Limits // required if DelayedPublish is set
 	// Missed returns, for each queue, the position of the first message that matches filter and

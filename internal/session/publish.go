@@ -280,7 +280,8 @@ func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 	}
 	in.env.stats.Rejected[rejection(err)].Add(1)
 	if in.trusted && errors.Is(err, store.ErrTooLarge) {
-		return mqtt.TopicNameInvalid // a bridge retries after Quota exceeded, but not after this code
+		// a bridge retries after Quota exceeded, but not after this code
+		return mqtt.TopicNameInvalid
 	}
 	return in.storeCode(err, msgPublishRefused)
 }

@@ -290,7 +290,8 @@ func (c *Client) unsubscribeOne(filter string, w *suback, i uint64) bool {
 // leaveQueuesLocked drops the cursors of the queues that only s covered, so that a resumed session
 // does not read them needlessly.
 func (c *Client) leaveQueuesLocked(s *subscription) {
-	if s.share != "" || c.out.hasImportedLocked() { // an imported backlog keeps its progress in a cursor
+	// an imported backlog keeps its progress in a cursor
+	if s.share != "" || c.out.hasImportedLocked() {
 		return
 	}
 	left := c.m.opts.Store.Queues(s.Filter)

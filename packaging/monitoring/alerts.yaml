@@ -58,6 +58,20 @@ groups:
         annotations:
           summary: "A subscriber has been lagging for hours and is falling further behind."
           description: "{{ $labels.instance }}: Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, or split the load with a shared subscription."
+      - alert: RocketmqttBridgeDown
+        expr: 'rocketmqtt_bridge_down == 1'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A bridge cannot connect to its remote broker."
+          description: "{{ $labels.instance }}: Run rocketmqtt doctor to find the cause. QoS 1 and 2 messages wait in the log meanwhile."
+      - alert: RocketmqttBridgeDropsMessages
+        expr: 'increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped"}[10m]) > 0'
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "A bridge is dropping messages that it cannot forward."
+          description: "{{ $labels.instance }}: Read the node's log, which names the topics."
       - alert: RocketmqttMessagesMissed
         expr: 'increase(rocketmqtt_missed_offsets_total[10m]) > 0'
         for: 0m

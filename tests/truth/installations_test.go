@@ -190,7 +190,8 @@ func breakConfiguration(in *installation) {
 	in.write("etc/connect.conf", "maxConn=500\n")
 	in.serve("--conf", "etc")
 	for _, step := range [][2]string{
-		{"maxConn=many", `"name":"ConfigurationNotReloaded"`}, {"maxConn=600", `"name":"RestartRequired"`},
+		{"maxConn=many", `"name":"ConfigurationNotReloaded"`},
+		{"maxConn=600", `"name":"RestartRequired"`},
 		{"maxConn=500", `"health":"well"`},
 	} {
 		in.write("etc/connect.conf", step[0]+"\n")

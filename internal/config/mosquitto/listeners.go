@@ -97,10 +97,24 @@ func (t *translator) listenersInUse() (all []*block, localOnly bool) {
 func opensDefaultListener(l *block) entry {
 	// each directive, with the value that does not count
 	for _, s := range [][2]string{
-		{"bind_interface"}, {"cafile"}, {"capath"}, {"certfile"}, {"keyfile"}, {"ciphers"}, {"ciphers_tls1.3"}, {"crlfile"},
-		{"socket_domain"}, {"password_file"}, {"require_certificate", "false"}, {"use_identity_as_username", "false"},
-		{"use_subject_as_username", "false"}, {"use_username_as_clientid", "false"}, {"max_connections", "-1"}, {"max_qos", "2"},
-		{"protocol", "mqtt"}, {"allow_zero_length_clientid", "true"},
+		{"bind_interface"},
+		{"cafile"},
+		{"capath"},
+		{"certfile"},
+		{"keyfile"},
+		{"ciphers"},
+		{"ciphers_tls1.3"},
+		{"crlfile"},
+		{"socket_domain"},
+		{"password_file"},
+		{"require_certificate", "false"},
+		{"use_identity_as_username", "false"},
+		{"use_subject_as_username", "false"},
+		{"use_username_as_clientid", "false"},
+		{"max_connections", "-1"},
+		{"max_qos", "2"},
+		{"protocol", "mqtt"},
+		{"allow_zero_length_clientid", "true"},
 	} {
 		if e := l.get(s[0]); e.value != "" && e.value != s[1] {
 			return e

@@ -68,9 +68,11 @@ func TestTranslation(t *testing.T) {
 	host, err := os.Hostname()
 	testutil.Must(t, err)
 	for _, c := range []struct{ lines, want, warning string }{
-		{"", "L.bindAddress=localhost|L.login=anonymous|persistence=false|maxSessionExpiry=never|maxQueuedMessages=1000|" +
-			"maxPacketSizeInByte=268435455|deniedWill=drop|mqttPort=off|mqttWsPort=off|exporterPort=off|consolePort=off|runAsUser=auto",
-			""},
+		{
+			"", "L.bindAddress=localhost|L.login=anonymous|persistence=false|maxSessionExpiry=never|maxQueuedMessages=1000|" +
+				"maxPacketSizeInByte=268435455|deniedWill=drop|mqttPort=off|mqttWsPort=off|exporterPort=off|consolePort=off|runAsUser=auto",
+			"",
+		},
 		{"password_file /p", "L.bindAddress=localhost|L.login=file,anonymous|passwordFile=/p", ""},
 		{"protocol websockets", "L.protocol=", "m.conf:1: protocol: has no effect"},
 		{open, "L.bindAddress=*|L.allowAnonymous=true|L.trustUsername=true", ""},
@@ -86,20 +88,26 @@ func TestTranslation(t *testing.T) {
 		{"allow_anonymous true|max_connections -1|listener 1884", "L.port=", "m.conf:2: max_connections: has no effect"},
 		{"allow_anonymous true|listener 1884|bind_address ::1", "L.bindAddress=::1|listener.1884.bindAddress=*", ""},
 		{open + "include_dir /d|max_qos 1", "maxKeepAlive=2s|listener.1885.maxConn=7|listener.1884.maxConn=|L.maxQos=1", "/d/a.conf:3"},
-		{"per_listener_settings true|" + open + "listener 1884|password_file /p|acl_file /a",
-			"L.login=anonymous|L.aclFile=|aclFile=|listener.1884.login=file|listener.1884.aclFile=/a", ""},
+		{
+			"per_listener_settings true|" + open + "listener 1884|password_file /p|acl_file /a",
+			"L.login=anonymous|L.aclFile=|aclFile=|listener.1884.login=file|listener.1884.aclFile=/a", "",
+		},
 		{open + "password_file /p|listener 1884|listener_allow_anonymous false", "L.login=file,anonymous|listener.1884.login=file", ""},
 		{withTLS + "cafile /a|tls_version tlsv1.3", "L.certFile=/c|L.caFile=|L.tlsMinVersion=1.3", ""},
-		{withTLS + "capath /a|require_certificate true|use_subject_as_username true",
-			"L.caDir=/a|L.login=certificate|L.certificateUser=subject|L.allowAnonymous=", ""},
+		{
+			withTLS + "capath /a|require_certificate true|use_subject_as_username true",
+			"L.caDir=/a|L.login=certificate|L.certificateUser=subject|L.allowAnonymous=", "",
+		},
 		{"persistent_client_expiration 2m", "maxSessionExpiry=60d", ""},
 		{"persistent_client_expiration 3h", "maxSessionExpiry=10800s", ""},
 		{"persistent_client_expiration 2w", "maxSessionExpiry=14d", ""},
 		{"persistent_client_expiration 1y", "maxSessionExpiry=365d", ""},
 		{"persistent_client_expiration 999y", "maxSessionExpiry=never", ""},
 		{"persistent_client_expiration -1", "maxSessionExpiry=never", ""},
-		{open + "max_connections -1|max_queued_messages 0|max_inflight_messages 0|message_size_limit 0|max_keepalive 0|sys_interval 0",
-			"L.maxConn=0|maxQueuedMessages=0|maxInflight=65535|maxInflightQoS2=65535|maxPayloadSize=0|maxKeepAlive=0s|sysInterval=0s", ""},
+		{
+			open + "max_connections -1|max_queued_messages 0|max_inflight_messages 0|message_size_limit 0|max_keepalive 0|sys_interval 0",
+			"L.maxConn=0|maxQueuedMessages=0|maxInflight=65535|maxInflightQoS2=65535|maxPayloadSize=0|maxKeepAlive=0s|sysInterval=0s", "",
+		},
 		{"max_queued_messages 10k", "maxQueuedMessages=10", "counts as 10"},
 		{"persistence true", "persistence=true|dataDir=" + cwd + "/rocketmqtt-data", ""},
 		{"persistence true|persistence_location /v/|persistence_file b.db", "dataDir=/v/rocketmqtt-data-b.db", ""},
@@ -118,10 +126,14 @@ func TestTranslation(t *testing.T) {
 		{"plugin_load p /lib/mosquitto_password_file.so|plugin_opt_password_file /p|listener 1883|plugin_use p", "L.passwordFile=/p", ""},
 		{open + "global_plugin /lib/mosquitto_acl_file.so|plugin_opt_acl_file /a", "aclFile=/a", ""},
 		{bridged, "B.topics=# out 0|B.address=host|B.clientId=" + host + ".b", ""},
-		{remote + `topic "" IN 2 a/ b # c|topic "a b" both 1 # c|topic a;b out 0 "" c/`,
-			`B.topics="" in 2 a/ b; "a b" both 1; "a;b" out 0 "" c/`, ""},
-		{bridged + "restart_timeout 7|keepalive_interval 1|notifications_local_only true|clientid x",
-			"B.reconnectMin=7s|B.reconnectMax=7s|B.keepAlive=5s|B.notifications=local|B.clientId=x", ""},
+		{
+			remote + `topic "" IN 2 a/ b # c|topic "a b" both 1 # c|topic a;b out 0 "" c/`,
+			`B.topics="" in 2 a/ b; "a b" both 1; "a;b" out 0 "" c/`, "",
+		},
+		{
+			bridged + "restart_timeout 7|keepalive_interval 1|notifications_local_only true|clientid x",
+			"B.reconnectMin=7s|B.reconnectMax=7s|B.keepAlive=5s|B.notifications=local|B.clientId=x", "",
+		},
 		{"connection b|addresses a ::1:8883 # c|topic #|bridge_tls_use_os_certs true", "B.address=mqtts://a:1883,mqtts://[::1]:8883", ""},
 		{bridged + "password p|bridge_session_expiry_interval 0", "B.password=|B.sessionExpiry=1s", "remote_username is missing"},
 		{"connection a/b|address h|topic #|connection a.b|address i|topic #", "bridge.a_b.address=h|bridge.a_b-2.address=i", ""},

@@ -86,7 +86,7 @@ type clock struct{ storeAhead time.Duration }
 
 func (t *Transfer) clock() clock {
 	// Rounding hides the time between the two calls. Round(0) drops the monotonic reading.
-	return clock{t.opts.Now().Round(0).Sub(time.Now()).Round(time.Second)}
+	return clock{time.Until(t.opts.Now().Round(0)).Round(time.Second)}
 }
 
 // toFile converts a store time in Unix milliseconds. 0 becomes the zero Time.

@@ -128,10 +128,10 @@ func withWill(name string) func(*mqtt.Connect) {
 func TestWill(t *testing.T) {
 	onBothStores(t, func(t *testing.T, n *node) {
 		sub := n.subscriber("t/#", 1)
-		n.Connect("device", withWill("$delayed/1000/t/a")).Close()
+		_ = n.Connect("device", withWill("$delayed/1000/t/a")).Close()
 		n.awaitPending(1)
 		// A reconnect does not cancel the first will. The second one exceeds the limit.
-		n.Connect("device", withWill("$delayed/1000/t/a")).Close()
+		_ = n.Connect("device", withWill("$delayed/1000/t/a")).Close()
 		n.Connect("device")
 		n.expectNothing(sub, "t/a")
 		n.advance(1001 * time.Second)
@@ -147,7 +147,7 @@ func TestQoS2IsStoredOnce(t *testing.T) {
 		p := pub.Message("$delayed/0/t/a", "once", 2)
 		pub.MustSend(p)
 		pub.ExpectCode(mqtt.PUBREC, mqtt.Success)
-		pub.Close()
+		_ = pub.Close()
 		sub.ReceiveMessage("t/a", "once", 1)
 		n.awaitPending(0)
 		p.Dup = true

@@ -29,7 +29,8 @@ func FuzzUnwrap(f *testing.F) {
 		own, d := carrier.Topic("run", 1), carrier.Delivery{QoS: qos % 3, Retain: true}
 		l := log{
 			carrier.Wrap(carrier.BodiesOf(own), carrier.Delivery{}, m), carrier.Wrap(own, d, m), carrier.Refer(own, d, store.Position{}),
-			carrier.Refer(own, d, store.Position{Offset: 1}), {Topic: own, Payload: payload},
+			carrier.Refer(own, d, store.Position{Offset: 1}),
+			{Topic: own, Payload: payload},
 		}
 		for _, offset := range []int64{1, 2} {
 			rec, imported, err := carrier.Get(l, store.Position{Offset: offset})

@@ -251,7 +251,8 @@ func (c *pendingSet) addSession(sess *store.Session) (lowest int64) {
 		if sub.QoS > 0 { // A QoS 0 subscription only receives messages live, so it has no backlog.
 			c.addFilter(sess.Client, sub.Filter, from)
 		}
-		if carrier.IsTopic(sub.Filter) && offsetIn(sub.Start, 0) > 0 { // Its carriers may refer to any earlier body.
+		// Its carriers may refer to any earlier body.
+		if carrier.IsTopic(sub.Filter) && offsetIn(sub.Start, 0) > 0 {
 			c.addFilter("", carrier.BodiesOf(sub.Filter), 0)
 		}
 	}

@@ -9,11 +9,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
+// Format and Version identify the format in the header.
 const (
-	// Format and Version identify the format in the header.
 	Format  = "rocketmqtt-export"
 	Version = 1
+)
 
+const (
 	// MaxMessageID is the highest Message.ID. A writer that needs more IDs reuses them, which
 	// bounds the memory of both the writer and the reader.
 	MaxMessageID = 1 << 18
