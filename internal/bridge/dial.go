@@ -106,7 +106,7 @@ func (d *dialer) open(ctx context.Context, a Address) (nc net.Conn, err error) {
 	}
 	if a.Encrypted() {
 		host, _, _ := net.SplitHostPort(a.HostPort)
-		if o.TLS, err = d.config.TLS.forHost(host); err != nil {
+		if o.TLS, err = d.config.TLS.Load(host); err != nil {
 			return nil, err
 		}
 	}

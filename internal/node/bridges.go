@@ -65,7 +65,7 @@ func (n *Node) bridgeProblems() (all []health.Problem) {
 // checkBridges loads the TLS files of the bridges.
 func (v *validator) checkBridges() {
 	for _, b := range v.cfg.AllBridges() {
-		_, err := b.TLS.Load()
+		_, err := b.TLS.Load("")
 		v.check("bridge."+b.Name+".address", err)
 	}
 }

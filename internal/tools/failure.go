@@ -39,7 +39,7 @@ const (
 // failure is an error together with the way in which mosquitto's tools report it.
 type failure struct {
 	status int    // their exit status
-	text   string // their output on standard error
+	stderr string // their output on standard error
 	cause  error  // our explanation, if there is more to say
 	usage  bool   // the user can fix it by changing the command line
 	loud   bool   // it is printed despite --quiet
@@ -52,7 +52,7 @@ func (f *failure) Error() string {
 	if f.cause != nil {
 		return f.cause.Error()
 	}
-	return strings.TrimSpace(strings.TrimPrefix(f.text, "Error: "))
+	return strings.TrimSpace(strings.TrimPrefix(f.stderr, "Error: "))
 }
 
 // Unwrap returns the cause.
@@ -61,12 +61,12 @@ func (f *failure) Unwrap() error { return f.cause }
 // badArgument returns the error for an invalid command line. The text includes its line endings,
 // because mosquitto prints a blank line after some errors.
 func badArgument(format string, args ...any) error {
-	return &failure{status: exitFailed, text: "Error: " + fmt.Sprintf(format, args...), usage: true, loud: true}
+	return &failure{status: exitFailed, stderr: "Error: " + fmt.Sprintf(format, args...), usage: true, loud: true}
 }
 
 // badSetup returns the error for an argument that turns out to be unusable, such as a missing file.
 func badSetup(text string, cause error) error {
-	return &failure{status: exitFailed, text: text, cause: cause, usage: true, explain: text == ""}
+	return &failure{status: exitFailed, stderr: text, cause: cause, usage: true, explain: text == ""}
 }
 
 // report prints err and returns the exit status. The subcommands print mosquitto's text too, so
@@ -78,7 +78,7 @@ func (o *options) report(err error) int {
 	f := &failure{status: exitFailed, cause: err, explain: true}
 	errors.As(err, &f)
 	o.quiet = o.quiet && !f.loud
-	o.warn("%s", f.text)
+	o.warn("%s", f.stderr)
 	if f.cause != nil && (f.explain || !o.Mosquitto) {
 		o.warn("rocketmqtt: %v\n", AddHint(f.cause))
 	}
@@ -102,15 +102,15 @@ func dialFailure(err error) error {
 	case errors.Is(err, context.Canceled):
 		return err
 	case !errors.As(err, &dial):
-		f.status, f.text, f.explain = exitTLS, textTLS, isGoRestriction(err)
+		f.status, f.stderr, f.explain = exitTLS, textTLS, isGoRestriction(err)
 	case errors.As(err, &lookup):
-		f.text = "Unable to connect (Lookup error.).\n"
+		f.stderr = "Unable to connect (Lookup error.).\n"
 	case errors.As(err, &errno):
-		f.text = "Error: " + Strerror(errno) + "\n"
+		f.stderr = "Error: " + Strerror(errno) + "\n"
 	case errors.As(err, &op) && strings.HasPrefix(op.Op, "socks"):
-		f.status, f.text = exitProxy, "Error: Proxy error.\n"
+		f.status, f.stderr = exitProxy, "Error: Proxy error.\n"
 	default:
-		f.text = "Error: Connection timed out\n"
+		f.stderr = "Error: Connection timed out\n"
 	}
 	return f
 }

@@ -30,7 +30,7 @@ type exchange struct {
 // handle processes a packet from the broker.
 func (s *session) handle(in incoming) error {
 	if ack, ok := in.packet.(*mqtt.Connack); ok == (s.connack != nil) { // [MQTT-3.2.0-1] [MQTT-3.2.0-2]
-		return &failure{status: exitProtocol, text: textProtocol, cause: fmt.Errorf("%s sent an unexpected %T", s.client.Addr, in.packet)}
+		return &failure{status: exitProtocol, stderr: textProtocol, cause: fmt.Errorf("%s sent an unexpected %T", s.client.Addr, in.packet)}
 	} else if ok {
 		return s.handleConnack(ack, in.body[1])
 	}
@@ -96,7 +96,7 @@ func (s *session) refused(ack *mqtt.Connack, code byte) error {
 		text += textRefused
 	}
 	cause := &client.Refusal{What: "the broker refused the connection", Code: ack.Code, Reason: ack.Reason}
-	return &failure{status: int(code), text: text, cause: cause}
+	return &failure{status: int(code), stderr: text, cause: cause}
 }
 
 // disconnected returns the error for a DISCONNECT from the broker, which mosquitto_sub does not
@@ -104,7 +104,7 @@ func (s *session) refused(ack *mqtt.Connack, code byte) error {
 func (s *session) disconnected(p *mqtt.Disconnect) error {
 	f := &failure{status: exitOK, cause: &client.Refusal{What: "the broker closed the connection", Code: p.Code, Reason: p.Reason}}
 	if s.tool == pub {
-		f.status, f.text = exitNotConnected, "Error: The client is not currently connected.\n"
+		f.status, f.stderr = exitNotConnected, "Error: The client is not currently connected.\n"
 	}
 	return f
 }

@@ -95,7 +95,7 @@ func ParsePasswd(args []string, env Env) (_ *Passwd, status int) {
 	case err == nil:
 		return p, exitOK
 	case errors.As(err, &f):
-		env.printError(f.text)
+		env.printError(f.stderr)
 	default:
 		env.print(help(passwd, env.Mosquitto))
 		return nil, bit(p.Mosquitto)

@@ -186,8 +186,8 @@ func (p *publisher) add(payload []byte, err error) {
 func (p *publisher) checkLimits(m *mqtt.Publish) error {
 	if limit := p.connack.MaximumQoS; limit != nil && m.QoS > *limit { // [MQTT-3.2.2-11]
 		return &failure{
-			text:  "Error: Message QoS not supported on broker, try a lower QoS.\n",
-			cause: fmt.Errorf("the broker's maximum QoS is %d", *limit),
+			stderr: "Error: Message QoS not supported on broker, try a lower QoS.\n",
+			cause:  fmt.Errorf("the broker's maximum QoS is %d", *limit),
 		}
 	}
 	if len(m.Payload) <= mqtt.MaxLength/2 {

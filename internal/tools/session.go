@@ -217,7 +217,7 @@ func (s *session) lost(p incoming) error {
 		// An MQTT 3 broker refuses MQTT 5 with a CONNACK in its own format.
 		return s.refused(&mqtt.Connack{Code: mqtt.UnsupportedProtocolVersion}, byte(mqtt.UnsupportedProtocolVersion))
 	case malformed != nil:
-		return &failure{status: exitProtocol, text: textProtocol, cause: cause}
+		return &failure{status: exitProtocol, stderr: textProtocol, cause: cause}
 	case isTLSAlert(cause): // in TLS 1.3, a rejected client certificate shows only now
 	case errors.Is(cause, io.EOF) && s.connack == nil:
 		cause = fmt.Errorf("%s closed the connection without a CONNACK: it may require TLS, or may not be an MQTT broker", s.client.Addr)
@@ -228,7 +228,7 @@ func (s *session) lost(p incoming) error {
 	default:
 		cause = cmp.Or(s.unwritten, cause)
 	}
-	return &failure{status: exitLost, text: textLost, cause: cause}
+	return &failure{status: exitLost, stderr: textLost, cause: cause}
 }
 
 func isTLSAlert(err error) bool {

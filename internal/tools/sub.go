@@ -23,7 +23,7 @@ const (
 	historyProperty = "rocketmqtt-from"
 )
 
-var errTimeout error = &failure{status: exitTimeout, text: "Timed out\n"}
+var errTimeout error = &failure{status: exitTimeout, stderr: "Timed out\n"}
 
 // subscriber is the handler of sub.
 type subscriber struct {
@@ -36,7 +36,7 @@ type subscriber struct {
 
 func subscribe(ctx context.Context, o *options) error {
 	if o.Mosquitto && o.noRetained && o.retainedOnly {
-		return &failure{status: exitFailed, text: "\nError: Combining '-R' and '--retained-only' makes no sense.\n", loud: true}
+		return &failure{status: exitFailed, stderr: "\nError: Combining '-R' and '--retained-only' makes no sense.\n", loud: true}
 	}
 	s, err := newSession(o)
 	if err != nil {
@@ -92,7 +92,7 @@ func isTransient(code mqtt.ReasonCode) bool {
 func isConnectionLoss(err error) bool {
 	var f *failure
 	var dial dialError
-	return errors.As(err, &dial) || errors.As(err, &f) && f.text == textLost && !isTLSAlert(err)
+	return errors.As(err, &dial) || errors.As(err, &f) && f.stderr == textLost && !isTLSAlert(err)
 }
 
 // fail ends the session, and returns err so that the last message is not acknowledged.

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/youmark/pkcs8"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 )
 
 // tlsFlags holds the TLS options.
@@ -107,7 +109,7 @@ func (o *options) tlsConfig(host string) (*tls.Config, error) {
 	}
 	c.InsecureSkipVerify = true // VerifyConnection replaces the standard check
 	if !t.insecure || t.hasCAs() || o.Mosquitto {
-		c.VerifyConnection = func(s tls.ConnectionState) error { return verify(s.PeerCertificates, roots, host, t.insecure) }
+		c.VerifyConnection = client.Verifier(roots, host, t.insecure)
 	}
 	return c, nil
 }
@@ -154,26 +156,6 @@ func (t *tlsFlags) loadRoots(addSystem bool) (*x509.CertPool, error) {
 		}
 	}
 	return roots, nil
-}
-
-// verify checks a certificate chain, and unless anyHost is set, that it was issued for host. Like
-// mosquitto, and unlike Go, it accepts the common name of a certificate that has no subject
-// alternative names.
-func verify(chain []*x509.Certificate, roots *x509.CertPool, host string, anyHost bool) error {
-	leaf, intermediates := chain[0], x509.NewCertPool()
-	for _, c := range chain[1:] {
-		intermediates.AddCert(c)
-	}
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil || anyHost {
-		return err
-	}
-	if len(leaf.DNSNames) > 0 || len(leaf.IPAddresses) > 0 {
-		return leaf.VerifyHostname(host)
-	}
-	if leaf.Subject.CommonName == host {
-		return nil
-	}
-	return (&x509.Certificate{DNSNames: []string{leaf.Subject.CommonName}}).VerifyHostname(host)
 }
 
 func (o *options) loadKeyPair() (tls.Certificate, error) {
