@@ -3,6 +3,8 @@ package topictree
 import (
 	"math/bits"
 	"sync"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 const (
@@ -108,6 +110,9 @@ func (s *shard) prefetch(b *buffer, items []uint16) {
 // apply adds the messages that a lane has collected for one topic.
 func (s *shard) apply(b *buffer, it *item) {
 	tag, name := tagOf(it.hash), b.name(it)
+	if name[0] == '$' && carrier.IsTopic(string(name)) { // an imported backlog was never published
+		return
+	}
 	e, slot := s.find(tag, name)
 	isLatest := e == nil || it.sequence >= e.sequence
 	if isLatest && it.flags&flagRemoved != 0 {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -33,6 +34,14 @@ func namesOf(topics []*Topic) (names []string) {
 		names = append(names, t.Name)
 	}
 	return names
+}
+
+func TestImportedBacklogsAreNotTopics(t *testing.T) {
+	tree := newTree(MinBytes)
+	publish(tree, carrier.FirstLevel+"/1/2", "$aws/things")
+	if n := tree.Stats().Topics; n != 1 {
+		t.Errorf("the tree has %d topics, want only $aws/things", n)
+	}
 }
 
 // Random messages arrive through random lanes. Every topic ends up with the exact count, the last
