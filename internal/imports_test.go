@@ -26,7 +26,12 @@ func allowed() map[string][]string {
 			"internal/access/auth", "internal/access/operator", "internal/base/cores", "internal/config",
 			"internal/config/mosquitto", "internal/node", "internal/ops/admin", "internal/ops/systemd", "internal/ops/transfer",
 			"internal/ops/transfer/dynsec", "internal/ops/transfer/exportfile", "internal/ops/transfer/mosquittodb",
-			"internal/protocol/client", "internal/protocol/mqtt", "internal/protocol/topic", "internal/store/backup",
+			"internal/protocol/client", "internal/protocol/mqtt", "internal/store/backup", "internal/tools",
+		},
+		// tools implements pub and sub.
+		"internal/tools": {
+			"internal/base/duration", "internal/protocol/client", "internal/protocol/mqtt", "internal/protocol/topic",
+			"internal/protocol/wire",
 		},
 		// The root package embeds the broker in other Go programs.
 		".": {"internal/config", "internal/node"},
@@ -64,7 +69,7 @@ func allowed() map[string][]string {
 		},
 
 		// topictree observes the router.
-		"internal/ops/topictree": {"internal/session/router", "internal/store"},
+		"internal/ops/topictree": {"internal/session/router", "internal/store", "internal/store/carrier"},
 		// transfer exports and imports. Its subpackages are file formats, and do no I/O on a store.
 		"internal/ops/transfer": {
 			"internal/base/throttle", "internal/ops/transfer/exportfile", "internal/protocol/topic", "internal/session",
@@ -91,11 +96,11 @@ func allowed() map[string][]string {
 			"internal/protocol/mqtt", "internal/session",
 		},
 		"internal/session": {
-			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/base/throttle",
-			"internal/ops/trace", "internal/protocol/mqtt", "internal/protocol/topic", "internal/session/cursor",
-			"internal/session/delayed", "internal/session/inflight", "internal/session/limit", "internal/session/pool",
-			"internal/session/router", "internal/session/share", "internal/session/sys", "internal/session/will",
-			"internal/store", "internal/store/carrier",
+			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/base/duration",
+			"internal/base/throttle", "internal/ops/trace", "internal/protocol/mqtt", "internal/protocol/topic",
+			"internal/session/cursor", "internal/session/delayed", "internal/session/inflight", "internal/session/limit",
+			"internal/session/pool", "internal/session/router", "internal/session/share", "internal/session/sys",
+			"internal/session/will", "internal/store", "internal/store/carrier",
 		},
 		// share sees clients through an interface, so it needs neither packets nor authentication.
 		"internal/session/share": {
@@ -123,6 +128,7 @@ func allowed() map[string][]string {
 
 		"internal/store/backup":   {"internal/store/kv", "internal/store/local"},
 		"internal/store/carrier":  {"internal/store"},
+		"internal/base/duration":  {},
 		"internal/base/health":    {},
 		"internal/base/cores":     {},
 		"internal/base/redact":    {},
@@ -306,6 +312,10 @@ func importersOf() map[string][]string {
 		// These parse client tokens and the key sets of identity providers.
 		"github.com/golang-jwt/jwt/v5": {"internal/access/auth"},
 		"github.com/MicahParks/jwkset": {"internal/access/auth"},
+		// These give pub and sub SOCKS5, and encrypted keys, which the standard library cannot
+		// read.
+		"golang.org/x/net/proxy":   {"internal/tools"},
+		"github.com/youmark/pkcs8": {"internal/tools"},
 		// term reads a password without echoing it.
 		"golang.org/x/term": {"cmd/rocketmqtt"},
 		// RocketMQ producers may compress bodies with zstd.
