@@ -13,16 +13,16 @@ import (
 // Explanation follows a message's path to a client step by step, up to the first thing that blocks
 // it.
 type Explanation struct {
-	Steps   []Step `json:"steps"`
+	Steps   []Step `json:"steps" doc:"The findings in the order of a message's path, up to the cause."`
 	Cause   string `json:"cause,omitempty" doc:"Why the message does not arrive. Absent if this node found no problem, or cannot tell."`
-	Remedy  string `json:"remedy,omitempty"`
+	Remedy  string `json:"remedy,omitempty" doc:"How to remove the cause."`
 	Unknown string `json:"unknown,omitempty" doc:"What this node could not check. If it is present, the absence of a cause does not mean that the message arrives."`
 }
 
 // Step is the finding of one check.
 type Step struct {
-	About string `json:"about" enum:"topic,client,filter,delivery"`
-	Text  string `json:"text"`
+	About string `json:"about" enum:"topic,client,filter,delivery" doc:"The part of the path that was checked."`
+	Text  string `json:"text" doc:"The finding. The wording can change between versions."`
 }
 
 const (

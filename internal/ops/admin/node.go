@@ -26,7 +26,7 @@ func (a *Admin) Nodes() []Node {
 
 // Setting is a configuration key and its effective value.
 type Setting struct {
-	Key    string `json:"key"`
+	Key    string `json:"key" doc:"The configuration key."`
 	Value  string `json:"value" doc:"Secrets are masked."`
 	Source string `json:"source" doc:"Where the value was set, or why it was chosen."`
 }
@@ -88,9 +88,9 @@ func (a *Admin) Groups() ([]Group, error) {
 
 // Storage describes the message store.
 type Storage struct {
-	Kind       string   `json:"kind" enum:"embedded,rocketmq"`
+	Kind       string   `json:"kind" enum:"embedded,rocketmq" doc:"The kind of store."`
 	Durability string   `json:"durability" doc:"Describes which failures an acknowledged message survives."`
-	PowerLoss  bool     `json:"survivesPowerLoss"`
+	PowerLoss  bool     `json:"survivesPowerLoss" doc:"Whether an acknowledged message survives a power loss."`
 	Log        *Log     `json:"log,omitempty" doc:"The embedded log."`
 	Brokers    []Broker `json:"brokers,omitempty" doc:"The RocketMQ brokers."`
 	Refused    int64    `json:"refused" doc:"Messages that the store has refused since startup."`
@@ -100,22 +100,22 @@ type Storage struct {
 // Log describes the embedded log.
 type Log struct {
 	Messages    int64     `json:"records" doc:"Records in the log, both messages and session changes."`
-	Bytes       int64     `json:"bytes"`
+	Bytes       int64     `json:"bytes" doc:"The size of the log."`
 	Oldest      time.Time `json:"oldest" doc:"The log holds every record since this time."`
 	Trimmed     bool      `json:"trimmed" doc:"Older records have been deleted. If false, the log still begins with its first record."`
 	Kept        int64     `json:"kept" doc:"Messages from the deleted part of the log that are kept because they are pending for a session."`
 	DiskFree    int64     `json:"diskFree" doc:"Free disk space in bytes."`
 	DiskReserve int64     `json:"diskReserve" doc:"Publishes are refused if fewer bytes than this are free."`
-	Full        bool      `json:"full"`
+	Full        bool      `json:"full" doc:"Publishes are being refused for lack of space."`
 	Wait        float64   `json:"wait" doc:"The average time until a publish is acknowledged, in seconds. It covers the last 5 to 15 s or, if nothing was written in that time, the time since startup."`
-	Retained    int64     `json:"retained"`
+	Retained    int64     `json:"retained" doc:"The number of retained messages."`
 }
 
 // Broker describes a RocketMQ broker.
 type Broker struct {
-	Name    string `json:"name"`
-	Address string `json:"address"`
-	State   string `json:"state" enum:"takes messages,away,disk full"`
+	Name    string `json:"name" doc:"The name of the RocketMQ broker."`
+	Address string `json:"address" doc:"The broker's host and port."`
+	State   string `json:"state" enum:"takes messages,away,disk full" doc:"takes messages: available. away: unavailable. disk full: it refuses messages for lack of space."`
 }
 
 // Storage returns the state of the message store.
@@ -152,8 +152,8 @@ func logOf(s *metrics.Store) *Log {
 // Queue describes a RocketMQ queue that this node reads.
 type Queue struct {
 	Topic  string `json:"topic" doc:"The RocketMQ topic, which is named after the first-level topic of its messages."`
-	Broker string `json:"broker"`
-	Queue  int    `json:"queue"`
+	Broker string `json:"broker" doc:"The name of the RocketMQ broker that has the queue."`
+	Queue  int    `json:"queue" doc:"The ID of the queue on that broker."`
 	Offset int64  `json:"offset" doc:"The offset up to which this node has read."`
 }
 

@@ -8,12 +8,12 @@ import (
 
 // Overview summarizes the health and load of the node.
 type Overview struct {
-	Node       string    `json:"node"`
-	Version    string    `json:"version"`
-	Started    time.Time `json:"started"`
+	Node       string    `json:"node" doc:"The name of this node."`
+	Version    string    `json:"version" doc:"The version of rocketmqtt that this node runs."`
+	Started    time.Time `json:"started" doc:"When this node started."`
 	Health     string    `json:"health" enum:"well,look,ill" doc:"well: healthy. look: serving clients, but a problem needs attention. ill: not serving clients, or not accepting messages."`
 	Problems   []Problem `json:"problems" doc:"The current problems. Each one disappears when its cause does."`
-	Store      string    `json:"store" enum:"embedded,rocketmq"`
+	Store      string    `json:"store" enum:"embedded,rocketmq" doc:"The kind of store."`
 	Durability string    `json:"durability" doc:"Describes which failures an acknowledged message survives."`
 
 	Clients        int64 `json:"clients" doc:"Clients connected to this node."`
@@ -25,7 +25,7 @@ type Overview struct {
 	Lag            int64 `json:"lag" doc:"The largest lag among the clients and groups that are catching up, in log records, including records of other topics."`
 	Unacknowledged int64 `json:"unacknowledged" doc:"Messages that clients have not acknowledged yet."`
 
-	Rates Rates `json:"rates"`
+	Rates Rates `json:"rates" doc:"This node's recent traffic."`
 }
 
 // Rates are per-second averages over the last 5 to 15 s.

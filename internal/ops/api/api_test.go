@@ -154,6 +154,8 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 	s.node.Connect("dev-2").MustSend(&mqtt.Disconnect{})
 	s.node.AwaitEnd("dev-2")
 	s.node.Connect("dev-3")
+	s.node.Connect("dev-4").MustSend(&mqtt.Disconnect{})
+	s.node.AwaitEnd("dev-4")
 
 	var doc struct{ Paths map[string]*huma.PathItem }
 	if err := json.Unmarshal(s.document(), &doc); err != nil {
@@ -166,6 +168,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2",
 		"DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1",
 		"GET /messages/history": "?filter=a/%23", "GET /topic": "?name=a/b", "DELETE /delayed": "?expect=0",
+		"GET /client/backlog": "?id=dev-4",
 	}
 	body := map[string]string{
 		"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,

@@ -12,15 +12,15 @@ import (
 // publish is the request to publish a message.
 type publish struct {
 	Body struct {
-		Topic          string            `json:"topic" minLength:"1" maxLength:"65535"`
-		Payload        string            `json:"payload,omitempty"`
+		Topic          string            `json:"topic" minLength:"1" maxLength:"65535" doc:"The topic, without wildcards."`
+		Payload        string            `json:"payload,omitempty" doc:"The payload. It is empty if omitted."`
 		Encoding       string            `json:"encoding,omitempty" enum:"text,base64" default:"text" doc:"The encoding of payload."`
-		QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"2" default:"1"`
+		QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"2" default:"1" doc:"The QoS of the message."`
 		Retain         bool              `json:"retain,omitempty" doc:"Retain the message for later subscribers. With an empty payload, this clears the retained message."`
 		Expiry         uint32            `json:"expiry,omitempty" doc:"The message expiry interval in seconds. 0 means that the message never expires."`
-		ContentType    string            `json:"contentType,omitempty" maxLength:"65535"`
-		ResponseTopic  string            `json:"responseTopic,omitempty" maxLength:"65535"`
-		UserProperties map[string]string `json:"userProperties,omitempty"`
+		ContentType    string            `json:"contentType,omitempty" maxLength:"65535" doc:"The MQTT 5 content type, such as application/json."`
+		ResponseTopic  string            `json:"responseTopic,omitempty" maxLength:"65535" doc:"The MQTT 5 topic for a response."`
+		UserProperties map[string]string `json:"userProperties,omitempty" doc:"The MQTT 5 user properties, as names and values."`
 	}
 }
 

@@ -38,7 +38,8 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	useProblems()
 	config := huma.DefaultConfig("rocketmqtt", "1")
 	config.Info.Description = "Inspect and manage a running node. There are three roles: a viewer can see everything except " +
-		"payloads, an operator can do everything, and a publisher can only publish."
+		"payloads, an operator can do everything, and a publisher can only publish. In a query, write # as %23, " +
+		"+ as %2B and a space as %20. A GET request may leave a + unescaped if it is a whole level of a topic filter."
 	config.Servers = []*huma.Server{{URL: Prefix}}
 	config.OpenAPIPath = "/openapi"
 	config.DocsPath, config.SchemasPath = "", "" // huma's docs page would load third-party scripts
@@ -88,12 +89,9 @@ type response[T any] struct{ Body T }
 
 // route registers f as the handler of an operation that requires the given right.
 func route[I, O any](api *API, right operator.Right, method, path, summary string, f func(ctx context.Context, in *I) (O, error)) {
-	op := huma.Operation{
-		OperationID: operationID(method, path), Method: method, Path: path, Summary: summary,
-		// huma rejects a body whose size is exactly the limit
-		Security: []map[string][]string{{"basic": {}}}, MaxBodyBytes: maxBody + 1,
-		Middlewares: huma.Middlewares{requireRight(right), api.limitBody},
-	}
+	op := api.newOperation(right, method, path, summary)
+	op.MaxBodyBytes = maxBody + 1 // huma rejects a body whose size is exactly the limit
+	op.Middlewares = append(op.Middlewares, api.limitBody)
 	if method == http.MethodDelete {
 		op.Middlewares = append(op.Middlewares, allowSlowAction)
 	}
@@ -104,18 +102,6 @@ func route[I, O any](api *API, right operator.Right, method, path, summary strin
 		}
 		return &response[O]{out}, nil
 	})
-}
-
-func operationID(method, path string) string {
-	id := map[string]string{http.MethodGet: "get", http.MethodPost: "post", http.MethodDelete: "delete"}[method]
-	for i := 0; i < len(path); i++ {
-		if path[i] == '/' {
-			id += "-"
-			continue
-		}
-		id += path[i : i+1]
-	}
-	return id
 }
 
 // Audit records an operator's action in the log and on the Activity page. err is nil if the action

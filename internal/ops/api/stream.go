@@ -48,11 +48,9 @@ func streamRoute[I any](api *API, o streamOperation, f func(ctx context.Context,
 	content := func(mediaType string) map[string]*huma.MediaType {
 		return map[string]*huma.MediaType{mediaType: {Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}}
 	}
-	op := huma.Operation{
-		OperationID: operationID(o.method, o.path), Method: o.method, Path: o.path, Summary: o.summary,
-		Security: []map[string][]string{{"basic": {}}}, Middlewares: huma.Middlewares{requireRight(o.right)},
-		Responses: map[string]*huma.Response{"200": {Description: "OK", Content: content(o.produces)}},
-	}
+	op := api.newOperation(o.right, o.method, o.path, o.summary)
+	op.Responses["200"] = &huma.Response{Description: "OK", Content: content(o.produces)}
+	op.Responses["500"] = &huma.Response{Description: "The transfer failed before it began.", Content: op.Responses["default"].Content}
 	huma.Register(api.huma, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
 		return &huma.StreamResponse{Body: func(hc huma.Context) {
 			r, w := humago.Unwrap(hc)

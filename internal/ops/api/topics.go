@@ -76,16 +76,12 @@ func (api *API) payloadRoute() {
 		Topic string `query:"topic" required:"true" minLength:"1" doc:"The topic of the message."`
 		ID    string `query:"id" default:"retained" doc:"The id of a listed message, or retained for the topic's retained message."`
 	}
-	const path = "/payload"
-	huma.Register(api.huma, huma.Operation{
-		OperationID: operationID(http.MethodGet, path), Method: http.MethodGet, Path: path,
-		Summary:  "Download the whole payload of a message",
-		Security: []map[string][]string{{"basic": {}}}, Middlewares: huma.Middlewares{requireRight(operator.Manage)},
-		Responses: map[string]*huma.Response{"200": {
-			Description: "The payload, byte for byte.",
-			Content:     map[string]*huma.MediaType{payloadType: {Schema: &huma.Schema{Type: "string", Format: "binary"}}},
-		}},
-	}, func(ctx context.Context, in *payloadQuery) (*huma.StreamResponse, error) {
+	op := api.newOperation(operator.Manage, http.MethodGet, "/payload", "Download the whole payload of a message")
+	op.Responses["200"] = &huma.Response{
+		Description: "The payload, byte for byte.",
+		Content:     map[string]*huma.MediaType{payloadType: {Schema: &huma.Schema{Type: "string", Format: "binary"}}},
+	}
+	huma.Register(api.huma, op, func(ctx context.Context, in *payloadQuery) (*huma.StreamResponse, error) {
 		payload, err := api.admin.Payload(in.Topic, in.ID)
 		api.audit(ctx, "download payload", in.Topic, err)
 		if err != nil {
