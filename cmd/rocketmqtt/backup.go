@@ -16,14 +16,14 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 )
 
 type backupCommand struct {
-	source
-	File    string `arg:"" help:"Archive to write, or - for standard output. A name that ends in .gz or .tgz selects gzip."`
-	Console string `placeholder:"URL" help:"Back up the node at this console URL, such as https://alice:secret@mqtt-1:9091. Needs the operator role. Default: the local node that uses this configuration."`
-	Quiet   bool   `short:"q" help:"Print only warnings and errors."`
+	nodeFlags
+	File  string `arg:"" help:"Archive to write, or - for standard output. A name that ends in .gz or .tgz selects gzip."`
+	Quiet bool   `short:"q" help:"Print only warnings and errors."`
 }
 
 // Help returns the text that is printed after the usage line.
@@ -104,12 +104,12 @@ func (b *backupCommand) save(ctx context.Context, stdout io.Writer, meter *archi
 
 // open returns the archive of the running node or, if there is none, of cfg's data directory.
 func (b *backupCommand) open(ctx context.Context, cfg *config.Config) (io.ReadCloser, error) {
-	a, err := (&nodeFlags{source: b.source, Console: b.Console}).connect()
+	a, err := b.connect()
 	if err != nil {
 		return nil, err
 	}
-	body, unreachable := a.stream(ctx, http.MethodGet, "/backup", nil, nil)
-	if !errors.Is(unreachable, errNoLocalNode) {
+	body, unreachable := a.Stream(ctx, http.MethodGet, "/backup", nil, nil)
+	if !errors.Is(unreachable, apiclient.ErrNoLocalNode) {
 		return body, unreachable
 	}
 	r, w := io.Pipe()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
@@ -34,9 +35,9 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 			code = exitFailed
 		}
 		_, err := fmt.Fprintf(stdout, "%-5s %s\n",
-			[...]string{node.Fine: "ok", node.Doubtful: "warn", node.Broken: "FAIL"}[f.Level], plainText(f.Text))
+			[...]string{node.Fine: "ok", node.Doubtful: "warn", node.Broken: "FAIL"}[f.Level], termtext.Escape(f.Text))
 		if err == nil && f.Hint != "" {
-			_, err = fmt.Fprintf(stdout, "      %s\n", plainText(f.Hint))
+			_, err = fmt.Fprintf(stdout, "      %s\n", termtext.Escape(f.Hint))
 		}
 		if err != nil {
 			printError(stderr, err)

@@ -16,16 +16,17 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 )
 
 // transferFlags holds the flags that export and import share.
 type transferFlags struct {
-	source
-	Console string `placeholder:"URL" help:"Use the node at this console URL, such as https://alice:secret@mqtt-1:9091. Needs the operator role. Default: the local node that uses this configuration, whether or not it is running."`
-	JSON    bool   `name:"json" help:"Print the report as JSON, with up to 1,000 names for each reason that something was left out."`
+	nodeFlags
+	JSON bool `name:"json" help:"Print the report as JSON, with up to 1,000 names for each reason that something was left out."`
 }
 
 type exportCommand struct {
@@ -89,12 +90,12 @@ func (e *exportCommand) save(ctx context.Context, stdout, stderr io.Writer) (*tr
 
 // write exports from the running node or, if there is none, from its store.
 func (e *exportCommand) write(ctx context.Context, w, stderr io.Writer) error {
-	a, err := (&nodeFlags{source: e.source, Console: e.Console}).connect()
+	a, err := e.connect()
 	if err != nil {
 		return err
 	}
-	body, err := a.stream(ctx, http.MethodGet, "/export", nil, nil)
-	if errors.Is(err, errNoLocalNode) {
+	body, err := a.Stream(ctx, http.MethodGet, "/export", nil, nil)
+	if errors.Is(err, apiclient.ErrNoLocalNode) {
 		return e.withoutNode(ctx, stderr, node.CheckExportable, func(t *transfer.Transfer) error { return t.Export(ctx, w) })
 	}
 	if err != nil {
@@ -190,7 +191,7 @@ func formatLeftOut(r *transfer.Report) string {
 	const examples = 5
 	var b strings.Builder
 	for _, l := range r.LeftOut {
-		fmt.Fprintf(&b, "left out %s: %s\n ", countOf(l.Count, plainText(l.What)), plainText(l.Reason))
+		fmt.Fprintf(&b, "left out %s: %s\n ", countOf(l.Count, termtext.Escape(l.What)), termtext.Escape(l.Reason))
 		for _, name := range l.Names[:min(len(l.Names), examples)] {
 			fmt.Fprintf(&b, " %q", name)
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/dynsec"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
@@ -173,14 +174,14 @@ func (c *importCommand) bridges() map[string]string {
 
 // importExport imports an export into the running node or, if there is none, into its store.
 func (c *importCommand) importExport(ctx context.Context, file *io.SectionReader, stderr io.Writer) (report *transfer.Report, err error) {
-	a, err := (&nodeFlags{source: c.source, Console: c.Console}).connect()
+	a, err := c.connect()
 	if err != nil {
 		return nil, err
 	}
 	progress := importProgress(stderr)
 	query := url.Values{"anyUser": {strconv.FormatBool(c.AnyUser)}, "again": {strconv.FormatBool(c.Again)}}
-	body, err := a.stream(ctx, http.MethodPost, "/import", query, rewound(file))
-	if errors.Is(err, errNoLocalNode) {
+	body, err := a.Stream(ctx, http.MethodPost, "/import", query, rewound(file))
+	if errors.Is(err, apiclient.ErrNoLocalNode) {
 		err = c.withoutNode(ctx, stderr, nil, func(t *transfer.Transfer) (err error) {
 			report, err = t.Import(ctx, file, transfer.ImportOptions{AnyUser: c.AnyUser, Again: c.Again, Progress: progress})
 			if explained := new(admin.Error); errors.As(admin.ExplainTransferError(err), &explained) {

@@ -1,4 +1,4 @@
-package main
+package apiclient
 
 import (
 	"context"
@@ -20,21 +20,21 @@ const (
 	problemTrailer = "Rocketmqtt-Problem"
 )
 
-// stream sends a request whose body and response may have any size and take any time. body may be
+// Stream sends a request whose body and response may have any size and take any time. body may be
 // nil. The caller must close the result. Reading it returns io.EOF only if the node has completed
 // the request, and otherwise the reason for the failure.
-func (a *apiClient) stream(ctx context.Context, method, path string, query url.Values, body io.Reader) (io.ReadCloser, error) {
+func (c *Client) Stream(ctx context.Context, method, path string, query url.Values, body io.Reader) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	s := &responseStream{cancel: cancel, client: a.http}
-	s.client.Timeout = 0
+	s := &responseStream{cancel: cancel}
 	s.silence = time.AfterFunc(silenceTimeout, func() { cancel(fmt.Errorf("the node did not respond for %v", silenceTimeout)) })
 	if body != nil {
 		body = &requestStream{body, s.silence}
 	}
-	req, err := a.newRequest(ctx, method, path, query, body)
+	req, err := c.newRequest(ctx, method, path, query, body)
 	if err == nil {
+		req.Close = true
 		req.Header.Set("TE", "trailers")
-		s.resp, err = sendRequest(&s.client, req) //nolint:bodyclose // closed by responseStream.Close
+		s.resp, err = c.send(req) //nolint:bodyclose // closed by responseStream.Close
 	}
 	s.silence.Stop()
 	if err != nil {
@@ -58,7 +58,6 @@ func (s *requestStream) Read(p []byte) (int, error) {
 
 // responseStream is the body of a streaming response.
 type responseStream struct {
-	client  http.Client
 	resp    *http.Response
 	silence *time.Timer
 	cancel  context.CancelCauseFunc
@@ -73,7 +72,7 @@ func (s *responseStream) Read(p []byte) (int, error) {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("the node closed the connection; it was stopped, or the transfer stalled for a minute")
 	case errors.Is(err, io.EOF) && s.resp.Trailer.Get(problemTrailer) != "":
-		err = decodeProblem(strings.NewReader(s.resp.Trailer.Get(problemTrailer)), "an incomplete response")
+		err = decodeProblem(strings.NewReader(s.resp.Trailer.Get(problemTrailer)), 0, "an incomplete response")
 	}
 	return n, err
 }
@@ -81,7 +80,6 @@ func (s *responseStream) Read(p []byte) (int, error) {
 // Close implements io.Closer.
 func (s *responseStream) Close() error {
 	s.silence.Stop()
-	defer s.client.CloseIdleConnections()
 	defer s.cancel(nil)
 	return s.resp.Body.Close()
 }
