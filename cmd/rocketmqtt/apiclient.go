@@ -58,7 +58,7 @@ func (o *onNode[T]) Help() string {
 func (o *onNode[T]) bind(selected any) command {
 	c, ok := selected.(ctl.Command)
 	if !ok {
-		c = any(&o.Command).(ctl.Command) //nolint:errcheck // kong selects only nodes without subcommands
+		c = any(&o.Command).(ctl.Command) // kong selects only nodes without subcommands
 	}
 	return &ctlCommand{o.ctlFlags, c}
 }
