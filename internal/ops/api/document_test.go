@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -85,7 +86,8 @@ var goSyntax = regexp.MustCompile(`\bGo\b|json:|unmarshal|map\[|u?int(8|16|32|64
 // Whatever is wrong with a request, the document lists the status, and the error is not about Go.
 func TestDocumentedErrors(t *testing.T) {
 	s := serve(t, nil)
-	s.node.Connect("online")
+	s.node.Connect("offline").MustSend(&mqtt.Disconnect{})
+	s.node.AwaitEnd("offline")
 	bodies := []string{
 		"", "{", "[]", "null", "{}", `{"x":{"y":[1]}}`, `{"id":"nobody"}`, `{"id":7}`, `{"topic":"a/+"}`, `{"topic":"a","qos":1e0}`,
 		`{"topic":"a","expiry":5000000000}`, `{"topic":"a","userProperties":{"a":1}}`, `{"filter":"a/#/b"}`, `{"filter":"a","minutes":5.0}`,
@@ -117,7 +119,7 @@ func TestDocumentedErrors(t *testing.T) {
 func oddQueries(parameters []described) []string {
 	queries := []string{""}
 	for _, odd := range parameters {
-		for _, value := range []string{"a/%23/b", "a/+/b", "online", "%FF", "7"} {
+		for _, value := range []string{"a/%23/b", "a/+/b", "offline", "%FF", "7"} {
 			query := odd.Name + "=" + value
 			for _, p := range parameters {
 				if p.Required && p.Name != odd.Name {
