@@ -2,12 +2,10 @@ package bridge
 
 import (
 	"fmt"
-	"net/url"
 	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // State is what a bridge is doing on this node.
@@ -176,8 +174,7 @@ func (b *bridge) status() Status {
 
 func (c *condition) problems(s *Status) (all []health.Problem) {
 	add := func(name, text, hint string) {
-		link := "/client?id=" + url.QueryEscape(session.BridgePrefix+s.Name)
-		all = append(all, health.Problem{Name: name, Text: "bridge " + s.Name + " " + text, Hint: hint, Link: link})
+		all = append(all, health.Problem{Name: name, Text: "bridge " + s.Name + " " + text, Hint: hint, Link: "/bridges"})
 	}
 	down := fmt.Sprintf("is down, with a lag of %d: %s", s.Lag, s.Err)
 	switch {

@@ -6,16 +6,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // Missed describes the messages that a stored session will read from the log when its client
 // returns, so that operators can see them without resuming the session. It follows the rules of
 // catch-up, except that it knows neither the client's permissions nor its Maximum Packet Size. It
-// omits shared subscriptions, whose messages belong to the group.
+// omits shared subscriptions, whose messages belong to the group. The caller reads an imported
+// backlog itself (carrier.BacklogOf), but Missed keeps its queue watched.
 type Missed struct {
 	store   store.Log
 	session *store.Session
-	subs    map[string]*subscription
+	watched []string
 	index   *subIndex
 	origin  uint64
 	cursors cursor.List
@@ -24,7 +26,8 @@ type Missed struct {
 // Missed returns the missed messages of a stored session. It may block on the network. The caller
 // must call Close.
 func (m *Manager) Missed(s *store.Session) (*Missed, error) {
-	p := &Missed{store: m.opts.Store, session: s, subs: map[string]*subscription{}, origin: xxhash.Sum64String(s.Client)}
+	p := &Missed{store: m.opts.Store, session: s, origin: xxhash.Sum64String(s.Client)}
+	subs := map[string]*subscription{}
 	for i := range s.Subscriptions {
 		sub := subscriptionOf(&s.Subscriptions[i])
 		if sub.share != "" {
@@ -34,14 +37,17 @@ func (m *Manager) Missed(s *store.Session) (*Missed, error) {
 			p.Close()
 			return nil, err
 		}
-		p.subs[sub.Filter] = sub
+		if p.watched = append(p.watched, sub.Filter); carrier.IsTopic(sub.Filter) {
+			continue
+		}
+		subs[sub.Filter] = sub
 		p.cursors.Resume(sub.Start, sub.since, p.store.Queues(sub.Filter))
 	}
 	for _, at := range s.Cursor {
 		c := p.cursors.At(at.Queue)
 		c.Next, c.Since = at.Offset, 0
 	}
-	if p.index = newSubIndex(s.Client, p.subs); len(p.index.filters()) == 0 {
+	if p.index = newSubIndex(s.Client, subs); len(p.index.filters()) == 0 {
 		p.cursors = nil // QoS 0 subscriptions have no backlog
 	}
 	return p, nil
@@ -49,7 +55,7 @@ func (m *Manager) Missed(s *store.Session) (*Missed, error) {
 
 // Close releases the queues that p reads.
 func (p *Missed) Close() {
-	for filter := range p.subs {
+	for _, filter := range p.watched {
 		p.store.Unwatch(filter)
 	}
 }
@@ -75,6 +81,11 @@ func (p *Missed) Includes(rec *store.Record) bool {
 			qos = max(qos, min(s.QoS, rec.QoS))
 		}
 	}
-	started := cursor.Below(store.Position{Queue: rec.Queue, Offset: rec.Offset - 1}, p.session.Sent2)
-	return qos == 1 || qos == 2 && !started
+	return qos == 1 || qos == 2 && !p.HasStartedQoS2(rec.Position)
+}
+
+// HasStartedQoS2 reports whether a QoS 2 delivery of the message at a position has already begun.
+func (p *Missed) HasStartedQoS2(at store.Position) bool {
+	at.Offset--
+	return cursor.Below(at, p.session.Sent2)
 }

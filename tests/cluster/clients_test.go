@@ -37,7 +37,9 @@ func TestClientsOfAnotherNode(t *testing.T) {
 
 	var nodes []admin.Node
 	testutil.Eventually(t, "both nodes are known", func() bool { get("/nodes", &nodes); return len(nodes) == 2 })
-	for parameters, want := range map[string]string{"node=" + nodes[1].Name: "sender", "state=offline&subscription=backlogs/1/set": "asleep"} {
+	for parameters, want := range map[string]string{
+		"node=" + nodes[1].Name: "sender", "state=offline&subscription=backlogs/1/set": "asleep",
+	} {
 		testutil.Eventually(t, parameters+" finds "+want, func() bool {
 			var p admin.ClientPage
 			get("/clients?"+parameters, &p)

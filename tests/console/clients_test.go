@@ -12,6 +12,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/rocketmqtt/rocketmqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -91,6 +92,22 @@ func TestBanFlow(t *testing.T) {
 	br.checkNoViolations()
 }
 
+// The page of bridges counts what a bridge has forwarded.
+func TestBridgePage(t *testing.T) {
+	remote, err := rocketmqtt.Start(t.Context(), rocketmqtt.Options{})
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, remote.Close()) })
+	br := startBrowser(t, map[string]string{"bridge.cloud.address": remote.Addr(), "bridge.cloud.topics": "site/# out 1"})
+	br.open("/bridges")
+	br.waitUntil(`document.querySelector(".state").innerText === "connected"`)
+	c := br.client("sensor")
+	for _, name := range []string{"site/1", "site/2", "local", "site/3"} {
+		c.Publish(name, "x", 1)
+	}
+	br.waitForText("3 out, 0 in")
+	br.checkNoViolations()
+}
+
 // The test client reports what the broker answered, and nothing else.
 func TestTestClient(t *testing.T) {
 	acl := filepath.Join(t.TempDir(), "acl")
@@ -134,7 +151,8 @@ func TestTestClient(t *testing.T) {
 
 	mqtttest.Connect(t, br.mqtt, mqtttest.Hello("page"))
 	br.waitForRow("#try-results", "Disconnected by the broker: 0x8E Session taken over")
-	br.waitUntil(`document.querySelector("#try-results").rows[0].querySelector("small").innerText !== ""`) // the reason string
+	// the reason string
+	br.waitUntil(`document.querySelector("#try-results").rows[0].querySelector("small").innerText !== ""`)
 	br.waitForText("not connected")
 	br.checkLayouts("try")
 	br.checkNoViolations()

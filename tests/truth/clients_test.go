@@ -59,7 +59,8 @@ func (f *fleet) compareClientFilters(c *comparison) {
 	} {
 		rank := func(id string) int { return one(f.devices[id].online) * (1 + value(f.devices[id])) }
 		got, _ := f.listIDs("sort=" + order)
-		c.equal("by "+order, got, slices.SortedStableFunc(slices.Values(all), func(a, b string) int { return cmp.Compare(rank(b), rank(a)) }))
+		c.equal("by "+order, got,
+			slices.SortedStableFunc(slices.Values(all), func(a, b string) int { return cmp.Compare(rank(b), rank(a)) }))
 	}
 }
 
@@ -69,7 +70,8 @@ func (f *fleet) compareBacklogs(c *comparison) {
 			continue
 		}
 		b, bytes := query[admin.Backlog](f, "/client/backlog?id="+id), d.waiting*len("on")
-		c.equal(id+": count, bytes, listed, exact", []any{b.Count, b.Bytes, len(b.Messages), b.Exact}, []any{d.waiting, bytes, d.waiting, true})
+		c.equal(id+": count, bytes, listed, exact", []any{b.Count, b.Bytes, len(b.Messages), b.Exact},
+			[]any{d.waiting, bytes, d.waiting, true})
 		c.shows(f.page("/client?id="+id), "%d message%s pending, %d B.", d.waiting, strings.Repeat("s", one(d.waiting != 1)), bytes)
 	}
 }

@@ -92,9 +92,9 @@ type Admin struct {
 	snapshotMu sync.Mutex // held while a metrics snapshot is taken
 	snapshot   sample     // the latest one; guarded by snapshotMu
 
-	counts  clientCounts
-	watches watches
-	merger  retainedMerger
+	listings clientListings
+	watches  watches
+	merger   retainedMerger
 }
 
 // New returns an Admin for a running node. The caller must call Close.

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // maxBacklogCount is the number of messages at which Backlog stops counting.
@@ -55,6 +56,9 @@ func (a *Admin) Backlog(id string, limit int) (*Backlog, error) {
 		store:   a.opts.Store, clock: a.storeClock(), limit: min(max(limit, 0), MaxPageSize), inflight: map[store.Position]bool{},
 	}
 	c.note(c.addInflight(ctx, stored.Inflight))
+	if imported, ok := carrier.BacklogOf(stored); ok {
+		c.note(c.addImported(ctx, missed, imported))
+	}
 	for i := range missed.Queues() {
 		c.note(c.addQueue(ctx, missed, i))
 	}
@@ -112,7 +116,7 @@ func (c *backlogCount) addInflight(ctx context.Context, all []store.Inflight) er
 		if in.Released {
 			continue
 		}
-		switch rec, err := c.store.Get(in.At); {
+		switch rec, _, err := carrier.Get(c.store, in.At); {
 		case err == nil:
 			c.add(&rec, rec.Order.Time)
 			c.Unacknowledged = c.Count
@@ -123,8 +127,48 @@ func (c *backlogCount) addInflight(ctx context.Context, all []store.Inflight) er
 	return nil
 }
 
-// addQueue adds the messages of one queue. Once the count has reached its bound, it reads only as
-// far as necessary to find the oldest messages.
+// addImported adds the messages that were pending when the session was imported. They have no time,
+// so they sort first, which is also when they are sent.
+func (c *backlogCount) addImported(ctx context.Context, missed *session.Missed, b carrier.Backlog) error {
+	r := newLogReader(c.store, b.Query())
+	defer r.query.Cancel()
+	for b.From < b.To && c.wantsMore(c.Count) {
+		carriers, next, _, err := r.read(ctx, store.Position{Queue: b.Queue, Offset: b.From})
+		if err != nil || next <= b.From {
+			// this node has not read the queue that far yet
+			return cmp.Or(err, store.ErrUnavailable)
+		}
+		for i := 0; i < len(carriers) && ctx.Err() == nil; i++ {
+			if carrier.WasSent(&carriers[i]) || c.inflight[carriers[i].Position] {
+				continue
+			}
+			rec, err := carrier.Unwrap(c.store, &carriers[i])
+			if err != nil && !errors.Is(err, store.ErrExpired) {
+				return err
+			}
+			if err == nil && !c.hasExpired(&rec) && (rec.QoS < 2 || !missed.HasStartedQoS2(rec.Position)) {
+				c.add(&rec, 0)
+			}
+		}
+		if b.From = next; ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// wantsMore reports whether to continue reading a queue that has contributed the given number of
+// messages. Beyond the bound, a queue is read only as far as it may hold one of the oldest
+// messages.
+func (c *backlogCount) wantsMore(added int) bool {
+	return c.Count < c.Bound || c.Exact || added < c.limit
+}
+
+func (c *backlogCount) hasExpired(rec *store.Record) bool {
+	return rec.Expires != 0 && time.Now().After(c.clock.timeOf(rec.Expires))
+}
+
+// addQueue adds the missed messages of one queue.
 func (c *backlogCount) addQueue(ctx context.Context, missed *session.Missed, i int) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -136,16 +180,16 @@ func (c *backlogCount) addQueue(ctx context.Context, missed *session.Missed, i i
 	r := newLogReader(c.store, missed.Query())
 	defer r.query.Cancel()
 	added, stored := 0, int64(0)
-	for c.Count < c.Bound || c.Exact || added < c.limit {
+	for c.wantsMore(added) {
 		recs, next, _, err := r.read(ctx, at)
 		if err != nil || next <= at.Offset {
 			return err
 		}
 		for j := range recs {
 			rec := &recs[j]
-			stored = max(stored, rec.Order.Time) // keeps the order of the queue if its clock was set back
-			expired := rec.Expires != 0 && time.Now().After(c.clock.timeOf(rec.Expires))
-			if !expired && !c.inflight[rec.Position] && missed.Includes(rec) {
+			// keeps the order of the queue if its clock was set back
+			stored = max(stored, rec.Order.Time)
+			if !c.hasExpired(rec) && !c.inflight[rec.Position] && missed.Includes(rec) {
 				c.add(rec, stored)
 				added++
 			}
@@ -166,6 +210,9 @@ func (c *backlogCount) add(rec *store.Record, stored int64) {
 	i, _ := slices.BinarySearchFunc(c.first, stored+1, func(m logged, t int64) int { return cmp.Compare(m.time, t) })
 	if i < c.limit {
 		m := logged{rec.Position, stored, c.clock.seenOf(rec, logID(rec.Position), maxShownPayload)}
+		if rec.Order.Time == 0 {
+			m.seen.ID = "" // the position of an imported message holds only its carrier
+		}
 		c.first = slices.Insert(c.first[:min(len(c.first), c.limit-1)], i, m)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -67,6 +68,45 @@ func TestBacklog(t *testing.T) {
 	}
 	if _, err := n.Admin.Backlog("nobody", 9); !errors.As(err, &fault) || fault.Kind != admin.NotFound {
 		t.Errorf("unknown client: %v", err)
+	}
+}
+
+// An imported backlog is shown under its real topics, and not as a subscription.
+func TestImportedBacklog(t *testing.T) {
+	n, w := admintest.Start(t, admintest.Options{}), &written{t: t}
+	b := carrier.Backlog{Topic: carrier.Topic("run", 1), From: n.Store.Next(0)}
+	w.Add(2)
+	for _, name := range []string{"a/1", "a/2"} {
+		n.Store.Append(carrier.Wrap(b.Topic, carrier.Delivery{QoS: 1}, &store.Message{Topic: name, Payload: []byte("old")}), w, 0)
+	}
+	w.Wait()
+	sender := n.Connect("sender")
+	sender.Publish("a/0", "before the subscription", 1)
+	testutil.Eventually(t, "the message has been delivered", func() bool { return n.Admin.Topic("a/0") != nil })
+	b.To = n.Store.Next(0)
+	for _, c := range []store.Change{
+		{Kind: store.Connect, Principal: carrier.AnyUser, Expiry: 3600},
+		{Kind: store.Subscribe, Subscription: b.Subscription()},
+		{Kind: store.Subscribe, Subscription: store.Subscription{Filter: "a/#", QoS: 1, Start: []store.Position{{Offset: b.To}}}},
+		{Kind: store.Detach, Expiry: 3600},
+	} {
+		c.Client = "dev"
+		w.Add(1)
+		n.Store.Change(&c, w, 0)
+	}
+	w.Wait()
+	sender.Publish("a/3", "new", 1)
+	found, err := n.Admin.Backlog("dev", 9)
+	testutil.Must(t, err)
+	var got []string
+	for _, m := range found.Messages {
+		got = append(got, m.Topic+" "+*m.Payload)
+	}
+	if found.Count != 3 || !found.Exact || !slices.Equal(got, []string{"a/1 old", "a/2 old", "a/3 new"}) {
+		t.Errorf("%q, %+v", got, found)
+	}
+	if c, err := n.Admin.Client("dev"); err != nil || c.User != "" || len(c.Filters) != 1 {
+		t.Errorf("a carrier or a placeholder is visible: %+v, %v", c, err)
 	}
 }
 

@@ -105,7 +105,7 @@ func errClientNotFound(id string) *Error {
 
 // fillFromSession fills in c from its stored session.
 func (c *Client) fillFromSession(s *store.Session) {
-	c.User = s.Principal
+	c.User = userOf(s.Principal)
 	if s.ConnectedElsewhere {
 		c.State = Elsewhere
 	}
@@ -116,8 +116,8 @@ func (c *Client) fillFromSession(s *store.Session) {
 	if s.Expiry == 0 { // the store only holds the client's will
 		c.Session = nil
 	}
-	for i := range s.Subscriptions {
-		c.Filters = append(c.Filters, c.filterOf(&s.Subscriptions[i], nil))
+	for _, sub := range subscriptionsOf(s) {
+		c.Filters = append(c.Filters, c.filterOf(&sub, nil))
 	}
 	c.sortFilters()
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // ClientEntry is one client in a ClientPage.
@@ -24,7 +25,7 @@ type ClientEntry struct {
 
 // ClientPage is one page of the client list.
 type ClientPage struct {
-	Clients []ClientEntry `json:"clients" doc:"The matching clients. A search stops after 100 ms, so a page that is not the last one may be short or empty."`
+	Clients []ClientEntry `json:"clients" doc:"The matching clients. A search stops after 0.5 s, so a page that is not the last one may be short or empty."`
 	Next    string        `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
 	Total   int           `json:"total" doc:"The number of matching clients on all pages."`
 	TotalIs Accuracy      `json:"totalIs" enum:"exact,estimate,minimum" doc:"estimate: the total was counted up to 15 s ago, because there are many sessions. minimum: counting stopped after a second."`
@@ -46,7 +47,7 @@ const (
 	SortByID = "id"
 	// searchTime limits the scan of the store for one page. When it runs out, the page holds the
 	// matches so far and a cursor from which to continue.
-	searchTime = 100 * time.Millisecond
+	searchTime = 500 * time.Millisecond
 	// unranked is the rank of a client that has no value to sort by.
 	unranked = math.MaxInt64
 )
@@ -117,7 +118,7 @@ type clientRow struct {
 
 // Clients returns a page of this node's connections and the stored sessions of all nodes, merged
 // into one ordered list. The cost of a page grows with the number of connections, but not with the
-// number of stored sessions. Only the total does; see countClients.
+// number of stored sessions. Only the total does; see countClientsLocked.
 func (a *Admin) Clients(q *ClientQuery) (*ClientPage, error) {
 	order := cmp.Or(q.Sort, SortByID)
 	rank := rankOf(order)
@@ -132,6 +133,8 @@ func (a *Admin) Clients(q *ClientQuery) (*ClientPage, error) {
 	if l.after, err = parseClientCursor(order, q.After); err != nil {
 		return nil, err
 	}
+	a.listings.mu.Lock()
+	defer a.listings.mu.Unlock()
 	online := l.addOnline(rank)
 	stoppedAt, err := l.addStored()
 	if err != nil {
@@ -140,15 +143,13 @@ func (a *Admin) Clients(q *ClientQuery) (*ClientPage, error) {
 	p := l.page(order, stoppedAt)
 	p.Notes, p.Total, p.TotalIs = a.clientNotes(q), len(p.Clients), Exact
 	if q.After != "" || p.Next != "" {
-		p.Total, p.TotalIs, err = l.countClients(online)
+		p.Total, p.TotalIs, err = l.countClientsLocked(online)
 	}
 	return p, err
 }
 
 // addOnline adds the first matching clients of this node, and returns the number of all matches.
 func (l *clientListing) addOnline(rank func(*session.State) int64) (matches int) {
-	l.a.scanMu.Lock() // one scan at a time, so that frequent requests cannot slow down clients
-	defer l.a.scanMu.Unlock()
 	all := l.a.opts.Sessions.Clients()
 	l.connected = make(map[string]bool, len(all))
 	var s session.State
@@ -251,7 +252,7 @@ func (l *clientListing) page(order, stoppedAt string) *ClientPage {
 }
 
 func storedEntry(k *store.ClientInfo) ClientEntry {
-	e := ClientEntry{ID: k.Client, User: k.Principal, State: Offline}
+	e := ClientEntry{ID: k.Client, User: userOf(k.Principal), State: Offline}
 	switch {
 	case k.ConnectedElsewhere:
 		e.State = Elsewhere
@@ -262,6 +263,20 @@ func storedEntry(k *store.ClientInfo) ClientEntry {
 		e.Expires = new(time.UnixMilli(k.ExpiresAt))
 	}
 	return e
+}
+
+// userOf returns the user of a stored session. An imported session may have a placeholder instead.
+func userOf(principal string) string {
+	if principal == carrier.AnyUser || principal == carrier.Importing {
+		return ""
+	}
+	return principal
+}
+
+// subscriptionsOf returns the subscriptions of a stored session, without the one that only marks
+// its imported backlog.
+func subscriptionsOf(s *store.Session) []store.Subscription {
+	return slices.DeleteFunc(slices.Clone(s.Subscriptions), func(sub store.Subscription) bool { return carrier.IsTopic(sub.Filter) })
 }
 
 // PeerName returns the name under which operators see another node.

@@ -83,7 +83,8 @@ func (m *clientMatcher) matchOnline(c *session.Client) (s session.State, ok bool
 	return s, ok && (m.State != "persistent" || s.Expiry != 0) &&
 		allowsValue(m.User, s.Principal) && allowsValue(m.Listener, s.Peer.Listener) &&
 		(m.Address == "" || m.network.Contains(s.Peer.Addr.Addr().Unmap().WithZone(""))) &&
-		(m.Subscription == "" || slices.ContainsFunc(c.Filters(), func(f session.Filter) bool { return m.matchesFilter(s.Client, f.Filter) }))
+		(m.Subscription == "" || slices.ContainsFunc(c.Filters(),
+			func(f session.Filter) bool { return m.matchesFilter(s.Client, f.Filter) }))
 }
 
 // matchesStored reports whether a client that is not connected to this node matches. The caller has

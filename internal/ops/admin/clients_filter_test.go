@@ -95,7 +95,9 @@ func TestClientQueries(t *testing.T) {
 	for order, sign := range map[string]int{"oldest": 1, "newest": -1} {
 		p, err := n.Admin.Clients(&admin.ClientQuery{Sort: order, Limit: 3})
 		testutil.Must(t, err)
-		if !slices.IsSortedFunc(p.Clients, func(a, b admin.ClientEntry) int { return sign * a.Connection.Since.Compare(b.Connection.Since) }) {
+		if !slices.IsSortedFunc(p.Clients, func(a, b admin.ClientEntry) int {
+			return sign * a.Connection.Since.Compare(b.Connection.Since)
+		}) {
 			t.Errorf("%s: %+v", order, p.Clients)
 		}
 	}
@@ -155,7 +157,9 @@ func TestLargeTotalIsMarked(t *testing.T) {
 	testutil.Must(t, err)
 	// On a slow machine, the count may run out of time or be too old to reuse.
 	for want, p := range map[int]*admin.ClientPage{sessions: first, sessions + 1: second} {
-		if !map[admin.Accuracy]bool{admin.Exact: p.Total == want, admin.Estimate: p.Total == sessions, admin.Minimum: p.Total <= want}[p.TotalIs] {
+		if !map[admin.Accuracy]bool{
+			admin.Exact: p.Total == want, admin.Estimate: p.Total == sessions, admin.Minimum: p.Total <= want,
+		}[p.TotalIs] {
 			t.Errorf("the total is %d (%s), want %d", p.Total, p.TotalIs, want)
 		}
 	}

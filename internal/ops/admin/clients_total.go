@@ -24,10 +24,11 @@ const (
 	maxKeptCounts = 16 // beyond this, all counts are forgotten
 )
 
-// clientCounts holds the results of recent expensive counts.
-type clientCounts struct {
-	mu     sync.Mutex // held during a count, so that concurrent requests share one scan
-	recent map[ClientFilter]clientCount
+// clientListings is the state that all calls to Admin.Clients share.
+type clientListings struct {
+	// mu allows one listing at a time, so that frequent requests cannot slow down clients.
+	mu     sync.Mutex
+	recent map[ClientFilter]clientCount // the results of recent expensive counts
 }
 
 type clientCount struct {
@@ -36,15 +37,13 @@ type clientCount struct {
 	at       time.Time
 }
 
-// countClients returns the number of clients that match. online is how many of them are connected
-// to this node.
-func (l *clientListing) countClients(online int) (int, Accuracy, error) {
+// countClientsLocked returns the number of clients that match. online is how many of them are
+// connected to this node.
+func (l *clientListing) countClientsLocked(online int) (int, Accuracy, error) {
 	if !l.needsStore() {
 		return online, Exact, nil
 	}
-	counts := &l.a.counts
-	counts.mu.Lock()
-	defer counts.mu.Unlock()
+	counts := &l.a.listings
 	if old, ok := counts.recent[l.ClientFilter]; ok && time.Since(old.at) < countReuse {
 		return old.total, old.accuracy, nil
 	}

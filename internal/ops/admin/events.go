@@ -15,16 +15,16 @@ import (
 // Event records something that happened to a client, or an operator's action.
 type Event struct {
 	ID      int64     `json:"id" doc:"Increases by one with each event on this node."`
-	Time    time.Time `json:"time"`
+	Time    time.Time `json:"time" doc:"When the event occurred."`
 	What    string    `json:"what" doc:"The kind of event: disconnected, the name of an operator's action, or the log message for a client problem, such as client refused, publish refused, subscription refused, message not sent or message not retained."`
-	Client  string    `json:"client,omitempty"`
-	User    string    `json:"user,omitempty"`
-	Address string    `json:"address,omitempty"`
+	Client  string    `json:"client,omitempty" doc:"The client ID, cut at 256 bytes."`
+	User    string    `json:"user,omitempty" doc:"The client's user, or the operator who acted."`
+	Address string    `json:"address,omitempty" doc:"The address of the client or the operator."`
 	By      string    `json:"by,omitempty" enum:"client,server,network" doc:"Who closed the connection."`
 	Code    string    `json:"code,omitempty" doc:"The MQTT 5 reason code."`
-	Reason  string    `json:"reason,omitempty"`
+	Reason  string    `json:"reason,omitempty" doc:"Why it happened, or the result of an operator's action."`
 	About   string    `json:"about,omitempty" doc:"Further details, such as the topic."`
-	Hint    string    `json:"hint,omitempty"`
+	Hint    string    `json:"hint,omitempty" doc:"A suggested remedy."`
 	Count   int       `json:"count" doc:"The number of occurrences. Identical refusals within 10 s are always one event. Other repeats are merged if fold is set or the node runs out of room for events, and the remaining fields then describe the newest one."`
 
 	First *time.Time `json:"first,omitempty" doc:"The time of the first occurrence, if there are several."`

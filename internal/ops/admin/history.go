@@ -115,7 +115,7 @@ func refused(s *metrics.Snapshot) int64 {
 
 func publishesRefused(s *metrics.Snapshot) int64 {
 	r := &s.Rejected
-	return r.Topic + r.Denied + r.Retain + r.Full + r.TooLarge + r.Quota + r.Failed + r.Throttled
+	return r.Topic + r.Denied + r.Retain + r.Full + r.TooLarge + r.Quota + r.Failed + r.Throttled + r.Delayed
 }
 
 // syncSeconds returns the average time that a publisher waited for the embedded log between the two

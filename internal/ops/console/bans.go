@@ -66,7 +66,7 @@ func (c *Console) banChoices(id string) []banChoice {
 	if user != "" {
 		all = append(all, banChoice{Kind: "user", Value: user})
 	}
-	if peer, err := netip.ParseAddrPort(address); err == nil {
+	if peer, err := netip.ParseAddrPort(address); err == nil && peer.Port() != 0 {
 		all = append(all, banChoice{Kind: "address", Value: peer.Addr().Unmap().String()})
 	}
 	return all
@@ -102,7 +102,8 @@ func (c *Console) ban(r *http.Request) (string, error) {
 	if err != nil || valueErr != nil {
 		return "", &admin.Error{Kind: admin.Invalid, Title: "invalid ban", Hint: "choose what to ban, and for how long"}
 	}
-	_, err = c.Admin.Ban(r.Context(), kind, value, r.FormValue("reason"), api.CallerOf(r.Context()).Name, time.Duration(seconds)*time.Second)
+	_, err = c.Admin.Ban(r.Context(), kind, value, r.FormValue("reason"), api.CallerOf(r.Context()).Name,
+		time.Duration(seconds)*time.Second)
 	c.audit(r, "ban "+kind, value, err)
 	return "/bans?note=banned", err
 }

@@ -19,7 +19,8 @@ type clientsPage struct {
 	admin.ClientQuery
 	*admin.ClientPage
 	Nodes []admin.Node
-	Fault *admin.Error // an invalid filter, which is shown below the form so that it can be corrected
+	// an invalid filter, which is shown below the form so that it can be corrected
+	Fault *admin.Error
 	query url.Values
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html/template"
 	"math"
+	"net/netip"
 	"strings"
 	"time"
 	"unicode"
@@ -18,7 +19,7 @@ func functions() template.FuncMap {
 		"text": showText, "count": count, "rate": rate, "size": size, "ago": ago, "moment": moment, "span": span, "payload": payload,
 		"capital": capital, "after": after, "unshared": unshared, "instant": instant, "age": age, "line": oneLine, "plural": plural,
 		"prefixes": prefixes, "spaced": showSpaces,
-		"hasPort": func(address string) bool { return address != "" && address != "invalid AddrPort" },
+		"hasPort": hasPort,
 		"online":  func(s admin.ClientState) bool { return s == admin.Online },
 		"join":    strings.Join, "iso": func(t time.Time) string { return t.Format(time.RFC3339) },
 	}
@@ -130,7 +131,7 @@ func size(v any) string {
 }
 
 // ago formats the time since t.
-func ago(t time.Time) string { return span(time.Since(t)) }
+func ago(t time.Time) string { return span(time.Since(t).Truncate(time.Second)) }
 
 // span formats a duration in a single unit. Plain numbers are seconds.
 func span(v any) string {
@@ -219,4 +220,11 @@ func unshared(filter string) string {
 func capital(s string) string {
 	r, n := utf8.DecodeRuneInString(s)
 	return string(unicode.ToUpper(r)) + s[n:]
+}
+
+// hasPort reports whether an address belongs to a network connection. Bridges and the test client
+// connect within the process.
+func hasPort(address string) bool {
+	peer, err := netip.ParseAddrPort(address)
+	return err == nil && peer.Port() != 0
 }

@@ -66,7 +66,8 @@ func roundForChart(v float64) float64 {
 	if v >= 100 {
 		format, digits = 'f', 0
 	}
-	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, format, digits, 64), 64) // it was just formatted
+	// it was just formatted
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, format, digits, 64), 64)
 	return rounded
 }
 

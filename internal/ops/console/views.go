@@ -130,7 +130,8 @@ func (c *Console) publish(r *http.Request) (string, error) {
 		Retain: r.PostFormValue("retain") != "",
 	}
 	if m.Retain && len(m.Payload) == 0 && !strings.ContainsAny(m.Topic, "+#") {
-		return "/retained/clear?filter=" + url.QueryEscape(m.Topic), nil // this would delete a message, so ask first
+		// this would delete a message, so ask first
+		return "/retained/clear?filter=" + url.QueryEscape(m.Topic), nil
 	}
 	done, err := c.Admin.Publish(m)
 	c.audit(r, "publish", m.Topic, err)
