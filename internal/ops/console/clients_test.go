@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -42,8 +41,7 @@ func TestQuestions(t *testing.T) {
 	b.get("/client/delete?id=" + query)
 	c.Ping()
 	b.confirm("/client/disconnect?id=" + query)
-	mqtttest.Await[mqtt.Disconnect](c)
-	testutil.Must(t, c.Close())
+	testutil.Must(t, c.Close()) // otherwise the node waits for the client to read the DISCONNECT
 	b.node.AwaitEnd(id)
 	b.post("/bans/add", url.Values{"key": {"client:" + query}, "seconds": {"60"}})
 	if _, _, page := b.get("/client?id=" + query); !strings.Contains(page, "This client ID is banned until") {

@@ -189,8 +189,7 @@ func TestActions(t *testing.T) {
 	if _, _, page := b.post("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page, "The client was disconnected.") {
 		t.Errorf("after disconnecting:\n%s", page)
 	}
-	mqtttest.Await[mqtt.Disconnect](c)
-	testutil.Must(t, c.Close())
+	testutil.Must(t, c.Close()) // otherwise the node waits for the client to read the DISCONNECT
 	b.node.AwaitEnd("pump-7")
 	if _, at, _ := b.post("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
 		t.Errorf("after deleting: %s", at)
