@@ -23,8 +23,9 @@ func allowed() map[string][]string {
 	return map[string][]string{
 		// auth and operator are needed to write password files.
 		"cmd/rocketmqtt": {
-			"internal/access/auth", "internal/access/operator", "internal/base/cores", "internal/config",
-			"internal/config/mosquitto", "internal/node", "internal/ops/admin", "internal/ops/systemd", "internal/ops/transfer",
+			"internal/access/auth", "internal/access/operator", "internal/base/cores", "internal/base/manual",
+			"internal/base/termtext", "internal/config", "internal/config/mosquitto", "internal/node", "internal/ops/admin",
+			"internal/ops/apiclient", "internal/ops/ctl", "internal/ops/systemd", "internal/ops/transfer",
 			"internal/ops/transfer/dynsec", "internal/ops/transfer/exportfile", "internal/ops/transfer/mosquittodb",
 			"internal/protocol/client", "internal/protocol/mqtt", "internal/store/backup", "internal/tools",
 		},
@@ -50,6 +51,11 @@ func allowed() map[string][]string {
 			"internal/store/rocketmq/java", "internal/store/rocketmq/registry", "internal/store/rocketmq/retain",
 		},
 
+		// ctl holds the commands that call the API. It takes only the result types from admin.
+		"internal/ops/ctl": {
+			"internal/base/duration", "internal/base/termtext", "internal/ops/admin", "internal/ops/apiclient",
+		},
+		"internal/ops/apiclient": {"internal/base/termtext"},
 		// console renders admin as web pages.
 		"internal/ops/console": {
 			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/ops/api",
@@ -66,6 +72,7 @@ func allowed() map[string][]string {
 			"internal/access/ban", "internal/base/health", "internal/ops/metrics", "internal/ops/topictree",
 			"internal/ops/trace", "internal/ops/transfer", "internal/ops/transfer/exportfile", "internal/protocol/mqtt",
 			"internal/protocol/topic", "internal/session", "internal/session/router", "internal/store",
+			"internal/store/carrier",
 		},
 
 		// topictree observes the router.
@@ -129,6 +136,8 @@ func allowed() map[string][]string {
 		"internal/store/backup":   {"internal/store/kv", "internal/store/local"},
 		"internal/store/carrier":  {"internal/store"},
 		"internal/base/duration":  {},
+		"internal/base/manual":    {},
+		"internal/base/termtext":  {},
 		"internal/base/health":    {},
 		"internal/base/cores":     {},
 		"internal/base/redact":    {},
@@ -282,7 +291,7 @@ func allowed() map[string][]string {
 // listed may not be imported, so every new dependency needs a reason and a place.
 func importersOf() map[string][]string {
 	return map[string][]string{
-		"github.com/alecthomas/kong":       {"cmd/rocketmqtt"},
+		"github.com/alecthomas/kong":       {"cmd/rocketmqtt", "internal/base/manual"},
 		"github.com/magiconair/properties": {"internal/config"},
 		"github.com/coder/websocket":       {"internal/protocol/client", "internal/ops/console"},
 		"github.com/gobwas/ws":             {"internal/protocol/server"},
@@ -316,6 +325,8 @@ func importersOf() map[string][]string {
 		// read.
 		"golang.org/x/net/proxy":   {"internal/tools"},
 		"github.com/youmark/pkcs8": {"internal/tools"},
+		// text knows how many columns a character takes in a terminal.
+		"golang.org/x/text": {"internal/base/termtext"},
 		// term reads a password without echoing it.
 		"golang.org/x/term": {"cmd/rocketmqtt"},
 		// RocketMQ producers may compress bodies with zstd.

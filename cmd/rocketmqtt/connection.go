@@ -56,8 +56,19 @@ func (all *properties) Decode(ctx *kong.DecodeContext) error {
 func (c *connection) newConnector() (*tools.Connector, error) {
 	args := append([]string{}, c.Property...)
 	for _, flag := range [][2]string{
-		{"--conf", c.Conf}, {"--data-dir", c.DataDir}, {"-L", c.URL}, {"-h", c.Host}, {"-p", c.Port}, {"--unix", c.Unix}, {"-u", c.User},
-		{"-P", c.Password}, {"-V", c.Version}, {"-k", c.Keep}, {"--cafile", c.CAFile}, {"--capath", c.CAPath}, {"--cert", c.Cert},
+		{"--conf", c.Conf},
+		{"--data-dir", c.DataDir},
+		{"-L", c.URL},
+		{"-h", c.Host},
+		{"-p", c.Port},
+		{"--unix", c.Unix},
+		{"-u", c.User},
+		{"-P", c.Password},
+		{"-V", c.Version},
+		{"-k", c.Keep},
+		{"--cafile", c.CAFile},
+		{"--capath", c.CAPath},
+		{"--cert", c.Cert},
 		{"--key", c.Key},
 	} {
 		if flag[1] != "" {

@@ -50,7 +50,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	}
 	fillServer(s, n.server.Stats())
 	sessions := n.sessions.Snapshot()
-	fillSessions(s, n.sessions.Stats(), sessions)
+	fillSessions(s, n.sessions.Stats(), sessions, n.store.CountSessions())
 	fillLogins(&s.Logins, n.auth.chain.Stats())
 	if n.authorizer != nil {
 		fillAnswers(&s.Permissions, n.authorizer.Stats())
@@ -61,8 +61,6 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	s.Bridges = n.bridgeMetrics()
 	s.Bans = int64(n.bans.Count())
 	s.Delayed = n.delayedMetrics()
-	s.Sessions.Stored = n.store.CountSessions()
-	s.Sessions.Offline = max(s.Sessions.Stored-int64(sessions.Persistent), 0)
 	s.Sessions.CatchUpBytes = n.sessions.CatchUpBytes()
 	s.Sessions.Filters = int64(n.router.Filters())
 	s.SurvivesPowerLoss, _ = n.describeDurability()
@@ -102,7 +100,7 @@ func fillServer(s *metrics.Snapshot, from server.Stats) {
 	s.In.Packets, s.Out.Packets = int64(from.PacketsIn), int64(from.PacketsOut)
 }
 
-func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot) {
+func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot, stored int64) {
 	c := &s.Connections
 	c.Connects = from.Connects.Load()
 	c.Refused.Login = from.Refused[session.RefusedLogin].Load()
@@ -137,6 +135,7 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 		Throttled: from.Rejected[session.RejectedThrottled].Load(),
 	}
 	s.Sessions = metrics.Sessions{
+		Stored: stored, Offline: max(stored-int64(now.Persistent), 0),
 		Connected: int64(now.Connected), Subscriptions: int64(now.Subscriptions), Shared: int64(now.Groups),
 		Sending: int64(now.Sending), Receiving: int64(now.Receiving), Behind: int64(now.Behind), FurthestBehind: now.MaxLag,
 		CatchUps: from.Lagging.Load(), MissedOffsets: from.MissedOffsets.Load(), BudgetWaits: from.BudgetWaits.Load(),

@@ -13,7 +13,7 @@ import (
 
 // directive is a part of a -F format: literal text, a % conversion, or an @ conversion.
 type directive struct {
-	text       string
+	literal    string
 	mark, verb byte // such as '%' and 't'; 0 for literal text
 	left, zero bool
 	width      int
@@ -47,7 +47,7 @@ func (o *options) setFormat(format string) error {
 // prints an @ or a backslash that starts no directive as it is.
 func (o *options) parseDirective(format string) (d directive, n int, err error) {
 	if i := strings.IndexAny(format+"%", `%@\`); i > 0 {
-		return directive{text: format[:i]}, i, nil
+		return directive{literal: format[:i]}, i, nil
 	}
 	if format[0] == '%' {
 		return parseConversion(format)
@@ -57,7 +57,7 @@ func (o *options) parseDirective(format string) (d directive, n int, err error) 
 		`\\`: `\`, `\0`: "\x00", `\a`: "\a", `\e`: "\x1b", `\n`: "\n", `\r`: "\r", `\t`: "\t", `\v`: "\v", "@@": "@",
 	}
 	if text, ok := escapes[format[:1]+next]; ok {
-		return directive{text: text}, 2, nil
+		return directive{literal: text}, 2, nil
 	}
 	if format[0] == '@' && next != "" {
 		if _, known := strftime(next[0], time.Time{}); o.Mosquitto || known && next != "%" {
@@ -66,7 +66,7 @@ func (o *options) parseDirective(format string) (d directive, n int, err error) 
 	}
 	switch {
 	case !o.Mosquitto:
-		return directive{text: format[:1]}, 1, nil
+		return directive{literal: format[:1]}, 1, nil
 	case format[0] == '@':
 		return d, 0, badArgument("Incomplete format specifier.\n")
 	case next == "":
@@ -124,7 +124,7 @@ func (o *options) expand(d directive, m *message, now time.Time) []byte {
 	case '%':
 		return o.escape(o.convert(d, m, now))
 	}
-	return []byte(d.text)
+	return []byte(d.literal)
 }
 
 // convert expands a % conversion. Widths count bytes, and apply only where mosquitto applies them.

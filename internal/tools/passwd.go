@@ -135,8 +135,11 @@ func (p *Passwd) setArguments(words []string) error {
 		conflict bool
 		names    string
 	}{
-		{p.Create && p.Delete, "-c and -D"}, {p.Create && p.Convert, "-c and -U"}, {p.Delete && p.Convert, "-D and -U"},
-		{p.Delete && p.Batch, "-b and -D"}, {p.SHA512 && p.Scram, "-H sha512 and --scram"},
+		{p.Create && p.Delete, "-c and -D"},
+		{p.Create && p.Convert, "-c and -U"},
+		{p.Delete && p.Convert, "-D and -U"},
+		{p.Delete && p.Batch, "-b and -D"},
+		{p.SHA512 && p.Scram, "-H sha512 and --scram"},
 	} {
 		if c.conflict {
 			return badArgument("%s cannot be used together.\n", c.names)

@@ -119,8 +119,16 @@ func TestNamesAndPayloadsStayText(t *testing.T) {
 	n.History.RecordAction(admin.Event{What: "test", About: payload, User: payload})
 	testutil.Eventually(t, "the tree has the topic", func() bool { return n.Admin.Topic("a/"+name) != nil })
 	for _, args := range [][]string{
-		{"clients"}, {"clients", "show", name}, {"retained"}, {"retained", "get", "a/" + name}, {"topics"}, {"topics", "show", "a/" + name},
-		{"messages", "list", "a/#"}, {"events"}, {"bans", "add", "user", name, "--reason", "\u202e", "-y"}, {"bans"},
+		{"clients"},
+		{"clients", "show", name},
+		{"retained"},
+		{"retained", "get", "a/" + name},
+		{"topics"},
+		{"topics", "show", "a/" + name},
+		{"messages", "list", "a/#"},
+		{"events"},
+		{"bans", "add", "user", name, "--reason", "\u202e", "-y"},
+		{"bans"},
 	} {
 		for _, asJSON := range []bool{false, true} {
 			out := n.output(ctl.Env{JSON: asJSON, Terminal: true}, args...)
