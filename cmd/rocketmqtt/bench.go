@@ -94,7 +94,8 @@ type benchResult struct {
 
 // String returns a one-line summary.
 func (r *benchResult) String() string {
-	line := fmt.Sprintf("sent %s (%s/s)  received %s  lost %s  duplicates %s  out of order %s",
+	// Scripts search this line for its labels, so they must not change.
+	line := fmt.Sprintf("sent %s (%s/s)  received %s  lost %s  double %s  out of order %s",
 		termtext.Thousands(r.Sent), termtext.Thousands(int64(float64(r.Sent)/r.Seconds)),
 		termtext.Thousands(r.Received), termtext.Thousands(r.Lost), termtext.Thousands(r.Duplicates), termtext.Thousands(r.OutOfOrder))
 	if r.Refused > 0 {

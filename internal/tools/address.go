@@ -23,6 +23,7 @@ type brokerURL struct {
 	host              string
 	port              int
 	path              *string // without the leading slash
+	query             string  // with the question mark; only WebSocket URLs use it
 }
 
 func (o *options) setPort(value string) error {
@@ -38,8 +39,8 @@ func (o *options) setSocket(path string) error {
 	return nil
 }
 
-// parseURL splits a URL by hand, because a topic may contain #, ? and %. Its errors do not quote
-// the URL, which may contain a password.
+// parseURL splits a URL by hand, because a topic may contain # and %, and for mosquitto's tools
+// also ?. Its errors do not quote the URL, which may contain a password.
 func (o *options) parseURL(text string) (*brokerURL, error) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	scheme = strings.ToLower(scheme)
@@ -51,16 +52,20 @@ func (o *options) parseURL(text string) (*brokerURL, error) {
 	if !known || o.Mosquitto && !strings.HasPrefix(scheme, "mqtt") {
 		return nil, badArgument("unsupported URL scheme.\n\n")
 	}
-	authority, path, hasPath := strings.Cut(rest, "/")
-	if hasPath {
-		u.path = &path
-	}
+	authority, _, _ := strings.Cut(rest, "/")
 	if at := strings.LastIndex(authority, "@"); at >= 0 {
 		user, password, hasPassword := strings.Cut(authority[:at], ":")
-		u.user, authority = new(o.decode(user)), authority[at+1:]
+		u.user, rest = new(o.decode(user)), rest[at+1:]
 		if hasPassword {
 			u.password = new(o.decode(password))
 		}
+	}
+	if i := strings.IndexByte(rest, '?'); i >= 0 && !o.Mosquitto {
+		rest, u.query = rest[:i], rest[i:]
+	}
+	authority, path, hasPath := strings.Cut(rest, "/")
+	if hasPath {
+		u.path = &path
 	}
 	u.host = authority
 	if host, port, err := net.SplitHostPort(authority); err == nil {
@@ -123,8 +128,8 @@ func (o *options) applyURL() error {
 	path := *cmp.Or(u.path, new(""))
 	switch {
 	case u.webSocket:
-		o.webSocket = "/" + path
-	case path != "" && (o.tool == sub || len(o.topics) == 0):
+		o.webSocket = "/" + path + u.query
+	case path != "" && (o.tool == sub || o.publishTopic() == ""):
 		return o.addTopic("-L topic", o.decode(path))
 	}
 	return nil

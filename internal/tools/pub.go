@@ -41,7 +41,7 @@ func publish(ctx context.Context, o *options) error {
 	if err != nil {
 		return err
 	}
-	if o.source == noSource || len(o.topics) == 0 || o.topics[len(o.topics)-1] == "" {
+	if o.source == noSource || o.publishTopic() == "" {
 		if o.Mosquitto {
 			o.print(help(pub, true))
 		}
@@ -73,11 +73,19 @@ func publish(ctx context.Context, o *options) error {
 	return cmp.Or(p.err, err)
 }
 
+// publishTopic returns the value of the last -t, or an empty string.
+func (o *options) publishTopic() string {
+	if len(o.topics) == 0 {
+		return ""
+	}
+	return o.topics[len(o.topics)-1]
+}
+
 func (o *options) publishPacket() mqtt.Publish {
 	p := o.propertiesOf("publish")
 	f := p.forwarded()
 	return mqtt.Publish{
-		Topic: []byte(o.topics[len(o.topics)-1]), QoS: byte(o.qos), Retain: o.retain,
+		Topic: []byte(o.publishTopic()), QoS: byte(o.qos), Retain: o.retain,
 		HasMessageExpiry: p.has("message-expiry-interval"), MessageExpiry: p.number("message-expiry-interval", 0),
 		TopicAlias: uint16(p.number("topic-alias", 0)), HasPayloadFormat: f.HasPayloadFormat, PayloadFormat: f.PayloadFormat,
 		ContentType: f.ContentType, ResponseTopic: f.ResponseTopic, CorrelationData: f.CorrelationData, User: f.User,

@@ -32,6 +32,9 @@ type subscriber struct {
 	done     bool  // no more messages are wanted
 	replayed bool  // the broker has accepted --from
 	err      error // reported after the session has ended cleanly
+	// rejected is the error for a filter that the broker has rejected. It is only a warning if the
+	// other filters deliver all wanted messages before the connection ends.
+	rejected error
 }
 
 func subscribe(ctx context.Context, o *options) error {
@@ -54,7 +57,12 @@ func subscribe(ctx context.Context, o *options) error {
 	case h.err != nil:
 		return h.err
 	case h.done && len(s.inFlight)+len(s.queued) == 0:
+		if h.rejected != nil {
+			o.warn("rocketmqtt: warning: %v\n", h.rejected)
+		}
 		return nil
+	case h.rejected != nil:
+		return h.rejected
 	case ctx.Err() == nil:
 		return err
 	case o.Mosquitto && !s.everOnline:
@@ -68,7 +76,7 @@ func (s *subscriber) shouldRetry(err error) bool {
 	var refused *client.Refusal
 	var dial dialError
 	switch {
-	case s.closing || s.done || s.err != nil:
+	case s.closing || s.done || s.err != nil || s.rejected != nil:
 		return false
 	case s.Mosquitto:
 		return isConnectionLoss(err) && (s.everOnline || !errors.As(err, &dial))
@@ -150,12 +158,12 @@ func (s *subscriber) subscribed(ack *mqtt.Suback) error {
 		if s.version == mqtt.V5 && isTransient(err.Code) {
 			return err // connect again
 		}
-		s.err = err
+		s.rejected = err
 	case s.from != "" && !s.replayed && !echoed:
 		s.err = badSetup("", errors.New("--from: this broker does not support replaying stored messages"))
 	}
 	s.replayed = true // after a reconnect, the stored messages would be printed twice
-	if s.done = s.err != nil; s.done || s.exitAfterSubscribe {
+	if s.done = s.err != nil; s.done || s.exitAfterSubscribe || s.rejected != nil {
 		s.finishing = true
 	}
 	s.expectRetained()
@@ -170,9 +178,11 @@ func (s *subscriber) expectRetained() {
 	}
 }
 
-// wantsMessages reports whether to print further messages. After -E, the subcommand still prints
-// the retained messages that arrive before the broker closes the connection.
-func (s *subscriber) wantsMessages() bool { return !s.done && (!s.closing || s.exitAfterSubscribe) }
+// wantsMessages reports whether to print further messages. After -E or a rejected filter, the
+// subcommand still prints the messages that arrive before the broker closes the connection.
+func (s *subscriber) wantsMessages() bool {
+	return !s.done && (!s.closing || s.exitAfterSubscribe || s.rejected != nil)
+}
 
 func (s *subscriber) received(m *message) error {
 	if s.done { // a QoS 2 message that was released too late
