@@ -141,7 +141,7 @@ func (b *bridge) supervise(ctx context.Context, r *relay) {
 // standBy reports whether another node owns the bridge's session, and records that state.
 func (b *bridge) standBy() bool {
 	s, err := b.opts.Store.Load(session.BridgePrefix + b.config.Name)
-	if err != nil || s == nil || !s.ConnectedElsewhere {
+	if err != nil || s == nil || !s.ConnectedElsewhere || s.Principal != session.BridgePrincipal {
 		return false
 	}
 	b.setState(Standby, b.config.Addresses[0], nil)

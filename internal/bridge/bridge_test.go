@@ -102,6 +102,22 @@ func TestBacklog(t *testing.T) {
 	}
 }
 
+// The IDs of bridges are ordinary client IDs until a bridge is configured. The bridge does not
+// inherit a client's session, and its own session stays protected after it is removed.
+func TestClientIDsWithoutBridges(t *testing.T) {
+	t.Parallel()
+	edge := newBroker(t).start()
+	edge.client("$bridge/up", mqtttest.Persistent).Subscribe("private", 1)
+	edge.start(".address="+porttest.Addr(t), ".topics=t out 1")
+	if s := edge.get("/client?id=$bridge/up"); !strings.Contains(s, `"t"`) || strings.Contains(s, "private") {
+		t.Errorf("the bridge's session is %s", s)
+	}
+	edge.start()
+	if _, _, err := mqtttest.Open(edge.addr, mqtttest.Hello("$bridge/up")); !mqtttest.IsRefused(err, mqtt.ClientIDNotValid) {
+		t.Errorf("a client with the ID of a removed bridge got %v", err)
+	}
+}
+
 func TestRetainedAndNotifications(t *testing.T) {
 	t.Parallel()
 	cloud, edge := newBroker(t).start(), newBroker(t).start()

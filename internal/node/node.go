@@ -160,6 +160,7 @@ func (n *Node) sessionOptions() session.Options {
 		Store:             n.store,
 		Router:            n.router,
 		NoAuth:            !c.AnyListenerAuthenticates(),
+		NoBridges:         len(c.AllBridges()) == 0,
 		TokenInUsername:   c.JWT.In == config.TokenInUsername,
 		CloseDenied:       c.ACL.DeniedPublish == config.DeniedClose,
 		DropDeniedWill:    c.ACL.DeniedWill == config.DeniedDrop,

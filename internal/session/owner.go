@@ -34,7 +34,7 @@ func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, faul
 // checkSession runs the checks that depend on the stored session, which may be nil. It changes
 // nothing in the store.
 func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Error {
-	if fault := c.checkReservedID(); fault != nil {
+	if fault := c.checkReservedID(stored); fault != nil {
 		return fault
 	}
 	limits := &c.m.opts.Limits
@@ -59,11 +59,18 @@ func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 	if old.ConnectedElsewhere || c.principal == "" && !c.m.opts.NoAuth && old.Principal != carrier.Importing {
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: owner}
 	}
+	if err := c.deleteOtherUsersSession(old); err != nil {
+		return c.connackFault(err)
+	}
+	return nil
+}
+
+func (c *Client) deleteOtherUsersSession(old *store.Session) error {
 	// The change uses the previous owner's principal, so that nodes of every version accept it.
 	if _, err := c.m.opts.Store.Connect(&store.Change{
 		Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true,
 	}); err != nil {
-		return c.connackFault(err)
+		return err
 	}
 	c.m.opts.Store.Gone(c.id)
 	c.m.groups.Forget(old)

@@ -18,7 +18,7 @@ import (
 // The operator configured it, so it is trusted: authentication, permissions, bans, quotas and the
 // limit on session expiry do not apply to it.
 const (
-	// BridgePrefix starts the client ID of every such session. Network clients cannot use it.
+	// BridgePrefix starts the client ID of every such session. See checkReservedID.
 	BridgePrefix = "$bridge/"
 	// BridgePrincipal is the user that owns these sessions.
 	BridgePrincipal = "$bridge"
@@ -60,6 +60,12 @@ func (c *Client) beginTrusted(clean bool) (*store.Session, error) {
 	c.subs.byName = map[string]*subscription{}
 	c.acquire(holdsClientID)
 	c.mu.Unlock()
+	// A client may have used the ID before the bridge was configured.
+	if other, err := c.m.opts.Store.Load(c.id); err == nil && other != nil && other.Principal != c.principal {
+		if err := c.deleteOtherUsersSession(other); err != nil {
+			return nil, err
+		}
+	}
 	old, err := c.m.opts.Store.Connect(&store.Change{
 		Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: neverExpires, Clean: clean,
 	})
@@ -82,9 +88,12 @@ func (c *Client) beginTrusted(clean bool) (*store.Session, error) {
 	return old, nil
 }
 
-// checkReservedID refuses a network client that uses the client ID of a bridge.
-func (c *Client) checkReservedID() *mqtt.Error {
-	if strings.HasPrefix(c.id, BridgePrefix) {
+// checkReservedID refuses a network client that uses the client ID of a bridge. A node without
+// bridges protects only the sessions of bridges that run elsewhere or were removed, and refuses a
+// user who could create such a session. stored may be nil.
+func (c *Client) checkReservedID(stored *store.Session) *mqtt.Error {
+	reserved := !c.m.opts.NoBridges || c.principal == BridgePrincipal || stored != nil && stored.Principal == BridgePrincipal
+	if reserved && strings.HasPrefix(c.id, BridgePrefix) {
 		return &mqtt.Error{Code: mqtt.ClientIDNotValid, Reason: "the client ID is reserved for outgoing bridges"}
 	}
 	return nil
