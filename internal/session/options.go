@@ -51,8 +51,8 @@ type Options struct {
 	// NoAuth means that no authentication is configured. An anonymous client may then replace a
 	// session that belongs to a user.
 	NoAuth bool
-	// NoBridges means that no bridge is configured on this node. Clients may then use IDs that begin
-	// with BridgePrefix, unless a bridge has a session with that ID.
+	// NoBridges means that no bridge is configured on this node. Clients may then use IDs that
+	// begin with BridgePrefix, unless a bridge has a session with that ID.
 	NoBridges bool
 	// TokenInUsername means that clients may send a token as their user name, so the user names
 	// that they send are never logged.
