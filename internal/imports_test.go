@@ -31,8 +31,8 @@ func allowed() map[string][]string {
 		},
 		// tools implements pub and sub.
 		"internal/tools": {
-			"internal/base/duration", "internal/protocol/client", "internal/protocol/mqtt", "internal/protocol/topic",
-			"internal/protocol/wire",
+			"internal/base/ciphers", "internal/base/duration", "internal/protocol/client", "internal/protocol/mqtt",
+			"internal/protocol/topic", "internal/protocol/wire",
 		},
 		// The root package embeds the broker in other Go programs.
 		".": {"internal/config", "internal/node"},
@@ -40,7 +40,7 @@ func allowed() map[string][]string {
 		// node assembles everything, and only cmd and the root package import it.
 		"internal/node": {
 			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/access/hook",
-			"internal/access/operator", "internal/base/filewatch", "internal/base/health", "internal/base/pulse",
+			"internal/access/operator", "internal/base/ciphers", "internal/base/filewatch", "internal/base/health", "internal/base/pulse",
 			"internal/base/throttle", "internal/bridge", "internal/config", "internal/ops/admin", "internal/ops/api",
 			"internal/ops/console", "internal/ops/metrics", "internal/ops/topictree", "internal/ops/trace",
 			"internal/ops/transfer", "internal/protocol/listen", "internal/protocol/mqtt", "internal/protocol/remoting",
@@ -135,6 +135,7 @@ func allowed() map[string][]string {
 
 		"internal/store/backup":   {"internal/store/kv", "internal/store/local"},
 		"internal/store/carrier":  {"internal/store"},
+		"internal/base/ciphers":   {},
 		"internal/base/duration":  {},
 		"internal/base/manual":    {},
 		"internal/base/termtext":  {},

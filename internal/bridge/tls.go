@@ -65,7 +65,7 @@ func (t *TLS) loadRoots() (*x509.CertPool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read caPath: %w", err)
 	}
-	found := false
+	found := t.CAFile != ""
 	for _, e := range entries {
 		pem, err := os.ReadFile(filepath.Join(t.CAPath, e.Name()))
 		found = err == nil && roots.AppendCertsFromPEM(pem) || found

@@ -106,7 +106,7 @@ func tlsFields(s instance[Listener]) []Key {
 			"Require clients to present a certificate issued by one of this listener's CAs.", reloadable),
 		field(s, "tlsMinVersion", "1.2", oneOf("1.0", "1.1", "1.2", "1.3"), func(l *Listener) *string { return &l.TLS.MinVersion },
 			"Oldest TLS version that clients may use.", reloadable),
-		field(s, "ciphers", "", cipherNames(), func(l *Listener) *[]string { return &l.TLS.Ciphers },
+		field(s, "ciphers", "", cipherLists(), func(l *Listener) *[]string { return &l.TLS.Ciphers },
 			"Cipher suites for TLS 1.2 and older. Those of TLS 1.3 cannot be changed. Default: the secure suites with forward secrecy.",
 			reloadable),
 	}
@@ -163,12 +163,12 @@ func fileModes() kind[fs.FileMode] {
 	}
 }
 
-// cipherNames parses a list of cipher suites. It rejects OpenSSL's expressions, such as HIGH and
-// !aNULL, because skipping an exclusion could enable a suite that the operator meant to forbid.
-func cipherNames() kind[[]string] {
-	const allowed = "colon-separated OpenSSL or IANA names such as ECDHE-RSA-AES128-GCM-SHA256, without keywords or operators"
-	return list(":, ", allowed, func(s string) error {
-		if !strings.ContainsAny(s[1:], "-_") || strings.ContainsAny(s, "!+@") || s[0] == '-' {
+// cipherLists parses a list of cipher suites. It rejects the security levels above OpenSSL's usual
+// default of 2, because they also demand longer keys in certificates, which we do not enforce.
+func cipherLists() kind[[]string] {
+	const allowed = "a list in OpenSSL's notation such as ECDHE+AESGCM:!AES128, without a @SECLEVEL above 2"
+	return list(":, ;", allowed, func(s string) error {
+		if _, level, _ := strings.Cut(s, "@SECLEVEL="); level >= "3" {
 			return errNotAllowed
 		}
 		return nil

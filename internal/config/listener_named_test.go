@@ -60,7 +60,6 @@ func TestNamedListenerErrors(t *testing.T) {
 		"@port=1 @certFile=c":                          "set listener.a.keyFile",
 		"@port=1 @certFile=c @keyFile=k @crlFile=r":    "set listener.a.caFile",
 		"@port=1 @certificateUser=subject":             "certificate authentication requires TLS",
-		"@port=1 @ciphers=HIGH:!aNULL":                 "without keywords or operators",
 		"@port=1 @proxyProtocolCertificates=true":      "set proxyProtocolTrustedIPs",
 		"@port=1 mqttPort=1":                           "are both 1",
 		"@socket=s listener.b.socket=s":                "are both s",
@@ -68,6 +67,14 @@ func TestNamedListenerErrors(t *testing.T) {
 	} {
 		if _, _, err := Load(withListener(settings)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", settings, err, want)
+		}
+	}
+}
+
+func TestStrictSecurityLevelIsAnError(t *testing.T) {
+	for list, valid := range map[string]bool{"HIGH:@SECLEVEL=2": true, "DEFAULT@SECLEVEL=3": false} {
+		if _, err := cipherLists().parse(list); (err == nil) != valid {
+			t.Errorf("%s: %v", list, err)
 		}
 	}
 }

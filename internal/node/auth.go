@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
@@ -18,6 +19,7 @@ import (
 type authenticators struct {
 	chain      *auth.Chain                   // has no methods; all chains share its counters
 	all        auth.ByListener               // the chain of each listener
+	access     map[string]*listenerAccess    // by listener; only startup and reloads use it
 	shared     map[string]auth.Authenticator // methods that several chains may share, by name
 	passwords  map[string]*auth.PasswordFile // by path
 	identities map[string]*identity          // by the key that names the certificate
@@ -32,7 +34,7 @@ func newAuthenticators() *authenticators {
 	return &authenticators{
 		chain: auth.NewChain(), all: auth.ByListener{}, shared: map[string]auth.Authenticator{},
 		passwords: map[string]*auth.PasswordFile{}, identities: map[string]*identity{},
-		files: filewatch.New(), keyRemoved: make(chan struct{}, 1),
+		access: map[string]*listenerAccess{}, files: filewatch.New(), keyRemoved: make(chan struct{}, 1),
 	}
 }
 
@@ -50,11 +52,13 @@ func (l *authenticators) close() {
 // error, the caller must call close to release whatever was opened.
 func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 	for _, listener := range servedListeners(c) {
-		methods, err := l.buildChain(listener, c, log)
+		a := &listenerAccess{Listener: *listener, withdrawn: new(atomic.Bool)}
+		methods, err := l.buildChain(listener, a.withdrawn, c, log)
 		if err != nil {
 			return err
 		}
-		l.all[listener.Name] = l.chain.WithMethods(methods...)
+		a.chain = l.chain.WithMethods(methods...)
+		l.access[listener.Name], l.all[listener.Name] = a, a.chain
 		if !listener.TLS.Enabled {
 			continue
 		}
@@ -67,8 +71,11 @@ func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 	return nil
 }
 
-// buildChain creates the authentication methods of a listener in order.
-func (l *authenticators) buildChain(listener *config.Listener, c *config.Config, log *slog.Logger) (all []auth.Method, err error) {
+// buildChain creates the authentication methods of a listener in order. Setting withdrawn
+// invalidates the identities of its anonymous clients.
+func (l *authenticators) buildChain(
+	listener *config.Listener, withdrawn *atomic.Bool, c *config.Config, log *slog.Logger,
+) (all []auth.Method, err error) {
 	names := listener.Methods
 	// Put the signature method last. It then handles every client that sends a user name, so such a
 	// client gets that method's specific error.
@@ -84,6 +91,8 @@ func (l *authenticators) buildChain(listener *config.Listener, c *config.Config,
 		case auth.LoginAnonymous:
 			one = &auth.Anonymous{
 				LoopbackOnly: listener.LoopbackOnly, OnlyWithoutCredentials: len(names) > 1, TrustUsername: listener.TrustUsername,
+				RequireUsername: listener.TrustUsername && auth.Binding(listener.BindClientID) == auth.BindReplace,
+				StillValid:      func() bool { return !withdrawn.Load() },
 			}
 		case auth.LoginCertificate:
 			one = &auth.Certificate{Name: cmp.Or(listener.CertUser, auth.CommonName)}

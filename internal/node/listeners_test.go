@@ -31,12 +31,8 @@ type site struct {
 // The remaining arguments are those of confDir.
 func startSite(t *testing.T, listeners string, files ...string) *site {
 	t.Helper()
-	conf := "mqttPort=off\nmqttWsPort=off\nexporterPort=off\nconsolePort=off\nbindAddress=127.0.0.1\n"
-	for _, line := range strings.Fields(listeners) {
-		conf += "listener." + line + "\n"
-	}
 	s := &site{t: t, reloads: make(chan *config.Config), ready: make(chan *Node, 1)}
-	s.dir = confDir(t, append(files, config.ConnectConf, conf)...)
+	s.dir = confDir(t, append(files, config.ConnectConf, siteConf(listeners))...)
 	cfg, _ := mustLoad(t, config.Options{ConfDir: s.dir, DataDir: t.TempDir()})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -53,6 +49,14 @@ func startSite(t *testing.T, listeners string, files ...string) *site {
 		testutil.Must(t, <-ended)
 	})
 	return s
+}
+
+func siteConf(listeners string) string {
+	conf := "mqttPort=off\nmqttWsPort=off\nexporterPort=off\nconsolePort=off\nbindAddress=127.0.0.1\n"
+	for _, line := range strings.Fields(listeners) {
+		conf += "listener." + line + "\n"
+	}
+	return conf
 }
 
 // rewrite changes a file and reloads the broker.
@@ -208,7 +212,7 @@ func TestListenersHaveTheirOwnTLS(t *testing.T) {
 	caB, keyB := newKeyPair(t)
 	cas := confDir(t, "0123abcd.0", caA, "unhashed.pem", caB)
 	s := startSite(t, `a.port=0 a.certFile=c a.keyFile=k a.requireCertificate=true a.tlsMinVersion=1.3 a.caDir=`+filepath.ToSlash(cas)+`
-		b.port=0 b.certFile=c b.keyFile=k b.requireCertificate=true b.caFile=b b.ciphers=ECDHE-ECDSA-AES256-GCM-SHA384:DHE-RSA-AES256-SHA`,
+		b.port=0 b.certFile=c b.keyFile=k b.requireCertificate=true b.caFile=b b.ciphers=HIGH:!aNULL:!AES128:DHE-RSA-AES256-SHA`,
 		"c", cert, "k", key, "b", caB)
 	dial := func(listener, cert, key string, version uint16, suites ...uint16) *tls.Conn {
 		pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
@@ -234,17 +238,4 @@ func TestListenersHaveTheirOwnTLS(t *testing.T) {
 	s.rewrite("b", caA)
 	expectDisconnect(t, onB, mqtt.NotAuthorized)
 	onA.Ping()
-}
-
-func TestOpenSSLCipherNames(t *testing.T) {
-	ids, skipped := cipherSuitesNamed([]string{
-		"AES128-SHA", "ECDHE-RSA-CHACHA20-POLY1305", "ECDHE-RSA-AES128-SHA256", "DES-CBC3-SHA", "TLS_AES_128_GCM_SHA256", "RC4-SHA",
-	})
-	want := []uint16{
-		tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256,
-		tls.TLS_RSA_WITH_3DES_EDE_CBC_SHA,
-	}
-	if !slices.Equal(ids, want) || len(skipped) != 2 {
-		t.Errorf("suites %x, skipped %q", ids, skipped)
-	}
 }

@@ -23,25 +23,31 @@ func (n *Node) watchACLs(o *session.Options) error {
 	}
 	delete(byPath, "")
 	for path, listeners := range byPath {
-		load := loader(func() (*acl.Rules, error) { return loadACL(path) }, func(rules *acl.Rules) {
-			if n.sessions != nil {
-				n.sessions.SetRules(rules, listeners...)
-				logSuspectLines(n.log, rules.Warnings())
-				return
-			}
-			for _, name := range listeners {
-				if name == "" {
-					o.Rules = rules
-				} else {
-					o.Listeners[name].Rules = rules
-				}
-			}
-		})
-		if err := n.auth.files.Add(load, func() []string { return []string{path} }); err != nil {
+		if err := n.watchACL(path, o, listeners...); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// watchACL loads and watches the ACL file of some listeners. It uses o only until the session
+// manager exists.
+func (n *Node) watchACL(path string, o *session.Options, listeners ...string) error {
+	load := loader(func() (*acl.Rules, error) { return loadACL(path) }, func(rules *acl.Rules) {
+		if n.sessions != nil {
+			n.sessions.SetRules(rules, listeners...)
+			logSuspectLines(n.log, rules.Warnings())
+			return
+		}
+		for _, name := range listeners {
+			if name == "" {
+				o.Rules = rules
+			} else {
+				o.Listeners[name].Rules = rules
+			}
+		}
+	})
+	return n.auth.files.Add(load, func() []string { return []string{path} })
 }
 
 // ExplainPermissions describes what a client may do with a topic or topic filter, and which rule

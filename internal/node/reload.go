@@ -101,6 +101,7 @@ func (n *Node) reload(next *config.Config) {
 	if renewed := n.reloadFiles(next); renewed != "" {
 		args = append(args, "renewed", renewed)
 	}
+	n.restrictAccess(next)
 	if n.authorizer != nil {
 		n.authorizer.ClearCache()
 		n.sessions.ReauthorizeNow()
@@ -113,7 +114,7 @@ func (n *Node) reload(next *config.Config) {
 		n.auth.keySet.Fetch()
 	}
 	n.status.problems.ClearAll(restartRequired)
-	if keys := config.Changed(n.cfg, next); len(keys) > 0 {
+	if keys := n.keysNeedingRestart(next); len(keys) > 0 {
 		n.status.problems.Raise("", health.Problem{
 			Name: restartRequired, Text: "changed settings are not in effect yet: " + strings.Join(keys, ", "), Hint: "restart the node",
 		})

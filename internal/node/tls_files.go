@@ -13,6 +13,7 @@ import (
 	"regexp"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/ciphers"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -30,7 +31,7 @@ func loadServerTLS(l *config.Listener) (*tls.Config, error) {
 	switch {
 	case l.TLS.Ciphers != nil:
 		// an empty list would select the default suites
-		if t.CipherSuites, _ = cipherSuitesNamed(l.TLS.Ciphers); t.CipherSuites == nil {
+		if t.CipherSuites = ciphers.Select(l.TLS.Ciphers); t.CipherSuites == nil && t.MinVersion < tls.VersionTLS13 {
 			return nil, &config.KeyError{Key: l.Key("ciphers"), Err: errors.New("none of the suites is supported for TLS 1.2 or older")}
 		}
 	case l.TLS.RSAKeyExchange:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/ciphers"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -76,7 +77,7 @@ func (v *validator) checkTLS(l *config.Listener) {
 		v.Errors = append(v.Errors, *failure)
 		return
 	}
-	if _, skipped := cipherSuitesNamed(l.TLS.Ciphers); skipped != nil {
+	if skipped := ciphers.Unsupported(l.TLS.Ciphers); skipped != nil {
 		v.warn(l.Key("ciphers"), "ignoring suites that are unsupported or belong to TLS 1.3: %s", strings.Join(skipped, ", "))
 	}
 	if !l.TLS.HasClientCAs() || l.TLS.CRLFile == "" {

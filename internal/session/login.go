@@ -86,7 +86,7 @@ func (li *login) loginFault(who auth.Identity, result auth.Result, p *mqtt.Conne
 
 func loginCode(r auth.Result) mqtt.ReasonCode {
 	switch r {
-	case auth.NotAuthorized, auth.NamelessCertificate, auth.HookDenied, auth.WrongProof, auth.NoScram:
+	case auth.NotAuthorized, auth.NamelessCertificate, auth.NoUsername, auth.HookDenied, auth.WrongProof, auth.NoScram:
 		return mqtt.NotAuthorized
 	case auth.Busy:
 		return mqtt.ServerBusy

@@ -13,6 +13,7 @@ import (
 
 	"github.com/youmark/pkcs8"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/ciphers"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 )
 
@@ -90,7 +91,7 @@ func (o *options) tlsConfig(host string) (*tls.Config, error) {
 		c.NextProtos = []string{t.alpn}
 	}
 	if t.ciphers != "" {
-		if c.CipherSuites = selectCiphers(t.ciphers); len(c.CipherSuites) == 0 {
+		if c.CipherSuites = ciphers.Select(ciphers.Split(t.ciphers)); len(c.CipherSuites) == 0 {
 			return nil,
 				badSetup("", errors.New("--ciphers: the list contains no supported cipher suite, such as ECDHE-RSA-AES128-GCM-SHA256"))
 		}

@@ -89,7 +89,6 @@ func FuzzOptions(f *testing.F) {
 		if o.parse(strings.Split(line, " ")) == nil && o.applyURL() == nil && o.port > 65535 {
 			t.Errorf("port %d", o.port)
 		}
-		selectCiphers(line)
 	})
 }
 

@@ -10,6 +10,10 @@ type Anonymous struct {
 	OnlyWithoutCredentials bool
 	// TrustUsername makes the user name that a client sends its principal, without any proof.
 	TrustUsername bool
+	// RequireUsername refuses clients that send no user name.
+	RequireUsername bool
+	// StillValid becomes the Identity.StillValid of every client. It may be nil.
+	StillValid func() bool
 }
 
 // AnonymousHint tells an operator how to admit clients that were refused with NotAuthorized.
@@ -24,11 +28,14 @@ func (a *Anonymous) Authenticate(r *Request) (Identity, Result) {
 	if a.LoopbackOnly && !r.Remote.Addr().Unmap().IsLoopback() {
 		return Identity{}, NotAuthorized
 	}
+	if a.RequireUsername && r.Username == "" {
+		return Identity{}, NoUsername
+	}
 	if a.TrustUsername && r.Username != "" {
 		if err := checkName(r.Username); err != nil {
 			return Identity{Err: err}, NotKnown
 		}
-		return Identity{Principal: r.Username}, Allowed
+		return Identity{Principal: r.Username, StillValid: a.StillValid}, Allowed
 	}
-	return Identity{}, Allowed
+	return Identity{StillValid: a.StillValid}, Allowed
 }

@@ -34,7 +34,7 @@ func (t *translator) translateBridges() {
 		t.translateRemote(prefix, b)
 		var topics []string
 		for _, e := range b.entries["topic"] {
-			rule, err := topicRule(e.value)
+			rule, err := t.topicRule(e)
 			if err != nil {
 				t.fail(e, "%v", err)
 			}
@@ -43,9 +43,10 @@ func (t *translator) translateBridges() {
 		t.set(prefix+"topics", strings.Join(topics, "; "), b.entries["topic"][0].from)
 		if e := b.get("restart_timeout"); e.value != "" {
 			args := append(words(e.value), "", "")
-			base := max(atoi(args[0]), 1)
+			const longest = 24 * 60 * 60
+			base := min(max(atoi(args[0]), 1), longest)
 			t.set(prefix+"reconnectMin", fmt.Sprintf("%ds", base), e.from)
-			t.set(prefix+"reconnectMax", fmt.Sprintf("%ds", max(atoi(args[1]), base)), e.from)
+			t.set(prefix+"reconnectMax", fmt.Sprintf("%ds", min(max(atoi(args[1]), base), longest)), e.from)
 		}
 		switch on, local := b.get("notifications"), b.get("notifications_local_only"); {
 		case on.value == "false":
@@ -93,8 +94,9 @@ func (t *translator) translateRemote(prefix string, b *block) {
 
 // topicRule converts "pattern [[[out | in | both] qos] local-prefix remote-prefix]" to one entry of
 // a bridge's topics, with the defaults filled in and without a trailing comment.
-func topicRule(value string) (string, error) {
+func (t *translator) topicRule(e entry) (string, error) {
 	const empty = `""`
+	value := e.value
 	// The pattern is read separately, because it may begin with #.
 	pattern, rest := cutWord(value)
 	if pattern[0] == '"' { // mosquitto 2.1 allows spaces within quotes
@@ -105,6 +107,7 @@ func topicRule(value string) (string, error) {
 	fields := []string{cmp.Or(pattern, empty), "out", "0", empty, empty}
 	copy(fields[1:], words(rest))
 	fields[1] = strings.ToLower(fields[1])
+	fields[2], _ = t.normalize(number, entry{e.name, fields[2], e.from}) // a number is always valid
 	switch {
 	case !slices.Contains([]string{"in", "out", "both"}, fields[1]):
 		return "", errors.New("want in, out or both after the pattern")

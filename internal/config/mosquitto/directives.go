@@ -112,8 +112,7 @@ func generalDirectives() []directive {
 		direct("retain_available", boolean, "retainAvailable", nil, ""),
 		direct("sys_interval", number, "sysInterval", seconds(0), ""),
 		direct("clientid_prefixes", text, "requiredClientIdPrefix", nil, "").guarding(),
-		combined("check_retain_source", boolean, "`true` stops the start if there is an ACL file, because a retained message is kept "+
-			"when its publisher loses access.").guarding(),
+		combined("check_retain_source", boolean, "`true` is a warning with an ACL file; see [What differs](#what-differs).").guarding(),
 		ignore("autosave_interval autosave_on_changes", word, "with persistence, each message is on disk before it is acknowledged"),
 		ignore("allow_duplicate_messages", boolean, "a client with overlapping subscriptions receives each message once", "false"),
 		ignore("queue_qos0_messages", boolean, "QoS 0 messages are not queued for offline clients", "false"),
@@ -212,7 +211,7 @@ func tlsDirectives() []directive {
 		combined("use_identity_as_username", boolean, "`login=certificate` and `certificateUser=commonName`"),
 		combined("use_subject_as_username", boolean, "`login=certificate` and `certificateUser=subject`"),
 		combined("tls_version", word, "`tlsMinVersion`"),
-		combined("ciphers", text, "`ciphers`. It must list names, not expressions such as `HIGH`."),
+		combined("ciphers", text, "`ciphers`"),
 		combined("ciphers_tls1.3", text, "Stops the start unless it lists both AES-GCM suites and ChaCha20."),
 		ignore("dhparamfile", line, "only elliptic curves are used for Diffie-Hellman key exchange"),
 		ignore("disable_client_cert_date_checks", boolean, "expired client certificates are always refused", "false"),
