@@ -150,6 +150,30 @@ func TestRunAsUser(t *testing.T) {
 	}
 }
 
+func TestDaemon(t *testing.T) {
+	t.Parallel()
+	dir, port := t.TempDir(), porttest.Port(t)
+	pidFile := filepath.Join(dir, "pid")
+	conf := writeMosquittoConf(t, dir, "user root", "pid_file "+pidFile, "listener "+port+" 127.0.0.1", "allow_anonymous true")
+	// CombinedOutput returns only if the daemon has not inherited the output.
+	if out, err := rocketmqtt(t, "-d", "-c", conf).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	text, err := os.ReadFile(pidFile)
+	testutil.Must(t, err)
+	pid, err := strconv.Atoi(string(text))
+	testutil.Must(t, err)
+	defer func() { testutil.Must(t, syscall.Kill(pid, syscall.SIGKILL)) }()
+	conn, _, err := mqtttest.Open("127.0.0.1:"+port, mqtttest.Hello("device"))
+	testutil.Must(t, err)
+	testutil.Must(t, conn.Close())
+
+	out, err := rocketmqtt(t, "-c", conf, "-d").CombinedOutput()
+	if exitCode(t, err) != exitFailed || !strings.Contains(string(out), "in use") {
+		t.Errorf("with a port that is in use: %v, %s", err, out)
+	}
+}
+
 func TestSyslogPriority(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	daemon, err := new(net.ListenConfig).ListenPacket(t.Context(), "unixgram", path)

@@ -20,6 +20,7 @@ import (
 type serveCommand struct {
 	source
 	brokerFlags
+	Daemon      bool `short:"d" help:"Run in the background. The command returns when the broker is ready or has failed to start."`
 	RebuildView bool `help:"Rebuild a damaged view even if that loses the sessions and messages from deleted segments."`
 }
 
@@ -28,6 +29,18 @@ type serveCommand struct {
 const stopMargin = 5 * time.Second
 
 func (s *serveCommand) run(stdout, stderr io.Writer) (code int) {
+	switch {
+	case !s.Daemon:
+		return s.serve(stdout, stderr, func() {})
+	case os.Getenv(daemonVariable) == "":
+		return startDaemon(stderr)
+	}
+	out := startupOutput{os.NewFile(daemonPipe, "startup")}
+	return s.serve(stdout, out, out.ready)
+}
+
+// serve runs the broker, and calls ready once when clients can connect.
+func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) {
 	l, err := s.loadAndDropRoot()
 	if err != nil {
 		for _, w := range l.report.Warnings {
@@ -66,6 +79,7 @@ func (s *serveCommand) run(stdout, stderr io.Writer) (code int) {
 			current.Store(n)
 			first.Do(func() {
 				pid.write()
+				ready()
 				go logs.output.topic.run(ctx.Done(), func(severity string, line []byte) { current.Load().PublishLog(severity, line) })
 			})
 			service.Ready()
