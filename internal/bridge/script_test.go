@@ -180,6 +180,22 @@ func TestUnacceptableIncomingMessages(t *testing.T) {
 	}
 }
 
+// A QoS 0 message cannot be refused with a reason code, so the session would end the connection.
+func TestUnacceptableDelayedMessages(t *testing.T) {
+	t.Parallel()
+	s := newScript(t)
+	edge := s.edge(".topics=$delayed/# in 1", "delayedPublish=true")
+	sub := edge.subscriber("sub", "#")
+	p := s.accept(&mqtt.Connack{})
+	p.grantSubscription(mqtt.GrantedQoS1)
+	p.send(message("$delayed/soon/t", "", 0, 0))
+	p.send(message("$delayed/0/$SYS/x", "", 0, 0))
+	p.send(message("$delayed/0/t", "due", 1, 1))
+	p.expectAck(mqtt.PUBACK, 1)
+	sub.ReceiveMessage("t", "due", 1)
+	edge.await("two messages are dropped", func(s *admin.Bridge) bool { return s.Dropped == 2 })
+}
+
 // The remote broker's old retained message does not replace a newer one that waits in the backlog.
 func TestRetainedConflict(t *testing.T) {
 	t.Parallel()

@@ -156,7 +156,8 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	}
 	w := will.FromConnect(p)
 	if w != nil {
-		w.Granted, w.Listener = c.authz.perms.Load().MayPublish(w.Topic).FromAuth, c.authz.policy.tag
+		w.Delayed, w.Listener = c.m.isDelayed(w.Topic), c.authz.policy.tag
+		w.Granted = c.authz.perms.Load().MayPublish(c.m.realTopic(w.Topic)).FromAuth
 	}
 	old, err := c.connect(p, early, w)
 	if err != nil {

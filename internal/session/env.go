@@ -42,6 +42,14 @@ func (e *env) applyRetainQuota(msg *store.Message) error {
 	if !msg.Retain || e.isDelayed(msg.Topic) { // a delayed message needs room only when it is due
 		return nil
 	}
+	return e.applyRetainQuotaNow(msg)
+}
+
+// applyRetainQuotaNow is applyRetainQuota for a message that is not delayed, whatever its topic.
+func (e *env) applyRetainQuotaNow(msg *store.Message) error {
+	if !msg.Retain {
+		return nil
+	}
 	err := e.opts.Store.RoomToRetain(msg)
 	if err != nil {
 		e.stats.Dropped[DropRetained].Add(1)
@@ -50,10 +58,15 @@ func (e *env) applyRetainQuota(msg *store.Message) error {
 	return err
 }
 
-// append appends msg to the store and waits until it is durable or the Manager is closed.
-func (e *env) append(msg *store.Message) error {
+// append stores msg and waits until it is durable or the Manager is closed. If delay is set, its
+// topic has the form $delayed/SECONDS/TOPIC.
+func (e *env) append(msg *store.Message, delay bool) error {
 	w := waiter{make(chan error, 1)}
-	e.submit(msg, msg.Client, "", w, 0)
+	if delay {
+		e.delays.Accept(msg, msg.Client, "", w, 0)
+	} else {
+		e.opts.Store.Append(msg, w, 0)
+	}
 	select {
 	case err := <-w.err:
 		return err
@@ -113,7 +126,9 @@ func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 		return true
 	}
 	published := *w
-	published.Topic = e.realTopic(w.Topic)
+	if w.Delayed {
+		_, published.Topic, _ = topic.ParseDelayed(w.Topic) // CONNECT has validated it
+	}
 	d := e.policies.mayPublishWill(client, principal, &published)
 	if !d.Allowed {
 		e.stats.Rejected[RejectedDenied].Add(1)

@@ -79,7 +79,7 @@ func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error)
 		return false, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: append(about, "hint", enableHint)}
 	}
 	_ = m.applyRetainQuota(msg) // the caller learns of a failure because retained is false
-	if err := m.append(msg); err != nil {
+	if err := m.append(msg, m.isDelayed(msg.Topic)); err != nil {
 		return false, storeFault(err)
 	}
 	return msg.Retain, nil

@@ -33,7 +33,7 @@ func (e *env) newScheduler() *delayed.Scheduler {
 				e.stats.Dropped[DropRetained].Add(1)
 				m.Retain = false
 			}
-			_ = e.applyRetainQuota(m) // counted, and logged with the other drops
+			_ = e.applyRetainQuotaNow(m) // counted, and logged with the other drops
 		},
 	})
 }
@@ -88,7 +88,7 @@ func (e *env) realTopic(name string) string {
 
 // submit passes a message of the given publisher to the store. It blocks like store.Log.Append.
 func (e *env) submit(m *store.Message, publisher, user string, done store.Completion, token uint64) {
-	if e.isDelayed(m.Topic) && !m.Withdrawn {
+	if e.isDelayed(m.Topic) {
 		e.delays.Accept(m, publisher, user, done, token)
 		return
 	}

@@ -34,7 +34,7 @@ func New(opts Options) (*Manager, error) {
 	m.delays = m.newScheduler()
 	m.wills = will.NewPublisher(will.Options{
 		Store: opts.Store, Log: m.log, Now: opts.Now, Grace: opts.WillGrace, Stop: m.stop,
-		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuota, Append: m.append,
+		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuotaNow, Append: m.append,
 	})
 	m.admission = throttle.NewGate(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
 	opts.Store.Start(store.Events{

@@ -106,6 +106,10 @@ func (t *Trusted) Admit(p *mqtt.Publish, name string) *mqtt.Error {
 	if policy := &t.m.opts.Policy; policy.exceedsPayload(p.Payload) {
 		return policy.payloadTooLarge(mqtt.PacketTooLarge, name, p.Payload)
 	}
+	name, malformed := t.m.checkDelayed(name)
+	if malformed != nil {
+		return malformed
+	}
 	return t.m.checkTopic(p, name, "")
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -357,4 +358,63 @@ func TestDisabledPrefixesAreOrdinaryTopics(t *testing.T) {
 	if q, d := n.countLogged("queuePrefix=true"), n.countLogged("delayedPublish=true"); q != 1 || d != 1 {
 		t.Errorf("the hints were logged %d and %d times", q, d)
 	}
+}
+
+// A will is checked against the meaning that its topic has at CONNECT. If another node gave it the
+// other meaning, it could reach a topic that was never checked.
+func TestWillKeepsItsMeaning(t *testing.T) {
+	t.Parallel()
+	for enabled, want := range map[bool]string{false: "$delayed/0/t/a", true: "t/a"} {
+		t.Run(fmt.Sprint(enabled), func(t *testing.T) {
+			t.Parallel()
+			cluster := newCluster(t)
+			accepts := start(t, cluster, func(o *session.Options) { o.DelayedPublish = enabled })
+			publishes := start(t, cluster, func(o *session.Options) { o.DelayedPublish = !enabled })
+			sub := publishes.subscriber("t/#", 1)
+			sub.Subscribe("$delayed/#", 1)
+			_ = accepts.Connect("device", withWill("$delayed/0/t/a"), func(p *mqtt.Connect) { p.Will.Delay = 1000 }).Close()
+			await := func(what string, ok func(*store.Session) bool) {
+				testutil.Eventually(t, what, func() bool {
+					s, err := publishes.opts.Store.Load("device")
+					return err == nil && s != nil && ok(s)
+				})
+			}
+			await("the other node sees the disconnect", func(s *store.Session) bool { return s.WillAt != 0 })
+			publishes.advance(1010 * time.Second)
+			await("the other node claims the will", func(s *store.Session) bool { return s.Will == nil })
+			accepts.advance(1010 * time.Second) // it may own the lane
+			sub.ReceiveMessage(want, "gone", 1)
+		})
+	}
+}
+
+// tokenAuth gives every client the same rules with its credentials.
+type tokenAuth []acl.Entry
+
+func (a tokenAuth) Authenticate(*auth.Request) (auth.Identity, auth.Result) {
+	return auth.Identity{Rules: a}, auth.Allowed
+}
+
+// Only the rule for the real topic decides whether a will outlasts the ACL file.
+func TestWillAndCredentialRules(t *testing.T) {
+	t.Parallel()
+	before, err := acl.Parse("acl", []byte("topic read t/#\ntopic write t/file\n"))
+	testutil.Must(t, err)
+	after, err := acl.Parse("acl", []byte("topic read t/#\n"))
+	testutil.Must(t, err)
+	n := start(t, nil, func(o *session.Options) {
+		o.Rules, o.Auth = before, tokenAuth{
+			{Allow: true, Actions: acl.Publish, Filter: "t/token"}, {Allow: true, Actions: acl.Publish, Filter: "$delayed/+/t/file"},
+		}
+	})
+	sub := n.subscriber("t/#", 1)
+	revoked := n.Connect("revoked", withWill("$delayed/0/t/file"))
+	n.Sessions.SetRules(after)
+	_ = revoked.Close()
+	n.AwaitEnd("revoked")
+	n.Connect("revoked") // waits for the earlier will
+	n.awaitPending(0)
+	n.expectNothing(sub, "t/token")
+	_ = n.Connect("granted", withWill("$delayed/0/t/token")).Close()
+	sub.ReceiveMessage("t/token", "gone", 1)
 }

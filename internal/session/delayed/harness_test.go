@@ -58,7 +58,7 @@ func start(t *testing.T, cluster *testkit.FakeCluster, change ...func(*session.O
 	n := &node{t: t}
 	var shared *storekit.Store
 	if cluster != nil {
-		shared = storekit.Open(t, cluster, rocketmq.Options{Retained: &retain.Limits{}})
+		shared = storekit.Open(t, cluster, rocketmq.Options{Retained: &retain.Limits{}, DefaultTopic: "end"})
 	}
 	n.Node = admintest.Start(t, admintest.Options{
 		Session: func(o *session.Options) {
