@@ -172,7 +172,8 @@ func (t *transferFlags) print(w io.Writer, verb string, r *transfer.Report) erro
 	}
 	text := verb + " " + formatTransferCounts(r) + "\n"
 	if r.Repeated > 0 {
-		text += "skipped " + countOf(r.Repeated, "item") + " that an earlier import of this file had imported\n"
+		text += "skipped " + countOf(r.Repeated, "item") + " that an earlier import of this file had imported\n" +
+			"if the store has lost them since, or is a different one, pass --again\n"
 	}
 	_, err := io.WriteString(w, text+formatLeftOut(r))
 	return err

@@ -29,7 +29,7 @@ type importCommand struct {
 	DryRun     bool   `help:"Check the file and print what it contains, without changing anything."`
 	AnyUser    bool   `help:"Ignore the sessions' owners. Each session then belongs to the first user that resumes it."`
 	Again      bool   `help:"Also import the items that an earlier import of this file created and that no longer exist."`
-	Incomplete bool   `help:"Import a mosquitto.db even though it seems to lack data at its end."`
+	Incomplete bool   `help:"Import a mosquitto.db even though it seems to be truncated or outdated."`
 	securityFlags
 
 	opened []*os.File
@@ -151,7 +151,7 @@ func (c *importCommand) prepare(file *io.SectionReader, saved time.Time) (_ *io.
 			"for the archive of a backup, use rocketmqtt restore")
 	}
 	if errors.Is(err, mosquittodb.ErrIncomplete) {
-		err = fmt.Errorf("%w\ncopy it again; if this is the whole file, pass --incomplete", err)
+		err = fmt.Errorf("%w\nstop mosquitto, and use the file that it then writes; if there is no better file, pass --incomplete", err)
 	}
 	if err != nil {
 		return nil, nil, err

@@ -25,7 +25,7 @@ type restoreCommand struct {
 // Help returns the text that is printed after the usage line.
 func (*restoreCommand) Help() string {
 	return "The broker must be stopped. Nothing changes unless the whole archive is valid. " +
-		"Example: rocketmqtt restore /mnt/backups/mqtt.tar --data-dir /var/lib/rocketmqtt"
+		"Example: rocketmqtt restore /mnt/backups/mqtt.tar --data-dir /var/lib/rocketmqtt/data"
 }
 
 func (c *restoreCommand) run(_, stderr io.Writer) (code int) {

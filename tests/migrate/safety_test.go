@@ -99,7 +99,7 @@ func TestInvalidInputChangesNothing(t *testing.T) {
 		"checksum does not match": bytes.Replace(export, []byte("pump-7"), []byte("pump-8"), 1),
 		"format version 2":        bytes.Replace(export, []byte(`"version":1`), []byte(`"version":2`), 1),
 		"is truncated after":      db[:len(db)-3],
-		"seems to be truncated":   db[:len(db)-16],
+		"seems to be incomplete":  db[:len(db)-16],
 		"is not an export":        []byte("SQLite format 3\x00"),
 		"not a valid dynamic":     []byte(`{"clients": [{"username": "a"`),
 	} {

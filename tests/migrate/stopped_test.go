@@ -3,9 +3,12 @@
 package migrate_test
 
 import (
+	"bytes"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -32,4 +35,32 @@ func TestStoppedNodeOnRocketMQ(t *testing.T) {
 	addr := broker.Start(t, node).TCP
 	f.verifyUnfinished(t, ids, addr)
 	f.verify(t, addr)
+}
+
+// A node of version 04ad1fd would deliver the carriers instead of their messages.
+func TestImportBesideAnOldNode(t *testing.T) {
+	t.Parallel()
+	node := standalone(t, "localAddress=127.0.0.1", "enableMetaModule=true")
+	// The old version has no systemTopicPrefix, so it cannot use the shared cluster.
+	node.Namesrv = testkit.StartFakeCluster(t, 1, "t", "MQTT_DEFAULT").NameServer.Addr()
+	legacy := node
+	legacy.Dir, legacy.Program = t.TempDir(), broker.Released(t, "04ad1fd")
+	old := broker.Start(t, legacy)
+	file := writeBacklogs(t, "t", 1, 3)
+	expectRefusal := func(state string) {
+		t.Helper()
+		if out, err := command(t, node, "import", file).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("04ad1fd is running")) {
+			t.Fatalf("import through a %s node: %v\n%s", state, err, out)
+		}
+	}
+	expectRefusal("stopped")
+	current := broker.Start(t, node)
+	expectRefusal("running")
+
+	old.Stop()
+	testutil.Eventually(t, "the import succeeds", func() bool { return command(t, node, "import", file).Run() == nil })
+	c := resume(t, current.TCP, "reader-0")
+	for i := range 3 {
+		c.ReceiveMessage("t", number(i), 1)
+	}
 }

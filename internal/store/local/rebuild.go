@@ -87,7 +87,7 @@ func refuseRebuild(dir string, damage error, list segments) error {
 
 // describeLoss says what a view lacks if it is rebuilt from an incomplete log.
 func describeLoss(list segments) string {
-	const state = "sessions, subscriptions, wills, retained messages and pending messages"
+	const state = "sessions, subscriptions, wills, and retained, delayed and pending messages"
 	if len(list) == 0 {
 		return "all " + state
 	}

@@ -131,6 +131,15 @@ func (d *decoder) time() time.Time {
 	return time.Unix(int64(min(seconds, latest)), 0).UTC()
 }
 
+// isAutosave reads the config chunk, and reports whether mosquitto kept running after it wrote the
+// file.
+func (d *decoder) isAutosave() bool {
+	if d.version >= structVersion {
+		d.id() // of the last message
+	}
+	return d.byte() == 0
+}
+
 func (d *decoder) message() (m message) {
 	m.id = d.id()
 	if d.version < structVersion {

@@ -131,7 +131,7 @@ func (c *converter) writeSessions() error {
 // bridgeOf returns the name of the bridge whose local session has the given client ID, or "". The
 // ID is "local." and the remote client ID, which defaults to the host name, a dot and the name.
 func (c *converter) bridgeOf(id string) (found string) {
-	remote, ok := strings.CutPrefix(id, "local.")
+	remote, ok := strings.CutPrefix(id, bridgePrefix)
 	for name, clientID := range c.Bridges {
 		if ok && remote == clientID {
 			return name

@@ -2,6 +2,7 @@ package mosquittodb
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -99,6 +100,51 @@ func TestTruncation(t *testing.T) {
 	}
 }
 
+// emptySize is the size of the header and the config chunk, from version 5 on.
+const emptySize = 47
+
+// The sample is reduced to cases that its own truncations do not cover.
+func TestTruncationOfSubscriptions(t *testing.T) {
+	db := sample(t, "2.0.11")
+	chunks := map[byte][][]byte{}
+	for rest := db[emptySize:]; len(rest) > 0; {
+		size := 8 + binary.BigEndian.Uint32(rest[4:])
+		chunks[rest[3]], rest = append(chunks[rest[3]], rest[:size]), rest[size:]
+	}
+	without := func(kind byte, text string) []byte {
+		kept := slices.DeleteFunc(slices.Clone(chunks[kind]), func(c []byte) bool { return bytes.Contains(c, []byte(text)) })
+		return slices.Concat(kept...)
+	}
+	clients := slices.Concat(chunks[chunkClient]...)
+	backlogs := slices.Concat(without(chunkMessage, "/state"), clients, slices.Concat(chunks[chunkClientMessage]...))
+	for _, c := range []struct {
+		what string
+		rest []byte
+		want error
+	}{
+		{"all subscriptions", slices.Concat(backlogs, slices.Concat(chunks[chunkSubscription]...)), nil},
+		{"one of a client's two subscriptions", slices.Concat(backlogs, without(chunkSubscription, "/all")), ErrIncomplete},
+		{"only sessions", clients, ErrIncomplete},
+	} {
+		if _, err := describe(t, slices.Concat(db[:emptySize], c.rest), Options{}); !errors.Is(err, c.want) {
+			t.Errorf("a file with %s: %v", c.what, err)
+		}
+	}
+}
+
+func TestAutosave(t *testing.T) {
+	for release, shutdownFlag := range map[string]int{"1.5.11": 29, "1.6.15": 39, "2.0.11": 39} {
+		db := sample(t, release)
+		db[shutdownFlag] = 0
+		if _, err := describe(t, db, Options{}); !errors.Is(err, ErrIncomplete) {
+			t.Errorf("%s: %v", release, err)
+		}
+		if lines, err := describe(t, db, Options{Incomplete: true}); err != nil || len(lines) != 8 {
+			t.Errorf("%s with Incomplete: %v, %q", release, err, lines)
+		}
+	}
+}
+
 // TestSessionExpiry uses client chunks of version 5, and of version 6 as 32-bit x86 and a
 // big-endian machine write them.
 func TestSessionExpiry(t *testing.T) {
@@ -116,9 +162,10 @@ func TestSessionExpiry(t *testing.T) {
 		// left over from an earlier connection
 		{5, little + rest + "c", "c user= any=true expires=0", 2_000_001_000},
 	} {
-		db := fmt.Appendf(nil, "%s\x00\x00\x00\x00\x00\x00\x00%c\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x06\x00\x00\x00%c%s",
-			magic, c.version, len(c.chunk), c.chunk)
-		if got, err := describe(t, db, Options{Saved: time.Unix(c.saved, 0)}); err != nil || !slices.Equal(got, []string{c.want}) {
+		db := fmt.Appendf(sample(t, "2.0.11")[:emptySize], "\x00\x00\x00\x06\x00\x00\x00%c%s", len(c.chunk), c.chunk)
+		db[headerSize-1] = c.version
+		got, err := describe(t, db, Options{Saved: time.Unix(c.saved, 0), Incomplete: true})
+		if err != nil || !slices.Equal(got, []string{c.want}) {
 			t.Errorf("want %q, got %q, %v", c.want, got, err)
 		}
 	}

@@ -11,13 +11,15 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
 // Errors that are caused by the contents of a file wrap one of these.
 var (
 	ErrInvalid = errors.New("not a valid mosquitto.db")
-	// ErrIncomplete means that the file probably lacks chunks at its end; see Options.Incomplete.
-	ErrIncomplete = errors.New("the mosquitto.db seems to be truncated")
+	// ErrIncomplete means that the file probably lacks chunks at its end, or mosquitto's last
+	// changes; see Options.Incomplete.
+	ErrIncomplete = errors.New("the mosquitto.db seems to be incomplete")
 )
 
 // database indexes a file. It holds everything except the contents of the messages, which is much
@@ -28,6 +30,7 @@ type database struct {
 	sum     []byte // SHA-256 of the file
 
 	hasConfig     bool
+	autosave      bool   // mosquitto did not write the file on shutdown
 	lastChunk     uint32 // its type
 	messages      map[storeID]*location
 	clients       []*client // in file order
@@ -40,8 +43,12 @@ type database struct {
 
 const maxUnknownChunks = 100
 
-// location says where a message's chunk is.
+// bridgePrefix starts the default client ID of a bridge's local session.
+const bridgePrefix = "local."
+
+// location says where a message's chunk is, and has the fields that the checks need.
 type location struct {
+	topic      string
 	offset     int64
 	size       int32
 	retain     bool
@@ -124,10 +131,10 @@ func (db *database) addChunk(kind uint32, at int64, body []byte) error {
 	d := decoder{b: body, version: db.version}
 	switch db.lastChunk = kind; kind {
 	case chunkConfig:
-		db.hasConfig = true
+		db.hasConfig, db.autosave = true, d.isAutosave()
 	case chunkMessage:
 		m := d.message()
-		db.messages[m.id] = &location{offset: at, size: int32(len(body)), retain: m.retain && len(m.payload) > 0}
+		db.messages[m.id] = &location{topic: m.topic, offset: at, size: int32(len(body)), retain: m.retain && len(m.payload) > 0}
 	case chunkClient:
 		db.addClient(d.client())
 	case chunkClientMessage:
@@ -147,9 +154,7 @@ func (db *database) addChunk(kind uint32, at int64, body []byte) error {
 	case chunkRetained:
 		id := d.id()
 		if l := db.messages[id]; l != nil {
-			m, err := db.read(l)
-			l.referenced, db.retained[m.topic] = true, id
-			return errors.Join(d.err, err)
+			l.referenced, db.retained[l.topic] = true, id
 		}
 	default:
 		if len(db.unknownChunks) < maxUnknownChunks {
@@ -199,25 +204,27 @@ func (db *database) read(l *location) (message, error) {
 // trailer, but mosquitto stores only messages that something refers to, and the references come
 // last. The exception is a message that was on its way to a client with a clean session.
 func (db *database) checkComplete() error {
-	if len(db.messages) > 0 && db.subscriptions == 0 && len(db.retained) == 0 {
-		return fmt.Errorf("%w: it has messages, but neither subscriptions nor retained topics", ErrIncomplete)
+	// An import never replaces anything, so a newer file could not correct an outdated one.
+	if db.autosave {
+		return fmt.Errorf("%w: mosquitto wrote it while running, and not on shutdown, so it lacks any later changes", ErrIncomplete)
+	}
+	// The local session of a bridge that only receives has no subscriptions.
+	hasDevices := slices.ContainsFunc(db.clients, func(c *client) bool { return !strings.HasPrefix(c.id, bridgePrefix) })
+	if (len(db.messages) > 0 || hasDevices) && db.subscriptions == 0 && len(db.retained) == 0 {
+		return fmt.Errorf("%w: it has messages or sessions, but neither subscriptions nor retained topics", ErrIncomplete)
 	}
 	// mosquitto 2.0 writes all subscriptions before the first retained topic. Earlier releases mix
 	// them.
-	if i := slices.IndexFunc(db.clients, (*client).lacksSubscriptions); i >= 0 &&
-		(db.version < newestVersion || db.lastChunk != chunkRetained) {
-		return fmt.Errorf("%w: the client %.80q has queued messages but no subscription", ErrIncomplete, db.clients[i].id)
+	if db.version < newestVersion || db.lastChunk != chunkRetained {
+		for _, c := range db.clients {
+			if name := db.findUnsubscribed(c); name != "" {
+				return fmt.Errorf("%w: the client %.80q has a queued message on %.80q, but no subscription to it", ErrIncomplete, c.id, name)
+			}
+		}
 	}
 	missing := 0
 	for _, l := range db.messages {
-		if !l.retain || l.referenced {
-			continue
-		}
-		m, err := db.read(l)
-		if err != nil {
-			return err
-		}
-		if _, found := db.retained[m.topic]; !found {
+		if _, found := db.retained[l.topic]; l.retain && !l.referenced && !found {
 			missing++
 		}
 	}
@@ -225,6 +232,23 @@ func (db *database) checkComplete() error {
 		return fmt.Errorf("%w: the list of retained topics at its end lacks %d of its retained messages", ErrIncomplete, missing)
 	}
 	return nil
+}
+
+// findUnsubscribed returns the topic of a message that is queued for c although none of its
+// subscriptions matches, or "" if there is none.
+func (db *database) findUnsubscribed(c *client) string {
+	filters := topic.NewTrie[bool]()
+	for _, s := range c.subscriptions {
+		if _, filter, _, err := topic.ParseShare(s.Filter); err == nil && topic.ValidFilter(filter) {
+			filters.Update(filter, func(bool, bool) (bool, bool) { return true, true })
+		}
+	}
+	for _, d := range c.deliveries {
+		if l := db.messages[d.id]; l != nil && !d.incoming && d.state == stateQueued && len(filters.MatchAppend(nil, l.topic)) == 0 {
+			return l.topic
+		}
+	}
+	return ""
 }
 
 // lacksSubscriptions reports whether the client has queued messages but no subscription.
