@@ -157,8 +157,8 @@ type Will struct {
 	// credentials are no longer available when the will is due, so the permission is not checked
 	// again.
 	Granted bool
-	// Delayed is true if Topic was accepted as $delayed/SECONDS/TOPIC. The will keeps that meaning on
-	// a node with another delayedPublish, because it decided which topic was checked.
+	// Delayed is true if Topic was accepted as $delayed/SECONDS/TOPIC. The will keeps that meaning
+	// on a node with another delayedPublish, because it decided which topic was checked.
 	Delayed bool
 	// Listener is the CRC-32 of the name of the listener that accepted the will, whose ACL applies
 	// when the will is due. It is 0 for the predefined listeners.

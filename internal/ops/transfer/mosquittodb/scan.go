@@ -218,7 +218,7 @@ func (db *database) checkComplete() error {
 	if db.version < newestVersion || db.lastChunk != chunkRetained {
 		for _, c := range db.clients {
 			if name := db.findUnsubscribed(c); name != "" {
-				return fmt.Errorf("%w: the client %.80q has a queued message on %.80q, but no subscription to it", ErrIncomplete, c.id, name)
+				return fmt.Errorf("%w: the client %.80q has messages queued on %.80q but no subscription", ErrIncomplete, c.id, name)
 			}
 		}
 	}
