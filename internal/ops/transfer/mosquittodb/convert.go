@@ -219,7 +219,22 @@ func (c *converter) writeRetained() error {
 			return err
 		}
 	}
+	c.reportUnlisted()
 	return nil
+}
+
+// reportUnlisted names the topics that have a message with RETAIN, but no retained message. If the
+// message is also queued for a client, a complete file can have them, so they are not an error.
+func (c *converter) reportUnlisted() {
+	unlisted := map[string]bool{}
+	for _, l := range c.messages {
+		if _, found := c.retained[l.topic]; l.retain && !found && !c.cleared[l.topic] {
+			unlisted[l.topic] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(unlisted)) {
+		_ = c.w.LeaveOut("retained message", name, "the file no longer lists it as retained, so it was deleted or the file is truncated")
+	}
 }
 
 var errUnusable = errors.New("it is missing from mosquitto.db, or its topic or properties are invalid")

@@ -95,7 +95,8 @@ func TestTruncation(t *testing.T) {
 		}
 	}
 	db := sample(t, "2.0.11")
-	if lines, err := describe(t, db[:len(db)-16], Options{Incomplete: true}); err != nil || len(lines) != 7 {
+	if lines, err := describe(t, db[:len(db)-16], Options{Incomplete: true}); err != nil || len(lines) != 8 ||
+		!strings.Contains(lines[7], "the file is truncated") {
 		t.Errorf("with Incomplete: %v, %q", err, lines)
 	}
 }

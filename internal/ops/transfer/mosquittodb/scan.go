@@ -37,6 +37,7 @@ type database struct {
 	byID          map[string]*client
 	subscriptions int
 	retained      map[string]storeID // by topic
+	cleared       map[string]bool    // the topics of empty messages with RETAIN
 	staleUser     string             // see addClient
 	unknownChunks []uint32           // the types, at most maxUnknownChunks
 }
@@ -63,7 +64,10 @@ type client struct {
 
 // scan reads and validates the whole file.
 func scan(file *io.SectionReader) (*database, error) {
-	db := &database{file: file, messages: map[storeID]*location{}, byID: map[string]*client{}, retained: map[string]storeID{}}
+	db := &database{
+		file: file, messages: map[storeID]*location{}, byID: map[string]*client{}, retained: map[string]storeID{},
+		cleared: map[string]bool{},
+	}
 	sum := sha256.New()
 	in := bufio.NewReaderSize(io.TeeReader(io.NewSectionReader(file, 0, file.Size()), sum), 64<<10)
 	header, err := in.Peek(headerSize)
@@ -135,6 +139,9 @@ func (db *database) addChunk(kind uint32, at int64, body []byte) error {
 	case chunkMessage:
 		m := d.message()
 		db.messages[m.id] = &location{topic: m.topic, offset: at, size: int32(len(body)), retain: m.retain && len(m.payload) > 0}
+		if m.retain && len(m.payload) == 0 {
+			db.cleared[m.topic] = true
+		}
 	case chunkClient:
 		db.addClient(d.client())
 	case chunkClientMessage:
