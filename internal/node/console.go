@@ -67,6 +67,14 @@ func (n *Node) openConsole(ctx context.Context) error {
 	return nil
 }
 
+// attachTopicTree must be called before the first message is published or delivered.
+func (n *Node) attachTopicTree() {
+	n.console.topics = topictree.Attach(n.router, n.cfg.Console.TopicTreeBytes)
+	if n.rocketmq != nil { // often only RocketMQ applications read what the devices publish
+		n.rocketmq.ObserveUnconsumed(n.console.topics.ObserveMessage)
+	}
+}
+
 // activateConsole replaces the startup page with the real console and API. It must be called after
 // all other components have started.
 func (n *Node) activateConsole(ctx context.Context) {
@@ -84,6 +92,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 	}
 	if n.rocketmq != nil {
 		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.otherNodes
+		o.PeerID = n.rocketmq.SessionLog().Self
 		o.ShareBans = n.rocketmq.ShareBans
 	}
 	o.Transfer = n.newTransfer(n.sessions.SharedGroups(), n.sessions.Reserve)
@@ -130,7 +139,7 @@ func (n *Node) brokers() []admin.Broker {
 // queues lists the queues of the topics that this node consumes.
 func (n *Node) queues() (all []admin.Queue) {
 	for _, q := range n.rocketmq.Queues("#") {
-		if at, known := n.rocketmq.Locate(store.Position{Queue: q, Offset: n.rocketmq.Next(q)}); known {
+		if at, known := n.rocketmq.Locate(store.Position{Queue: q, Offset: n.rocketmq.Next(q)}); known && n.rocketmq.Consumes(at.Topic) {
 			all = append(all, admin.Queue{Topic: at.Topic, Broker: at.Broker, Queue: int(at.Queue), Offset: at.Offset})
 		}
 	}

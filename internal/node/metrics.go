@@ -61,6 +61,8 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	s.Bridges = n.bridgeMetrics()
 	s.Bans = int64(n.bans.Count())
 	s.Delayed = n.delayedMetrics()
+	tree := n.console.topics.Stats()
+	s.TopicTree = metrics.TopicTree{Topics: tree.Topics, Bytes: tree.Bytes, Evicted: tree.Evicted}
 	s.Sessions.CatchUpBytes = n.sessions.CatchUpBytes()
 	s.Sessions.Filters = int64(n.router.Filters())
 	s.SurvivesPowerLoss, _ = n.describeDurability()

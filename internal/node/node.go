@@ -20,7 +20,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -111,7 +110,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	}
 	n.openTracing()
 	n.router = router.New()
-	n.console.topics = topictree.Attach(n.router, n.cfg.Console.TopicTreeBytes)
+	n.attachTopicTree()
 	options := n.sessionOptions()
 	options.Auth = n.auth.all
 	if err := n.watchACLs(&options); err != nil {

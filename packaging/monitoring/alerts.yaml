@@ -22,14 +22,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A node is refusing messages because its disk is full."
-          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime."
+          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes."
       - alert: RocketmqttDiskNearlyFull
         expr: 'rocketmqtt_store_disk_free_bytes < 2 * rocketmqtt_store_disk_reserve_bytes'
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve."
-          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime."
+          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes."
       - alert: RocketmqttConnectionsNearLimit
         expr: 'rocketmqtt_connections_open > 0.9 * rocketmqtt_connections_limit'
         for: 5m

@@ -17,6 +17,38 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
+// A node counts what its clients publish exactly once, whether or not it consumes the topic. It
+// lists only the queues that it reads, and knows its name on the other nodes.
+func TestBusiestTopicsWithoutSubscribers(t *testing.T) {
+	t.Parallel()
+	c, console, otherConsole := rocketmqtest.Shared(t), porttest.Addr(t), porttest.Addr(t)
+	first := fmt.Sprint("unread", time.Now().UnixMilli())
+	n := node(t, c, broker.ConsoleAt(console))
+	get := func(path string) string { return broker.MustCall(t, console, http.MethodGet, path, "") }
+	device := mqtttest.Connect(t, n.TCP, mqtttest.Hello("device", mqtttest.Persistent))
+	for qos := range byte(3) {
+		device.Publish(first+"/flow", "41.5", qos)
+	}
+	device.Ping()
+	if top, queues := get("/topics/top"), get("/queues?topic="+first); !strings.Contains(top, first) || strings.Contains(queues, first) {
+		t.Errorf("the busiest topics are %s, and the queues %s", top, queues)
+	}
+	reader := mqtttest.Connect(t, n.TCP, mqtttest.Hello("reader"))
+	reader.Subscribe(first+"/#", 1)
+	device.Publish(first+"/flow", "42", 1)
+	reader.Receive()
+	if info := get("/topic?name=" + first + "/flow"); !strings.Contains(info, `"messages":4,`) {
+		t.Errorf("after 4 messages: %s", info)
+	}
+
+	node(t, c, broker.ConsoleAt(otherConsole))
+	var nodes []struct{ ID string }
+	testutil.Must(t, json.Unmarshal([]byte(get("/nodes")), &nodes))
+	testutil.Eventually(t, "the other node lists this one under its ID", func() bool {
+		return strings.Contains(broker.MustCall(t, otherConsole, http.MethodGet, "/nodes", ""), `"name":"`+nodes[0].ID+`"`)
+	})
+}
+
 // A node shows the retained messages and the history of topics that it has never consumed, and can
 // clear them.
 func TestTopicTreeAndHistory(t *testing.T) {

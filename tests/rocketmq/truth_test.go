@@ -38,9 +38,19 @@ func TestSessionCountsAcrossNodes(t *testing.T) {
 	a.Stop()
 	a.Start()
 	testutil.Eventually(t, "the counts survive a restart", counted)
-	said := broker.MustCall(t, console, http.MethodGet, "/explain?client=will", "")
-	if !strings.Contains(said, `"unknown"`) || strings.Contains(said, `"cause"`) {
-		t.Errorf("explain says %s", said)
+	mqtttest.Connect(t, b.TCP, mqtttest.Hello("plain"))
+	get := func(path string) string { return broker.MustCall(t, console, http.MethodGet, path, "") }
+	testutil.Eventually(t, "a client with no stored state is listed", func() bool { return strings.Contains(get("/clients"), `"plain"`) })
+	for _, id := range []string{"will", "plain"} {
+		if said := get("/explain?client=" + id); !strings.Contains(said, `"unknown"`) || strings.Contains(said, `"cause"`) {
+			t.Errorf("explain says %s", said)
+		}
+		if page := get("/client?id=" + id); !strings.Contains(page, `"state":"elsewhere"`) {
+			t.Errorf("the client is %s", page)
+		}
+	}
+	if said := get("/explain?client=pla"); !strings.Contains(said, "the client is not connected") {
+		t.Errorf("for a prefix of an ID, explain says %s", said)
 	}
 }
 

@@ -33,6 +33,9 @@ type fleet struct {
 	// The node takes a function from afterUpdate after each update of $SYS, and waits for it.
 	afterUpdate chan func()
 
+	dataDir       string
+	launched      time.Time // before the node started
+	firstUpdate   time.Time // after the first update of $SYS
 	began, ended  time.Time
 	devices       map[string]*device // online or with a persistent session
 	conns         []*recordedConn
@@ -115,7 +118,8 @@ func startFleet(t *testing.T) *fleet {
 		acl:      writeFile(t, filepath.Join(dir, "acl"), "user alice\ntopic fleet/#\ntopic read $SYS/#\n"),
 		reported: map[string]bool{}, devices: map[string]*device{}, events: map[[2]string]int{}, counted: map[string][]occurrence{},
 	}
-	cfg, _, err := node.LoadConfig(config.Options{DataDir: filepath.Join(dir, "data"), Set: []string{
+	f.dataDir, f.launched = filepath.Join(dir, "data"), time.Now()
+	cfg, _, err := node.LoadConfig(config.Options{DataDir: f.dataDir, Set: []string{
 		"bindAddress=127.0.0.1", "mqttPort=" + port(f.mqtt), "mqttWsPort=off", "consolePort=" + port(f.console),
 		"exporterPort=" + port(f.exporter), "aclFile=" + f.acl, "passwordFile=" + writeFile(t, filepath.Join(dir, "users"), passwords(t)),
 		"flushDiskType=ASYNC_FLUSH", "diskReserve=1MB", "sysInterval=" + statusInterval.String(), "delayedPublish=true",
@@ -135,6 +139,8 @@ func startFleet(t *testing.T) *fleet {
 	}
 	t.Cleanup(func() { stop(); testutil.Must(t, <-done) })
 	f.began = time.Now()
+	f.afterUpdate <- func() {}
+	f.firstUpdate = time.Now()
 	return f
 }
 

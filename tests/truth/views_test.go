@@ -39,6 +39,7 @@ func views() []view {
 		{name: "the bans and the delayed messages", compare: (*fleet).compareBansAndDelayed},
 		{name: "the activity", compare: (*fleet).compareActivity},
 		{name: "the storage", compare: (*fleet).compareStorage},
+		{name: "the disk", compare: (*fleet).compareDisk},
 		{name: "the metrics", compare: (*fleet).compareMetrics},
 		{name: "$SYS", compare: (*fleet).compareStatus, once: true},
 	}
@@ -270,6 +271,7 @@ func (f *fleet) compareStatus(c *comparison) {
 		p := reader.Receive()
 		got[strings.TrimPrefix(string(p.Topic), "$SYS/broker/")] = string(p.Payload)
 	}
+	f.compareProcess(c, got)
 	dropped := len(f.counted["dropped"])
 	for name, n := range map[string]int{
 		"clients/connected": want.online, "clients/active": want.online, "clients/maximum": f.peak,

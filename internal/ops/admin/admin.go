@@ -25,8 +25,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Options configure an Admin. All fields are required except ShareBans, Brokers, Queues, Locate and
-// Peers. The functions must be safe for concurrent use.
+// Options configure an Admin. All fields are required except ShareBans, Brokers, Queues, Locate,
+// Peers and PeerID. The functions must be safe for concurrent use.
 type Options struct {
 	Node     string // name of this node
 	Started  time.Time
@@ -68,6 +68,9 @@ type Options struct {
 	Queues func() []Queue
 	// Peers lists the other nodes that share the store. It is nil on a standalone node.
 	Peers func() []Node
+	// PeerID returns the ID under which the other nodes list this one. It is nil on a standalone
+	// node.
+	PeerID func() uint64
 	// Bridges lists the outgoing bridges. It may be nil.
 	Bridges func() []Bridge
 }

@@ -32,11 +32,15 @@ type Backlog struct {
 // Backlog counts the pending messages of an offline client, and returns the first limit of them. It
 // reads the log through the topic index, so its cost does not depend on other clients' messages.
 func (a *Admin) Backlog(id string, limit int) (*Backlog, error) {
+	one, err := a.Client(id)
+	if err != nil {
+		return nil, err
+	}
 	stored, err := a.opts.Store.Load(id)
 	switch {
 	case err != nil:
 		return nil, storeError(err)
-	case a.opts.Sessions.Client(id) != nil || stored != nil && stored.ConnectedElsewhere:
+	case one.State != Offline:
 		return nil, &Error{
 			Kind: Conflict, Title: "the client is connected", Detail: fmt.Sprintf("%.100q", id),
 			Hint: "GET /client?id= on its node shows its lag and its unacknowledged messages",

@@ -91,8 +91,26 @@ func (a *Admin) Client(id string) (*Client, error) {
 		}
 	}
 	if stored == nil {
-		return nil, errClientNotFound(id)
+		return a.clientWithoutSession(one)
 	}
+	return one, nil
+}
+
+// clientWithoutSession completes a client that has neither a stored session nor a connection to
+// this node. It may still be connected to another node.
+func (a *Admin) clientWithoutSession(one *Client) (*Client, error) {
+	if a.opts.Peers == nil {
+		return nil, errClientNotFound(one.ID)
+	}
+	// An ID sorts before all others that begin with it.
+	found, _, err := a.opts.Store.Clients(&store.ClientQuery{Prefix: one.ID, Limit: 1, Deadline: time.Now()})
+	switch {
+	case err != nil:
+		return nil, storeError(err)
+	case len(found) == 0 || found[0].Client != one.ID || !found[0].ConnectedElsewhere:
+		return nil, errClientNotFound(one.ID)
+	}
+	one.User, one.State = userOf(found[0].Principal), Elsewhere
 	return one, nil
 }
 

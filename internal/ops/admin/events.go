@@ -33,6 +33,7 @@ type Event struct {
 	peer    netip.AddrPort  // formatted into Address on demand
 	code    mqtt.ReasonCode // formatted into Code on demand, if hasCode is set
 	hasCode bool
+	churn   bool      // the client changes its ID; see churn
 	first   time.Time // the time of the first occurrence
 	last    time.Time // the time of the last occurrence
 	details details
@@ -151,8 +152,8 @@ func (ev *events) putEventLocked(r *ring, e *Event) {
 var endedBy = [...]string{session.Network: "network", session.ByClient: "client", session.ByServer: "server"}
 
 // connection records a disconnect. Thousands of connections may end at once, so it defers
-// formatting until the event is read.
-func (ev *events) connection(e *session.Event) {
+// formatting until the event is read. isChurn is the result of churn.observe.
+func (ev *events) connection(e *session.Event, isChurn bool) {
 	if e.Kind != session.Disconnected {
 		return
 	}
@@ -161,13 +162,14 @@ func (ev *events) connection(e *session.Event) {
 	defer ev.mu.Unlock()
 	if e.Ending.By == session.ByServer {
 		if closed := ev.findPendingCloseLocked(e); closed != nil {
-			closed.What, closed.By = disconnected, by
+			closed.What, closed.By, closed.churn = disconnected, by, isChurn
 			return
 		}
 	}
 	to := ev.addEventLocked(&ev.disconnects)
 	to.What, to.Client, to.User, to.peer, to.By, to.Reason = disconnected, truncateOwned(e.Client),
 		cloneTruncated(e.Principal), e.Peer.Addr, by, truncateOwned(e.Ending.Reason)
+	to.churn = isChurn
 	if e.Ending.By != session.Network {
 		to.code, to.hasCode = e.Ending.Code, true
 	}
@@ -338,5 +340,8 @@ func (e *Event) format() {
 	}
 	if e.Code == "" && e.hasCode {
 		e.Code = e.code.String()
+	}
+	if e.Hint == "" && e.churn {
+		e.Hint = churnHint
 	}
 }

@@ -2,8 +2,10 @@ package admin
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // details are the log fields of a report that the diagnostics act on. The strings are truncated,
@@ -12,6 +14,7 @@ type details struct {
 	topic, filter string
 	rule          string // the rule that denied the operation
 	hint          string
+	firstLevel    string // a first-level topic that cannot get a RocketMQ topic
 }
 
 func detailsOf(e *mqtt.Error) (d details) {
@@ -26,16 +29,23 @@ func detailsOf(e *mqtt.Error) (d details) {
 			d.rule = value
 		case "hint":
 			d.hint = value
+		case "err":
+			err, _ := e.LogFields[i+1].(error)
+			first, _ := errors.AsType[store.FirstLevelError](err)
+			d.firstLevel = truncate(string(first))
 		}
 	}
 	return d
 }
 
-// subject returns the topic or the filter that the report is about, if any.
-func (d *details) subject() string { return cmp.Or(d.topic, d.filter) }
+// subject returns the topic, filter or first-level topic that the report is about, if any.
+func (d *details) subject() string { return cmp.Or(d.topic, d.filter, d.firstLevel) }
 
 func (d *details) clone() details {
-	return details{topic: cloneTruncated(d.topic), filter: cloneTruncated(d.filter), rule: cloneTruncated(d.rule)}
+	return details{
+		topic: cloneTruncated(d.topic), filter: cloneTruncated(d.filter), rule: cloneTruncated(d.rule),
+		firstLevel: cloneTruncated(d.firstLevel),
+	}
 }
 
 // hasAllEvents reports whether no disconnect or refusal has been evicted since startup.

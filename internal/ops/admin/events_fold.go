@@ -11,7 +11,7 @@ import (
 type foldKey struct {
 	what, client, user, by, reason string
 	code                           mqtt.ReasonCode
-	host                           netip.Addr // only for an event without a client ID
+	host                           netip.Addr // only for an event without a stable client ID
 }
 
 func (e *Event) foldKey() foldKey {
@@ -19,8 +19,8 @@ func (e *Event) foldKey() foldKey {
 	if e.By == "client" {
 		k.reason = ""
 	}
-	if e.Client == "" {
-		k.host = e.peer.Addr()
+	if e.Client == "" || e.churn {
+		k.client, k.host = "", e.peer.Addr()
 	}
 	return k
 }

@@ -32,6 +32,8 @@ const (
 	// This many session takeovers within takeoverWindow indicate a duplicate client ID.
 	takeoverThreshold = 3
 	takeoverWindow    = time.Minute
+
+	timeFormat = time.DateTime + " MST"
 )
 
 // Remedies that several checks give.
@@ -122,10 +124,30 @@ func (e *explainer) checkTopic() bool {
 			"give the topic exactly as it is published, without + or #")
 	case !topic.ValidName(e.topic):
 		return e.stop(fmt.Sprintf("%q is not a valid MQTT topic", e.topic), "a topic must be 1 to 65535 bytes of UTF-8, without U+0000")
+	case topic.IsDelayed(e.topic):
+		return e.checkDelayedTopic()
 	case !router.MayPublish(topic.First(e.topic)):
+		if strings.HasPrefix(e.topic, "$SYS/") && e.a.Topic(e.topic) != nil {
+			return true // the node publishes it
+		}
 		return e.stop("clients may not publish to this topic because its first level is reserved", "use a different first level")
 	}
 	return true
+}
+
+// checkDelayedTopic continues with the topic that a message to $delayed/SECONDS/TOPIC arrives on.
+func (e *explainer) checkDelayedTopic() bool {
+	if _, enabled := e.a.opts.Sessions.Delays(); !enabled {
+		e.step("topic", "delayedPublish is off, so this is an ordinary topic and its messages are not delayed")
+		return true
+	}
+	_, inner, err := topic.ParseDelayed(e.topic)
+	if err != nil {
+		return e.stop("publishes to this topic are refused: "+err.Error(), "publish to a topic such as $delayed/60/fleet/7/set")
+	}
+	e.step("topic", "messages to this topic are delayed, and then published to %q", inner)
+	e.topic = inner
+	return e.checkTopic()
 }
 
 // checkStore checks that the store accepts messages at all.

@@ -11,6 +11,9 @@ import (
 // observeTime is how long Explain watches a client that has no recorded samples.
 const observeTime = time.Second
 
+// manyUnacknowledged is the number of unacknowledged messages at which Explain watches a client.
+const manyUnacknowledged = 10
+
 // checkBacklog checks whether the client keeps up with the messages that are sent to it.
 func (e *explainer) checkBacklog() bool {
 	c := e.client.Connection
@@ -29,7 +32,15 @@ func (e *explainer) checkBacklog() bool {
 		return e.stop(fmt.Sprintf("the client is %d log records behind, and is catching up in order", c.Lag),
 			"wait, or make the client acknowledge faster; several clients can split the load with $share/")
 	}
-	e.step("delivery", "the client is keeping up: %d sent on all topics, %d not yet acknowledged", c.Sent, c.Unacknowledged)
+	e.step("delivery", "no message is waiting for the client: %d sent on all topics, %d not yet acknowledged", c.Sent, c.Unacknowledged)
+	if c.Unacknowledged < manyUnacknowledged {
+		return true
+	}
+	// With a large window, a stuck client is sent messages for a long time before any has to wait.
+	if acked, over, ok := e.countAcknowledgments(); ok && acked == 0 {
+		e.unknown(fmt.Sprintf("the client acknowledged no message in the last %s, so this node cannot tell whether they arrive; "+
+			"delivery pauses at %d unacknowledged messages", seconds(over), c.Window))
+	}
 	return true
 }
 

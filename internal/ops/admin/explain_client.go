@@ -61,7 +61,7 @@ func (e *explainer) checkClient() bool {
 	switch one.State {
 	case Online:
 		e.step("client", "online on this node since %s, from %s; %s",
-			one.Connection.Since.Format(time.DateTime+" MST"), one.Connection.Address, kept)
+			one.Connection.Since.Format(timeFormat), one.Connection.Address, kept)
 	case Elsewhere:
 		e.step("client", "online on another node; %s", kept)
 	default:
@@ -75,7 +75,15 @@ func formatExpiry(seconds uint32) string {
 	if seconds == never {
 		return "unlimited"
 	}
-	return (time.Duration(seconds) * time.Second).String()
+	for _, unit := range []struct {
+		seconds uint32
+		name    string
+	}{{86400, "day"}, {3600, "hour"}, {60, "minute"}} {
+		if seconds%unit.seconds == 0 {
+			return plural(int64(seconds/unit.seconds), unit.name)
+		}
+	}
+	return plural(int64(seconds), "second")
 }
 
 // lastEnd returns the client's last disconnect or refusal, or nil if none is recorded.
@@ -129,7 +137,9 @@ func (e *explainer) checkSubscription() bool {
 	var denied bool
 	var names []string
 	for _, f := range e.client.Filters {
-		names = append(names, f.Filter)
+		if !f.Given { // nobody chose it, so it cannot be misspelled
+			names = append(names, f.Filter)
+		}
 		switch {
 		case !f.matches(e.topic, e.id):
 		case f.Only != nil && !f.Only(e.topic):

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -28,6 +29,7 @@ func (e *explainer) checkPublishes() bool {
 			e.step("topic", "messages are also published to %s", describeSimilar(e.topic, similar))
 		}
 	}
+	e.noteDelayed()
 	refused := e.a.opts.History.events.newest(func(ev *Event) bool {
 		return e.isRecent(ev) && (ev.What == session.ReportPublishRefused || ev.details.topic != "" && ev.What == disconnected) &&
 			(ev.details.topic == truncate(e.topic) || lacksRocketMQTopic(ev, e.topic))
@@ -47,6 +49,28 @@ func (e *explainer) checkPublishes() bool {
 	}
 	why, remedy := describeRefusal(refused, "publish to this topic")
 	return e.stop(fmt.Sprintf("a publish to this topic by client %q was refused %s: %s", refused.Client, e.ago(refused.last), why), remedy)
+}
+
+// noteDelayed looks for delayed messages that are pending for the topic. If there was no other
+// message, they are the reason why none has arrived.
+func (e *explainer) noteDelayed() {
+	pending, due := 0, int64(math.MaxInt64)
+	next, err := e.a.scanDelayed(DelayedSelector{Filter: e.topic}, "", func(d *store.Delayed) bool {
+		pending, due = pending+1, min(due, d.Due)
+		return true
+	})
+	if err != nil || next != "" {
+		e.step("topic", "not all pending delayed messages were searched for this topic")
+	}
+	if pending == 0 {
+		return
+	}
+	text := fmt.Sprintf("this topic has %s pending, the first due at %s",
+		plural(pending, "delayed message"), e.a.storeClock().timeOf(due).Format(timeFormat))
+	e.step("topic", "%s", text)
+	if e.fallback.Cause != "" {
+		e.fallback = Explanation{Cause: text, Remedy: "wait until then, or publish without $delayed/"}
+	}
 }
 
 // findLastMessage sets e.last to the newest message that the topic tree or the log has. It reports
@@ -145,10 +169,9 @@ func permissionRemedy(user, action string) string {
 }
 
 // lacksRocketMQTopic reports whether ev records a publish that was refused because RocketMQ has no
-// topic for the first level of the given MQTT topic. It matches the text of the store's error.
+// topic for the first level of the given MQTT topic.
 func lacksRocketMQTopic(ev *Event, name string) bool {
-	return strings.Contains(ev.About, store.ErrTopic.Error()) &&
-		strings.Contains(ev.About, fmt.Sprintf("%v: first-level topic %q ", store.ErrTopic, firstLevel(name)))
+	return ev.details.firstLevel != "" && ev.details.firstLevel == truncate(firstLevel(name))
 }
 
 // firstLevel returns the first-level topic, which determines the name of the RocketMQ topic. A

@@ -37,7 +37,8 @@ func (a *Admin) problems(now *sample) []Problem {
 		}
 		all = append(all, Problem{Name: alert.Name, Text: alert.Text, Hint: alert.Hint, Link: alertLink(alert.Name)})
 	}
-	all = slices.Concat(all, a.opts.Problems(), h.refusals.problems(now.at), h.flapping.problems(now.at), a.lagProblems())
+	all = slices.Concat(all, a.opts.Problems(), h.refusals.problems(now.at), h.flapping.problems(now.at),
+		h.churn.problems(now.at), a.lagProblems())
 	if before := h.sampleBefore(now.at, time.Minute); now.s != nil && before.s != nil {
 		all = append(all, dropProblems(now, &before)...)
 	}

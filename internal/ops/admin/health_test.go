@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"net/netip"
 	"runtime"
 	"slices"
 	"strings"
@@ -46,6 +47,45 @@ func TestFlappingProblem(t *testing.T) {
 	}
 	if h.flapping.purge(start.Add(time.Hour)); len(h.flapping.streaks) != 0 {
 		t.Errorf("%d clients are left after a purge", len(h.flapping.streaks))
+	}
+}
+
+// A client that flaps with a new ID each time is reported, and takes one row in the events. Other
+// ways in which many clients of one address come and go are routine.
+func TestShortConnectionsProblem(t *testing.T) {
+	const connects = 30
+	for name, c := range map[string]struct {
+		change func(e *session.Event, i int64)
+		want   string
+	}{
+		"flapping":            {func(*session.Event, int64) {}, "ShortConnections"},
+		"a script":            {func(e *session.Event, _ int64) { e.Ending.By = session.ByClient }, ""},
+		"persistent sessions": {func(e *session.Event, _ int64) { e.Expiry = 3600 }, ""},
+		"one client ID":       {func(e *session.Event, _ int64) { e.Client = "fixed" }, ""},
+		"different users":     {func(e *session.Event, i int64) { e.Principal = fmt.Sprint(i) }, ""},
+		"long connections":    {func(e *session.Event, _ int64) { e.Connected -= 60_000 }, ""},
+		"a site fails":        {func(e *session.Event, i int64) { e.Connected, e.At = i, 2000+i }, ""},
+		"once a minute":       {func(e *session.Event, i int64) { e.Connected, e.At = i*60_000, i*60_000+100 }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := NewHistory()
+			var now time.Time
+			for i := range int64(connects) {
+				e := &session.Event{Kind: session.Disconnected, Client: fmt.Sprint("app-", i), Connected: i * 3000, At: i*3000 + 500}
+				e.Peer.Addr, e.Ending.By = netip.MustParseAddrPort(fmt.Sprint("10.0.0.7:", 4000+i)), session.Network
+				c.change(e, i)
+				h.OnEvent(e)
+				now = time.UnixMilli(e.At)
+			}
+			wantProblem(t, h.churn.problems(now), c.want, "from 10.0.0.7 keep ending without DISCONNECT: 30 connects in 87 s")
+			rows := New(Options{History: h}).Events(EventQuery{Limit: MaxPageSize, Fold: true}).Events
+			if c.want != "" && (len(rows) != flappingConnects || rows[0].Count != connects-flappingConnects+1 || rows[0].Hint == "") {
+				t.Errorf("%d rows, the first %+v", len(rows), rows[0])
+			}
+			if h.churn.purge(now.Add(time.Minute)); len(h.churn.series) != 0 {
+				t.Errorf("%d series are left after a purge", len(h.churn.series))
+			}
+		})
 	}
 }
 

@@ -19,6 +19,7 @@ type History struct {
 
 	refusals refusals
 	flapping flapping
+	churn    churn
 	lagging  lagging
 
 	mu     sync.Mutex
@@ -54,12 +55,13 @@ func NewHistory() *History {
 	return &History{
 		events: newEvents(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints},
 		sums: make([]float64, len(allSeries)), flapping: flapping{streaks: map[string]streak{}},
+		churn: churn{series: map[origin]churnSeries{}},
 	}
 }
 
 // OnEvent is the callback for session.Options.Event. It does not block.
 func (h *History) OnEvent(e *session.Event) {
-	h.events.connection(e)
+	h.events.connection(e, h.churn.observe(e))
 	h.flapping.observe(e)
 	if e.Kind == session.Connected {
 		h.refusals.accepted(e)
@@ -168,6 +170,7 @@ func (p *points) put(at time.Time, values []float64) {
 func (h *History) Record(s *metrics.Snapshot, at time.Time) {
 	h.refusals.purge(at)
 	h.flapping.purge(at)
+	h.churn.purge(at)
 	now := sample{at: at, s: s, process: metrics.ReadProcess()}
 	h.mu.Lock()
 	defer h.mu.Unlock()

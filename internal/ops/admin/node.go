@@ -11,6 +11,7 @@ import (
 // Node is one of the nodes that share the store.
 type Node struct {
 	Name string     `json:"name" doc:"The name of this node, or the numeric ID of another node."`
+	ID   string     `json:"id,omitempty" doc:"The name under which the other nodes list this one. It changes at a restart. Present only for the node that answered, and only on RocketMQ."`
 	Self bool       `json:"self" doc:"True for the node that answered the request."`
 	Seen *time.Time `json:"seen,omitempty" doc:"When this node last heard from the other node."`
 }
@@ -18,6 +19,9 @@ type Node struct {
 // Nodes returns this node and the other nodes that it believes to be alive.
 func (a *Admin) Nodes() []Node {
 	all := []Node{{Name: a.opts.Node, Self: true}}
+	if a.opts.PeerID != nil {
+		all[0].ID = PeerName(a.opts.PeerID())
+	}
 	if a.opts.Peers != nil {
 		all = append(all, a.opts.Peers()...)
 	}
@@ -104,7 +108,8 @@ type Log struct {
 	Oldest      time.Time `json:"oldest" doc:"The log holds every record since this time."`
 	Trimmed     bool      `json:"trimmed" doc:"Older records have been deleted. If false, the log still begins with its first record."`
 	Kept        int64     `json:"kept" doc:"Messages from the deleted part of the log that are kept because they are pending for a session."`
-	DiskFree    int64     `json:"diskFree" doc:"Free disk space in bytes."`
+	InMemory    bool      `json:"inMemory,omitempty" doc:"True with persistence=false."`
+	DiskFree    int64     `json:"diskFree" doc:"Free disk space in bytes. With inMemory, the free part of maxMemoryStoreBytes."`
 	DiskReserve int64     `json:"diskReserve" doc:"Publishes are refused if fewer bytes than this are free."`
 	Full        bool      `json:"full" doc:"Publishes are being refused for lack of space."`
 	Wait        float64   `json:"wait" doc:"The average time until a publish is acknowledged, in seconds. It covers the last 5 to 15 s or, if nothing was written in that time, the time since startup."`
@@ -135,6 +140,7 @@ func (a *Admin) Storage() Storage {
 	}
 	if log := now.s.Store; log != nil {
 		st.Log = logOf(log)
+		st.Log.InMemory = a.setting("persistence") == "false"
 		if st.Log.Wait = syncSeconds(now.s, before.s); st.Log.Wait == 0 {
 			st.Log.Wait = log.Append.Average(nil)
 		}

@@ -63,7 +63,7 @@ func (a *Admin) SimilarTopics(name string, limit int) (names []string) {
 // Coverage says which topics the topic tree can know about.
 type Coverage struct {
 	Enabled     bool      `json:"enabled" doc:"False if maxTopicTreeBytes is 0, in which case the tree is empty."`
-	Clustered   bool      `json:"clustered" doc:"True on RocketMQ, where a node sees messages only on the first-level topics that it consumes."`
+	Clustered   bool      `json:"clustered" doc:"True on RocketMQ, where a node sees what its own clients publish, and other messages only on the first-level topics that it consumes."`
 	Since       time.Time `json:"since" doc:"When the node started counting."`
 	Topics      int64     `json:"topics" doc:"The number of topics in the tree."`
 	Bytes       int64     `json:"bytes" doc:"The memory that the tree uses."`

@@ -51,7 +51,7 @@ func Local(socket string) *Client {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		nc, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 		if err != nil {
-			return nil, fmt.Errorf("%w at %s: %w\nrun this command as the broker's user, with the same --conf and --data-dir; "+
+			return nil, fmt.Errorf("%w at %s: %w\nrun this command as the broker's user, with the same --conf, --data-dir and --set; "+
 				"rocketmqtt doctor checks whether the broker is running", ErrNoLocalNode, socket, errors.Unwrap(err))
 		}
 		return nc, nil

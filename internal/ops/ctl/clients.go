@@ -105,6 +105,9 @@ func (c *clientsShow) Execute(ctx context.Context, e *Env) error {
 			when(f.RetainAsPublished, "retain as published"), when(f.Identifier != 0, fmt.Sprint("identifier ", f.Identifier)),
 			when(f.Given, "implicit"), when(f.Partly, "limited by permissions")))
 	}
+	if client.State == admin.Elsewhere && client.Session == nil {
+		defer e.notes([]string{"Only the node that this client is connected to knows its subscriptions."})
+	}
 	return e.describe(found, d)
 }
 

@@ -32,7 +32,11 @@ func (*eventsList) Help() string {
 
 func eventView() view[admin.Event] {
 	return view[admin.Event]{"TIME EVENT CLIENT USER ADDRESS COUNT DETAILS", func(v *admin.Event) []string {
-		details := join("; ", v.About, v.Reason, v.Code, when(v.By != "", "closed by the "+v.By), v.Hint)
+		by := when(v.By != "", "closed by the "+v.By)
+		if v.By == "network" { // the reason says which side closed the socket
+			by = "without DISCONNECT"
+		}
+		details := join("; ", v.About, v.Reason, v.Code, by, v.Hint)
 		return []string{timestamp(&v.Time), v.What, v.Client, v.User, v.Address, number(v.Count), details}
 	}, "No events match."}
 }

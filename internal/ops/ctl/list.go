@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
 // limited is embedded in the commands that page through a list.
@@ -118,7 +120,7 @@ type pages struct {
 type pageInfo struct {
 	Next       any // a string, or a number for events
 	Notes      []string
-	Coverage   struct{ Notes []string }
+	Coverage   admin.Coverage
 	Incomplete bool
 }
 
@@ -181,11 +183,20 @@ func (p *pageInfo) cursor() string {
 }
 
 func (p *pageInfo) remarks() []string {
-	all := slices.Concat(p.Notes, p.Coverage.Notes)
+	all := slices.Concat(p.Notes, coverageNotes(&p.Coverage))
 	if p.Incomplete {
 		all = append(all, "Part of the log was slow or unavailable, so messages may be missing or out of order.")
 	}
 	return all
+}
+
+// coverageNotes returns the reasons why the topic tree may lack topics or messages.
+func coverageNotes(c *admin.Coverage) []string {
+	if !c.Clustered || !c.Enabled {
+		return c.Notes
+	}
+	return append([]string{"This node sees what its own clients publish, and other messages only on the topics that it consumes."},
+		c.Notes...)
 }
 
 // notes prints the node's remarks on what a result does not cover.

@@ -19,7 +19,7 @@ type nodesList struct{}
 // Execute implements Command.
 func (*nodesList) Execute(ctx context.Context, e *Env) error {
 	return view[admin.Node]{"NODE SELF LAST-SEEN", func(n *admin.Node) []string {
-		return []string{n.Name, yesNo(n.Self), timestamp(n.Seen)}
+		return []string{n.Name + when(n.ID != "", " ("+n.ID+")"), yesNo(n.Self), timestamp(n.Seen)}
 	}, "No nodes."}.printArray(ctx, e, "/nodes", nil)
 }
 
@@ -104,7 +104,11 @@ func (*storageShow) Execute(ctx context.Context, e *Env) error {
 		d.add("Complete since", timestamp(&l.Oldest)+when(l.Trimmed, " (older records were deleted)"))
 		d.add("Kept for sessions", when(l.Kept > 0, plural(l.Kept, "older message")))
 		d.add("Retained", number(l.Retained))
-		d.addf("Disk", "%s free, %s reserved%s",
+		medium := "Disk"
+		if l.InMemory {
+			medium = "Memory"
+		}
+		d.addf(medium, "%s free, %s reserved%s",
 			byteSize(l.DiskFree), byteSize(l.DiskReserve), when(l.Full, "; full, publishes are refused"))
 		d.addf("Write latency", "%.2f ms", l.Wait*1000)
 	} else {

@@ -72,7 +72,7 @@ func (c *topicsShow) Execute(ctx context.Context, e *Env) error {
 	if err := e.API.Get(ctx, "/topic", params("name", c.Topic), &found); err != nil {
 		return err
 	}
-	defer e.notes(found.value.Coverage.Notes)
+	defer e.notes(coverageNotes(&found.value.Coverage))
 	t := found.value.Topic
 	if t == nil {
 		remedy := "rocketmqtt topics list searches for a part of the name"

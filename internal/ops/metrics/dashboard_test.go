@@ -90,6 +90,7 @@ func rows() []struct {
 		{"Delayed messages", delayedMessages()},
 		{"Client events", clientEvents()},
 		{"Bridges", bridges()},
+		{"Topic tree", topicTree()},
 		{"Log lines", logging()},
 		{"Catch-up", catchUp()},
 		{"Embedded log", storeLog()},

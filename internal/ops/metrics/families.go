@@ -74,7 +74,8 @@ func boolValue(b bool) int64 {
 func families() []family {
 	var all []family
 	for _, group := range [][]family{
-		connections(), sessions(), messages(), delayedMessages(), clientEvents(), bridges(), logging(), catchUp(), storeLog(), storeDisk(),
+		connections(), sessions(), messages(), delayedMessages(), clientEvents(), bridges(), topicTree(), logging(), catchUp(),
+		storeLog(), storeDisk(),
 		rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster(),
 	} {
 		all = append(all, group...)
@@ -253,6 +254,18 @@ func clientEvents() []family {
 			}
 		}, "Number of client event messages. The metric exists only if clientEventTopic is set. stored: written to the store. "+
 			"dropped_full: events occurred faster than the store accepted them. dropped_refused: the store refused them; see the log."),
+	}
+}
+
+func topicTree() []family {
+	return []family{
+		single(gauge, "topic_tree_topics", func(s *Snapshot) int64 { return s.TopicTree.Topics },
+			"Number of topics in the console's topic tree."),
+		single(gauge, "topic_tree_bytes", func(s *Snapshot) int64 { return s.TopicTree.Bytes },
+			"Memory that the topic tree uses. The limit is maxTopicTreeBytes."),
+		single(counter, "topic_tree_evictions_total", func(s *Snapshot) int64 { return s.TopicTree.Evicted },
+			"Number of times that a topic was removed from the full topic tree. Delivery is not affected. "+
+				"Raise maxTopicTreeBytes to keep more topics."),
 	}
 }
 

@@ -32,12 +32,12 @@ func rules() []rule {
 		},
 		{
 			"StoreFull", `rocketmqtt_store_full == 1`, "1m", critical, "A node is refusing messages because its disk is full.",
-			"Free up disk space, or lower retentionTime.",
+			"Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
 		},
 		{
 			"DiskNearlyFull", `rocketmqtt_store_disk_free_bytes < 2 * rocketmqtt_store_disk_reserve_bytes`, "10m",
 			warning, "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.",
-			"Free up disk space, or lower retentionTime.",
+			"Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
 		},
 		{
 			"ConnectionsNearLimit", `rocketmqtt_connections_open > 0.9 * rocketmqtt_connections_limit`, "5m",

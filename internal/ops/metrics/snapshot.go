@@ -12,6 +12,7 @@ type Snapshot struct {
 	Bans        int64         // active bans
 	In, Out     Traffic
 	Delayed     Delayed
+	TopicTree   TopicTree
 	Dropped     Drops
 	Rejected    Rejections
 	Store       *Store    // nil with store=rocketmq
@@ -43,6 +44,9 @@ func (s *Snapshot) RetainedMessages() int64 {
 	}
 	return 0
 }
+
+// TopicTree holds the size of the console's topic tree.
+type TopicTree struct{ Topics, Bytes, Evicted int64 }
 
 // Connections holds the metrics of network connections.
 type Connections struct {

@@ -178,18 +178,20 @@ func normalize(name []byte) []byte {
 }
 
 // differByTypo reports whether one insertion, deletion, substitution or transposition of bytes
-// other than digits turns a into b.
+// other than digits turns a into b. Replacing a whole level, as in line/a and line/b, is no typo.
 func differByTypo(a, b []byte) bool {
 	if len(a) > len(b)+1 || len(b) > len(a)+1 {
 		return false
 	}
+	before, after := byte('/'), byte('/') // the bytes around the difference
 	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
-		a, b = a[1:], b[1:]
+		before, a, b = a[0], a[1:], b[1:]
 	}
 	for len(a) > 0 && len(b) > 0 && a[len(a)-1] == b[len(b)-1] {
-		a, b = a[:len(a)-1], b[:len(b)-1]
+		after, a, b = a[len(a)-1], a[:len(a)-1], b[:len(b)-1]
 	}
 	const digits = "0123456789"
 	swapped := len(a) == 2 && len(b) == 2 && a[0] == b[1] && a[1] == b[0]
-	return (swapped || len(a) <= 1 && len(b) <= 1) && !bytes.ContainsAny(a, digits) && !bytes.ContainsAny(b, digits)
+	edited := len(a) <= 1 && len(b) <= 1 && (before != '/' || after != '/')
+	return (swapped || edited) && !bytes.ContainsAny(a, digits) && !bytes.ContainsAny(b, digits)
 }

@@ -1,5 +1,5 @@
 // Package topictree keeps the last value, the message count, the rate and the retained state of
-// every topic whose messages reach the router, within a memory limit.
+// every topic whose messages reach the router or ObserveMessage, within a memory limit.
 //
 // Recording a message must cost almost nothing, because it happens on the event loops whether or
 // not anyone ever looks at the result. The work is therefore split into two stages:
@@ -110,6 +110,19 @@ func (t *Tree) Observe(batch []store.Record, hint *int) {
 		}
 	}
 	l.mu.Unlock()
+}
+
+// hints gives the callers of ObserveMessage what the router gives those of Observe.
+var hints = sync.Pool{New: func() any { return new(int) }}
+
+// ObserveMessage records a message that will not reach the router.
+func (t *Tree) ObserveMessage(m *store.Message) {
+	if t.limit == 0 {
+		return
+	}
+	hint := hints.Get().(*int)
+	t.Observe([]store.Record{{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Origin: m.Origin}}, hint)
+	hints.Put(hint)
 }
 
 // lockLane locks the lane that the caller used last. If that lane is busy, the caller moves to

@@ -317,9 +317,23 @@ func TestSearchAndSimilar(t *testing.T) {
 	}
 	for name, want := range map[string][]string{
 		"fleet/7/set": {"/fleet/7/set ", "fleet/7/sat"}, "hmoe/hall/temp": {"home/hall/Temp"}, "home/hall/light": nil, "": nil,
+		"fleet/7/set/y": nil,
 	} {
 		if got := namesOf(tree.Similar(name, 5)); !slices.Equal(got, want) {
 			t.Errorf("similar to %q: %q", name, got)
 		}
 	}
+}
+
+// A message that bypasses the router is counted like any other, without an allocation of its own.
+func TestObserveMessage(t *testing.T) {
+	tree, m := newTree(MinBytes), &store.Message{Topic: "fleet/7/flow", Payload: []byte("41.5"), QoS: 1}
+	const runs = 1000
+	if n := testing.AllocsPerRun(runs, func() { tree.ObserveMessage(m) }); n > 0 {
+		t.Errorf("%v allocations per message", n)
+	}
+	if got := tree.Get(m.Topic); got.Messages != runs+1 || string(got.Value) != "41.5" || got.QoS != 1 {
+		t.Errorf("%+v", got)
+	}
+	newTree(0).ObserveMessage(m) // a tree that is off has no lanes
 }

@@ -114,6 +114,16 @@ type Node struct {
 	Seen time.Time // when this process last read one of its heartbeats
 }
 
+// Self returns the ID under which the other nodes list this one. It changes if this node is fenced.
+func (c *Changelog) Self() uint64 {
+	if len(c.queues) == 0 {
+		return 0
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.local[0].processID
+}
+
 // Nodes lists the other nodes that this node believes to be alive.
 func (c *Changelog) Nodes() (all []Node) {
 	if len(c.queues) == 0 {

@@ -184,6 +184,7 @@ func (t *tail) getOrAddTopic(c *Consumer, topic string, since int64) (f *topicTa
 	f.previous = t.stopped[topic]
 	delete(t.stopped, topic)
 	t.topics[topic] = f
+	t.tailed.Store(topic, struct{}{})
 	return f, true
 }
 
@@ -193,6 +194,7 @@ func (t *tail) removeTopic(f *topicTail) {
 	defer t.mu.Unlock()
 	if t.topics[f.topic] == f {
 		delete(t.topics, f.topic)
+		t.tailed.Delete(f.topic)
 		t.stopped[f.topic] = f
 	}
 	f.stop()

@@ -97,6 +97,12 @@ func (r *Registry) SelectQueue(topic string) (*cluster.Queue, error) {
 	return r.selectQueueSlow(topic)
 }
 
+// KnownTopicOf returns the RocketMQ topic that an MQTT topic is published to, or nil if SelectQueue
+// has not found one. It takes no lock.
+func (r *Registry) KnownTopicOf(topic string) *cluster.Topic {
+	return r.cachedTopic(codec.FirstLevel(topic))
+}
+
 // cachedTopic returns the RocketMQ topic of a first-level topic, or nil if resolveTopic has to find
 // or create it first.
 func (r *Registry) cachedTopic(f string) *cluster.Topic {
@@ -240,8 +246,7 @@ func (r *Registry) DisownTopics(names map[string]struct{}) {
 func (r *Registry) ensureDefaultTopic(ctx context.Context, f string) (*cluster.Topic, error) {
 	name := r.opts.DefaultTopic
 	if name == "" {
-		return nil, fmt.Errorf("%w: first-level topic %q has no RocketMQ topic and cannot get one; create it, or set defaultTopic",
-			store.ErrTopic, f)
+		return nil, store.FirstLevelError(f)
 	}
 	noDefault := fmt.Errorf("%w: the default RocketMQ topic %q does not exist and may not be created; "+
 		"create it with mqadmin updateTopic", store.ErrTopic, name)
