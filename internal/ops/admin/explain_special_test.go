@@ -31,8 +31,8 @@ func TestExplainSpecialTopics(t *testing.T) {
 		n.History.OnReport(&session.Report{What: session.ReportPublishRefused, Client: "other", Error: fault})
 	}
 	for _, c := range []struct{ topic, client, want string }{
-		{"fleet/later", "", "this topic has 2 delayed messages pending"},
-		{"$delayed/5/fleet/later", "", "this topic has 2 delayed messages pending"},
+		{"fleet/later", "", "are delayed and still pending"},
+		{"$delayed/5/fleet/later", "", "are delayed and still pending"},
 		{"$delayed/soon/fleet/later", "", "the delay is not an integer"},
 		{"$SYS/broker/uptime", "monitor", "a leading wildcard does not match topics that begin with $"},
 		{"fleet/later", "7", "the client has no subscriptions"},

@@ -65,11 +65,13 @@ func (e *explainer) noteDelayed() {
 	if pending == 0 {
 		return
 	}
-	text := fmt.Sprintf("this topic has %s pending, the first due at %s",
+	e.step("topic", "this topic has %s pending, the first due at %s",
 		plural(pending, "delayed message"), e.a.storeClock().timeOf(due).Format(timeFormat))
-	e.step("topic", "%s", text)
 	if e.fallback.Cause != "" {
-		e.fallback = Explanation{Cause: text, Remedy: "wait until then, or publish without $delayed/"}
+		e.fallback = Explanation{
+			Cause:  "the messages for this topic are delayed and still pending",
+			Remedy: "wait until they are due, or publish without $delayed/",
+		}
 	}
 }
 

@@ -97,6 +97,10 @@ type topicsTop struct {
 
 // Execute implements Command.
 func (c *topicsTop) Execute(ctx context.Context, e *Env) error {
+	var tree pageInfo // the list of the busiest topics does not say what it covers
+	if err := e.API.Get(ctx, "/topics", params("limit", "1"), &tree); err == nil {
+		defer e.notes(tree.remarks())
+	}
 	return view[admin.Loud]{"TOPIC MSG/s BYTES/s", func(t *admin.Loud) []string {
 		return []string{t.Topic, perSecond(t.Messages), perSecond(t.Bytes)}
 	}, "The topic tree has counted no recent messages."}.printArray(ctx, e,
