@@ -246,7 +246,8 @@ func (l *loader) checkBridge(b *Bridge, prefix string) {
 	}
 	if name := b.NotificationTopic; b.Notifications != bridge.NotifyNone &&
 		(!topic.ValidName(name) || !session.Publishable(name, l.config.Topics.ClientEvents)) {
-		l.fail("%snotificationTopic: %q has a wildcard or is reserved", prefix, name)
+		l.warn("%snotificationTopic: %q has a wildcard or is reserved, so the bridge sends no notifications", prefix, name)
+		b.Notifications = bridge.NotifyNone
 	}
 }
 

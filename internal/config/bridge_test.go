@@ -1,9 +1,12 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 )
 
 func loadBridge(settings ...string) (*Config, *Report, error) {
@@ -40,7 +43,6 @@ func TestInvalidBridges(t *testing.T) {
 		"two.topics=a":                          "bridge.two.address",
 		"up.password=hush":                      "requires bridge.up.username",
 		"up.certFile=cert.pem":                  "set together",
-		"up.notificationTopic=$SYS/x":           "reserved",
 		"up.bindAddress=eth0":                   "IP address",
 		"up.reconnectMin=2s up.reconnectMax=1s": "must not exceed",
 
@@ -49,6 +51,17 @@ func TestInvalidBridges(t *testing.T) {
 		_, _, err := loadBridge(strings.Fields(settings)...)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {
 			t.Errorf("%s: got %v, want %q", settings, err, want)
+		}
+	}
+}
+
+// mosquitto runs a bridge with such a topic, so its configuration must start here too.
+func TestUnusableNotificationTopic(t *testing.T) {
+	for _, setting := range []string{"bridge.up.notificationTopic=$SYS/x/state", "bridge.up.clientId=a+b"} {
+		c, report := mustLoad(t, Options{Set: []string{"bridge.up.address=cloud", "bridge.up.topics=t out 1", setting}})
+		if got := c.Bridges["up"].Notifications; got != bridge.NotifyNone || !strings.Contains(fmt.Sprint(report.Warnings),
+			"no notifications") {
+			t.Errorf("%s: notifications are %q, and the warnings are %q", setting, got, report.Warnings)
 		}
 	}
 }

@@ -72,8 +72,8 @@ func (t *translator) translateAccess(prefix string, l *block, localOnly bool) {
 		}
 	}
 	if e := t.global.get("check_retain_source"); e.isTrue() && own("acl_file").value != "" {
-		// It is mosquitto's default, so a file with the line must start like one without it.
-		t.warn(e, "not supported; a retained message is kept when its publisher loses access, so clear it with rocketmqtt retained clear")
+		t.fail(e, "not supported, and ignoring it would weaken security; remove the line, and clear a user's retained "+
+			"messages with rocketmqtt retained clear when you revoke its access")
 		delete(t.global.entries, e.name) // report it only once
 	}
 	anonymous := cmp.Or(l.get("listener_allow_anonymous"), options.get("allow_anonymous"))

@@ -112,7 +112,7 @@ func generalDirectives() []directive {
 		direct("retain_available", boolean, "retainAvailable", nil, ""),
 		direct("sys_interval", number, "sysInterval", seconds(0), ""),
 		direct("clientid_prefixes", text, "requiredClientIdPrefix", nil, "").guarding(),
-		combined("check_retain_source", boolean, "`true` is a warning with an ACL file; see [What differs](#what-differs).").guarding(),
+		combined("check_retain_source", boolean, "`true` stops the start if there is an ACL file; see [What differs](#what-differs).").guarding(),
 		ignore("autosave_interval autosave_on_changes", word, "with persistence, each message is on disk before it is acknowledged"),
 		ignore("allow_duplicate_messages", boolean, "a client with overlapping subscriptions receives each message once", "false"),
 		ignore("queue_qos0_messages", boolean, "QoS 0 messages are not queued for offline clients", "false"),
