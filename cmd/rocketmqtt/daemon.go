@@ -24,7 +24,7 @@ func startDaemon(stderr io.Writer) (code int) {
 		printError(stderr, fmt.Errorf("--daemon: %w", err))
 		return exitFailed
 	}
-	defer pipe.Close()
+	defer pipe.Close() //nolint:errcheck // only read
 	output, err := bufio.NewReader(pipe).ReadString(daemonReady)
 	if err == nil {
 		return exitOK
@@ -50,7 +50,7 @@ func spawnDaemon() (*exec.Cmd, *os.File, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	defer w.Close()
+	defer w.Close() //nolint:errcheck // only the child writes to it
 	cmd.ExtraFiles = []*os.File{w}
 	if err := cmd.Start(); err != nil {
 		_ = r.Close()

@@ -160,7 +160,7 @@ func refusalText(v mqtt.Version, code byte) string {
 	if v < mqtt.V5 {
 		reasons := map[byte]string{
 			1: "unacceptable protocol version", 2: "identifier rejected", 3: "broker unavailable", 4: "bad user name or password",
-			5: "not authorised", //nolint:misspell // mosquitto's spelling
+			5: "not authorised", // mosquitto's spelling
 		}
 		return "Connection error: Connection Refused: " + cmp.Or(reasons[code], "unknown reason") + ".\n"
 	}

@@ -22,9 +22,9 @@ type manPage struct {
 // reproducible.
 func (c *Command) ManPage(summary, version string, more ...Section) string {
 	var p manPage
-	fmt.Fprintf(&p, ".TH %s 1 \"\" \"%s %s\" \"User Commands\"\n.nh\n.ad l\n", strings.ToUpper(c.Name), c.Name, roff(version))
-	fmt.Fprintf(&p, ".SH NAME\n%s \\- %s\n", c.Name, roff(summary))
-	fmt.Fprintf(&p, ".SH SYNOPSIS\n.B %s\n[\\fICOMMAND\\fR] [\\fIflags\\fR] [\\fIARGUMENT\\fR...]\n", c.Name)
+	fmt.Fprintf(&p.Builder, ".TH %s 1 \"\" \"%s %s\" \"User Commands\"\n.nh\n.ad l\n", strings.ToUpper(c.Name), c.Name, roff(version))
+	fmt.Fprintf(&p.Builder, ".SH NAME\n%s \\- %s\n", c.Name, roff(summary))
+	fmt.Fprintf(&p.Builder, ".SH SYNOPSIS\n.B %s\n[\\fICOMMAND\\fR] [\\fIflags\\fR] [\\fIARGUMENT\\fR...]\n", c.Name)
 	p.section(Section{"Description", [][2]string{{"", c.Help}}})
 	p.WriteString(".SH COMMANDS\n")
 	for _, sub := range c.Commands {
@@ -44,7 +44,7 @@ func (p *manPage) command(parent string, c *Command, inherited []Option) {
 		}
 		return
 	}
-	fmt.Fprintf(p, ".SS \"%s\"\n", strings.ReplaceAll(roff(path+" "+c.Synopsis), `"`, `\(dq`))
+	fmt.Fprintf(&p.Builder, ".SS \"%s\"\n", strings.ReplaceAll(roff(path+" "+c.Synopsis), `"`, `\(dq`))
 	p.entry("", c.Help)
 	p.entry("", c.Detail)
 	if len(c.Aliases) > 0 {
@@ -78,7 +78,7 @@ func (p *manPage) addToGroup(title string, entry [2]string) {
 }
 
 func (p *manPage) section(s Section) {
-	fmt.Fprintf(p, ".SH \"%s\"\n", strings.ToUpper(s.Title))
+	fmt.Fprintf(&p.Builder, ".SH \"%s\"\n", strings.ToUpper(s.Title))
 	for _, e := range s.Entries {
 		p.entry(e[0], e[1])
 	}
@@ -87,9 +87,9 @@ func (p *manPage) section(s Section) {
 func (p *manPage) entry(term, text string) {
 	// \& keeps a line that begins with a period from being read as a request.
 	if term != "" {
-		fmt.Fprintf(p, ".TP\n\\fB%s\\fR\n\\&%s\n", roff(term), roff(text))
+		fmt.Fprintf(&p.Builder, ".TP\n\\fB%s\\fR\n\\&%s\n", roff(term), roff(text))
 	} else if text != "" {
-		fmt.Fprintf(p, ".PP\n\\&%s\n", roff(text))
+		fmt.Fprintf(&p.Builder, ".PP\n\\&%s\n", roff(text))
 	}
 }
 

@@ -162,7 +162,7 @@ type idHeap []string
 func (h *idHeap) Len() int           { return len(*h) }
 func (h *idHeap) Less(i, j int) bool { return (*h)[i] < (*h)[j] }
 func (h *idHeap) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
-func (h *idHeap) Push(id any)        { *h = append(*h, id.(string)) } //nolint:errcheck // it holds only strings
+func (h *idHeap) Push(id any)        { *h = append(*h, id.(string)) }
 
 func (h *idHeap) Pop() any {
 	last := (*h)[len(*h)-1]
