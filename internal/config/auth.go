@@ -9,15 +9,14 @@ import (
 )
 
 // completeAuth decides who may connect and from where. Without an authentication method, the broker
-// is reachable only from this machine unless the operator sets allowAnonymous=true. It reports
-// whether every method has the keys that it requires.
-func (l *loader) completeAuth(confDir string) (ok bool) {
+// is reachable only from this machine unless the operator sets allowAnonymous=true.
+func (l *loader) completeAuth(confDir string) {
 	c := l.config
 	c.Auth.PasswordFile, c.JWT.SecretFile, c.JWT.KeyFile = resolve(confDir, c.Auth.PasswordFile), resolve(confDir,
 		c.JWT.SecretFile), resolve(confDir, c.JWT.KeyFile)
 	l.completeHooks()
 	if !l.chooseMethods() {
-		return false
+		return
 	}
 	why := "no authentication is configured"
 	if c.HasAuthMethod() {
@@ -32,7 +31,6 @@ func (l *loader) completeAuth(confDir string) (ok bool) {
 	l.completeAnonymous(why)
 	switch {
 	case c.HasAuthMethod() || c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly:
-	case len(c.Listeners.Named) > 0 && !l.usesGlobalMethods():
 	case !c.Auth.AllowAnonymous:
 		l.fail("%s: no client could connect, because no authentication is configured: set passwordFile, or username and secretKey",
 			l.withSource("allowAnonymous"))
@@ -42,29 +40,7 @@ func (l *loader) completeAuth(confDir string) (ok bool) {
 			l.withSource("bindAddress"), strings.Join(c.Listeners.BindAddress, ","), beside("passwordFile"),
 			beside("username"), beside("secretKey"), beside("allowAnonymous"))
 	}
-	return true
-}
-
-// usesGlobalMethods reports whether any listener leaves authentication to the global keys.
-func (l *loader) usesGlobalMethods() bool {
-	return slices.ContainsFunc(l.config.AllListeners(), func(one *Listener) bool {
-		own := "listener." + one.Name + "."
-		return !l.isSet(one.Key("login"), own+"allowAnonymous", own+"passwordFile", own+"certificateUser")
-	})
-}
-
-// keyListingMethod returns a key whose value lists the given authentication method, or "" if there
-// is none. It ignores disabled listeners, and those that have their own keys for the method.
-func (l *loader) keyListingMethod(m authMethod) string {
-	if slices.Contains(l.config.Auth.Methods, m.name) {
-		return "login"
-	}
-	for _, one := range l.config.AllListeners() {
-		if slices.Contains(one.Methods, m.name) && !l.isSet("listener."+one.Name+"."+m.keys[0]) {
-			return one.Key("login")
-		}
-	}
-	return ""
+	l.checkMethods()
 }
 
 // authMethod lists the keys that an authentication method requires.
@@ -106,7 +82,7 @@ func (l *loader) chooseMethods() (ok bool) {
 		if n.anyKey && len(present) > 0 || n.optional {
 			missing = nil
 		}
-		named := l.keyListingMethod(n)
+		named := l.keyListingMethod(n.name)
 		switch {
 		case len(present) > 0 && len(missing) > 0:
 			l.fail("%s is set, but %s is not: set both, or neither", l.withSource(present[0]), missing[0])
@@ -175,18 +151,12 @@ func (l *loader) checkMethods() {
 		case auth.LoginHTTP:
 			l.checkLoginHook()
 		case auth.LoginCertificate:
-			if !l.config.verifiesCertificates() {
+			if c := l.config; !c.Listeners.ProxyCertificates && (!c.TLS.Enabled || c.TLS.ClientCAFile == "") {
 				l.fail("certificate authentication requires TLS: set enableTlsServer=true, " +
 					"and set sslCaCertFile to the CAs that issue client certificates")
 			}
 		}
 	}
-}
-
-// verifiesCertificates reports whether any listener can authenticate a client by its certificate.
-func (c *Config) verifiesCertificates() bool {
-	return c.Listeners.ProxyCertificates || c.TLS.Enabled && c.TLS.HasClientCAs() ||
-		slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return l.ProxyCertificates || l.TLS.HasClientCAs() })
 }
 
 func (l *loader) checkTokens() {

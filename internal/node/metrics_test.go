@@ -122,9 +122,7 @@ func TestEveryCounterIsExported(t *testing.T) {
 
 	var s metrics.Snapshot
 	fillServer(&s, srv)
-	// Persistent is exported only through Offline, so make the two equal.
-	fillSessions(&s, &ses, now, 2*int64(now.Persistent))
-	s.Sessions.Stored = 0
+	fillSessions(&s, &ses, now)
 	fillStore(&s, st)
 	s.RocketMQ = &metrics.RocketMQ{}
 	fillRocketMQ(s.RocketMQ, &rmq)

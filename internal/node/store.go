@@ -63,16 +63,13 @@ func newClient(c *config.Config, troubles *cluster.Problems) (*remoting.Client, 
 
 // openStore opens the embedded log or the RocketMQ store. It waits for RocketMQ until ctx is done.
 func (n *Node) openStore(ctx context.Context) error {
-	if !n.cfg.Store.Persistence {
-		return n.openMemoryStore()
-	}
 	var err error
 	if n.client != nil {
 		if err = checkReservedTopics(n.cfg); err != nil {
 			return err
 		}
 	}
-	if n.dataDir, err = openDataDir(n.cfg, n.log); err != nil {
+	if err = claimDataDir(n.cfg.Store.DataDir, n.cfg.Store.Type); err != nil {
 		return err
 	}
 	if n.bans, err = ban.Open(filepath.Join(n.cfg.Store.DataDir, bansFile), time.Now); err != nil {
@@ -154,7 +151,6 @@ func localOptions(n *Node) local.Options {
 		DropWills:        !c.Meta.Enabled,
 		NoWillGrace:      c.Meta.WillGrace == 0,
 		NoSync:           !c.Store.SyncFlush,
-		RebuildView:      n.control.RebuildView,
 		BeforeWait:       n.beforeStoreWaits,
 		Logger:           n.log,
 	}
@@ -177,7 +173,7 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		Bans:     n.bans,
 
 		Client:   n.client,
-		Dir:      n.dataDir.views,
+		Dir:      c.Store.DataDir,
 		Logger:   n.log,
 		Problems: n.troubles,
 		Context:  ctx,
@@ -190,8 +186,6 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		},
 		FinalizeUpgrade: c.Cluster.FinalizeUpgrade,
 		BeforeWait:      n.beforeStoreWaits,
-
-		PercentFirstTopics: c.RocketMQ.PercentFirstTopics,
 
 		StaticFirstTopics: c.RocketMQ.StaticFirstTopics,
 		Cluster:           c.RocketMQ.ClusterName,

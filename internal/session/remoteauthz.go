@@ -11,7 +11,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // The authorization server (Options.Authorizer) is asked about everything that the rules allow,
@@ -77,8 +76,7 @@ func authzUnavailable(code mqtt.ReasonCode, err error) *mqtt.Error {
 // authorizeWill asks the authorization server about the will in a CONNECT. A non-nil result refuses
 // the CONNECT.
 func (az *authorizer) authorizeWill(w *mqtt.Will) *mqtt.Error {
-	name := az.env.realTopic(string(w.Topic))
-	allowed, _, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Publish, Topic: name, QoS: w.QoS, Retain: w.Retain})
+	allowed, _, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Publish, Topic: string(w.Topic), QoS: w.QoS, Retain: w.Retain})
 	switch {
 	case allowed:
 		return nil
@@ -207,7 +205,7 @@ func (az *authorizer) authorizeStored(old *store.Session) *mqtt.Error {
 	var asked []auth.AuthzRequest
 	if old != nil {
 		for i := range old.Subscriptions {
-			if s := subscriptionOf(&old.Subscriptions[i]); !s.p2p() && !carrier.IsTopic(s.Filter) {
+			if s := subscriptionOf(&old.Subscriptions[i]); !s.p2p() {
 				asked = append(asked, az.requestFor(s))
 			}
 		}
@@ -247,7 +245,7 @@ func (az *authorizer) reauthorize(will *store.Will) error {
 	az.applyDecisions(asked, refused, true)
 	if will != nil && !will.Granted {
 		allowed, _, err := az.ask(az.remote.ctx,
-			&auth.AuthzRequest{Action: acl.Publish, Topic: az.env.realTopic(will.Topic), QoS: will.QoS, Retain: will.Retain})
+			&auth.AuthzRequest{Action: acl.Publish, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain})
 		if err != nil {
 			return err
 		}

@@ -8,15 +8,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The values of Report.What that other packages act on.
-const (
-	ReportRefused             = msgRefused
-	ReportPublishRefused      = msgPublishRefused
-	ReportSubscriptionRefused = msgSubscriptionRefused
-	ReportNotSent             = msgNotSent
-	ReportDisconnected        = "client cut off"
-)
-
 // The log messages for problems with a client. The field "reason" gives the cause.
 const (
 	msgRefused             = "client refused"
@@ -33,7 +24,7 @@ const (
 func reportKind(msg string) string {
 	switch msg {
 	case msgDisconnected:
-		return ReportDisconnected
+		return "client cut off"
 	case msgThrottled:
 		return "client held back"
 	}
@@ -108,7 +99,7 @@ const (
 	mayNotRead            = "the client may not read any topic that matches this filter"
 	mayNotPublishWill     = "the client may not publish to its will topic"
 	authorizerUnavailable = "the authorization server is unavailable"
-	enableHint            = "set enableMetaModule=true to enable them; retained messages also need retainAvailable=true"
+	enableHint            = "set enableMetaModule=true to enable them"
 	shuttingDown          = "the server is shutting down"
 	tooManySessions       = "there are too many persistent sessions"
 )
@@ -132,8 +123,6 @@ func storeFault(err error) *mqtt.Error {
 		return say(mqtt.QuotaExceeded, "the store is full", "free up disk space, lower retentionTime, or delete abandoned sessions")
 	case errors.Is(err, store.ErrTooLarge):
 		return say(mqtt.QuotaExceeded, "the message is too large for the store", "")
-	case errors.Is(err, store.ErrDelayedQuota):
-		return say(mqtt.QuotaExceeded, "there are too many delayed messages", "raise maxDelayedMessages or maxDelayedBytes")
 	case errors.Is(err, store.ErrQuota):
 		return say(mqtt.QuotaExceeded, "there are too many retained messages", "raise maxRetainedTopicNum or maxRetainedBytes")
 	case errors.Is(err, store.ErrTopic):

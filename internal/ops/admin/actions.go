@@ -53,9 +53,6 @@ func (a *Admin) EndSession(ctx context.Context, id string) error {
 	case err != nil:
 		return storeError(err)
 	case !found:
-		if one, err := a.Client(id); err == nil && one.State == Elsewhere {
-			return errOnOtherNode()
-		}
 		return errClientNotFound(id)
 	}
 	return nil

@@ -88,10 +88,7 @@ func (c *conn) open() {
 		}
 	}
 	if err != nil {
-		// a port probe is not a refusal
-		if errors.Is(err, errNoHeader) || c.sock.handshake.bytes > 0 {
-			c.s.stats.handshakes.Add(1)
-		}
+		c.s.stats.handshakes.Add(1)
 		// Log nothing here. A missing PROXY header has already been logged, and a peer that closes
 		// without sending anything is only probing the port.
 		if errors.Is(err, errNoHeader) || c.sock.handshake.bytes == 0 {

@@ -4,7 +4,6 @@ package server
 
 import (
 	"errors"
-	"io/fs"
 	"net"
 )
 
@@ -20,10 +19,9 @@ func (*poller) wake()                                 {}
 func (*poller) add(int, *conn) error                  { return errors.ErrUnsupported }
 func (*poller) closeSocket(int)                       {}
 func (*poller) poll(bool, func(*conn, readiness)) int { return 0 }
-func duplicate(streamSocket) (int, error)             { return -1, errors.ErrUnsupported }
+func duplicate(*net.TCPConn) (int, error)             { return -1, errors.ErrUnsupported }
 func readFD(int, []byte) (int, error)                 { return 0, errors.ErrUnsupported }
 func writeFD(int, [][]byte) (int, error)              { return 0, errors.ErrUnsupported }
 func quickAckFD(int)                                  {}
 func closeWriteFD(int)                                {}
 func discardUnsentFD(int)                             {}
-func restrictFD(int, fs.FileMode)                     {}

@@ -62,7 +62,7 @@ func (c *Changelog) load(db *pebble.DB) error {
 			return err
 		}
 	}
-	return c.tally.Load(db)
+	return nil
 }
 
 func (c *Changelog) loadSnapshots(q int) error {

@@ -50,7 +50,6 @@ func (t *Txn) ImportSession(client string, b []byte) error {
 		}
 	}
 	t.sessions++
-	t.MarkAbsent(client)
 	if err := t.putHead(client, &w.head); err != nil {
 		return err
 	}

@@ -23,7 +23,6 @@ func (t *Txn) removeSession(client string, keepGroups map[string]bool) error {
 			return err
 		}
 	}
-	t.tally.add(client, head, -1)
 	if err := t.unindex(client, head); err != nil {
 		return err
 	}

@@ -58,7 +58,6 @@ type Txn struct {
 	rec      *Record       // the record being applied
 	lastStep step
 	sessions int64
-	tally    tallyDelta
 	buf      []byte    // buffer for the result of Get
 	lastHead headCache // see Head
 }

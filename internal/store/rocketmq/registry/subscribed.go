@@ -21,9 +21,8 @@ func (r *Registry) RegisterSubscribed(f string) {
 	}
 }
 
-// registerAllSubscribed registers every topic that this node consumes. That includes a topic whose
-// subscriber left before an application created it. Otherwise a filter such as # would cover the
-// topic on this node but not on the others.
+// registerAllSubscribed registers every first-level topic that appears literally in this node's
+// subscription filters.
 func (r *Registry) registerAllSubscribed() {
 	for _, f := range r.opts.Subscribed() {
 		r.RegisterSubscribed(f)

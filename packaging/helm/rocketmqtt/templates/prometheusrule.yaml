@@ -2,13 +2,12 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ include "rocketmqtt.fullname" . }}
+  name: {{ .Release.Name }}
   labels:
-    {{- include "rocketmqtt.labels" . | nindent 4 }}
+    {{- include "labels" . | nindent 4 }}
     {{- with .Values.prometheusRule.labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- /* The Prometheus Operator names the job after the Service. */}}
-  {{- .Files.Get "alerts.yaml" | replace ".*rocketmqtt.*" (printf ".*rocketmqtt.*|%s-nodes" (include "rocketmqtt.fullname" .)) | nindent 2 }}
+  {{- .Files.Get "alerts.yaml" | nindent 2 }}
 {{- end }}
