@@ -51,12 +51,13 @@ $(GOLANGCI):
 	rmdir .tools/install
 
 # Before version 1.27, Go may report the end of the fuzz time as a failure (golang/go#75804). A real
-# failure can be told apart because it saves its failing input.
+# failure can be told apart because it saves its failing input. The fuzzer also minimizes every
+# input that adds coverage, which takes most of its time unless the attempts are limited.
 fuzz: ## runs every fuzz target for FUZZTIME
 	@set -eu; \
 	for dir in $$(grep -rlE '^func Fuzz' --include='*_test.go' internal | xargs -n1 dirname | sort -u); do \
 		for target in $$(go test -list '^Fuzz' ./$$dir | grep '^Fuzz'); do \
-			if out=$$(go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 5s ./$$dir 2>&1); then \
+			if out=$$(go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1000x ./$$dir 2>&1); then \
 				echo "$$dir $$target: $$(echo "$$out" | grep execs | tail -n 1)"; \
 			elif echo "$$out" | grep -q 'Failing input' || ! echo "$$out" | grep -q 'context deadline exceeded'; then \
 				echo "$$dir $$target:"; echo "$$out"; exit 1; \
@@ -84,6 +85,7 @@ dist: ## builds archives, deb, rpm, image and chart in dist/; PLATFORMS=linux/am
 	packaging/build
 
 dist-test: dist ## installs, upgrades, runs and removes the packages in dist/
+	tests/install dist test
 	tests/dist/run
 
 clean:

@@ -23,9 +23,16 @@ func allowed() map[string][]string {
 	return map[string][]string{
 		// auth and operator are needed to write password files.
 		"cmd/rocketmqtt": {
-			"internal/access/auth", "internal/access/operator", "internal/base/cores", "internal/config", "internal/node",
-			"internal/ops/admin", "internal/ops/systemd", "internal/protocol/client", "internal/protocol/mqtt",
-			"internal/protocol/topic",
+			"internal/access/auth", "internal/access/operator", "internal/base/cores", "internal/base/manual",
+			"internal/base/termtext", "internal/config", "internal/config/mosquitto", "internal/node", "internal/ops/admin",
+			"internal/ops/apiclient", "internal/ops/ctl", "internal/ops/systemd", "internal/ops/transfer",
+			"internal/ops/transfer/dynsec", "internal/ops/transfer/exportfile", "internal/ops/transfer/mosquittodb",
+			"internal/protocol/client", "internal/protocol/mqtt", "internal/store/backup", "internal/tools",
+		},
+		// tools implements pub and sub.
+		"internal/tools": {
+			"internal/base/ciphers", "internal/base/duration", "internal/protocol/client", "internal/protocol/mqtt",
+			"internal/protocol/topic", "internal/protocol/wire",
 		},
 		// The root package embeds the broker in other Go programs.
 		".": {"internal/config", "internal/node"},
@@ -33,30 +40,62 @@ func allowed() map[string][]string {
 		// node assembles everything, and only cmd and the root package import it.
 		"internal/node": {
 			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/access/hook",
-			"internal/access/operator", "internal/base/filewatch", "internal/base/pulse", "internal/base/throttle",
-			"internal/config", "internal/ops/admin", "internal/ops/api", "internal/ops/console", "internal/ops/metrics",
-			"internal/ops/trace", "internal/protocol/listen", "internal/protocol/mqtt", "internal/protocol/remoting",
+			"internal/access/operator", "internal/base/ciphers", "internal/base/filewatch", "internal/base/health", "internal/base/pulse",
+			"internal/base/throttle", "internal/bridge", "internal/config", "internal/ops/admin", "internal/ops/api",
+			"internal/ops/console", "internal/ops/metrics", "internal/ops/topictree", "internal/ops/trace",
+			"internal/ops/transfer", "internal/protocol/listen", "internal/protocol/mqtt", "internal/protocol/remoting",
 			"internal/protocol/server", "internal/protocol/topic", "internal/protocol/wire", "internal/session",
-			"internal/session/events", "internal/session/limit", "internal/session/router", "internal/store",
-			"internal/store/changelog", "internal/store/local", "internal/store/retained", "internal/store/rocketmq",
-			"internal/store/rocketmq/cluster", "internal/store/rocketmq/java", "internal/store/rocketmq/registry",
-			"internal/store/rocketmq/retain",
+			"internal/session/delayed", "internal/session/events", "internal/session/limit", "internal/session/router",
+			"internal/session/share", "internal/store", "internal/store/backup", "internal/store/changelog",
+			"internal/store/local", "internal/store/retained", "internal/store/rocketmq", "internal/store/rocketmq/cluster",
+			"internal/store/rocketmq/java", "internal/store/rocketmq/registry", "internal/store/rocketmq/retain",
 		},
 
+		// ctl holds the commands that call the API. It takes only the result types from admin.
+		"internal/ops/ctl": {
+			"internal/base/duration", "internal/base/termtext", "internal/ops/admin", "internal/ops/apiclient",
+		},
+		"internal/ops/apiclient": {"internal/base/termtext"},
 		// console renders admin as web pages.
 		"internal/ops/console": {
 			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/ops/api",
 		},
 		// api serves admin over HTTP and checks the caller's role.
 		"internal/ops/api": {
-			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/protocol/listen",
+			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/ops/transfer",
+			"internal/protocol/listen",
 		},
 		// operator holds the console's accounts, whose passwords are hashed like those of clients.
 		"internal/access/operator": {"internal/access/auth"},
 		// admin implements the queries and actions of operators, independently of HTTP.
 		"internal/ops/admin": {
-			"internal/access/ban", "internal/ops/metrics", "internal/ops/trace", "internal/protocol/mqtt",
+			"internal/access/ban", "internal/base/health", "internal/ops/metrics", "internal/ops/topictree",
+			"internal/ops/trace", "internal/ops/transfer", "internal/ops/transfer/exportfile", "internal/protocol/mqtt",
 			"internal/protocol/topic", "internal/session", "internal/session/router", "internal/store",
+			"internal/store/carrier",
+		},
+
+		// topictree observes the router.
+		"internal/ops/topictree": {"internal/session/router", "internal/store", "internal/store/carrier"},
+		// transfer exports and imports. Its subpackages are file formats, and do no I/O on a store.
+		"internal/ops/transfer": {
+			"internal/base/throttle", "internal/ops/transfer/exportfile", "internal/protocol/topic", "internal/session",
+			"internal/session/cursor", "internal/session/delayed", "internal/session/router", "internal/session/share",
+			"internal/store", "internal/store/carrier",
+		},
+		"internal/ops/transfer/dynsec": {"internal/access/auth", "internal/protocol/topic"},
+		"internal/ops/transfer/exportfile": {
+			"internal/protocol/mqtt", "internal/protocol/topic", "internal/store",
+		},
+		"internal/ops/transfer/mosquittodb": {
+			"internal/ops/transfer/exportfile", "internal/protocol/topic", "internal/session",
+		},
+
+		// bridge is a client of the local sessions and of a remote broker.
+		"internal/bridge": {
+			"internal/base/health", "internal/base/throttle", "internal/protocol/client", "internal/protocol/mqtt",
+			"internal/protocol/server", "internal/protocol/topic", "internal/protocol/wire", "internal/session",
+			"internal/store",
 		},
 
 		"internal/protocol/server": {
@@ -64,10 +103,11 @@ func allowed() map[string][]string {
 			"internal/protocol/mqtt", "internal/session",
 		},
 		"internal/session": {
-			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/base/throttle",
-			"internal/ops/trace", "internal/protocol/mqtt", "internal/protocol/topic", "internal/session/cursor",
-			"internal/session/inflight", "internal/session/limit", "internal/session/pool", "internal/session/router",
-			"internal/session/share", "internal/session/sys", "internal/session/will", "internal/store",
+			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/base/duration",
+			"internal/base/throttle", "internal/ops/trace", "internal/protocol/mqtt", "internal/protocol/topic",
+			"internal/session/cursor", "internal/session/delayed", "internal/session/inflight", "internal/session/limit",
+			"internal/session/pool", "internal/session/router", "internal/session/share", "internal/session/sys",
+			"internal/session/will", "internal/store", "internal/store/carrier",
 		},
 		// share sees clients through an interface, so it needs neither packets nor authentication.
 		"internal/session/share": {
@@ -79,7 +119,7 @@ func allowed() map[string][]string {
 		"internal/session/events": {"internal/base/throttle", "internal/session", "internal/store"},
 		// router works with messages and topics instead of packets, so its tests need no
 		// connection.
-		"internal/session/router": {"internal/protocol/topic", "internal/store"},
+		"internal/session/router": {"internal/protocol/topic", "internal/store", "internal/store/carrier"},
 		"internal/ops/metrics":    {"internal/protocol/listen"},
 		// inflight tracks packet IDs and record positions, and knows neither clients nor stores.
 		"internal/session/inflight": {"internal/protocol/mqtt", "internal/store"},
@@ -91,6 +131,15 @@ func allowed() map[string][]string {
 		"internal/session/sys":    {"internal/store"},
 		"internal/session/will":   {"internal/base/throttle", "internal/protocol/mqtt", "internal/store"},
 
+		"internal/session/delayed": {"internal/base/throttle", "internal/protocol/topic", "internal/store"},
+
+		"internal/store/backup":   {"internal/store/kv", "internal/store/local"},
+		"internal/store/carrier":  {"internal/store"},
+		"internal/base/ciphers":   {},
+		"internal/base/duration":  {},
+		"internal/base/manual":    {},
+		"internal/base/termtext":  {},
+		"internal/base/health":    {},
 		"internal/base/cores":     {},
 		"internal/base/redact":    {},
 		"internal/store/kv":       {"internal/store"},
@@ -99,8 +148,9 @@ func allowed() map[string][]string {
 		// index finds the messages for a topic filter in either store.
 		"internal/store/index": {"internal/store"},
 		"internal/store/local": {
-			"internal/base/throttle", "internal/protocol/topic", "internal/store", "internal/store/index", "internal/store/kv",
-			"internal/store/retaindb", "internal/store/view",
+			"internal/base/health", "internal/base/throttle", "internal/protocol/topic", "internal/store",
+			"internal/store/carrier", "internal/store/index", "internal/store/kv", "internal/store/retaindb",
+			"internal/store/view",
 		},
 		// view is the session database of both stores.
 		"internal/store/view": {"internal/store", "internal/store/kv"},
@@ -114,14 +164,14 @@ func allowed() map[string][]string {
 
 		"internal/store/rocketmq": {
 			"internal/base/pulse", "internal/base/throttle", "internal/protocol/remoting", "internal/protocol/remoting/message",
-			"internal/store", "internal/store/changelog", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
-			"internal/store/rocketmq/consume", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog",
-			"internal/store/rocketmq/produce", "internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry",
-			"internal/store/rocketmq/retain", "internal/store/rocketmq/sessions",
+			"internal/store", "internal/store/carrier", "internal/store/changelog", "internal/store/rocketmq/cluster",
+			"internal/store/rocketmq/codec", "internal/store/rocketmq/consume", "internal/store/rocketmq/java",
+			"internal/store/rocketmq/nodelog", "internal/store/rocketmq/produce", "internal/store/rocketmq/queuelog",
+			"internal/store/rocketmq/registry", "internal/store/rocketmq/retain", "internal/store/rocketmq/sessions",
 		},
 		"internal/store/rocketmq/cluster": {
-			"internal/base/throttle", "internal/protocol/remoting", "internal/protocol/remoting/message",
-			"internal/protocol/topic", "internal/store",
+			"internal/base/health", "internal/base/throttle", "internal/protocol/remoting",
+			"internal/protocol/remoting/message", "internal/protocol/topic", "internal/store",
 		},
 		// view defines the cutoff for records that have to be rewritten.
 		"internal/store/rocketmq/registry": {
@@ -187,9 +237,10 @@ func allowed() map[string][]string {
 			"internal/protocol/topic", "internal/store", "internal/testsupport/testutil",
 		},
 		"internal/ops/admin/admintest": {
-			"internal/access/auth", "internal/access/ban", "internal/ops/admin", "internal/ops/metrics", "internal/ops/trace",
-			"internal/protocol/mqtt", "internal/protocol/server", "internal/session", "internal/session/router",
-			"internal/store/local", "internal/testsupport/mqtttest", "internal/testsupport/testutil",
+			"internal/access/auth", "internal/access/ban", "internal/ops/admin", "internal/ops/metrics",
+			"internal/ops/topictree", "internal/ops/trace", "internal/protocol/mqtt", "internal/protocol/server",
+			"internal/session", "internal/session/router", "internal/store/local", "internal/testsupport/mqtttest",
+			"internal/testsupport/testutil",
 		},
 		"internal/protocol/remoting/remotingtest": {},
 		"internal/testsupport/rocketmqtest":       {"internal/testsupport/porttest"},
@@ -206,10 +257,14 @@ func allowed() map[string][]string {
 		// The codec for stored messages does no I/O.
 		"internal/protocol/remoting/message": {},
 
-		// config checks the syntax of RocketMQ addresses and of authentication settings.
+		// config checks the syntax of RocketMQ addresses, authentication settings and bridge rules.
 		"internal/config": {
-			"internal/access/auth", "internal/access/hook", "internal/base/redact", "internal/protocol/remoting",
+			"internal/access/auth", "internal/access/hook", "internal/base/redact", "internal/bridge", "internal/protocol/mqtt",
+			"internal/protocol/remoting", "internal/protocol/topic", "internal/session",
 		},
+
+		// mosquitto translates a mosquitto.conf into settings.
+		"internal/config/mosquitto": {"internal/config"},
 
 		// hook calls HTTP servers for authentication and authorization.
 		"internal/access/hook": {
@@ -237,7 +292,7 @@ func allowed() map[string][]string {
 // listed may not be imported, so every new dependency needs a reason and a place.
 func importersOf() map[string][]string {
 	return map[string][]string{
-		"github.com/alecthomas/kong":       {"cmd/rocketmqtt"},
+		"github.com/alecthomas/kong":       {"cmd/rocketmqtt", "internal/base/manual"},
 		"github.com/magiconair/properties": {"internal/config"},
 		"github.com/coder/websocket":       {"internal/protocol/client", "internal/ops/console"},
 		"github.com/gobwas/ws":             {"internal/protocol/server"},
@@ -246,15 +301,17 @@ func importersOf() map[string][]string {
 			"internal/store/changelog", "internal/ops/admin/admintest", "internal/store/index", "internal/store/local",
 			"internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume",
 			"internal/store/rocketmq/sessions", "internal/store/view", "internal/store/kv", "internal/store/retaindb",
+			"internal/store/backup",
 		},
 		"github.com/cespare/xxhash/v2": {
-			"internal/session/will",
+			"internal/session/will", "internal/ops/transfer", "internal/ops/transfer/mosquittodb", "internal/store",
 			"internal/ops/trace", "internal/session", "internal/store/changelog", "internal/store/index",
 			"internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java",
 			"internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions",
 		},
 		"golang.org/x/sys/unix":          {"internal/base/filewatch", "internal/protocol/server"},
 		"golang.org/x/sync/singleflight": {"internal/store/local"},
+		"golang.org/x/sync/errgroup":     {"internal/ops/admin", "internal/ops/transfer"},
 		"golang.org/x/sync/semaphore":    {"internal/ops/api"},
 		// huma validates requests and generates the OpenAPI document, and has no dependencies.
 		"github.com/danielgtaylor/huma/v2": {"internal/ops/api"},
@@ -265,6 +322,12 @@ func importersOf() map[string][]string {
 		// These parse client tokens and the key sets of identity providers.
 		"github.com/golang-jwt/jwt/v5": {"internal/access/auth"},
 		"github.com/MicahParks/jwkset": {"internal/access/auth"},
+		// These give pub and sub SOCKS5, and encrypted keys, which the standard library cannot
+		// read.
+		"golang.org/x/net/proxy":   {"internal/tools"},
+		"github.com/youmark/pkcs8": {"internal/tools"},
+		// text knows how many columns a character takes in a terminal.
+		"golang.org/x/text": {"internal/base/termtext"},
 		// term reads a password without echoing it.
 		"golang.org/x/term": {"cmd/rocketmqtt"},
 		// RocketMQ producers may compress bodies with zstd.

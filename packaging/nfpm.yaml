@@ -15,6 +15,12 @@ contents:
   - {src: "packaging/conf/*.conf", dst: /etc/rocketmqtt, type: config|noreplace, file_info: {mode: 0640, group: rocketmqtt}}
   - {src: "conf/*.conf", dst: /usr/share/rocketmqtt/conf, file_info: {mode: 0644}}
   - {src: "packaging/monitoring/*", dst: /usr/share/rocketmqtt/monitoring, file_info: {mode: 0644}}
+  - {src: dist/share/man/man1/rocketmqtt.1.gz, dst: /usr/share/man/man1/rocketmqtt.1.gz, file_info: {mode: 0644}}
+  - {src: dist/share/bash-completion/completions/rocketmqtt, dst: /usr/share/bash-completion/completions/rocketmqtt, file_info: {mode: 0644}}
+  - {src: dist/share/fish/vendor_completions.d/rocketmqtt.fish, dst: /usr/share/fish/vendor_completions.d/rocketmqtt.fish, file_info: {mode: 0644}}
+  # Debian's zsh searches a different directory than that of other distributions.
+  - {src: dist/share/zsh/site-functions/_rocketmqtt, dst: /usr/share/zsh/vendor-completions/_rocketmqtt, packager: deb, file_info: {mode: 0644}}
+  - {src: dist/share/zsh/site-functions/_rocketmqtt, dst: /usr/share/zsh/site-functions/_rocketmqtt, packager: rpm, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/rocketmqtt/copyright, file_info: {mode: 0644}}
   - {src: "${BINARIES}/LICENSES", dst: /usr/share/doc/rocketmqtt/LICENSES, expand: true, file_info: {mode: 0644}}
 scripts: {preinstall: packaging/preinstall.sh, postinstall: packaging/postinstall.sh, preremove: packaging/preremove.sh}

@@ -2,102 +2,110 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"net"
-	"net/http"
-	"net/url"
-	"strings"
+	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
+	"github.com/alecthomas/kong"
+	"golang.org/x/term"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
 )
 
-// nodeFlags holds the flags of the commands that query a running node.
+// nodeFlags holds the flags that select a node.
 type nodeFlags struct {
-	source
-	Console string `placeholder:"URL" help:"Query the node at this console URL, such as https://alice:secret@mqtt-1:9091. Default: the local node that uses this configuration."`
-	JSON    bool   `name:"json" help:"Print the node's response as JSON."`
-}
-
-// requestTimeout is the timeout of an API request.
-const requestTimeout = 5 * time.Second
-
-// apiClient queries the HTTP API of one node.
-type apiClient struct {
-	http http.Client
-	base *url.URL
+	source  `group:"node"`
+	Console string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration."`
+	CAFile  string `group:"node" name:"cafile" placeholder:"FILE" help:"CA certificates for an https:// console URL. Default: those of the system."`
 }
 
 // connect returns a client for the node at --console, or for the local node's Unix socket.
-func (n *nodeFlags) connect() (*apiClient, error) {
-	if n.Console != "" {
-		base, err := url.Parse(strings.TrimSuffix(n.Console, "/"))
-		if err != nil || base.Scheme != "http" && base.Scheme != "https" {
-			return nil, usageError("--console %s: want http://host:port or https://host", n.Console)
+func (n *nodeFlags) connect() (*apiclient.Client, error) {
+	if n.Console != "" || n.CAFile != "" {
+		a, err := apiclient.Remote(n.Console, n.CAFile, os.Getenv(apiclient.PasswordVariable))
+		if err != nil {
+			return nil, usageError("%w", err)
 		}
-		return &apiClient{http: http.Client{Timeout: requestTimeout}, base: base}, nil
+		return a, nil
 	}
 	cfg, _, err := n.load()
 	if err != nil {
 		return nil, usageError("%w", err)
 	}
-	socket := node.SocketPath(cfg)
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		nc, err := new(net.Dialer).DialContext(ctx, "unix", socket)
-		if err != nil {
-			return nil,
-				fmt.Errorf(
-					"cannot connect to a node at %s: %w\nrun this command as the broker's user, "+
-						"with the same --conf and --data-dir; rocketmqtt doctor checks whether the broker is running",
-					socket, errors.Unwrap(err))
-		}
-		return nc, nil
-	}
-	return &apiClient{
-		http: http.Client{Timeout: requestTimeout, Transport: &http.Transport{DialContext: dial}},
-		base: &url.URL{Scheme: "http", Host: "localhost"},
-	}, nil
+	return apiclient.Local(node.SocketPath(cfg)), nil
 }
 
-// get sends a GET request and decodes the JSON response into out.
-func (a *apiClient) get(ctx context.Context, path string, query url.Values, out any) error {
-	at := a.base.JoinPath("/api/v1", path)
-	at.RawQuery = query.Encode()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), http.NoBody)
-	if err != nil {
-		return err
-	}
-	resp, err := a.http.Do(req)
-	if err != nil {
-		var wrapped *url.Error
-		if errors.As(err, &wrapped) {
-			return wrapped.Err // omit the URL, which may contain a password
-		}
-		return err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	const limit = 16 << 20
-	body := io.LimitReader(resp.Body, limit)
-	if resp.StatusCode != http.StatusOK {
-		var problem struct{ Title, Detail, Hint string }
-		if json.NewDecoder(body).Decode(&problem) != nil || problem.Title == "" {
-			return fmt.Errorf("the node responded with %s", resp.Status)
-		}
-		return errors.New(joinNonEmpty(": ", problem.Title, problem.Detail) + strings.TrimSuffix("\n"+problem.Hint, "\n"))
-	}
-	return json.NewDecoder(body).Decode(out)
+// onNode adds the common flags to a command of package ctl, or to a group of such commands.
+type onNode[T any] struct {
+	ctlFlags
+	Command T `embed:""`
 }
 
-// joinNonEmpty joins the non-empty strings with the given separator.
-func joinNonEmpty(between string, all ...string) string {
-	var some []string
-	for _, s := range all {
-		if s != "" {
-			some = append(some, s)
-		}
+// Help returns the text that is printed after the usage line.
+func (o *onNode[T]) Help() string {
+	if c, ok := any(&o.Command).(kong.HelpProvider); ok {
+		return c.Help()
 	}
-	return strings.Join(some, between)
+	return ""
+}
+
+// bind returns the command that runs the selected subcommand, or o's own command if it has none.
+func (o *onNode[T]) bind(selected any) command {
+	c, ok := selected.(ctl.Command)
+	if !ok {
+		c = any(&o.Command).(ctl.Command) // kong selects only nodes without subcommands
+	}
+	return &ctlCommand{o.ctlFlags, c}
+}
+
+type ctlFlags struct {
+	JSON bool `name:"json" help:"Print JSON."`
+	nodeFlags
+	Timeout ctl.Duration `group:"node" placeholder:"TIME" default:"30s" help:"How long to wait for each response. Default: 30s, and an hour for deletions."`
+}
+
+// ctlCommand runs a command of package ctl in this process's environment.
+type ctlCommand struct {
+	ctlFlags
+	command ctl.Command
+}
+
+func (c *ctlCommand) run(stdout, stderr io.Writer) (code int) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	// a second signal ends a process that is blocked on its input or output
+	context.AfterFunc(ctx, stop)
+	a, err := c.connect()
+	if err != nil {
+		return reportError(stderr, err)
+	}
+	defer a.Close()
+	a.Timeout = time.Duration(c.Timeout)
+	err = c.command.Execute(ctx, &ctl.Env{
+		API: a, JSON: c.JSON, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Interactive: onTerminal(os.Stdin),
+		Terminal: onTerminal(stdout),
+	})
+	var status ctl.ExitStatus
+	switch {
+	case err == nil:
+		return exitOK
+	case errors.As(err, &status):
+		return int(status)
+	case errors.As(err, new(ctl.UsageError)):
+		return reportError(stderr, usageError("%w", err))
+	case ctx.Err() != nil:
+		err = errInterrupted
+	}
+	printError(stderr, err)
+	return exitFailed
+}
+
+func onTerminal(stream any) bool {
+	file, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(file.Fd())) //nolint:gosec // a file descriptor fits in an int
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 )
 
 type benchCommand struct {
@@ -92,11 +94,12 @@ type benchResult struct {
 
 // String returns a one-line summary.
 func (r *benchResult) String() string {
-	line := fmt.Sprintf("sent %s (%s/s)  received %s  lost %s  duplicates %s  out of order %s",
-		thousands(r.Sent), thousands(int64(float64(r.Sent)/r.Seconds)),
-		thousands(r.Received), thousands(r.Lost), thousands(r.Duplicates), thousands(r.OutOfOrder))
+	// Scripts search this line for its labels, so they must not change.
+	line := fmt.Sprintf("sent %s (%s/s)  received %s  lost %s  double %s  out of order %s",
+		termtext.Thousands(r.Sent), termtext.Thousands(int64(float64(r.Sent)/r.Seconds)),
+		termtext.Thousands(r.Received), termtext.Thousands(r.Lost), termtext.Thousands(r.Duplicates), termtext.Thousands(r.OutOfOrder))
 	if r.Refused > 0 {
-		line += "  refused " + thousands(r.Refused)
+		line += "  refused " + termtext.Thousands(r.Refused)
 	}
 	times, what := r.Latency, ""
 	if r.Subscribers == 0 {
@@ -111,22 +114,13 @@ func (r *benchResult) violation() error {
 	case r.QoS == 0:
 		return nil
 	case r.Lost > 0:
-		return fmt.Errorf("%s acknowledged messages were lost", thousands(r.Lost))
+		return fmt.Errorf("%s acknowledged messages were lost", termtext.Thousands(r.Lost))
 	case r.OutOfOrder > 0:
-		return fmt.Errorf("%s messages arrived after later messages from the same publisher", thousands(r.OutOfOrder))
+		return fmt.Errorf("%s messages arrived after later messages from the same publisher", termtext.Thousands(r.OutOfOrder))
 	case r.QoS == 2 && r.Duplicates > 0:
 		return errors.New("QoS 2 messages were delivered more than once")
 	}
 	return nil
-}
-
-// thousands formats n with thousands separators, such as 12,345.
-func thousands(n int64) string {
-	text := fmt.Sprint(n)
-	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
 }
 
 // drainTimeout is how long bench waits for the last messages. If none arrives for this long, the

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/tools"
 )
 
 // benchHeader is the size of the header at the start of each payload. The header holds the
@@ -21,6 +22,7 @@ const benchHeader = 4 + 8 + 8
 // benchRun holds the state of one benchmark run.
 type benchRun struct {
 	*benchCommand
+	connector *tools.Connector
 	prefix    string
 	began     time.Time // the times in payloads are relative to this
 	pubs      []*client.Client
@@ -35,7 +37,12 @@ func (b *benchCommand) measure(ctx context.Context) (*benchResult, error) {
 	if err := b.check(); err != nil {
 		return nil, err
 	}
+	connector, err := b.newConnector()
+	if err != nil {
+		return nil, err
+	}
 	l := &benchRun{
+		connector:    connector,
 		benchCommand: b, prefix: b.Topic + "/" + rand.Text()[:8] + "/", began: time.Now(), sent: make([]atomic.Int64, b.Pub),
 		refused: make([]atomic.Int64, b.Pub),
 	}
@@ -95,13 +102,11 @@ func (l *benchRun) connect(ctx context.Context) error {
 }
 
 func (l *benchRun) connectOne(ctx context.Context, i int) (err error) {
-	o, _, err := l.options()
-	if err != nil {
-		return err
-	}
+	id := ""
 	if l.ID != "" {
-		o.Connect.ClientID = fmt.Appendf(nil, "%s-%d", l.ID, i)
+		id = fmt.Sprintf("%s-%d", l.ID, i)
 	}
+	o := l.connector.Options(id)
 	o.Window = int(l.Window)
 	if i >= l.Sub {
 		l.pubs[i-l.Sub], err = client.Dial(ctx, &o)

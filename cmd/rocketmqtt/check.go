@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +15,13 @@ import (
 
 type checkCommand struct {
 	source
+	brokerFlags
+	Save   string `placeholder:"DIR" help:"With a mosquitto.conf: write its translation to connect.conf and service.conf in this directory."`
 	Client string `placeholder:"ID" help:"With --topic: the client ID to check."`
 	User   string `placeholder:"NAME" help:"With --topic: the authenticated user name. Default: an anonymous client."`
 	Topic  string `placeholder:"TOPIC" help:"Show what a client may do with this topic or topic filter, and which rule decides."`
+
+	Listener string `placeholder:"NAME" help:"With --topic: the listener to check, such as tcp. Default: all of them."`
 }
 
 // surveyTimeout limits the wait for RocketMQ, because RocketMQ may not be running when a
@@ -24,9 +29,20 @@ type checkCommand struct {
 const surveyTimeout = 5 * time.Second
 
 func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
-	cfg, report, err := c.load()
-	if c.Topic != "" || c.Client != "" || c.User != "" {
+	l, err := c.loadWith(c.brokerFlags)
+	cfg, report := l.cfg, l.report
+	if c.Topic != "" || c.Client != "" || c.User != "" || c.Listener != "" {
 		return c.explain(cfg, err, stdout, stderr)
+	}
+	if err == nil {
+		err = node.CheckDataDir(cfg)
+	}
+	if l.translation != nil {
+		return c.translate(l, err, stdout, stderr)
+	}
+	if c.Save != "" {
+		printError(stderr, cmp.Or(err, errors.New("--save requires --conf with a mosquitto.conf")))
+		return exitUsage
 	}
 	werr := report.Write(stdout)
 	if werr == nil && err == nil && len(report.JavaDifferences) > 0 && cfg.Store.Type == config.StoreRocketMQ {
@@ -46,6 +62,24 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 	return exitOK
 }
 
+// translate prints the translation of a mosquitto.conf, and saves it if --save is set. err is the
+// error from loading the configuration, if any.
+func (c *checkCommand) translate(l loaded, err error, stdout, stderr io.Writer) (code int) {
+	werr := writeTranslation(stdout, l)
+	if err != nil {
+		printError(stderr, err)
+		return exitUsage
+	}
+	if werr == nil && c.Save != "" {
+		werr = saveTranslation(c.Save, l.translation)
+	}
+	if werr != nil {
+		printError(stderr, werr)
+		return exitFailed
+	}
+	return exitOK
+}
+
 // explain prints what the client may do with the topic. err is the error from loading the
 // configuration, if any.
 func (c *checkCommand) explain(cfg *config.Config, err error, stdout, stderr io.Writer) (code int) {
@@ -53,9 +87,9 @@ func (c *checkCommand) explain(cfg *config.Config, err error, stdout, stderr io.
 	switch {
 	case err != nil:
 	case c.Topic == "":
-		err = errors.New("--client and --user require --topic")
+		err = errors.New("--listener, --client and --user require --topic")
 	default:
-		lines, err = node.ExplainPermissions(cfg, c.Client, c.User, c.Topic)
+		lines, err = node.ExplainPermissions(cfg, c.Listener, c.Client, c.User, c.Topic)
 	}
 	if err != nil {
 		printError(stderr, err)

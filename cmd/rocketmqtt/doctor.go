@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
@@ -16,7 +17,8 @@ type doctorCommand struct {
 
 // Help returns the text that is printed after the usage line.
 func (*doctorCommand) Help() string {
-	return "It changes nothing and takes less than 5 seconds. Exits with status 1 if something prevents message delivery."
+	return "Run it as the broker's user, with the same --conf and --data-dir. It takes less than 5 seconds, and changes nothing " +
+		"apart from its test message. Exits with status 1 if something prevents message delivery."
 }
 
 func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
@@ -25,10 +27,7 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 		printError(stderr, err)
 		return exitUsage
 	}
-	findings := make([]node.Finding, 0, len(report.Warnings))
-	for _, w := range report.Warnings {
-		findings = append(findings, node.Finding{Level: node.Doubtful, Text: "configuration: " + w})
-	}
+	findings := node.ExamineSettings(report)
 	findings = append(findings, node.Examine(context.Background(), cfg, node.Credentials{User: d.User, Password: d.Password})...)
 	findings = append(findings, node.ExamineSecurity(cfg)...)
 	for _, f := range findings {
@@ -36,9 +35,9 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 			code = exitFailed
 		}
 		_, err := fmt.Fprintf(stdout, "%-5s %s\n",
-			[...]string{node.Fine: "ok", node.Doubtful: "warn", node.Broken: "FAIL"}[f.Level], f.Text)
+			[...]string{node.Fine: "ok", node.Doubtful: "warn", node.Broken: "FAIL"}[f.Level], termtext.Escape(f.Text))
 		if err == nil && f.Hint != "" {
-			_, err = fmt.Fprintf(stdout, "      %s\n", f.Hint)
+			_, err = fmt.Fprintf(stdout, "      %s\n", termtext.Escape(f.Hint))
 		}
 		if err != nil {
 			printError(stderr, err)

@@ -59,7 +59,10 @@ func TestExplainAndTop(t *testing.T) {
 
 	poll(t, "clients", 0, append([]string{"top", "--once"}, at...)...)
 	_, out, _ := run(t, append([]string{"top", "--json", "--sort", "out"}, at...)...)
-	var top topStats
+	var top struct {
+		Nodes    []any
+		Overview struct{ Clients int }
+	}
 	if err := json.Unmarshal([]byte(out), &top); err != nil || len(top.Nodes) != 1 || top.Overview.Clients == 0 {
 		t.Errorf("%v: %s", err, out)
 	}

@@ -1,31 +1,24 @@
 // Command rocketmqtt is an MQTT broker that runs standalone on an embedded log, or as a cluster on
 // Apache RocketMQ.
 //
-//	rocketmqtt serve [--conf DIR] [--data-dir DIR] [--set KEY=VALUE]...
-//	rocketmqtt check [--conf DIR] [--data-dir DIR] [--set KEY=VALUE]... [--client ID] [--user NAME] [--topic TOPIC]
-//	rocketmqtt doctor [--conf DIR] [--data-dir DIR] [--set KEY=VALUE]... [--user NAME --password PASSWORD]
-//	rocketmqtt explain [TOPIC] [--client ID] [--conf DIR] [--data-dir DIR]
-//	rocketmqtt top [--sort lag|in|out] [--once] [--conf DIR] [--data-dir DIR]
-//	rocketmqtt pub -t TOPIC -m MESSAGE [-q QOS] [-r] [-h HOST -p PORT] [-u NAME -P PASSWORD]
-//	rocketmqtt sub -t FILTER [-v] [--from 1h] [-h HOST -p PORT] [-u NAME -P PASSWORD]
-//	rocketmqtt bench [--pub N] [--sub N] [--rate N] [-q QOS] [--time TIME] [-h HOST -p PORT]
-//	rocketmqtt passwd [--delete] FILE USER
-//	rocketmqtt version
+// "rocketmqtt --help" lists the commands, and docs/commands.md describes them.
 //
 // The exit status is 0 on success or after a requested shutdown, 1 on failure, and 2 if the command
 // line or the configuration is invalid.
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/alecthomas/kong"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
 )
 
 // Exit statuses.
@@ -37,27 +30,84 @@ const (
 
 // commands defines the command line for kong.
 type commands struct {
-	Serve   serveCommand   `cmd:"" default:"withargs" help:"Run the broker (the default)."`
-	Check   checkCommand   `cmd:"" help:"Print the effective configuration and where each value comes from."`
-	Doctor  doctorCommand  `cmd:"" help:"Check the broker, RocketMQ and the security settings for problems."`
-	Explain explainCommand `cmd:"" help:"Find out why messages do not reach a client."`
-	Top     topCommand     `cmd:"" help:"Show a running node's activity and its slowest clients."`
-	Pub     pubCommand     `cmd:"" help:"Publish messages, like mosquitto_pub."`
-	Sub     subCommand     `cmd:"" help:"Subscribe and print messages, like mosquitto_sub. Can also replay stored messages."`
-	Bench   benchCommand   `cmd:"" help:"Measure a broker's throughput, latency and message loss."`
-	Passwd  passwdCommand  `cmd:"" help:"Set a user's password in a password file, or remove the user."`
-	Version versionCommand `cmd:"" help:"Print the version."`
+	Serve  serveCommand `cmd:"" group:"broker" default:"withargs" help:"Run the broker (the default)."`
+	Check  checkCommand `cmd:"" group:"broker" help:"Print the effective configuration and where each value comes from."`
+	Passwd toolCommand  `cmd:"" group:"broker" help:"Set a user's password in a password file, or remove the user."`
+
+	Status  onNode[ctl.Status]  `cmd:"" group:"diagnose" help:"Show a node's health, problems, counts and rates."`
+	Doctor  doctorCommand       `cmd:"" group:"diagnose" help:"Check the broker, RocketMQ and the security settings for problems."`
+	Explain onNode[ctl.Explain] `cmd:"" group:"diagnose" help:"Find out why messages do not reach a client."`
+	Top     onNode[ctl.Top]     `cmd:"" group:"diagnose" help:"Show a running node's activity and its slowest clients."`
+	Stats   onNode[ctl.Stats]   `cmd:"" group:"diagnose" help:"Print a node's rates and load over the last hour or day."`
+	Events  onNode[ctl.Events]  `cmd:"" group:"diagnose" help:"List or follow disconnects, refusals and operator actions."`
+	Trace   onNode[ctl.Trace]   `cmd:"" group:"diagnose" help:"Trace each step of the messages of a client or a topic."`
+
+	Clients  onNode[ctl.Clients]  `cmd:"" group:"manage" help:"List, show and disconnect clients."`
+	Sessions onNode[ctl.Sessions] `cmd:"" group:"manage" help:"List and delete persistent sessions, and show their backlog."`
+	Bans     onNode[ctl.Bans]     `cmd:"" group:"manage" help:"List, add and lift bans."`
+	Topics   onNode[ctl.Topics]   `cmd:"" group:"manage" help:"Search and browse topics, with their rates and last values."`
+	Messages onNode[ctl.Messages] `cmd:"" group:"manage" help:"Read messages from the log, or publish one as an operator."`
+	Retained onNode[ctl.Retained] `cmd:"" group:"manage" help:"List, get and clear retained messages."`
+	Delayed  onNode[ctl.Delayed]  `cmd:"" group:"manage" help:"List and cancel delayed messages."`
+	Groups   onNode[ctl.Groups]   `cmd:"" group:"manage" help:"List shared subscription groups."`
+	Bridges  onNode[ctl.Bridges]  `cmd:"" group:"manage" help:"List bridges with their state and lag."`
+	Nodes    onNode[ctl.Nodes]    `cmd:"" group:"manage" help:"List the nodes of the cluster."`
+	Storage  onNode[ctl.Storage]  `cmd:"" group:"manage" help:"Show the message store and its queues."`
+	Settings onNode[ctl.Settings] `cmd:"" group:"manage" help:"List the settings that a node is running with."`
+
+	Pub   toolCommand  `cmd:"" group:"client" help:"Publish messages, like mosquitto_pub."`
+	Sub   toolCommand  `cmd:"" group:"client" help:"Subscribe and print messages, like mosquitto_sub. Can also replay stored messages."`
+	Bench benchCommand `cmd:"" group:"client" help:"Measure a broker's throughput, latency and message loss."`
+
+	Backup  backupCommand  `cmd:"" group:"data" help:"Write a consistent archive of a running or stopped standalone broker."`
+	Restore restoreCommand `cmd:"" group:"data" help:"Verify an archive, and restore the data directory from it."`
+	Export  exportCommand  `cmd:"" group:"data" help:"Write all sessions, their pending messages and the retained messages to a file."`
+	Import  importCommand  `cmd:"" group:"data" help:"Read an export, or mosquitto's mosquitto.db or dynamic-security.json."`
+
+	Version    versionCommand    `cmd:"" group:"other" help:"Print the version. --version does the same."`
+	Completion completionCommand `cmd:"" group:"other" help:"Print the completion script for bash, zsh or fish."`
+	Man        manCommand        `cmd:"" group:"other" help:"Print the man page in roff format."`
+}
+
+// newParser returns the parser of the command line.
+func newParser(stdout, stderr io.Writer) (*kong.Kong, error) {
+	parser, err := kong.New(new(commands), kong.Name("rocketmqtt"), kong.Writers(stdout, stderr),
+		kong.Description("An MQTT 3.1, 3.1.1 and 5 broker that runs standalone or as a cluster on Apache RocketMQ."),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
+		kong.Groups{
+			"broker": "Run the broker:", "diagnose": "Monitor and troubleshoot:", "manage": "Inspect and manage a running node:",
+			"client": "MQTT clients:", "data": "Back up and migrate:", "other": "Other commands:", "node": "Selecting a node:",
+		})
+	if err != nil {
+		return nil, err
+	}
+	addShortConfFlag(parser.Model.Children)
+	for _, c := range parser.Model.Children {
+		// kong passes a command's group on to its flags and subcommands, where the title is wrong.
+		for _, n := range append(c.Leaves(false), c) {
+			if n != c {
+				n.Group = &kong.Group{Key: "commands", Title: "Commands:"}
+			}
+			for _, f := range n.Flags {
+				if f.Group != nil && f.Group.Key == c.Group.Key {
+					f.Group = nil
+				}
+			}
+		}
+	}
+	return parser, nil
 }
 
 // source holds the flags that specify where the configuration comes from.
 type source struct {
-	Conf    string   `placeholder:"DIR" env:"ROCKETMQTT_CONF" help:"Directory that contains connect.conf, service.conf and meta.conf (Java properties)."`
+	Conf    string   `placeholder:"PATH" aliases:"config-file" env:"ROCKETMQTT_CONF" help:"Directory that contains connect.conf, service.conf and meta.conf (Java properties), or a mosquitto.conf."`
 	DataDir string   `placeholder:"DIR" help:"Data directory; short for --set dataDir=DIR."`
 	Set     []string `placeholder:"KEY=VALUE" sep:"none" help:"Set a configuration key. May be repeated."`
 }
 
 func (s *source) load() (*config.Config, *config.Report, error) {
-	return node.LoadConfig(config.Options{ConfDir: s.Conf, DataDir: s.DataDir, Set: s.Set, Environ: os.Environ()})
+	l, err := s.loadWith(brokerFlags{})
+	return l.cfg, l.report, err
 }
 
 // command is a subcommand. Its run method returns the exit status of the process.
@@ -66,32 +116,65 @@ type command interface {
 }
 
 func main() {
+	if code, ok := runLinkedTool(os.Args); ok {
+		os.Exit(code)
+	}
 	os.Exit(execute(os.Args[1:], os.Stdout, os.Stderr))
 }
 
 func execute(args []string, stdout, stderr io.Writer) (code int) {
-	var c commands
-	parser, err := kong.New(&c, kong.Name("rocketmqtt"), kong.Writers(stdout, stderr), kong.UsageOnError(),
-		kong.Description("An MQTT 3.1, 3.1.1 and 5 broker that runs standalone or as a cluster on Apache RocketMQ."))
+	if code, ok := runTool(args, toolEnv(stdout, stderr)); ok {
+		return code
+	}
+	first := ""
+	if len(args) > 0 {
+		first = args[0]
+	}
+	switch first {
+	case "--version": // not a flag of kong's, which every command would inherit
+		return new(versionCommand).run(stdout, stderr)
+	case "help":
+		return execute(append(slices.Clone(args[1:]), "--help"), stdout, stderr)
+	case "__complete":
+		return complete(args[1:], stdout, stderr)
+	}
+	parser, err := newParser(stdout, stderr)
 	if err != nil {
 		printError(stderr, err)
 		return exitFailed
 	}
-	if len(args) > 0 && slices.Contains([]string{"pub", "sub", "bench"}, args[0]) {
-		// these commands use -h for the host, like mosquitto's tools
+	if first == "bench" {
+		// bench uses -h for the host, like mosquitto's tools
 		parser.Model.HelpFlag.Short = 0
 	}
 	parsed, err := parser.Parse(attachPasswords(args))
 	if err != nil {
-		printError(stderr, fmt.Errorf("%s (see rocketmqtt --help)", redactUsageError(err, args)))
+		printError(stderr, fmt.Errorf("%s (see %s --help)", redactUsageError(err, args), misusedCommand(err)))
 		return exitUsage
 	}
-	chosen, ok := parsed.Selected().Target.Addr().Interface().(command)
-	if !ok {
-		printError(stderr, fmt.Errorf("no such command: %s", parsed.Command()))
-		return exitUsage
+	selected := parsed.Selected().Target.Addr().Interface()
+	for n := parsed.Selected(); n != nil; n = n.Parent {
+		switch c := n.Target.Addr().Interface().(type) {
+		case command:
+			return c.run(stdout, stderr)
+		case interface{ bind(selected any) command }:
+			return c.bind(selected).run(stdout, stderr)
+		}
 	}
-	return chosen.run(stdout, stderr)
+	printError(stderr, fmt.Errorf("no such command: %s", parsed.Command()))
+	return exitUsage
+}
+
+// misusedCommand returns the command whose help explains a parser error.
+func misusedCommand(err error) string {
+	var names []string
+	if parse, ok := errors.AsType[*kong.ParseError](err); ok && parse.Context != nil {
+		// serve is left out, because it is also selected if the command is misspelled
+		for n := parse.Context.Selected(); n != nil && n.Parent != nil && n.Name != "serve"; n = n.Parent {
+			names = slices.Insert(names, 0, n.Name)
+		}
+	}
+	return strings.Join(slices.Insert(names, 0, "rocketmqtt"), " ")
 }
 
 // printError writes err to w. A write error is ignored, because there is nowhere left to report it.

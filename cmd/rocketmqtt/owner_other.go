@@ -30,3 +30,5 @@ func lockForUpdate(path string) (unlock func(), err error) {
 	}
 	return nil, fmt.Errorf("%w; if no other passwd command is running, delete that file", err)
 }
+
+func isOwnedByRoot(fs.FileInfo) bool { return false }

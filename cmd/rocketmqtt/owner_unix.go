@@ -58,3 +58,8 @@ func lockForUpdate(path string) (unlock func(), err error) {
 	}
 	return func() { _ = dir.Close() }, nil
 }
+
+func isOwnedByRoot(info fs.FileInfo) bool {
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && stat.Uid == 0
+}

@@ -11,107 +11,174 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"golang.org/x/term"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/tools"
 )
 
-type passwdCommand struct {
-	Delete     bool   `help:"Remove the user."`
-	Iterations int    `default:"10000" help:"Number of hash iterations. More make both guessing and authentication slower. 101 is enough for devices with long random passwords."`
-	Scram      bool   `help:"Also allow the user to authenticate with SCRAM-SHA-256 (MQTT 5). mosquitto cannot read such an entry."`
-	Role       string `enum:",viewer,operator,publisher" default:"" help:"For a consoleUsers file: the user's role, which is viewer, operator or publisher. Default: keep the current role."`
-	File       string `arg:"" help:"The password file. It is created if it does not exist."`
-	User       string `arg:"" help:"The user name."`
+// passwdRun is one run of the passwd command.
+type passwdRun struct {
+	*tools.Passwd
+	env  tools.Env
+	path string // File without symlinks, so that replacing the file keeps them
 }
 
-// Help returns the text that is printed after the usage line.
-func (*passwdCommand) Help() string {
-	return "Prompts for the password, or reads it from standard input if that is not a terminal. " +
-		"The file format is compatible with mosquitto_passwd in both directions."
+func runPasswd(args []string, env tools.Env) (code int) {
+	parsed, code := tools.ParsePasswd(args, env)
+	if parsed == nil {
+		return code
+	}
+	p := &passwdRun{Passwd: parsed, env: env, path: parsed.File}
+	if target, err := filepath.EvalSymlinks(p.File); err == nil {
+		p.path = target
+	}
+	err := p.run()
+	var theirs *passwdError
+	if errors.As(err, &theirs) {
+		// there is nowhere left to report a write error
+		_, _ = fmt.Fprintln(env.Stderr, theirs.text)
+		return theirs.code
+	}
+	return reportError(env.Stderr, err)
 }
 
-func (p *passwdCommand) run(stdout, stderr io.Writer) (code int) {
-	if err := auth.CheckUserName(p.User); err != nil {
-		printError(stderr, err)
-		return exitUsage
+func (p *passwdRun) run() error {
+	if err := p.checkArguments(); err != nil {
+		return err
 	}
-	if err := p.change(stdout, stderr); err != nil {
-		printError(stderr, err)
-		return exitFailed
-	}
-	return exitOK
-}
-
-func (p *passwdCommand) change(stdout, stderr io.Writer) error {
-	path := p.File
-	// replace the target and keep the symlink
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real
-	}
-	hash, done := "", "removed"
-	if !p.Delete {
-		password, err := readPassword(os.Stdin, stderr)
+	hash := ""
+	if !p.Delete && !p.Convert {
+		password, err := p.readPassword()
 		if err != nil {
 			return err
 		}
-		makeHash := auth.HashPassword
-		if p.Scram {
-			makeHash = auth.HashScram
-		}
-		if hash, err = makeHash(password, p.Iterations); err != nil {
+		if hash, err = p.hash(password); err != nil {
 			return err
 		}
-		done = "added"
 	}
 	// lock after the prompt, so that typing does not block other commands
-	unlock, err := lockForUpdate(path)
+	unlock, err := lockForUpdate(p.path)
 	if err != nil {
-		return fmt.Errorf("lock %s: %w", p.File, err)
+		return p.writeError(fmt.Errorf("lock %s: %w", p.File, err))
 	}
 	defer unlock()
-	old, err := os.ReadFile(path)
-	if err != nil && (p.Delete || !errors.Is(err, fs.ErrNotExist)) {
+	var old []byte
+	if !p.Create {
+		if old, err = os.ReadFile(p.path); err != nil && (p.Delete || !errors.Is(err, fs.ErrNotExist)) {
+			return err
+		}
+	}
+	next, done, err := p.edit(old, hash)
+	if err != nil {
 		return err
+	}
+	if err := writePasswords(p.path, next); err != nil {
+		return p.writeError(err)
+	}
+	p.warnIfInvalid(next)
+	if !p.Mosquitto {
+		_, err = fmt.Fprintf(p.env.Stdout, "%s: user %s %s\n", p.File, p.User, done)
+	}
+	return err
+}
+
+func (p *passwdRun) checkArguments() error {
+	if p.Mosquitto {
+		return p.checkLikeMosquitto()
+	}
+	if err := auth.CheckUserName(p.User); err != nil {
+		return usageError("%w", err)
+	}
+	return nil
+}
+
+func (p *passwdRun) readPassword() (string, error) {
+	switch {
+	case p.Batch:
+		return p.Password, nil
+	case p.Mosquitto:
+		return promptLikeMosquitto(os.Stdin, p.env.Stdout)
+	}
+	return readPassword(os.Stdin, p.env.Stderr)
+}
+
+func (p *passwdRun) hash(password string) (string, error) {
+	switch {
+	case p.SHA512:
+		return auth.HashSHA512(password)
+	case p.Scram:
+		return auth.HashScram(password, p.Iterations)
+	}
+	return auth.HashPassword(password, p.Iterations)
+}
+
+// edit returns the new contents of the file, and what happened to the user.
+func (p *passwdRun) edit(old []byte, hash string) (next []byte, done string, err error) {
+	if p.Convert {
+		next, err = p.hashPlainText(old)
+		return next, "", err
 	}
 	if role := cmp.Or(p.Role, string(operator.RolesIn(old)[p.User])); role != "" && !p.Delete {
 		hash += ":" + role
 	}
 	next, found := auth.SetPassword(old, p.User, hash)
 	switch {
-	case !found && p.Delete:
-		return fmt.Errorf("%s has no user %q", p.File, p.User)
-	case found && !p.Delete:
-		done = "changed"
+	case p.Delete && found:
+		return next, "removed", nil
+	case p.Delete && p.Mosquitto:
+		return nil, "", &passwdError{exitFailed, fmt.Sprintf("Warning: User %s not found in password file.", p.User)}
+	case p.Delete:
+		return nil, "", fmt.Errorf("%s has no user %q", p.File, p.User)
+	case found:
+		return next, "changed", nil
 	}
-	if err := replaceFile(path, next); err != nil {
-		return err
-	}
-	_, err = auth.ParsePasswords(next)
-	if len(operator.RolesIn(next)) > 0 {
-		_, err = operator.ParseUsers(next)
+	return next, "added", nil
+}
+
+func (p *passwdRun) warnIfInvalid(file []byte) {
+	_, err := auth.ParsePasswords(file)
+	effect := "ignores the line"
+	if len(operator.RolesIn(file)) > 0 {
+		_, err = operator.ParseUsers(file)
+		effect = "rejects the file"
 	}
 	if err != nil {
-		printError(stderr, fmt.Errorf("warning: %s: %w; the broker rejects the file until this is fixed", p.File, err))
+		printError(p.env.Stderr, fmt.Errorf("warning: %s: %w; the broker %s until this is fixed", p.File, err, effect))
 	}
-	_, err = fmt.Fprintf(stdout, "%s: user %s %s\n", p.File, p.User, done)
-	return err
+}
+
+// writePasswords replaces the file, or writes to it if it cannot be replaced. That is the case for
+// /dev/stdout, and for a single file that is mounted into a container.
+func writePasswords(path string, b []byte) error {
+	if info, err := os.Stat(path); err != nil || info.Mode().IsRegular() {
+		if err := replaceFile(path, b); !errors.Is(err, syscall.EBUSY) {
+			return err
+		}
+	}
+	return os.WriteFile(path, b, 0o600)
 }
 
 // maxPasswordLength is the longest password that MQTT can carry, in bytes.
 const maxPasswordLength = 65535
 
 // readPassword reads a password. On a terminal, it prompts twice without echo. Otherwise it reads
-// all input and strips the final newline.
+// all input and strips the final newline. The input may repeat the password, as it must for
+// mosquitto_passwd.
 func readPassword(in *os.File, prompt io.Writer) (string, error) {
 	if !term.IsTerminal(int(in.Fd())) {
-		b, err := io.ReadAll(io.LimitReader(in, maxPasswordLength+3))
+		b, err := io.ReadAll(io.LimitReader(in, 2*(maxPasswordLength+3)))
 		if err != nil {
 			return "", fmt.Errorf("read the password: %w", err)
 		}
-		return checkPassword(strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r"))
+		password := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
+		if first, second, _ := strings.Cut(password, "\n"); second != "" && strings.TrimSuffix(first, "\r") == second {
+			password = second
+		}
+		return checkPassword(password)
 	}
 	var typed [2][]byte
 	for i, text := range []string{"Password: ", "Repeat password: "} {

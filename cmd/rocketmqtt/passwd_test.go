@@ -46,6 +46,7 @@ func TestPasswd(t *testing.T) {
 		{"first secret\n", []string{file, "alice"}, 0, "user alice added"},
 		{"second secret\r\n", []string{file, "bob b"}, 0, "user bob b added"},
 		{"third secret", []string{link, "alice"}, 0, "user alice changed"},
+		{"third secret\nthird secret\n", []string{file, "alice", "--iterations", "101"}, 0, "user alice changed"},
 		{"", []string{file, "carol"}, 1, "the password is empty; nothing was changed"},
 		{"a secret\nb secret\n", []string{file, "carol"}, 1, "contains a line break"},
 		{strings.Repeat("secret", 11000), []string{file, "carol"}, 1, "longer than the 65535 bytes"},

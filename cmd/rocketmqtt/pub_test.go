@@ -136,20 +136,20 @@ func TestPubAndSubErrors(t *testing.T) {
 			[]string{"sub", "-t", "a/#/b"}, open, 1, []string{`the subscription to "a/#/b": 0x8F Topic Filter invalid`},
 		},
 		"timeout":            {[]string{"sub", "-t", "a", "-W", "0.1"}, open, 27, nil},
-		"no topic":           {[]string{"sub"}, open, 2, []string{"missing -t"}},
-		"wildcard in topic":  {[]string{"pub", "-t", "a/+", "-m", "x"}, open, 2, []string{"only allowed in subscriptions"}},
-		"nothing to publish": {[]string{"pub", "-t", "a"}, open, 2, []string{"nothing to send"}},
-		"two messages":       {[]string{"pub", "-t", "a", "-m", "x", "-n"}, open, 2, []string{"-m"}},
-		"unknown version":    {[]string{"pub", "-t", "a", "-m", "x", "-V", "4.0"}, open, 2, []string{"want 5, 3.1.1 or 3.1"}},
-		"unknown format":     {[]string{"sub", "-t", "a", "-F", "%z"}, open, 2, []string{"unknown conversion %z"}},
+		"no topic":           {[]string{"sub"}, open, 2, []string{"You must specify a topic"}},
+		"wildcard in topic":  {[]string{"pub", "-t", "a/+", "-m", "x"}, open, 2, []string{"Invalid publish topic"}},
+		"nothing to publish": {[]string{"pub", "-t", "a"}, open, 2, []string{"Both topic and message"}},
+		"two messages":       {[]string{"pub", "-t", "a", "-m", "x", "-n"}, open, 2, []string{"Only one type of message"}},
+		"unknown version":    {[]string{"pub", "-t", "a", "-m", "x", "-V", "4.0"}, open, 2, []string{"Invalid protocol version"}},
+		"unknown format":     {[]string{"sub", "-t", "a", "-F", "%z"}, open, 2, []string{"Invalid format specifier 'z'"}},
 		"invalid --from": {
 			[]string{"sub", "-t", "a", "--from", "yesterday"}, open, 1, []string{"rocketmqtt-from requires a valid time"},
 		},
 		"--from with QoS 0":         {[]string{"sub", "-t", "a", "--from", "1h", "-q", "0"}, open, 2, []string{"requires -q 1 or 2"}},
-		"unknown URL scheme":        {[]string{"pub", "-t", "a", "-m", "x", "-L", "http://localhost"}, nil, 2, []string{"mqtt://"}},
-		"session without client ID": {[]string{"sub", "-t", "a", "-c"}, open, 2, []string{"-c requires -i"}},
+		"unknown URL scheme":        {[]string{"pub", "-t", "a", "-m", "x", "-L", "http://localhost"}, nil, 2, []string{"URL scheme"}},
+		"session without client ID": {[]string{"sub", "-t", "a", "-c"}, open, 2, []string{"provide a client id"}},
 		"unknown property": {
-			[]string{"pub", "-t", "a", "-m", "x", "-D", "publish", "color", "red"}, open, 2, []string{"unknown or unsupported property"},
+			[]string{"pub", "-t", "a", "-m", "x", "-D", "publish", "color", "red"}, open, 2, []string{"Invalid property name"},
 		},
 		"empty CA file": {
 			[]string{"pub", "-t", "a", "-m", "x", "--cafile", "/dev/null"}, open, 2, []string{"contains no PEM certificate"},
@@ -219,11 +219,33 @@ func TestSubStopsOnSignal(t *testing.T) {
 	}
 }
 
-// Control characters in messages are escaped on a terminal.
-func TestPrinterOnTerminal(t *testing.T) {
-	p := &printer{terminal: true}
-	if got, want := string(p.text([]byte("a\x1b[2J\tü\u202e\n\xff"))), `a\x1b[2J`+"\tü"+`\xe280ae`+"\n"+`\xff`; got != want {
-		t.Errorf("got %q, want %q", got, want)
+// --from takes the durations of the configuration.
+func TestSubFromDaysAgo(t *testing.T) {
+	to := startBroker(t, nil)
+	if code, _, stderr := run(t, append([]string{"pub", "-t", "a", "-m", "x", "-q", "1"}, to...)...); code != 0 {
+		t.Fatal(stderr)
+	}
+	if code, got, stderr := run(t, append([]string{"sub", "-t", "a", "--from", "1d", "-C", "1"}, to...)...); code != 0 || got != "x\n" {
+		t.Errorf("exit status %d: %q %s", code, got, stderr)
+	}
+}
+
+// --remove-retained deletes more messages than fit into the send window, and spares those that -T
+// matches.
+func TestSubRemovesRetained(t *testing.T) {
+	to := startBroker(t, nil)
+	for _, name := range []string{"r/1", "r/2", "r/3", "r/keep"} {
+		if code, _, stderr := run(t, append([]string{"pub", "-t", name, "-m", "x", "-r", "-q", "1"}, to...)...); code != 0 {
+			t.Fatal(stderr)
+		}
+	}
+	sub := append([]string{"sub", "-t", "r/#", "-F", "%t"}, to...)
+	code, got, stderr := run(t, append(sub, "--remove-retained", "--retained-only", "-T", "r/keep", "-M", "1", "-C", "3")...)
+	if code != 0 || got != "r/1\nr/2\nr/3\n" {
+		t.Errorf("exit status %d: %q %s", code, got, stderr)
+	}
+	if _, got, _ := run(t, append(sub, "-C", "1")...); got != "r/keep\n" {
+		t.Errorf("the first retained message is %q", got)
 	}
 }
 

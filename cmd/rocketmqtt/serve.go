@@ -5,7 +5,10 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
@@ -16,27 +19,39 @@ import (
 
 type serveCommand struct {
 	source
+	brokerFlags
+	Daemon      bool `short:"d" help:"Run in the background. The command returns when the broker is ready or has failed to start."`
+	RebuildView bool `help:"Rebuild a damaged view even if that loses the sessions and messages from deleted segments."`
 }
 
 // stopMargin is the extra time that systemd is asked to allow for shutdown, beyond drainTime and
 // stopTimeout.
 const stopMargin = 5 * time.Second
 
-func (s *serveCommand) run(_, stderr io.Writer) (code int) {
-	cfg, report, err := s.load()
+func (s *serveCommand) run(stdout, stderr io.Writer) (code int) {
+	switch {
+	case !s.Daemon:
+		return s.serve(stdout, stderr, func() {})
+	case os.Getenv(daemonVariable) == "":
+		return startDaemon(stderr)
+	}
+	out := startupOutput{os.NewFile(daemonPipe, "startup")}
+	return s.serve(stdout, out, out.ready)
+}
+
+// serve runs the broker, and calls ready once when clients can connect.
+func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) {
+	l, err := s.loadAndDropRoot()
 	if err != nil {
-		for _, w := range report.Warnings {
+		for _, w := range l.report.Warnings {
 			printError(stderr, errors.New("warning: "+w))
 		}
 		printError(stderr, err)
 		return exitUsage
 	}
-	var level slog.LevelVar
-	level.Set(cfg.Log.Level)
-	out := newLogWriter(stderr, func(lost int64) {
-		newLogger(stderr, cfg, &level).Warn("dropped log lines because the log's reader was blocked or gone", "lines", lost)
-	})
-	log := newLogger(out, cfg, &level)
+	cfg, report := l.cfg, l.report
+	logs := newLogging(cfg, stdout, stderr)
+	log := logs.log
 	for _, w := range report.Warnings {
 		log.Warn("configuration: " + w)
 	}
@@ -48,43 +63,112 @@ func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 	service := systemd.New(os.Getenv, log)
 	reload := make(chan *config.Config, 1)
 	stopping := func() { service.Stopping(cfg.Shutdown.DrainTime + cfg.Shutdown.Timeout + stopMargin) }
-	ctx, done := untilSignal(log, stopping, func() { s.reload(log, &level, service, reload) })
+	var invalid atomic.Pointer[error] // the result of the last reload
+	ctx, done := untilSignal(log, stopping, func() { invalid.Store(new(s.reload(logs, service, reload))) })
 	defer done()
+	pid := pidFile{cfg.Process.PIDFile, log}
+	pid.writeIfMissing()
+	defer pid.remove()
 	cores.AddSpareProcs()
 	go releaseMemory(ctx)
-	err = node.Run(ctx, cfg, log, node.Control{
-		Reload: reload, LogDropped: out.dropped.Load, Settings: report.Values,
-		Ready:    func(*node.Node) { service.Ready() },
+	var first sync.Once
+	var current atomic.Pointer[node.Node] // runNode replaces the node to rebuild its view
+	err = s.runNode(ctx, cfg, log, node.Control{
+		Reload: reload, ReloadError: &invalid, LogDropped: logs.writer.dropped.Load, Settings: report.Values,
+		Ready: func(n *node.Node) {
+			current.Store(n)
+			first.Do(func() {
+				pid.write()
+				ready()
+				go logs.output.topic.run(ctx.Done(), func(severity string, line []byte) { current.Load().PublishLog(severity, line) })
+			})
+			service.Ready()
+		},
 		Watchdog: service.PingWatchdog, WatchdogInterval: service.WatchdogTimeout / 2,
 	})
 	if err != nil {
 		log.Error("failed", "error", err)
+		if !slices.Contains(cfg.Log.Destinations, config.LogToStderr) {
+			printError(stderr, err)
+		}
 		return exitFailed
 	}
 	log.Info("stopped")
 	return exitOK
 }
 
-// reload reloads the configuration and passes it to the node. An invalid configuration is logged
-// and ignored.
-func (s *serveCommand) reload(log *slog.Logger, level *slog.LevelVar, service *systemd.Service, to chan<- *config.Config) {
-	next, _, err := s.load()
+func (s *serveCommand) loadAndDropRoot() (loaded, error) {
+	l, err := s.loadWith(s.brokerFlags)
 	if err != nil {
-		log.Warn("configuration is invalid and was not reloaded; keeping the previous version",
-			"err", strings.ReplaceAll(err.Error(), "\n", " "))
-		return
+		return l, err
 	}
-	level.Set(next.Log.Level)
+	// The options contain the translation, so a mosquitto.conf that only root can read is fine.
+	warning, err := dropRoot(l.cfg, func() error { _, _, err := node.LoadConfig(l.options); return err })
+	if warning != "" {
+		l.report.Warnings = append(l.report.Warnings, strings.ReplaceAll(warning, "\n", " "))
+	}
+	return l, err
+}
+
+// reload reloads the configuration and passes it to the node. An invalid configuration is logged
+// and ignored, and its error is returned. The log file is reopened in either case, because it may
+// have been rotated.
+func (s *serveCommand) reload(logs *logging, service *systemd.Service, to chan<- *config.Config) error {
+	next, err := s.loadWith(s.brokerFlags)
+	if err != nil {
+		logs.apply(logs.cfg)
+		logs.log.Warn("configuration is invalid and was not reloaded; keeping the previous version",
+			"err", strings.ReplaceAll(err.Error(), "\n", " "))
+		return err
+	}
+	logs.apply(next.cfg)
 	service.Reloading()
 	select {
-	case to <- next:
+	case to <- next.cfg:
 	default: // the node is still starting and has not picked up the previous reload
-		log.Info("a configuration reload is already pending")
+		logs.log.Info("a configuration reload is already pending")
+	}
+	return nil
+}
+
+// logging is the log of a running broker, with the parts that a reload can change.
+type logging struct {
+	log    *slog.Logger
+	cfg    *config.Config // the last one that was applied
+	level  slog.LevelVar
+	output logOutput
+	writer *logWriter
+}
+
+func newLogging(cfg *config.Config, stdout, stderr io.Writer) *logging {
+	l := &logging{output: logOutput{stdout: stdout, stderr: stderr, topic: newTopicLog()}}
+	l.writer = newLogWriter(&l.output, func(lost int64) {
+		newLogger(&l.output, cfg, &l.level).Warn("dropped log lines because the log's reader was blocked or gone", "lines", lost)
+	})
+	l.log = newLogger(l.writer, cfg, &l.level)
+	l.apply(cfg)
+	return l
+}
+
+// apply sets the level, and opens or reopens the destinations.
+func (l *logging) apply(cfg *config.Config) {
+	l.cfg = cfg
+	l.level.Set(cfg.Log.Level)
+	if err := l.output.open(cfg); err != nil {
+		l.log.Error("failed to open a log destination; logging to standard error instead", "err", err)
 	}
 }
 
 func newLogger(w io.Writer, cfg *config.Config, level *slog.LevelVar) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
+	if !cfg.Log.Timestamp {
+		o.ReplaceAttr = func(groups []string, a slog.Attr) slog.Attr {
+			if a.Key == slog.TimeKey && len(groups) == 0 {
+				return slog.Attr{}
+			}
+			return a
+		}
+	}
 	var h slog.Handler = slog.NewTextHandler(w, o)
 	if cfg.Log.Format == config.LogJSON {
 		h = slog.NewJSONHandler(w, o)

@@ -9,14 +9,15 @@ import (
 )
 
 // completeAuth decides who may connect and from where. Without an authentication method, the broker
-// is reachable only from this machine unless the operator sets allowAnonymous=true.
-func (l *loader) completeAuth(confDir string) {
+// is reachable only from this machine unless the operator sets allowAnonymous=true. It reports
+// whether every method has the keys that it requires.
+func (l *loader) completeAuth(confDir string) (ok bool) {
 	c := l.config
 	c.Auth.PasswordFile, c.JWT.SecretFile, c.JWT.KeyFile = resolve(confDir, c.Auth.PasswordFile), resolve(confDir,
 		c.JWT.SecretFile), resolve(confDir, c.JWT.KeyFile)
 	l.completeHooks()
 	if !l.chooseMethods() {
-		return
+		return false
 	}
 	why := "no authentication is configured"
 	if c.HasAuthMethod() {
@@ -31,6 +32,7 @@ func (l *loader) completeAuth(confDir string) {
 	l.completeAnonymous(why)
 	switch {
 	case c.HasAuthMethod() || c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly:
+	case len(c.Listeners.Named) > 0 && !l.usesGlobalMethods():
 	case !c.Auth.AllowAnonymous:
 		l.fail("%s: no client could connect, because no authentication is configured: set passwordFile, or username and secretKey",
 			l.withSource("allowAnonymous"))
@@ -40,7 +42,29 @@ func (l *loader) completeAuth(confDir string) {
 			l.withSource("bindAddress"), strings.Join(c.Listeners.BindAddress, ","), beside("passwordFile"),
 			beside("username"), beside("secretKey"), beside("allowAnonymous"))
 	}
-	l.checkMethods()
+	return true
+}
+
+// usesGlobalMethods reports whether any listener leaves authentication to the global keys.
+func (l *loader) usesGlobalMethods() bool {
+	return slices.ContainsFunc(l.config.AllListeners(), func(one *Listener) bool {
+		own := "listener." + one.Name + "."
+		return !l.isSet(one.Key("login"), own+"allowAnonymous", own+"passwordFile", own+"certificateUser")
+	})
+}
+
+// keyListingMethod returns a key whose value lists the given authentication method, or "" if there
+// is none. It ignores disabled listeners, and those that have their own keys for the method.
+func (l *loader) keyListingMethod(m authMethod) string {
+	if slices.Contains(l.config.Auth.Methods, m.name) {
+		return "login"
+	}
+	for _, one := range l.config.AllListeners() {
+		if slices.Contains(one.Methods, m.name) && !l.isSet("listener."+one.Name+"."+m.keys[0]) {
+			return one.Key("login")
+		}
+	}
+	return ""
 }
 
 // authMethod lists the keys that an authentication method requires.
@@ -82,7 +106,7 @@ func (l *loader) chooseMethods() (ok bool) {
 		if n.anyKey && len(present) > 0 || n.optional {
 			missing = nil
 		}
-		named := l.keyListingMethod(n.name)
+		named := l.keyListingMethod(n)
 		switch {
 		case len(present) > 0 && len(missing) > 0:
 			l.fail("%s is set, but %s is not: set both, or neither", l.withSource(present[0]), missing[0])
@@ -151,12 +175,18 @@ func (l *loader) checkMethods() {
 		case auth.LoginHTTP:
 			l.checkLoginHook()
 		case auth.LoginCertificate:
-			if c := l.config; !c.Listeners.ProxyCertificates && (!c.TLS.Enabled || c.TLS.ClientCAFile == "") {
+			if !l.config.verifiesCertificates() {
 				l.fail("certificate authentication requires TLS: set enableTlsServer=true, " +
 					"and set sslCaCertFile to the CAs that issue client certificates")
 			}
 		}
 	}
+}
+
+// verifiesCertificates reports whether any listener can authenticate a client by its certificate.
+func (c *Config) verifiesCertificates() bool {
+	return c.Listeners.ProxyCertificates || c.TLS.Enabled && c.TLS.HasClientCAs() ||
+		slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return l.ProxyCertificates || l.TLS.HasClientCAs() })
 }
 
 func (l *loader) checkTokens() {

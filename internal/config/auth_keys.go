@@ -41,9 +41,8 @@ func authKeys() []Key {
 			"Claims that a token must have, such as aud=mqtt,realm_access.roles=device,serial=${clientid}. "+
 				"If the token's claim is a list or a scope, it must contain the given value. "+
 				"${clientid} and ${username} stand for the values that the client sends."),
-		key(ServiceConf, "certificateUser", "", oneOf(auth.CommonName, auth.DNSName, auth.URIName, auth.EmailName),
-			func(c *Config) *string { return &c.Auth.CertUser },
-			"Field of a client certificate that is used as the user name: commonName, "+
+		key(ServiceConf, "certificateUser", "", certificateUsers(), func(c *Config) *string { return &c.Auth.CertUser },
+			"Field of a client certificate that is used as the user name: commonName, the whole subject, "+
 				"or the first subject alternative name of the given type. "+
 				"If this is set or login lists certificate, clients that present a certificate need no password. Default: commonName."),
 		key(ServiceConf, "username", "", texts(), func(c *Config) *string { return &c.Auth.Username },
@@ -52,9 +51,7 @@ func authKeys() []Key {
 				"that created it")),
 		key(ServiceConf, "secretKey", "", texts(), func(c *Config) *string { return &c.Auth.SecretKey },
 			"Key for signature authentication. A client's password is Base64(HMAC-SHA1(secretKey, client ID)).", java, keepSpaces, secret),
-		key(ServiceConf, "bindClientId", string(auth.BindOff),
-			oneOf(string(auth.BindOff), string(auth.BindEqual), string(auth.BindPrefix), string(auth.BindReplace)),
-			func(c *Config) *string { return &c.Auth.BindClientID },
+		key(ServiceConf, "bindClientId", string(auth.BindOff), bindings(), func(c *Config) *string { return &c.Auth.BindClientID },
 			"Ties the client ID to the authenticated user. With equal, the ID must be the user name. "+
 				"With prefix, it must be the user name or user:anything. "+
 				"With replace, the user name becomes the client ID, like mosquitto's use_username_as_clientid. "+

@@ -8,15 +8,23 @@ func (l *loader) complete(confDir string) {
 	l.completeRocketMQ(confDir)
 	l.completeFirstTopics()
 	l.checkEventTopic()
-	l.completeAuth(confDir)
+	l.locateNamedListeners(confDir)
+	methodsValid := l.completeAuth(confDir)
 	l.config.ACL.File = resolve(confDir, l.config.ACL.File)
 	l.checkACLHook()
-	l.completeListeners()
-	l.checkProxyCertificates()
+	l.completePredefinedListeners()
+	l.completeNamedListeners(confDir)
+	if methodsValid {
+		l.checkMethods()
+	}
+	l.checkListeners()
 	l.completeOrigins()
 	l.completePorts()
+	l.checkPorts()
 	l.completeConsole(confDir)
 	l.completeTLS(confDir)
+	l.completeProcess(confDir)
+	l.completeBridges(confDir)
 	l.checkSizes()
 }
 
@@ -39,17 +47,7 @@ func (l *loader) checkEventTopic() {
 	}
 }
 
-// completeOrigins allows all origins by default if WebSocket clients must authenticate, because a
-// web page that does not know the credentials can do no harm. Client certificates do not count as
-// authentication here, because browsers present them automatically.
-func (l *loader) completeOrigins() {
-	if c := l.config; !l.isSet("allowedOrigins") && c.webSocketsNeedPassword() {
-		c.Listeners.AllowedOrigins, l.reasons["allowedOrigins"] = []string{"*"}, "default: clients must authenticate"
-	}
-}
-
-// completePorts turns off the ports of disabled features, and checks that no port is used twice and
-// that at least one listener is on.
+// completePorts turns off the ports of disabled features.
 func (l *loader) completePorts() {
 	c := l.config
 	if !c.TLS.Enabled {
@@ -66,28 +64,6 @@ func (l *loader) completePorts() {
 	}
 	if !c.Metrics.Enabled {
 		c.Metrics.Port, l.reasons["exporterPort"] = Off, "enablePrometheus is false"
-	}
-	used := map[Port]string{}
-	for _, p := range []struct {
-		key  string
-		port Port
-	}{
-		{"mqttPort", c.Listeners.TCP.Port},
-		{"mqttTlsPort", c.Listeners.TLS.Port},
-		{"mqttWsPort", c.Listeners.WS.Port},
-		{"mqttWssPort", c.Listeners.WSS.Port},
-		{"exporterPort", c.Metrics.Port},
-	} {
-		if p.port == Off {
-			continue
-		}
-		if other, taken := used[p.port]; taken && p.port != 0 {
-			l.fail("%s and %s are both %s", l.withSource(other), l.withSource(p.key), p.port)
-		}
-		used[p.port] = p.key
-	}
-	if c.Listeners.TCP.Port == Off && c.Listeners.TLS.Port == Off && c.Listeners.WS.Port == Off && c.Listeners.WSS.Port == Off {
-		l.fail("all listeners are off: set mqttPort, mqttWsPort or enableTlsServer=true")
 	}
 }
 
@@ -116,7 +92,8 @@ func (l *loader) checkSizes() {
 		l.fail("%s=%d must be less than %s=%d", l.withSource("lowWater"), c.Connections.LowWater, l.withSource("highWater"),
 			c.Connections.HighWater)
 	}
-	if int64(c.Connections.MaxPacket) > c.Store.SegmentSize/2 {
+	// A larger message gets an oversized segment, which matters only if the sizes were planned.
+	if l.isSet("segmentSize", "retentionBytes") && int64(c.Connections.MaxPacket) > c.Store.SegmentSize/2 {
 		l.fail("%s=%d must be at most half of %s=%d", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket,
 			l.withSource("segmentSize"), c.Store.SegmentSize)
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 )
 
@@ -24,6 +23,7 @@ var ErrInvalid = errors.New("invalid configuration")
 // is not configured.
 type Config struct {
 	Listeners   Listeners
+	Bridges     map[string]*Bridge // by name
 	TLS         TLS
 	Metrics     Metrics
 	Console     Console
@@ -31,6 +31,7 @@ type Config struct {
 	Shutdown    Shutdown
 	Sessions    Sessions
 	Topics      Topics
+	Prefixes    Prefixes
 	Quotas      Quotas
 	Auth        Auth
 	JWT         JWT
@@ -40,6 +41,7 @@ type Config struct {
 	Cluster     Cluster
 	Meta        Meta
 	Log         Log
+	Process     Process
 
 	// HTTP configures the servers that authenticate and authorize clients. A URL is empty if there
 	// is no such server.
@@ -51,26 +53,28 @@ type Config struct {
 
 // Listeners configures the ports that clients connect to.
 type Listeners struct {
-	// TCP, TLS, WS and WSS hold the effective settings of each listener.
-	TCP, TLS, WS, WSS Listener
+	// TCP, TLS, WS and WSS hold the keys of the predefined listeners.
+	TCP, TLS, WS, WSS Predefined
+	// Named holds the listeners that listener.NAME keys declare, including disabled ones.
+	Named map[string]*Listener
 
-	BindAddress []string       // default for Listener.BindAddress
-	Balancers   []netip.Prefix // default for Listener.Balancers
+	BindAddress []string       // default for Predefined.BindAddress
+	Balancers   []netip.Prefix // default for Predefined.Balancers
 
 	AllowedOrigins    []string       // allowed WebSocket origins; see server.Listener.Origins
 	ProxyCertificates bool           // trust client certificates reported in PROXY headers
 	Forwarders        []netip.Prefix // peers whose X-Forwarded-For header is trusted
 }
 
-// Listener configures one MQTT port.
-type Listener struct {
+// Predefined holds the keys of one of the four listeners that need no declaration.
+type Predefined struct {
 	Port        Port           // Off if disabled, or if the listener needs TLS and TLS is off
 	BindAddress []string       // hosts in the format of package listen
 	Methods     []string       // if nil, Auth.Methods and Auth.AllowAnonymous apply
 	Balancers   []netip.Prefix // peers that must begin their connections with a PROXY header
 }
 
-// TLS configures the TLS listeners.
+// TLS configures the predefined TLS listeners, or one named listener.
 type TLS struct {
 	Enabled           bool
 	CertFile          string // certificate chain in PEM format
@@ -79,7 +83,15 @@ type TLS struct {
 	CRLFile           string // revocation lists for client certificates
 	RSAKeyExchange    bool   // also offer cipher suites with RSA key exchange
 	RequireClientCert bool   // if false, a client certificate is verified only when presented
+
+	// Only named listeners have keys for these fields.
+	ClientCADir string
+	MinVersion  string
+	Ciphers     []string
 }
+
+// HasClientCAs reports whether client certificates are verified.
+func (t *TLS) HasClientCAs() bool { return t.ClientCAFile != "" || t.ClientCADir != "" }
 
 // Metrics configures the HTTP port for metrics and health checks.
 type Metrics struct {
@@ -94,6 +106,8 @@ type Console struct {
 	Address   []string // hosts in the format of package listen
 	UsersFile string
 	Password  string // password of the user admin
+
+	TopicTreeBytes int64 // memory limit of the topic tree; 0 turns it off
 }
 
 // Connections holds the limits that the network server enforces.
@@ -123,6 +137,9 @@ type Sessions struct {
 	TopicAliases     int
 	MaxSubscriptions int
 	MaxPersistent    int // maximum number of persistent sessions across all clients
+
+	ClientIDPrefix string // text that every client ID must begin with
+	MaxPayload     int    // 0 means no limit
 }
 
 // Topics configures which MQTT topics get special treatment.
@@ -130,6 +147,8 @@ type Topics struct {
 	AllowControlCharacters bool
 	P2P                    bool   // clients receive their p2p topics without subscribing
 	ClientEvents           string // first-level topic of client events; empty disables them
+
+	SysInterval time.Duration // 0 disables the statistics under $SYS
 }
 
 // Quotas holds the limits that protect clients from each other. A value of 0 means no limit.
@@ -176,6 +195,7 @@ type JWT struct {
 type ACL struct {
 	File          string // if empty, no file restricts the clients
 	DeniedPublish string // DeniedAcknowledge or DeniedClose
+	DeniedWill    string // DeniedRefuse or DeniedDrop
 }
 
 // Store selects the store and configures its use of the local disk.
@@ -190,6 +210,9 @@ type Store struct {
 	DiskReserve     int64
 	MaxIndexBytes   int64 // 0 disables the topic index; Auto lets the store decide
 	MaxCatchUpBytes int64
+
+	Persistence    bool // if false, the embedded store is in memory and DataDir is unused
+	MaxMemoryBytes int64
 }
 
 // RocketMQ configures the store when Store.Type is StoreRocketMQ.
@@ -206,6 +229,8 @@ type RocketMQ struct {
 	ReplacedBrokers map[string]string
 
 	StaticFirstTopics []string // first-level topics without duplicates
+	// whether first-level topics that contain a percent sign get their own RocketMQ topics
+	PercentFirstTopics bool
 	// stores first-level topics that have no RocketMQ topic; if empty, they are rejected
 	DefaultTopic    string
 	MaxFirstTopics  int
@@ -239,6 +264,7 @@ type Meta struct {
 	RetainFor        time.Duration // Never means no limit
 	MaxRetained      int           // retained messages per first-level topic
 	MaxRetainedBytes int64
+	RetainAvailable  bool // if false, clients cannot use retained messages even if Enabled is true
 }
 
 // Log configures logging and the export of traces.
@@ -246,6 +272,13 @@ type Log struct {
 	Level         slog.Level
 	Format        string // LogText or LogJSON
 	TraceEndpoint string // OpenTelemetry collector, or empty
+
+	Destinations  []string // LogToStderr and so on; never empty
+	File          string
+	Facility      string
+	Timestamp     bool
+	Connections   bool
+	Subscriptions bool
 }
 
 // Values of the fields that select one of several options.
@@ -264,6 +297,8 @@ const (
 
 	DeniedAcknowledge = "acknowledge"
 	DeniedClose       = "close"
+	DeniedRefuse      = "refuse"
+	DeniedDrop        = "drop"
 )
 
 // Never represents an infinite duration.
@@ -285,9 +320,7 @@ func (p Port) String() string {
 
 // HasAuthMethod reports whether an authentication method other than anonymous is configured for the
 // listeners that do not have their own list of methods.
-func (c *Config) HasAuthMethod() bool {
-	return slices.ContainsFunc(c.Auth.Methods, func(l string) bool { return l != auth.LoginAnonymous })
-}
+func (c *Config) HasAuthMethod() bool { return hasAuthMethod(c.Auth.Methods) }
 
 // LocalIP returns localAddress as an IP address, or the zero Addr if it is not one.
 func (c *Config) LocalIP() netip.Addr {

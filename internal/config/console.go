@@ -22,6 +22,9 @@ func consoleKeys() []Key {
 		key(ConnectConf, "consolePassword", "", texts(), func(c *Config) *string { return &c.Console.Password },
 			"Password of the console user admin, which has the operator role. "+
 				"Use it instead of consoleUsers where a file is inconvenient, such as in a container.", keepSpaces, secret),
+		key(ServiceConf, "maxTopicTreeBytes", "160MB", sizes(0, 64<<30), func(c *Config) *int64 { return &c.Console.TopicTreeBytes },
+			"Memory limit of the console's topic tree, which uses about 150 bytes per topic. At the limit, it evicts quiet topics. "+
+				"0 turns off the tree and the list of busiest topics. Other values below 4MB are raised to 4MB."),
 	}
 }
 
@@ -42,9 +45,9 @@ func (l *loader) completeConsole(confDir string) {
 		}
 	}
 	if !l.isSet("consolePort") {
-		other := l.keyUsingPort(c.Console.Port)
+		other := c.portKey(c.Console.Port)
 		switch {
-		case !login && (c.HasAuthMethod() || c.ACL.File != "" || c.HTTP.ACL.URL != ""):
+		case !login && c.needsConsolePassword():
 			c.Console.Port, l.reasons["consolePort"] = Off,
 				"default: clients are restricted, and neither consoleUsers nor consolePassword is set"
 		case other != "":
@@ -58,31 +61,11 @@ func (l *loader) completeConsole(confDir string) {
 		l.fail("%s=%s exposes the console to other machines without authentication: set consoleUsers or consolePassword",
 			l.withSource("consoleAddress"), strings.Join(c.Console.Address, ","))
 	}
-	if other := l.keyUsingPort(c.Console.Port); other != "" {
+	if other := c.portKey(c.Console.Port); other != "" {
 		l.fail("%s and %s are both %s", l.withSource(other), l.withSource("consolePort"), c.Console.Port)
 	}
 	const minPasswordLength = 8
 	if n := len(c.Console.Password); n > 0 && n < minPasswordLength {
 		l.warn("%s: a password of %d characters is easy to guess", l.withSource("consolePassword"), n)
 	}
-}
-
-// keyUsingPort returns the key of the listener that uses port, or "" if there is none.
-func (l *loader) keyUsingPort(port Port) string {
-	c := l.config
-	for _, p := range []struct {
-		key  string
-		port Port
-	}{
-		{"mqttPort", c.Listeners.TCP.Port},
-		{"mqttTlsPort", c.Listeners.TLS.Port},
-		{"mqttWsPort", c.Listeners.WS.Port},
-		{"mqttWssPort", c.Listeners.WSS.Port},
-		{"exporterPort", c.Metrics.Port},
-	} {
-		if p.port == port && port > 0 {
-			return p.key
-		}
-	}
-	return ""
 }

@@ -36,6 +36,7 @@ func TestConsole(t *testing.T) {
 		{[]string{"aclFile=" + acl}, Off, localhost},
 		{[]string{"httpAclUrl=https://h/acl"}, Off, localhost},
 		{[]string{"passwordFile=" + passwords, "consolePort=9000"}, 9000, localhost},
+		{[]string{"passwordFile=" + passwords, "login=anonymous", "mqttWsLogin=file"}, 9091, localhost},
 		{[]string{"passwordFile=" + passwords, "consoleUsers=" + users}, 9091, allInterfaces},
 		{[]string{"consolePassword=long-enough"}, 9091, allInterfaces},
 		{[]string{"consolePassword=long-enough", "consoleAddress=127.0.0.1"}, 9091, "127.0.0.1"},

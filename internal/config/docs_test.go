@@ -87,6 +87,11 @@ func confFile(file string, keys []Key) string {
 			fmt.Fprintf(&b, "\n%s#%s=%s\n", wrap(k.Doc+" Allowed values: "+k.Allowed+".", 100), k.Name, k.Default)
 		}
 	}
+	for _, k := range SectionKeys() {
+		if k.File == file {
+			fmt.Fprintf(&b, "\n%s# %s=%s\n", wrap(k.Doc+" Allowed values: "+k.Allowed+".", 100), k.Name, k.Default)
+		}
+	}
 	if file == MetaConf {
 		b.WriteString("\n# There is no meta service. The Java proxy's keys for it are accepted and ignored.\n")
 	}
@@ -142,7 +147,7 @@ func TestConfigurationPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc := replaceSection(t, string(b), "keys", table(Keys()))
+	doc := replaceSection(t, string(b), "keys", table(append(Keys(), SectionKeys()...)))
 	golden(t, "docs/configuration.md", replaceSection(t, doc, "ignored keys", ignoredTable(Keys())))
 }
 

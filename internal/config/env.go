@@ -12,6 +12,9 @@ const envPrefix = "ROCKETMQTT_"
 // envName converts a key to upper snake case. For example, maxPacketSizeInByte becomes
 // MAX_PACKET_SIZE_IN_BYTE.
 func envName(key string) string {
+	if dot := strings.LastIndexByte(key, '.'); dot >= 0 { // a key of a section
+		return strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(key[:dot+1])) + envName(key[dot+1:])
+	}
 	if strings.Contains(key, "_") {
 		return strings.ToUpper(key)
 	}

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -36,8 +37,9 @@ type Key struct {
 	FreeText       bool                // the value may be any text, including quotes
 	Reloadable     bool                // a change takes effect on SIGHUP, without a restart
 
-	set func(*Config, string) error
-	get func(*Config) string
+	field string // last part of the name if the key belongs to a section
+	set   func(*Config, string) error
+	get   func(*Config) string
 }
 
 // value returns the key's effective value in c, with secrets masked.
@@ -67,7 +69,8 @@ func Keys() []Key {
 	var all []Key
 	for _, group := range [][]Key{
 		listenKeys(), listenerKeys(), exporterKeys(), consoleKeys(), connectionKeys(), clientKeys(), quotaKeys(),
-		authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), eventKeys(), logKeys(), metaKeys(), javaKeys(),
+		authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), eventKeys(), prefixKeys(), logKeys(),
+		memoryKeys(), policyKeys(), processKeys(), metaKeys(), javaKeys(),
 	} {
 		all = append(all, group...)
 	}
@@ -149,8 +152,12 @@ func ignored(file, why string, names ...string) []Key {
 
 // Changed returns the names of the keys that differ between two configurations and that require a
 // restart to take effect.
-func Changed(old, next *Config) (names []string) {
-	for _, k := range Keys() {
+func Changed(old, next *Config) []string {
+	return slices.Concat(changedKeys(Keys(), old, next), changedSections(old, next), changedEncryption(old, next))
+}
+
+func changedKeys(keys []Key, old, next *Config) (names []string) {
+	for _, k := range keys {
 		if k.get != nil && !k.Reloadable && k.get(old) != k.get(next) {
 			names = append(names, k.Name)
 		}

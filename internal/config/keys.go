@@ -269,9 +269,13 @@ func rocketmqKeys() []Key {
 			"RocketMQ brokers that were permanently removed, each paired with the broker that takes over its share of the "+
 				"sessions and retained messages, such as broker-b:broker-a. Use the same value on all nodes, and do not remove entries."),
 		key(ServiceConf, "staticFirstTopics", "", firstTopics(), func(c *Config) *[]string { return &c.RocketMQ.StaticFirstTopics },
-			"First-level topics that the node consumes from startup, before it accepts clients. "+
+			"First-level topics that the node creates in RocketMQ and consumes from startup, before it accepts clients. "+
 				"The list is optional, because other topics are consumed as soon as a client subscribes to them. "+
 				"The embedded store always covers every topic."),
+		key(ServiceConf, "percentFirstTopics", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.PercentFirstTopics },
+			"Give first-level topics that contain %, such as inst1%shop in the namespace inst1, their own RocketMQ topics, "+
+				"as the Java proxy does. If false, their messages go to defaultTopic. "+
+				"Names that begin with %, such as %RETRY%group, always go there. Use the same value on all nodes."),
 		key(ServiceConf, "localAddress", "", texts(), func(c *Config) *string { return &c.Cluster.LocalAddress },
 			"Label of this node in logs and metrics. If it is an IP address, it is also used in message IDs. "+
 				"A node does not need an address, so all hosts can share the same conf files."),
@@ -361,7 +365,7 @@ func metaKeys() []Key {
 func logKeys() []Key {
 	return []Key{
 		key(ServiceConf, "logLevel", "info", levels(), func(c *Config) *slog.Level { return &c.Log.Level },
-			"Minimum level of the messages that are logged to standard error.", reloadable),
+			"Minimum level of the messages that are logged.", reloadable),
 		key(ServiceConf, "otlpEndpoint", "", urls(), func(c *Config) *string { return &c.Log.TraceEndpoint },
 			"OpenTelemetry collector that receives the spans of traced messages through OTLP over HTTP, such as http://localhost:4318.",
 			secretQuery),

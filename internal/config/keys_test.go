@@ -42,11 +42,12 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 	samples := []string{
 		"7", "true", "SYNC_FLUSH", "128MB", "2m", "error", "json", "rocketmq", "::1", "h:1", "text", "never",
 		"file", "http://h:1/x", "a=b", "dns", "username", "status", "close", "1s", "MQTT_SYS_A_",
-		"equal", "emqx4", "GET",
+		"equal", "emqx4", "GET", "drop", "daemon",
 	}
 	set := map[string]string{
 		"Auth.LoopbackOnly": "allowAnonymous", "Risks": "several", // derived in complete
 		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package node
+		"TLS.ClientCADir": "listener.NAME.caDir", "TLS.MinVersion": "listener.NAME.tlsMinVersion", "TLS.Ciphers": "listener.NAME.ciphers",
 	}
 	for _, k := range Keys() {
 		if k.IgnoredReason != "" {
@@ -69,8 +70,9 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 		}
 		set[changed] = k.Name
 	}
-	for name := range fieldsOf(reflect.ValueOf(Config{}), "") {
-		if set[name] == "" {
+	for name, v := range fieldsOf(reflect.ValueOf(Config{}), "") {
+		isSection := v.Kind() == reflect.Map && v.Type().Elem().Kind() == reflect.Pointer
+		if set[name] == "" && !isSection {
 			t.Errorf("no key sets Config.%s", name)
 		}
 	}
@@ -122,7 +124,7 @@ func TestDistance(t *testing.T) {
 
 // Key descriptions end with a period and can be placed in a Markdown table.
 func TestDocs(t *testing.T) {
-	for _, k := range Keys() {
+	for _, k := range append(Keys(), SectionKeys()...) {
 		if k.IgnoredReason == "" && (!strings.HasSuffix(k.Doc, ".") || strings.ContainsAny(k.Doc, "|\n")) {
 			t.Errorf("%s: %q", k.Name, k.Doc)
 		}

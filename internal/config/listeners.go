@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -8,52 +9,106 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// listenerInUse is an enabled Listener together with the prefix of its keys.
-type listenerInUse struct {
-	*Listener
-	key string
-	tls bool
-}
-
-// listenersInUse returns the listeners that clients can connect to.
-func (c *Config) listenersInUse() (all []listenerInUse) {
-	for _, l := range []listenerInUse{
-		{&c.Listeners.TCP, "mqtt", false},
-		{&c.Listeners.WS, "mqttWs", false},
-		{&c.Listeners.TLS, "mqttTls", true},
-		{&c.Listeners.WSS, "mqttWss", true},
-	} {
-		if l.Port != Off && (c.TLS.Enabled || !l.tls) {
+// AllListeners returns the listeners that clients can connect to: first the predefined ones, and
+// then the named ones in order of name. The caller must not modify them.
+func (c *Config) AllListeners() (all []*Listener) {
+	for _, p := range predefinedListeners() {
+		if p.at(c).Port != Off && (c.TLS.Enabled || !p.tls) {
+			all = append(all, p.listener(c))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Listeners.Named)) {
+		if l := c.Listeners.Named[name]; l.enabled() {
 			all = append(all, l)
 		}
 	}
 	return all
 }
 
-// listenerKeys returns the keys that override a global setting for one listener.
-func listenerKeys() (all []Key) {
-	for _, one := range []struct {
-		key string
-		at  func(*Config) *Listener
-	}{
-		{"mqtt", func(c *Config) *Listener { return &c.Listeners.TCP }},
-		{"mqttWs", func(c *Config) *Listener { return &c.Listeners.WS }},
-		{"mqttTls", func(c *Config) *Listener { return &c.Listeners.TLS }},
-		{"mqttWss", func(c *Config) *Listener { return &c.Listeners.WSS }},
-	} {
-		port := one.key + "Port"
-		all = append(all,
-			key(ConnectConf, one.key+"Login", "", methodLists(), func(c *Config) *[]string { return &one.at(c).Methods },
-				"Authentication methods for "+port+". Overrides login and allowAnonymous. See docs/security.md."),
-			key(ConnectConf, one.key+"BindAddress", "", hosts(), func(c *Config) *[]string { return &one.at(c).BindAddress },
-				"Bind addresses for "+port+". Default: bindAddress, or localhost if bindAddress is not set and "+
-					one.key+"Login=anonymous."),
-			key(ConnectConf, one.key+"ProxyProtocolTrustedIPs", "", prefixesOrOff(),
-				func(c *Config) *[]netip.Prefix { return &one.at(c).Balancers },
-				"Load balancers that send the PROXY protocol to "+port+". Overrides proxyProtocolTrustedIPs. off means none."),
-		)
+// Listener returns the enabled listener with the given name, or nil if there is none.
+func (c *Config) Listener(name string) *Listener {
+	all := c.AllListeners()
+	if i := slices.IndexFunc(all, func(l *Listener) bool { return l.Name == name }); i >= 0 {
+		return all[i]
 	}
-	return all
+	return nil
+}
+
+// InProcessListener returns the listener whose settings apply to clients in the broker's own
+// process, such as the console's test client. That is the one for mqttPort, even if the port is
+// off. If it is off and a named listener restricts its clients, it is the first such listener
+// instead, so that these clients are not exempt from every restriction.
+func (c *Config) InProcessListener() *Listener {
+	for _, l := range c.AllListeners() {
+		if c.Listeners.TCP.Port == Off && !l.IsPredefined() && l.restrictsClients() {
+			return l
+		}
+	}
+	return predefinedListeners()[0].listener(c)
+}
+
+// Key returns the name of the key that decides one of the listener's settings, for use in messages.
+// The argument is the last part of a listener.NAME key.
+func (l *Listener) Key(field string) string {
+	if key, ok := l.globalKeys[field]; ok {
+		return key
+	}
+	return "listener." + l.Name + "." + field
+}
+
+// IsPredefined reports whether l is one of the four listeners that need no declaration.
+func (l *Listener) IsPredefined() bool { return isPredefinedName(l.Name) }
+
+// Address returns the listener's port, or the path of its socket.
+func (l *Listener) Address() string {
+	if l.Socket != "" {
+		return l.Socket
+	}
+	return l.Port.String()
+}
+
+// addressKey returns the key that sets Address.
+func (l *Listener) addressKey() string {
+	if l.Socket != "" {
+		return l.Key("socket")
+	}
+	return l.Key("port")
+}
+
+func (l *Listener) enabled() bool { return l.Port != Off || l.Socket != "" }
+
+// authenticates reports whether the listener has an authentication method other than anonymous.
+func (l *Listener) authenticates() bool { return hasAuthMethod(l.Methods) }
+
+// IdentifiesUsers reports whether a client of the listener can have a user name.
+func (l *Listener) IdentifiesUsers() bool { return l.authenticates() || l.TrustUsername }
+
+// restrictsClients reports whether the listener has a setting that limits who may connect or which
+// topics they may use.
+func (l *Listener) restrictsClients() bool {
+	return l.authenticates() || l.ACLFile != "" || l.TLS.RequireClientCert && !l.IsPredefined()
+}
+
+// needsPassword reports whether every client must supply a user name and password.
+func (l *Listener) needsPassword() bool {
+	return l.authenticates() && !l.AllowAnonymous && !slices.Contains(l.Methods, auth.LoginCertificate)
+}
+
+func hasAuthMethod(methods []string) bool {
+	return slices.ContainsFunc(methods, func(m string) bool { return m != auth.LoginAnonymous })
+}
+
+// withAnonymous returns a copy of methods that lists the anonymous method if and only if allow is
+// true.
+func withAnonymous(methods []string, allow bool) []string {
+	methods = slices.Clone(methods)
+	switch {
+	case !allow:
+		return slices.DeleteFunc(methods, func(m string) bool { return m == auth.LoginAnonymous })
+	case !slices.Contains(methods, auth.LoginAnonymous):
+		return append(methods, auth.LoginAnonymous)
+	}
+	return methods
 }
 
 // prefixesOrOff is like prefixes, but also accepts "off". That value yields an empty list, whereas
@@ -77,91 +132,86 @@ func prefixesOrOff() kind[[]netip.Prefix] {
 	return k
 }
 
-// completeListeners fills in each listener's missing settings from the global ones. It also rejects
-// a listener that other machines could use without authentication, unless the operator allowed that
-// explicitly.
-func (l *loader) completeListeners() {
+// checkListeners rejects listeners that no client could use, and those that other machines could
+// use without authentication, unless the operator allowed that explicitly.
+func (l *loader) checkListeners() {
 	c := l.config
-	for _, listener := range []struct {
-		*Listener
-		key string
-	}{{&c.Listeners.TCP, "mqtt"}, {&c.Listeners.WS, "mqttWs"}, {&c.Listeners.TLS, "mqttTls"}, {&c.Listeners.WSS, "mqttWss"}} {
-		bind := listener.key + "BindAddress"
-		switch {
-		case l.isSet(bind):
-		case l.isSet("bindAddress") || listener.Methods == nil:
-			listener.BindAddress, l.reasons[bind] = c.Listeners.BindAddress, "default: bindAddress"
-		case slices.Equal(listener.Methods, []string{auth.LoginAnonymous}):
-			listener.BindAddress, l.reasons[bind] = []string{localhost}, "default: "+listener.key+"Login=anonymous"
-		default:
-			listener.BindAddress, l.reasons[bind] = []string{allInterfaces}, "default: clients must authenticate"
+	for _, listener := range c.AllListeners() {
+		bind := listener.Key("bindAddress")
+		if listener.LoopbackOnly && l.isSet(bind) && !onLoopback(listener.BindAddress) {
+			l.fail("%s=%s exposes the broker to other machines without authentication: set %s, or allow this with %s=anonymous",
+				l.withSource(bind), strings.Join(listener.BindAddress, ","), listener.Key("passwordFile"), listener.Key("login"))
 		}
-		if listener.Balancers == nil {
-			listener.Balancers = c.Listeners.Balancers
+		if l.isSet(listener.Key("login")) && !listener.TLS.Enabled && !listener.ProxyCertificates &&
+			slices.Equal(listener.Methods, []string{auth.LoginCertificate}) {
+			l.fail("%s: client certificates require TLS, so no client could authenticate", l.withSource(listener.Key("login")))
 		}
 	}
-	for _, listener := range c.listenersInUse() {
-		bind := listener.key + "BindAddress"
-		if listener.Methods == nil && !c.HasAuthMethod() && c.Auth.LoopbackOnly && l.isSet(bind) && !onLoopback(listener.BindAddress) {
-			l.fail("%s=%s exposes the broker to other machines without authentication: set passwordFile, "+
-				"or allow this with %sLogin=anonymous", l.withSource(bind), strings.Join(listener.BindAddress, ","), listener.key)
-		}
-		if !listener.tls && !c.Listeners.ProxyCertificates && slices.Equal(listener.Methods, []string{auth.LoginCertificate}) {
-			l.fail("%s: client certificates require TLS, so no client could authenticate", l.withSource(listener.key+"Login"))
-		}
-	}
+	l.checkProxyCertificates("proxyProtocolCertificates", c.Listeners.ProxyCertificates, c.AllBalancers(), "certificateUser",
+		c.Auth.CertUser)
+	l.warnIfOnlyLocal()
+	l.warnIfBypassed()
 }
 
-func (l *loader) checkProxyCertificates() {
-	c := l.config
+func (l *loader) checkProxyCertificates(key string, on bool, balancers []netip.Prefix, userKey, user string) {
 	switch {
-	case !c.Listeners.ProxyCertificates:
-	case len(c.AllBalancers()) == 0:
-		l.fail("%s: set proxyProtocolTrustedIPs to the load balancers that verify the certificates",
-			l.withSource("proxyProtocolCertificates"))
-	case c.Auth.CertUser != "" && c.Auth.CertUser != auth.CommonName:
-		l.fail("%s: a PROXY header carries only the common name, but %s is %s",
-			l.withSource("proxyProtocolCertificates"), l.withSource("certificateUser"), c.Auth.CertUser)
+	case !on:
+	case len(balancers) == 0:
+		l.fail("%s: set proxyProtocolTrustedIPs to the load balancers that verify the certificates", l.withSource(key))
+	case user != "" && user != auth.CommonName:
+		l.fail("%s: a PROXY header carries only the common name, but %s is %s", l.withSource(key), l.withSource(userKey), user)
 	}
 }
 
-// AllBalancers returns the load balancers of all listeners.
+func (l *loader) warnIfOnlyLocal() {
+	c := l.config
+	chosen := slices.ContainsFunc(c.AllListeners(), func(one *Listener) bool { return l.isSet(one.Key("bindAddress")) })
+	if l.isSet("allowAnonymous") && c.Auth.AllowAnonymous && !l.isSet("bindAddress") && !chosen && !c.acceptsRemoteClients() {
+		l.warnOnlyLocal("allowAnonymous", "bindAddress")
+	}
+}
+
+// warnOnlyLocal explains that allowing anonymous clients does not open a port to other machines,
+// which users of mosquitto expect.
+func (l *loader) warnOnlyLocal(anonymousKey, bindKey string) {
+	l.warn("%s: clients can still connect only from this machine; set %s=* to accept others, or %[2]s=localhost to keep it so",
+		l.withSource(anonymousKey), l.spelledLike(anonymousKey, bindKey))
+}
+
+// warnIfBypassed warns about a listener that undermines the restrictions of another one.
+func (l *loader) warnIfBypassed() {
+	all := l.config.AllListeners()
+	restricted := slices.IndexFunc(all, func(one *Listener) bool { return !one.IsPredefined() && one.restrictsClients() })
+	for _, one := range all {
+		switch {
+		case restricted >= 0 && one.IsPredefined() && !one.restrictsClients() && !l.isSet(one.Key("port"), one.Key("login")):
+			l.warn("%s is open without the restrictions of listener %s: set %s=off if no client needs it",
+				l.withSource(one.Key("port")), all[restricted].Name, one.Key("port"))
+		case one.TrustUsername && slices.ContainsFunc(all, (*Listener).authenticates):
+			l.warn("%s: a client of this listener can take over the session of a user who authenticated on another listener",
+				l.withSource(one.Key("trustUsername")))
+		}
+	}
+}
+
+// AllBalancers returns the load balancers of all listeners that have a port.
 func (c *Config) AllBalancers() (all []netip.Prefix) {
-	for _, listener := range c.listenersInUse() {
-		all = append(all, listener.Balancers...)
+	for _, listener := range c.AllListeners() {
+		if listener.Socket == "" {
+			all = append(all, listener.Balancers...)
+		}
 	}
 	return all
 }
 
-// AdmitsAnonymous reports whether a client can connect to a listener without credentials.
-func (c *Config) AdmitsAnonymous(listener *Listener) bool {
-	if listener.Methods == nil {
-		return c.Auth.AllowAnonymous
-	}
-	return slices.Contains(listener.Methods, auth.LoginAnonymous)
-}
-
-// keyListingMethod returns a key whose value lists the given authentication method, or "" if there
-// is none. The keys of disabled listeners are ignored.
-func (l *loader) keyListingMethod(login string) string {
-	if slices.Contains(l.config.Auth.Methods, login) {
-		return "login"
-	}
-	for _, listener := range l.config.listenersInUse() {
-		if slices.Contains(listener.Methods, login) {
-			return listener.key + "Login"
-		}
-	}
-	return ""
-}
-
-// AllMethods returns the authentication methods used by any listener, without duplicates.
+// AllMethods returns the global authentication methods and those of every listener, without
+// duplicates.
 func (c *Config) AllMethods() []string {
 	all := slices.Clone(c.Auth.Methods)
-	for _, listener := range c.listenersInUse() {
-		for _, login := range listener.Methods {
-			if !slices.Contains(all, login) {
-				all = append(all, login)
+	for _, listener := range c.AllListeners() {
+		for _, method := range listener.Methods {
+			if !slices.Contains(all, method) {
+				all = append(all, method)
 			}
 		}
 	}
@@ -170,28 +220,21 @@ func (c *Config) AllMethods() []string {
 
 // AnyListenerAuthenticates reports whether any listener has an authentication method other than
 // anonymous.
-func (c *Config) AnyListenerAuthenticates() bool {
-	return slices.ContainsFunc(c.AllMethods(), func(l string) bool { return l != auth.LoginAnonymous })
+func (c *Config) AnyListenerAuthenticates() bool { return hasAuthMethod(c.AllMethods()) }
+
+// RestrictsClients reports whether any listener authenticates its clients or limits their topics.
+func (c *Config) RestrictsClients() bool {
+	return c.needsConsolePassword() || slices.ContainsFunc(c.AllListeners(), (*Listener).restrictsClients)
 }
 
-// webSocketsNeedPassword reports whether every WebSocket client must supply a user name and
-// password.
-func (c *Config) webSocketsNeedPassword() bool {
-	must := func(logins []string) bool {
-		return len(logins) > 0 && !slices.Contains(logins, auth.LoginAnonymous) && !slices.Contains(logins, auth.LoginCertificate)
-	}
-	for _, listener := range c.listenersInUse() {
-		switch {
-		case !strings.HasPrefix(listener.key, "mqttWs"): // also matches mqttWss
-		case listener.Methods != nil && !must(listener.Methods),
-			listener.Methods == nil && (!must(c.Auth.Methods) || c.Auth.AllowAnonymous):
-			return false
-		}
-	}
-	return c.AnyListenerAuthenticates()
+// needsConsolePassword reports whether a console without users is off by default. Keys such as
+// mqttTlsLogin do not turn it off, because released versions keep it on with them; doctor warns.
+func (c *Config) needsConsolePassword() bool {
+	return c.HasAuthMethod() || c.ACL.File != "" || c.HTTP.ACL.URL != "" ||
+		slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return !l.IsPredefined() && l.restrictsClients() })
 }
 
 // acceptsRemoteClients reports whether clients on other machines can connect.
 func (c *Config) acceptsRemoteClients() bool {
-	return slices.ContainsFunc(c.listenersInUse(), func(listener listenerInUse) bool { return !onLoopback(listener.BindAddress) })
+	return slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return !onLoopback(l.BindAddress) })
 }

@@ -15,11 +15,23 @@ type Options struct {
 	Set     []string // "key=value"
 	Environ []string // "NAME=value", as returned by os.Environ
 
+	// Base holds settings that were translated from another file format. They have the lowest
+	// precedence.
+	Base []Setting
+	// Warnings are those of the translation. They come first in the Report.
+	Warnings []string
+
 	// Validate checks the things that can only be checked by loading them, such as certificates and
 	// password files. It is called once every key has a valid value, even if the keys contradict
 	// each other, so that all errors are reported together. If it is nil, Load reads no files other
 	// than the conf files. node.LoadConfig sets this field.
 	Validate func(*Config) Validation
+}
+
+// Setting is one entry of Options.Base.
+type Setting struct {
+	Key, Value string
+	From       string // source for messages, such as "mosquitto.conf:12"
 }
 
 // Value is one setting in the effective configuration.
@@ -46,13 +58,15 @@ func Load(o Options) (*Config, *Report, error) {
 	l := &loader{
 		keys:     Keys(),
 		config:   &Config{},
-		report:   &Report{},
+		report:   &Report{Warnings: slices.Clone(o.Warnings)},
 		settings: map[string]setting{},
 		reasons:  map[string]string{},
 	}
+	layers := l.layers(o)
+	l.declareSections(layers)
 	l.index = index(l.keys)
 	l.applyDefaults()
-	for _, layer := range l.layers(o) {
+	for _, layer := range layers {
 		l.applyLayer(layer)
 	}
 	l.apply()
@@ -102,11 +116,13 @@ func (l *loader) applyDefaults() {
 
 // layers returns the settings of each source, from lowest to highest precedence.
 func (l *loader) layers(o Options) [][]setting {
-	var files, set []setting
+	var base, files, set []setting
+	for _, s := range o.Base {
+		base = append(base, setting{key: s.Key, value: s.Value, from: s.From})
+	}
 	if o.ConfDir != "" {
-		var errs []error
-		files, l.report.Warnings, errs = readDir(o.ConfDir)
-		l.errs = append(l.errs, errs...)
+		read, warnings, errs := readDir(o.ConfDir)
+		files, l.report.Warnings, l.errs = read, append(l.report.Warnings, warnings...), append(l.errs, errs...)
 	}
 	for _, s := range o.Set {
 		k, v, ok := strings.Cut(s, "=")
@@ -121,7 +137,7 @@ func (l *loader) layers(o Options) [][]setting {
 		l.warn("ignoring variables that Kubernetes set for Services: %s (set enableServiceLinks: false to remove them)",
 			strings.Join(services, ", "))
 	}
-	layers := [][]setting{files, readEnv(environ, l.keys), set}
+	layers := [][]setting{base, files, readEnv(environ, l.keys), set}
 	if o.DataDir != "" {
 		layers = append(layers, []setting{{key: "dataDir", value: o.DataDir, from: "--data-dir"}})
 	}
@@ -298,6 +314,9 @@ func (l *loader) reportValues() {
 		}
 		if why, ok := l.reasons[k.Name]; ok {
 			source = why
+		}
+		if k.field != "" && source == "default" { // a section has too many keys to list them all
+			continue
 		}
 		l.report.Values = append(l.report.Values, Value{k.Name, k.value(l.config), source})
 	}

@@ -43,13 +43,13 @@ func TestDefaults(t *testing.T) {
 	here := []string{"localhost"}
 	want := &Config{
 		Listeners: Listeners{
-			TCP: Listener{Port: 1883, BindAddress: here}, TLS: Listener{Port: Off, BindAddress: here},
-			WS: Listener{Port: 8888, BindAddress: here}, WSS: Listener{Port: Off, BindAddress: here},
+			TCP: Predefined{Port: 1883, BindAddress: here}, TLS: Predefined{Port: Off, BindAddress: here},
+			WS: Predefined{Port: 8888, BindAddress: here}, WSS: Predefined{Port: Off, BindAddress: here},
 			BindAddress: here, AllowedOrigins: []string{"localhost", "127.0.0.1", "::1"},
 		},
 		TLS:         TLS{CertFile: "mqtt.crt", KeyFile: "mqtt.key"},
 		Metrics:     Metrics{Enabled: true, Address: here, Port: 9090},
-		Console:     Console{Port: 9091, Address: here},
+		Console:     Console{Port: 9091, Address: here, TopicTreeBytes: 160 << 20},
 		Connections: Connections{Max: 100_000, ConnectTimeout: 10 * time.Second, MaxPacket: 1 << 20, HighWater: 262_144, LowWater: 16_384},
 		Shutdown:    Shutdown{Timeout: 6 * time.Second},
 		Sessions: Sessions{
@@ -62,13 +62,13 @@ func TestDefaults(t *testing.T) {
 		},
 		Auth: Auth{AllowAnonymous: true, LoopbackOnly: true, BindClientID: "off"},
 		JWT:  JWT{In: TokenInPassword, UserClaim: "sub", KeysRefresh: 5 * time.Minute},
-		ACL:  ACL{DeniedPublish: DeniedAcknowledge},
+		ACL:  ACL{DeniedPublish: DeniedAcknowledge, DeniedWill: DeniedRefuse},
 		HTTP: hook.Options{
 			MaxConnections: 256, Login: hook.Hook{Timeout: 5 * time.Second}, ACL: hook.Hook{Timeout: 5 * time.Second, Cache: time.Minute},
 		},
 		Store: Store{
 			Type: StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: 64 << 20, RetentionTime: 72 * time.Hour,
-			DiskReserve: 256 << 20, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20,
+			DiskReserve: 256 << 20, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20, Persistence: true, MaxMemoryBytes: 256 << 20,
 		},
 		RocketMQ: RocketMQ{
 			DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second,
@@ -77,8 +77,12 @@ func TestDefaults(t *testing.T) {
 		Cluster: Cluster{
 			SystemTopicPrefix: "MQTT_SYS_", HeartbeatInterval: time.Second, NodeTimeout: 6 * time.Second, HandoffTimeout: time.Second,
 		},
-		Meta: Meta{Enabled: true, WillGrace: 10 * time.Second, RetainFor: Never, MaxRetained: 1_000_000, MaxRetainedBytes: 1 << 30},
-		Log:  Log{Level: slog.LevelInfo, Format: LogText},
+		Meta: Meta{
+			Enabled: true, WillGrace: 10 * time.Second, RetainFor: Never, MaxRetained: 1_000_000, MaxRetainedBytes: 1 << 30,
+			RetainAvailable: true,
+		},
+		Topics: Topics{SysInterval: 10 * time.Second}, Prefixes: Prefixes{MaxDelayed: 100_000, MaxDelayedBytes: 256 << 20},
+		Log: Log{Level: slog.LevelInfo, Format: LogText, Destinations: []string{LogToStderr}, Facility: FacilityDaemon, Timestamp: true},
 	}
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("got  %+v\nwant %+v", c, want)

@@ -15,16 +15,20 @@ type Exposure struct{ Text, Remedy string }
 // Review returns the security section of `rocketmqtt doctor`. It is based only on the
 // configuration, so it cannot take firewalls into account.
 func (c *Config) Review() (all []Exposure) {
-	for _, listener := range c.listenersInUse() {
-		all = append(all, c.reviewListener(listener))
+	for _, listener := range c.AllListeners() {
+		all = append(all, listener.review())
 	}
 	if c.acceptsRemoteClients() {
 		all = append(all, c.reviewAccess()...)
 	}
+	forwarders := slices.Clone(c.Listeners.Forwarders)
+	for _, listener := range c.AllListeners() {
+		forwarders = append(forwarders, listener.Forwarders...)
+	}
 	for _, trusted := range []struct {
 		key      string
 		networks []netip.Prefix
-	}{{"proxyProtocolTrustedIPs", c.AllBalancers()}, {"forwardedForTrustedIPs", c.Listeners.Forwarders}} {
+	}{{"proxyProtocolTrustedIPs", c.AllBalancers()}, {"forwardedForTrustedIPs", forwarders}} {
 		if slices.ContainsFunc(trusted.networks, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
 			all = append(all, Exposure{
 				trusted.key + " trusts every address, so a client that reaches the port directly can claim any address",
@@ -42,56 +46,86 @@ func describeReach(hosts []string) string {
 	return "from the network (" + strings.ReplaceAll(strings.Join(hosts, ","), allInterfaces, "all interfaces") + ")"
 }
 
-func (c *Config) reviewListener(listener listenerInUse) Exposure {
-	methods := listener.Methods
-	if methods == nil {
-		methods = c.Auth.Methods
-	}
-	methods = slices.DeleteFunc(slices.Clone(methods), func(m string) bool { return m == auth.LoginAnonymous })
-	anonymous, exposed := c.AdmitsAnonymous(listener.Listener), !onLoopback(listener.BindAddress)
-	needsCertificate := listener.tls && c.TLS.RequireClientCert
+func (l *Listener) review() Exposure {
+	methods := withAnonymous(l.Methods, false)
+	exposed, open := !onLoopback(l.BindAddress), l.AllowAnonymous && !l.TLS.RequireClientCert
 	how := "with authentication by " + strings.Join(methods, ", ")
 	switch {
-	case anonymous && needsCertificate:
-		how = "with any client certificate issued by a CA in sslCaCertFile"
-	case anonymous:
+	case open:
 		how = "without authentication"
+	case len(l.Methods) == 0:
+		how = "but refuses every client"
+	case l.AllowAnonymous && l.TLS.ClientCAFile == "":
+		how = "with any client certificate issued by a CA in " + l.Key("caDir")
+	case l.AllowAnonymous:
+		how = "with any client certificate issued by a CA in " + l.Key("caFile")
 	}
-	e := Exposure{Text: fmt.Sprintf("%sPort %s is reachable %s, %s", listener.key, listener.Port, describeReach(listener.BindAddress), how)}
+	e := Exposure{Text: fmt.Sprintf("%s %s is reachable %s, %s", l.addressKey(), l.Address(), describeReach(l.BindAddress), how)}
 	switch {
-	case anonymous && exposed && !needsCertificate:
-		e.Remedy = "set passwordFile and remove allowAnonymous=true and the anonymous method, or set " +
-			listener.key + "BindAddress=localhost"
-	case anonymous && !needsCertificate && strings.HasPrefix(listener.key, "mqttWs") && slices.Contains(c.Listeners.AllowedOrigins, "*"):
+	case open && exposed:
+		e.Remedy = "set passwordFile and remove allowAnonymous=true and the anonymous method, or set " + l.Key("bindAddress") + "=localhost"
+	case open && l.Protocol == ProtocolWebSocket && slices.Contains(l.AllowedOrigins, "*"):
 		e.Text += ", including by any web page that is opened on this machine"
-		e.Remedy = "list your own pages in allowedOrigins"
-	case exposed && !listener.tls && slices.ContainsFunc(methods, func(m string) bool { return m != auth.LoginCertificate }):
+		e.Remedy = "list your own pages in " + l.Key("allowedOrigins")
+	case exposed && l.TrustUsername:
+		e.Text += ", under any user name"
+		e.Remedy = "remove " + l.Key("trustUsername") + " and set " + l.Key("certificateUser")
+	case exposed && !l.TLS.Enabled && slices.ContainsFunc(methods, func(m string) bool { return m != auth.LoginCertificate }):
+		remedy := l.Key("certFile") + " and " + l.Key("keyFile")
+		if l.IsPredefined() {
+			remedy = "enableTlsServer=true and " + l.Key("port") + "=off"
+		}
 		e.Text += ", without TLS"
-		e.Remedy = "unless a load balancer terminates TLS, credentials can be intercepted: set enableTlsServer=true and " +
-			listener.key + "Port=off"
+		e.Remedy = "unless a load balancer terminates TLS, credentials can be intercepted: set " + remedy
 	}
 	return e
 }
 
 // reviewAccess reports the ways in which clients can interfere with each other.
 func (c *Config) reviewAccess() (all []Exposure) {
-	logins := c.AllMethods()
-	if c.ACL.File == "" && c.HTTP.ACL.URL == "" {
-		e := Exposure{"every client may publish to and read every topic", "set aclFile; see docs/permissions.md"}
+	listeners, logins := c.AllListeners(), c.AllMethods()
+	if open := namesOf(listeners, func(l *Listener) bool { return l.ACLFile == "" }); open != nil && c.HTTP.ACL.URL == "" {
+		e := Exposure{
+			"every client" + onListeners(open, listeners) + " may publish to and read every topic",
+			"set aclFile; see docs/permissions.md",
+		}
 		if slices.Contains(logins, auth.LoginToken) || slices.Contains(logins, auth.LoginHTTP) {
 			e.Text += ", unless its token or httpLoginUrl restricts it"
 		}
 		all = append(all, e)
 	}
 	hasUsers := slices.ContainsFunc(logins, func(m string) bool { return m != auth.LoginAnonymous && m != auth.LoginSignature })
-	if hasUsers && !auth.Binding(c.Auth.BindClientID).Enabled() {
+	if unbound := namesOf(listeners, func(l *Listener) bool { return !auth.Binding(l.BindClientID).Enabled() }); hasUsers &&
+		unbound != nil {
 		all = append(all, Exposure{
-			"bindClientId is off, so a user can take another user's client ID, " +
+			"bindClientId is off" + onListeners(unbound, listeners) + ", so a user can take another user's client ID, " +
 				"access that client's %c topics and delete its offline session",
 			"set bindClientId=equal or prefix, unless your tokens or httpLoginUrl check the client ID",
 		})
 	}
 	return all
+}
+
+// namesOf returns the names of the listeners that match.
+func namesOf(listeners []*Listener, match func(*Listener) bool) (names []string) {
+	for _, l := range listeners {
+		if match(l) {
+			names = append(names, l.Name)
+		}
+	}
+	return names
+}
+
+// onListeners returns a phrase that limits a statement to the named listeners, or "" if it is true
+// of all of them.
+func onListeners(names []string, all []*Listener) string {
+	switch len(names) {
+	case len(all):
+		return ""
+	case 1:
+		return " on listener " + names[0]
+	}
+	return " on listeners " + strings.Join(names, ", ")
 }
 
 func (c *Config) reviewOperations() (all []Exposure) {
@@ -104,7 +138,7 @@ func (c *Config) reviewOperations() (all []Exposure) {
 		if !onLoopback(c.Console.Address) {
 			e.Text += ", without TLS"
 			e.Remedy = "put it behind a TLS reverse proxy and set consoleAddress=localhost"
-		} else if how != "with a password" && (c.AnyListenerAuthenticates() || c.ACL.File != "" || c.HTTP.ACL.URL != "") {
+		} else if how != "with a password" && c.RestrictsClients() {
 			e.Remedy = "any local user can use it to bypass client authentication and the ACL: set consolePassword"
 		}
 		all = append(all, e)

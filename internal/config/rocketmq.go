@@ -82,6 +82,10 @@ func (l *loader) completeFirstTopics() {
 		if deeper && rest != "" {
 			l.warn("%s: %s is treated as its first-level topic, %s", l.withSource("staticFirstTopics"), t, first)
 		}
+		if strings.Contains(first, "%") && !l.config.RocketMQ.PercentFirstTopics {
+			l.fail("%s: %s contains %%, so it has no RocketMQ topic of its own: set percentFirstTopics=true, or remove it",
+				l.withSource("staticFirstTopics"), first)
+		}
 		if !slices.Contains(out, first) {
 			out = append(out, first)
 		}
@@ -94,12 +98,12 @@ func (l *loader) completeFirstTopics() {
 }
 
 // topicName matches names that are valid both as an MQTT first-level topic and as a RocketMQ topic.
-// RocketMQ also allows % and |, but the store does not, because RocketMQ uses them as a prefix and
-// a separator in its internal names.
+// RocketMQ also allows % and |, which it uses as a prefix and a separator in its internal names. A
+// first-level topic may contain % after its first character; see percentFirstTopics.
 const topicName = `[a-zA-Z0-9_-]{1,127}`
 
 var (
-	firstTopic     = regexp.MustCompile(`^/?` + topicName + `(/.*)?$`)
+	firstTopic     = regexp.MustCompile(`^/?[a-zA-Z0-9_-][a-zA-Z0-9_%-]{0,126}(/.*)?$`)
 	exactTopicName = regexp.MustCompile(`^` + topicName + `$`)
 )
 

@@ -40,3 +40,18 @@ func TestNodeTimers(t *testing.T) {
 		}
 	}
 }
+
+func TestPercentInStaticFirstTopics(t *testing.T) {
+	c, _ := mustLoad(t, Options{Set: []string{"staticFirstTopics=inst1%shop", "percentFirstTopics=true"}})
+	if got := strings.Join(c.RocketMQ.StaticFirstTopics, ","); got != "inst1%shop" {
+		t.Errorf("got %q", got)
+	}
+	for want, set := range map[string][]string{
+		"set percentFirstTopics=true": {"staticFirstTopics=inst1%shop"},
+		"want comma-separated":        {"staticFirstTopics=%RETRY%group", "percentFirstTopics=true"},
+	} {
+		if _, _, err := Load(Options{Set: set}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got error %v, want %q", set, err, want)
+		}
+	}
+}

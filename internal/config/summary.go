@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,26 +13,18 @@ import (
 // summary describes who can connect to each port and which limits apply. It contains no secrets.
 func (l *loader) summary() (access, limits []string) {
 	c := l.config
-	protocols := map[string]string{"mqtt": "MQTT", "mqttWs": "WebSocket", "mqttTls": "MQTT, TLS", "mqttWss": "WebSocket, TLS"}
-	for _, listener := range c.listenersInUse() {
-		line := fmt.Sprintf("%-6s%-16s%-17s%s",
-			listener.Port, protocols[listener.key], strings.ReplaceAll(strings.Join(listener.BindAddress, ","),
-				allInterfaces, "all interfaces"), strings.Join(l.describeMethods(listener.Methods), "; "))
-		if len(listener.Balancers) > 0 {
-			line += "; load balancers: " + prefixes().format(listener.Balancers)
+	listeners := c.AllListeners()
+	var files []string
+	for _, listener := range listeners {
+		access = append(access, l.describeListener(listener))
+		if !slices.Contains(files, listener.ACLFile) {
+			files = append(files, listener.ACLFile)
 		}
-		access = append(access, line)
 	}
-	topics := "all topics"
-	switch {
-	case c.ACL.File != "" && c.HTTP.ACL.URL != "":
-		topics = "the topics that " + c.ACL.File + " and the httpAclUrl server both allow"
-	case c.ACL.File != "":
-		topics = "the topics that " + c.ACL.File + " allows"
-	case c.HTTP.ACL.URL != "":
-		topics = "the topics that the httpAclUrl server allows"
+	for _, file := range files {
+		names := namesOf(listeners, func(one *Listener) bool { return one.ACLFile == file })
+		access = append(access, "Clients"+onListeners(names, listeners)+" may publish to and read "+c.describeTopics(file)+".")
 	}
-	access = append(access, "Clients may publish to and read "+topics+".")
 
 	formatLimit := func(n int64) string {
 		if n == 0 {
@@ -58,25 +51,55 @@ func (l *loader) summary() (access, limits []string) {
 	return access, limits
 }
 
-// describeMethods describes a listener's authentication methods. The argument is the listener's own
-// list of methods, or nil if it uses the global ones.
-func (l *loader) describeMethods(own []string) (all []string) {
-	c := l.config
-	names, here := own, false
-	if own == nil {
-		names = c.Auth.Methods
-		if c.Auth.AllowAnonymous && !strings.Contains(strings.Join(names, ","), auth.LoginAnonymous) {
-			names, here = append(append([]string{}, names...), auth.LoginAnonymous), c.Auth.LoopbackOnly
-		}
+func (l *loader) describeListener(one *Listener) string {
+	protocol := map[string]string{ProtocolMQTT: "MQTT", ProtocolWebSocket: "WebSocket"}[one.Protocol]
+	if one.TLS.Enabled {
+		protocol += ", TLS"
 	}
-	for _, name := range names {
+	port, where := one.Port.String(), strings.ReplaceAll(strings.Join(one.BindAddress, ","), allInterfaces, "all interfaces")
+	if one.Socket != "" {
+		port, where = "unix", one.Socket
+	}
+	line := fmt.Sprintf("%-6s%-16s%-16s %s", port, protocol, where, strings.Join(l.describeMethods(one), "; "))
+	if one.TLS.RequireClientCert {
+		line += "; a client certificate is required"
+	}
+	if len(one.Balancers) > 0 {
+		line += "; load balancers: " + prefixes().format(one.Balancers)
+	}
+	if !one.IsPredefined() {
+		line += " (listener " + one.Name + ")"
+	}
+	return line
+}
+
+// describeTopics describes the topics that clients may use under the given ACL file.
+func (c *Config) describeTopics(file string) string {
+	switch {
+	case file != "" && c.HTTP.ACL.URL != "":
+		return "the topics that " + file + " and the httpAclUrl server both allow"
+	case file != "":
+		return "the topics that " + file + " allows"
+	case c.HTTP.ACL.URL != "":
+		return "the topics that the httpAclUrl server allows"
+	}
+	return "all topics"
+}
+
+// describeMethods describes a listener's authentication methods.
+func (l *loader) describeMethods(one *Listener) (all []string) {
+	c := l.config
+	if len(one.Methods) == 0 {
+		return []string{"nobody"}
+	}
+	for _, name := range one.Methods {
 		switch name {
 		case auth.LoginFile:
 			users := ""
-			if n, ok := l.entries["passwordFile"]; ok {
+			if n, ok := l.entries[one.Key("passwordFile")]; ok {
 				users = fmt.Sprintf(", users: %d", n)
 			}
-			all = append(all, "password in "+c.Auth.PasswordFile+users)
+			all = append(all, "password in "+one.PasswordFile+users)
 		case auth.LoginToken:
 			all = append(all, "token (JWT)")
 		case auth.LoginHTTP:
@@ -87,9 +110,12 @@ func (l *loader) describeMethods(own []string) (all []string) {
 		case auth.LoginCertificate:
 			all = append(all, "client certificate")
 		case auth.LoginAnonymous:
-			if here {
+			switch {
+			case one.LoopbackOnly:
 				all = append(all, "anonymous, from this machine only")
-			} else {
+			case one.TrustUsername:
+				all = append(all, "anonymous, under any user name")
+			default:
 				all = append(all, "anonymous")
 			}
 		}

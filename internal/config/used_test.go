@@ -14,7 +14,10 @@ import (
 func TestEveryFieldIsUsed(t *testing.T) {
 	read := map[string]bool{}
 	var files []string
-	for _, pattern := range []string{"internal/node/*.go", "cmd/rocketmqtt/*.go", "internal/config/config.go", "internal/config/quota.go"} {
+	for _, pattern := range []string{
+		"internal/node/*.go", "cmd/rocketmqtt/*.go", "internal/config/config.go", "internal/config/quota.go",
+		"internal/config/listeners.go", "internal/config/listener_predefined.go",
+	} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,9 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // KeyError is a problem with the value of a key, or with the file that the key names.
 type KeyError struct {
@@ -19,7 +22,8 @@ type Validation struct {
 	Errors   []KeyError
 	Warnings []KeyError
 
-	// Entries holds the number of users in passwordFile and of rules in aclFile, by key name.
+	// Entries holds the number of users in each password file and of rules in each ACL file, by key
+	// name.
 	Entries map[string]int
 }
 
@@ -36,7 +40,9 @@ func (l *loader) validate(validate func(*Config) Validation) {
 		l.warn("%s: %v", l.withSource(w.Key), w.Err)
 	}
 	l.entries = v.Entries
-	if n, ok := v.Entries["aclFile"]; ok {
-		l.reasons["aclFile"] = fmt.Sprintf("%s; rules: %d", l.settings["aclFile"].from, n)
+	for key, n := range v.Entries {
+		if strings.HasSuffix(key, "aclFile") {
+			l.reasons[key] = fmt.Sprintf("%s; rules: %d", l.settings[key].from, n)
+		}
 	}
 }

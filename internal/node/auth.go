@@ -2,33 +2,40 @@ package node
 
 import (
 	"cmp"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/filewatch"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 )
 
 // authenticators holds everything that authenticates clients.
 type authenticators struct {
-	chain  *auth.Chain                   // for listeners without their own methods
-	all    auth.Authenticator            // dispatches to the chain of the client's listener
-	shared map[string]auth.Authenticator // methods that several chains may share, by name
-	trust  *auth.Trust                   // wraps the field all; nil without TLS
-	files  *filewatch.Watcher
-	hook   *hook.Login  // nil without httpLoginUrl
-	keySet *hook.KeySet // nil without jwtKeysUrl
+	chain      *auth.Chain                   // has no methods; all chains share its counters
+	all        auth.ByListener               // the chain of each listener
+	access     map[string]*listenerAccess    // by listener; only startup and reloads use it
+	shared     map[string]auth.Authenticator // methods that several chains may share, by name
+	passwords  map[string]*auth.PasswordFile // by path
+	identities map[string]*identity          // by the key that names the certificate
+	files      *filewatch.Watcher
+	hook       *hook.Login  // nil without httpLoginUrl
+	keySet     *hook.KeySet // nil without jwtKeysUrl
 
 	keyRemoved chan struct{} // signaled when a key disappears from keySet
 }
 
 func newAuthenticators() *authenticators {
-	return &authenticators{shared: map[string]auth.Authenticator{}, files: filewatch.New(), keyRemoved: make(chan struct{}, 1)}
+	return &authenticators{
+		chain: auth.NewChain(), all: auth.ByListener{}, shared: map[string]auth.Authenticator{},
+		passwords: map[string]*auth.PasswordFile{}, identities: map[string]*identity{},
+		access: map[string]*listenerAccess{}, files: filewatch.New(), keyRemoved: make(chan struct{}, 1),
+	}
 }
 
 func (l *authenticators) close() {
@@ -41,81 +48,111 @@ func (l *authenticators) close() {
 	}
 }
 
-// open builds the authentication chains and loads their files. After an error, the caller must call
-// close to release whatever was opened.
+// open builds the authentication chains and loads their files, including those for TLS. After an
+// error, the caller must call close to release whatever was opened.
 func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
-	names := slices.Clone(c.Auth.Methods)
-	if c.Auth.AllowAnonymous && !slices.Contains(names, auth.LoginAnonymous) {
-		names = append(names, auth.LoginAnonymous)
-	}
-	common, err := l.buildChain(names, c.Auth.LoopbackOnly, c, log)
-	if err != nil {
-		return err
-	}
-	l.chain = auth.NewChain(common...)
-	all := &auth.ByListener{Authenticator: l.chain, Overrides: map[string]auth.Authenticator{}}
-	for kind, listener := range map[server.Kind]*config.Listener{
-		server.TCP: &c.Listeners.TCP, server.TLS: &c.Listeners.TLS, server.WS: &c.Listeners.WS, server.WSS: &c.Listeners.WSS,
-	} {
-		if listener.Methods == nil {
-			continue
-		}
-		own, err := l.buildChain(listener.Methods, false, c, log)
+	for _, listener := range servedListeners(c) {
+		a := &listenerAccess{Listener: *listener, withdrawn: new(atomic.Bool)}
+		methods, err := l.buildChain(listener, a.withdrawn, c, log)
 		if err != nil {
 			return err
 		}
-		all.Overrides[string(kind)] = l.chain.WithMethods(own...)
-	}
-	l.all = all
-	if c.TLS.Enabled {
-		l.trust = auth.NewTrust(all)
-		l.all = l.trust
+		a.chain = l.chain.WithMethods(methods...)
+		l.access[listener.Name], l.all[listener.Name] = a, a.chain
+		if !listener.TLS.Enabled {
+			continue
+		}
+		id, err := l.openTLS(listener, log)
+		if err != nil {
+			return err
+		}
+		l.all[listener.Name] = id.trust.Wrap(l.all[listener.Name])
 	}
 	return nil
 }
 
-// buildChain creates the named authentication methods in order. If loopbackOnly is set, anonymous
-// clients must connect from this machine.
-func (l *authenticators) buildChain(names []string, loopbackOnly bool, c *config.Config, log *slog.Logger) (all []auth.Method, err error) {
+// buildChain creates the authentication methods of a listener in order. Setting withdrawn
+// invalidates the identities of its anonymous clients.
+func (l *authenticators) buildChain(
+	listener *config.Listener, withdrawn *atomic.Bool, c *config.Config, log *slog.Logger,
+) (all []auth.Method, err error) {
+	names := listener.Methods
 	// Put the signature method last. It then handles every client that sends a user name, so such a
 	// client gets that method's specific error.
 	if slices.Equal(names, []string{auth.LoginSignature, auth.LoginAnonymous}) {
 		names = []string{auth.LoginAnonymous, auth.LoginSignature}
 	}
 	for _, name := range names {
-		one := l.shared[name]
-		switch {
-		case one != nil:
-		case name == auth.LoginSignature:
+		var one auth.Authenticator
+		switch name {
+		case auth.LoginSignature:
 			others := slices.ContainsFunc(names, func(l string) bool { return l != auth.LoginSignature && l != auth.LoginAnonymous })
 			one = &auth.Signature{Username: c.Auth.Username, SecretKey: c.Auth.SecretKey, SkipOtherUsers: others}
-		case name == auth.LoginAnonymous:
-			one = &auth.Anonymous{LoopbackOnly: loopbackOnly, OnlyWithoutCredentials: len(names) > 1}
-		default:
-			if one, err = l.newSharedMethod(name, c, log); err != nil {
-				return nil, err
+		case auth.LoginAnonymous:
+			one = &auth.Anonymous{
+				LoopbackOnly: listener.LoopbackOnly, OnlyWithoutCredentials: len(names) > 1, TrustUsername: listener.TrustUsername,
+				RequireUsername: listener.TrustUsername && auth.Binding(listener.BindClientID) == auth.BindReplace,
+				StillValid:      func() bool { return !withdrawn.Load() },
 			}
-			l.shared[name] = one
+		case auth.LoginCertificate:
+			one = &auth.Certificate{Name: cmp.Or(listener.CertUser, auth.CommonName)}
+		case auth.LoginFile:
+			one, err = l.passwordFile(listener.PasswordFile, log)
+		default:
+			one, err = l.sharedMethod(name, c, log)
+		}
+		if err != nil {
+			return nil, err
 		}
 		all = append(all, auth.Method{Name: name, Authenticator: one})
 	}
 	return all, nil
 }
 
-// newSharedMethod creates an authentication method whose behavior is the same on all listeners.
-func (l *authenticators) newSharedMethod(name string, c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
-	switch name {
-	case auth.LoginFile:
-		f := auth.NewPasswordFile(&auth.Passwords{})
-		return f, watch(l.files, c.Auth.PasswordFile, c, loadPasswords, f.Reload)
-	case auth.LoginToken:
-		return l.newTokenMethod(c, log)
-	case auth.LoginHTTP:
-		var err error
-		l.hook, err = hook.NewLogin(hookOptions(c, log))
-		return l.hook, err
+// passwordFile returns the method for a password file, and watches the file.
+func (l *authenticators) passwordFile(path string, log *slog.Logger) (*auth.PasswordFile, error) {
+	if f := l.passwords[path]; f != nil {
+		return f, nil
 	}
-	return &auth.Certificate{Name: cmp.Or(c.Auth.CertUser, auth.CommonName)}, nil
+	f := auth.NewPasswordFile(&auth.Passwords{})
+	for _, other := range l.passwords {
+		f.ShareLimit(other)
+	}
+	l.passwords[path] = f
+	running := false // at startup, the validation has reported the invalid lines
+	return f, l.files.Add(func() (func(), error) {
+		next, skipped, err := loadPasswords(path)
+		// The wrong file is more likely than the wish to disconnect every user.
+		if running && skipped != nil && next.Users() == 0 {
+			err = errors.New(skipped[0])
+		}
+		return func() {
+			if f.Reload(next); running {
+				logSuspectLines(log, skipped)
+			}
+			running = true
+		}, err
+	}, func() []string { return []string{path} })
+}
+
+func logSuspectLines(log *slog.Logger, lines []string) {
+	for _, line := range lines {
+		log.Warn("a line of a reloaded file does not have its intended effect", "err", line)
+	}
+}
+
+// sharedMethod returns the token or the HTTP method, whose behavior is the same on all listeners.
+func (l *authenticators) sharedMethod(name string, c *config.Config, log *slog.Logger) (one auth.Authenticator, err error) {
+	switch one = l.shared[name]; {
+	case one != nil:
+	case name == auth.LoginToken:
+		one, err = l.newTokenMethod(c, log)
+	default:
+		l.hook, err = hook.NewLogin(hookOptions(c, log))
+		one = l.hook
+	}
+	l.shared[name] = one
+	return one, err
 }
 
 func (l *authenticators) newTokenMethod(c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
@@ -152,9 +189,9 @@ func (l *authenticators) newTokenMethod(c *config.Config, log *slog.Logger) (aut
 func hookOptions(c *config.Config, log *slog.Logger) hook.Options {
 	o := c.HTTP
 	o.Log = log
-	o.Ports = map[string]int{
-		string(server.TCP): int(c.Listeners.TCP.Port), string(server.TLS): int(c.Listeners.TLS.Port),
-		string(server.WS): int(c.Listeners.WS.Port), string(server.WSS): int(c.Listeners.WSS.Port),
+	o.Ports = map[string]int{}
+	for _, l := range servedListeners(c) {
+		o.Ports[l.Name] = max(int(l.Port), 0)
 	}
 	return o
 }

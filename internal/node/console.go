@@ -4,8 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"path/filepath"
-	"strconv"
 	"sync"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 	pages "github.com/rocketmqtt/rocketmqtt/internal/ops/console"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -24,6 +23,7 @@ import (
 type console struct {
 	started  time.Time
 	history  *admin.History
+	topics   *topictree.Tree
 	accounts *operator.Accounts // nil if the console requires no authentication
 	gate     *api.Gate
 	server   *api.Server
@@ -53,6 +53,7 @@ func (n *Node) openConsole(ctx context.Context) error {
 	c.server = api.NewServer(c.gate, pages.Waiting(n.checkReadiness),
 		throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, console"))
 	if n.cfg.Console.Port == config.Off {
+		n.logConsoleOff()
 		return nil
 	}
 	var err error
@@ -66,6 +67,14 @@ func (n *Node) openConsole(ctx context.Context) error {
 	return nil
 }
 
+// attachTopicTree must be called before the first message is published or delivered.
+func (n *Node) attachTopicTree() {
+	n.console.topics = topictree.Attach(n.router, n.cfg.Console.TopicTreeBytes)
+	if n.rocketmq != nil { // often only RocketMQ applications read what the devices publish
+		n.rocketmq.ObserveUnconsumed(n.console.topics.ObserveMessage)
+	}
+}
+
 // activateConsole replaces the startup page with the real console and API. It must be called after
 // all other components have started.
 func (n *Node) activateConsole(ctx context.Context) {
@@ -74,15 +83,19 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Node: nodeName(n.cfg.Cluster.LocalAddress), Started: c.started, Sessions: n.sessions, Store: n.store,
 		Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
 		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans,
-		Warnings: n.consoleWarnings, Durability: n.describeDurability,
+		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
+		Backup: n.backupWriter(),
 	}
+	o.Bridges = n.describeBridges
 	for _, v := range n.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))
 	}
 	if n.rocketmq != nil {
 		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.otherNodes
+		o.PeerID = n.rocketmq.SessionLog().Self
 		o.ShareBans = n.rocketmq.ShareBans
 	}
+	o.Transfer = n.newTransfer(n.sessions.SharedGroups(), n.sessions.Reserve)
 	c.admin = admin.New(o)
 	mux := http.NewServeMux()
 	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, c.history, n.log) }))
@@ -95,22 +108,9 @@ func (n *Node) activateConsole(ctx context.Context) {
 			n.applyFiles([]filewatch.Result{{Err: err}})
 		}
 	}
-	if err := c.server.ListenOnSocket(ctx, filepath.Join(n.cfg.Store.DataDir, socketName)); err != nil {
+	if err := c.server.ListenOnSocket(ctx, SocketPath(n.cfg)); err != nil {
 		n.log.Info("failed to open the API socket; local commands cannot query this node", "err", err)
 	}
-}
-
-// consoleWarnings returns the node's warnings plus the security warnings, which the unauthenticated
-// /readyz endpoint must not reveal.
-func (n *Node) consoleWarnings() []string {
-	all := append(n.warnings(), n.cfg.Risks...)
-	if keys := n.auth.keySet; keys != nil {
-		if err := keys.Err(); err != nil {
-			all = append(all,
-				"failed to fetch jwtKeysUrl: "+err.Error()+"; until a fetch succeeds, keys that the provider has withdrawn remain valid")
-		}
-	}
-	return all
 }
 
 // makeHandlerOnDemand defers creating a handler until its first request. The templates and schemas
@@ -139,7 +139,7 @@ func (n *Node) brokers() []admin.Broker {
 // queues lists the queues of the topics that this node consumes.
 func (n *Node) queues() (all []admin.Queue) {
 	for _, q := range n.rocketmq.Queues("#") {
-		if at, known := n.rocketmq.Locate(store.Position{Queue: q, Offset: n.rocketmq.Next(q)}); known {
+		if at, known := n.rocketmq.Locate(store.Position{Queue: q, Offset: n.rocketmq.Next(q)}); known && n.rocketmq.Consumes(at.Topic) {
 			all = append(all, admin.Queue{Topic: at.Topic, Broker: at.Broker, Queue: int(at.Queue), Offset: at.Offset})
 		}
 	}
@@ -148,7 +148,7 @@ func (n *Node) queues() (all []admin.Queue) {
 
 func (n *Node) otherNodes() (all []admin.Node) {
 	for _, other := range n.rocketmq.Nodes() {
-		all = append(all, admin.Node{Name: strconv.FormatUint(other.ID, 16), Seen: &other.Seen})
+		all = append(all, admin.Node{Name: admin.PeerName(other.ID), Seen: &other.Seen})
 	}
 	return all
 }

@@ -3,37 +3,140 @@ package node
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
 // storeTypeFile is the name of the file that records which store a data directory belongs to. The
 // embedded store keeps messages and sessions in the directory. The RocketMQ store keeps only
 // sessions there, and their positions refer to RocketMQ queues. Neither store can use the other's
 // data.
+//
+// A standalone broker may move to RocketMQ with the same directory. Its store is then left as it
+// is, and the node uses a subdirectory. The opposite is refused, because it usually means that a
+// node of a cluster was started without NAMESRV_ADDR.
 const storeTypeFile = "store"
 
-// claimDataDir records which store uses dir. It fails if dir already belongs to the other store.
-func claimDataDir(dir, use string) error {
-	path := filepath.Join(dir, storeTypeFile)
-	text, err := os.ReadFile(path) //nolint:gosec // the operator chose the path
-	switch was := strings.Trim(string(text), "\x00 \r\n"); {
-	case was == use:
+// dataDir is the data directory of a running node.
+type dataDir struct {
+	views string    // where a node on RocketMQ keeps its views and its index
+	lock  io.Closer // nil when standalone, because the embedded store takes the lock itself
+}
+
+// openDataDir creates the data directory if necessary, and records which store uses it.
+func openDataDir(c *config.Config, log *slog.Logger) (d dataDir, err error) {
+	dir := c.Store.DataDir
+	if err := CheckDataDir(c); err != nil {
+		return d, err
+	}
+	was, err := readStoreType(dir)
+	if err != nil {
+		return d, err
+	}
+	if was == "" {
+		if was = c.Store.Type; hasEmbeddedStore(dir) {
+			was = config.StoreEmbedded
+		}
+		if err := errors.Join(os.MkdirAll(dir, 0o750),
+			os.WriteFile(filepath.Join(dir, storeTypeFile), []byte(was+"\n"), 0o600)); err != nil {
+			return d, fmt.Errorf("dataDir: %w", err)
+		}
+	}
+	if c.Store.Type == config.StoreEmbedded {
+		logNewStore(dir, log)
+		return d, nil
+	}
+	if d.views = dir; was == config.StoreEmbedded {
+		d.views = filepath.Join(dir, backup.RocketMQDir)
+	}
+	d.lock, err = local.LockDir(dir)
+	return d, err
+}
+
+func (d *dataDir) close() error {
+	if d.lock == nil {
 		return nil
-	// An empty value means that the file is missing, or that a power loss truncated or zeroed it.
-	case was != "":
-		return fmt.Errorf("dataDir %s was created with store=%s and cannot be used with store=%s; use a separate directory for each store",
-			dir, was, use)
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("dataDir: %w", err)
 	}
-	if err := os.MkdirAll(dir, 0o750); err != nil {
-		return fmt.Errorf("dataDir: %w", err)
+	lock := d.lock
+	d.lock = nil
+	return lock.Close()
+}
+
+// logNewStore says where a new store is created, because an operator who expected the old sessions
+// may have started the broker from another directory.
+func logNewStore(dir string, log *slog.Logger) {
+	if hasEmbeddedStore(dir) {
+		return
 	}
-	if err := os.WriteFile(path, []byte(use+"\n"), 0o600); err != nil {
-		return fmt.Errorf("dataDir: %w", err)
+	hint := "if you expected existing sessions and messages, check dataDir and that its volume is mounted"
+	if !filepath.IsAbs(dir) {
+		hint = "dataDir is relative to the working directory; if you expected existing sessions and messages, " +
+			"start the broker from the previous directory or pass --data-dir"
 	}
-	return nil
+	log.Info("creating a new, empty store", "dir", absolutePath(dir), "hint", hint)
+}
+
+// readStoreType returns the store that dir belongs to, or "" if there is none yet.
+func readStoreType(dir string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(dir, storeTypeFile)) //nolint:gosec // the operator chose the path
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("dataDir: %w", err)
+	}
+	// A power loss may have truncated or zeroed the file.
+	return strings.Trim(string(text), "\x00 \r\n"), nil
+}
+
+// CheckDataDir returns the reason why a node cannot start with its data directory, if there is one.
+// It ignores a directory that it cannot read, because the broker may run as another user.
+func CheckDataDir(c *config.Config) error {
+	if !c.Store.Persistence {
+		return nil
+	}
+	dir := absolutePath(c.Store.DataDir)
+	if was, _ := readStoreType(dir); was != "" && was != config.StoreEmbedded && was != c.Store.Type {
+		return fmt.Errorf("dataDir %s was created with store=%s and cannot be used with store=%s; "+
+			"set NAMESRV_ADDR if this node belongs to a cluster, or choose another directory with --data-dir", dir, was, c.Store.Type)
+	}
+	return backup.CheckComplete(dir)
+}
+
+// checkUnusedData warns about data in the data directory that the node does not serve.
+func (v *validator) checkUnusedData() {
+	if !v.cfg.Store.Persistence {
+		return
+	}
+	dir := absolutePath(v.cfg.Store.DataDir)
+	if db := filepath.Join(dir, "mosquitto.db"); exists(db) {
+		v.warn("dataDir", "%s is not loaded automatically: run rocketmqtt import %s to bring in its sessions and messages, "+
+			"and then move the file away", db, db)
+	}
+	if v.cfg.Store.Type == config.StoreRocketMQ && hasEmbeddedStore(dir) {
+		v.warn("dataDir", "%s holds a standalone store, which is kept but not served on RocketMQ: to move its sessions and messages, "+
+			"run rocketmqtt export without NAMESRV_ADDR, and rocketmqtt import with it", dir)
+	}
+}
+
+func hasEmbeddedStore(dir string) bool {
+	return exists(filepath.Join(dir, local.LogDir)) && exists(filepath.Join(dir, local.LockFile))
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// absolutePath returns path unchanged if the working directory is unknown.
+func absolutePath(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		return abs
+	}
+	return path
 }

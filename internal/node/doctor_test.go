@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,8 +34,9 @@ func configWithFreePorts(t *testing.T, set ...string) *config.Config {
 	_, mqttPort, _ := net.SplitHostPort(porttest.Addr(t))
 	_, healthPort, _ := net.SplitHostPort(porttest.Addr(t))
 	cfg, _, err := LoadConfig(config.Options{
-		DataDir: t.TempDir(), Set: append([]string{
-			"mqttPort=" + mqttPort, "mqttWsPort=off", "exporterPort=" + healthPort, "bindAddress=localhost",
+		Set: append([]string{
+			"dataDir=" + t.TempDir(), "mqttPort=" + mqttPort, "mqttWsPort=off", "exporterPort=" + healthPort,
+			"bindAddress=localhost", "consolePort=off",
 		}, set...),
 	})
 	if err != nil {
@@ -44,7 +46,7 @@ func configWithFreePorts(t *testing.T, set ...string) *config.Config {
 }
 
 // runUntilHealthy runs a broker until the test ends. It returns once the health endpoint at path
-// responds with 200.
+// responds with 200, and the API socket is open.
 func runUntilHealthy(t *testing.T, cfg *config.Config, path string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -57,8 +59,12 @@ func runUntilHealthy(t *testing.T, cfg *config.Config, path string) {
 		}
 	})
 	testutil.Eventually(t, "the health check succeeds", func() bool {
-		code, _ := get(t, net.JoinHostPort("localhost", cfg.Metrics.Port.String()), path)
-		return code == http.StatusOK
+		if cfg.Metrics.Port != config.Off {
+			if code, _ := get(t, net.JoinHostPort("localhost", cfg.Metrics.Port.String()), path); code != http.StatusOK {
+				return false
+			}
+		}
+		return findLocalNode(t.Context(), cfg).overview != nil
 	})
 }
 
@@ -72,6 +78,9 @@ func TestExamine(t *testing.T) {
 	if err := os.WriteFile(passwords, []byte("alice:"+hash+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	acl := filepath.Join(t.TempDir(), "acl")
+	testutil.Must(t, os.WriteFile(acl, []byte("user alice\ntopic fleet/#\n"), 0o600))
+	const throughStore = "0 a test message was delivered through the broker's store"
 	for name, c := range map[string]struct {
 		set   []string
 		login Credentials
@@ -87,16 +96,26 @@ func TestExamine(t *testing.T) {
 			want: []string{"0 the local broker", "0 a test message"},
 		},
 		"missing password": {
-			set: []string{"passwordFile=" + passwords}, want: []string{"0 the local broker", "1 no test message was sent"},
+			set: []string{"passwordFile=" + passwords}, want: []string{"0 the local broker", "1 no test message was sent", throughStore},
 		},
 		"wrong password": {
 			set: []string{"passwordFile=" + passwords}, login: Credentials{"alice", "shut"},
-			want: []string{"0 the local broker", "1 no test message was sent"},
+			want: []string{"0 the local broker", "1 no test message was sent", throughStore},
+		},
+		"an ACL without a rule for doctor": {
+			set: []string{"passwordFile=" + passwords, "aclFile=" + acl}, login: Credentials{"alice", "open"},
+			want: []string{"0 the local broker", "0 the broker accepted a client at localhost:", throughStore},
+		},
+		"no metrics port": {set: []string{"exporterPort=off"}, want: []string{"0 the local broker is ready: /", "0 a test message"}},
+		"only a Unix socket": {
+			set:  []string{"mqttPort=off", "listener.local.socket=" + filepath.Join(t.TempDir(), "s")},
+			want: []string{"0 the local broker", "0 a test message was delivered through /"},
+		},
+		"only WebSocket": {
+			set: []string{"mqttPort=off", "mqttWsPort=0"}, want: []string{"0 the local broker", "0 no client was tested", throughStore},
 		},
 		"broker not running": {
-			off: true, want: []string{
-				"2 no broker responds to the health check at http://localhost:", "2 a test message was not delivered through localhost:",
-			},
+			off: true, want: []string{"2 no broker responds to the health check at http://localhost:"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -115,6 +134,39 @@ func TestExamine(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Doctor notices if a port is answered by something other than the node.
+func TestExamineHeldPort(t *testing.T) {
+	t.Parallel()
+	running, other := configWithFreePorts(t), configWithFreePorts(t)
+	runUntilHealthy(t, running, "/readyz")
+	runUntilHealthy(t, other, "/readyz")
+	web := httptest.NewServer(http.NotFoundHandler())
+	defer web.Close()
+	_, webPort, _ := net.SplitHostPort(web.Listener.Addr().String())
+	othersPort := "mqttPort=" + other.Listeners.TCP.Port.String()
+	for name, c := range map[string]struct {
+		set  []string
+		want string
+	}{
+		"by a broker":     {[]string{othersPort}, `(mqttPort), so clients do not reach this broker: it calls itself "rocketmqtt version`},
+		"by a web server": {[]string{"mqttWsPort=" + webPort}, "2 another program holds localhost:" + webPort + " (mqttWsPort)"},
+		"for metrics":     {[]string{"exporterPort=" + webPort}, "another program holds exporterPort " + webPort},
+		"seen by the API": {[]string{othersPort, "exporterPort=off", "dataDir=" + running.Store.DataDir}, "2 another program holds"},
+		"seen by metrics": {[]string{othersPort, "exporterPort=" + running.Metrics.Port.String()}, "2 another program holds"},
+		"cannot be known": {[]string{othersPort, "exporterPort=off"}, "1 cannot tell whether the broker is running"},
+	} {
+		cfg := configWithFreePorts(t, c.set...)
+		var said string
+		testutil.Eventually(t, name, func() bool {
+			said = doctorReport(t, cfg, Credentials{})
+			return strings.Contains(said, c.want)
+		}, func() string { return said })
+		if strings.Contains(said, "delivered through localhost") {
+			t.Errorf("%s: doctor took another program for the node:\n%s", name, said)
+		}
 	}
 }
 

@@ -25,7 +25,9 @@ func (n *Node) openEvents() error {
 
 // onClientEvent forwards a client event to the console's history and to the event log.
 func (n *Node) onClientEvent(e *session.Event) {
+	n.status.countClient(e)
 	n.console.history.OnEvent(e)
+	n.logClientEvent(e)
 	if n.events != nil {
 		n.events.Add(e)
 	}

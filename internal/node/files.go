@@ -2,8 +2,6 @@ package node
 
 import (
 	"bytes"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,21 +17,21 @@ import (
 // about 150 bytes.
 const maxPasswordFileSize = 256 << 20
 
-// loadPasswords reads passwordFile. A syntax error includes the file name and line number.
-func loadPasswords(c *config.Config) (*auth.Passwords, error) {
-	b, err := config.ReadFile(c.Auth.PasswordFile, maxPasswordFileSize)
+// loadPasswords reads a password file. It skips invalid lines as mosquitto does, and describes them
+// with their file name and line number.
+func loadPasswords(path string) (p *auth.Passwords, skipped []string, err error) {
+	b, err := config.ReadFile(path, maxPasswordFileSize)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if b, err = config.DecodeText(b); err != nil {
-		return nil, fmt.Errorf("%s: %w", c.Auth.PasswordFile, err)
+		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
-	p, err := auth.ParsePasswords(b)
-	var at *auth.LineError
-	if errors.As(err, &at) {
-		return nil, fmt.Errorf("%s:%d: %w", c.Auth.PasswordFile, at.Line, at.Err)
+	p, invalid := auth.SalvagePasswords(b)
+	for _, at := range invalid {
+		skipped = append(skipped, fmt.Sprintf("%s:%d: %v", path, at.Line, at.Err))
 	}
-	return p, err
+	return p, skipped, nil
 }
 
 // loadJWTKeys reads the public keys in jwtKeyFile.
@@ -78,48 +76,6 @@ func readJWTSecret(c *config.Config) ([]byte, error) {
 	return b, nil
 }
 
-// loadCRLs reads the revocation lists for client certificates. It returns nil if none are
-// configured.
-func loadCRLs(c *config.Config) (*auth.Revoked, error) {
-	if c.TLS.CRLFile == "" || !c.TLS.Enabled {
-		return nil, nil
-	}
-	b, err := config.ReadFile(c.TLS.CRLFile, maxPasswordFileSize)
-	if err != nil {
-		return nil, err
-	}
-	cas, err := loadClientCAs(c)
-	if err != nil {
-		return nil, err
-	}
-	r, err := auth.ParseRevoked(b, cas)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", c.TLS.CRLFile, err)
-	}
-	return r, nil
-}
-
-// loadClientCAs reads the CAs that issue client certificates.
-func loadClientCAs(c *config.Config) (cas []*x509.Certificate, err error) {
-	if c.TLS.ClientCAFile == "" {
-		return nil, nil
-	}
-	b, err := readPEM(c.TLS.ClientCAFile)
-	if err != nil {
-		return nil, err
-	}
-	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
-		if ca, err := x509.ParseCertificate(block.Bytes); err == nil {
-			cas = append(cas, ca)
-		}
-	}
-	// an empty file is valid, and removes the last CA
-	if cas == nil && len(bytes.TrimSpace(b)) > 0 {
-		return nil, fmt.Errorf("%s contains no PEM certificate", c.TLS.ClientCAFile)
-	}
-	return cas, nil
-}
-
 // loadConsoleUsers returns the console users from consoleUsers and consolePassword.
 func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
 	var b []byte
@@ -148,18 +104,18 @@ func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
 // maxACLFileSize is the size limit for ACL files, in bytes. One rule takes about 40 bytes.
 const maxACLFileSize = 64 << 20
 
-// loadACL reads aclFile, and returns nil if that key is not set. A syntax error includes the file
+// loadACL reads an ACL file, and returns nil if the path is empty. A syntax error includes the file
 // name and line number.
-func loadACL(c *config.Config) (*acl.Rules, error) {
-	if c.ACL.File == "" {
+func loadACL(path string) (*acl.Rules, error) {
+	if path == "" {
 		return nil, nil
 	}
-	b, err := config.ReadFile(c.ACL.File, maxACLFileSize)
+	b, err := config.ReadFile(path, maxACLFileSize)
 	if err != nil {
 		return nil, err
 	}
 	if b, err = config.DecodeText(b); err != nil {
-		return nil, fmt.Errorf("%s: %w", c.ACL.File, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return acl.Parse(filepath.Base(c.ACL.File), b)
+	return acl.Parse(filepath.Base(path), b)
 }

@@ -9,36 +9,62 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 )
 
 // FindNode returns the address at which this machine can reach the node that runs with cfg. It also
 // returns the TLS configuration for the connection, which is nil if TLS is not used.
 func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
-	if cfg.Listeners.TCP.Port != config.Off {
-		return net.JoinHostPort(dialHost(cfg.Listeners.TCP.BindAddress), cfg.Listeners.TCP.Port.String()), nil, nil
+	l := commandListener(cfg)
+	if l == nil {
+		return "", nil, errors.New("both mqttPort and mqttTlsPort are off, and no other port serves MQTT: specify the broker's address")
 	}
-	if cfg.Listeners.TLS.Port == config.Off {
-		return "", nil, errors.New("both mqttPort and mqttTlsPort are off: specify the broker's address")
+	addr = net.JoinHostPort(dialHost(l.BindAddress), l.Port.String())
+	if !l.TLS.Enabled {
+		return addr, nil, nil
 	}
-	own, err := loadServerTLS(cfg)
+	secure, err = pinCertificate(l)
+	return addr, secure, err
+}
+
+// pinCertificate returns a client configuration that trusts only the listener's own certificate.
+func pinCertificate(l *config.Listener) (*tls.Config, error) {
+	own, err := loadServerTLS(l)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
-	secure = &tls.Config{
+	return &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection pins the certificate
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if !bytes.Equal(s.PeerCertificates[0].Raw, own.Certificates[0].Certificate[0]) {
-				return errors.New("the server's certificate does not match sslServerCertFile")
+				return errors.New("the server's certificate does not match " + l.Key("certFile"))
 			}
 			return nil
 		},
+	}, nil
+}
+
+// commandListener returns the listener that commands on this machine connect to, or nil if no port
+// serves MQTT without WebSocket. It prefers a listener without TLS.
+func commandListener(cfg *config.Config) *config.Listener {
+	for _, kind := range []server.Kind{server.TCP, server.TLS} {
+		for _, l := range cfg.AllListeners() {
+			if kindOf(l) == kind && l.Socket == "" {
+				return l
+			}
+		}
 	}
-	return net.JoinHostPort(dialHost(cfg.Listeners.TLS.BindAddress), cfg.Listeners.TLS.Port.String()), secure, nil
+	return nil
 }
 
 // SocketPath returns the path of the Unix socket on which the node that runs with cfg serves local
 // commands.
-func SocketPath(cfg *config.Config) string { return filepath.Join(cfg.Store.DataDir, socketName) }
+func SocketPath(cfg *config.Config) string {
+	if !cfg.Store.Persistence {
+		return memorySocketPath(cfg)
+	}
+	return filepath.Join(cfg.Store.DataDir, socketName)
+}
 
 // SignatureCredentials returns the credentials with which the given client ID passes signature
 // authentication. They are empty if cfg does not use that method.

@@ -49,7 +49,8 @@ func (n *Node) snapshot() *metrics.Snapshot {
 		s.LogDropped = n.control.LogDropped()
 	}
 	fillServer(s, n.server.Stats())
-	fillSessions(s, n.sessions.Stats(), n.sessions.Snapshot())
+	sessions := n.sessions.Snapshot()
+	fillSessions(s, n.sessions.Stats(), sessions, n.store.CountSessions())
 	fillLogins(&s.Logins, n.auth.chain.Stats())
 	if n.authorizer != nil {
 		fillAnswers(&s.Permissions, n.authorizer.Stats())
@@ -57,8 +58,11 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	if n.embedded != nil {
 		fillStore(s, n.embedded.Stats())
 	}
+	s.Bridges = n.bridgeMetrics()
 	s.Bans = int64(n.bans.Count())
-	s.Sessions.Stored = n.store.CountSessions()
+	s.Delayed = n.delayedMetrics()
+	tree := n.console.topics.Stats()
+	s.TopicTree = metrics.TopicTree{Topics: tree.Topics, Bytes: tree.Bytes, Evicted: tree.Evicted}
 	s.Sessions.CatchUpBytes = n.sessions.CatchUpBytes()
 	s.Sessions.Filters = int64(n.router.Filters())
 	s.SurvivesPowerLoss, _ = n.describeDurability()
@@ -68,6 +72,8 @@ func (n *Node) snapshot() *metrics.Snapshot {
 		fillEvents(s.Events, n.events.Stats())
 	}
 	if n.rocketmq != nil {
+		// other nodes have clients too
+		s.Sessions.Offline = n.rocketmq.SessionLog().Tally().Offline()
 		s.RocketMQ = &metrics.RocketMQ{}
 		fillRocketMQ(s.RocketMQ, n.rocketmq.Stats())
 		fillChangelog(&s.RocketMQ.Sessions, n.rocketmq.ChangelogStats())
@@ -96,7 +102,7 @@ func fillServer(s *metrics.Snapshot, from server.Stats) {
 	s.In.Packets, s.Out.Packets = int64(from.PacketsIn), int64(from.PacketsOut)
 }
 
-func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot) {
+func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot, stored int64) {
 	c := &s.Connections
 	c.Connects = from.Connects.Load()
 	c.Refused.Login = from.Refused[session.RefusedLogin].Load()
@@ -126,10 +132,12 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 		TooLarge: from.Rejected[session.RejectedLarge].Load(),
 		Quota:    from.Rejected[session.RejectedQuota].Load(),
 		Failed:   from.Rejected[session.RejectedFailed].Load(),
+		Delayed:  from.Rejected[session.RejectedDelayed].Load(),
 
 		Throttled: from.Rejected[session.RejectedThrottled].Load(),
 	}
 	s.Sessions = metrics.Sessions{
+		Stored: stored, Offline: max(stored-int64(now.Persistent), 0),
 		Connected: int64(now.Connected), Subscriptions: int64(now.Subscriptions), Shared: int64(now.Groups),
 		Sending: int64(now.Sending), Receiving: int64(now.Receiving), Behind: int64(now.Behind), FurthestBehind: now.MaxLag,
 		CatchUps: from.Lagging.Load(), MissedOffsets: from.MissedOffsets.Load(), BudgetWaits: from.BudgetWaits.Load(),

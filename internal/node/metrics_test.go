@@ -122,7 +122,9 @@ func TestEveryCounterIsExported(t *testing.T) {
 
 	var s metrics.Snapshot
 	fillServer(&s, srv)
-	fillSessions(&s, &ses, now)
+	// Persistent is exported only through Offline, so make the two equal.
+	fillSessions(&s, &ses, now, 2*int64(now.Persistent))
+	s.Sessions.Stored = 0
 	fillStore(&s, st)
 	s.RocketMQ = &metrics.RocketMQ{}
 	fillRocketMQ(s.RocketMQ, &rmq)

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"sync/atomic"
 	"time"
 
@@ -18,9 +17,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -38,7 +37,7 @@ type Node struct {
 	log        *slog.Logger
 	control    Control
 	status     status
-	identity   *identity // nil if TLS is off
+	dataDir    dataDir
 	auth       *authenticators
 	bans       *ban.List
 	authorizer *hook.Permissions // nil unless httpAclUrl is set
@@ -51,21 +50,22 @@ type Node struct {
 	tracing    *tracing
 	router     *router.Router
 	sessions   *session.Manager
+	bridges    *bridge.Set
 	server     *server.Server
 	// same as the field server, but safe for the store to read, because the store starts earlier
 	serving  atomic.Pointer[server.Server]
 	exporter *metrics.Server // nil if metrics are disabled
 	console  console
-	addrs    map[server.Kind]net.Addr
-	metrics  net.Addr    // address of the exporter
-	started  atomic.Bool // all fields above are set and no longer change
+	addrs    map[string]net.Addr // by listener name
+	metrics  net.Addr            // address of the exporter
+	started  atomic.Bool         // all fields above are set and no longer change
 }
 
 // Run serves clients until ctx is done, and then shuts down gracefully. It returns an error if the
 // broker fails to start or the store fails. Canceling ctx while startup is waiting for RocketMQ is
 // not an error.
 func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Control) error {
-	n := &Node{cfg: cfg, log: log, control: control, auth: newAuthenticators(), addrs: map[server.Kind]net.Addr{}}
+	n := &Node{cfg: cfg, log: log, control: control, auth: newAuthenticators(), addrs: map[string]net.Addr{}}
 	err := n.start(ctx)
 	switch {
 	case err != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()):
@@ -110,9 +110,10 @@ func (n *Node) start(ctx context.Context) (err error) {
 	}
 	n.openTracing()
 	n.router = router.New()
+	n.attachTopicTree()
 	options := n.sessionOptions()
 	options.Auth = n.auth.all
-	if options.Rules, err = n.watchACL(); err != nil {
+	if err := n.watchACLs(&options); err != nil {
 		return err
 	}
 	if n.cfg.HTTP.ACL.URL != "" {
@@ -132,6 +133,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if err := n.listen(ctx); err != nil {
 		return err
 	}
+	n.startBridges(ctx)
 	if err := n.server.Start(); err != nil {
 		return err
 	}
@@ -147,7 +149,6 @@ func (n *Node) sessionOptions() session.Options {
 	o := session.Options{
 		Event:    n.onClientEvent,
 		Report:   n.console.history.OnReport,
-		Sample:   n.console.history.OnPublish,
 		Tracer:   n.tracing.Tracer,
 		Reserved: c.Topics.ClientEvents,
 		P2P:      c.Topics.P2P,
@@ -158,17 +159,25 @@ func (n *Node) sessionOptions() session.Options {
 		Store:             n.store,
 		Router:            n.router,
 		NoAuth:            !c.AnyListenerAuthenticates(),
+		NoBridges:         len(c.AllBridges()) == 0,
 		TokenInUsername:   c.JWT.In == config.TokenInUsername,
 		CloseDenied:       c.ACL.DeniedPublish == config.DeniedClose,
+		DropDeniedWill:    c.ACL.DeniedWill == config.DeniedDrop,
+		Listeners:         sessionListeners(c),
 		Log:               n.log,
 		// Sessions learn whether the meta module is enabled only through Capabilities.
-		Capabilities: session.Capabilities{Retain: c.Meta.Enabled, Will: c.Meta.Enabled},
+		Capabilities: session.Capabilities{Retain: c.Meta.Enabled && c.Meta.RetainAvailable, Will: c.Meta.Enabled},
 		WillGrace:    c.Meta.WillGrace,
 
 		Binding:     auth.Binding(c.Auth.BindClientID),
 		Bans:        n.bans,
 		Flapping:    ban.NewFlapping(n.bans, c.Quotas.FlappingLimit, c.Quotas.FlappingBanTime),
 		RecheckTick: recheckTick(c),
+
+		Policy:           session.Policy{ClientIDPrefix: c.Sessions.ClientIDPrefix, MaxPayload: c.Sessions.MaxPayload},
+		LogSubscriptions: c.Log.Subscriptions,
+
+		QueuePrefix: c.Prefixes.Queue, DelayedPublish: c.Prefixes.Delayed, DelayedLimits: delayedLimits(c),
 
 		ServerReference: c.Shutdown.ServerReference,
 		Limits: session.Limits{
@@ -223,6 +232,7 @@ func (n *Node) serverOptions() server.Options {
 	}
 	return server.Options{
 		Batcher:        batcher,
+		DialListener:   c.InProcessListener().Name,
 		Handler:        handler{n.sessions},
 		Log:            n.log,
 		MaxConn:        c.Connections.Max,
@@ -230,6 +240,7 @@ func (n *Node) serverOptions() server.Options {
 		HighWater:      c.Connections.HighWater,
 		LowWater:       c.Connections.LowWater,
 		Pulse:          gate,
+		Refused:        n.console.history.OnRefusal,
 		Stopping:       func(ctx context.Context) { n.sessions.Disconnect(ctx, n.cfg.Shutdown.DrainTime) },
 	}
 }
@@ -248,43 +259,5 @@ func (h handler) Accept(conn session.Conn, peer session.Peer) server.Client {
 	return h.m.Accept(conn, peer)
 }
 
-// Addr returns the address of the plain TCP listener, or nil if it is off. It is valid after
-// startup.
-func (n *Node) Addr() net.Addr { return n.addrs[server.TCP] }
-
 // Dial returns an in-memory client connection. See server.Server.Dial.
 func (n *Node) Dial() (net.Conn, error) { return n.server.Dial() }
-
-func (n *Node) listen(ctx context.Context) error {
-	tls, err := n.openTLS()
-	if err != nil {
-		return err
-	}
-	hostname, _ := os.Hostname() // on error, only the configured names identify this machine
-	for _, l := range []struct {
-		kind server.Kind
-		on   *config.Listener
-	}{
-		{server.TCP, &n.cfg.Listeners.TCP},
-		{server.TLS, &n.cfg.Listeners.TLS},
-		{server.WS, &n.cfg.Listeners.WS},
-		{server.WSS, &n.cfg.Listeners.WSS},
-	} {
-		if l.on.Port == config.Off {
-			continue
-		}
-		addr, err := listen.Hosts(ctx, l.on.BindAddress, l.on.Port.String(), func(addr string) (net.Addr, error) {
-			return n.server.Listen(ctx, server.Listener{
-				Kind: l.kind, Addr: addr, TLS: tls,
-				Origins: n.cfg.Listeners.AllowedOrigins, GuardRebinding: n.cfg.AdmitsAnonymous(l.on),
-				Hosts:     append([]string{hostname, hostname + ".local"}, l.on.BindAddress...),
-				Balancers: l.on.Balancers, ProxyCertificates: n.cfg.Listeners.ProxyCertificates, Forwarders: n.cfg.Listeners.Forwarders,
-			})
-		}, n.log)
-		if err != nil {
-			return err
-		}
-		n.addrs[l.kind] = addr
-	}
-	return nil
-}

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
@@ -12,30 +14,91 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
-// watchACL loads aclFile and reloads it whenever it changes. It returns nil if aclFile is not set.
-func (n *Node) watchACL() (*acl.Rules, error) {
-	if n.cfg.ACL.File == "" {
-		return nil, nil
+// watchACLs loads the ACL files into o, and reloads each one whenever it changes.
+func (n *Node) watchACLs(o *session.Options) error {
+	byPath := map[string][]string{n.cfg.ACL.File: {""}} // "" stands for Options.Rules
+	for name := range o.Listeners {
+		path := n.cfg.Listeners.Named[name].ACLFile
+		byPath[path] = append(byPath[path], name)
 	}
-	var first *acl.Rules
-	err := watch(n.auth.files, n.cfg.ACL.File, n.cfg, loadACL, func(rules *acl.Rules) {
-		if n.sessions == nil {
-			first = rules
-		} else {
-			n.sessions.SetRules(rules)
+	delete(byPath, "")
+	for path, listeners := range byPath {
+		if err := n.watchACL(path, o, listeners...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// watchACL loads and watches the ACL file of some listeners. It uses o only until the session
+// manager exists.
+func (n *Node) watchACL(path string, o *session.Options, listeners ...string) error {
+	load := loader(func() (*acl.Rules, error) { return loadACL(path) }, func(rules *acl.Rules) {
+		if n.sessions != nil {
+			n.sessions.SetRules(rules, listeners...)
+			logSuspectLines(n.log, rules.Warnings())
+			return
+		}
+		for _, name := range listeners {
+			if name == "" {
+				o.Rules = rules
+			} else {
+				o.Listeners[name].Rules = rules
+			}
 		}
 	})
-	return first, err
+	return n.auth.files.Add(load, func() []string { return []string{path} })
 }
 
 // ExplainPermissions describes what a client may do with a topic or topic filter, and which rule
-// decides each action. An empty user means an anonymous client.
-func ExplainPermissions(cfg *config.Config, client, user, name string) ([]string, error) {
-	_, filter, _, err := topic.ParseShare(name)
+// decides each action. An empty user means an anonymous client. If listener is empty and the answer
+// depends on the listener, it is given for each one.
+func ExplainPermissions(cfg *config.Config, listener, client, user, name string) (lines []string, err error) {
+	all := cfg.AllListeners()
+	if listener != "" {
+		one := cfg.Listener(listener)
+		if one == nil {
+			return nil, fmt.Errorf("there is no listener %q; the listeners are %s", listener, listenerNames(all))
+		}
+		all = []*config.Listener{one}
+	}
+	if !slices.ContainsFunc(all, func(l *config.Listener) bool { return l.ACLFile != all[0].ACLFile }) {
+		return explainOn(cfg, all[0], client, user, name)
+	}
+	for _, l := range all {
+		answers, err := explainOn(cfg, l, client, user, name)
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, "listener "+l.Name+":")
+		for _, a := range answers {
+			lines = append(lines, "  "+a)
+		}
+	}
+	return lines, nil
+}
+
+func listenerNames(all []*config.Listener) string {
+	names := make([]string, len(all))
+	for i, l := range all {
+		names[i] = l.Name
+	}
+	return strings.Join(names, ", ")
+}
+
+func explainOn(cfg *config.Config, l *config.Listener, client, user, name string) ([]string, error) {
+	if cfg.Prefixes.Delayed && topic.IsDelayed(name) { // permissions apply to the real topic
+		_, inner, err := topic.ParseDelayed(name)
+		if err != nil {
+			return nil, fmt.Errorf("%q: %w", name, err)
+		}
+		name = inner
+	}
+	_, filter, _, err := topic.ParseFilter(name, cfg.Prefixes.Queue)
 	if err != nil || !topic.ValidFilter(filter) {
 		return nil, fmt.Errorf("%q is not a valid topic or topic filter", name)
 	}
-	rules, err := loadACL(cfg)
+	rules, err := loadACL(l.ACLFile)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +132,8 @@ func ExplainPermissions(cfg *config.Config, client, user, name string) ([]string
 	if !filterOnly {
 		lines = append(lines, answer("receive", permissions.MayRead(name)))
 	}
-	return appendServerDecisions(cfg, &auth.Request{ClientID: client, HasUsername: user != "", Username: user}, filter, filterOnly, lines)
+	request := &auth.Request{ClientID: client, HasUsername: user != "", Username: user, Listener: l.Name}
+	return appendServerDecisions(cfg, request, filter, filterOnly, lines)
 }
 
 // appendServerDecisions asks the server at httpAclUrl, if one is configured, and appends its

@@ -27,13 +27,13 @@ func TestExplainIncludesServerDecisions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines, err := ExplainPermissions(c, "c", "ann", "a")
+	lines, err := ExplainPermissions(c, "", "c", "ann", "a")
 	want := []string{"subscribe no, according to " + s.URL + "/acl", "publish   yes, according to " + s.URL + "/acl"}
 	if err != nil || len(lines) != 5 || !slices.Equal(lines[3:], want) {
 		t.Errorf("%v, %q", err, lines)
 	}
 	s.Close()
-	lines, err = ExplainPermissions(c, "c", "ann", "a/#")
+	lines, err = ExplainPermissions(c, "", "c", "ann", "a/#")
 	if err != nil || len(lines) != 2 || !strings.Contains(lines[1], "no, because the request to httpAclUrl failed") ||
 		strings.Contains(lines[1], "s3cret") {
 		t.Errorf("%v, %q", err, lines)

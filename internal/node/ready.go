@@ -7,17 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 )
 
 // readyAttrs returns the fields of the "ready" log line, which both people and scripts read.
 func (n *Node) readyAttrs() []any {
-	var args []any
-	for _, k := range []server.Kind{server.TCP, server.TLS, server.WS, server.WSS} {
-		if a := n.addrs[k]; a != nil {
-			args = append(args, string(k), a.String())
-		}
-	}
+	args := n.listenerAttrs()
 	if n.metrics != nil {
 		args = append(args, "metrics", n.metrics.String())
 		if n.cfg.HealthIsLocalOnly() {
@@ -31,7 +26,10 @@ func (n *Node) readyAttrs() []any {
 		args = append(args, "namesrv", strings.Join(n.cfg.RocketMQ.NameServers, ";"), "systemTopicPrefix", n.cfg.Cluster.SystemTopicPrefix)
 	}
 	_, promise := n.describeDurability()
-	return append(args, "data", n.cfg.Store.DataDir, "sessions", n.store.CountSessions(), "promise", promise)
+	if n.cfg.Store.Persistence {
+		args = append(args, "data", n.cfg.Store.DataDir)
+	}
+	return append(args, "sessions", n.store.CountSessions(), "promise", promise)
 }
 
 // describeDurability reports whether an acknowledged message survives a power loss, and describes
@@ -40,6 +38,8 @@ func (n *Node) describeDurability() (powerLoss bool, text string) {
 	switch {
 	case n.rocketmq != nil:
 		return n.rocketmq.Durability()
+	case !n.cfg.Store.Persistence:
+		return false, "messages and sessions are kept in memory, and are lost when the broker stops (persistence=false)"
 	case n.cfg.Store.SyncFlush:
 		return true, "acknowledged messages survive a power loss (SYNC_FLUSH)"
 	}
@@ -60,22 +60,12 @@ func (n *Node) checkReadiness() error {
 		return n.startupStatus()
 	}
 	if err := n.server.Ready(); err != nil {
-		return err
+		return &health.Error{Err: err, Problem: health.Problem{Name: "NotAcceptingClients", Text: err.Error(), Link: "/clients"}}
 	}
 	if err := n.store.Accepting(); err != nil {
 		return fmt.Errorf("not accepting messages: %w", err)
 	}
 	return nil
-}
-
-// warnings returns the problems that an operator should fix but that do not prevent serving
-// clients.
-func (n *Node) warnings() []string {
-	all := n.troubles.Lines()
-	if n.started.Load() {
-		all = append(all, n.server.Warnings()...)
-	}
-	return all
 }
 
 const nameServerTimeout = 2 * time.Second

@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/filewatch"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -16,11 +18,17 @@ type Control struct {
 	Settings   []config.Value        // effective configuration, for display in the console
 	Ready      func(*Node)           // called when clients can connect, and after each reload
 
+	// ReloadError points to the result of the last attempt to load the configuration again.
+	ReloadError *atomic.Pointer[error]
+
 	// Watchdog is called periodically. Before each call the node collects statistics from every
 	// component, so the calls stop while any component is stuck. If WatchdogInterval is set, it is
 	// the longest interval between calls.
 	Watchdog         func()
 	WatchdogInterval time.Duration
+
+	// RebuildView allows the embedded store to rebuild a damaged view even if that loses data.
+	RebuildView bool
 }
 
 func (c *Control) ready(n *Node) {
@@ -40,6 +48,12 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	defer status.Stop()
 	defer poll.Stop()
 	defer purge.Stop()
+	// $SYS needs its own ticker only if its interval differs, so that a snapshot is not taken
+	// twice.
+	var sys <-chan time.Time
+	if n.cfg.Topics.SysInterval != every {
+		sys = time.Tick(n.cfg.Topics.SysInterval) // nil if the interval is 0
+	}
 	banned := n.bans.Changed()
 	for {
 		select {
@@ -50,8 +64,14 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 		case next := <-reload:
 			n.reload(next)
 			n.control.ready(n)
-		case <-status.C:
+		case <-sys:
 			n.status.publishValues(n)
+		case now := <-status.C:
+			if sys == nil {
+				n.status.publishValues(n)
+			} else {
+				n.status.sample(n, now)
+			}
 			if n.control.Watchdog != nil {
 				n.control.Watchdog()
 			}
@@ -77,13 +97,11 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 // require one.
 func (n *Node) reload(next *config.Config) {
 	var args []any
-	if n.identity != nil && next.TLS.Enabled {
-		n.identity.files, n.identity.renewed = next, ""
+	n.status.problems.ClearAll(fileNotReloaded) // the paths may have changed
+	if renewed := n.reloadFiles(next); renewed != "" {
+		args = append(args, "renewed", renewed)
 	}
-	n.applyFiles(n.auth.files.ReloadAll())
-	if n.identity != nil && n.identity.renewed != "" {
-		args = append(args, "renewed", n.identity.renewed)
-	}
+	n.restrictAccess(next)
 	if n.authorizer != nil {
 		n.authorizer.ClearCache()
 		n.sessions.ReauthorizeNow()
@@ -95,7 +113,11 @@ func (n *Node) reload(next *config.Config) {
 	if n.auth.keySet != nil {
 		n.auth.keySet.Fetch()
 	}
-	if keys := config.Changed(n.cfg, next); len(keys) > 0 {
+	n.status.problems.ClearAll(restartRequired)
+	if keys := n.keysNeedingRestart(next); len(keys) > 0 {
+		n.status.problems.Raise("", health.Problem{
+			Name: restartRequired, Text: "changed settings are not in effect yet: " + strings.Join(keys, ", "), Hint: "restart the node",
+		})
 		args = append(args, "needRestart", strings.Join(keys, ","))
 	}
 	n.log.Info("configuration reloaded", args...)
@@ -108,8 +130,13 @@ func (n *Node) applyFiles(results []filewatch.Result) {
 		if r.Err != nil {
 			n.log.Warn("failed to reload a file; keeping the previous version", "err", r.Err,
 				"hint", "fix the file and it will be reloaded")
+			n.status.problems.Raise(r.Path, health.Problem{
+				Name: fileNotReloaded, Text: "a file failed to reload, so its previous version is still in effect: " + r.Err.Error(),
+				Hint: "fix the file and it will be reloaded; the node would not start with it",
+			})
 			continue
 		}
+		n.status.problems.Clear(fileNotReloaded, r.Path)
 		n.log.Info("file reloaded", "file", r.Path)
 		changed = true
 	}

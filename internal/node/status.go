@@ -4,18 +4,26 @@ import (
 	"fmt"
 	"math"
 	"runtime/metrics"
+	"sync/atomic"
 	"time"
 
 	exporter "github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // status computes the node's $SYS/broker topics. They use mosquitto's names and formats, because
-// existing dashboards and health checks expect them.
+// existing dashboards and health checks expect them. It also feeds the console's history.
 type status struct {
-	began, last time.Time
-	peakClients int64 // peak number of connected clients
-	heap        uint64
-	loads       map[string]*loadAverage
+	problems health.Registry
+	// Events keep these up to date, because a peak can come and go between two samples.
+	clients, peakClients atomic.Int64
+
+	began, last, recorded time.Time
+	heap                  uint64
+	loads                 map[string]*loadAverage
 }
 
 const statusInterval = 10 * time.Second
@@ -38,13 +46,38 @@ func (l *loadAverage) add(count int64, since time.Duration) {
 	l.previous = count
 }
 
-// publishValues passes the current values to the session manager, which publishes them.
-func (st *status) publishValues(n *Node) {
-	s, now := n.snapshot(), time.Now()
-	if s == nil {
+// countClient tracks the peak number of connected clients.
+func (st *status) countClient(e *session.Event) {
+	if e.Kind != session.Connected {
+		st.clients.Add(-1)
 		return
 	}
-	n.console.history.Record(s, now)
+	for n := st.clients.Add(1); ; {
+		if peak := st.peakClients.Load(); n <= peak || st.peakClients.CompareAndSwap(peak, n) {
+			return
+		}
+	}
+}
+
+// sample takes a snapshot, which is nil during startup, and adds it to the console's history.
+func (st *status) sample(n *Node, now time.Time) *exporter.Snapshot {
+	s := n.snapshot()
+	// A watchdog can make the calls more frequent. The margin absorbs the jitter of the ticker.
+	if s != nil && now.Sub(st.recorded) >= admin.RecordInterval*49/50 {
+		st.recorded = now
+		n.console.history.Record(s, now)
+		n.console.history.RecordLag(n.sessions, now)
+	}
+	return s
+}
+
+// publishValues passes the current values to the session manager, which publishes them.
+func (st *status) publishValues(n *Node) {
+	now := time.Now()
+	s := st.sample(n, now)
+	if s == nil || n.cfg.Topics.SysInterval == 0 {
+		return
+	}
 	if st.began.IsZero() {
 		st.began, st.last, st.loads = now, now, map[string]*loadAverage{}
 	}
@@ -54,9 +87,7 @@ func (st *status) publishValues(n *Node) {
 }
 
 func (st *status) values(s *exporter.Snapshot, now time.Time) map[string]string {
-	connected := s.Sessions.Connected
-	total := max(connected, s.Sessions.Stored)
-	st.peakClients = max(st.peakClients, connected)
+	connected, offline := s.Sessions.Connected, s.Sessions.Offline
 	heap := heapBytes()
 	st.heap = max(st.heap, heap)
 	v := map[string]string{
@@ -64,15 +95,15 @@ func (st *status) values(s *exporter.Snapshot, now time.Time) map[string]string 
 		"$SYS/broker/uptime":  fmt.Sprintf("%d seconds", int64(now.Sub(st.began).Seconds())),
 	}
 	for name, n := range map[string]int64{
-		"clients/connected": connected, "clients/active": connected, "clients/maximum": st.peakClients, "clients/total": total,
-		"clients/disconnected": total - connected, "clients/inactive": total - connected,
+		"clients/connected": connected, "clients/active": connected, "clients/maximum": max(connected, st.peakClients.Load()),
+		"clients/disconnected": offline, "clients/inactive": offline, "clients/total": connected + offline,
 		"messages/received": s.In.Packets, "messages/sent": s.Out.Packets, "messages/inflight": s.Sessions.Sending,
 		"publish/messages/received": sum(s.In.Messages), "publish/messages/sent": sum(s.Out.Messages),
-		"publish/messages/dropped": dropped(s),
+		"publish/messages/dropped": s.MessagesDropped(),
 		"publish/bytes/received":   sum(s.In.Payload), "publish/bytes/sent": sum(s.Out.Payload),
 		"bytes/received": s.In.Bytes, "bytes/sent": s.Out.Bytes,
 		"subscriptions/count": s.Sessions.Subscriptions, "shared_subscriptions/count": s.Sessions.Shared,
-		"retained messages/count": retainedCount(s),
+		"retained messages/count": s.RetainedMessages(),
 		"heap/current":            int64(heap), "heap/maximum": int64(st.heap),
 	} {
 		v["$SYS/broker/"+name] = fmt.Sprint(n)
@@ -91,7 +122,7 @@ func (st *status) addLoads(to map[string]string, s *exporter.Snapshot, now time.
 	for name, count := range map[string]int64{
 		"messages/received": s.In.Packets, "messages/sent": s.Out.Packets, "publish/received": sum(s.In.Messages),
 		"publish/sent":    sum(s.Out.Messages),
-		"publish/dropped": dropped(s), "bytes/received": s.In.Bytes, "bytes/sent": s.Out.Bytes,
+		"publish/dropped": s.MessagesDropped(), "bytes/received": s.In.Bytes, "bytes/sent": s.Out.Bytes,
 		"sockets": s.Connections.Accepted, "connections": s.Connections.Connects,
 	} {
 		l := st.loads[name]
@@ -109,18 +140,6 @@ func (st *status) addLoads(to map[string]string, s *exporter.Snapshot, now time.
 }
 
 func sum(byQoS [3]int64) int64 { return byQoS[0] + byQoS[1] + byQoS[2] }
-
-func dropped(s *exporter.Snapshot) int64 {
-	d := &s.Dropped
-	return d.Full + d.Expired + d.TooLarge + d.SharedGone + d.QueueLimit
-}
-
-func retainedCount(s *exporter.Snapshot) int64 {
-	if s.Store != nil {
-		return s.Store.Retained
-	}
-	return s.RocketMQ.Retained.Messages
-}
 
 // heapBytes returns the memory occupied by heap objects.
 func heapBytes() uint64 {

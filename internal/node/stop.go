@@ -12,8 +12,8 @@ const finalWait = time.Second
 
 // Stop shuts down every component that has started, in this order:
 //
-//  1. The listeners stop accepting connections. Clients are disconnected with 0x8B over the course
-//     of drainTime, each after the end of its session has been written.
+//  1. The bridges stop, and the listeners stop accepting connections. Clients are disconnected with
+//     0x8B over the course of drainTime, each after the end of its session has been written.
 //  2. Data queued for the clients is flushed, and session ends that took too long are written.
 //  3. The remaining client events are passed to the store.
 //  4. The store is closed. On RocketMQ, it waits for messages in flight and closes the session log.
@@ -31,6 +31,7 @@ func (n *Node) Stop() error {
 	early, cancelEarly := context.WithTimeout(ctx, n.cfg.Shutdown.DrainTime+n.cfg.Shutdown.Timeout*2/3)
 	defer cancelEarly()
 	n.deactivateConsole()
+	n.bridges.Stop(early)
 	clientsErr := n.closeClients(early)
 	n.closeEvents(early)
 	closed := n.closeStore(time.Until(until))
@@ -55,7 +56,7 @@ func (n *Node) Stop() error {
 	if clientsErr != nil && n.server != nil {
 		clientsErr = n.awaitConnections()
 	}
-	errs := []error{clientsErr, closed, n.closeConsole(ctx)}
+	errs := []error{clientsErr, closed, n.closeConsole(ctx), n.dataDir.close()}
 	if n.exporter != nil {
 		errs = append(errs, n.exporter.Shutdown(ctx))
 	}

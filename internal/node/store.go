@@ -63,13 +63,16 @@ func newClient(c *config.Config, troubles *cluster.Problems) (*remoting.Client, 
 
 // openStore opens the embedded log or the RocketMQ store. It waits for RocketMQ until ctx is done.
 func (n *Node) openStore(ctx context.Context) error {
+	if !n.cfg.Store.Persistence {
+		return n.openMemoryStore()
+	}
 	var err error
 	if n.client != nil {
 		if err = checkReservedTopics(n.cfg); err != nil {
 			return err
 		}
 	}
-	if err = claimDataDir(n.cfg.Store.DataDir, n.cfg.Store.Type); err != nil {
+	if n.dataDir, err = openDataDir(n.cfg, n.log); err != nil {
 		return err
 	}
 	if n.bans, err = ban.Open(filepath.Join(n.cfg.Store.DataDir, bansFile), time.Now); err != nil {
@@ -151,6 +154,7 @@ func localOptions(n *Node) local.Options {
 		DropWills:        !c.Meta.Enabled,
 		NoWillGrace:      c.Meta.WillGrace == 0,
 		NoSync:           !c.Store.SyncFlush,
+		RebuildView:      n.control.RebuildView,
 		BeforeWait:       n.beforeStoreWaits,
 		Logger:           n.log,
 	}
@@ -173,7 +177,7 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		Bans:     n.bans,
 
 		Client:   n.client,
-		Dir:      c.Store.DataDir,
+		Dir:      n.dataDir.views,
 		Logger:   n.log,
 		Problems: n.troubles,
 		Context:  ctx,
@@ -186,6 +190,8 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		},
 		FinalizeUpgrade: c.Cluster.FinalizeUpgrade,
 		BeforeWait:      n.beforeStoreWaits,
+
+		PercentFirstTopics: c.RocketMQ.PercentFirstTopics,
 
 		StaticFirstTopics: c.RocketMQ.StaticFirstTopics,
 		Cluster:           c.RocketMQ.ClusterName,

@@ -3,6 +3,8 @@ package node
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
@@ -10,63 +12,93 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 )
 
-// identity holds the certificate and CAs of the TLS listeners.
+// identity holds the certificate and CAs of a TLS listener. The predefined listeners share one.
 type identity struct {
 	*server.Identity
-	files   *config.Config // source of the file paths; SIGHUP may replace it
-	renewed string         // what the last reload changed, for the log
+	trust   *auth.Trust
+	files   *config.Listener // source of the file paths; SIGHUP may replace it
+	renewed []string         // what the last reload changed, for the log
 }
 
-// openTLS loads and watches the TLS files. It returns nil if TLS is off.
+func (l *authenticators) identityOf(listener *config.Listener) *identity {
+	return l.identities[listener.Key("certFile")]
+}
+
+// openTLS loads and watches the TLS files of a listener.
 //
 // The client CAs are also reloaded on their own. Otherwise a broken server certificate or CRL would
 // block the reload, and a CA would stay trusted after the operator removed it.
-func (n *Node) openTLS() (*tls.Config, error) {
-	if !n.cfg.TLS.Enabled {
-		return nil, nil
+func (l *authenticators) openTLS(listener *config.Listener, log *slog.Logger) (*identity, error) {
+	if id := l.identityOf(listener); id != nil {
+		return id, nil
 	}
-	id, trust, files := &identity{files: n.cfg}, n.auth.trust, n.auth.files
-	n.identity = id
-	cas := loader(func() ([]*x509.Certificate, error) { return loadClientCAs(id.files) }, trust.SetCAs)
-	if err := files.Add(cas, func() []string { return []string{id.files.TLS.ClientCAFile} }); err != nil {
+	id := &identity{files: listener, trust: auth.NewTrust()}
+	l.identities[listener.Key("certFile")] = id
+	cas := loader(func() ([]*x509.Certificate, error) { return loadClientCAs(id.files) }, id.trust.SetCAs)
+	if err := l.files.Add(cas, id.caPaths); err != nil {
 		return nil, err
 	}
-	if n.cfg.TLS.CRLFile != "" {
-		revoked := loader(func() (*auth.Revoked, error) {
-			c := *n.cfg // sslCrlFile only changes with a restart
-			c.TLS.ClientCAFile = id.files.TLS.ClientCAFile
-			return loadCRLs(&c)
-		}, trust.SetRevoked)
-		if err := files.Add(revoked, func() []string { return []string{n.cfg.TLS.CRLFile, id.files.TLS.ClientCAFile} }); err != nil {
+	if path := listener.TLS.CRLFile; path != "" { // the path only changes with a restart
+		revoked := loader(func() (*auth.Revoked, error) { return loadCRLs(path, id.files) }, id.trust.SetRevoked)
+		if err := l.files.Add(revoked, func() []string { return append([]string{path}, id.caPaths()...) }); err != nil {
 			return nil, err
 		}
 	}
-	listeners := loader(func() (*tls.Config, error) { return loadServerTLS(id.files) }, n.useTLS)
-	if err := files.Add(listeners, func() []string {
-		return []string{id.files.TLS.CertFile, id.files.TLS.KeyFile, id.files.TLS.ClientCAFile}
-	}); err != nil {
-		return nil, err
-	}
-	return id.Config(), nil
+	own := loader(func() (*tls.Config, error) { return loadServerTLS(id.files) }, func(next *tls.Config) { id.use(next, log) })
+	return id, l.files.Add(own, func() []string { return append([]string{id.files.TLS.CertFile, id.files.TLS.KeyFile}, id.caPaths()...) })
 }
 
-// useTLS makes new connections use the given TLS configuration.
-func (n *Node) useTLS(next *tls.Config) {
-	next.VerifyConnection = n.auth.trust.VerifyConnection
-	id := n.identity
+// caPaths returns the paths to watch for changes of the client CAs. The directory itself changes
+// when a CA is added or removed.
+func (id *identity) caPaths() []string {
+	t := &id.files.TLS
+	files, _ := listCADir(t.ClientCADir) // loading the CAs reports the error
+	return append([]string{t.ClientCAFile, t.ClientCADir}, files...)
+}
+
+// use makes new connections use the given TLS configuration.
+func (id *identity) use(next *tls.Config, log *slog.Logger) {
+	next.VerifyConnection = id.trust.VerifyConnection
 	if id.Identity == nil {
 		id.Identity = server.NewIdentity(next)
 		return
 	}
-	var renewed []string
+	id.renewed = nil
 	certificate, cas := id.Renew(next)
 	if certificate {
-		renewed = append(renewed, "certificate")
+		id.renewed = append(id.renewed, "certificate")
 	}
 	if cas {
-		renewed = append(renewed, "authorities")
+		id.renewed = append(id.renewed, "authorities")
 	}
-	if id.renewed = strings.Join(renewed, ","); id.renewed != "" {
-		n.log.Info("TLS files renewed", "renewed", id.renewed)
+	if id.renewed == nil {
+		return
 	}
+	args := []any{"renewed", strings.Join(id.renewed, ",")}
+	if !id.files.IsPredefined() {
+		args = append(args, "listener", id.files.Name)
+	}
+	log.Info("TLS files renewed", args...)
+}
+
+// reloadFiles reloads all files, and takes the TLS settings from next. A listener that next turns
+// off or no longer encrypts keeps its settings until a restart. The result describes what was
+// renewed.
+func (n *Node) reloadFiles(next *config.Config) (renewed string) {
+	for _, id := range n.auth.identities {
+		id.renewed = nil
+	}
+	for _, l := range next.AllListeners() {
+		if id := n.auth.identityOf(l); id != nil && l.TLS.Enabled {
+			id.files = l
+		}
+	}
+	n.applyFiles(n.auth.files.ReloadAll())
+	var all []string
+	for _, id := range n.auth.identities {
+		all = append(all, id.renewed...)
+	}
+	slices.Sort(all)
+	slices.Reverse(all)
+	return strings.Join(slices.Compact(all), ",")
 }

@@ -1,68 +1,163 @@
 package node
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
+	"errors"
 	"fmt"
-	"strings"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/ciphers"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// loadServerTLS loads the server certificate, its key and the client CAs. It returns nil if TLS is
-// off. Every error is a *config.KeyError.
-func loadServerTLS(c *config.Config) (*tls.Config, error) {
-	if !c.TLS.Enabled {
-		return nil, nil
-	}
-	chain, err := readPEM(c.TLS.CertFile)
+// loadServerTLS loads the certificate, the key and the client CAs of a TLS listener. Every error is
+// a *config.KeyError.
+func loadServerTLS(l *config.Listener) (*tls.Config, error) {
+	cert, err := loadKeyPair(l)
 	if err != nil {
-		return nil, &config.KeyError{Key: "sslServerCertFile", Err: err}
-	}
-	key, err := readPEM(c.TLS.KeyFile)
-	if err != nil {
-		return nil, &config.KeyError{Key: "sslServerKeyFile", Err: err}
-	}
-	cert, err := tls.X509KeyPair(chain, key)
-	if err != nil {
-		return nil, &config.KeyError{
-			Key: "sslServerCertFile", Err: fmt.Errorf("%s and the key %s are not a valid pair: %w", c.TLS.CertFile, c.TLS.KeyFile, err),
-		}
+		return nil, err
 	}
 	t := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}
-	if c.TLS.RSAKeyExchange {
+	if v, ok := map[string]uint16{"1.0": tls.VersionTLS10, "1.1": tls.VersionTLS11, "1.3": tls.VersionTLS13}[l.TLS.MinVersion]; ok {
+		t.MinVersion = v
+	}
+	switch {
+	case l.TLS.Ciphers != nil:
+		// an empty list would select the default suites
+		if t.CipherSuites = ciphers.Select(l.TLS.Ciphers); t.CipherSuites == nil && t.MinVersion < tls.VersionTLS13 {
+			return nil, &config.KeyError{Key: l.Key("ciphers"), Err: errors.New("none of the suites is supported for TLS 1.2 or older")}
+		}
+	case l.TLS.RSAKeyExchange:
 		t.CipherSuites = cipherSuitesWithRSA()
 	}
-	if c.TLS.ClientCAFile == "" {
+	if !l.TLS.HasClientCAs() {
 		return t, nil
 	}
-	pem, err := readPEM(c.TLS.ClientCAFile)
-	if err != nil {
-		return nil, &config.KeyError{Key: "sslCaCertFile", Err: err}
-	}
-	t.ClientCAs = x509.NewCertPool()
-	if !t.ClientCAs.AppendCertsFromPEM(pem) {
-		return nil, &config.KeyError{Key: "sslCaCertFile", Err: fmt.Errorf("%s contains no PEM certificate", c.TLS.ClientCAFile)}
+	if t.ClientCAs, err = loadClientCAPool(l); err != nil {
+		return nil, err
 	}
 	t.ClientAuth = tls.VerifyClientCertIfGiven
-	if c.TLS.RequireClientCert {
+	if l.TLS.RequireClientCert {
 		t.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	return t, nil
 }
 
-// cipherSuitesWithRSA returns the default cipher suites plus those that use RSA key exchange and
-// AES.
-func cipherSuitesWithRSA() (all []uint16) {
-	for _, s := range tls.CipherSuites() {
-		all = append(all, s.ID)
+func loadKeyPair(l *config.Listener) (cert tls.Certificate, err error) {
+	chain, err := readPEM(l.TLS.CertFile)
+	if err != nil {
+		return cert, &config.KeyError{Key: l.Key("certFile"), Err: err}
 	}
-	for _, s := range tls.InsecureCipherSuites() {
-		if strings.HasPrefix(s.Name, "TLS_RSA_WITH_AES_") {
-			all = append(all, s.ID)
+	key, err := readPEM(l.TLS.KeyFile)
+	if err != nil {
+		return cert, &config.KeyError{Key: l.Key("keyFile"), Err: err}
+	}
+	if cert, err = tls.X509KeyPair(chain, key); err != nil {
+		return cert, &config.KeyError{
+			Key: l.Key("certFile"), Err: fmt.Errorf("%s and the key %s are not a valid pair: %w", l.TLS.CertFile, l.TLS.KeyFile, err),
 		}
 	}
-	return all
+	return cert, nil
+}
+
+// loadClientCAPool is like loadClientCAs, but requires at least one CA.
+func loadClientCAPool(l *config.Listener) (*x509.CertPool, error) {
+	cas, err := loadClientCAs(l)
+	switch {
+	case err != nil:
+		return nil, err
+	case cas == nil && l.TLS.ClientCADir != "":
+		return nil, &config.KeyError{
+			Key: l.Key("caDir"), Err: fmt.Errorf("%s contains no CA with a hashed name: run openssl rehash %[1]s", l.TLS.ClientCADir),
+		}
+	case cas == nil:
+		return nil, &config.KeyError{Key: l.Key("caFile"), Err: fmt.Errorf("%s contains no PEM certificate", l.TLS.ClientCAFile)}
+	}
+	pool := x509.NewCertPool()
+	for _, ca := range cas {
+		pool.AddCert(ca)
+	}
+	return pool, nil
+}
+
+// loadClientCAs reads the CAs that issue a listener's client certificates. Every error is a
+// *config.KeyError.
+func loadClientCAs(l *config.Listener) (cas []*x509.Certificate, err error) {
+	if l.TLS.ClientCAFile != "" {
+		if cas, err = readCertificates(l.TLS.ClientCAFile); err != nil {
+			return nil, &config.KeyError{Key: l.Key("caFile"), Err: err}
+		}
+	}
+	files, err := listCADir(l.TLS.ClientCADir)
+	if err != nil {
+		return nil, &config.KeyError{Key: l.Key("caDir"), Err: err}
+	}
+	for _, path := range files {
+		more, err := readCertificates(path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // deleting a CA leaves its link behind
+			return nil, &config.KeyError{Key: l.Key("caDir"), Err: err}
+		}
+		cas = append(cas, more...)
+	}
+	return cas, nil
+}
+
+// hashedName matches the names that openssl rehash gives to certificates.
+var hashedName = regexp.MustCompile(`^[0-9a-f]{8}\.\d+$`)
+
+// listCADir returns the files in a CA directory that OpenSSL would trust. The directory may be "".
+func listCADir(dir string) (files []string, err error) {
+	if dir == "" {
+		return nil, nil
+	}
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if hashedName.MatchString(e.Name()) {
+			files = append(files, filepath.Join(dir, e.Name()))
+		}
+	}
+	return files, err
+}
+
+func readCertificates(path string) (all []*x509.Certificate, err error) {
+	b, err := readPEM(path)
+	if err != nil {
+		return nil, err
+	}
+	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			all = append(all, cert)
+		}
+	}
+	// an empty file is valid, and removes the last CA
+	if all == nil && len(bytes.TrimSpace(b)) > 0 {
+		return nil, fmt.Errorf("%s contains no PEM certificate", path)
+	}
+	return all, nil
+}
+
+// loadCRLs reads the revocation lists at path, which must be signed by the listener's client CAs.
+func loadCRLs(path string, l *config.Listener) (*auth.Revoked, error) {
+	b, err := config.ReadFile(path, maxPasswordFileSize)
+	if err != nil {
+		return nil, err
+	}
+	cas, err := loadClientCAs(l)
+	if err != nil {
+		return nil, err
+	}
+	r, err := auth.ParseRevoked(b, cas)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return r, nil
 }
 
 // readPEM reads a PEM file in any encoding that config.DecodeText recognizes.
@@ -93,12 +188,12 @@ func loadRocketMQTLS(c *config.Config) (*tls.Config, error) {
 	if c.RocketMQ.CAFile == "" {
 		return t, nil
 	}
-	pem, err := readPEM(c.RocketMQ.CAFile)
+	cas, err := readPEM(c.RocketMQ.CAFile)
 	if err != nil {
 		return nil, err
 	}
 	t.RootCAs = x509.NewCertPool()
-	if !t.RootCAs.AppendCertsFromPEM(pem) {
+	if !t.RootCAs.AppendCertsFromPEM(cas) {
 		return nil, fmt.Errorf("%s contains no PEM certificate", c.RocketMQ.CAFile)
 	}
 	return t, nil

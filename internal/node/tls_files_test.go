@@ -64,7 +64,7 @@ func TestTLSConfig(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			c, r := mustLoad(t, config.Options{ConfDir: conf, Set: tt.set})
-			got, err := loadServerTLS(c)
+			got, err := loadServerTLS(c.Listener("tls"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -76,9 +76,6 @@ func TestTLSConfig(t *testing.T) {
 				t.Errorf("ports %v %v, warnings %q", c.Listeners.TLS.Port, c.Listeners.WSS.Port, r.Warnings)
 			}
 		})
-	}
-	if got, err := loadServerTLS(&config.Config{}); got != nil || err != nil {
-		t.Errorf("TLS off: %v, %v", got, err)
 	}
 }
 
@@ -156,7 +153,7 @@ func TestRSAKeyExchange(t *testing.T) {
 		{[]string{"tlsRsaKeyExchange=true"}, nil, true},
 	} {
 		c, _ := mustLoad(t, config.Options{ConfDir: conf, Set: tt.set})
-		server, err := loadServerTLS(c)
+		server, err := loadServerTLS(c.Listener("tls"))
 		if err != nil {
 			t.Fatal(err)
 		}

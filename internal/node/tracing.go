@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
+	"fmt"
 	"sync"
 	"time"
 
@@ -20,7 +22,7 @@ func (n *Node) openTracing() {
 	f := &tracing{cancel: end}
 	onStep := n.logStep
 	if n.cfg.Log.TraceEndpoint != "" {
-		spans := trace.NewExporter(n.cfg.Log.TraceEndpoint, nodeName(n.cfg.Cluster.LocalAddress), func(err error) {
+		spans := trace.NewExporter(n.cfg.Log.TraceEndpoint, nodeName(n.cfg.Cluster.LocalAddress), n.traceScope(), func(err error) {
 			n.log.Warn("failed to export spans to the OpenTelemetry collector", "err", err, "key", "otlpEndpoint")
 		})
 		f.sender.Go(func() { spans.Run(ctx) })
@@ -31,6 +33,18 @@ func (n *Node) openTracing() {
 	}
 	f.Tracer = trace.New(time.Now, onStep)
 	n.tracing = f
+}
+
+// traceScope returns the scope for trace.NewExporter. On RocketMQ, its value is only known once the
+// node has read the session log, which happens after startup.
+func (n *Node) traceScope() func() string {
+	if n.rocketmq == nil {
+		random := rand.Text()
+		return func() string { return random }
+	}
+	return func() string {
+		return fmt.Sprint(n.cfg.Cluster.SystemTopicPrefix, " ", n.rocketmq.SessionLog().Began())
+	}
 }
 
 func (f *tracing) close() {

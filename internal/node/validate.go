@@ -1,12 +1,10 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"runtime"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
@@ -37,17 +35,12 @@ func validate(c *config.Config) config.Validation {
 	}
 	for _, method := range c.AllMethods() {
 		switch {
-		case method == auth.LoginFile && c.Auth.PasswordFile != "":
-			v.checkPasswords()
 		case method == auth.LoginToken:
 			v.checkJWTKeys()
 		case method == auth.LoginHTTP && c.HTTP.Login.URL != "":
 			_, err := hook.NewLogin(c.HTTP)
 			v.check("httpLoginUrl", err)
 		}
-	}
-	if rules, err := loadACL(c); v.check("aclFile", err) && rules != nil {
-		v.Entries["aclFile"] = rules.Len()
 	}
 	if c.HTTP.ACL.URL != "" {
 		_, err := hook.NewPermissions(c.HTTP)
@@ -56,7 +49,9 @@ func validate(c *config.Config) config.Validation {
 	if c.Console.Port != config.Off && (c.Console.UsersFile != "" || c.Console.Password != "") {
 		v.checkConsoleUsers()
 	}
-	v.checkTLS()
+	v.checkUnusedData()
+	v.checkListeners()
+	v.checkBridges()
 	return v.Validation
 }
 
@@ -70,19 +65,6 @@ func (v *validator) check(key string, err error) bool {
 
 func (v *validator) warn(key, format string, args ...any) {
 	v.Warnings = append(v.Warnings, config.KeyError{Key: key, Err: fmt.Errorf(format, args...)})
-}
-
-func (v *validator) checkPasswords() {
-	path := v.cfg.Auth.PasswordFile
-	passwords, err := loadPasswords(v.cfg)
-	if !v.check("passwordFile", err) {
-		return
-	}
-	v.Entries["passwordFile"] = passwords.Users()
-	if passwords.Users() == 0 {
-		v.warn("passwordFile", "%s has no users: add one with rocketmqtt passwd %s USER", path, path)
-	}
-	v.warnIfWorldReadable("passwordFile", path)
 }
 
 func (v *validator) checkJWTKeys() {
@@ -116,23 +98,6 @@ func (v *validator) checkConsoleUsers() {
 		v.warn("consoleUsers", "%s has no users: add one with rocketmqtt passwd --role operator %s USER", path, path)
 	}
 	v.warnIfWorldReadable("consoleUsers", path)
-}
-
-func (v *validator) checkTLS() {
-	c := v.cfg
-	if _, err := loadServerTLS(c); err != nil {
-		failure := &config.KeyError{Key: "enableTlsSever", Err: err}
-		// if the error names the configuration key of the file that failed to load, use that key
-		errors.As(err, &failure)
-		v.Errors = append(v.Errors, *failure)
-		return
-	}
-	if c.TLS.ClientCAFile == "" {
-		return
-	}
-	if crls, err := loadCRLs(c); v.check("sslCrlFile", err) && crls != nil && crls.Expired(time.Now()) {
-		v.warn("sslCrlFile", "a CRL in %s has expired: fetch a new one; its revocations still apply", c.TLS.CRLFile)
-	}
 }
 
 // warnIfWorldReadable warns if every user of the machine can read a file that holds secrets.

@@ -39,7 +39,6 @@ func mustLoad(t *testing.T, o config.Options) (*config.Config, *config.Report) {
 // A file or hook that cannot be used is a configuration error, and the error reveals no secret.
 func TestValidationErrors(t *testing.T) {
 	conf := confDir(t, config.ServiceConf, "",
-		"broken", "# users\n"+hashedAlice+"bob:plain\n",
 		"secret", "0123456789abcdef0123456789abcdef\n",
 		"pem", "-----BEGIN PUBLIC KEY-----\n",
 		"users", "alice:secret:operator",
@@ -47,7 +46,6 @@ func TestValidationErrors(t *testing.T) {
 	const namesrv = "NAMESRV_ADDR=127.0.0.1:9876"
 	for want, set := range map[string][]string{
 		"passwordFile (--set): open ":                 {"passwordFile=missing"},
-		"broken:3: the password is not hashed":        {"passwordFile=broken"},
 		"public keys belong in jwtKeyFile":            {"jwtSecretFile=pem"},
 		"secret: no public key found":                 {"jwtKeyFile=secret"},
 		"${topic} is not supported":                   {"httpLoginUrl=http://h/x?${topic}"},
@@ -82,13 +80,16 @@ func TestValidationReportsEachErrorOnce(t *testing.T) {
 }
 
 func TestValidationWarnings(t *testing.T) {
-	conf := confDir(t, config.ServiceConf, "", "passwords", hashedAlice, "empty", "# nobody\n", "short", "s3cret")
+	conf := confDir(t, config.ServiceConf, "", "passwords", hashedAlice, "empty", "# nobody\n", "short", "s3cret",
+		"broken", "# users\n"+hashedAlice+"bob:plain\n", "acl", "user ann # note\n")
 	if err := os.Chmod(filepath.Join(conf, "passwords"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for want, set := range map[string][]string{
 		"every user of this machine can read":          {"passwordFile=passwords"},
 		"has no users: add one with rocketmqtt passwd": {"passwordFile=empty"},
+		"broken:3: the password is not hashed":         {"passwordFile=broken"},
+		`acl:1: "ann # note": the comment is part`:     {"listener.a.port=1", "listener.a.aclFile=acl"},
 		"a secret of 6 bytes can be brute-forced":      {"jwtSecretFile=short"},
 	} {
 		_, r := mustLoad(t, config.Options{ConfDir: conf, Set: set})
@@ -120,7 +121,7 @@ func TestACLFile(t *testing.T) {
 	}
 	write("acl.conf", "\ufefftopic a\r\npattern read %c\r\n")
 	c, r := mustLoad(t, config.Options{ConfDir: dir})
-	if rules, err := loadACL(c); err != nil || !rules.For("c", "", nil).MayRead("c").Allowed {
+	if rules, err := loadACL(c.ACL.File); err != nil || !rules.For("c", "", nil).MayRead("c").Allowed {
 		t.Errorf("%v, %v", rules, err)
 	}
 	for _, v := range r.Values {

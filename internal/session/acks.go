@@ -22,6 +22,7 @@ func (out *sender) puback(id uint16) error {
 	done, _ := out.window.Remove(id)
 	out.stale = out.stale || done.Recorded
 	out.progressDue = true
+	out.acked++
 	out.continueDeliveryLocked()
 	out.mu.Unlock()
 	out.acknowledged(&done)
@@ -79,6 +80,7 @@ func (out *sender) pubcomp(id uint16) error {
 		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBCOMP for a QoS 1 message"}
 	}
 	done, _ := out.window.Remove(id)
+	out.acked++
 	out.writeHeldLocked(id)
 	out.continueDeliveryLocked()
 	out.mu.Unlock()

@@ -21,7 +21,8 @@ import (
 // first, and then asks the authorization server if there is one.
 type authorizer struct {
 	*link
-	subs *subscriptionSet
+	subs   *subscriptionSet
+	policy *listenerPolicy // of the client's listener
 
 	perms atomic.Pointer[acl.Permissions] // nil allows everything
 	// nil without Options.Authorizer; set during authentication
@@ -67,11 +68,14 @@ func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decisi
 	return d, err
 }
 
-// applyRules rebuilds the client's permissions if the node's rules have changed.
+// applyRules rebuilds the client's permissions if its listener's rules have changed.
 func (az *authorizer) applyRules() {
+	if az.trusted {
+		return
+	}
 	az.mu.Lock()
 	defer az.mu.Unlock()
-	rules, may := az.env.rules.Load(), az.perms.Load()
+	rules, may := az.policy.rules.Load(), az.perms.Load()
 	if may.BuiltFrom(rules) {
 		return
 	}
@@ -126,12 +130,24 @@ func (az *authorizer) maySubscribe(filter string) bool {
 }
 
 // checkWillPermission returns an error if the client may not publish the will message in its
-// CONNECT.
+// CONNECT. With Options.DropDeniedWill, it removes the will from p instead.
 func (az *authorizer) checkWillPermission(p *mqtt.Connect) *mqtt.Error {
+	fault := az.willFault(p)
+	if fault == nil || fault.Code != mqtt.NotAuthorized || !az.env.opts.DropDeniedWill {
+		return fault
+	}
+	p.HasWill, p.Will = false, mqtt.Will{}
+	az.env.stats.Rejected[RejectedDenied].Add(1)
+	az.env.log.Warn("dropped the will of a new client, because it may not publish to the topic",
+		append([]any{"client", az.id, "user", az.principal, "address", az.peer.Addr}, fault.LogFields...)...)
+	return nil
+}
+
+func (az *authorizer) willFault(p *mqtt.Connect) *mqtt.Error {
 	if !p.HasWill {
 		return nil
 	}
-	name := string(p.Will.Topic)
+	name := az.env.realTopic(string(p.Will.Topic))
 	d := az.perms.Load().MayPublish(name)
 	switch {
 	case d.Allowed && az.remote != nil && !d.FromAuth:

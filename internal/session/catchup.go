@@ -47,7 +47,7 @@ func (b *backlog) catchUp() (again bool) {
 		b.out.releasePayloadsLocked()
 		left := b.out.cursors.CountBehind()
 		if left == 0 {
-			b.returning = false
+			b.returning, b.out.postponed = false, 0
 			b.dropQueryLocked()
 		}
 		b.mu.Unlock()

@@ -43,7 +43,7 @@ func newClient(m *Manager, conn Conn, peer Peer) *Client {
 	c := &Client{m: m}
 	l := &c.link
 	l.env, l.owner, l.conn, l.peer, l.opened = &m.env, c, conn, peer, m.opts.Now()
-	c.authz.link, c.authz.subs = l, &c.subs
+	c.authz.link, c.authz.subs, c.authz.policy = l, &c.subs, m.policies.of(peer.Listener)
 	c.login.link, c.login.authz = l, &c.authz
 	c.in.link, c.in.authz = l, &c.authz
 	c.out.link, c.out.subs, c.out.authz, c.out.retained = l, &c.subs, &c.authz, &c.retained
@@ -96,7 +96,7 @@ func (c *Client) Run(in pool.Lane) (next pool.Lane) {
 	}
 	c.mu.Lock()
 	c.out.releasePayloadsLocked()
-	own, resends := pool.Live, len(c.out.resend) > 0
+	own, resends := pool.Live, len(c.out.resend) > 0 || c.out.hasImportedLocked()
 	if c.backlog.returning {
 		own = pool.Backlog
 	}
@@ -105,7 +105,7 @@ func (c *Client) Run(in pool.Lane) (next pool.Lane) {
 	switch {
 	case wrongLane && resends:
 		return own
-	case !c.out.resendAll() || !c.retained.replayAll():
+	case !c.out.resendAll() || !c.out.sendImported() || !c.retained.replayAll():
 		return pool.None
 	case wrongLane || c.backlog.catchUp():
 		return own

@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"math"
@@ -72,6 +73,9 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	if fault := c.identify(p); fault != nil {
 		return fault
 	}
+	if fault := cmp.Or(c.m.opts.Policy.checkConnect(c.id, p), c.authz.policy.checkConnect(p)); fault != nil {
+		return fault
+	}
 	if fault := c.login.checkAuthMethod(p); fault != nil {
 		return fault
 	}
@@ -82,7 +86,7 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	if limit := limits.KeepAlive / time.Second; limit > 0 && (c.keepAlive == 0 || time.Duration(c.keepAlive) > limit) {
 		c.keepAlive = uint16(min(limit, math.MaxUint16))
 	}
-	c.out.clientAliases = min(int(p.TopicAliasMaximum), limits.TopicAliases)
+	c.out.clientAliases = min(int(p.TopicAliasMaximum), c.authz.policy.TopicAliases)
 	c.out.sendWindow = min(int(p.ReceiveMaximum), limits.SendWindow)
 	if p.Version != mqtt.V5 {
 		c.out.sendWindow = limits.SendWindow
@@ -98,7 +102,7 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 		}
 	}
 	knownID := c.id
-	if c.m.opts.Binding == auth.BindReplace {
+	if c.authz.policy.Binding == auth.BindReplace {
 		knownID = ""
 	}
 	// avoid the cost of authenticating a banned client
@@ -118,7 +122,7 @@ func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
 		}
 		var random [12]byte
 		_, _ = rand.Read(random[:]) // never fails
-		c.id = "auto-" + hex.EncodeToString(random[:])
+		c.id = c.authz.policy.AssignedIDPrefix + hex.EncodeToString(random[:])
 	} else {
 		c.id = string(p.ClientID)
 	}
@@ -152,7 +156,8 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	}
 	w := will.FromConnect(p)
 	if w != nil {
-		w.Granted = c.authz.perms.Load().MayPublish(w.Topic).FromAuth
+		w.Delayed, w.Listener = c.m.isDelayed(w.Topic), c.authz.policy.tag
+		w.Granted = c.authz.perms.Load().MayPublish(c.m.realTopic(w.Topic)).FromAuth
 	}
 	old, err := c.connect(p, early, w)
 	if err != nil {
@@ -286,7 +291,10 @@ func (c *Client) connack(p *mqtt.Connect, expiry uint32) *mqtt.Connack {
 	limits := &c.m.opts.Limits
 	a.ReceiveMaximum = new(uint16(limits.ReceiveMaximum))
 	a.MaximumPacketSize = new(uint32(limits.MaxPacket))
-	a.TopicAliasMaximum = new(uint16(limits.TopicAliases))
+	a.TopicAliasMaximum = new(uint16(c.authz.policy.TopicAliases))
+	if qos := c.authz.policy.MaxQoS; qos < 2 {
+		a.MaximumQoS = &qos // [MQTT-3.2.2-9]
+	}
 	if !c.m.opts.Capabilities.Retain {
 		a.RetainAvailable = new(false)
 	}

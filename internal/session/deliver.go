@@ -113,7 +113,11 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 			out.schedule()
 		}
 	}
-	if !p.Live || rec.Offset < p.Next {
+	if !p.Live {
+		out.postponed++
+		return
+	}
+	if rec.Offset < p.Next {
 		return
 	}
 	read := out.authz.checkReadLocked(rec.Topic)
@@ -145,7 +149,7 @@ func (out *sender) beginCursorLocked(q store.Queue, d *delivery) *cursor.Cursor 
 
 // hasRoomLocked reports whether one more QoS 1 or 2 message may be sent [MQTT-3.3.4-9].
 func (out *sender) hasRoomLocked() bool {
-	return out.hasWindowRoomLocked() && len(out.resend) == 0 && len(out.retained.overtaken) < maxOvertaken
+	return out.hasWindowRoomLocked() && len(out.resend) == 0 && len(out.retained.overtaken) < maxOvertaken && !out.hasImportedLocked()
 }
 
 // hasWindowRoomLocked reports whether the send window and the connection have room for another

@@ -19,6 +19,8 @@ import (
 // env holds the Manager state that the parts of every Client need. It does not depend on Client
 // itself.
 type env struct {
+	prefixes
+
 	opts        Options
 	stats       Stats
 	log         *throttle.Logger
@@ -28,7 +30,7 @@ type env struct {
 	connections limit.Connections
 	sys         sys.Values
 	payloads    payloadBudget
-	rules       atomic.Pointer[acl.Rules] // see Manager.SetRules
+	policies    policies
 	// bytes of QoS 0 messages held for all clients; see order.go
 	heldQoS0 atomic.Int64
 	stop     chan struct{} // closed by Manager.Close
@@ -37,6 +39,14 @@ type env struct {
 // applyRetainQuota clears the RETAIN flag of msg if there is no room to retain the message, and
 // returns the reason as an error. The message can still be delivered to current subscribers.
 func (e *env) applyRetainQuota(msg *store.Message) error {
+	if !msg.Retain || e.isDelayed(msg.Topic) { // a delayed message needs room only when it is due
+		return nil
+	}
+	return e.applyRetainQuotaNow(msg)
+}
+
+// applyRetainQuotaNow is applyRetainQuota for a message that is not delayed, whatever its topic.
+func (e *env) applyRetainQuotaNow(msg *store.Message) error {
 	if !msg.Retain {
 		return nil
 	}
@@ -48,10 +58,15 @@ func (e *env) applyRetainQuota(msg *store.Message) error {
 	return err
 }
 
-// append appends msg to the store and waits until it is durable or the Manager is closed.
-func (e *env) append(msg *store.Message) error {
+// append stores msg and waits until it is durable or the Manager is closed. If delay is set, its
+// topic has the form $delayed/SECONDS/TOPIC.
+func (e *env) append(msg *store.Message, delay bool) error {
 	w := waiter{make(chan error, 1)}
-	e.opts.Store.Append(msg, w, 0)
+	if delay {
+		e.delays.Accept(msg, msg.Client, "", w, 0)
+	} else {
+		e.opts.Store.Append(msg, w, 0)
+	}
 	select {
 	case err := <-w.err:
 		return err
@@ -110,7 +125,11 @@ func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 	if w.Granted {
 		return true
 	}
-	d := e.rules.Load().For(client, principal, nil).MayPublish(w.Topic)
+	published := *w
+	if w.Delayed {
+		_, published.Topic, _ = topic.ParseDelayed(w.Topic) // CONNECT has validated it
+	}
+	d := e.policies.mayPublishWill(client, principal, &published)
 	if !d.Allowed {
 		e.stats.Rejected[RejectedDenied].Add(1)
 		e.log.Warn("dropped a will message because the client may no longer publish to its topic", "client", client,

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/duration"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -49,7 +50,7 @@ func parseSince(text string, now time.Time) (ms int64, ok bool) {
 	if text == "beginning" {
 		return 0, true
 	}
-	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
+	if d, ok := duration.Parse(text); ok {
 		return max(now.Add(-d).UnixMilli(), 0), true
 	}
 	t, err := time.Parse(time.RFC3339, text)

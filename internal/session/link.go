@@ -27,6 +27,7 @@ type link struct {
 	origin          uint64 // hash of id, for No Local
 	version         mqtt.Version
 	wantsReasons    bool   // Request Problem Information: the client accepts reason strings
+	trusted         bool   // the local end of an outgoing bridge; see trusted.go
 	clientMaxPacket uint32 // the client's Maximum Packet Size, or 0 for no limit
 	// when CONNECT was accepted, in Unix milliseconds, or 0; written with mu held
 	connectedAt int64
@@ -250,7 +251,7 @@ const slowConnect = 500 * time.Millisecond
 // is meant for operators, so it is logged but not sent to the client.
 func (l *link) checkBans(clientID string) *mqtt.Error {
 	b := l.env.opts.Bans.Check(clientID, l.principal, l.peer.Addr.Addr())
-	if b == nil {
+	if b == nil || l.trusted {
 		return nil
 	}
 	return &mqtt.Error{
@@ -267,7 +268,7 @@ func (l *link) authRequest(user string, hasUser bool) *auth.Request {
 }
 
 // receivesP2P reports whether the client gets the implicit p2p subscription. See p2p.go.
-func (l *link) receivesP2P() bool { return l.env.opts.P2P && topic.Addressable(l.id) }
+func (l *link) receivesP2P() bool { return l.env.opts.P2P && !l.trusted && topic.Addressable(l.id) }
 
 // continuesAfterLocked handles the result of a store change, and ends the connection if the change
 // failed. It reports whether the connection is still open.

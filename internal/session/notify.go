@@ -17,7 +17,7 @@ func (c *Client) emitConnected(clean, present bool) {
 // emitDisconnected emits the Disconnected event if the CONNECT was accepted. reason is used if
 // neither the client nor the server gave one.
 func (c *Client) emitDisconnected(reason string) {
-	if c.connectedAt == 0 || c.m.opts.Event == nil {
+	if c.connectedAt == 0 || c.trusted || c.m.opts.Event == nil {
 		return
 	}
 	e := c.event(Disconnected)

@@ -60,6 +60,7 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 // is no room to retain the message, it is published without RETAIN and retained is false.
 func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error) {
 	about := []any{"topic", msg.Topic}
+	name, malformed := m.checkDelayed(msg.Topic)
 	switch {
 	case !topic.ValidName(msg.Topic) || !utf8.ValidString(msg.Topic):
 		return false, &mqtt.Error{
@@ -70,13 +71,15 @@ func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error)
 		return false, &mqtt.Error{
 			Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters"),
 		}
-	case !m.mayPublish(msg.Topic):
+	case malformed != nil:
+		return false, malformed
+	case !m.mayPublish(name):
 		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, LogFields: about}
 	case msg.Retain && !m.opts.Capabilities.Retain:
 		return false, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: append(about, "hint", enableHint)}
 	}
 	_ = m.applyRetainQuota(msg) // the caller learns of a failure because retained is false
-	if err := m.append(msg); err != nil {
+	if err := m.append(msg, m.isDelayed(msg.Topic)); err != nil {
 		return false, storeFault(err)
 	}
 	return msg.Retain, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -34,6 +35,11 @@ type Options struct {
 	// Rules decide which topics clients may publish to and read. nil allows everything. See
 	// Manager.SetRules.
 	Rules *acl.Rules
+	// Listeners holds the settings of individual listeners, by Peer.Listener.
+	Listeners map[string]*Listener
+	// DropDeniedWill accepts a client without its will if it may not publish to the will's topic.
+	// By default, the client is refused.
+	DropDeniedWill bool
 	// Authorizer is the optional authorization server. Its denials override Rules.
 	Authorizer auth.Authorizer
 	// ReauthorizeInterval is how often Authorizer is asked again about existing subscriptions. If
@@ -45,6 +51,9 @@ type Options struct {
 	// NoAuth means that no authentication is configured. An anonymous client may then replace a
 	// session that belongs to a user.
 	NoAuth bool
+	// NoBridges means that no bridge is configured on this node. Clients may then use IDs that
+	// begin with BridgePrefix, unless a bridge has a session with that ID.
+	NoBridges bool
 	// TokenInUsername means that clients may send a token as their user name, so the user names
 	// that they send are never logged.
 	TokenInUsername bool
@@ -62,6 +71,10 @@ type Options struct {
 	Binding     auth.Binding
 	Bans        *ban.List     // nil disables bans
 	Flapping    *ban.Flapping // nil disables automatic bans
+
+	Policy Policy
+	// LogSubscriptions logs each subscription that a client adds or removes.
+	LogSubscriptions bool
 
 	// WillGrace is the grace period in which the clients of a stopped node can reconnect before
 	// their wills are published. 0 means no grace period.
@@ -81,10 +94,6 @@ type Options struct {
 	// of its operations fails. It may run on any goroutine with the client's locks held, so it must
 	// not block or call the client.
 	Report func(*Report)
-	// Sample, if not nil, is called for one in 64 published messages, with the topic, the payload
-	// size and the number of messages that the sample represents. It has the same restrictions as
-	// Report.
-	Sample func(topic string, bytes, times int)
 	// Tracer records the steps of traced messages. nil disables tracing.
 	Tracer *trace.Tracer
 	// Reserved, if not empty, is a first-level topic that clients may not publish to, in addition
@@ -97,6 +106,10 @@ type Options struct {
 	Locate func(store.Position) []mqtt.UserProperty
 	// P2P delivers the messages on a client's p2p topics (topic.Addressee) without a SUBSCRIBE.
 	P2P bool
+	// QueuePrefix and DelayedPublish enable the topic prefixes $queue and $delayed; see
+	// prefixes.go.
+	QueuePrefix, DelayedPublish bool
+	DelayedLimits               delayed.Limits // required if DelayedPublish is set
 	// Missed returns, for each queue, the position of the first message that matches filter and
 	// that a migrating client has not received from the Java proxies. It omits queues that have no
 	// such message or cannot be queried. filter may be store.P2P. Missed may block on the network

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // Each client ID has a single owner. Within a node, Manager.claim decides which connection is the
@@ -15,7 +16,7 @@ import (
 // checkStoredSession runs the checks that are possible before this node owns the session. early is
 // the currently stored session, which another node may still be changing.
 func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
-	early, err := c.m.opts.Store.Load(c.id)
+	early, err := c.loadOrAdopt()
 	if err != nil {
 		return nil, c.connackFault(err)
 	}
@@ -33,6 +34,9 @@ func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, faul
 // checkSession runs the checks that depend on the stored session, which may be nil. It changes
 // nothing in the store.
 func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Error {
+	if fault := c.checkReservedID(stored); fault != nil {
+		return fault
+	}
 	limits := &c.m.opts.Limits
 	if stored == nil && limits.expiry(p.SessionExpiry) != 0 && c.m.opts.Store.CountSessions() >= limits.Sessions {
 		return &mqtt.Error{
@@ -52,14 +56,21 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 // user's session while authentication is on.
 func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 	owner := []any{"owner", old.Principal}
-	if old.ConnectedElsewhere || c.principal == "" && !c.m.opts.NoAuth {
+	if old.ConnectedElsewhere || c.principal == "" && !c.m.opts.NoAuth && old.Principal != carrier.Importing {
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: owner}
 	}
+	if err := c.deleteOtherUsersSession(old); err != nil {
+		return c.connackFault(err)
+	}
+	return nil
+}
+
+func (c *Client) deleteOtherUsersSession(old *store.Session) error {
 	// The change uses the previous owner's principal, so that nodes of every version accept it.
 	if _, err := c.m.opts.Store.Connect(&store.Change{
 		Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true,
 	}); err != nil {
-		return c.connackFault(err)
+		return err
 	}
 	c.m.opts.Store.Gone(c.id)
 	c.m.groups.Forget(old)

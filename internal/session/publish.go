@@ -33,13 +33,14 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	if len(p.SubscriptionIDs) > 0 {
 		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBLISH from a client contains a subscription identifier"} // [MQTT-3.3.4-6]
 	}
+	if p.QoS > in.authz.policy.MaxQoS { // [MQTT-3.2.2-11]
+		return in.authz.policy.qosTooHigh()
+	}
 	name, err := in.topicOf(p)
 	if err != nil {
 		return err
 	}
-	if n := in.env.stats.In.publish(p.QoS, len(p.Payload)); n%sampleInterval == 0 && in.env.opts.Sample != nil {
-		in.env.opts.Sample(name, len(p.Payload), sampleInterval)
-	}
+	in.env.stats.In.publish(p.QoS, len(p.Payload))
 	in.count.Add(1)
 	in.throttle(len(body))
 	if p.Retain && !in.env.opts.Capabilities.Retain {
@@ -47,10 +48,18 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 		// [MQTT-3.2.2-14]
 		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: []any{"topic", name, "hint", enableHint}}
 	}
+	full := name
+	name, malformed := in.env.checkDelayed(full)
+	if malformed != nil {
+		return in.reject(p, malformed)
+	}
 	if err := in.env.checkTopic(p, name, in.checked); err != nil {
 		return in.reject(p, err)
 	}
 	in.checked = name
+	if in.env.opts.Policy.exceedsPayload(p.Payload) {
+		return in.dropLargePayload(p, name)
+	}
 	switch d, err := in.authz.authorizePublish(p, name); {
 	case d.Allowed:
 	case !in.isLive(): // the connection ended while waiting for the authorization server
@@ -60,6 +69,12 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	default:
 		return in.deny(p, name, d)
 	}
+	return in.accept(pub, full)
+}
+
+// accept stores a PUBLISH that has passed all checks.
+func (in *receiver) accept(pub *publishing, name string) error {
+	p := &pub.p
 	in.message(&pub.m, p, name)
 	if err := in.env.applyRetainQuota(&pub.m); err != nil {
 		in.env.stats.Rejected[rejection(err)].Add(1)
@@ -86,7 +101,7 @@ func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	i := int(p.TopicAlias) - 1
-	if i >= in.env.opts.Limits.TopicAliases {
+	if i >= in.authz.policy.TopicAliases {
 		return "", &mqtt.Error{Code: mqtt.TopicAliasInvalid, Reason: "the topic alias exceeds the Topic Alias Maximum"}
 	}
 	if len(p.Topic) == 0 {
@@ -163,11 +178,11 @@ func (in *receiver) ackDuplicateLocked(id uint16) bool {
 }
 
 // awaitQuotaLocked enforces the Receive Maximum. An MQTT 5 client learns the limit from CONNACK, so
-// exceeding it is an error [MQTT-3.3.4-9]. For an MQTT 3 client, the call blocks until there is
-// room.
+// exceeding it is an error [MQTT-3.3.4-9]. For an MQTT 3 client, or a bridge that may be relaying
+// MQTT 3, the call blocks until there is room.
 func (in *receiver) awaitQuotaLocked() error {
 	limit := in.env.opts.Limits.ReceiveMaximum
-	if in.version == mqtt.V5 {
+	if in.version == mqtt.V5 && !in.trusted {
 		if in.quotaUsed() >= limit {
 			return &mqtt.Error{
 				Code: mqtt.ReceiveMaximumExceeded, Reason: "the client has more messages in flight than the Receive Maximum allows",
@@ -264,6 +279,10 @@ func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 		return mqtt.SessionTakenOver
 	}
 	in.env.stats.Rejected[rejection(err)].Add(1)
+	if in.trusted && errors.Is(err, store.ErrTooLarge) {
+		// a bridge retries after Quota exceeded, but not after this code
+		return mqtt.TopicNameInvalid
+	}
 	return in.storeCode(err, msgPublishRefused)
 }
 

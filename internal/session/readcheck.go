@@ -54,6 +54,9 @@ func (az *authorizer) checkReadLocked(topic string) readState {
 }
 
 func (az *authorizer) lookUpReadLocked(topic string) readState {
+	if az.trusted {
+		return readAllowed
+	}
 	r := &az.remote.reads
 	if a, found := r.answers[topic]; found && time.Until(a.until) > 0 {
 		return a.state

@@ -48,7 +48,7 @@ func (m *Manager) reauthorizeDue(all bool) {
 	slots := make(chan struct{}, maxParallelChecks)
 	start := m.opts.Now()
 	for _, c := range m.allClients() {
-		if !c.isLive() || !all && start.Before(c.authz.remote.nextCheck) {
+		if !c.isLive() || c.trusted || !all && start.Before(c.authz.remote.nextCheck) {
 			continue
 		}
 		slots <- struct{}{}
@@ -72,10 +72,16 @@ func (m *Manager) reauthorizeDue(all bool) {
 	}
 }
 
-// SetRules replaces the ACL rules, and applies them to connected clients and their existing
-// subscriptions. nil means that there is no ACL file.
-func (m *Manager) SetRules(rules *acl.Rules) {
-	m.rules.Store(rules)
+// SetRules replaces the ACL rules of the named entries of Options.Listeners, or Options.Rules if
+// none is named. It applies them to connected clients and their existing subscriptions. nil means
+// that there is no ACL file.
+func (m *Manager) SetRules(rules *acl.Rules, listeners ...string) {
+	if len(listeners) == 0 {
+		listeners = []string{""}
+	}
+	for _, name := range listeners {
+		m.policies[name].rules.Store(rules)
+	}
 	for _, c := range m.allClients() {
 		c.authz.applyRules()
 	}

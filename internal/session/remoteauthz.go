@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // The authorization server (Options.Authorizer) is asked about everything that the rules allow,
@@ -76,7 +77,8 @@ func authzUnavailable(code mqtt.ReasonCode, err error) *mqtt.Error {
 // authorizeWill asks the authorization server about the will in a CONNECT. A non-nil result refuses
 // the CONNECT.
 func (az *authorizer) authorizeWill(w *mqtt.Will) *mqtt.Error {
-	allowed, _, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Publish, Topic: string(w.Topic), QoS: w.QoS, Retain: w.Retain})
+	name := az.env.realTopic(string(w.Topic))
+	allowed, _, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Publish, Topic: name, QoS: w.QoS, Retain: w.Retain})
 	switch {
 	case allowed:
 		return nil
@@ -205,7 +207,7 @@ func (az *authorizer) authorizeStored(old *store.Session) *mqtt.Error {
 	var asked []auth.AuthzRequest
 	if old != nil {
 		for i := range old.Subscriptions {
-			if s := subscriptionOf(&old.Subscriptions[i]); !s.p2p() {
+			if s := subscriptionOf(&old.Subscriptions[i]); !s.p2p() && !carrier.IsTopic(s.Filter) {
 				asked = append(asked, az.requestFor(s))
 			}
 		}
@@ -245,7 +247,7 @@ func (az *authorizer) reauthorize(will *store.Will) error {
 	az.applyDecisions(asked, refused, true)
 	if will != nil && !will.Granted {
 		allowed, _, err := az.ask(az.remote.ctx,
-			&auth.AuthzRequest{Action: acl.Publish, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain})
+			&auth.AuthzRequest{Action: acl.Publish, Topic: az.env.realTopic(will.Topic), QoS: will.QoS, Retain: will.Retain})
 		if err != nil {
 			return err
 		}

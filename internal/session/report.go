@@ -8,6 +8,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
+// The values of Report.What that other packages act on.
+const (
+	ReportRefused             = msgRefused
+	ReportPublishRefused      = msgPublishRefused
+	ReportSubscriptionRefused = msgSubscriptionRefused
+	ReportNotSent             = msgNotSent
+	ReportDisconnected        = "client cut off"
+)
+
 // The log messages for problems with a client. The field "reason" gives the cause.
 const (
 	msgRefused             = "client refused"
@@ -24,7 +33,7 @@ const (
 func reportKind(msg string) string {
 	switch msg {
 	case msgDisconnected:
-		return "client cut off"
+		return ReportDisconnected
 	case msgThrottled:
 		return "client held back"
 	}
@@ -99,7 +108,7 @@ const (
 	mayNotRead            = "the client may not read any topic that matches this filter"
 	mayNotPublishWill     = "the client may not publish to its will topic"
 	authorizerUnavailable = "the authorization server is unavailable"
-	enableHint            = "set enableMetaModule=true to enable them"
+	enableHint            = "set enableMetaModule=true to enable them; retained messages also need retainAvailable=true"
 	shuttingDown          = "the server is shutting down"
 	tooManySessions       = "there are too many persistent sessions"
 )
@@ -123,6 +132,8 @@ func storeFault(err error) *mqtt.Error {
 		return say(mqtt.QuotaExceeded, "the store is full", "free up disk space, lower retentionTime, or delete abandoned sessions")
 	case errors.Is(err, store.ErrTooLarge):
 		return say(mqtt.QuotaExceeded, "the message is too large for the store", "")
+	case errors.Is(err, store.ErrDelayedQuota):
+		return say(mqtt.QuotaExceeded, "there are too many delayed messages", "raise maxDelayedMessages or maxDelayedBytes")
 	case errors.Is(err, store.ErrQuota):
 		return say(mqtt.QuotaExceeded, "there are too many retained messages", "raise maxRetainedTopicNum or maxRetainedBytes")
 	case errors.Is(err, store.ErrTopic):

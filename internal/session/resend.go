@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // orderForResend sorts in-flight messages for resending. PUBRELs come first, in the order of their
@@ -77,7 +78,7 @@ func (out *sender) resendOne(e *inflight.Entry) bool {
 		out.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: e.PacketID})
 		return true
 	}
-	rec, err := out.env.opts.Store.Get(e.At)
+	rec, imported, err := carrier.Get(out.env.opts.Store, e.At)
 	switch {
 	case errors.Is(err, store.ErrExpired):
 		out.report(msgNotSent, &mqtt.Error{Reason: "the message was deleted from the store before the client acknowledged it"})
@@ -99,7 +100,7 @@ func (out *sender) resendOne(e *inflight.Entry) bool {
 		return false
 	}
 	may := out.mayReceiveLocked(&rec, e.Group)
-	d := out.redeliveryLocked(&rec, e)
+	d := out.redeliveryLocked(&rec, e, imported)
 	// a QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7]
 	ok := may && (e.QoS == 2 || !out.dropIfExpired(&rec)) && out.fits(&rec, &d)
 	if ok {
@@ -182,10 +183,12 @@ func (out *sender) findUnknownEnds() {
 
 // redeliveryLocked reconstructs the original delivery of e from the current subscriptions, and sets
 // DUP.
-func (out *sender) redeliveryLocked(rec *store.Record, e *inflight.Entry) delivery {
+func (out *sender) redeliveryLocked(rec *store.Record, e *inflight.Entry, imported bool) delivery {
 	var d delivery
 	if s := out.subs.byName[e.Group]; s != nil {
 		d = out.sharedDeliveryLocked(rec, &s.Subscription, e.Group)
+	} else if imported {
+		d = out.importedDeliveryLocked(rec)
 	} else if e.Group == "" {
 		d, _ = out.mergeMatchingLocked(rec)
 	}

@@ -5,6 +5,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // watchSubscriptions loads the subscriptions of a stored session and calls Store.Watch for their
@@ -15,6 +16,9 @@ func (c *Client) watchSubscriptions(old *store.Session) error {
 	var queuedBelow []store.Position
 	for i := range old.Subscriptions {
 		s := subscriptionOf(&old.Subscriptions[i])
+		if carrier.IsTopic(s.Filter) { // see importedBacklog
+			continue
+		}
 		if s.p2p() && !c.receivesP2P() {
 			c.endP2P()
 			continue
@@ -28,7 +32,7 @@ func (c *Client) watchSubscriptions(old *store.Session) error {
 		}
 		subs[s.name()] = s
 		for _, end := range ends {
-			if c.m.opts.Limits.QueuedMessages > 0 && !cursor.Has(queuedBelow, end.Queue) {
+			if c.m.opts.Limits.QueuedMessages > 0 && !c.trusted && !cursor.Has(queuedBelow, end.Queue) {
 				queuedBelow = append(queuedBelow, end)
 			}
 		}
@@ -72,6 +76,7 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 		}
 	}
 	c.out.rewind(old)
+	c.out.resumeImportedLocked(old)
 	c.backlog.returning = true
 	c.resumeReplays()
 	c.subs.setMany(c.subs.countFiltersLocked() > 1)

@@ -268,6 +268,9 @@ func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record) {
 	if overtaken || rd.arrivesViaLogLocked(r, rec) || s.NoLocal && rec.Origin == rd.origin || s.Only != nil && !s.Only(rec.Topic) {
 		return
 	}
+	if r.onlyQoS0 && min(s.QoS, rec.QoS) > 0 {
+		return
+	}
 	// the message was retained while control characters were allowed
 	if !rd.env.printable(rec.Topic) {
 		rd.report(msgNotSent, &mqtt.Error{Reason: unprintable, LogFields: []any{"topic", rec.Topic, "key", "allowControlCharacters"}})

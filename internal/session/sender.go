@@ -21,9 +21,11 @@ type sender struct {
 	sendWindow    int // maximum number of QoS 1 and 2 messages in flight
 	clientAliases int // maximum number of topic aliases to assign
 
-	count   int64 // PUBLISH packets sent on this connection
-	window  inflight.Window
-	cursors cursor.List // one for each queue that the subscriptions cover
+	count int64 // PUBLISH packets sent on this connection
+	// These counters may wrap around. See State.
+	acked, postponed uint32
+	window           inflight.Window
+	cursors          cursor.List // one for each queue that the subscriptions cover
 	// offlineSince is the time, in Unix milliseconds, from which a resumed session reads a newly
 	// discovered queue. It is 0 for a new session, which starts such a queue with live delivery.
 	offlineSince int64
@@ -32,6 +34,7 @@ type sender struct {
 	resend   []inflight.Entry
 	deferred []inflight.Entry // resends that wait for an unavailable queue
 	retrying bool             // the retry timer is running
+	imported *importedBacklog // nil unless the session has messages from an import
 
 	payloads []store.Position // the payloads that this client holds in the payloadBudget
 

@@ -8,6 +8,7 @@ import (
 // Snapshot summarizes the connected sessions at one point in time.
 type Snapshot struct {
 	Connected     int   // connected sessions
+	Persistent    int   // connected sessions that outlive their connection
 	Subscriptions int   // subscriptions of the connected sessions
 	Groups        int   // shared subscription groups, including those without a connected member
 	Sending       int   // outgoing QoS 1 and 2 messages that are not fully acknowledged
@@ -47,6 +48,9 @@ func (c *Client) addToSnapshot(s *Snapshot, m *Manager, next map[store.Queue]int
 		return
 	}
 	s.Connected++
+	if c.expiry != 0 {
+		s.Persistent++
+	}
 	s.Subscriptions += c.subs.countFiltersLocked()
 	s.Sending += c.out.window.Len()
 	s.Receiving += c.in.qos1.Len() + c.in.received.Len()
@@ -55,19 +59,16 @@ func (c *Client) addToSnapshot(s *Snapshot, m *Manager, next map[store.Queue]int
 
 // addBehind adds the lag of one session or group to s. next caches the ends of the queues.
 func (s *Snapshot) addBehind(ps cursor.List, m *Manager, next map[store.Queue]int64) {
-	if ps.Live() {
-		return
-	}
-	s.Behind++
-	for _, p := range ps {
-		if p.Live {
-			continue
-		}
-		end, known := next[p.Queue]
+	behind, lag := ps.Lag(func(q store.Queue) int64 {
+		end, known := next[q]
 		if !known {
-			end = m.opts.Store.Next(p.Queue)
-			next[p.Queue] = end
+			end = m.opts.Store.Next(q)
+			next[q] = end
 		}
-		s.MaxLag = max(s.MaxLag, end-p.Next)
+		return end
+	})
+	if behind {
+		s.Behind++
+		s.MaxLag = max(s.MaxLag, lag)
 	}
 }

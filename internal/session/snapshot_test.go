@@ -27,15 +27,15 @@ func TestSnapshot(t *testing.T) {
 	sub.subscribe("t", 2)
 	sub.subscribe("other", 0)
 	pub, _ := b.connect(mqtt.V5, "pub")
-	b.wantSnapshot("nothing is in flight", Snapshot{Connected: 2, Subscriptions: 2})
+	b.wantSnapshot("nothing is in flight", Snapshot{Connected: 2, Persistent: 1, Subscriptions: 2})
 
 	pub.publish("t", "", 2, 1)
 	pub.wantAck(mqtt.PUBREC, 1, mqtt.Success)
 	sub.next(mqtt.PUBLISH, &mqtt.Publish{})
-	b.wantSnapshot("PUBREL and PUBREC are pending", Snapshot{Connected: 2, Subscriptions: 2, Sending: 1, Receiving: 1})
+	b.wantSnapshot("PUBREL and PUBREC are pending", Snapshot{Connected: 2, Persistent: 1, Subscriptions: 2, Sending: 1, Receiving: 1})
 	pub.ack(mqtt.PUBREL, 1)
 	pub.wantAck(mqtt.PUBCOMP, 1, mqtt.Success)
-	b.wantSnapshot("PUBREC is pending", Snapshot{Connected: 2, Subscriptions: 2, Sending: 1})
+	b.wantSnapshot("PUBREC is pending", Snapshot{Connected: 2, Persistent: 1, Subscriptions: 2, Sending: 1})
 
 	var first int64 // the offset of the first message that has to wait
 	for i := range 5 {
@@ -57,7 +57,7 @@ func TestSnapshotOfGroups(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
 	sub.subscribe("$share/g/t", 1)
-	b.wantSnapshot("nothing is in flight", Snapshot{Connected: 1, Subscriptions: 1, Groups: 1})
+	b.wantSnapshot("nothing is in flight", Snapshot{Connected: 1, Persistent: 1, Subscriptions: 1, Groups: 1})
 	pub, _ := b.connect(mqtt.V5, "pub")
 	for range 3 {
 		pub.send("t", "x", 1)

@@ -23,7 +23,7 @@ func New(opts Options) (*Manager, error) {
 	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1)}
 	m.opts, m.stop = opts, make(chan struct{})
 	m.connections.Address, m.connections.User, m.connections.MaxFailures = opts.Limits.Address, opts.Limits.User, opts.Limits.FailedLogins
-	m.rules.Store(opts.Rules)
+	m.policies = newPolicies(&opts)
 	m.log = throttle.New(opts.Log, 10*time.Second, opts.Now)
 	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]int64{}
 	m.work = pool.New()
@@ -31,9 +31,10 @@ func New(opts Options) (*Manager, error) {
 		m.work.Close()
 		return nil, err
 	}
+	m.delays = m.newScheduler()
 	m.wills = will.NewPublisher(will.Options{
 		Store: opts.Store, Log: m.log, Now: opts.Now, Grace: opts.WillGrace, Stop: m.stop,
-		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuota, Append: m.append,
+		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuotaNow, Append: m.append,
 	})
 	m.admission = throttle.NewGate(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
 	opts.Store.Start(store.Events{
@@ -41,6 +42,7 @@ func New(opts Options) (*Manager, error) {
 		RetainedLate: m.sendLateRetained, Readers: m.readers,
 	})
 	m.stopped.Go(m.tick)
+	m.stopped.Go(m.publishDelayed)
 	if opts.Authorizer != nil {
 		m.stopped.Go(m.reauthorizeLoop)
 	}
@@ -95,7 +97,7 @@ func (m *Manager) awaitClients(ctx context.Context) error {
 // loadGroups restores the shared subscription groups from the store.
 func (m *Manager) loadGroups() (err error) {
 	m.groups, err = share.Load(share.Options{
-		Store: m.opts.Store, Router: m.opts.Router, Log: m.log, Task: m.work.Func,
+		Store: unwrappingStore{m.opts.Store}, Router: m.opts.Router, Log: m.log, Task: m.work.Func,
 		Counters: share.Counters{
 			Lagging: &m.stats.Lagging, Full: &m.stats.Dropped[DropFull], Lost: &m.stats.MissedOffsets, Ended: &m.stats.Dropped[DropShared],
 		},

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -21,6 +22,10 @@ type State struct {
 	Will      string // the will topic, or empty if there is no will
 
 	Received, Sent int64 // PUBLISH packets on this connection
+	// Acknowledged counts the completed QoS 1 and 2 deliveries of this connection. It wraps around.
+	Acknowledged uint32
+	// Postponed counts the messages that were published for the client since it fell behind.
+	Postponed uint32
 
 	Unacknowledged int   // outgoing QoS 1 and 2 messages that are not fully acknowledged
 	Window         int   // the limit for Unacknowledged
@@ -73,7 +78,7 @@ func (c *Client) State() (State, bool) {
 	s := State{
 		Client: c.id, Principal: c.principal, Peer: c.peer, Version: c.version,
 		Connected: time.UnixMilli(c.connectedAt), KeepAlive: c.KeepAlive(), Expiry: c.expiry,
-		Received: c.in.count.Load(), Sent: c.out.count,
+		Received: c.in.count.Load(), Sent: c.out.count, Acknowledged: c.out.acked, Postponed: c.out.postponed,
 		Unacknowledged: c.out.window.Len(), Window: c.out.sendWindow, Receiving: c.in.qos1.Len() + c.in.received.Len(),
 		Full: c.conn.Full(), Filters: c.subs.countFiltersLocked(),
 	}
@@ -95,6 +100,9 @@ func (c *Client) Filters() []Filter {
 	}
 	return all
 }
+
+// MayRead returns the decision of the client's rules about receiving messages on a topic.
+func (c *Client) MayRead(name string) acl.Decision { return c.authz.perms.Load().MayRead(name) }
 
 // GroupStates returns the shared subscription groups on this node, in no particular order.
 func (m *Manager) GroupStates() []share.State { return m.groups.States() }

@@ -39,14 +39,11 @@ type Traffic struct {
 	Acks     [4]atomic.Int64 // PUBACK, PUBREC, PUBREL, PUBCOMP
 }
 
-// publish counts a PUBLISH and returns the new total for its QoS.
-func (t *Traffic) publish(qos byte, payload int) int64 {
+// publish counts a PUBLISH.
+func (t *Traffic) publish(qos byte, payload int) {
 	t.Bytes[qos].Add(int64(payload))
-	return t.Messages[qos].Add(1)
+	t.Messages[qos].Add(1)
 }
-
-// sampleInterval is the number of incoming messages per call to Options.Sample.
-const sampleInterval = 64
 
 func (t *Traffic) ack(p mqtt.Type) { t.Acks[p-mqtt.PUBACK].Add(1) }
 
@@ -94,6 +91,7 @@ const (
 	RejectedFailed
 	// the connection ended while the message waited for the rate limit
 	RejectedThrottled
+	RejectedDelayed // there are too many delayed messages
 	rejections
 )
 
@@ -105,6 +103,8 @@ func rejection(err error) Rejection {
 		return RejectedLarge
 	case errors.Is(err, store.ErrQuota):
 		return RejectedQuota
+	case errors.Is(err, store.ErrDelayedQuota):
+		return RejectedDelayed
 	case errors.Is(err, store.ErrTopic):
 		return RejectedTopic
 	}

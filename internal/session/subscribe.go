@@ -43,6 +43,9 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 		}
 		codes[i] = mqtt.ReasonCode(s.QoS) // rewindLocked may have lowered the QoS
 		c.writeSubscription(s, w, uint64(i))
+		if c.m.opts.LogSubscriptions {
+			c.m.opts.Log.Info("client subscribed", "client", c.id, "filter", string(p.Filters[i].Filter), "qos", byte(codes[i]))
+		}
 	}
 	w.complete(-1, nil)
 	return nil
@@ -52,7 +55,8 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 // code says why. An error closes the connection.
 func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*subscription, mqtt.ReasonCode, error) {
 	filter := string(f.Filter)
-	group, inner, shared, err := topic.ParseShare(filter)
+	c.m.noteQueueUse(filter)
+	group, inner, shared, err := topic.ParseFilter(filter, c.m.opts.QueuePrefix)
 	if err != nil || !topic.ValidFilter(inner) || !router.MaySubscribe(topic.First(inner)) || inner == store.P2P {
 		c.report(msgSubscriptionRefused, &mqtt.Error{
 			Code: mqtt.TopicFilterInvalid, Reason: "the topic filter is invalid, or its first level is reserved",
@@ -68,7 +72,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	}
 	s := &subscription{retainHandling: f.RetainHandling}
 	s.Filter = inner
-	s.QoS = f.QoS
+	s.QoS = min(f.QoS, c.authz.policy.MaxQoS) // [MQTT-3.2.2-10]
 	s.NoLocal = f.NoLocal
 	s.RetainAsPublished = f.RetainAsPublished
 	// a bridge must not get its own messages back, and needs the original RETAIN flag in order to
@@ -82,7 +86,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	} else {
 		s.Target = c
 	}
-	return s, mqtt.ReasonCode(f.QoS), nil
+	return s, mqtt.ReasonCode(s.QoS), nil
 }
 
 // route activates s, replacing any existing subscription with the same filter [MQTT-3.8.4-3]. It
@@ -138,7 +142,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
 		c.retained.requestReplayLocked(s, old)
 		return true
 	}
-	if c.subs.countFiltersLocked() >= c.m.opts.Limits.Subscriptions {
+	if c.subs.countFiltersLocked() >= c.m.opts.Limits.Subscriptions && !c.trusted {
 		return false
 	}
 	s.Start = start
@@ -249,8 +253,10 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 		Suback: mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: p.PacketID, Codes: make([]mqtt.ReasonCode, len(p.Filters))},
 	}
 	for i, f := range p.Filters {
-		if !c.unsubscribeOne(string(f), w, uint64(i)) {
+		if !c.unsubscribeFilter(string(f), w, uint64(i)) {
 			w.Codes[i] = mqtt.NoSubscriptionExisted
+		} else if c.m.opts.LogSubscriptions {
+			c.m.opts.Log.Info("client unsubscribed", "client", c.id, "filter", string(f))
 		}
 	}
 	w.complete(-1, nil)
@@ -284,7 +290,8 @@ func (c *Client) unsubscribeOne(filter string, w *suback, i uint64) bool {
 // leaveQueuesLocked drops the cursors of the queues that only s covered, so that a resumed session
 // does not read them needlessly.
 func (c *Client) leaveQueuesLocked(s *subscription) {
-	if s.share != "" {
+	// an imported backlog keeps its progress in a cursor
+	if s.share != "" || c.out.hasImportedLocked() {
 		return
 	}
 	left := c.m.opts.Store.Queues(s.Filter)

@@ -21,7 +21,7 @@ const (
 func (in *receiver) throttle(size int) {
 	opts := &in.env.opts
 	cost := limit.PublishCost(size, opts.Limits.PublishRate, opts.Limits.PublishBytes)
-	if !in.bucket.Take(cost, opts.Now) || in.phase() != phaseLive {
+	if in.trusted || !in.bucket.Take(cost, opts.Now) || in.phase() != phaseLive {
 		return
 	}
 	in.env.stats.Throttled.Add(1)

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"strings"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -14,7 +16,10 @@ func (l *link) storeMessage(m *store.Message, done store.Completion, token uint6
 	if l.env.opts.Tracer.Enabled() {
 		done = l.tracePublish(m, done)
 	}
-	l.env.opts.Store.Append(m, done, token)
+	if l.env.isDelayed(m.Topic) {
+		l.conn.Waits() // the scheduler may wait for earlier writes
+	}
+	l.env.submit(m, l.id, l.principal, done, token)
 }
 
 // tracePublish records the receipt of m if the message is being traced, and wraps the completion so
@@ -25,6 +30,7 @@ func (l *link) tracePublish(m *store.Message, done store.Completion) store.Compl
 		return done
 	}
 	s := trace.Step{Kind: trace.Received, Client: l.id, Topic: m.Topic, QoS: m.QoS, Publish: f.NextPublishID(), At: noPosition}
+	s.Parent = traceParent(m.Forward)
 	f.Record(s)
 	return &tracedPublish{Completion: done, f: f, step: s}
 }
@@ -54,8 +60,24 @@ func (p *tracedPublish) Appended(token uint64, at store.Position, err error) {
 // traceDeliveryLocked records a step in the delivery of rec to this client.
 func (l *link) traceDeliveryLocked(rec *store.Record, qos byte, at trace.StepKind, detail string) {
 	if f := l.env.opts.Tracer; f.Wants(rec.Topic, l.id, rec.Origin) {
-		f.Record(trace.Step{Kind: at, Client: l.id, Topic: rec.Topic, QoS: qos, Detail: detail, At: rec.Position})
+		f.Record(trace.Step{
+			Kind: at, Client: l.id, Topic: rec.Topic, QoS: qos, Detail: detail, At: rec.Position, Parent: traceParent(rec.Forward),
+		})
 	}
+}
+
+// traceParent returns the span that a message's publisher named in the user property traceparent,
+// or the zero value.
+func traceParent(forward []byte) trace.SpanContext {
+	var p mqtt.Properties
+	if p.Decode(forward) == nil {
+		for _, u := range p.User {
+			if strings.EqualFold(string(u.Key), "traceparent") {
+				return trace.ParseTraceParent(string(u.Value))
+			}
+		}
+	}
+	return trace.SpanContext{}
 }
 
 // traceAck records that the client has acknowledged the message at the given position.

@@ -12,6 +12,7 @@ import (
 // checkWill validates the will of a CONNECT. A non-nil result refuses the CONNECT.
 func (c *Client) checkWill(p *mqtt.Connect) *mqtt.Error {
 	about := []any{"topic", string(p.Will.Topic)}
+	name, malformed := c.m.checkDelayed(string(p.Will.Topic))
 	switch {
 	case !p.HasWill:
 		return nil
@@ -19,7 +20,9 @@ func (c *Client) checkWill(p *mqtt.Connect) *mqtt.Error {
 		return refusedWill(p, append(about, "hint", enableHint))
 	case !c.m.printable(string(p.Will.Topic)):
 		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters")}
-	case !topic.ValidName(p.Will.Topic) || !c.m.mayPublish(string(p.Will.Topic)):
+	case malformed != nil:
+		return malformed
+	case !topic.ValidName(p.Will.Topic) || !c.m.mayPublish(name):
 		return &mqtt.Error{
 			Code: mqtt.TopicNameInvalid, Reason: "the will topic is invalid, or its first level is reserved", LogFields: about,
 		}
@@ -49,7 +52,7 @@ func (c *Client) willAtEnd() (due int64, inGrace bool) {
 	w, expiry, stops := c.will, c.expiry, c.ending.Code == mqtt.ServerShuttingDown && c.ending.By == ByServer
 	c.mu.Unlock()
 	if w == nil || c.authz.remote != nil && c.authz.remote.willDenied.Load() ||
-		!c.authz.perms.Load().MayPublish(w.Topic).Allowed && !c.m.willAllowed(c.id, c.principal, w) {
+		!c.authz.perms.Load().MayPublish(c.m.realTopic(w.Topic)).Allowed && !c.m.willAllowed(c.id, c.principal, w) {
 		return 0, false
 	}
 	delay := time.Duration(will.Delay(w, expiry)) * time.Second

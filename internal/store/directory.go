@@ -5,20 +5,19 @@ import "time"
 // Directory is an optional interface of a Store. It lets operators list and search the stored
 // clients.
 type Directory interface {
-	// Clients returns one page of the stored clients that match q, sorted by CompareClients. To get
-	// the following page, pass next as q.After. next is empty on the last page.
+	// Clients returns one page of the stored clients that match q, in the byte order of their IDs.
+	// To get the following page, pass next as q.After. next is empty on the last page.
 	Clients(q *ClientQuery) (found []ClientInfo, next string, err error)
-	// CompareClients compares two client IDs in the sort order that Clients uses.
-	CompareClients(a, b string) int
 }
 
 // ClientQuery selects the clients that Directory.Clients returns.
 type ClientQuery struct {
-	After     string    // list only IDs that sort after this one; empty for the first page
-	Prefix    string    // list only IDs with this prefix
-	Substring string    // list only IDs that contain this string
-	Limit     int       // maximum number of clients to return; must be positive
-	Deadline  time.Time // time after which the page may be cut short; zero for no deadline
+	After    string    // list only IDs that sort after this one; empty for the first page
+	Prefix   string    // list only IDs with this prefix
+	Limit    int       // maximum number of clients to return; must be positive
+	Deadline time.Time // time after which the page may be cut short; zero for no deadline
+	// WithFilters asks for ClientInfo.Filters.
+	WithFilters bool
 }
 
 // ClientInfo summarizes a stored client.
@@ -30,6 +29,10 @@ type ClientInfo struct {
 	// ExpiresAt is when the session expires, in Unix milliseconds. It is 0 if the session never
 	// expires or the client is still connected.
 	ExpiresAt int64
+	// Node is the ID of the other node if ConnectedElsewhere is set, or 0 if it is not known.
+	Node uint64
+	// Filters lists the topic filters of a persistent session, as the client sent them.
+	Filters []string
 }
 
 // ShouldStop reports whether a search has reached its limit or its deadline, given how many clients

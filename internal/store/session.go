@@ -63,7 +63,8 @@ type Sessions interface {
 	// EarlierWills lists the wills of the client's earlier connections that are due and no longer
 	// belong to its session. The owner of the client ID publishes them before it sends CONNACK.
 	EarlierWills(client string) ([]PendingWill, error)
-	// CountSessions returns the number of persistent sessions.
+	// CountSessions returns the number of persistent sessions. It omits the sessions with an expiry
+	// interval of 0, which only hold the will of a client.
 	CountSessions() int64
 }
 
@@ -156,6 +157,12 @@ type Will struct {
 	// credentials are no longer available when the will is due, so the permission is not checked
 	// again.
 	Granted bool
+	// Delayed is true if Topic was accepted as $delayed/SECONDS/TOPIC. The will keeps that meaning
+	// on a node with another delayedPublish, because it decided which topic was checked.
+	Delayed bool
+	// Listener is the CRC-32 of the name of the listener that accepted the will, whose ACL applies
+	// when the will is due. It is 0 for the predefined listeners.
+	Listener uint32
 }
 
 // PendingWill is a will message that is waiting to be published.

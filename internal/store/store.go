@@ -54,6 +54,10 @@ var (
 // topic.Addressee). Clients cannot subscribe to it.
 const P2P = "$p2p"
 
+// AllRetained is a pseudo filter for FindRetained that matches every topic, including those that
+// begin with $. It is not a valid filter, so clients cannot subscribe to it.
+const AllRetained = "$#"
+
 // ClockSkew is the maximum expected difference between the store's clock and this node's clock, in
 // milliseconds.
 const ClockSkew = 60_000
@@ -119,7 +123,7 @@ type Record struct {
 }
 
 // Order orders a record relative to the records of other queues; see Log.Spread. A store with a
-// single queue leaves it zero.
+// single queue sets only Time, and so does FindRetained.
 type Order struct {
 	Log       uint64 // identifies the physical log that LogOffset refers to
 	LogOffset int64
@@ -274,6 +278,7 @@ type Store interface {
 	Sessions
 	Shares
 	Retained
+	Delays
 
 	// Start registers the callbacks. It must be called once, before the first call to Append,
 	// Connect or Watch.

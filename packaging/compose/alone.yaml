@@ -1,5 +1,6 @@
 # Runs one standalone broker:
 #
+#   docker build -t rocketmqtt .
 #   docker compose -f packaging/compose/alone.yaml up
 #
 # Devices connect to port 1883 of the host as the user "fleet". Their password is a signature, as

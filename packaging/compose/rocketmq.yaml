@@ -1,5 +1,6 @@
 # Runs two nodes on RocketMQ, behind a load balancer:
 #
+#   docker build -t rocketmqtt .
 #   docker compose -f packaging/compose/rocketmq.yaml up
 #
 # Devices connect to port 1883 of the host. You can stop either node and either name server.
@@ -8,6 +9,7 @@ x-node: &node
   restart: unless-stopped
   environment:
     ROCKETMQTT_NAMESRV_ADDR: namesrv-1:9876;namesrv-2:9876
+    ROCKETMQTT_PROXY_PROTOCOL_TRUSTED_IPS: &balancer 172.29.83.2
     ROCKETMQTT_USERNAME: fleet
     ROCKETMQTT_SECRET_KEY: ${SECRET_KEY:?choose one}
 x-namesrv: &namesrv
@@ -20,6 +22,8 @@ services:
     restart: unless-stopped
     ports: ["1883:1883"]
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
+    networks:
+      default: {ipv4_address: *balancer}
   node-1:
     <<: *node
     volumes: ["node-1:/data"]
@@ -32,8 +36,24 @@ services:
     image: apache/rocketmq:5.4.0
     restart: unless-stopped
     command: sh mqbroker -n "namesrv-1:9876;namesrv-2:9876"
-    # Messages are deleted with this container. To keep them, mount a directory that is writable by
-    # UID 3000 at /home/rocketmq/store.
+    # A broker is named after its host, and sessions are assigned to brokers by name.
+    hostname: broker-a
+    volumes: ["broker:/home/rocketmq/store"]
+    depends_on:
+      broker-volume: {condition: service_completed_successfully}
+  # A new volume belongs to root, but the broker runs as UID 3000.
+  broker-volume:
+    image: apache/rocketmq:5.4.0
+    user: root
+    entrypoint: [chown, "3000:3000", /store]
+    command: []
+    volumes: ["broker:/store"]
+networks:
+  # The nodes trust only the balancer's PROXY headers, so it has a fixed address outside ip_range.
+  default:
+    ipam:
+      config: [{subnet: 172.29.83.0/24, ip_range: 172.29.83.128/25}]
 volumes:
+  broker:
   node-1:
   node-2:

@@ -3,7 +3,7 @@ groups:
   - name: rocketmqtt
     rules:
       - alert: RocketmqttDown
-        expr: 'up{job=~".*rocketmqtt.*"} == 0'
+        expr: 'up{job=~".*rocketmqtt.*"} == 0 or up == 0 and on (job, instance) last_over_time(rocketmqtt_build_info[1d])'
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -22,14 +22,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A node is refusing messages because its disk is full."
-          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime."
+          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes."
       - alert: RocketmqttDiskNearlyFull
         expr: 'rocketmqtt_store_disk_free_bytes < 2 * rocketmqtt_store_disk_reserve_bytes'
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve."
-          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime."
+          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes."
       - alert: RocketmqttConnectionsNearLimit
         expr: 'rocketmqtt_connections_open > 0.9 * rocketmqtt_connections_limit'
         for: 5m
@@ -52,12 +52,26 @@ groups:
           summary: "Sessions are being taken over repeatedly."
           description: "{{ $labels.instance }}: Two clients share a client ID, which the log names. Give each client a unique ID."
       - alert: RocketmqttSubscribersFallBehind
-        expr: 'min_over_time(rocketmqtt_catch_up_lag_offsets[3h]) > 10000 and delta(rocketmqtt_catch_up_lag_offsets[3h]) > 0'
+        expr: 'min_over_time(rocketmqtt_catch_up_lag_offsets[3h]) > 10000 and rocketmqtt_catch_up_lag_offsets > rocketmqtt_catch_up_lag_offsets offset 3h'
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "A subscriber has been lagging for hours and is falling further behind."
           description: "{{ $labels.instance }}: Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, or split the load with a shared subscription."
+      - alert: RocketmqttBridgeDown
+        expr: 'rocketmqtt_bridge_down == 1'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A bridge cannot connect to its remote broker."
+          description: "{{ $labels.instance }}: Run rocketmqtt doctor to find the cause. QoS 1 and 2 messages wait in the log meanwhile."
+      - alert: RocketmqttBridgeDropsMessages
+        expr: 'increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped"}[10m]) > 0'
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "A bridge is dropping messages that it cannot forward."
+          description: "{{ $labels.instance }}: Read the node's log, which names the topics."
       - alert: RocketmqttMessagesMissed
         expr: 'increase(rocketmqtt_missed_offsets_total[10m]) > 0'
         for: 0m

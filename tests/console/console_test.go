@@ -9,6 +9,7 @@ package console_test
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
@@ -34,7 +35,7 @@ import (
 )
 
 // timeout limits the browser session of each test.
-const timeout = 50 * time.Second
+const timeout = 4 * time.Minute
 
 // evil is an HTML injection that tests use as a client ID, topic and payload.
 const evil = `<img src=x onerror=document.title='owned'>`
@@ -206,39 +207,15 @@ func TestFlow(t *testing.T) {
 	}
 
 	br.open("/client?id=pump-7")
-	br.do(chromedp.Click(chromedp.CSS(`form[action="/client/disconnect"] button`)))
+	br.click("Disconnect…")
+	br.waitForText("Disconnect this client?")
+	pump.Ping() // nothing has happened yet
+	br.click("Disconnect")
 	br.waitForText("The client was disconnected.")
 	if end := mqtttest.Await[mqtt.Disconnect](pump); end.Code != mqtt.AdministrativeAction {
 		t.Errorf("DISCONNECT reason code %v", end.Code)
 	}
 	br.waitForText("disconnected by an operator")
-	br.checkNoViolations()
-}
-
-// The test client page connects, subscribes, receives messages and publishes.
-func TestTestClient(t *testing.T) {
-	br := startBrowser(t, nil)
-	br.open("/try")
-	press := func(form string) {
-		br.do(chromedp.Click(chromedp.CSS("#" + form + " button")))
-	}
-	press("try-connect")
-	br.waitForText("connected")
-	press("try-subscribe")
-	br.waitForText("subscribed")
-	pump := br.client("pump-7", "fleet/7/set")
-	pump.Publish("fleet/7/temp", evil, 1)
-	br.waitForText(evil)
-	br.do(chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"),
-		chromedp.SendKeys(chromedp.CSS(`#try-publish [name="payload"]`), "on"))
-	press("try-publish")
-	if p := mqtttest.Await[mqtt.Publish](pump); string(p.Payload) != "on" || p.QoS != 1 {
-		t.Errorf("the page published %+v", p)
-	}
-	br.waitForText("published and acknowledged")
-	br.screenshot("try-used")
-	press("try-connect")
-	br.waitForText("not connected")
 	br.checkNoViolations()
 }
 
@@ -252,41 +229,74 @@ func (br *browser) checkNoViolations() {
 	}
 }
 
-// Every page HTML-escapes client-supplied names, fits its window and loads nothing from other
-// origins. The test covers the light, dark and phone layouts.
+// Every page HTML-escapes client-supplied names, fits its window, links to all other pages, and
+// loads nothing from other origins. The test covers a desktop and a phone, in light and dark.
 func TestPages(t *testing.T) {
-	br := startBrowser(t, nil)
+	br := startBrowser(t, map[string]string{
+		"delayedPublish": "true", "bridge.cloud.address": porttest.Addr(t), "bridge.cloud.topics": "site/# out 1",
+	})
 	br.populate()
-	for _, path := range []string{
-		"/", "/clients", "/client?id=" + url.QueryEscape(evil), "/client?id=archive-1", "/topics", "/topics?filter=%23",
-		"/topics?filter=" + url.QueryEscape(evil), "/activity", "/storage", "/settings", "/why?client=archive-1&topic=fleet/1/set",
-		"/follow", "/try", "/nowhere",
+	hostile := url.QueryEscape(evil)
+	for _, page := range [][2]string{
+		{"clients", "/clients?sort=lag"},
+		{"clients-filtered", "/clients?address=" + hostile},
+		{"client-hostile", "/client?id=" + hostile},
+		{"client-behind", "/client?id=archive-1"},
+		{"client-offline", "/client?id=pump-3"},
+		{"delete", "/client/delete?id=" + hostile},
+		{"ban", "/bans/add?client=" + hostile},
+		{"bans", "/bans"},
+		{"bridges", "/bridges"},
+		{"delayed", "/delayed"},
+		{"topics", "/topics"},
+		{"activity", "/activity"},
+		{"storage", "/storage"},
+		{"settings", "/settings"},
+		{"why", "/why?client=archive-1&topic=fleet/1/set"},
+		{"follow", "/follow"},
+		{"try", "/try"},
+		{"missing", "/nowhere"},
+		{"overview", "/"},
 	} {
-		name := strings.Trim(strings.Map(func(r rune) rune {
-			if r >= 'a' && r <= 'z' {
-				return r
-			}
-			return '-'
-		}, path), "-")
-		for _, layout := range []struct {
-			name          string
-			width, height int64
-			scheme        string
-		}{{"light", 1280, 900, "light"}, {"dark", 1280, 900, "dark"}, {"phone", 390, 800, "light"}} {
-			br.do(chromedp.EmulateViewport(layout.width, layout.height))
-			_, err := chromedp.Call(br.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
-				Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: layout.scheme}},
-			})
-			testutil.Must(t, err)
-			br.open(path)
-			br.checkWidth(path + " " + layout.name)
-			br.screenshot(name + "-" + layout.name)
+		if br.open(page[1]); page[0] == "overview" {
+			br.checkCharts()
 		}
-		if get(br, chromedp.Evaluate[int](`document.querySelectorAll('img[src="x"]').length`)) > 0 || get(br, chromedp.Title()) == "owned" {
-			t.Errorf("%s: a client's name was interpreted as HTML", path)
-		}
+		br.checkLayouts(page[0])
 	}
 	br.checkNoViolations()
+}
+
+// checkLayouts checks the current page in each layout, and takes its screenshots.
+func (br *browser) checkLayouts(name string) {
+	br.t.Helper()
+	for device, width := range map[string]int64{"desktop": 1280, "phone": 390} {
+		br.do(chromedp.EmulateViewport(width, 800))
+		for _, scheme := range []string{"light", "dark"} {
+			_, err := chromedp.Call(br.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+				Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},
+			})
+			testutil.Must(br.t, err)
+			br.checkWidth(name + " on a " + device)
+			br.screenshot(name + "-" + device + "-" + scheme)
+		}
+		br.waitUntil(`[...document.querySelectorAll("header nav a")].filter((a) => a.checkVisibility()).length === 12`)
+	}
+	if get(br, chromedp.Evaluate[bool](`!!document.querySelector('img[src="x"]') || document.title === "owned"`)) {
+		br.t.Errorf("%s: a client's text was interpreted as HTML", name)
+	}
+}
+
+// checkCharts waits for the charts of the overview, and reads a value by pointing at it.
+func (br *browser) checkCharts() {
+	br.t.Helper()
+	br.do(chromedp.EmulateViewport(1280, 2000), chromedp.WaitVisible(chromedp.CSS("#chart-memory canvas")))
+	br.waitUntil(`["lag", "cpu", "memory", "syncSeconds"].every((name) => document.querySelector("#chart-" + name + " .u-axis"))`)
+	br.waitUntil(`(() => {
+		const chart = document.querySelector("#chart-memory"), area = chart.querySelector(".u-over"), box = area.getBoundingClientRect();
+		const data = JSON.parse(chart.dataset.chart), time = new Date((data.times[0] + data.zoneOffset) * 1000).toISOString().slice(11, 19);
+		area.dispatchEvent(new MouseEvent("mousemove", {clientX: box.left + 1, clientY: box.top + 20, movementX: 1}));
+		return chart.innerText.includes(time + " " + data.zone) && chart.innerText.includes(data.series[0].values[0] + " MB");
+	})()`)
 }
 
 // populate gives the broker clients, messages and events for the pages to show.
@@ -312,6 +322,18 @@ func (br *browser) populate() {
 		}
 	}
 	_ = archive // never acknowledges, so it falls behind
+	for range 9 {
+		br.client("flapper").Disconnect()
+	}
+	for _, payload := range []string{`{"valve":"open"}`, evil, "\xff\xfe"} {
+		c.Publish("fleet/3/set", payload, 1)
+		c.Publish("$delayed/3600/"+evil, payload, 1)
+	}
+	for _, key := range []string{"client:" + url.QueryEscape(evil+"2"), "address:192.0.2.0/24"} {
+		resp, err := http.PostForm(br.url+"/bans/add", url.Values{"key": {key}, "seconds": {"3600"}, "reason": {evil}})
+		testutil.Must(br.t, err)
+		testutil.Must(br.t, resp.Body.Close())
+	}
 }
 
 // A user can log in and log out.

@@ -26,7 +26,7 @@ func TestRetentionWarning(t *testing.T) {
 		outputs := map[string]string{"startup": node(t, c, set).Log()}
 		for _, command := range []string{"check", "doctor"} {
 			cmd := exec.CommandContext(t.Context(), binary, command, "--set", set, "--set", "NAMESRV_ADDR="+c.Namesrv(),
-				"--set", "mqttPort=off", "--set", "exporterPort=off")
+				"--set", "mqttPort=off", "--set", "mqttWsPort=0", "--set", "exporterPort=off")
 			cmd.Dir = t.TempDir()
 			out, err := cmd.CombinedOutput()
 			if err != nil {

@@ -114,7 +114,6 @@ func TestParseErrors(t *testing.T) {
 		"\n\npattern read":       "acl.conf:3: missing topic filter after read; if that is the topic name, write pattern readwrite read",
 		"topic reed a/b":         `acl.conf:1: "reed": want read, write, readwrite or deny (required if the filter contains spaces)`,
 		"topic a/#/b":            `acl.conf:1: "a/#/b": not a topic filter`,
-		"topic read dev/%c":      `acl.conf:1: "dev/%c": %c and %u are only allowed in pattern lines`,
 		"pattern read dev/%u-%c": `acl.conf:1: "dev/%u-%c": a level may contain only one %c or %u, or the topic's owner would be ambiguous`,
 		"user  ":                 "acl.conf:1: missing user name: want user NAME",
 		"topic\tread a":          "acl.conf:1: words must be separated by spaces, not tabs",

@@ -75,6 +75,7 @@ func (p *parser) line(line, where string) error {
 			return errors.New("missing user name: want user NAME")
 		}
 		p.user = rest
+		p.warn(where, rest, suspectUser(rest))
 		return nil
 	case "topic", "pattern":
 		return p.rule(word, rest, where)
@@ -104,10 +105,8 @@ func (p *parser) rule(kind, rest, where string) error {
 		return fmt.Errorf("%.80q: %w", e.Filter, errInvalidFilter)
 	}
 	p.rules.count++
+	p.warn(where, e.Filter, p.suspectRule(kind, e))
 	if kind == "topic" {
-		if hasPlaceholder(e.Filter) {
-			return fmt.Errorf("%.80q: %%c and %%u are only allowed in pattern lines", e.Filter)
-		}
 		s := p.rules.users[p.user]
 		if s == nil {
 			s = &section{}

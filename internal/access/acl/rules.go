@@ -7,10 +7,23 @@ type Rules struct {
 	users    map[string]*section // by user name; "" is for anonymous clients
 	patterns []rule              // apply to all clients; denies come first
 	count    int
+	warnings []string
 }
+
+// Warnings describes the first few lines that are valid but probably do not do what their author
+// meant.
+func (r *Rules) Warnings() []string { return r.warnings }
 
 // Len returns the number of rules.
 func (r *Rules) Len() int { return r.count }
+
+// CountUsers returns the number of users that have a section. Anonymous clients are not a user.
+func (r *Rules) CountUsers() int {
+	if _, anonymous := r.users[""]; anonymous {
+		return len(r.users) - 1
+	}
+	return len(r.users)
+}
 
 // For returns the permissions of one client. user is the authenticated user name, or empty for an
 // anonymous client. entries are the rules from the authentication method, or nil if it supplied
@@ -32,7 +45,8 @@ func (r *Rules) For(client, user string, entries []Entry) *Permissions {
 	return p
 }
 
-// section holds the rules of one user in the ACL file. Its filters contain no placeholders.
+// section holds the rules of one user in the ACL file. Its filters are matched literally, even if
+// they contain %c or %u.
 type section struct {
 	rules []rule // denies come first
 	index *topic.Trie[*filterRules]

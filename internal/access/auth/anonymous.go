@@ -1,13 +1,19 @@
 package auth
 
-// Anonymous accepts clients without checking credentials. It ignores any user name or password, so
-// the principal is always empty.
+// Anonymous accepts clients without checking credentials. The principal is empty unless
+// TrustUsername is set.
 type Anonymous struct {
 	// LoopbackOnly refuses clients that do not connect from a loopback address.
 	LoopbackOnly bool
 	// OnlyWithoutCredentials accepts only clients that send neither a user name nor a password, and
 	// leaves the others to the next authentication method.
 	OnlyWithoutCredentials bool
+	// TrustUsername makes the user name that a client sends its principal, without any proof.
+	TrustUsername bool
+	// RequireUsername refuses clients that send no user name.
+	RequireUsername bool
+	// StillValid becomes the Identity.StillValid of every client. It may be nil.
+	StillValid func() bool
 }
 
 // AnonymousHint tells an operator how to admit clients that were refused with NotAuthorized.
@@ -22,5 +28,14 @@ func (a *Anonymous) Authenticate(r *Request) (Identity, Result) {
 	if a.LoopbackOnly && !r.Remote.Addr().Unmap().IsLoopback() {
 		return Identity{}, NotAuthorized
 	}
-	return Identity{}, Allowed
+	if a.RequireUsername && r.Username == "" {
+		return Identity{}, NoUsername
+	}
+	if a.TrustUsername && r.Username != "" {
+		if err := checkName(r.Username); err != nil {
+			return Identity{Err: err}, NotKnown
+		}
+		return Identity{Principal: r.Username, StillValid: a.StillValid}, Allowed
+	}
+	return Identity{StillValid: a.StillValid}, Allowed
 }

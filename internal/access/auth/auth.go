@@ -22,7 +22,7 @@ type Request struct {
 	Password    []byte
 	CleanStart  bool
 	Remote      netip.AddrPort
-	Listener    string               // "tcp", "tls", "ws" or "wss"
+	Listener    string               // name of the listener, such as "tcp"
 	TLS         *tls.ConnectionState // nil without TLS
 
 	// ProxyCommonName is the common name of a client certificate that a trusted load balancer has
@@ -70,6 +70,8 @@ type Identity struct {
 	Recheck *Recheck
 	// OwnsClientID is set if the credentials are only valid for this client ID.
 	OwnsClientID bool
+	// OnlyClientID, if not empty, is the client ID that the user must send. See Binding.ClientID.
+	OnlyClientID string
 	// Tags is text from the authentication server that has to be passed on to the authorization
 	// server.
 	Tags string

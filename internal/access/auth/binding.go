@@ -26,6 +26,8 @@ func (b Binding) Enabled() bool { return b != "" && b != BindOff }
 func (b Binding) ClientID(who *Identity, id string, assigned bool) (string, error) {
 	user := who.Principal
 	switch {
+	case who.OnlyClientID != "" && id != who.OnlyClientID:
+		return "", fmt.Errorf("want %q, as in the password file", who.OnlyClientID)
 	case !b.Enabled() || who.OwnsClientID || user == "" && assigned:
 		return id, nil
 	case user == "":

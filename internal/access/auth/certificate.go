@@ -8,6 +8,7 @@ import (
 // The certificate fields that can supply the user name.
 const (
 	CommonName = "commonName"
+	Subject    = "subject"
 	DNSName    = "dns"
 	URIName    = "uri"
 	EmailName  = "email"
@@ -16,7 +17,7 @@ const (
 // Certificate authenticates a client by the certificate that TLS has verified. The principal is a
 // name from the certificate. The user name and password in the CONNECT are ignored.
 type Certificate struct {
-	Name string // CommonName, DNSName, URIName or EmailName
+	Name string // CommonName, Subject, DNSName, URIName or EmailName
 }
 
 // Authenticate implements Authenticator.
@@ -41,6 +42,8 @@ func (c *Certificate) nameIn(cert *x509.Certificate) string {
 	switch {
 	case c.Name == CommonName:
 		return cert.Subject.CommonName
+	case c.Name == Subject:
+		return formatSubject(cert.RawSubject)
 	case c.Name == DNSName && len(cert.DNSNames) > 0:
 		return cert.DNSNames[0]
 	case c.Name == EmailName && len(cert.EmailAddresses) > 0:

@@ -120,13 +120,13 @@ func TestRevocations(t *testing.T) {
 	device := func(of *testCA, serial int64) *Request {
 		return of.request(of.sign(t, &x509.Certificate{SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "device"}}))
 	}
-	r := NewTrust(&Certificate{Name: CommonName})
+	r := NewTrust()
 	r.SetCAs(cas)
 	r.SetRevoked(parse(a.revoke(t, soon)))
 	stays, goes, other := device(a, 5), device(a, 6), device(b, 6)
 	var stillValid []func() bool
 	for _, q := range []*Request{stays, goes, other} {
-		who, result := r.Authenticate(q)
+		who, result := r.Wrap(&Certificate{Name: CommonName}).Authenticate(q)
 		if result != Allowed || !who.StillValid() || r.VerifyConnection(*q.TLS) != nil {
 			t.Fatalf("before the revocation: %v", result)
 		}
@@ -162,12 +162,12 @@ func TestRevocations(t *testing.T) {
 
 func TestRemovedCA(t *testing.T) {
 	kept, removed := newTestCA(t, "kept"), newTestCA(t, "removed")
-	trust := NewTrust(&Anonymous{})
+	trust := NewTrust()
 	trust.SetCAs([]*x509.Certificate{kept.cert, removed.cert})
 	end := time.Now().Add(time.Minute).Truncate(time.Second)
 	connect := func(ca *testCA) (Identity, *Request) {
 		r := ca.request(ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2), NotAfter: end}))
-		who, _ := trust.Authenticate(r)
+		who, _ := trust.Wrap(&Anonymous{}).Authenticate(r)
 		return who, r
 	}
 	stays, _ := connect(kept)

@@ -24,7 +24,7 @@ type Method struct {
 
 // Chain tries authentication methods in order. The first method that recognizes the client decides.
 type Chain struct {
-	methods []Method
+	methods atomic.Pointer[[]Method]
 	stats   *Stats
 }
 
@@ -38,10 +38,17 @@ type Stats struct {
 }
 
 // NewChain returns a Chain of the given methods. The caller must not modify them afterwards.
-func NewChain(methods ...Method) *Chain { return &Chain{methods, new(Stats)} }
+func NewChain(methods ...Method) *Chain { return (&Chain{stats: new(Stats)}).WithMethods(methods...) }
 
 // WithMethods returns a new Chain of the given methods that shares c's counters.
-func (c *Chain) WithMethods(methods ...Method) *Chain { return &Chain{methods, c.stats} }
+func (c *Chain) WithMethods(methods ...Method) *Chain {
+	next := &Chain{stats: c.stats}
+	next.SetMethods(methods...)
+	return next
+}
+
+// SetMethods replaces the methods. It may be called while the chain is in use.
+func (c *Chain) SetMethods(methods ...Method) { c.methods.Store(&methods) }
 
 // Stats returns the live counters.
 func (c *Chain) Stats() *Stats { return c.stats }
@@ -49,7 +56,7 @@ func (c *Chain) Stats() *Stats { return c.stats }
 // Authenticate implements Authenticator.
 func (c *Chain) Authenticate(r *Request) (Identity, Result) {
 	var errs []string
-	for _, l := range c.methods {
+	for _, l := range *c.methods.Load() {
 		who, result := l.Authenticate(r)
 		if result != NotKnown {
 			c.stats.count(l.Name, result)
@@ -67,7 +74,7 @@ func (c *Chain) Authenticate(r *Request) (Identity, Result) {
 
 // Begin implements Exchanger.
 func (c *Chain) Begin(method string, r *Request) Exchange {
-	for _, l := range c.methods {
+	for _, l := range *c.methods.Load() {
 		if x, ok := l.Authenticator.(Exchanger); ok {
 			if e := x.Begin(method, r); e != nil {
 				return countedExchange{e, c.stats, l.Name}

@@ -1,26 +1,22 @@
 package auth
 
-// ByListener selects an Authenticator by the listener that the client connected to.
-type ByListener struct {
-	Authenticator                          // the default for listeners without an override
-	Overrides     map[string]Authenticator // keyed by Request.Listener
-}
+import "errors"
 
-func (l *ByListener) at(listener string) Authenticator {
-	if own := l.Overrides[listener]; own != nil {
-		return own
-	}
-	return l.Authenticator
-}
+// ByListener holds the Authenticator of each listener, by Request.Listener. It refuses the clients
+// of any other listener.
+type ByListener map[string]Authenticator
 
 // Authenticate implements Authenticator.
-func (l *ByListener) Authenticate(r *Request) (Identity, Result) {
-	return l.at(r.Listener).Authenticate(r)
+func (l ByListener) Authenticate(r *Request) (Identity, Result) {
+	if own := l[r.Listener]; own != nil {
+		return own.Authenticate(r)
+	}
+	return Identity{Err: errors.New("the listener has no authentication methods")}, NotKnown
 }
 
 // Begin implements Exchanger.
-func (l *ByListener) Begin(method string, r *Request) Exchange {
-	if x, ok := l.at(r.Listener).(Exchanger); ok {
+func (l ByListener) Begin(method string, r *Request) Exchange {
+	if x, ok := l[r.Listener].(Exchanger); ok {
 		return x.Begin(method, r)
 	}
 	return nil

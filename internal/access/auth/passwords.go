@@ -8,6 +8,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -29,8 +31,10 @@ type Passwords struct {
 // user is one line of the file.
 type user struct {
 	name string
-	text string // the hash as written in the file
+	text string // the rest of the line
 	hash *hash
+	// the only client ID that the user may use, or "" for any; see clientIDOption
+	clientID string
 	// set when a reload removes the user or changes the hash
 	removed      atomic.Bool
 	lastVerified atomic.Pointer[[sha256.Size]byte] // keyed digest of the last correct password
@@ -38,26 +42,50 @@ type user struct {
 
 // ParsePasswords parses a password file. The error is a *LineError for the first invalid line.
 func ParsePasswords(b []byte) (*Passwords, error) {
-	p := &Passwords{users: map[string]*user{}}
-	number := 0
-	for line := range bytes.Lines(b) {
-		number++
-		u, err := parseUser(string(line))
-		if err == nil && u != nil && p.users[u.name] != nil {
-			err = errors.New("the user already appears on an earlier line: delete one of the two")
-		}
-		if err != nil {
-			return nil, &LineError{number, err}
-		}
-		if u != nil {
-			p.users[u.name] = u
-			p.all = append(p.all, u)
-			if u.hash.kind == scramHash {
-				p.scram = append(p.scram, u)
-			}
-		}
+	p, invalid := SalvagePasswords(b)
+	if len(invalid) > 0 {
+		return nil, invalid[0]
 	}
 	return p, nil
+}
+
+// maxLineErrors is the maximum number of invalid lines that are reported for one file.
+const maxLineErrors = 10
+
+// SalvagePasswords parses a password file that may contain invalid lines, and reports the first few
+// of them. It leaves out every user who is named on an invalid line or on two lines, because it is
+// unknown which password was meant.
+func SalvagePasswords(b []byte) (p *Passwords, invalid []*LineError) {
+	p = &Passwords{users: map[string]*user{}}
+	excluded, number := map[string]bool{}, 0
+	for line := range strings.Lines(string(b)) {
+		number++
+		u, err := parseUser(line)
+		if u != nil && p.users[u.name] != nil {
+			err = errors.New("the user already appears on an earlier line: delete one of the two")
+		}
+		switch name, _, named := strings.Cut(line, ":"); {
+		case err != nil:
+			if named {
+				excluded[strings.TrimSpace(name)] = true
+			}
+			if len(invalid) < maxLineErrors {
+				invalid = append(invalid, &LineError{number, err})
+			}
+		case u != nil:
+			p.users[u.name], p.all = u, append(p.all, u)
+		}
+	}
+	p.all = slices.DeleteFunc(p.all, func(u *user) bool { return excluded[u.name] })
+	for name := range excluded {
+		delete(p.users, name)
+	}
+	for _, u := range p.all {
+		if u.hash.kind == scramHash {
+			p.scram = append(p.scram, u)
+		}
+	}
+	return p, invalid
 }
 
 // LineError is an error on a specific line of a file.
@@ -87,12 +115,24 @@ func parseUser(line string) (*user, error) {
 	if err := CheckUserName(name); err != nil {
 		return nil, err
 	}
-	h, err := parseHash(text)
+	hashText, quoted, tied := strings.Cut(text, clientIDOption)
+	h, err := parseHash(hashText)
 	if err != nil {
 		return nil, err
 	}
-	return &user{name: name, text: text, hash: h}, nil
+	u := &user{name: name, text: text, hash: h}
+	if u.clientID, _ = strconv.Unquote(quoted); tied && u.clientID == "" {
+		return nil, errors.New(`want a client ID in double quotes: clientid="pump-7"`)
+	}
+	return u, nil
 }
+
+// clientIDOption may follow the hash, to tie the user to a quoted client ID. A parser that does not
+// know it finds a malformed hash, so the restriction cannot be lost unnoticed.
+const clientIDOption = " clientid="
+
+// TieToClientID returns the text that follows the hash of a user who may use only one client ID.
+func TieToClientID(id string) string { return clientIDOption + strconv.Quote(id) }
 
 // CheckUserName returns an error if name cannot be stored in a password file.
 func CheckUserName(name string) error {
@@ -122,10 +162,14 @@ func checkName(name string) error {
 func SetPassword(b []byte, name, hash string) (changed []byte, found bool) {
 	var out bytes.Buffer
 	for line := range bytes.Lines(b) {
-		before, _, ok := strings.Cut(string(line), ":")
+		before, after, ok := strings.Cut(string(line), ":")
 		if !ok || strings.HasPrefix(before, "#") || strings.TrimSpace(before) != name {
 			out.Write(line)
 			continue
+		}
+		// a new password keeps the client ID
+		if i := strings.Index(after, clientIDOption); i >= 0 && hash != "" {
+			hash += strings.TrimRight(after[i:], " \t\r\n")
 		}
 		if !found && hash != "" {
 			fmt.Fprintf(&out, "%s:%s\n", name, hash)
@@ -159,6 +203,10 @@ func NewPasswordFile(p *Passwords) *PasswordFile {
 	f.current.Store(p)
 	return f
 }
+
+// ShareLimit makes f and other count against one limit on concurrent hashing. It must be called
+// before f is used.
+func (f *PasswordFile) ShareLimit(other *PasswordFile) { f.gate = other.gate }
 
 // Reload replaces the users. The identities of users who were removed, or whose hash changed,
 // become invalid.
@@ -216,7 +264,9 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	return u.identity(), Allowed
 }
 
-func (u *user) identity() Identity { return Identity{Principal: u.name, StillValid: u.stillValid} }
+func (u *user) identity() Identity {
+	return Identity{Principal: u.name, StillValid: u.stillValid, OnlyClientID: u.clientID}
+}
 
 func (u *user) stillValid() bool { return !u.removed.Load() }
 

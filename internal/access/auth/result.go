@@ -14,6 +14,7 @@ const (
 	Busy                  // too many password checks are in progress (0x89, 3)
 
 	NamelessCertificate // the certificate has no usable name (0x87, 5)
+	NoUsername          // the client must send a user name (0x87, 5)
 	BadToken            // the token is invalid (0x86, 4)
 	TokenExpired        // the token has expired (0x86, 4)
 	KeysUnavailable     // the keys to verify the token are unavailable (0x88, 3)
@@ -43,6 +44,7 @@ var refusals = [numResults]struct{ reason, hint string }{
 	NamelessCertificate: {
 		reason: "the certificate has no user name", hint: "certificateUser selects the certificate field that holds the user name",
 	},
+	NoUsername: {reason: "a user name is required", hint: "with bindClientId=replace, the user name is the client ID"},
 	BadToken: {
 		reason: "the token is not valid", hint: "see err for details; check jwtKeyFile, jwtSecretFile, jwtKeysUrl and jwtClaims",
 	},

@@ -83,7 +83,8 @@ func TestScram(t *testing.T) {
 			{"old", "s3cret", "", "", NoScram},
 			{"nobody", "pencil", "", "", WrongProof},
 		} {
-			challenge, who, result := scramLogin(t, NewTrust(chain), request("c", tt.connect), tt.name, tt.password, tt.as)
+			challenge, who, result := scramLogin(t, NewTrust().Wrap(chain).(Exchanger), request("c", tt.connect),
+				tt.name, tt.password, tt.as)
 			if result != tt.want || who.Principal != "" != (result == Allowed) || result != Allowed && who.ClaimedUser != tt.name {
 				t.Errorf("%+v: %v, %+v", tt, result, who)
 			}

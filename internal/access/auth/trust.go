@@ -19,8 +19,6 @@ var (
 // method authenticates the client. The identity becomes invalid when the certificate expires or is
 // revoked, or when its CA is removed.
 type Trust struct {
-	Authenticator
-
 	cas     atomic.Pointer[map[caKey]bool]
 	revoked atomic.Pointer[Revoked]
 }
@@ -33,10 +31,9 @@ func keyOfCA(c *x509.Certificate) caKey {
 	return caKey{string(c.RawSubject), string(c.RawSubjectPublicKeyInfo)}
 }
 
-// NewTrust returns a Trust that wraps the given Authenticator. It trusts no certificate until
-// SetCAs is called.
-func NewTrust(next Authenticator) *Trust {
-	t := &Trust{Authenticator: next}
+// NewTrust returns a Trust that trusts no certificate until SetCAs is called.
+func NewTrust() *Trust {
+	t := &Trust{}
 	t.SetCAs(nil)
 	t.SetRevoked(&Revoked{})
 	return t
@@ -77,9 +74,17 @@ func (t *Trust) verify(chains [][]*x509.Certificate) error {
 	return err
 }
 
+// Wrap returns an Authenticator that ties the identities from next to their client certificates.
+func (t *Trust) Wrap(next Authenticator) Authenticator { return trusting{t, next} }
+
+type trusting struct {
+	*Trust
+	next Authenticator
+}
+
 // Authenticate implements Authenticator.
-func (t *Trust) Authenticate(r *Request) (Identity, Result) {
-	who, result := t.Authenticator.Authenticate(r)
+func (t trusting) Authenticate(r *Request) (Identity, Result) {
+	who, result := t.next.Authenticate(r)
 	if result == Allowed {
 		t.bind(&who, r.TLS)
 	}
@@ -109,10 +114,10 @@ func lastExpiry(chains [][]*x509.Certificate) (last time.Time) {
 }
 
 // Begin implements Exchanger.
-func (t *Trust) Begin(method string, r *Request) Exchange {
-	if x, ok := t.Authenticator.(Exchanger); ok {
+func (t trusting) Begin(method string, r *Request) Exchange {
+	if x, ok := t.next.(Exchanger); ok {
 		if e := x.Begin(method, r); e != nil {
-			return boundExchange{e, t, r.TLS}
+			return boundExchange{e, t.Trust, r.TLS}
 		}
 	}
 	return nil

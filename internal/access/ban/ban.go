@@ -63,7 +63,7 @@ func NewKey(kind Kind, value string) (Key, error) {
 	case kind != Address:
 		return Key{}, fmt.Errorf("%w: the kind must be client, user or address", ErrInvalid)
 	}
-	network, err := parseNetwork(value)
+	network, err := ParseNetwork(value)
 	switch {
 	case err != nil:
 		return Key{}, fmt.Errorf("%w: want an IP address, or a network such as 10.0.0.0/8", ErrInvalid)
@@ -73,7 +73,8 @@ func NewKey(kind Kind, value string) (Key, error) {
 	return Key{Address, network.String()}, nil
 }
 
-func parseNetwork(s string) (netip.Prefix, error) {
+// ParseNetwork parses an IP address or a network. It converts IPv4-mapped addresses to IPv4.
+func ParseNetwork(s string) (netip.Prefix, error) {
 	if addr, err := netip.ParseAddr(s); err == nil {
 		addr = addr.Unmap().WithZone("")
 		return addr.Prefix(addr.BitLen())

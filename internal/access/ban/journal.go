@@ -11,6 +11,7 @@ import (
 )
 
 // journal is a file with one JSON-encoded Ban per line. It is created when the first ban is added.
+// A journal without a path stores nothing.
 type journal struct {
 	path  string
 	file  *os.File // nil until something is appended
@@ -22,6 +23,9 @@ type journal struct {
 // last line comes from a write that was interrupted and never acknowledged. Any other damage is an
 // error, because skipping a damaged line would lift a ban.
 func openJournal(path string, each func(*Ban)) (*journal, error) {
+	if path == "" {
+		return &journal{}, nil
+	}
 	data, err := os.ReadFile(path) //nolint:gosec // it is in the operator's data directory
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -54,6 +58,9 @@ func appendLine(dst []byte, b *Ban) []byte {
 }
 
 func (j *journal) append(bans []*Ban, sync bool) error {
+	if j.path == "" {
+		return nil
+	}
 	if j.file == nil {
 		f, err := os.OpenFile(j.path, os.O_WRONLY|os.O_CREATE, 0o600)
 		if err != nil {

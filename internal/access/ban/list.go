@@ -153,7 +153,7 @@ func (l *List) putLocked(e *entry) {
 	l.deleteLocked(e.Key)
 	l.entries[e.Key] = e
 	if e.Kind == Address {
-		network, _ := parseNetwork(e.Value) // NewKey has validated it
+		network, _ := ParseNetwork(e.Value) // NewKey has validated it
 		l.networks[network] = e
 		l.lengths[network.Bits()]++
 	}
@@ -162,7 +162,7 @@ func (l *List) putLocked(e *entry) {
 
 func (l *List) deleteLocked(key Key) {
 	if l.entries[key] != nil && key.Kind == Address {
-		network, _ := parseNetwork(key.Value)
+		network, _ := ParseNetwork(key.Value)
 		delete(l.networks, network)
 		l.lengths[network.Bits()]--
 	}

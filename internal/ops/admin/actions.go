@@ -53,6 +53,9 @@ func (a *Admin) EndSession(ctx context.Context, id string) error {
 	case err != nil:
 		return storeError(err)
 	case !found:
+		if one, err := a.Client(id); err == nil && one.State == Elsewhere {
+			return errOnOtherNode()
+		}
 		return errClientNotFound(id)
 	}
 	return nil

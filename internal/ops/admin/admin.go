@@ -2,7 +2,8 @@
 // console call it, and the command line reaches it through the API.
 //
 // Every result is a point-in-time copy of bounded size, and lists are paginated by the last key
-// that the caller saw. Apart from History, nothing is counted or stored until someone asks for it.
+// that the caller saw. Apart from History and the topic tree, nothing is counted or stored until
+// someone asks for it.
 //
 // The names of the result types are also the schema names in the OpenAPI document, so renaming one
 // changes the API.
@@ -10,11 +11,13 @@ package admin
 
 import (
 	"context"
+	"io"
 	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -22,8 +25,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Options configure an Admin. All fields are required except ShareBans, Brokers, Queues, Locate and
-// Peers. The functions must be safe for concurrent use.
+// Options configure an Admin. All fields are required except ShareBans, Brokers, Queues, Locate,
+// Peers and PeerID. The functions must be safe for concurrent use.
 type Options struct {
 	Node     string // name of this node
 	Started  time.Time
@@ -31,13 +34,20 @@ type Options struct {
 	Store    Store
 	Router   *router.Router
 	History  *History
+	Topics   *topictree.Tree
 	Tracer   *trace.Tracer
 	Settings []Setting
 	Bans     *ban.List
 
+	// Transfer exports and imports sessions and retained messages. It may be nil in tests.
+	Transfer Transfer
+
 	// ShareBans sends this node's changes to the ban list to the other nodes. It is nil on a
 	// standalone node.
 	ShareBans func(context.Context) error
+
+	// Backup writes an archive of the data directory. It is nil on RocketMQ.
+	Backup func(io.Writer) error
 
 	// Snapshot returns the current metrics, or nil until they are available.
 	Snapshot func() *metrics.Snapshot
@@ -45,8 +55,8 @@ type Options struct {
 	Ready func() error
 	// Accepting returns an error if the store cannot accept messages.
 	Accepting func() error
-	// Warnings lists the problems that need attention, each in the form "problem; remedy".
-	Warnings func() []string
+	// Problems lists the problems of the components that Admin cannot inspect itself.
+	Problems func() []Problem
 	// Durability describes which failures an acknowledged message survives.
 	Durability func() (powerLoss bool, text string)
 	// Brokers lists the RocketMQ brokers. It is nil on a standalone node, which uses the embedded
@@ -58,6 +68,11 @@ type Options struct {
 	Queues func() []Queue
 	// Peers lists the other nodes that share the store. It is nil on a standalone node.
 	Peers func() []Node
+	// PeerID returns the ID under which the other nodes list this one. It is nil on a standalone
+	// node.
+	PeerID func() uint64
+	// Bridges lists the outgoing bridges. It may be nil.
+	Bridges func() []Bridge
 }
 
 // Store is the part of the store that Admin uses.
@@ -65,6 +80,7 @@ type Store interface {
 	store.Log
 	store.Retained
 	store.Directory
+	store.Delays
 	Load(client string) (*store.Session, error)
 	Groups() ([]store.Group, error)
 }
@@ -77,9 +93,11 @@ type Admin struct {
 	scan   scan       // guarded by scanMu
 
 	snapshotMu sync.Mutex // held while a metrics snapshot is taken
-	snapshots  snapshots  // guarded by snapshotMu
+	snapshot   sample     // the latest one; guarded by snapshotMu
 
-	watches watches
+	listings clientListings
+	watches  watches
+	merger   retainedMerger
 }
 
 // New returns an Admin for a running node. The caller must call Close.
@@ -88,5 +106,6 @@ func New(o Options) *Admin { return &Admin{opts: o} }
 // Close stops all topic watches. It must be called before the router and the store are closed.
 func (a *Admin) Close() {
 	a.watches.close()
+	a.merger.close()
 	a.discardScan()
 }

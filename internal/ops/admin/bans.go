@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -11,17 +12,17 @@ import (
 
 // Ban is a ban that is in effect.
 type Ban struct {
-	Kind    string     `json:"kind" enum:"client,user,address"`
-	Value   string     `json:"value"`
-	Reason  string     `json:"reason,omitempty"`
+	Kind    string     `json:"kind" enum:"client,user,address" doc:"What value identifies."`
+	Value   string     `json:"value" doc:"The client ID, the user name, or the IP address or network."`
+	Reason  string     `json:"reason,omitempty" doc:"A note for operators."`
 	By      string     `json:"by,omitempty" doc:"The operator who added the ban, or automatic for a flapping client."`
-	Since   time.Time  `json:"since"`
+	Since   time.Time  `json:"since" doc:"When the ban was added."`
 	Expires *time.Time `json:"expires,omitempty" doc:"Absent if the ban is permanent."`
 }
 
 // BanPage is one page of bans, ordered by kind and value.
 type BanPage struct {
-	Bans []Ban  `json:"bans"`
+	Bans []Ban  `json:"bans" doc:"The bans, ordered by kind and value."`
 	Next string `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
 }
 
@@ -45,6 +46,14 @@ func (a *Admin) Bans(after string, limit int) BanPage {
 		}
 	}
 	return page
+}
+
+// FindBan returns a ban that applies to a client ID or a user, or nil if there is none.
+func (a *Admin) FindBan(client, user string) *Ban {
+	if b := a.opts.Bans.Check(client, user, netip.Addr{}); b != nil {
+		return new(banOf(b))
+	}
+	return nil
 }
 
 // Ban adds a ban, or replaces the one with the same kind and value. A duration of 0 makes it

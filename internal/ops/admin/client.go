@@ -23,7 +23,7 @@ const (
 
 // Client describes one client at a point in time.
 type Client struct {
-	ID    string      `json:"id"`
+	ID    string      `json:"id" doc:"The client ID."`
 	User  string      `json:"user,omitempty" doc:"The authenticated user, who owns the session."`
 	State ClientState `json:"state" enum:"online,elsewhere,away" doc:"online: connected to this node. elsewhere: connected to another node. away: offline, with a persistent session."`
 
@@ -34,12 +34,12 @@ type Client struct {
 
 // Connection describes a client's connection to this node.
 type Connection struct {
-	Address   string    `json:"address"`
-	Listener  string    `json:"listener" enum:"tcp,tls,ws,wss"`
-	Protocol  string    `json:"protocol" enum:"MQTT 3.1,MQTT 3.1.1,MQTT 5"`
-	Since     time.Time `json:"since"`
+	Address   string    `json:"address" doc:"The client's network address."`
+	Listener  string    `json:"listener" doc:"tcp, tls, ws, wss, or the NAME of a listener.NAME key."`
+	Protocol  string    `json:"protocol" enum:"MQTT 3.1,MQTT 3.1.1,MQTT 5" doc:"The protocol version."`
+	Since     time.Time `json:"since" doc:"When the client connected."`
 	KeepAlive int       `json:"keepAlive" doc:"The keep-alive interval in seconds, or 0 if it is disabled."`
-	WillTopic string    `json:"willTopic,omitempty"`
+	WillTopic string    `json:"willTopic,omitempty" doc:"The topic of the client's will. Absent if it has none."`
 
 	Received       int64 `json:"received" doc:"Messages that the client has published on this connection."`
 	Sent           int64 `json:"sent" doc:"Messages sent to the client on this connection."`
@@ -52,7 +52,7 @@ type Connection struct {
 
 // Session describes a persistent session.
 type Session struct {
-	Created time.Time  `json:"created"`
+	Created time.Time  `json:"created" doc:"When the session was created."`
 	Expires *time.Time `json:"expires,omitempty" doc:"When the session of an offline client expires. Absent if it never does."`
 	Expiry  uint32     `json:"expiry" doc:"The session expiry interval in seconds. 4294967295 means that the session never expires."`
 }
@@ -60,11 +60,11 @@ type Session struct {
 // Filter describes one subscription of a client.
 type Filter struct {
 	Filter            string    `json:"filter" doc:"The topic filter as subscribed, including the $share/name/ prefix of a shared subscription."`
-	QoS               byte      `json:"qos"`
-	Since             time.Time `json:"since"`
-	NoLocal           bool      `json:"noLocal,omitempty"`
-	RetainAsPublished bool      `json:"retainAsPublished,omitempty"`
-	Identifier        uint32    `json:"identifier,omitempty"`
+	QoS               byte      `json:"qos" doc:"The maximum QoS that was granted."`
+	Since             time.Time `json:"since" doc:"When the client subscribed."`
+	NoLocal           bool      `json:"noLocal,omitempty" doc:"The client does not receive its own messages."`
+	RetainAsPublished bool      `json:"retainAsPublished,omitempty" doc:"Forwarded messages keep their RETAIN flag."`
+	Identifier        uint32    `json:"identifier,omitempty" doc:"The MQTT 5 subscription identifier. Absent if there is none."`
 	Given             bool      `json:"given,omitempty" doc:"An implicit subscription, made without SUBSCRIBE, to the messages that are addressed to this client."`
 	Partly            bool      `json:"partly,omitempty" doc:"The client's permissions let it read only some of the matching topics, or none."`
 
@@ -91,8 +91,26 @@ func (a *Admin) Client(id string) (*Client, error) {
 		}
 	}
 	if stored == nil {
-		return nil, errClientNotFound(id)
+		return a.clientWithoutSession(one)
 	}
+	return one, nil
+}
+
+// clientWithoutSession completes a client that has neither a stored session nor a connection to
+// this node. It may still be connected to another node.
+func (a *Admin) clientWithoutSession(one *Client) (*Client, error) {
+	if a.opts.Peers == nil {
+		return nil, errClientNotFound(one.ID)
+	}
+	// An ID sorts before all others that begin with it.
+	found, _, err := a.opts.Store.Clients(&store.ClientQuery{Prefix: one.ID, Limit: 1, Deadline: time.Now()})
+	switch {
+	case err != nil:
+		return nil, storeError(err)
+	case len(found) == 0 || found[0].Client != one.ID || !found[0].ConnectedElsewhere:
+		return nil, errClientNotFound(one.ID)
+	}
+	one.User, one.State = userOf(found[0].Principal), Elsewhere
 	return one, nil
 }
 
@@ -105,7 +123,7 @@ func errClientNotFound(id string) *Error {
 
 // fillFromSession fills in c from its stored session.
 func (c *Client) fillFromSession(s *store.Session) {
-	c.User = s.Principal
+	c.User = userOf(s.Principal)
 	if s.ConnectedElsewhere {
 		c.State = Elsewhere
 	}
@@ -113,8 +131,11 @@ func (c *Client) fillFromSession(s *store.Session) {
 	if s.ExpiresAt != 0 {
 		c.Session.Expires = new(time.UnixMilli(s.ExpiresAt))
 	}
-	for i := range s.Subscriptions {
-		c.Filters = append(c.Filters, c.filterOf(&s.Subscriptions[i], nil))
+	if s.Expiry == 0 { // the store only holds the client's will
+		c.Session = nil
+	}
+	for _, sub := range subscriptionsOf(s) {
+		c.Filters = append(c.Filters, c.filterOf(&sub, nil))
 	}
 	c.sortFilters()
 }

@@ -1,134 +1,283 @@
 package admin
 
 import (
+	"cmp"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // ClientEntry is one client in a ClientPage.
 type ClientEntry struct {
-	ID         string      `json:"id"`
-	User       string      `json:"user,omitempty"`
-	State      ClientState `json:"state" enum:"online,elsewhere,away"`
+	ID         string      `json:"id" doc:"The client ID."`
+	User       string      `json:"user,omitempty" doc:"The authenticated user, who owns the session."`
+	State      ClientState `json:"state" enum:"online,elsewhere,away" doc:"online: connected to this node. elsewhere: connected to another node. away: offline, with a persistent session."`
+	Node       string      `json:"node,omitempty" doc:"The node that the client is connected to, as GET /nodes names it. Absent if the client is offline or the node is not known yet."`
 	Expires    *time.Time  `json:"expires,omitempty" doc:"When the session of an offline client expires. Absent if it never does."`
 	Connection *Connection `json:"connection,omitempty" doc:"Present only if the client is connected to this node."`
 }
 
 // ClientPage is one page of the client list.
 type ClientPage struct {
-	Clients []ClientEntry `json:"clients"`
+	Clients []ClientEntry `json:"clients" doc:"The matching clients. A search stops after 0.5 s, so a page that is not the last one may be short or empty."`
 	Next    string        `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
+	Total   int           `json:"total" doc:"The number of matching clients on all pages."`
+	TotalIs Accuracy      `json:"totalIs" enum:"exact,estimate,minimum" doc:"estimate: the total was counted up to 15 s ago, because there are many sessions. minimum: counting stopped after a second."`
+	Notes   []string      `json:"notes,omitempty" doc:"Sentences that say which clients this node could not examine or rank."`
+}
+
+// ClientQuery selects one page of clients.
+type ClientQuery struct {
+	ClientFilter
+	Sort  string `query:"sort" enum:"id,lag,unacknowledged,received,sent,traffic,newest,oldest" default:"id" doc:"id sorts in byte order. newest and oldest sort by connect time. The others put the largest value first, and traffic is the sum of received and sent. Clients that are not connected to this node follow by ID. A client whose value changes between pages may be skipped or repeated."`
+	After string `query:"after" doc:"The value of next from the previous page."`
+	Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of clients."`
 }
 
 const (
 	// MaxPageSize is the maximum number of entries on a page.
 	MaxPageSize = 1000
-	// searchTime limits a substring search. When it runs out, the page holds the matches so far and
-	// a cursor from which to continue.
-	searchTime = 100 * time.Millisecond
+	// SortByID is the default order of clients.
+	SortByID = "id"
+	// searchTime limits the scan of the store for one page. When it runs out, the page holds the
+	// matches so far and a cursor from which to continue.
+	searchTime = 500 * time.Millisecond
+	// unranked is the rank of a client that has no value to sort by.
+	unranked = math.MaxInt64
 )
 
-// Clients returns a page of the clients that match a search term. The term matches a prefix of the
-// client ID, or a substring if it has the form *text*. after is the last client ID of the previous
-// page. This node's connections and the stored sessions of all nodes are merged into one ordered
-// list.
-func (a *Admin) Clients(search, after string, limit int) (*ClientPage, error) {
-	q := &store.ClientQuery{After: after, Limit: min(max(limit, 1), MaxPageSize), Deadline: time.Now().Add(searchTime)}
-	q.Prefix, q.Substring = splitSearch(search)
-	a.scanMu.Lock() // one scan at a time, so that frequent requests cannot slow down clients
-	defer a.scanMu.Unlock()
-	stored, next, err := a.opts.Store.Clients(q)
+// rankOf returns the function that ranks a connected client, lowest first, or nil if the order is
+// unknown.
+func rankOf(order string) func(*session.State) int64 {
+	return map[string]func(*session.State) int64{
+		SortByID:         func(*session.State) int64 { return unranked },
+		ByLag:            func(s *session.State) int64 { return -s.Lag },
+		ByUnacknowledged: func(s *session.State) int64 { return -int64(s.Unacknowledged) },
+		ByReceived:       func(s *session.State) int64 { return -s.Received },
+		BySent:           func(s *session.State) int64 { return -s.Sent },
+		"traffic":        func(s *session.State) int64 { return -s.Received - s.Sent },
+		"newest":         func(s *session.State) int64 { return -s.Connected.UnixMilli() },
+		"oldest":         func(s *session.State) int64 { return s.Connected.UnixMilli() },
+	}[order]
+}
+
+// clientKey is the position of a client in the list.
+type clientKey struct {
+	rank int64
+	id   string
+}
+
+func (k clientKey) compare(other clientKey) int {
+	return cmp.Or(cmp.Compare(k.rank, other.rank), cmp.Compare(k.id, other.id))
+}
+
+// cursor encodes k for ClientPage.Next. In the order of IDs, the cursor is the client ID itself.
+func (k clientKey) cursor(order string) string {
+	if order == SortByID {
+		return k.id
+	}
+	return strconv.FormatInt(k.rank, 36) + ":" + k.id
+}
+
+func parseClientCursor(order, cursor string) (k clientKey, err error) {
+	switch {
+	case cursor == "":
+		return clientKey{rank: math.MinInt64}, nil
+	case order == SortByID:
+		return clientKey{unranked, cursor}, nil
+	}
+	rank, id, found := strings.Cut(cursor, ":")
+	if k.rank, err = strconv.ParseInt(rank, 36, 64); err != nil || !found {
+		return k, errBadCursor("after")
+	}
+	return clientKey{k.rank, id}, nil
+}
+
+// clientListing is the state of one call to Clients.
+type clientListing struct {
+	*clientMatcher
+	a         *Admin
+	after     clientKey
+	limit     int
+	connected map[string]bool // the IDs of all clients of this node
+	rows      []clientRow     // candidates for the page
+	examined  int             // the stored clients that have been read
+}
+
+type clientRow struct {
+	key   clientKey
+	entry ClientEntry
+	state *session.State // for a client of this node; formatted only if the row is on the page
+}
+
+// Clients returns a page of this node's connections and the stored sessions of all nodes, merged
+// into one ordered list. The cost of a page grows with the number of connections, but not with the
+// number of stored sessions. Only the total does; see countClientsLocked.
+func (a *Admin) Clients(q *ClientQuery) (*ClientPage, error) {
+	order := cmp.Or(q.Sort, SortByID)
+	rank := rankOf(order)
+	if rank == nil {
+		return nil, errInvalidClientQuery("sort", order, "use id, lag, unacknowledged, received, sent, traffic, newest or oldest")
+	}
+	l := &clientListing{a: a, limit: min(max(q.Limit, 1), MaxPageSize)}
+	var err error
+	if l.clientMatcher, err = a.newClientMatcher(&q.ClientFilter); err != nil {
+		return nil, err
+	}
+	if l.after, err = parseClientCursor(order, q.After); err != nil {
+		return nil, err
+	}
+	a.listings.mu.Lock()
+	defer a.listings.mu.Unlock()
+	online := l.addOnline(rank)
+	stoppedAt, err := l.addStored()
 	if err != nil {
-		return nil, storeError(err)
+		return nil, err
 	}
-	online := a.onlineClients(q, next)
-	compare := a.opts.Store.CompareClients
-	p := &ClientPage{Clients: []ClientEntry{}, Next: next}
-	for len(stored)+len(online) > 0 {
-		if len(p.Clients) == q.Limit {
-			p.Next = p.Clients[len(p.Clients)-1].ID
-			break
+	p := l.page(order, stoppedAt)
+	p.Notes, p.Total, p.TotalIs = a.clientNotes(q), len(p.Clients), Exact
+	if q.After != "" || p.Next != "" {
+		p.Total, p.TotalIs, err = l.countClientsLocked(online)
+	}
+	return p, err
+}
+
+// addOnline adds the first matching clients of this node, and returns the number of all matches.
+func (l *clientListing) addOnline(rank func(*session.State) int64) (matches int) {
+	all := l.a.opts.Sessions.Clients()
+	l.connected = make(map[string]bool, len(all))
+	var s session.State
+	for _, c := range all {
+		l.connected[c.ID()] = true
+		var ok bool
+		if s, ok = l.matchOnline(c); !ok {
+			continue
 		}
-		order := -1
-		switch {
-		case len(stored) == 0:
-			order = 1
-		case len(online) > 0:
-			order = compare(stored[0].Client, online[0].ID())
+		matches++
+		if key := (clientKey{rank(&s), s.Client}); l.wants(key) {
+			l.insert(clientRow{key: key, entry: ClientEntry{ID: s.Client, User: s.Principal, State: Online, Node: l.self}, state: new(s)})
 		}
-		var one ClientEntry
-		is := true
-		if order >= 0 {
-			one, is = entryOf(online[0])
-			online = online[1:]
+	}
+	return matches
+}
+
+// wants reports whether a client would be among the rows. There is one row more than fits on the
+// page, to tell whether another page follows.
+func (l *clientListing) wants(key clientKey) bool {
+	return key.compare(l.after) > 0 && (len(l.rows) <= l.limit || key.compare(l.rows[l.limit].key) < 0)
+}
+
+func (l *clientListing) insert(row clientRow) {
+	i, _ := slices.BinarySearchFunc(l.rows, row.key, func(r clientRow, k clientKey) int { return r.key.compare(k) })
+	l.rows = slices.Insert(l.rows[:min(len(l.rows), l.limit)], i, row)
+}
+
+func (l *clientListing) needsStore() bool { return l.allows(Offline) || l.allows(Elsewhere) }
+
+// addStored adds the first matching clients that are not connected to this node. If it runs out of
+// time, it returns the last client ID that it has examined.
+func (l *clientListing) addStored() (stoppedAt string, err error) {
+	if !l.needsStore() || len(l.rows) > l.limit && l.rows[l.limit].key.rank != unranked {
+		return "", nil
+	}
+	after := ""
+	if l.after.rank == unranked {
+		after = l.after.id
+	}
+	return l.scanStored(after, l.limit+2, searchTime, func(e *ClientEntry) bool {
+		key := clientKey{unranked, e.ID}
+		if !l.wants(key) {
+			return false
 		}
-		if order <= 0 {
-			if order < 0 || !is {
-				one, is = storedEntry(&stored[0]), true
+		l.insert(clientRow{key: key, entry: *e})
+		return true
+	})
+}
+
+// scanStored passes the matching clients that are not connected to this node to visit, in the order
+// of their IDs, until visit returns false. batch is the size of the first read. If the time runs
+// out, scanStored returns the client ID after which to continue.
+func (l *clientListing) scanStored(after string, batch int, limit time.Duration, visit func(*ClientEntry) bool) (string, error) {
+	q := &store.ClientQuery{
+		After: after, Prefix: l.prefix, Limit: batch, WithFilters: l.Subscription != "", Deadline: time.Now().Add(limit),
+	}
+	var e ClientEntry
+	for {
+		found, next, err := l.a.opts.Store.Clients(q)
+		if err != nil {
+			return "", storeError(err)
+		}
+		l.examined += len(found)
+		for i := range found {
+			if l.connected[found[i].Client] || !strings.Contains(found[i].Client, l.substring) {
+				continue
 			}
-			stored = stored[1:]
+			if e = storedEntry(&found[i]); l.matchesStored(&e, &found[i]) && !visit(&e) {
+				return "", nil
+			}
 		}
-		if is {
-			p.Clients = append(p.Clients, one)
+		if next == "" || time.Now().After(q.Deadline) {
+			return next, nil
 		}
+		q.After, q.Limit = next, MaxPageSize
 	}
-	return p, nil
 }
 
-// splitSearch interprets a search term as a substring if it begins with *, and otherwise as a
-// prefix.
-func splitSearch(s string) (prefix, part string) {
-	if rest, found := strings.CutPrefix(s, "*"); found {
-		return "", strings.TrimSuffix(rest, "*")
+// page returns the rows as a page. If the scan of the store stopped early, the page ends there too,
+// because stored clients could be missing between the later rows.
+func (l *clientListing) page(order, stoppedAt string) *ClientPage {
+	p := &ClientPage{Clients: []ClientEntry{}}
+	if stoppedAt != "" {
+		end := clientKey{unranked, stoppedAt}
+		l.rows = slices.DeleteFunc(l.rows, func(r clientRow) bool { return r.key.compare(end) > 0 })
+		p.Next = end.cursor(order)
 	}
-	return strings.TrimSuffix(s, "*"), ""
-}
-
-// onlineClients returns the first clients of this node that match q, in sorted order. It returns up
-// to q.Limit+1, so that the caller can tell whether another page follows. If last is not empty,
-// client IDs that sort after it are skipped.
-func (a *Admin) onlineClients(q *store.ClientQuery, last string) []*session.Client {
-	compare := a.opts.Store.CompareClients
-	var first []*session.Client
-	for _, c := range a.opts.Sessions.Clients() {
-		id := c.ID()
-		if !strings.HasPrefix(id, q.Prefix) || !strings.Contains(id, q.Substring) || q.After != "" && compare(id,
-			q.After) <= 0 || last != "" && compare(id, last) > 0 {
-			continue
-		}
-		full := len(first) > q.Limit
-		if full && compare(id, first[len(first)-1].ID()) > 0 {
-			continue
-		}
-		at, _ := slices.BinarySearchFunc(first, id, func(c *session.Client, id string) int { return compare(c.ID(), id) })
-		if full {
-			first = first[:len(first)-1]
-		}
-		first = slices.Insert(first, at, c)
+	if len(l.rows) > l.limit {
+		l.rows = l.rows[:l.limit]
+		p.Next = l.rows[l.limit-1].key.cursor(order)
 	}
-	return first
-}
-
-// entryOf returns the entry for a connected client, or false if the client has disconnected.
-func entryOf(c *session.Client) (ClientEntry, bool) {
-	s, is := c.State()
-	if !is {
-		return ClientEntry{}, false
+	for _, r := range l.rows {
+		if r.state != nil {
+			r.entry.Connection = connectionOf(r.state)
+		}
+		p.Clients = append(p.Clients, r.entry)
 	}
-	return ClientEntry{ID: s.Client, User: s.Principal, State: Online, Connection: connectionOf(&s)}, true
+	return p
 }
 
 func storedEntry(k *store.ClientInfo) ClientEntry {
-	e := ClientEntry{ID: k.Client, User: k.Principal, State: Offline}
+	e := ClientEntry{ID: k.Client, User: userOf(k.Principal), State: Offline}
 	switch {
 	case k.ConnectedElsewhere:
 		e.State = Elsewhere
+		if k.Node != 0 {
+			e.Node = PeerName(k.Node)
+		}
 	case k.ExpiresAt != 0:
 		e.Expires = new(time.UnixMilli(k.ExpiresAt))
 	}
 	return e
 }
+
+// userOf returns the user of a stored session. An imported session may have a placeholder instead.
+func userOf(principal string) string {
+	if principal == carrier.AnyUser || principal == carrier.Importing {
+		return ""
+	}
+	return principal
+}
+
+// subscriptionsOf returns the subscriptions of a stored session, without the one that only marks
+// its imported backlog.
+func subscriptionsOf(s *store.Session) []store.Subscription {
+	return slices.DeleteFunc(slices.Clone(s.Subscriptions), func(sub store.Subscription) bool { return carrier.IsTopic(sub.Filter) })
+}
+
+// PeerName returns the name under which operators see another node.
+func PeerName(id uint64) string { return strconv.FormatUint(id, 16) }

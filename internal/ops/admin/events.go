@@ -15,28 +15,38 @@ import (
 // Event records something that happened to a client, or an operator's action.
 type Event struct {
 	ID      int64     `json:"id" doc:"Increases by one with each event on this node."`
-	Time    time.Time `json:"time"`
+	Time    time.Time `json:"time" doc:"When the event occurred."`
 	What    string    `json:"what" doc:"The kind of event: disconnected, the name of an operator's action, or the log message for a client problem, such as client refused, publish refused, subscription refused, message not sent or message not retained."`
-	Client  string    `json:"client,omitempty"`
-	User    string    `json:"user,omitempty"`
-	Address string    `json:"address,omitempty"`
+	Client  string    `json:"client,omitempty" doc:"The client ID, cut at 256 bytes."`
+	User    string    `json:"user,omitempty" doc:"The client's user, or the operator who acted."`
+	Address string    `json:"address,omitempty" doc:"The address of the client or the operator."`
 	By      string    `json:"by,omitempty" enum:"client,server,network" doc:"Who closed the connection."`
 	Code    string    `json:"code,omitempty" doc:"The MQTT 5 reason code."`
-	Reason  string    `json:"reason,omitempty"`
+	Reason  string    `json:"reason,omitempty" doc:"Why it happened, or the result of an operator's action."`
 	About   string    `json:"about,omitempty" doc:"Further details, such as the topic."`
-	Hint    string    `json:"hint,omitempty"`
-	Count   int       `json:"count" doc:"The number of occurrences within 10 s of the first one."`
+	Hint    string    `json:"hint,omitempty" doc:"A suggested remedy."`
+	Count   int       `json:"count" doc:"The number of occurrences. Identical refusals within 10 s are always one event. Other repeats are merged if fold is set or the node runs out of room for events, and the remaining fields then describe the newest one."`
+
+	First *time.Time `json:"first,omitempty" doc:"The time of the first occurrence, if there are several."`
+	Last  *time.Time `json:"last,omitempty" doc:"The time of the last occurrence, if there are several."`
 
 	peer    netip.AddrPort  // formatted into Address on demand
 	code    mqtt.ReasonCode // formatted into Code on demand, if hasCode is set
 	hasCode bool
-	key     repetition // refusals only
+	churn   bool      // the client changes its ID; see churn
+	first   time.Time // the time of the first occurrence
+	last    time.Time // the time of the last occurrence
+	details details
+	// The remaining fields are for refusals only.
+	key      repetition
+	variants int // the number of later events that differ from this one only in their subject
 }
 
 const (
 	maxDisconnects = 5000
 	maxRefusals    = 5000
 	maxActions     = 1000
+	maxVariants    = 20 // see events.countRepeat
 	repeatWindow   = 10 * time.Second
 	maxText        = 256 // maximum bytes per stored string, because clients control some of them
 )
@@ -62,6 +72,7 @@ type events struct {
 type repetition struct {
 	what, client, reason string
 	address              netip.Addr
+	subject              string // see events.countRepeat
 }
 
 func newEvents() *events {
@@ -77,6 +88,9 @@ type ring struct {
 	chunks   [][]Event
 	length   int
 	next     int // the index of the oldest event, once the ring is full
+
+	sinceFold  int  // see events.makeRoomLocked
+	overflowed bool // events have been overwritten or folded
 }
 
 const chunkSize = 250
@@ -91,7 +105,7 @@ func (r *ring) add() *Event {
 		return r.slot(r.length - 1)
 	}
 	e := r.slot(r.next)
-	*e = Event{}
+	*e, r.overflowed = Event{}, true
 	r.next = (r.next + 1) % r.capacity
 	return e
 }
@@ -116,16 +130,21 @@ func (r *ring) at(i int) *Event {
 
 // addEventLocked adds an event to r, assigns its ID and time, and returns it.
 func (ev *events) addEventLocked(r *ring) *Event {
+	ev.makeRoomLocked(r)
+	if out := r.nextEvicted(); out != nil && r == &ev.refusals {
+		ev.forgetLocked(out)
+	}
 	e := r.add()
 	ev.last++
 	e.ID, e.Time, e.Count = ev.last, ev.now(), 1
+	e.first, e.last = e.Time, e.Time
 	return e
 }
 
 // putEventLocked adds a copy of e to r, and assigns its ID and time.
 func (ev *events) putEventLocked(r *ring, e *Event) {
 	to := ev.addEventLocked(r)
-	e.ID, e.Time, e.Count = to.ID, to.Time, max(e.Count, to.Count)
+	e.ID, e.Time, e.first, e.last, e.Count = to.ID, to.Time, to.Time, to.Time, max(e.Count, to.Count)
 	*to = *e
 }
 
@@ -133,8 +152,8 @@ func (ev *events) putEventLocked(r *ring, e *Event) {
 var endedBy = [...]string{session.Network: "network", session.ByClient: "client", session.ByServer: "server"}
 
 // connection records a disconnect. Thousands of connections may end at once, so it defers
-// formatting until the event is read.
-func (ev *events) connection(e *session.Event) {
+// formatting until the event is read. isChurn is the result of churn.observe.
+func (ev *events) connection(e *session.Event, isChurn bool) {
 	if e.Kind != session.Disconnected {
 		return
 	}
@@ -143,13 +162,14 @@ func (ev *events) connection(e *session.Event) {
 	defer ev.mu.Unlock()
 	if e.Ending.By == session.ByServer {
 		if closed := ev.findPendingCloseLocked(e); closed != nil {
-			closed.What, closed.By = disconnected, by
+			closed.What, closed.By, closed.churn = disconnected, by, isChurn
 			return
 		}
 	}
 	to := ev.addEventLocked(&ev.disconnects)
 	to.What, to.Client, to.User, to.peer, to.By, to.Reason = disconnected, truncateOwned(e.Client),
 		cloneTruncated(e.Principal), e.Peer.Addr, by, truncateOwned(e.Ending.Reason)
+	to.churn = isChurn
 	if e.Ending.By != session.Network {
 		to.code, to.hasCode = e.Ending.Code, true
 	}
@@ -179,49 +199,63 @@ func (ev *events) findPendingCloseLocked(end *session.Event) *Event {
 
 // report records that a client was refused, disconnected or not served. A client can trigger this
 // thousands of times per second, so a repeat costs only a lookup.
-func (ev *events) report(r *session.Report) {
-	key := repetition{r.What, truncate(r.Client), truncate(r.Error.Reason), r.Peer.Addr.Addr()}
-	if r.What != closedByServer && ev.countRepeat(key) {
+func (ev *events) report(r *session.Report, d *details) {
+	key := repetition{what: r.What, client: truncate(r.Client), reason: truncate(r.Error.Reason), address: r.Peer.Addr.Addr()}
+	if r.What != session.ReportDisconnected && ev.countRepeat(&key, d.subject()) {
 		return
 	}
 	e := eventOf(r)
+	e.details = d.clone()
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
-	if r.What == closedByServer {
+	if r.What == session.ReportDisconnected {
 		ev.pendingCloses++
 		ev.putEventLocked(&ev.disconnects, &e)
 		return
 	}
-	key.client, key.reason = e.Client, e.Reason // keep the cloned strings, not the caller's
+	// do not keep the caller's strings
+	key.client, key.reason, key.subject = e.Client, e.Reason, strings.Clone(key.subject)
 	e.key = key
-	if out := ev.refusals.nextEvicted(); out != nil && ev.repeated[out.key] == out.ID {
-		delete(ev.repeated, out.key)
-	}
 	ev.putEventLocked(&ev.refusals, &e)
 	ev.repeated[key] = ev.last
 }
 
-const (
-	disconnected = "disconnected"
-	// the session.Report.What for a connection that the server closes
-	closedByServer = "client cut off"
-)
+const disconnected = "disconnected"
 
 // countRepeat increments the count of a recent identical refusal, and reports whether there was
-// one.
-func (ev *events) countRepeat(key repetition) bool {
+// one. If not, it sets key.subject for the new event.
+//
+// A client's first refusal has a key without a subject. Refusals of other topics or filters get
+// their own events, but only up to maxVariants, so that one client cannot evict everyone's events.
+// Any further ones are counted in one more event.
+func (ev *events) countRepeat(key *repetition, subject string) bool {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
-	id, known := ev.repeated[key]
-	if !known {
-		return false
+	now := ev.now()
+	same := ev.findRepeatLocked(key, now)
+	if first := same; first != nil && first.details.subject() != subject {
+		key.subject = subject
+		if same = ev.findRepeatLocked(key, now); same == nil {
+			if first.variants++; first.variants > maxVariants {
+				key.subject = "\x00" // not a valid topic
+				same = ev.findRepeatLocked(key, now)
+			}
+		}
 	}
-	before := ev.refusals.find(id)
-	if before == nil || ev.now().Sub(before.Time) >= repeatWindow {
-		return false
+	if same != nil {
+		same.Count++
+		same.last = now
 	}
-	before.Count++
-	return true
+	return same != nil
+}
+
+func (ev *events) findRepeatLocked(key *repetition, now time.Time) *Event {
+	if id, known := ev.repeated[*key]; known {
+		if e := ev.refusals.find(id); e != nil && now.Sub(e.Time) < repeatWindow {
+			return e
+		}
+	}
+	return nil
 }
 
 func eventOf(r *session.Report) Event {
@@ -289,13 +323,6 @@ func truncate(s string) string {
 	return s[:end]
 }
 
-// OnEvent is the callback for session.Options.Event. It records disconnects and does not block.
-func (h *History) OnEvent(e *session.Event) { h.events.connection(e) }
-
-// OnReport is the callback for session.Options.Report. It records the client problems that are also
-// logged, and does not block.
-func (h *History) OnReport(r *session.Report) { h.events.report(r) }
-
 // RecordAction records an operator's action.
 func (h *History) RecordAction(e Event) {
 	h.events.mu.Lock()
@@ -314,54 +341,7 @@ func (e *Event) format() {
 	if e.Code == "" && e.hasCode {
 		e.Code = e.code.String()
 	}
-}
-
-// EventPage is one page of events, newest first.
-type EventPage struct {
-	Events []Event `json:"events"`
-	Next   int64   `json:"next,omitempty" doc:"Pass this as before to get older events. Absent on the last page."`
-}
-
-// EventQuery selects events. An empty field matches every event.
-type EventQuery struct {
-	Client  string
-	Address string // a prefix
-	What    string // a substring, so "refused" also finds "client refused"
-	Before  int64  // only IDs below this one; 0 starts at the newest
-	Limit   int
-}
-
-// Events returns a page of disconnects, refusals and operator actions, newest first. The node keeps
-// up to 11,000 events, in memory only.
-func (a *Admin) Events(q EventQuery) EventPage {
-	ev := a.opts.History.events
-	ev.mu.Lock()
-	defer ev.mu.Unlock()
-	q.Client, q.Limit = cloneTruncated(q.Client), min(max(q.Limit, 1), MaxPageSize)
-	p := EventPage{Events: []Event{}}
-	rings := []*ring{&ev.disconnects, &ev.refusals, &ev.actions}
-	at := make([]int, len(rings))
-	for {
-		newest := -1
-		var e *Event
-		for i, r := range rings {
-			if one := r.at(at[i]); one != nil && (e == nil || one.ID > e.ID) {
-				newest, e = i, one
-			}
-		}
-		if e == nil {
-			return p
-		}
-		at[newest]++
-		e.format()
-		if q.Before != 0 && e.ID >= q.Before || q.Client != "" && e.Client != q.Client ||
-			!strings.HasPrefix(e.Address, q.Address) || !strings.Contains(e.What, q.What) {
-			continue
-		}
-		if len(p.Events) == q.Limit {
-			p.Next = p.Events[q.Limit-1].ID
-			return p
-		}
-		p.Events = append(p.Events, *e)
+	if e.Hint == "" && e.churn {
+		e.Hint = churnHint
 	}
 }

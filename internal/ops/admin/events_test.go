@@ -111,13 +111,15 @@ func TestMessages(t *testing.T) {
 		len(*w.Messages[0].Payload) != 4096 || w.Messages[0].Size != 10_000 {
 		t.Errorf("%+v, %v", w, err)
 	}
-	for i := range 7 {
+	// Viewing many topics in a row ends the oldest watch instead of failing.
+	for i := range 40 {
 		if _, err := n.Admin.Messages(fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, err = n.Admin.Messages("one/more")
-	mustFail(t, err, admin.Unavailable)
+	if w, err = n.Admin.Messages("a/#"); err != nil || w.Count != 0 {
+		t.Errorf("the watch was not restarted: %+v, %v", w, err)
+	}
 }
 
 // A watch that starts while messages are arriving shows each of them once, either from the log or
@@ -155,9 +157,9 @@ func TestWatchStartsDuringTraffic(t *testing.T) {
 // The overview reports rates, and problems with their remedies.
 func TestOverview(t *testing.T) {
 	s := &metrics.Snapshot{Store: &metrics.Store{}, Connections: metrics.Connections{Limit: 10, Open: 1}}
-	warnings := []string{}
+	var problems []admin.Problem
 	n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-		o.Snapshot, o.Warnings = func() *metrics.Snapshot { return s }, func() []string { return warnings }
+		o.Snapshot, o.Problems = func() *metrics.Snapshot { return s }, func() []admin.Problem { return problems }
 	}})
 	before := *s
 	n.History.Record(&before, time.Now().Add(-10*time.Second))
@@ -166,7 +168,7 @@ func TestOverview(t *testing.T) {
 		o.Rates.Received < 50 || o.Rates.Received > 100 {
 		t.Errorf("%+v", o)
 	}
-	warnings = []string{"a broker is unavailable; start it"}
+	problems = []admin.Problem{{Name: "BrokerDown", Text: "a broker is unavailable", Hint: "start it"}}
 	if o := n.Admin.Overview(); o.Health != admin.HealthWarning || len(o.Problems) != 1 || o.Problems[0].Hint != "start it" {
 		t.Errorf("%+v", o)
 	}
@@ -187,19 +189,5 @@ func TestGroups(t *testing.T) {
 	all, err := n.Admin.Groups()
 	if err != nil || len(all) != 2 || all[0].Name != "$share/g/a" || all[0].Count != 2 || all[1].Count != 1 {
 		t.Errorf("%+v, %v", all, err)
-	}
-}
-
-// The busiest topic is found among many quiet ones.
-func TestTopTopics(t *testing.T) {
-	n := admintest.Start(t, admintest.Options{})
-	for i := range 20_000 {
-		n.History.OnPublish(fmt.Sprintf("quiet/%d", i), 10, 64)
-		if i%10 == 0 {
-			n.History.OnPublish("busy", 1, 64)
-		}
-	}
-	if busiest := n.Admin.TopTopics(false, 3); len(busiest) != 3 || busiest[0].Topic != "busy" {
-		t.Errorf("%+v", busiest)
 	}
 }

@@ -1,29 +1,28 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Explanation follows a message's path to a client step by step, up to the first thing that blocks
 // it.
 type Explanation struct {
-	Steps  []Step `json:"steps"`
-	Cause  string `json:"cause,omitempty" doc:"Why the message does not arrive. Absent if this node found no problem."`
-	Remedy string `json:"remedy,omitempty"`
+	Steps   []Step `json:"steps" doc:"The findings in the order of a message's path, up to the cause."`
+	Cause   string `json:"cause,omitempty" doc:"Why the message does not arrive. Absent if this node found no problem, or cannot tell."`
+	Remedy  string `json:"remedy,omitempty" doc:"How to remove the cause."`
+	Unknown string `json:"unknown,omitempty" doc:"What this node could not check. If it is present, the absence of a cause does not mean that the message arrives."`
 }
 
 // Step is the finding of one check.
 type Step struct {
-	About string `json:"about" enum:"topic,client,filter,delivery"`
-	Text  string `json:"text"`
+	About string `json:"about" enum:"topic,client,filter,delivery" doc:"The part of the path that was checked."`
+	Text  string `json:"text" doc:"The finding. The wording can change between versions."`
 }
 
 const (
@@ -33,19 +32,27 @@ const (
 	// This many session takeovers within takeoverWindow indicate a duplicate client ID.
 	takeoverThreshold = 3
 	takeoverWindow    = time.Minute
+
+	timeFormat = time.DateTime + " MST"
+)
+
+// Remedies that several checks give.
+const (
+	lookUpReason = "look up the reason in docs/log-messages.md"
+	keepSession  = "connect with clean start off and a session expiry, so that messages are kept while the client is offline"
 )
 
 // explainer holds the state of one Explain call. Each of its check methods may add steps, and
 // reports whether the message gets past that stage.
 type explainer struct {
-	a             *Admin
-	topic         string
-	id            string
-	now           time.Time
-	out           *Explanation
-	client        *Client // nil until checkClient has found it
-	events        []Event // the client's events, newest first
-	fallbackCause string  // the cause to report if no recent message was found and no check fails
+	a        *Admin
+	topic    string
+	id       string
+	now      time.Time
+	out      *Explanation
+	client   *Client     // nil until checkClient has found it
+	last     *Seen       // the last message on the topic, if one was found; its Time is set
+	fallback Explanation // the cause to report if no check fails
 }
 
 // Explain diagnoses whether messages on a topic reach a client, and if not, why. If either the
@@ -60,9 +67,11 @@ func (a *Admin) Explain(name, client string) (*Explanation, error) {
 		checks = append(checks, e.checkTopic, e.checkStore, e.checkPublishes)
 	}
 	if client != "" {
-		checks = append(checks, e.checkTakeovers, e.checkClient)
+		checks = append(checks, e.checkTakeovers, e.checkFlapping, e.checkClient)
 		if name != "" {
 			checks = append(checks, e.checkSubscription, e.checkDelivery)
+		} else {
+			checks = append(checks, e.checkRefusals, e.checkSpelling)
 		}
 		checks = append(checks, e.checkBacklog)
 	}
@@ -71,9 +80,7 @@ func (a *Admin) Explain(name, client string) (*Explanation, error) {
 			return e.out, nil
 		}
 	}
-	if e.fallbackCause != "" {
-		e.stop(e.fallbackCause, fmt.Sprintf("publish a test message: rocketmqtt pub -t '%s' -q 1 -m test", name))
-	}
+	e.stop(e.fallback.Cause, e.fallback.Remedy)
 	return e.out, nil
 }
 
@@ -87,6 +94,16 @@ func (e *explainer) stop(cause, remedy string) bool {
 	e.out.Cause, e.out.Remedy = cause, remedy
 	return false
 }
+
+// unknown records something that this node cannot check.
+func (e *explainer) unknown(text string) {
+	if e.out.Unknown != "" {
+		text = e.out.Unknown + ". Also, " + text
+	}
+	e.out.Unknown = text
+}
+
+func (e *explainer) isRecent(ev *Event) bool { return e.now.Sub(ev.last) < recentWindow }
 
 // ago formats the time since t.
 func (e *explainer) ago(t time.Time) string {
@@ -107,10 +124,30 @@ func (e *explainer) checkTopic() bool {
 			"give the topic exactly as it is published, without + or #")
 	case !topic.ValidName(e.topic):
 		return e.stop(fmt.Sprintf("%q is not a valid MQTT topic", e.topic), "a topic must be 1 to 65535 bytes of UTF-8, without U+0000")
+	case topic.IsDelayed(e.topic):
+		return e.checkDelayedTopic()
 	case !router.MayPublish(topic.First(e.topic)):
+		if strings.HasPrefix(e.topic, "$SYS/") && e.a.Topic(e.topic) != nil {
+			return true // the node publishes it
+		}
 		return e.stop("clients may not publish to this topic because its first level is reserved", "use a different first level")
 	}
 	return true
+}
+
+// checkDelayedTopic continues with the topic that a message to $delayed/SECONDS/TOPIC arrives on.
+func (e *explainer) checkDelayedTopic() bool {
+	if _, enabled := e.a.opts.Sessions.Delays(); !enabled {
+		e.step("topic", "delayedPublish is off, so this is an ordinary topic and its messages are not delayed")
+		return true
+	}
+	_, inner, err := topic.ParseDelayed(e.topic)
+	if err != nil {
+		return e.stop("publishes to this topic are refused: "+err.Error(), "publish to a topic such as $delayed/60/fleet/7/set")
+	}
+	e.step("topic", "messages to this topic are delayed, and then published to %q", inner)
+	e.topic = inner
+	return e.checkTopic()
 }
 
 // checkStore checks that the store accepts messages at all.
@@ -119,89 +156,6 @@ func (e *explainer) checkStore() bool {
 	if err == nil {
 		return true
 	}
-	p := ProblemOf(err.Error())
-	return e.stop("this node is not accepting messages: "+p.Text, cmp.Or(p.Hint, "run rocketmqtt doctor to find the cause"))
-}
-
-// checkPublishes looks for recent messages on the topic, and for recent publishes that were
-// refused.
-func (e *explainer) checkPublishes() bool {
-	seen, err := e.a.Messages(e.topic)
-	refused := e.refusedPublish()
-	switch {
-	case err != nil:
-		e.step("topic", "failed to read the log: %v", err)
-	case len(seen.Messages) > 0:
-		last := &seen.Messages[0]
-		when := "recently"
-		if last.Time != nil {
-			when = e.ago(*last.Time)
-		}
-		e.step("topic", "the last message arrived %s with QoS %d", when, last.QoS)
-		if refused != nil && (last.Time == nil || refused.Time.Before(*last.Time)) {
-			refused = nil // a later publish succeeded
-		}
-	default:
-		e.fallbackCause = "nothing was published to this topic recently"
-		if near := e.similarTopic(); near != "" {
-			e.fallbackCause += fmt.Sprintf(", but clients do publish to the similar topic %s", near)
-		}
-		e.step("topic", "found no QoS 1 or 2 message on this topic in the recent part of the log")
-	}
-	if refused != nil && lacksRocketMQTopic(refused, e.topic) {
-		return e.stop(
-			fmt.Sprintf(
-				"no RocketMQ topic can be created for the first-level topic %q: either the limit maxFirstTopics=%s has been "+
-					"reached, or RocketMQ rejects the name", firstLevel(e.topic), e.a.setting("maxFirstTopics")),
-			"raise maxFirstTopics, set defaultTopic, or use a first-level topic that already exists in RocketMQ")
-	}
-	if refused != nil {
-		return e.stop(fmt.Sprintf("a publish to this topic by client %q was refused %s: %s",
-			refused.Client, e.ago(refused.Time), refused.Reason),
-			cmp.Or(refused.Hint, fmt.Sprintf("run rocketmqtt check --client '%s' --user '%s' --topic '%s' to see which rule applies",
-				refused.Client, refused.User, e.topic)))
-	}
-	return true
-}
-
-// refusedPublish returns the most recent refused publish to the topic, or nil.
-func (e *explainer) refusedPublish() *Event {
-	return find(e.a.Events(EventQuery{What: "publish refused", Limit: MaxPageSize}).Events, func(ev *Event) bool {
-		return e.now.Sub(ev.Time) < recentWindow && (hasFact(ev, "topic", e.topic) || lacksRocketMQTopic(ev, e.topic))
-	})
-}
-
-// lacksRocketMQTopic reports whether ev records a publish that was refused because RocketMQ has no
-// topic for the first level of the given MQTT topic. It matches the text of the store's error.
-func lacksRocketMQTopic(ev *Event, name string) bool {
-	return strings.Contains(ev.About, fmt.Sprintf("%v: first-level topic %q ", store.ErrTopic, firstLevel(name)))
-}
-
-// firstLevel returns the first-level topic, which determines the name of the RocketMQ topic. A
-// leading slash is ignored.
-func firstLevel(name string) string { return topic.First(strings.TrimPrefix(name, "/")) }
-
-func hasFact(ev *Event, name, value string) bool {
-	return slices.Contains(strings.Split(ev.About, " "), name+"="+cloneTruncated(value)) || strings.HasSuffix(ev.About,
-		name+"="+cloneTruncated(value))
-}
-
-func find(events []Event, is func(*Event) bool) *Event {
-	for i := range events {
-		if is(&events[i]) {
-			return &events[i]
-		}
-	}
-	return nil
-}
-
-// similarTopic returns a topic that clients do publish to and that differs from e.topic only in
-// case, spaces or slashes. It returns "" if there is none.
-func (e *explainer) similarTopic() string {
-	for _, l := range e.a.TopTopics(false, MaxPageSize) {
-		if l.Topic != e.topic && normalize(l.Topic) == normalize(e.topic) {
-			return l.Topic
-		}
-	}
-	return ""
+	p := health.Of(err, Problem{Hint: "run rocketmqtt doctor to find the cause"})
+	return e.stop("this node is not accepting messages: "+p.Text, p.Hint)
 }

@@ -4,18 +4,19 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // checkTakeovers checks whether another client with the same ID keeps taking over the session.
 func (e *explainer) checkTakeovers() bool {
-	e.events = e.a.Events(EventQuery{Client: e.id, Limit: lookBackEvents}).Events
 	var taken []Event
-	for _, ev := range e.events {
+	for _, ev := range e.a.Events(EventQuery{Client: e.id, Limit: lookBackEvents}).Events {
 		if ev.Code == mqtt.SessionTakenOver.String() && e.now.Sub(ev.Time) < takeoverWindow {
 			taken = append(taken, ev)
 		}
@@ -30,8 +31,13 @@ func (e *explainer) checkTakeovers() bool {
 			break
 		}
 	}
-	return e.stop(fmt.Sprintf("the session was taken over %d times within a minute, so two clients are using this ID (from %s)",
-		len(taken), from), "give each client a unique ID")
+	return e.stop(fmt.Sprintf("the session was taken over %d times within a minute (from %s)", len(taken), from), duplicateIDRemedy)
+}
+
+// checkFlapping checks whether the client keeps reconnecting.
+func (e *explainer) checkFlapping() bool {
+	s, flapping := e.a.opts.History.flapping.of(e.id, e.now)
+	return !flapping || e.stop(fmt.Sprintf("the client keeps reconnecting: %s%s", s, e.lastDisconnect()), s.remedy())
 }
 
 func host(address string) string { return address[:max(strings.LastIndexByte(address, ':'), 0)] }
@@ -44,7 +50,8 @@ func (e *explainer) checkClient() bool {
 		return e.explainAbsence()
 	}
 	if err != nil {
-		return e.stop(err.Error(), "try again; /readyz reports the cause")
+		e.unknown("failed to look up the client: " + err.Error())
+		return false
 	}
 	e.client = one
 	kept := "its session ends when it disconnects"
@@ -54,7 +61,7 @@ func (e *explainer) checkClient() bool {
 	switch one.State {
 	case Online:
 		e.step("client", "online on this node since %s, from %s; %s",
-			one.Connection.Since.Format(time.DateTime), one.Connection.Address, kept)
+			one.Connection.Since.Format(timeFormat), one.Connection.Address, kept)
 	case Elsewhere:
 		e.step("client", "online on another node; %s", kept)
 	default:
@@ -68,40 +75,60 @@ func formatExpiry(seconds uint32) string {
 	if seconds == never {
 		return "unlimited"
 	}
-	return (time.Duration(seconds) * time.Second).String()
+	for _, unit := range []struct {
+		seconds uint32
+		name    string
+	}{{86400, "day"}, {3600, "hour"}, {60, "minute"}} {
+		if seconds%unit.seconds == 0 {
+			return plural(int64(seconds/unit.seconds), unit.name)
+		}
+	}
+	return plural(int64(seconds), "second")
 }
 
-// lastDisconnect returns a suffix that describes the client's last disconnect or refusal, or "" if
-// none is recorded.
+// lastEnd returns the client's last disconnect or refusal, or nil if none is recorded.
+func (e *explainer) lastEnd() *Event {
+	return e.newestOfClient(func(ev *Event) bool { return ev.What == disconnected || ev.What == session.ReportRefused })
+}
+
+func (e *explainer) newestOfClient(match func(*Event) bool) *Event {
+	id := truncate(e.id)
+	return e.a.opts.History.events.newest(func(ev *Event) bool { return ev.Client == id && match(ev) })
+}
+
+// lastDisconnect returns a suffix that describes lastEnd, or "" if there is none.
 func (e *explainer) lastDisconnect() string {
-	ev := find(e.events, func(ev *Event) bool { return ev.What == "disconnected" || ev.What == "client refused" })
-	if ev == nil {
+	switch ev := e.lastEnd(); {
+	case ev == nil:
 		return ""
+	case ev.What == session.ReportRefused:
+		return fmt.Sprintf(". It was refused %s: %s", e.ago(ev.last), ev.Reason)
+	default:
+		return fmt.Sprintf(". It disconnected %s: %s", e.ago(ev.last), cmp.Or(ev.Reason, "closed by the "+ev.By))
 	}
-	if ev.What == "client refused" {
-		return fmt.Sprintf(". It was refused %s: %s", e.ago(ev.Time), ev.Reason)
-	}
-	return fmt.Sprintf(". It disconnected %s: %s", e.ago(ev.Time), cmp.Or(ev.Reason, "closed by the "+ev.By))
 }
 
 // explainAbsence explains why the client has neither a connection nor a session.
 func (e *explainer) explainAbsence() bool {
-	ev := find(e.events, func(ev *Event) bool { return ev.What == "disconnected" || ev.What == "client refused" })
+	const check = "check the exact spelling of the ID, the address and port that the device connects to, " +
+		"and the events for failed handshakes"
+	ev := e.lastEnd()
 	switch {
+	case ev == nil && e.a.opts.Peers == nil && e.a.opts.History.events.hasAllEvents():
+		return e.stop("no client with this ID has connected since the node started", check)
 	case ev == nil:
-		return e.stop("no client with this ID has connected since the node started",
-			"check the exact spelling of the ID, and the address and port that the device connects to")
-	case ev.What == "client refused":
-		return e.stop(fmt.Sprintf("the client was refused %s: %s", e.ago(ev.Time), ev.Reason),
-			cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
+		e.unknown("this node keeps only its own recent events, and none of them says why the client is not connected")
+		return e.stop("the client is not connected and has no persistent session", check)
+	case ev.What == session.ReportRefused:
+		why, remedy := describeRefusal(ev, "publish to the will topic")
+		return e.stop(fmt.Sprintf("the client was refused %s: %s", e.ago(ev.last), why), remedy)
 	}
 	// many programs exit when a subscription is refused
 	if refused := e.refusedSubscription(); refused != nil {
 		return e.stopAtSubscription(refused)
 	}
 	return e.stop(fmt.Sprintf("the client disconnected %s (%s) and has no persistent session",
-		e.ago(ev.Time), cmp.Or(ev.Reason, "closed by the "+ev.By)),
-		"connect with clean start off and a session expiry, so that messages are kept while the client is offline")
+		e.ago(ev.last), cmp.Or(ev.Reason, "closed by the "+ev.By)), keepSession)
 }
 
 // checkSubscription looks for a subscription that matches the topic.
@@ -110,7 +137,9 @@ func (e *explainer) checkSubscription() bool {
 	var denied bool
 	var names []string
 	for _, f := range e.client.Filters {
-		names = append(names, f.Filter)
+		if !f.Given { // nobody chose it, so it cannot be misspelled
+			names = append(names, f.Filter)
+		}
 		switch {
 		case !f.matches(e.topic, e.id):
 		case f.Only != nil && !f.Only(e.topic):
@@ -118,16 +147,21 @@ func (e *explainer) checkSubscription() bool {
 		default:
 			e.step("filter", "%s matches, with QoS %d",
 				cmp.Or(map[bool]string{true: "the client's own p2p topic"}[f.Given], f.Filter), f.QoS)
+			if e.last != nil && !e.last.Retained && f.Since.After(e.last.Time.Add(time.Second)) {
+				e.step("filter",
+					"the subscription is newer than the last message, which was not retained, so the client has not received it")
+			}
 			return true
 		}
 	}
 	switch {
 	case denied:
-		return e.stop("the client is not allowed to read this topic", e.ruleHint())
+		return e.explainDeniedRead()
 	case refused != nil:
 		return e.stopAtSubscription(refused)
-	case len(names) == 0 && e.client.State == Elsewhere:
-		return e.stop("only the node that the client is connected to knows its subscriptions", "run the check on that node")
+	case e.client.Session == nil && e.client.State == Elsewhere:
+		e.unknown("only the node that the client is connected to knows its subscriptions; run the check on that node")
+		return false
 	case len(names) == 0:
 		return e.stop("the client has no subscriptions", "subscribe to "+e.topic)
 	}
@@ -135,24 +169,49 @@ func (e *explainer) checkSubscription() bool {
 	return e.stop(fmt.Sprintf("the topic matches none of the client's filters: %s%s", filter, why), fmt.Sprintf("subscribe to %s", e.topic))
 }
 
+// explainDeniedRead is for a client whose subscription matches a topic that it may not read.
+func (e *explainer) explainDeniedRead() bool {
+	cause := "the client is not allowed to read this topic"
+	if c := e.a.opts.Sessions.Client(e.id); c != nil {
+		if d := c.MayRead(e.topic); !d.Allowed {
+			cause += " (" + cmp.Or(d.Source, "no matching rule") + ")"
+		}
+	}
+	return e.stop(cause, permissionRemedy(e.client.User, "read this topic"))
+}
+
 // refusedSubscription returns the client's most recent refused subscription that matches the topic,
-// or nil.
+// or nil. If no topic was given, any filter matches.
 func (e *explainer) refusedSubscription() *Event {
-	return find(e.events, func(ev *Event) bool {
-		filter, of := strings.CutPrefix(ev.About, "filter=")
-		filter, _, _ = strings.Cut(filter, " ")
-		return of && ev.What == "subscription refused" && e.now.Sub(ev.Time) < recentWindow && topic.Match(filter, e.topic)
+	return e.newestOfClient(func(ev *Event) bool {
+		return ev.What == session.ReportSubscriptionRefused && e.isRecent(ev) &&
+			(e.topic == "" || (&Filter{Filter: ev.details.filter}).matches(e.topic, e.id))
 	})
 }
 
 func (e *explainer) stopAtSubscription(refused *Event) bool {
-	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s (%s)", e.ago(refused.Time), refused.Reason, refused.About),
-		cmp.Or(refused.Hint, e.ruleHint()))
+	why, remedy := describeRefusal(refused, fmt.Sprintf("read %q", refused.details.filter))
+	return e.stop(fmt.Sprintf("the client's subscription was refused %s: %s", e.ago(refused.last), why), remedy)
 }
 
-func (e *explainer) ruleHint() string {
-	return fmt.Sprintf("run rocketmqtt check --client '%s' --topic '%s' to see which rule applies, then add a rule that allows access",
-		e.id, e.topic)
+// checkRefusals runs if no topic was given. It checks whether the client's current connection was
+// refused a publish, or a subscription that it still lacks.
+func (e *explainer) checkRefusals() bool {
+	c := e.client.Connection
+	if c == nil {
+		return true
+	}
+	if ev := e.refusedSubscription(); ev != nil && ev.last.After(c.Since) &&
+		!slices.ContainsFunc(e.client.Filters, func(f Filter) bool { return f.Filter == ev.details.filter }) {
+		return e.stopAtSubscription(ev)
+	}
+	if ev := e.newestOfClient(func(ev *Event) bool {
+		return ev.What == session.ReportPublishRefused && ev.last.After(c.Since)
+	}); ev != nil {
+		why, _ := describeRefusal(ev, "")
+		e.step("client", "its publish to %q was refused %s: %s", ev.details.topic, e.ago(ev.last), why)
+	}
+	return true
 }
 
 // matches reports whether f delivers messages on the given topic to the client with the given ID.
@@ -166,11 +225,10 @@ func (f *Filter) matches(name, id string) bool {
 
 // checkDelivery looks for anything that prevents delivery although a subscription matches.
 func (e *explainer) checkDelivery() bool {
-	if ev := find(e.events, func(ev *Event) bool {
-		return ev.What == "message not sent" && e.now.Sub(ev.Time) < recentWindow && hasFact(ev, "topic", e.topic)
-	}); ev != nil {
-		return e.stop(fmt.Sprintf("a message was not sent to the client %s: %s", e.ago(ev.Time), ev.Reason),
-			cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
+	if ev := e.newestOfClient(func(ev *Event) bool {
+		return ev.What == session.ReportNotSent && e.isRecent(ev) && ev.details.topic == truncate(e.topic)
+	}); ev != nil && (e.last == nil || !ev.last.Before(*e.last.Time)) {
+		return e.stop(fmt.Sprintf("a message was not sent to the client %s: %s", e.ago(ev.last), ev.Reason), cmp.Or(ev.Hint, lookUpReason))
 	}
 	direct, qos := false, byte(0)
 	var shared, noLocal string
@@ -220,33 +278,5 @@ func (e *explainer) checkSharedGroup(name string) bool {
 			}
 		}
 	}
-	return true
-}
-
-// checkBacklog checks whether the client keeps up with the messages that are sent to it.
-func (e *explainer) checkBacklog() bool {
-	c := e.client.Connection
-	switch {
-	case e.client.State == Offline:
-		ev := find(e.events, func(ev *Event) bool { return ev.What == "client refused" })
-		if ev != nil {
-			return e.stop(fmt.Sprintf("the client is offline, and was refused %s: %s", e.ago(ev.Time), ev.Reason),
-				cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
-		}
-		return e.stop("the client is offline, so its messages are kept in its session",
-			"reconnect with the same client ID and clean start off")
-	case c == nil:
-		return true
-	case c.Unacknowledged >= c.Window:
-		return e.stop(fmt.Sprintf("delivery is paused because the client has too many unacknowledged messages (%d)", c.Unacknowledged),
-			"the client is stuck or does not send PUBACK: restart it, or make it acknowledge each message before processing it")
-	case c.Full:
-		return e.stop("the client is not reading the data that is sent to it",
-			"the client is stuck, or its network is too slow for its subscriptions")
-	case c.Behind:
-		return e.stop(fmt.Sprintf("the client is %d log records behind, and is catching up in order", c.Lag),
-			"wait, or make the client acknowledge faster; several clients can split the load with $share/")
-	}
-	e.step("delivery", "the client is keeping up: %d sent, %d not yet acknowledged", c.Sent, c.Unacknowledged)
 	return true
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -10,7 +11,7 @@ import (
 // normalize removes the differences that commonly come from typos in a topic: case, spaces and
 // extra slashes.
 func normalize(name string) string {
-	return strings.ToLower(strings.Trim(strings.ReplaceAll(strings.ReplaceAll(name, " ", ""), "//", "/"), "/"))
+	return strings.ToLower(strings.Trim(strings.ReplaceAll(strings.Join(strings.Fields(name), ""), "//", "/"), "/"))
 }
 
 // nearestMiss is called when none of the filters matches a topic. It returns the filter that comes
@@ -26,6 +27,9 @@ func nearestMiss(filters []string, name string) (filter, why string) {
 			best, filter, why = near, f, text
 		}
 	}
+	if strings.Contains(filter, " ") {
+		filter = strconv.Quote(filter)
+	}
 	if why != "" {
 		why = " (" + why + ")"
 	}
@@ -35,21 +39,35 @@ func nearestMiss(filters []string, name string) (filter, why string) {
 	return filter, why
 }
 
+// nearMiss names the difference if a filter would match a topic but for case, spaces or slashes.
+// Otherwise it returns "".
+func nearMiss(filter, name string) string {
+	for _, difference := range []struct {
+		remove func(string) string
+		text   string
+	}{
+		{func(s string) string { return strings.TrimRight(s, " ") }, "only one of them has a trailing space"},
+		{func(s string) string { return strings.TrimLeft(s, " ") }, "only one of them has a leading space"},
+		{func(s string) string { return strings.TrimPrefix(s, "/") }, "only one of them has a leading slash"},
+		{func(s string) string { return strings.TrimSuffix(s, "/") }, "only one of them has a trailing slash"},
+		{strings.ToLower, "topics are case-sensitive"},
+		{normalize, "case, spaces or slashes differ"},
+	} {
+		if topic.Match(difference.remove(filter), difference.remove(name)) {
+			return difference.text
+		}
+	}
+	return ""
+}
+
 // compare scores how close a filter comes to matching a topic, and explains why it does not match.
 func compare(filter, name string) (near int, why string) {
 	const nearMatch = 1000 // higher than any number of matching levels
-	switch {
-	case name != "" && name[0] == '$' && topic.Match(filter, name[1:]),
-		strings.HasPrefix(name, "$") && (filter == "#" || strings.HasPrefix(filter, "+/")):
+	if strings.HasPrefix(name, "$") && (filter == "#" || strings.HasPrefix(filter, "+/")) {
 		return nearMatch, "a leading wildcard does not match topics that begin with $"
-	case topic.Match(strings.TrimPrefix(filter, "/"), strings.TrimPrefix(name, "/")):
-		return nearMatch, "only one of them has a leading slash"
-	case topic.Match(strings.TrimSuffix(filter, "/"), strings.TrimSuffix(name, "/")):
-		return nearMatch, "only one of them has a trailing slash"
-	case topic.Match(strings.ToLower(filter), strings.ToLower(name)):
-		return nearMatch, "topics are case-sensitive"
-	case topic.Match(normalize(filter), normalize(name)):
-		return nearMatch, "spaces or slashes differ"
+	}
+	if why := nearMiss(filter, name); why != "" {
+		return nearMatch, why
 	}
 	levels, has := strings.Split(filter, "/"), strings.Split(name, "/")
 	for i, l := range levels {

@@ -4,14 +4,16 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -63,11 +65,29 @@ func TestExplain(t *testing.T) {
 		do            func(*admintest.Node)
 		want          string
 	}{
-		"no problem":        {topic, "7", subscribed("fleet/+/set"), ""},
-		"topic only":        {topic, "", publish, ""},
-		"a filter":          {"fleet/+/set", "", nil, `"fleet/+/set" is a topic filter, not a topic name`},
-		"a reserved topic":  {"$SYS/a", "", nil, "clients may not publish to this topic"},
-		"nothing published": {"fleet/7/get", "", publish, "nothing was published to this topic recently"},
+		"no problem":                       {topic, "7", subscribed("fleet/+/set"), ""},
+		"topic only":                       {topic, "", publish, ""},
+		"a filter":                         {"fleet/+/set", "", nil, `"fleet/+/set" is a topic filter, not a topic name`},
+		"a reserved topic":                 {"$SYS/a", "", nil, "clients may not publish to this topic"},
+		"nothing published":                {"fleet/7/get", "", publish, "nothing was published to this topic since the node started"},
+		"QoS 0 only":                       {topic, "", publishQoS0(topic), ""},
+		"published with a trailing space":  {topic, "", publishQoS0(topic + " "), `"fleet/7/set " (only one of them has a trailing space)`},
+		"published with a leading slash":   {topic, "", publishQoS0("/" + topic), `"/fleet/7/set" (only one of them has a leading slash)`},
+		"published with a trailing slash":  {topic, "", publishQoS0(topic + "/"), `"fleet/7/set/" (only one of them has a trailing slash)`},
+		"published in another case":        {topic, "", publishQoS0("Fleet/7/set"), `"Fleet/7/set" (topics are case-sensitive)`},
+		"published with a typo":            {topic, "", publishQoS0("fleet/7/ste"), `"fleet/7/ste" (the spelling differs)`},
+		"subscribed with a trailing space": {topic, "7", subscribed(topic + " "), `"fleet/7/set " (only one of them has a trailing space)`},
+		"second denied topic": {
+			"secret/b", "", func(n *admintest.Node) { c := n.Connect("7"); tryPublish(c, "secret/a"); tryPublish(c, "secret/b") },
+			"the client may not publish to this topic (no matching rule)",
+		},
+		"second denied filter": {
+			"secret/b", "7", func(n *admintest.Node) { n.Connect("7").TrySubscribe(1, "secret/a", "$share/g/secret/b") },
+			"the client's subscription was refused",
+		},
+		"offline, QoS 0": {
+			topic, "7", func(n *admintest.Node) { subscribeAndDisconnect(n, "7"); publishQoS0(topic)(n) }, "the last message had QoS 0",
+		},
 		"publish denied": {
 			"secret/a", "", func(n *admintest.Node) { tryPublish(n.Connect("7"), "secret/a") },
 			`a publish to this topic by client "7" was refused 0 s ago: `,
@@ -147,6 +167,40 @@ func TestExplain(t *testing.T) {
 	}
 }
 
+func publishQoS0(topic string) func(*admintest.Node) {
+	return func(n *admintest.Node) {
+		c := n.Connect("sensor")
+		c.Publish(topic, "21.5", 0)
+		c.Ping()
+	}
+}
+
+// A client that acknowledges slowly is not called stuck.
+func TestExplainSlowClient(t *testing.T) {
+	t.Parallel()
+	n := admintest.Start(t, admintest.Options{})
+	slow, back := n.Connect("7", receiveMaximumOne), n.Connect("back end")
+	slow.TrySubscribe(1, "a")
+	for range 20 {
+		back.Publish("a", "on", 1)
+	}
+	n.History.RecordLag(n.Sessions, time.Now().Add(-time.Minute))
+	slow.Acknowledge(mqtttest.Await[mqtt.Publish](slow))
+	mqtttest.Await[mqtt.Publish](slow)
+	if got := explain(t, n, "", "7"); !strings.Contains(got, "it acknowledged 1 in the last") {
+		t.Errorf("the cause is %q", got)
+	}
+}
+
+// If the node would not have seen a QoS 0 message, it says so and names no cause.
+func TestExplainUnknown(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	e, err := n.Admin.Explain(strings.Repeat("a", topictree.MaxName+1), "")
+	if err != nil || e.Cause != "" || !strings.Contains(e.Unknown, "QoS 0 messages are not stored") {
+		t.Errorf("%+v, %v", e, err)
+	}
+}
+
 func receiveMaximumOne(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
 
 // subscribeAndDisconnect connects a client, subscribes it to fleet/#, and disconnects it.
@@ -176,7 +230,9 @@ func tryPublish(c *mqtttest.Client, topic string) {
 // A store that accepts no messages is reported as the cause, regardless of the topic.
 func TestExplainFullDisk(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-		o.Accepting = func() error { return fmt.Errorf("1 byte is free; free space: %w", store.ErrFull) }
+		o.Accepting = func() error {
+			return &health.Error{Problem: health.Problem{Text: "the disk is full: 1 byte is free", Hint: "free space"}}
+		}
 	}})
 	n.Connect("back end").Publish("fleet/7/set", "on", 1)
 	e, err := n.Admin.Explain("fleet/7/set", "")

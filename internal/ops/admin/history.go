@@ -1,10 +1,14 @@
 package admin
 
 import (
+	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // History is a node's in-memory record of the recent past: a bounded number of events, and one day
@@ -12,12 +16,16 @@ import (
 // It is safe for concurrent use.
 type History struct {
 	events *events
-	topics *topics
+
+	refusals refusals
+	flapping flapping
+	churn    churn
+	lagging  lagging
 
 	mu     sync.Mutex
-	last   sample // from the last call to Record
-	fine   points // one point per Record, for an hour
-	coarse points // one point per minute, for a day
+	recent []sample // from the last calls to Record, oldest first
+	fine   points   // one point per Record, for an hour
+	coarse points   // one point per minute, for a day
 	sums   []float64
 	summed int
 	old    []sample // one sample every 5 minutes, for an hour
@@ -25,14 +33,16 @@ type History struct {
 
 // sample is a metrics snapshot and the time at which it was taken.
 type sample struct {
-	at time.Time
-	s  *metrics.Snapshot
+	at      time.Time
+	s       *metrics.Snapshot
+	process metrics.Process // only set by Record
 }
 
 const (
 	// RecordInterval is how often Record must be called.
 	RecordInterval = 10 * time.Second
 
+	recentSamples = 8 // a little more than a minute
 	finePoints    = 360
 	finePerCoarse = 6 // the number of 10-second points that are averaged into one per-minute point
 	coarsePoints  = 1440
@@ -43,9 +53,32 @@ const (
 // NewHistory returns an empty History.
 func NewHistory() *History {
 	return &History{
-		events: newEvents(), topics: newTopics(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints},
-		sums: make([]float64, len(allSeries)),
+		events: newEvents(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints},
+		sums: make([]float64, len(allSeries)), flapping: flapping{streaks: map[string]streak{}},
+		churn: churn{series: map[origin]churnSeries{}},
 	}
+}
+
+// OnEvent is the callback for session.Options.Event. It does not block.
+func (h *History) OnEvent(e *session.Event) {
+	h.events.connection(e, h.churn.observe(e))
+	h.flapping.observe(e)
+	if e.Kind == session.Connected {
+		h.refusals.accepted(e)
+	}
+}
+
+// OnReport is the callback for session.Options.Report. It records the client problems that are also
+// logged, and does not block.
+func (h *History) OnReport(r *session.Report) {
+	d := detailsOf(r.Error)
+	h.events.report(r, &d)
+	h.refusals.observe(r, &d, h.events.now())
+}
+
+// OnRefusal is the callback for server.Options.Refused. It does not block.
+func (h *History) OnRefusal(peer netip.AddrPort, why *mqtt.Error) {
+	h.OnReport(&session.Report{What: session.ReportRefused, Peer: session.Peer{Addr: peer}, Error: why})
 }
 
 // series defines one time series. Exactly one of total and gauge is set.
@@ -53,7 +86,7 @@ type series struct {
 	name string
 	// a counter, which is shown as a rate per second
 	total func(*metrics.Snapshot) int64
-	gauge func(s, before *metrics.Snapshot) float64 // a value that is shown as is
+	gauge func(now, before *sample) float64 // a value that is shown as is
 }
 
 var allSeries = []series{
@@ -64,11 +97,15 @@ var allSeries = []series{
 	{name: "connects", total: func(s *metrics.Snapshot) int64 { return s.Connections.Connects }},
 	{name: "refused", total: refused},
 	{name: "publishesRefused", total: publishesRefused},
-	{name: "dropped", total: dropped},
-	{name: "clients", gauge: func(s, _ *metrics.Snapshot) float64 { return float64(s.Sessions.Connected) }},
-	{name: "unacknowledged", gauge: func(s, _ *metrics.Snapshot) float64 { return float64(s.Sessions.Sending) }},
-	{name: "lag", gauge: func(s, _ *metrics.Snapshot) float64 { return float64(s.Sessions.FurthestBehind) }},
-	{name: "syncSeconds", gauge: syncSeconds},
+	{name: "dropped", total: (*metrics.Snapshot).MessagesDropped},
+	{name: "clients", gauge: func(now, _ *sample) float64 { return float64(now.s.Sessions.Connected) }},
+	{name: "unacknowledged", gauge: func(now, _ *sample) float64 { return float64(now.s.Sessions.Sending) }},
+	{name: "lag", gauge: func(now, _ *sample) float64 { return float64(now.s.Sessions.FurthestBehind) }},
+	{name: "syncSeconds", gauge: func(now, before *sample) float64 { return syncSeconds(now.s, before.s) }},
+	{name: "cpu", gauge: func(now, before *sample) float64 {
+		return (now.process.CPUSeconds - before.process.CPUSeconds) / secondsBetween(now, before)
+	}},
+	{name: "memory", gauge: func(now, _ *sample) float64 { return now.process.ResidentBytes }},
 }
 
 func sum(byQoS [3]int64) int64 { return byQoS[0] + byQoS[1] + byQoS[2] }
@@ -80,11 +117,7 @@ func refused(s *metrics.Snapshot) int64 {
 
 func publishesRefused(s *metrics.Snapshot) int64 {
 	r := &s.Rejected
-	return r.Topic + r.Denied + r.Retain + r.Full + r.TooLarge + r.Quota + r.Failed + r.Throttled
-}
-
-func dropped(s *metrics.Snapshot) int64 {
-	return s.Dropped.Full + s.Dropped.Expired + s.Dropped.TooLarge + s.Dropped.SharedGone + s.Dropped.QueueLimit
+	return r.Topic + r.Denied + r.Retain + r.Full + r.TooLarge + r.Quota + r.Failed + r.Throttled + r.Delayed
 }
 
 // syncSeconds returns the average time that a publisher waited for the embedded log between the two
@@ -103,13 +136,15 @@ func syncSeconds(s, before *metrics.Snapshot) float64 {
 // value returns the value of the series for the interval between two samples.
 func (se *series) value(now, before *sample) float64 {
 	if se.gauge != nil {
-		return se.gauge(now.s, before.s)
+		return se.gauge(now, before)
 	}
 	if before.s == nil {
 		return 0
 	}
-	return float64(se.total(now.s)-se.total(before.s)) / max(now.at.Sub(before.at).Seconds(), 1e-3)
+	return float64(se.total(now.s)-se.total(before.s)) / secondsBetween(now, before)
 }
+
+func secondsBetween(now, before *sample) float64 { return max(now.at.Sub(before.at).Seconds(), 1e-3) }
 
 // points holds the values of all series over time, oldest first. When it is full, the oldest point
 // is dropped.
@@ -133,13 +168,16 @@ func (p *points) put(at time.Time, values []float64) {
 
 // Record adds a snapshot to the time series. It must be called every RecordInterval.
 func (h *History) Record(s *metrics.Snapshot, at time.Time) {
+	h.refusals.purge(at)
+	h.flapping.purge(at)
+	h.churn.purge(at)
+	now := sample{at: at, s: s, process: metrics.ReadProcess()}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	now := sample{at, s}
-	if h.last.s != nil {
+	if len(h.recent) > 0 {
 		values := make([]float64, len(allSeries))
 		for i := range allSeries {
-			values[i] = allSeries[i].value(&now, &h.last)
+			values[i] = allSeries[i].value(&now, &h.recent[len(h.recent)-1])
 			h.sums[i] += values[i]
 		}
 		h.fine.put(at, values)
@@ -154,7 +192,7 @@ func (h *History) Record(s *metrics.Snapshot, at time.Time) {
 	if len(h.old) == 0 || at.Sub(h.old[len(h.old)-1].at) >= oldEvery {
 		h.old = append(h.old[max(0, len(h.old)+1-oldSamples):], now)
 	}
-	h.last = now
+	h.recent = append(h.recent[max(0, len(h.recent)+1-recentSamples):], now)
 }
 
 // hourAgo returns the oldest snapshot of the last hour, or nil if there is none.
@@ -167,16 +205,23 @@ func (h *History) hourAgo() *metrics.Snapshot {
 	return h.old[0].s
 }
 
-func (h *History) lastSample() sample {
+// sampleBefore returns the newest recorded sample that has at least the given age, or else the
+// oldest recent one. Its snapshot is nil if nothing has been recorded.
+func (h *History) sampleBefore(now time.Time, age time.Duration) (found sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.last
+	for _, found = range slices.Backward(h.recent) {
+		if now.Sub(found.at) >= age {
+			break
+		}
+	}
+	return found
 }
 
 // Series holds the values of all time series.
 type Series struct {
 	Times  []int64              `json:"times" doc:"Unix times in seconds."`
-	Values map[string][]float32 `json:"values" doc:"Maps the name of each series to one value per entry in times. received, sent, connects, refused, publishesRefused and dropped are rates per second. receivedBytes and sentBytes are bytes per second. clients, unacknowledged and lag are the values at that time. syncSeconds is the average time that a publisher waited for the embedded log."`
+	Values map[string][]float32 `json:"values" doc:"Maps the name of each series to one value per entry in times. received, sent, connects, refused, publishesRefused and dropped are rates per second. receivedBytes and sentBytes are bytes per second. clients, unacknowledged and lag are the values at that time. syncSeconds is the average time that a publisher waited for the embedded log. cpu is the average number of cores that the process used, and memory is its resident size in bytes. Both are 0 if the operating system does not report them."`
 }
 
 // Series returns the last hour in steps of 10 s, or the last day in steps of a minute.

@@ -11,6 +11,7 @@ import (
 // Node is one of the nodes that share the store.
 type Node struct {
 	Name string     `json:"name" doc:"The name of this node, or the numeric ID of another node."`
+	ID   string     `json:"id,omitempty" doc:"The name under which the other nodes list this one. It changes at a restart. Present only for the node that answered, and only on RocketMQ."`
 	Self bool       `json:"self" doc:"True for the node that answered the request."`
 	Seen *time.Time `json:"seen,omitempty" doc:"When this node last heard from the other node."`
 }
@@ -18,6 +19,9 @@ type Node struct {
 // Nodes returns this node and the other nodes that it believes to be alive.
 func (a *Admin) Nodes() []Node {
 	all := []Node{{Name: a.opts.Node, Self: true}}
+	if a.opts.PeerID != nil {
+		all[0].ID = PeerName(a.opts.PeerID())
+	}
 	if a.opts.Peers != nil {
 		all = append(all, a.opts.Peers()...)
 	}
@@ -26,7 +30,7 @@ func (a *Admin) Nodes() []Node {
 
 // Setting is a configuration key and its effective value.
 type Setting struct {
-	Key    string `json:"key"`
+	Key    string `json:"key" doc:"The configuration key."`
 	Value  string `json:"value" doc:"Secrets are masked."`
 	Source string `json:"source" doc:"Where the value was set, or why it was chosen."`
 }
@@ -48,7 +52,7 @@ func (a *Admin) setting(key string) string {
 type Group struct {
 	Name    string   `json:"name" doc:"$share/name/filter"`
 	Members []string `json:"members" doc:"The client IDs of up to 100 members that are connected to this node or have a persistent session."`
-	Count   int      `json:"count" doc:"The total number of members."`
+	Count   int      `json:"count" doc:"The number of such members. It omits members without a persistent session on other nodes."`
 	Pending int      `json:"pending" doc:"Messages that members on this node have not acknowledged yet."`
 	Lag     int64    `json:"lag" doc:"How far this node's part of the group is behind the end of the log, in records."`
 }
@@ -88,9 +92,9 @@ func (a *Admin) Groups() ([]Group, error) {
 
 // Storage describes the message store.
 type Storage struct {
-	Kind       string   `json:"kind" enum:"embedded,rocketmq"`
+	Kind       string   `json:"kind" enum:"embedded,rocketmq" doc:"The kind of store."`
 	Durability string   `json:"durability" doc:"Describes which failures an acknowledged message survives."`
-	PowerLoss  bool     `json:"survivesPowerLoss"`
+	PowerLoss  bool     `json:"survivesPowerLoss" doc:"Whether an acknowledged message survives a power loss."`
 	Log        *Log     `json:"log,omitempty" doc:"The embedded log."`
 	Brokers    []Broker `json:"brokers,omitempty" doc:"The RocketMQ brokers."`
 	Refused    int64    `json:"refused" doc:"Messages that the store has refused since startup."`
@@ -100,20 +104,23 @@ type Storage struct {
 // Log describes the embedded log.
 type Log struct {
 	Messages    int64     `json:"records" doc:"Records in the log, both messages and session changes."`
-	Bytes       int64     `json:"bytes"`
-	Oldest      time.Time `json:"oldest" doc:"Records from before this time have been deleted."`
-	DiskFree    int64     `json:"diskFree" doc:"Free disk space in bytes."`
+	Bytes       int64     `json:"bytes" doc:"The size of the log."`
+	Oldest      time.Time `json:"oldest" doc:"The log holds every record since this time."`
+	Trimmed     bool      `json:"trimmed" doc:"Older records have been deleted. If false, the log still begins with its first record."`
+	Kept        int64     `json:"kept" doc:"Messages from the deleted part of the log that are kept because they are pending for a session."`
+	InMemory    bool      `json:"inMemory,omitempty" doc:"True with persistence=false."`
+	DiskFree    int64     `json:"diskFree" doc:"Free disk space in bytes. With inMemory, the free part of maxMemoryStoreBytes."`
 	DiskReserve int64     `json:"diskReserve" doc:"Publishes are refused if fewer bytes than this are free."`
-	Full        bool      `json:"full"`
-	Wait        float64   `json:"wait" doc:"The recent average time until a published message is durable, in seconds."`
-	Retained    int64     `json:"retained"`
+	Full        bool      `json:"full" doc:"Publishes are being refused for lack of space."`
+	Wait        float64   `json:"wait" doc:"The average time until a publish is acknowledged, in seconds. It covers the last 5 to 15 s or, if nothing was written in that time, the time since startup."`
+	Retained    int64     `json:"retained" doc:"The number of retained messages."`
 }
 
 // Broker describes a RocketMQ broker.
 type Broker struct {
-	Name    string `json:"name"`
-	Address string `json:"address"`
-	State   string `json:"state" enum:"takes messages,away,disk full"`
+	Name    string `json:"name" doc:"The name of the RocketMQ broker."`
+	Address string `json:"address" doc:"The broker's host and port."`
+	State   string `json:"state" enum:"takes messages,away,disk full" doc:"takes messages: available. away: unavailable. disk full: it refuses messages for lack of space."`
 }
 
 // Storage returns the state of the message store.
@@ -133,6 +140,7 @@ func (a *Admin) Storage() Storage {
 	}
 	if log := now.s.Store; log != nil {
 		st.Log = logOf(log)
+		st.Log.InMemory = a.setting("persistence") == "false"
 		if st.Log.Wait = syncSeconds(now.s, before.s); st.Log.Wait == 0 {
 			st.Log.Wait = log.Append.Average(nil)
 		}
@@ -143,15 +151,15 @@ func (a *Admin) Storage() Storage {
 func logOf(s *metrics.Store) *Log {
 	return &Log{
 		Messages: s.NextOffset - s.FirstOffset, Bytes: s.Bytes, Oldest: s.Oldest, DiskFree: s.DiskFree, DiskReserve: s.DiskReserve,
-		Full: s.Full, Retained: s.Retained,
+		Trimmed: s.FirstOffset > 0, Kept: s.Kept, Full: s.Full, Retained: s.Retained,
 	}
 }
 
 // Queue describes a RocketMQ queue that this node reads.
 type Queue struct {
 	Topic  string `json:"topic" doc:"The RocketMQ topic, which is named after the first-level topic of its messages."`
-	Broker string `json:"broker"`
-	Queue  int    `json:"queue"`
+	Broker string `json:"broker" doc:"The name of the RocketMQ broker that has the queue."`
+	Queue  int    `json:"queue" doc:"The ID of the queue on that broker."`
 	Offset int64  `json:"offset" doc:"The offset up to which this node has read."`
 }
 

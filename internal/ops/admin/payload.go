@@ -2,6 +2,7 @@ package admin
 
 import (
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -9,55 +10,178 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Seen is a message prepared for display.
 type Seen struct {
-	Topic    string     `json:"topic"`
-	Time     *time.Time `json:"time,omitempty" doc:"When the message arrived, if known."`
-	QoS      byte       `json:"qos"`
-	Retained bool       `json:"retained"`
-	Size     int        `json:"size" doc:"The size of the payload in bytes."`
-	Payload  *string    `json:"payload,omitempty" doc:"The first 4096 bytes of the payload. Only returned to operators."`
-	Encoding string     `json:"encoding,omitempty" enum:"text,hex" doc:"The encoding of payload, which is hex for binary data."`
-	Expires  *time.Time `json:"expires,omitempty"`
+	ID         string             `json:"id,omitempty" doc:"Pass this and the topic to GET /payload to get the whole payload. Absent if the node no longer has it."`
+	Topic      string             `json:"topic" doc:"The name of the topic."`
+	Time       *time.Time         `json:"time,omitempty" doc:"When the message was stored or, if it was not, when it arrived."`
+	QoS        byte               `json:"qos" doc:"The QoS with which the message was published."`
+	Retained   bool               `json:"retained" doc:"Whether the message was published with RETAIN set."`
+	Size       int                `json:"size" doc:"The size of the whole payload in bytes."`
+	Payload    *string            `json:"payload,omitempty" doc:"The payload, or its beginning if truncated is set. Lists contain at most 4096 bytes of it. Only returned to operators."`
+	Truncated  bool               `json:"truncated,omitempty" doc:"True if payload is only the beginning of the payload."`
+	Encoding   string             `json:"encoding,omitempty" enum:"text,hex" doc:"The encoding of payload, which is hex for binary data."`
+	Expires    *time.Time         `json:"expires,omitempty" doc:"When the message expires. Absent if it never does."`
+	Properties *MessageProperties `json:"properties,omitempty" doc:"The MQTT 5 properties, if there are any. Only returned to operators."`
 }
 
-// maxShownPayload is the number of payload bytes that are shown.
-const maxShownPayload = 4096
+// MessageProperties are the MQTT 5 properties of a message.
+type MessageProperties struct {
+	PayloadFormat       string         `json:"payloadFormat,omitempty" enum:"bytes,utf8" doc:"The payload format indicator."`
+	ContentType         string         `json:"contentType,omitempty" doc:"The content type that the publisher declared."`
+	ResponseTopic       string         `json:"responseTopic,omitempty" doc:"The topic for a response."`
+	CorrelationData     string         `json:"correlationData,omitempty" doc:"The correlation data."`
+	CorrelationEncoding string         `json:"correlationEncoding,omitempty" enum:"text,hex" doc:"The encoding of correlationData."`
+	User                []UserProperty `json:"user,omitempty" doc:"The user properties in their original order. A name may occur more than once."`
+	Omitted             bool           `json:"omitted,omitempty" doc:"True if the properties are not shown, because they are too large or malformed."`
+}
 
-// seenOf copies a record for display. at is when the message arrived, or zero if that is unknown.
-func seenOf(rec *store.Record, at time.Time) Seen {
-	s := Seen{Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Retained: rec.Retain, Size: len(rec.Payload)}
-	if at.IsZero() && rec.Order.Time != 0 {
-		at = time.UnixMilli(rec.Order.Time)
+// UserProperty is an MQTT 5 user property.
+type UserProperty struct {
+	Name  string `json:"name" doc:"The name of the property."`
+	Value string `json:"value" doc:"The value of the property."`
+}
+
+// HideContent removes everything that only operators may see. Properties count as content, because
+// applications put tokens and other data in them.
+func (s *Seen) HideContent() { s.Payload, s.Encoding, s.Truncated, s.Properties = nil, "", false, nil }
+
+const (
+	maxShownPayload  = 4096      // bytes of a payload, and of the properties, in a list
+	maxDetailPayload = 256 << 10 // the same for a single message
+)
+
+// storeClock converts the store's timestamps to the system clock. The embedded log has a clock of
+// its own, which differs from the system clock once that has been changed.
+type storeClock struct{ behind time.Duration }
+
+func (a *Admin) storeClock() storeClock {
+	if own, ok := a.opts.Store.(interface{ Now() time.Time }); ok {
+		// Rounding keeps the time of a message the same from one query to the next.
+		return storeClock{time.Since(own.Now().Round(0)).Round(time.Second)}
 	}
-	if !at.IsZero() {
-		s.Time = &at
+	return storeClock{}
+}
+
+func (c storeClock) timeOf(ms int64) time.Time { return time.UnixMilli(ms).Add(c.behind) }
+
+// seenOf copies a record for display, with up to limit bytes of its payload.
+func (c storeClock) seenOf(rec *store.Record, id string, limit int) Seen {
+	s := Seen{ID: id, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Retained: rec.Retain, Size: len(rec.Payload)}
+	if rec.Order.Time != 0 {
+		s.Time = new(c.timeOf(rec.Order.Time))
 	}
 	if rec.Expires != 0 {
-		s.Expires = new(time.UnixMilli(rec.Expires))
+		s.Expires = new(c.timeOf(rec.Expires))
 	}
-	text, encoding := showPayload(rec.Payload)
-	s.Payload, s.Encoding = &text, encoding
+	s.setPayload(rec.Payload, limit)
+	s.Properties = propertiesOf(rec.Forward, limit)
 	return s
 }
 
-// showPayload returns the beginning of a payload as text, or in hexadecimal if it is binary.
-func showPayload(b []byte) (text, encoding string) {
-	complete := len(b) <= maxShownPayload
-	b = b[:min(len(b), maxShownPayload)]
-	shown := string(b)
-	if !complete { // truncation may have split the last character
-		for i := 0; i < utf8.UTFMax && shown != "" && !utf8.ValidString(shown[max(0, len(shown)-utf8.UTFMax):]); i++ {
-			shown = shown[:len(shown)-1]
+// setPayload shows up to limit bytes of b, which is the payload or its beginning. s.Size must be
+// set.
+func (s *Seen) setPayload(b []byte, limit int) {
+	b = b[:min(len(b), limit)]
+	s.Truncated = len(b) < s.Size
+	text, encoding := showBytes(b, s.Truncated)
+	s.Payload, s.Encoding = &text, encoding
+}
+
+// showBytes returns b as text, or in hexadecimal if it is binary.
+func showBytes(b []byte, truncated bool) (text, encoding string) {
+	whole := b
+	for i := len(b) - 1; truncated && i >= max(0, len(b)-utf8.UTFMax); i-- {
+		// truncation has split the last character
+		if utf8.RuneStart(b[i]) && !utf8.FullRune(b[i:]) {
+			whole = b[:i]
 		}
 	}
-	if utf8.ValidString(shown) && !strings.ContainsFunc(shown, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
-		return shown, "text"
+	text = string(whole)
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
+		return text, "text"
 	}
 	return hex.EncodeToString(b), "hex"
+}
+
+func propertiesOf(forward []byte, limit int) *MessageProperties {
+	if len(forward) == 0 {
+		return nil
+	}
+	var p mqtt.Properties
+	if len(forward) > limit || p.Decode(forward) != nil {
+		return &MessageProperties{Omitted: true}
+	}
+	out := &MessageProperties{ContentType: string(p.ContentType), ResponseTopic: string(p.ResponseTopic)}
+	if p.HasPayloadFormat {
+		out.PayloadFormat = "bytes"
+		if p.PayloadFormat == 1 {
+			out.PayloadFormat = "utf8"
+		}
+	}
+	if p.CorrelationData != nil {
+		out.CorrelationData, out.CorrelationEncoding = showBytes(p.CorrelationData, false)
+	}
+	for _, u := range p.User {
+		out.User = append(out.User, UserProperty{string(u.Key), string(u.Value)})
+	}
+	return out
+}
+
+// The ID of a message says where to find it again: at a position in the log, in a watch, or as the
+// current retained message of its topic.
+const (
+	logIDFormat  = "log-%x-%d"
+	liveIDFormat = "live-%d"
+	RetainedID   = "retained"
+)
+
+func logID(p store.Position) string { return fmt.Sprintf(logIDFormat, uint64(p.Queue), p.Offset) }
+
+// Payload returns the whole payload of a message, given its topic and Seen.ID. The caller must not
+// modify the result.
+func (a *Admin) Payload(name, id string) ([]byte, error) {
+	rec, err := a.findRecord(name, id)
+	return rec.Payload, err
+}
+
+// MessageDetail is like Payload, but prepares the message for display. It includes much more of the
+// payload than a list does.
+func (a *Admin) MessageDetail(name, id string) (Seen, error) {
+	rec, err := a.findRecord(name, id)
+	return a.storeClock().seenOf(&rec, id, maxDetailPayload), err
+}
+
+func (a *Admin) findRecord(name, id string) (rec store.Record, err error) {
+	if err := checkTopic(name); err != nil {
+		return rec, err
+	}
+	var at store.Position
+	var serial int64
+	scans := func(format string, to ...any) bool { _, err := fmt.Sscanf(id, format, to...); return err == nil }
+	found := false
+	switch {
+	case id == RetainedID:
+		err = a.eachRetained(name, func(page []store.Record) error { rec, found = page[0], true; return nil })
+	case scans(liveIDFormat, &serial):
+		rec, found = a.watches.find(serial)
+	case scans(logIDFormat, &at.Queue, &at.Offset) && at.Offset >= 0:
+		rec, found, err = a.loggedRecord(name, at)
+	}
+	if err != nil {
+		return store.Record{}, err
+	}
+	if !found || rec.Topic != name {
+		return store.Record{}, &Error{
+			Kind: NotFound, Title: "the message is not available", Detail: fmt.Sprintf("%.100q on %.100q", id, name),
+			Hint: "it may have expired or been replaced; list the topic's messages again",
+		}
+	}
+	return rec, nil
 }
 
 func sorted(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }

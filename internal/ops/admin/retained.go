@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -14,12 +14,16 @@ import (
 
 // RetainedPage is one page of retained messages.
 type RetainedPage struct {
-	Messages []Seen `json:"messages"`
+	Messages []Seen `json:"messages" doc:"The retained messages, sorted by topic."`
 	Next     string `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
 }
 
-// retainedBytes is the size of each read from the store while a page is filled.
-const retainedBytes = 256 << 10
+const (
+	// retainedBytes is the size of each read from the store when all matches are needed.
+	retainedBytes = 256 << 10
+	// minRetainedWeight is the least that a message counts toward the size of such a read.
+	minRetainedWeight = 100
+)
 
 // Retained returns a page of the retained messages whose topics match filter.
 func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error) {
@@ -28,86 +32,101 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 	}
 	cursor, err := base64.RawURLEncoding.DecodeString(after)
 	if err != nil {
-		return nil, &Error{
-			Kind: Invalid, Title: "invalid page cursor", Detail: "after must be the value of next from the previous page",
-			Hint: "start again without after",
+		return nil, errBadCursor("after")
+	}
+	p, clock, ends, next := &RetainedPage{Messages: []Seen{}}, a.storeClock(), a.logEnds(filter), string(cursor)
+	for left := min(max(limit, 1), MaxPageSize); left > 0; {
+		var recs []store.Record
+		if recs, next, err = a.opts.Store.FindRetained(filter, next, ends, left*minRetainedWeight); err != nil {
+			return nil, storeError(err)
+		}
+		for i := range recs {
+			p.Messages = append(p.Messages, clock.seenOf(&recs[i], RetainedID, maxShownPayload))
+		}
+		if left -= len(recs); next == "" {
+			break
 		}
 	}
-	p := &RetainedPage{Messages: []Seen{}}
-	limit = min(max(limit, 1), MaxPageSize)
-	err = a.eachRetained(filter, string(cursor), limit, func(rec *store.Record) {
-		p.Messages = append(p.Messages, seenOf(rec, time.Time{}))
-	}, func(next string) {
-		p.Next = base64.RawURLEncoding.EncodeToString([]byte(next))
-	})
-	return p, err
+	p.Next = base64.RawURLEncoding.EncodeToString([]byte(next))
+	return p, nil
 }
 
-// eachRetained calls f for the retained messages that match filter, starting from the given
-// pagination cursor. It reads in batches, so it may exceed the limit. If messages remain, it passes
-// the cursor for the next page to the second callback.
-func (a *Admin) eachRetained(filter, after string, limit int, f func(*store.Record), more func(next string)) error {
-	var end []store.Position
-	for _, q := range a.opts.Store.Queues(filter) {
-		end = append(end, store.Position{Queue: q, Offset: a.opts.Store.Next(q)})
+func errBadCursor(parameter string) error {
+	return &Error{
+		Kind: Invalid, Title: "invalid page cursor", Detail: parameter + " must be the value of next from the previous page",
+		Hint: "start again without " + parameter,
 	}
-	for n := 0; ; {
-		recs, next, err := a.opts.Store.FindRetained(filter, after, end, retainedBytes)
+}
+
+// logEnds returns the current end of each queue that may contain messages matching filter.
+func (a *Admin) logEnds(filter string) (ends []store.Position) {
+	if filter == store.AllRetained {
+		filter = "#"
+	}
+	for _, q := range a.opts.Store.Queues(filter) {
+		ends = append(ends, store.Position{Queue: q, Offset: a.opts.Store.Next(q)})
+	}
+	return ends
+}
+
+// eachRetained passes all retained messages that match filter to f, in pages that are never empty.
+// It stops at the first error.
+func (a *Admin) eachRetained(filter string, f func(page []store.Record) error) error {
+	ends := a.logEnds(filter)
+	for after := ""; ; {
+		page, next, err := a.opts.Store.FindRetained(filter, after, ends, retainedBytes)
 		if err != nil {
 			return storeError(err)
 		}
-		for i := range recs {
-			f(&recs[i])
+		if len(page) > 0 {
+			err = f(page)
 		}
-		if n += len(recs); next == "" {
-			return nil
+		if after = next; err != nil || next == "" {
+			return err
 		}
-		if n >= limit {
-			more(next)
-			return nil
-		}
-		after = next
 	}
 }
 
-// maxCleared is the maximum number of retained messages that one request can clear.
-const maxCleared = 100_000
-
-// ClearRetained deletes the retained messages whose topics match filter, but only if their number
-// is exactly the expected count. As MQTT specifies, current subscribers receive an empty message
-// for each.
-func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error) {
+// CountRetained returns the number of retained messages whose topics match filter.
+func (a *Admin) CountRetained(filter string) (n int, err error) {
 	if err := checkFilter(filter); err != nil {
 		return 0, err
 	}
-	var topics []string
-	err = a.eachRetained(filter, "", maxCleared+1, func(rec *store.Record) { topics = append(topics, strings.Clone(rec.Topic)) },
-		func(string) {})
-	switch {
-	case err != nil:
+	err = a.eachRetained(filter, func(page []store.Record) error { n += len(page); return nil })
+	return n, err
+}
+
+// ClearRetained deletes the retained messages whose topics match filter, but only if their number
+// is exactly the expected count. As MQTT specifies, current subscribers receive an empty message
+// for each. The topics disappear from the topic tree.
+//
+// It works page by page, so its memory does not depend on the number of messages. A message that is
+// retained after the count may therefore be cleared too.
+func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error) {
+	n, err := a.CountRetained(filter)
+	if err != nil {
 		return 0, err
-	case len(topics) > maxCleared:
+	}
+	if n != expect {
 		return 0, &Error{
-			Kind: Invalid, Title: "too many retained messages match", Detail: fmt.Sprintf("more than %d match", maxCleared),
-			Hint: "clear them with several narrower filters",
-		}
-	case len(topics) != expect:
-		return 0, &Error{
-			Kind: Conflict, Title: "unexpected number of retained messages",
-			Detail: fmt.Sprintf("found %d, expected %d", len(topics), expect),
-			Hint:   "nothing was cleared; list the messages again and retry",
+			Kind: Conflict, Title: "unexpected number of retained messages", Detail: fmt.Sprintf("found %d, expected %d", n, expect),
+			Hint: "nothing was cleared; count the messages again and retry",
 		}
 	}
 	var done clearing
-	for _, name := range topics {
-		done.left.Add(1)
-		a.opts.Store.Append(&store.Message{Topic: name, QoS: 1, Retain: true}, &done, 0)
-	}
-	done.left.Wait()
-	if done.err != nil {
-		return done.cleared, storeError(done.err)
-	}
-	return done.cleared, nil
+	err = a.eachRetained(filter, func(page []store.Record) error {
+		done.left.Add(len(page))
+		for i := range page {
+			a.opts.Store.Append(&store.Message{Topic: page[i].Topic, QoS: 1, Retain: true, Origin: topictree.ForgetOrigin}, &done, 0)
+		}
+		done.left.Wait()
+		if done.err != nil {
+			return storeError(fmt.Errorf("cleared only %d of %d messages: %w", done.cleared, n, done.err))
+		}
+		return nil
+	})
+	a.merger.expire() // this node may not consume the topics, and then sees none of these messages
+	return done.cleared, err
 }
 
 // clearing collects the results of the appends that ClearRetained starts.
@@ -139,4 +158,11 @@ func checkFilter(filter string) error {
 		Kind: Invalid, Title: "not a topic filter", Detail: fmt.Sprintf("%.100q", filter),
 		Hint: "+ matches one whole level and # matches all remaining levels, as in fleet/+/temp or fleet/#",
 	}
+}
+
+func checkTopic(name string) error {
+	if topic.ValidName(name) && !strings.HasPrefix(name, "$share/") {
+		return nil
+	}
+	return &Error{Kind: Invalid, Title: "not a topic name", Detail: fmt.Sprintf("%.100q", name), Hint: "a topic name has no wildcards"}
 }

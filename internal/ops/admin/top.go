@@ -10,14 +10,14 @@ import (
 
 // Busy describes the current load of a connected client.
 type Busy struct {
-	ID             string  `json:"id"`
-	User           string  `json:"user,omitempty"`
+	ID             string  `json:"id" doc:"The client ID."`
+	User           string  `json:"user,omitempty" doc:"The authenticated user. Absent if there is none."`
 	Received       float64 `json:"received" doc:"Messages per second that the client publishes."`
 	Sent           float64 `json:"sent" doc:"Messages per second that are sent to the client."`
 	Lag            int64   `json:"lag" doc:"How far the client is behind the end of the log, in records."`
-	Unacknowledged int     `json:"unacknowledged"`
-	Window         int     `json:"window"`
-	Full           bool    `json:"full"`
+	Unacknowledged int     `json:"unacknowledged" doc:"QoS 1 and 2 messages that the client has not acknowledged yet."`
+	Window         int     `json:"window" doc:"The maximum number of unacknowledged messages."`
+	Full           bool    `json:"full" doc:"The client is reading too slowly, so its QoS 0 messages are dropped and its other messages wait."`
 }
 
 // The sort keys that Top accepts.

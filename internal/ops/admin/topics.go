@@ -1,125 +1,189 @@
 package admin
 
 import (
-	"cmp"
-	"maps"
-	"slices"
+	"fmt"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 )
 
-const (
-	maxCountedTopics = 1000        // the maximum number of topics that are counted
-	topicWindow      = time.Minute // the length of one counting window
-)
-
-// topics counts a sample of the published messages to find the busiest topics. When the table is
-// full, a new topic replaces a quiet one.
-type topics struct {
-	mu          sync.Mutex
-	windowStart time.Time
-	counts      map[string]*traffic
-	// the counts of the previous window; the lasted field holds that window's length
-	before map[string]*traffic
-	lasted time.Duration
-}
-
-type traffic struct{ messages, bytes int64 }
-
-func newTopics() *topics { return &topics{counts: map[string]*traffic{}} }
-
-// OnPublish is the callback for session.Options.Sample. It counts one sampled message. times is the
-// number of messages that the sample represents.
-func (h *History) OnPublish(topic string, bytes, times int) {
-	t := h.topics
-	now := time.Now()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.rotateLocked(now)
-	one := t.counts[topic]
-	if one == nil {
-		one = &traffic{}
-		if len(t.counts) >= maxCountedTopics {
-			t.evictQuietLocked()
-		}
-		t.counts[strings.Clone(topic)] = one
-	}
-	one.messages += int64(times)
-	one.bytes += int64(times * bytes)
-}
-
-// evictQuietLocked makes room by removing the quietest of a few arbitrary topics. If it removes a
-// busy topic, that topic soon reappears.
-func (t *topics) evictQuietLocked() {
-	const sampleSize = 8
-	quietest, sampled := "", 0
-	for name, l := range t.counts {
-		if quietest == "" || l.messages < t.counts[quietest].messages {
-			quietest = name
-		}
-		if sampled++; sampled == sampleSize {
-			break
-		}
-	}
-	delete(t.counts, quietest)
-}
-
-// rotateLocked starts a new window if the current one has ended.
-func (t *topics) rotateLocked(now time.Time) {
-	lasted := now.Sub(t.windowStart)
-	if lasted < topicWindow {
-		return
-	}
-	t.before, t.lasted = t.counts, lasted
-	// the counts are stale, because nothing was published for a long time
-	if lasted > 2*topicWindow {
-		t.before = nil
-	}
-	t.windowStart, t.counts = now, map[string]*traffic{}
-}
-
-// Loud is the estimated traffic on one of the busiest topics.
+// Loud is the traffic on one of the busiest topics.
 type Loud struct {
-	Topic    string  `json:"topic"`
-	Messages float64 `json:"messages" doc:"Estimated messages per second that this node's clients publish to the topic."`
-	Bytes    float64 `json:"bytes" doc:"Estimated payload bytes per second."`
+	Topic    string  `json:"topic" doc:"The name of the topic."`
+	Messages float64 `json:"messages" doc:"Messages per second, averaged over the last 30 to 60 seconds. Every message is counted."`
+	Bytes    float64 `json:"bytes" doc:"Payload bytes per second over the same time."`
 }
 
-// TopTopics returns the topics to which this node's clients have published the most in the last one
-// to two minutes, ranked by messages or by bytes.
+// TopTopics returns the topics with the most messages or bytes in the last 30 to 60 seconds. It
+// covers what the topic tree covers, except for $SYS.
 func (a *Admin) TopTopics(byBytes bool, limit int) []Loud {
-	t := a.opts.History.topics
-	now := time.Now()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.rotateLocked(now)
-	seconds := now.Sub(t.windowStart).Seconds()
-	total := map[string]traffic{}
-	for name, l := range t.counts {
-		total[name] = *l
-	}
-	if t.before != nil {
-		seconds += t.lasted.Seconds()
-		for name, l := range t.before {
-			total[name] = traffic{total[name].messages + l.messages, total[name].bytes + l.bytes}
-		}
-	}
-	value := func(name string) int64 {
-		if byBytes {
-			return total[name].bytes
-		}
-		return total[name].messages
-	}
-	names := slices.SortedFunc(maps.Keys(total), func(a, b string) int {
-		return cmp.Or(cmp.Compare(value(b), value(a)), cmp.Compare(a, b))
-	})
 	busiest := []Loud{}
-	for _, name := range names[:min(len(names), max(limit, 0), MaxPageSize)] {
-		l := total[name]
-		busiest = append(busiest, Loud{
-			Topic: name, Messages: float64(l.messages) / max(seconds, 1), Bytes: float64(l.bytes) / max(seconds, 1),
-		})
+	for _, t := range a.opts.Topics.Busiest(byBytes, min(limit, MaxPageSize)) {
+		busiest = append(busiest, Loud{Topic: t.Name, Messages: t.Rate, Bytes: t.ByteRate})
 	}
 	return busiest
+}
+
+// TopicInfo is the state of one topic.
+type TopicInfo struct {
+	Topic    string  `json:"topic" doc:"The name of the topic."`
+	Messages int64   `json:"messages" doc:"The number of messages since the node started, or since the topic was last evicted or cleared. 0 if the topic is known only from a stored retained message."`
+	Rate     float64 `json:"rate" doc:"Messages per second, averaged over coverage.rateSeconds."`
+	ByteRate float64 `json:"byteRate" doc:"Payload bytes per second, averaged over coverage.rateSeconds."`
+	Retained bool    `json:"retained" doc:"Whether the topic has a retained message."`
+	Last     Seen    `json:"last" doc:"The last message, without properties. Its time may be about 0.1 s early, and only the first 32 to 512 bytes of its payload are kept."`
+}
+
+func infoOf(t *topictree.Topic) *TopicInfo {
+	if t == nil {
+		return nil
+	}
+	last := Seen{Topic: t.Name, Time: &t.Time, QoS: t.QoS, Retained: t.Retain, Size: t.Size}
+	last.setPayload(t.Value, maxShownPayload)
+	return &TopicInfo{Topic: t.Name, Messages: t.Messages, Rate: t.Rate, ByteRate: t.ByteRate, Retained: t.Retained, Last: last}
+}
+
+// Topic returns the state of a topic, or nil if the topic tree does not have it.
+func (a *Admin) Topic(name string) *TopicInfo {
+	a.mergeRetained()
+	return infoOf(a.opts.Topics.Get(name))
+}
+
+// SimilarTopics returns known topics that differ from name in case, spaces or slashes, or by one
+// typo. The closest come first.
+func (a *Admin) SimilarTopics(name string, limit int) (names []string) {
+	a.mergeRetained()
+	for _, t := range a.opts.Topics.Similar(name, min(limit, MaxPageSize)) {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// Coverage says which topics the topic tree can know about.
+type Coverage struct {
+	Enabled     bool      `json:"enabled" doc:"False if maxTopicTreeBytes is 0, in which case the tree is empty."`
+	Clustered   bool      `json:"clustered" doc:"True on RocketMQ, where a node sees what its own clients publish, and other messages only on the first-level topics that it consumes."`
+	Since       time.Time `json:"since" doc:"When the node started counting."`
+	Topics      int64     `json:"topics" doc:"The number of topics in the tree."`
+	Bytes       int64     `json:"bytes" doc:"The memory that the tree uses."`
+	MaxBytes    int64     `json:"maxBytes" doc:"The memory limit, which maxTopicTreeBytes sets."`
+	Evicted     int64     `json:"evicted" doc:"How often a topic was removed to make room. If this is not 0, topics may be missing, and counts and rates are lower bounds."`
+	RateSeconds float64   `json:"rateSeconds" doc:"The time over which rates are averaged. It is 30 to 60 seconds, or less just after startup."`
+	Notes       []string  `json:"notes" doc:"Reasons why the tree is currently incomplete, as sentences for people."`
+}
+
+// TopicCoverage returns the size and the limitations of the topic tree.
+func (a *Admin) TopicCoverage() Coverage {
+	s := a.opts.Topics.Stats()
+	c := Coverage{
+		Enabled: s.MaxBytes > 0, Clustered: a.opts.Brokers != nil, Since: s.Since, Topics: s.Topics, Bytes: s.Bytes,
+		MaxBytes: s.MaxBytes, Evicted: s.Evicted, RateSeconds: s.RateSeconds, Notes: []string{},
+	}
+	note := func(applies bool, format string, args ...any) {
+		if applies {
+			c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
+		}
+	}
+	loading, err := a.merger.state()
+	note(!c.Enabled, "The topic tree is off, because maxTopicTreeBytes is 0.")
+	note(s.Evicted > 0, "The tree is full and has evicted quiet topics %d times, so topics may be missing and counts may be too low. "+
+		"Raise maxTopicTreeBytes to keep more.", s.Evicted)
+	note(s.RetainedOmitted > 0, "%d retained messages do not fit into the tree. Raise maxTopicTreeBytes to see them.", s.RetainedOmitted)
+	note(s.TooLong > 0, "%d messages are not counted, because their topics are longer than %d bytes.", s.TooLong, topictree.MaxName)
+	note(loading, "Stored retained messages are still being loaded.")
+	note(err != nil, "The retained state may be out of date, because reading the store failed: %v.", err)
+	return c
+}
+
+// TopicTotals summarize a set of topics.
+type TopicTotals struct {
+	Topics   int64      `json:"topics" doc:"The number of topics."`
+	Retained int64      `json:"retained" doc:"How many of the topics have a retained message."`
+	Messages int64      `json:"messages" doc:"The sum of the topics' message counts."`
+	Rate     float64    `json:"rate" doc:"Messages per second, averaged over coverage.rateSeconds."`
+	ByteRate float64    `json:"byteRate" doc:"Payload bytes per second, averaged over coverage.rateSeconds."`
+	Last     *time.Time `json:"last,omitempty" doc:"The time of the newest message. Absent if there are no topics."`
+}
+
+func totalsOf(t topictree.Totals) TopicTotals {
+	out := TopicTotals{Topics: t.Topics, Retained: t.Retained, Messages: t.Messages, Rate: t.Rate, ByteRate: t.ByteRate}
+	if t.Topics > 0 {
+		out.Last = &t.Last
+	}
+	return out
+}
+
+// TopicNode is one level of the topic tree.
+type TopicNode struct {
+	Level  string      `json:"level" doc:"The name of this level, which may be empty."`
+	Path   string      `json:"path" doc:"All levels up to and including this one. Append a slash to get the prefix of its children."`
+	Below  int64       `json:"below" doc:"The number of topics below this level."`
+	Totals TopicTotals `json:"totals" doc:"The totals of the topic at this level and of all topics below it."`
+	Topic  *TopicInfo  `json:"topic,omitempty" doc:"The topic whose name is path. Absent if there is none."`
+}
+
+// TopicBranch is one page of the children of a branch.
+type TopicBranch struct {
+	Totals   TopicTotals `json:"totals" doc:"The totals of all topics in the branch, including those on other pages."`
+	Children []TopicNode `json:"children" doc:"The next level, sorted by name with numbers in numeric order."`
+	Next     string      `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
+}
+
+// BranchQuery selects a page of a branch. Prefix is "" for the first level, and otherwise ends with
+// a slash. After is the Next of the previous page, which is the first level of this page.
+type BranchQuery struct {
+	Prefix, After string
+	Limit         int
+}
+
+// Branches returns pages of the topic tree. Several pages cost little more than one.
+func (a *Admin) Branches(queries ...BranchQuery) ([]TopicBranch, error) {
+	pages := make([]topictree.Page, len(queries))
+	for i, q := range queries {
+		if q.Prefix != "" && !strings.HasSuffix(q.Prefix, "/") || strings.ContainsAny(q.Prefix, "+#") {
+			return nil, &Error{
+				Kind: Invalid, Title: "not a branch of the topic tree", Detail: fmt.Sprintf("%.100q", q.Prefix),
+				Hint: "a prefix ends with a slash and has no wildcards, as in fleet/7/",
+			}
+		}
+		pages[i] = topictree.Page{Prefix: q.Prefix, From: q.After, Limit: min(max(q.Limit, 1), MaxPageSize)}
+	}
+	a.mergeRetained()
+	var all []TopicBranch
+	for i, b := range a.opts.Topics.Browse(pages...) {
+		out := TopicBranch{Totals: totalsOf(b.Totals), Children: []TopicNode{}, Next: b.Next}
+		for _, c := range b.Children {
+			node := TopicNode{
+				Level: c.Level, Path: pages[i].Prefix + c.Level, Below: c.Topics, Totals: totalsOf(c.Totals), Topic: infoOf(c.Topic),
+			}
+			if c.Topic != nil {
+				node.Below--
+			}
+			out.Children = append(out.Children, node)
+		}
+		all = append(all, out)
+	}
+	return all, nil
+}
+
+// TopicMatches is one page of the results of a search for topics.
+type TopicMatches struct {
+	Topics []*TopicInfo `json:"topics" doc:"The matching topics, sorted by name."`
+	Total  int64        `json:"total" doc:"The number of matching topics on all pages."`
+	Next   string       `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
+}
+
+// SearchTopics finds the topics whose names contain every word of text, ignoring case.
+func (a *Admin) SearchTopics(text, after string, limit int) TopicMatches {
+	a.mergeRetained()
+	page, more, total := a.opts.Topics.Search(text, after, min(max(limit, 1), MaxPageSize))
+	out := TopicMatches{Topics: []*TopicInfo{}, Total: total}
+	for _, t := range page {
+		out.Topics = append(out.Topics, infoOf(t))
+	}
+	if more {
+		out.Next = page[len(page)-1].Name
+	}
+	return out
 }

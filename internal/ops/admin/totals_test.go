@@ -21,7 +21,7 @@ func TestTotalsIncludeEveryReason(t *testing.T) {
 		t.Errorf("refused publishes: got %d, want %d", publishesRefused(&s), want)
 	}
 	// A message that was only not retained has still been delivered.
-	if want := setAll(&s.Dropped) - 1; dropped(&s) != want {
-		t.Errorf("dropped messages: got %d, want %d", dropped(&s), want)
+	if want := setAll(&s.Dropped) - 1; s.MessagesDropped() != want {
+		t.Errorf("dropped messages: got %d, want %d", s.MessagesDropped(), want)
 	}
 }

@@ -19,24 +19,24 @@ type Following struct {
 type FollowRule struct {
 	Client string    `json:"client,omitempty" doc:"The client ID of a publisher or a subscriber."`
 	Filter string    `json:"filter,omitempty" doc:"A topic filter."`
-	Until  time.Time `json:"until"`
+	Until  time.Time `json:"until" doc:"When the rule ends."`
 }
 
 // FollowedMessage is the trace of one message on this node.
 type FollowedMessage struct {
-	Topic string         `json:"topic,omitempty"`
+	Topic string         `json:"topic,omitempty" doc:"The topic of the message."`
 	From  string         `json:"from,omitempty" doc:"The publisher's client ID. Absent if the message was published on another node or by an application."`
 	Place string         `json:"place,omitempty" doc:"The message's position in the store, which is the same on every node."`
-	Steps []FollowedStep `json:"steps"`
+	Steps []FollowedStep `json:"steps" doc:"The steps of the message, in order."`
 }
 
 // FollowedStep is one step in the trace of a message.
 type FollowedStep struct {
-	Time   time.Time `json:"time"`
-	Kind   string    `json:"station" enum:"received,refused,stored,waits,excluded,dropped,sent,acknowledged"`
-	Client string    `json:"client,omitempty"`
-	QoS    byte      `json:"qos"`
-	Detail string    `json:"detail,omitempty"`
+	Time   time.Time `json:"time" doc:"When the step happened."`
+	Kind   string    `json:"station" enum:"received,refused,stored,waits,excluded,dropped,sent,acknowledged" doc:"The kind of step."`
+	Client string    `json:"client,omitempty" doc:"The client ID of the publisher or the subscriber that the step concerns."`
+	QoS    byte      `json:"qos" doc:"The QoS at this step."`
+	Detail string    `json:"detail,omitempty" doc:"Further details, such as the reason for a refusal."`
 }
 
 // StartTrace starts tracing the matching messages for the given number of minutes. 0 selects the
@@ -48,7 +48,10 @@ func (a *Admin) StartTrace(client, filter string, minutes int) (FollowRule, erro
 	}
 	r, err := a.opts.Tracer.Start(r)
 	if err != nil {
-		return FollowRule{}, &Error{Kind: Invalid, Title: "cannot start the trace", Detail: err.Error()}
+		return FollowRule{}, &Error{
+			Kind: Invalid, Title: "cannot start the trace", Detail: err.Error(),
+			Hint: "a trace needs a client ID or a valid topic filter; if too many are active, stop one",
+		}
 	}
 	return FollowRule(r), nil
 }

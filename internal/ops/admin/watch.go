@@ -1,30 +1,36 @@
 package admin
 
 import (
+	"bytes"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 const (
-	maxWatches         = 8
+	maxWatches         = 16               // one more ends the watch that was viewed least recently
 	maxWatchedMessages = 100              // messages that a watch keeps
 	watchedPerSecond   = 200              // messages kept per second; the rest are only counted
 	watchIdle          = 30 * time.Second // a watch ends this long after its last request
-	maxReadBack        = 100_000          // offsets per queue that are searched for older messages
-	firstReadBack      = 1000
-	readBackTime       = 200 * time.Millisecond
-	readBackBytes      = 1 << 20
+	// A watch keeps whole copies of messages that are not in the log, so that they can be
+	// downloaded. This limits both the total size of the copies and the bytes copied per second.
+	maxWatchedBytes = 4 << 20
 )
 
 // Watched holds the recent messages whose topics match a filter.
 type Watched struct {
-	Messages []Seen `json:"messages" doc:"Up to 100 messages, newest first."`
-	Count    int64  `json:"count" doc:"The number of messages since the first request for this filter."`
+	Messages   []Seen `json:"messages" doc:"Up to 100 messages, newest first."`
+	Count      int64  `json:"count" doc:"The number of messages since the first request for this filter."`
+	Skipped    int64  `json:"skipped" doc:"How many of the counted messages were never listed, because more than 200 arrived in one second."`
+	Older      string `json:"older,omitempty" doc:"Pass this as before to GET /messages/history to get older messages. Absent if the log has none."`
+	Incomplete bool   `json:"incomplete,omitempty" doc:"True if the search of the log ran out of time, or part of the log was unavailable."`
 }
 
 // watches holds the active watches, keyed by filter.
@@ -32,23 +38,38 @@ type watches struct {
 	mu     sync.Mutex
 	all    map[string]*watch
 	closed bool
+	serial atomic.Int64 // numbers the messages that are not in the log
 }
 
 // watch is a subscription without a client. It keeps the most recent messages, and never slows down
 // delivery.
 type watch struct {
-	sub router.Subscription
-	// timer ends the watch when it is idle. It is nil until the watch has started, and is guarded
-	// by watches.mu.
+	sub    router.Subscription
+	clock  storeClock
+	serial *atomic.Int64
+	// timer ends the watch when it is idle. It is nil until the watch has started. Both timer and
+	// viewed are guarded by watches.mu.
 	timer   *time.Timer
+	viewed  time.Time
 	started chan struct{} // closed once the watch has started or failed; a failure is in err
 	err     error
 
-	mu       sync.Mutex
-	messages []Seen // oldest first
-	count    int64
-	second   int64 // the current second, in Unix time
-	inSecond int   // messages received in that second
+	mu             sync.Mutex
+	messages       []watched        // oldest first
+	older          []store.Position // the cursor for the logged messages before those
+	incomplete     bool
+	count, skipped int64
+	wholeBytes     int   // total size of the whole copies in messages
+	second         int64 // the current second, in Unix time
+	inSecond       int   // messages received in that second
+	copiedInSecond int   // bytes of whole copies made in that second
+}
+
+// watched is a message in a watch.
+type watched struct {
+	logged
+	serial int64
+	whole  *store.Record // nil if the message is in the log, or if there was no room for it
 }
 
 // Deliver implements router.Target.
@@ -56,20 +77,53 @@ func (w *watch) Deliver(rec *store.Record, _ []*router.Subscription) {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.sub.Wants(rec.Position) { // readBack gets this message from the log instead
+	if !w.sub.Wants(rec.Position) { // the search of the log finds this message instead
 		return
 	}
 	w.count++
 	if now.Unix() != w.second {
-		w.second, w.inSecond = now.Unix(), 0
+		w.second, w.inSecond, w.copiedInSecond = now.Unix(), 0, 0
 	}
 	if w.inSecond++; w.inSecond > watchedPerSecond {
+		w.skipped++
 		return
 	}
-	if len(w.messages) == maxWatchedMessages {
-		w.messages = append(w.messages[:0], w.messages[1:]...)
+	w.appendLocked(rec, now)
+}
+
+// appendLocked adds the newest message. arrived is its time if the store has not given it one.
+func (w *watch) appendLocked(rec *store.Record, arrived time.Time) {
+	m := watched{logged: logged{at: rec.Position, seen: w.clock.seenOf(rec, "", maxShownPayload)}}
+	if m.seen.Time == nil {
+		m.seen.Time = new(arrived.Truncate(time.Millisecond))
 	}
-	w.messages = append(w.messages, seenOf(rec, now))
+	if size := len(rec.Payload) + len(rec.Forward); rec.Offset >= 0 {
+		m.seen.ID = logID(rec.Position)
+	} else if w.copiedInSecond+size <= maxWatchedBytes {
+		whole := *rec
+		whole.Topic, whole.Payload, whole.Forward = strings.Clone(rec.Topic), bytes.Clone(rec.Payload), bytes.Clone(rec.Forward)
+		m.whole, m.serial = &whole, w.serial.Add(1)
+		m.seen.ID = fmt.Sprintf(liveIDFormat, m.serial)
+		w.copiedInSecond, w.wholeBytes = w.copiedInSecond+size, w.wholeBytes+size
+	}
+	w.messages = append(w.messages, m)
+	w.trimLocked()
+}
+
+// trimLocked drops the oldest messages and whole copies until the watch is within its limits.
+func (w *watch) trimLocked() {
+	surplus := max(0, len(w.messages)-maxWatchedMessages)
+	for i := 0; i < surplus || w.wholeBytes > maxWatchedBytes; i++ {
+		m := &w.messages[i]
+		if m.whole != nil {
+			w.wholeBytes -= len(m.whole.Payload) + len(m.whole.Forward)
+			m.whole, m.seen.ID = nil, ""
+		}
+		if i < surplus {
+			leaveForNextPage(w.older, m.at)
+		}
+	}
+	w.messages = slices.Delete(w.messages, 0, surplus)
 }
 
 // Messages returns the recent messages whose topics match filter. The first call for a filter
@@ -85,8 +139,10 @@ func (a *Admin) Messages(filter string) (Watched, error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	out := Watched{Messages: append([]Seen{}, w.messages...), Count: w.count}
-	slices.Reverse(out.Messages)
+	out := Watched{Messages: []Seen{}, Count: w.count, Skipped: w.skipped, Older: encodeCursor(w.older), Incomplete: w.incomplete}
+	for _, m := range slices.Backward(w.messages) {
+		out.Messages = append(out.Messages, m.seen)
+	}
 	return out, nil
 }
 
@@ -95,25 +151,22 @@ func (a *Admin) Messages(filter string) (Watched, error) {
 func (a *Admin) watch(filter string) (*watch, error) {
 	ws := &a.watches
 	ws.mu.Lock()
-	w := ws.all[filter]
-	switch {
-	case w != nil:
-		if w.timer != nil {
+	if w := ws.all[filter]; w != nil {
+		if w.viewed = time.Now(); w.timer != nil {
 			w.timer.Reset(watchIdle)
 		}
 		ws.mu.Unlock()
 		<-w.started
 		return w, w.err
-	case ws.closed || len(ws.all) >= maxWatches:
+	}
+	if ws.closed || len(ws.all) >= maxWatches && !a.endStalestWatchLocked() {
 		ws.mu.Unlock()
-		return nil, &Error{
-			Kind: Unavailable, Title: "too many filters are being watched", Detail: "at most 8 can be watched at a time",
-			Hint: "a watch ends 30 s after it was last viewed",
-		}
-	case ws.all == nil:
+		return nil, &Error{Kind: Unavailable, Title: "too many filters are being watched", Hint: "try again in a moment"}
+	}
+	if ws.all == nil {
 		ws.all = map[string]*watch{}
 	}
-	w = &watch{started: make(chan struct{})}
+	w := &watch{started: make(chan struct{}), clock: a.storeClock(), serial: &ws.serial, viewed: time.Now()}
 	w.sub.Target, w.sub.Filter = w, filter
 	ws.all[filter] = w
 	ws.mu.Unlock()
@@ -122,12 +175,27 @@ func (a *Admin) watch(filter string) (*watch, error) {
 	return w, w.err
 }
 
+// endStalestWatchLocked makes room for a watch. It fails if all watches are still starting.
+func (a *Admin) endStalestWatchLocked() bool {
+	var stalest *watch
+	for _, w := range a.watches.all {
+		if w.timer != nil && (stalest == nil || w.viewed.Before(stalest.viewed)) {
+			stalest = w
+		}
+	}
+	if stalest != nil {
+		a.unwatchLocked(stalest)
+	}
+	return stalest != nil
+}
+
 // startWatch subscribes w to new messages, and loads older ones from the log.
 func (a *Admin) startWatch(w *watch) error {
 	ws := &a.watches
 	_, err := a.opts.Store.Watch(w.sub.Filter)
 	if err == nil {
-		w.prepend(a.readBack(w.sub.Filter, a.route(w)))
+		a.addLastValue(w)
+		w.prepend(a.searchLog(w.sub.Filter, a.route(w), maxWatchedMessages))
 	}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -138,8 +206,34 @@ func (a *Admin) startWatch(w *watch) error {
 	case ws.closed:
 		return storeError(store.ErrClosed)
 	}
-	w.timer = time.AfterFunc(watchIdle, func() { a.unwatch(w) })
+	w.timer = time.AfterFunc(watchIdle, func() {
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		a.unwatchLocked(w)
+	})
 	return nil
+}
+
+// addLastValue starts the watch of a single topic with the topic's last message, if that message is
+// not in the log.
+func (a *Admin) addLastValue(w *watch) {
+	t := a.opts.Topics.Get(w.sub.Filter)
+	if t == nil || t.QoS > 0 || a.opts.Brokers != nil && !strings.HasPrefix(t.Name, "$SYS/") {
+		return
+	}
+	rec := store.Record{Position: store.Position{Offset: -1}, Topic: t.Name, Payload: t.Value, Retain: t.Retain}
+	if t.Retain { // the store has the whole payload and the properties
+		if stored, err := a.findRecord(t.Name, RetainedID); err == nil && stored.QoS == 0 {
+			rec = stored
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(rec.Payload) < t.Size {
+		w.messages = append(w.messages, watched{logged: logged{at: rec.Position, seen: infoOf(t).Last}})
+		return
+	}
+	w.appendLocked(&rec, t.Time)
 }
 
 // route adds w to the router, and returns the positions at which live delivery starts. Earlier
@@ -150,28 +244,49 @@ func (a *Admin) route(w *watch) []store.Position {
 	a.opts.Router.Add(&w.sub)
 	for _, queue := range a.opts.Store.Queues(w.sub.Filter) {
 		w.sub.Start = append(w.sub.Start, store.Position{Queue: queue, Offset: a.opts.Store.Next(queue)})
+		w.older = append(w.older, store.Position{Queue: queue})
 	}
 	return w.sub.Start
 }
 
-// prepend inserts messages from the log before those that were delivered in the meantime.
-func (w *watch) prepend(older []Seen) {
+// prepend inserts the result of searchLog before the messages that were delivered in the meantime.
+func (w *watch) prepend(found []logged, older []store.Position, incomplete bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	all := slices.Concat(older, w.messages)
-	w.messages = slices.Clone(all[max(0, len(all)-maxWatchedMessages):])
+	all := make([]watched, len(found))
+	for i := range found {
+		all[i].logged = found[i]
+	}
+	for i := range older {
+		w.older[i].Offset = max(w.older[i].Offset, older[i].Offset)
+	}
+	w.messages, w.incomplete = append(all, w.messages...), incomplete
+	w.trimLocked()
 }
 
-func (a *Admin) unwatch(w *watch) {
-	ws := &a.watches
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	if ws.all[w.sub.Filter] != w {
+func (a *Admin) unwatchLocked(w *watch) {
+	if a.watches.all[w.sub.Filter] != w {
 		return
 	}
-	delete(ws.all, w.sub.Filter)
+	w.timer.Stop()
+	delete(a.watches.all, w.sub.Filter)
 	a.opts.Router.Remove(&w.sub)
 	a.opts.Store.Unwatch(w.sub.Filter)
+}
+
+// find returns the whole copy of a message that is not in the log.
+func (ws *watches) find(serial int64) (rec store.Record, found bool) {
+	ws.mu.Lock()
+	all := slices.Collect(maps.Values(ws.all))
+	ws.mu.Unlock()
+	for _, w := range all {
+		w.mu.Lock()
+		if i := slices.IndexFunc(w.messages, func(m watched) bool { return m.whole != nil && m.serial == serial }); i >= 0 {
+			rec, found = *w.messages[i].whole, true
+		}
+		w.mu.Unlock()
+	}
+	return rec, found
 }
 
 func (ws *watches) close() {
@@ -184,45 +299,4 @@ func (ws *watches) close() {
 		}
 	}
 	ws.all = nil
-}
-
-// readBack searches the log for the last matching messages before the given end positions. It
-// starts with a short range, and widens the range until it has enough messages or readBackTime has
-// passed.
-func (a *Admin) readBack(filter string, ends []store.Position) []Seen {
-	until := time.Now().Add(readBackTime)
-	q := &store.Query{Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) }}
-	var found []Seen
-	for back := int64(firstReadBack); back <= maxReadBack && len(found) < maxWatchedMessages/2 && time.Now().Before(until); back *= 10 {
-		found = found[:0]
-		for _, end := range ends {
-			found = append(found, a.readEnd(end, back, q, until)...)
-		}
-	}
-	slices.SortStableFunc(found, func(a, b Seen) int {
-		if a.Time == nil || b.Time == nil {
-			return 0
-		}
-		return a.Time.Compare(*b.Time)
-	})
-	return found
-}
-
-// readEnd returns the matching messages just before the given end position. back is the number of
-// offsets to search.
-func (a *Admin) readEnd(end store.Position, back int64, q *store.Query, until time.Time) (found []Seen) {
-	for at := max(0, end.Offset-back); at < end.Offset && time.Now().Before(until); {
-		recs, next, _, err := a.opts.Store.Read(store.Position{Queue: end.Queue, Offset: at}, q, readBackBytes)
-		if err != nil || next <= at {
-			return found
-		}
-		for i := range recs {
-			if recs[i].Offset < end.Offset {
-				found = append(found, seenOf(&recs[i], time.Time{}))
-			}
-		}
-		found = found[max(0, len(found)-maxWatchedMessages):]
-		at = next
-	}
-	return found
 }

@@ -154,6 +154,8 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 	s.node.Connect("dev-2").MustSend(&mqtt.Disconnect{})
 	s.node.AwaitEnd("dev-2")
 	s.node.Connect("dev-3")
+	s.node.Connect("dev-4").MustSend(&mqtt.Disconnect{})
+	s.node.AwaitEnd("dev-4")
 
 	var doc struct{ Paths map[string]*huma.PathItem }
 	if err := json.Unmarshal(s.document(), &doc); err != nil {
@@ -165,6 +167,8 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 	query := map[string]string{
 		"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2",
 		"DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1",
+		"GET /messages/history": "?filter=a/%23", "GET /topic": "?name=a/b", "DELETE /delayed": "?expect=0",
+		"GET /client/backlog": "?id=dev-4",
 	}
 	body := map[string]string{
 		"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,
@@ -176,7 +180,8 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		for method, op := range map[string]*huma.Operation{
 			http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodDelete: item.Delete,
 		} {
-			if op == nil {
+			// Downloads, streams and single delayed messages have their own tests.
+			if op == nil || op.Responses["200"].Content["application/json"] == nil || path == "/delayed/message" {
 				continue
 			}
 			key := method + " " + path
@@ -246,6 +251,8 @@ func TestRoles(t *testing.T) {
 		{"bob", http.MethodDelete, "/client?id=dev-1", "", http.StatusForbidden},
 		{"bob", http.MethodDelete, "/retained?filter=a&expect=1", "", http.StatusForbidden},
 		{"bob", http.MethodPost, "/publish", `{"not":"valid"}`, http.StatusForbidden},
+		{"bob", http.MethodGet, "/backup", "", http.StatusForbidden},
+		{"shop", http.MethodGet, "/backup", "", http.StatusForbidden},
 		{"bob", http.MethodGet, "/bans", "", http.StatusOK},
 		{"bob", http.MethodPost, "/bans", `{"kind":"user","value":"alice"}`, http.StatusForbidden},
 		{"bob", http.MethodDelete, "/bans?kind=user&value=bob", "", http.StatusForbidden},

@@ -11,7 +11,7 @@ import (
 
 type newBan struct {
 	Body struct {
-		Kind    string `json:"kind" enum:"client,user,address"`
+		Kind    string `json:"kind" enum:"client,user,address" doc:"What value is."`
 		Value   string `json:"value" minLength:"1" doc:"A client ID, a user name, or an IP address or network such as 10.0.0.0/8."`
 		Reason  string `json:"reason,omitempty" doc:"A note for operators, up to 256 bytes. It is not sent to the client."`
 		Seconds uint32 `json:"seconds,omitempty" doc:"The duration of the ban. With 0, it lasts until it is lifted."`
@@ -21,7 +21,7 @@ type newBan struct {
 func (api *API) banRoutes() {
 	type list struct {
 		After string `query:"after" doc:"The value of next from the previous page."`
-		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100"`
+		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of bans."`
 	}
 	route(api, operator.View, http.MethodGet, "/bans", "List the active bans", func(_ context.Context, in *list) (admin.BanPage, error) {
 		return api.admin.Bans(in.After, in.Limit), nil
@@ -34,8 +34,8 @@ func (api *API) banRoutes() {
 			return added, err
 		})
 	type key struct {
-		Kind  string `query:"kind" required:"true" enum:"client,user,address"`
-		Value string `query:"value" required:"true" minLength:"1"`
+		Kind  string `query:"kind" required:"true" enum:"client,user,address" doc:"What value is."`
+		Value string `query:"value" required:"true" minLength:"1" doc:"The banned client ID, user name, address or network, as listed."`
 	}
 	route(api, operator.Manage, http.MethodDelete, "/bans", "Lift a ban", func(ctx context.Context, in *key) (done, error) {
 		err := api.admin.LiftBan(ctx, in.Kind, in.Value)

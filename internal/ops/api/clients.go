@@ -15,27 +15,34 @@ type oneClient struct {
 
 // done is the response to an action.
 type done struct {
-	Done bool `json:"done"`
+	Done bool `json:"done" doc:"Always true, because a failure returns an error instead."`
 }
 
 // clientRoutes registers the routes that inspect and manage clients.
 func (api *API) clientRoutes() {
-	type list struct {
-		Search string `query:"search" doc:"A client ID prefix, or *text* to search for a substring. A substring search stops after 100 ms; use next to continue it."`
-		After  string `query:"after" doc:"The value of next from the previous page."`
-		Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"50"`
-	}
 	route(api, operator.View, http.MethodGet, "/clients", "List the connected clients and the stored sessions of all nodes",
-		func(_ context.Context, in *list) (*admin.ClientPage, error) {
-			return api.admin.Clients(in.Search, in.After, in.Limit)
+		func(_ context.Context, in *admin.ClientQuery) (*admin.ClientPage, error) {
+			return api.admin.Clients(in)
 		})
 	route(api, operator.View, http.MethodGet, "/client", "Get a client's connection, session and subscriptions",
 		func(_ context.Context, in *oneClient) (*admin.Client, error) {
 			return api.admin.Client(in.ID)
 		})
+	type backlog struct {
+		ID    string `query:"id" required:"true" minLength:"1" doc:"The client ID."`
+		Limit int    `query:"limit" minimum:"0" maximum:"1000" default:"20" doc:"The maximum number of messages to return. It does not affect the count."`
+	}
+	route(api, operator.View, http.MethodGet, "/client/backlog", "List an offline client's pending messages; only operators see payloads",
+		func(ctx context.Context, in *backlog) (*admin.Backlog, error) {
+			found, err := api.admin.Backlog(in.ID, in.Limit)
+			if err == nil {
+				GuardContent(ctx, api.throttledLog, "backlog of "+in.ID, EachMessage(found.Messages)...)
+			}
+			return found, err
+		})
 	type top struct {
-		By    string `query:"by" enum:"lag,received,sent,unacknowledged" default:"lag"`
-		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20"`
+		By    string `query:"by" enum:"lag,received,sent,unacknowledged" default:"lag" doc:"The value to rank by."`
+		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20" doc:"The maximum number of clients."`
 	}
 	route(api, operator.View, http.MethodGet, "/clients/top", "List this node's busiest clients, or those with the most lag",
 		func(_ context.Context, in *top) ([]admin.Busy, error) {

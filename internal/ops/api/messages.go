@@ -12,39 +12,50 @@ import (
 // publish is the request to publish a message.
 type publish struct {
 	Body struct {
-		Topic          string            `json:"topic" minLength:"1" maxLength:"65535"`
-		Payload        string            `json:"payload,omitempty"`
+		Topic          string            `json:"topic" minLength:"1" maxLength:"65535" doc:"The topic, without wildcards."`
+		Payload        string            `json:"payload,omitempty" doc:"The payload. It is empty if omitted."`
 		Encoding       string            `json:"encoding,omitempty" enum:"text,base64" default:"text" doc:"The encoding of payload."`
-		QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"2" default:"1"`
+		QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"2" default:"1" doc:"The QoS of the message."`
 		Retain         bool              `json:"retain,omitempty" doc:"Retain the message for later subscribers. With an empty payload, this clears the retained message."`
 		Expiry         uint32            `json:"expiry,omitempty" doc:"The message expiry interval in seconds. 0 means that the message never expires."`
-		ContentType    string            `json:"contentType,omitempty" maxLength:"65535"`
-		ResponseTopic  string            `json:"responseTopic,omitempty" maxLength:"65535"`
-		UserProperties map[string]string `json:"userProperties,omitempty"`
+		ContentType    string            `json:"contentType,omitempty" maxLength:"65535" doc:"The MQTT 5 content type, such as application/json."`
+		ResponseTopic  string            `json:"responseTopic,omitempty" maxLength:"65535" doc:"The MQTT 5 topic for a response."`
+		UserProperties map[string]string `json:"userProperties,omitempty" doc:"The MQTT 5 user properties, as names and values."`
 	}
 }
 
-// messageRoutes registers the routes that list, clear and publish messages.
-func (api *API) messageRoutes() {
+// retainedRoutes registers the routes that list, count and clear retained messages.
+func (api *API) retainedRoutes() {
 	type list struct {
 		Filter string `query:"filter" default:"#" doc:"A topic filter."`
 		After  string `query:"after" doc:"The value of next from the previous page."`
-		Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The approximate page size. A page may contain more messages than this."`
+		Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of messages."`
 	}
 	route(api, operator.View, http.MethodGet, "/retained", "List retained messages; only operators see payloads",
 		func(ctx context.Context, in *list) (*admin.RetainedPage, error) {
 			p, err := api.admin.Retained(in.Filter, in.After, in.Limit)
 			if err == nil {
-				api.hidePayloads(ctx, in.Filter, p.Messages)
+				GuardContent(ctx, api.throttledLog, in.Filter, EachMessage(p.Messages)...)
 			}
 			return p, err
+		})
+	type countQuery struct {
+		Filter string `query:"filter" default:"#" doc:"A topic filter."`
+	}
+	type retainedCount struct {
+		Count int `json:"count" doc:"The number of matching retained messages. Pass it as expect to clear them."`
+	}
+	route(api, operator.View, http.MethodGet, "/retained/count", "Count retained messages",
+		func(_ context.Context, in *countQuery) (retainedCount, error) {
+			n, err := api.admin.CountRetained(in.Filter)
+			return retainedCount{n}, err
 		})
 	type clearQuery struct {
 		Filter string `query:"filter" required:"true" minLength:"1" doc:"A topic filter."`
 		Expect int    `query:"expect" required:"true" minimum:"1" doc:"The expected number of matching messages. If the actual number differs, the request fails and nothing is cleared."`
 	}
 	type cleared struct {
-		Cleared int `json:"cleared"`
+		Cleared int `json:"cleared" doc:"The number of retained messages that were cleared."`
 	}
 	route(api, operator.Manage, http.MethodDelete, "/retained", "Clear retained messages",
 		func(ctx context.Context, in *clearQuery) (cleared, error) {
@@ -52,6 +63,13 @@ func (api *API) messageRoutes() {
 			api.audit(ctx, "clear retained messages", fmt.Sprintf("%s (%d)", in.Filter, in.Expect), err)
 			return cleared{n}, err
 		})
+}
+
+// messageRoutes registers the routes for topics and messages.
+func (api *API) messageRoutes() {
+	api.topicRoutes()
+	api.retainedRoutes()
+	api.payloadRoute()
 	type recent struct {
 		Filter string `query:"filter" required:"true" minLength:"1" doc:"A topic filter."`
 	}
@@ -59,9 +77,22 @@ func (api *API) messageRoutes() {
 		func(ctx context.Context, in *recent) (admin.Watched, error) {
 			w, err := api.admin.Messages(in.Filter)
 			if err == nil {
-				api.hidePayloads(ctx, in.Filter, w.Messages)
+				GuardContent(ctx, api.throttledLog, in.Filter, EachMessage(w.Messages)...)
 			}
 			return w, err
+		})
+	type history struct {
+		Filter string `query:"filter" required:"true" minLength:"1" doc:"A topic or a topic filter."`
+		Before string `query:"before" doc:"The value of next from the previous page, or of older from GET /messages."`
+		Limit  int    `query:"limit" minimum:"1" maximum:"100" default:"50" doc:"The maximum number of messages."`
+	}
+	route(api, operator.View, http.MethodGet, "/messages/history", "Page backward through the log; only operators see payloads",
+		func(ctx context.Context, in *history) (*admin.LoggedPage, error) {
+			p, err := api.admin.Logged(in.Filter, in.Before, in.Limit)
+			if err == nil {
+				GuardContent(ctx, api.throttledLog, in.Filter, EachMessage(p.Messages)...)
+			}
+			return p, err
 		})
 	route(api, operator.Publish, http.MethodPost, "/publish", "Publish a message, and wait until it is durable",
 		func(ctx context.Context, in *publish) (admin.Published, error) {

@@ -26,7 +26,7 @@ func (api *API) nodeRoutes() {
 		})
 	type queues struct {
 		Topic string `query:"topic" doc:"A RocketMQ topic. If omitted, the queues of all topics are listed."`
-		Limit int    `query:"limit" minimum:"1" maximum:"10000" default:"1000"`
+		Limit int    `query:"limit" minimum:"1" maximum:"10000" default:"1000" doc:"The maximum number of queues."`
 	}
 	route(api, operator.View, http.MethodGet, "/queues", "List the RocketMQ queues that this node reads, with their offsets",
 		func(_ context.Context, in *queues) ([]admin.Queue, error) {
@@ -52,17 +52,18 @@ func (api *API) nodeRoutes() {
 		Address string `query:"address" doc:"An address prefix."`
 		What    string `query:"what" doc:"A substring of the event's what field, such as refused."`
 		Before  int64  `query:"before" minimum:"0" doc:"The value of next from the previous page."`
-		Limit   int    `query:"limit" minimum:"1" maximum:"1000" default:"50"`
+		Limit   int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of events."`
+		Fold    bool   `query:"fold" doc:"Merge all repeats of a disconnect or a refusal of one client into the newest event."`
 	}
 	route(api, operator.View, http.MethodGet, "/events", "List disconnects, refusals and operator actions, newest first",
 		func(_ context.Context, in *events) (admin.EventPage, error) {
 			return api.admin.Events(admin.EventQuery(*in)), nil
 		})
 	type topTopics struct {
-		By    string `query:"by" enum:"messages,bytes" default:"messages"`
-		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20"`
+		By    string `query:"by" enum:"messages,bytes" default:"messages" doc:"Whether to rank by messages or by payload bytes."`
+		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"20" doc:"The maximum number of topics."`
 	}
-	route(api, operator.View, http.MethodGet, "/topics/top", "List the topics that this node's clients publish to most",
+	route(api, operator.View, http.MethodGet, "/topics/top", "List the busiest topics of the topic tree",
 		func(_ context.Context, in *topTopics) ([]admin.Loud, error) {
 			return api.admin.TopTopics(in.By == "bytes", in.Limit), nil
 		})

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
+	"strings"
 	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -15,8 +17,8 @@ import (
 // Fault is an RFC 9457 problem details object, extended with a hint.
 type Fault struct {
 	Title  string   `json:"title" doc:"A short summary, which is always the same for the same cause."`
-	Status int      `json:"status"`
-	Detail string   `json:"detail,omitempty"`
+	Status int      `json:"status" doc:"The HTTP status code."`
+	Detail string   `json:"detail,omitempty" doc:"What went wrong in this request."`
 	Hint   string   `json:"hint,omitempty" doc:"A suggested remedy."`
 	Errors []string `json:"errors,omitempty" doc:"The first 10 validation errors in the request."`
 }
@@ -53,11 +55,22 @@ const maxErrors = 10
 // contain a secret.
 func describe(err error) string {
 	var detail *huma.ErrorDetail
-	if errors.As(err, &detail) {
-		return fmt.Sprintf("%.200s (%.100s)", detail.Message, detail.Location)
+	if !errors.As(err, &detail) {
+		return fmt.Sprintf("%.200s", err)
 	}
-	return fmt.Sprintf("%.200s", err)
+	message, location := detail.Message, detail.Location
+	if m := unmarshalError.FindStringSubmatch(message); m != nil {
+		message, location = "expected a value of the documented type", strings.TrimSuffix(location+"."+m[1], ".")
+		if strings.Contains(m[2], "int") {
+			message = "expected an integer in the documented range, without a fraction or an exponent"
+		}
+	}
+	return fmt.Sprintf("%.200s (%.100s)", message, location)
 }
+
+// unmarshalError matches the error of encoding/json for a value that passed validation but does not
+// fit its field, such as 1e3 for an integer. The groups are the field and its Go type.
+var unmarshalError = regexp.MustCompile(`cannot unmarshal .* into Go (?:value|struct field \S*?([^.\s]*)) of type (.*)`)
 
 // problemOf converts an admin.Error to a Fault. It returns other errors unchanged.
 func problemOf(err error) error {

@@ -38,7 +38,8 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	useProblems()
 	config := huma.DefaultConfig("rocketmqtt", "1")
 	config.Info.Description = "Inspect and manage a running node. There are three roles: a viewer can see everything except " +
-		"payloads, an operator can do everything, and a publisher can only publish."
+		"payloads, an operator can do everything, and a publisher can only publish. In a query, write # as %23, " +
+		"+ as %2B and a space as %20. A GET request may leave a + unescaped if it is a whole level of a topic filter."
 	config.Servers = []*huma.Server{{URL: Prefix}}
 	config.OpenAPIPath = "/openapi"
 	config.DocsPath, config.SchemasPath = "", "" // huma's docs page would load third-party scripts
@@ -55,7 +56,11 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.clientRoutes()
 	api.messageRoutes()
 	api.traceRoutes()
+	api.backupRoutes()
 	api.banRoutes()
+	api.bridgeRoutes()
+	api.delayedRoutes()
+	api.transferRoutes()
 	api.explainRoutes()
 	mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
 		(&Fault{
@@ -84,11 +89,11 @@ type response[T any] struct{ Body T }
 
 // route registers f as the handler of an operation that requires the given right.
 func route[I, O any](api *API, right operator.Right, method, path, summary string, f func(ctx context.Context, in *I) (O, error)) {
-	op := huma.Operation{
-		OperationID: operationID(method, path), Method: method, Path: path, Summary: summary,
-		// huma rejects a body whose size is exactly the limit
-		Security: []map[string][]string{{"basic": {}}}, MaxBodyBytes: maxBody + 1,
-		Middlewares: huma.Middlewares{requireRight(right), api.limitBody},
+	op := api.newOperation(right, method, path, summary)
+	op.MaxBodyBytes = maxBody + 1 // huma rejects a body whose size is exactly the limit
+	op.Middlewares = append(op.Middlewares, api.limitBody)
+	if method == http.MethodDelete {
+		op.Middlewares = append(op.Middlewares, allowSlowAction)
 	}
 	huma.Register(api.huma, op, func(ctx context.Context, in *I) (*response[O], error) {
 		out, err := f(ctx, in)
@@ -97,18 +102,6 @@ func route[I, O any](api *API, right operator.Right, method, path, summary strin
 		}
 		return &response[O]{out}, nil
 	})
-}
-
-func operationID(method, path string) string {
-	id := map[string]string{http.MethodGet: "get", http.MethodPost: "post", http.MethodDelete: "delete"}[method]
-	for i := 0; i < len(path); i++ {
-		if path[i] == '/' {
-			id += "-"
-			continue
-		}
-		id += path[i : i+1]
-	}
-	return id
 }
 
 // Audit records an operator's action in the log and on the Activity page. err is nil if the action
@@ -127,25 +120,6 @@ func Audit(ctx context.Context, log *slog.Logger, history *admin.History, action
 
 func (api *API) audit(ctx context.Context, action, about string, err error) {
 	Audit(ctx, api.log, api.history, action, about, err)
-}
-
-// LogPayloadAccess logs that a user has read payloads. The logger is rate limited, because an open
-// page reads them every few seconds.
-func LogPayloadAccess(log *throttle.Logger, who operator.Caller, about string) {
-	log.Info("payloads read", "about", about, "user", who.Name, "from", who.From)
-}
-
-// hidePayloads removes the payloads from messages unless the caller may read them, in which case it
-// logs the access.
-func (api *API) hidePayloads(ctx context.Context, about string, messages []admin.Seen) {
-	who := CallerOf(ctx)
-	if who.Role.May(operator.Manage) {
-		LogPayloadAccess(api.throttledLog, who, about)
-		return
-	}
-	for i := range messages {
-		messages[i].Payload, messages[i].Encoding = nil, ""
-	}
 }
 
 // decodePayload returns the payload of a message to publish.

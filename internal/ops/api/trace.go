@@ -14,7 +14,7 @@ type followed struct {
 	Body struct {
 		Client  string `json:"client,omitempty" maxLength:"65535" doc:"The client ID of a publisher or a subscriber."`
 		Filter  string `json:"filter,omitempty" maxLength:"65535" doc:"A topic filter."`
-		Minutes int    `json:"minutes,omitempty" minimum:"1" maximum:"60" default:"10"`
+		Minutes int    `json:"minutes,omitempty" minimum:"1" maximum:"60" default:"10" doc:"The duration of the trace."`
 	}
 }
 
@@ -34,8 +34,8 @@ func (api *API) traceRoutes() {
 			return r, err
 		})
 	type end struct {
-		Client string `query:"client"`
-		Filter string `query:"filter"`
+		Client string `query:"client" doc:"The client ID with which the trace was started, if any."`
+		Filter string `query:"filter" doc:"The topic filter with which the trace was started, if any."`
 	}
 	type ended struct {
 		Following []admin.FollowRule `json:"following" doc:"The trace rules that are still active."`

@@ -58,7 +58,11 @@ func New(o Options) *Console {
 	c.handleView("/clients", c.clients)
 	c.handleView("/client", c.client)
 	c.handleView("/topics", c.topics)
+	c.mux.HandleFunc("GET /payload", c.downloadPayload)
 	c.handleView("/activity", c.activity)
+	c.handleView("/bans", c.bans)
+	c.handleView("/delayed", c.delayed)
+	c.handleView("/bridges", c.bridges)
 	c.handleView("/storage", c.storage)
 	c.handleView("/settings", c.settings)
 	c.handleView("/search", c.search)
@@ -66,12 +70,15 @@ func New(o Options) *Console {
 	c.handleView("/follow", c.traces)
 	c.handleView("/try", c.try)
 	c.mux.HandleFunc("GET /mqtt", c.connectTestClient)
-	c.handleAction("/client/disconnect", c.disconnect)
-	c.handleAction("/client/delete", c.deleteSession)
 	c.handleAction("/publish", c.publish)
 	c.handleAction("/follow", c.startTrace)
 	c.handleAction("/follow/end", c.stopTrace)
-	c.handleAction("/retained/clear", c.clearRetained)
+	c.handleDestructive("/client/disconnect", c.confirmDisconnect, c.disconnect)
+	c.handleDestructive("/client/delete", c.confirmDelete, c.deleteSession)
+	c.handleDestructive("/bans/add", c.confirmBan, c.ban)
+	c.handleDestructive("/bans/lift", c.confirmLift, c.liftBan)
+	c.handleDestructive("/delayed/cancel", c.confirmCancel, c.cancelDelayed)
+	c.handleDestructive("/retained/clear", c.confirmClear, c.clearRetained)
 	c.mux.HandleFunc("GET /login", c.showLogin)
 	c.mux.HandleFunc("POST /login", c.logIn)
 	c.mux.HandleFunc("POST /logout", c.logOut)
@@ -133,6 +140,7 @@ func (c *Console) handleAction(path string, f func(r *http.Request) (then string
 			c.fail(w, r, &admin.Error{Kind: admin.Invalid, Title: "The form could not be read", Detail: err.Error()})
 			return
 		}
+		api.AllowSlowAction(w)
 		then, err := f(r)
 		if err != nil {
 			c.fail(w, r, err)
@@ -140,6 +148,13 @@ func (c *Console) handleAction(path string, f func(r *http.Request) (then string
 		}
 		http.Redirect(w, r, then, http.StatusSeeOther)
 	})
+}
+
+// handleDestructive registers an action together with the page that asks before it. Other pages
+// only link to the path, so the question does not depend on JavaScript.
+func (c *Console) handleDestructive(path string, confirm view, f func(r *http.Request) (then string, err error)) {
+	c.handleView(path, confirm)
+	c.handleAction(path, f)
 }
 
 // allow reports whether the caller has the given right. If not, it redirects to the login page or
@@ -174,11 +189,15 @@ type frame struct {
 
 // notes are the confirmations shown after an action, keyed by the note query parameter.
 var notes = map[string]string{
-	"disconnected": "The client was disconnected.",
-	"deleted":      "The session was deleted.",
-	"published":    "The message was published.",
-	"unretained":   "The message was published but not retained, because there are too many retained messages.",
-	"cleared":      "The retained messages were cleared.",
+	"disconnected":  "The client was disconnected.",
+	"deleted":       "The session was deleted.",
+	"published":     "The message was published.",
+	"unretained":    "The message was published but not retained, because there are too many retained messages.",
+	"cleared":       "The retained messages were cleared.",
+	"banned":        "The ban was added.",
+	"lifted":        "The ban was lifted.",
+	"canceled":      "The cancellation succeeded.",
+	"canceled-late": "The cancellation succeeded, but a message that was already due may have been published anyway.",
 }
 
 func (c *Console) show(w http.ResponseWriter, r *http.Request, status int, page string, data any) {
@@ -279,9 +298,10 @@ func parsePages() pages {
 	all := pages{}
 	for _, name := range []string{
 		"overview", "clients", "client", "topics", "activity", "storage", "settings", "why", "follow", "try", "login", "error", "waiting",
+		"topic", "watch", "clear", "confirm", "ban", "bans", "bridges", "delayed",
 	} {
 		all[name] = template.Must(template.New(name).Funcs(functions()).ParseFS(files,
-			"pages/frame.html", "pages/parts.html", "pages/"+name+".html"))
+			"pages/frame.html", "pages/parts.html", "pages/topic-parts.html", "pages/"+name+".html"))
 	}
 	return all
 }

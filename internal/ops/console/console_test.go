@@ -122,11 +122,16 @@ func TestNamesAreEscaped(t *testing.T) {
 	}
 	b.node.Connect(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
 	b.node.AwaitEnd(evil + "2")
+	_, err := b.node.Admin.Ban(t.Context(), "client", evil+"2", evil, evil, 0)
+	testutil.Must(t, err)
 	q := url.QueryEscape(evil)
 	for path, shows := range map[string]bool{
 		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true,
-		"/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true,
+		"/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true, "/topics?search=" + q: true,
+		"/topics?branch=" + q + "/": true, "/topics?open=" + q + "/": true, "/retained/clear?filter=" + q: true,
 		"/activity": true, "/activity?client=" + q: true, "/storage": true, "/settings": false, "/why": false,
+		"/bans": true, "/bans/add?client=" + q: true, "/bans/lift?kind=user&value=" + q: true, "/delayed?client=" + q: true,
+		"/client/disconnect?id=" + q: true, "/client/delete?id=" + q: true, "/clients?address=" + q: true, "/bridges": false,
 		"/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true,
 		"/no" + url.PathEscape(evil): true, "/login?to=" + q: false,
 	} {
@@ -150,7 +155,7 @@ func TestActions(t *testing.T) {
 	if _, at, page := b.get("/search?search=pump-7"); at != "/client?id=pump-7" || !strings.Contains(page, "fleet/7/#") {
 		t.Errorf("the search for a client leads to %s", at)
 	}
-	if _, at, _ := b.get("/search?search=fleet/7/set"); at != "/topics?filter=fleet%2F7%2Fset" {
+	if _, at, _ := b.get("/search?search=fleet/7/set"); at != "/topics?search=fleet%2F7%2Fset" {
 		t.Errorf("the search for a topic leads to %s", at)
 	}
 	_, _, page := b.post("/publish", url.Values{"topic": {"fleet/7/set"}, "payload": {"on"}, "qos": {"1"}, "retain": {"1"}})
@@ -184,6 +189,7 @@ func TestActions(t *testing.T) {
 	if _, _, page := b.post("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page, "The client was disconnected.") {
 		t.Errorf("after disconnecting:\n%s", page)
 	}
+	testutil.Must(t, c.Close()) // otherwise the node waits for the client to read the DISCONNECT
 	b.node.AwaitEnd("pump-7")
 	if _, at, _ := b.post("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
 		t.Errorf("after deleting: %s", at)
@@ -238,6 +244,9 @@ func TestTemplates(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, f := range files {
+			if f.IsDir() { // a vendored library; see TestVendoredFilesArePinned
+				continue
+			}
 			b, err := os.ReadFile(dir + "/" + f.Name())
 			if err != nil {
 				t.Fatal(err)

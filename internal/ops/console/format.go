@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html/template"
 	"math"
+	"net/netip"
 	"strings"
 	"time"
 	"unicode"
@@ -16,8 +17,9 @@ import (
 func functions() template.FuncMap {
 	return template.FuncMap{
 		"text": showText, "count": count, "rate": rate, "size": size, "ago": ago, "moment": moment, "span": span, "payload": payload,
-		"capital": capital, "after": after, "unshared": unshared,
-		"hasPort": func(address string) bool { return address != "" && address != "invalid AddrPort" },
+		"capital": capital, "after": after, "unshared": unshared, "instant": instant, "age": age, "line": oneLine, "plural": plural,
+		"prefixes": prefixes, "spaced": showSpaces,
+		"hasPort": hasPort,
 		"online":  func(s admin.ClientState) bool { return s == admin.Online },
 		"join":    strings.Join, "iso": func(t time.Time) string { return t.Format(time.RFC3339) },
 	}
@@ -45,6 +47,18 @@ func showText(s string) string {
 		}
 	}
 	return b.String()
+}
+
+// showSpaces is like showText for a topic, but also marks the spaces at the start and end of each
+// level. They are a common reason why a subscription does not match.
+func showSpaces(name string) string {
+	levels := strings.Split(showText(name), "/")
+	for i, level := range levels {
+		rest := strings.TrimLeft(level, " ")
+		inner := strings.TrimRight(rest, " ")
+		levels[i] = strings.Repeat("␣", len(level)-len(rest)) + inner + strings.Repeat("␣", len(rest)-len(inner))
+	}
+	return strings.Join(levels, "/")
 }
 
 // payload applies showText to each line of a payload.
@@ -82,8 +96,12 @@ func count(v any) string {
 	return s[:len(s)-len(digits)] + b.String()
 }
 
-// rate formats a per-second rate. Values below 10 get one decimal place.
+// rate formats a per-second rate. Values below 10 get one decimal place, and those below 0.1 get
+// two, so that a topic with one message per minute does not look idle.
 func rate(v float64) string {
+	if v > 0 && v < 0.1 {
+		return fmt.Sprintf("%.2f", v)
+	}
 	if v > 0 && v < 10 {
 		return strings.TrimSuffix(fmt.Sprintf("%.1f", v), ".0")
 	}
@@ -113,7 +131,7 @@ func size(v any) string {
 }
 
 // ago formats the time since t.
-func ago(t time.Time) string { return span(time.Since(t)) }
+func ago(t time.Time) string { return span(time.Since(t).Truncate(time.Second)) }
 
 // span formats a duration in a single unit. Plain numbers are seconds.
 func span(v any) string {
@@ -147,13 +165,48 @@ func span(v any) string {
 	return fmt.Sprintf("%d days", int(d/day))
 }
 
-// moment formats a timestamp, and omits the date if it is today.
-func moment(t time.Time) string {
-	now := time.Now()
-	if t.YearDay() == now.YearDay() && t.Year() == now.Year() {
-		return t.Format("15:04:05")
+// age is like ago, but for times that are not accurate to the millisecond.
+func age(t time.Time) string {
+	if time.Since(t) < time.Second {
+		return "just now"
 	}
-	return t.Format("Jan 2 15:04")
+	return ago(t) + " ago"
+}
+
+// moment formats a timestamp in the node's time zone, and omits the date if it is today.
+func moment(t time.Time) string { return withDate(t, "15:04:05 MST") }
+
+// instant is like moment, but includes milliseconds.
+func instant(t time.Time) string { return withDate(t, "15:04:05.000 MST") }
+
+func withDate(t time.Time, layout string) string {
+	t = t.Local()
+	switch now := time.Now(); {
+	case t.Year() != now.Year():
+		layout = "Jan 2 2006 " + layout
+	case t.YearDay() != now.YearDay():
+		layout = "Jan 2 " + layout
+	}
+	return t.Format(layout)
+}
+
+// plural formats a count and its noun, as in "1 topic" or "1,200 topics".
+func plural(n any, noun string) string {
+	if count(n) == "1" {
+		return "1 " + noun
+	}
+	return count(n) + " " + noun + "s"
+}
+
+// oneLine returns the beginning of a payload as a single line.
+func oneLine(m admin.Seen) string {
+	const maxRunes = 200
+	whole := strings.Join(strings.Fields(*m.Payload), " ")
+	short := fmt.Sprintf("%.*s", maxRunes, whole)
+	if m.Truncated || len(short) < len(whole) {
+		short += "…"
+	}
+	return showText(short)
 }
 
 // unshared strips the $share/name/ prefix from a filter, if it has one.
@@ -167,4 +220,11 @@ func unshared(filter string) string {
 func capital(s string) string {
 	r, n := utf8.DecodeRuneInString(s)
 	return string(unicode.ToUpper(r)) + s[n:]
+}
+
+// hasPort reports whether an address belongs to a network connection. Bridges and the test client
+// connect within the process.
+func hasPort(address string) bool {
+	peer, err := netip.ParseAddrPort(address)
+	return err == nil && peer.Port() != 0
 }

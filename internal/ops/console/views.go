@@ -7,9 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 const (
@@ -23,97 +21,21 @@ type overviewPage struct {
 	Slowest   []admin.Busy
 	Busiest   []admin.Busy
 	TopTopics []admin.Loud
+	Coverage  admin.Coverage
 	Day       bool
-	Plots     []plot
+	Charts    []*chart
 }
 
 func (c *Console) overview(r *http.Request) (string, any, error) {
 	p := &overviewPage{
 		Overview: c.Admin.Overview(), Nodes: c.Admin.Nodes(), Day: r.URL.Query().Get("span") == "day",
-		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.TopTopics(false, fewRows),
+		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.TopTopics(false, fewRows), Coverage: c.Admin.TopicCoverage(),
 	}
 	if len(p.Slowest) == 0 {
 		p.Busiest = c.Admin.Top(admin.BySent, fewRows)
 	}
-	p.Plots = plotsOf(c.Admin.Series(p.Day))
+	p.Charts = chartsOf(c.Admin.Series(p.Day), c.Admin.Storage().Kind == "embedded")
 	return "overview", p, nil
-}
-
-type clientsPage struct {
-	Query string
-	admin.ClientPage
-	After string
-}
-
-func (c *Console) clients(r *http.Request) (string, any, error) {
-	q := r.URL.Query()
-	found, err := c.Admin.Clients(q.Get("search"), q.Get("after"), pageRows)
-	if err != nil {
-		return "", nil, err
-	}
-	return "clients", &clientsPage{q.Get("search"), *found, q.Get("after")}, nil
-}
-
-type clientPage struct {
-	*admin.Client
-	Events      []admin.Event
-	Gone        string // shown if the client no longer exists
-	RequestedID string
-}
-
-func (c *Console) client(r *http.Request) (string, any, error) {
-	id := r.URL.Query().Get("id")
-	p := &clientPage{RequestedID: id, Events: c.Admin.Events(admin.EventQuery{Client: id, Limit: pageRows}).Events}
-	var err error
-	if p.Client, err = c.Admin.Client(id); err != nil {
-		if len(p.Events) == 0 {
-			return "", nil, err
-		}
-		p.Gone = "This client is not connected and has no session."
-	}
-	return "client", p, nil
-}
-
-type topicsPage struct {
-	Filter    string
-	Watched   admin.Watched
-	Retained  admin.RetainedPage
-	Receivers admin.Receivers
-	TopTopics []admin.Loud
-}
-
-// Single reports whether the filter is a single topic, without wildcards.
-func (p *topicsPage) Single() bool { return !strings.ContainsAny(p.Filter, "+#") }
-
-func (c *Console) topics(r *http.Request) (string, any, error) {
-	p := &topicsPage{Filter: r.URL.Query().Get("filter")}
-	if p.Filter == "" {
-		p.TopTopics = c.Admin.TopTopics(false, pageRows)
-		return "topics", p, nil
-	}
-	var err error
-	if p.Watched, err = c.Admin.Messages(p.Filter); err != nil {
-		return "", nil, err
-	}
-	retained, err := c.Admin.Retained(p.Filter, "", pageRows)
-	if err != nil {
-		return "", nil, err
-	}
-	p.Retained = *retained
-	p.Retained.Messages = p.Retained.Messages[:min(len(p.Retained.Messages), 2*pageRows)]
-	if p.Single() {
-		p.Receivers = c.Admin.Receivers(p.Filter)
-	}
-	if who := api.CallerOf(r.Context()); who.Role.May(operator.Manage) {
-		api.LogPayloadAccess(c.payloadLog, who, p.Filter)
-	} else {
-		for _, list := range [][]admin.Seen{p.Watched.Messages, p.Retained.Messages} {
-			for i := range list {
-				list[i].Payload = nil
-			}
-		}
-	}
-	return "topics", p, nil
 }
 
 type whyPage struct {
@@ -135,6 +57,7 @@ func (c *Console) why(r *http.Request) (string, any, error) {
 
 type activityPage struct {
 	Client, What string
+	Unfolded     bool // repeats are listed separately
 	admin.EventPage
 }
 
@@ -142,9 +65,13 @@ func (c *Console) activity(r *http.Request) (string, any, error) {
 	q := r.URL.Query()
 	// an invalid number selects the first page
 	before, _ := strconv.ParseInt(q.Get("before"), 10, 64)
-	p := &activityPage{Client: q.Get("client"), What: q.Get("what")}
-	p.EventPage = c.Admin.Events(admin.EventQuery{Client: p.Client, What: p.What, Before: before, Limit: pageRows})
+	p := &activityPage{Client: q.Get("client"), What: q.Get("what"), Unfolded: q.Get("repeats") == "each"}
+	p.EventPage = c.Admin.Events(admin.EventQuery{Client: p.Client, What: p.What, Before: before, Limit: pageRows, Fold: !p.Unfolded})
 	return "activity", p, nil
+}
+
+func (c *Console) bridges(*http.Request) (string, any, error) {
+	return "bridges", c.Admin.Bridges(), nil
 }
 
 type storagePage struct {
@@ -173,32 +100,27 @@ func (c *Console) settings(*http.Request) (string, any, error) {
 	return "settings", p, nil
 }
 
-// search handles the search box. It redirects to a client's page if the search term is exactly that
-// client's ID, and to the topics page if the term looks like a topic. Otherwise it redirects to the
-// client list.
+// search handles the search box. It redirects to the page of a client or a topic if the search term
+// is exactly its name. Otherwise it searches the topics if the term looks like one or matches only
+// topics, and the clients if not.
 func (c *Console) search(r *http.Request) (string, any, error) {
 	words := strings.TrimSpace(r.URL.Query().Get("search"))
-	if words != "" && c.Admin.IsClient(words) {
-		return "", nil, &redirect{"/client?id=" + url.QueryEscape(words)}
+	to := "/clients?search="
+	switch {
+	case words == "":
+	case c.Admin.IsClient(words):
+		to = "/client?id="
+	case strings.ContainsAny(words, "#+") || c.Admin.Topic(words) != nil:
+		to = "/topics?filter="
+	case strings.Contains(words, "/") || c.matchesOnlyTopics(words):
+		to = "/topics?search="
 	}
-	if strings.ContainsAny(words, "/#+") {
-		return "", nil, &redirect{"/topics?filter=" + url.QueryEscape(words)}
-	}
-	return "", nil, &redirect{"/clients?search=" + url.QueryEscape(words)}
+	return "", nil, &redirect{to + url.QueryEscape(words)}
 }
 
-func (c *Console) disconnect(r *http.Request) (string, error) {
-	id := r.PostFormValue("id")
-	err := c.Admin.Disconnect(id)
-	c.audit(r, "disconnect", id, err)
-	return "/client?note=disconnected&id=" + url.QueryEscape(id), err
-}
-
-func (c *Console) deleteSession(r *http.Request) (string, error) {
-	id := r.PostFormValue("id")
-	err := c.Admin.EndSession(r.Context(), id)
-	c.audit(r, "delete session", id, err)
-	return "/clients?note=deleted", err
+func (c *Console) matchesOnlyTopics(words string) bool {
+	clients, err := c.Admin.Clients(&admin.ClientQuery{ClientFilter: admin.ClientFilter{Search: words}})
+	return err == nil && clients.Total == 0 && c.Admin.SearchTopics(words, "", 1).Total > 0
 }
 
 func (c *Console) publish(r *http.Request) (string, error) {
@@ -206,6 +128,10 @@ func (c *Console) publish(r *http.Request) (string, error) {
 	m := &admin.Message{
 		Topic: r.PostFormValue("topic"), Payload: []byte(r.PostFormValue("payload")), QoS: byte(max(qos, 0)),
 		Retain: r.PostFormValue("retain") != "",
+	}
+	if m.Retain && len(m.Payload) == 0 && !strings.ContainsAny(m.Topic, "+#") {
+		// this would delete a message, so ask first
+		return "/retained/clear?filter=" + url.QueryEscape(m.Topic), nil
 	}
 	done, err := c.Admin.Publish(m)
 	c.audit(r, "publish", m.Topic, err)
@@ -218,12 +144,4 @@ func (c *Console) publish(r *http.Request) (string, error) {
 		filter = m.Topic
 	}
 	return "/topics?note=" + note + "&filter=" + url.QueryEscape(filter), err
-}
-
-func (c *Console) clearRetained(r *http.Request) (string, error) {
-	filter := r.PostFormValue("filter")
-	expect, _ := strconv.Atoi(r.PostFormValue("expect")) // ClearRetained rejects a wrong count
-	_, err := c.Admin.ClearRetained(filter, expect)
-	c.audit(r, "clear retained messages", filter+" ("+strconv.Itoa(expect)+")", err)
-	return "/topics?note=cleared&filter=" + url.QueryEscape(filter), err
 }

@@ -41,7 +41,7 @@ func Alerts() []Alert {
 		},
 		{
 			Name: "StoreFull", Text: "A node is refusing messages because its disk is full.",
-			Hint:   "Free up disk space, or lower retentionTime.",
+			Hint:   "Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
 			Firing: func(now, _ *Snapshot) bool { return now.Store != nil && now.Store.Full },
 		},
 		{
@@ -51,7 +51,7 @@ func Alerts() []Alert {
 		},
 		{
 			Name: "DiskNearlyFull", Text: "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.",
-			Hint: "Free up disk space, or lower retentionTime.",
+			Hint: "Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
 			Firing: func(now, _ *Snapshot) bool {
 				return now.Store != nil && !now.Store.Full && now.Store.DiskFree < 2*now.Store.DiskReserve
 			},

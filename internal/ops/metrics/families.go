@@ -74,7 +74,8 @@ func boolValue(b bool) int64 {
 func families() []family {
 	var all []family
 	for _, group := range [][]family{
-		connections(), sessions(), messages(), clientEvents(), logging(), catchUp(), storeLog(), storeDisk(),
+		connections(), sessions(), messages(), delayedMessages(), clientEvents(), bridges(), topicTree(), logging(), catchUp(),
+		storeLog(), storeDisk(),
 		rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster(),
 	} {
 		all = append(all, group...)
@@ -105,8 +106,9 @@ func connections() []family {
 			p(r.Unavailable, "unavailable")
 		}, "Number of connections refused. limit: maxConn was reached. handshake: the TLS or WebSocket handshake failed. "+
 			"login: wrong credentials, or not authorized. protocol: no valid CONNECT. "+
-			"quota: maxSessions was reached, or the disk is full. unsupported: the client requires a feature that this broker "+
-			"lacks. unavailable: the node is shutting down, or its store is not responding."),
+			"quota: maxSessions or a limit per address or user was reached, or the disk is full. "+
+			"unsupported: the client requires a feature that this broker "+
+			"lacks. unavailable: the node is busy or shutting down, or its store is not responding."),
 		labeled(counter, "logins_total", "login", func(s *Snapshot, p put) {
 			l := &s.Logins
 			p(l.File, "file")
@@ -143,7 +145,7 @@ func connections() []family {
 		}, "Number of connections closed by the broker. slow: the client did not read the data sent to it. "+
 			"timeout: the client sent no CONNECT, left a packet incomplete, or exceeded its keep-alive. "+
 			"protocol: a protocol violation; see the log. taken_over: another connection used the same client ID; if this keeps "+
-			"growing, two clients share an ID."),
+			"growing, clients share an ID, or reconnect before their previous connection has closed."),
 		single(counter, "accept_errors_total", func(s *Snapshot) int64 { return s.Connections.AcceptErrors },
 			"Number of times the operating system failed to accept a connection. "+
 				"Raise the process's open file limit (ulimit -n, LimitNOFILE)."),
@@ -171,8 +173,10 @@ func sessions() []family {
 		single(gauge, "sessions_connected", func(s *Snapshot) int64 { return s.Sessions.Connected },
 			"Number of sessions with a connected client."),
 		single(gauge, "sessions_stored", func(s *Snapshot) int64 { return s.Sessions.Stored },
-			"Number of persistent sessions, whether connected or not. New ones are refused once maxSessions is reached. "+
-				"In that case, raise maxSessions or lower maxSessionExpiry."),
+			"Number of persistent sessions, whether connected or not. On RocketMQ, every node reports those of the whole cluster. "+
+				"New ones are refused once maxSessions is reached. In that case, raise maxSessions or lower maxSessionExpiry."),
+		single(gauge, "sessions_offline", func(s *Snapshot) int64 { return s.Sessions.Offline },
+			"Number of persistent sessions whose client is not connected. On RocketMQ, every node reports those of the whole cluster."),
 		single(gauge, "subscriptions", func(s *Snapshot) int64 { return s.Sessions.Subscriptions },
 			"Number of subscriptions that belong to connected sessions."),
 		single(gauge, "shared_subscriptions", func(s *Snapshot) int64 { return s.Sessions.Shared },
@@ -226,12 +230,14 @@ func messages() []family {
 			p(r.Quota, "quota")
 			p(r.Failed, "failed")
 			p(r.Throttled, "throttled")
+			p(r.Delayed, "delayed_limit")
 		}, "Number of publishes refused. The publisher is notified unless noted otherwise. "+
 			"topic: no client may publish to the topic. denied: this client lacks permission (see docs/permissions.md); MQTT 3 "+
 			"clients are not notified. retain: retained messages are disabled (enableMetaModule=false). "+
 			"full: the store is full; free up disk space or lower the retention. "+
 			"too_large: above the store's size limit, including properties. "+
 			"quota: delivered but not retained; see maxRetainedTopicNum and maxRetainedBytes. "+
+			"delayed_limit: maxDelayedMessages or maxDelayedBytes was reached. "+
 			"failed: the store failed or is closed, or RocketMQ did not accept the message within queueFailover. "+
 			"throttled: the connection closed while the client was throttled by maxPublishRate or maxPublishBytes; the publisher "+
 			"is not notified."),
@@ -248,6 +254,18 @@ func clientEvents() []family {
 			}
 		}, "Number of client event messages. The metric exists only if clientEventTopic is set. stored: written to the store. "+
 			"dropped_full: events occurred faster than the store accepted them. dropped_refused: the store refused them; see the log."),
+	}
+}
+
+func topicTree() []family {
+	return []family{
+		single(gauge, "topic_tree_topics", func(s *Snapshot) int64 { return s.TopicTree.Topics },
+			"Number of topics in the console's topic tree."),
+		single(gauge, "topic_tree_bytes", func(s *Snapshot) int64 { return s.TopicTree.Bytes },
+			"Memory that the topic tree uses. The limit is maxTopicTreeBytes."),
+		single(counter, "topic_tree_evictions_total", func(s *Snapshot) int64 { return s.TopicTree.Evicted },
+			"Number of times that a topic was removed from the full topic tree. Delivery is not affected. "+
+				"Raise maxTopicTreeBytes to keep more topics."),
 	}
 }
 
@@ -304,7 +322,7 @@ func storeLog() []family {
 		embedded(gauge, "store_log_bytes", func(s *Store) int64 { return s.Bytes },
 			"Size of the log. Limited by retentionBytes and retentionTime."),
 		embedded(gauge, "store_oldest_segment_timestamp_seconds", func(s *Store) int64 { return s.Oldest.Unix() },
-			"Creation time of the oldest segment. Older messages have been deleted."),
+			"Creation time of the oldest segment. If store_first_offset is above 0, older segments have been deleted."),
 		embedded(counter, "store_retention_segments_total", func(s *Store) int64 { return s.DroppedSegments },
 			"Number of segments deleted by retention."),
 		embedded(counter, "store_retention_bytes_total", func(s *Store) int64 { return s.DroppedBytes },

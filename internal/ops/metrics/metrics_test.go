@@ -52,6 +52,11 @@ func number(v reflect.Value, n *int64) {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		number(v.Elem(), n)
+	case reflect.Map:
+		entry := reflect.New(v.Type().Elem()).Elem()
+		number(entry, n)
+		v.Set(reflect.MakeMap(v.Type()))
+		v.SetMapIndex(reflect.ValueOf("NAME"), entry)
 	case reflect.Int, reflect.Int64:
 		*n++
 		v.SetInt(*n)
@@ -114,6 +119,8 @@ func TestEveryNumberIsExported(t *testing.T) {
 			}
 		case reflect.Pointer:
 			walk(v.Elem())
+		case reflect.Map:
+			walk(v.MapIndex(reflect.ValueOf("NAME")))
 		default:
 			numbers[float64(v.Int())] = 0
 		}
@@ -169,16 +176,18 @@ func TestNamesDoNotCollide(t *testing.T) {
 	}
 }
 
-// Label values are fixed in the code, so every series exists from startup and no new ones appear.
+// Label values are fixed in the code or are the names of bridges, so every series exists from
+// startup and no new ones appear.
 func TestSeriesAreFixed(t *testing.T) {
 	count := func(s *Snapshot) (n int) {
+		s.Bridges = nil
 		for _, f := range ours(gather(t, s)) {
 			n += len(f.Metric)
 		}
 		return n
 	}
 	if empty, full := count(&Snapshot{Store: &Store{}, RocketMQ: &RocketMQ{}, Events: &Events{}}),
-		count(numbered()); empty != full || empty > 172 {
+		count(numbered()); empty != full || empty > 185 {
 		t.Errorf("%d series for an empty snapshot, %d for a full one", empty, full)
 	}
 }
@@ -289,7 +298,7 @@ A Grafana dashboard and alerting rules are [included](#dashboard-and-alerts).
 ## Metrics
 
 Counters start at zero when the process starts. The number of series is fixed, and the table lists
-every value of every label.
+every value of every label. ` + "`NAME`" + ` stands for each configured [bridge](bridges.md).
 
 The ` + "`rocketmqtt_rocketmq_*`" + ` metrics only exist with ` + "`store=rocketmq`" + `. In that mode, the only
 ` + "`rocketmqtt_store_*`" + ` metrics are ` + "`store_failed`" + ` and ` + "`store_survives_power_loss`" + `.
@@ -337,7 +346,15 @@ func labelsOf(f *family) string {
 	if len(f.labels) == 0 {
 		return ""
 	}
-	var values []string
-	f.values(&Snapshot{Events: &Events{}}, func(_ int64, labels ...string) { values = append(values, labels[0]) })
-	return fmt.Sprintf("`%s`: %s", f.labels[0], strings.Join(values, ", "))
+	values := make([][]string, len(f.labels))
+	f.values(&Snapshot{Events: &Events{}, Bridges: map[string]*Bridge{"NAME": {}}}, func(_ int64, labels ...string) {
+		for i, label := range labels {
+			values[i] = append(values[i], label)
+		}
+	})
+	var parts []string
+	for i, name := range f.labels {
+		parts = append(parts, fmt.Sprintf("`%s`: %s", name, strings.Join(slices.Compact(values[i]), ", ")))
+	}
+	return strings.Join(parts, "; ")
 }

@@ -20,7 +20,10 @@ func rules() []rule {
 	const critical, warning = "critical", "warning"
 	return []rule{
 		{
-			"Down", `up{job=~".*rocketmqtt.*"} == 0`, "2m", critical, "A node is not responding.",
+			// A job with any name is covered for a day after its last successful scrape. The Helm
+			// chart adds its own job to the pattern, which also covers a node that never started.
+			"Down", `up{job=~".*rocketmqtt.*"} == 0 or up == 0 and on (job, instance) last_over_time(rocketmqtt_build_info[1d])`,
+			"2m", critical, "A node is not responding.",
 			"Check that it is running, and read the end of its log.",
 		},
 		{
@@ -29,12 +32,12 @@ func rules() []rule {
 		},
 		{
 			"StoreFull", `rocketmqtt_store_full == 1`, "1m", critical, "A node is refusing messages because its disk is full.",
-			"Free up disk space, or lower retentionTime.",
+			"Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
 		},
 		{
 			"DiskNearlyFull", `rocketmqtt_store_disk_free_bytes < 2 * rocketmqtt_store_disk_reserve_bytes`, "10m",
 			warning, "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.",
-			"Free up disk space, or lower retentionTime.",
+			"Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
 		},
 		{
 			"ConnectionsNearLimit", `rocketmqtt_connections_open > 0.9 * rocketmqtt_connections_limit`, "5m",
@@ -52,10 +55,20 @@ func rules() []rule {
 		},
 		{
 			"SubscribersFallBehind",
-			`min_over_time(rocketmqtt_catch_up_lag_offsets[3h]) > 10000 and delta(rocketmqtt_catch_up_lag_offsets[3h]) > 0`,
+			// The offset requires three hours of history, which a range alone does not.
+			`min_over_time(rocketmqtt_catch_up_lag_offsets[3h]) > 10000 and ` +
+				`rocketmqtt_catch_up_lag_offsets > rocketmqtt_catch_up_lag_offsets offset 3h`,
 			"0m", warning, "A subscriber has been lagging for hours and is falling further behind.",
 			"Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, " +
 				"or split the load with a shared subscription.",
+		},
+		{
+			"BridgeDown", `rocketmqtt_bridge_down == 1`, "5m", warning, "A bridge cannot connect to its remote broker.",
+			"Run rocketmqtt doctor to find the cause. QoS 1 and 2 messages wait in the log meanwhile.",
+		},
+		{
+			"BridgeDropsMessages", `increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped"}[10m]) > 0`,
+			"0m", warning, "A bridge is dropping messages that it cannot forward.", "Read the node's log, which names the topics.",
 		},
 		{
 			"MessagesMissed", `increase(rocketmqtt_missed_offsets_total[10m]) > 0`, "0m", critical,
@@ -118,7 +131,7 @@ var metricName = regexp.MustCompile(namespace + `_\w+`)
 // The rule files, including the one in the Helm chart, match the rules defined here and only use
 // metrics that exist.
 func TestRules(t *testing.T) {
-	var names []string
+	names := []string{namespace + "_build_info"}
 	for _, f := range families() {
 		names = append(names, namespace+"_"+f.name)
 	}

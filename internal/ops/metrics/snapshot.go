@@ -11,17 +11,42 @@ type Snapshot struct {
 	Permissions HookResponses // responses of the authorization server
 	Bans        int64         // active bans
 	In, Out     Traffic
+	Delayed     Delayed
+	TopicTree   TopicTree
 	Dropped     Drops
 	Rejected    Rejections
 	Store       *Store    // nil with store=rocketmq
 	RocketMQ    *RocketMQ // nil with store=embedded
 	Events      *Events   // nil if client events are disabled
 
+	Bridges map[string]*Bridge // by configured name
+
 	SurvivesPowerLoss bool // acknowledged messages survive a power loss
 	Failed            bool // the store has failed and accepts no more writes
 
 	LogDropped int64 // log lines dropped because their reader stalled
 }
+
+// MessagesDropped returns the number of messages that did not reach a receiver, counted once per
+// receiver. It excludes Drops.NotRetained, because those messages were delivered.
+func (s *Snapshot) MessagesDropped() int64 {
+	d := &s.Dropped
+	return d.Full + d.Expired + d.TooLarge + d.SharedGone + d.QueueLimit
+}
+
+// RetainedMessages returns the number of retained messages in either store.
+func (s *Snapshot) RetainedMessages() int64 {
+	switch {
+	case s.RocketMQ != nil:
+		return s.RocketMQ.Retained.Messages
+	case s.Store != nil:
+		return s.Store.Retained
+	}
+	return 0
+}
+
+// TopicTree holds the size of the console's topic tree.
+type TopicTree struct{ Topics, Bytes, Evicted int64 }
 
 // Connections holds the metrics of network connections.
 type Connections struct {
@@ -54,7 +79,8 @@ type Closings struct{ Slow, Timeout, Protocol, TakenOver int64 }
 
 // Sessions holds the metrics of client sessions.
 type Sessions struct {
-	Connected, Stored      int64
+	Connected              int64
+	Stored, Offline        int64 // persistent sessions, and those of them that have no connection
 	Subscriptions, Filters int64
 	Shared                 int64 // shared subscription groups
 	Sending, Receiving     int64 // messages in flight
@@ -82,7 +108,7 @@ type Acks struct{ Puback, Pubrec, Pubrel, Pubcomp int64 }
 type Drops struct{ Full, Expired, TooLarge, SharedGone, NotRetained, QueueLimit int64 }
 
 // Rejections counts refused publishes by reason.
-type Rejections struct{ Topic, Denied, Retain, Full, TooLarge, Quota, Failed, Throttled int64 }
+type Rejections struct{ Topic, Denied, Retain, Full, TooLarge, Quota, Failed, Throttled, Delayed int64 }
 
 // Events counts client event messages by outcome.
 type Events struct{ Stored, Full, Refused int64 }

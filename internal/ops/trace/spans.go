@@ -1,29 +1,20 @@
 package trace
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Exporter sends steps to an OpenTelemetry collector, using OTLP/HTTP with JSON. Each message is
 // one trace. It has one span for the path from the publisher into the log, and one span per
-// subscriber that lasts until the acknowledgment. The trace ID is derived from the message's
-// position, so spans from different nodes join the same trace.
+// subscriber that lasts until the acknowledgment. Exporter.identify describes the IDs.
 //
 // The protocol needs only five JSON types, so it is implemented here. The OpenTelemetry library
 // would make up a third of the broker's dependencies.
@@ -31,6 +22,7 @@ type Exporter struct {
 	url     string
 	query   string // the URL's query, which may contain a secret and is kept out of errors
 	node    string
+	scope   func() string
 	client  *http.Client
 	failed  func(error)
 	steps   chan Step
@@ -51,15 +43,17 @@ const (
 	spanBatch      = 500
 	flushInterval  = time.Second
 	spanTimeout    = 5 * time.Second
+	finalTimeout   = time.Second // for the last batch, at shutdown
 )
 
 // NewExporter returns an Exporter for the collector at endpoint, for example
-// "http://localhost:4318". failed is called for each batch that could not be sent.
-func NewExporter(endpoint, node string, failed func(error)) *Exporter {
+// "http://localhost:4318". scope must return the same value on all nodes that share a store, and
+// one that differs from that of any other broker. failed is called whenever spans are lost.
+func NewExporter(endpoint, node string, scope func() string, failed func(error)) *Exporter {
 	endpoint, query, _ := strings.Cut(endpoint, "?")
 	endpoint = strings.TrimSuffix(endpoint, "/")
 	return &Exporter{
-		url: endpoint + "/v1/traces", query: query, node: node, client: &http.Client{Timeout: spanTimeout},
+		url: endpoint + "/v1/traces", query: query, node: node, scope: scope, client: &http.Client{Timeout: spanTimeout},
 		failed: failed, steps: make(chan Step, maxQueuedSteps),
 		received: map[uint64]Step{}, sent: map[delivery]Step{},
 	}
@@ -74,30 +68,48 @@ func (s *Exporter) Add(step *Step) {
 	}
 }
 
-// Run sends spans until ctx is done.
+// Run sends spans until ctx is done, and then makes one short attempt to send the remaining ones.
 func (s *Exporter) Run(ctx context.Context) {
 	tick := time.NewTicker(flushInterval)
 	defer tick.Stop()
 	var batch []span
-	for {
-		full := false
+	add := func(step Step) {
+		if done, ok := s.spanOf(&step); ok {
+			batch = append(batch, done)
+		}
+	}
+	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-			return
+			continue
 		case step := <-s.steps:
-			if done, ok := s.spanOf(&step); ok {
-				batch = append(batch, done)
+			if add(step); len(batch) < spanBatch {
+				continue
 			}
-			full = len(batch) >= spanBatch
 		case <-tick.C:
-			full = len(batch) > 0
 		}
-		if full {
-			if err := s.send(ctx, batch); err != nil && ctx.Err() == nil {
-				s.failed(fmt.Errorf("failed to send %d spans (%d steps dropped so far): %w", len(batch), s.dropped.Load(), err))
-			}
+		if err := s.sendRetrying(ctx, batch); err == nil || ctx.Err() == nil {
+			s.report(len(batch), err)
 			batch = nil
 		}
+	}
+	for range len(s.steps) {
+		add(<-s.steps)
+	}
+	if len(batch) > 0 {
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalTimeout)
+		defer cancel()
+		s.report(len(batch), s.send(last, batch))
+	}
+}
+
+// report calls the failed callback if a batch or any steps were lost. err is the batch's result.
+func (s *Exporter) report(spans int, err error) {
+	if err != nil {
+		s.failed(fmt.Errorf("failed to send %d spans: %w", spans, err))
+	}
+	if n := s.dropped.Swap(0); n > 0 {
+		s.failed(fmt.Errorf("dropped %d steps, because they were recorded faster than they could be exported", n))
 	}
 }
 
@@ -105,6 +117,7 @@ func (s *Exporter) Run(ctx context.Context) {
 // returns false.
 func (s *Exporter) spanOf(step *Step) (span, bool) {
 	if len(s.received)+len(s.sent) > maxOpenSpans {
+		s.dropped.Add(int64(len(s.received) + len(s.sent)))
 		clear(s.received)
 		clear(s.sent)
 	}
@@ -167,17 +180,16 @@ const (
 )
 
 func (s *Exporter) newSpan(what string, began, ended *Step) span {
-	trace, publish := ids(ended)
 	one := span{
-		TraceID: trace, SpanID: publish, Name: what + " " + began.Topic, Kind: kindProducer,
+		Name: what + " " + began.Topic, Kind: kindProducer,
 		Start: strconv.FormatInt(began.Time.UnixNano(), 10), End: strconv.FormatInt(ended.Time.UnixNano(), 10),
 		Attributes: attributes("messaging.system", "mqtt", "messaging.destination.name", began.Topic, "messaging.client.id", began.Client,
 			"mqtt.qos", strconv.Itoa(int(began.QoS)), "mqtt.station", string(ended.Kind)),
 	}
 	if ended.Publish == 0 {
-		one.Parent, one.Kind = publish, kindConsumer
-		one.SpanID = hash(publish, began.Client, what, one.Start)
+		one.Kind = kindConsumer
 	}
+	s.identify(&one, began.Parent, ended)
 	if ended.Detail != "" {
 		one.Attributes = append(one.Attributes, attributes("mqtt.detail", ended.Detail)...)
 	}
@@ -185,30 +197,6 @@ func (s *Exporter) newSpan(what string, began, ended *Step) span {
 		one.Status = status{statusError, ended.Detail}
 	}
 	return one
-}
-
-// ids returns the trace ID of a message and the ID of its publish span. They are derived from the
-// message's position, or from the time of the step if it has no position.
-func ids(s *Step) (trace, publish string) {
-	var b [24]byte
-	binary.BigEndian.PutUint64(b[:], uint64(s.At.Queue))
-	binary.BigEndian.PutUint64(b[8:], uint64(s.At.Offset))
-	if s.At.Offset < 0 {
-		binary.BigEndian.PutUint64(b[16:], uint64(s.Time.UnixNano()))
-	}
-	first := xxhash.Sum64(b[:])
-	var out [16]byte
-	binary.BigEndian.PutUint64(out[:], first)
-	binary.BigEndian.PutUint64(out[8:], xxhash.Sum64(out[:8]))
-	return hex.EncodeToString(out[:]), hex.EncodeToString(out[8:])
-}
-
-func hash(parts ...string) string {
-	d := xxhash.New()
-	for _, p := range parts {
-		_, _ = d.WriteString(p + "\x00") // never fails
-	}
-	return fmt.Sprintf("%016x", d.Sum64())
 }
 
 func attributes(pairs ...string) []attribute {
@@ -219,43 +207,4 @@ func attributes(pairs ...string) []attribute {
 		all = append(all, a)
 	}
 	return all
-}
-
-// send posts a batch of spans to the collector.
-func (s *Exporter) send(ctx context.Context, batch []span) error {
-	type scope struct {
-		Spans []span `json:"spans"`
-	}
-	type resource struct {
-		Resource struct {
-			Attributes []attribute `json:"attributes"`
-		} `json:"resource"`
-		Scopes []scope `json:"scopeSpans"`
-	}
-	var r resource
-	r.Resource.Attributes = attributes("service.name", "rocketmqtt", "service.instance.id", s.node)
-	r.Scopes = []scope{{batch}}
-	body, err := json.Marshal(map[string]any{"resourceSpans": []resource{r}})
-	if err != nil {
-		return err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	req.URL.RawQuery = s.query
-	res, err := s.client.Do(req)
-	if err != nil {
-		// unwrap the error, because its own text would reveal the URL's query
-		return fmt.Errorf("%s: %w", s.url, errors.Unwrap(err))
-	}
-	defer func() { _ = res.Body.Close() }()
-	if _, err := io.Copy(io.Discard, io.LimitReader(res.Body, 1<<16)); err != nil {
-		return err
-	}
-	if res.StatusCode/100 != 2 {
-		return fmt.Errorf("%s responded with %s", s.url, res.Status)
-	}
-	return nil
 }

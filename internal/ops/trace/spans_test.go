@@ -28,7 +28,7 @@ func TestSpans(t *testing.T) {
 		got <- body.ResourceSpans[0].ScopeSpans[0].Spans
 	}))
 	defer collector.Close()
-	s := NewExporter(collector.URL, "node", func(err error) { t.Error(err) })
+	s := NewExporter(collector.URL, "node", inScope("a"), func(err error) { t.Error(err) })
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); s.Run(ctx) }()
@@ -83,7 +83,7 @@ func TestEndpointQuery(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	defer collector.Close()
-	err := NewExporter(collector.URL+"/?key=s3cret", "node", nil).send(t.Context(), nil)
+	err := NewExporter(collector.URL+"/?key=s3cret", "node", inScope("a"), nil).send(t.Context(), nil)
 	if err == nil || strings.Contains(err.Error(), "s3cret") {
 		t.Errorf("the error is missing or leaks the query: %v", err)
 	}

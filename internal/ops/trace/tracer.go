@@ -65,6 +65,8 @@ type Step struct {
 	// At is the message's position, which identifies the message on all nodes. It is set for the
 	// Stored step and later steps. Its Offset is -1 if there is no position or it is unknown.
 	At store.Position
+	// Parent is the span that the publisher named in the message, or the zero value.
+	Parent SpanContext
 }
 
 // Rule selects the messages to trace. It must have a client, a topic filter, or both.

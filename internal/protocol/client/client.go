@@ -1,5 +1,5 @@
-// Package client is the MQTT client behind the command-line tools. It handles acknowledgments and
-// keep-alive for a single connection. It does not reconnect, so the caller must dial again.
+// Package client is an MQTT client for a single connection. It handles acknowledgments and
+// keep-alive. It does not reconnect, so the caller must dial again.
 package client
 
 import (
@@ -32,7 +32,11 @@ type Options struct {
 	Addr      string      // host:port
 	TLS       *tls.Config // nil disables TLS
 	WebSocket string      // URL path; empty disables WebSocket
-	Connect   mqtt.Connect
+	LocalAddr net.Addr    // the address to connect from; nil lets the system choose
+	// Dial, if it is not nil, opens the socket that TLS and WebSocket then run on.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+
+	Connect mqtt.Connect
 	// maximum QoS 1 and 2 messages in flight, capped by the broker's Receive Maximum; 0 means 20
 	Window int
 
@@ -90,7 +94,7 @@ func (r *Refusal) Error() string {
 func Dial(ctx context.Context, o *Options) (*Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	nc, err := dial(ctx, o)
+	nc, err := Open(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -114,23 +118,48 @@ func Dial(ctx context.Context, o *Options) (*Client, error) {
 	return c, nil
 }
 
-func dial(ctx context.Context, o *Options) (net.Conn, error) {
+// Open opens the TCP, TLS or WebSocket connection that o describes. It does not send CONNECT.
+func Open(ctx context.Context, o *Options) (net.Conn, error) {
+	dial := o.Dial
+	if dial == nil {
+		dial = (&net.Dialer{LocalAddr: o.LocalAddr}).DialContext
+	}
 	if o.WebSocket != "" {
-		return dialWebSocket(ctx, o)
+		return dialWebSocket(ctx, dial, o)
 	}
-	if o.TLS != nil {
-		return (&tls.Dialer{Config: o.TLS}).DialContext(ctx, "tcp", o.Addr)
+	nc, err := dial(ctx, "tcp", o.Addr)
+	if err != nil || o.TLS == nil {
+		return nc, err
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", o.Addr)
+	config := o.TLS
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(o.Addr) // the dialer has accepted the address
+	}
+	secure := tls.Client(nc, config)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = nc.Close()
+		return nil, err
+	}
+	return secure, nil
 }
 
-func dialWebSocket(ctx context.Context, o *Options) (net.Conn, error) {
+func dialWebSocket(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error), o *Options) (net.Conn, error) {
 	scheme := "ws"
 	if o.TLS != nil {
 		scheme = "wss"
 	}
+	transport := &http.Transport{TLSClientConfig: o.TLS, DialContext: dial}
+	defer transport.CloseIdleConnections() // left by a failed upgrade
+	checkRedirect := func(next *http.Request, via []*http.Request) error {
+		const maxRedirects = 10
+		if len(via) >= maxRedirects || o.TLS != nil && next.URL.Scheme != "https" {
+			return errors.New("the server redirects too often, or to an address without TLS")
+		}
+		return nil
+	}
 	ws, resp, err := websocket.Dial(ctx, scheme+"://"+o.Addr+o.WebSocket, &websocket.DialOptions{
-		HTTPClient: &http.Client{Transport: &http.Transport{TLSClientConfig: o.TLS}}, Subprotocols: []string{"mqtt"},
+		HTTPClient: &http.Client{Transport: transport, CheckRedirect: checkRedirect}, Subprotocols: []string{"mqtt"},
 	})
 	if err != nil {
 		if resp != nil && resp.Body != nil {
@@ -262,3 +291,6 @@ func (c *Client) isClosing() bool {
 	defer c.mu.Unlock()
 	return c.closing
 }
+
+// IsWebSocketClose reports whether err means that the server closed a WebSocket connection.
+func IsWebSocketClose(err error) bool { return websocket.CloseStatus(err) != -1 }

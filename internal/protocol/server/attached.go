@@ -30,15 +30,15 @@ func (wouldBlock) Error() string   { return "read would block" }
 func (wouldBlock) Timeout() bool   { return true }
 func (wouldBlock) Temporary() bool { return true }
 
-// attach moves a TCP socket to its event loop. If that is not possible, for example because no file
-// descriptor is available, the connection keeps its goroutine. An error means that the socket is
-// unusable.
+// attach moves a TCP or Unix socket to its event loop. If that is not possible, for example because
+// no file descriptor is available, the connection keeps its goroutine. An error means that the
+// socket is unusable.
 func (s *sock) attach(ls *loops) error {
-	tcp, ok := s.unattached().(*net.TCPConn)
+	nc, ok := s.unattached().(streamSocket)
 	if !ok || ls == nil {
 		return nil
 	}
-	fd, err := duplicate(tcp)
+	fd, err := duplicate(nc)
 	if err != nil {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (s *sock) attach(ls *loops) error {
 		return net.ErrClosed
 	}
 	defer s.release()
-	return errors.Join(tcp.Close(), l.poller.add(fd, s.c))
+	return errors.Join(nc.Close(), l.poller.add(fd, s.c))
 }
 
 // use keeps the file descriptor open until release is called, so that its number cannot be reused.

@@ -88,7 +88,10 @@ func (c *conn) open() {
 		}
 	}
 	if err != nil {
-		c.s.stats.handshakes.Add(1)
+		// a port probe is not a refusal
+		if errors.Is(err, errNoHeader) || c.sock.handshake.bytes > 0 {
+			c.s.stats.handshakes.Add(1)
+		}
 		// Log nothing here. A missing PROXY header has already been logged, and a peer that closes
 		// without sending anything is only probing the port.
 		if errors.Is(err, errNoHeader) || c.sock.handshake.bytes == 0 {

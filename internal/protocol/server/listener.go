@@ -1,12 +1,15 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -27,8 +30,21 @@ const (
 
 // Listener describes one address to listen on.
 type Listener struct {
+	// Name identifies the listener in session.Peer and in the log. It defaults to the kind. Several
+	// addresses may have the same name.
+	Name string
 	Kind Kind
 	Addr string // host:port; port 0 selects a free port
+	// Socket is the path of a Unix socket to listen on instead of Addr, and SocketMode holds its
+	// permissions.
+	Socket     string
+	SocketMode fs.FileMode
+	// MaxConn limits the concurrent connections to all listeners with this name. 0 means that only
+	// Options.MaxConn applies.
+	MaxConn int
+	// Wording, if not nil, rewrites the reasons and hints in the log, which name the keys of the
+	// predefined listeners.
+	Wording *strings.Replacer
 	// TLS is required for the kinds TLS and WSS, and ignored otherwise. See Identity. The server
 	// does not modify it, and the caller must not modify it after Listen.
 	TLS *tls.Config
@@ -46,6 +62,8 @@ type Listener struct {
 	// Pages from the same host and port as the listener are also allowed, subject to
 	// GuardRebinding.
 	Origins []string
+	// IPv6Only keeps a listener on the address :: from accepting IPv4 connections.
+	IPv6Only bool
 	// Balancers are the addresses of load balancers. Their connections must start with a PROXY
 	// header of version 1 or 2, and connections from other addresses must not.
 	Balancers listen.Networks
@@ -81,11 +99,14 @@ func (l *Listener) Validate() error {
 type listener struct {
 	net.Listener
 	s    *Server
+	name string
 	kind Kind
 	tls  *tls.Config
 	web  *http.Server  // only for WS and WSS
 	stop chan struct{} // closed by the close method
 
+	maxConn           int
+	wording           *strings.Replacer
 	balancers         listen.Networks
 	proxyCertificates bool
 	failed            atomic.Pointer[acceptFailure] // nil unless the last accept failed
@@ -102,21 +123,34 @@ func (s *Server) Listen(ctx context.Context, o Listener) (net.Addr, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	nl, err := listen.TCP(ctx, listenConfig(), o.Addr) // package net sets TCP_NODELAY
+	nl, err := o.open(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("listen for %s on %s: %w", o.Kind, o.Addr, err)
+		return nil, fmt.Errorf("listen for %s on %s: %w", o.name(), cmp.Or(o.Socket, o.Addr), err)
 	}
 	if err := s.add(s.listener(nl, o)); err != nil {
 		_ = nl.Close()
 		return nil, err
 	}
-	s.log.Info("listening", "listener", o.Kind, "address", nl.Addr().String())
+	s.log.Info("listening", "listener", o.name(), "address", nl.Addr().String())
 	return nl.Addr(), nil
+}
+
+func (l *Listener) name() string { return cmp.Or(l.Name, string(l.Kind)) }
+
+func (l *Listener) open(ctx context.Context) (net.Listener, error) {
+	if l.Socket != "" {
+		return listenUnix(ctx, l.Socket, l.SocketMode)
+	}
+	if host, _, _ := net.SplitHostPort(l.Addr); l.IPv6Only && host == "::" {
+		return listenConfig().Listen(ctx, "tcp6", l.Addr)
+	}
+	return listen.TCP(ctx, listenConfig(), l.Addr) // package net sets TCP_NODELAY
 }
 
 func (s *Server) listener(nl net.Listener, o Listener) *listener {
 	l := &listener{
-		Listener: nl, s: s, kind: o.Kind, stop: make(chan struct{}), balancers: o.Balancers, proxyCertificates: o.ProxyCertificates,
+		Listener: nl, s: s, name: o.name(), kind: o.Kind, stop: make(chan struct{}), maxConn: o.MaxConn, wording: o.Wording,
+		balancers: o.Balancers, proxyCertificates: o.ProxyCertificates,
 	}
 	if o.Kind == TLS || o.Kind == WSS {
 		l.tls = o.TLS
@@ -173,7 +207,7 @@ func (l *listener) next() (*conn, error) {
 		if err != nil {
 			l.s.stats.acceptErrs.Add(1)
 			l.failed.Store(&acceptFailure{time.Now(), err})
-			l.s.throttledLog.Warn("failed to accept a connection; retrying", "listener", l.kind, "port", l.Addr().String(),
+			l.s.throttledLog.Warn("failed to accept a connection; retrying", "listener", l.name, "port", l.Addr().String(),
 				"err", err, "hint", acceptHint(err))
 			select {
 			case <-l.stop:
@@ -197,9 +231,9 @@ func (l *listener) next() (*conn, error) {
 // closes the socket and returns nil.
 func (l *listener) admit(nc net.Conn) *conn {
 	c := l.newConn(nc)
-	admitted := l.s.admit(c)
+	admitted, listenerFull := l.s.admit(c)
 	if !admitted || c.overLimit {
-		l.logTooManyConns(c.sock.peer())
+		l.logTooManyConns(c.sock.peer(), listenerFull)
 	}
 	if !admitted {
 		_ = nc.Close()

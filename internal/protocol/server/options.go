@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // Options configures a Server. Handler is required. For every other field, the zero value selects
@@ -59,12 +61,19 @@ type Options struct {
 	// has caught up [never suspends].
 	Pulse *pulse.Pulse
 
+	// DialListener is the listener name that the clients of Dial have ["tcp"].
+	DialListener string
+
 	// Batcher is notified when a turn of an event loop begins and ends [none].
 	Batcher Batcher
 
 	// Stopping is called as the second step of Shutdown, with the context passed to Shutdown. It
 	// should notify the clients and close their connections [does nothing].
 	Stopping func(ctx context.Context)
+
+	// Refused is called for each connection that is refused before it has a Client, but not for
+	// port probes. It must not block [does nothing].
+	Refused func(peer netip.AddrPort, why *mqtt.Error)
 
 	// tick is the scanner's interval [a tenth of the shortest timeout, between 10 ms and 500 ms].
 	tick     time.Duration

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 )
@@ -10,7 +11,7 @@ import (
 // the data.
 func (s *Server) Dial() (net.Conn, error) {
 	ours, theirs := net.Pipe()
-	l := &listener{s: s, kind: TCP}
+	l := &listener{s: s, name: cmp.Or(s.opts.DialListener, string(TCP)), kind: TCP}
 	c := l.admit(pipe{ours})
 	if c == nil {
 		return nil, fmt.Errorf("connect to the broker: it is shutting down or has reached its connection limit: %w", net.ErrClosed)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"sync"
 	"syscall"
@@ -127,9 +128,9 @@ func listenConfig() *net.ListenConfig {
 	}}
 }
 
-// duplicate returns a second descriptor for a TCP socket. The caller must then close the original,
+// duplicate returns a second descriptor for a socket. The caller must then close the original,
 // because as long as Go's own poller also watches the socket, every packet wakes a second thread.
-func duplicate(nc *net.TCPConn) (fd int, err error) {
+func duplicate(nc streamSocket) (fd int, err error) {
 	raw, err := nc.SyscallConn()
 	if err != nil {
 		return -1, err
@@ -172,6 +173,9 @@ func writeFD(fd int, bufs [][]byte) (n int, err error) {
 // time. It is not called after QoS 0 messages, because a client that uses Nagle's algorithm simply
 // sends those in larger batches.
 func quickAckFD(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) }
+
+// restrictFD limits the permissions of the file that binding a Unix socket will create.
+func restrictFD(fd int, mode fs.FileMode) { _ = unix.Fchmod(fd, uint32(mode)) }
 
 func closeWriteFD(fd int) { _ = unix.Shutdown(fd, unix.SHUT_WR) }
 

@@ -4,6 +4,7 @@ package server
 
 import (
 	"errors"
+	"io/fs"
 	"net"
 )
 
@@ -19,9 +20,10 @@ func (*poller) wake()                                 {}
 func (*poller) add(int, *conn) error                  { return errors.ErrUnsupported }
 func (*poller) closeSocket(int)                       {}
 func (*poller) poll(bool, func(*conn, readiness)) int { return 0 }
-func duplicate(*net.TCPConn) (int, error)             { return -1, errors.ErrUnsupported }
+func duplicate(streamSocket) (int, error)             { return -1, errors.ErrUnsupported }
 func readFD(int, []byte) (int, error)                 { return 0, errors.ErrUnsupported }
 func writeFD(int, [][]byte) (int, error)              { return 0, errors.ErrUnsupported }
 func quickAckFD(int)                                  {}
 func closeWriteFD(int)                                {}
 func discardUnsentFD(int)                             {}
+func restrictFD(int, fs.FileMode)                     {}

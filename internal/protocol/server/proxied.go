@@ -89,7 +89,7 @@ func verifiedCommonName(h *proxyproto.Header) string {
 
 // describePeer returns the session's view of the peer. It must be called after the handshakes.
 func (c *conn) describePeer(state *tls.ConnectionState) session.Peer {
-	peer := session.Peer{Addr: c.sock.peer(), Listener: string(c.l.kind), TLS: state}
+	peer := session.Peer{Addr: c.sock.peer(), Listener: c.l.name, TLS: state}
 	if c.sock.proxied != nil {
 		peer.ProxyCommonName = c.sock.proxied.commonName
 	}

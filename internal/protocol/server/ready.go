@@ -42,5 +42,5 @@ func (l *listener) acceptError() error {
 	if f == nil || time.Since(f.at) > 2*maxAcceptBackoff {
 		return nil
 	}
-	return fmt.Errorf("%s listener %s cannot accept connections: %w", l.kind, l.Addr(), f.err)
+	return fmt.Errorf("%s listener %s cannot accept connections: %w", l.name, l.Addr(), f.err)
 }

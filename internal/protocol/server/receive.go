@@ -137,10 +137,10 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 		if len(b) < c.packetSize {
 			break
 		}
+		handled++ // a packet that ends the connection, such as DISCONNECT, counts too
 		if !c.handlePacket(h, b[n:c.packetSize:c.packetSize]) {
 			return handled, false
 		}
-		handled++
 		c.needsQuickAck = c.lastRead <= maxQuickAckRead && (h.Type == mqtt.PUBACK || h.Type == mqtt.PUBCOMP)
 		c.packetSize = 0
 	}

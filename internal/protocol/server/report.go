@@ -24,13 +24,29 @@ func (c *conn) disconnect(e *mqtt.Error, abort bool) {
 // logRefusal logs why a connection was refused before it had a Client. It uses the same format as
 // session.Client.
 func (l *listener) logRefusal(peer netip.AddrPort, e *mqtt.Error) {
-	l.s.throttledLog.Warn("client refused", append([]any{"reason", e.Reason, "address", peer, "listener", l.kind}, e.LogFields...)...)
+	reason, fields := e.Reason, append([]any{"listener", l.name}, e.LogFields...)
+	if l.wording != nil {
+		reason = l.wording.Replace(reason)
+		for i := 1; i < len(fields); i += 2 {
+			// the other fields may hold text from the client
+			if text, ok := fields[i].(string); ok && (fields[i-1] == "hint" || fields[i-1] == "key") {
+				fields[i] = l.wording.Replace(text)
+			}
+		}
+	}
+	l.s.throttledLog.Warn("client refused", append([]any{"reason", reason, "address", peer}, fields...)...)
+	if refused := l.s.opts.Refused; refused != nil {
+		refused(peer, &mqtt.Error{Reason: reason, LogFields: fields})
+	}
 }
 
 // logTooManyConns logs that a connection was refused because of the connection limit.
-func (l *listener) logTooManyConns(peer netip.AddrPort) {
+func (l *listener) logTooManyConns(peer netip.AddrPort, listenerFull bool) {
 	e := &mqtt.Error{Reason: "too many connections", LogFields: []any{"limit", l.s.opts.MaxConn, "key", "maxConn"}}
-	if l.s.fdLimited {
+	switch {
+	case listenerFull:
+		e.LogFields = []any{"limit", l.maxConn, "key", "listener." + l.name + ".maxConn"}
+	case l.s.fdLimited:
 		e.LogFields = []any{"limit", l.s.opts.MaxConn, "hint", hintRaiseOpenFiles}
 	}
 	l.logRefusal(peer, e)

@@ -40,13 +40,14 @@ type Server struct {
 	readAhead    atomic.Int64  // bytes in the read-ahead buffers of all connections
 	clock        atomic.Uint32 // current scanner tick
 
-	mu        sync.Mutex // guards the following fields; acquired with no other lock held
-	listeners []*listener
-	conns     []*conn
-	overLimit int // number of conns that exceed Options.MaxConn
-	started   bool
-	stopping  bool          // no more connection goroutines may be started
-	empty     chan struct{} // if not nil, it is closed when conns becomes empty
+	mu         sync.Mutex // guards the following fields; acquired with no other lock held
+	listeners  []*listener
+	conns      []*conn
+	overLimit  int            // number of conns that exceed Options.MaxConn or Listener.MaxConn
+	byListener map[string]int // number of other conns, by Listener.Name
+	started    bool
+	stopping   bool          // no more connection goroutines may be started
+	empty      chan struct{} // if not nil, it is closed when conns becomes empty
 
 	goroutines sync.WaitGroup // counts running listeners and connections
 	stopScan   chan struct{}
@@ -59,7 +60,7 @@ func New(o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{opts: o.withDefaults(), stopScan: make(chan struct{}), scanDone: make(chan struct{})}
+	s := &Server{opts: o.withDefaults(), byListener: map[string]int{}, stopScan: make(chan struct{}), scanDone: make(chan struct{})}
 	s.log = s.opts.Log
 	s.throttledLog = throttle.New(s.log, 10*time.Second, time.Now)
 	s.limits = limits{
@@ -124,26 +125,30 @@ func (s *Server) add(l *listener) error {
 	return nil
 }
 
-// admit registers c. It returns false if the server is stopping, or if both Options.MaxConn and
-// Options.MaxRefusing have been reached.
-func (s *Server) admit(c *conn) bool {
+// admit registers c. It returns false if the server is stopping, or if both a connection limit
+// and Options.MaxRefusing have been reached. listenerFull reports whether the limit is that of the
+// listener.
+func (s *Server) admit(c *conn) (admitted, listenerFull bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopping {
-		return false
+		return false, false
 	}
-	if len(s.conns)-s.overLimit >= s.opts.MaxConn {
+	listenerFull = c.l.maxConn > 0 && s.byListener[c.l.name] >= c.l.maxConn
+	if listenerFull || len(s.conns)-s.overLimit >= s.opts.MaxConn {
 		s.stats.refused.Add(1)
 		if s.overLimit >= s.opts.MaxRefusing {
-			return false
+			return false, listenerFull
 		}
 		s.overLimit++
 		c.overLimit = true
+	} else {
+		s.byListener[c.l.name]++
 	}
 	s.stats.accepted.Add(1)
 	c.index = len(s.conns)
 	s.conns = append(s.conns, c)
-	return true
+	return true, listenerFull
 }
 
 // remove unregisters c after its socket has been closed.
@@ -161,6 +166,8 @@ func (s *Server) remove(c *conn) {
 	c.index = -1
 	if c.overLimit {
 		s.overLimit--
+	} else {
+		s.byListener[c.l.name]--
 	}
 	if last == 0 && s.empty != nil {
 		close(s.empty)

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -26,6 +27,13 @@ type sock struct {
 	fd        int32         // descriptor of an attached socket
 	users     atomic.Int32  // number of system calls that are using fd, plus closedFlag
 	wrote     atomic.Uint32 // tick at which a write last made progress
+}
+
+// streamSocket is a *net.TCPConn or a *net.UnixConn.
+type streamSocket interface {
+	net.Conn
+	syscall.Conn
+	CloseWrite() error
 }
 
 const closedFlag = 1 << 30
@@ -117,8 +125,8 @@ func (s *sock) abort() {
 
 // closeWrite tells the peer that no more data follows.
 func (s *sock) closeWrite() {
-	if tcp, ok := s.unattached().(*net.TCPConn); ok {
-		_ = tcp.CloseWrite()
+	if nc, ok := s.unattached().(streamSocket); ok {
+		_ = nc.CloseWrite()
 	}
 	s.control(closeWriteFD)
 }
@@ -156,7 +164,12 @@ func (s *sock) peer() netip.AddrPort {
 	return s.addr
 }
 
+// addrOf returns the address of a socket's peer. The peer of a Unix socket is on this machine, so
+// it gets the loopback address.
 func addrOf(nc net.Conn) netip.AddrPort {
+	if _, ok := nc.(*net.UnixConn); ok {
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0)
+	}
 	if a, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		p := a.AddrPort()
 		return netip.AddrPortFrom(p.Addr().Unmap(), p.Port())

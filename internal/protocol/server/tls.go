@@ -34,7 +34,7 @@ func (i *Identity) Renew(next *tls.Config) (certificate, clientCAs bool) {
 		return slices.EqualFunc(a.Certificate, b.Certificate, slices.Equal)
 	})
 	clientCAs = old.ClientAuth != next.ClientAuth || !old.ClientCAs.Equal(next.ClientCAs)
-	if certificate || clientCAs {
+	if certificate || clientCAs || old.MinVersion != next.MinVersion || !slices.Equal(old.CipherSuites, next.CipherSuites) {
 		i.current.Store(next)
 	}
 	return certificate, clientCAs

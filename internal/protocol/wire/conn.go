@@ -1,6 +1,6 @@
 // Package wire is a raw MQTT client that sends and receives individual packets and keeps no
-// protocol state. Tests use it to control and inspect every packet, and `rocketmqtt doctor` uses it
-// to send a test message.
+// protocol state. Tests use it to control and inspect every packet, and the command-line tools
+// build on it.
 package wire
 
 import (
@@ -20,6 +20,7 @@ type Conn struct {
 	nc      net.Conn
 	in      *bufio.Reader
 	version mqtt.Version
+	body    []byte // of the last packet
 
 	mu  sync.Mutex // guards out and serializes writes
 	out []byte
@@ -75,6 +76,7 @@ func (c *Conn) Send(packets ...Packet) error {
 // *mqtt.Disconnect, *mqtt.Auth or Ping. The caller owns the packet and may keep it. After any
 // error, including a timeout, the connection is unusable.
 func (c *Conn) Read(timeout time.Duration) (any, error) {
+	c.body = nil
 	if err := c.nc.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
 	}
@@ -86,6 +88,7 @@ func (c *Conn) Read(timeout time.Duration) (any, error) {
 	if _, err := io.ReadFull(c.in, body); err != nil {
 		return nil, fmt.Errorf("read body of %s: %w", h.Type, err)
 	}
+	c.body = body
 	p, err := decode(h, c.version, body)
 	if err != nil {
 		return nil, fmt.Errorf("decode %s % x: %w", h.Type, body[:min(len(body), 64)], err)
@@ -137,6 +140,10 @@ func decode(h mqtt.Header, v mqtt.Version, body []byte) (any, error) {
 	}
 	return p, p.Decode(v, h.Flags, body)
 }
+
+// Body returns the bytes after the fixed header of the packet that the last Read received, even if
+// it could not be decoded. Only the goroutine that calls Read may call it.
+func (c *Conn) Body() []byte { return c.body }
 
 // Buffered returns the number of bytes that were received but not yet read. If it is 0, the next
 // Read waits for the network. Only the goroutine that calls Read may call it.

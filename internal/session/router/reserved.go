@@ -1,12 +1,16 @@
 package router
 
-// MayPublish reports whether clients may publish to topics with the given first level. Only $SYS
-// and $share are reserved.
+import "github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
+
+// MayPublish reports whether clients may publish to topics with the given first level. Only $SYS,
+// $share and the first level of imported messages are reserved.
 //
 // Other names that begin with $ are ordinary topics, except that a leading wildcard does not match
 // them. They are allowed because firmware written for cloud services publishes to $oc, $thing,
 // $iothub, $aws, $dp and $sys. Names that only RocketMQ reserves (topic.Reserved) are allowed too.
-func MayPublish(first string) bool { return first != "$SYS" && first != "$share" }
+func MayPublish(first string) bool {
+	return first != "$SYS" && first != "$share" && first != carrier.FirstLevel
+}
 
 // MaySubscribe is like MayPublish for the first level of a filter, but also allows $SYS.
 func MaySubscribe(first string) bool {

@@ -15,8 +15,20 @@ type Router struct {
 	p2p  sync.Map // client ID -> *Subscription
 	done sync.Map // store.Queue -> *atomic.Int64; see Done
 
+	observer  Observer // may be nil
 	unmatched atomic.Int64
 }
+
+// Observer sees every message that is passed to Deliver, whether or not anyone subscribes to it.
+type Observer interface {
+	// Observe is called concurrently, and must not block or keep any part of the batch. hint is 0
+	// at first, and usually has the value that the last call on the same core left in it. An
+	// observer can use it to spread its callers over several locks.
+	Observe(batch []store.Record, hint *int)
+}
+
+// SetObserver sets the observer. It must be called before the first call to Deliver.
+func (r *Router) SetObserver(o Observer) { r.observer = o }
 
 // New returns an empty router.
 func New() *Router { return &Router{trie: topic.NewTrie[*list]()} }
@@ -51,6 +63,10 @@ func (r *Router) Filters() int { return r.trie.Len() }
 // messages that are not written to the log.
 func (r *Router) Deliver(batch []store.Record) {
 	sc := scratches.Get().(*scratch)
+	// first, so that a message that a subscriber has received is never missing
+	if r.observer != nil {
+		r.observer.Observe(batch, &sc.hint)
+	}
 	unmatched := int64(0)
 	for i := range batch {
 		if !r.deliver(&batch[i], sc) {

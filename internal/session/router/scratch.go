@@ -14,6 +14,7 @@ type scratch struct {
 	seen  map[Target]int    // each target's index in the group field
 	group [][]*Subscription // the matching subscriptions of each target
 	order []Target          // targets in the order of their first match
+	hint  int               // see Observer
 }
 
 var scratches = sync.Pool{New: func() any { return &scratch{seen: map[Target]int{}} }}

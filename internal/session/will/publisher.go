@@ -25,8 +25,8 @@ type Options struct {
 	// reason.
 	ApplyRetainQuota func(*store.Message) error
 	// Append stores a message and waits until it is durable. Once Stop is closed, it returns
-	// ErrStopping.
-	Append func(*store.Message) error
+	// ErrStopping. With delay, it stores a delayed message; see store.Will.Delayed.
+	Append func(m *store.Message, delay bool) error
 }
 
 // ErrStopping means that the node stopped before it knew whether a message was stored.
@@ -191,15 +191,16 @@ func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 	if !p.opts.Allowed(o.Client, o.Principal, o.Will) {
 		msg.Withdrawn, msg.Retain = true, false
 	}
-	err := p.appendWill(o.Client, msg)
+	err := p.appendWill(o, msg)
 	switch {
 	case err == nil:
 	case errors.Is(err, ErrStopping):
 		// the append is still pending, so w stays registered to keep PublishDue from publishing the
 		// will again
 		return
-	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrTopic): // no retry can succeed
-		withdrawErr := p.opts.Append(&store.Message{Client: o.Client, Will: true, WillID: o.Will.ID, Withdrawn: true})
+	// No retry can succeed soon, and the client cannot reconnect while its will is pending.
+	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrTopic), errors.Is(err, store.ErrDelayedQuota):
+		withdrawErr := p.opts.Append(&store.Message{Client: o.Client, Will: true, WillID: o.Will.ID, Withdrawn: true}, false)
 		p.opts.Log.Error("failed to publish a will message; dropping it", "client", o.Client, "topic", o.Will.Topic,
 			"err", errors.Join(err, withdrawErr))
 		err = withdrawErr
@@ -211,9 +212,13 @@ func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 
 // appendWill appends msg, which is the client's will. It clears RETAIN if there is no room to
 // retain the message.
-func (p *Publisher) appendWill(client string, msg *store.Message) error {
-	if err := p.opts.ApplyRetainQuota(msg); err != nil {
-		p.opts.Log.Warn("no room to retain a will message; publishing it without RETAIN", "client", client, "topic", msg.Topic, "err", err)
+func (p *Publisher) appendWill(o *store.PendingWill, msg *store.Message) error {
+	if o.Will.Delayed && !msg.Withdrawn { // it needs room only when it is due
+		return p.opts.Append(msg, true)
 	}
-	return p.opts.Append(msg)
+	if err := p.opts.ApplyRetainQuota(msg); err != nil {
+		p.opts.Log.Warn("no room to retain a will message; publishing it without RETAIN", "client", o.Client, "topic", msg.Topic,
+			"err", err)
+	}
+	return p.opts.Append(msg, false)
 }

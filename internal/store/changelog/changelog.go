@@ -124,6 +124,7 @@ type Changelog struct {
 	lastHeartbeats lastHeartbeats
 
 	sessions     atomic.Int64
+	tally        view.Tally
 	snapshotTurn atomic.Uint32 // see continueSnapshots
 
 	mu     sync.Mutex // guards the fields below

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -15,6 +14,7 @@ import (
 // Clients lists the clients of all nodes, including those whose session ends with the connection;
 // see store.Directory.
 func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, next string, err error) {
+	processes := c.processesByNode()
 	done, err := c.keeper.Use()
 	if err != nil {
 		return nil, "", err
@@ -33,28 +33,24 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 	}
 	last, scanned := q.After, -1
 	err = kv.Range(c.db, first, kv.PrefixEnd(headKey(q.Prefix)), func(dbKey, value []byte) error {
+		if store.IsDelayedKey(dbKey[1:]) { // these keys sort after all client IDs
+			return kv.Stop
+		}
 		if scanned++; q.ShouldStop(len(found), scanned) {
 			next = last
 			return kv.Stop
 		}
 		last = string(dbKey[1:])
-		if !strings.Contains(last, q.Substring) {
-			return nil
-		}
 		var h head
 		if err := h.decode(value); err != nil || h.tombstone {
 			return err
 		}
 		k := store.ClientInfo{Client: last, Principal: h.principal, ConnectedElsewhere: h.owner != 0 && h.owner != self[c.queueOf(last)]}
-		session, err := view.HeadOf(c.db, last)
-		if err != nil {
-			return err
+		if k.ConnectedElsewhere {
+			k.Node = processes[h.owner]
 		}
-		if session != nil {
-			k.Persistent, k.Principal = true, session.Principal
-			if !session.Connected {
-				k.ExpiresAt = session.ExpiresAt
-			}
+		if err := c.describeClient(&k, q.WithFilters); err != nil {
+			return err
 		}
 		if k.Persistent || h.owner != 0 { // skip keys that exist only for a pending will
 			found = append(found, k)
@@ -67,13 +63,65 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 	return found, next, nil
 }
 
-// CompareClients compares client IDs in the order that Clients uses.
-func (c *Changelog) CompareClients(a, b string) int { return cmp.Compare(a, b) }
+// describeClient completes k, whose Client field is set, from the client's stored session.
+func (c *Changelog) describeClient(k *store.ClientInfo, withFilters bool) error {
+	session, err := view.HeadOf(c.db, k.Client)
+	if err != nil || session == nil {
+		return err
+	}
+	k.Persistent, k.Principal = session.Expiry != 0, session.Principal
+	if !session.Connected {
+		k.ExpiresAt = session.ExpiresAt
+	}
+	if withFilters {
+		k.Filters, err = view.FiltersOf(c.db, k.Client)
+	}
+	return err
+}
+
+// processesByNode maps the node IDs of all queues to the IDs that Nodes returns.
+func (c *Changelog) processesByNode() map[uint64]uint64 {
+	all := map[uint64]uint64{}
+	for i := range c.queues {
+		q := &c.queues[i]
+		q.readMu.Lock()
+		for id, p := range q.peers {
+			all[id] = p.process
+		}
+		q.readMu.Unlock()
+	}
+	return all
+}
+
+// Tally returns the counts of the persistent sessions of all nodes.
+func (c *Changelog) Tally() *view.Tally { return &c.tally }
+
+// Began returns the store time of the first record of the session log, in Unix milliseconds.
+// Snapshots preserve it, so it distinguishes this cluster from others without any coordination.
+func (c *Changelog) Began() int64 {
+	if len(c.queues) == 0 {
+		return 0
+	}
+	q := &c.queues[0]
+	q.readMu.Lock()
+	defer q.readMu.Unlock()
+	return q.firstTime
+}
 
 // Node describes another process that shares the session log.
 type Node struct {
 	ID   uint64
 	Seen time.Time // when this process last read one of its heartbeats
+}
+
+// Self returns the ID under which the other nodes list this one. It changes if this node is fenced.
+func (c *Changelog) Self() uint64 {
+	if len(c.queues) == 0 {
+		return 0
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.local[0].processID
 }
 
 // Nodes lists the other nodes that this node believes to be alive.

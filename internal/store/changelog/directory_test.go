@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -58,13 +59,16 @@ func TestClients(t *testing.T) {
 		}
 		for i := range got {
 			c.want[i].Principal = "p"
-			if got[i] != c.want[i] {
+			if c.want[i].ConnectedElsewhere {
+				c.want[i].Node = c.n.c.Nodes()[0].ID
+			}
+			if !reflect.DeepEqual(got[i], c.want[i]) {
 				t.Errorf("got %+v, want %+v", got[i], c.want[i])
 			}
 		}
 	}
 	for q, want := range map[store.ClientQuery]int{
-		{Prefix: "dev-2", Limit: 9}: 1, {Prefix: "e", Limit: 9}: 0, {Substring: "-3", Limit: 9}: 1,
+		{Prefix: "dev-2", Limit: 9}: 1, {Prefix: "e", Limit: 9}: 0,
 		{Prefix: "dev", After: "a", Limit: 9}: 4,
 	} {
 		if got, _, err := a.c.Clients(&q); err != nil || len(got) != want {

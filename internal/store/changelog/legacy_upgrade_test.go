@@ -27,8 +27,14 @@ func TestSnapshotsBeginWhenAllNodesAreUpgraded(t *testing.T) {
 	if n := w.countSnapshotRecords(); n != 0 {
 		t.Fatalf("%d snapshot records were written while a 04ad1fd node was alive", n)
 	}
+	if !a.c.HasLegacyNodes() {
+		t.Error("the 04ad1fd node is not reported")
+	}
 	b := w.upgrade(w.nodes[1])
 	w.runUntil("both nodes are synced", func() bool { return a.isSynced() && b.isSynced() })
+	if a.c.HasLegacyNodes() || b.c.HasLegacyNodes() {
+		t.Error("a 04ad1fd node is reported after the upgrade")
+	}
 	w.mustHaveSessions(a)
 	if x, y := a.c.stats.Resets.Load(), b.c.stats.Resets.Load(); x != worldQueues || y != worldQueues {
 		t.Errorf("the nodes counted %d and %d resets, want one per queue", x, y)

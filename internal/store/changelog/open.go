@@ -62,7 +62,7 @@ func (c *Changelog) load(db *pebble.DB) error {
 			return err
 		}
 	}
-	return nil
+	return c.tally.Load(db)
 }
 
 func (c *Changelog) loadSnapshots(q int) error {

@@ -243,6 +243,7 @@ func (c *Changelog) commit(x *txn, qu *queue) error {
 		return err
 	}
 	c.sessions.Add(more)
+	c.tally.Add(x.Txn)
 	return nil
 }
 
@@ -294,7 +295,7 @@ func (c *Changelog) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 		c.resendOvertaken(q, rec.seq, e)
 	// a node that fences itself has shut down gracefully
 	case rec.kind == kindFence && rec.accepted && rec.key != nodeKey(rec.node):
-		c.log.Warn("node declared dead because its heartbeats timed out", "queue", q, "node", hex.EncodeToString([]byte(rec.key)),
+		c.log.Warn("node declared dead because its heartbeats timed out", "queue", q, "deadNode", hex.EncodeToString([]byte(rec.key)),
 			"hint", "its clients' sessions can be taken over")
 	}
 	defer c.notifyGroups(rec, e)

@@ -69,9 +69,7 @@ func (c *Changelog) mayBeginSnapshotLocked(q int, now time.Time) bool {
 	if s.status == synced && !c.isSnapshotDueLocked(q) {
 		return false
 	}
-	// An unsynced node resets the queue only if no synced node has sent a heartbeat for the whole
-	// timeout.
-	if s.status != synced && time.Duration(s.heartbeatsAlone)*c.opts.HeartbeatInterval < c.opts.FenceAfter {
+	if c.awaitsSyncedNodeLocked(q) {
 		return false
 	}
 	for node, a := range s.others {
@@ -81,12 +79,19 @@ func (c *Changelog) mayBeginSnapshotLocked(q int, now time.Time) bool {
 		}
 		// Prefer the node that has read the most. Break ties with a rendezvous hash, which spreads
 		// the queues over the nodes.
-		if salt := string(rune(q)); a.origin < qu.origin || a.origin == qu.origin && rendezvousWeight(salt,
-			node) > rendezvousWeight(salt, me) {
+		salt := string(rune(q))
+		if a.origin < qu.origin || a.origin == qu.origin && rendezvousWeight(salt, node) > rendezvousWeight(salt, me) {
 			return false
 		}
 	}
 	return true
+}
+
+// awaitsSyncedNodeLocked reports whether this node is unsynced and may not reset queue q yet. It
+// may do so only after no synced node has sent a heartbeat for the whole timeout.
+func (c *Changelog) awaitsSyncedNodeLocked(q int) bool {
+	s := &c.queues[q].snapshots
+	return s.status != synced && time.Duration(s.heartbeatsAlone)*c.opts.HeartbeatInterval < c.opts.FenceAfter
 }
 
 // allSupportSnapshots reports whether every live node can read snapshot records.
@@ -157,7 +162,7 @@ func (c *Changelog) startWriterLocked(q int) error {
 	c.mu.Lock()
 	closed := c.closed
 	c.mu.Unlock()
-	if closed || s.status != synced && time.Duration(s.heartbeatsAlone)*c.opts.HeartbeatInterval < c.opts.FenceAfter {
+	if closed || c.awaitsSyncedNodeLocked(q) {
 		return nil
 	}
 	w := &snapshotWriter{q: q, begin: s.attempt, lineage: s.lineage, view: c.db.NewSnapshot(), from: []byte{keyHead}}

@@ -64,6 +64,9 @@ func (c *Changelog) dueWillsInSessions(now time.Time, max int) (list []store.Pen
 // collectPendingWills appends the key's pending wills to the given list, if this node has claimed
 // them or may claim them.
 func (c *Changelog) collectPendingWills(key string, now time.Time, list []store.PendingWill) ([]store.PendingWill, error) {
+	if store.IsDelayedKey(key) { // the owner of its lane publishes it, in order
+		return list, nil
+	}
 	h, err := c.headOf(key)
 	if err != nil || c.checkReady(key) != nil {
 		return list, err
@@ -223,6 +226,12 @@ func (c *Changelog) WillSent(client string, id uint64, done store.Completion) {
 	c.enqueueWillStep(client, &willStep{op: willSent, id: id}, done)
 }
 
+// WithdrawWill removes a will without publishing it. The claim is needed because only a will that
+// has left its session can be marked as sent.
+func (c *Changelog) WithdrawWill(client string, id uint64, done store.Completion) {
+	c.enqueueWillSteps(client, (&willStep{op: willSent, id: id}).append((&willStep{op: willClaim, id: id}).append(nil)), done)
+}
+
 // ReleaseWill gives up this node's claim on a will. The caller must be sure that the will message
 // has not been stored.
 func (c *Changelog) ReleaseWill(client string, id uint64, claim Claim, done store.Completion) {
@@ -230,7 +239,11 @@ func (c *Changelog) ReleaseWill(client string, id uint64, claim Claim, done stor
 }
 
 func (c *Changelog) enqueueWillStep(client string, s *willStep, done store.Completion) {
-	it := queuedChange{body: s.append(nil), done: done}
+	c.enqueueWillSteps(client, s.append(nil), done)
+}
+
+func (c *Changelog) enqueueWillSteps(client string, steps []byte, done store.Completion) {
+	it := queuedChange{body: steps, done: done}
 	ch, err := c.lockChain(client)
 	if err != nil {
 		it.notifyCaller(err)

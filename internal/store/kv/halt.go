@@ -2,6 +2,7 @@ package kv
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -39,8 +40,29 @@ func (f *haltingFS) do(op func() error) error {
 	return nil
 }
 
-// file is the variant of the do method for operations that open a file for writing.
-func (f *haltingFS) file(open func() (vfs.File, error)) (vfs.File, error) {
+// inCheckpoint reports whether path belongs to a checkpoint. Pebble handles errors there properly.
+// For example, it copies a file if the file system has no hard links.
+func (f *haltingFS) inCheckpoint(path string) bool {
+	return f.o.Checkpoints != "" && strings.HasPrefix(path, f.o.Checkpoints)
+}
+
+// change is the variant of the do method for operations that create or remove path.
+func (f *haltingFS) change(path string, op func() error) error {
+	if f.inCheckpoint(path) {
+		return op()
+	}
+	return f.do(op)
+}
+
+// file is the variant of the do method for operations that open path for writing.
+func (f *haltingFS) file(path string, open func() (vfs.File, error)) (vfs.File, error) {
+	if f.inCheckpoint(path) {
+		file, err := open()
+		if err != nil {
+			return nil, err
+		}
+		return unsyncedFile{file}, nil
+	}
 	file := vfs.File(discardFile{})
 	err := f.do(func() error {
 		opened, err := open()
@@ -60,52 +82,84 @@ func (f *haltingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 	// A marker file refers to another new file, and Pebble makes both directory entries durable
 	// with a single sync. A crash before that sync could persist the marker alone, so sync the
 	// other file's entry first.
-	if strings.HasPrefix(f.PathBase(name), "marker.") {
+	if strings.HasPrefix(f.PathBase(name), "marker.") && !f.inCheckpoint(name) {
 		if err := f.do(func() error { return SyncDir(f.FS, f.PathDir(name)) }); err != nil {
 			return nil, err
 		}
 	}
-	return f.file(func() (vfs.File, error) { return f.FS.Create(name, c) })
+	return f.file(name, func() (vfs.File, error) { return f.FS.Create(name, c) })
+}
+
+// Open implements vfs.FS.
+func (f *haltingFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	file, err := f.FS.Open(name, opts...)
+	if err != nil || !isTable(name) {
+		return file, err
+	}
+	return &tableFile{File: file, name: name, o: f.o}, nil
+}
+
+// tableFile is a table that is open for reading. If it is truncated while it is open, Pebble
+// returns io.EOF to the reader and does not report any corruption.
+type tableFile struct {
+	vfs.File
+	name string
+	o    *OpenOptions
+}
+
+// ReadAt implements vfs.File.
+func (f *tableFile) ReadAt(p []byte, at int64) (int, error) {
+	n, err := f.File.ReadAt(p, at)
+	if n < len(p) && errors.Is(err, io.EOF) {
+		err = fmt.Errorf("%w: %s is truncated", ErrDamaged, f.name)
+		f.o.Fail(err)
+	}
+	return n, err
 }
 
 // OpenReadWrite implements vfs.FS.
 func (f *haltingFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
-	return f.file(func() (vfs.File, error) { return f.FS.OpenReadWrite(name, c, opts...) })
+	return f.file(name, func() (vfs.File, error) { return f.FS.OpenReadWrite(name, c, opts...) })
 }
 
 // ReuseForWrite implements vfs.FS.
 func (f *haltingFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return f.file(func() (vfs.File, error) { return f.FS.ReuseForWrite(oldname, newname, c) })
+	return f.file(newname, func() (vfs.File, error) { return f.FS.ReuseForWrite(oldname, newname, c) })
 }
 
 // OpenDir implements vfs.FS.
 func (f *haltingFS) OpenDir(name string) (vfs.File, error) {
-	return f.file(func() (vfs.File, error) { return f.FS.OpenDir(name) })
+	return f.file(name, func() (vfs.File, error) { return f.FS.OpenDir(name) })
 }
 
 // Link implements vfs.FS.
 func (f *haltingFS) Link(oldname, newname string) error {
-	return f.do(func() error { return f.FS.Link(oldname, newname) })
+	err := f.change(newname, func() error { return f.FS.Link(oldname, newname) })
+	if errors.Is(err, fs.ErrPermission) {
+		// That is how FAT reports its lack of hard links, but Pebble would not fall back to a copy.
+		return errors.ErrUnsupported
+	}
+	return err
 }
 
 // Remove implements vfs.FS.
 func (f *haltingFS) Remove(name string) error {
-	return f.do(func() error { return f.FS.Remove(name) })
+	return f.change(name, func() error { return f.FS.Remove(name) })
 }
 
 // RemoveAll implements vfs.FS.
 func (f *haltingFS) RemoveAll(name string) error {
-	return f.do(func() error { return f.FS.RemoveAll(name) })
+	return f.change(name, func() error { return f.FS.RemoveAll(name) })
 }
 
 // Rename implements vfs.FS.
 func (f *haltingFS) Rename(oldname, newname string) error {
-	return f.do(func() error { return f.FS.Rename(oldname, newname) })
+	return f.change(newname, func() error { return f.FS.Rename(oldname, newname) })
 }
 
 // MkdirAll implements vfs.FS.
 func (f *haltingFS) MkdirAll(dir string, perm os.FileMode) error {
-	return f.do(func() error { return f.FS.MkdirAll(dir, perm) })
+	return f.change(dir, func() error { return f.FS.MkdirAll(dir, perm) })
 }
 
 // Lock implements vfs.FS.
@@ -118,6 +172,13 @@ func (f *haltingFS) Lock(name string) (io.Closer, error) {
 
 // Unwrap implements vfs.FS.
 func (f *haltingFS) Unwrap() vfs.FS { return f.FS }
+
+// unsyncedFile is a file or a directory of a checkpoint. It is never synced, because a checkpoint
+// does not outlive the process, and Pebble panics if syncing a directory fails.
+type unsyncedFile struct{ vfs.File }
+
+func (unsyncedFile) Sync() error     { return nil }
+func (unsyncedFile) SyncData() error { return nil }
 
 // haltingFile is a writable file or a directory of a haltingFS.
 type haltingFile struct {

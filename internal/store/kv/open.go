@@ -9,11 +9,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// OpenOptions configures Open. All fields except Locked are required.
+// OpenOptions configures Open. All fields except Locked and Checkpoints are required.
 type OpenOptions struct {
 	Dir    string
 	FS     vfs.FS
 	Locked bool // the caller ensures that no other process opens Dir
+	// Checkpoints is the directory under which the owner creates checkpoints. A write error there
+	// fails only the checkpoint.
+	Checkpoints string
 
 	CacheBytes    int64 // includes the memtables; the remainder caches blocks
 	MemTableBytes uint64
@@ -45,24 +48,8 @@ func Open(o *OpenOptions) (*pebble.DB, error) {
 func openLocked(o *OpenOptions, lock *pebble.Lock) (*pebble.DB, error) {
 	cache := pebble.NewCache(o.CacheBytes)
 	defer cache.Unref()
-	l := logger{o}
-	opts := &pebble.Options{
-		FS:                         &haltingFS{FS: o.FS, o: o},
-		Lock:                       lock,
-		DisableWAL:                 true,
-		Cache:                      cache,
-		FormatMajorVersion:         format,
-		MemTableSize:               o.MemTableBytes,
-		L0StopWritesThreshold:      noStopWrites,
-		MaxOpenFiles:               o.Files,
-		CompactionConcurrencyRange: o.compactions,
-		Logger:                     l,
-		EventListener:              &pebble.EventListener{BackgroundError: l.background},
-	}
-	// Use Bloom filters, because most lookups are for keys that do not exist.
-	for n := range opts.Levels {
-		opts.Levels[n].FilterPolicy = bloom.FilterPolicy(10)
-	}
+	opts := o.pebbleOptions()
+	opts.Lock, opts.Cache = lock, cache
 	db, err := pebble.Open(o.Dir, opts)
 	if err == nil {
 		if err = o.Failed(); err != nil {
@@ -73,6 +60,26 @@ func openLocked(o *OpenOptions, lock *pebble.Lock) (*pebble.DB, error) {
 		return nil, fmt.Errorf("open the view in %s: %w", o.Dir, err)
 	}
 	return db, nil
+}
+
+func (o *OpenOptions) pebbleOptions() *pebble.Options {
+	l := logger{o}
+	opts := &pebble.Options{
+		FS:                         &haltingFS{FS: o.FS, o: o},
+		DisableWAL:                 true,
+		FormatMajorVersion:         format,
+		MemTableSize:               o.MemTableBytes,
+		L0StopWritesThreshold:      noStopWrites,
+		MaxOpenFiles:               o.Files,
+		CompactionConcurrencyRange: o.compactions,
+		Logger:                     l,
+		EventListener:              &pebble.EventListener{BackgroundError: l.background, DataCorruption: l.corruption},
+	}
+	// Use Bloom filters, because most lookups are for keys that do not exist.
+	for n := range opts.Levels {
+		opts.Levels[n].FilterPolicy = bloom.FilterPolicy(10)
+	}
+	return opts
 }
 
 // noStopWrites is a stall threshold so high that writes never wait for compactions. Otherwise
@@ -101,7 +108,14 @@ func (l logger) Errorf(format string, args ...any) { l.o.Warn(fmt.Sprintf(format
 
 func (l logger) Fatalf(format string, args ...any) { l.o.Fail(fmt.Errorf(format, args...)) }
 
+func (l logger) corruption(info pebble.DataCorruptionInfo) {
+	l.o.Fail(fmt.Errorf("%w: %s: %w", ErrDamaged, info.Path, info.Details))
+}
+
 func (l logger) background(err error) {
+	if pebble.IsCorruptionError(err) {
+		err = fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
 	if l.o.Failed() == nil && !errors.Is(err, pebble.ErrCancelledCompaction) {
 		l.o.Fail(err)
 	}

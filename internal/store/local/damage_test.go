@@ -331,30 +331,26 @@ func TestInvalidChangeIsRejected(t *testing.T) {
 	}
 }
 
-// Corruption of the view is never mistaken for valid data either. A read returns either the
-// original data or an error.
+// Corruption of the view is never mistaken for valid data either. A flipped bit is either
+// harmless or makes Open rebuild the view.
 func TestViewCorruption(t *testing.T) {
 	w := write(t, true)
 	names, err := w.disk.List("data/view")
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused, read := 0, 0
 	for i, name := range names {
 		path := "data/view/" + name
-		for at := i; at < w.size(t, path); at += 1 + w.size(t, path)/25 {
+		for at := i; at < w.size(t, path); at += 1 + w.size(t, path)/12 {
 			s, err := w.damage(t, path, flip(at))
 			if err != nil {
-				refused++
-				continue
+				t.Fatalf("%s, bit flipped in byte %d: %v", path, at, err)
 			}
 			for i := 0; i < 220; i += 10 {
 				session, err := s.Load(client(i))
-				if err != nil {
-					refused++
-				} else if read++; session == nil || session.Principal != "p" || len(session.Subscriptions) != 1 ||
+				if err != nil || session == nil || session.Principal != "p" || len(session.Subscriptions) != 1 ||
 					session.Subscriptions[0].Filter != "house/#" {
-					t.Errorf("%s, bit flipped in byte %d: session %d was loaded as %+v", path, at, i, session)
+					t.Errorf("%s, bit flipped in byte %d: session %d was loaded as %+v, %v", path, at, i, session, err)
 				}
 			}
 			if _, err := w.verify(s, path, everything()); err != nil {
@@ -362,9 +358,6 @@ func TestViewCorruption(t *testing.T) {
 			}
 			s.Close() //nolint:errcheck,gosec // the store may have failed
 		}
-	}
-	if refused == 0 || read == 0 {
-		t.Errorf("%d operations failed and %d succeeded, want some of each", refused, read)
 	}
 }
 

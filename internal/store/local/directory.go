@@ -11,7 +11,4 @@ func (s *Store) Clients(q *store.ClientQuery) (found []store.ClientInfo, next st
 	return found, next, err
 }
 
-// CompareClients implements store.Directory.
-func (s *Store) CompareClients(a, b string) int { return view.CompareClients(a, b) }
-
 var _ store.Directory = (*Store)(nil)

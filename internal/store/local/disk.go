@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -162,6 +163,9 @@ func (d *disk) refusesChange(kind store.ChangeKind, full func() bool) bool {
 }
 
 func (d *disk) fullError() error {
-	return fmt.Errorf("%d bytes are free on the disk of %s and %d are kept in reserve; free space or lower the retention: %w",
-		d.free.Load(), d.dir, d.reserve, store.ErrFull)
+	return &health.Error{Err: store.ErrFull, Problem: health.Problem{
+		Name: "StoreFull", Link: "/storage", Hint: "free space or lower the retention",
+		Text: fmt.Sprintf("the disk is full: %d bytes are free on the disk of %s and %d are kept in reserve",
+			d.free.Load(), d.dir, d.reserve),
+	}}
 }

@@ -42,12 +42,15 @@ func (s *Store) fail(what string, cause error) error {
 	if errors.Is(cause, syscall.ENOSPC) || errors.Is(cause, syscall.EDQUOT) {
 		advice = "free space on the disk or lower the retention, then restart; acknowledged messages are safe"
 	}
+	switch {
+	case errors.Is(cause, kv.ErrDamaged):
+		advice = "check the disk and the kernel log; the next startup rebuilds the view from the log, or says why it cannot"
 	// Pebble or the log found the file missing before watchFiles did
-	if errors.Is(cause, fs.ErrNotExist) {
+	case errors.Is(cause, fs.ErrNotExist):
 		cause = fmt.Errorf("%w: part of %s %w", cause, s.opts.Dir, kv.ErrFileGone)
 	}
 	if errors.Is(cause, kv.ErrFileGone) {
-		advice = "put the directory back or restore a backup, then restart; data in deleted files is lost"
+		advice = "put the directory back or restore a backup with rocketmqtt restore, then restart; data in deleted files is lost"
 	}
 	err := fmt.Errorf("%w: %s: %w; %s", store.ErrFailed, what, cause, advice)
 	if !s.failure.set(err) {

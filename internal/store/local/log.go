@@ -100,6 +100,8 @@ type Store struct {
 	clock  clock
 	stats  counters
 
+	snapshots snapshots
+
 	changeBufs sync.Pool // *[]byte
 	directBufs sync.Pool // *directBuf
 
@@ -125,7 +127,7 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		opts: o, log: o.Logger, logDir: o.FS.PathJoin(o.Dir, "log"),
+		opts: o, log: o.Logger, logDir: o.FS.PathJoin(o.Dir, LogDir),
 		pending: new(batch), toFinish: make(chan *batch, 2), free: make(chan *batch, 3),
 		gate: gate{left: make(chan struct{}, 1)},
 		stop: make(chan struct{}), flushes: make(chan struct{}, 1), trims: make(chan struct{}, 1),
@@ -153,19 +155,19 @@ func (s *Store) open() (err error) {
 	if err := kv.MakeDir(fs, s.logDir); err != nil {
 		return err
 	}
-	lock := fs.PathJoin(s.opts.Dir, "LOCK")
-	if s.lock, err = fs.Lock(lock); err != nil {
-		return fmt.Errorf("lock %s: %w; another process is using this directory: stop it or choose another directory", lock, err)
+	if s.lock, err = lockDir(fs, s.opts.Dir); err != nil {
+		return err
 	}
 	defer func() {
 		if err != nil {
 			s.release() //nolint:errcheck // err is the original error
 		}
 	}()
-	if s.view, err = openView(s); err != nil {
+	if err = fs.RemoveAll(s.path(snapshotDir)); err != nil { // left by a crash
 		return err
 	}
-	if err = s.recover(); err != nil {
+	lossy, err := s.recover()
+	if err != nil {
 		return err
 	}
 	if err = s.openKept(); err != nil {
@@ -180,12 +182,15 @@ func (s *Store) open() (err error) {
 			"hint", "no message is lost, but returning sessions catch up more slowly")
 	}
 	s.anchorSegment(s.writer.segment)
-	anchors := []*kv.Anchor{kv.NewAnchor(fs, lock), kv.NewAnchor(fs, fs.PathJoin(s.opts.Dir, "view"))}
+	anchors := []*kv.Anchor{kv.NewAnchor(fs, s.path(LockFile)), kv.NewAnchor(fs, s.path(ViewDir))}
 	s.tasks.Go(func() { s.watchFiles(anchors) })
 	s.tasks.Go(s.commit)
 	s.tasks.Go(s.finish)
 	s.tasks.Go(s.housekeep)
-	if err = s.beginRun(); err == nil {
+	if err = s.beginRun(); err == nil && lossy {
+		err = s.removeEmptySessions()
+	}
+	if err == nil {
 		err = s.makeRoom() // detect a full disk before the first append
 	}
 	if err != nil {
@@ -248,6 +253,7 @@ func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
 		s.stopTasks()
 		s.gate.close()
+		s.snapshots.cancel(store.ErrClosed)
 		s.closeErr = s.release()
 	})
 	return s.closeErr

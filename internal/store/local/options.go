@@ -70,6 +70,10 @@ type Options struct {
 	// CheckInterval is how often retention and free space are checked. The default is 1 s.
 	CheckInterval time.Duration
 
+	// RebuildView lets Open replace a damaged view even though segments have been deleted, which
+	// loses the state that only the view held. It has no effect on an intact view.
+	RebuildView bool
+
 	// BeforeWait is called before a publish blocks or reads from the disk, possibly with a lock
 	// held. See server.Server.BeforeWait.
 	BeforeWait func()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -249,6 +250,10 @@ func (c *pendingSet) addSession(sess *store.Session) (lowest int64) {
 		lowest = min(lowest, from)
 		if sub.QoS > 0 { // A QoS 0 subscription only receives messages live, so it has no backlog.
 			c.addFilter(sess.Client, sub.Filter, from)
+		}
+		// Its carriers may refer to any earlier body.
+		if carrier.IsTopic(sub.Filter) && offsetIn(sub.Start, 0) > 0 {
+			c.addFilter("", carrier.BodiesOf(sub.Filter), 0)
 		}
 	}
 	for i := range sess.Inflight {

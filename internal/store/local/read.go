@@ -272,10 +272,7 @@ func (s *Store) Get(p store.Position) (store.Record, error) {
 		if p.Offset >= end {
 			return store.Record{}, fmt.Errorf("offset %d: the log ends at %d: %w", p.Offset, end, store.ErrExpired)
 		}
-		if rec, found, known := s.recent.get(p.Offset); known {
-			if !found {
-				return rec, fmt.Errorf("offset %d is not a message: %w", p.Offset, store.ErrCorrupt)
-			}
+		if rec, found, _ := s.recent.get(p.Offset); found {
 			return rec, nil
 		}
 		rec, err := s.getFromSegment(segs, p.Offset, end)
@@ -300,7 +297,7 @@ func (s *Store) getFromSegment(segs segments, offset, end int64) (store.Record, 
 	if h.offset != offset {
 		return store.Record{}, fmt.Errorf("offset %d was lost before it was synced: %w", offset, store.ErrExpired)
 	}
-	if h.kind != kindMessage {
+	if h.kind != kindMessage && !h.isImportedRetained() {
 		return store.Record{}, fmt.Errorf("offset %d is not a message: %w", offset, store.ErrCorrupt)
 	}
 	body, shared, err := s.readBody(&r, &h)

@@ -195,7 +195,7 @@ func (f *messageLayout) write(dst []byte, m *store.Message, salt uint32) store.R
 	f.h.put(dst, salt)
 	return store.Record{
 		Position: store.Position{Offset: f.h.offset}, Topic: unsafeString(dst[t:w]), Payload: dst[p:n:n],
-		QoS: m.QoS, Retain: m.Retain, Origin: m.Origin, Expires: m.Expires, Forward: dst[w:c:c],
+		QoS: m.QoS, Retain: m.Retain, Origin: m.Origin, Expires: m.Expires, Forward: dst[w:c:c], Order: store.Order{Time: f.h.time},
 	}
 }
 
@@ -220,6 +220,7 @@ func parseMessage(h *header, body []byte) (p messageParts, err error) {
 		return v
 	}
 	p.rec = store.Record{Position: store.Position{Offset: h.offset}, QoS: h.flags & flagQoS, Retain: h.flags&flagRetain != 0}
+	p.rec.Order.Time = h.time
 	var forward, client int
 	if h.flags&flagOrigin != 0 {
 		p.rec.Origin = le.Uint64(take(8))

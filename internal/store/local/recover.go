@@ -25,19 +25,34 @@ import (
 //  4. Replay the records that the view does not reflect yet. Corruption among them also makes Open
 //     fail. Corruption in earlier records is detected by Read.
 
-// recover loads the log and makes it ready for writing.
-func (s *Store) recover() error {
-	bases, err := listSegments(s.opts.FS, s.logDir)
+const adviseRestore = "restore a backup with rocketmqtt restore"
+
+// recover opens the view and the log. lossy reports that the view was rebuilt from an incomplete
+// log (rebuild.go).
+func (s *Store) recover() (lossy bool, err error) {
+	list, err := s.loadSegments()
 	if err != nil {
-		return err
+		return false, err
 	}
-	list, err := s.loadSegments(bases)
-	if err != nil {
-		return err
+	if lossy, err = s.prepareView(list); err != nil {
+		return false, err
+	}
+	if s.view, err = openView(s); err != nil {
+		return false, err
 	}
 	if len(list) == 0 {
-		return s.create()
+		return false, s.create()
 	}
+	if list[0].base > s.view.first { // prepareView allows this only with Options.RebuildView
+		if err := s.acceptLogStart(list[0].base); err != nil {
+			return false, err
+		}
+	}
+	return lossy, s.recoverLog(list)
+}
+
+// recoverLog brings the view up to date with the log, and makes the log ready for writing.
+func (s *Store) recoverLog(list segments) error {
 	// A crash may have left a segment whose directory entry is not yet durable.
 	if err := kv.SyncDir(s.opts.FS, s.logDir); err != nil {
 		return err
@@ -49,7 +64,7 @@ func (s *Store) recover() error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkView(list[0], last, t); err != nil {
+	if err := checkLogEnd(s.view, last, t); err != nil {
 		return err
 	}
 	if err := s.repairTail(last, t); err != nil {
@@ -61,9 +76,8 @@ func (s *Store) recover() error {
 	s.writer.durable.Store(t.offset)
 	s.writer.end = t.offset
 	if err := s.replay(list, t.offset); err != nil {
-		return fmt.Errorf(
-			"%w; restore the directory from a backup, or discard the newest part of the log by moving this segment and all "+
-				"later ones elsewhere", err)
+		return fmt.Errorf("%w; %s, or discard the newest part of the log by moving this segment and all later ones elsewhere",
+			err, adviseRestore)
 	}
 	end := t.offset
 	if ahead := s.view.state.next; ahead > end {
@@ -88,9 +102,9 @@ func (s *Store) recover() error {
 func (s *Store) create() error {
 	if n := s.view.state.next; n > 0 {
 		return fmt.Errorf(
-			"%s has no segments, but its view reflects %d records; restore the missing segments, "+
+			"%s has no segments, but its view reflects %d records; put the segments back, %s, "+
 				"or remove the whole directory to start over: %w",
-			s.logDir, n, store.ErrCorrupt)
+			s.logDir, n, adviseRestore, store.ErrCorrupt)
 	}
 	var salt [4]byte
 	if _, err := rand.Read(salt[:]); err != nil {
@@ -102,7 +116,11 @@ func (s *Store) create() error {
 
 // loadSegments reads and cross-checks the segment headers. It removes the last segment if a crash
 // interrupted its creation.
-func (s *Store) loadSegments(bases []int64) (segments, error) {
+func (s *Store) loadSegments() (segments, error) {
+	bases, err := listSegments(s.opts.FS, s.logDir)
+	if err != nil {
+		return nil, err
+	}
 	var list segments
 	for i, base := range bases {
 		path := s.opts.FS.PathJoin(s.logDir, segmentName(base))
@@ -118,7 +136,7 @@ func (s *Store) loadSegments(bases []int64) (segments, error) {
 			}
 		}
 		if errors.Is(err, errSegmentHeader) {
-			err = fmt.Errorf("%w: %w; restore the file from a backup", err, store.ErrCorrupt)
+			err = fmt.Errorf("%w: %w; %s", err, store.ErrCorrupt, adviseRestore)
 		}
 		if err != nil {
 			return nil, err
@@ -129,8 +147,8 @@ func (s *Store) loadSegments(bases []int64) (segments, error) {
 				return nil, fmt.Errorf("segments %s and %s belong to different logs: %w", path, prev.path, store.ErrCorrupt)
 			}
 			if seg.prevBase != prev.base || seg.prevEnd < prev.base || seg.prevEnd > base {
-				return nil, fmt.Errorf("segment %s is missing: it should precede %s, but the preceding file is %s; restore it: %w",
-					s.opts.FS.PathJoin(s.logDir, segmentName(seg.prevBase)), path, prev.path, store.ErrCorrupt)
+				return nil, fmt.Errorf("segment %s is missing: it should precede %s, but the preceding file is %s; put it back or %s: %w",
+					s.opts.FS.PathJoin(s.logDir, segmentName(seg.prevBase)), path, prev.path, adviseRestore, store.ErrCorrupt)
 			}
 		}
 		list = append(list, seg)
@@ -224,8 +242,8 @@ func (s *Store) validateTail(last *segment, r *scanner, t *logTail) error {
 	}
 	if at := findWatermarkAbove(rest, t.offset, s.salt); at >= 0 {
 		return fmt.Errorf("%w; the record at byte %d was written after this one was synced, so this is corruption and not a torn write; "+
-			"restore the file from a backup, or discard the records from offset %d on by moving the file elsewhere",
-			t.invalid, t.pos+int64(at), last.base)
+			"%s, or discard the records from offset %d on by moving the file elsewhere",
+			t.invalid, t.pos+int64(at), adviseRestore, last.base)
 	}
 	s.log.Warn("discarding an incomplete, unacknowledged write at the end of the log",
 		"segment", last.path, "byte", t.pos, "offset", t.offset, "bytes", len(bytes.TrimRight(rest, "\x00")), "why", t.invalid)
@@ -251,26 +269,25 @@ func findWatermarkAbove(b []byte, offset int64, salt uint32) int {
 	return -1
 }
 
-// checkView verifies that the view is consistent with the start and the end of the log.
-func (s *Store) checkView(first, last *segment, t logTail) error {
-	v := &s.view.state
-	if t.offset < v.durable {
+// checkLogEnd verifies that the log has every record that the view knows to be synced.
+func checkLogEnd(v *sessionView, last *segment, t logTail) error {
+	if t.offset < v.state.durable {
 		return fmt.Errorf(
 			"segment %s ends at byte %d, offset %d, but the log was synced up to offset %d, "+
-				"so its end or a later segment is missing; restore the files from a backup: %w",
-			last.path, t.pos, t.offset, v.durable, store.ErrCorrupt)
+				"so its end or a later segment is missing; %s: %w",
+			last.path, t.pos, t.offset, v.state.durable, adviseRestore, store.ErrCorrupt)
 	}
-	if first.base > s.view.first {
+	return nil
+}
+
+// checkLogStart verifies that no segment is missing before the first one.
+func (s *Store) checkLogStart(v *sessionView, first *segment) error {
+	if first.base > v.first {
 		return fmt.Errorf(
-			"segment %s is missing: the log starts with %s at offset %d, "+
-				"but retention has not deleted anything from offset %d on; restore it: %w",
-			s.opts.FS.PathJoin(s.logDir, segmentName(s.view.first)), first.path, first.base, s.view.first, store.ErrCorrupt)
-	}
-	if v.next < first.base {
-		return fmt.Errorf(
-			"the view ends at offset %d, but the oldest segment, %s, starts at %d, "+
-				"so the session changes in between are lost; restore the directory \"view\" from a backup: %w",
-			v.next, first.path, first.base, store.ErrCorrupt)
+			"segment %s is missing: the log starts with %s at offset %d, but according to the view, "+
+				"retention has not deleted anything from offset %d on; put the file back, %s, "+
+				"or give up the pending messages in between with rocketmqtt serve --rebuild-view: %w",
+			s.opts.FS.PathJoin(s.logDir, segmentName(v.first)), first.path, first.base, v.first, adviseRestore, store.ErrCorrupt)
 	}
 	return nil
 }

@@ -205,17 +205,8 @@ func (s *Store) dropOldest(pending *recordList, lowest int64) error {
 			return fmt.Errorf("write to the view: %w", err)
 		}
 	}
-	if err := s.view.commitLogStart(&k); err != nil {
+	if err := s.advanceLogStart(old, &k); err != nil {
 		return err
-	}
-	s.kept.Store(&k)
-	s.segMu.Lock()
-	rest := (*s.segs.Load())[1:]
-	s.segs.Store(&rest)
-	s.segMu.Unlock()
-	s.trimIndexes()
-	if err := s.opts.FS.Remove(old.path); err != nil {
-		return fmt.Errorf("remove %s: %w", old.path, err)
 	}
 	// Sync after every removal. Otherwise a crash could bring back an older segment without its
 	// successors.
@@ -235,6 +226,29 @@ func (s *Store) dropOldest(pending *recordList, lowest int64) error {
 	}
 	if err := s.view.db.DeleteRange([]byte{keyMarks}, view.NumberKey(keyMarks, first>>blockShift, ""), pebble.NoSync); err != nil {
 		return fmt.Errorf("delete the positions of %s: %w", old.path, err)
+	}
+	return nil
+}
+
+// advanceLogStart records that the log starts at k.first, and removes old, the segment before that
+// offset. A snapshot sees either both changes or neither.
+func (s *Store) advanceLogStart(old *segment, k *keptState) error {
+	s.snapshots.mu.Lock()
+	defer s.snapshots.mu.Unlock()
+	if err := s.view.commitLogStart(k); err != nil {
+		return err
+	}
+	s.kept.Store(k)
+	s.segMu.Lock()
+	rest := (*s.segs.Load())[1:]
+	s.segs.Store(&rest)
+	s.segMu.Unlock()
+	s.trimIndexes()
+	if s.snapshots.adoptLocked(old) {
+		return nil
+	}
+	if err := s.opts.FS.Remove(old.path); err != nil {
+		return fmt.Errorf("remove %s: %w", old.path, err)
 	}
 	return nil
 }

@@ -68,8 +68,7 @@ func (s *Store) makeRoom() error {
 	needed, none := s.space.needed, s.space.exhausted
 	s.space.needed = 0
 	s.mu.Unlock()
-	s.disk.measureLevel()
-	need := s.disk.bytesToFree(needed, s.opts.SegmentSize)
+	need := s.measureShortage(needed)
 	began := time.Now()
 	// If the last attempt freed nothing, back off, because another attempt would be expensive.
 	if need > 0 && (none || needed == 0) && began.Before(s.nextReclaim) {

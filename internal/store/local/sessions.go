@@ -58,7 +58,7 @@ func (s *Store) Expired(now time.Time, max int) (clients []string, err error) {
 }
 
 // CountSessions returns the number of persistent sessions.
-func (s *Store) CountSessions() int64 { return s.view.sessions.Load() }
+func (s *Store) CountSessions() int64 { return s.view.tally.Persistent() }
 
 // Note returns a copy of the value of the last store.Note change for q, or nil if there is none. It
 // reflects every change that completed before the call.

@@ -32,6 +32,7 @@ func (t *txn) commit(next, durable int64) error {
 		return err
 	}
 	t.v.state = t.state
+	t.v.tally.Add(t.Txn)
 	t.v.publish()
 	return nil
 }
@@ -78,6 +79,10 @@ func (t *txn) mark(h *header, pos int64) error {
 // session.
 func (t *txn) change(h *header, c *store.Change) error {
 	switch {
+	case c.Kind == store.Connect && store.IsDelayedKey(c.Client):
+		if err := t.settlePublisher(c); err != nil {
+			return err
+		}
 	case c.Kind == store.WillDone && c.Will != nil:
 		return t.deleteWill(c.Client, willNumber(c.Will.ID))
 	case c.WillAt == store.Immediately && (c.Kind == store.Connect || c.Kind == store.Remove):

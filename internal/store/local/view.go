@@ -16,10 +16,10 @@ import (
 // sessionView is the Pebble database that holds the state derived from the log. One goroutine at a
 // time updates it, either the finisher or Open during replay. Any goroutine may read it.
 type sessionView struct {
-	s        *Store
-	db       *pebble.DB
-	state    viewState    // as of the last applied batch; only the updating goroutine uses it
-	sessions atomic.Int64 // copy of state.sessions for other goroutines
+	s     *Store
+	db    *pebble.DB
+	state viewState // as of the last applied batch; only the updating goroutine uses it
+	tally view.Tally
 
 	retained, retainedBytes atomic.Int64 // copies of the state fields for other goroutines
 
@@ -65,9 +65,9 @@ func (v *viewState) decode(b []byte) error {
 // openView opens the view in the store's directory, creating it if necessary.
 func openView(s *Store) (*sessionView, error) {
 	v := &sessionView{s: s}
-	dir := s.opts.FS.PathJoin(s.opts.Dir, "view")
+	dir := s.path(ViewDir)
 	db, err := kv.Open(&kv.OpenOptions{
-		Dir: dir, FS: s.opts.FS, Locked: true, Files: 200,
+		Dir: dir, FS: s.opts.FS, Locked: true, Checkpoints: s.path(snapshotDir), Files: 200,
 		// Pebble charges its two memtables to the cache, which leaves 4 MiB for blocks.
 		CacheBytes: 12 << 20, MemTableBytes: 4 << 20,
 		Failed: s.failure.get,
@@ -80,11 +80,7 @@ func openView(s *Store) (*sessionView, error) {
 		return nil, err
 	}
 	v.db = db
-	err = v.load(keyState, v.state.decode)
-	if err == nil {
-		err = v.load(keyFirst, func(b []byte) error { d := view.Decoder{B: b}; v.first = d.Int(); return d.Err })
-	}
-	if err != nil {
+	if err = errors.Join(v.readExtent(db), v.tally.Load(db)); err != nil {
 		return nil, errors.Join(fmt.Errorf("read the view in %s: %w", dir, err), db.Close())
 	}
 	v.publish()
@@ -92,9 +88,21 @@ func openView(s *Store) (*sessionView, error) {
 	return v, nil
 }
 
+// readExtent sets v.state and v.first, which describe the part of the log that db reflects.
+func (v *sessionView) readExtent(db pebble.Reader) error {
+	if err := loadKey(db, keyState, v.state.decode); err != nil {
+		return err
+	}
+	return loadKey(db, keyFirst, func(b []byte) error { d := view.Decoder{B: b}; v.first = d.Int(); return d.Err })
+}
+
 // load passes the value of a key to decode. It does nothing if the key does not exist.
 func (v *sessionView) load(key byte, decode func([]byte) error) error {
-	value, done, err := v.db.Get([]byte{key})
+	return loadKey(v.db, key, decode)
+}
+
+func loadKey(db pebble.Reader, key byte, decode func([]byte) error) error {
+	value, done, err := db.Get([]byte{key})
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil
 	}
@@ -106,7 +114,6 @@ func (v *sessionView) load(key byte, decode func([]byte) error) error {
 }
 
 func (v *sessionView) publish() {
-	v.sessions.Store(v.state.sessions)
 	v.retained.Store(v.state.retained)
 	v.retainedBytes.Store(v.state.retainedBytes)
 	v.written.Store(v.state.next)

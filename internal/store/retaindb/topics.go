@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // A topic's key is a kind byte followed by the topic, with each slash replaced by a zero byte,
@@ -93,10 +95,14 @@ func (w *walk) jump(to []byte) bool {
 type topicFilter struct {
 	levels [][]byte // without a trailing "#"
 	deep   bool     // the filter ends with "#"
+	all    bool     // topics that begin with $ match too
 	buf    []byte   // backs the keys that the methods return, which are valid until the next call
 }
 
 func newTopicFilter(filter string) (f topicFilter) {
+	if filter == store.AllRetained {
+		return topicFilter{deep: true, all: true}
+	}
 	for level := range strings.SplitSeq(filter, "/") {
 		f.levels = append(f.levels, []byte(level))
 	}
@@ -112,7 +118,7 @@ func (f *topicFilter) isWildcard(i int) bool { return len(f.levels[i]) == 1 && f
 // matchKey reports whether key, a topic in key form, matches the filter. It also returns the
 // smallest later key that could match, or nil if there is none.
 func (f *topicFilter) matchKey(key []byte) (match bool, jump []byte) {
-	if key[0] == '$' && (len(f.levels) == 0 || f.isWildcard(0)) { // [MQTT-4.7.2-1]
+	if key[0] == '$' && !f.all && (len(f.levels) == 0 || f.isWildcard(0)) { // [MQTT-4.7.2-1]
 		return false, []byte{'$' + 1}
 	}
 	start := 0 // start of level i in key

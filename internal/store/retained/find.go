@@ -21,6 +21,7 @@ func (v *View) Find(filter, after string, maxBytes int) (recs []store.Record, ne
 			return false, err
 		}
 		*rec = e.rec.Record
+		rec.Order.Time = e.rec.time
 		return true, nil
 	})
 }

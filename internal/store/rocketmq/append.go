@@ -34,7 +34,27 @@ func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 			m.Topic, len(m.Payload), s.opts.MaxMessageBytes, store.ErrTooLarge))
 	case m.Client != "":
 		s.Keeper.Append(m, r, done, token)
+		s.noteAppended(m)
 	default:
 		g.Append(m, r, done, token)
+		s.noteAppended(m)
 	}
 }
+
+// ObserveUnconsumed makes Append call observe for each message that will not reach the sink,
+// because this node does not consume its topic. The call comes before RocketMQ has answered, and
+// must not block or keep the message. Wills and delayed messages are omitted, because several nodes
+// may append the same one. ObserveUnconsumed must be called before the first Append.
+func (s *Store) ObserveUnconsumed(observe func(*store.Message)) { s.unconsumed = observe }
+
+func (s *Store) noteAppended(m *store.Message) {
+	if s.unconsumed == nil {
+		return
+	}
+	if t := s.registry.KnownTopicOf(m.Topic); t != nil && !s.Consumes(t.Name) {
+		s.unconsumed(m)
+	}
+}
+
+// Consumes reports whether this node consumes a RocketMQ topic.
+func (s *Store) Consumes(topic string) bool { return s.consumer.IsTailing(topic) }

@@ -1,8 +1,6 @@
 package rocketmq
 
 import (
-	"cmp"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 )
@@ -17,9 +15,6 @@ func (s *Store) eachSubscription(visit func(*store.Subscription) (more bool)) {
 	// The error can be ignored, because the store stops if its local view of the session log fails.
 	_ = s.SessionLog().EachSubscription(visit)
 }
-
-// CompareClients compares client IDs in the order in which Clients returns them.
-func (s *Store) CompareClients(a, b string) int { return cmp.Compare(a, b) }
 
 // Nodes returns the other nodes that this node believes to be alive.
 func (s *Store) Nodes() []changelog.Node { return s.SessionLog().Nodes() }

@@ -66,14 +66,14 @@ func (s *Store) build() {
 		RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
 		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait,
 		QueuesOf: s.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
-		ClientTopics:  func() []string { return s.registry.ClientTopics() },
+		ClientTopics:  func() []string { return s.registry.PublishedTopics() },
 		NamesReserved: func(names map[string]struct{}) { s.registry.DisownTopics(names) },
 		Refreshed:     func() { s.registry.Refresh() },
 	})
 	s.registry = registry.New(registry.Options{
 		Cluster: s.cluster, IDs: s.ids, Stats: &s.stats.registryStats, Clock: o.Clock, Prefix: o.Prefix,
 		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: o.MaxFirstTopics,
-		QueueFailover: o.QueueFailover, ReplacedBrokers: o.ReplacedBrokers,
+		QueueFailover: o.QueueFailover, ReplacedBrokers: o.ReplacedBrokers, PercentFirstTopics: o.PercentFirstTopics,
 		Choose:     func(topic string, qs []*cluster.Queue) *cluster.Queue { return s.java.ChooseQueue(topic, qs) },
 		Changed:    func(first string) { s.consumer.RouteChanged(first) },
 		Subscribed: func() []string { return s.consumer.Subscribed() },
@@ -191,6 +191,7 @@ func (s *Store) tryOpen(ctx context.Context) error {
 	if !s.consumer.HasIndex() && s.opts.MaxIndexBytes > 0 {
 		s.consumer.OpenIndex(filepath.Join(s.opts.Dir, "index"))
 	}
+	s.registry.CreateStaticTopics(ctx)
 	for _, first := range s.opts.StaticFirstTopics {
 		if _, err := s.Watch(first); err != nil { // Static topics are never unwatched.
 			return fmt.Errorf("consume %s from staticFirstTopics: %w", first, err)

@@ -38,8 +38,10 @@ type Options struct {
 	Retained        *retain.Limits // limits on retained messages [retained messages are disabled]
 
 	Context context.Context // Context limits how long Open waits for RocketMQ [no limit].
-	// StaticFirstTopics lists the first-level topics that are tailed from startup.
+	// StaticFirstTopics lists the first-level topics that are created and tailed at startup.
 	StaticFirstTopics []string
+	// PercentFirstTopics gives first-level topics with a percent sign their own RocketMQ topics.
+	PercentFirstTopics bool
 	// Cluster is the name of the RocketMQ cluster to use [all registered brokers].
 	Cluster string
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own. If it

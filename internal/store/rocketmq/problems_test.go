@@ -68,7 +68,7 @@ func TestProblemsOfARealBroker(t *testing.T) {
 	if got := selectedTopic(t, s, "typed/x"); got != "typed" {
 		t.Errorf("typed/x goes to topic %s", got)
 	}
-	expectProblem("is not configured for normal messages", "topic=typed", "type=FIFO", "+message.type=NORMAL")
+	expectProblem("is not configured for normal messages", "topic=typed", "type=FIFO", "another first-level topic")
 	if all := strings.Join(problems.Lines(), "\n"); strings.Contains(all, "topic=") {
 		t.Errorf("the health check exposes topic names: %s", all)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
@@ -34,6 +35,8 @@ type Store struct {
 	java     *java.Proxies     // coexistence with Java proxies
 	logs     *queuelog.Logs    // reads queues and maps their offsets
 	losses   losses            // data losses that have been logged
+
+	unconsumed func(*store.Message) // see ObserveUnconsumed; may be nil
 
 	*sessions.Keeper // stores the sessions, and sends QoS 2 messages and wills
 	*retain.Messages // the retained messages; nil if they are disabled

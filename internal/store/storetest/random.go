@@ -241,7 +241,8 @@ func compareChangelog(s store.Store, m *Model, now time.Time) error {
 	if got, want := NormalizeGroups(groups), m.Groups(); !reflect.DeepEqual(got, want) {
 		return fmt.Errorf("groups:\n got %+v\nwant %+v", got, want)
 	}
-	if got, want := s.CountSessions(), int64(len(m.Clients())); got != want {
+	persistent := slices.DeleteFunc(m.Clients(), func(client string) bool { return m.Session(client).Expiry == 0 })
+	if got, want := s.CountSessions(), int64(len(persistent)); got != want {
 		return fmt.Errorf("CountSessions is %d, want %d", got, want)
 	}
 	for _, d := range []time.Duration{0, 5 * time.Second, time.Minute, time.Hour} {

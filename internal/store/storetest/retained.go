@@ -56,7 +56,14 @@ func testRetained(f *fixture) {
 	f.append(store.Message{Topic: "a/b", Payload: []byte("not retained"), QoS: 1})
 	f.expectRetained("two", "a/b=1", "a=2")
 	want := store.Record{Position: at, Topic: "a/b", Payload: []byte("1"), QoS: 1, Retain: true, Origin: 7, Forward: []byte{1, 1}}
-	if got := f.retained("a/b"); len(got) != 1 || !reflect.DeepEqual(got[0], want) {
+	found := f.retained("a/b")
+	for i := range found {
+		if found[i].Order.Time == 0 {
+			f.Error("the retained message has no time")
+		}
+		found[i].Order = store.Order{}
+	}
+	if got := found; len(got) != 1 || !reflect.DeepEqual(got[0], want) {
 		f.Errorf("got %+v, want %+v", got, want)
 	}
 	got, err := f.store.Get(at)

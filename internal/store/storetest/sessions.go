@@ -366,7 +366,7 @@ func testNames(f *fixture) {
 		strings.Repeat("x", 65534), "\x00\x00",
 	}
 	for i, name := range names {
-		f.change(store.Change{Kind: store.Connect, Client: name, Principal: name, Expiry: uint32(i)})
+		f.change(store.Change{Kind: store.Connect, Client: name, Principal: name, Expiry: uint32(i + 1)})
 		f.change(store.Change{
 			Kind: store.Subscribe, Client: name,
 			Subscription: store.Subscription{Filter: "f" + name[:min(len(name), 65534)], ID: uint32(i)},
@@ -376,7 +376,7 @@ func testNames(f *fixture) {
 	f.reopen()
 	for i, name := range names {
 		s := f.load(name)
-		if s == nil || s.Client != name || s.Principal != name || s.Expiry != uint32(i) || len(s.Subscriptions) != 1 ||
+		if s == nil || s.Client != name || s.Principal != name || s.Expiry != uint32(i+1) || len(s.Subscriptions) != 1 ||
 			s.Subscriptions[0].Filter != "f"+name[:min(len(name), 65534)] || !slices.Equal(s.Received, []uint16{uint16(i + 1)}) {
 			f.Errorf("session %d, whose client ID has %d bytes, differs", i, len(name))
 		}

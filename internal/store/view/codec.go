@@ -187,7 +187,9 @@ func AppendWill(b []byte, w *store.Will) []byte {
 	if w == nil {
 		return append(b, 0)
 	}
-	b = binary.AppendUvarint(b, 1|uint64(w.QoS&3)<<1|bit(w.Retain, 8)|bit(w.HasExpiry, 16)|bit(w.Granted, 32))
+	// The listener is stored among the flags, because older versions ignore unknown flags.
+	flags := 1 | uint64(w.QoS&3)<<1 | bit(w.Retain, 8) | bit(w.HasExpiry, 16) | bit(w.Granted, 32) | bit(w.Delayed, 64)
+	b = binary.AppendUvarint(b, flags|uint64(w.Listener)<<10)
 	b = binary.AppendUvarint(b, w.ID)
 	b = binary.AppendUvarint(b, uint64(w.Delay))
 	b = binary.AppendUvarint(b, uint64(w.Expiry))
@@ -203,7 +205,7 @@ func (d *Decoder) Will() *store.Will {
 		return nil
 	}
 	return &store.Will{
-		QoS: byte(f >> 1 & 3), Retain: f&8 != 0, HasExpiry: f&16 != 0, Granted: f&32 != 0,
+		QoS: byte(f >> 1 & 3), Retain: f&8 != 0, HasExpiry: f&16 != 0, Granted: f&32 != 0, Delayed: f&64 != 0, Listener: uint32(f >> 10),
 		ID: d.Uint(), Delay: d.uint32(), Expiry: d.uint32(), Topic: d.String(), Payload: d.Bytes(), Forward: d.Bytes(),
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // EachSession calls f for every session until f returns an error. The sessions are as Load returns
-// them, except that Inflight is unordered. r should be a snapshot.
+// them, except that Inflight is unordered. It skips delayed messages. r should be a snapshot.
 func EachSession(r pebble.Reader, f func(*store.Session) error) error {
 	var w *sessionState
 	finish := func() error {
@@ -22,16 +22,22 @@ func EachSession(r pebble.Reader, f func(*store.Session) error) error {
 		}
 		return f(w.load())
 	}
-	err := kv.Each(r, []byte{keySession}, func(key, value []byte) error {
+	stopped := false
+	decode := func(key, value []byte) error {
 		name, rest := splitName(key)
 		if w == nil || w.session.Client != string(name) {
 			if err := finish(); err != nil {
+				stopped = true
 				return err
 			}
 			w = &sessionState{session: store.Session{Client: string(name)}}
 		}
 		return w.decodePart(rest, value)
-	})
+	}
+	err := kv.Range(r, []byte{keySession}, delayedPrefix(), decode)
+	if err == nil && !stopped {
+		err = kv.Range(r, delayedPrefix(store.DelayedLanes), []byte{keySession + 1}, decode)
+	}
 	if err == nil {
 		err = finish()
 	}

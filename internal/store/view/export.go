@@ -50,6 +50,7 @@ func (t *Txn) ImportSession(client string, b []byte) error {
 		}
 	}
 	t.sessions++
+	t.MarkAbsent(client)
 	if err := t.putHead(client, &w.head); err != nil {
 		return err
 	}

@@ -1,6 +1,10 @@
 package view
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
 
 // Head holds the scalar fields of a session, that is, everything but its subscriptions, cursor and
 // messages.
@@ -78,7 +82,16 @@ func (t *Txn) MarkAbsent(client string) { t.lastHead = headCache{valid: true, cl
 // putHead writes a session's Head and adds the session to the indexes. unindex removes it from
 // them.
 func (t *Txn) putHead(client string, h *Head) error {
+	old, err := t.Head(client) // cached, because the caller has just read or removed the session
+	if err != nil {
+		return err
+	}
+	t.tally.add(client, old, -1)
+	t.tally.add(client, h, 1)
 	for _, e := range h.indexEntries() {
+		if store.IsDelayedKey(client) { // it has no connection that a restart could end
+			break
+		}
 		if err := t.Set(NumberKey(e.letter, e.n, client), nil); err != nil {
 			return err
 		}

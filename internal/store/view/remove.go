@@ -23,6 +23,7 @@ func (t *Txn) removeSession(client string, keepGroups map[string]bool) error {
 			return err
 		}
 	}
+	t.tally.add(client, head, -1)
 	if err := t.unindex(client, head); err != nil {
 		return err
 	}

@@ -58,6 +58,7 @@ type Txn struct {
 	rec      *Record       // the record being applied
 	lastStep step
 	sessions int64
+	tally    tallyDelta
 	buf      []byte    // buffer for the result of Get
 	lastHead headCache // see Head
 }

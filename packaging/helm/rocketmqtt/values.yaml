@@ -1,10 +1,17 @@
+# The name of the StatefulSet and the Service. It defaults to the name of the release.
+fullnameOverride: ""
+# The label app.kubernetes.io/name. Set it if a parent chart includes this chart twice. A parent
+# chart can also use the value "enabled" as the condition of its dependency.
+nameOverride: ""
+
 image:
   repository: rocketmqtt
   tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The number of nodes. More than one requires RocketMQ, so set config.NAMESRV_ADDR too.
+# The number of nodes. More than one requires RocketMQ, so set config.NAMESRV_ADDR too. 0 stops
+# the broker and keeps its data.
 replicas: 1
 
 # Configuration keys from docs/configuration.md, for example:
@@ -13,6 +20,9 @@ replicas: 1
 #
 # You must configure who may connect. Set username here and the secret key under secrets, or set
 # passwordSecret, or set allowAnonymous: true here.
+#
+# The Services follow the ports that you set here. Secret keys, such as consolePassword, reach the
+# pod through a Secret instead of its arguments.
 config: {}
 
 # Secrets to pass as environment variables, such as {ROCKETMQTT_SECRET_KEY: ...}. Alternatively, set
@@ -29,19 +39,50 @@ passwordSecret: ""
 # The name of a Secret of type kubernetes.io/tls. If it is set, the broker accepts TLS on port 8883.
 tlsSecret: ""
 
+# The text of an ACL file (docs/permissions.md). Changes take effect without a restart. To read it
+# from a file, use --set-file acl=FILE.
+acl: ""
+
+# The name of a Secret whose entries are mounted as files in /files, for keys that name a file:
+#
+#   kubectl create secret generic NAME --from-file=jwt.pem --from-file=ca.crt
+#   config: {jwtKeyFile: /files/jwt.pem, sslCaCertFile: /files/ca.crt}
+filesSecret: ""
+
+# How long a node may take to load its data and reach RocketMQ before Kubernetes restarts it.
+startupTimeoutSeconds: 3600
+
 # Must be longer than the sum of config.drainTime and config.stopTimeout.
 terminationGracePeriodSeconds: 30
 
 service:
   type: ClusterIP # use LoadBalancer for devices outside the cluster
   annotations: {}
+  # You can also set externalTrafficPolicy, loadBalancerClass, loadBalancerIP and
+  # loadBalancerSourceRanges.
 
 storage:
   size: 10Gi
   className: "" # defaults to the cluster's default storage class
+  existingClaim: "" # a PersistentVolumeClaim to use instead of a new one, for a single node
 
 resources:
   requests: {cpu: 100m, memory: 256Mi}
+
+# These values have the format of the corresponding fields of a pod.
+podAnnotations: {}
+podLabels: {}
+podSecurityContext: {} # replaces the default, which runs the broker as user and group 65532
+nodeSelector: {}
+tolerations: []
+affinity: {}
+topologySpreadConstraints: [] # replaces the default, which spreads the nodes over hosts
+priorityClassName: ""
+serviceAccountName: ""
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
 
 # Creates a ServiceMonitor for the Prometheus Operator.
 serviceMonitor:

@@ -64,7 +64,7 @@ func (b *Broker) command() (*exec.Cmd, error) {
 }
 
 func (b *Broker) mosquitto() (*exec.Cmd, error) {
-	path, err := findMosquitto()
+	path, err := FindMosquitto()
 	if err != nil {
 		return nil, err
 	}
@@ -93,9 +93,9 @@ func (b *Broker) mosquitto() (*exec.Cmd, error) {
 	return exec.CommandContext(context.Background(), path, "-c", conf), nil
 }
 
-// findMosquitto returns the path of the mosquitto broker. Debian installs it in a directory that is
+// FindMosquitto returns the path of the mosquitto broker. Debian installs it in a directory that is
 // only in root's PATH.
-func findMosquitto() (string, error) {
+func FindMosquitto() (string, error) {
 	if path, err := exec.LookPath("mosquitto"); err == nil {
 		return path, nil
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
@@ -66,10 +67,11 @@ func Start(t testing.TB, o Options) *Node {
 	t.Cleanup(func() { testutil.Must(t, bans.Close()) })
 	so := session.Options{
 		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport,
-		Sample: n.History.OnPublish, Tracer: trace.New(time.Now, func(*trace.Step) {}), Auth: acceptAll{},
+		Tracer: trace.New(time.Now, func(*trace.Step) {}), Auth: acceptAll{},
 		Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
 		Bans: bans, Limits: session.Limits{ProgressInterval: 10 * time.Millisecond},
 	}
+	topics := topictree.Attach(so.Router, topictree.MinBytes)
 	if o.Session != nil {
 		o.Session(&so)
 	}
@@ -89,9 +91,10 @@ func Start(t testing.TB, o Options) *Node {
 	t.Cleanup(n.stop)
 	ao := admin.Options{
 		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Tracer: so.Tracer,
-		Bans:     bans,
+		Bans: bans, Topics: topics,
 		Settings: []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}},
-		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting, Warnings: func() []string { return nil },
+		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting,
+		Problems:   func() []admin.Problem { return nil },
 		Durability: func() (bool, string) { return true, "acknowledged messages survive a power loss" },
 	}
 	if o.Admin != nil {

@@ -1,151 +1,272 @@
-// A minimal MQTT 3.1.1 client. It connects to this node through the WebSocket at /mqtt, and
-// behaves like any device.
-"use strict";
+// The test client. It connects to this node through the WebSocket at /mqtt, and behaves like any
+// MQTT 5 device. It reports each request with the answer that the broker gave, and never assumes
+// an answer that has not arrived.
+import { PacketStream, Type, describeCode, encode, firstFailure, string, uint16, utf8 } from "./mqtt5.js";
 
-const maxRows = 200; // messages shown on the page
+/** @typedef {import("./mqtt5.js").Packet} Packet */
+
+const maxRows = 200; // per table
+const maxShownBytes = 4096;
 const keepAlive = 30; // seconds
-const encoder = new TextEncoder();
-const decoder = new TextDecoder();
-const state = document.getElementById("try-state");
-const rows = document.getElementById("try-messages");
-const [login, subscribing, publishing] = ["try-connect", "try-subscribe", "try-publish"].map((id) => document.getElementById(id));
+const noProperties = 0;
+const [login, subscribing, publishing, state, results, messages] = ["connect", "subscribe", "publish", "state", "results", "messages"]
+  .map((name) => document.getElementById(`try-${name}`));
+const clock = new Intl.DateTimeFormat("en-US", { timeStyle: "long", hourCycle: "h23" });
 
-// Packet types.
-const CONNECT = 1, CONNACK = 2, PUBLISH = 3, PUBACK = 4, PUBREC = 5, PUBREL = 6, PUBCOMP = 7, SUBSCRIBE = 8, SUBACK = 9, PINGREQ = 12;
-const refusals = { 1: "unsupported protocol version", 2: "client ID rejected", 3: "server unavailable", 4: "wrong user name or password", 5: "not authorized" };
-
-let socket = null;
-let received = new Uint8Array(0);
-let lastID = 0;
-
-function number(n) { return [n >> 8, n & 255]; }
-
-function string(s) {
-  const bytes = encoder.encode(s);
-  return [...number(bytes.length), ...bytes];
+/**
+ * Makes invisible characters visible, so that one name cannot pass for another.
+ * @param {string} text
+ * @returns {string}
+ */
+function reveal(text) {
+  return text.replace(/[\p{C}\p{Zl}\p{Zp}\p{Variation_Selector}]/gu,
+    (c) => `\\u${c.codePointAt(0).toString(16).toUpperCase().padStart(4, "0")}`);
 }
 
-function nextID() {
-  lastID = (lastID % 65535) + 1;
-  return number(lastID);
+/**
+ * @param {Uint8Array} bytes
+ * @returns {string} The bytes as text, or in hexadecimal if they are not UTF-8.
+ */
+function showBytes(bytes) {
+  const shown = bytes.subarray(0, maxShownBytes);
+  const cut = shown.length < bytes.length;
+  const mark = cut ? `… (${bytes.length.toLocaleString("en-US")} bytes)` : "";
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(shown, { stream: cut }) + mark;
+  } catch {
+    return `hex ${Array.from(shown, (b) => b.toString(16).padStart(2, "0")).join("")}${mark}`;
+  }
 }
 
-function send(type, flags, body) {
-  const head = [(type << 4) | flags];
-  let left = body.length;
-  do {
-    head.push((left % 128) | (left > 127 ? 128 : 0));
-    left = Math.floor(left / 128);
-  } while (left > 0);
-  socket.send(new Uint8Array([...head, ...body]));
+/**
+ * @param {string} tag
+ * @param {string} text Always inserted as text, never as HTML.
+ * @param {string} className
+ * @returns {HTMLElement}
+ */
+function element(tag, text, className = "") {
+  return Object.assign(document.createElement(tag), { textContent: text, className });
 }
 
-function setStatus(text) { state.textContent = text; }
-
-function show(...cells) {
+/**
+ * @param {HTMLElement} table The body of a table.
+ * @param {HTMLElement[]} cells
+ */
+function addRow(table, ...cells) {
   const row = document.createElement("tr");
-  for (const text of cells) {
-    const cell = document.createElement("td");
-    cell.textContent = text; // never interpret client data as HTML
-    row.append(cell);
-  }
-  row.lastChild.className = "n";
-  rows.prepend(row);
-  while (rows.children.length > maxRows) rows.lastChild.remove();
+  row.append(element("td", clock.format(new Date()), "whole faint"), ...cells);
+  table.prepend(row);
+  table.closest("section").hidden = false;
+  while (table.children.length > maxRows) table.lastChild.remove();
 }
 
-function enable(connected) {
+/** @param {Packet} packet A PUBLISH. */
+function showMessage({ message, properties }) {
+  const payload = document.createElement("td");
+  payload.append(element("pre", showBytes(message.payload).split(/\r?\n/).map(reveal).join("\n")));
+  for (const [name, value] of properties) {
+    payload.append(element("small", reveal(`${name}: ${value instanceof Uint8Array ? showBytes(value) : value}`)));
+  }
+  const flags = `QoS ${message.qos}${message.retain ? ", retained" : ""}`;
+  addRow(messages, element("td", reveal(message.topic), "name"), payload, element("td", flags, "whole"));
+}
+
+/**
+ * Adds a request to the results.
+ * @param {string} request
+ * @returns {HTMLElement} The cell for its outcome.
+ */
+function showRequest(request) {
+  const outcome = element("td", "Waiting for an answer", "faint");
+  addRow(results, element("td", reveal(request), "name"), outcome);
+  return outcome;
+}
+
+/** @type {(packet: Packet, name: string) => string | number | Uint8Array | undefined} */
+const property = (packet, name) => packet.properties.find(([other]) => other === name)?.[1];
+
+/**
+ * @param {HTMLElement} cell
+ * @param {"well" | "look" | "ill"} tone
+ * @param {string} text
+ * @param {Packet} [answer] Its reason code and reason string are shown too.
+ */
+function showOutcome(cell, tone, text, answer) {
+  cell.className = "";
+  cell.replaceChildren(element("b", text, `outcome ${tone}`));
+  if (!answer) return;
+  cell.append(`: ${describeCode(answer)}`);
+  for (const [name, value] of answer.properties) {
+    if (name === "Reason String" || name === "Server Reference") cell.append(element("small", reveal(value)));
+  }
+}
+
+/** @param {"not connected" | "connecting" | "connected"} now */
+function showState(now) {
+  state.textContent = now;
+  state.className = now === "connected" ? "state online" : "state";
   login.firstElementChild.disabled = false;
-  login.querySelector("button").textContent = connected ? "Disconnect" : "Connect";
-  for (const form of [subscribing, publishing]) form.firstElementChild.disabled = !connected;
+  login.querySelector("button").textContent = now === "not connected" ? "Connect" : "Disconnect";
+  login.querySelector("button").classList.toggle("quiet", now !== "not connected");
+  for (const form of [subscribing, publishing]) form.firstElementChild.disabled = now !== "connected";
 }
 
-// handlePacket processes one incoming packet.
-function handlePacket(type, flags, body) {
-  const id = body.subarray(0, 2);
-  switch (type) {
-    case CONNACK:
-      if (body[1] !== 0) return setStatus(`refused: ${refusals[body[1]] ?? body[1]}`);
-      enable(true);
-      return setStatus("connected");
-    case SUBACK:
-      return setStatus(body[2] === 0x80 ? "subscription refused" : "subscribed");
-    case PUBACK:
-    case PUBCOMP:
-      return setStatus("published and acknowledged");
-    case PUBREC:
-      return send(PUBREL, 2, id);
-    case PUBREL:
-      return send(PUBCOMP, 0, id);
-    case PUBLISH: {
-      const qos = (flags >> 1) & 3;
-      const end = 2 + (body[0] << 8) + body[1];
-      const payload = body.subarray(end + (qos > 0 ? 2 : 0));
-      show(new Date().toLocaleTimeString(), decoder.decode(body.subarray(2, end)), decoder.decode(payload), qos + (flags & 1 ? ", retained" : ""));
-      if (qos > 0) send(qos === 1 ? PUBACK : PUBREC, 0, body.subarray(end, end + 2));
+/** One connection to the broker. */
+class Connection {
+  #socket = new WebSocket(`${location.protocol === "https:" ? "wss" : "ws"}://${location.host}/mqtt`, "mqtt");
+  /** @type {Map<number, HTMLElement>} The outcomes that await an answer, by packet ID. CONNECT has 0. */
+  #waiting = new Map();
+  #lastID = 0;
+  #pingTimer = 0;
+  #explained = false; // the page already shows why the connection ends
+
+  /**
+   * @param {FormData} form
+   * @param {() => void} closed
+   */
+  constructor(form, closed) {
+    const [id, user, password] = ["id", "user", "password"].map((name) => form.get(name));
+    const flags = 0x02 | (user ? 0x80 : 0) | (password ? 0x40 : 0);
+    const credentials = [user, password].filter(Boolean).flatMap(string);
+    const hello = [...string("MQTT"), 5, flags, ...uint16(keepAlive), noProperties, ...string(id), ...credentials];
+    const stream = new PacketStream();
+    this.#waiting.set(0, showRequest(`CONNECT ${id}`));
+    this.#socket.binaryType = "arraybuffer";
+    this.#socket.onopen = () => this.#send(Type.CONNECT, 0, hello);
+    this.#socket.onmessage = (event) => {
+      for (const packet of stream.push(new Uint8Array(event.data))) this.#handle(packet);
+    };
+    this.#socket.onclose = (event) => {
+      clearInterval(this.#pingTimer);
+      for (const cell of this.#waiting.values()) showOutcome(cell, "ill", "The connection ended without an answer");
+      if (!this.#explained) showOutcome(showRequest("Connection"), "ill", `Closed: ${event.reason || "no reason was given"}`);
+      closed();
+    };
+  }
+
+  /** @type {(type: number, flags: number, body: number[]) => void} */
+  #send(type, flags, body) {
+    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.send(encode(type, flags, body));
+  }
+
+  /**
+   * Shows a request that awaits an answer.
+   * @param {string} request
+   * @returns {number[]} Its packet ID.
+   */
+  #begin(request) {
+    this.#lastID = (this.#lastID % 0xffff) + 1;
+    this.#waiting.set(this.#lastID, showRequest(request));
+    return uint16(this.#lastID);
+  }
+
+  /**
+   * @param {Packet} answer
+   * @param {string} success What to say unless the reason code is a failure.
+   * @returns {boolean} Whether the request succeeded.
+   */
+  #finish(answer, success) {
+    const [id, ok] = [answer.id ?? 0, answer.code < firstFailure];
+    const cell = this.#waiting.get(id);
+    this.#waiting.delete(id);
+    if (cell) showOutcome(cell, ok ? "well" : "ill", ok ? success : "Refused", answer);
+    return ok;
+  }
+
+  /** @param {Packet} packet */
+  #handle(packet) {
+    switch (packet.type) {
+      case Type.CONNACK:
+        return this.#handleConnack(packet);
+      case Type.SUBACK:
+        return this.#finish(packet, "Subscribed");
+      case Type.UNSUBACK:
+        return this.#finish(packet, packet.code === 0 ? "Unsubscribed" : "Nothing changed");
+      case Type.PUBACK:
+        return this.#finish(packet, "Acknowledged");
+      case Type.PUBREC: // its reason code decides; PUBCOMP only releases the packet ID
+        return this.#finish(packet, "Acknowledged") && this.#send(Type.PUBREL, 2, uint16(packet.id));
+      case Type.PUBREL:
+        return this.#send(Type.PUBCOMP, 0, uint16(packet.id));
+      case Type.PUBLISH:
+        showMessage(packet);
+        return packet.id && this.#send(packet.message.qos === 1 ? Type.PUBACK : Type.PUBREC, 0, uint16(packet.id));
+      case Type.DISCONNECT:
+        this.#explained = true;
+        return showOutcome(showRequest("Connection"), "ill", "Disconnected by the broker", packet);
     }
+  }
+
+  /** @param {Packet} packet */
+  #handleConnack(packet) {
+    const assigned = property(packet, "Assigned Client Identifier");
+    this.#explained = !this.#finish(packet, assigned ? `Connected as ${assigned}` : "Connected");
+    if (this.#explained) return;
+    const seconds = property(packet, "Server Keep Alive") || keepAlive; // [MQTT-3.2.2-21]
+    this.#pingTimer = setInterval(() => this.#send(Type.PINGREQ, 0, []), (seconds * 1000) / 2);
+    showState("connected");
+  }
+
+  /** @type {(filter: string, qos: number) => void} */
+  subscribe(filter, qos) {
+    const name = string(filter);
+    this.#send(Type.SUBSCRIBE, 2, [...this.#begin(`SUBSCRIBE ${filter}`), noProperties, ...name, qos]);
+  }
+
+  /** @param {string} filter */
+  unsubscribe(filter) {
+    const name = string(filter);
+    this.#send(Type.UNSUBSCRIBE, 2, [...this.#begin(`UNSUBSCRIBE ${filter}`), noProperties, ...name]);
+  }
+
+  /** @type {(topic: string, payload: string, qos: number, retain: boolean) => void} */
+  publish(topic, payload, qos, retain) {
+    const [name, request] = [string(topic), `PUBLISH ${topic}, QoS ${qos}`];
+    const id = qos > 0 ? this.#begin(request) : [];
+    this.#send(Type.PUBLISH, (qos << 1) | Number(retain), [...name, ...id, noProperties, ...utf8(payload)]);
+    if (qos > 0) return;
+    const cell = showRequest(request);
+    showOutcome(cell, "look", "Sent, but not confirmed");
+    cell.append(element("small", "A broker does not answer at QoS 0, even if it refuses the message. Use QoS 1 to find out."));
+  }
+
+  close() {
+    this.#explained = true;
+    this.#send(Type.DISCONNECT, 0, []);
+    this.#socket.close();
   }
 }
 
-// read buffers incoming data, and handles each complete packet.
-function read(data) {
-  const all = new Uint8Array(received.length + data.byteLength);
-  all.set(received);
-  all.set(new Uint8Array(data), received.length);
-  let at = 0;
-  for (;;) {
-    let length = 0, digits = 0;
-    do {
-      if (at + 1 + digits >= all.length) {
-        received = all.slice(at);
-        return;
-      }
-      length += (all[at + 1 + digits] & 127) * 128 ** digits;
-    } while (all[at + 1 + digits++] > 127);
-    const body = at + 1 + digits;
-    if (body + length > all.length) {
-      received = all.slice(at);
-      return;
-    }
-    handlePacket(all[at] >> 4, all[at] & 15, all.subarray(body, body + length));
-    at = body + length;
-  }
-}
+/** @type {Connection | null} */
+let connection = null;
 
-function connect(data) {
-  received = new Uint8Array(0);
-  socket = new WebSocket(`${location.protocol === "https:" ? "wss" : "ws"}://${location.host}/mqtt`, "mqtt");
-  socket.binaryType = "arraybuffer";
-  const thisSocket = socket;
-  const pingTimer = setInterval(() => thisSocket.readyState === WebSocket.OPEN && send(PINGREQ, 0, []), (keepAlive * 1000) / 2);
-  socket.onopen = () => {
-    const [user, password] = [data.get("user"), data.get("password")];
-    const flags = 2 | (user ? 128 : 0) | (user && password ? 64 : 0);
-    send(CONNECT, 0, [...string("MQTT"), 4, flags, ...number(keepAlive), ...string(data.get("id")), ...(user ? string(user) : []), ...(user && password ? string(password) : [])]);
-  };
-  socket.onmessage = (event) => read(event.data);
-  socket.onclose = () => {
-    clearInterval(pingTimer);
-    socket = null;
-    enable(false);
-    if (!state.textContent.startsWith("refused")) setStatus("not connected");
-  };
-  setStatus("connecting");
-}
-
+/**
+ * @param {HTMLFormElement} form
+ * @param {(data: FormData) => void} act
+ */
 function onSubmit(form, act) {
   form.addEventListener("submit", (event) => {
     event.preventDefault();
-    act(new FormData(form));
+    try {
+      act(new FormData(form, event.submitter));
+    } catch (error) {
+      showOutcome(showRequest("Request"), "ill", `Not sent: ${error.message}`);
+    }
   });
 }
 
-onSubmit(login, (data) => (socket ? socket.close() : connect(data)));
-onSubmit(subscribing, (data) => send(SUBSCRIBE, 2, [...nextID(), ...string(data.get("filter")), Number(data.get("qos"))]));
-onSubmit(publishing, (data) => {
-  const qos = Number(data.get("qos"));
-  send(PUBLISH, (qos << 1) | (data.get("retain") ? 1 : 0), [...string(data.get("topic")), ...(qos > 0 ? nextID() : []), ...encoder.encode(data.get("payload"))]);
-  if (qos === 0) setStatus("published");
+onSubmit(login, (data) => {
+  if (connection) return connection.close();
+  connection = new Connection(data, () => {
+    connection = null;
+    showState("not connected");
+  });
+  showState("connecting");
 });
+onSubmit(subscribing, (data) => {
+  if (data.has("unsubscribe")) connection.unsubscribe(data.get("filter"));
+  else connection.subscribe(data.get("filter"), Number(data.get("qos")));
+});
+onSubmit(publishing, (data) => connection.publish(data.get("topic"), data.get("payload"), Number(data.get("qos")), data.has("retain")));
 login.elements.id.value = `page-${crypto.getRandomValues(new Uint32Array(1))[0].toString(36)}`;
-enable(false);
+showState("not connected");

@@ -331,7 +331,13 @@ func (f *FS) Remove(name string) error {
 
 // RemoveAll implements vfs.FS.
 func (f *FS) RemoveAll(name string) error {
-	return f.do(OpMeta, name, 0, func(int) error { return f.mem.RemoveAll(name) })
+	return f.do(OpMeta, name, 0, func(int) error {
+		entries, _ := f.mem.List(name) // empty unless name is a directory
+		for _, entry := range entries {
+			f.recordRemoval(f.mem.PathJoin(name, entry))
+		}
+		return f.mem.RemoveAll(name)
+	})
 }
 
 // Rename implements vfs.FS.

@@ -137,7 +137,7 @@ func clockOf(state map[string]string) (time.Time, error) {
 }
 
 // checkTopicTypes checks the message type of a limited number of topics that have not been checked
-// recently.
+// recently. A topic that clients only subscribe to may have any type, so it is not checked.
 func (c *checker) checkTopicTypes() {
 	now, left := time.Now(), maxTypeChecks
 	for _, topic := range c.cluster.opts.ClientTopics() {

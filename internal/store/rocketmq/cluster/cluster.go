@@ -71,7 +71,7 @@ type Options struct {
 
 	// QueuesOf returns the number of queues per broker for a topic that this node creates.
 	QueuesOf func(topic string) int32
-	// ClientTopics returns the RocketMQ topics that store client messages.
+	// ClientTopics returns the RocketMQ topics that this node's clients have published to.
 	ClientTopics func() []string
 	// RouteChanged is called, with no lock held, when a topic gains queues or exists again.
 	RouteChanged func(topic string)
@@ -79,7 +79,7 @@ type Options struct {
 	NamesReserved func(names map[string]struct{})
 	// BeforeWait is called before a publish blocks. It may be nil.
 	BeforeWait func()
-	// Refreshed is called after each refresh of all routes.
+	// Refreshed is called after each refresh of all routes, and each poll of nonexistent topics.
 	Refreshed func()
 }
 

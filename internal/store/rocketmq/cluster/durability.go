@@ -2,13 +2,14 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	nodehealth "github.com/rocketmqtt/rocketmqtt/internal/base/health"
 )
 
 const (
@@ -210,8 +211,18 @@ func (c *Cluster) Accepting() error {
 			return nil
 		}
 	}
-	if len(masters) == 0 {
-		return errors.New("no RocketMQ broker is registered with the name servers")
+	p := nodehealth.Problem{
+		Name: "RocketMQUnavailable", Text: "no RocketMQ broker is accepting messages", Link: "/storage",
+		Hint: "run rocketmqtt doctor to find the cause",
 	}
-	return errors.New(strings.Join(append([]string{"no RocketMQ broker is accepting messages"}, c.opts.Problems.Lines()...), "; "))
+	if len(masters) == 0 {
+		p.Text = "no RocketMQ broker is registered with the name servers"
+	} else if causes := c.opts.Problems.List(); len(causes) > 0 {
+		var texts, hints []string
+		for _, cause := range causes {
+			texts, hints = append(texts, cause.Text), append(hints, cause.Hint)
+		}
+		p.Text, p.Hint = p.Text+": "+strings.Join(texts, ", and "), strings.Join(slices.Compact(hints), "; ")
+	}
+	return &nodehealth.Error{Problem: p}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	nodehealth "github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -58,8 +59,12 @@ const (
 	typeNotNormal
 )
 
+// AccountRejected is the name of the problem that RocketMQ rejects the node's credentials.
+const AccountRejected = "RocketMQAccountRejected"
+
 // causeInfo holds the messages and the expiry of a cause.
 type causeInfo struct {
+	name     string // see health.Problem
 	text     string
 	hint     string
 	resolved string // log message for when the problem is resolved
@@ -71,22 +76,26 @@ func (c cause) info() causeInfo {
 	switch c {
 	case noNamesrv:
 		return causeInfo{
+			name: "RocketMQNameServersDown",
 			text: "no RocketMQ name server is responding", resolved: "a RocketMQ name server is responding again",
 			hint: "check NAMESRV_ADDR, and that the name servers are running and reachable from this host",
 		}
 	case noBroker:
 		return causeInfo{
+			name:     "RocketMQHasNoBroker",
 			text:     "no broker is registered with the RocketMQ name servers",
 			resolved: "a broker is registered with the RocketMQ name servers",
 			hint:     "start the brokers with these name servers in their namesrvAddr",
 		}
 	case brokerUnreachable:
 		return causeInfo{
+			name: "RocketMQBrokerUnreachable",
 			text: "a broker cannot be reached at its registered address", resolved: "the broker can be reached again",
 			hint: "check that it is running; if it is, set brokerIP1 in its broker.conf to an address that is reachable from this host",
 		}
 	case diskFull:
 		return causeInfo{
+			name: "RocketMQDiskFull",
 			// Nodes write every second, so a full disk keeps being reported.
 			text: "a broker is rejecting messages because its disk is full", resolved: "the broker is accepting messages again",
 			ttl:  5 * time.Second,
@@ -94,21 +103,25 @@ func (c cause) info() causeInfo {
 		}
 	case clockSkewed:
 		return causeInfo{
+			name:     "RocketMQClockSkewed",
 			text:     "the clock of a broker differs from this node's clock",
 			resolved: "the broker's clock agrees with this node's clock again",
 			hint:     "synchronize both with NTP, because message expiry, wills and sessions depend on these clocks",
 		}
 	case permissionMissing:
-		return causeInfo{text: "the account lacks a permission in RocketMQ", ttl: 10 * time.Minute}
+		return causeInfo{name: "RocketMQPermissionMissing", text: "the account lacks a permission in RocketMQ", ttl: 10 * time.Minute}
 	case accountRejected:
 		return causeInfo{
+			name: AccountRejected,
 			text: "RocketMQ does not accept the account", ttl: 30 * time.Second,
 			hint: "check rocketmqAccessKey and rocketmqSecretKey, and that the brokers have this account",
 		}
 	default:
 		return causeInfo{
+			name: "RocketMQTopicNotNormal",
 			text: "a RocketMQ topic is not configured for normal messages", resolved: "the topic is now configured for normal messages",
-			hint: "run mqadmin updateTopic with -a +message.type=NORMAL, because devices publish only normal messages",
+			hint: "devices publish normal messages to it, so move them to another first-level topic; " +
+				"changing the topic's type would break the applications that send messages of that type",
 		}
 	}
 }
@@ -200,11 +213,19 @@ func (t *Problems) resolveOld(brokers map[string]bool) {
 	}
 }
 
-// Lines describes each ongoing problem in one line. It omits topic and account names.
-func (t *Problems) Lines() []string {
+// Lines describes each problem of List in one line.
+func (t *Problems) Lines() (lines []string) {
+	for _, p := range t.List() {
+		lines = append(lines, p.Line())
+	}
+	return lines
+}
+
+// List returns the ongoing problems. It omits topic and account names.
+func (t *Problems) List() []nodehealth.Problem {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	lines := make([]string, 0, len(t.all))
+	all := make([]nodehealth.Problem, 0, len(t.all))
 	for at, tr := range t.all {
 		var line strings.Builder
 		line.WriteString(at.cause.info().text)
@@ -213,10 +234,10 @@ func (t *Problems) Lines() []string {
 				fmt.Fprintf(&line, " %v=%v", key, tr.fields[i+1])
 			}
 		}
-		lines = append(lines, line.String()+"; "+tr.hint)
+		all = append(all, nodehealth.Problem{Name: at.cause.info().name, Text: line.String(), Hint: tr.hint, Link: "/storage"})
 	}
-	slices.Sort(lines)
-	return slices.Compact(lines)
+	slices.SortFunc(all, func(a, b nodehealth.Problem) int { return cmp.Compare(a.Line(), b.Line()) })
+	return slices.Compact(all)
 }
 
 // ObserveError inspects an error response from RocketMQ and reports the problem that it reveals, if

@@ -16,16 +16,25 @@ import (
 const (
 	LookupTimeout       = 5 * time.Second // timeout of a routine request to the name servers
 	maxAbsentPerRefresh = 256             // nonexistent topics that are looked up in one refresh
+	// Subscribers are waiting for the first message of a nonexistent topic, so such topics are also
+	// polled between refreshes: this many times per RouteInterval, and this many topics each time.
+	pollsPerRefresh  = 10
+	maxAbsentPerPoll = 16
+	pollTimeout      = time.Second // short, so that a poll does not delay the next refresh
 )
 
 // refreshRoutes refreshes all routes every RouteInterval until the store closes.
 func (c *Cluster) refreshRoutes() {
 	tick := time.NewTicker(c.opts.RouteInterval)
 	defer tick.Stop()
+	poll := time.NewTicker(c.opts.RouteInterval / pollsPerRefresh)
+	defer poll.Stop()
 	for {
 		select {
 		case <-tick.C:
 			c.refreshOnce()
+		case <-poll.C:
+			c.pollAbsent()
 		case <-c.Context.Done():
 			return
 		}
@@ -49,7 +58,7 @@ func (c *Cluster) refreshOnce() {
 		if gaveUp.Load() || c.Context.Err() != nil {
 			return
 		}
-		if err := c.refreshTopic(topic); err != nil {
+		if err := c.refreshTopic(c.Context, topic); err != nil {
 			failed.Store(true)
 			gaveUp.Store(gaveUp.Load() || IsUnreachable(err))
 			c.LogRefreshFailure(err)
@@ -61,9 +70,23 @@ func (c *Cluster) refreshOnce() {
 	c.opts.Refreshed()
 }
 
+// pollAbsent looks up a few of the nonexistent topics. It leaves errors to refreshOnce, and does
+// nothing while the name servers are failing.
+func (c *Cluster) pollAbsent() {
+	if c.refreshFailed.Load() {
+		return
+	}
+	exists := func(topic string) bool { return c.KnownTopic(topic) != nil }
+	absent := slices.DeleteFunc(c.topicsToRefresh(maxAbsentPerPoll), exists)
+	ctx, cancel := context.WithTimeout(c.Context, pollTimeout)
+	defer cancel()
+	ForEachParallel(absent, func(topic string) { _ = c.refreshTopic(ctx, topic) })
+	c.opts.Refreshed()
+}
+
 // refreshTopic refreshes the route of one topic. A nonexistent topic is not an error.
-func (c *Cluster) refreshTopic(topic string) error {
-	ctx, cancel := context.WithTimeout(c.Context, LookupTimeout)
+func (c *Cluster) refreshTopic(ctx context.Context, topic string) error {
+	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
 	defer cancel()
 	t := c.HoldTopic(topic, false)
 	defer c.ReleaseTopic(t)

@@ -66,7 +66,8 @@ func TestEncodeFullMessage(t *testing.T) {
 		"correlationDataBase64\x01AAEC/w==\x02" + // binary, so stored as base64
 		// Order and repeated keys are preserved, and DELAY does not become a RocketMQ property.
 		"userProperty\x01[{\"key\":\"DELAY\",\"value\":\"3\"}," +
-		"{\"key\":\"DELAY\",\"value\":\"\\u0001\\u0002\\\"\\\\\\u000a\"},{\"key\":\"\",\"value\":\"\"}]\x02"
+		"{\"key\":\"DELAY\",\"value\":\"\\u0001\\u0002\\\"\\\\\\u000a\"},{\"key\":\"\",\"value\":\"\"}]\x02" +
+		"user_DELAY\x013\x02"
 	var e Encoder
 	out, err := e.Encode(fullMessage(), testNode, []byte(testKey))
 	if err != nil {

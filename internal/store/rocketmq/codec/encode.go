@@ -42,7 +42,8 @@ import (
 //	userProperty            [{"key":"a","value":"b"}], in packet order
 //
 // All user properties are packed into that single value, because the broker would act on a
-// top-level property with a name such as DELAY or INNER_MULTI_DISPATCH.
+// top-level property with a name such as DELAY or INNER_MULTI_DISPATCH. For SQL92 filters, they are
+// also copied to properties with a prefix; see filterable.go.
 //
 // The following properties are specific to rocketmqtt:
 //
@@ -140,7 +141,7 @@ type Encoder struct {
 // Encode encodes a publish. node is the random ID of this process run and key is the message ID
 // (see message.IDs); neither may be empty. If the topic and the MQTT 5 properties do not fit into a
 // RocketMQ message, it returns an error that wraps store.ErrTooLarge. The message may contain
-// anything that MQTT allows, because none of its content becomes a property name.
+// anything that MQTT allows, because its content becomes a property name only after a prefix.
 func (e *Encoder) Encode(m *store.Message, node string, key []byte) (Encoded, error) {
 	// Encoding only makes the topic and properties larger, so this check bounds the work up front.
 	if n := len(m.Topic) + len(m.Forward); n > MaxProperties {
@@ -236,6 +237,7 @@ func (e *Encoder) putMQTT5() {
 	if len(p.User) > 0 {
 		e.scratch = appendUsers(e.scratch[:0], p.User)
 		putChecked(e, propUser, e.scratch)
+		e.putFilterable(p.User)
 	}
 }
 
@@ -268,11 +270,16 @@ func (e *Encoder) putTopic(name string) {
 // putText appends a property with an arbitrary value. If possible, it stores the value verbatim.
 // Otherwise it stores the value as base64 and uses name64 as the property name.
 func (e *Encoder) putText(name, name64 string, value []byte) {
-	if len(value) == 0 || bytes.IndexByte(value, 1) >= 0 || bytes.IndexByte(value, 2) >= 0 || !utf8.Valid(value) {
+	if !isPlain(value) {
 		e.putBase64(name64, value)
 		return
 	}
 	putPlain(e, name, value)
+}
+
+// isPlain reports whether a property can hold value verbatim.
+func isPlain(value []byte) bool {
+	return len(value) > 0 && bytes.IndexByte(value, 1) < 0 && bytes.IndexByte(value, 2) < 0 && utf8.Valid(value)
 }
 
 func (e *Encoder) putBase64(name string, value []byte) {

@@ -16,20 +16,29 @@ const maxTopic = 127
 // rocketmqtt (topic.Reserved). Messages under any other first-level topic go to the default topic,
 // so it is safe for LegalTopic to be too strict.
 //
-// RocketMQ also accepts the percent sign and the vertical bar. LegalTopic does not, because brokers
-// treat names that begin with a percent sign as retry topics, dead-letter queues or LMQs.
+// RocketMQ also accepts the percent sign and the vertical bar. LegalTopic does not; see
+// LegalPercentTopic.
 func LegalTopic(first string) bool {
+	return strings.IndexByte(first, '%') < 0 && LegalPercentTopic(first)
+}
+
+// LegalPercentTopic is like LegalTopic, but also accepts percent signs, as in inst1%shop, the topic
+// shop of the namespace inst1. It never accepts a name that begins with one, because brokers treat
+// such names as retry topics, dead-letter queues or LMQs. The part after the namespace must not be
+// reserved either, because RocketMQ's clients strip the namespace (NamespaceUtil).
+func LegalPercentTopic(first string) bool {
 	if first == "" || len(first) > maxTopic {
 		return false
 	}
 	for i := range len(first) {
 		switch c := first[i]; {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '_', c == '-':
+		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '_', c == '-', c == '%':
 		default:
 			return false
 		}
 	}
-	return !topic.Reserved(first)
+	_, name, _ := strings.Cut(first, "%")
+	return !topic.Reserved(first) && !topic.Reserved(name)
 }
 
 // FirstLevel returns the level of an MQTT topic that determines its RocketMQ topic. This is the

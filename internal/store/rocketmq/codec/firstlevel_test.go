@@ -49,3 +49,15 @@ func TestFirstLevelOfFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestLegalPercentTopic(t *testing.T) {
+	for name, want := range map[string]bool{
+		"shop": true, "inst1%shop": true, "a%b%c": true, "100%": true,
+		"%": false, "%RETRY%group": false, "%DLQ%group": false, "%LMQ%t": false, "%SYS%x": false, "%RETRY%inst1%group": false,
+		"inst1%%RETRY%group": false, "inst1%TBW102": false, "inst1%rmq_sys_x": false, "MQTT_SYS_%x": false, "a|b": false,
+	} {
+		if got := LegalPercentTopic(name); got != want {
+			t.Errorf("%q: got %t, want %t", name, got, want)
+		}
+	}
+}

@@ -197,10 +197,12 @@ func FilterLMQs(props []byte, has func(name string) (bool, error)) (out []byte, 
 			omitted++
 		}
 	}
-	replacement := ""
+	// The match includes the end of the previous property, because the name of a user property's
+	// copy can end in PropDispatch.
+	replacement := "\x02"
 	if len(kept) > 0 {
-		replacement = PropDispatch + "\x01" + strings.Join(kept, string(queueSeparator)) + "\x02"
+		replacement += PropDispatch + "\x01" + strings.Join(kept, string(queueSeparator)) + "\x02"
 	}
-	old := PropDispatch + "\x01" + string(value) + "\x02"
+	old := "\x02" + PropDispatch + "\x01" + string(value) + "\x02"
 	return bytes.Replace(props, []byte(old), []byte(replacement), 1), omitted, nil
 }

@@ -68,6 +68,7 @@ func (t *tail) leaveOrKeep(c *Consumer, name string, keep bool, recheck time.Tim
 		return false
 	}
 	delete(t.topics, name)
+	t.tailed.Delete(name)
 	t.stopped[name] = f
 	f.stop()
 	return true

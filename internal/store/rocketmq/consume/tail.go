@@ -19,6 +19,7 @@ type tail struct {
 	recent atomic.Int64                // total size of all rings, in bytes
 	next   cluster.Table[atomic.Int64] // indexed by queue; see nextOf
 	outage sync.Map                    // set of the names of brokers whose pulls are failing
+	tailed sync.Map                    // the keys of topics, for publishers, which must not take mu
 
 	mu              sync.Mutex
 	closed          bool
@@ -57,6 +58,12 @@ func (t *tail) init() {
 
 // SetSink sets the function that receives live messages; see store.Events.
 func (c *Consumer) SetSink(sink func(batch []store.Record)) { c.tail.sink.Store(&sink) }
+
+// IsTailing reports whether the messages of a RocketMQ topic reach the sink. It takes no lock.
+func (c *Consumer) IsTailing(topic string) bool {
+	_, tailed := c.tail.tailed.Load(topic)
+	return tailed
+}
 
 // Next returns the logical offset just after the last message of q that was passed to the sink; see
 // store.Store.
@@ -144,9 +151,9 @@ func (t *tail) tailers() []*tailer {
 	return all
 }
 
-// subscribed returns the first-level topics that appear literally in subscription filters.
+// subscribed returns the topics that are being tailed, including those that do not exist yet.
 func (t *tail) subscribed() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Collect(maps.Keys(t.literalWatches))
+	return slices.Collect(maps.Keys(t.topics))
 }

@@ -184,6 +184,7 @@ func (t *tail) getOrAddTopic(c *Consumer, topic string, since int64) (f *topicTa
 	f.previous = t.stopped[topic]
 	delete(t.stopped, topic)
 	t.topics[topic] = f
+	t.tailed.Store(topic, struct{}{})
 	return f, true
 }
 
@@ -193,6 +194,7 @@ func (t *tail) removeTopic(f *topicTail) {
 	defer t.mu.Unlock()
 	if t.topics[f.topic] == f {
 		delete(t.topics, f.topic)
+		t.tailed.Delete(f.topic)
 		t.stopped[f.topic] = f
 	}
 	f.stop()
@@ -207,6 +209,12 @@ func (f *topicTail) awaitPrevious() {
 		f.previous = nil
 	}
 }
+
+// discoveryTime is how long another node may need to notice and register a topic that an
+// application has just created. Filters with a leading wildcard receive the messages of that period
+// even if this node finds the topic first. Older messages of an unregistered topic are skipped,
+// because replaying a long history would delay the new subscriber.
+const discoveryTime = 30 * time.Second
 
 // setUpTopic fetches the topic's route and starts a tailer at the end of each queue. If the name
 // servers do not respond, it uses the last known route.
@@ -229,9 +237,12 @@ func (c *Consumer) setUpTopic(f *topicTail, wildcardSince int64) error {
 		}
 	}
 	fresh := c.fetchEnds(ctx, f, r.Queues())
-	// Check the registry after fetching the end offsets. If the topic is still unregistered at this
-	// point, no node can have written a message below those offsets.
-	if wildcardSince > 0 && c.registry.IsRegistered(ctx, f.topic) {
+	if wildcardSince > 0 {
+		// Check the registry after fetching the end offsets. If the topic is still unregistered at
+		// this point, only an application can have written a message below those offsets.
+		if !c.registry.IsRegistered(ctx, f.topic) {
+			wildcardSince = max(wildcardSince, f.since-discoveryTime.Milliseconds())
+		}
 		forEachTailer(fresh, func(tl *tailer) { tl.beginBefore(ctx, wildcardSince) })
 	} else {
 		forEachTailer(fresh, func(tl *tailer) { tl.beginAt(tl.end) })

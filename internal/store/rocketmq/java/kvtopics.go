@@ -9,7 +9,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
 // kvTopics tails the first-level topics that the name servers list, separated by commas, under the
@@ -89,7 +88,7 @@ func (l *kvTopics) readNames(value string) map[string]bool {
 		reserved, known := l.p.cluster.IsReserved(f)
 		switch {
 		case f == "" || names[f]:
-		case !codec.LegalTopic(f) || reserved || !known || !l.p.opts.Listed(f), len(names) == l.p.opts.MaxFirstTopics:
+		case !l.p.registry.LegalTopic(f) || reserved || !known || !l.p.opts.Listed(f), len(names) == l.p.opts.MaxFirstTopics:
 			unusable = append(unusable, f)
 		default:
 			names[f] = true

@@ -32,6 +32,7 @@ type clusterCounters = cluster.Stats
 type nodeOptions struct {
 	DefaultTopic                 string
 	StaticFirstTopics            []string
+	PercentFirstTopics           bool
 	MaxFirstTopics               int
 	TopicQueues                  int32
 	QueueFailover, RouteInterval time.Duration
@@ -73,8 +74,8 @@ func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 		Cluster: c, IDs: ids, Stats: &n.stats.Stats, Clock: time.Now, Prefix: DefaultPrefix,
 		// The limit is high because the tests of this package share one registry.
 		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: cmp.Or(o.MaxFirstTopics, 10_000),
-		QueueFailover: failover,
-		Choose:        cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil },
+		QueueFailover: failover, PercentFirstTopics: o.PercentFirstTopics,
+		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil },
 		Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
 	})
 	t.Cleanup(func() {

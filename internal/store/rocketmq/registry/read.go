@@ -219,7 +219,7 @@ func (r *noteReader) applyNote(m *message.Message, entries map[string]entry) boo
 		return read != nil && read(Note{queue: r.q, Body: m.Body, StoredAt: m.StoreTimestamp, Generation: r.conn})
 	}
 	f := string(m.Body)
-	if !codec.LegalTopic(f) || len(*t.firstTopics.Load())+len(entries) >= maxKnownFirstTopics {
+	if !codec.LegalPercentTopic(f) || len(*t.firstTopics.Load())+len(entries) >= maxKnownFirstTopics {
 		return false
 	}
 	entries[f] = entry{at: m.StoreTimestamp, queue: r.q.Key}

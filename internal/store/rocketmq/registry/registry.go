@@ -1,8 +1,6 @@
 package registry
 
 import (
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -52,6 +50,8 @@ type Options struct {
 
 	Prefix            Prefix   // prefix of the system topics
 	StaticFirstTopics []string // first-level topics that are known at startup
+	// PercentFirstTopics gives first-level topics with a percent sign their own RocketMQ topics.
+	PercentFirstTopics bool
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own. If it
 	// is empty, such messages are rejected.
 	DefaultTopic string
@@ -67,8 +67,7 @@ type Options struct {
 	Choose func(topic string, qs []*cluster.Queue) *cluster.Queue
 	// Changed is called when a first-level topic is new or its RocketMQ topic gains queues.
 	Changed func(first string)
-	// Subscribed returns the first-level topics that appear literally in this node's subscription
-	// filters.
+	// Subscribed returns the topics that this node consumes or is waiting for.
 	Subscribed func() []string
 	// Lost is called when a queue of the registry may have lost its notes.
 	Lost func(q *cluster.Queue)
@@ -103,9 +102,17 @@ func (r *Registry) Topic() string { return r.topic }
 // now returns the current time in Unix milliseconds.
 func (r *Registry) now() int64 { return r.opts.Clock().UnixMilli() }
 
-// ClientTopics returns the RocketMQ topics that store client messages.
-func (r *Registry) ClientTopics() []string {
-	return append(slices.Collect(maps.Keys(*r.firstTopics.Load())), r.opts.DefaultTopic)
+// PublishedTopics returns the RocketMQ topics that this node's clients have published to.
+func (r *Registry) PublishedTopics() (topics []string) {
+	for f, first := range *r.firstTopics.Load() {
+		if first.own.Load() != nil {
+			topics = append(topics, f)
+		}
+	}
+	if t := r.fallback.Load(); t != nil {
+		topics = append(topics, t.Name)
+	}
+	return topics
 }
 
 // SetListed sets the first-level topics that the name servers list for Java proxies.

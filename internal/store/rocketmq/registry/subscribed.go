@@ -21,8 +21,9 @@ func (r *Registry) RegisterSubscribed(f string) {
 	}
 }
 
-// registerAllSubscribed registers every first-level topic that appears literally in this node's
-// subscription filters.
+// registerAllSubscribed registers every topic that this node consumes. That includes a topic whose
+// subscriber left before an application created it. Otherwise a filter such as # would cover the
+// topic on this node but not on the others.
 func (r *Registry) registerAllSubscribed() {
 	for _, f := range r.opts.Subscribed() {
 		r.RegisterSubscribed(f)

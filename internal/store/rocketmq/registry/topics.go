@@ -63,7 +63,7 @@ func (r *Registry) checkTopics() error {
 			store.ErrTopic, d)
 	}
 	for _, f := range r.opts.StaticFirstTopics {
-		if !codec.LegalTopic(f) {
+		if !r.LegalTopic(f) {
 			return fmt.Errorf("%w: staticFirstTopics: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _",
 				store.ErrTopic, f)
 		}
@@ -73,6 +73,14 @@ func (r *Registry) checkTopics() error {
 		}
 	}
 	return nil
+}
+
+// LegalTopic reports whether this node may use a first-level topic as the name of a RocketMQ topic.
+func (r *Registry) LegalTopic(f string) bool {
+	if r.opts.PercentFirstTopics {
+		return codec.LegalPercentTopic(f)
+	}
+	return codec.LegalTopic(f)
 }
 
 // SelectQueue returns the queue for publishes to an MQTT topic. It may block for up to
@@ -87,6 +95,12 @@ func (r *Registry) SelectQueue(topic string) (*cluster.Queue, error) {
 	}
 	r.cluster.BeforeWait()
 	return r.selectQueueSlow(topic)
+}
+
+// KnownTopicOf returns the RocketMQ topic that an MQTT topic is published to, or nil if SelectQueue
+// has not found one. It takes no lock.
+func (r *Registry) KnownTopicOf(topic string) *cluster.Topic {
+	return r.cachedTopic(codec.FirstLevel(topic))
 }
 
 // cachedTopic returns the RocketMQ topic of a first-level topic, or nil if resolveTopic has to find
@@ -106,7 +120,7 @@ func (r *Registry) cachedTopic(f string) *cluster.Topic {
 // canHaveOwnTopic reports whether a first-level topic has its own RocketMQ topic, or would get one
 // if RocketMQ allowed its creation.
 func (r *Registry) canHaveOwnTopic(f string) bool {
-	if !codec.LegalTopic(f) || f == r.opts.DefaultTopic {
+	if !r.LegalTopic(f) || f == r.opts.DefaultTopic {
 		return false
 	}
 	if reserved, known := r.cluster.IsReserved(f); reserved || !known {
@@ -232,8 +246,7 @@ func (r *Registry) DisownTopics(names map[string]struct{}) {
 func (r *Registry) ensureDefaultTopic(ctx context.Context, f string) (*cluster.Topic, error) {
 	name := r.opts.DefaultTopic
 	if name == "" {
-		return nil, fmt.Errorf("%w: first-level topic %q has no RocketMQ topic and cannot get one; create it, or set defaultTopic",
-			store.ErrTopic, f)
+		return nil, store.FirstLevelError(f)
 	}
 	noDefault := fmt.Errorf("%w: the default RocketMQ topic %q does not exist and may not be created; "+
 		"create it with mqadmin updateTopic", store.ErrTopic, name)
@@ -297,10 +310,11 @@ func (r *Registry) TopicsOf(filter string) []string {
 
 // canHoldClientMessages reports whether the RocketMQ topic f may contain client messages. A topic
 // named after a broker or cluster contains them only if clients used the name before the broker or
-// cluster appeared.
+// cluster appeared. A registered topic with a percent sign contains them even if PercentFirstTopics
+// is off on this node.
 func (r *Registry) canHoldClientMessages(f string) bool {
 	reserved, _ := r.cluster.IsReserved(f)
-	return codec.LegalTopic(f) && (!reserved || (*r.firstTopics.Load())[f] != nil)
+	return r.LegalTopic(f) && !reserved || (*r.firstTopics.Load())[f] != nil
 }
 
 // AddFirstLevel adds a first-level topic on this node, so that filters that begin with a wildcard

@@ -303,4 +303,4 @@ func (l *sessionLog) Gone(client string) {
 func (l *sessionLog) Clustered() bool { return true }
 
 // CountSessions implements store.Sessions.
-func (l *sessionLog) CountSessions() int64 { return l.Sessions() }
+func (l *sessionLog) CountSessions() int64 { return l.Tally().Persistent() }

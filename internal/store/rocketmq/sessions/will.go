@@ -64,7 +64,7 @@ func willKey(client string, id uint64) string {
 func (k *Keeper) appendWill(m *store.Message, retain produce.Recorder, done store.Completion, token uint64) {
 	w := &willSend{k: k, client: m.Client, id: m.WillID, topic: m.Topic, retain: retain, done: done, token: token}
 	if m.Withdrawn {
-		k.sessionLog.WillSent(w.client, w.id, willCompletion{w: w})
+		k.sessionLog.WithdrawWill(w.client, w.id, willCompletion{w: w})
 		return
 	}
 	if err := w.claimWill(m); err != nil {

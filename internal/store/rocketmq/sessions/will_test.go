@@ -112,7 +112,7 @@ func TestWillThatIsWithdrawn(t *testing.T) {
 	s.Append(&store.Message{Topic: "t/a", Payload: []byte("gone"), QoS: 1, Client: "c", Will: true, WillID: 7, Withdrawn: true}, a, 0)
 	a.WaitAppended(1)
 	got, _ := willSteps(t, f, s, 7)
-	if want := []string{"sent"}; !slices.Equal(got, want) {
+	if want := []string{"claimed", "sent"}; !slices.Equal(got, want) {
 		t.Errorf("the will was %v, want %v", got, want)
 	}
 	if got := f.Brokers[0].Appended(); len(got) != 0 {

@@ -2,9 +2,9 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "labels" . | nindent 4 }}
+  name: {{ include "rocketmqtt.fullname" . }}
+  labels: {{- include "rocketmqtt.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{- include "selector" . | nindent 6 }}
+    matchLabels: {{- include "rocketmqtt.selector" . | nindent 6 }}

@@ -2,12 +2,13 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "rocketmqtt.fullname" . }}
   labels:
-    {{- include "labels" . | nindent 4 }}
+    {{- include "rocketmqtt.labels" . | nindent 4 }}
     {{- with .Values.prometheusRule.labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- .Files.Get "alerts.yaml" | nindent 2 }}
+  {{- /* The Prometheus Operator names the job after the Service. */}}
+  {{- .Files.Get "alerts.yaml" | replace ".*rocketmqtt.*" (printf ".*rocketmqtt.*|%s-nodes" (include "rocketmqtt.fullname" .)) | nindent 2 }}
 {{- end }}

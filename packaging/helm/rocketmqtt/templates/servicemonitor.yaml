@@ -2,16 +2,16 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "rocketmqtt.fullname" . }}
   labels:
-    {{- include "labels" . | nindent 4 }}
+    {{- include "rocketmqtt.labels" . | nindent 4 }}
     {{- with .Values.serviceMonitor.labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
   selector:
     matchLabels:
-      {{- include "selector" . | nindent 6 }}
+      {{- include "rocketmqtt.selector" . | nindent 6 }}
       app.kubernetes.io/component: metrics
   endpoints:
     - {port: metrics, interval: {{ .Values.serviceMonitor.interval }}}

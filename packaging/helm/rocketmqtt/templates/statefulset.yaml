@@ -1,38 +1,53 @@
-{{- if and (gt (int .Values.replicas) 1) (not .Values.config.NAMESRV_ADDR) }}
-{{- fail "more than one replica requires RocketMQ; set config.NAMESRV_ADDR, or replicas=1" }}
-{{- end }}
+{{- include "rocketmqtt.validate" . }}
+{{- $name := include "rocketmqtt.fullname" . }}
+{{- $config := include "rocketmqtt.config" . | fromJson }}
+{{- $ports := include "rocketmqtt.ports" . | fromJson }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "labels" . | nindent 4 }}
+  name: {{ $name }}
+  labels: {{- include "rocketmqtt.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ $name }}-nodes
   selector:
-    matchLabels: {{- include "selector" . | nindent 6 }}
+    matchLabels: {{- include "rocketmqtt.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "labels" . | nindent 8 }}
+      labels: {{- merge (include "rocketmqtt.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations: # changing a secret triggers a rolling restart
         checksum/secrets: {{ toJson .Values.secrets | sha256sum }}
+        {{- with $config.secrets }}
+        checksum/config: {{ toJson . | sha256sum }}
+        {{- end }}
+        {{- range $key, $value := .Values.podAnnotations }}
+        {{ quote $key }}: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+        {{- end }}
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      {{- with .Values.podSecurityContext }}
+      securityContext: {{- toYaml . | nindent 8 }}
+      {{- else }}
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "affinity" "priorityClassName" "serviceAccountName" "topologySpreadConstraints" }}
+      {{- with get $.Values $field }}
+      {{ $field }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      {{- if not .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: {{- include "selector" . | nindent 14 }}
+            matchLabels: {{- include "rocketmqtt.selector" . | nindent 14 }}
+      {{- end }}
       containers:
         - name: rocketmqtt
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default (.Chart.AppVersion | replace "+" "-") }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - serve
@@ -44,18 +59,41 @@ spec:
             {{- if .Values.passwordSecret }}
             - --set=passwordFile=/login/passwords
             {{- end }}
-            {{- range $key, $value := .Values.config }}
-            - {{ printf "--set=%s=%s" $key (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
+            {{- if .Values.acl }}
+            - --set=aclFile=/acl/acl
             {{- end }}
-          {{- if or .Values.secrets .Values.existingSecret }}
+            {{- range $config.args }}
+            - {{ quote . }}
+            {{- end }}
+          {{- if or $config.secrets .Values.extraEnv }}
+          env:
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+            {{- range $variable, $_ := $config.secrets }}
+            - {name: {{ $variable }}, valueFrom: {secretKeyRef: {name: {{ $name }}-config, key: {{ $variable }}}}}
+            {{- end }}
+          {{- end }}
+          {{- if or .Values.secrets .Values.existingSecret .Values.extraEnvFrom }}
           envFrom:
-            - secretRef: {name: {{ .Values.existingSecret | default .Release.Name }}}
+            {{- if or .Values.secrets .Values.existingSecret }}
+            - secretRef: {name: {{ .Values.existingSecret | default $name }}}
+            {{- end }}
+            {{- range .Values.extraEnvFrom }}
+            - {{ toJson . }}
+            {{- end }}
           {{- end }}
           ports:
-            - {name: mqtt, containerPort: 1883}
-            - {name: mqtts, containerPort: 8883}
-            - {name: ws, containerPort: 8888}
-            - {name: metrics, containerPort: 9090}
+            {{- range $ports.clients }}
+            - {name: {{ .name }}, containerPort: {{ .number }}}
+            {{- end }}
+            - {name: metrics, containerPort: {{ $ports.metrics }}}
+          # The liveness probe starts only when the node has loaded its data and reached RocketMQ.
+          startupProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: {{ div (add1 (.Values.startupTimeoutSeconds | default 3600)) 2 }}
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 5
@@ -74,7 +112,16 @@ spec:
             {{- if .Values.passwordSecret }}
             - {name: login, mountPath: /login, readOnly: true}
             {{- end }}
-      {{- if or .Values.tlsSecret .Values.passwordSecret }}
+            {{- if .Values.acl }}
+            - {name: acl, mountPath: /acl, readOnly: true}
+            {{- end }}
+            {{- if .Values.filesSecret }}
+            - {name: files, mountPath: /files, readOnly: true}
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      {{- if or .Values.tlsSecret .Values.passwordSecret .Values.acl .Values.filesSecret .Values.storage.existingClaim .Values.extraVolumes }}
       volumes:
         {{- with .Values.tlsSecret }}
         - {name: tls, secret: {secretName: {{ . }}}}
@@ -82,7 +129,20 @@ spec:
         {{- with .Values.passwordSecret }}
         - {name: login, secret: {secretName: {{ . }}}}
         {{- end }}
+        {{- if .Values.acl }}
+        - {name: acl, configMap: {name: {{ $name }}-acl}}
+        {{- end }}
+        {{- with .Values.filesSecret }}
+        - {name: files, secret: {secretName: {{ . }}}}
+        {{- end }}
+        {{- with .Values.storage.existingClaim }}
+        - {name: data, persistentVolumeClaim: {claimName: {{ . }}}}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
       {{- end }}
+  {{- if not .Values.storage.existingClaim }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
@@ -92,3 +152,4 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size }}}
+  {{- end }}

@@ -1,0 +1,30 @@
+# Builds the image from source, with nothing but Docker or Podman installed:
+#
+#   docker build -t rocketmqtt .
+#   docker run -p 1883:1883 -v rocketmqtt:/data -e ROCKETMQTT_ALLOW_ANONYMOUS=true rocketmqtt
+#
+# packaging/Dockerfile builds the same image from the binaries of a release.
+FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
+ARG TARGETARCH
+ENV CGO_ENABLED=0 GOOS=linux GOARCH=$TARGETARCH
+WORKDIR /src
+COPY . .
+RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
+	mkdir -p /out/data && \
+	go build -trimpath -ldflags='-s -w' -o /out/rocketmqtt ./cmd/rocketmqtt && \
+	bash packaging/licenses >/out/LICENSES && \
+	cp /etc/ssl/certs/ca-certificates.crt /out/
+
+FROM scratch
+COPY --from=build /out/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build --chown=65532:65532 /out/data /data
+COPY --from=build /out/LICENSES /out/rocketmqtt /
+# Configure authentication when you run the container. Metrics and health checks have no
+# authentication, so publish port 9090 only to your monitoring systems.
+ENV ROCKETMQTT_BIND_ADDRESS=* ROCKETMQTT_EXPORTER_ADDRESS=* ROCKETMQTT_DATA_DIR=/data
+USER 65532:65532
+WORKDIR /data
+VOLUME /data
+EXPOSE 1883 8883 8888 9090 9091
+ENTRYPOINT ["/rocketmqtt"]
+CMD ["serve"]

@@ -1,0 +1,144 @@
+package main
+
+import (
+	"bufio"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
+)
+
+type backupCommand struct {
+	nodeFlags
+	File  string `arg:"" help:"Archive to write, or - for standard output. A name that ends in .gz or .tgz selects gzip."`
+	Quiet bool   `short:"q" help:"Print only warnings and errors."`
+}
+
+// Help returns the text that is printed after the usage line.
+func (*backupCommand) Help() string {
+	return "The broker may be running or stopped. The archive is a tar file with every message that was acknowledged before the " +
+		"backup began, and with all sessions, retained messages and bans. Example: rocketmqtt backup /mnt/backups/mqtt.tar"
+}
+
+var errInterrupted = errors.New("interrupted")
+
+func (b *backupCommand) run(stdout, stderr io.Writer) (code int) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal ends a process that is blocked on its output
+	meter := newArchiveMeter(stderr, b.Quiet)
+	m, err := b.save(ctx, stdout, meter)
+	meter.clear()
+	if err != nil && ctx.Err() != nil {
+		err = errInterrupted
+	}
+	if err != nil {
+		return reportError(stderr, err)
+	}
+	for _, name := range m.Skipped {
+		printError(stderr, fmt.Errorf("warning: skipped %q, which is not a regular file or has an unsupported name", name))
+	}
+	meter.printSummary("backed up", m)
+	return exitOK
+}
+
+// save writes the archive. It verifies the archive on the way, so success means that the output is
+// complete and intact.
+func (b *backupCommand) save(ctx context.Context, stdout io.Writer, meter *archiveMeter) (*backup.Manifest, error) {
+	var cfg *config.Config
+	if b.Console == "" {
+		var err error
+		if cfg, _, err = b.load(); err != nil {
+			return nil, usageError("%w", err)
+		}
+		if b.File != "-" && isInside(filepath.Dir(b.File), cfg.Store.DataDir) {
+			return nil, usageError("%s is in the data directory, so every later backup would contain it; choose another place", b.File)
+		}
+	}
+	out, err := createArchiveFile(b.File, stdout)
+	if err != nil {
+		return nil, err
+	}
+	defer out.discard()
+	in, err := b.open(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close() //nolint:errcheck // read-only
+	defer context.AfterFunc(ctx, func() { _ = in.Close() })()
+
+	buffered := bufio.NewWriterSize(out, 256<<10)
+	to, finish := io.Writer(buffered), func() error { return nil }
+	compress := strings.HasSuffix(b.File, ".gz") || strings.HasSuffix(b.File, ".tgz")
+	if compress {
+		zipped, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
+		to, finish = zipped, zipped.Close
+	}
+	r, err := backup.NewReader(io.TeeReader(in, to))
+	if err == nil && out.final != "" && !compress {
+		err = backup.CheckSpace(filepath.Dir(out.final), r.Manifest.Bytes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	meter.follow(r)
+	for _, step := range []func() error{r.Verify, finish, buffered.Flush, out.commit} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	return &r.Manifest, nil
+}
+
+// open returns the archive of the running node or, if there is none, of cfg's data directory.
+func (b *backupCommand) open(ctx context.Context, cfg *config.Config) (io.ReadCloser, error) {
+	a, err := b.connect()
+	if err != nil {
+		return nil, err
+	}
+	body, unreachable := a.Stream(ctx, http.MethodGet, "/backup", nil, nil)
+	if !errors.Is(unreachable, apiclient.ErrNoLocalNode) {
+		return body, unreachable
+	}
+	r, w := io.Pipe()
+	go func() {
+		err := node.BackUpStopped(w, cfg)
+		if errors.Is(err, backup.ErrInUse) {
+			err = fmt.Errorf("a broker is using %s, but is still starting or has no API socket; try again, or use --console\n%w",
+				cfg.Store.DataDir, unreachable)
+		}
+		w.CloseWithError(err)
+	}()
+	return r, nil
+}
+
+// isInside reports whether path is dir or one of its descendants.
+func isInside(path, dir string) bool {
+	outer, err := os.Stat(dir)
+	if err != nil {
+		return false
+	}
+	if path, err = filepath.Abs(path); err != nil {
+		return false
+	}
+	for ; ; path = filepath.Dir(path) {
+		if info, err := os.Stat(path); err == nil && os.SameFile(info, outer) {
+			return true
+		}
+		if path == filepath.Dir(path) {
+			return false
+		}
+	}
+}

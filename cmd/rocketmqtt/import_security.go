@@ -1,0 +1,86 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/dynsec"
+)
+
+// securityFlags holds the flags for importing a dynamic-security.json.
+type securityFlags struct {
+	PasswordFile string `placeholder:"FILE" help:"For dynamic-security.json: the password file to create. Default: passwords."`
+	ACLFile      string `name:"acl-file" placeholder:"FILE" help:"For dynamic-security.json: the ACL file to create. Default: acl.conf."`
+}
+
+// maxSecurityFile limits the size of a dynamic-security.json, which is decoded in memory.
+const maxSecurityFile = 256 << 20
+
+// importSecurity converts a dynamic-security.json to a password file and an ACL file.
+func (c *importCommand) importSecurity(file *io.SectionReader, stdout io.Writer) error {
+	if file.Size() > maxSecurityFile {
+		return fmt.Errorf("%s is larger than %d bytes", c.File, maxSecurityFile)
+	}
+	text, err := io.ReadAll(rewound(file))
+	if err != nil {
+		return err
+	}
+	result, err := dynsec.Convert(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w\nnothing was imported", c.File, err)
+	}
+	passwords, acl := cmp.Or(c.PasswordFile, "passwords"), cmp.Or(c.ACLFile, "acl.conf")
+	if passwords == acl {
+		return usageError("--password-file and --acl-file must differ")
+	}
+	// The rules come first, so that an interruption cannot leave users without any restrictions.
+	if err := c.createFiles([]string{acl, passwords}, [][]byte{result.ACL, result.Passwords}); err != nil {
+		return err
+	}
+	var report transfer.Report
+	for _, l := range result.LeftOut {
+		report.LeaveOut(l.What, l.Name, l.Reason, 1)
+	}
+	if c.JSON {
+		return json.NewEncoder(stdout).Encode(map[string]any{
+			"users": result.Users, "passwordFile": passwords, "aclFile": acl, "leftOut": report.LeftOut,
+		})
+	}
+	summary := fmt.Sprintf("wrote %s to %s and their rules to %s\nuse them with --set passwordFile=%[2]s --set aclFile=%[3]s",
+		countOf(int64(result.Users), "user"), passwords, acl)
+	if c.DryRun {
+		summary = "the file contains " + countOf(int64(result.Users), "user")
+	}
+	_, err = io.WriteString(stdout, summary+"\n"+formatLeftOut(&report))
+	return err
+}
+
+// createFiles writes the files, unless one of them exists with other contents.
+func (c *importCommand) createFiles(paths []string, contents [][]byte) error {
+	if c.DryRun {
+		return nil
+	}
+	for i, path := range paths {
+		old, err := os.ReadFile(path) //nolint:gosec // the operator chose the path
+		if err == nil && len(old) > 0 && !bytes.Equal(old, contents[i]) {
+			return fmt.Errorf(
+				"%s exists, and nothing was imported; move it away, or choose other names with --password-file and --acl-file", path)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	for i, path := range paths {
+		if err := replaceFile(path, contents[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}

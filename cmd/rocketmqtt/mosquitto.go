@@ -1,0 +1,155 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/config/mosquitto"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
+)
+
+// brokerFlags holds the flags of the mosquitto broker, other than -c.
+type brokerFlags struct {
+	Port    []uint16 `short:"p" placeholder:"PORT" help:"Port for MQTT over TCP. With a mosquitto.conf, it applies only if the file defines no listener, and may be repeated."`
+	Verbose bool     `short:"v" help:"Log everything, including debug messages, connections and subscriptions."`
+}
+
+// addShortConfFlag lets -c stand for --conf, as in mosquitto. The clients are left out, because -c
+// has another meaning in mosquitto_pub and mosquitto_sub.
+func addShortConfFlag(commands []*kong.Node) {
+	for _, command := range commands {
+		taken := slices.ContainsFunc(command.Flags, func(f *kong.Flag) bool { return f.Short == 'c' || f.Name == "host" })
+		if i := slices.IndexFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == "conf" }); i >= 0 && !taken {
+			command.Flags[i].Short = 'c'
+		}
+		addShortConfFlag(command.Children)
+	}
+}
+
+// loaded is the result of loading a configuration.
+type loaded struct {
+	options     config.Options
+	cfg         *config.Config         // nil after an error
+	report      *config.Report         // never nil
+	translation *mosquitto.Translation // nil unless --conf is a mosquitto.conf
+}
+
+// loadWith loads the configuration from our conf files or from a mosquitto.conf.
+func (s *source) loadWith(flags brokerFlags) (l loaded, err error) {
+	o := config.Options{DataDir: s.DataDir, Set: s.Set, Environ: os.Environ()}
+	l.report = &config.Report{}
+	path, err := findMosquittoConf(s.Conf)
+	switch {
+	case err != nil:
+		return l, err
+	case slices.Contains(flags.Port, 0):
+		return l, errors.New("-p: want a port from 1 to 65535")
+	case path != "":
+		l.translation, err = mosquitto.Translate(path, mosquitto.Flags{Ports: flags.Port, Verbose: flags.Verbose})
+		if l.report.Warnings = l.translation.Warnings; err != nil {
+			return l, err
+		}
+		o.Base, o.Warnings = l.translation.Settings, l.translation.Warnings
+	case len(flags.Port) > 1:
+		return l, errors.New("-p may be repeated only with a mosquitto.conf; see docs/listeners.md for more ports")
+	default:
+		o.ConfDir, o.Set = s.Conf, append(flags.settings(), s.Set...)
+	}
+	l.options = o
+	if l.cfg, l.report, err = node.LoadConfig(o); err == nil && l.translation != nil {
+		l.suggestImport()
+	}
+	if s.Conf == "" {
+		l.report.Warnings = append(l.report.Warnings, unusedConfWarnings(usualConfDirs())...)
+	}
+	return l, err
+}
+
+// settings returns the meaning of the flags if there is no mosquitto.conf.
+func (f brokerFlags) settings() (set []string) {
+	for _, port := range f.Port {
+		set = append(set, fmt.Sprint("mqttPort=", port))
+	}
+	if f.Verbose {
+		set = append(set, "logLevel=debug", "logConnections=true", "logSubscriptions=true")
+	}
+	return set
+}
+
+// findMosquittoConf returns the mosquitto.conf that --conf refers to, or "" if it refers to our
+// own conf files. A file of any name is a mosquitto.conf, because we read only directories.
+func findMosquittoConf(conf string) (string, error) {
+	ours := []string{config.ConnectConf, config.ServiceConf, config.MetaConf}
+	exists := func(name string) bool { _, err := os.Stat(filepath.Join(conf, name)); return err == nil }
+	info, err := os.Stat(conf)
+	switch isDir := err == nil && info.IsDir(); {
+	case isDir && exists(mosquitto.FileName) && !slices.ContainsFunc(ours, exists):
+		return filepath.Join(conf, mosquitto.FileName), nil
+	case isDir, err != nil && filepath.Ext(conf) != ".conf":
+		return "", nil
+	case slices.Contains(ours, filepath.Base(conf)):
+		return "", fmt.Errorf("--conf %s: name the directory that contains this file, %s", conf, filepath.Dir(conf))
+	}
+	return conf, nil
+}
+
+// suggestImport warns if the broker is about to start empty although mosquitto has left a database.
+func (l *loaded) suggestImport() {
+	t := l.translation
+	if _, err := os.Stat(t.Database); err != nil {
+		return
+	}
+	// a missing directory is empty too
+	if entries, _ := os.ReadDir(l.cfg.Store.DataDir); len(entries) == 0 {
+		l.report.Warnings = append(l.report.Warnings, fmt.Sprintf(
+			"%s holds mosquitto's sessions and retained messages; to keep them, run rocketmqtt import -c %s %[1]s",
+			t.Database, t.Path))
+	}
+}
+
+// writeTranslation prints a translated mosquitto.conf as a valid conf file. Everything else that
+// check reports is in comments.
+func writeTranslation(w io.Writer, l loaded) error {
+	var report strings.Builder
+	summary := *l.report
+	summary.Values = nil
+	if err := summary.Write(&report); err != nil {
+		return err
+	}
+	settings := ""
+	if l.cfg != nil {
+		settings = mosquitto.Comment("The translation of "+l.translation.Path+". To use it without that file, add --save DIR.") +
+			"\n" + l.translation.Properties("") + "\n"
+	}
+	_, err := io.WriteString(w, settings+mosquitto.Comment(strings.TrimPrefix(report.String(), "\n")))
+	return err
+}
+
+// saveTranslation writes the conf files of a translation into dir. It never replaces a file.
+func saveTranslation(dir string, t *mosquitto.Translation) error {
+	names := []string{config.ConnectConf, config.ServiceConf}
+	for _, name := range names {
+		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
+			return fmt.Errorf("--save: %s already exists", filepath.Join(dir, name))
+		}
+	}
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return err
+	}
+	for _, name := range names {
+		text := mosquitto.Comment("Translated from "+t.Path+".") + "\n" + t.Properties(name)
+		// may hold a bridge's password
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
+)
+
+type restoreCommand struct {
+	source
+	File       string `arg:"" help:"Archive to read, or - for standard input. It may be compressed with gzip."`
+	VerifyOnly bool   `xor:"mode" aliases:"verify" help:"Only check that the archive is complete and matches its checksums."`
+	Force      bool   `xor:"mode" help:"Restore into a directory that is not empty. Its files are kept in a subdirectory."`
+	Quiet      bool   `short:"q" help:"Print only warnings and errors."`
+}
+
+// Help returns the text that is printed after the usage line.
+func (*restoreCommand) Help() string {
+	return "The broker must be stopped. Nothing changes unless the whole archive is valid. " +
+		"Example: rocketmqtt restore /mnt/backups/mqtt.tar --data-dir /var/lib/rocketmqtt/data"
+}
+
+func (c *restoreCommand) run(_, stderr io.Writer) (code int) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal ends a process that is blocked on its input
+	meter := newArchiveMeter(stderr, c.Quiet)
+	err := c.read(ctx, meter)
+	meter.clear()
+	if errors.Is(err, backup.ErrNotEmpty) {
+		err = fmt.Errorf("%w\nchoose another directory with --data-dir, or pass --force to move its files to a subdirectory", err)
+	}
+	return reportError(stderr, err)
+}
+
+func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter) (err error) {
+	in := os.Stdin
+	if c.File != "-" {
+		if in, err = os.Open(c.File); err != nil {
+			return err
+		}
+		defer in.Close() //nolint:errcheck // read-only
+	}
+	if isTerminalFile(in) {
+		return usageError("refusing to read an archive from a terminal; name a file or redirect the input")
+	}
+	r, err := backup.NewReader(interruptibleReader{ctx, in})
+	if err != nil {
+		return err
+	}
+	meter.follow(r)
+	if !c.VerifyOnly {
+		return c.restore(r, meter)
+	}
+	if err = r.Verify(); err == nil {
+		meter.clear()
+		meter.printSummary("verified", &r.Manifest)
+	}
+	return err
+}
+
+func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter) error {
+	cfg, _, err := c.load()
+	if err != nil {
+		return usageError("%w", err)
+	}
+	if cfg.Store.Type == config.StoreRocketMQ {
+		return usageError("a backup restores a standalone broker, but this configuration uses RocketMQ; " +
+			"restore it without NAMESRV_ADDR, and then move the data with rocketmqtt export and rocketmqtt import")
+	}
+	if !cfg.Store.Persistence {
+		return usageError("a broker with persistence=false does not read its data directory; enable persistence first")
+	}
+	dir, err := filepath.Abs(cfg.Store.DataDir)
+	if err != nil {
+		return err
+	}
+	replaced, err := r.Restore(dir, c.Force)
+	if err != nil {
+		return err
+	}
+	meter.clear()
+	meter.printSummary("restored", &r.Manifest)
+	_, _ = fmt.Fprintf(meter.w, "the data directory is %s\n", dir)
+	if replaced != "" {
+		_, _ = fmt.Fprintf(meter.w, "its previous files are in %s; delete them when you no longer need them\n", replaced)
+	}
+	return nil
+}
+
+// interruptibleReader fails once ctx is done.
+type interruptibleReader struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+// Read implements io.Reader.
+func (i interruptibleReader) Read(p []byte) (int, error) {
+	if i.ctx.Err() != nil {
+		return 0, errInterrupted
+	}
+	return i.r.Read(p)
+}

@@ -1,0 +1,39 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"path/filepath"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+)
+
+// usualConfDirs returns the directories in which operators usually keep the configuration.
+func usualConfDirs() []string { return []string{".", "conf", "config", "/etc/rocketmqtt"} }
+
+// unusedConfWarnings is for a command that runs without --conf. It returns a warning if one of dirs
+// has a configuration, because the operator may believe that it is found automatically.
+func unusedConfWarnings(dirs []string) []string {
+	for _, dir := range dirs {
+		for _, name := range []string{"connect.conf", "service.conf", "meta.conf", "mosquitto.conf"} {
+			if path := filepath.Join(dir, name); hasSettings(path) {
+				return []string{fmt.Sprintf("%s is not used, because --conf was not given: pass --conf %s to use it", path, dir)}
+			}
+		}
+	}
+	return nil
+}
+
+// hasSettings reports whether a file has a line that is not a comment. The sample files have none.
+func hasSettings(path string) bool {
+	text, err := config.ReadFile(path, config.MaxFileSize)
+	if err != nil {
+		return false
+	}
+	for line := range bytes.Lines(text) {
+		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' && line[0] != '!' {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,127 @@
+package bridge
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// Config holds the settings of one bridge. Each field is documented by the key that sets it.
+type Config struct {
+	Name       string
+	Addresses  []Address
+	RoundRobin bool
+	BindAddr   string
+	TLS        TLS
+	Rules      []Rule
+
+	Version            mqtt.Version
+	ClientID           string
+	Username, Password string
+	CleanSession       bool
+	LocalCleanSession  bool
+	SessionExpiry      uint32 // seconds
+	KeepAlive          time.Duration
+	TryPrivate         bool
+	AttemptUnsubscribe bool
+	OutgoingRetain     bool
+	MaxPacket          int // 0 means no limit
+	MaxInflight        int
+
+	Notifications     string // one of the Notify constants
+	NotificationTopic string
+
+	StartType                  string // one of the Start constants
+	Threshold                  int
+	IdleTimeout                time.Duration
+	ReconnectMin, ReconnectMax time.Duration
+}
+
+// Values of Config.Notifications.
+const (
+	NotifyBoth  = "true"
+	NotifyNone  = "false"
+	NotifyLocal = "local"
+)
+
+// Values of Config.StartType.
+const (
+	StartAutomatic = "automatic"
+	StartLazy      = "lazy"
+	StartOnce      = "once"
+)
+
+// Address is the address of a remote broker.
+type Address struct {
+	Scheme   string // mqtt, mqtts, ws or wss; empty if the address was written without one
+	HostPort string
+	Path     string // the path and query of a WebSocket URL
+}
+
+var errAddress = errors.New("want host, host:port or a URL")
+
+// ParseAddress parses host, host:port or a URL. As in mosquitto, the last colon of an IPv6 address
+// without brackets starts the port.
+func ParseAddress(s string) (Address, error) {
+	if strings.Contains(s, "://") {
+		return parseURL(s)
+	}
+	host, port := s, "1883"
+	if i := strings.LastIndexByte(s, ':'); i >= 0 && !strings.HasSuffix(s, "]") {
+		host, port = s[:i], s[i+1:]
+	}
+	return newAddress("", strings.TrimSuffix(strings.TrimPrefix(host, "["), "]"), port)
+}
+
+func parseURL(s string) (Address, error) {
+	u, err := url.Parse(s)
+	if err != nil || u.User != nil {
+		return Address{}, errAddress
+	}
+	scheme := cmp.Or(map[string]string{"tcp": "mqtt", "ssl": "mqtts", "tls": "mqtts"}[u.Scheme], u.Scheme)
+	port := map[string]string{"mqtt": "1883", "mqtts": "8883", "ws": "80", "wss": "443"}[scheme]
+	isWebSocket := strings.HasPrefix(scheme, "ws")
+	if port == "" || !isWebSocket && u.RequestURI() != "/" {
+		return Address{}, errAddress
+	}
+	a, err := newAddress(scheme, u.Hostname(), cmp.Or(u.Port(), port))
+	if isWebSocket {
+		u.Path = cmp.Or(u.Path, "/mqtt")
+		a.Path = u.RequestURI()
+	}
+	return a, err
+}
+
+func newAddress(scheme, host, port string) (Address, error) {
+	n, err := strconv.ParseUint(port, 10, 16)
+	_, notIP := netip.ParseAddr(host)
+	isName := host != "" && strings.Trim(strings.ToLower(host), "abcdefghijklmnopqrstuvwxyz0123456789.-_") == ""
+	if err != nil || n == 0 || notIP != nil && !isName {
+		return Address{}, errAddress
+	}
+	return Address{Scheme: scheme, HostPort: net.JoinHostPort(host, port)}, nil
+}
+
+// Encrypted reports whether the address uses TLS.
+func (a Address) Encrypted() bool { return a.Scheme == "mqtts" || a.Scheme == "wss" }
+
+// URL returns the address in a form that ParseAddress accepts.
+func (a Address) URL() string {
+	if a.Scheme == "" {
+		return a.HostPort
+	}
+	return a.Scheme + "://" + a.HostPort + a.Path
+}
+
+// String returns the address without its query, which may contain a secret.
+func (a Address) String() string {
+	a.Path, _, _ = strings.Cut(a.Path, "?")
+	return a.URL()
+}

@@ -1,0 +1,186 @@
+package bridge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"net/url"
+	"syscall"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+const connectTimeout = 20 * time.Second
+
+var errNoConnack = errors.New("the remote broker closed the connection without a CONNACK")
+
+// dialer opens connections to the remote broker. Only one goroutine uses it at a time.
+type dialer struct {
+	config    *Config
+	maxPacket int
+	known     map[int]terms // by address, the terms that the broker accepted last
+}
+
+// dial tries count addresses in turn, starting with the one at index first.
+func (d *dialer) dial(ctx context.Context, first, count int) (*remote, error) {
+	var failures error
+	for n := range count {
+		i := (first + n) % len(d.config.Addresses)
+		c, err := d.negotiate(ctx, i)
+		if err == nil {
+			return c, nil
+		}
+		err = fmt.Errorf("%s: %w", d.config.Addresses[i], err)
+		if failures != nil {
+			err = fmt.Errorf("%w, %w", failures, err)
+		}
+		failures = err
+	}
+	return nil, failures
+}
+
+// negotiate connects to one address. If the broker refuses a feature, it tries again without it.
+func (d *dialer) negotiate(ctx context.Context, address int) (*remote, error) {
+	t, known := d.known[address]
+	if !known {
+		t = terms{version: d.config.Version, private: d.config.TryPrivate, maxQoS: 2, retain: d.config.OutgoingRetain}
+	}
+	delete(d.known, address)
+	for certain := true; ; {
+		c, err := d.connect(ctx, d.config.Addresses[address], t)
+		if err == nil {
+			// The broker may also have closed an earlier attempt because it was just starting.
+			if c.address = address; certain {
+				d.known[address] = t
+			}
+			return c, nil
+		}
+		refusal, silent := &client.Refusal{}, errors.Is(err, errNoConnack)
+		errors.As(err, &refusal)
+		certain = certain && !silent
+		switch code := refusal.Code; {
+		case code == mqtt.UnsupportedProtocolVersion && t.version == mqtt.V5:
+			t.version = mqtt.V311
+		case (code == mqtt.UnsupportedProtocolVersion || silent) && t.private && t.version != mqtt.V5:
+			t.private = false
+		case code == mqtt.RetainNotSupported && t.retain:
+			t.retain = false
+		case code == mqtt.QoSNotSupported && t.maxQoS > 0:
+			t.maxQoS = 0 // the will has QoS 1
+		default:
+			return nil, err
+		}
+	}
+}
+
+func (d *dialer) connect(ctx context.Context, a Address, t terms) (*remote, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	nc, err := d.open(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	c := newRemote(nc, t, d.maxPacket)
+	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
+	err = d.handshake(c)
+	if !stop() {
+		err = errors.New("the remote broker did not respond to CONNECT")
+	}
+	if err != nil {
+		_ = nc.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (d *dialer) open(ctx context.Context, a Address) (nc net.Conn, err error) {
+	o := &client.Options{Addr: a.HostPort, WebSocket: a.Path}
+	if ip := net.ParseIP(d.config.BindAddr); ip != nil {
+		o.LocalAddr = &net.TCPAddr{IP: ip}
+	}
+	if a.Encrypted() {
+		host, _, _ := net.SplitHostPort(a.HostPort)
+		if o.TLS, err = d.config.TLS.Load(host); err != nil {
+			return nil, err
+		}
+	}
+	nc, err = client.Open(ctx, o)
+	if withURL := (*url.Error)(nil); errors.As(err, &withURL) {
+		err = withURL.Err // the URL may contain a secret
+	}
+	return nc, err
+}
+
+func (d *dialer) connectPacket(t terms) *mqtt.Connect {
+	c := d.config
+	p := &mqtt.Connect{
+		Version: t.version, Bridge: t.private && t.version != mqtt.V5, CleanStart: c.CleanSession,
+		KeepAlive: uint16(c.KeepAlive / time.Second), ClientID: []byte(c.ClientID), RequestProblem: true,
+		HasUsername: c.Username != "", Username: []byte(c.Username), HasPassword: c.Password != "", Password: []byte(c.Password),
+		ReceiveMaximum: uint16(c.MaxInflight),
+	}
+	if !c.CleanSession {
+		p.SessionExpiry = c.SessionExpiry
+	}
+	if c.Notifications == NotifyBoth {
+		p.HasWill = true
+		p.Will = mqtt.Will{Topic: []byte(c.NotificationTopic), Payload: []byte("0"), QoS: min(1, t.maxQoS), Retain: t.retain}
+	}
+	return p
+}
+
+// handshake exchanges CONNECT and CONNACK, and adopts the limits of the remote broker.
+func (d *dialer) handshake(c *remote) error {
+	var f frame
+	err := c.write(d.connectPacket(c.terms).Append(nil, c.version))
+	if err == nil {
+		f, err = readFrame(c.in, c.limit)
+	}
+	switch malformed := (*mqtt.Error)(nil); {
+	case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET):
+		return errNoConnack
+	case errors.As(err, &malformed) || err == nil && f.Type != mqtt.CONNACK:
+		return errors.New("the server does not speak MQTT, or requires TLS or WebSocket")
+	case err != nil:
+		return err
+	}
+	version := c.version
+	if len(f.body) == 2 && f.body[1] != 0 && f.body[1] < byte(mqtt.UnspecifiedError) {
+		version = mqtt.V311 // an MQTT 3 broker refuses MQTT 5 in its own format
+	}
+	var a mqtt.Connack
+	if err := a.Decode(version, f.Flags, f.body); err != nil {
+		return fmt.Errorf("decode CONNACK: %w", err)
+	}
+	if a.Code != mqtt.Success {
+		return &client.Refusal{What: "the remote broker refused the connection", Code: a.Code, Reason: a.Reason}
+	}
+	d.adoptLimits(c, &a)
+	return nil
+}
+
+func (d *dialer) adoptLimits(c *remote, a *mqtt.Connack) {
+	// MQTT 3.1 has no Session Present flag
+	c.present = a.SessionPresent || c.version == mqtt.V31 && !d.config.CleanSession
+	c.window = min(d.config.MaxInflight, int(valueOr(a.ReceiveMaximum, math.MaxUint16))) // [MQTT-3.3.4-7]
+	c.maxQoS = min(c.maxQoS, valueOr(a.MaximumQoS, 2))                                   // [MQTT-3.2.2-11]
+	c.retain = c.retain && valueOr(a.RetainAvailable, true)                              // [MQTT-3.2.2-14]
+	c.maxPacket = cmp.Or(d.config.MaxPacket, mqtt.MaxLength)
+	c.maxPacket = int(min(uint32(c.maxPacket), valueOr(a.MaximumPacketSize, math.MaxUint32)))          // [MQTT-3.2.2-15]
+	c.keepAlive = cmp.Or(time.Duration(valueOr(a.ServerKeepAlive, 0))*time.Second, d.config.KeepAlive) // [MQTT-3.1.2-21]
+	const minResponseTime = 5 * time.Second
+	c.timeout = c.keepAlive + max(c.keepAlive/2, minResponseTime)
+}
+
+func valueOr[T any](p *T, otherwise T) T {
+	if p == nil {
+		return otherwise
+	}
+	return *p
+}

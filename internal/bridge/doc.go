@@ -1,0 +1,13 @@
+// Package bridge connects this broker to other MQTT brokers as their client.
+//
+// The local end of a bridge is a persistent session (session.Trusted), so its backlog is a cursor
+// into the log. The session stays attached while the remote broker is unreachable. In a cluster,
+// the node that owns the session runs the bridge, and the other nodes wait until it has no owner.
+//
+// A relay passes packets between the session and the remote broker, and keeps their packet IDs. It
+// acknowledges a message to one side only after the other side has acknowledged it. The relay
+// therefore has no durable state of its own: after a crash, both sessions resend what is
+// unacknowledged, and QoS 2 stays exactly once.
+//
+// One goroutine owns the state of a relay. Two more read and write the remote connection.
+package bridge

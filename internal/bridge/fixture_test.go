@@ -1,0 +1,247 @@
+package bridge_test
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// broker is a node in this process, which can be restarted with the same data and ports.
+type broker struct {
+	t                  *testing.T
+	addr, console, dir string
+	stop               func()
+	clients            []*mqtttest.Client
+}
+
+func newBroker(t *testing.T) *broker {
+	return &broker{t: t, addr: porttest.Addr(t), console: porttest.Addr(t), dir: t.TempDir(), stop: func() {}}
+}
+
+func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
+
+// start starts or restarts the broker. A setting that begins with a dot belongs to the bridge up.
+func (b *broker) start(settings ...string) *broker {
+	b.t.Helper()
+	b.stop()
+	set := []string{
+		"mqttPort=" + portOf(b.addr), "consolePort=" + portOf(b.console), "mqttWsPort=off", "exporterPort=off", "flushDiskType=ASYNC_FLUSH",
+	}
+	if slices.ContainsFunc(settings, func(s string) bool { return s[0] == '.' }) {
+		settings = append([]string{".clientId=edge", ".reconnectMin=10ms", ".reconnectMax=30ms"}, settings...)
+	}
+	for _, s := range settings {
+		if s[0] == '.' {
+			s = "bridge.up" + s
+		}
+		set = append(set, s)
+	}
+	cfg, _, err := node.LoadConfig(config.Options{DataDir: b.dir, Set: set})
+	testutil.Must(b.t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	ready, done := make(chan struct{}), make(chan error, 1)
+	log := slog.New(slog.NewTextHandler(b.t.Output(), nil)).With("node", portOf(b.addr))
+	go func() { done <- node.Run(ctx, cfg, log, node.Control{Ready: func(*node.Node) { close(ready) }}) }()
+	select {
+	case <-ready:
+	case err := <-done:
+		cancel()
+		b.t.Fatal(err)
+	}
+	b.stop = sync.OnceFunc(func() {
+		for _, c := range b.clients { // the node would wait for them to close
+			_ = c.Close()
+		}
+		cancel()
+		if err := <-done; err != nil {
+			b.t.Error(err)
+		}
+	})
+	b.t.Cleanup(b.stop)
+	return b
+}
+
+func (b *broker) get(path string) string {
+	b.t.Helper()
+	r, err := http.NewRequestWithContext(b.t.Context(), http.MethodGet, "http://"+b.console+"/api/v1"+path, http.NoBody)
+	testutil.Must(b.t, err)
+	r.Close = true
+	resp, err := http.DefaultClient.Do(r)
+	testutil.Must(b.t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	testutil.Must(b.t, err)
+	return string(body)
+}
+
+// await waits until the status of the broker's only bridge satisfies ok.
+func (b *broker) await(what string, ok func(*admin.Bridge) bool) *admin.Bridge {
+	b.t.Helper()
+	var all []admin.Bridge
+	testutil.Eventually(b.t, what, func() bool {
+		all = nil
+		testutil.Must(b.t, json.Unmarshal([]byte(b.get("/bridges")), &all))
+		return ok(&all[0])
+	}, func() string { return b.get("/bridges") })
+	return &all[0]
+}
+
+func (b *broker) awaitState(state string) *admin.Bridge {
+	b.t.Helper()
+	return b.await("the bridge is "+state, func(s *admin.Bridge) bool { return s.State == state })
+}
+
+func (b *broker) client(id string, options ...mqtttest.Option) *mqtttest.Client {
+	b.t.Helper()
+	c := mqtttest.Connect(b.t, b.addr, mqtttest.Hello(id, options...))
+	b.clients = append(b.clients, c)
+	return c
+}
+
+func (b *broker) subscriber(id, filter string) *mqtttest.Client {
+	b.t.Helper()
+	c := b.client(id)
+	c.Subscribe(filter, 2)
+	return c
+}
+
+// script is a remote broker whose every packet the test decides.
+type script struct {
+	t        *testing.T
+	listener *net.TCPListener
+	addr     string
+}
+
+func newScript(t *testing.T) *script {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	testutil.Must(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	return &script{t, l, l.Addr().String()}
+}
+
+// edge starts a broker that bridges to the script without notifications.
+func (s *script) edge(settings ...string) *broker {
+	return newBroker(s.t).start(s.settings(settings...)...)
+}
+
+func (s *script) settings(more ...string) []string {
+	return append([]string{".address=" + s.addr, ".notifications=false", ".attemptUnsubscribe=false"}, more...)
+}
+
+// peer is one connection of a bridge to a script.
+type peer struct {
+	t       *testing.T
+	nc      net.Conn
+	in      *bufio.Reader
+	connect mqtt.Connect
+}
+
+// accept reads the next CONNECT, and answers it with a.
+func (s *script) accept(a *mqtt.Connack) *peer {
+	s.t.Helper()
+	testutil.Must(s.t, s.listener.SetDeadline(time.Now().Add(testutil.Timeout)))
+	nc, err := s.listener.Accept()
+	testutil.Must(s.t, err)
+	s.t.Cleanup(func() { _ = nc.Close() })
+	p := &peer{t: s.t, nc: nc, in: bufio.NewReader(nc)}
+	p.expect(mqtt.CONNECT, &p.connect)
+	if a != nil {
+		p.send(a)
+	}
+	return p
+}
+
+func (p *peer) send(packet wire.Packet) {
+	p.t.Helper()
+	_, err := p.nc.Write(packet.Append(nil, p.connect.Version))
+	testutil.Must(p.t, err)
+}
+
+func (p *peer) close() { _ = p.nc.Close() }
+
+// read returns the next packet other than PINGREQ, or false at the end of the connection.
+func (p *peer) read() (h mqtt.Header, body []byte, ok bool) {
+	p.t.Helper()
+	testutil.Must(p.t, p.nc.SetReadDeadline(time.Now().Add(testutil.Timeout)))
+	for head := []byte(nil); ; {
+		b, err := p.in.ReadByte()
+		if mqtttest.IsClosed(err) {
+			return h, nil, false
+		}
+		testutil.Must(p.t, err)
+		head = append(head, b)
+		h, n, err := mqtt.ParseHeader(head)
+		testutil.Must(p.t, err)
+		if h.Type == mqtt.PINGREQ {
+			head = nil
+		} else if n > 0 {
+			body = make([]byte, h.Length)
+			_, err = io.ReadFull(p.in, body)
+			return h, body, err == nil
+		}
+	}
+}
+
+func (p *peer) expect(kind mqtt.Type, into interface {
+	Decode(v mqtt.Version, flags byte, body []byte) error
+},
+) {
+	p.t.Helper()
+	h, body, ok := p.read()
+	if !ok || h.Type != kind {
+		p.t.Fatalf("got %v %q (open: %v), want %v", h.Type, body, ok, kind)
+	}
+	testutil.Must(p.t, into.Decode(p.connect.Version, h.Flags, body))
+}
+
+func (p *peer) expectPublish(payload string) *mqtt.Publish {
+	p.t.Helper()
+	var m mqtt.Publish
+	if p.expect(mqtt.PUBLISH, &m); string(m.Payload) != payload {
+		p.t.Fatalf("got the message %.80q, want %q", m.Payload, payload)
+	}
+	return &m
+}
+
+func (p *peer) expectAck(kind mqtt.Type, id uint16) {
+	p.t.Helper()
+	a := mqtt.Ack{Type: kind}
+	if p.expect(kind, &a); a.PacketID != id {
+		p.t.Fatalf("got %v for packet ID %d, want %d", kind, a.PacketID, id)
+	}
+}
+
+func (p *peer) ack(kind mqtt.Type, id uint16) { p.send(&mqtt.Ack{Type: kind, PacketID: id}) }
+
+func (p *peer) grantSubscription(code mqtt.ReasonCode) {
+	p.t.Helper()
+	var s mqtt.Subscribe
+	p.expect(mqtt.SUBSCRIBE, &s)
+	p.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{code}})
+}
+
+func message(topic, payload string, qos byte, id uint16) *mqtt.Publish {
+	return &mqtt.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: qos, PacketID: id}
+}

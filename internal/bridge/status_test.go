@@ -1,0 +1,30 @@
+package bridge
+
+import (
+	"testing"
+	"time"
+)
+
+func TestLagging(t *testing.T) {
+	start := time.Now()
+	for name, c := range map[string]struct {
+		lag    int64
+		oldest time.Time
+		want   bool
+	}{
+		"keeping up":      {minLag - 1, start.Add(lagTime - time.Second), false},
+		"far behind":      {minLag, start.Add(lagTime - time.Second), true},
+		"unacknowledged":  {1, start, true},
+		"without backlog": {0, time.Time{}, false},
+	} {
+		b := &bridge{config: &Config{Name: "up"}, condition: condition{state: Connected, since: start}}
+		b.counters.held.Store(c.lag)
+		if b.noteLag(start, c.oldest, false); b.status().Lagging {
+			t.Errorf("%s: lagging from the start", name)
+		}
+		b.noteLag(start.Add(lagTime), c.oldest, false)
+		if s := b.status(); s.Lagging != c.want || c.want != (len(s.Problems) == 1 && s.Problems[0].Name == "BridgeLagging") {
+			t.Errorf("%s: got %+v", name, s)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+)
+
+func loadBridge(settings ...string) (*Config, *Report, error) {
+	set := []string{"bridge.up.address=cloud", "bridge.up.topics=a/# out 1"}
+	for _, s := range settings {
+		set = append(set, "bridge."+s)
+	}
+	return Load(Options{Set: set})
+}
+
+func TestBridgeDefaults(t *testing.T) {
+	c, report, err := loadBridge("up.caFile=ca.pem", "up.cleanSession=true", "up.reconnectMin=1m", "up.username=u", "up.password=hush",
+		"up.address=cloud,wss://cloud/?token=hush")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := c.AllBridges()[0]
+	if b.Addresses[0].URL() != "mqtts://cloud:1883" || !b.LocalCleanSession || b.ReconnectMax != time.Minute ||
+		!strings.HasSuffix(b.ClientID, "-up") || b.NotificationTopic != "$SYS/broker/connection/"+b.ClientID+"/state" {
+		t.Errorf("got %+v", b)
+	}
+	for _, v := range report.Values {
+		if strings.Contains(v.Value, "hush") {
+			t.Errorf("%s reveals a secret: %s", v.Key, v.Value)
+		}
+	}
+}
+
+func TestInvalidBridges(t *testing.T) {
+	for settings, want := range map[string]string{
+		"up.topics=a/#/b":                       "valid topic filter",
+		"up.address=mqtt://user:hush@cloud":     "without a user",
+		"two.address=cloud":                     "bridge.two.topics is missing",
+		"two.topics=a":                          "bridge.two.address",
+		"up.password=hush":                      "requires bridge.up.username",
+		"up.certFile=cert.pem":                  "set together",
+		"up.bindAddress=eth0":                   "IP address",
+		"up.reconnectMin=2s up.reconnectMax=1s": "must not exceed",
+
+		"up.clientId=a two.clientId=a two.address=cloud two.topics=a": "disconnect each other",
+	} {
+		_, _, err := loadBridge(strings.Fields(settings)...)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%s: got %v, want %q", settings, err, want)
+		}
+	}
+}
+
+// mosquitto runs a bridge with such a topic, so its configuration must start here too.
+func TestUnusableNotificationTopic(t *testing.T) {
+	for _, setting := range []string{"bridge.up.notificationTopic=$SYS/x/state", "bridge.up.clientId=a+b"} {
+		c, report := mustLoad(t, Options{Set: []string{"bridge.up.address=cloud", "bridge.up.topics=t out 1", setting}})
+		if got := c.Bridges["up"].Notifications; got != bridge.NotifyNone || !strings.Contains(fmt.Sprint(report.Warnings),
+			"no notifications") {
+			t.Errorf("%s: notifications are %q, and the warnings are %q", setting, got, report.Warnings)
+		}
+	}
+}

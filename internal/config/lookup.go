@@ -1,0 +1,15 @@
+package config
+
+import "strings"
+
+// Nearest returns the candidate that name is probably a misspelling of, or "" if there is none.
+func Nearest(name string, candidates []string) string { return nearest(name, candidates) }
+
+// Declaration returns the declaration of a key, which may be that of a section. It returns nil if
+// there is no such key.
+func Declaration(name string) *Key {
+	if first, last := strings.IndexByte(name, '.'), strings.LastIndexByte(name, '.'); first < last {
+		name = name[:first+1] + anyName + name[last:]
+	}
+	return index(append(Keys(), SectionKeys()...))[name]
+}

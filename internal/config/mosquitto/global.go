@@ -1,0 +1,127 @@
+package mosquitto
+
+import (
+	"cmp"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+)
+
+func (t *translator) translateGlobal() {
+	t.translatePersistence()
+	t.translateLogDestinations()
+	t.translateLogTypes()
+	if t.flags.Verbose {
+		t.global.add("connection_messages", entry{value: "true", from: "-v"})
+	}
+	t.setDirect("", t.global, global)
+	if e := t.global.get("max_inflight_messages"); e.value != "" {
+		value, _ := t.directives[e.name].convert(e.value) // cannot fail
+		t.set("maxInflightQoS2", value, e.from)
+	}
+	// These keys have no directive, and their defaults differ from what mosquitto does.
+	for _, s := range [][2]string{{"deniedWill", "drop"}, {"maxSubscriptions", "1000000"}} {
+		t.set(s[0], s[1], fromDefault)
+	}
+	for _, port := range []string{"mqttPort", "mqttWsPort", "exporterPort", "consolePort"} {
+		t.set(port, "off", "not in "+filepath.Base(t.Path))
+	}
+}
+
+// translatePersistence puts the store next to mosquitto's database. It gets a directory of its own,
+// because the location is often a directory with unrelated files, or the working directory.
+func (t *translator) translatePersistence() {
+	const defaultFile = "mosquitto.db"
+	on := t.global.get("persistence")
+	t.set("persistence", cmp.Or(on.value, "false"), cmp.Or(on.from, fromDefault))
+	location, file := t.global.get("persistence_location"), t.global.get("persistence_file")
+	database := absolute(filepath.Join(location.value, cmp.Or(file.value, defaultFile)))
+	dir := filepath.Join(filepath.Dir(database), "rocketmqtt-data")
+	// several brokers may share the location
+	if name := filepath.Base(database); name != defaultFile {
+		dir += "-" + name
+	}
+	if on.isTrue() {
+		t.Database = database
+	}
+	if on.isTrue() || location.value != "" {
+		t.set("dataDir", dir, cmp.Or(location.from, file.from, on.from))
+	}
+}
+
+func (t *translator) translateLogDestinations() {
+	var all []string
+	var file entry
+	for _, e := range t.global.entries["log_dest"] {
+		switch kind, rest := cutWord(e.value); kind {
+		case config.LogToNone:
+			all = nil
+		case "dlt", "android":
+			t.warn(e, "ignored, because %s is not supported", kind)
+		case config.LogToFile:
+			switch {
+			case rest == "":
+				t.fail(e, "want a path after file")
+			case file.value != "":
+				t.warn(e, "only this file is written, and not the one at %s", file.from)
+			}
+			file = entry{value: absolute(rest), from: e.from}
+			fallthrough
+		case config.LogToStderr, config.LogToStdout, config.LogToSyslog, config.LogToTopic:
+			if !slices.Contains(all, kind) {
+				all = append(all, kind)
+			}
+		default:
+			t.warn(e, "ignored, because the destination is unknown")
+		}
+	}
+	isNone := func(e entry) bool { kind, _ := cutWord(e.value); return kind == config.LogToNone }
+	from := t.global.get("log_dest").from
+	switch types := t.global.get("log_type"); {
+	case isNone(types) && !t.flags.Verbose:
+		t.set("logDestinations", config.LogToNone, types.from)
+	case all != nil:
+		t.set("logDestinations", strings.Join(all, ","), from)
+		if slices.Contains(all, config.LogToFile) {
+			t.set("logFile", file.value, file.from)
+		}
+	case slices.ContainsFunc(t.global.entries["log_dest"], isNone):
+		t.set("logDestinations", config.LogToNone, from)
+	}
+}
+
+// translateLogTypes maps mosquitto's set of message types to the level that includes all of them.
+func (t *translator) translateLogTypes() {
+	levels := map[string]slog.Level{
+		"error": slog.LevelError, "warning": slog.LevelWarn, "notice": slog.LevelInfo, "information": slog.LevelInfo,
+		"subscribe": slog.LevelInfo, "unsubscribe": slog.LevelInfo, "websockets": slog.LevelInfo,
+		"debug": slog.LevelDebug, "internal": slog.LevelDebug, "all": slog.LevelDebug,
+	}
+	types := t.global.entries["log_type"]
+	if t.flags.Verbose {
+		types = []entry{{value: "all", from: "-v"}}
+	}
+	var lowest, subscriptions entry
+	for _, e := range types {
+		switch level, known := levels[e.value]; {
+		case e.value == "none": // cancels the lines before it
+			lowest, subscriptions = entry{}, entry{}
+		case !known:
+			t.warn(e, "ignored, because the type is unknown")
+		case lowest.value == "" || level < levels[lowest.value]:
+			lowest = e
+		}
+		if e.value == "all" || e.value == "subscribe" || e.value == "unsubscribe" {
+			subscriptions = e
+		}
+	}
+	if lowest.value != "" {
+		t.set("logLevel", strings.ToLower(levels[lowest.value].String()), lowest.from)
+	}
+	if subscriptions.value != "" {
+		t.set("logSubscriptions", "true", subscriptions.from)
+	}
+}

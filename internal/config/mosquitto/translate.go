@@ -1,0 +1,125 @@
+// Package mosquitto translates a mosquitto.conf into our configuration keys.
+//
+// It knows the directives of mosquitto 1.6, 2.0 and 2.1. Where the versions disagree, the meaning
+// and the defaults are those of 2.0. Each directive has one row in directives.go, and is either
+// translated, ignored with a warning, or rejected because ignoring it would weaken security.
+//
+// The translation has two steps. parse.go sorts the lines into blocks, as mosquitto does: the
+// global options, each listener, each bridge and each plugin. The other files turn those blocks
+// into settings. Package config validates the settings like those from any other source.
+package mosquitto
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+)
+
+// FileName is the usual name of mosquitto's configuration file.
+const FileName = "mosquitto.conf"
+
+// Flags holds the command-line flags of mosquitto that affect its configuration.
+type Flags struct {
+	Ports   []uint16 // -p: the local ports to use if the file defines no listener
+	Verbose bool     // -v: log everything
+}
+
+// Translation is the equivalent of a mosquitto.conf.
+type Translation struct {
+	Path     string           // of the main file
+	Settings []config.Setting // each key appears once, and paths are absolute
+	Warnings []string         // one for each line that has no effect, or not its full effect
+
+	// Database is the path of mosquitto's own database, which may not exist. It is empty if
+	// persistence is off.
+	Database string
+}
+
+// Translate reads the mosquitto.conf at path and the files that it includes. The Translation is
+// never nil. If there is an error, it wraps config.ErrInvalid and lists every problem, and only the
+// warnings are valid.
+func Translate(path string, flags Flags) (*Translation, error) {
+	return translate(path, flags, osFiles{})
+}
+
+// fromDefault is the source of a setting that no line of the file asks for.
+const fromDefault = "mosquitto's default"
+
+type translator struct {
+	Translation
+	flags      Flags
+	files      files
+	directives map[string]*directive // by name, including alternative names
+	errs       []error
+
+	global          *block
+	defaultListener *block // the listener options that precede the first listener line of a file
+	listeners       []*block
+	bridges         []*block
+	plugins         []*plugin
+	hasSecurity     bool // a directive of scope security has been read
+}
+
+func translate(path string, flags Flags, from files) (*Translation, error) {
+	t := &translator{
+		Translation: Translation{Path: path}, flags: flags, files: from, directives: index(),
+		global: newBlock(entry{}), defaultListener: newBlock(entry{from: fromDefault}),
+	}
+	t.parseFile(path, true)
+	t.applyPlugins()
+	if len(t.errs) == 0 { // a skipped line would cause misleading errors about the others
+		t.translateListeners()
+		t.translateGlobal()
+		t.translateBridges()
+	}
+	if len(t.errs) > 0 {
+		return &Translation{Path: path, Warnings: t.Warnings}, fmt.Errorf("%w:\n%w", config.ErrInvalid, errors.Join(t.errs...))
+	}
+	return &t.Translation, nil
+}
+
+func (t *translator) set(key, value, from string) {
+	t.Settings = append(t.Settings, config.Setting{Key: key, Value: value, From: from})
+}
+
+// setDirect translates the directives of a block that have a key of their own. The prefix is that
+// of the block's section.
+func (t *translator) setDirect(prefix string, b *block, of scope) {
+	for _, d := range directives() {
+		e := b.get(d.name())
+		if e.value == "" {
+			e = entry{value: d.fallback, from: fromDefault}
+		}
+		if d.key == "" || d.scope != of || e.value == "" {
+			continue
+		}
+		if d.convert != nil {
+			var err error
+			if e.value, err = d.convert(e.value); err != nil {
+				t.fail(e, "%v", err)
+			}
+		}
+		t.set(prefix+d.key, e.value, e.from)
+	}
+}
+
+// fail and warn report a problem with a line. They name the directive but not its value, which may
+// be a secret.
+func (t *translator) fail(e entry, format string, args ...any) {
+	t.errs = append(t.errs, errors.New(e.describe(format, args...)))
+}
+
+func (t *translator) warn(e entry, format string, args ...any) {
+	t.Warnings = append(t.Warnings, e.describe(format, args...))
+}
+
+// absolute resolves a path as mosquitto does: against the working directory, and not against the
+// directory of the file that contains the path.
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		return abs
+	}
+	return path
+}

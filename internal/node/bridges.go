@@ -1,0 +1,100 @@
+package node
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+)
+
+// startBridges must run before the listeners accept clients, so that a new bridge misses no
+// message.
+func (n *Node) startBridges(ctx context.Context) {
+	o := bridge.Options{
+		Bridges: n.cfg.AllBridges(), Sessions: n.sessions, Store: n.store, MaxPacket: n.cfg.Connections.MaxPacket, Log: n.log,
+	}
+	if n.store.Clustered() {
+		o.Isolated = n.store.Accepting
+	}
+	n.bridges = bridge.Start(ctx, o)
+}
+
+func (n *Node) bridgeMetrics() map[string]*metrics.Bridge {
+	all := map[string]*metrics.Bridge{}
+	for _, s := range n.bridges.Status() {
+		all[s.Name] = &metrics.Bridge{
+			Connected: s.State == bridge.Connected, Down: s.Down(), Lagging: s.Lagging, Lag: s.Lag,
+			Connects: s.Connects, Sent: s.Sent, Received: s.Received, Echoes: s.Echoes,
+			Offline: s.Dropped[bridge.DropOffline], Expired: s.Dropped[bridge.DropExpired], TooLarge: s.Dropped[bridge.DropTooLarge],
+			Refused: s.Dropped[bridge.DropRefused], Unmapped: s.Dropped[bridge.DropUnmapped],
+		}
+	}
+	return all
+}
+
+func (n *Node) describeBridges() (all []admin.Bridge) {
+	for _, s := range n.bridges.Status() {
+		b := admin.Bridge{
+			Name: s.Name, State: string(s.State), Since: s.Since, Error: s.Err, Address: s.Address,
+			ClientID: s.ClientID, Session: session.BridgePrefix + s.Name, Topics: s.Topics,
+			Lag: s.Lag, Lagging: s.Lagging, Connects: s.Connects, Sent: s.Sent, Received: s.Received,
+		}
+		for _, count := range s.Dropped {
+			b.Dropped += count
+		}
+		all = append(all, b)
+	}
+	return all
+}
+
+func (n *Node) bridgeProblems() (all []health.Problem) {
+	if !n.started.Load() {
+		return nil
+	}
+	for _, s := range n.bridges.Status() {
+		all = append(all, s.Problems...)
+	}
+	return all
+}
+
+// checkBridges loads the TLS files of the bridges.
+func (v *validator) checkBridges() {
+	for _, b := range v.cfg.AllBridges() {
+		_, err := b.TLS.Load("")
+		v.check("bridge."+b.Name+".address", err)
+	}
+}
+
+// examineBridges reports the state and lag of each bridge, from the running node's metrics.
+func examineBridges(cfg *config.Config, values map[string]float64) (found []Finding) {
+	if values == nil {
+		return nil
+	}
+	for _, b := range cfg.AllBridges() {
+		series := func(name string) string { return fmt.Sprintf("rocketmqtt_bridge_%s{bridge=%q}", name, b.Name) }
+		lag, known := values[series("lag_records")]
+		f, state := Finding{}, "connected"
+		switch {
+		case !known:
+			found = append(found, Finding{
+				Level: Doubtful, Text: "bridge " + b.Name + ": unknown to the running node",
+				Hint: "restart the node to apply the configuration",
+			})
+			continue
+		case values[series("down")] == 1:
+			f.Level, state, f.Hint = Broken, "down", "GET /api/v1/bridges and the log give the cause"
+		case values[series("lagging")] == 1:
+			f.Level, state = Doubtful, "connected but lagging"
+		case values[series("connected")] == 0:
+			state = "idle, connecting, or running on another node"
+		}
+		f.Text = fmt.Sprintf("bridge %s: %s, lag %.0f", b.Name, state, lag)
+		found = append(found, f)
+	}
+	return found
+}

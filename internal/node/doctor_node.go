@@ -1,0 +1,225 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+)
+
+const sameConfigurationHint = "run doctor with the same --conf, --data-dir and --set as the broker, and from the same directory"
+
+// localNode is what doctor knows about the node that runs with a configuration. Any program could
+// answer on an MQTT port, so the evidence comes from the API socket and the metrics port.
+type localNode struct {
+	cfg              *config.Config
+	socket, exporter http.Client
+
+	overview  *admin.Overview // nil if the socket did not answer
+	socketErr error
+	metrics   map[string]float64 // nil unless a rocketmqtt node answered on the metrics port
+	// another program answered on the metrics port
+	foreignExporter bool
+}
+
+// examineBroker checks the health of the node that runs with cfg, and what answers on its ports.
+func examineBroker(ctx context.Context, cfg *config.Config, login Credentials) []Finding {
+	n := findLocalNode(ctx, cfg)
+	found, ready := n.examineHealth(ctx)
+	switch {
+	case !ready:
+		return found
+	case n.isDown():
+		return append(found, examineHeldPorts(ctx, cfg)...)
+	}
+	return slices.Concat(found, examineDiscards(n.metrics), examineBridges(cfg, n.metrics), n.examineMessage(ctx, login))
+}
+
+func findLocalNode(ctx context.Context, cfg *config.Config) *localNode {
+	n := &localNode{cfg: cfg}
+	// These transports ignore HTTP_PROXY, and leave no idle connections behind.
+	n.exporter.Transport = &http.Transport{DisableKeepAlives: true}
+	n.socket.Transport = &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", SocketPath(cfg))
+	}}
+	var overview admin.Overview
+	if n.socketErr = n.call(ctx, "/overview", "", &overview); n.socketErr == nil {
+		n.overview = &overview
+	}
+	if cfg.Metrics.Port != config.Off {
+		var err error
+		n.metrics, err = n.scrape(ctx)
+		n.foreignExporter = err == nil && n.metrics == nil
+	}
+	return n
+}
+
+func (n *localNode) isRunning() bool { return n.overview != nil || n.metrics != nil }
+
+// isDown reports whether the node is certain not to be running. Without a metrics port, it may be
+// running with a socket that doctor cannot reach.
+func (n *localNode) isDown() bool { return !n.isRunning() && n.cfg.Metrics.Port != config.Off }
+
+// fetch sends a GET request, or a POST request if there is a body, and returns the response.
+func fetch(ctx context.Context, client *http.Client, url, body string) (status int, response string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	method := http.MethodGet
+	if body != "" {
+		method = http.MethodPost
+	}
+	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
+	if err != nil {
+		return 0, "", err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := client.Do(req)
+	if err != nil {
+		return 0, "", err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	const maxBody = 1 << 20
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	return resp.StatusCode, strings.TrimSpace(string(b)), err
+}
+
+// call sends a request to the node's API and decodes the response into out. If the API refuses the
+// request, the error is an *api.Fault.
+func (n *localNode) call(ctx context.Context, path, body string, out any) error {
+	status, response, err := fetch(ctx, &n.socket, "http://localhost"+api.Prefix+path, body)
+	if err != nil {
+		return err
+	}
+	if status != http.StatusOK {
+		fault := &api.Fault{Status: status}
+		_ = json.Unmarshal([]byte(response), fault) // the status is enough
+		return fault
+	}
+	return json.Unmarshal([]byte(response), out)
+}
+
+func (n *localNode) exporterURL(path string) string {
+	return "http://" + net.JoinHostPort(dialHost(n.cfg.Metrics.Address), n.cfg.Metrics.Port.String()) + path
+}
+
+// scrape returns the node's metrics, or nil if the response is not from rocketmqtt.
+func (n *localNode) scrape(ctx context.Context) (values map[string]float64, err error) {
+	_, response, err := fetch(ctx, &n.exporter, n.exporterURL("/metrics"), "")
+	if err != nil || !strings.Contains(response, "\nrocketmqtt_build_info{") {
+		return nil, err
+	}
+	values = map[string]float64{}
+	for line := range strings.SplitSeq(response, "\n") {
+		name, value, _ := strings.Cut(line, " ")
+		values[name], _ = strconv.ParseFloat(value, 64) // comments have no value
+	}
+	return values, nil
+}
+
+// examineHealth reports the node's readiness and its problems. It returns ready == false only if
+// the node responds that it is not ready.
+func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready bool) {
+	where, problems := SocketPath(n.cfg), []health.Problem(nil)
+	if n.metrics != nil {
+		where = n.exporterURL("/readyz")
+	}
+	switch {
+	case n.overview != nil:
+		problems = n.overview.Problems
+	case n.metrics != nil:
+		problems = n.readiness(ctx)
+	case n.foreignExporter:
+		return []Finding{{
+			Level: Broken, Text: "the broker is not running, and another program holds exporterPort " + n.cfg.Metrics.Port.String(),
+			Hint: "stop that program, or set exporterPort to a free port (Prometheus itself uses 9090)",
+		}}, true
+	case n.isDown():
+		return []Finding{{
+			Level: Broken, Text: "no broker responds to the health check at " + n.exporterURL("/readyz"),
+			Hint: "start it with rocketmqtt serve and the same configuration; if it is running, " + sameConfigurationHint,
+		}}, true
+	default:
+		return []Finding{n.socketFinding("cannot tell whether the broker is running, because exporterPort is off and")}, true
+	}
+	if ready = len(problems) == 0 || !problems[0].Critical; ready {
+		found = []Finding{{Text: "the local broker is ready: " + where}}
+	}
+	for _, p := range problems {
+		found = append(found, findingOf(p))
+	}
+	if ready && n.overview == nil {
+		found = append(found, n.socketFinding("refusals, lag and failed reloads were not checked, because"))
+	}
+	return found, ready
+}
+
+// readiness returns the problems that /readyz reveals. They have no names.
+func (n *localNode) readiness(ctx context.Context) (all []health.Problem) {
+	status, response, err := fetch(ctx, &n.exporter, n.exporterURL("/readyz"), "")
+	if err != nil {
+		return []health.Problem{{Critical: true, Text: "the health check failed: " + lastCause(err.Error()), Hint: checkLogHint}}
+	}
+	lines := strings.Split(response, "\n")
+	if status != http.StatusOK {
+		p := health.ParseLine("", lines[0])
+		// the RocketMQ findings report the error more concisely
+		p.Text, _, _ = strings.Cut(p.Text, " err=")
+		p.Critical = true
+		return []health.Problem{p}
+	}
+	for _, line := range lines[1:] {
+		all = append(all, health.ParseLine("", line))
+	}
+	return all
+}
+
+func findingOf(p health.Problem) Finding {
+	f := Finding{Level: Doubtful, Text: p.Text, Hint: p.Hint}
+	if p.Critical {
+		f.Level, f.Text = Broken, "the local broker is not ready: "+p.Text
+	}
+	if p.Name != "" {
+		f.Text += " [" + p.Name + "]"
+	}
+	return f
+}
+
+// socketFinding completes a sentence with the reason why the API socket did not answer.
+func (n *localNode) socketFinding(sentence string) Finding {
+	f := Finding{
+		Level: Doubtful, Hint: sameConfigurationHint,
+		Text: fmt.Sprintf("%s no node answers at %s: %s", sentence, SocketPath(n.cfg), lastCause(n.socketErr.Error())),
+	}
+	if errors.Is(n.socketErr, fs.ErrPermission) {
+		f.Hint = "run doctor as the broker's user, for example with sudo -u rocketmqtt"
+	}
+	return f
+}
+
+// examineDiscards warns if the node discards most of the messages that it reads from RocketMQ.
+func examineDiscards(metrics map[string]float64) []Finding {
+	read, discarded := metrics["rocketmqtt_rocketmq_read_messages_total"], metrics["rocketmqtt_rocketmq_discarded_messages_total"]
+	const minDiscarded = 10_000 // discarding fewer messages costs too little to warn about
+	if discarded < minDiscarded || discarded <= read/2 {
+		return nil
+	}
+	return []Finding{{
+		Level: Doubtful,
+		Text: fmt.Sprintf("this node discarded %.0f%% of the %.0f messages that it read from RocketMQ since startup",
+			100*discarded/read, read),
+		Hint: "a node reads every message of each first-level topic that it needs: move commands to their own first-level " +
+			"topic (docs/scaling.md)",
+	}}
+}

@@ -1,0 +1,91 @@
+package node
+
+import (
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+)
+
+// The names of the problems that reloads raise and clear.
+const (
+	fileNotReloaded = "FileNotReloaded"
+	restartRequired = "RestartRequired"
+)
+
+// problems returns the problems of the node's components, for the console, the API and doctor.
+// Package admin adds those that it derives from metrics and client events.
+func (n *Node) problems() []health.Problem {
+	all := append(n.publicProblems(), n.status.problems.List()...)
+	all = append(all, n.bridgeProblems()...)
+	for _, risk := range n.cfg.Risks {
+		all = append(all, health.ParseLine("InsecureConfiguration", risk))
+	}
+	if keys := n.auth.keySet; keys != nil {
+		if err := keys.Err(); err != nil {
+			all = append(all, health.Problem{
+				Name: "TokenKeysUnavailable", Text: "failed to fetch jwtKeysUrl: " + err.Error(),
+				Hint: "check the URL and the provider; until a fetch succeeds, keys that the provider has withdrawn remain valid",
+			})
+		}
+	}
+	if last := n.control.ReloadError; last != nil {
+		if err := last.Load(); err != nil && *err != nil {
+			all = append(all, health.Problem{
+				Name: "ConfigurationNotReloaded", Hint: "fix it and send SIGHUP again, because the node would not start with it",
+				Text: "the configuration is invalid, so the previous one is still in effect: " + strings.ReplaceAll((*err).Error(),
+					"\n", " "),
+			})
+		}
+	}
+	return all
+}
+
+// publicProblems returns the problems that the unauthenticated /readyz endpoint may reveal.
+func (n *Node) publicProblems() []health.Problem {
+	all := n.troubles.List()
+	if n.started.Load() {
+		for _, line := range n.server.Warnings() {
+			all = append(all, health.ParseLine("OpenFileLimitLow", line))
+		}
+	}
+	return all
+}
+
+// warnings returns the lines that follow "ok" in the response of /readyz.
+func (n *Node) warnings() (lines []string) {
+	for _, p := range n.publicProblems() {
+		lines = append(lines, p.Line())
+	}
+	return lines
+}
+
+const consoleOffHint = "set consolePassword or consoleUsers, and consolePort if its default is taken; see docs/console.md"
+
+// consoleOffReason returns why the console is off although the operator did not turn it off.
+func consoleOffReason(settings []config.Value) (reason string, off bool) {
+	for _, v := range settings {
+		if v.Key == "consolePort" && v.Value == config.Off.String() {
+			return strings.CutPrefix(v.Source, "default: ")
+		}
+	}
+	return "", false
+}
+
+func (n *Node) logConsoleOff() {
+	if reason, off := consoleOffReason(n.control.Settings); off {
+		n.log.Info("the console is off", "reason", reason, "hint", consoleOffHint)
+	}
+}
+
+// ExamineSettings reports the warnings about the configuration, and a console that other settings
+// have turned off.
+func ExamineSettings(report *config.Report) (found []Finding) {
+	for _, w := range report.Warnings {
+		found = append(found, Finding{Level: Doubtful, Text: "configuration: " + w})
+	}
+	if reason, off := consoleOffReason(report.Values); off {
+		found = append(found, Finding{Text: "the console is off: " + reason, Hint: consoleOffHint})
+	}
+	return found
+}

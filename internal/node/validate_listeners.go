@@ -1,0 +1,89 @@
+package node
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/ciphers"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+)
+
+// checkListeners loads the password, ACL and TLS files of all listeners. A key that several
+// listeners share is checked once.
+func (v *validator) checkListeners() {
+	seen := map[string]bool{}
+	first := func(key string) bool {
+		defer func() { seen[key] = true }()
+		return !seen[key]
+	}
+	// the node loads it even if no listener uses it
+	if c := v.cfg; c.ACL.File != "" && first("aclFile") {
+		v.checkACL("aclFile", c.ACL.File)
+	}
+	for _, l := range servedListeners(v.cfg) {
+		if key := l.Key("passwordFile"); l.PasswordFile != "" && slices.Contains(l.Methods, auth.LoginFile) && first(key) {
+			v.checkPasswords(key, l.PasswordFile)
+		}
+		if key := l.Key("aclFile"); l.ACLFile != "" && first(key) {
+			v.checkACL(key, l.ACLFile)
+		}
+		if l.TLS.Enabled && l.TLS.KeyFile != "" && first(l.Key("certFile")) {
+			v.checkTLS(l)
+		}
+	}
+}
+
+func (v *validator) checkPasswords(key, path string) {
+	passwords, skipped, err := loadPasswords(path)
+	if !v.check(key, err) {
+		return
+	}
+	for _, line := range skipped {
+		v.warn(key, "%s; the line is ignored, and its user cannot connect", line)
+	}
+	v.Entries[key] = passwords.Users()
+	if passwords.Users() == 0 {
+		v.warn(key, "%s has no users: add one with rocketmqtt passwd %s USER", path, path)
+	}
+	v.warnIfWorldReadable(key, path)
+}
+
+func (v *validator) checkACL(key, path string) {
+	rules, err := loadACL(path)
+	if !v.check(key, err) {
+		return
+	}
+	v.Entries[key] = rules.Len()
+	hasUsers := slices.ContainsFunc(servedListeners(v.cfg), func(l *config.Listener) bool {
+		return l.ACLFile == path && l.IdentifiesUsers()
+	})
+	if rules.CountUsers() > 0 && !hasUsers {
+		v.warn(key, "the user sections of %s never apply, because no listener that uses the file authenticates its clients and "+
+			"so all of them are anonymous: set passwordFile or another authentication method", path)
+	}
+	for _, line := range rules.Warnings() {
+		v.warn(key, "%s", line)
+	}
+}
+
+func (v *validator) checkTLS(l *config.Listener) {
+	if _, err := loadServerTLS(l); err != nil {
+		failure := &config.KeyError{Key: l.Key("certFile"), Err: err}
+		// if the error names the configuration key of the file that failed to load, use that key
+		errors.As(err, &failure)
+		v.Errors = append(v.Errors, *failure)
+		return
+	}
+	if skipped := ciphers.Unsupported(l.TLS.Ciphers); skipped != nil {
+		v.warn(l.Key("ciphers"), "ignoring suites that are unsupported or belong to TLS 1.3: %s", strings.Join(skipped, ", "))
+	}
+	if !l.TLS.HasClientCAs() || l.TLS.CRLFile == "" {
+		return
+	}
+	if crls, err := loadCRLs(l.TLS.CRLFile, l); v.check(l.Key("crlFile"), err) && crls.Expired(time.Now()) {
+		v.warn(l.Key("crlFile"), "a CRL in %s has expired: fetch a new one; its revocations still apply", l.TLS.CRLFile)
+	}
+}

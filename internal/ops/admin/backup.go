@@ -1,0 +1,19 @@
+package admin
+
+import "io"
+
+// ErrBackupOnRocketMQ explains why a node on RocketMQ has no backup.
+var ErrBackupOnRocketMQ = &Error{
+	Kind: Invalid, Title: "a node on RocketMQ has nothing of its own to back up",
+	Detail: "messages, sessions, retained messages and bans are stored in RocketMQ, and dataDir is rebuilt from there",
+	Hint: "back up the RocketMQ brokers' store directories and this node's configuration; " +
+		"rocketmqtt export saves the sessions, pending messages and retained messages to a file",
+}
+
+// Backup writes an archive of the node's data directory to w.
+func (a *Admin) Backup(w io.Writer) error {
+	if a.opts.Backup == nil {
+		return ErrBackupOnRocketMQ
+	}
+	return a.opts.Backup(w)
+}

@@ -1,0 +1,125 @@
+package admin
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// ClientFilter selects the clients that match all of its fields. An empty field matches every
+// client.
+type ClientFilter struct {
+	Search       string `query:"search" doc:"A client ID prefix, or *text* to search for a substring."`
+	State        string `query:"state" enum:"connected,online,elsewhere,offline,away,persistent" doc:"connected: to any node. online: to this node. elsewhere: to another node. offline or away: not connected, with a persistent session. persistent: any client with a persistent session."`
+	User         string `query:"user" doc:"The name of the authenticated user."`
+	Address      string `query:"address" doc:"An IP address, or a network such as 10.0.0.0/8. Only clients of this node can match."`
+	Listener     string `query:"listener" doc:"tcp, tls, ws, wss, or the NAME of a listener.NAME key. Only clients of this node can match."`
+	Node         string `query:"node" doc:"The node that the client is connected to, as GET /nodes names it."`
+	Subscription string `query:"subscription" doc:"A topic filter that the client subscribes to, with or without its $share prefix. A topic name also finds the filters with wildcards that match it."`
+}
+
+// clientMatcher is a validated ClientFilter.
+type clientMatcher struct {
+	ClientFilter
+	self              string // the name of this node
+	prefix, substring string
+	states            []ClientState // the states that can match
+	network           netip.Prefix
+}
+
+func (a *Admin) newClientMatcher(f *ClientFilter) (m *clientMatcher, err error) {
+	m = &clientMatcher{ClientFilter: *f, self: a.opts.Node}
+	m.prefix, m.substring = splitSearch(f.Search)
+	m.states = map[string][]ClientState{
+		"": {Online, Elsewhere, Offline}, "persistent": {Online, Elsewhere, Offline}, "connected": {Online, Elsewhere},
+		"online": {Online}, "elsewhere": {Elsewhere}, "offline": {Offline}, "away": {Offline},
+	}[f.State]
+	if m.states == nil {
+		return nil, errInvalidClientQuery("state", f.State, "use connected, online, elsewhere, offline or persistent")
+	}
+	if f.Address != "" {
+		if m.network, err = ban.ParseNetwork(f.Address); err != nil {
+			return nil, errInvalidClientQuery("address", f.Address, "use an IP address without a port, or a network such as 10.0.0.0/8")
+		}
+	}
+	if f.Subscription != "" && !topic.ValidFilter(f.Subscription) {
+		return nil, errInvalidClientQuery("subscription", f.Subscription, "use a topic, or a filter such as fleet/+/temp or fleet/#")
+	}
+	// Ruling out states here saves scans of the store.
+	onlyHere := f.Address != "" || f.Listener != "" || f.Node == m.self
+	m.states = slices.DeleteFunc(m.states, func(s ClientState) bool {
+		return onlyHere && s != Online || s == Elsewhere && a.opts.Peers == nil || f.Node != "" && f.Node != m.self && s != Elsewhere
+	})
+	return m, nil
+}
+
+func errInvalidClientQuery(parameter, value, hint string) error {
+	return &Error{Kind: Invalid, Title: "invalid " + parameter, Detail: fmt.Sprintf("%.100q", value), Hint: hint}
+}
+
+// splitSearch interprets a search term as a substring if it begins with *, and otherwise as a
+// prefix.
+func splitSearch(s string) (prefix, part string) {
+	if rest, found := strings.CutPrefix(s, "*"); found {
+		return "", strings.TrimSuffix(rest, "*")
+	}
+	return strings.TrimSuffix(s, "*"), ""
+}
+
+func (m *clientMatcher) allows(s ClientState) bool { return slices.Contains(m.states, s) }
+
+// matchOnline returns the state of a connected client, and whether it matches.
+func (m *clientMatcher) matchOnline(c *session.Client) (s session.State, ok bool) {
+	if !m.allows(Online) || !strings.HasPrefix(c.ID(), m.prefix) || !strings.Contains(c.ID(), m.substring) {
+		return s, false
+	}
+	s, ok = c.State()
+	return s, ok && (m.State != "persistent" || s.Expiry != 0) &&
+		allowsValue(m.User, s.Principal) && allowsValue(m.Listener, s.Peer.Listener) &&
+		(m.Address == "" || m.network.Contains(s.Peer.Addr.Addr().Unmap().WithZone(""))) &&
+		(m.Subscription == "" || slices.ContainsFunc(c.Filters(),
+			func(f session.Filter) bool { return m.matchesFilter(s.Client, f.Filter) }))
+}
+
+// matchesStored reports whether a client that is not connected to this node matches. The caller has
+// already checked its ID.
+func (m *clientMatcher) matchesStored(e *ClientEntry, k *store.ClientInfo) bool {
+	// An offline client without a persistent session has only left a will behind.
+	if !k.Persistent && (e.State == Offline || m.State == "persistent") {
+		return false
+	}
+	return m.allows(e.State) && allowsValue(m.User, e.User) && allowsValue(m.Node, e.Node) &&
+		(m.Subscription == "" || slices.ContainsFunc(k.Filters, func(f string) bool { return m.matchesFilter(e.ID, f) }))
+}
+
+func allowsValue(wanted, value string) bool { return wanted == "" || wanted == value }
+
+func (m *clientMatcher) matchesFilter(client, filter string) bool {
+	if filter == store.P2P {
+		return topic.Addressee(m.Subscription) == client
+	}
+	inner := unshared(filter)
+	return filter == m.Subscription || inner == m.Subscription || !topic.HasWildcard(m.Subscription) && topic.Match(inner, m.Subscription)
+}
+
+// clientNotes says which clients a query could not examine.
+func (a *Admin) clientNotes(q *ClientQuery) (notes []string) {
+	if a.opts.Peers == nil {
+		return nil
+	}
+	if q.Address != "" || q.Listener != "" {
+		notes = append(notes, "A node knows the address and listener of its own clients only, so those of other nodes are not listed.")
+	} else if q.Subscription != "" {
+		notes = append(notes, "For clients on other nodes, only the subscriptions of persistent sessions are known.")
+	}
+	if q.Sort != "" && q.Sort != SortByID {
+		notes = append(notes, "Only the clients of this node can be ranked. The others follow in the order of their IDs.")
+	}
+	return notes
+}

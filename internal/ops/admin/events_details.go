@@ -1,0 +1,75 @@
+package admin
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// details are the log fields of a report that the diagnostics act on. The strings are truncated,
+// but may still be substrings of a large buffer.
+type details struct {
+	topic, filter string
+	rule          string // the rule that denied the operation
+	hint          string
+	firstLevel    string // a first-level topic that cannot get a RocketMQ topic
+}
+
+func detailsOf(e *mqtt.Error) (d details) {
+	for i := 0; i+1 < len(e.LogFields); i += 2 {
+		value, _ := e.LogFields[i+1].(string)
+		switch value = truncate(value); e.LogFields[i] {
+		case "topic":
+			d.topic = value
+		case "filter":
+			d.filter = value
+		case "rule":
+			d.rule = value
+		case "hint":
+			d.hint = value
+		case "err":
+			err, _ := e.LogFields[i+1].(error)
+			first, _ := errors.AsType[store.FirstLevelError](err)
+			d.firstLevel = truncate(string(first))
+		}
+	}
+	return d
+}
+
+// subject returns the topic, filter or first-level topic that the report is about, if any.
+func (d *details) subject() string { return cmp.Or(d.topic, d.filter, d.firstLevel) }
+
+func (d *details) clone() details {
+	return details{
+		topic: cloneTruncated(d.topic), filter: cloneTruncated(d.filter), rule: cloneTruncated(d.rule),
+		firstLevel: cloneTruncated(d.firstLevel),
+	}
+}
+
+// hasAllEvents reports whether no disconnect or refusal has been evicted since startup.
+func (ev *events) hasAllEvents() bool {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	return !ev.disconnects.overflowed && !ev.refusals.overflowed
+}
+
+// newest returns a copy of the disconnect or refusal that occurred last among those that match, or
+// nil. match is called with the lock held.
+func (ev *events) newest(match func(*Event) bool) (found *Event) {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	for _, r := range []*ring{&ev.disconnects, &ev.refusals} {
+		for i := range r.length {
+			if e := r.at(i); (found == nil || e.last.After(found.last)) && match(e) {
+				found = e
+			}
+		}
+	}
+	if found == nil {
+		return nil
+	}
+	found.format()
+	return new(*found)
+}

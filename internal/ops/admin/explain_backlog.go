@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+)
+
+// observeTime is how long Explain watches a client that has no recorded samples.
+const observeTime = time.Second
+
+// manyUnacknowledged is the number of unacknowledged messages at which Explain watches a client.
+const manyUnacknowledged = 10
+
+// checkBacklog checks whether the client keeps up with the messages that are sent to it.
+func (e *explainer) checkBacklog() bool {
+	c := e.client.Connection
+	switch {
+	case e.client.State == Offline:
+		return e.explainOffline()
+	case c == nil:
+		e.unknown("only the node that the client is connected to knows whether it keeps up; run the check on that node")
+		return true
+	case c.Unacknowledged >= c.Window:
+		return e.explainFullWindow(c)
+	case c.Full:
+		return e.stop("the client reads more slowly than messages arrive for it, so its QoS 0 messages are dropped and the others wait",
+			"check its program and its network, or subscribe to fewer topics")
+	case c.Behind:
+		return e.stop(fmt.Sprintf("the client is %d log records behind, and is catching up in order", c.Lag),
+			"wait, or make the client acknowledge faster; several clients can split the load with $share/")
+	}
+	e.step("delivery", "no message is waiting for the client: %d sent on all topics, %d not yet acknowledged", c.Sent, c.Unacknowledged)
+	if c.Unacknowledged < manyUnacknowledged {
+		return true
+	}
+	// With a large window, a stuck client is sent messages for a long time before any has to wait.
+	if acked, over, ok := e.countAcknowledgments(); ok && acked == 0 {
+		e.unknown(fmt.Sprintf("the client acknowledged no message in the last %s, so this node cannot tell whether they arrive; "+
+			"delivery pauses at %d unacknowledged messages", seconds(over), c.Window))
+	}
+	return true
+}
+
+func (e *explainer) explainOffline() bool {
+	const remedy = "reconnect with the same client ID and clean start off"
+	switch ev := e.lastEnd(); {
+	case ev != nil && ev.What == session.ReportRefused:
+		return e.stop(fmt.Sprintf("the client is offline, and was refused %s: %s", e.ago(ev.last), ev.Reason),
+			cmp.Or(ev.Hint, lookUpReason))
+	case e.client.Session == nil:
+		return e.stop("the client is offline and has no persistent session", keepSession)
+	case e.last != nil && e.last.QoS == 0:
+		return e.stop("the client is offline, and the last message had QoS 0, which is only delivered to connected clients",
+			"publish with QoS 1, and "+remedy)
+	}
+	return e.stop("the client is offline, so its messages are kept in its session", remedy)
+}
+
+// explainFullWindow measures the client's acknowledgments, because a slow client and a stuck one
+// both have a full window.
+func (e *explainer) explainFullWindow(c *Connection) bool {
+	acked, over, ok := e.countAcknowledgments()
+	switch {
+	case !ok:
+		e.unknown("the client disconnected during the check; run it again")
+		return true
+	case acked > 0:
+		return e.stop(
+			fmt.Sprintf("messages wait their turn, because the client has reached its limit of unacknowledged messages (%d): "+
+				"it acknowledged %d in the last %s, about %.1f per second", c.Window, acked, seconds(over), float64(acked)/over.Seconds()),
+			"make it acknowledge faster, give it a larger Receive Maximum, or split the load with $share/")
+	}
+	return e.stop(
+		fmt.Sprintf("delivery is paused because the client has too many unacknowledged messages (%d): it acknowledged none in the last %s",
+			c.Unacknowledged, seconds(over)),
+		"this node cannot tell whether the client is slow, asleep or stuck: check that its program is running and sends PUBACK")
+}
+
+// countAcknowledgments returns how many deliveries the client has completed, and in what time. It
+// uses the samples of a lagging client, and otherwise watches the client for observeTime.
+func (e *explainer) countAcknowledgments() (acked uint32, over time.Duration, ok bool) {
+	c := e.a.opts.Sessions.Client(e.id)
+	if c == nil {
+		return 0, 0, false
+	}
+	first, _ := sampleClient(c, time.Now())
+	if samples := e.a.opts.History.lagging.current()[reader{c, e.id}]; len(samples) > 0 {
+		first = samples[0]
+	}
+	time.Sleep(time.Until(first.at.Add(observeTime)))
+	s, ok := c.State()
+	return s.Acknowledged - first.acked, time.Since(first.at), ok
+}

@@ -1,0 +1,141 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+)
+
+// Problem is a condition that needs an operator's attention.
+type Problem = health.Problem
+
+// The values of Overview.Health.
+const (
+	HealthOK       = "well"
+	HealthWarning  = "look"
+	HealthCritical = "ill"
+)
+
+// problems returns the node's current problems, the critical one first.
+func (a *Admin) problems(now *sample) []Problem {
+	all := []Problem{}
+	if err := a.opts.Ready(); err != nil {
+		p := health.Of(err, Problem{Name: "NotReady"})
+		p.Critical, p.Hint = true, cmp.Or(p.Hint, "see any other problems in this list, and the node's log")
+		all = append(all, p)
+	}
+	h := a.opts.History
+	for _, alert := range metrics.Active(now.s, h.hourAgo()) {
+		// This alert needs hours of history, and lagProblems reports the same cause with a name.
+		if alert.Name == "SubscribersFallBehind" || len(all) > 0 && all[0].Name == alert.Name {
+			continue
+		}
+		all = append(all, Problem{Name: alert.Name, Text: alert.Text, Hint: alert.Hint, Link: alertLink(alert.Name)})
+	}
+	all = slices.Concat(all, a.opts.Problems(), h.refusals.problems(now.at), h.flapping.problems(now.at),
+		h.churn.problems(now.at), a.lagProblems())
+	if before := h.sampleBefore(now.at, time.Minute); now.s != nil && before.s != nil {
+		all = append(all, dropProblems(now, &before)...)
+	}
+	for i := range all {
+		all[i].Link = cmp.Or(all[i].Link, "/settings")
+	}
+	return append([]Problem{}, all...) // an empty list must not be null in JSON
+}
+
+// healthOf summarizes a result of Admin.problems.
+func healthOf(all []Problem) string {
+	switch {
+	case len(all) == 0:
+		return HealthOK
+	case all[0].Critical:
+		return HealthCritical
+	}
+	return HealthWarning
+}
+
+func alertLink(name string) string {
+	if name == "ConnectionsNearLimit" || name == "AcceptErrors" {
+		return "/clients"
+	}
+	return "/storage"
+}
+
+// dropCause is one way in which the node can lose a message.
+type dropCause struct {
+	count      func(*metrics.Snapshot) int64
+	what, hint string
+}
+
+// dropCauses omits expired messages. Their publishers asked for the expiry, and it is routine for
+// devices that sleep.
+var dropCauses = []dropCause{
+	{
+		func(s *metrics.Snapshot) int64 { return s.Dropped.Full }, "with QoS 0 for clients that read too slowly",
+		"find the slow clients with rocketmqtt top, and publish and subscribe with QoS 1 so that their messages wait",
+	},
+	{
+		func(s *metrics.Snapshot) int64 { return s.Dropped.TooLarge }, "above a client's Maximum Packet Size",
+		"raise the Maximum Packet Size of the clients, or publish smaller messages",
+	},
+	{
+		func(s *metrics.Snapshot) int64 { return s.Dropped.QueueLimit }, "beyond maxQueuedMessages", "raise maxQueuedMessages",
+	},
+	{
+		func(s *metrics.Snapshot) int64 { return s.Dropped.SharedGone }, "with QoS 2 for a group member whose session ended",
+		"give the members of shared subscriptions persistent sessions",
+	},
+	{
+		func(s *metrics.Snapshot) int64 { return s.Dropped.NotRetained }, "delivered but not retained",
+		"raise maxRetainedTopicNum or maxRetainedBytes",
+	},
+	{
+		func(s *metrics.Snapshot) int64 { return cmp.Or(s.Store, &metrics.Store{}).LostMessages }, "deleted while pending for a session",
+		"raise retentionBytes, or free up disk space",
+	},
+	{
+		func(s *metrics.Snapshot) int64 { return cmp.Or(s.RocketMQ, &metrics.RocketMQ{}).DroppedQoS0 },
+		"with QoS 0 that RocketMQ did not accept", "run rocketmqtt doctor to check RocketMQ",
+	},
+}
+
+func dropProblems(now, before *sample) []Problem {
+	var counts, hints []string
+	for _, c := range dropCauses {
+		if n := c.count(now.s) - c.count(before.s); n > 0 {
+			counts, hints = append(counts, fmt.Sprintf("%d %s", n, c.what)), append(hints, c.hint)
+		}
+	}
+	if counts == nil {
+		return nil
+	}
+	return []Problem{{
+		Name: "MessagesDropped", Link: "/activity?what=not+sent", Hint: strings.Join(hints, "; "),
+		Text: fmt.Sprintf("messages were dropped in the last %s: %s", seconds(now.at.Sub(before.at)), strings.Join(counts, ", ")),
+	}}
+}
+
+func seconds(d time.Duration) string {
+	return fmt.Sprintf("%d s", max(d.Round(time.Second)/time.Second, 1))
+}
+
+// plural formats a count with its noun.
+func plural[N int | int64](n N, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// andOthers returns the suffix for a problem that names one of n subjects.
+func andOthers(n int, noun string) string {
+	if n <= 1 {
+		return ""
+	}
+	return fmt.Sprintf(" (and %s)", plural(n-1, "other "+noun))
+}

@@ -1,0 +1,183 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"net/url"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+)
+
+const (
+	// Refusals are a problem if they affect this many clients, or happen this often. One mistyped
+	// password is not.
+	massClients  = 5
+	massRefusals = 10
+
+	// A client counts as refused for twice the time between its last two attempts, within these
+	// bounds. The problem therefore lasts while devices back off, and clears soon after they stop.
+	minRefusalHold = time.Minute
+	maxRefusalHold = 15 * time.Minute
+
+	maxRefusedClients = 10_000 // for each kind
+)
+
+// refusalKind is an operation that the node can refuse.
+type refusalKind struct{ what, problem, noun, hint string }
+
+const (
+	refusedConnect = iota
+	refusedPublish
+	refusedSubscription
+)
+
+var refusalKinds = [...]refusalKind{
+	refusedConnect: {session.ReportRefused, "ConnectsRefused", "connect", "look up the reason in docs/log-messages.md"},
+	refusedPublish: {
+		session.ReportPublishRefused, "PublishesRefused", "publish", "run rocketmqtt explain with the topic to see the rule or limit",
+	},
+	refusedSubscription: {
+		session.ReportSubscriptionRefused, "SubscriptionsRefused", "subscription",
+		"the events show the rule or limit; see docs/permissions.md",
+	},
+}
+
+// refusals tracks the clients that the node is refusing.
+type refusals struct {
+	mu     sync.Mutex
+	byKind [len(refusalKinds)]refusedClients
+}
+
+type refusedClients struct {
+	all       map[refusedKey]*refusedClient
+	untracked int // refusals since the last purge that found the map full
+}
+
+// refusedKey identifies a client by its ID or, if it was refused before that was known, by its
+// address.
+type refusedKey struct {
+	client  string
+	address netip.Addr
+}
+
+type refusedClient struct {
+	count                 int64
+	last, until           time.Time
+	reason, subject, hint string
+}
+
+// kindOf returns the index in refusalKinds for a report, or false if the report is no refusal.
+func kindOf(what string, d *details) (int, bool) {
+	for i := range refusalKinds {
+		if what == refusalKinds[i].what {
+			return i, true
+		}
+	}
+	// If MQTT has no way to answer a publish, the node refuses it by closing the connection.
+	return refusedPublish, what == session.ReportDisconnected && d.topic != ""
+}
+
+func (rs *refusals) observe(r *session.Report, d *details, now time.Time) {
+	kind, ok := kindOf(r.What, d)
+	if !ok {
+		return
+	}
+	key := refusedKey{client: truncate(r.Client)}
+	if key.client == "" {
+		key.address = r.Peer.Addr.Addr()
+	}
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	set := &rs.byKind[kind]
+	c := set.all[key]
+	if c == nil {
+		if len(set.all) >= maxRefusedClients {
+			set.untracked++
+			return
+		}
+		if set.all == nil {
+			set.all = map[refusedKey]*refusedClient{}
+		}
+		c, key.client = &refusedClient{last: now}, cloneTruncated(key.client)
+		set.all[key] = c
+	}
+	c.count++
+	c.until, c.last = now.Add(min(max(2*now.Sub(c.last), minRefusalHold), maxRefusalHold)), now
+	if c.reason != truncate(r.Error.Reason) || c.subject != d.subject() {
+		c.reason, c.subject, c.hint = cloneTruncated(r.Error.Reason), cloneTruncated(d.subject()), cloneTruncated(d.hint)
+	}
+}
+
+// accepted ends the refusal of a client that has connected.
+func (rs *refusals) accepted(e *session.Event) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	delete(rs.byKind[refusedConnect].all, refusedKey{client: truncate(e.Client)})
+}
+
+// purge forgets the clients that have stopped trying. If a map is full, it also forgets those that
+// may only be backing off.
+func (rs *refusals) purge(now time.Time) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for i := range rs.byKind {
+		set := &rs.byKind[i]
+		maps.DeleteFunc(set.all, func(_ refusedKey, c *refusedClient) bool {
+			return now.Sub(c.last) > maxRefusalHold || set.untracked > 0 && now.After(c.until)
+		})
+		set.untracked = 0
+	}
+}
+
+func (rs *refusals) problems(now time.Time) (all []Problem) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for i := range rs.byKind {
+		if p, found := rs.byKind[i].problem(&refusalKinds[i], now); found {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// problem describes the clients that are being refused, with the reason that affects most of them.
+func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, bool) {
+	var clients int
+	var count int64
+	affected, latest := map[string]int{}, map[string]*refusedClient{} // by reason
+	for _, c := range set.all {
+		if now.After(c.until) {
+			continue
+		}
+		clients, count = clients+1, count+c.count
+		affected[c.reason]++
+		if other := latest[c.reason]; other == nil || c.last.After(other.last) {
+			latest[c.reason] = c
+		}
+	}
+	if clients < massClients && count < massRefusals {
+		return Problem{}, false
+	}
+	var top *refusedClient
+	for reason, c := range latest {
+		if top == nil || cmp.Or(cmp.Compare(affected[reason], affected[top.reason]), cmp.Compare(top.reason, reason)) > 0 {
+			top = c
+		}
+	}
+	atLeast := ""
+	if len(set.all) >= maxRefusedClients {
+		atLeast = "at least "
+	}
+	text := fmt.Sprintf("%s%d %s attempts by %s were refused: %s", atLeast, count, kind.noun, plural(clients, "client"), top.reason)
+	if top.subject != "" {
+		text += fmt.Sprintf(", most recently %q", top.subject)
+	}
+	text += andOthers(len(latest), "reason")
+	return Problem{
+		Name: kind.problem, Text: text, Hint: cmp.Or(top.hint, kind.hint), Link: "/activity?what=" + url.QueryEscape(kind.what),
+	}, true
+}

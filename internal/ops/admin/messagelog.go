@@ -1,0 +1,249 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+const (
+	logSearchTime    = time.Second
+	logReadBytes     = 256 << 10
+	firstLogSpan     = 256 // the number of offsets that a backward search examines first
+	parallelSearches = 8
+)
+
+// LoggedPage is one page of the messages in the log.
+type LoggedPage struct {
+	Messages   []Seen `json:"messages" doc:"The messages, newest first. A standalone broker does not log QoS 0 messages."`
+	Next       string `json:"next,omitempty" doc:"Pass this as before to get older messages. Absent once the start of the log has been reached."`
+	Incomplete bool   `json:"incomplete,omitempty" doc:"True if the search ran out of time or part of the log was unavailable. Continuing with next finds the remaining messages, which may be newer than some on this page."`
+}
+
+// Logged returns the newest messages in the log whose topics match filter. before is "" or the Next
+// of the previous page.
+func (a *Admin) Logged(filter, before string, limit int) (*LoggedPage, error) {
+	if err := checkFilter(filter); err != nil {
+		return nil, err
+	}
+	ends, err := a.opts.Store.Watch(filter)
+	if err != nil {
+		return nil, storeError(err)
+	}
+	defer a.opts.Store.Unwatch(filter)
+	if before != "" {
+		if ends, err = a.decodeCursor(filter, before); err != nil {
+			return nil, err
+		}
+	}
+	found, older, incomplete := a.searchLog(filter, ends, min(max(limit, 1), maxWatchedMessages))
+	p := &LoggedPage{Messages: []Seen{}, Next: encodeCursor(older), Incomplete: incomplete}
+	for _, m := range slices.Backward(found) {
+		p.Messages = append(p.Messages, m.seen)
+	}
+	return p, nil
+}
+
+// encodeCursor encodes the positions below which a search continues.
+func encodeCursor(ends []store.Position) string {
+	var b []byte
+	for _, end := range ends {
+		if end.Offset > 0 {
+			b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(end.Queue)), uint64(end.Offset))
+		}
+	}
+	return base64.RawURLEncoding.EncodeToString(b)
+}
+
+// decodeCursor reverses encodeCursor. Each queue must belong to filter, and occur only once.
+func (a *Admin) decodeCursor(filter, cursor string) (ends []store.Position, err error) {
+	b, err := base64.RawURLEncoding.DecodeString(cursor)
+	queues := slices.Clone(a.opts.Store.Queues(filter))
+	for err == nil && len(b) > 0 {
+		queue, n := binary.Uvarint(b)
+		offset, m := binary.Uvarint(b[max(n, 0):])
+		i := slices.Index(queues, store.Queue(queue))
+		if n <= 0 || m <= 0 || i < 0 {
+			break
+		}
+		ends = append(ends, store.Position{Queue: queues[i], Offset: int64(min(offset, uint64(a.opts.Store.Next(queues[i]))))})
+		b, queues = b[n+m:], slices.Delete(queues, i, i+1)
+	}
+	if err != nil || len(b) > 0 {
+		return nil, errBadCursor("before")
+	}
+	return ends, nil
+}
+
+// logged is a message from the log.
+type logged struct {
+	at   store.Position
+	time int64 // for merging queues; never decreases within a queue
+	seen Seen
+}
+
+// searchLog returns the last messages below the given ends, oldest first, and the positions below
+// which the remaining messages are.
+func (a *Admin) searchLog(filter string, ends []store.Position, limit int) (found []logged, older []store.Position, incomplete bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), logSearchTime)
+	defer cancel()
+	older = slices.Clone(ends)
+	var (
+		mu      sync.Mutex
+		running sync.WaitGroup
+	)
+	slots := make(chan struct{}, parallelSearches)
+	for i, end := range ends {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			s := a.newLogSearch(filter, end, limit)
+			err := s.run(ctx)
+			mu.Lock()
+			defer mu.Unlock()
+			older[i].Offset, incomplete = s.end.Offset, incomplete || err != nil
+			found = append(found, s.found...)
+			slices.SortStableFunc(found, func(a, b logged) int { return cmp.Compare(a.time, b.time) })
+			surplus := max(0, len(found)-limit)
+			for _, m := range found[:surplus] {
+				leaveForNextPage(older, m.at)
+			}
+			found = slices.Delete(found, 0, surplus)
+		})
+	}
+	running.Wait()
+	return found, older, incomplete
+}
+
+// leaveForNextPage moves a cursor so that the next page includes the message at the given position.
+func leaveForNextPage(cursor []store.Position, at store.Position) {
+	for i := range cursor {
+		if cursor[i].Queue == at.Queue {
+			cursor[i].Offset = max(cursor[i].Offset, at.Offset+1)
+		}
+	}
+}
+
+// logSearch reads one queue backward. A store can only read forward, so the search reads ever
+// longer spans of offsets, each ending where the previous one began. The topic index makes a span
+// without matches cheap, whatever its length.
+type logSearch struct {
+	*logReader
+	clock storeClock
+	limit int
+
+	end   store.Position // the offsets from here on have been searched; 0 when all have
+	found []logged       // oldest first
+}
+
+func (a *Admin) newLogSearch(filter string, end store.Position, limit int) *logSearch {
+	q := &store.Query{Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) }}
+	return &logSearch{logReader: newLogReader(a.opts.Store, q), clock: a.storeClock(), limit: limit, end: end}
+}
+
+// run searches until it has found limit messages or has reached the start of the queue.
+func (s *logSearch) run(ctx context.Context) (err error) {
+	defer s.query.Cancel()
+	for span := int64(firstLogSpan); err == nil && s.end.Offset > 0 && len(s.found) < s.limit; {
+		from := max(0, s.end.Offset-span)
+		if err = s.readSpan(ctx, from); errors.Is(err, errSpanTooDense) {
+			span, err = max((s.end.Offset-from)/8, 1), nil
+		} else {
+			span *= 4
+		}
+	}
+	for i := 1; i < len(s.found); i++ {
+		s.found[i].time = max(s.found[i].time, s.found[i-1].time)
+	}
+	return err
+}
+
+var errSpanTooDense = errors.New("the span has many more matches than needed")
+
+// readSpan prepends the matches between from and s.end to s.found.
+func (s *logSearch) readSpan(ctx context.Context, from int64) error {
+	const maxSpanBytes = 16 * logReadBytes
+	var found []logged
+	expired, bytes := false, 0
+	for at := from; at < s.end.Offset; {
+		if len(found) > max(firstLogSpan, 2*s.limit) || len(found) > 1 && bytes > maxSpanBytes {
+			return errSpanTooDense
+		}
+		recs, next, missed, err := s.read(ctx, store.Position{Queue: s.end.Queue, Offset: at})
+		if err != nil {
+			return err
+		}
+		for i := 0; i < len(recs) && recs[i].Offset < s.end.Offset; i++ {
+			rec := &recs[i]
+			found = append(found, logged{rec.Position, rec.Order.Time, s.clock.seenOf(rec, logID(rec.Position), maxShownPayload)})
+			bytes += len(rec.Payload)
+		}
+		if next <= at {
+			break
+		}
+		at, expired = next, expired || missed > 0
+	}
+	s.found, s.end.Offset = append(found, s.found...), from
+	if expired {
+		s.end.Offset = 0
+	}
+	return nil
+}
+
+// logReader reads the messages that match a query. Its owner must cancel the query.
+type logReader struct {
+	store store.Log
+	query *store.Query
+	ready chan struct{}
+}
+
+func newLogReader(log store.Log, q *store.Query) *logReader {
+	r := &logReader{store: log, query: q, ready: make(chan struct{}, 1)}
+	q.Ready = func() {
+		select {
+		case r.ready <- struct{}{}:
+		default:
+		}
+	}
+	return r
+}
+
+// read calls Read, and waits for the topic index if necessary. It skips damaged records, which the
+// store has logged.
+func (r *logReader) read(ctx context.Context, at store.Position) (recs []store.Record, next, missed int64, err error) {
+	for ctx.Err() == nil {
+		recs, next, missed, err = r.store.Read(at, r.query, logReadBytes)
+		if errors.Is(err, store.ErrCorrupt) && next > at.Offset {
+			err = nil
+		}
+		if !errors.Is(err, store.ErrPending) {
+			return recs, next, missed, err
+		}
+		select {
+		case <-r.ready:
+		case <-ctx.Done():
+		}
+	}
+	return nil, at.Offset, 0, ctx.Err()
+}
+
+// loggedRecord returns the message at a position in one of a topic's queues.
+func (a *Admin) loggedRecord(name string, at store.Position) (rec store.Record, found bool, err error) {
+	if !slices.Contains(a.opts.Store.Queues(name), at.Queue) {
+		return rec, false, nil
+	}
+	rec, err = a.opts.Store.Get(at)
+	// The embedded log reports an offset that holds no message as corrupt.
+	if err != nil && !errors.Is(err, store.ErrExpired) && !errors.Is(err, store.ErrCorrupt) {
+		return rec, false, storeError(err)
+	}
+	return rec, err == nil, nil
+}

@@ -1,0 +1,19 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+)
+
+func (api *API) backupRoutes() {
+	streamRoute(api, streamOperation{
+		right: operator.Manage, method: http.MethodGet, path: "/backup", produces: "application/x-tar",
+		summary: "Download a consistent archive of a standalone node's data directory",
+	}, func(ctx context.Context, _ *nothing, s *stream) error {
+		err := api.admin.Backup(s)
+		api.audit(ctx, "backup", "data directory", err)
+		return err
+	})
+}

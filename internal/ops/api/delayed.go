@@ -1,0 +1,76 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// DelayedParameters select delayed messages. The type is exported because huma ignores the fields
+// of an unexported embedded type.
+type DelayedParameters struct {
+	Filter string `query:"filter" doc:"A topic filter for the topic that the message will be published to, without the $delayed prefix."`
+	Client string `query:"client" doc:"The client ID of the publisher."`
+}
+
+type delayedCount struct {
+	Count int `json:"count" doc:"The number of pending messages that match."`
+}
+
+// delayedRoutes registers the routes of delayed messages.
+func (api *API) delayedRoutes() {
+	type list struct {
+		DelayedParameters
+		After string `query:"after" doc:"The value of next from the previous page."`
+		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of messages."`
+	}
+	route(api, operator.View, http.MethodGet, "/delayed", "List the pending delayed messages of all nodes; only operators see payloads",
+		func(ctx context.Context, in *list) (*admin.DelayedPage, error) {
+			page, err := api.admin.Delayed(admin.DelayedSelector(in.DelayedParameters), in.After, in.Limit)
+			if err != nil {
+				return nil, err
+			}
+			messages := make([]*admin.Seen, len(page.Messages))
+			for i := range messages {
+				messages[i] = &page.Messages[i].Message
+			}
+			GuardContent(ctx, api.throttledLog, "delayed messages "+in.Filter, messages...)
+			return page, nil
+		})
+	route(api, operator.View, http.MethodGet, "/delayed/count", "Count the pending delayed messages",
+		func(ctx context.Context, in *DelayedParameters) (delayedCount, error) {
+			n, err := api.admin.CountDelayed(ctx, admin.DelayedSelector(*in))
+			return delayedCount{n}, err
+		})
+	type one struct {
+		ID string `query:"id" required:"true" minLength:"1" doc:"The id of a listed message."`
+	}
+	route(api, operator.View, http.MethodGet, "/delayed/message", "Show one pending delayed message; only operators see its payload",
+		func(ctx context.Context, in *one) (*admin.DelayedMessage, error) {
+			found, err := api.admin.DelayedByID(in.ID)
+			if err == nil {
+				GuardContent(ctx, api.throttledLog, "delayed message "+in.ID, &found.Message)
+			}
+			return found, err
+		})
+	route(api, operator.Manage, http.MethodDelete, "/delayed/message", "Cancel one delayed message",
+		func(ctx context.Context, in *one) (admin.DelayedCancellation, error) {
+			done, err := api.admin.CancelDelayed(ctx, in.ID)
+			api.audit(ctx, "cancel delayed message", in.ID, err)
+			return done, err
+		})
+	type many struct {
+		DelayedParameters
+		Expect int `query:"expect" required:"true" minimum:"0" doc:"The result of GET /delayed/count. If more messages match, none is canceled."`
+	}
+	route(api, operator.Manage, http.MethodDelete, "/delayed", "Cancel all delayed messages that match",
+		func(ctx context.Context, in *many) (admin.DelayedCancellation, error) {
+			done, err := api.admin.CancelAllDelayed(ctx, admin.DelayedSelector(in.DelayedParameters), in.Expect)
+			api.audit(ctx, "cancel delayed messages", fmt.Sprintf("%d with filter %q and client %q", done.Canceled, in.Filter, in.Client),
+				err)
+			return done, err
+		})
+}

@@ -1,0 +1,126 @@
+package api
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+)
+
+// newOperation returns an operation that requires the given right. Every route starts from it, so
+// the roles in the OpenAPI document are the ones that are enforced.
+func (api *API) newOperation(right operator.Right, method, path, summary string) huma.Operation {
+	var roles []string
+	for _, role := range []operator.Role{operator.Viewer, operator.Publisher, operator.Operator} {
+		if role.May(right) {
+			roles = append(roles, string(role))
+		}
+	}
+	op := huma.Operation{
+		OperationID: strings.ToLower(method) + strings.ReplaceAll(path, "/", "-"), Method: method, Path: path, Summary: summary,
+		Description: fmt.Sprintf("Requires the %s role.", strings.Join(roles, " or ")),
+		Extensions:  map[string]any{"x-roles": roles},
+		Security:    []map[string][]string{{"basic": {}}},
+		Middlewares: huma.Middlewares{requireRight(right), readPlusSigns},
+		Responses:   map[string]*huma.Response{},
+	}
+	fault := api.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Fault](), true, "")
+	content := map[string]*huma.MediaType{new(Fault).ContentType(""): {Schema: fault}}
+	for status, description := range failures(method + " " + path) {
+		op.Responses[strconv.Itoa(status)] = &huma.Response{Description: description, Content: content}
+	}
+	op.Responses["default"] = &huma.Response{Description: "An unexpected error.", Content: content}
+	return op
+}
+
+// causes maps an HTTP status to the reasons for it.
+type causes map[int]string
+
+// failures returns the error responses of an operation, which is named like "GET /client".
+func failures(operation string) causes {
+	all := causes{
+		http.StatusUnauthorized: "The user name or the password is missing or wrong.",
+		http.StatusForbidden: "The role does not allow this, the request is cross-site, " +
+			"or it is remote and logins are not set up.",
+		http.StatusMisdirectedRequest:  "Logins are not set up, and the Host header is not a loopback name.",
+		http.StatusUnprocessableEntity: "A parameter or a field is unknown, missing or out of range.",
+		http.StatusTooManyRequests:     "There were too many failed logins.",
+		http.StatusServiceUnavailable:  "The node is starting or stopping.",
+	}
+	own := causes{}
+	// the body is JSON
+	if strings.HasPrefix(operation, http.MethodPost) && operation != "POST /import" {
+		maps.Copy(all, causes{
+			http.StatusBadRequest:            "The body is missing or is not JSON.",
+			http.StatusRequestEntityTooLarge: "The body has more than 4 MiB or 4,096 JSON values.",
+			http.StatusUnsupportedMediaType:  "The Content-Type is not application/json.",
+		})
+		own[http.StatusServiceUnavailable] = "Too many large requests are in flight."
+	}
+	for _, more := range []causes{own, ownFailures()[operation]} {
+		for status, description := range more {
+			all[status] = strings.TrimSpace(all[status] + " " + description)
+		}
+	}
+	return all
+}
+
+// ownFailures lists the errors that the handlers of the operations return.
+func ownFailures() map[string]causes {
+	const (
+		invalid, notFound, conflict, unavailable = 400, 404, 409, 503
+
+		storeDown  = "The store is unavailable."
+		badFilter  = "The filter is not a valid topic filter."
+		badPage    = "The filter or the page cursor is invalid."
+		badTopic   = "The topic has a wildcard or is otherwise invalid."
+		noClient   = "The client is not connected and has no session."
+		noDelayed  = "No such message is pending."
+		busy       = "Another export or import is running."
+		noTransfer = "This node can neither export nor import."
+		banFailed  = "The change could not be saved, or has not reached the other nodes."
+	)
+	return map[string]causes{
+		"GET /clients":        {invalid: "A filter or the page cursor is invalid.", unavailable: storeDown},
+		"GET /client":         {notFound: noClient, unavailable: storeDown},
+		"GET /client/backlog": {notFound: noClient, conflict: "The client is connected.", unavailable: storeDown},
+		"POST /client/disconnect": {
+			notFound: noClient, conflict: "The client is offline or connected to another node.", unavailable: storeDown,
+		},
+		"DELETE /client":        {notFound: noClient, conflict: "The client is connected to another node.", unavailable: storeDown},
+		"GET /groups":           {unavailable: storeDown},
+		"GET /queues":           {invalid: "The topic is an unescaped plus sign."},
+		"GET /explain":          {invalid: "Both parameters are missing, or the topic is invalid.", unavailable: storeDown},
+		"GET /topics":           {invalid: "The prefix is invalid."},
+		"GET /topic":            {invalid: "The name has an unescaped plus sign as a level."},
+		"GET /retained":         {invalid: badPage, unavailable: storeDown},
+		"GET /retained/count":   {invalid: badFilter, unavailable: storeDown},
+		"DELETE /retained":      {invalid: badFilter, conflict: "The number of messages differs from expect.", unavailable: storeDown},
+		"GET /messages":         {invalid: badFilter, unavailable: "Too many filters are being watched. " + storeDown},
+		"GET /messages/history": {invalid: badPage, unavailable: storeDown},
+		"GET /payload":          {invalid: badTopic, notFound: "The node does not have the message.", unavailable: storeDown},
+		"POST /publish": {
+			invalid: "The topic, the payload or a property is invalid.", unavailable: "The store refused the message.",
+		},
+		"POST /follow":   {invalid: "The rule is empty or invalid, or too many traces are active."},
+		"DELETE /follow": {invalid: "The filter has an unescaped plus sign as a level."},
+		"POST /bans": {
+			invalid: "The value or the reason is invalid.", conflict: "There are too many bans.", unavailable: banFailed,
+		},
+		"DELETE /bans":            {invalid: "The value is invalid.", notFound: "There is no such ban.", unavailable: banFailed},
+		"GET /delayed":            {invalid: badPage, unavailable: storeDown},
+		"GET /delayed/count":      {invalid: badFilter, unavailable: storeDown},
+		"DELETE /delayed":         {invalid: badFilter, conflict: "More messages match than expect allows.", unavailable: storeDown},
+		"GET /delayed/message":    {notFound: noDelayed, unavailable: storeDown},
+		"DELETE /delayed/message": {notFound: noDelayed, unavailable: storeDown},
+		"GET /backup":             {invalid: "The node runs on RocketMQ, so it has no data of its own."},
+		"GET /export":             {notFound: noTransfer, conflict: busy, unavailable: storeDown},
+		"POST /import":            {invalid: "The body is not an export.", notFound: noTransfer, conflict: busy, unavailable: storeDown},
+	}
+}

@@ -1,0 +1,45 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
+)
+
+const jsonLines = "application/x-ndjson"
+
+type importQuery struct {
+	AnyUser bool `query:"anyUser" doc:"Ignore the sessions' owners. Each session then belongs to the first user that resumes it."`
+	Again   bool `query:"again" doc:"Also import the items that an earlier import of this file created and that no longer exist."`
+}
+
+func (api *API) transferRoutes() {
+	streamRoute(api, streamOperation{
+		right: operator.Manage, method: http.MethodGet, path: "/export", produces: jsonLines,
+		summary: "Download all persistent sessions, their pending messages and the retained messages",
+	}, func(ctx context.Context, _ *nothing, s *stream) error {
+		err := api.admin.Export(ctx, s)
+		api.audit(ctx, "export", "sessions and retained messages", err)
+		return err
+	})
+	streamRoute(api, streamOperation{
+		right: operator.Manage, method: http.MethodPost, path: "/import", consumes: jsonLines, produces: jsonLines,
+		summary: "Import an export. The response has a line of progress per second, and ends with a report in which done is true",
+	}, func(ctx context.Context, in *importQuery, s *stream) error {
+		out := json.NewEncoder(s)
+		report, err := api.admin.Import(ctx, s, transfer.ImportOptions{
+			AnyUser: in.AnyUser, Again: in.Again,
+			Progress: func(r transfer.Report) { _ = out.Encode(r) }, // a disconnect cancels ctx
+		})
+		if err != nil {
+			api.audit(ctx, "import", "sessions and retained messages", err)
+			return err
+		}
+		api.audit(ctx, "import", fmt.Sprintf("%d sessions and %d retained messages", report.Sessions, report.Retained), nil)
+		return out.Encode(report)
+	})
+}

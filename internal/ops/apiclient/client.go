@@ -1,0 +1,172 @@
+// Package apiclient calls the HTTP API of one node, on its Unix socket or at its console URL. Its
+// errors are written for the user of a command: they say what to do, and are safe to print.
+package apiclient
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+)
+
+const (
+	// PasswordVariable is the environment variable that holds the password if the URL has none.
+	// It also sets a node's consolePassword, which is the password of defaultUser.
+	PasswordVariable = "ROCKETMQTT_CONSOLE_PASSWORD" //nolint:gosec // a name, not a secret
+	defaultUser      = "admin"
+
+	// DefaultTimeout is the default for Client.Timeout.
+	DefaultTimeout = 30 * time.Second
+	// deleteTimeout is the time that a node allows for deleting millions of messages.
+	deleteTimeout = time.Hour
+	// maxJSONResponse limits the size of a response that is decoded in memory.
+	maxJSONResponse = 256 << 20
+)
+
+// ErrNoLocalNode means that a request failed because the local node's socket is unreachable.
+var ErrNoLocalNode = errors.New("cannot connect to a node")
+
+// Client calls the API of one node.
+type Client struct {
+	// Timeout limits each request, except for streams and deletions.
+	Timeout time.Duration
+
+	http http.Client
+	base *url.URL
+}
+
+// Local returns a client for the node that listens on a Unix socket.
+func Local(socket string) *Client {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		nc, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+		if err != nil {
+			return nil, fmt.Errorf("%w at %s: %w\nrun this command as the broker's user, with the same --conf, --data-dir and --set; "+
+				"rocketmqtt doctor checks whether the broker is running", ErrNoLocalNode, socket, errors.Unwrap(err))
+		}
+		return nc, nil
+	}
+	return newClient(&url.URL{Scheme: "http", Host: "localhost"}, &http.Transport{DialContext: dial})
+}
+
+// Remote returns a client for the node at a console URL. If caFile is not empty, it replaces the
+// system's CAs. password is used if the URL has none.
+func Remote(console, caFile, password string) (*Client, error) {
+	base, err := url.Parse(strings.TrimSuffix(console, "/"))
+	if err != nil || base.Scheme != "http" && base.Scheme != "https" || base.Host == "" {
+		// the URL is not quoted, because it may contain a password
+		return nil, errors.New("--console: want http://host:port or https://host; in a password, write special characters as %XX")
+	}
+	if _, set := base.User.Password(); !set && password != "" {
+		base.User = url.UserPassword(cmp.Or(base.User.Username(), defaultUser), password)
+	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
+	if caFile != "" {
+		if base.Scheme != "https" {
+			return nil, errors.New("--cafile needs a --console URL that begins with https://")
+		}
+		pem, err := os.ReadFile(caFile) //nolint:gosec // the user names the file
+		if err != nil {
+			return nil, fmt.Errorf("--cafile: %w", err)
+		}
+		roots := x509.NewCertPool()
+		if !roots.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("--cafile: %s contains no PEM certificate", caFile)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+	}
+	return newClient(base, transport), nil
+}
+
+func newClient(base *url.URL, transport *http.Transport) *Client {
+	// Following a redirect would turn an action into a GET request, which then seems to succeed.
+	onlyReads := func(_ *http.Request, via []*http.Request) error {
+		if via[0].Method != http.MethodGet || len(via) >= 10 {
+			return http.ErrUseLastResponse
+		}
+		return nil
+	}
+	return &Client{Timeout: DefaultTimeout, base: base, http: http.Client{Transport: transport, CheckRedirect: onlyReads}}
+}
+
+// Close closes the idle connections.
+func (c *Client) Close() { c.http.CloseIdleConnections() }
+
+// Get sends a GET request and decodes the JSON response into out.
+func (c *Client) Get(ctx context.Context, path string, query url.Values, out any) error {
+	return c.call(ctx, c.Timeout, http.MethodGet, path, query, http.NoBody, out)
+}
+
+// Post sends body as JSON and decodes the JSON response into out.
+func (c *Client) Post(ctx context.Context, path string, body, out any) error {
+	text, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	return c.call(ctx, c.Timeout, http.MethodPost, path, nil, bytes.NewReader(text), out)
+}
+
+// Delete sends a DELETE request and decodes the JSON response into out.
+func (c *Client) Delete(ctx context.Context, path string, query url.Values, out any) error {
+	return c.call(ctx, max(c.Timeout, deleteTimeout), http.MethodDelete, path, query, http.NoBody, out)
+}
+
+func (c *Client) call(ctx context.Context, timeout time.Duration, method, path string, query url.Values, body io.Reader, out any) error {
+	late := fmt.Errorf("the node did not respond within %v\nallow more time with --timeout, or run rocketmqtt doctor", timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, late)
+	defer cancel()
+	req, err := c.newRequest(ctx, method, path, query, body)
+	if err != nil {
+		return err
+	}
+	if body != http.NoBody {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	resp, err := c.send(req)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxJSONResponse)).Decode(out); err != nil {
+		return cmp.Or(context.Cause(ctx), fmt.Errorf("cannot read the response: %w\n%s", err, checkURL))
+	}
+	return nil
+}
+
+// newRequest omits parameters whose value is empty, so that a node of an older version rejects only
+// the filters that are really used.
+func (c *Client) newRequest(ctx context.Context, method, path string, query url.Values, body io.Reader) (*http.Request, error) {
+	used := url.Values{}
+	for name := range query {
+		if query.Get(name) != "" {
+			used[name] = query[name]
+		}
+	}
+	at := c.base.JoinPath("/api/v1", path)
+	// a node reads a lone + as a wildcard
+	at.RawQuery = strings.ReplaceAll(used.Encode(), "+", "%20")
+	return http.NewRequestWithContext(ctx, method, at.String(), body)
+}
+
+// send returns the response if its status is 200, and otherwise the node's explanation as an error.
+func (c *Client) send(req *http.Request) (*http.Response, error) {
+	resp, err := c.http.Do(req)
+	if err != nil {
+		return nil, explainTransportError(err)
+	}
+	if resp.StatusCode != http.StatusOK {
+		defer func() { _ = resp.Body.Close() }()
+		return nil, decodeProblem(io.LimitReader(resp.Body, maxJSONResponse), resp.StatusCode, resp.Status)
+	}
+	return resp, nil
+}

@@ -1,0 +1,84 @@
+package apiclient
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+)
+
+const checkURL = "check that --console is the URL of a node's consolePort, or of a proxy for that port"
+
+// Problem is an error that the node reported.
+type Problem struct {
+	Status              int
+	Title, Detail, Hint string
+	Errors              []string
+}
+
+// Error implements error. The first line is the problem, and the second one is the remedy.
+func (p *Problem) Error() string {
+	text := p.Title
+	if len(p.Errors) > 0 {
+		text += ": " + strings.Join(p.Errors, "; ")
+	} else if p.Detail != "" {
+		text += ": " + p.Detail
+	}
+	return strings.TrimSuffix(termtext.Escape(text)+"\n"+termtext.Escape(p.remedy()), "\n")
+}
+
+// remedy returns the node's hint, with commands and flags in place of HTTP requests.
+func (p *Problem) remedy() string {
+	switch p.Status {
+	case http.StatusUnauthorized:
+		return "put the user name into the URL, as in --console https://alice@mqtt-1, and the password into " + PasswordVariable
+	case http.StatusUnprocessableEntity:
+		return "see --help for the values that this command takes; a node of an older version may lack one of the filters"
+	}
+	return strings.NewReplacer(
+		"DELETE /client?id=", "rocketmqtt sessions delete ID",
+		"GET /api/v1/bans", "rocketmqtt bans list",
+		"GET /client?id=", "rocketmqtt clients show ID",
+		"GET /delayed", "rocketmqtt delayed list",
+		"GET /api/v1/openapi.json lists all routes", "the node may be older than this command; rocketmqtt status shows its version",
+		"/readyz", "rocketmqtt status",
+		"send the request to that node", "select that node with --console",
+	).Replace(p.Hint)
+}
+
+// decodeProblem converts the API's problem details to an error. If r holds something else, the
+// response is not from a node, and the error quotes statusLine.
+func decodeProblem(r io.Reader, status int, statusLine string) error {
+	var p Problem
+	if json.NewDecoder(r).Decode(&p) != nil || p.Title == "" {
+		p = Problem{Status: status, Title: "the server responded with " + statusLine, Hint: checkURL}
+	}
+	return &p
+}
+
+// explainTransportError adds a remedy to the error of a request that got no response.
+func explainTransportError(err error) error {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
+		err = wrapped.Err // omit the URL, which may contain a password
+	}
+	switch {
+	case errors.Is(err, ErrNoLocalNode):
+		return err
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return fmt.Errorf("%w\npass the certificate of your CA with --cafile", err)
+	case errors.As(err, new(x509.HostnameError)):
+		return fmt.Errorf("%w\nuse a host name from the certificate in --console", err)
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return fmt.Errorf("%w\nuse http:// in --console, or the URL of a TLS proxy", err)
+	case errors.As(err, new(*net.OpError)), errors.Is(err, io.EOF):
+		return fmt.Errorf("%w\ncheck that the node is running; with --console, also check its consoleAddress and consolePort", err)
+	}
+	return err
+}

@@ -1,0 +1,123 @@
+package console
+
+import (
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+)
+
+type bansPage struct {
+	admin.BanPage
+	After string
+}
+
+func (c *Console) bans(r *http.Request) (string, any, error) {
+	after := r.FormValue("after")
+	return "bans", &bansPage{c.Admin.Bans(after, pageRows), after}, nil
+}
+
+// banPage asks before a ban, and says how many clients each choice would disconnect.
+type banPage struct {
+	Choices []banChoice
+	Back    string
+}
+
+type banChoice struct {
+	Kind, Value string
+	Connected   int  // the matching clients that are connected
+	HereOnly    bool // Connected omits the clients of other nodes
+}
+
+// Key returns the form value of the choice. It is escaped for the reason given at ask.
+func (b banChoice) Key() string { return b.Kind + ":" + url.QueryEscape(b.Value) }
+
+// confirmBan offers the given kind and value or, for a client, its ID, user and address.
+func (c *Console) confirmBan(r *http.Request) (string, any, error) {
+	p := &banPage{Choices: []banChoice{{Kind: r.FormValue("kind"), Value: r.FormValue("value")}}, Back: "/bans"}
+	if id := r.FormValue("client"); id != "" {
+		p.Choices, p.Back = c.banChoices(id), clientPath(id)
+	}
+	for i := range p.Choices {
+		if err := c.countBanned(&p.Choices[i]); err != nil {
+			return "", nil, err
+		}
+	}
+	return "ban", p, nil
+}
+
+func (c *Console) banChoices(id string) []banChoice {
+	var user, address string
+	// A client that flaps or is refused is often known only from its events.
+	if events := c.Admin.Events(admin.EventQuery{Client: id, Limit: 1}).Events; len(events) > 0 {
+		address = events[0].Address
+	}
+	if one, err := c.Admin.Client(id); err == nil {
+		if user = one.User; one.Connection != nil {
+			address = one.Connection.Address
+		}
+	}
+	all := []banChoice{{Kind: "client", Value: id}}
+	if user != "" {
+		all = append(all, banChoice{Kind: "user", Value: user})
+	}
+	if peer, err := netip.ParseAddrPort(address); err == nil && peer.Port() != 0 {
+		all = append(all, banChoice{Kind: "address", Value: peer.Addr().Unmap().String()})
+	}
+	return all
+}
+
+func (c *Console) countBanned(b *banChoice) error {
+	q := &admin.ClientQuery{ClientFilter: admin.ClientFilter{State: "online"}}
+	b.HereOnly = len(c.Admin.Nodes()) > 1
+	switch {
+	case b.Value != "" && b.Kind == "client":
+		if one, err := c.Admin.Client(b.Value); err == nil && one.State == admin.Online {
+			b.Connected = 1
+		}
+		return nil
+	case b.Value != "" && b.Kind == "user":
+		q.User = b.Value
+	case b.Value != "" && b.Kind == "address":
+		q.Address = b.Value
+	default:
+		return &admin.Error{Kind: admin.Invalid, Title: "invalid ban", Hint: "enter a client ID, a user or an address"}
+	}
+	found, err := c.Admin.Clients(q)
+	if err == nil {
+		b.Connected = found.Total
+	}
+	return err
+}
+
+func (c *Console) ban(r *http.Request) (string, error) {
+	kind, escaped, _ := strings.Cut(r.FormValue("key"), ":")
+	value, valueErr := url.QueryUnescape(escaped)
+	seconds, err := strconv.ParseUint(r.FormValue("seconds"), 10, 32)
+	if err != nil || valueErr != nil {
+		return "", &admin.Error{Kind: admin.Invalid, Title: "invalid ban", Hint: "choose what to ban, and for how long"}
+	}
+	_, err = c.Admin.Ban(r.Context(), kind, value, r.FormValue("reason"), api.CallerOf(r.Context()).Name,
+		time.Duration(seconds)*time.Second)
+	c.audit(r, "ban "+kind, value, err)
+	return "/bans?note=banned", err
+}
+
+func (c *Console) confirmLift(r *http.Request) (string, any, error) {
+	return ask(r, &question{
+		Title: "Lift this ban?", Name: r.FormValue("value"), Button: "Lift ban", Back: "/bans",
+		Text: "Matching clients can connect again at once, unless another ban applies to them.",
+	})
+}
+
+func (c *Console) liftBan(r *http.Request) (string, error) {
+	kind, value := r.FormValue("kind"), r.FormValue("value")
+	err := c.Admin.LiftBan(r.Context(), kind, value)
+	c.audit(r, "lift ban of "+kind, value, err)
+	return "/bans?note=lifted", err
+}

@@ -1,0 +1,22 @@
+package console
+
+import "net/http"
+
+// question is the data for the page that asks before a destructive action.
+type question struct {
+	Title  string
+	Name   string // what the action applies to, if it has a name; may be controlled by a client
+	Text   string // the consequences
+	Button string
+	Back   string // where to go instead
+	Action string // the address to post to; by default that of the question itself
+}
+
+// ask returns the page for a question. The action's parameters stay in the URL, because a browser
+// rewrites the line breaks in form fields, which would change a client ID that contains one.
+func ask(r *http.Request, q *question) (string, any, error) {
+	if q.Action == "" {
+		q.Action = r.URL.RequestURI()
+	}
+	return "confirm", q, nil
+}

@@ -1,0 +1,86 @@
+package console
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+)
+
+type delayedPage struct {
+	admin.DelayedSelector
+	*admin.DelayedPage
+	After string
+}
+
+func delayedSelector(r *http.Request) admin.DelayedSelector {
+	return admin.DelayedSelector{Filter: r.FormValue("filter"), Client: r.FormValue("client")}
+}
+
+func (c *Console) delayed(r *http.Request) (string, any, error) {
+	p := &delayedPage{DelayedSelector: delayedSelector(r), After: r.FormValue("after")}
+	var err error
+	if p.DelayedPage, err = c.Admin.Delayed(p.DelayedSelector, p.After, pageRows); err != nil {
+		return "", nil, err
+	}
+	var messages []*admin.Seen
+	for i := range p.Messages {
+		messages = append(messages, &p.Messages[i].Message)
+	}
+	if len(messages) > 0 {
+		api.GuardContent(r.Context(), c.payloadLog, "delayed messages "+p.Filter, messages...)
+	}
+	return "delayed", p, nil
+}
+
+// confirmCancel asks before canceling the message with the given ID, or all that match.
+func (c *Console) confirmCancel(r *http.Request) (string, any, error) {
+	if id := r.FormValue("id"); id != "" {
+		m, err := c.Admin.DelayedByID(id)
+		if err != nil {
+			return "", nil, err
+		}
+		return ask(r, &question{
+			Title: "Cancel this delayed message?", Name: m.Message.Topic, Button: "Cancel message", Back: "/delayed",
+			Text: "It is due at " + moment(m.Due) + ". It will never be published, and its publisher is not notified.",
+		})
+	}
+	s := delayedSelector(r)
+	n, err := c.Admin.CountDelayed(r.Context(), s)
+	if err != nil {
+		return "", nil, err
+	}
+	query := url.Values{"filter": {s.Filter}, "client": {s.Client}}.Encode()
+	if n == 0 {
+		return "", nil, &redirect{"/delayed?" + query}
+	}
+	q := &question{
+		Title: "Cancel " + plural(n, "delayed message") + "?", Name: s.Filter, Button: "Cancel " + plural(n, "message"),
+		Text: "Canceled messages are never published, and their publishers are not notified.",
+		Back: "/delayed?" + query, Action: fmt.Sprintf("/delayed/cancel?%s&expect=%d", query, n),
+	}
+	if s.Client != "" {
+		q.Text = "This applies to the messages from " + s.Client + ". " + q.Text
+	}
+	return ask(r, q)
+}
+
+func (c *Console) cancelDelayed(r *http.Request) (then string, err error) {
+	var done admin.DelayedCancellation
+	if id := r.FormValue("id"); id != "" {
+		done, err = c.Admin.CancelDelayed(r.Context(), id)
+		c.audit(r, "cancel delayed message", id, err)
+	} else {
+		s := delayedSelector(r)
+		expect, _ := strconv.Atoi(r.FormValue("expect")) // 0 cancels nothing
+		done, err = c.Admin.CancelAllDelayed(r.Context(), s, expect)
+		c.audit(r, "cancel delayed messages", fmt.Sprintf("%d with filter %q and client %q", done.Canceled, s.Filter, s.Client), err)
+	}
+	if done.Due > 0 {
+		return "/delayed?note=canceled-late", err
+	}
+	return "/delayed?note=canceled", err
+}

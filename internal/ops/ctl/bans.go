@@ -1,0 +1,70 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// Bans holds the bans commands.
+type Bans struct {
+	List   bansList   `cmd:"" default:"withargs" aliases:"ls" help:"List the active bans (the default)."`
+	Add    bansAdd    `cmd:"" help:"Ban a client ID, a user or a network on all nodes, and disconnect its clients."`
+	Delete bansDelete `cmd:"" aliases:"rm,lift" help:"Lift a ban."`
+}
+
+type bansList struct{ limited }
+
+// Execute implements Command.
+func (c *bansList) Execute(ctx context.Context, e *Env) error {
+	return view[admin.Ban]{"KIND VALUE SINCE EXPIRES BY REASON", func(b *admin.Ban) []string {
+		return []string{b.Kind, b.Value, timestamp(&b.Since), expiry(b.Expires), b.By, b.Reason}
+	}, "No bans."}.printPages(ctx, e, pages{path: "/bans", field: "bans", limit: c.Limit})
+}
+
+// banKey identifies a ban.
+type banKey struct {
+	Kind  string `arg:"" enum:"client,user,address" help:"client, user or address."`
+	Value string `arg:"" help:"Client ID, user name, or IP address or network such as 10.0.0.0/8."`
+}
+
+type bansAdd struct {
+	banKey
+	confirmation
+	For    Duration `placeholder:"TIME" help:"Duration of the ban, such as 30m or 7d. Default: until it is lifted."`
+	Reason string   `placeholder:"TEXT" help:"Note for other operators. The client does not see it."`
+}
+
+// Execute implements Command.
+func (c *bansAdd) Execute(ctx context.Context, e *Env) error {
+	if err := c.confirm(ctx, e, fmt.Sprintf("ban %s %q and close its connections", c.Kind, c.Value)); err != nil {
+		return err
+	}
+	var added object[admin.Ban]
+	body := map[string]any{"kind": c.Kind, "value": c.Value, "reason": c.Reason, "seconds": c.For.in(time.Second)}
+	if err := e.API.Post(ctx, "/bans", body, &added); err != nil {
+		return err
+	}
+	b := &added.value
+	return e.report(added, "banned %s %q%s", b.Kind, b.Value, when(b.Expires != nil, " until "+timestamp(b.Expires)))
+}
+
+type bansDelete struct {
+	banKey
+	confirmation
+}
+
+// Execute implements Command.
+func (c *bansDelete) Execute(ctx context.Context, e *Env) error {
+	if err := c.confirm(ctx, e, fmt.Sprintf("let %s %q connect again", c.Kind, c.Value)); err != nil {
+		return err
+	}
+	var response json.RawMessage
+	if err := e.API.Delete(ctx, "/bans", params("kind", c.Kind, "value", c.Value), &response); err != nil {
+		return err
+	}
+	return e.report(response, "lifted the ban of %s %q", c.Kind, c.Value)
+}

@@ -1,0 +1,142 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// Nodes holds the nodes commands.
+type Nodes struct {
+	List nodesList `cmd:"" default:"withargs" aliases:"ls" help:"List the nodes that share the store (the default)."`
+}
+
+type nodesList struct{}
+
+// Execute implements Command.
+func (*nodesList) Execute(ctx context.Context, e *Env) error {
+	return view[admin.Node]{"NODE SELF LAST-SEEN", func(n *admin.Node) []string {
+		return []string{n.Name + when(n.ID != "", " ("+n.ID+")"), yesNo(n.Self), timestamp(n.Seen)}
+	}, "No nodes."}.printArray(ctx, e, "/nodes", nil)
+}
+
+// Groups holds the groups commands.
+type Groups struct {
+	List groupsList `cmd:"" default:"withargs" aliases:"ls" help:"List the shared subscription groups (the default)."`
+}
+
+type groupsList struct{}
+
+// Execute implements Command.
+func (*groupsList) Execute(ctx context.Context, e *Env) error {
+	return view[admin.Group]{"GROUP MEMBERS UNACKED LAG CLIENTS", func(g *admin.Group) []string {
+		shown := g.Members[:min(len(g.Members), 5)]
+		clients := strings.Join(shown, ", ") + when(g.Count > len(shown), fmt.Sprintf(" and %d more", g.Count-len(shown)))
+		return []string{g.Name, number(g.Count), number(g.Pending), number(g.Lag), clients}
+	}, "No shared subscription groups."}.printArray(ctx, e, "/groups", nil)
+}
+
+// Bridges holds the bridges commands.
+type Bridges struct {
+	List bridgesList `cmd:"" default:"withargs" aliases:"ls" help:"List this node's outgoing bridges (the default)."`
+}
+
+type bridgesList struct{}
+
+// Execute implements Command.
+func (*bridgesList) Execute(ctx context.Context, e *Env) error {
+	return view[admin.Bridge]{"BRIDGE STATE FOR ADDRESS LAG SENT RECEIVED DROPPED ERROR", func(b *admin.Bridge) []string {
+		return []string{
+			b.Name, b.State + when(b.Lagging, ",lagging"), age(&b.Since), b.Address,
+			number(b.Lag), number(b.Sent), number(b.Received), number(b.Dropped), b.Error,
+		}
+	}, "No bridges are configured."}.printArray(ctx, e, "/bridges", nil)
+}
+
+// Settings holds the settings commands.
+type Settings struct {
+	List settingsList `cmd:"" default:"withargs" aliases:"ls" help:"List the settings that the node is running with (the default)."`
+}
+
+type settingsList struct {
+	Search  string `arg:"" optional:"" help:"Part of a key, in any case."`
+	Changed bool   `help:"Omit the settings that have their default value."`
+}
+
+// Execute implements Command.
+func (c *settingsList) Execute(ctx context.Context, e *Env) error {
+	var all []object[admin.Setting]
+	if err := e.API.Get(ctx, "/config", nil, &all); err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(s object[admin.Setting]) bool {
+		isDefault := strings.HasPrefix(s.value.Source, "default") // a reason may follow
+		return !strings.Contains(strings.ToLower(s.value.Key), strings.ToLower(c.Search)) || c.Changed && isDefault
+	})
+	return view[admin.Setting]{"KEY SOURCE VALUE", func(s *admin.Setting) []string {
+		return []string{s.Key, s.Source, s.Value}
+	}, "No settings match."}.printAll(e, all)
+}
+
+// Storage holds the storage commands.
+type Storage struct {
+	Show   storageShow   `cmd:"" default:"withargs" help:"Show the state of the message store (the default)."`
+	Queues storageQueues `cmd:"" help:"List the RocketMQ queues that the node reads, with their offsets."`
+}
+
+type storageShow struct{}
+
+// Execute implements Command.
+func (*storageShow) Execute(ctx context.Context, e *Env) error {
+	var found object[admin.Storage]
+	if err := e.API.Get(ctx, "/storage", nil, &found); err != nil {
+		return err
+	}
+	s := &found.value
+	var d details
+	d.add("Store", s.Kind)
+	d.add("Durability", s.Durability)
+	if l := s.Log; l != nil {
+		d.addf("Log", "%s, %s", plural(l.Messages, "record"), byteSize(l.Bytes))
+		d.add("Complete since", timestamp(&l.Oldest)+when(l.Trimmed, " (older records were deleted)"))
+		d.add("Kept for sessions", when(l.Kept > 0, plural(l.Kept, "older message")))
+		d.add("Retained", number(l.Retained))
+		medium := "Disk"
+		if l.InMemory {
+			medium = "Memory"
+		}
+		d.addf(medium, "%s free, %s reserved%s",
+			byteSize(l.DiskFree), byteSize(l.DiskReserve), when(l.Full, "; full, publishes are refused"))
+		d.addf("Write latency", "%.2f ms", l.Wait*1000)
+	} else {
+		d.add("Resent", plural(s.Resent, "request")+" since startup")
+	}
+	d.add("Refused", plural(s.Refused, "message")+" since startup")
+	for _, b := range s.Brokers {
+		state := strings.NewReplacer("takes messages", "available", "away", "unavailable").Replace(b.State)
+		d.addf("Broker", "%s at %s: %s", b.Name, b.Address, state)
+	}
+	return e.describe(found, d)
+}
+
+type storageQueues struct {
+	Topic string `arg:"" optional:"" help:"RocketMQ topic. Default: all."`
+}
+
+// Execute implements Command.
+func (c *storageQueues) Execute(ctx context.Context, e *Env) error {
+	const maxQueues = 10000 // the route has no pages
+	var all []object[admin.Queue]
+	if err := e.API.Get(ctx, "/queues", params("topic", c.Topic, "limit", fmt.Sprint(maxQueues)), &all); err != nil {
+		return err
+	}
+	if len(all) == maxQueues {
+		defer e.note("note: The node lists at most %s queues. Name a topic to see others.", number(maxQueues))
+	}
+	return view[admin.Queue]{"TOPIC BROKER QUEUE OFFSET", func(q *admin.Queue) []string {
+		return []string{q.Topic, q.Broker, fmt.Sprint(q.Queue), fmt.Sprint(q.Offset)}
+	}, "No queues match. A node lists only those of the topics that it consumes. A standalone node has none."}.printAll(e, all)
+}

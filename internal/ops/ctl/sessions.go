@@ -1,0 +1,75 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// Sessions holds the sessions commands.
+type Sessions struct {
+	List    sessionsList    `cmd:"" default:"withargs" aliases:"ls" help:"List the persistent sessions of all nodes (the default)."`
+	Show    clientsShow     `cmd:"" aliases:"get" help:"Show a session and its subscriptions."`
+	Backlog sessionsBacklog `cmd:"" help:"Show the messages that are waiting for an offline client."`
+	Delete  sessionsDelete  `cmd:"" aliases:"rm" help:"Delete a session with its subscriptions and pending messages, and disconnect its client."`
+}
+
+type sessionsList struct {
+	clientFilters
+	Offline bool `help:"Only sessions whose client is not connected."`
+}
+
+// Execute implements Command.
+func (c *sessionsList) Execute(ctx context.Context, e *Env) error {
+	state := "persistent"
+	if c.Offline {
+		state = "offline"
+	}
+	return view[admin.ClientEntry]{"CLIENT STATE USER NODE EXPIRES", func(c *admin.ClientEntry) []string {
+		return []string{c.ID, stateName(c.State), c.User, c.Node, when(c.State == admin.Offline, expiry(c.Expires))}
+	}, "No sessions" + when(c.Search != "", fmt.Sprintf(" like %q", c.Search)) + " were found."}.printPages(ctx, e, c.pages("state", state))
+}
+
+type sessionsBacklog struct {
+	ID    string `arg:"" help:"Client ID."`
+	Limit uint   `short:"n" default:"20" help:"Number of messages to show, oldest first."`
+}
+
+// Execute implements Command.
+func (c *sessionsBacklog) Execute(ctx context.Context, e *Env) error {
+	var found object[admin.Backlog]
+	if err := e.API.Get(ctx, "/client/backlog", params("id", c.ID, "limit", fmt.Sprint(c.Limit)), &found); err != nil {
+		return err
+	}
+	b := &found.value
+	defer e.notes(b.Notes)
+	err := e.report(found, "%s%s pending, %s, %s sent but not acknowledged",
+		when(!b.Exact, "at least "), plural(b.Count, "message"), byteSize(b.Bytes), number(b.Unacknowledged))
+	if err != nil || e.JSON || len(b.Messages) == 0 {
+		return err
+	}
+	entries := make([]object[admin.Seen], len(b.Messages))
+	for i, m := range b.Messages {
+		entries[i].value = m
+	}
+	return messageView("").printAll(e, entries)
+}
+
+type sessionsDelete struct {
+	confirmation
+	ID string `arg:"" help:"Client ID."`
+}
+
+// Execute implements Command.
+func (c *sessionsDelete) Execute(ctx context.Context, e *Env) error {
+	if err := c.confirm(ctx, e, fmt.Sprintf("delete the session of client %q and its pending messages", c.ID)); err != nil {
+		return err
+	}
+	var response json.RawMessage
+	if err := e.API.Delete(ctx, "/client", params("id", c.ID), &response); err != nil {
+		return err
+	}
+	return e.report(response, "deleted the session of client %q", c.ID)
+}

@@ -1,0 +1,114 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// Status is the status command.
+type Status struct{}
+
+// The exit statuses of Status. 2 is taken by usage errors.
+const (
+	exitFailing  ExitStatus = 1
+	exitDegraded ExitStatus = 3
+)
+
+// Help returns the text that is printed after the usage line.
+func (*Status) Help() string {
+	return "Exits with status 0 if the node is healthy, 3 if it serves clients but has a problem, " +
+		"and 1 if it does not serve clients, does not accept messages, or cannot be reached."
+}
+
+// Execute implements Command.
+func (*Status) Execute(ctx context.Context, e *Env) error {
+	var found object[admin.Overview]
+	if err := e.API.Get(ctx, "/overview", nil, &found); err != nil {
+		return err
+	}
+	o, r := &found.value, &found.value.Rates
+	health, result := "failing", error(exitFailing)
+	switch o.Health {
+	case "well":
+		health, result = "healthy", nil
+	case "look":
+		health, result = "degraded", exitDegraded
+	}
+	var d details
+	d.add("Health", health)
+	for _, p := range o.Problems {
+		d.add("Problem", join(": ", p.Name, p.Text))
+		d.add("  Remedy", p.Hint)
+	}
+	d.add("Node", o.Node)
+	d.add("Version", o.Version)
+	d.addf("Started", "%s (%s ago)", timestamp(&o.Started), age(&o.Started))
+	d.add("Store", join("; ", o.Store, o.Durability))
+	d.addf("Clients", "%s on this node, with %s", number(o.Clients), plural(o.Subscriptions, "subscription"))
+	d.addf("Sessions", "%s persistent, %s offline", number(o.Sessions), number(o.Offline))
+	d.add("Retained", number(o.Retained))
+	d.addf("Messages", "in %s/s, out %s/s, refused %s/s, dropped %s/s",
+		perSecond(r.Received), perSecond(r.Sent), perSecond(r.PublishesRefused), perSecond(r.Dropped))
+	d.addf("Connections", "accepted %s/s, refused %s/s", perSecond(r.Connects), perSecond(r.Refused))
+	d.addf("Delivery", "%s catching up, largest lag %s, %s unacknowledged", number(o.Behind), number(o.Lag), number(o.Unacknowledged))
+	return cmp.Or(e.describe(found, d), result)
+}
+
+// Stats is the stats command.
+type Stats struct {
+	Span   string   `enum:"hour,day" default:"hour" help:"The last hour in steps of 10 seconds, or the last day in steps of a minute."`
+	Series []string `arg:"" optional:"" help:"Series to print, such as clients, received, sent, lag or memory. Default: all."`
+}
+
+// Help returns the text that is printed after the usage line.
+func (*Stats) Help() string {
+	return "Messages, bytes and connections are rates per second, cpu is in cores, and memory is in bytes. " +
+		"The node keeps these figures in memory, so they begin at its startup."
+}
+
+// Execute implements Command.
+func (c *Stats) Execute(ctx context.Context, e *Env) error {
+	var all admin.Series
+	if err := e.API.Get(ctx, "/history", params("span", c.Span), &all); err != nil {
+		return err
+	}
+	known, names := slices.Sorted(maps.Keys(all.Values)), c.Series
+	if len(names) == 0 {
+		names = known
+	}
+	chosen := admin.Series{Times: all.Times, Values: map[string][]float32{}}
+	for _, name := range names {
+		if !slices.Contains(known, name) || len(all.Values[name]) != len(all.Times) {
+			return UsageError(fmt.Sprintf("the node has no series %q\nchoose from %q", name, strings.Join(known, " ")))
+		}
+		chosen.Values[name] = all.Values[name]
+	}
+	if e.JSON {
+		return e.printJSON(chosen)
+	}
+	if len(all.Times) == 0 {
+		e.note("The node has not taken a sample yet.")
+		return nil
+	}
+	var t table
+	t.add(append([]string{"TIME"}, names...)...)
+	for i, at := range all.Times {
+		row := []string{timestamp(new(time.Unix(at, 0)))}
+		for _, name := range names {
+			if v := float64(all.Values[name][i]); v < 100 {
+				row = append(row, fmt.Sprintf("%.3g", v))
+			} else {
+				row = append(row, perSecond(v))
+			}
+		}
+		t.add(row...)
+	}
+	return e.write(t.flush())
+}

@@ -1,0 +1,103 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
+)
+
+// Top is the top command.
+type Top struct {
+	Sort  string `enum:"lag,in,out,unacked" default:"lag" help:"Sort clients by lag, in, out or unacked."`
+	Count int    `short:"n" default:"20" help:"Number of clients to show."`
+	Once  bool   `help:"Print once and exit. This is the default if the output is not a terminal."`
+}
+
+// topInterval is the time between two refreshes.
+const topInterval = 2 * time.Second
+
+// Help returns the text that is printed after the usage line.
+func (*Top) Help() string {
+	return "Queries the running node. LAG is the number of log records by which a client is behind, " +
+		"including records of other topics. UNACKED is the number of messages that it has not acknowledged."
+}
+
+// topStats holds the data that top displays.
+type topStats struct {
+	Overview admin.Overview `json:"overview"`
+	Nodes    []admin.Node   `json:"nodes"`
+	Clients  []admin.Busy   `json:"clients"`
+}
+
+// Execute implements Command.
+func (t *Top) Execute(ctx context.Context, e *Env) error {
+	const home = "\x1b[H\x1b[J" // moves the cursor to the top and clears the screen
+	live := !t.Once && e.Terminal
+	for {
+		found, err := t.fetchStats(ctx, e.API)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil:
+			return err
+		case e.JSON:
+			return e.printJSON(found)
+		}
+		if err := e.write(when(live, home) + found.String()); err != nil || !live || !wait(ctx, topInterval) {
+			return err
+		}
+	}
+}
+
+func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client) (*topStats, error) {
+	var found topStats
+	by := map[string]string{"lag": admin.ByLag, "in": admin.ByReceived, "out": admin.BySent, "unacked": admin.ByUnacknowledged}[t.Sort]
+	if err := a.Get(ctx, "/overview", nil, &found.Overview); err != nil {
+		return nil, err
+	}
+	if err := a.Get(ctx, "/nodes", nil, &found.Nodes); err != nil {
+		return nil, err
+	}
+	if err := a.Get(ctx, "/clients/top", url.Values{"by": {by}, "limit": {fmt.Sprint(t.Count)}},
+		&found.Clients); err != nil || len(found.Clients) > 0 {
+		return &found, err
+	}
+	// the chosen sort order yields no clients, so show the clients that receive the most messages
+	return &found, a.Get(ctx, "/clients/top", url.Values{"by": {admin.BySent}, "limit": {fmt.Sprint(t.Count)}}, &found.Clients)
+}
+
+// String renders one screen.
+func (f *topStats) String() string {
+	var b strings.Builder
+	o := &f.Overview
+	fmt.Fprintf(&b, "%s  %s clients  in %s/s  out %s/s  lag %s  unacked %s", plural(len(f.Nodes), "node"), number(o.Clients),
+		perSecond(o.Rates.Received), perSecond(o.Rates.Sent), number(o.Lag), number(o.Unacknowledged))
+	if o.Rates.Dropped > 0 {
+		fmt.Fprintf(&b, "  dropped %s/s", perSecond(o.Rates.Dropped))
+	}
+	if len(f.Nodes) > 1 {
+		b.WriteString("  (this node only)")
+	}
+	b.WriteString("\n")
+	for _, p := range o.Problems {
+		fmt.Fprintf(&b, "%s\n    %s\n", termtext.Escape(p.Text), termtext.Escape(p.Hint))
+	}
+	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
+	if len(f.Clients) > 0 {
+		// writes to a strings.Builder cannot fail
+		_, _ = fmt.Fprintln(table, "IN/s\tOUT/s\tLAG\tUNACKED\t  CLIENT")
+	}
+	for _, c := range f.Clients {
+		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t  %s\n",
+			perSecond(c.Received), perSecond(c.Sent), number(c.Lag), number(c.Unacknowledged), termtext.Escape(c.ID))
+	}
+	_ = table.Flush()
+	return b.String()
+}

@@ -1,0 +1,129 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// Trace holds the trace commands.
+type Trace struct {
+	List  traceList  `cmd:"" default:"withargs" aliases:"ls" help:"List the active traces (the default)."`
+	Start traceStart `cmd:"" help:"Trace the messages of a client or a topic on this node for a few minutes."`
+	Show  traceShow  `cmd:"" help:"Show each step of the traced messages, oldest message first."`
+	Stop  traceStop  `cmd:"" help:"Stop a trace. The messages that it has recorded are kept."`
+}
+
+// traces is admin.Following with the JSON text of each entry.
+type traces struct {
+	Rules    []object[admin.FollowRule]
+	Messages []object[admin.FollowedMessage]
+}
+
+func getTraces(ctx context.Context, e *Env, limit uint) (found traces, err error) {
+	err = e.API.Get(ctx, "/follow", params("limit", fmt.Sprint(limit)), &found)
+	return found, err
+}
+
+type traceList struct{}
+
+// Execute implements Command.
+func (*traceList) Execute(ctx context.Context, e *Env) error {
+	found, err := getTraces(ctx, e, 1)
+	if err != nil {
+		return err
+	}
+	return view[admin.FollowRule]{"CLIENT TOPIC UNTIL", func(r *admin.FollowRule) []string {
+		return []string{r.Client, r.Filter, timestamp(&r.Until)}
+	}, "No trace is active. Start one with rocketmqtt trace start."}.printAll(e, found.Rules)
+}
+
+// traceRule identifies a trace.
+type traceRule struct {
+	Client string `placeholder:"ID" help:"Client ID of a publisher or a subscriber."`
+	Topic  string `short:"t" aliases:"filter" placeholder:"FILTER" help:"Topic or topic filter."`
+}
+
+// Validate is called by kong.
+func (r *traceRule) Validate() error {
+	if r.Client == "" && r.Topic == "" {
+		return errors.New("specify --client, --topic or both")
+	}
+	return nil
+}
+
+func (r *traceRule) describe() string {
+	return join(" and ", when(r.Client != "", fmt.Sprintf("client %q", r.Client)), when(r.Topic != "", fmt.Sprintf("topic %q", r.Topic)))
+}
+
+type traceStart struct {
+	traceRule
+	For Duration `default:"10m" help:"Duration of the trace, from 1m to 1h."`
+}
+
+// Execute implements Command.
+func (c *traceStart) Execute(ctx context.Context, e *Env) error {
+	if time.Duration(c.For) > time.Hour {
+		return UsageError("--for: a trace lasts at most 1h")
+	}
+	var rule object[admin.FollowRule]
+	body := map[string]any{"client": c.Client, "filter": c.Topic, "minutes": c.For.in(time.Minute)}
+	if err := e.API.Post(ctx, "/follow", body, &rule); err != nil {
+		return err
+	}
+	return e.report(rule, "tracing %s until %s; see rocketmqtt trace show", c.describe(), timestamp(&rule.value.Until))
+}
+
+type traceStop struct{ traceRule }
+
+// Execute implements Command.
+func (c *traceStop) Execute(ctx context.Context, e *Env) error {
+	found, err := getTraces(ctx, e, 1)
+	if err != nil {
+		return err
+	}
+	// The node accepts a rule that it does not have, so a typo would leave the trace running.
+	if !slices.ContainsFunc(found.Rules, func(r object[admin.FollowRule]) bool {
+		return r.value.Client == c.Client && r.value.Filter == c.Topic
+	}) {
+		return fmt.Errorf("there is no trace of %s\nrocketmqtt trace list shows the active traces", c.describe())
+	}
+	var response json.RawMessage
+	if err := e.API.Delete(ctx, "/follow", params("client", c.Client, "filter", c.Topic), &response); err != nil {
+		return err
+	}
+	return e.report(response, "stopped tracing %s", c.describe())
+}
+
+type traceShow struct {
+	Limit uint `short:"n" default:"1000" help:"Show only the last N messages."`
+}
+
+// Execute implements Command.
+func (c *traceShow) Execute(ctx context.Context, e *Env) error {
+	found, err := getTraces(ctx, e, c.Limit)
+	if err != nil {
+		return err
+	}
+	slices.Reverse(found.Messages)
+	if e.JSON || len(found.Messages) == 0 {
+		empty := "No messages have been traced." + when(len(found.Rules) == 0, " Start a trace with rocketmqtt trace start.")
+		return view[admin.FollowedMessage]{empty: empty}.printAll(e, found.Messages)
+	}
+	var t table
+	t.add("MESSAGE", "TIME", "AFTER", "TOPIC", "STEP", "CLIENT", "QOS", "DETAILS")
+	for i := range found.Messages {
+		m := &found.Messages[i].value
+		for _, s := range m.Steps {
+			after := fmt.Sprintf("%.3fms", s.Time.Sub(m.Steps[0].Time).Seconds()*1000)
+			details := join("; ", s.Detail, when(s.Kind == "stored", m.Place))
+			t.add(fmt.Sprint(i+1), timestamp(&s.Time), after, m.Topic, s.Kind, s.Client, qos(s.QoS), details)
+		}
+	}
+	return e.write(t.flush())
+}

@@ -1,0 +1,146 @@
+// Package dynsec converts the configuration of mosquitto's dynamic security plugin,
+// dynamic-security.json, to a password file and an ACL file. The result never grants more than the
+// plugin does. Where the ACL format cannot express a rule, it grants less, and says so.
+package dynsec
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// ErrInvalid is wrapped by the errors of Convert.
+var ErrInvalid = errors.New("not a valid dynamic-security.json")
+
+// config is the file. Like the plugin's parser, encoding/json ignores the case of names.
+type config struct {
+	DefaultACLAccess *struct{ PublishClientSend, PublishClientReceive, Subscribe bool }
+	Clients          []user
+	Groups           []group
+	Roles            []role
+	AnonymousGroup   string
+
+	roles  map[string]*role
+	groups map[string]*group
+	member map[string][]reference // the groups of each user
+}
+
+type user struct {
+	Username        string
+	ClientID        *string
+	Disabled        bool
+	Password, Salt  string
+	Iterations      int
+	EncodedPassword string `json:"encoded_password"` // mosquitto 2.1
+	Roles           []reference
+}
+
+type group struct {
+	Groupname string
+	Roles     []reference
+	Clients   []reference
+}
+
+type role struct {
+	Rolename string
+	// mosquitto 2.1 refuses all subscriptions with wildcards if this is false.
+	AllowWildcardSubs *bool
+	ACLs              []entry
+}
+
+// reference names a role or a user. In config.member, Rolename holds the name of a group.
+type reference struct {
+	Rolename, Username string
+	Priority           *int
+}
+
+type entry struct {
+	ACLType, Topic string
+	Priority       int
+	Allow          bool
+}
+
+// Matches reports whether a file that begins with the given bytes looks like the plugin's.
+func Matches(start []byte) bool {
+	return bytes.HasPrefix(bytes.TrimLeft(start, "\ufeff \t\r\n"), []byte("{")) &&
+		slices.ContainsFunc([]string{`"clients"`, `"defaultACLAccess"`, `"roles"`, `"groups"`},
+			func(key string) bool { return bytes.Contains(start, []byte(key)) })
+}
+
+func parse(text []byte) (*config, error) {
+	c := &config{roles: map[string]*role{}, groups: map[string]*group{}, member: map[string][]reference{}}
+	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), c); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	if c.DefaultACLAccess == nil && !slices.ContainsFunc(c.Clients, func(u user) bool { return u.Username != "" }) {
+		return nil, fmt.Errorf("%w: it has neither clients nor defaultACLAccess", ErrInvalid)
+	}
+	// The first definition of a name counts.
+	for i := range c.Roles {
+		if r := &c.Roles[i]; c.roles[r.Rolename] == nil {
+			c.roles[r.Rolename] = r
+		}
+	}
+	for i := range c.Groups {
+		g := &c.Groups[i]
+		if g.Groupname == "" || c.groups[g.Groupname] != nil {
+			continue
+		}
+		c.groups[g.Groupname] = g
+		for _, m := range g.Clients {
+			c.member[m.Username] = append(c.member[m.Username], reference{Rolename: g.Groupname, Priority: m.Priority})
+		}
+	}
+	return c, nil
+}
+
+// inOrder returns the names of roles or groups in the order in which the plugin checks them: by
+// descending priority, and then by name.
+func inOrder(refs []reference) (names []string) {
+	priority := func(r reference) int { return *cmp.Or(r.Priority, new(-1)) }
+	seen := map[string]bool{"": true}
+	refs = slices.DeleteFunc(slices.Clone(refs), func(r reference) bool {
+		repeated := seen[r.Rolename]
+		seen[r.Rolename] = true
+		return repeated
+	})
+	slices.SortFunc(refs, func(a, b reference) int {
+		return cmp.Or(cmp.Compare(priority(b), priority(a)), cmp.Compare(a.Rolename, b.Rolename))
+	})
+	for _, r := range refs {
+		names = append(names, r.Rolename)
+	}
+	return names
+}
+
+// rolesOf returns a client's own roles, followed by the roles of its groups.
+func (c *config) rolesOf(own, groups []reference) (roles []*role) {
+	names := inOrder(own)
+	for _, name := range inOrder(groups) {
+		if g := c.groups[name]; g != nil {
+			names = append(names, inOrder(g.Roles)...)
+		}
+	}
+	for _, name := range names {
+		if r := c.roles[name]; r != nil {
+			roles = append(roles, r)
+		}
+	}
+	return roles
+}
+
+// entries returns the role's ACLs of one type, in the order in which the plugin checks them.
+func (r *role) entries(aclType string) (list []entry) {
+	seen := map[string]bool{}
+	for _, e := range r.ACLs {
+		if strings.EqualFold(e.ACLType, aclType) && !seen[e.Topic] {
+			seen[e.Topic], list = true, append(list, e)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b entry) int { return cmp.Compare(b.Priority, a.Priority) })
+	return list
+}

@@ -1,0 +1,128 @@
+package dynsec
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+)
+
+// Result holds the converted files.
+type Result struct {
+	Passwords, ACL []byte
+	Users          int // in the password file
+	LeftOut        []LeftOut
+}
+
+// LeftOut describes something that the plugin allows and the files do not.
+type LeftOut struct{ What, Name, Reason string }
+
+const reasonNarrowed = "an ACL file cannot express a grant that overrides a denial, a denial of only reading or only writing, " +
+	"or a topic with %c or %u, so some access was removed; review the section"
+
+type converter struct {
+	*config
+	passwords, acl bytes.Buffer
+	result         Result
+}
+
+// Convert converts the contents of a dynamic-security.json.
+func Convert(text []byte) (*Result, error) {
+	cfg, err := parse(text)
+	if err != nil {
+		return nil, err
+	}
+	c := converter{config: cfg}
+	const banner = "# Converted from dynamic-security.json by rocketmqtt import.\n"
+	c.passwords.WriteString(banner)
+	c.acl.WriteString(banner + "\n# Anonymous clients, if they may connect.\n")
+	c.writeRules("(anonymous)", c.rolesOf(nil, []reference{{Rolename: c.AnonymousGroup}}))
+	seen := map[string]bool{}
+	for i := range c.Clients {
+		if u := &c.Clients[i]; !seen[u.Username] {
+			seen[u.Username] = true
+			c.writeUser(u)
+		}
+	}
+	c.result.Passwords, c.result.ACL = c.passwords.Bytes(), c.acl.Bytes()
+	return &c.result, nil
+}
+
+func (c *converter) leaveOut(what, name, reason string) {
+	c.result.LeftOut = append(c.result.LeftOut, LeftOut{what, name, reason})
+}
+
+func (c *converter) writeUser(u *user) {
+	switch {
+	case u.Disabled:
+		c.leaveOut("user", u.Username, "it is disabled")
+		return
+	case auth.CheckUserName(u.Username) != nil:
+		c.leaveOut("user", u.Username, "a password file cannot hold its name")
+		return
+	}
+	line := u.Username + ":" + cmp.Or(u.EncodedPassword, fmt.Sprintf("$7$%d$%s$%s", u.Iterations, u.Salt, u.Password))
+	if u.ClientID != nil {
+		line += auth.TieToClientID(*u.ClientID)
+	}
+	_, err := auth.ParsePasswords([]byte(line))
+	switch {
+	case u.Password == "" && u.EncodedPassword == "": // it may authenticate with a certificate
+		c.leaveOut("password", u.Username, "the user has none; only its rules were converted")
+	case err != nil || bytes.ContainsAny([]byte(line), "\r\n"):
+		c.leaveOut("user", u.Username, "its password hash or client ID is invalid")
+		return
+	default:
+		c.passwords.WriteString(line + "\n")
+		c.result.Users++
+	}
+	fmt.Fprintf(&c.acl, "\nuser %s\n", u.Username)
+	c.writeRules(u.Username, c.rolesOf(u.Roles, c.member[u.Username]))
+}
+
+func (c *converter) writeRules(name string, roles []*role) {
+	dollar := dollarLevels(roles)
+	var send, receive []entry
+	for _, r := range roles {
+		send = append(send, r.entries("publishClientSend")...)
+		receive = append(receive, r.entries("publishClientReceive")...)
+	}
+	var sendDefault, receiveDefault, subscribeDefault []string
+	if d := c.DefaultACLAccess; d != nil {
+		sendDefault = everything(d.PublishClientSend, dollar[1:]) // clients cannot publish to $SYS
+		receiveDefault, subscribeDefault = everything(d.PublishClientReceive, dollar), everything(d.Subscribe, dollar)
+	}
+	write := evaluate(send, sendDefault)
+	read := intersect(evaluate(subscribeRules(roles, dollar), subscribeDefault), evaluate(receive, receiveDefault))
+	if write.narrowed || read.narrowed || write.isRestrictedBy(read) || read.isRestrictedBy(write) {
+		c.leaveOut("rule set", name, reasonNarrowed)
+	}
+	deny := slices.Concat(write.deny, read.deny)
+	slices.Sort(deny)
+	for _, lines := range []struct {
+		access  string
+		filters []string
+	}{{"deny", slices.Compact(deny)}, {"read", read.allow}, {"write", write.allow}} {
+		for _, filter := range lines.filters {
+			fmt.Fprintf(&c.acl, "topic %s %s\n", lines.access, filter)
+		}
+	}
+}
+
+// everything returns the filters of a default access.
+func everything(allowed bool, dollar []string) (filters []string) {
+	if !allowed {
+		return nil
+	}
+	for _, first := range dollar {
+		filters = append(filters, first+"/#")
+	}
+	return append(filters, "#")
+}
+
+// isRestrictedBy reports whether the denials of the other direction take topics away from a.
+func (a *access) isRestrictedBy(other access) bool {
+	return slices.ContainsFunc(other.deny, func(d string) bool { return overlapsAny(a.allow, d) && !coveredBy(a.deny, d) })
+}

@@ -1,0 +1,143 @@
+package transfer
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
+)
+
+// exporter is one run of Export.
+type exporter struct {
+	Options
+	ctx   context.Context
+	w     *exportfile.Writer[store.Position]
+	clock clock
+}
+
+// Export writes all persistent sessions, shared subscriptions and retained messages to w. Each
+// session is consistent in itself, but on a running node they are read one after the other.
+func (t *Transfer) Export(ctx context.Context, w io.Writer) error {
+	source := "rocketmqtt, standalone"
+	if c := t.opts.Cluster; c != nil {
+		if err := c.CheckComplete(); err != nil {
+			return err
+		}
+		source = "rocketmqtt, on RocketMQ"
+	}
+	header := exportfile.Header{ID: rand.Text(), Created: time.Now().UTC().Truncate(time.Second), Source: source}
+	e := &exporter{Options: t.opts, ctx: ctx, w: exportfile.NewWriter[store.Position](w, header), clock: t.clock()}
+	// Delayed messages and groups come before the sessions. A message that is published in between,
+	// or a QoS 2 delivery that starts, is then exported twice instead of not at all.
+	for _, step := range []func() error{e.writeDelayed, e.writeGroups, e.writeSessions, e.writeRetained} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return e.w.Finish()
+}
+
+func (e *exporter) writeSessions() error {
+	for q := (store.ClientQuery{Limit: 1000}); ; {
+		found, next, err := e.Store.Clients(&q)
+		if err != nil {
+			return err
+		}
+		for _, c := range found {
+			s, err := e.Store.Load(c.Client)
+			if err == nil && s != nil {
+				err = errors.Join(e.ctx.Err(), e.writeSession(s))
+			}
+			if err != nil {
+				return fmt.Errorf("session %.200q: %w", c.Client, err)
+			}
+		}
+		if q.After = next; next == "" {
+			return nil
+		}
+	}
+}
+
+func (e *exporter) writeSession(s *store.Session) error {
+	if s.Will != nil && s.WillAt != 0 {
+		if err := e.w.LeaveOut(aWill, s.Client, "wills are not exported, and a client sets its will again when it connects"); err != nil {
+			return err
+		}
+	}
+	out := &exportfile.Session{
+		Client: s.Client, User: s.Principal, Expiry: s.Expiry, Expires: e.clock.toFile(s.ExpiresAt), Received: s.Received,
+	}
+	switch {
+	case s.Expiry == 0 || hasPassed(out.Expires):
+		return nil
+	case s.Principal == carrier.Importing:
+		return e.w.LeaveOut(aSession, s.Client, "its import has not finished")
+	case s.Principal == carrier.AnyUser:
+		out.User, out.AnyUser = "", true
+	}
+	for i := range s.Subscriptions {
+		if sub := &s.Subscriptions[i]; sub.Filter != store.P2P && !carrier.IsTopic(sub.Filter) {
+			out.Subscriptions = append(out.Subscriptions, exportfile.Subscription{
+				Filter: sub.Filter, QoS: sub.QoS, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
+				RetainHandling: sub.RetainHandling, ID: sub.ID, RetainedPending: sub.Replay,
+			})
+		}
+	}
+	if err := e.w.Write(exportfile.Record{Session: out}); err != nil {
+		return err
+	}
+	return e.writeBacklog(newSessionReader(s))
+}
+
+// writePending writes a delivery of rec, unless the message has expired.
+func (e *exporter) writePending(p exportfile.Pending, rec *store.Record) error {
+	// A QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7].
+	if hasPassed(e.clock.toFile(rec.Expires)) && (p.QoS != 2 || p.PacketID == 0) {
+		return nil
+	}
+	return e.w.WritePending(p, rec.Position, func() (exportfile.Content, error) { return e.contentOf(rec) })
+}
+
+func (e *exporter) contentOf(rec *store.Record) (exportfile.Content, error) {
+	return exportfile.NewContent(rec.Topic, rec.Payload, rec.Forward, e.clock.toFile(rec.Expires))
+}
+
+func (e *exporter) writeRetained() error {
+	if !e.Retain {
+		return e.w.LeaveOut(aRetained, "#", "retained messages are disabled, so any that are stored were not read (enableMetaModule)")
+	}
+	// The embedded store makes a QoS 0 message visible only after it has been acknowledged.
+	var end []store.Position
+	if e.Cluster == nil {
+		var err error
+		if end, err = e.Store.Watch("#"); err != nil {
+			return err
+		}
+		e.Store.Unwatch("#")
+	}
+	for after := ""; ; {
+		recs, next, err := e.Store.FindRetained(store.AllRetained, after, end, cursor.PageBytes)
+		if err = errors.Join(err, e.ctx.Err()); err != nil {
+			return err
+		}
+		for i := range recs {
+			c, err := e.contentOf(&recs[i])
+			if err == nil {
+				err = e.w.Write(exportfile.Record{Retained: &exportfile.Retained{Content: c, QoS: recs[i].QoS, Origin: recs[i].Origin}})
+			}
+			if err != nil {
+				return fmt.Errorf("retained message %.200q: %w", recs[i].Topic, err)
+			}
+		}
+		if after = next; next == "" {
+			return nil
+		}
+	}
+}

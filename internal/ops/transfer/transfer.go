@@ -1,0 +1,126 @@
+// Package transfer exports a store's sessions and retained messages to a file, and imports them
+// from one. It works on both stores, with or without a running node. docs/design/import.md explains
+// how an imported session gets exactly its own messages from a shared log.
+package transfer
+
+import (
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Store is the part of a store that transfers use.
+type Store interface {
+	store.Store
+	store.Directory
+	store.Importer
+}
+
+// Cluster is the additional state of a clustered store; see changelog.Changelog.
+type Cluster interface {
+	WholeShare(filter string) (*store.Share, error)
+	CheckComplete() error
+	HasLegacyNodes() bool
+}
+
+// Options configure a Transfer.
+type Options struct {
+	Store   Store
+	Cluster Cluster // nil for the embedded store
+	Groups  *share.Groups
+	// Reserve is session.Manager.Reserve, or nil if no clients can connect to this process.
+	Reserve func(client string) (release func())
+	// Now is the clock by which the store expires data.
+	Now func() time.Time
+	// Dir is where imports keep their journals and temporary files. It is created when needed.
+	Dir string
+	// NoJournal turns the journals off. It is for a store that is not persistent.
+	NoJournal bool
+
+	Retain           bool // retained messages are enabled
+	P2P              bool // see session.Options
+	MaxSessions      int64
+	MaxSubscriptions int
+	MaxSessionExpiry time.Duration // negative for no limit
+	MaxDelayed       delayed.Limits
+}
+
+// Transfer exports from and imports into one store. It is safe for concurrent use.
+type Transfer struct {
+	opts      Options
+	importing sync.Mutex // held during an import; never waited for
+}
+
+// New returns a Transfer for a store that has been started.
+func New(o Options) *Transfer {
+	if o.Reserve == nil {
+		var reserved sync.Map // a file may list a client ID twice
+		o.Reserve = func(client string) func() {
+			if _, taken := reserved.LoadOrStore(client, nil); taken {
+				return nil
+			}
+			return func() { reserved.Delete(client) }
+		}
+	}
+	return &Transfer{opts: o}
+}
+
+// StartWithoutNode starts a store that no session.Manager uses, and returns its groups.
+func StartWithoutNode(s store.Store, log *slog.Logger) (*share.Groups, error) {
+	s.Start(store.Events{})
+	// The groups have no connected members, so their tasks and counters are never used.
+	return share.Load(share.Options{
+		Store: s, Router: router.New(), Log: throttle.New(log, time.Minute, time.Now), Task: func(func() bool) func() { return func() {} },
+	})
+}
+
+// clock converts between the system clock, which a file uses, and the store's clock. The embedded
+// store ignores jumps of the system clock, so the two can differ by years.
+type clock struct{ storeAhead time.Duration }
+
+func (t *Transfer) clock() clock {
+	// Rounding hides the time between the two calls. Round(0) drops the monotonic reading.
+	return clock{time.Until(t.opts.Now().Round(0)).Round(time.Second)}
+}
+
+// toFile converts a store time in Unix milliseconds. 0 becomes the zero Time.
+func (c clock) toFile(ms int64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	const latest = 253_000_000_000_000 // RFC 3339 ends with the year 9999
+	return time.UnixMilli(min(max(ms, 0), latest)).Add(-c.storeAhead).UTC()
+}
+
+// toStore is the inverse of toFile.
+func (c clock) toStore(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return max(t.Add(c.storeAhead).UnixMilli(), 1)
+}
+
+func hasPassed(t time.Time) bool { return !t.IsZero() && time.Now().After(t) }
+
+// completion adapts a function to store.Completion.
+type completion func(at store.Position, err error)
+
+// Appended implements store.Completion.
+func (f completion) Appended(_ uint64, at store.Position, err error) { f(at, err) }
+
+// await starts a write and waits for its result.
+func await(write func(done store.Completion)) (at store.Position, err error) {
+	finished := make(chan struct{})
+	write(completion(func(p store.Position, e error) {
+		at, err = p, e
+		close(finished)
+	}))
+	<-finished
+	return at, err
+}

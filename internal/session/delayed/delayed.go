@@ -1,0 +1,238 @@
+// Package delayed accepts the messages that are published to $delayed/SECONDS/TOPIC, and publishes
+// them to TOPIC when they are due. The store holds the messages (store.Delays), so the memory of
+// this package does not depend on their number.
+//
+// Messages are divided into lanes by their publisher. One goroutine on one node publishes the
+// messages of a lane, in the order of their due times. The store guarantees that each message is
+// published once even if two nodes try, so the choice of the node needs no agreement.
+package delayed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Limits bound the pending messages of all nodes together.
+type Limits struct {
+	Messages int64
+	Bytes    int64 // see store.Delayed.Size
+}
+
+// Options configure a Scheduler. All fields are required.
+type Options struct {
+	Store  store.Store
+	Log    *throttle.Logger
+	Limits Limits
+	// Now is the store's clock, and Wall is the clock that the timestamps in topics refer to.
+	Now, Wall func() time.Time
+	// Stop is closed when the node no longer waits for the store.
+	Stop <-chan struct{}
+	// IsBanned reports whether a publisher is banned.
+	IsBanned func(client, user string) bool
+	// CheckRetain clears the RETAIN flag of a message that cannot be retained.
+	CheckRetain func(*store.Message)
+}
+
+// Stats count the messages that this node has handled.
+type Stats struct {
+	Accepted, Published, Canceled atomic.Int64
+	// messages that were due and not published: they had expired, their publisher was banned, or
+	// the store could never accept them
+	Expired, Banned, Undeliverable atomic.Int64
+}
+
+// Scheduler stores delayed messages and publishes them. It is safe for concurrent use.
+type Scheduler struct {
+	opts     Options
+	stats    Stats
+	sequence atomic.Uint64
+
+	mu      sync.Mutex
+	written sync.Cond // signaled when a write ends
+	writing Limits    // the messages that have been admitted and are not durable yet
+}
+
+// New returns a Scheduler. The caller has to call Run.
+func New(opts Options) *Scheduler {
+	s := &Scheduler{opts: opts}
+	s.written.L = &s.mu
+	s.sequence.Store(rand.Uint64() >> 1) // differs between nodes, and leaves room to count
+	return s
+}
+
+// Stats returns the live counters.
+func (s *Scheduler) Stats() *Stats { return &s.stats }
+
+// Limits returns the configured limits.
+func (s *Scheduler) Limits() Limits { return s.opts.Limits }
+
+// Parse returns the real topic and the due time of a topic name that satisfies topic.IsDelayed. As
+// in EMQX, a negative delay or a past timestamp is due at once.
+func (s *Scheduler) Parse(name string) (inner string, due int64, err error) {
+	seconds, inner, err := topic.ParseDelayed(name)
+	if err != nil {
+		return "", 0, err
+	}
+	now := s.opts.Now()
+	if seconds < topic.MaxDelay {
+		// rounded up, so it is never early
+		return inner, now.UnixMilli() + 1 + 1000*max(seconds, 0), nil
+	}
+	wall := s.opts.Wall()
+	if away := seconds - wall.Unix(); away > topic.MaxDelay || away < -topic.MaxDelay {
+		return "", 0, topic.ErrDelayRange
+	}
+	// Rounding gives all messages with one timestamp the same due time, which keeps their order.
+	ahead := now.Round(0).Sub(wall).Round(time.Second)
+	return inner, max(1000*seconds+ahead.Milliseconds(), now.UnixMilli()), nil
+}
+
+// Accept stores m, whose topic satisfies topic.IsDelayed, and then calls done. It takes the place
+// of store.Log.Append, and may block like it.
+func (s *Scheduler) Accept(m *store.Message, publisher, user string, done store.Completion, token uint64) {
+	d := &store.Delayed{Message: *m, Publisher: publisher, User: user, Received: s.opts.Now().UnixMilli()}
+	var err error
+	if d.Message.Topic, d.Due, err = s.Parse(m.Topic); err != nil {
+		done.Appended(token, store.Position{Offset: -1}, fmt.Errorf("%w: %w", store.ErrTopic, err))
+		return
+	}
+	s.Add(d, done, token)
+}
+
+// Add stores d if the limits allow it, and then calls done. It sets d.Sequence.
+func (s *Scheduler) Add(d *store.Delayed, done store.Completion, token uint64) {
+	d.Sequence = s.sequence.Add(1)
+	if err := s.admit(d.Size()); err != nil {
+		done.Appended(token, store.Position{Offset: -1}, err)
+		return
+	}
+	s.opts.Store.Delay(d, &write{s, d.Size(), done}, token)
+}
+
+// Publishers wait while this many messages or bytes are being written. Without that backpressure,
+// QoS 0 messages could fill the buffer that the session log shares with all sessions.
+const (
+	maxWriting      = 4096
+	maxWritingBytes = 8 << 20
+)
+
+// admit reserves room for a message.
+func (s *Scheduler) admit(size int64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for {
+		// The store counts a message before its write completes, so the sums can be too high.
+		// Only a decision with nothing in flight is exact.
+		messages, bytes := s.opts.Store.CountDelayed()
+		if limit := s.opts.Limits; messages >= limit.Messages || bytes+size > limit.Bytes {
+			return fmt.Errorf("%w: %d are pending, with %d bytes", store.ErrDelayedQuota, messages, bytes)
+		}
+		messages, bytes = messages+s.writing.Messages, bytes+s.writing.Bytes
+		if messages < s.opts.Limits.Messages && bytes+size <= s.opts.Limits.Bytes &&
+			s.writing.Messages < maxWriting && s.writing.Bytes < maxWritingBytes {
+			s.writing.Messages++
+			s.writing.Bytes += size
+			return nil
+		}
+		if s.isStopped() {
+			return store.ErrClosed
+		}
+		s.written.Wait()
+	}
+}
+
+// write completes the write of one message.
+type write struct {
+	s    *Scheduler
+	size int64
+	done store.Completion
+}
+
+// Appended implements store.Completion.
+func (w *write) Appended(token uint64, at store.Position, err error) {
+	s := w.s
+	s.mu.Lock()
+	s.writing.Messages--
+	s.writing.Bytes -= w.size
+	s.mu.Unlock()
+	s.written.Broadcast()
+	if err == nil {
+		s.stats.Accepted.Add(1)
+	}
+	w.done.Appended(token, at, err)
+}
+
+// Cancel discards the message with the given key. found is false if the message is not pending. If
+// isDue is true, a node may have been publishing the message at the same time.
+func (s *Scheduler) Cancel(ctx context.Context, key string) (found, isDue bool, err error) {
+	d, err := s.opts.Store.LoadDelayed(key)
+	if err != nil || d == nil || d.Spent {
+		return false, false, err
+	}
+	if err := s.await(ctx.Done(), 1, func(_ int, done store.Completion) { s.opts.Store.Append(d.Withdrawal(), done, 0) })[0]; err != nil {
+		return true, false, err
+	}
+	s.stats.Canceled.Add(1)
+	isDue = d.Due <= s.opts.Now().UnixMilli()
+	// If the removal fails, the owner of the lane repeats it when the message is due.
+	if d, _ := s.opts.Store.LoadDelayed(key); d != nil && !d.Awaited {
+		s.remove(ctx.Done(), []*store.Delayed{d})
+	}
+	return true, isDue, nil
+}
+
+// remove deletes spent messages, and returns the result for each.
+func (s *Scheduler) remove(giveUp <-chan struct{}, spent []*store.Delayed) []error {
+	return s.await(giveUp, len(spent), func(i int, done store.Completion) {
+		s.opts.Store.Change(&store.Change{Kind: store.Remove, Client: spent[i].Key}, done, 0)
+	})
+}
+
+// errAbandoned is the result of a write that the caller has stopped waiting for.
+var errAbandoned = errors.New("stopped waiting for the store, so the write may still succeed")
+
+// result is the completion of one write.
+type result chan error
+
+// Appended implements store.Completion.
+func (r result) Appended(_ uint64, _ store.Position, err error) { r <- err }
+
+// await starts n writes in order, and waits for their results until the node stops or giveUp,
+// which may be nil, is closed.
+func (s *Scheduler) await(giveUp <-chan struct{}, n int, start func(i int, done store.Completion)) []error {
+	results, errs := make([]result, n), make([]error, n)
+	for i := range results {
+		results[i] = make(result, 1)
+		if !s.isStopped() {
+			start(i, results[i])
+		}
+	}
+	for i := range results {
+		select {
+		case errs[i] = <-results[i]:
+		case <-s.opts.Stop:
+			errs[i] = errAbandoned
+		case <-giveUp:
+			errs[i] = errAbandoned
+		}
+	}
+	return errs
+}
+
+func (s *Scheduler) isStopped() bool {
+	select {
+	case <-s.opts.Stop:
+		return true
+	default:
+		return false
+	}
+}

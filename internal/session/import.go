@@ -1,0 +1,66 @@
+package session
+
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
+)
+
+// Reserve keeps clients from connecting to this node with the given ID until release is called, so
+// that an import can write the session. It returns nil if the ID is in use on this node.
+func (m *Manager) Reserve(id string) (release func()) {
+	c := newPlaceholder(m, id)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.clients[id] != nil {
+		return nil
+	}
+	m.clients[id] = c
+	return func() { m.forget(c) }
+}
+
+// SharedGroups returns the shared subscription groups of this node.
+func (m *Manager) SharedGroups() *share.Groups { return m.groups }
+
+// unwrappingStore lets shared subscription groups dispatch imported messages, which they know only
+// by their positions.
+type unwrappingStore struct{ store.Store }
+
+// Get implements store.Log.
+func (s unwrappingStore) Get(at store.Position) (store.Record, error) {
+	rec, _, err := carrier.Get(s.Store, at)
+	return rec, err
+}
+
+// loadOrAdopt loads the client's stored session. If the session was imported without a user that
+// this broker can verify, it first makes the client's user its owner.
+func (c *Client) loadOrAdopt() (*store.Session, error) {
+	sessions := c.m.opts.Store
+	s, err := sessions.Load(c.id)
+	if err != nil || s == nil || !c.mayAdopt(s) {
+		return s, err
+	}
+	// Only the previous principal may connect, and only a connected session can change its
+	// principal.
+	if s, err = sessions.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: s.Principal, Expiry: s.Expiry}); err != nil {
+		return nil, err
+	}
+	if s == nil { // the session has just ended, and Connect has started an empty one
+		return nil, c.m.change(&store.Change{Kind: store.Remove, Client: c.id})
+	}
+	sessions.Change(&store.Change{Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: s.Expiry}, nil, 0)
+	if err := c.m.change(c.m.restoringDetach(s)); err != nil {
+		return nil, err
+	}
+	return sessions.Load(c.id)
+}
+
+// mayAdopt reports whether the client may take over an imported session from its nominal owner.
+// Without authentication, no client has a principal, whatever user name the other broker recorded.
+func (c *Client) mayAdopt(s *store.Session) bool {
+	if s.Principal == c.principal || s.Principal == carrier.Importing || s.ConnectedElsewhere || c.m.isExpired(s) {
+		return false
+	}
+	_, imported := carrier.BacklogOf(s)
+	return s.Principal == carrier.AnyUser || imported && c.m.opts.NoAuth
+}

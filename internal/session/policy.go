@@ -1,0 +1,50 @@
+package session
+
+import (
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// Policy holds optional restrictions that apply to all clients. The zero value has none.
+type Policy struct {
+	ClientIDPrefix string // text that every client ID must begin with
+	MaxPayload     int    // maximum size of the payload of a PUBLISH or a will, in bytes
+}
+
+// checkConnect returns the reason to refuse a CONNECT with the given client ID, or nil.
+func (o *Policy) checkConnect(id string, p *mqtt.Connect) *mqtt.Error {
+	if !strings.HasPrefix(id, o.ClientIDPrefix) {
+		return &mqtt.Error{
+			Code: mqtt.NotAuthorized, Reason: "the client ID lacks the required prefix", LogFields: []any{"key", "requiredClientIdPrefix"},
+		}
+	}
+	if p.HasWill && o.exceedsPayload(p.Will.Payload) {
+		return o.payloadTooLarge(mqtt.PacketTooLarge, string(p.Will.Topic), p.Will.Payload)
+	}
+	return nil
+}
+
+func (o *Policy) exceedsPayload(payload []byte) bool {
+	return o.MaxPayload > 0 && len(payload) > o.MaxPayload
+}
+
+func (o *Policy) payloadTooLarge(code mqtt.ReasonCode, name string, payload []byte) *mqtt.Error {
+	return &mqtt.Error{
+		Code: code, Reason: "the payload is too large",
+		LogFields: []any{"topic", name, "size", len(payload), "limit", o.MaxPayload, "key", "maxPayloadSize"},
+	}
+}
+
+// dropLargePayload refuses a PUBLISH that exceeds Policy.MaxPayload. An MQTT 3 client gets a normal
+// acknowledgment, because it would otherwise send the same message again after every reconnect.
+func (in *receiver) dropLargePayload(p *mqtt.Publish, name string) error {
+	in.env.stats.Rejected[RejectedLarge].Add(1)
+	// PUBACK has no code for the size
+	e := in.env.opts.Policy.payloadTooLarge(mqtt.QuotaExceeded, name, p.Payload)
+	in.report(msgPublishRefused, e)
+	if in.version != mqtt.V5 {
+		return in.answerPublish(p, mqtt.Success)
+	}
+	return in.answerPublish(p, e.Code)
+}

@@ -1,0 +1,207 @@
+// Package carrier stores imported messages in the log without publishing them.
+//
+// A session is a cursor into a shared log, so an imported message that is appended under its own
+// topic would reach every matching subscription. Instead, it is wrapped in a carrier: an ordinary
+// QoS 1 message under the first-level topic [FirstLevel], which clients can neither publish nor
+// subscribe to.
+//
+// The carriers of one session share a topic, which puts them into one queue, in order. A large
+// message that is pending for several sessions is stored under the topic [BodiesOf], and their
+// carriers hold only its position. docs/design/import.md describes the whole design.
+package carrier
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+const (
+	// FirstLevel is the first level of every carrier's topic. It begins with $, so a leading
+	// wildcard does not match it [MQTT-4.7.2-1].
+	FirstLevel = "$mqtt-import"
+	// tag lets RocketMQ applications that consume the default topic filter carriers out.
+	tag = "MQTT_IMPORT"
+)
+
+// Placeholder principals. They begin with a control character, which a password file or a token
+// cannot have in a user name.
+const (
+	// AnyUser owns an imported session whose user is unknown, until a client resumes it.
+	AnyUser = "\x7f(any user)"
+	// Importing owns a session until it has been imported completely.
+	Importing = "\x7f(importing)"
+)
+
+// Topic returns the topic of the nth backlog of an import. run identifies the import, and must be a
+// valid topic level.
+func Topic(run string, n int) string { return FirstLevel + "/" + run + "/" + strconv.Itoa(n) }
+
+// BodiesOf returns the topic of the shared messages that the carriers on a topic may refer to.
+func BodiesOf(name string) string { return name[:strings.LastIndexByte(name, '/')] + "/bodies" }
+
+// IsTopic reports whether a topic or filter belongs to carriers.
+func IsTopic(name string) bool { return strings.HasPrefix(name, FirstLevel+"/") }
+
+// Backlog is the range of one queue that holds the carriers of a session.
+type Backlog struct {
+	Topic    string
+	Queue    store.Queue
+	From, To int64 // To is exclusive
+}
+
+// Subscription returns the pseudo subscription that stores b in its session. Start holds both ends
+// of the range.
+func (b Backlog) Subscription() store.Subscription {
+	return store.Subscription{
+		Filter: b.Topic, QoS: 1, Start: []store.Position{{Queue: b.Queue, Offset: b.From}, {Queue: b.Queue, Offset: b.To}},
+	}
+}
+
+// BacklogOf returns the part of a session's imported backlog that has not been sent yet. ok is
+// false unless the session was imported and still has its pseudo subscription.
+func BacklogOf(s *store.Session) (b Backlog, ok bool) {
+	for i := range s.Subscriptions {
+		sub := &s.Subscriptions[i]
+		if !IsTopic(sub.Filter) || len(sub.Start) != 2 {
+			continue
+		}
+		b = Backlog{Topic: sub.Filter, Queue: sub.Start[0].Queue, From: sub.Start[0].Offset, To: sub.Start[1].Offset}
+		for _, at := range s.Cursor {
+			if at.Queue == b.Queue {
+				b.From = max(b.From, at.Offset)
+			}
+		}
+		return b, true
+	}
+	return b, false
+}
+
+// Query returns a query for the carriers of b.
+func (b Backlog) Query() *store.Query {
+	return &store.Query{Filters: []string{b.Topic}, Match: func(name string) bool { return name == b.Topic }}
+}
+
+// A carrier's payload is a version byte and a flags byte. With flagRefers, the queue and offset of
+// another carrier follow. Otherwise the topic and the MQTT 5 properties follow, each with a length,
+// and then the payload.
+const (
+	version = 1
+
+	flagQoS    = 0x03
+	flagRetain = 0x04
+	flagSent   = 0x08
+	flagRefers = 0x10
+
+	headerSize   = 2
+	positionSize = 16
+)
+
+// Delivery describes how a message is sent to one session or group.
+type Delivery struct {
+	QoS    byte
+	Retain bool
+	// Sent is true for a message that was in flight. The session's send window refers to it, so a
+	// reader of the backlog skips it.
+	Sent bool
+}
+
+func (d Delivery) flags() byte {
+	flags := d.QoS & flagQoS
+	if d.Retain {
+		flags |= flagRetain
+	}
+	if d.Sent {
+		flags |= flagSent
+	}
+	return flags
+}
+
+// Wrap returns a carrier that contains m.
+func Wrap(topic string, d Delivery, m *store.Message) *store.Message {
+	b := make([]byte, 0, headerSize+2*binary.MaxVarintLen32+len(m.Topic)+len(m.Forward)+len(m.Payload))
+	b = append(b, version, d.flags())
+	b = append(binary.AppendUvarint(b, uint64(len(m.Topic))), m.Topic...)
+	b = append(binary.AppendUvarint(b, uint64(len(m.Forward))), m.Forward...)
+	return &store.Message{Topic: topic, Payload: append(b, m.Payload...), QoS: 1, Expires: m.Expires, Tag: tag}
+}
+
+// Refer returns a carrier for the message that the carrier at body contains.
+func Refer(topic string, d Delivery, body store.Position) *store.Message {
+	b := append(make([]byte, 0, headerSize+positionSize), version, d.flags()|flagRefers)
+	b = binary.BigEndian.AppendUint64(b, uint64(body.Queue))
+	b = binary.BigEndian.AppendUint64(b, uint64(body.Offset))
+	return &store.Message{Topic: topic, Payload: b, QoS: 1, Tag: tag}
+}
+
+// WasSent reports whether rec is the carrier of a message that was in flight; see Delivery.Sent.
+func WasSent(rec *store.Record) bool {
+	return len(rec.Payload) >= headerSize && rec.Payload[1]&flagSent != 0
+}
+
+// ContentAt returns the position of the carrier that contains the message of the carrier rec. That
+// is rec itself, unless it refers to a shared body.
+func ContentAt(rec *store.Record) store.Position {
+	b := rec.Payload
+	if len(b) != headerSize+positionSize || b[0] != version || b[1]&flagRefers == 0 {
+		return rec.Position
+	}
+	return store.Position{
+		Queue: store.Queue(binary.BigEndian.Uint64(b[headerSize:])), Offset: int64(binary.BigEndian.Uint64(b[headerSize+8:])),
+	}
+}
+
+// Getter is the part of store.Log that is needed to follow a reference.
+type Getter interface {
+	Get(p store.Position) (store.Record, error)
+}
+
+// Unwrap returns the message of the carrier rec. The result keeps the carrier's position. Errors
+// are those of store.Log.Get.
+func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
+	b, expires := rec.Payload, rec.Expires
+	if at := ContentAt(rec); at != rec.Position {
+		body, err := log.Get(at)
+		if err != nil {
+			return store.Record{}, err
+		}
+		// A broker whose store was replaced reuses offsets for other messages.
+		if body.Topic != BodiesOf(rec.Topic) {
+			return store.Record{}, fmt.Errorf("the imported message at offset %d: %w", body.Offset, store.ErrExpired)
+		}
+		b, expires = body.Payload, body.Expires
+	}
+	if len(b) >= headerSize && b[0] == version && b[1]&flagRefers == 0 {
+		name, rest := cutField(b[headerSize:])
+		forward, payload := cutField(rest)
+		if flags := rec.Payload[1]; payload != nil && len(name) > 0 && flags&flagQoS <= 2 {
+			return store.Record{
+				Position: rec.Position, Topic: string(name), Payload: payload, Forward: forward, Expires: expires,
+				QoS: flags & flagQoS, Retain: flags&flagRetain != 0,
+			}, nil
+		}
+	}
+	return store.Record{}, fmt.Errorf("the imported message at offset %d: %w", rec.Offset, store.ErrCorrupt)
+}
+
+// cutField splits b after a field with a length prefix. rest is nil if b is malformed.
+func cutField(b []byte) (field, rest []byte) {
+	size, n := binary.Uvarint(b)
+	if n <= 0 || size > uint64(len(b)-n) {
+		return nil, nil
+	}
+	end := n + int(size)
+	return b[n:end:end], b[end:]
+}
+
+// Get is like store.Log.Get, but unwraps the record if it is a carrier.
+func Get(log Getter, at store.Position) (rec store.Record, imported bool, err error) {
+	if rec, err = log.Get(at); err != nil || !IsTopic(rec.Topic) {
+		return rec, false, err
+	}
+	rec, err = Unwrap(log, &rec)
+	return rec, true, err
+}

@@ -1,0 +1,148 @@
+package changelog
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// NewDelayedKey returns a key for d in the queue that holds its publisher's session. Every node
+// then reads a publisher's delayed messages in the order in which they were written, and after the
+// session records that preceded them.
+func (c *Changelog) NewDelayedKey(d *store.Delayed) (string, error) {
+	q := c.queueOf(d.Publisher)
+	if err := c.whyUnavailable(q); err != nil {
+		return "", fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+	}
+	key := d.NewKey(0)
+	for salt := uint16(1); c.queueOf(key) != q && salt < math.MaxUint16; salt++ {
+		key = d.NewKey(salt)
+	}
+	return key, c.checkReady(key)
+}
+
+// IncomingState returns the state of an incoming QoS 2 packet ID; see view.IncomingState.
+func (c *Changelog) IncomingState(client string, id uint16) (pending store.Receipt, received bool, err error) {
+	done, err := c.keeper.Use()
+	if err != nil {
+		return pending, false, err
+	}
+	defer done()
+	if pending, received, err = view.IncomingState(c.db, client, id); err != nil {
+		return pending, false, err
+	}
+	return pending, received, c.checkReady(client)
+}
+
+// LoadDelayed implements store.Delays.
+func (c *Changelog) LoadDelayed(key string) (*store.Delayed, error) {
+	done, err := c.keeper.Use()
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	d, err := view.LoadDelayed(c.db, key)
+	if err == nil && d != nil {
+		err = c.resolveSpent(d)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return d, c.checkReady(key)
+}
+
+// EachDelayed implements store.Delays. While a queue is being read, a query for all lanes fails,
+// because its result would be incomplete.
+func (c *Changelog) EachDelayed(q store.DelayedQuery, visit func(*store.Delayed) bool) error {
+	done, err := c.keeper.Use()
+	if err != nil {
+		return err
+	}
+	defer done()
+	if q.Lane == store.AllLanes && !c.areAllReady() {
+		return fmt.Errorf("%w: the session log is still being read", store.ErrUnavailable)
+	}
+	return view.EachDelayed(c.db, q, func(d *store.Delayed) error {
+		if err := c.resolveSpent(d); err != nil {
+			return err
+		}
+		d.Unavailable = c.checkReady(d.Key) != nil
+		if !visit(d) {
+			return kv.Stop
+		}
+		return nil
+	})
+}
+
+func (c *Changelog) areAllReady() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for q := range c.local {
+		if !c.local[q].ready {
+			return false
+		}
+	}
+	return true
+}
+
+// resolveSpent completes a message whose session has no will. A node may have claimed the will,
+// which moves it to the head. Otherwise the message is really spent.
+func (c *Changelog) resolveSpent(d *store.Delayed) error {
+	if !d.Spent {
+		return nil
+	}
+	h, err := c.headOf(d.Key)
+	if err != nil {
+		return err
+	}
+	switch i, m := h.findDueWill(store.DelayedWillID), &d.Message; {
+	case i >= 0:
+		view.SetDelayedContent(d, &h.wills[i].will)
+	case m.Will:
+		h, err = c.headOf(d.Publisher)
+		d.Awaited = h.findDueWill(m.WillID) >= 0
+	case m.Client != "":
+		var pending store.Receipt
+		pending, _, err = view.IncomingState(c.db, d.Publisher, m.PacketID)
+		d.Awaited = pending.Key == d.Key
+	}
+	return err
+}
+
+// CountDelayed implements store.Delays.
+func (c *Changelog) CountDelayed() (messages, bytes int64) { return c.tally.Delayed.Count() }
+
+// TakeEarliest implements store.Delays.
+func (c *Changelog) TakeEarliest(lane int) int64 { return c.tally.Delayed.TakeEarliest(lane) }
+
+// OwnsLane implements store.Delays. A rendezvous hash chooses among the live nodes, except those of
+// version 04ad1fd. The node table of an unavailable queue is stale, so the first available queue
+// decides.
+func (c *Changelog) OwnsLane(lane int) bool {
+	for q := range c.queues {
+		if c.whyUnavailable(q) != nil {
+			continue
+		}
+		if owns, serving := c.ownsLaneIn(q, "lane "+strconv.Itoa(lane)); serving {
+			return owns
+		}
+	}
+	return false
+}
+
+func (c *Changelog) ownsLaneIn(q int, lane string) (owns, serving bool) {
+	qu := &c.queues[q]
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	mine := rendezvousWeight(lane, c.nodeID(q))
+	for node, p := range qu.peers {
+		if !p.fenced && p.rules >= snapshotRules && rendezvousWeight(lane, node) > mine {
+			return false, qu.serving
+		}
+	}
+	return true, qu.serving
+}

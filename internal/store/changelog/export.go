@@ -1,0 +1,61 @@
+package changelog
+
+import (
+	"fmt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// WholeShare returns the state of a group on all nodes together, or nil if the group does not
+// exist. At holds the cursor of every unit, Redo lists all unacknowledged messages, and Members
+// counts all connected members.
+func (c *Changelog) WholeShare(filter string) (*store.Share, error) {
+	done, err := c.keeper.Use()
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	q := c.queueOf(shareName(filter))
+	s, err := shareOf(c.db, q, filter)
+	if err != nil || s == nil {
+		return nil, err
+	}
+	out := &store.Share{Version: s.version, Generation: s.created, Founded: s.start, Since: s.since, Redo: s.pending()}
+	for u := range s.units {
+		out.At[u] = s.units[u].cursor
+	}
+	for i := range s.nodes {
+		out.Members += int(s.nodes[i].members)
+	}
+	return out, nil
+}
+
+// CheckComplete returns an error unless this node has the current state of every queue, and
+// therefore knows all sessions.
+func (c *Changelog) CheckComplete() error {
+	for q := range c.queues {
+		c.mu.Lock()
+		ready := c.local[q].ready
+		c.mu.Unlock()
+		if err := c.whyUnavailable(q); err != nil {
+			return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+		}
+		if !ready {
+			return fmt.Errorf("the session log is still being read: %w", store.ErrUnavailable)
+		}
+	}
+	return nil
+}
+
+// HasLegacyNodes reports whether a node of version 04ad1fd is alive.
+func (c *Changelog) HasLegacyNodes() bool {
+	defer c.lockQueues()()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for q := range c.queues {
+		if !c.queues[q].allSupportSnapshots(c.local[q].nodeID) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,120 @@
+package store
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// ErrDelayedQuota means that a limit on delayed messages was reached.
+var ErrDelayedQuota = errors.New("store: too many delayed messages")
+
+// Delays stores the messages that are published to $delayed/SECONDS/TOPIC until they are due.
+//
+// Each message is the will of a session of its own, whose client ID is the message's key. It is
+// therefore as durable as a session, and Append publishes it exactly once (see
+// Delayed.Publication). Such a session is not listed or counted as a client, and PendingWills never
+// lists its will.
+type Delays interface {
+	// Delay makes d durable and then calls done, with the offset -1. It ignores d.Key, and does not
+	// use d after it returns. The session fields of d.Message have the same effect as in Append.
+	// Delay may block like Append.
+	Delay(d *Delayed, done Completion, token uint64)
+	// LoadDelayed returns the message with the given key, or nil if there is none.
+	LoadDelayed(key string) (*Delayed, error)
+	// EachDelayed calls visit for the messages that q selects, in the order in which they are due,
+	// until visit returns false. visit may keep its argument, but must not block.
+	EachDelayed(q DelayedQuery, visit func(*Delayed) (more bool)) error
+	// CountDelayed returns the number of messages on all nodes, and the sum of their sizes.
+	CountDelayed() (messages, bytes int64)
+	// TakeEarliest returns the earliest due time of the messages that have been added to a lane
+	// since the previous call, or math.MaxInt64 if there are none.
+	TakeEarliest(lane int) int64
+	// OwnsLane reports whether this node should publish the messages of a lane. Two nodes may
+	// briefly own the same lane, which affects neither the order nor the number of publications.
+	OwnsLane(lane int) bool
+}
+
+// DelayedLanes is the number of lanes into which delayed messages are divided by their publisher.
+// A lane is part of the stored key, so the number cannot change.
+const DelayedLanes = 64
+
+// AllLanes is the DelayedQuery.Lane that selects every lane.
+const AllLanes = -1
+
+// DelayedQuery selects delayed messages.
+type DelayedQuery struct {
+	Lane  int
+	From  int64  // the earliest due time, in Unix milliseconds
+	After string // the key of the last message of the previous page; if set, it replaces From
+}
+
+// Delayed is a message that waits for its due time.
+type Delayed struct {
+	Key     string
+	Message Message // Topic is the topic to publish to, without the $delayed prefix
+
+	Publisher, User string // empty for an operator
+	Received, Due   int64  // Unix milliseconds
+	Sequence        uint64 // orders the messages that have the same due time, and makes Key unique
+
+	// Spent means that the message has been published or withdrawn, and has lost its content. A
+	// Remove change for Key deletes what is left, unless Awaited is set.
+	Spent bool
+	// Awaited means that the publisher's session does not show yet that the message was stored. A
+	// spent message is then the only evidence that keeps a retry from storing it again.
+	Awaited bool
+	// Unavailable means that this node is rereading the message's part of the session log, so the
+	// other fields may be outdated.
+	Unavailable bool
+}
+
+// DelayedWillID is the Will.ID of every delayed message.
+const DelayedWillID = 1
+
+// Publication returns the message to append in order to publish d.
+func (d *Delayed) Publication() *Message {
+	m := d.Message
+	m.Client, m.PacketID, m.Will, m.WillID = d.Key, 0, true, DelayedWillID
+	return &m
+}
+
+// Withdrawal returns the message to append in order to discard d.
+func (d *Delayed) Withdrawal() *Message {
+	return &Message{Client: d.Key, Will: true, WillID: DelayedWillID, Withdrawn: true}
+}
+
+// Size returns the number of bytes that d counts toward the limit.
+func (d *Delayed) Size() int64 {
+	return int64(len(d.Message.Topic) + len(d.Message.Payload) + len(d.Message.Forward) + len(d.Publisher) + len(d.User))
+}
+
+// A key consists of DelayedMarker, the lane (1 byte), the due time (8), the sequence number (8),
+// the size (4) and a salt (2), all big endian. The keys of a lane thus sort by due time.
+const (
+	DelayedMarker    = 0xFF // never occurs in UTF-8, so no client can use a key as its ID
+	DelayedKeyLength = 24
+)
+
+// NewKey returns a key for d. The salt lets a store choose among keys with different hashes.
+func (d *Delayed) NewKey(salt uint16) string {
+	b := append(make([]byte, 0, DelayedKeyLength), DelayedMarker, byte((xxhash.Sum64String(d.Publisher)>>32)%DelayedLanes))
+	b = binary.BigEndian.AppendUint64(b, uint64(d.Due))
+	b = binary.BigEndian.AppendUint64(b, d.Sequence)
+	b = binary.BigEndian.AppendUint32(b, uint32(d.Size()))
+	return string(binary.BigEndian.AppendUint16(b, salt))
+}
+
+// IsDelayedKey reports whether the client ID of a session is the key of a delayed message.
+func IsDelayedKey[T string | []byte](key T) bool {
+	return len(key) == DelayedKeyLength && key[0] == DelayedMarker && key[1] < DelayedLanes
+}
+
+// DelayedSequence returns the sequence number in a key that satisfies IsDelayedKey.
+func DelayedSequence(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[10:18])) }
+
+// SplitDelayedKey returns the other parts of a key that satisfies IsDelayedKey.
+func SplitDelayedKey(key string) (lane int, due, size int64) {
+	return int(key[1]), int64(binary.BigEndian.Uint64([]byte(key[2:10]))), int64(binary.BigEndian.Uint32([]byte(key[18:22])))
+}

@@ -1,0 +1,79 @@
+package local
+
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// Delay implements store.Delays. It writes one record, which also has the message's effect on the
+// publisher's session (see txn.settlePublisher).
+func (s *Store) Delay(d *store.Delayed, done store.Completion, token uint64) {
+	m := &d.Message
+	if m.Will {
+		if exists, err := s.hasWill(m.Client, m.WillID); err != nil || !exists {
+			completeWithError(done, token, err)
+			return
+		}
+	}
+	key := d.NewKey(0)
+	publication := *m
+	publication.Client = key
+	err := s.checkSize(&publication)
+	if err == nil && s.isFull() { // Change would use the reserve, which is meant for CONNECT
+		err = s.disk.fullError()
+	}
+	if err != nil {
+		completeWithError(done, token, err)
+		return
+	}
+	s.Change(view.DelayedChange(key, d), withoutPosition{done}, token)
+}
+
+// withoutPosition hides the position of a change from a caller that expects a message's position.
+type withoutPosition struct{ done store.Completion }
+
+// Appended implements store.Completion.
+func (w withoutPosition) Appended(token uint64, _ store.Position, err error) {
+	completeWithError(w.done, token, err)
+}
+
+// settlePublisher deletes the will that the delayed message in c came from, or records the packet
+// ID of its QoS 2 PUBLISH.
+func (t *txn) settlePublisher(c *store.Change) error {
+	d, err := view.ParseDelayed(c.Client, c.Principal, c.Will)
+	switch {
+	case err != nil || d.Message.Client == "":
+		return err
+	case d.Message.Will:
+		return t.deleteWill(d.Publisher, willNumber(d.Message.WillID))
+	}
+	return t.Received(d.Publisher, d.Message.PacketID)
+}
+
+// LoadDelayed implements store.Delays.
+func (s *Store) LoadDelayed(key string) (d *store.Delayed, err error) {
+	err = s.withView(func() error { d, err = view.LoadDelayed(s.view.db, key); return err })
+	return d, err
+}
+
+// EachDelayed implements store.Delays.
+func (s *Store) EachDelayed(q store.DelayedQuery, visit func(*store.Delayed) bool) error {
+	return s.withView(func() error {
+		return view.EachDelayed(s.view.db, q, func(d *store.Delayed) error {
+			if !visit(d) {
+				return kv.Stop
+			}
+			return nil
+		})
+	})
+}
+
+// CountDelayed implements store.Delays.
+func (s *Store) CountDelayed() (messages, bytes int64) { return s.view.tally.Delayed.Count() }
+
+// TakeEarliest implements store.Delays.
+func (s *Store) TakeEarliest(lane int) int64 { return s.view.tally.Delayed.TakeEarliest(lane) }
+
+// OwnsLane returns true, because no other node shares the embedded store.
+func (s *Store) OwnsLane(int) bool { return true }

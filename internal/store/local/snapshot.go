@@ -1,0 +1,333 @@
+package local
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+)
+
+// A snapshot of a running store is a Pebble checkpoint of the view, which consists of hard links,
+// and the length that each segment had just after the checkpoint. Segments are append-only, so they
+// are read in place. If retention deletes a segment before it has been read, the file is moved to
+// snapshotDir instead. The snapshot is canceled if publishers need that space.
+
+// Errors of snapshots.
+var (
+	ErrSnapshotBusy  = errors.New("another backup is in progress")
+	ErrSnapshotSpace = errors.New("the disk is nearly full, and publishers need the space that the backup holds")
+)
+
+// Snapshot is a set of files that Open accepts as a store. It has every record that was
+// acknowledged before the snapshot was taken, unless retention had deleted it.
+type Snapshot struct {
+	// Files lists the segments, oldest first, and then the files of the view.
+	Files []SnapshotFile
+	// The number of persistent sessions and of retained messages in the view.
+	Sessions, Retained int64
+
+	s       *Store
+	viewDir string
+	// size of each segment that is still needed, by path; guarded by snapshots.mu
+	unread   map[string]int64
+	adopted  atomic.Int64          // total size of the segments in snapshotDir
+	canceled atomic.Pointer[error] // once set, the files may be gone
+}
+
+// SnapshotFile is one file of a Snapshot.
+type SnapshotFile struct {
+	Name string // relative to the store's directory, with slashes
+	Size int64
+
+	path string
+}
+
+// snapshots holds the one snapshot that a store may have at a time.
+type snapshots struct {
+	// mu is held during file operations. Only the trim goroutine and the reader of the snapshot
+	// take it.
+	mu      sync.Mutex
+	current atomic.Pointer[Snapshot] // written with mu held
+}
+
+// Snapshot takes a snapshot without blocking appends. The caller must close it. Closing the store
+// cancels it.
+func (s *Store) Snapshot() (*Snapshot, error) {
+	snap := &Snapshot{s: s, viewDir: s.opts.FS.PathJoin(s.path(snapshotDir), ViewDir)}
+	err := s.withView(func() error {
+		if err := s.snapshots.begin(snap); err != nil {
+			return err
+		}
+		return snap.addView(nil)
+	})
+	if err != nil {
+		snap.Close()
+		return nil, snap.explain(err)
+	}
+	return snap, nil
+}
+
+func (all *snapshots) begin(snap *Snapshot) error {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if !all.current.CompareAndSwap(nil, snap) {
+		return ErrSnapshotBusy
+	}
+	s := snap.s
+	if err := s.view.flush(); err != nil { // a checkpoint holds only flushed data
+		return err
+	}
+	if err := s.makeSnapshotDir(); err != nil {
+		return err
+	}
+	if err := s.view.db.Checkpoint(snap.viewDir); err != nil {
+		return fmt.Errorf("take a checkpoint of the view: %w", err)
+	}
+	// The log is measured after the checkpoint, so that it has every record that the view reflects.
+	snap.addSegments(*s.segs.Load())
+	return s.failure.get()
+}
+
+// makeSnapshotDir creates an empty snapshotDir. On a file system without hard links, a checkpoint
+// is a copy, so it also makes sure that the copy fits.
+func (s *Store) makeSnapshotDir() error {
+	fsys, dir := s.opts.FS, s.path(snapshotDir)
+	if err := errors.Join(fsys.RemoveAll(dir), fsys.MkdirAll(dir, 0o700)); err != nil {
+		return err
+	}
+	probe := fsys.PathJoin(dir, "probe")
+	if fsys.Link(s.path(LockFile), probe) == nil {
+		return fsys.Remove(probe)
+	}
+	if !s.disk.reserveForIndex(int64(s.view.db.Metrics().DiskSpaceUsage())) {
+		return ErrSnapshotSpace
+	}
+	return nil
+}
+
+func (snap *Snapshot) addSegments(list segments) {
+	snap.unread = map[string]int64{}
+	for _, seg := range list {
+		size := seg.size.Load()
+		snap.Files = append(snap.Files, SnapshotFile{Name: path.Join(LogDir, segmentName(seg.base)), Size: size, path: seg.path})
+		snap.unread[seg.path] = size
+	}
+}
+
+// addView verifies the view and adds its files, so that a backup is never made of a view that Open
+// would reject. If check is not nil, it must accept the view too.
+func (snap *Snapshot) addView(check func(v *sessionView) error) error {
+	fsys, v := snap.s.opts.FS, new(sessionView)
+	err := kv.Inspect(fsys, snap.viewDir, func(db pebble.Reader) error { return errors.Join(v.readExtent(db), v.tally.Load(db)) })
+	if kv.IsDamage(err) {
+		return fmt.Errorf("%w (%w); the next startup rebuilds it from the log, or says why it cannot", kv.ErrDamaged, err)
+	}
+	if err == nil && check != nil {
+		err = check(v)
+	}
+	if err != nil {
+		return err
+	}
+	snap.Sessions, snap.Retained = v.tally.Persistent(), v.state.retained
+	names, err := fsys.List(snap.viewDir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		file := fsys.PathJoin(snap.viewDir, name)
+		info, err := fsys.Stat(file)
+		if err != nil {
+			return err
+		}
+		if info.Mode().IsRegular() {
+			snap.Files = append(snap.Files, SnapshotFile{Name: path.Join(ViewDir, name), Size: info.Size(), path: file})
+		}
+	}
+	return nil
+}
+
+// SnapshotOfStopped checks that the store in dir can be opened, and returns its files. It does not
+// change them. The caller must hold the directory's lock until it has read the snapshot.
+func SnapshotOfStopped(fsys vfs.FS, dir string) (*Snapshot, error) {
+	o, err := Options{Dir: dir, FS: readOnlyFS{fsys}}.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{opts: o, log: o.Logger, logDir: fsys.PathJoin(dir, LogDir)}
+	list, err := s.loadSegments()
+	if err != nil {
+		return nil, err
+	}
+	if len(list) == 0 {
+		return nil, fmt.Errorf("%s has no segments: %w", s.logDir, store.ErrCorrupt)
+	}
+	s.salt = list[0].salt
+	last := list[len(list)-1]
+	tail, err := s.readTail(last)
+	if err != nil {
+		return nil, err
+	}
+	snap := &Snapshot{s: s, viewDir: s.path(ViewDir)}
+	snap.addSegments(list)
+	return snap, snap.addView(func(v *sessionView) error {
+		if v.state.next < list[0].base {
+			return refuseRebuild(snap.viewDir, errors.New("it ends before the start of the log"), list)
+		}
+		return errors.Join(s.checkLogStart(v, list[0]), checkLogEnd(v, last, tail))
+	})
+}
+
+// readOnlyFS keeps loadSegments from removing an incomplete segment.
+type readOnlyFS struct{ vfs.FS }
+
+// Remove implements vfs.FS.
+func (readOnlyFS) Remove(string) error { return nil }
+
+// snapshotChunk is the size of one read from a file of a snapshot.
+const snapshotChunk = 256 << 10
+
+// Copy writes one of the snapshot's files to w. Each file can be copied only once. No file is open
+// while w blocks, so canceling the snapshot frees its space immediately.
+func (snap *Snapshot) Copy(w io.Writer, f SnapshotFile) error {
+	buf := make([]byte, min(snapshotChunk, f.Size))
+	for pos := int64(0); pos < f.Size; pos += int64(len(buf)) {
+		buf = buf[:min(int64(len(buf)), f.Size-pos)]
+		err := snap.readAt(f.path, buf, pos)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = snap.readAt(snap.adoptedPath(f.path), buf, pos)
+		}
+		if err != nil {
+			return snap.explain(fmt.Errorf("read %s at byte %d: %w", f.path, pos, err))
+		}
+		if _, err := w.Write(buf); err != nil {
+			return err
+		}
+	}
+	snap.releaseSegment(f)
+	return snap.explain(nil)
+}
+
+func (snap *Snapshot) readAt(path string, buf []byte, pos int64) error {
+	if err := snap.explain(nil); err != nil {
+		return err
+	}
+	f, err := snap.s.opts.FS.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close() //nolint:errcheck // read-only
+	if n, err := f.ReadAt(buf, pos); n < len(buf) {
+		return err
+	}
+	return nil
+}
+
+// explain returns the reason why the snapshot was canceled, or else err.
+func (snap *Snapshot) explain(err error) error {
+	if reason := snap.canceled.Load(); reason != nil && *reason != nil {
+		return *reason
+	}
+	return err
+}
+
+func (snap *Snapshot) adoptedPath(segment string) string {
+	fsys := snap.s.opts.FS
+	return fsys.PathJoin(snap.s.path(snapshotDir), fsys.PathBase(segment))
+}
+
+// releaseSegment frees the space of a file that has been read, if retention has deleted it.
+func (snap *Snapshot) releaseSegment(f SnapshotFile) {
+	all := &snap.s.snapshots
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	size, isSegment := snap.unread[f.path]
+	delete(snap.unread, f.path)
+	if isSegment && all.current.Load() == snap && snap.s.opts.FS.Remove(snap.adoptedPath(f.path)) == nil {
+		snap.adopted.Add(-size)
+	}
+}
+
+// Close releases the snapshot's files. It is idempotent.
+func (snap *Snapshot) Close() { snap.end(nil) }
+
+func (snap *Snapshot) end(reason error) {
+	snap.s.snapshots.mu.Lock()
+	defer snap.s.snapshots.mu.Unlock()
+	snap.endLocked(reason)
+}
+
+func (snap *Snapshot) endLocked(reason error) {
+	if snap.s.snapshots.current.CompareAndSwap(snap, nil) {
+		snap.canceled.Store(&reason)
+		snap.s.opts.FS.RemoveAll(snap.s.path(snapshotDir)) //nolint:errcheck // retried by the next snapshot and by Open
+	}
+}
+
+// cancel ends the current snapshot, if there is one. Its reader gets the given error.
+func (all *snapshots) cancel(reason error) {
+	if snap := all.current.Load(); snap != nil {
+		snap.end(reason)
+	}
+}
+
+// adoptLocked moves a segment out of the log if the current snapshot still needs it, and reports
+// whether it did.
+func (all *snapshots) adoptLocked(seg *segment) bool {
+	snap := all.current.Load()
+	if snap == nil || snap.unread[seg.path] == 0 {
+		return false
+	}
+	if err := snap.s.opts.FS.Rename(seg.path, snap.adoptedPath(seg.path)); err != nil {
+		snap.endLocked(fmt.Errorf("retention deleted a segment before the backup had read it: %w", err))
+		return false
+	}
+	snap.unread[seg.path] = seg.size.Load() // the last segment has grown since the snapshot
+	snap.adopted.Add(snap.unread[seg.path])
+	return true
+}
+
+// heldBytes returns the disk space that ending the snapshot would free: that of the adopted
+// segments, and of the files that the view has replaced since the checkpoint.
+func (snap *Snapshot) heldBytes() int64 {
+	fsys, held := snap.s.opts.FS, snap.adopted.Load()
+	names, _ := fsys.List(snap.viewDir) // the directory is gone if the snapshot has just ended
+	for _, name := range names {
+		if _, err := fsys.Stat(fsys.PathJoin(snap.s.path(ViewDir), name)); err == nil {
+			continue
+		}
+		if info, err := fsys.Stat(fsys.PathJoin(snap.viewDir, name)); err == nil {
+			held += info.Size()
+		}
+	}
+	return held
+}
+
+// measureShortage returns how many bytes retention must free so that n bytes can be written. The
+// space that a snapshot holds counts as free, so a backup never costs any stored messages. In
+// exchange, the snapshot is canceled as soon as publishers have to wait for that space.
+func (s *Store) measureShortage(n int64) int64 {
+	s.disk.measureLevel()
+	need := s.disk.bytesToFree(n, s.opts.SegmentSize)
+	snap := s.snapshots.current.Load()
+	if snap == nil || need <= 0 {
+		return need
+	}
+	held := snap.heldBytes()
+	if held == 0 || !s.disk.lacks(n) {
+		return need - held
+	}
+	snap.end(ErrSnapshotSpace)
+	s.disk.measureLevel()
+	return s.disk.bytesToFree(n, s.opts.SegmentSize)
+}

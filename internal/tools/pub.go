@@ -1,0 +1,243 @@
+package tools
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// source says where pub takes its payloads from.
+type source byte
+
+const (
+	noSource source = iota
+	fromArgument
+	fromFile
+	fromLines
+	fromStdin
+	fromNothing
+)
+
+// publisher is the handler of pub.
+type publisher struct {
+	*session
+	template mqtt.Publish
+	err      error // the first failure, which is reported after the session has ended cleanly
+}
+
+func publish(ctx context.Context, o *options) error {
+	payload, err := o.readPayload()
+	if err != nil {
+		return err
+	}
+	if o.source == noSource || o.publishTopic() == "" {
+		if o.Mosquitto {
+			o.print(help(pub, true))
+		}
+		return badArgument("Both topic and message must be supplied.\n")
+	}
+	s, err := newSession(o)
+	if err != nil {
+		return err
+	}
+	p := &publisher{session: s, template: o.publishPacket()}
+	s.handler = p
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	payloads := o.lines()
+	if o.source != fromLines {
+		payloads = o.repeated(ctx, payload)
+		if o.Mosquitto {
+			// mosquitto_pub repeats a message after the previous one is acknowledged
+			s.maxInFlight = 1
+		}
+	}
+	input := make(chan func())
+	s.input = input
+	// not awaited, because reading standard input cannot be canceled
+	go p.feed(ctx, payloads, input)
+	err = s.run(ctx, func(err error) bool {
+		return o.Mosquitto && o.source == fromLines && s.everOnline && isConnectionLoss(err)
+	})
+	return cmp.Or(p.err, err)
+}
+
+// publishTopic returns the value of the last -t, or an empty string.
+func (o *options) publishTopic() string {
+	if len(o.topics) == 0 {
+		return ""
+	}
+	return o.topics[len(o.topics)-1]
+}
+
+func (o *options) publishPacket() mqtt.Publish {
+	p := o.propertiesOf("publish")
+	f := p.forwarded()
+	return mqtt.Publish{
+		Topic: []byte(o.publishTopic()), QoS: byte(o.qos), Retain: o.retain,
+		HasMessageExpiry: p.has("message-expiry-interval"), MessageExpiry: p.number("message-expiry-interval", 0),
+		TopicAlias: uint16(p.number("topic-alias", 0)), HasPayloadFormat: f.HasPayloadFormat, PayloadFormat: f.PayloadFormat,
+		ContentType: f.ContentType, ResponseTopic: f.ResponseTopic, CorrelationData: f.CorrelationData, User: f.User,
+	}
+}
+
+// readPayload returns the payload of every source except -l.
+func (o *options) readPayload() (payload []byte, err error) {
+	switch o.source {
+	case fromStdin:
+		const text = "Error loading input from stdin.\n"
+		if payload, err = io.ReadAll(io.LimitReader(o.Stdin, mqtt.MaxLength+1)); err != nil {
+			return nil, badSetup(text, err)
+		}
+		if len(payload) == 0 && o.Mosquitto {
+			return nil, badSetup("Error: Zero length input.\n"+text, nil)
+		}
+		return payload, nil
+	case fromFile:
+		if payload, err = os.ReadFile(o.message); err != nil {
+			return nil, badSetup(fmt.Sprintf("Error: Unable to open file \"%[1]s\".\nError loading input file \"%[1]s\".\n", o.message),
+				err)
+		}
+		return payload, nil
+	}
+	return []byte(o.message), nil
+}
+
+// repeated returns an iterator over the repetitions of a payload.
+func (o *options) repeated(ctx context.Context, payload []byte) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		for i := range o.repeat {
+			if i > 0 && o.repeatDelay > 0 {
+				select {
+				case <-time.After(o.repeatDelay):
+				case <-ctx.Done():
+					return
+				}
+			}
+			if !yield(payload, nil) {
+				return
+			}
+		}
+	}
+}
+
+// lines returns an iterator over the lines of standard input, without their line endings.
+func (o *options) lines() iter.Seq2[[]byte, error] {
+	ending := "\r\n"
+	if o.Mosquitto {
+		ending = "\n"
+	}
+	return func(yield func([]byte, error) bool) {
+		lines := bufio.NewReader(o.Stdin)
+		for {
+			line, err := lines.ReadBytes('\n')
+			if err != nil && !errors.Is(err, io.EOF) {
+				yield(nil, err)
+				return
+			}
+			if len(line) > 0 && !yield(bytes.TrimRight(line, ending), nil) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// feed hands the payloads to the session's goroutine, and then tells it to finish.
+func (p *publisher) feed(ctx context.Context, payloads iter.Seq2[[]byte, error], input chan<- func()) {
+	hand := func(f func()) bool {
+		select {
+		case input <- f:
+			return true
+		case <-ctx.Done():
+			return false
+		}
+	}
+	for payload, err := range payloads {
+		if !hand(func() { p.add(payload, err) }) {
+			return
+		}
+	}
+	hand(func() { p.finishing = true })
+}
+
+// fail stops publishing. The messages in flight are still completed.
+func (p *publisher) fail(err error) {
+	p.err, p.finishing = cmp.Or(p.err, err), true
+}
+
+func (p *publisher) add(payload []byte, err error) {
+	m := p.template
+	m.Payload = payload
+	// mosquitto_pub drops the flag, but the subcommand lets the broker report the problem.
+	if available := p.connack.RetainAvailable; p.Mosquitto && available != nil && !*available {
+		m.Retain = false
+	}
+	if err = cmp.Or(err, p.checkLimits(&m)); err != nil {
+		p.fail(err)
+		return
+	}
+	p.queued = append(p.queued, &m)
+}
+
+// checkLimits returns an error if the protocol or the broker does not allow m.
+func (p *publisher) checkLimits(m *mqtt.Publish) error {
+	if limit := p.connack.MaximumQoS; limit != nil && m.QoS > *limit { // [MQTT-3.2.2-11]
+		return &failure{
+			stderr: "Error: Message QoS not supported on broker, try a lower QoS.\n",
+			cause:  fmt.Errorf("the broker's maximum QoS is %d", *limit),
+		}
+	}
+	if len(m.Payload) <= mqtt.MaxLength/2 {
+		return nil
+	}
+	header := *m
+	header.Payload = nil
+	if len(header.Append(nil, p.version))+len(m.Payload) > mqtt.MaxLength {
+		return badSetup("", fmt.Errorf("the message is larger than the %d bytes that MQTT allows", mqtt.MaxLength))
+	}
+	return nil
+}
+
+// wantsMessages returns false, so that the messages of a resumed session wait for a subscriber.
+func (*publisher) wantsMessages() bool { return false }
+
+func (*publisher) connected()                    {}
+func (*publisher) subscribed(*mqtt.Suback) error { return nil }
+func (*publisher) received(*message) error       { return nil }
+
+func (p *publisher) published(ack *mqtt.Ack) error {
+	switch {
+	case ack.Code >= mqtt.UnspecifiedError:
+		p.warn("Warning: Publish %d failed: %s.\n", ack.PacketID, reasonText(ack.Code))
+		if !p.Mosquitto {
+			p.fail(&client.Refusal{What: "the broker rejected the message", Code: ack.Code, Reason: ack.Reason})
+		} else if ack.Reason != "" {
+			p.warn("%s\n", ack.Reason)
+		}
+	case p.place:
+		if _, err := p.Stdout.Write(p.escape(position(ack.User))); err != nil {
+			p.fail(err)
+		}
+	}
+	return nil
+}
+
+// position returns the line that --place prints.
+func position(properties []mqtt.UserProperty) []byte {
+	var parts []string
+	for _, p := range properties {
+		parts = append(parts, string(p.Key)+"="+string(p.Value))
+	}
+	return []byte(cmp.Or(strings.Join(parts, " "), "place=not reported by this broker") + "\n")
+}

@@ -1,0 +1,119 @@
+{{/* The broker ignores letter case and separators in the name of a key. */}}
+{{- define "rocketmqtt.normalize" -}}
+{{ regexReplaceAll "[-_.]" . "" | upper }}
+{{- end }}
+
+{{/*
+rocketmqtt.config interprets the values, and returns a JSON object:
+
+  args       the entries of config that are not secret, as arguments
+  secrets    the other entries, by environment variable
+  effective  every setting that the chart can see, as text, by normalized name
+*/}}
+{{- define "rocketmqtt.config" -}}
+{{- $keys := .Files.Get "keys.yaml" | fromYaml }}
+{{- $args := list }}
+{{- $secrets := dict }}
+{{- $effective := dict }}
+{{- range $name, $value := (empty .Values.existingSecret | ternary .Values.secrets dict) }}
+  {{- $_ := set $effective (include "rocketmqtt.normalize" (trimPrefix "ROCKETMQTT_" $name)) $value }}
+{{- end }}
+{{- range .Values.extraEnv }}
+  {{- if and (hasPrefix "ROCKETMQTT_" .name) (or .value .valueFrom) }}
+    {{- $_ := set $effective (include "rocketmqtt.normalize" (trimPrefix "ROCKETMQTT_" .name)) (.value | default "unknown") }}
+  {{- end }}
+{{- end }}
+{{- range $key, $value := .Values.config }}
+  {{- /* keys.yaml lists a key such as bridge.cloud.password as bridge.NAME.password. */}}
+  {{- $parts := splitList "." $key }}
+  {{- $known := get $keys (include "rocketmqtt.normalize" $key) | default dict }}
+  {{- $variable := $known.variable }}
+  {{- if and (not $known) (eq (len $parts) 3) }}
+    {{- $known = get $keys (include "rocketmqtt.normalize" (print (first $parts) "NAME" (last $parts))) | default dict }}
+    {{- $variable = $known.variable | default "" | replace "_NAME_" (printf "_%s_" (index $parts 1 | replace "-" "_" | upper)) }}
+  {{- end }}
+  {{- $text := kindIs "string" $value | ternary $value (toJson $value) }}
+  {{- /* YAML reads an unquoted off as false. */}}
+  {{- if and $known.acceptsOff (kindIs "bool" $value) (not $value) }}
+    {{- $text = "off" }}
+  {{- end }}
+  {{- $secret := $known.secret | default "" }}
+  {{- if or (eq $secret "always") (and (eq $secret "query") (regexMatch "[?@]" $text)) }}
+    {{- $_ := set $secrets $variable $text }}
+  {{- else }}
+    {{- $args = append $args (printf "--set=%s=%s" $key $text) }}
+  {{- end }}
+  {{- $_ := set $effective (include "rocketmqtt.normalize" $key) $text }}
+{{- end }}
+{{- dict "args" $args "secrets" $secrets "effective" $effective | toJson }}
+{{- end }}
+
+{{/* rocketmqtt.isTrue returns a nonempty text if the broker reads its argument as true. */}}
+{{- define "rocketmqtt.isTrue" -}}
+{{ if has (toString . | lower) (list "true" "yes" "on" "1") }}true{{ end }}
+{{- end }}
+
+{{/*
+rocketmqtt.ports returns a JSON object with the port for metrics, and the list of ports for clients.
+Each has a name and a number, and is open unless it requires TLS and TLS is off.
+*/}}
+{{- define "rocketmqtt.ports" -}}
+{{- $set := (include "rocketmqtt.config" . | fromJson).effective }}
+{{- $tls := or .Values.tlsSecret (include "rocketmqtt.isTrue" (or $set.ENABLETLSSERVER $set.ENABLETLSSEVER)) | empty | not }}
+{{- $all := list
+  (dict "name" "mqtt" "number" ($set.MQTTPORT | default "1883") "open" true)
+  (dict "name" "mqtts" "number" ($set.MQTTTLSPORT | default "8883") "open" $tls)
+  (dict "name" "ws" "number" ($set.MQTTWSPORT | default "8888") "open" true)
+  (dict "name" "wss" "number" ($set.MQTTWSSPORT | default "off") "open" $tls) }}
+{{- range $key, $number := $set }}
+  {{- if regexMatch "^LISTENER.+PORT$" $key }}
+    {{- $all = append $all (dict "name" (print "tcp-" $number) "number" $number "open" true) }}
+  {{- end }}
+{{- end }}
+{{- $clients := list }}
+{{- $used := list }}
+{{- range $all }}
+  {{- if .open }}{{ $used = append $used .number }}{{ end }}
+{{- end }}
+{{- $listed := list }}
+{{- range $all }}
+  {{- if and (gt (atoi .number) 0) (not (has .number $listed)) (or .open (not (has .number $used))) }}
+    {{- $clients = append $clients . }}
+    {{- $listed = append $listed .number }}
+  {{- end }}
+{{- end }}
+{{- dict "clients" $clients "metrics" ($set.EXPORTERPORT | default "9090") | toJson }}
+{{- end }}
+
+{{/* rocketmqtt.validate fails if the values describe a broker that cannot start. */}}
+{{- define "rocketmqtt.validate" -}}
+{{- $set := (include "rocketmqtt.config" . | fromJson).effective }}
+{{- /* Settings can also come from sources that the chart cannot read. */}}
+{{- $unseen := or .Values.existingSecret .Values.extraEnvFrom $set.CONF (has "unknown" (values $set)) }}
+{{- if gt (int .Values.replicas) 1 }}
+  {{- if not (or $set.NAMESRVADDR $set.CONF) }}
+    {{- fail "more than one replica requires RocketMQ; set config.NAMESRV_ADDR, or replicas=1" }}
+  {{- end }}
+  {{- if .Values.storage.existingClaim }}
+    {{- fail "nodes cannot share a volume; remove storage.existingClaim, or set replicas=1" }}
+  {{- end }}
+{{- end }}
+{{- if or (le (atoi ($set.EXPORTERPORT | default "9090")) 0) (not (include "rocketmqtt.isTrue" ($set.ENABLEPROMETHEUS | default "true"))) }}
+  {{- fail "the pod's probes need the metrics port; set config.exporterPort to a port number, and remove config.enablePrometheus" }}
+{{- end }}
+{{- if not $unseen }}
+  {{- if ne (empty $set.USERNAME) (empty $set.SECRETKEY) }}
+    {{- fail "signature authentication needs both config.username and secrets.ROCKETMQTT_SECRET_KEY" }}
+  {{- end }}
+  {{- $method := or .Values.passwordSecret $set.PASSWORDFILE $set.SECRETKEY $set.LOGIN $set.HTTPLOGINURL $set.CERTIFICATEUSER }}
+  {{- $method = or $method $set.JWTSECRETFILE $set.JWTKEYFILE $set.JWTKEYSURL (include "rocketmqtt.isTrue" $set.ALLOWANONYMOUS) }}
+  {{- /* The broker itself checks listeners that have their own address or authentication. */}}
+  {{- range $key, $_ := $set }}
+    {{- $method = or $method (regexMatch "^(BINDADDRESS$|LISTENER|MQTT.*LOGIN$)" $key) }}
+  {{- end }}
+  {{- if not $method }}
+    {{- fail (print "no authentication is configured, so the broker would not start; set passwordSecret, "
+      "or config.username and secrets.ROCKETMQTT_SECRET_KEY, or admit everyone with config.allowAnonymous=true") }}
+  {{- end }}
+{{- end }}
+{{- end }}

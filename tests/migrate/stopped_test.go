@@ -1,0 +1,66 @@
+//go:build long
+
+package migrate_test
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
+)
+
+// TestStoppedNodeOnRocketMQ follows the steps in docs/export.md: a standalone broker moves to
+// RocketMQ with the same data directory, and no node runs during the commands.
+func TestStoppedNodeOnRocketMQ(t *testing.T) {
+	t.Parallel()
+	f, node := newFleet(20, 50), standalone(t)
+	old := broker.Start(t, node)
+	f.populate(t, old.TCP)
+	ids := f.leaveUnfinished(t, old.TCP)
+	old.Stop()
+	file := export(t, node)
+
+	node.Cluster, node.Timers = rocketmqtest.Shared(t), broker.NoFailover()
+	node.Set = []string{"localAddress=127.0.0.1", "enableMetaModule=true"}
+	imported := importAll(t, node, file)
+	fresh := node
+	fresh.Dir = t.TempDir()
+	if r := run(t, fresh, "export", file); r.Sessions != imported.Sessions || r.Pending != imported.Pending ||
+		r.Retained != imported.Retained {
+		t.Fatalf("imported %+v, but exported %+v", imported, r)
+	}
+	addr := broker.Start(t, node).TCP
+	f.verifyUnfinished(t, ids, addr)
+	f.verify(t, addr)
+}
+
+// A node of version 04ad1fd would deliver the carriers instead of their messages.
+func TestImportBesideAnOldNode(t *testing.T) {
+	t.Parallel()
+	node := standalone(t, "localAddress=127.0.0.1", "enableMetaModule=true")
+	// The old version has no systemTopicPrefix, so it cannot use the shared cluster.
+	node.Namesrv = testkit.StartFakeCluster(t, 1, "t", "MQTT_DEFAULT").NameServer.Addr()
+	legacy := node
+	legacy.Dir, legacy.Program = t.TempDir(), broker.Released(t, "04ad1fd")
+	old := broker.Start(t, legacy)
+	file := writeBacklogs(t, "t", 1, 3)
+	expectRefusal := func(state string) {
+		t.Helper()
+		if out, err := command(t, node, "import", file).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("04ad1fd is running")) {
+			t.Fatalf("import through a %s node: %v\n%s", state, err, out)
+		}
+	}
+	expectRefusal("stopped")
+	current := broker.Start(t, node)
+	expectRefusal("running")
+
+	old.Stop()
+	testutil.Eventually(t, "the import succeeds", func() bool { return command(t, node, "import", file).Run() == nil })
+	c := resume(t, current.TCP, "reader-0")
+	for i := range 3 {
+		c.ReceiveMessage("t", number(i), 1)
+	}
+}
