@@ -315,6 +315,8 @@ func importersOf() map[string][]string {
 		"golang.org/x/sync/semaphore":    {"internal/ops/api"},
 		// huma validates requests and generates the OpenAPI document, and has no dependencies.
 		"github.com/danielgtaylor/huma/v2": {"internal/ops/api"},
+		// gomponents renders and escapes HTML without reflection, and has no dependencies.
+		"maragu.dev/gomponents": {"internal/ops/console"},
 		// Argon2id is not in the standard library.
 		"golang.org/x/crypto": {"internal/access/auth"},
 		// SCRAM messages are easy to parse incorrectly.

@@ -113,9 +113,9 @@ func (n *Node) activateConsole(ctx context.Context) {
 	}
 }
 
-// makeHandlerOnDemand defers creating a handler until its first request. The templates and schemas
-// of the handlers would otherwise make up three quarters of a new node's heap, and the garbage
-// collector would scan them in every cycle.
+// makeHandlerOnDemand defers creating a handler until its first request. The schemas of the API
+// would otherwise make up much of a new node's heap, and the garbage collector would scan them in
+// every cycle.
 func makeHandlerOnDemand(newHandler func() http.Handler) http.Handler {
 	handler := sync.OnceValue(newHandler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) })

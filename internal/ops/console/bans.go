@@ -17,9 +17,9 @@ type bansPage struct {
 	After string
 }
 
-func (c *Console) bans(r *http.Request) (string, any, error) {
+func (c *Console) bans(r *http.Request) (page, error) {
 	after := r.FormValue("after")
-	return "bans", &bansPage{c.Admin.Bans(after, pageRows), after}, nil
+	return &bansPage{c.Admin.Bans(after, pageRows), after}, nil
 }
 
 // banPage asks before a ban, and says how many clients each choice would disconnect.
@@ -38,17 +38,17 @@ type banChoice struct {
 func (b banChoice) Key() string { return b.Kind + ":" + url.QueryEscape(b.Value) }
 
 // confirmBan offers the given kind and value or, for a client, its ID, user and address.
-func (c *Console) confirmBan(r *http.Request) (string, any, error) {
+func (c *Console) confirmBan(r *http.Request) (page, error) {
 	p := &banPage{Choices: []banChoice{{Kind: r.FormValue("kind"), Value: r.FormValue("value")}}, Back: "/bans"}
 	if id := r.FormValue("client"); id != "" {
 		p.Choices, p.Back = c.banChoices(id), clientPath(id)
 	}
 	for i := range p.Choices {
 		if err := c.countBanned(&p.Choices[i]); err != nil {
-			return "", nil, err
+			return nil, err
 		}
 	}
-	return "ban", p, nil
+	return p, nil
 }
 
 func (c *Console) banChoices(id string) []banChoice {
@@ -108,7 +108,7 @@ func (c *Console) ban(r *http.Request) (string, error) {
 	return "/bans?note=banned", err
 }
 
-func (c *Console) confirmLift(r *http.Request) (string, any, error) {
+func (c *Console) confirmLift(r *http.Request) (page, error) {
 	return ask(r, &question{
 		Title: "Lift this ban?", Name: r.FormValue("value"), Button: "Lift ban", Back: "/bans",
 		Text: "Matching clients can connect again at once, unless another ban applies to them.",

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// chart is the data for the template "chart", which static/chart.js draws. A page with charts must
-// also include the template "chart-scripts" in its "head".
+// chart is the data that static/chart.js draws. A page with charts must set content.charts.
 type chart struct {
 	ID    string `json:"-"` // unique within the page, and the same after a refresh
 	Title string `json:"-"` // for screen readers
@@ -23,13 +22,19 @@ type chartSeries struct {
 	Values []float64 `json:"values"` // one finite value for each time
 }
 
-// JSON encodes the chart together with the node's time zone, which the rest of the page also uses.
-func (c *chart) JSON() (string, error) {
+// render encodes the chart with the node's time zone, which the rest of the page also uses.
+func (c *chart) render() node {
 	zone, offset := time.Now().Zone()
-	b, err := json.Marshal(struct {
+	data, err := json.Marshal(struct {
 		*chart
 		Zone       string `json:"zone"`
 		ZoneOffset int    `json:"zoneOffset"`
 	}{c, zone, offset})
-	return string(b), err
+	if err != nil {
+		return empty("The chart cannot be drawn: ", err.Error())
+	}
+	summary := c.Summary()
+	return el("time-chart", attr("id", c.ID), attr("data-chart", string(data)), attr("role", "img"),
+		attr("aria-label", c.Title+". "+summary),
+		el("noscript", summary, " Drawing the chart requires JavaScript."))
 }

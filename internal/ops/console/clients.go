@@ -24,7 +24,7 @@ type clientsPage struct {
 	query url.Values
 }
 
-func (c *Console) clients(r *http.Request) (string, any, error) {
+func (c *Console) clients(r *http.Request) (page, error) {
 	q := r.URL.Query()
 	maps.DeleteFunc(q, func(name string, _ []string) bool { return name == "note" || q.Get(name) == "" })
 	p := &clientsPage{Nodes: c.Admin.Nodes(), query: q, ClientQuery: admin.ClientQuery{
@@ -38,7 +38,7 @@ func (c *Console) clients(r *http.Request) (string, any, error) {
 	if p.ClientPage, err = c.Admin.Clients(&p.ClientQuery); errors.As(err, &p.Fault) && p.Fault.Kind == admin.Invalid {
 		err = nil
 	}
-	return "clients", p, err
+	return p, err
 }
 
 // IsFiltered reports whether the list is limited to some clients.
@@ -60,30 +60,6 @@ func (p *clientsPage) Link(name, value string) string {
 	return "/clients?" + q.Encode()
 }
 
-// column is the heading of a column by which the list can be sorted.
-type column struct {
-	Title, Link string
-	Direction   string // the value of aria-sort, or "" if the list is sorted by another column
-	Numeric     bool
-}
-
-// Column returns the heading for the given order.
-func (p *clientsPage) Column(title, order string) column {
-	c := column{Title: title, Link: p.Link("sort", order), Numeric: order != admin.SortByID}
-	switch {
-	case order == "newest" && p.Sort == "oldest":
-		c.Direction = "descending"
-	case order != p.Sort:
-	case order == "newest":
-		c.Direction, c.Link = "ascending", p.Link("sort", "oldest")
-	case order == admin.SortByID:
-		c.Direction = "ascending"
-	default:
-		c.Direction = "descending"
-	}
-	return c
-}
-
 type clientPage struct {
 	*admin.Client // nil if the client no longer exists
 	RequestedID   string
@@ -93,7 +69,7 @@ type clientPage struct {
 	BacklogFault  error
 }
 
-func (c *Console) client(r *http.Request) (string, any, error) {
+func (c *Console) client(r *http.Request) (page, error) {
 	id, user := r.URL.Query().Get("id"), ""
 	p := &clientPage{RequestedID: id, Events: c.Admin.Events(admin.EventQuery{Client: id, Limit: pageRows, Fold: true}).Events}
 	var err error
@@ -103,22 +79,22 @@ func (c *Console) client(r *http.Request) (string, any, error) {
 	p.Ban = c.Admin.FindBan(id, user)
 	var fault *admin.Error
 	if isGone := errors.As(err, &fault) && fault.Kind == admin.NotFound; err != nil && (!isGone || len(p.Events) == 0 && p.Ban == nil) {
-		return "", nil, err
+		return nil, err
 	}
 	if p.Client != nil && p.State == admin.Offline {
 		if p.Backlog, p.BacklogFault = c.Admin.Backlog(id, backlogRows); p.Backlog != nil && len(p.Backlog.Messages) > 0 {
 			api.GuardContent(r.Context(), c.payloadLog, "backlog of "+id, api.EachMessage(p.Backlog.Messages)...)
 		}
 	}
-	return "client", p, nil
+	return p, nil
 }
 
-func clientPath(id string) string { return "/client?id=" + url.QueryEscape(id) }
+func clientPath(id string) string { return address("/client", "id", id) }
 
-func (c *Console) confirmDisconnect(r *http.Request) (string, any, error) {
+func (c *Console) confirmDisconnect(r *http.Request) (page, error) {
 	one, err := c.Admin.Client(r.FormValue("id"))
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	effect := "Its session ends with the connection, so its subscriptions and unacknowledged messages are lost."
 	if one.Session != nil {
@@ -137,10 +113,10 @@ func (c *Console) disconnect(r *http.Request) (string, error) {
 	return clientPath(id) + "&note=disconnected", err
 }
 
-func (c *Console) confirmDelete(r *http.Request) (string, any, error) {
+func (c *Console) confirmDelete(r *http.Request) (page, error) {
 	one, err := c.Admin.Client(r.FormValue("id"))
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	return ask(r, &question{
 		Title: "Delete this session?", Name: one.ID, Button: "Delete session", Back: clientPath(one.ID),

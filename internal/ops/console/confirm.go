@@ -14,9 +14,16 @@ type question struct {
 
 // ask returns the page for a question. The action's parameters stay in the URL, because a browser
 // rewrites the line breaks in form fields, which would change a client ID that contains one.
-func ask(r *http.Request, q *question) (string, any, error) {
+func ask(r *http.Request, q *question) (page, error) {
 	if q.Action == "" {
 		q.Action = r.URL.RequestURI()
 	}
-	return "confirm", q, nil
+	return q, nil
+}
+
+func (q *question) render(isOperator bool) content {
+	return content{title: q.Title, body: el("section.health.look.question",
+		el("h1", q.Title), when(q.Name != "", el("p.name.subject", q.Name)), el("p", q.Text),
+		el("form.confirm", postTo(q.Action), confirmButtons(isOperator, q.Back, q.Button, operatorsOnly)),
+	)}
 }

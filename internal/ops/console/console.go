@@ -6,21 +6,17 @@
 // anything from another origin.
 //
 // Strings that clients control (IDs, user names, topics and payloads) are always rendered as text.
-// html/template escapes them, and the template function "text" makes invisible characters visible.
+// The functions in html.go escape every string, and make its invisible characters visible.
 package console
 
 import (
-	"bytes"
 	"embed"
 	"errors"
-	"html/template"
 	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -29,7 +25,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
-//go:embed pages static
+//go:embed static
 var files embed.FS
 
 // Options configure a Console. All fields are required.
@@ -46,13 +42,12 @@ type Options struct {
 type Console struct {
 	Options
 	mux        *http.ServeMux
-	pages      pages
 	payloadLog *throttle.Logger // rate limits the log of payload reads
 }
 
 // New returns the console for a running node.
 func New(o Options) *Console {
-	c := &Console{Options: o, mux: http.NewServeMux(), pages: parsePages(), payloadLog: throttle.New(o.Log, time.Minute, time.Now)}
+	c := &Console{Options: o, mux: http.NewServeMux(), payloadLog: throttle.New(o.Log, time.Minute, time.Now)}
 	c.mux.Handle("GET /static/", static())
 	c.handleView("/{$}", c.overview)
 	c.handleView("/clients", c.clients)
@@ -100,8 +95,8 @@ func static() http.Handler {
 	return http.StripPrefix("/static/", http.FileServerFS(below))
 }
 
-// view handles a GET request. It returns the name of the template to render, and its data.
-type view func(r *http.Request) (page string, data any, err error)
+// view handles a GET request. It returns the page to render.
+type view func(r *http.Request) (page, error)
 
 // handleView registers a page that requires the View right.
 func (c *Console) handleView(path string, f view) {
@@ -109,7 +104,7 @@ func (c *Console) handleView(path string, f view) {
 		if !c.allow(w, r, operator.View) {
 			return
 		}
-		page, data, err := f(r)
+		p, err := f(r)
 		var to *redirect
 		switch {
 		case errors.As(err, &to):
@@ -117,7 +112,7 @@ func (c *Console) handleView(path string, f view) {
 		case err != nil:
 			c.fail(w, r, err)
 		default:
-			c.show(w, r, http.StatusOK, page, data)
+			c.show(w, r, http.StatusOK, p)
 		}
 	})
 }
@@ -166,7 +161,7 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 		http.Redirect(w, r, "/login?to="+url.QueryEscape(r.URL.RequestURI()), http.StatusSeeOther)
 		return false
 	case !who.Role.May(right):
-		c.show(w, r, http.StatusForbidden, "error", &admin.Error{
+		c.show(w, r, http.StatusForbidden, &errorPage{
 			Title: "Your role does not allow this", Detail: who.Name + " is a " + string(who.Role),
 			Hint: "Ask an operator, or have :operator added to the end of your line in the consoleUsers file.",
 		})
@@ -175,46 +170,24 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 	return true
 }
 
-// frame is the data for the layout that surrounds every page.
-type frame struct {
-	Page     string
-	Node     string
-	Who      operator.Caller
-	Operator bool
-	Login    bool // the console requires a login
-	Note     string
-	Search   string
-	Data     any
+func (c *Console) show(w http.ResponseWriter, r *http.Request, status int, p page) {
+	f := &frame{Node: c.Node, Who: api.CallerOf(r.Context()), Login: c.Gate.NeedsLogin(), Note: notes[r.URL.Query().Get("note")]}
+	respond(w, status, f.render(p))
 }
 
-// notes are the confirmations shown after an action, keyed by the note query parameter.
-var notes = map[string]string{
-	"disconnected":  "The client was disconnected.",
-	"deleted":       "The session was deleted.",
-	"published":     "The message was published.",
-	"unretained":    "The message was published but not retained, because there are too many retained messages.",
-	"cleared":       "The retained messages were cleared.",
-	"banned":        "The ban was added.",
-	"lifted":        "The ban was lifted.",
-	"canceled":      "The cancellation succeeded.",
-	"canceled-late": "The cancellation succeeded, but a message that was already due may have been published anyway.",
-}
-
-func (c *Console) show(w http.ResponseWriter, r *http.Request, status int, page string, data any) {
-	who := api.CallerOf(r.Context())
-	var out bytes.Buffer
-	err := c.pages[page].ExecuteTemplate(&out, "frame", &frame{
-		Page: page, Node: c.Node, Who: who, Operator: who.Role.May(operator.Manage), Login: c.Gate.NeedsLogin(),
-		Note: notes[r.URL.Query().Get("note")], Search: r.URL.Query().Get("search"), Data: data,
-	})
-	if err != nil {
-		c.Log.Error("failed to render a console page", "page", page, "err", err)
-		http.Error(w, "This page could not be rendered. See the log for details.", http.StatusInternalServerError)
-		return
-	}
+func respond(w http.ResponseWriter, status int, document node) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write(out.Bytes()) // nothing can be done if the browser has gone
+	_ = document.Render(w) // nothing can be done if the browser has gone
+}
+
+type errorPage admin.Error
+
+func (e *errorPage) render(bool) content {
+	return content{title: e.Title, body: group(
+		el("section.health.ill", el("h1", capital(e.Title)), sentence("p", e.Detail), sentence("p.hint", e.Hint)),
+		el("p", el("a", href("/"), "Back to the overview")),
+	)}
 }
 
 func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
@@ -226,82 +199,25 @@ func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
 			admin.Unavailable: http.StatusServiceUnavailable,
 		}[e.Kind]
 	}
-	c.show(w, r, status, "error", e)
+	c.show(w, r, status, (*errorPage)(e))
 }
 
 func (c *Console) audit(r *http.Request, action, about string, err error) {
 	api.Audit(r.Context(), c.Log, c.History, action, about, err)
 }
 
-// showLogin shows the login form, or redirects a user who is already logged in.
-func (c *Console) showLogin(w http.ResponseWriter, r *http.Request) {
-	if api.CallerOf(r.Context()).Role != operator.NoRole {
-		http.Redirect(w, r, localPath(r.URL.Query().Get("to")), http.StatusSeeOther)
-		return
-	}
-	c.show(w, r, http.StatusOK, "login", &loginForm{To: r.URL.Query().Get("to")})
-}
-
-type loginForm struct{ To, Name, Fault string }
-
-func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
-	const maxFormBytes = 128 << 10
-	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
-	form := &loginForm{To: r.PostFormValue("to"), Name: r.PostFormValue("name")}
-	if fault := c.Gate.LogIn(w, r, form.Name, r.PostFormValue("password")); fault != nil {
-		form.Fault = fault.Title
-		c.show(w, r, fault.Status, "login", form)
-		return
-	}
-	http.Redirect(w, r, localPath(form.To), http.StatusSeeOther)
-}
-
-func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
-	c.Gate.LogOut(w, r)
-	http.Redirect(w, r, "/login", http.StatusSeeOther)
-}
-
-// localPath returns its argument if that is a path on this console, and "/" otherwise. This
-// prevents an open redirect through the login page.
-func localPath(to string) string {
-	u, err := url.Parse(to)
-	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") ||
-		strings.ContainsAny(to, "\\\r\n") {
-		return "/"
-	}
-	return to
-}
-
 // Waiting returns the handler that is used during startup and shutdown. It responds with 503 and
 // the error that the ready function returns.
 func Waiting(ready func() error) http.Handler {
-	mux, all, program := http.NewServeMux(), sync.OnceValue(parsePages), api.Waiting(ready)
+	mux := http.NewServeMux()
 	mux.Handle("GET /static/", static())
-	mux.Handle(api.Prefix+"/", program)
+	mux.Handle(api.Prefix+"/", api.Waiting(ready))
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		reason := ""
 		if err := ready(); err != nil {
 			reason = err.Error()
 		}
-		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		w.WriteHeader(http.StatusServiceUnavailable)
-		// nothing can be done if the browser has gone
-		_ = all()["waiting"].ExecuteTemplate(w, "waiting", reason)
+		respond(w, http.StatusServiceUnavailable, waitingDocument(reason))
 	})
 	return mux
-}
-
-// pages maps page names to their templates.
-type pages map[string]*template.Template
-
-func parsePages() pages {
-	all := pages{}
-	for _, name := range []string{
-		"overview", "clients", "client", "topics", "activity", "storage", "settings", "why", "follow", "try", "login", "error", "waiting",
-		"topic", "watch", "clear", "confirm", "ban", "bans", "bridges", "delayed",
-	} {
-		all[name] = template.Must(template.New(name).Funcs(functions()).ParseFS(files,
-			"pages/frame.html", "pages/parts.html", "pages/topic-parts.html", "pages/"+name+".html"))
-	}
-	return all
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coder/websocket"
 	"go.uber.org/goleak"
+	"golang.org/x/net/html"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -133,18 +134,40 @@ func TestNamesAreEscaped(t *testing.T) {
 		"/bans": true, "/bans/add?client=" + q: true, "/bans/lift?kind=user&value=" + q: true, "/delayed?client=" + q: true,
 		"/client/disconnect?id=" + q: true, "/client/delete?id=" + q: true, "/clients?address=" + q: true, "/bridges": false,
 		"/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true,
-		"/no" + url.PathEscape(evil): true, "/login?to=" + q: false,
+		"/no" + url.PathEscape(evil): true, "/login?to=" + q: false, "/try": false,
 	} {
 		_, _, page := b.get(path)
 		shown := values.ReplaceAllString(page, "") // form values must carry the exact name
 		if strings.Contains(page, "<img src=x") || strings.Contains(shown, "\u202e") {
 			t.Errorf("%s contains the name unescaped", path)
 		}
+		checkPolicy(t, path, page)
 		if shows && !strings.Contains(page, "&lt;img src=x onerror=alert(1)&gt;&#39;&amp;") {
 			t.Errorf("%s does not show the escaped name:\n%s", path, page)
 		}
 	}
 }
+
+// checkPolicy fails if a page has inline styles or scripts, which the content security policy would
+// block, or refers to another origin.
+func checkPolicy(t *testing.T, path, page string) {
+	t.Helper()
+	document, err := html.Parse(strings.NewReader(page))
+	testutil.Must(t, err)
+	for n := range document.Descendants() {
+		if n.Type == html.ElementNode && (n.Data == "style" || n.Data == "script" && n.FirstChild != nil) {
+			t.Errorf("%s has an inline %s", path, n.Data)
+		}
+		for _, a := range n.Attr {
+			isLink := a.Key == "href" || a.Key == "src" || a.Key == "action"
+			if a.Key == "style" || strings.HasPrefix(a.Key, "on") || isLink && !localLink.MatchString(a.Val) {
+				t.Errorf("%s has <%s %s=%q>", path, n.Data, a.Key, a.Val)
+			}
+		}
+	}
+}
+
+var localLink = regexp.MustCompile(`^(#|/$|/[^/\\])`)
 
 // The console's main actions work: search, publish, clear retained messages, trace, disconnect and
 // delete.
@@ -234,27 +257,22 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-// Templates have no inline styles or scripts, which the content security policy would block, and do
-// not refer to other origins.
-func TestTemplates(t *testing.T) {
+// The static files create no inline styles or scripts, and do not refer to other origins.
+func TestStaticFiles(t *testing.T) {
 	wrong := regexp.MustCompile(`(?i)\son\w+=|\sstyle=|<style|<script>|https?://|javascript:`)
-	for _, dir := range []string{"pages", "static"} {
-		files, err := os.ReadDir(dir)
-		if err != nil || len(files) == 0 {
-			t.Fatal(err)
+	files, err := os.ReadDir("static")
+	if err != nil || len(files) == 0 {
+		t.Fatal(err)
+	}
+	for _, f := range files {
+		if f.IsDir() { // a vendored library; see TestVendoredFilesArePinned
+			continue
 		}
-		for _, f := range files {
-			if f.IsDir() { // a vendored library; see TestVendoredFilesArePinned
-				continue
-			}
-			b, err := os.ReadFile(dir + "/" + f.Name())
-			if err != nil {
-				t.Fatal(err)
-			}
-			text := strings.ReplaceAll(string(b), `xmlns="http://www.w3.org/2000/svg"`, "")
-			if m := wrong.FindString(text); m != "" {
-				t.Errorf("%s contains %q", f.Name(), m)
-			}
+		b, err := os.ReadFile("static/" + f.Name())
+		testutil.Must(t, err)
+		text := strings.ReplaceAll(string(b), `xmlns="http://www.w3.org/2000/svg"`, "")
+		if m := wrong.FindString(text); m != "" {
+			t.Errorf("%s contains %q", f.Name(), m)
 		}
 	}
 }

@@ -20,11 +20,11 @@ func delayedSelector(r *http.Request) admin.DelayedSelector {
 	return admin.DelayedSelector{Filter: r.FormValue("filter"), Client: r.FormValue("client")}
 }
 
-func (c *Console) delayed(r *http.Request) (string, any, error) {
+func (c *Console) delayed(r *http.Request) (page, error) {
 	p := &delayedPage{DelayedSelector: delayedSelector(r), After: r.FormValue("after")}
 	var err error
 	if p.DelayedPage, err = c.Admin.Delayed(p.DelayedSelector, p.After, pageRows); err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	var messages []*admin.Seen
 	for i := range p.Messages {
@@ -33,15 +33,15 @@ func (c *Console) delayed(r *http.Request) (string, any, error) {
 	if len(messages) > 0 {
 		api.GuardContent(r.Context(), c.payloadLog, "delayed messages "+p.Filter, messages...)
 	}
-	return "delayed", p, nil
+	return p, nil
 }
 
 // confirmCancel asks before canceling the message with the given ID, or all that match.
-func (c *Console) confirmCancel(r *http.Request) (string, any, error) {
+func (c *Console) confirmCancel(r *http.Request) (page, error) {
 	if id := r.FormValue("id"); id != "" {
 		m, err := c.Admin.DelayedByID(id)
 		if err != nil {
-			return "", nil, err
+			return nil, err
 		}
 		return ask(r, &question{
 			Title: "Cancel this delayed message?", Name: m.Message.Topic, Button: "Cancel message", Back: "/delayed",
@@ -51,11 +51,11 @@ func (c *Console) confirmCancel(r *http.Request) (string, any, error) {
 	s := delayedSelector(r)
 	n, err := c.Admin.CountDelayed(r.Context(), s)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	query := url.Values{"filter": {s.Filter}, "client": {s.Client}}.Encode()
 	if n == 0 {
-		return "", nil, &redirect{"/delayed?" + query}
+		return nil, &redirect{"/delayed?" + query}
 	}
 	q := &question{
 		Title: "Cancel " + plural(n, "delayed message") + "?", Name: s.Filter, Button: "Cancel " + plural(n, "message"),

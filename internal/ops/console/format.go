@@ -2,9 +2,9 @@ package console
 
 import (
 	"fmt"
-	"html/template"
 	"math"
 	"net/netip"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -13,20 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// functions returns the functions that templates can call.
-func functions() template.FuncMap {
-	return template.FuncMap{
-		"text": showText, "count": count, "rate": rate, "size": size, "ago": ago, "moment": moment, "span": span, "payload": payload,
-		"capital": capital, "after": after, "unshared": unshared, "instant": instant, "age": age, "line": oneLine, "plural": plural,
-		"prefixes": prefixes, "spaced": showSpaces,
-		"hasPort": hasPort,
-		"online":  func(s admin.ClientState) bool { return s == admin.Online },
-		"join":    strings.Join, "iso": func(t time.Time) string { return t.Format(time.RFC3339) },
-	}
-}
-
-// showText replaces invisible and bidirectional control characters with escape codes. Every string
-// that a client controls goes through it, so that one name cannot pass for another.
+// showText replaces invisible and bidirectional control characters with escape codes. All text on a
+// page goes through it, so that one name cannot pass for another.
 func showText(s string) string {
 	hidden := func(r rune) bool {
 		return r == utf8.RuneError || !unicode.IsPrint(r) && r != ' ' || unicode.Is(unicode.Bidi_Control, r) ||
@@ -73,18 +61,11 @@ func payload(s *string) string {
 	return strings.Join(lines, "\n")
 }
 
+type integer interface{ int | int64 }
+
 // count formats an integer with thousands separators.
-func count(v any) string {
-	var n int64
-	switch v := v.(type) {
-	case int:
-		n = int64(v)
-	case int64:
-		n = v
-	case uint32:
-		n = int64(v)
-	}
-	s := fmt.Sprint(n)
+func count[T integer](n T) string {
+	s := strconv.FormatInt(int64(n), 10)
 	digits := strings.TrimPrefix(s, "-")
 	var b strings.Builder
 	for i, c := range digits {
@@ -109,16 +90,8 @@ func rate(v float64) string {
 }
 
 // size formats a number of bytes with a decimal unit, such as kB.
-func size(v any) string {
-	var n float64
-	switch v := v.(type) {
-	case int:
-		n = float64(v)
-	case int64:
-		n = float64(v)
-	case float64:
-		n = v
-	}
+func size[T integer | float64](bytes T) string {
+	n := float64(bytes)
 	units := []string{"B", "kB", "MB", "GB", "TB"}
 	i := 0
 	for ; n >= 1000 && i < len(units)-1; i++ {
@@ -133,22 +106,11 @@ func size(v any) string {
 // ago formats the time since t.
 func ago(t time.Time) string { return span(time.Since(t).Truncate(time.Second)) }
 
-// span formats a duration in a single unit. Plain numbers are seconds.
-func span(v any) string {
-	var d time.Duration
-	switch v := v.(type) {
-	case time.Duration:
-		d = v
-	case uint32: // a session expiry interval
-		if v == math.MaxUint32 {
-			return "indefinitely"
-		}
-		d = time.Duration(v) * time.Second
-	case int:
-		d = time.Duration(v) * time.Second
-	case float64:
-		d = time.Duration(v * float64(time.Second))
-	}
+// seconds is like span for a number of seconds.
+func seconds(n float64) string { return span(time.Duration(n * float64(time.Second))) }
+
+// span formats a duration in a single unit.
+func span(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d < time.Millisecond && d > 0:
@@ -191,22 +153,22 @@ func withDate(t time.Time, layout string) string {
 }
 
 // plural formats a count and its noun, as in "1 topic" or "1,200 topics".
-func plural(n any, noun string) string {
-	if count(n) == "1" {
+func plural[T integer](n T, noun string) string {
+	if n == 1 {
 		return "1 " + noun
 	}
 	return count(n) + " " + noun + "s"
 }
 
 // oneLine returns the beginning of a payload as a single line.
-func oneLine(m admin.Seen) string {
+func oneLine(m *admin.Seen) string {
 	const maxRunes = 200
 	whole := strings.Join(strings.Fields(*m.Payload), " ")
 	short := fmt.Sprintf("%.*s", maxRunes, whole)
 	if m.Truncated || len(short) < len(whole) {
 		short += "…"
 	}
-	return showText(short)
+	return short
 }
 
 // unshared strips the $share/name/ prefix from a filter, if it has one.
@@ -219,6 +181,9 @@ func unshared(filter string) string {
 
 func capital(s string) string {
 	r, n := utf8.DecodeRuneInString(s)
+	if r == utf8.RuneError { // also if s is empty
+		return s
+	}
 	return string(unicode.ToUpper(r)) + s[n:]
 }
 

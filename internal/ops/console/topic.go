@@ -57,17 +57,17 @@ func (c *Console) loadHistory(filter, before string) (admin.Watched, error) {
 	if before == newestInLog {
 		before = ""
 	}
-	page, err := c.Admin.Logged(filter, before, historyRows)
+	logged, err := c.Admin.Logged(filter, before, historyRows)
 	if err != nil {
 		return admin.Watched{}, err
 	}
-	return admin.Watched{Messages: page.Messages, Older: page.Next, Incomplete: page.Incomplete}, nil
+	return admin.Watched{Messages: logged.Messages, Older: logged.Next, Incomplete: logged.Incomplete}, nil
 }
 
 // watch shows the messages that match a filter with wildcards.
-func (c *Console) watch(r *http.Request, filter string) (string, any, error) {
+func (c *Console) watch(r *http.Request, filter string) (page, error) {
 	p, err := c.loadMessages(r, filter)
-	return "watch", &p, err
+	return &p, err
 }
 
 // topicPage shows a single topic.
@@ -89,15 +89,15 @@ type topicPage struct {
 	Chart  *chart
 }
 
-func (c *Console) topic(r *http.Request, name string) (_ string, _ any, err error) {
+func (c *Console) topic(r *http.Request, name string) (_ page, err error) {
 	p := &topicPage{Info: c.Admin.Topic(name), Receivers: c.Admin.Receivers(name)}
 	if p.messagesPage, err = c.loadMessages(r, name); err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	if p.Info == nil && len(p.Messages) == 0 {
 		below, err := c.Admin.Branches(admin.BranchQuery{Prefix: name + "/", Limit: 1})
 		if err != nil {
-			return "", nil, err
+			return nil, err
 		}
 		p.Below, p.Similar = below[0].Totals.Topics, c.Admin.SimilarTopics(name, fewRows)
 	}
@@ -105,7 +105,7 @@ func (c *Console) topic(r *http.Request, name string) (_ string, _ any, err erro
 		c.selectMessage(p, r.URL.Query().Get("message"))
 		p.Fields, p.Field, p.Chart = plotField(p.Messages, r.URL.Query().Get("field"))
 	}
-	return "topic", p, nil
+	return p, nil
 }
 
 // selectMessage fills in the details of the message with the given ID, or of the newest message.
@@ -166,17 +166,17 @@ type clearPage struct {
 	Examples []admin.Seen
 }
 
-func (c *Console) confirmClear(r *http.Request) (_ string, _ any, err error) {
+func (c *Console) confirmClear(r *http.Request) (_ page, err error) {
 	p := &clearPage{Filter: r.URL.Query().Get("filter")}
 	if p.Count, err = c.Admin.CountRetained(p.Filter); err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	first, err := c.Admin.Retained(p.Filter, "", fewRows)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	p.Examples = first.Messages // the page shows only their topics
-	return "clear", p, nil
+	return p, nil
 }
 
 func (c *Console) clearRetained(r *http.Request) (string, error) {

@@ -1,10 +1,8 @@
 package console
 
 import (
-	"fmt"
 	"net/http"
 	"net/url"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
@@ -15,9 +13,9 @@ type tracePage struct {
 	admin.Following
 }
 
-func (c *Console) traces(r *http.Request) (string, any, error) {
+func (c *Console) traces(r *http.Request) (page, error) {
 	q := r.URL.Query()
-	return "follow", &tracePage{Client: q.Get("client"), Filter: q.Get("filter"), Following: c.Admin.Traces(pageRows)}, nil
+	return &tracePage{Client: q.Get("client"), Filter: q.Get("filter"), Following: c.Admin.Traces(pageRows)}, nil
 }
 
 func (c *Console) startTrace(r *http.Request) (string, error) {
@@ -32,9 +30,4 @@ func (c *Console) stopTrace(r *http.Request) (string, error) {
 	c.Admin.StopTrace(client, filter)
 	c.audit(r, "follow no longer", client+" "+filter, nil)
 	return "/follow?client=" + url.QueryEscape(client) + "&filter=" + url.QueryEscape(filter), nil
-}
-
-// after formats the time from the first step of a message to the given time.
-func after(steps []admin.FollowedStep, at time.Time) string {
-	return fmt.Sprintf("+%.1f ms", float64(at.Sub(steps[0].Time).Microseconds())/1000)
 }

@@ -42,7 +42,7 @@ type treePage struct {
 // treeRow is a level of the tree, a search result, or a link to the rest of an expanded branch.
 type treeRow struct {
 	admin.TopicNode
-	Indent   []struct{} // one element per level of nesting
+	Depth    int // how far the row is indented
 	ID       string
 	Expanded bool
 	Toggle   string // the address that expands or collapses the row
@@ -51,7 +51,7 @@ type treeRow struct {
 }
 
 // topics serves the pages under /topics, which the parameter filter selects.
-func (c *Console) topics(r *http.Request) (string, any, error) {
+func (c *Console) topics(r *http.Request) (page, error) {
 	q := r.URL.Query()
 	switch filter, search := q.Get("filter"), q.Get("search"); {
 	case strings.ContainsAny(filter, "+#"):
@@ -59,7 +59,7 @@ func (c *Console) topics(r *http.Request) (string, any, error) {
 	case filter != "":
 		return c.topic(r, filter)
 	case strings.ContainsAny(search, "+#"): // no topic contains these, so the user means a filter
-		return "", nil, &redirect{"/topics?filter=" + url.QueryEscape(strings.TrimSpace(search))}
+		return nil, &redirect{"/topics?filter=" + url.QueryEscape(strings.TrimSpace(search))}
 	}
 	q.Del("note")
 	p := &treePage{Search: q.Get("search"), Branch: q.Get("branch"), After: q.Get("after"), ByBytes: q.Get("by") == "bytes", query: q}
@@ -68,7 +68,7 @@ func (c *Console) topics(r *http.Request) (string, any, error) {
 		about = "search for " + p.Search
 		c.searchTopics(p)
 	} else if err := c.browse(p); err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	var topics []*admin.TopicInfo
 	for i := range p.Rows {
@@ -76,7 +76,7 @@ func (c *Console) topics(r *http.Request) (string, any, error) {
 	}
 	api.GuardContent(r.Context(), c.payloadLog, about, api.LastMessages(topics)...)
 	p.Coverage = c.Admin.TopicCoverage()
-	return "topics", p, nil
+	return p, nil
 }
 
 func (c *Console) searchTopics(p *treePage) {
@@ -113,14 +113,11 @@ func (c *Console) browse(p *treePage) error {
 // IsStart reports whether the page shows the beginning of the whole tree.
 func (p *treePage) IsStart() bool { return p.Search == "" && p.Branch == "" && p.After == "" }
 
-// PercentUsed returns how full the tree is. The tree must be enabled.
-func (p *treePage) PercentUsed() int64 { return 100 * p.Coverage.Bytes / p.Coverage.MaxBytes }
-
 // addRows adds the children of b, each followed by its own children if it is expanded. nested holds
 // the branches for p.expanded.
 func (p *treePage) addRows(b *admin.TopicBranch, nested []admin.TopicBranch, depth int) {
 	for _, child := range b.Children {
-		row := treeRow{TopicNode: child, Indent: make([]struct{}, depth)}
+		row := treeRow{TopicNode: child, Depth: depth}
 		i := slices.Index(p.expanded, child.Path+"/")
 		if child.Below > 0 {
 			hash := fnv.New64a()
@@ -138,7 +135,7 @@ func (p *treePage) addRows(b *admin.TopicBranch, nested []admin.TopicBranch, dep
 		}
 		p.addRows(&nested[i], nested, depth+1)
 		if nested[i].Next != "" {
-			p.Rows = append(p.Rows, treeRow{TopicNode: child, Indent: make([]struct{}, depth+1), IsRest: true})
+			p.Rows = append(p.Rows, treeRow{TopicNode: child, Depth: depth + 1, IsRest: true})
 		}
 	}
 }

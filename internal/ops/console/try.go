@@ -62,4 +62,4 @@ func endWithLogin(ctx, request context.Context, end func()) {
 	end()
 }
 
-func (c *Console) try(*http.Request) (string, any, error) { return "try", nil, nil }
+func (c *Console) try(*http.Request) (page, error) { return testClientPage{}, nil }

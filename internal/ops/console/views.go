@@ -26,7 +26,7 @@ type overviewPage struct {
 	Charts    []*chart
 }
 
-func (c *Console) overview(r *http.Request) (string, any, error) {
+func (c *Console) overview(r *http.Request) (page, error) {
 	p := &overviewPage{
 		Overview: c.Admin.Overview(), Nodes: c.Admin.Nodes(), Day: r.URL.Query().Get("span") == "day",
 		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.TopTopics(false, fewRows), Coverage: c.Admin.TopicCoverage(),
@@ -35,7 +35,7 @@ func (c *Console) overview(r *http.Request) (string, any, error) {
 		p.Busiest = c.Admin.Top(admin.BySent, fewRows)
 	}
 	p.Charts = chartsOf(c.Admin.Series(p.Day), c.Admin.Storage().Kind == "embedded")
-	return "overview", p, nil
+	return p, nil
 }
 
 type whyPage struct {
@@ -44,15 +44,15 @@ type whyPage struct {
 }
 
 // why explains why messages on a topic do not reach a client.
-func (c *Console) why(r *http.Request) (string, any, error) {
+func (c *Console) why(r *http.Request) (page, error) {
 	q := r.URL.Query()
 	p := &whyPage{Topic: q.Get("topic"), Client: q.Get("client")}
 	if p.Topic == "" && p.Client == "" {
-		return "why", p, nil
+		return p, nil
 	}
 	var err error
 	p.Explanation, err = c.Admin.Explain(p.Topic, p.Client)
-	return "why", p, err
+	return p, err
 }
 
 type activityPage struct {
@@ -61,17 +61,19 @@ type activityPage struct {
 	admin.EventPage
 }
 
-func (c *Console) activity(r *http.Request) (string, any, error) {
+func (c *Console) activity(r *http.Request) (page, error) {
 	q := r.URL.Query()
 	// an invalid number selects the first page
 	before, _ := strconv.ParseInt(q.Get("before"), 10, 64)
 	p := &activityPage{Client: q.Get("client"), What: q.Get("what"), Unfolded: q.Get("repeats") == "each"}
 	p.EventPage = c.Admin.Events(admin.EventQuery{Client: p.Client, What: p.What, Before: before, Limit: pageRows, Fold: !p.Unfolded})
-	return "activity", p, nil
+	return p, nil
 }
 
-func (c *Console) bridges(*http.Request) (string, any, error) {
-	return "bridges", c.Admin.Bridges(), nil
+type bridgesPage []admin.Bridge
+
+func (c *Console) bridges(*http.Request) (page, error) {
+	return bridgesPage(c.Admin.Bridges()), nil
 }
 
 type storagePage struct {
@@ -80,15 +82,15 @@ type storagePage struct {
 	Groups []admin.Group
 }
 
-func (c *Console) storage(*http.Request) (string, any, error) {
+func (c *Console) storage(*http.Request) (page, error) {
 	groups, err := c.Admin.Groups()
-	return "storage", &storagePage{c.Admin.Storage(), c.Admin.Nodes(), groups}, err
+	return &storagePage{c.Admin.Storage(), c.Admin.Nodes(), groups}, err
 }
 
 // settingsPage separates the settings that were set explicitly from the defaults.
 type settingsPage struct{ Set, Default []admin.Setting }
 
-func (c *Console) settings(*http.Request) (string, any, error) {
+func (c *Console) settings(*http.Request) (page, error) {
 	p := &settingsPage{}
 	for _, s := range c.Admin.Settings() {
 		if strings.HasPrefix(s.Source, "default") {
@@ -97,13 +99,13 @@ func (c *Console) settings(*http.Request) (string, any, error) {
 			p.Set = append(p.Set, s)
 		}
 	}
-	return "settings", p, nil
+	return p, nil
 }
 
 // search handles the search box. It redirects to the page of a client or a topic if the search term
 // is exactly its name. Otherwise it searches the topics if the term looks like one or matches only
 // topics, and the clients if not.
-func (c *Console) search(r *http.Request) (string, any, error) {
+func (c *Console) search(r *http.Request) (page, error) {
 	words := strings.TrimSpace(r.URL.Query().Get("search"))
 	to := "/clients?search="
 	switch {
@@ -115,7 +117,7 @@ func (c *Console) search(r *http.Request) (string, any, error) {
 	case strings.Contains(words, "/") || c.matchesOnlyTopics(words):
 		to = "/topics?search="
 	}
-	return "", nil, &redirect{to + url.QueryEscape(words)}
+	return nil, &redirect{to + url.QueryEscape(words)}
 }
 
 func (c *Console) matchesOnlyTopics(words string) bool {

@@ -1,0 +1,53 @@
+package console
+
+import "github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+
+func (p *bansPage) render(isOperator bool) content {
+	list := empty(either(p.After != "", "No more bans.", "No client, user or address is banned."))
+	if len(p.Bans) > 0 {
+		list = table("table.list", group(headings("Kind", "Value", "Reason", "Since", "Expires"), when(isOperator, el("td"))),
+			each(p.Bans, func(b *admin.Ban) node { return banRow(b, isOperator) }))
+	}
+	return content{title: "Bans", menu: "/bans", body: group(
+		el("h1", "Bans"),
+		when(isOperator, el("form.bar", attr("action", "/bans/add"),
+			dropDown("Kind", "kind", "", []option{{"client", "Client ID"}, {"user", "User"}, {"address", "Address or network"}}),
+			textField("Value", "value", "", "pump-7  or  10.0.0.0/8", attr("class", "name"), attr("required")),
+			el("button.quiet", "Ban…"))),
+		el("div#live-bans", live(), list, pageLinks(p.After, "/bans", p.Next, address("/bans", "after", p.Next), "Next page")),
+	)}
+}
+
+func banRow(b *admin.Ban, isOperator bool) node {
+	whole := attr("class", "whole")
+	return el("tr",
+		cell("Kind", whole, banKind(b.Kind)),
+		cell("Value", either(b.Kind == "client", clientLink(b.Value), el("span.name", b.Value))),
+		cell("Reason", when(b.Reason+b.By != "", el("span", b.Reason, small(either(b.By == "automatic", "", "by "), b.By)))),
+		cell("Since", timestamp(b.Since)),
+		cell("Expires", whole, timestampOr(b.Expires, "never")),
+		when(isOperator, el("td.n", el("a", liftLink(b), "Lift…"))))
+}
+
+func banKind(kind string) string { return either(kind == "client", "Client ID", capital(kind)) }
+
+func liftLink(b *admin.Ban) node { return href("/bans/lift", "kind", b.Kind, "value", b.Value) }
+
+var banDurations = []option{{"300", "5 minutes"}, {"3600", "1 hour"}, {"86400", "1 day"}, {"604800", "1 week"}, {"0", "until lifted"}}
+
+func (p *banPage) render(isOperator bool) content {
+	return content{title: "Add a ban", menu: "/bans", body: el("form.health.look.question", postTo("/bans/add"),
+		el("h1", "Add this ban?"),
+		el("p", "Matching clients are disconnected on all nodes, and refused until the ban ends. Persistent sessions are kept."),
+		el("div.choices", attr("role", "radiogroup"), attr("aria-label", "What to ban"), each(p.Choices, func(c *banChoice) node {
+			return el("label",
+				el("input", attr("type", "radio"), attr("name", "key"), attr("value", c.Key()), when(c == &p.Choices[0], attr("checked"))),
+				el("span", banKind(c.Kind), " ", el("span.name", c.Value), " ",
+					el("small", plural(c.Connected, "client"), " connected", when(c.HereOnly, " to this node"))))
+		})),
+		el("div.bar", dropDown("Duration", "seconds", "3600", banDurations),
+			el("label", "Reason, for other operators ",
+				el("input", attr("name", "reason"), attr("maxlength", "256"), attr("autocomplete", "off")))),
+		el("div.confirm", confirmButtons(isOperator, p.Back, "Ban", operatorsOnly)),
+	)}
+}

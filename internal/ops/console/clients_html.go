@@ -1,0 +1,113 @@
+package console
+
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+func (p *clientsPage) render(bool) content {
+	return content{title: "Clients", menu: "/clients", body: group(el("h1", "Clients"), p.filters(), p.results())}
+}
+
+var clientOrders = []option{
+	{"", "client ID"},
+	{"lag", "lag"},
+	{"unacknowledged", "unacknowledged"},
+	{"traffic", "all messages"},
+	{"received", "messages in"},
+	{"sent", "messages out"},
+	{"newest", "newest connection"},
+	{"oldest", "oldest connection"},
+}
+
+func (p *clientsPage) filters() node {
+	clustered, half, name := len(p.Nodes) > 1, attr("class", "half"), attr("class", "name")
+	states, state := []option{{"", "any"}, {"connected", "online"}}, p.State
+	switch {
+	case state == string(admin.Offline):
+		state = "offline"
+	case state == "online" && !clustered:
+		state = "connected"
+	}
+	if clustered {
+		states = append(states, option{"online", "online on this node"}, option{"elsewhere", "online on another node"})
+	}
+	states = append(states, option{"offline", "offline"}, option{"persistent", "persistent session"})
+	nodes := []option{{"", "any"}}
+	for _, n := range p.Nodes {
+		nodes = append(nodes, option{n.Name, n.Name + either(n.Self, " (this node)", "")})
+	}
+	return el("form.filters", attr("action", "/clients"),
+		el("div.bar",
+			textField("Client ID", "search", p.Search, "pump-  or  *7*", attr("title", "A prefix, or *text* to match anywhere in the ID")),
+			dropDown("State", "state", state, states, half), dropDown("Sort by", "sort", p.Sort, clientOrders, half),
+			el("button", "Search"), when(p.IsFiltered(), el("a.reset", href("/clients"), "Clear filters"))),
+		el("details", when(p.HasMoreFilters(), attr("open")),
+			el("summary", "Filter by user, address, subscription or listener", when(clustered, ", or by node")),
+			el("div.bar",
+				textField("User", "user", p.User, "", name),
+				textField("Address or network", "address", p.Address, "10.0.0.0/8", name),
+				textField("Subscribed to", "subscription", p.Subscription, "fleet/7/set", name),
+				textField("Listener", "listener", p.Listener, "tls", name),
+				when(p.Node != "" || clustered, dropDown("Node", "node", p.Node, nodes)))))
+}
+
+func (p *clientsPage) results() node {
+	if p.Fault != nil {
+		return el("p.banner.ill", attr("role", "alert"), capital(p.Fault.Error()), ". ", capital(p.Fault.Hint), ".")
+	}
+	var list node
+	switch {
+	case len(p.Clients) > 0:
+		list = table("table.list.clients", group(
+			p.heading("Client", admin.SortByID), headings("State", "User", "Address"), p.heading("In", "received"),
+			p.heading("Out", "sent"), p.heading("Lag", "lag"), p.heading("Connected for", "newest"),
+		), each(p.Clients, clientRow))
+	case p.Next != "":
+		list = empty("No match among the clients searched so far.")
+	case p.After != "":
+		list = empty("No more clients.")
+	case !p.IsFiltered():
+		list = empty("No clients are connected, and there are no stored sessions.")
+	}
+	return group(
+		el("p.faint.total", when(p.TotalIs == admin.Estimate, "About "), when(p.TotalIs == admin.Minimum, "At least "),
+			plural(p.Total, either(p.IsFiltered(), "matching client", "client")),
+			when(p.TotalIs == admin.Estimate, ", counted within the last 15 s"), ".", sentences(p.Notes)),
+		list,
+		pageLinks(p.After, p.Link("after", ""), p.Next, p.Link("after", p.Next),
+			either(len(p.Clients) > 0, "Next page", "Continue searching")))
+}
+
+// heading returns the heading of a column by which the list can be sorted.
+func (p *clientsPage) heading(title, order string) node {
+	link, direction := p.Link("sort", order), ""
+	switch {
+	case order == "newest" && p.Sort == "oldest":
+		direction = "descending"
+	case order != p.Sort:
+	case order == "newest":
+		link, direction = p.Link("sort", "oldest"), "ascending"
+	case order == admin.SortByID:
+		direction = "ascending"
+	default:
+		direction = "descending"
+	}
+	return el(either(order == admin.SortByID, "th", "th.n"), when(direction != "", attr("aria-sort", direction)),
+		el("a", href(link), title))
+}
+
+func clientRow(c *admin.ClientEntry) node {
+	identity := group(el("td.who", clientLink(c.ID)), el("td", stateBadge(c.State)), cell("User", c.User))
+	if conn := c.Connection; conn != nil {
+		return el("tr", identity,
+			el("td.whole", either(hasPort(conn.Address), conn.Address, "in-process"), " ", el("small", conn.Protocol, ", ", conn.Listener)),
+			numberCell("In", count(conn.Received)), numberCell("Out", count(conn.Sent)),
+			numberCell("Lag", either(conn.Behind, el("b.warn", count(conn.Lag)), group("0"))),
+			numberCell("Connected for", ago(conn.Since)))
+	}
+	remark := when(c.Node != "", "node ", c.Node)
+	if c.State == admin.Offline {
+		remark = group("session ", when(c.Expires != nil, "expires "), timestampOr(c.Expires, "never expires"))
+	}
+	return el("tr", identity, el("td.faint", attr("colspan", "5"), remark))
+}

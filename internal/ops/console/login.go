@@ -1,0 +1,62 @@
+package console
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+)
+
+// showLogin shows the login form, or redirects a user who is already logged in.
+func (c *Console) showLogin(w http.ResponseWriter, r *http.Request) {
+	if api.CallerOf(r.Context()).Role != operator.NoRole {
+		http.Redirect(w, r, localPath(r.URL.Query().Get("to")), http.StatusSeeOther)
+		return
+	}
+	c.show(w, r, http.StatusOK, &loginForm{To: r.URL.Query().Get("to")})
+}
+
+type loginForm struct{ To, Name, Fault string }
+
+func (f *loginForm) render(bool) content {
+	return content{title: "Log in", body: el("form.login", postTo("/login"),
+		el("h1", "Log in"),
+		when(f.Fault != "", el("p.banner.ill", attr("role", "alert"), capital(f.Fault), ".")),
+		hiddenField("to", f.To),
+		el("label", "User name ", el("input", attr("name", "name"), attr("value", f.Name), attr("required"), attr("autofocus"),
+			attr("autocomplete", "username"), attr("autocapitalize", "none"), attr("spellcheck", "false"))),
+		el("label", "Password ", el("input", attr("name", "password"), attr("type", "password"), attr("required"),
+			attr("autocomplete", "current-password"))),
+		el("button", "Log in"),
+	)}
+}
+
+func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
+	const maxFormBytes = 128 << 10
+	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
+	form := &loginForm{To: r.PostFormValue("to"), Name: r.PostFormValue("name")}
+	if fault := c.Gate.LogIn(w, r, form.Name, r.PostFormValue("password")); fault != nil {
+		form.Fault = fault.Title
+		c.show(w, r, fault.Status, form)
+		return
+	}
+	http.Redirect(w, r, localPath(form.To), http.StatusSeeOther)
+}
+
+func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
+	c.Gate.LogOut(w, r)
+	http.Redirect(w, r, "/login", http.StatusSeeOther)
+}
+
+// localPath returns its argument if that is a path on this console, and "/" otherwise. This
+// prevents an open redirect through the login page.
+func localPath(to string) string {
+	u, err := url.Parse(to)
+	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") ||
+		strings.ContainsAny(to, "\\\r\n") {
+		return "/"
+	}
+	return to
+}

@@ -1,0 +1,116 @@
+package console
+
+import "github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+
+func (p *storagePage) render(bool) content {
+	return content{title: "Storage", menu: "/storage", body: group(el("h1", "Storage"), el("div#live-storage", live(),
+		el("p.lead", capital(p.Durability), "."),
+		logFigures(p.Log),
+		when(len(p.Brokers) > 0, el("h2", "RocketMQ brokers"),
+			table("table.list", headings("Broker", "Address", "State"), each(p.Brokers, brokerRow)),
+			el("p.faint", "Since startup: ", count(p.Refused), " messages refused, ", count(p.Resent), " requests resent.")),
+		when(len(p.Nodes) > 1, el("h2", "Nodes"), table("table.list", headings("Node", "Last seen"), each(p.Nodes, nodeRow))),
+		when(len(p.Groups) > 0, el("h2", "Shared subscriptions"),
+			table("table.list", group(headings("Group"), numberHeadings("Members", "Unacknowledged", "Lag")), each(p.Groups, groupRow)),
+			el("p.faint", "Lag is in log records, including those of other topics.", when(len(p.Nodes) > 1,
+				" The figures omit the unacknowledged messages and the lag of other nodes, "+
+					"and their members without a persistent session."))),
+	))}
+}
+
+func logFigures(l *admin.Log) node {
+	if l == nil {
+		return nil
+	}
+	deleted := "to its creation; nothing has been deleted"
+	if l.Trimmed {
+		deleted = "older records were deleted" + either(l.Kept != 0, ", except "+count(l.Kept)+" pending for sessions", "")
+	}
+	return group(
+		when(l.Full, el("p.banner.ill", either(l.InMemory, "The store has reached maxMemoryStoreBytes", "The disk is full"),
+			", so publishes are being refused.")),
+		el("dl.numbers",
+			figure(either(l.InMemory, "Write time", "Disk wait time"), either(l.Wait != 0, seconds(l.Wait), "–"),
+				"on average, until a publish is acknowledged"),
+			figure("Log", size(l.Bytes), count(l.Messages), " records, including session changes"),
+			figure("Log reaches back", ago(l.Oldest), deleted),
+			figure(either(l.InMemory, "Free store memory", "Free disk space"), size(l.DiskFree), size(l.DiskReserve), " reserved"),
+			figure("Retained", count(l.Retained), "messages")))
+}
+
+func brokerRow(b *admin.Broker) node {
+	state := el("span.state.ill", either(b.State == "away", "unavailable", b.State))
+	if b.State == "takes messages" {
+		state = el("span.state.online", "available")
+	}
+	return el("tr", cell("Broker", el("b", b.Name)), cell("Address", b.Address), cell("State", state))
+}
+
+func nodeRow(n *admin.Node) node {
+	seen := ""
+	switch {
+	case n.Self:
+		seen = "this node"
+	case n.Seen != nil:
+		seen = ago(*n.Seen) + " ago"
+	}
+	return el("tr", cell("Node", el("span", el("b", n.Name), when(n.ID != "", el("small", n.ID, " on the other nodes")))),
+		cell("Last seen", seen))
+}
+
+func groupRow(g *admin.Group) node {
+	return el("tr", cell("Group", el("span.name", g.Name)), numberCell("Members", count(g.Count)),
+		numberCell("Unacknowledged", count(g.Pending)), numberCell("Lag", count(g.Lag)))
+}
+
+func (p *settingsPage) render(bool) content {
+	return content{title: "Settings", menu: "/settings", body: group(
+		el("h1", "Settings"),
+		el("p.faint", "The settings that this node started with. Secrets are masked. See docs/configuration.md for what each key does."),
+		el("section", el("h2", "Configured"),
+			either(len(p.Set) > 0, settingsTable(p.Set), empty("All settings have their default values."))),
+		el("section", el("h2", "Defaults"), settingsTable(p.Default)),
+	)}
+}
+
+func settingsTable(settings []admin.Setting) node {
+	return table("table.list.settings", headings("Key", "Value", "Source"), each(settings, func(s *admin.Setting) node {
+		return el("tr", cell("Key", el("b", s.Key)), cell("Value", el("span.name", s.Value)),
+			cell("Source", attr("class", "faint"), s.Source))
+	}))
+}
+
+func (p bridgesPage) render(bool) content {
+	footer := el("p.note", "The counts are for this node, since it started.")
+	if len(p) == 0 {
+		footer = empty("No bridge is configured on this node. " +
+			"A bridge forwards topics to and from another MQTT broker; see docs/bridges.md.")
+	}
+	return content{title: "Bridges", menu: "/bridges", body: group(
+		el("h1", "Bridges"), el("div#live-bridges", live(), each(p, bridgeSection), footer),
+	)}
+}
+
+func bridgeSection(b *admin.Bridge) node {
+	badge, standby := "span.state", b.State == "standby"
+	switch b.State {
+	case "connected":
+		badge += ".online"
+	case "disconnected", "stopped":
+		badge += ".ill"
+	}
+	return el("section",
+		el("div.head", el("h2.name", b.Name), el(badge, either(standby, "running on another node", b.State)),
+			faint("since ", timestamp(b.Since))),
+		when(b.Error != "", el("p.banner.ill", b.Error)),
+		when(b.Lagging, el("p.banner.look", "This bridge has been behind for more than a minute.")),
+		el("dl.facts",
+			when(b.Address != "", fact("Remote broker", b.Address)),
+			fact("Remote client ID", attr("class", "name"), b.ClientID),
+			fact("Local session", clientLink(b.Session)),
+			el("div", el("dt", "Topic rules"), each(b.Topics, func(rule *string) node { return el("dd.name", *rule) })),
+			when(!standby, fact("Lag", either(b.Lag != 0, "at most "+plural(b.Lag, "message"), "none"))),
+			fact("Messages", count(b.Sent), " out, ", count(b.Received), " in"),
+			fact("Dropped", count(b.Dropped)),
+			fact("Connects", count(b.Connects))))
+}

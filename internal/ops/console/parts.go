@@ -1,0 +1,106 @@
+package console
+
+import (
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// live marks an element that static/console.js replaces when it refetches the page.
+func live() node { return attr("data-live") }
+
+// inPlace marks a link that static/console.js follows by refreshing the live elements.
+func inPlace() node { return attr("data-in-place") }
+
+func pauseButton() node {
+	return el("button.quiet.pause", attr("type", "button"), attr("data-pause"), attr("hidden"), "Pause")
+}
+
+// current marks the selected one of several links or rows.
+func current(is bool) node { return when(is, attr("aria-current", "true")) }
+
+func empty(text ...any) node { return el("p.empty", text...) }
+
+func faint(text ...any) node { return el("span.faint", text...) }
+
+// small returns a remark, or nothing if the text is empty.
+func small(prefix, text string) node { return when(text != "", el("small", prefix, text)) }
+
+// sentence returns a paragraph that starts with a capital letter, or nothing if the text is empty.
+func sentence(selector, text string) node { return when(text != "", el(selector, capital(text))) }
+
+// sentences continues a paragraph.
+func sentences(all []string) node { return each(all, func(s *string) node { return group(" ", *s) }) }
+
+// fact returns an entry of a description list.
+func fact(name string, value ...any) node { return el("div", el("dt", name), el("dd", value...)) }
+
+// figure returns an entry of a list of large numbers.
+func figure(name string, value any, detail ...any) node {
+	return el("div", figureParts(name, value, detail...))
+}
+
+func figureParts(name string, value any, detail ...any) node {
+	return group(el("dt", name), el("dd", value), el("dd.more", detail...))
+}
+
+// table returns a table with one row of headings.
+func table(selector string, headings, rows node) node {
+	return el(selector, el("thead", el("tr", headings)), el("tbody", rows))
+}
+
+// headings returns the headings of text columns.
+func headings(titles ...string) node {
+	return each(titles, func(title *string) node { return el("th", *title) })
+}
+
+// numberHeadings returns the headings of right-aligned columns.
+func numberHeadings(titles ...string) node {
+	return each(titles, func(title *string) node { return el("th.n", *title) })
+}
+
+// cell returns a table cell with the label that replaces the headings on a narrow screen.
+func cell(label string, children ...any) node {
+	return el("td", attr("data-label", label), group(children...))
+}
+
+// numberCell is like cell, for a right-aligned column.
+func numberCell(label string, children ...any) node {
+	return cell(label, attr("class", "n"), group(children...))
+}
+
+// pageLinks returns the links to the first page of a list and to the next one, where they apply.
+func pageLinks(after, firstPage, next, nextPage, nextTitle string) node {
+	return el("p.pages",
+		when(after != "", el("a", href(firstPage), "First page")),
+		when(next != "", el("a", attr("rel", "next"), href(nextPage), nextTitle)))
+}
+
+func clientLink(id string) node { return el("a.name", href(clientPath(id)), id) }
+
+func topicLink(filter string) node {
+	return el("a.name", href("/topics", "filter", unshared(filter)), filter)
+}
+
+func stateBadge(state admin.ClientState) node {
+	text := string(state)
+	switch state {
+	case admin.Elsewhere:
+		text = "online on another node"
+	case admin.Offline:
+		text = "offline"
+	}
+	return el("span", attr("class", "state "+string(state)), text)
+}
+
+func timestamp(t time.Time) node { return el("time", datetime(t), moment(t)) }
+
+// timestampOr returns the time, or the given text if there is none.
+func timestampOr(t *time.Time, otherwise string) node {
+	if t == nil {
+		return group(otherwise)
+	}
+	return timestamp(*t)
+}
+
+func datetime(t time.Time) node { return attr("datetime", t.Format(time.RFC3339)) }
