@@ -13,7 +13,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/alecthomas/kong"
 
@@ -147,9 +146,16 @@ func execute(args []string, stdout, stderr io.Writer) (code int) {
 		// bench uses -h for the host, like mosquitto's tools
 		parser.Model.HelpFlag.Short = 0
 	}
-	parsed, err := parser.Parse(attachPasswords(args))
+	parsed, err := parseArgs(parser, attachPasswords(args))
+	if errors.Is(err, errHelp) {
+		if err := parsed.PrintUsage(false); err != nil {
+			printError(stderr, err)
+			return exitFailed
+		}
+		return exitOK
+	}
 	if err != nil {
-		printError(stderr, fmt.Errorf("%s (see %s --help)", redactUsageError(err, args), misusedCommand(err)))
+		printError(stderr, fmt.Errorf("%s (see %s --help)", redactUsageError(err, args), misusedCommand(parsed)))
 		return exitUsage
 	}
 	selected := parsed.Selected().Target.Addr().Interface()
@@ -163,18 +169,6 @@ func execute(args []string, stdout, stderr io.Writer) (code int) {
 	}
 	printError(stderr, fmt.Errorf("no such command: %s", parsed.Command()))
 	return exitUsage
-}
-
-// misusedCommand returns the command whose help explains a parser error.
-func misusedCommand(err error) string {
-	var names []string
-	if parse, ok := errors.AsType[*kong.ParseError](err); ok && parse.Context != nil {
-		// serve is left out, because it is also selected if the command is misspelled
-		for n := parse.Context.Selected(); n != nil && n.Parent != nil && n.Name != "serve"; n = n.Parent {
-			names = slices.Insert(names, 0, n.Name)
-		}
-	}
-	return strings.Join(slices.Insert(names, 0, "rocketmqtt"), " ")
 }
 
 // printError writes err to w. A write error is ignored, because there is nowhere left to report it.

@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -49,10 +48,9 @@ type traceRule struct {
 	Topic  string `short:"t" aliases:"filter" placeholder:"FILTER" help:"Topic or topic filter."`
 }
 
-// Validate is called by kong.
-func (r *traceRule) Validate() error {
+func (r *traceRule) check() error {
 	if r.Client == "" && r.Topic == "" {
-		return errors.New("specify --client, --topic or both")
+		return UsageError("specify --client, --topic or both")
 	}
 	return nil
 }
@@ -68,6 +66,9 @@ type traceStart struct {
 
 // Execute implements Command.
 func (c *traceStart) Execute(ctx context.Context, e *Env) error {
+	if err := c.check(); err != nil {
+		return err
+	}
 	if time.Duration(c.For) > time.Hour {
 		return UsageError("--for: a trace lasts at most 1h")
 	}
@@ -83,6 +84,9 @@ type traceStop struct{ traceRule }
 
 // Execute implements Command.
 func (c *traceStop) Execute(ctx context.Context, e *Env) error {
+	if err := c.check(); err != nil {
+		return err
+	}
 	found, err := getTraces(ctx, e, 1)
 	if err != nil {
 		return err
