@@ -11,7 +11,7 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
 	mkdir -p /out/data && \
-	go build -trimpath -ldflags='-s -w' -o /out/rocketmqtt ./cmd/rocketmqtt && \
+	bash packaging/compile /out/rocketmqtt && \
 	bash packaging/licenses >/out/LICENSES && \
 	cp /etc/ssl/certs/ca-certificates.crt /out/
 

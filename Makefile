@@ -14,7 +14,7 @@ export TESTFLAGS
 .PHONY: build test test-long check tools tools-long lint fuzz sim bench bench-fleet capacity microbench dist dist-test clean
 
 build: ## builds the static binary bin/rocketmqtt
-	CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o bin/rocketmqtt ./cmd/rocketmqtt
+	packaging/compile bin/rocketmqtt
 
 test: ## runs unit tests, process tests and core tests on one RocketMQ cluster, in ten minutes
 	@tests/run
