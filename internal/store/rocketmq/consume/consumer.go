@@ -82,8 +82,7 @@ func (c *Consumer) now() int64 { return c.opts.Clock().UnixMilli() }
 // HasTrailingSlashes reports whether this node has read a message whose topic ends in a slash.
 func (c *Consumer) HasTrailingSlashes() bool { return c.trailingSlashes.Load() }
 
-// Subscribed returns the first-level topics that appear literally, not as a wildcard, in
-// subscription filters.
+// Subscribed returns the topics that are being tailed, including those that do not exist yet.
 func (c *Consumer) Subscribed() []string { return c.tail.subscribed() }
 
 // PutDecoder returns a decoder from GetDecoder to the pool.

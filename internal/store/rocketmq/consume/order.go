@@ -158,7 +158,9 @@ func (o *ordering) findBoundLocked(l *lane, first int64) (below int64, unknown [
 	below = math.MaxInt64
 	for _, other := range o.lanes {
 		switch {
-		case other == l || other.next < 0 || other.stalled:
+		case other == l || other.stalled:
+		case other.next < 0: // The tailers of a new topic start in the past, one by one.
+			below = 0
 		case other.held >= 0:
 			below = min(below, other.held)
 		case other.readThrough >= first:
@@ -222,7 +224,7 @@ func (o *ordering) urgeLanesLocked() {
 // giveUpLocked stops waiting for the queues whose messages have not arrived.
 func (o *ordering) giveUpLocked(l *lane, first int64) {
 	for _, other := range o.lanes {
-		if other != l && other.next >= 0 && other.held < 0 && other.readThrough < first {
+		if other != l && other.held < 0 && other.readThrough < first {
 			other.stalled = true
 		}
 	}
