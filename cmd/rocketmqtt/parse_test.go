@@ -16,16 +16,13 @@ import (
 // parseArgs accepts the same command lines as kong's Parse, with the same values and errors. This
 // fails if a command starts to use a feature of kong that parseArgs does not implement.
 func TestParseArgsAgreesWithKong(t *testing.T) {
-	newModel := func() *kong.Kong {
-		parser, err := newParser(io.Discard, io.Discard)
-		testutil.Must(t, err)
-		return parser
-	}
 	random := rand.New(rand.NewPCG(1, 2))
 	outcomes := map[string]int{}
-	for _, command := range newModel().Model.Leaves(false) {
+	whole, err := newParser(io.Discard, io.Discard)
+	testutil.Must(t, err)
+	for _, command := range whole.Model.Leaves(false) {
 		for _, args := range commandLines(random, command) {
-			ours, theirs, helped := newModel(), newModel(), false
+			ours, theirs, helped := parserOf(t, args[0]), parserOf(t, args[0]), false
 			theirs.Exit = func(int) { helped = true }
 			_, want := theirs.Parse(args)
 			if helped {
@@ -47,6 +44,15 @@ func TestParseArgsAgreesWithKong(t *testing.T) {
 	if len(outcomes) != 5 {
 		t.Errorf("the command lines do not lead to every outcome: %v", outcomes)
 	}
+}
+
+// parserOf returns a parser that knows only one top-level command, and is much faster to build.
+func parserOf(t *testing.T, name string) *kong.Kong {
+	t.Helper()
+	field, _ := reflect.TypeFor[commands]().FieldByNameFunc(func(field string) bool { return strings.EqualFold(field, name) })
+	parser, err := kong.New(reflect.New(reflect.StructOf([]reflect.StructField{field})).Interface(), kong.Writers(io.Discard, io.Discard))
+	testutil.Must(t, err)
+	return parser
 }
 
 // commandLines returns valid and invalid uses of a command.

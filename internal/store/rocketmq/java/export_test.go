@@ -2,9 +2,11 @@ package java
 
 import (
 	"slices"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 )
 
 // This file exposes the internals of Proxies to tests that run a complete store.
@@ -55,8 +57,11 @@ func (p *Proxies) SelectQueue(topic string) (*cluster.Queue, error) {
 // HasTrailingSlashes reports whether the node has read a message whose topic ends in a slash.
 func (p *Proxies) HasTrailingSlashes() bool { return p.consumer.HasTrailingSlashes() }
 
-// Watched returns the watched first-level topics in sorted order.
+// Watched returns the watched first-level topics in sorted order. It first ends the linger period
+// of the other topics.
 func (p *Proxies) Watched() []string {
+	p.consumer.LeaveIdle(time.Now())
+	p.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
 	all := p.consumer.Subscribed()
 	slices.Sort(all)
 	return all
