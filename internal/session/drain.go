@@ -2,6 +2,8 @@ package session
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -42,11 +44,7 @@ func (m *Manager) beginShutdown() []*Client {
 	defer m.mu.Unlock()
 	m.closing = true
 	m.wills.BeginShutdown()
-	all := make([]*Client, 0, len(m.clients))
-	for _, c := range m.clients {
-		all = append(all, c)
-	}
-	return all
+	return slices.AppendSeq(make([]*Client, 0, len(m.clients)), maps.Values(m.clients))
 }
 
 // disconnectBatch disconnects a batch of clients. Before notifying them, it waits up to

@@ -56,5 +56,5 @@ func (m *Manager) Connected() int {
 func (m *Manager) allClients() []*Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Collect(maps.Values(m.clients))
+	return slices.AppendSeq(make([]*Client, 0, len(m.clients)), maps.Values(m.clients))
 }

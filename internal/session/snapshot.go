@@ -22,23 +22,11 @@ type Snapshot struct {
 func (m *Manager) Snapshot() Snapshot {
 	var s Snapshot
 	next := map[store.Queue]int64{}
-	for _, c := range m.connected() {
+	for _, c := range m.Clients() {
 		c.addToSnapshot(&s, m, next)
 	}
 	s.Groups = m.groups.VisitConnected(func(l cursor.List) { s.addBehind(l, m, next) })
 	return s
-}
-
-func (m *Manager) connected() []*Client {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	all := make([]*Client, 0, len(m.clients))
-	for _, c := range m.clients {
-		if c.isLive() {
-			all = append(all, c)
-		}
-	}
-	return all
 }
 
 func (c *Client) addToSnapshot(s *Snapshot, m *Manager, next map[store.Queue]int64) {

@@ -46,13 +46,7 @@ type Filter struct {
 
 // Clients returns a new slice of the connected clients, in no particular order.
 func (m *Manager) Clients() []*Client {
-	m.mu.Lock()
-	all := make([]*Client, 0, len(m.clients))
-	for _, c := range m.clients {
-		all = append(all, c)
-	}
-	m.mu.Unlock() // inspecting the clients takes longer than listing them, so unlock first
-	return slices.DeleteFunc(all, func(c *Client) bool { return !c.isLive() })
+	return slices.DeleteFunc(m.allClients(), func(c *Client) bool { return !c.isLive() })
 }
 
 // Client returns the connected client with the given ID, or nil if there is none.

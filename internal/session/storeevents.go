@@ -9,7 +9,7 @@ import (
 // up, and the shared subscription groups.
 func (m *Manager) readers() []store.Reader {
 	var all []store.Reader
-	for _, c := range m.connected() {
+	for _, c := range m.Clients() {
 		all = c.appendReaders(all)
 	}
 	return m.groups.AppendReaders(all)
