@@ -259,8 +259,10 @@ func testClose(f *fixture) {
 	if _, err := s.Load("c"); !errors.Is(err, store.ErrClosed) {
 		f.Errorf("load after Close: %v, want ErrClosed", err)
 	}
-	if _, _, _, err := s.Read(got[0].at, everything(), 1); !errors.Is(err, store.ErrClosed) {
-		f.Errorf("read after Close: %v, want ErrClosed", err)
+	for at := got[0].at; at.Offset <= got[n-1].at.Offset+1; at.Offset++ {
+		if _, _, _, err := s.Read(at, everything(), 1); !errors.Is(err, store.ErrClosed) {
+			f.Fatalf("read at %v after Close: %v, want ErrClosed", at, err)
+		}
 	}
 	f.open()
 	f.readAll(everything(), 1<<20, n)

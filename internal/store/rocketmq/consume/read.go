@@ -21,6 +21,9 @@ import (
 // to find the end of the queue, and the delivery order that the tailers establish also holds for
 // the reader.
 func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
+	if c.cluster.Context.Err() != nil { // A stopped tailer would look like the end of the queue.
+		return nil, from.Offset, 0, store.ErrClosed
+	}
 	qu, err := c.logs.FindLog(from.Queue)
 	if err != nil {
 		return nil, from.Offset, 0, err
