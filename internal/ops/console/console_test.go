@@ -8,6 +8,7 @@ import (
 	"net/http/cookiejar"
 	"net/url"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -273,6 +274,22 @@ func TestStaticFiles(t *testing.T) {
 		text := strings.ReplaceAll(string(b), `xmlns="http://www.w3.org/2000/svg"`, "")
 		if m := wrong.FindString(text); m != "" {
 			t.Errorf("%s contains %q", f.Name(), m)
+		}
+	}
+}
+
+// checkPolicy sees only the branches that a test renders, so this checks the source of all pages.
+func TestPageSources(t *testing.T) {
+	wrong := regexp.MustCompile(`(?i)attr\("on\w+"|(attr|el)\("style\b|el\("script"(\)|, ")|https?://|javascript:`)
+	files, err := filepath.Glob("*.go")
+	if err != nil || len(files) == 0 {
+		t.Fatal(err)
+	}
+	for _, name := range files {
+		b, err := os.ReadFile(name)
+		testutil.Must(t, err)
+		if m := wrong.Find(b); m != nil && !strings.HasSuffix(name, "_test.go") {
+			t.Errorf("%s contains %q", name, m)
 		}
 	}
 }
