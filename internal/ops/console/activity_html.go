@@ -21,7 +21,7 @@ func (p *activityPage) render(bool) content {
 			dropDown("Repeats", "repeats", repeats, []option{{"", "folded"}, {"each", "listed separately"}}), el("button", "Show")),
 		el("div#live-activity", live(),
 			eventTable(p.Events, "No matching events. This node keeps its most recent events in memory, "+
-				"so older ones and those of other nodes are not shown."),
+				"so older events and events on other nodes are not shown."),
 			el("p.pages", when(p.Next != 0, el("a", attr("rel", "next"), href(older), "Older")))),
 	)}
 }

@@ -16,7 +16,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -158,7 +157,7 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 	who := api.CallerOf(r.Context())
 	switch {
 	case who.Role == operator.NoRole:
-		http.Redirect(w, r, "/login?to="+url.QueryEscape(r.URL.RequestURI()), http.StatusSeeOther)
+		http.Redirect(w, r, address("/login", "to", r.URL.RequestURI()), http.StatusSeeOther)
 		return false
 	case !who.Role.May(right):
 		c.show(w, r, http.StatusForbidden, &errorPage{

@@ -12,7 +12,7 @@ func (p *storagePage) render(bool) content {
 		when(len(p.Nodes) > 1, el("h2", "Nodes"), table("table.list", headings("Node", "Last seen"), each(p.Nodes, nodeRow))),
 		when(len(p.Groups) > 0, el("h2", "Shared subscriptions"),
 			table("table.list", group(headings("Group"), numberHeadings("Members", "Unacknowledged", "Lag")), each(p.Groups, groupRow)),
-			el("p.faint", "Lag is in log records, including those of other topics.", when(len(p.Nodes) > 1,
+			el("p.faint", "Lag is in log records, including records of other topics.", when(len(p.Nodes) > 1,
 				" The figures omit the unacknowledged messages and the lag of other nodes, "+
 					"and their members without a persistent session."))),
 	))}

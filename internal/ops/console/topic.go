@@ -184,5 +184,5 @@ func (c *Console) clearRetained(r *http.Request) (string, error) {
 	expect, _ := strconv.Atoi(r.PostFormValue("expect")) // ClearRetained rejects a wrong count
 	_, err := c.Admin.ClearRetained(filter, expect)
 	c.audit(r, "clear retained messages", filter+" ("+strconv.Itoa(expect)+")", err)
-	return "/topics?note=cleared&filter=" + url.QueryEscape(filter), err
+	return address("/topics", "note", "cleared", "filter", filter), err
 }

@@ -2,7 +2,6 @@ package console
 
 import (
 	"net/http"
-	"net/url"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
@@ -29,5 +28,5 @@ func (c *Console) stopTrace(r *http.Request) (string, error) {
 	client, filter := r.PostFormValue("client"), r.PostFormValue("filter")
 	c.Admin.StopTrace(client, filter)
 	c.audit(r, "follow no longer", client+" "+filter, nil)
-	return "/follow?client=" + url.QueryEscape(client) + "&filter=" + url.QueryEscape(filter), nil
+	return address("/follow", "client", client, "filter", filter), nil
 }

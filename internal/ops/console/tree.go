@@ -59,7 +59,7 @@ func (c *Console) topics(r *http.Request) (page, error) {
 	case filter != "":
 		return c.topic(r, filter)
 	case strings.ContainsAny(search, "+#"): // no topic contains these, so the user means a filter
-		return nil, &redirect{"/topics?filter=" + url.QueryEscape(strings.TrimSpace(search))}
+		return nil, &redirect{address("/topics", "filter", strings.TrimSpace(search))}
 	}
 	q.Del("note")
 	p := &treePage{Search: q.Get("search"), Branch: q.Get("branch"), After: q.Get("after"), ByBytes: q.Get("by") == "bytes", query: q}
@@ -126,7 +126,7 @@ func (p *treePage) addRows(b *admin.TopicBranch, nested []admin.TopicBranch, dep
 			if depth < maxExpanded {
 				row.Toggle = withParameter(p.query, "open", toggle(p.expanded, child.Path+"/")...) + "#" + row.ID
 			} else { // too deep for this page, so the branch gets its own
-				row.Toggle, row.OwnPage = "/topics?branch="+url.QueryEscape(child.Path+"/"), true
+				row.Toggle, row.OwnPage = address("/topics", "branch", child.Path+"/"), true
 			}
 		}
 		p.Rows = append(p.Rows, row)

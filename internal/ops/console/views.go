@@ -2,7 +2,6 @@ package console
 
 import (
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -107,17 +106,17 @@ func (c *Console) settings(*http.Request) (page, error) {
 // topics, and the clients if not.
 func (c *Console) search(r *http.Request) (page, error) {
 	words := strings.TrimSpace(r.URL.Query().Get("search"))
-	to := "/clients?search="
+	to := address("/clients", "search", words)
 	switch {
 	case words == "":
 	case c.Admin.IsClient(words):
-		to = "/client?id="
+		to = clientPath(words)
 	case strings.ContainsAny(words, "#+") || c.Admin.Topic(words) != nil:
-		to = "/topics?filter="
+		to = address("/topics", "filter", words)
 	case strings.Contains(words, "/") || c.matchesOnlyTopics(words):
-		to = "/topics?search="
+		to = address("/topics", "search", words)
 	}
-	return nil, &redirect{to + url.QueryEscape(words)}
+	return nil, &redirect{to}
 }
 
 func (c *Console) matchesOnlyTopics(words string) bool {
@@ -133,7 +132,7 @@ func (c *Console) publish(r *http.Request) (string, error) {
 	}
 	if m.Retain && len(m.Payload) == 0 && !strings.ContainsAny(m.Topic, "+#") {
 		// this would delete a message, so ask first
-		return "/retained/clear?filter=" + url.QueryEscape(m.Topic), nil
+		return address("/retained/clear", "filter", m.Topic), nil
 	}
 	done, err := c.Admin.Publish(m)
 	c.audit(r, "publish", m.Topic, err)
@@ -145,5 +144,5 @@ func (c *Console) publish(r *http.Request) (string, error) {
 	if filter == "" {
 		filter = m.Topic
 	}
-	return "/topics?note=" + note + "&filter=" + url.QueryEscape(filter), err
+	return address("/topics", "note", note, "filter", filter), err
 }
