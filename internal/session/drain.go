@@ -2,8 +2,6 @@ package session
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -44,7 +42,7 @@ func (m *Manager) beginShutdown() []*Client {
 	defer m.mu.Unlock()
 	m.closing = true
 	m.wills.BeginShutdown()
-	return slices.AppendSeq(make([]*Client, 0, len(m.clients)), maps.Values(m.clients))
+	return m.allClientsLocked()
 }
 
 // disconnectBatch disconnects a batch of clients. Before notifying them, it waits up to

@@ -56,5 +56,9 @@ func (m *Manager) Connected() int {
 func (m *Manager) allClients() []*Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	return m.allClientsLocked()
+}
+
+func (m *Manager) allClientsLocked() []*Client {
 	return slices.AppendSeq(make([]*Client, 0, len(m.clients)), maps.Values(m.clients))
 }
