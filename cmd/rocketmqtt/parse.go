@@ -54,10 +54,10 @@ func checkValues(n *kong.Node) error {
 	}
 	chosen := map[string]string{}
 	for _, f := range n.Flags {
+		if !f.Set {
+			continue
+		}
 		for _, group := range f.Xor {
-			if !f.Set {
-				continue
-			}
 			if other, ok := chosen[group]; ok {
 				return fmt.Errorf("--%s and --%s can't be used together", other, f.Name)
 			}
