@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -36,6 +37,9 @@ func (n *nodeFlags) connect() (*apiclient.Client, error) {
 	cfg, _, err := n.load()
 	if err != nil {
 		return nil, usageError("%w", err)
+	}
+	if err := node.CheckSocket(cfg); err != nil {
+		return nil, fmt.Errorf("connect to %s: %w\nrun this command as the broker's user, or use --console", node.SocketPath(cfg), err)
 	}
 	return apiclient.Local(node.SocketPath(cfg)), nil
 }

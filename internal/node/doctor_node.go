@@ -52,6 +52,9 @@ func findLocalNode(ctx context.Context, cfg *config.Config) *localNode {
 	// These transports ignore HTTP_PROXY, and leave no idle connections behind.
 	n.exporter.Transport = &http.Transport{DisableKeepAlives: true}
 	n.socket.Transport = &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		if err := CheckSocket(cfg); err != nil {
+			return nil, err
+		}
 		return new(net.Dialer).DialContext(ctx, "unix", SocketPath(cfg))
 	}}
 	var overview admin.Overview

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"os"
 	"path/filepath"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
@@ -64,6 +65,15 @@ func SocketPath(cfg *config.Config) string {
 		return memorySocketPath(cfg)
 	}
 	return filepath.Join(cfg.Store.DataDir, socketName)
+}
+
+// CheckSocket returns an error if commands must not trust the socket at SocketPath. Any user can
+// create a file in the temporary directory, and could then pose as the node to receive an import.
+func CheckSocket(cfg *config.Config) error {
+	if cfg.Store.Persistence {
+		return nil
+	}
+	return checkOwner(SocketPath(cfg), os.Geteuid())
 }
 
 // SignatureCredentials returns the credentials with which the given client ID passes signature
