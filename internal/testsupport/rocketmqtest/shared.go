@@ -1,12 +1,11 @@
 package rocketmqtest
 
 import (
+	"crypto/rand"
 	"fmt"
 	"os"
-	"strconv"
 	"sync"
 	"testing"
-	"time"
 )
 
 // process tracks the cluster that this test process uses. There is at most one cluster at a time,
@@ -16,7 +15,6 @@ var process struct {
 	shared  *Cluster
 	users   int  // number of tests using the shared cluster
 	private bool // a cluster from Start is running
-	count   int  // number of calls to Shared
 }
 
 // Shared returns the cluster that tests share, which is one broker of version Default with stock
@@ -46,10 +44,10 @@ func Shared(t testing.TB) *Cluster {
 		defer process.Unlock()
 		process.users--
 	})
-	process.count++
 	c := process.shared
 	c.LogsOnFailure(t)
-	prefix := fmt.Sprintf("%s%s_%d_", defaultPrefix, strconv.FormatInt(time.Now().UnixMicro(), 36), process.count)
+	// Several processes may use the cluster at once, so a counter or the time would not be unique.
+	prefix := defaultPrefix + rand.Text()[:12] + "_"
 	return &Cluster{opts: c.opts, namesrv: c.namesrv, brokers: c.brokers, dir: c.dir, owner: c.owner, prefix: prefix}
 }
 
