@@ -263,9 +263,31 @@ func (s *sim) checkFreshNode() {
 	for q := range simQueues {
 		for s.read(n, q, 1<<20) {
 		}
+		s.answerRequestsForNewKeys(n, q)
 	}
 	s.checkAgreementAmong(append(slices.Clone(s.nodes), n))
 	s.end(n)
+}
+
+// answerRequestsForNewKeys lets the cluster answer a fresh node's state requests for keys that are
+// too new to have been rewritten. After a full disk, such a key can start so close to the node's
+// origin that the node cannot tell that it is new. Older keys must be known without a request.
+func (s *sim) answerRequestsForNewKeys(n *simNode, q int) {
+	for _, p := range n.net[q] {
+		var r record
+		if r.parse(p.data) != nil || !r.isStateRequest() {
+			continue
+		}
+		h, err := s.nodes[0].c.headOf(r.key)
+		s.must(err)
+		if h.tombstone || h.since == s.tombstones[r.key] || h.since < s.now.Add(-simRetention/2).UnixMilli() {
+			continue
+		}
+		s.append(q, p.data)
+		s.drain()
+		for s.read(n, q, 1<<20) {
+		}
+	}
 }
 
 // checkAgreement checks that nodes which have read the same records have the same state.

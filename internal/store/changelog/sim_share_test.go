@@ -165,8 +165,8 @@ func (s *sim) sameShares(n, m *simNode, q int) {
 		}
 		a, b := s.shareOf(n, g, q), s.shareOf(m, g, q)
 		if a != b {
-			s.failf("nodes %d and %d have both read queue %d up to %d, but disagree about group %d:\n%s\n%s",
-				m.slot, n.slot, q, n.seen[q], g, b, a)
+			s.failf("nodes %d and %d have both read queue %d up to %d, but disagree about %q:\n%s\n%s",
+				m.slot, n.slot, q, n.seen[q], key, b, a)
 		}
 	}
 }
