@@ -163,32 +163,9 @@ func generalize(filter string) string {
 // overlap returns the filter that matches the topics that both a and b match. ok is false if there
 // are none.
 func overlap(a, b string) (both string, ok bool) {
-	x, y := strings.Split(a, "/"), strings.Split(b, "/")
-	hidden := func(wildcard, level string) bool {
-		return (wildcard == "+" || wildcard == "#") && strings.HasPrefix(level, "$")
-	}
-	if hidden(x[0], y[0]) || hidden(y[0], x[0]) { // [MQTT-4.7.2-1]
-		return "", false
-	}
-	var common []string
-	for i := 0; ; i++ {
-		switch {
-		case i < len(x) && x[i] == "#":
-			both = strings.Join(append(common, y[i:]...), "/")
-			return both, both != ""
-		case i < len(y) && y[i] == "#":
-			both = strings.Join(append(common, x[i:]...), "/")
-			return both, both != ""
-		case i == len(x) || i == len(y):
-			return strings.Join(common, "/"), len(x) == len(y)
-		case x[i] == "+":
-			common = append(common, y[i])
-		case y[i] == "+" || y[i] == x[i]:
-			common = append(common, x[i])
-		default:
-			return "", false
-		}
-	}
+	levels, ok := topic.Overlap(strings.Split(a, "/"), strings.Split(b, "/"))
+	both = strings.Join(levels, "/")
+	return both, ok && both != "" // no topic is empty
 }
 
 // coveredBy reports whether one of the filters matches every topic that filter matches.
