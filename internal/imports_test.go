@@ -58,7 +58,7 @@ func allowed() map[string][]string {
 		"internal/ops/apiclient": {"internal/base/termtext"},
 		// console renders admin as web pages.
 		"internal/ops/console": {
-			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/ops/api",
+			"internal/access/operator", "internal/base/termtext", "internal/base/throttle", "internal/ops/admin", "internal/ops/api",
 		},
 		// api serves admin over HTTP and checks the caller's role.
 		"internal/ops/api": {

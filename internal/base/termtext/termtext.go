@@ -71,3 +71,11 @@ func Thousands[N int | int64](n N) string {
 	}
 	return text
 }
+
+// Plural formats a count and its noun, as in "1 topic" or "1,200 topics".
+func Plural[N int | int64](n N, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return Thousands(n) + " " + noun + "s"
+}

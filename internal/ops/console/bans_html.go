@@ -1,6 +1,9 @@
 package console
 
-import "github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
 
 func (p *bansPage) render(isOperator bool) content {
 	list := empty(either(p.After != "", "No more bans.", "No client, user or address is banned."))
@@ -43,7 +46,7 @@ func (p *banPage) render(isOperator bool) content {
 			return el("label",
 				el("input", attr("type", "radio"), attr("name", "key"), attr("value", c.Key()), when(c == &p.Choices[0], attr("checked"))),
 				el("span", banKind(c.Kind), " ", el("span.name", c.Value), " ",
-					el("small", plural(c.Connected, "client"), " connected", when(c.HereOnly, " to this node"))))
+					el("small", termtext.Plural(c.Connected, "client"), " connected", when(c.HereOnly, " to this node"))))
 		})),
 		el("div.bar", dropDown("Duration", "seconds", "3600", banDurations),
 			el("label", "Reason, for other operators ",

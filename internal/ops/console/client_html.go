@@ -3,6 +3,7 @@ package console
 import (
 	"math"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -98,7 +99,7 @@ func (p *clientPage) backlog() node {
 	}
 	total := group(either(b.Exact, "No messages are pending.", "The number of pending messages is unknown."))
 	if b.Count != 0 {
-		total = group(when(!b.Exact, "At least "), el("b", plural(b.Count, "message")), " pending, ", size(b.Bytes),
+		total = group(when(!b.Exact, "At least "), el("b", termtext.Plural(b.Count, "message")), " pending, ", size(b.Bytes),
 			when(b.Unacknowledged != 0, ", including ", count(b.Unacknowledged), " sent but not acknowledged"), ".",
 			when(!b.Exact && b.Count == b.Bound, " Counting stops there."))
 	}

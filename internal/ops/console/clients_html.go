@@ -1,6 +1,7 @@
 package console
 
 import (
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -71,7 +72,7 @@ func (p *clientsPage) results() node {
 	}
 	return group(
 		el("p.faint.total", when(p.TotalIs == admin.Estimate, "About "), when(p.TotalIs == admin.Minimum, "At least "),
-			plural(p.Total, either(p.IsFiltered(), "matching client", "client")),
+			termtext.Plural(p.Total, either(p.IsFiltered(), "matching client", "client")),
 			when(p.TotalIs == admin.Estimate, ", counted within the last 15 s"), ".", sentences(p.Notes)),
 		list,
 		pageLinks(p.After, p.Link("after", ""), p.Next, p.Link("after", p.Next),

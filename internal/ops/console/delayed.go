@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
@@ -58,7 +59,7 @@ func (c *Console) confirmCancel(r *http.Request) (page, error) {
 		return nil, &redirect{"/delayed?" + query}
 	}
 	q := &question{
-		Title: "Cancel " + plural(n, "delayed message") + "?", Name: s.Filter, Button: "Cancel " + plural(n, "message"),
+		Title: "Cancel " + termtext.Plural(n, "delayed message") + "?", Name: s.Filter, Button: "Cancel " + termtext.Plural(n, "message"),
 		Text: "Canceled messages are never published, and their publishers are not notified.",
 		Back: "/delayed?" + query, Action: fmt.Sprintf("/delayed/cancel?%s&expect=%d", query, n),
 	}

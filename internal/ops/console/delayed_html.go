@@ -1,6 +1,9 @@
 package console
 
-import "github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
 
 func (p *delayedPage) render(isOperator bool) content {
 	list := when(p.Pending != 0, empty("No pending message matches", when(p.Next != "", " so far"), "."))
@@ -20,7 +23,7 @@ func (p *delayedPage) render(isOperator bool) content {
 			textField("Topic or filter", "filter", p.Filter, "fleet/+/set"), textField("Publisher's client ID", "client", p.Client, ""),
 			el("button", "Show")),
 		el("div#live-delayed", live(),
-			el("p.head.total", faint(plural(p.Pending, "message"), " pending in total, ", size(p.Bytes)),
+			el("p.head.total", faint(termtext.Plural(p.Pending, "message"), " pending in total, ", size(p.Bytes)),
 				when(isOperator && len(p.Messages) > 0, el("a.aside", href("/delayed/cancel", "filter", p.Filter, "client", p.Client),
 					"Cancel all", when(p.Filter+p.Client != "", " that match"), "…"))),
 			list, pageLinks(p.After, first, p.Next, next, "Next page")),

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -64,18 +64,7 @@ func payload(s *string) string {
 type integer interface{ int | int64 }
 
 // count formats an integer with thousands separators.
-func count[T integer](n T) string {
-	s := strconv.FormatInt(int64(n), 10)
-	digits := strings.TrimPrefix(s, "-")
-	var b strings.Builder
-	for i, c := range digits {
-		if i > 0 && (len(digits)-i)%3 == 0 {
-			b.WriteByte(',')
-		}
-		b.WriteRune(c)
-	}
-	return s[:len(s)-len(digits)] + b.String()
-}
+func count[T integer](n T) string { return termtext.Thousands(n) }
 
 // rate formats a per-second rate. Values below 10 get one decimal place, and those below 0.1 get
 // two, so that a topic with one message per minute does not look idle.
@@ -150,14 +139,6 @@ func withDate(t time.Time, layout string) string {
 		layout = "Jan 2 " + layout
 	}
 	return t.Format(layout)
-}
-
-// plural formats a count and its noun, as in "1 topic" or "1,200 topics".
-func plural[T integer](n T, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return count(n) + " " + noun + "s"
 }
 
 // oneLine returns the beginning of a payload as a single line.

@@ -3,6 +3,7 @@ package console
 import (
 	"strconv"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -67,13 +68,13 @@ func (p *clearPage) render(isOperator bool) content {
 	body := group(el("h1", "Nothing to clear"), empty("No retained messages match ", filter, "."))
 	if p.Count != 0 {
 		body = el("section.health.look.question",
-			el("h1", "Clear ", plural(p.Count, "retained message"), "?"),
+			el("h1", "Clear ", termtext.Plural(p.Count, "retained message"), "?"),
 			el("p", "This deletes every retained message that matches ", filter, ", and cannot be undone. "+
 				"New subscribers will not receive them. Current subscribers receive an empty message for each one."),
 			el("ul.examples", each(p.Examples, func(m *admin.Seen) node { return el("li", topicLink(m.Topic)) }),
 				when(p.Count > len(p.Examples), el("li.faint", "and more"))),
 			el("form.confirm", postTo("/retained/clear"), hiddenField("filter", p.Filter), hiddenField("expect", strconv.Itoa(p.Count)),
-				confirmButtons(isOperator, address("/topics", "filter", p.Filter), "Clear "+plural(p.Count, "message"),
+				confirmButtons(isOperator, address("/topics", "filter", p.Filter), "Clear "+termtext.Plural(p.Count, "message"),
 					"Only operators can clear messages.")))
 	}
 	return content{title: "Clear retained messages", menu: "/topics", body: group(breadcrumbs(p.Filter), body)}

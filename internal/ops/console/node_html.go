@@ -1,6 +1,9 @@
 package console
 
-import "github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
 
 func (p *storagePage) render(bool) content {
 	return content{title: "Storage", menu: "/storage", body: group(el("h1", "Storage"), el("div#live-storage", live(),
@@ -109,7 +112,7 @@ func bridgeSection(b *admin.Bridge) node {
 			fact("Remote client ID", attr("class", "name"), b.ClientID),
 			fact("Local session", clientLink(b.Session)),
 			el("div", el("dt", "Topic rules"), each(b.Topics, func(rule *string) node { return el("dd.name", *rule) })),
-			when(!standby, fact("Lag", either(b.Lag != 0, "at most "+plural(b.Lag, "message"), "none"))),
+			when(!standby, fact("Lag", either(b.Lag != 0, "at most "+termtext.Plural(b.Lag, "message"), "none"))),
 			fact("Messages", count(b.Sent), " out, ", count(b.Received), " in"),
 			fact("Dropped", count(b.Dropped)),
 			fact("Connects", count(b.Connects))))

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -45,7 +46,7 @@ func (p *overviewPage) figures() node {
 	r := &p.Rates
 	return el("dl.numbers",
 		figure("Clients online", el("a", href("/clients", "state", "online"), count(p.Clients)),
-			plural(p.Sessions, "persistent session"), ", ", count(p.Offline), " offline"),
+			termtext.Plural(p.Sessions, "persistent session"), ", ", count(p.Offline), " offline"),
 		figure("Messages in", perSecond(r.Received), size(r.ReceivedBytes), "/s"),
 		figure("Messages out", perSecond(r.Sent), size(r.SentBytes), "/s"),
 		figure("Unacknowledged", online("unacknowledged", p.Unacknowledged), "outgoing QoS 1 and 2"),

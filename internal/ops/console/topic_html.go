@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -17,7 +18,7 @@ func (p *topicPage) render(isOperator bool) content {
 	return content{title: p.Filter, menu: "/topics", charts: true, body: group(
 		p.heading(),
 		el("div#live-state", p.live(), p.facts(),
-			when(p.Below != 0, el("p.lead", el("a", below, "Browse ", plural(p.Below, "topic"), " below this one"))),
+			when(p.Below != 0, el("p.lead", el("a", below, "Browse ", termtext.Plural(p.Below, "topic"), " below this one"))),
 			suggestions(p.Similar)),
 		el("div#live-selected", p.live(), p.selection()),
 		el("div#live-plot", p.live(), p.plot()),

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -38,9 +39,9 @@ func (p *treePage) render(isOperator bool) content {
 func (p *treePage) tree() node {
 	switch t := &p.Totals; {
 	case len(p.Rows) > 0:
-		total := group(plural(t.Topics, "topic"), ", ", count(t.Retained), " retained, ", rate(t.Rate), " messages per second",
+		total := group(termtext.Plural(t.Topics, "topic"), ", ", count(t.Retained), " retained, ", rate(t.Rate), " messages per second",
 			when(p.Branch == "", ", including $SYS"))
-		return group(el("p.faint", either(p.Search != "", group(plural(t.Topics, "matching topic")), total)),
+		return group(el("p.faint", either(p.Search != "", group(termtext.Plural(t.Topics, "matching topic")), total)),
 			table("table.rows.tree",
 				group(el("th.what", "Topic"), headings("Last value"), el("th.n.wide", "Last message"), numberHeadings("Rate", "Messages")),
 				each(p.Rows, (*treeRow).render)))
@@ -74,7 +75,7 @@ func (r *treeRow) render() node {
 	}
 	return el("tr",
 		el("td.what", el("div.node", indent, twist, name,
-			when(r.Below != 0, el("a.below", branch, attr("title", "Open this branch"), plural(r.Below, "topic"))))),
+			when(r.Below != 0, el("a.below", branch, attr("title", "Open this branch"), termtext.Plural(r.Below, "topic"))))),
 		el("td.value", value), el("td.n", last), el("td.n", rate(r.Totals.Rate), "/s"),
 		el("td.n", attr("data-before", "messages: "), count(r.Totals.Messages)))
 }

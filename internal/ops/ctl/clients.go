@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -89,7 +90,7 @@ func (c *clientsShow) Execute(ctx context.Context, e *Env) error {
 		d.add("Will topic", n.WillTopic)
 		d.addf("Messages", "in %s, out %s", number(n.Received), number(n.Sent))
 		d.addf("Unacknowledged", "%s of at most %s", number(n.Unacknowledged), number(n.Window))
-		d.add("Lag", join("; ", plural(n.Lag, "log record"), when(n.Behind, "catching up"), when(n.Full, "reads too slowly")))
+		d.add("Lag", join("; ", termtext.Plural(n.Lag, "log record"), when(n.Behind, "catching up"), when(n.Full, "reads too slowly")))
 	}
 	switch s := client.Session; {
 	case s == nil:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -99,7 +100,7 @@ func (c *delayedClear) Execute(ctx context.Context, e *Env) error {
 	if found.Count == 0 {
 		return e.report(admin.DelayedCancellation{}, "no delayed messages match")
 	}
-	if err := c.confirm(ctx, e, "cancel "+plural(found.Count, "delayed message")); err != nil {
+	if err := c.confirm(ctx, e, "cancel "+termtext.Plural(found.Count, "delayed message")); err != nil {
 		return err
 	}
 	query.Set("expect", fmt.Sprint(found.Count))
@@ -112,7 +113,7 @@ func cancelDelayed(ctx context.Context, e *Env, path string, query url.Values) e
 		return err
 	}
 	if due := done.value.Due; due > 0 {
-		defer e.note("note: A node may still have published %s that had become due.", plural(due, "message"))
+		defer e.note("note: A node may still have published %s that had become due.", termtext.Plural(due, "message"))
 	}
-	return e.report(done, "canceled %s", plural(done.value.Canceled, "delayed message"))
+	return e.report(done, "canceled %s", termtext.Plural(done.value.Canceled, "delayed message"))
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -105,6 +106,6 @@ func (c *eventsList) fetch(ctx context.Context, e *Env, limit uint, wanted func(
 func (c *eventsList) warnOfGap(e *Env, last *admin.Event, events []object[admin.Event]) {
 	missed := events[len(events)-1].value.ID - last.ID - int64(len(events))
 	if missed > 0 && c.Client+c.Address+c.What == "" {
-		e.note("note: The node discarded %s before they could be printed.", plural(missed, "event"))
+		e.note("note: The node discarded %s before they could be printed.", termtext.Plural(missed, "event"))
 	}
 }

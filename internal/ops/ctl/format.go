@@ -14,13 +14,6 @@ import (
 
 func number[N int | int64](n N) string { return termtext.Thousands(n) }
 
-func plural[N int | int64](n N, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return number(n) + " " + noun + "s"
-}
-
 // perSecond formats a rate so that a low one does not look like none.
 func perSecond(rate float64) string {
 	switch {

@@ -63,7 +63,7 @@ func (c *messagesRecent) Execute(ctx context.Context, e *Env) error {
 		return err
 	}
 	if found.Skipped > 0 {
-		found.Notes = append(found.Notes, "The node skipped "+plural(found.Skipped, "message")+", because they arrived too fast.")
+		found.Notes = append(found.Notes, "The node skipped "+termtext.Plural(found.Skipped, "message")+", because they arrived too fast.")
 	}
 	defer e.notes(found.remarks())
 	return messageView(fmt.Sprintf("No recent messages match %q.", c.Filter)).printAll(e, found.Messages)

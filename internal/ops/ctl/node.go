@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -100,9 +101,9 @@ func (*storageShow) Execute(ctx context.Context, e *Env) error {
 	d.add("Store", s.Kind)
 	d.add("Durability", s.Durability)
 	if l := s.Log; l != nil {
-		d.addf("Log", "%s, %s", plural(l.Messages, "record"), byteSize(l.Bytes))
+		d.addf("Log", "%s, %s", termtext.Plural(l.Messages, "record"), byteSize(l.Bytes))
 		d.add("Complete since", timestamp(&l.Oldest)+when(l.Trimmed, " (older records were deleted)"))
-		d.add("Kept for sessions", when(l.Kept > 0, plural(l.Kept, "older message")))
+		d.add("Kept for sessions", when(l.Kept > 0, termtext.Plural(l.Kept, "older message")))
 		d.add("Retained", number(l.Retained))
 		medium := "Disk"
 		if l.InMemory {
@@ -112,9 +113,9 @@ func (*storageShow) Execute(ctx context.Context, e *Env) error {
 			byteSize(l.DiskFree), byteSize(l.DiskReserve), when(l.Full, "; full, publishes are refused"))
 		d.addf("Write latency", "%.2f ms", l.Wait*1000)
 	} else {
-		d.add("Resent", plural(s.Resent, "request")+" since startup")
+		d.add("Resent", termtext.Plural(s.Resent, "request")+" since startup")
 	}
-	d.add("Refused", plural(s.Refused, "message")+" since startup")
+	d.add("Refused", termtext.Plural(s.Refused, "message")+" since startup")
 	for _, b := range s.Brokers {
 		state := strings.NewReplacer("takes messages", "available", "away", "unavailable").Replace(b.State)
 		d.addf("Broker", "%s at %s: %s", b.Name, b.Address, state)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -84,7 +85,8 @@ func (c *retainedClear) Execute(ctx context.Context, e *Env) error {
 	if found.Count == 0 {
 		return e.report(map[string]int{"cleared": 0}, "no retained messages match %q", c.Filter)
 	}
-	if err := c.confirm(ctx, e, fmt.Sprintf("clear %s matching %q", plural(found.Count, "retained message"), c.Filter)); err != nil {
+	if err := c.confirm(ctx, e, fmt.Sprintf("clear %s matching %q",
+		termtext.Plural(found.Count, "retained message"), c.Filter)); err != nil {
 		return err
 	}
 	query.Set("expect", fmt.Sprint(found.Count))
@@ -92,5 +94,5 @@ func (c *retainedClear) Execute(ctx context.Context, e *Env) error {
 	if err := e.API.Delete(ctx, "/retained", query, &done); err != nil {
 		return err
 	}
-	return e.report(done, "cleared %s", plural(done.value.Cleared, "retained message"))
+	return e.report(done, "cleared %s", termtext.Plural(done.value.Cleared, "retained message"))
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -46,7 +47,7 @@ func (c *sessionsBacklog) Execute(ctx context.Context, e *Env) error {
 	b := &found.value
 	defer e.notes(b.Notes)
 	err := e.report(found, "%s%s pending, %s, %s sent but not acknowledged",
-		when(!b.Exact, "at least "), plural(b.Count, "message"), byteSize(b.Bytes), number(b.Unacknowledged))
+		when(!b.Exact, "at least "), termtext.Plural(b.Count, "message"), byteSize(b.Bytes), number(b.Unacknowledged))
 	if err != nil || e.JSON || len(b.Messages) == 0 {
 		return err
 	}

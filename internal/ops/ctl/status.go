@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -51,7 +52,7 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 	d.add("Version", o.Version)
 	d.addf("Started", "%s (%s ago)", timestamp(&o.Started), age(&o.Started))
 	d.add("Store", join("; ", o.Store, o.Durability))
-	d.addf("Clients", "%s on this node, with %s", number(o.Clients), plural(o.Subscriptions, "subscription"))
+	d.addf("Clients", "%s on this node, with %s", number(o.Clients), termtext.Plural(o.Subscriptions, "subscription"))
 	d.addf("Sessions", "%s persistent, %s offline", number(o.Sessions), number(o.Offline))
 	d.add("Retained", number(o.Retained))
 	d.addf("Messages", "in %s/s, out %s/s, refused %s/s, dropped %s/s",

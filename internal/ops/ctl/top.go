@@ -77,7 +77,7 @@ func (t *Top) fetchStats(ctx context.Context, a *apiclient.Client) (*topStats, e
 func (f *topStats) String() string {
 	var b strings.Builder
 	o := &f.Overview
-	fmt.Fprintf(&b, "%s  %s clients  in %s/s  out %s/s  lag %s  unacked %s", plural(len(f.Nodes), "node"), number(o.Clients),
+	fmt.Fprintf(&b, "%s  %s clients  in %s/s  out %s/s  lag %s  unacked %s", termtext.Plural(len(f.Nodes), "node"), number(o.Clients),
 		perSecond(o.Rates.Received), perSecond(o.Rates.Sent), number(o.Lag), number(o.Unacknowledged))
 	if o.Rates.Dropped > 0 {
 		fmt.Fprintf(&b, "  dropped %s/s", perSecond(o.Rates.Dropped))
