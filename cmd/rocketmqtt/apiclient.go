@@ -22,7 +22,7 @@ import (
 type nodeFlags struct {
 	source  `group:"node"`
 	Console string `group:"node" placeholder:"URL" help:"Use the node at this console URL, such as https://alice@mqtt-1:9091. Set the password in the URL or in ROCKETMQTT_CONSOLE_PASSWORD. Default: the local node that uses this configuration."`
-	CAFile  string `group:"node" name:"cafile" placeholder:"FILE" help:"CA certificates for an https:// console URL. Default: those of the system."`
+	CAFile  string `group:"node" name:"cafile" placeholder:"FILE" help:"CA certificates for an https:// console URL. Default: the system's CAs."`
 }
 
 // connect returns a client for the node at --console, or for the local node's Unix socket.

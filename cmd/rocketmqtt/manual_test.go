@@ -56,7 +56,7 @@ func TestCandidates(t *testing.T) {
 	}
 }
 
-// The man page has every command and every flag of kong's model, and those of the other tools.
+// The man page has every command and every flag, both of kong's model and of the other tools.
 func TestManPage(t *testing.T) {
 	_, page, _ := run(t, "man")
 	page = strings.ReplaceAll(page, `\-`, "-")

@@ -116,7 +116,7 @@ type route struct {
 	from, to     string // the prefix to remove, and the prefix to add
 }
 
-// routes maps the topics of one side to those of the other side.
+// routes maps the topics of one side to the topics of the other side.
 type routes []route
 
 func routesOf(rules []Rule) (out, in routes) {

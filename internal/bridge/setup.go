@@ -22,7 +22,7 @@ type phase byte
 
 const (
 	// phaseSettling lasts until the session has answered the packets of the previous connection.
-	// Their acknowledgments must not be mistaken for those of new messages with the same IDs.
+	// Their acknowledgments must not be applied to new messages with the same IDs.
 	phaseSettling phase = iota
 	// phaseRequesting lasts until the remote broker has answered the bridge's own requests. No
 	// messages are sent meanwhile, so the requests can use any packet ID that is not in flight.

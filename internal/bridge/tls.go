@@ -43,7 +43,7 @@ func (t *TLS) Load(host string) (*tls.Config, error) {
 	return c, nil
 }
 
-// loadRoots returns the configured CAs, or nil for those of the system.
+// loadRoots returns the configured CAs, or nil for the system's CAs.
 func (t *TLS) loadRoots() (*x509.CertPool, error) {
 	if t.CAFile == "" && t.CAPath == "" {
 		return nil, nil

@@ -37,7 +37,7 @@ func bridgeRouteFields(s instance[Bridge]) []Key {
 			"Addresses of the remote broker that the bridge NAME connects to. An address without a scheme uses TLS if caFile, caPath "+
 				"or certFile is set. See docs/bridges.md.", secretQuery),
 		field(s, "topics", "", texts(), func(b *Bridge) *string { return &b.topics },
-			"The topics to forward, as rules like those of mosquitto, separated by semicolons: "+
+			"The topics to forward, as rules in mosquitto's format, separated by semicolons: "+
 				"pattern, direction (out, in or both), QoS, local prefix and remote prefix. Only QoS 1 and 2 survive an outage."),
 		field(s, "roundRobin", "false", bools(), func(b *Bridge) *bool { return &b.RoundRobin },
 			"Whether all addresses are equal. Otherwise the bridge returns to the first address as soon as it is reachable."),

@@ -107,7 +107,7 @@ func tlsFields(s instance[Listener]) []Key {
 		field(s, "tlsMinVersion", "1.2", oneOf("1.0", "1.1", "1.2", "1.3"), func(l *Listener) *string { return &l.TLS.MinVersion },
 			"Oldest TLS version that clients may use.", reloadable),
 		field(s, "ciphers", "", cipherLists(), func(l *Listener) *[]string { return &l.TLS.Ciphers },
-			"Cipher suites for TLS 1.2 and older. Those of TLS 1.3 cannot be changed. Default: the secure suites with forward secrecy.",
+			"Cipher suites for TLS 1.2 and older. TLS 1.3 suites cannot be changed. Default: the secure suites with forward secrecy.",
 			reloadable),
 	}
 }

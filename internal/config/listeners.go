@@ -204,7 +204,7 @@ func (c *Config) AllBalancers() (all []netip.Prefix) {
 	return all
 }
 
-// AllMethods returns the global authentication methods and those of every listener, without
+// AllMethods returns the global authentication methods and every listener's methods, without
 // duplicates.
 func (c *Config) AllMethods() []string {
 	all := slices.Clone(c.Auth.Methods)

@@ -18,7 +18,7 @@ type Options struct {
 	// Base holds settings that were translated from another file format. They have the lowest
 	// precedence.
 	Base []Setting
-	// Warnings are those of the translation. They come first in the Report.
+	// Warnings holds the warnings of the translation. They come first in the Report.
 	Warnings []string
 
 	// Validate checks the things that can only be checked by loading them, such as certificates and

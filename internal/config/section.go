@@ -92,7 +92,7 @@ func (l *loader) declareSections(layers [][]setting) {
 		for _, k := range s.keys(anyName) {
 			p.fields = append(p.fields, k.field)
 		}
-		// The environment comes second, because its names are matched against those of the other
+		// The environment comes second, because its names are matched against the keys of the other
 		// sources.
 		for _, fromEnv := range []bool{false, true} {
 			for i, layer := range layers {

@@ -54,8 +54,8 @@ func testListener(cfg *config.Config) *config.Listener {
 	return nil
 }
 
-// needsProxyHeader reports whether the listener takes connections from this machine for those of a
-// load balancer.
+// needsProxyHeader reports whether the listener treats connections from this machine as coming from
+// a load balancer.
 func needsProxyHeader(l *config.Listener) bool {
 	from := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
 	if addr, err := netip.ParseAddr(dialHost(l.BindAddress)); err == nil {

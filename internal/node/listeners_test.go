@@ -28,7 +28,7 @@ type site struct {
 }
 
 // startSite starts a broker. Each line of listeners is a listener.NAME key without its first part.
-// The remaining arguments are those of confDir.
+// The remaining arguments are passed to confDir.
 func startSite(t *testing.T, listeners string, files ...string) *site {
 	t.Helper()
 	s := &site{t: t, reloads: make(chan *config.Config), ready: make(chan *Node, 1)}

@@ -122,7 +122,7 @@ func badFile(err error) error {
 	return badSetup("Unable to connect (A TLS error occurred.).\n", err)
 }
 
-// loadRoots returns the CAs to trust, or nil for those of the system. If addSystem is set, the
+// loadRoots returns the CAs to trust, or nil for the system's CAs. If addSystem is set, the
 // system's CAs are trusted in addition to the given ones.
 func (t *tlsFlags) loadRoots(addSystem bool) (*x509.CertPool, error) {
 	if !t.hasCAs() {

@@ -16,7 +16,7 @@ var units = map[time.Duration]string{
 	time.Second: " s sec secs second seconds ", time.Millisecond: " ms msec millis millisecond milliseconds ",
 }
 
-// Parse accepts the durations of the configuration, such as 3d or 2 hours, those of Go, such as
+// Parse accepts the durations of the configuration, such as 3d or 2 hours, Go durations such as
 // 1h30m or 1.5s, and combinations such as 1d12h. ok is false for other text, and for a duration
 // that is negative or too long.
 func Parse(text string) (d time.Duration, ok bool) {

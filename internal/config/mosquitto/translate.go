@@ -1,7 +1,7 @@
 // Package mosquitto translates a mosquitto.conf into our configuration keys.
 //
 // It knows the directives of mosquitto 1.6, 2.0 and 2.1. Where the versions disagree, the meaning
-// and the defaults are those of 2.0. Each directive has one row in directives.go, and is either
+// and the defaults of 2.0 apply. Each directive has one row in directives.go, and is either
 // translated, ignored with a warning, or rejected because ignoring it would weaken security.
 //
 // The translation has two steps. parse.go sorts the lines into blocks, as mosquitto does: the

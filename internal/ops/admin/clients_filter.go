@@ -114,7 +114,7 @@ func (a *Admin) clientNotes(q *ClientQuery) (notes []string) {
 		return nil
 	}
 	if q.Address != "" || q.Listener != "" {
-		notes = append(notes, "A node knows the address and listener of its own clients only, so those of other nodes are not listed.")
+		notes = append(notes, "A node knows the address and listener of its own clients only, so other nodes' clients are not listed.")
 	} else if q.Subscription != "" {
 		notes = append(notes, "For clients on other nodes, only the subscriptions of persistent sessions are known.")
 	}

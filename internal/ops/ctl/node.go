@@ -139,5 +139,5 @@ func (c *storageQueues) Execute(ctx context.Context, e *Env) error {
 	}
 	return view[admin.Queue]{"TOPIC BROKER QUEUE OFFSET", func(q *admin.Queue) []string {
 		return []string{q.Topic, q.Broker, fmt.Sprint(q.Queue), fmt.Sprint(q.Offset)}
-	}, "No queues match. A node lists only those of the topics that it consumes. A standalone node has none."}.printAll(e, all)
+	}, "No queues match. A node lists only the queues of topics that it consumes. A standalone node has none."}.printAll(e, all)
 }

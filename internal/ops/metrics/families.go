@@ -173,10 +173,10 @@ func sessions() []family {
 		single(gauge, "sessions_connected", func(s *Snapshot) int64 { return s.Sessions.Connected },
 			"Number of sessions with a connected client."),
 		single(gauge, "sessions_stored", func(s *Snapshot) int64 { return s.Sessions.Stored },
-			"Number of persistent sessions, whether connected or not. On RocketMQ, every node reports those of the whole cluster. "+
+			"Number of persistent sessions, whether connected or not. On RocketMQ, every node reports the cluster's total. "+
 				"New ones are refused once maxSessions is reached. In that case, raise maxSessions or lower maxSessionExpiry."),
 		single(gauge, "sessions_offline", func(s *Snapshot) int64 { return s.Sessions.Offline },
-			"Number of persistent sessions whose client is not connected. On RocketMQ, every node reports those of the whole cluster."),
+			"Number of persistent sessions whose client is not connected. On RocketMQ, every node reports the cluster's total."),
 		single(gauge, "subscriptions", func(s *Snapshot) int64 { return s.Sessions.Subscriptions },
 			"Number of subscriptions that belong to connected sessions."),
 		single(gauge, "shared_subscriptions", func(s *Snapshot) int64 { return s.Sessions.Shared },

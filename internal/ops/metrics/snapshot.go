@@ -80,7 +80,7 @@ type Closings struct{ Slow, Timeout, Protocol, TakenOver int64 }
 // Sessions holds the metrics of client sessions.
 type Sessions struct {
 	Connected              int64
-	Stored, Offline        int64 // persistent sessions, and those of them that have no connection
+	Stored, Offline        int64 // persistent sessions, and how many of them have no connection
 	Subscriptions, Filters int64
 	Shared                 int64 // shared subscription groups
 	Sending, Receiving     int64 // messages in flight

@@ -112,7 +112,7 @@ func (t *Tree) Observe(batch []store.Record, hint *int) {
 	l.mu.Unlock()
 }
 
-// hints gives the callers of ObserveMessage what the router gives those of Observe.
+// hints gives the callers of ObserveMessage what the router gives the callers of Observe.
 var hints = sync.Pool{New: func() any { return new(int) }}
 
 // ObserveMessage records a message that will not reach the router.

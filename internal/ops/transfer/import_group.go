@@ -98,7 +98,7 @@ func (w *sessionWriter) writeGroupBacklog(g *store.Group) error {
 		return err
 	}
 	// Only a report with a connected member creates a group. The second report takes that member
-	// back, and returns the messages as a node would return those of a member that has left.
+	// back, and returns the messages as a node does when a member has left.
 	if err := report(&store.ShareReport{Filter: g.Filter, Start: g.Founded, Since: g.Since, Members: 1}); err != nil {
 		return err
 	}

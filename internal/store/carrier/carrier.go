@@ -160,7 +160,7 @@ type Getter interface {
 }
 
 // Unwrap returns the message of the carrier rec. The result keeps the carrier's position. Errors
-// are those of store.Log.Get.
+// are the same as for store.Log.Get.
 func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
 	b, expires := rec.Payload, rec.Expires
 	if at := ContentAt(rec); at != rec.Position {

@@ -119,7 +119,7 @@ func (c *Changelog) CountDelayed() (messages, bytes int64) { return c.tally.Dela
 // TakeEarliest implements store.Delays.
 func (c *Changelog) TakeEarliest(lane int) int64 { return c.tally.Delayed.TakeEarliest(lane) }
 
-// OwnsLane implements store.Delays. A rendezvous hash chooses among the live nodes, except those of
+// OwnsLane implements store.Delays. A rendezvous hash chooses among the live nodes, except nodes of
 // version 04ad1fd. The node table of an unavailable queue is stale, so the first available queue
 // decides.
 func (c *Changelog) OwnsLane(lane int) bool {

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Creates the certificates of these tests with OpenSSL 3.0, which issues X.509 version 1 unless a
-# certificate has extensions. All certificates except those of the CAs share one key.
+# certificate has extensions. All certificates except the CA certificates share one key.
 set -eu
 cd "$(dirname "$0")"
 key() { openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$1"; }
