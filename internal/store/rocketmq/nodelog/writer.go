@@ -94,11 +94,24 @@ func (w *Writer) takeBatchLocked() []Record {
 func (w *Writer) endBatchLocked() []Record {
 	w.inFlight = false
 	next := w.takeBatchLocked()
-	if next == nil && w.idle != nil {
+	if next != nil {
+		return next
+	}
+	// A failure must not outlive the attempts that could end it, because callers refuse new records
+	// while it lasts.
+	w.clearFailureLocked()
+	if w.idle != nil {
 		close(w.idle)
 		w.idle = nil
 	}
-	return next
+	return nil
+}
+
+func (w *Writer) clearFailureLocked() {
+	if w.writeErr != nil {
+		w.writeErr = nil
+		w.log.outages.end(w.q.Queue, true)
+	}
 }
 
 // send sends a batch of records as one message. If that fails, it retries after the given delay.
@@ -139,10 +152,8 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 // handleSuccess completes a batch that was stored at the given broker offset.
 func (w *Writer) handleSuccess(batch []Record, offset int64) {
 	w.mu.Lock()
-	if w.writeErr != nil {
-		w.log.outages.end(w.q.Queue, true)
-	}
-	w.writeErr, w.written = nil, offset+1
+	w.clearFailureLocked()
+	w.written = offset + 1
 	next := w.endBatchLocked()
 	w.mu.Unlock()
 	if next != nil {
@@ -230,7 +241,8 @@ func (w *Writer) partition(batch []Record, now time.Duration, err error) (retry,
 }
 
 // Failure returns the time at which writes began to fail, on the clock of Options.Elapsed, and the
-// error of the last write attempt. The error is nil if that attempt succeeded.
+// error of the last write attempt. The error is nil if that attempt succeeded, or if no record is
+// left to retry.
 func (w *Writer) Failure() (since time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -131,4 +131,8 @@ func TestRecordFailsAtItsDeadline(t *testing.T) {
 	if err := <-reported; err == nil || !strings.Contains(err.Error(), "topic log on broker broker-a") {
 		t.Errorf("the record completed with %v", err)
 	}
+	testutil.Eventually(t, "the failure ends with the last record", func() bool {
+		_, err := w.Failure()
+		return err == nil
+	})
 }
