@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -189,4 +190,43 @@ func TestClusterSharedNoneLost(t *testing.T) {
 		}
 		return len(seen) >= sent
 	})
+}
+
+// A node that was declared dead keeps dispatching until it reads its fence. It must not give those
+// messages back to the group afterwards, because another node has delivered them by then.
+func TestClusterSharedNodePaused(t *testing.T) {
+	const group, n = "$share/g/jobs/#", 64
+	c := newCluster(t, 2)
+	pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
+	stays, _ := c.nodes[0].connect(mqtt.V5, "stays", keep)
+	stays.subscribe(group, 2)
+	paused, _ := c.nodes[1].connect(mqtt.V5, "paused", keep)
+	paused.subscribe(group, 2)
+	shareOf := func(node int) *store.Share {
+		sh, err := c.nodes[node].Share(group, 0)
+		testutil.Must(t, err)
+		return sh
+	}
+	testutil.Eventually(t, "the second node holds units", func() bool { return shareOf(1).Mine != 0 })
+	seen := map[string]int{}
+	publish := func(from, to int) {
+		for i := from; i < to; i++ {
+			pub.send("jobs/x", fmt.Sprint(i), 2)
+		}
+		testutil.Eventually(t, "the group has finished every message", func() bool {
+			stays.acknowledge(seen)
+			return len(seen) == to && len(shareOf(0).QoS2Started) == 0
+		})
+	}
+
+	c.nodes[1].setPaused(true)
+	publish(0, n)
+	c.nodes[1].setPaused(false)
+	testutil.Eventually(t, "the second node has left the group", func() bool { return len(c.nodes[1].m.groups.States()) == 0 })
+	publish(n, 2*n)
+	for payload, times := range seen {
+		if times != 1 {
+			t.Errorf("message %s arrived %d times", payload, times)
+		}
+	}
 }

@@ -41,6 +41,8 @@ type process struct {
 	events  store.Events
 	tasks   sync.WaitGroup
 
+	paused bool // the node's records are lost and it reads none; guarded by cluster.mu
+
 	mu   sync.Mutex
 	dead bool // the node no longer reads or writes the session log
 }
@@ -131,6 +133,13 @@ func (p *process) kill() {
 	}
 }
 
+func (p *process) setPaused(paused bool) {
+	p.cluster.mu.Lock()
+	defer p.cluster.mu.Unlock()
+	p.paused = paused
+	p.cluster.more.Broadcast()
+}
+
 func (p *process) isDead() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -152,6 +161,9 @@ func (r recordsOf) Append(q int, record []byte) {
 	c := p.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if p.paused {
+		return
+	}
 	c.log[q] = append(c.log[q], changelog.Entry{Offset: int64(len(c.log[q])), Time: time.Now().UnixMilli(), Data: record})
 	c.more.Broadcast()
 }
@@ -161,7 +173,7 @@ func (p *process) read(q int) {
 	c := p.cluster
 	for next := 0; ; {
 		c.mu.Lock()
-		for len(c.log[q]) == next && !p.isDead() {
+		for (len(c.log[q]) == next || p.paused) && !p.isDead() {
 			c.more.Wait()
 		}
 		entries := c.log[q][next:]
@@ -197,6 +209,9 @@ func (p *process) Clustered() bool { return true }
 func (p *process) Share(filter string, seen int64) (*store.Share, error) {
 	return p.log.Share(filter, seen)
 }
+
+// ShareEpoch implements store.Store.
+func (p *process) ShareEpoch(filter string) uint64 { return p.log.ShareEpoch(filter) }
 
 // Report implements store.Store.
 func (p *process) Report(r *store.ShareReport, done store.Completion, token uint64) {

@@ -38,8 +38,11 @@ type Shares interface {
 	Share(filter string, seen int64) (*Share, error)
 	// Report publishes this node's state in a group to the other nodes. The store takes ownership
 	// of r, and calls done once the Share method reflects the report. After an error, the caller
-	// should send the same report again.
+	// should send the same report again, unless its epoch has ended.
 	Report(r *ShareReport, done Completion, token uint64)
+	// ShareEpoch returns a number that changes whenever this node is declared dead in the group.
+	// Its units and unacknowledged messages then belong to other nodes. ShareEpoch does not block.
+	ShareEpoch(filter string) uint64
 }
 
 // Share is this node's assignment in a shared subscription group whose members may be connected to
@@ -76,6 +79,9 @@ type Share struct {
 // for units that the node does not hold.
 type ShareReport struct {
 	Filter string // "$share/name/filter"
+	// Epoch, unless 0, is the Shares.ShareEpoch that the report describes. The report fails with
+	// ErrTakenOver once that epoch has ended. It is not stored.
+	Epoch uint64
 	// Start is where the group begins if this report creates it, which happens if the group does
 	// not exist and Members is positive.
 	Start []Position

@@ -95,7 +95,8 @@ func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 	if !p.Live || rec.Offset < p.Next {
 		return
 	}
-	if !g.isMineLocked(rec.Position) {
+	// the unit's previous holder may have read further than this node has
+	if _, begun := g.qos2Started[rec.Position]; begun || !g.isMineLocked(rec.Position) {
 		p.Next = rec.Offset + 1
 		return
 	}
@@ -320,6 +321,9 @@ func (g *Group) dispatchReturned() bool {
 func (g *Group) dispatchReturnedOne(rec *store.Record, at store.Position, err error) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if len(g.returned) == 0 || g.returned[0] != at { // the node gave it up during the read
+		return true
+	}
 	delete(g.outstanding, at)
 	switch {
 	case err != nil:
@@ -376,6 +380,9 @@ func (g *Group) Requeue(messages []store.Position) {
 	}
 	g.mu.Lock()
 	for _, at := range messages {
+		if _, mine := g.outstanding[at]; !mine && g.groups.clustered { // see checkEpochLocked
+			continue
+		}
 		g.returned = append(g.returned, at)
 		// already present, unless the group was deleted and recreated
 		g.outstanding[at] = struct{}{}

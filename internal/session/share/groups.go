@@ -126,6 +126,9 @@ func (gs *Groups) Join(m Member, name string, through *router.Subscription, sinc
 func (g *Group) join(m Member, through *router.Subscription) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	// The session log rejects the deliveries to members from before the node was declared dead, but
+	// would accept those to this member.
+	g.checkEpochLocked()
 	queues := g.opts.Store.Queues(through.Filter)
 	// skip QoS 0 messages that were published while no member was connected
 	if len(g.members) == 0 {

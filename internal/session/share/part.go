@@ -25,6 +25,7 @@ import (
 // created. The node stops dispatching the units that the report releases, and forgets the messages
 // that the report gives back.
 type part struct {
+	epoch uint64 // the store.Shares.ShareEpoch in which the units and messages were acquired
 	units store.Units
 	// for each unit, its cursors that are ahead of the group's cursors, or nil if there are none
 	ahead   [store.ShareUnits][]store.Position
@@ -50,6 +51,25 @@ func (g *Group) isMineLocked(p store.Position) bool {
 	return g.part.units.Has(u) && !cursor.Below(p, g.part.ahead[u])
 }
 
+// checkEpochLocked forgets the node's units and unacknowledged messages if the node was declared
+// dead. Other nodes may have delivered those messages long ago, so dispatching or returning them
+// would duplicate even QoS 2 messages. None is lost, because the store redelivers everything after
+// the last report that it accepted.
+func (g *Group) checkEpochLocked() {
+	p, epoch := &g.part, g.opts.Store.ShareEpoch(g.name)
+	if epoch == p.epoch {
+		return
+	}
+	p.epoch = epoch
+	p.forgetAssignment()
+	clear(g.outstanding)
+	g.returned = nil
+}
+
+func (p *part) forgetAssignment() {
+	p.units, p.ahead, p.share, p.reportedMembers = 0, [store.ShareUnits][]store.Position{}, store.Share{}, 0
+}
+
 // Changed is the store.Events.GroupChanged callback. It makes the group reread its assignment.
 func (gs *Groups) Changed(filter string) {
 	if g := gs.find(filter); g != nil {
@@ -71,7 +91,8 @@ func (g *Group) syncShare() bool {
 		return true
 	}
 	g.mu.Lock()
-	made, seen := g.part.reports, g.part.share.Version
+	g.checkEpochLocked()
+	epoch, made, seen := g.part.epoch, g.part.reports, g.part.share.Version
 	g.mu.Unlock()
 	sh, err := g.opts.Store.Share(g.name, seen)
 	if err != nil {
@@ -85,7 +106,7 @@ func (g *Group) syncShare() bool {
 	}
 	queues := g.opts.Store.Queues(g.sub.Filter)
 	g.mu.Lock()
-	if g.part.reports != made { // a report was accepted during the lookup, so the result is stale
+	if g.checkEpochLocked(); g.part.epoch != epoch || g.part.reports != made { // the result is stale
 		g.part.changed.Store(true)
 		g.mu.Unlock()
 		return g.syncShare()
@@ -107,14 +128,14 @@ func (g *Group) syncShare() bool {
 func (g *Group) applyShareLocked(sh *store.Share, queues []store.Queue) {
 	p := &g.part
 	if sh == nil {
-		p.units, p.ahead, p.share, p.reportedMembers = 0, [store.ShareUnits][]store.Position{}, store.Share{}, 0
+		p.forgetAssignment()
 		return
 	}
 	if sh.Generation != p.share.Generation {
 		p.units = 0
 	}
 	p.share, p.reportedMembers = *sh, sh.Members
-	// any units that are missing were taken by other nodes after they declared this node dead
+	// units can be missing if the session log has lost records
 	p.units &= sh.Mine
 	g.since = sh.Since
 	g.qos2Started = map[store.Position]struct{}{}
@@ -270,7 +291,7 @@ func (g *Group) sendReport() {
 		g.mu.Unlock()
 		return
 	}
-	if g.part.report == nil {
+	if g.checkEpochLocked(); g.part.report == nil || g.part.report.Epoch != g.part.epoch {
 		g.part.report = g.newReportLocked()
 	}
 	g.part.reporting = true
@@ -284,7 +305,7 @@ func (g *Group) sendReport() {
 func (g *Group) newReportLocked() *store.ShareReport {
 	p := &g.part
 	r := &store.ShareReport{
-		Filter: g.name, Start: g.founded, Since: g.since, Generation: p.share.Generation, Seen: p.share.Version,
+		Filter: g.name, Epoch: p.epoch, Start: g.founded, Since: g.since, Generation: p.share.Generation, Seen: p.share.Version,
 		Members: len(g.members), Units: p.units, Cursor: g.cursors.Positions(g.opts.Router.Done),
 		Give: p.share.Give & p.units, Take: p.share.Take,
 	}

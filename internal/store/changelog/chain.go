@@ -69,6 +69,8 @@ type queuedChange struct {
 	token      uint64
 	generation int  // see checkpointBuffer
 	shutdown   bool // store.Change.Stops
+	// node, unless 0, is the only node ID under which the change may be written.
+	node uint64
 }
 
 // endsConnection reports whether the change ends a connection, with or without its session.
@@ -321,6 +323,7 @@ func (c *Changelog) advance(ch *chain, e *effects) {
 	case roleHandingOff:
 		c.sendFinal(ch, e)
 	case roleOutsider, roleOwner:
+		c.rejectQueued(ch, func(it *queuedChange) bool { return it.node != 0 && it.node != c.local[ch.q].nodeID }, e)
 		if len(ch.queued) > 0 {
 			c.sendChanges(ch, e)
 		} else if ch.role == roleOutsider {

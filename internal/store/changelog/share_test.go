@@ -286,3 +286,17 @@ func TestSharesFenced(t *testing.T) {
 		t.Fatalf("units %016b, %016b", a.units, ss[1].units)
 	}
 }
+
+// A report from before a node's fence is not written again under the node's new ID.
+func TestReportEndsWithItsEpoch(t *testing.T) {
+	w := newWorld(t, 2)
+	a := w.sharers(t, 1, 1)[0]
+	a.n.paused = true
+	for range 10 {
+		w.tick()
+	}
+	stale := a.report(func(r *store.ShareReport) { r.Epoch, r.Returned = a.n.c.ShareEpoch(jobs), []store.Position{at(7, 100)} })
+	a.n.paused = false
+	w.settle()
+	stale.mustFail(t, store.ErrTakenOver)
+}

@@ -69,7 +69,7 @@ func (c *Changelog) lockQueues() (done func()) {
 
 // Report appends this node's report about a group to the log; see store.Store.
 func (c *Changelog) Report(r *store.ShareReport, done store.Completion, token uint64) {
-	it := queuedChange{done: done, token: token}
+	it := queuedChange{done: done, token: token, node: r.Epoch}
 	err := view.ValidateName(r.Filter)
 	if err == nil {
 		it.body = appendReport(nil, r)
@@ -79,6 +79,9 @@ func (c *Changelog) Report(r *store.ShareReport, done store.Completion, token ui
 		it.notifyCaller(err)
 	}
 }
+
+// ShareEpoch returns this node's ID in the group's queue; see store.Store.
+func (c *Changelog) ShareEpoch(filter string) uint64 { return c.nodeID(c.queueOf(shareName(filter))) }
 
 // Share returns the state of a group as it concerns this node; see store.Store.
 func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {

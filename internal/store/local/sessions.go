@@ -46,6 +46,9 @@ func (s *Store) Clustered() bool { return false }
 // Share implements store.Shares. It is never called, because the store is not clustered.
 func (s *Store) Share(string, int64) (*store.Share, error) { return nil, nil }
 
+// ShareEpoch implements store.Shares. A standalone broker is never declared dead.
+func (s *Store) ShareEpoch(string) uint64 { return 0 }
+
 // Report implements store.Shares. It is never called, because the store is not clustered.
 func (s *Store) Report(_ *store.ShareReport, done store.Completion, token uint64) {
 	done.Appended(token, store.Position{}, nil)
