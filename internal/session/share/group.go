@@ -295,24 +295,27 @@ func (g *Group) dispatchPage(pg *cursor.Page) (again bool) {
 	return !g.cursors.Live()
 }
 
-// dispatchReturned dispatches the messages that members have returned, and reports whether none
-// remain.
+// dispatchReturned dispatches the messages that members have returned, and reports whether newer
+// messages may follow. A message in an unavailable queue waits, and delays only that queue.
 func (g *Group) dispatchReturned() bool {
 	for {
 		g.mu.Lock()
-		if len(g.returned) == 0 || len(g.members) == 0 {
-			empty := len(g.returned) == 0
+		i := slices.IndexFunc(g.returned, func(at store.Position) bool {
+			p := g.cursors.Find(at.Queue)
+			return p == nil || !p.Unavailable
+		})
+		if i < 0 || len(g.members) == 0 {
 			g.mu.Unlock()
-			return empty
+			return i < 0
 		}
-		at := g.returned[0]
+		at := g.returned[i]
 		g.mu.Unlock()
 		rec, err := g.opts.Store.Get(at)
 		if err != nil && !errors.Is(err, store.ErrExpired) {
-			g.noteReadFailure(at, err)
-			return false
-		}
-		if !g.dispatchReturnedOne(&rec, at, err) {
+			if !g.noteReadFailure(at, err) {
+				return false
+			}
+		} else if !g.dispatchReturnedOne(&rec, at, err) {
 			return false
 		}
 	}
@@ -321,7 +324,8 @@ func (g *Group) dispatchReturned() bool {
 func (g *Group) dispatchReturnedOne(rec *store.Record, at store.Position, err error) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.returned) == 0 || g.returned[0] != at { // the node gave it up during the read
+	i := slices.Index(g.returned, at)
+	if i < 0 { // the node gave it up during the read
 		return true
 	}
 	delete(g.outstanding, at)
@@ -332,27 +336,29 @@ func (g *Group) dispatchReturnedOne(rec *store.Record, at store.Position, err er
 		g.outstanding[at] = struct{}{}
 		return false
 	}
+	copy(g.returned[1:], g.returned[:i]) // i is nearly always 0
 	g.returned = g.returned[1:]
 	g.dirty = true
 	return true
 }
 
-// noteReadFailure handles a failed read from the store. An unavailable queue is retried later and
-// does not block the others. It reports whether the task should run again immediately.
+// noteReadFailure handles a failed read from the store. The queue is retried later and does not
+// block the others. It reports whether the task should run again immediately.
 func (g *Group) noteReadFailure(from store.Position, err error) (again bool) {
-	if errors.Is(err, store.ErrUnavailable) {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.cursors.At(from.Queue).Unavailable = true
-		if !g.retrying && !g.ended {
-			g.retrying = true
-			time.AfterFunc(cursor.RetryAfter, g.retryUnavailable)
-		}
-		return true
+	if errors.Is(err, store.ErrClosed) {
+		return false
 	}
-	g.opts.Log.Error("failed to read for a shared subscription; will retry when a member joins", "group", g.name,
-		"offset", from.Offset, "err", err)
-	return false
+	if !errors.Is(err, store.ErrUnavailable) {
+		g.opts.Log.Error("failed to read for a shared subscription; will retry", "group", g.name, "offset", from.Offset, "err", err)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.cursorLocked(from.Queue).Unavailable = true
+	if !g.retrying && !g.ended {
+		g.retrying = true
+		time.AfterFunc(cursor.RetryAfter, g.retryUnavailable)
+	}
+	return true
 }
 
 // retryUnavailable reads the unavailable queues again.

@@ -96,10 +96,8 @@ func (g *Group) syncShare() bool {
 	g.mu.Unlock()
 	sh, err := g.opts.Store.Share(g.name, seen)
 	if err != nil {
-		switch {
-		case errors.Is(err, store.ErrUnavailable):
-			g.part.changed.Store(true) // saveReport schedules the retry
-		case !errors.Is(err, store.ErrClosed):
+		g.part.changed.Store(true) // saveReport schedules the retry
+		if !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrClosed) {
 			g.opts.Log.Error("failed to look up a shared subscription", "group", g.name, "err", err)
 		}
 		return false
