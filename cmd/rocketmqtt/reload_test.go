@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // newKeyPair returns a self-signed certificate with the given serial number, and its key.
@@ -126,7 +128,7 @@ func TestHangup(t *testing.T) {
 		if terminalClosed {
 			want, other = other, want
 		}
-		<-want
+		testutil.Receive(t, want)
 		close(quit)
 		if len(other) > 0 {
 			t.Errorf("terminal closed %v: SIGHUP caused both a shutdown and a reload", terminalClosed)

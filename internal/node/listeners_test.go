@@ -64,7 +64,7 @@ func (s *site) rewrite(name, text string) {
 	s.t.Helper()
 	testutil.Must(s.t, os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))
 	s.reloads <- s.cfg
-	<-s.ready
+	testutil.Receive(s.t, s.ready)
 }
 
 func (s *site) dial(listener string) net.Conn {

@@ -18,7 +18,7 @@ func (s *site) reconfigure(listeners, needRestart string) {
 	testutil.Must(s.t, os.WriteFile(filepath.Join(s.dir, config.ConnectConf), []byte(siteConf(listeners)), 0o600))
 	next, _ := mustLoad(s.t, config.Options{ConfDir: s.dir, DataDir: s.cfg.Store.DataDir})
 	s.reloads <- next
-	<-s.ready
+	testutil.Receive(s.t, s.ready)
 	got := ""
 	for _, p := range s.status.problems.List() {
 		if p.Name == restartRequired {

@@ -132,7 +132,7 @@ func TestRetainedDuringLiveDelivery(t *testing.T) {
 	sub, _ := b.connect(mqtt.V5, "sub")
 	pub.send("other", "x", 1, retain) // without any retained message, no replay would start
 	reached, goOn := make(chan struct{}), make(chan struct{})
-	hold := meanwhile(func() { reached <- struct{}{}; <-goOn })
+	hold := meanwhile(func() { reached <- struct{}{}; testutil.Hold(t, goOn) })
 	before := router.Subscription{Filter: "t", Target: &hold}
 	b.m.opts.Router.Add(&before)
 	s.then = func() {

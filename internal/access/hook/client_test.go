@@ -258,7 +258,7 @@ func TestSlowUserDoesNotDelayOthers(t *testing.T) {
 	p := newPermissions(t, Options{MaxConnections: 16, ACL: Hook{Body: new(""), URL: serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.RawQuery == "slow" {
 			hanging.Add(1)
-			<-release
+			testutil.Hold(t, release)
 		}
 		w.WriteHeader(http.StatusNoContent)
 	}) + "?${username}"}})

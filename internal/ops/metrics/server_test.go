@@ -182,7 +182,7 @@ func TestShutdown(t *testing.T) {
 	asked, release := make(chan struct{}), make(chan struct{})
 	s := start(t, func() *Snapshot {
 		close(asked)
-		<-release
+		testutil.Hold(t, release)
 		return numbered()
 	})
 	got := make(chan error, 1)
@@ -194,7 +194,7 @@ func TestShutdown(t *testing.T) {
 		}
 		got <- err
 	}()
-	<-asked
+	testutil.Receive(t, asked)
 	began := time.Now()
 	stopped := make(chan error, 1)
 	go func() { stopped <- s.Shutdown(context.Background()) }()

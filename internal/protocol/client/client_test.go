@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -188,7 +189,7 @@ func TestKeepAlive(t *testing.T) {
 		b.await(mqtt.PINGREQ)
 		close(asked)
 	}))
-	<-asked
+	testutil.Receive(t, asked)
 }
 
 // Dial returns the broker's reason for a refusal, and honors the caller's deadline if the broker

@@ -73,11 +73,11 @@ func TestIdleConnectionsAreEvicted(t *testing.T) {
 		if r.Method == http.MethodDelete {
 			Authenticated(r.Context())
 			close(started)
-			<-finish
+			testutil.Hold(t, finish)
 		}
 	})
 	working := dial("DELETE" + get[3:])
-	<-started
+	testutil.Receive(t, started)
 	for range 10 {
 		dial("")
 		dial("GET / HTTP/1.1\r\n")

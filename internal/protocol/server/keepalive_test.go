@@ -74,7 +74,7 @@ func TestKeepAliveWaitsForPacket(t *testing.T) {
 		r.keepAlive = keepAlive
 		r.packet = func(r *recorder, hd mqtt.Header, _ []byte) bool {
 			if hd.Type == mqtt.PUBLISH {
-				<-release
+				testutil.Hold(t, release)
 			}
 			return r.answer(hd)
 		}

@@ -97,7 +97,7 @@ func TestBlockedHandlerDelaysNobody(t *testing.T) {
 					if <-ready; hd.Type == c.packet {
 						c.announce(h, r)
 						blocked <- struct{}{}
-						<-release
+						testutil.Hold(t, release)
 						return true
 					}
 					return r.answer(hd)
@@ -110,7 +110,7 @@ func TestBlockedHandlerDelaysNobody(t *testing.T) {
 				nc, r := h.connect()
 				testutil.Eventually(t, "the connection is idle", r.conn.(*conn).isIdle)
 				send(t, nc, slices.Concat(frame(c.packet, 0, nil), pingreq))
-				<-blocked
+				testutil.Receive(t, blocked)
 				slow = append(slow, nc)
 			}
 			send(t, other, pingreq)

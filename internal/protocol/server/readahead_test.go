@@ -22,10 +22,7 @@ func throttling(t *testing.T) (h *harness, release chan struct{}) {
 		r.packet = func(r *recorder, h mqtt.Header, _ []byte) bool {
 			if h.Type == mqtt.PUBLISH {
 				r.conn.ReadAhead()
-				select {
-				case <-release:
-				case <-t.Context().Done():
-				}
+				testutil.Hold(t, release)
 				r.conn.Send(connack) // any packet will do as a response
 			}
 			return r.answer(h)
@@ -86,7 +83,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 	close(release)
 	r.waitClosed()
 	_ = c.Close()
-	<-written
+	testutil.Receive(t, written)
 	if n := r.discarded.Load(); n < maxReadAhead/size || n > (maxReadAhead+readAheadChunk)/size+1 || !r.truncated.Load() {
 		t.Errorf("%d messages were discarded, truncated: %v", n, r.truncated.Load())
 	}
@@ -147,7 +144,7 @@ func TestGone(t *testing.T) {
 				if h.Type == mqtt.CONNECT {
 					gone <- r.conn.Gone()
 					close(handling)
-					<-closed
+					testutil.Hold(t, closed)
 					gone <- testutil.Within(wait, r.conn.Gone)
 				}
 				return true
@@ -155,7 +152,7 @@ func TestGone(t *testing.T) {
 		})
 		c := h.dial()
 		mustWrite(t, c, frame(mqtt.CONNECT, 0, nil))
-		<-handling
+		testutil.Receive(t, handling)
 		mustWrite(t, c, following)
 		testutil.Must(t, c.Close())
 		close(closed)

@@ -71,7 +71,7 @@ func TestShutdown(t *testing.T) {
 	}
 	_ = silent.Close()
 	expectEnd(t, half)
-	<-done
+	testutil.Receive(t, done)
 	if !notified {
 		t.Error("Stopping was not called")
 	}
@@ -97,7 +97,7 @@ func TestShutdownIsBounded(t *testing.T) {
 func TestShutdownWithHungHandler(t *testing.T) {
 	release := make(chan struct{})
 	h := start(t, Options{FlushTimeout: 50 * time.Millisecond}, func(r *recorder) {
-		r.packet = func(*recorder, mqtt.Header, []byte) bool { <-release; return true }
+		r.packet = func(*recorder, mqtt.Header, []byte) bool { testutil.Hold(t, release); return true }
 	})
 	c := h.dial()
 	send(t, c, connect)

@@ -174,7 +174,7 @@ func TestAwaitCallsBack(t *testing.T) {
 	entered, proceed := make(chan struct{}), make(chan struct{})
 	f = newFixture(t, Options{Fill: func(q store.Queue, gap Range) error {
 		close(entered) // panics if it is called twice
-		<-proceed
+		testutil.Hold(t, proceed)
 		return f.fill(q, gap)
 	}})
 	f.write(0, 0, fleetTopics(5000, 100)...)
@@ -185,7 +185,7 @@ func TestAwaitCallsBack(t *testing.T) {
 		if err := f.x.Await(0, 0, 5000, query); !errors.Is(err, store.ErrPending) {
 			t.Fatalf("Await returned %v", err)
 		}
-		<-entered
+		testutil.Receive(t, entered)
 		if i > 0 {
 			query.Cancel()
 		}

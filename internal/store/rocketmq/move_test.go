@@ -123,7 +123,7 @@ func TestNewRouteDoesNotReorderMessages(t *testing.T) {
 	a0 := f.Brokers[0]
 	reject := make(chan struct{})
 	a0.Plan = func(int, []testkit.Sent) testkit.Reply {
-		<-reject
+		testutil.Hold(t, reject)
 		return testkit.Reply{Code: 16, Remark: "the broker sending message is forbidden"}
 	}
 	waiting := make(chan struct{}, 1)

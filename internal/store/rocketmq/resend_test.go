@@ -28,7 +28,7 @@ func publishTwoBatches(
 	f.Brokers[0].Plan = func(n int, batch []testkit.Sent) testkit.Reply {
 		if n == 0 {
 			close(first)
-			<-release
+			testutil.Hold(t, release)
 			return testkit.Reply{Append: true}
 		}
 		return plan(n-1, batch)
@@ -36,7 +36,7 @@ func publishTwoBatches(
 	s := startStore(t, f, o)
 	a := testkit.NewResults(t)
 	s.publish("t/a", "0", a, 0)
-	<-first
+	testutil.Receive(t, first)
 	for i := 1; i < n; i++ {
 		s.publish("t/a", fmt.Sprint(i), a, uint64(i))
 	}

@@ -53,14 +53,14 @@ func TestMessagesAreBatchedWhileOneIsInFlight(t *testing.T) {
 	f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
 		if n == 0 {
 			close(first)
-			<-release
+			testutil.Hold(t, release)
 		}
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{})
 	results := testkit.NewResults(t)
 	s.publish("t/a", "0", results, 0)
-	<-first
+	testutil.Receive(t, first)
 	for i := range 100 {
 		s.publish("t/a", fmt.Sprint(i+1), results, uint64(i+1))
 	}
@@ -87,17 +87,19 @@ func TestBatchesAreLimited(t *testing.T) {
 }
 
 func TestPublishersWaitBeyondMaxPendingBytes(t *testing.T) {
-	const limit = 64 << 10
+	// Each publisher exceeds the limit by itself, so all of them wait, whichever runs first.
+	const limit, size = 64 << 10, 1000
+	const messages = limit/size + 1
 	f := testkit.StartFakeCluster(t, 1, "t")
 	release := make(chan struct{})
-	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { <-release; return testkit.Reply{Append: true} }
+	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { testutil.Hold(t, release); return testkit.Reply{Append: true} }
 	s := startStore(t, f, Options{MaxPendingBytes: limit})
 	results := testkit.NewResults(t)
 	var wg sync.WaitGroup
 	for p := range 8 {
 		wg.Go(func() {
-			for i := range 50 {
-				s.publish(fmt.Sprint("t/", p), strings.Repeat("x", 1000), results, uint64(p*50+i))
+			for i := range messages {
+				s.publish(fmt.Sprint("t/", p), strings.Repeat("x", size), results, uint64(p*messages+i))
 			}
 		})
 	}
@@ -106,8 +108,8 @@ func TestPublishersWaitBeyondMaxPendingBytes(t *testing.T) {
 		t.Errorf("%d bytes are pending, the limit is %d", used, limit)
 	}
 	close(release)
+	results.WaitAppended(8 * messages)
 	wg.Wait()
-	results.WaitAppended(400)
 	testutil.Eventually(t, "all bytes are released", func() bool { return s.producer.PendingBytes() == 0 })
 }
 
@@ -133,14 +135,14 @@ func TestCloseRefusesAndWaits(t *testing.T) {
 	f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
 		if n == 0 {
 			close(asked)
-			<-release
+			testutil.Hold(t, release)
 		}
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{})
 	results := testkit.NewResults(t)
 	s.publish("t/a", "0", results, 0)
-	<-asked
+	testutil.Receive(t, asked)
 	s.publish("t/a", "1", results, 1)
 	closed := make(chan error)
 	go func() { closed <- s.Close() }()
@@ -164,7 +166,7 @@ func TestQoS0CompletesImmediately(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	release := make(chan struct{})
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
-		<-release
+		testutil.Hold(t, release)
 		return testkit.Reply{Code: 13, Remark: testkit.TooLargeRemark}
 	}
 	s := startStore(t, f, Options{})

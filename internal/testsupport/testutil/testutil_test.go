@@ -57,3 +57,15 @@ func TestSeed(t *testing.T) {
 		t.Errorf("got %d", got)
 	}
 }
+
+func TestChannelWaitsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		never, released := make(chan struct{}), make(chan struct{})
+		go func() { Hold(t, never); close(released) }()
+		t.Cleanup(func() { Receive(t, released) })
+		r := &recorder{TB: t}
+		if Receive(r, released); r.failure == "" {
+			t.Error("Receive did not time out, or Hold returned before the test ended")
+		}
+	})
+}

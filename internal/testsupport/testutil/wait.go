@@ -52,6 +52,28 @@ func Poll(ctx context.Context, ok func() bool) bool {
 	return true
 }
 
+// Receive returns the next value from c, or the zero value if c is closed. After Timeout it fails
+// the test. It must be called on the test's goroutine.
+func Receive[T any](t testing.TB, c <-chan T) (value T) {
+	t.Helper()
+	select {
+	case value = <-c:
+	case <-time.After(Timeout):
+		t.Fatalf("timed out after %v: nothing was received from the channel", Timeout)
+	}
+	return value
+}
+
+// Hold blocks a handler or callback until it receives from release, or until the test ends. A plain
+// receive would block forever if the test failed first, and so would the cleanup that waits for the
+// handler.
+func Hold(t testing.TB, release <-chan struct{}) {
+	select {
+	case <-release:
+	case <-t.Context().Done():
+	}
+}
+
 // WaitUntil sleeps until the given time. It is for tests that are about elapsed time, such as an
 // expiry or the length of an outage. Use Eventually to wait for anything else.
 func WaitUntil(at time.Time) { <-time.After(time.Until(at)) }

@@ -69,7 +69,8 @@ func (s *Server) Restart() {
 	s.wg.Go(func() { s.accept(l) })
 }
 
-// Stop closes the listener and all connections, and waits for their goroutines.
+// Stop closes the listener and all connections, and waits for their goroutines. It does not wait
+// once the test has failed, because a handler may be blocked on a step that the test never reached.
 func (s *Server) Stop() {
 	s.mu.Lock()
 	if s.listener != nil {
@@ -78,7 +79,9 @@ func (s *Server) Stop() {
 	}
 	s.mu.Unlock()
 	s.CloseConns()
-	s.wg.Wait()
+	if !s.tb.Failed() {
+		s.wg.Wait()
+	}
 }
 
 // CloseConns closes all connections, but keeps listening.

@@ -101,7 +101,7 @@ func TestCanceledFetchDoesNotFailOthers(t *testing.T) {
 			t.Error("the canceled fetch returned no error")
 		}
 	})
-	<-held
+	testutil.Receive(t, held)
 	wg.Go(func() {
 		if _, err := s.FetchTopic(t.Context(), "f"); err != nil {
 			t.Errorf("the caller that was not canceled failed: %v", err)

@@ -56,7 +56,7 @@ func TestProgressIsLogged(t *testing.T) {
 	}
 	testutil.Must(t, reported.Close())
 	close(v.begin)
-	<-read
+	testutil.Receive(t, read)
 }
 
 // The reader clears its error as soon as the broker recovers, even if no new record arrives.

@@ -75,14 +75,14 @@ func TestBatchInFlightDuringPause(t *testing.T) {
 				return testkit.Reply{Append: true}
 			}
 			arrived <- struct{}{}
-			<-answer
+			testutil.Hold(t, answer)
 			return testkit.Reply{Lost: true}
 		}
 	}
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout, Monotonic: clock.now})
 	results := testkit.NewResults(t)
 	s.Publish("t/a", "in flight", results, 0)
-	<-arrived
+	testutil.Receive(t, arrived)
 	s.Publish("t/a", "queued", results, 1)
 	clock.jump(stop)
 	close(answer)

@@ -80,7 +80,11 @@ func TestQoS2KeepsOrder(t *testing.T) {
 func TestQoS2InFlightIsNotSentTwice(t *testing.T) {
 	f := testkit.StartFakeCluster(t, 1, "t")
 	arrived, release := make(chan struct{}), make(chan struct{})
-	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { close(arrived); <-release; return testkit.Reply{Append: true} }
+	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
+		close(arrived)
+		testutil.Hold(t, release)
+		return testkit.Reply{Append: true}
+	}
 	s := storekit.Open(t, f, rocketmq.Options{})
 	a := testkit.NewResults(t)
 	publishQoS2(s, 1, "x", a, 0)
@@ -164,7 +168,7 @@ func TestQoS2OfEndedSessionDoesNotAffectNextSession(t *testing.T) {
 	f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
 		if n == 0 {
 			close(arrived)
-			<-release
+			testutil.Hold(t, release)
 		}
 		return testkit.Reply{Append: true}
 	}
@@ -262,7 +266,7 @@ func TestQoS2StoredAfterSessionLoadIsNotSentTwice(t *testing.T) {
 	arrived, release := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
-		once.Do(func() { close(arrived); <-release })
+		once.Do(func() { close(arrived); testutil.Hold(t, release) })
 		return testkit.Reply{Append: true}
 	}
 	s := storekit.Open(t, f, rocketmq.Options{})
