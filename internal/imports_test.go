@@ -114,7 +114,7 @@ func allowed() map[string][]string {
 			"internal/base/throttle", "internal/protocol/topic", "internal/session/cursor", "internal/session/router",
 			"internal/store",
 		},
-		"internal/ops/trace": {"internal/protocol/topic", "internal/store"},
+		"internal/ops/trace": {"internal/protocol/httpclient", "internal/protocol/topic", "internal/store"},
 		// events publishes client events. session only calls a callback, and does not import it.
 		"internal/session/events": {"internal/base/throttle", "internal/session", "internal/store"},
 		// router works with messages and topics instead of packets, so its tests need no
@@ -266,9 +266,11 @@ func allowed() map[string][]string {
 		// mosquitto translates a mosquitto.conf into settings.
 		"internal/config/mosquitto": {"internal/config"},
 
+		"internal/protocol/httpclient": {},
 		// hook calls HTTP servers for authentication and authorization.
 		"internal/access/hook": {
 			"internal/access/acl", "internal/access/auth", "internal/base/redact", "internal/base/throttle",
+			"internal/protocol/httpclient",
 		},
 
 		// An authentication method can return permissions.

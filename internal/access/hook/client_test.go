@@ -320,3 +320,22 @@ func BenchmarkCachedPermission(b *testing.B) {
 		}
 	}
 }
+
+// A failed request is not cached, and frees its slot.
+func TestServerRecovers(t *testing.T) {
+	var recovered atomic.Bool
+	url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		if !recovered.Load() {
+			panic(http.ErrAbortHandler)
+		}
+		w.WriteHeader(http.StatusNoContent)
+	})
+	p := newPermissions(t, Options{MaxConnections: 1, ACL: Hook{URL: url, Cache: time.Hour}})
+	for _, up := range []bool{false, true} {
+		recovered.Store(up)
+		got, err := p.Authorize(t.Context(), &auth.AuthzRequest{Client: connectAs("u", ""), Topic: "a"})
+		if got.Allowed != up || (err == nil) != up {
+			t.Errorf("server up %t: %+v, %v", up, got, err)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -53,7 +54,8 @@ func NewExporter(endpoint, node string, scope func() string, failed func(error))
 	endpoint, query, _ := strings.Cut(endpoint, "?")
 	endpoint = strings.TrimSuffix(endpoint, "/")
 	return &Exporter{
-		url: endpoint + "/v1/traces", query: query, node: node, scope: scope, client: &http.Client{Timeout: spanTimeout},
+		url: endpoint + "/v1/traces", query: query, node: node, scope: scope,
+		client: &http.Client{Transport: httpclient.NewTransport(1), Timeout: spanTimeout},
 		failed: failed, steps: make(chan Step, maxQueuedSteps),
 		received: map[uint64]Step{}, sent: map[delivery]Step{},
 	}
@@ -72,6 +74,7 @@ func (s *Exporter) Add(step *Step) {
 func (s *Exporter) Run(ctx context.Context) {
 	tick := time.NewTicker(flushInterval)
 	defer tick.Stop()
+	defer s.client.CloseIdleConnections()
 	var batch []span
 	add := func(step Step) {
 		if done, ok := s.spanOf(&step); ok {
