@@ -24,6 +24,9 @@ const (
 	// OpenTime is how long a file must stay unchanged before it is loaded, if a writer still has it
 	// open. It keeps a writer that never closes the file from delaying a revocation forever.
 	OpenTime = time.Minute
+	// retryInterval is how often a failed load is repeated. Its cause can end without a visible
+	// change, for example after chown, or when file descriptors are available again.
+	retryInterval = 10 * time.Second
 )
 
 // writerState is the state of a file's writer, as reported by the operating system.
@@ -56,6 +59,9 @@ type set struct {
 	paths func() []string
 	load  Load
 	files []*file
+
+	failed  bool // the last load failed
+	retryAt time.Time
 }
 
 type file struct {
@@ -102,6 +108,7 @@ func (w *Watcher) loadNow(s *set) error {
 	if err == nil {
 		apply()
 	}
+	s.failed = err != nil && len(s.files) > 0
 	return err
 }
 
@@ -112,7 +119,8 @@ func (w *Watcher) files() (all []*file) {
 	return all
 }
 
-// Poll loads the sets that have changed and are complete. A failure is reported once per change.
+// Poll loads the sets that have changed and are complete, and retries those that failed to load. A
+// failure is reported once per change.
 func (w *Watcher) Poll(now time.Time) (results []Result) {
 	w.events.drain()
 	replaced := false
@@ -127,7 +135,8 @@ func (w *Watcher) Poll(now time.Time) (results []Result) {
 				changed, complete = true, complete && f.isComplete(now)
 			}
 		}
-		if !changed || !complete {
+		due := changed || s.failed && !now.Before(s.retryAt)
+		if !due || !complete {
 			continue
 		}
 		apply, err := s.load()
@@ -142,7 +151,10 @@ func (w *Watcher) Poll(now time.Time) (results []Result) {
 		if err == nil {
 			apply()
 		}
-		results = append(results, Result{s.files[0].path, err})
+		s.failed, s.retryAt = err != nil, now.Add(retryInterval)
+		if changed || err == nil {
+			results = append(results, Result{s.files[0].path, err})
+		}
 	}
 	if replaced {
 		w.events.watch(w.files())

@@ -20,6 +20,7 @@ type watched struct {
 	now        time.Time
 	applied    []string
 	duringLoad func()
+	unreadable bool
 }
 
 func watch(t *testing.T) *watched {
@@ -28,7 +29,7 @@ func watch(t *testing.T) *watched {
 	w.write(w.path, "old")
 	testutil.Must(t, w.Add(func() (func(), error) {
 		b, err := os.ReadFile(w.path)
-		if string(b) == "broken" {
+		if string(b) == "broken" || w.unreadable {
 			err = errors.New("broken")
 		}
 		if w.duringLoad != nil {
@@ -150,7 +151,23 @@ func TestChangeDuringLoadIsNotApplied(t *testing.T) {
 func TestFailureIsReportedOnce(t *testing.T) {
 	w := watch(t)
 	w.write(w.path, "broken")
-	if n := w.expect(3 * QuietTime); n != 1 {
+	if n := w.expect(3 * retryInterval); n != 1 {
 		t.Errorf("%d failures", n)
+	}
+}
+
+// A file that could not be read is loaded once it can be, although it has not changed again.
+func TestFailedLoadIsRetried(t *testing.T) {
+	for _, requested := range []bool{false, true} {
+		w := watch(t)
+		w.unreadable = true
+		w.write(w.path, "newer")
+		if requested {
+			w.ReloadAll()
+		}
+		w.expect(2 * retryInterval)
+		w.unreadable = false
+		w.expect(retryInterval+Interval, "newer")
+		w.expect(2 * retryInterval)
 	}
 }
