@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
@@ -41,6 +42,7 @@ type Publisher struct {
 	graceEnds time.Time
 	slots     chan struct{} // holds a token for each will in flight
 	running   sync.WaitGroup
+	finished  atomic.Int64 // number of wills that were published or withdrawn
 
 	closeMu sync.Mutex // held while PublishNow or Await starts to publish a will; taken before mu
 	closing bool
@@ -120,7 +122,9 @@ func (p *Publisher) end(client string, w *willInFlight, err error) {
 	if len(p.inFlight[client]) == 0 {
 		delete(p.inFlight, client)
 	}
-	w.err = err
+	if w.err = err; err == nil {
+		p.finished.Add(1)
+	}
 	close(w.done)
 }
 
@@ -135,9 +139,14 @@ func (p *Publisher) first(client string) *willInFlight {
 }
 
 // PublishDue starts to publish all wills that are due. It returns early if the given channel is
-// closed.
+// closed. It also returns after a pass in which no will was stored, because it would otherwise spin
+// on the same wills for as long as the store refuses them.
 func (p *Publisher) PublishDue(end <-chan struct{}) {
-	for p.publishPendingWills(end) {
+	for {
+		before := p.finished.Load()
+		if !p.publishPendingWills(end) || p.finished.Load() == before {
+			return
+		}
 	}
 }
 
