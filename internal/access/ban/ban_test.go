@@ -245,3 +245,17 @@ func BenchmarkCheck(b *testing.B) {
 		})
 	}
 }
+
+// A failed write refuses only its own ban.
+func TestJournalRecovers(t *testing.T) {
+	n := newNode(t)
+	testutil.Must(t, os.Mkdir(n.path, 0o700))
+	if _, err := n.Add(Key{Client, "refused"}, "", "", 0); err == nil {
+		t.Fatal("a ban was added although the journal cannot be written")
+	}
+	testutil.Must(t, os.Remove(n.path))
+	n.ban(Client, "stored", 0)
+	if n.restart(); n.Count() != 1 || n.Check("stored", "", netip.Addr{}) == nil {
+		t.Errorf("%d bans after a restart, want only the second one", n.Count())
+	}
+}

@@ -157,3 +157,18 @@ func TestDropProblem(t *testing.T) {
 		t.Errorf("cpu %v, memory %v", series["cpu"], series["memory"])
 	}
 }
+
+// An alert about an event ends after about an hour, even on an idle node.
+func TestEventAlertEnds(t *testing.T) {
+	h, began := NewHistory(), time.Now()
+	h.Record(&metrics.Snapshot{}, began)
+	var s metrics.Snapshot
+	s.Sessions.MissedOffsets = 1
+	for age := RecordInterval; age < 2*time.Hour; age += oldEvery {
+		h.Record(&s, began.Add(age))
+		active := len(metrics.Active(&s, h.hourAgo())) > 0
+		if (age-time.Hour).Abs() > oldEvery && active != (age < time.Hour) {
+			t.Errorf("after %v, the alert is active: %t", age, active)
+		}
+	}
+}

@@ -57,10 +57,6 @@ func TestReadyWhenAcceptFails(t *testing.T) {
 		return err != nil && strings.Contains(err.Error(), "ws listener "+nl.Addr().String()+" cannot accept") &&
 			strings.Contains(err.Error(), "too many open files")
 	})
-	nc, err := net.Dial("tcp", nl.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
+	// No client connects, because a load balancer sends none to a node that is not ready.
 	testutil.Eventually(t, "the listener accepts connections again", func() bool { return h.Ready() == nil })
 }
