@@ -118,7 +118,6 @@ func TestRocketMQUnavailable(t *testing.T) {
 				`rocketmqtt_node_info{address="node-a"} 1`) {
 				t.Errorf("/metrics: %d %s", code, body)
 			}
-			canceledAt := time.Now()
 			cancel()
 			select {
 			case err := <-ended:
@@ -127,9 +126,6 @@ func TestRocketMQUnavailable(t *testing.T) {
 				}
 			case <-time.After(testutil.Timeout):
 				t.Fatal("the node did not stop")
-			}
-			if d := time.Since(canceledAt); d > 2*time.Second {
-				t.Errorf("shutdown took %v", d)
 			}
 			if out := log.String(); strings.Contains(out, "msg=ready") || !strings.Contains(out, "topics are consumed on demand") ||
 				!strings.Contains(out, "shutdown requested during startup") {

@@ -263,12 +263,10 @@ func TestWebSocketEnds(t *testing.T) {
 		sendWS(t, ws, websocket.MessageBinary, connect)
 		r := h.next()
 		testutil.Eventually(t, "the connection is accepted", r.connected.Load)
-		began := time.Now()
 		r.conn.Close()
 		r.waitClosed()
-		// An unanswered close handshake takes more than 2 s.
-		if d := time.Since(began); d > time.Second {
-			t.Errorf("the session was notified only after %s", d)
+		if h.Stats().Open != 1 {
+			t.Error("the session was notified only after the close handshake had ended")
 		}
 		if status, got := endWS(t, ws); status != websocket.StatusNormalClosure || !bytes.Equal(got, connack) {
 			t.Errorf("closed with %v after %x", status, got)
