@@ -303,7 +303,7 @@ func importersOf() map[string][]string {
 			"internal/store/changelog", "internal/ops/admin/admintest", "internal/store/index", "internal/store/local",
 			"internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume",
 			"internal/store/rocketmq/sessions", "internal/store/view", "internal/store/kv", "internal/store/retaindb",
-			"internal/store/backup",
+			"internal/store/backup", "internal/node",
 		},
 		"github.com/cespare/xxhash/v2": {
 			"internal/session/will", "internal/ops/transfer", "internal/ops/transfer/mosquittodb", "internal/store",

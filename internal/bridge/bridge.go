@@ -44,6 +44,8 @@ type Options struct {
 	Log       *slog.Logger
 	// Isolated returns an error while this node is out of contact with its cluster.
 	Isolated func() error
+	// Dial, if set, replaces the TCP dialer.
+	Dial dialFunc
 }
 
 // Set runs the bridges of a node. A nil Set has no bridges.

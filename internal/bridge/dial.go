@@ -20,10 +20,13 @@ const connectTimeout = 20 * time.Second
 
 var errNoConnack = errors.New("the remote broker closed the connection without a CONNACK")
 
+type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
 // dialer opens connections to the remote broker. Only one goroutine uses it at a time.
 type dialer struct {
 	config    *Config
 	maxPacket int
+	dialTCP   dialFunc      // may be nil
 	known     map[int]terms // by address, the terms that the broker accepted last
 }
 
@@ -100,7 +103,7 @@ func (d *dialer) connect(ctx context.Context, a Address, t terms) (*remote, erro
 }
 
 func (d *dialer) open(ctx context.Context, a Address) (nc net.Conn, err error) {
-	o := &client.Options{Addr: a.HostPort, WebSocket: a.Path}
+	o := &client.Options{Addr: a.HostPort, WebSocket: a.Path, Dial: d.dialTCP}
 	if ip := net.ParseIP(d.config.BindAddr); ip != nil {
 		o.LocalAddr = &net.TCPAddr{IP: ip}
 	}

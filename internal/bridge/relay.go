@@ -60,7 +60,7 @@ func newRelay(b *bridge, l *local) *relay {
 		bridge: b, local: l, inbox: newInbox(l.session.Received), echoes: newEchoes(),
 		suspect: suspicion{parkTime: b.config.ReconnectMax},
 		replay:  replay{missed: true, isNew: !l.session.Resumed},
-		dialer:  dialer{config: b.config, maxPacket: b.opts.MaxPacket, known: map[int]terms{}},
+		dialer:  dialer{config: b.config, maxPacket: b.opts.MaxPacket, dialTCP: b.opts.Dial, known: map[int]terms{}},
 		redial:  time.NewTimer(0), ping: time.NewTicker(b.config.KeepAlive), backoff: b.config.ReconnectMin,
 	}
 	r.enter(Connecting, nil)

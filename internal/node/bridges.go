@@ -17,6 +17,7 @@ import (
 func (n *Node) startBridges(ctx context.Context) {
 	o := bridge.Options{
 		Bridges: n.cfg.AllBridges(), Sessions: n.sessions, Store: n.store, MaxPacket: n.cfg.Connections.MaxPacket, Log: n.log,
+		Dial: n.control.Host.Dial,
 	}
 	if n.store.Clustered() {
 		o.Isolated = n.store.Accepting

@@ -108,6 +108,9 @@ func (n *Node) activateConsole(ctx context.Context) {
 			n.applyFiles([]filewatch.Result{{Err: err}})
 		}
 	}
+	if n.control.Host.Listen != nil {
+		return
+	}
 	if err := c.server.ListenOnSocket(ctx, SocketPath(n.cfg)); err != nil {
 		n.log.Info("failed to open the API socket; local commands cannot query this node", "err", err)
 	}

@@ -73,7 +73,7 @@ func Examine(ctx context.Context, cfg *config.Config, login Credentials) []Findi
 func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []Finding {
 	cfg.RocketMQ.NameServers = []string{namesrv}
 	troubles := cluster.NewProblems(nil)
-	client, err := newClient(&cfg, troubles)
+	client, err := newClient(&cfg, troubles, nil)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}
@@ -98,7 +98,7 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 
 // ExamineRetention reports the brokers on which sessions can outlive their messages.
 func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
-	client, err := newClient(cfg, cluster.NewProblems(nil))
+	client, err := newClient(cfg, cluster.NewProblems(nil), nil)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}

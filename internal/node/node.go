@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -89,8 +90,9 @@ func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Cont
 // RocketMQ. It stops waiting for RocketMQ when ctx is done. After an error, the caller must call
 // Stop to release whatever has started.
 func (n *Node) start(ctx context.Context) (err error) {
+	ctx = listen.WithOpener(ctx, n.control.Host.Listen)
 	n.troubles = cluster.NewProblems(n.log)
-	if n.client, err = newClient(n.cfg, n.troubles); err != nil {
+	if n.client, err = newClient(n.cfg, n.troubles, n.control.Host.Dial); err != nil {
 		return err
 	}
 	if err := n.openExporter(ctx); err != nil {
@@ -117,7 +119,9 @@ func (n *Node) start(ctx context.Context) (err error) {
 		return err
 	}
 	if n.cfg.HTTP.ACL.URL != "" {
-		if n.authorizer, err = hook.NewPermissions(hookOptions(n.cfg, n.log)); err != nil {
+		o := hookOptions(n.cfg, n.log)
+		o.Dial = n.control.Host.Dial
+		if n.authorizer, err = hook.NewPermissions(o); err != nil {
 			return err
 		}
 		options.Authorizer, options.ReauthorizeInterval, options.CheckDeliveries = n.authorizer, n.cfg.HTTP.ACL.Cache,
@@ -231,6 +235,7 @@ func (n *Node) serverOptions() server.Options {
 		batcher = n.embedded
 	}
 	return server.Options{
+		NoLoops:        n.control.Host.Listen != nil,
 		Batcher:        batcher,
 		DialListener:   c.InProcessListener().Name,
 		Handler:        handler{n.sessions},

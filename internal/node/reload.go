@@ -29,6 +29,8 @@ type Control struct {
 
 	// RebuildView allows the embedded store to rebuild a damaged view even if that loses data.
 	RebuildView bool
+
+	Host Host
 }
 
 func (c *Control) ready(n *Node) {

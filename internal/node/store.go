@@ -41,7 +41,7 @@ type storage interface {
 }
 
 // newClient creates the RocketMQ client without connecting. It returns nil for the embedded store.
-func newClient(c *config.Config, troubles *cluster.Problems) (*remoting.Client, error) {
+func newClient(c *config.Config, troubles *cluster.Problems, dial dialFunc) (*remoting.Client, error) {
 	if c.Store.Type != config.StoreRocketMQ {
 		return nil, nil
 	}
@@ -51,6 +51,7 @@ func newClient(c *config.Config, troubles *cluster.Problems) (*remoting.Client, 
 	}
 	return remoting.New(remoting.Options{
 		Namesrv: c.RocketMQ.NameServers,
+		Dial:    dial,
 		TLS:     tls,
 		Refused: troubles.ObserveError,
 		Credentials: remoting.Credentials{
@@ -138,6 +139,7 @@ func localOptions(n *Node) local.Options {
 	c := n.cfg
 	return local.Options{
 		Dir:            c.Store.DataDir,
+		FS:             n.control.Host.Disk,
 		SegmentSize:    c.Store.SegmentSize,
 		RetentionTime:  negativeIfNever(c.Store.RetentionTime),
 		RetentionBytes: c.Store.RetentionBytes,

@@ -12,7 +12,7 @@ import (
 // SurveyJava inspects the configured RocketMQ cluster, and describes what it would currently take
 // to migrate from the Java proxies that use it.
 func SurveyJava(ctx context.Context, cfg *config.Config) ([]string, error) {
-	client, err := newClient(cfg, cluster.NewProblems(slog.New(slog.DiscardHandler)))
+	client, err := newClient(cfg, cluster.NewProblems(slog.New(slog.DiscardHandler)), nil)
 	if err != nil {
 		return nil, err
 	}

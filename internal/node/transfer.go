@@ -60,7 +60,7 @@ func WithTransfer(ctx context.Context, cfg *config.Config, log *slog.Logger, f f
 		return errors.New("no broker is running with this configuration, and without persistence a stopped broker has no data")
 	}
 	n := &Node{cfg: cfg, log: log, troubles: cluster.NewProblems(log)}
-	if n.client, err = newClient(cfg, n.troubles); err != nil {
+	if n.client, err = newClient(cfg, n.troubles, nil); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"mime"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -46,11 +47,16 @@ type client struct {
 
 func newClient(o *Options, h *Hook) *client {
 	n := cmp.Or(o.MaxConnections, defaultMaxConnections)
-	return &client{http: newHTTP(n), limiter: newFairLimiter(n), timeout: h.Timeout, cache: newCache(h.Cache)}
+	return &client{http: newHTTP(n, o.Dial), limiter: newFairLimiter(n), timeout: h.Timeout, cache: newCache(h.Cache)}
 }
 
-func newHTTP(maxIdle int) *http.Client {
+type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+func newHTTP(maxIdle int, dial dialFunc) *http.Client {
 	t := httpclient.NewTransport(maxIdle)
+	if dial != nil {
+		t.DialContext = dial
+	}
 	return &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 

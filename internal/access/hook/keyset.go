@@ -51,7 +51,7 @@ type KeySet struct {
 // NewKeySet starts fetching the keys in the background. Close stops it.
 func NewKeySet(o KeySetOptions) *KeySet {
 	k := &KeySet{
-		opts: o, http: newHTTP(1), log: throttle.New(o.Log, time.Minute, time.Now), keys: auth.NewKeyFile(&auth.Keys{}),
+		opts: o, http: newHTTP(1, nil), log: throttle.New(o.Log, time.Minute, time.Now), keys: auth.NewKeyFile(&auth.Keys{}),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), pending: make(chan struct{}),
 	}
 	k.http.Timeout = keysTimeout

@@ -33,6 +33,8 @@ type Options struct {
 
 	Ports map[string]int // keyed by auth.Request.Listener, for ${sockport}
 	Log   *slog.Logger
+	// Dial, if set, replaces the TCP dialer.
+	Dial dialFunc
 }
 
 // Hook describes one server. ${name} in the query, the body and the headers is a placeholder.

@@ -104,9 +104,20 @@ func isAbsent(err error) bool {
 	return errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT)
 }
 
+type openerKey struct{}
+
+// WithOpener returns a context in which TCP calls open instead of the operating system, unless open
+// is nil.
+func WithOpener(ctx context.Context, open func(addr string) (net.Listener, error)) context.Context {
+	return context.WithValue(ctx, openerKey{}, open)
+}
+
 // TCP listens on addr, which has the form host:port. Package net treats 0.0.0.0 as all IPv4 and
 // IPv6 interfaces, but here it means only IPv4.
 func TCP(ctx context.Context, config *net.ListenConfig, addr string) (net.Listener, error) {
+	if open, _ := ctx.Value(openerKey{}).(func(string) (net.Listener, error)); open != nil {
+		return open(addr)
+	}
 	network := "tcp"
 	if strings.HasPrefix(addr, "0.0.0.0:") {
 		network = "tcp4"

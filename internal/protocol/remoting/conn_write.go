@@ -51,8 +51,11 @@ func (c *conn) run(readers *sync.WaitGroup) {
 func (c *conn) dial() (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, c.opts.DialTimeout)
 	defer cancel()
-	var d net.Dialer
-	nc, err := d.DialContext(ctx, "tcp", c.addr)
+	dial := c.opts.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	nc, err := dial(ctx, "tcp", c.addr)
 	if err != nil || c.opts.TLS == nil {
 		return nc, err
 	}

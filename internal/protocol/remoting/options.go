@@ -1,8 +1,10 @@
 package remoting
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
+	"net"
 	"time"
 )
 
@@ -11,6 +13,9 @@ type Options struct {
 	// Namesrv lists the host:port of every name server (see HostPort). Host names are resolved on
 	// every dial. If it is empty, only requests to brokers work.
 	Namesrv []string
+
+	// Dial, if set, replaces the TCP dialer.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	// TLS enables TLS if it is not nil. RocketMQ accepts TLS and plain TCP on the same port. If
 	// ServerName is empty, the certificate is verified against the host of the address.

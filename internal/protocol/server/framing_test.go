@@ -32,7 +32,7 @@ func stream() (b []byte, want []string) {
 // bothModes runs f once with event loops, and once with the portable blocking I/O.
 func bothModes(t *testing.T, f func(t *testing.T, o Options)) {
 	for _, blocking := range []bool{false, true} {
-		t.Run(fmt.Sprintf("blocking=%v", blocking), func(t *testing.T) { f(t, Options{blocking: blocking}) })
+		t.Run(fmt.Sprintf("blocking=%v", blocking), func(t *testing.T) { f(t, Options{NoLoops: blocking}) })
 	}
 }
 

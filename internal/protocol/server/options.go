@@ -75,11 +75,13 @@ type Options struct {
 	// port probes. It must not block [does nothing].
 	Refused func(peer netip.AddrPort, why *mqtt.Error)
 
+	// NoLoops disables the event loops, as on systems other than Linux.
+	NoLoops bool
+
 	// tick is the scanner's interval [a tenth of the shortest timeout, between 10 ms and 500 ms].
-	tick     time.Duration
-	quiet    time.Duration // idle time before Client.Quiet is called [5 s]
-	blocking bool          // disables the event loops, as on systems other than Linux
-	loops    int           // number of event loops [one per core, at most maxLoops]
+	tick  time.Duration
+	quiet time.Duration // idle time before Client.Quiet is called [5 s]
+	loops int           // number of event loops [one per core, at most maxLoops]
 }
 
 // Batcher is a store that commits all the appends from one turn of an event loop in a single batch.

@@ -39,7 +39,7 @@ func (s *pausable) resume() {
 func TestPausedProcess(t *testing.T) {
 	for _, blocking := range []bool{false, true} {
 		p := newPausable()
-		h := start(t, Options{Pulse: p.Pulse, blocking: blocking}, nil)
+		h := start(t, Options{Pulse: p.Pulse, NoLoops: blocking}, nil)
 		client, r := h.connect()
 		received := frame(mqtt.PUBLISH, 0, []byte("\x00\x01tcame"))
 		queued := frame(mqtt.PUBLISH, 0, []byte("\x00\x01tqueued"))

@@ -94,7 +94,7 @@ func (s *Server) Start() error {
 // serveLocked starts accepting connections on l. The event loops are started with the first
 // listener.
 func (s *Server) serveLocked(l *listener) {
-	if s.loops.Load() == nil && !s.opts.blocking {
+	if s.loops.Load() == nil && !s.opts.NoLoops {
 		ls, err := startLoops(s.opts.loops, s.opts.Batcher)
 		if s.loops.Store(ls); err != nil {
 			s.log.Debug("event loops are unavailable; using one goroutine per connection", "err", err)

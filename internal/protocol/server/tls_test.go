@@ -217,7 +217,7 @@ func TestTLSFraming(t *testing.T) {
 				if !slices.Equal(r.got(), wanted) {
 					t.Error("the handled packets differ from those that were sent")
 				}
-				if !o.blocking {
+				if !o.NoLoops {
 					testutil.Eventually(t, "the connection holds no buffer",
 						func() bool { return h.Stats().Partial == 0 && countIdle(h) == 1 })
 				}

@@ -33,6 +33,12 @@ type Server struct {
 	accepted int
 }
 
+// Network is a test with a network of its own. The servers that it starts listen there.
+type Network interface {
+	testing.TB
+	Listen(network, addr string) (net.Listener, error)
+}
+
 // Start starts a server that is stopped when the test ends.
 func Start(tb testing.TB, h Handler) *Server { return StartTLS(tb, h, nil) }
 
@@ -59,7 +65,11 @@ func (s *Server) Accepted() int {
 // Restart listens again on the same address.
 func (s *Server) Restart() {
 	s.tb.Helper()
-	l, err := net.Listen("tcp", s.addr)
+	listen := net.Listen
+	if n, ok := s.tb.(Network); ok {
+		listen = n.Listen
+	}
+	l, err := listen("tcp", s.addr)
 	if err != nil {
 		s.tb.Fatal(err)
 	}
