@@ -106,7 +106,7 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 	none := f.KV == nil || err != nil
 	f.Mu.Unlock()
 	brokers, override := f.Brokers, f.Address
-	if strings.HasPrefix(r.Fields["topic"], systemPrefix) {
+	if queues == 0 && strings.HasPrefix(r.Fields["topic"], systemPrefix) {
 		brokers, override, queues = []*FakeBroker{f.System.broker}, "", 1
 	}
 	var datas, list, table, names []string

@@ -17,7 +17,8 @@ const (
 
 // SystemBroker stores the system topics of a FakeCluster, each of which has one queue. It is
 // separate from the other brokers, so that the session log keeps working when a test stops them or
-// scripts their responses. The name server lists it only in the routes of the system topics.
+// scripts their responses. The name server lists it only in the routes of the system topics,
+// except for any that a test has added to FakeCluster.Topics.
 type SystemBroker struct {
 	broker *FakeBroker
 
