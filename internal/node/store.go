@@ -54,6 +54,8 @@ func newClient(c *config.Config, troubles *cluster.Problems, dial dialFunc) (*re
 		Dial:    dial,
 		TLS:     tls,
 		Refused: troubles.ObserveError,
+		// All nodes should find a restarted broker at about the same time; see nodeTimeout.
+		BackoffMax: cluster.MaxBackoff,
 		Credentials: remoting.Credentials{
 			AccessKey:     c.RocketMQ.AccessKey,
 			SecretKey:     c.RocketMQ.SecretKey,

@@ -3,6 +3,7 @@ package rocketmq
 import (
 	"sync"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
@@ -45,5 +46,16 @@ func (s *Store) dataLost(q *cluster.Queue, messages int64) {
 // sets only the log-specific options in o.
 func (s *Store) newNodeLog(o nodelog.Options, names []cluster.QueueName) *nodelog.Log {
 	o.Cluster, o.Registry, o.Logs, o.Producer, o.IDs, o.Truncated = s.cluster, s.registry, s.logs, s.producer, s.ids, s.dataLost
-	return nodelog.New(o, names)
+	l := nodelog.New(o, names)
+	s.nodeLogs = append(s.nodeLogs, l)
+	return l
+}
+
+// outages returns a problem for each broker because of which this node refuses or delays clients.
+func (s *Store) outages() []health.Problem {
+	failing := map[*cluster.Broker]error{}
+	for _, l := range s.nodeLogs {
+		l.AddOutages(failing)
+	}
+	return s.cluster.Outages(failing)
 }

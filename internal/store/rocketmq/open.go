@@ -45,6 +45,7 @@ func Open(o Options) (*Store, error) {
 		s.stop()
 		return nil, errors.Join(err, s.Keeper.Close(), s.CloseRetained())
 	}
+	o.Problems.Include(s.outages)
 	s.cluster.CheckDurability(s.ctx)
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)
 	s.cluster.Tasks.Go(s.runMaintenance)

@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
@@ -34,6 +35,7 @@ type Store struct {
 	consumer *consume.Consumer // reads messages
 	java     *java.Proxies     // coexistence with Java proxies
 	logs     *queuelog.Logs    // reads queues and maps their offsets
+	nodeLogs []*nodelog.Log    // the system logs; constant once the store is open
 	losses   losses            // data losses that have been logged
 
 	unconsumed func(*store.Message) // see ObserveUnconsumed; may be nil

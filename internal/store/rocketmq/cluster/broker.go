@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,7 +8,7 @@ import (
 
 const (
 	probeInterval   = time.Second     // interval between probes of failed brokers
-	probeTimeout    = 2 * time.Second // timeout of one probe
+	probeTimeout    = 2 * time.Second // timeout for the broker list while a broker is unresponsive
 	maxProbeBackoff = time.Minute     // longest delay before probing a broker that keeps failing
 )
 
@@ -23,15 +22,17 @@ type Broker struct {
 	master atomic.Pointer[string] // host:port of the master; nil until a master is known
 	// whether the latest broker list includes this broker's master
 	Listed       atomic.Bool
-	everListed   atomic.Bool           // whether any broker list has included this broker's master
-	failed       atomic.Bool           // see HasFailed
-	unresponsive atomic.Bool           // see IsUnresponsive
-	probeQueue   atomic.Pointer[Queue] // the queue used for probes; nil if the broker has none
+	everListed   atomic.Bool // whether any broker list has included this broker's master
+	failed       atomic.Bool // see HasFailed
+	unresponsive atomic.Bool // see IsUnresponsive
+	down         atomic.Bool // see IsDown
+	probing      atomic.Bool // whether probeUntilAnswered is running
 
 	mu           sync.Mutex
 	probeBackoff time.Duration // current delay before the failed broker is probed
 	nextProbe    time.Time     // time of the next probe
 	recoveredAt  time.Time     // time of the last recovery; zero if there was none
+	returnedAt   time.Time     // see ReturnedWithin
 }
 
 // Addr returns the master's address from the latest route that had a master, or "" if there has
@@ -48,6 +49,7 @@ func (b *Broker) Addr() string {
 func (c *Cluster) setMaster(b *Broker, addr string) {
 	if old := b.Addr(); addr != old {
 		b.master.Store(&addr)
+		c.setUp(b)
 		if old != "" {
 			c.Log.Info("broker address changed", "broker", b.Name, "address", addr, "before", old)
 			c.Tasks.Go(func() { c.Client.EndPulls(old) })
@@ -91,6 +93,14 @@ func (b *Broker) setFailed(now time.Time, failover time.Duration) {
 	b.nextProbe = now.Add(b.probeBackoff)
 }
 
+// ResetBackoff is called when the cause of a broker's failure has visibly ended. Its topics then
+// return to it after one more second, which gives the readers a head start.
+func (b *Broker) ResetBackoff() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.nextProbe = time.Now().Add(probeInterval)
+}
+
 func (b *Broker) isProbeDue(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -125,18 +135,12 @@ func (c *Cluster) watchBrokers() {
 func (c *Cluster) probeFailed(now time.Time) {
 	var toProbe []*Broker
 	for _, b := range c.allBrokers() {
-		if b.HasFailed() && b.isProbeDue(now) {
+		if b.HasFailed() && !b.IsDown() && b.isProbeDue(now) {
 			toProbe = append(toProbe, b)
 		}
 	}
 	ForEachParallel(toProbe, func(b *Broker) {
-		q := b.probeQueue.Load()
-		if q == nil {
-			return
-		}
-		ctx, cancel := context.WithTimeout(c.Context, probeTimeout)
-		defer cancel()
-		if _, err := c.Client.MaxOffset(ctx, b.Addr(), q.Name.Topic, q.Name.ID); err != nil {
+		if !c.answers(b.Addr()) {
 			return
 		}
 		b.setRecovered(time.Now())

@@ -76,6 +76,7 @@ func (c *checker) checkBroker(b *Broker, h *health) {
 	case c.cluster.Context.Err() != nil:
 		return
 	case err != nil:
+		c.cluster.NoteFailure(b, err)
 		if h.failures++; h.failures > 1 || !h.answered {
 			t.report(brokerUnreachable, h.addr, hintFor(err), "broker", b.Name, "address", h.addr, "err", err)
 		}

@@ -36,7 +36,8 @@ type Cluster struct {
 	// Last known durability settings by broker name; used only by CheckDurability.
 	brokerDurability map[string]brokerDurability
 	// Set of missingTopic keys that RestoreIfMissing is working on.
-	restoring sync.Map
+	restoring  sync.Map
+	refreshNow chan struct{} // see refreshSoon
 
 	mu       sync.RWMutex // in the lock order, mu comes after Topic.mu
 	brokers  map[string]*Broker
@@ -96,8 +97,8 @@ type Stats struct {
 func New(o Options) *Cluster {
 	return &Cluster{
 		opts: o, Client: o.Client, Log: o.Log, stats: o.Stats, Context: o.Context,
-		retention: map[string]time.Duration{},
-		brokers:   map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{},
+		retention: map[string]time.Duration{}, refreshNow: make(chan struct{}, 1),
+		brokers: map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{},
 		absent: map[string]*Topic{}, lacking: map[string]map[string]bool{},
 	}
 }

@@ -24,6 +24,13 @@ func IsForbidden(err error) bool {
 	return answered && outcome == remoting.Forbidden
 }
 
+// IsBusy reports whether a broker rejected a request because it is overloaded. A broker does that
+// with any request that has been queued for 200 ms, and usually accepts the next one.
+func IsBusy(err error) bool {
+	outcome, answered := OutcomeOf(err)
+	return answered && outcome == remoting.Busy
+}
+
 // IsDenied reports whether a broker rejected a request for a permanent reason, usually access
 // control.
 func IsDenied(err error) bool {

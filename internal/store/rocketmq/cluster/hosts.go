@@ -131,7 +131,6 @@ func (c *Cluster) addQueuesLocked(t *Topic, h *host, n int32) (bool, error) {
 				other.Name, name, uint64(q.Key))
 		}
 		h.queues = append(h.queues, q)
-		h.broker.probeQueue.CompareAndSwap(nil, q)
 	}
 	return len(h.queues) > before, nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	nodehealth "github.com/rocketmqtt/rocketmqtt/internal/base/health"
@@ -21,8 +22,9 @@ import (
 // rejected does not have to log the cause itself. All other problems are reported by WatchProblems
 // and FetchBrokers. The methods are safe for concurrent use.
 type Problems struct {
-	log *slog.Logger
-	now func() time.Time
+	log     *slog.Logger
+	now     func() time.Time
+	derived atomic.Pointer[func() []nodehealth.Problem] // see Include
 
 	mu  sync.Mutex
 	all map[problemKey]*problem
@@ -221,11 +223,17 @@ func (t *Problems) Lines() (lines []string) {
 	return lines
 }
 
+// Include makes List add the problems that the given function returns. They are not logged.
+func (t *Problems) Include(derive func() []nodehealth.Problem) { t.derived.Store(&derive) }
+
 // List returns the ongoing problems. It omits topic and account names.
 func (t *Problems) List() []nodehealth.Problem {
+	all := []nodehealth.Problem{}
+	if derive := t.derived.Load(); derive != nil {
+		all = append(all, (*derive)()...)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make([]nodehealth.Problem, 0, len(t.all))
 	for at, tr := range t.all {
 		var line strings.Builder
 		line.WriteString(at.cause.info().text)

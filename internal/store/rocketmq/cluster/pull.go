@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -51,9 +50,9 @@ func (c *Cluster) StartPull(q *Queue, offset int64, limit int32, hold time.Durat
 // Pull is like StartPull, but passes the result to a callback. The callback may run on any
 // goroutine and must not block.
 func (c *Cluster) Pull(q *Queue, offset int64, limit int32, hold time.Duration, answered func(remoting.PullResult, error)) {
-	addr := q.Broker.Addr()
-	if addr == "" {
-		answered(remoting.PullResult{}, fmt.Errorf("no route lists broker %s", q.Name.Broker))
+	addr, err := q.Broker.LiveAddr()
+	if err != nil {
+		answered(remoting.PullResult{}, err)
 		return
 	}
 	r := remoting.PullRequest{
@@ -110,10 +109,8 @@ func (c *Cluster) ReadError(q *Queue, err error) error {
 		return store.ErrClosed
 	}
 	c.RestoreIfMissing(q, err)
-	if IsUnreachable(err) {
-		q.Broker.unresponsive.Store(true)
-	}
-	return fmt.Errorf("%w: topic %s on broker %s: %w", store.ErrUnavailable, q.Name.Topic, q.Name.Broker, err)
+	c.NoteFailure(q.Broker, err)
+	return q.unavailable(err)
 }
 
 // EachMessage calls f for each message in a pull response until f returns an error. An incomplete

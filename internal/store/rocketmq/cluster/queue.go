@@ -64,12 +64,15 @@ func (q *Queue) NoteOtherWriters() {
 	}
 }
 
-// MasterAddr returns the address of the queue's broker, or a retryable error if no address is known
-// yet.
+// MasterAddr is like Broker.LiveAddr for the queue's broker, but its error is retryable.
 func (q *Queue) MasterAddr() (string, error) {
-	addr := q.Broker.Addr()
-	if addr == "" {
-		return "", fmt.Errorf("%w: no route lists broker %s for topic %s", store.ErrUnavailable, q.Name.Broker, q.Name.Topic)
+	addr, err := q.Broker.LiveAddr()
+	if err != nil {
+		return "", q.unavailable(err)
 	}
 	return addr, nil
+}
+
+func (q *Queue) unavailable(err error) error {
+	return fmt.Errorf("%w: topic %s on broker %s: %w", store.ErrUnavailable, q.Name.Topic, q.Name.Broker, err)
 }

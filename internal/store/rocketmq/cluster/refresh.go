@@ -33,11 +33,21 @@ func (c *Cluster) refreshRoutes() {
 		select {
 		case <-tick.C:
 			c.refreshOnce()
+		case <-c.refreshNow:
+			c.refreshOnce()
 		case <-poll.C:
 			c.pollAbsent()
 		case <-c.Context.Done():
 			return
 		}
+	}
+}
+
+// refreshSoon refreshes the routes without waiting for RouteInterval.
+func (c *Cluster) refreshSoon() {
+	select {
+	case c.refreshNow <- struct{}{}:
+	default:
 	}
 }
 
@@ -159,6 +169,7 @@ func (c *Cluster) noteListed(b *Broker, listed bool) {
 	switch {
 	case listed && b.everListed.Swap(true):
 		c.Log.Info("broker registered with the name servers again", "broker", b.Name)
+		c.refreshSoon()
 	case !listed:
 		c.Log.Warn("broker is no longer registered; its messages are delayed until it returns", "broker", b.Name,
 			"hint", "if it is gone permanently, see replacedBrokers")

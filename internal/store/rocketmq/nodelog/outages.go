@@ -1,6 +1,7 @@
 package nodelog
 
 import (
+	"cmp"
 	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -40,5 +41,14 @@ func (o *outages) end(q *cluster.Queue, writing bool) {
 	of := outage{q.Name.Topic, q.Name.Broker, writing}
 	if o.queues[of]--; o.queues[of] <= 0 {
 		delete(o.queues, of)
+	}
+}
+
+// AddOutages adds the brokers on which the log cannot be written, or could not be read to its end.
+func (l *Log) AddOutages(failing map[*cluster.Broker]error) {
+	for _, q := range l.Queues {
+		if err := cmp.Or(q.Writer.Outage(), q.Reader.outageErr()); err != nil {
+			failing[q.Broker] = err
+		}
 	}
 }

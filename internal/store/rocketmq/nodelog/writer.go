@@ -116,7 +116,7 @@ func (w *Writer) clearFailureLocked() {
 
 // send sends a batch of records as one message. If that fails, it retries after the given delay.
 func (w *Writer) send(batch []Record, wait time.Duration) {
-	addr, err := w.q.MasterAddr()
+	addr, err := w.q.Broker.LiveAddr()
 	if err != nil {
 		w.handleFailure(batch, wait, err)
 		return
@@ -152,6 +152,9 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 // handleSuccess completes a batch that was stored at the given broker offset.
 func (w *Writer) handleSuccess(batch []Record, offset int64) {
 	w.mu.Lock()
+	if w.writeErr != nil && !cluster.IsBusy(w.writeErr) {
+		w.q.Broker.ResetBackoff()
+	}
 	w.clearFailureLocked()
 	w.written = offset + 1
 	next := w.endBatchLocked()
@@ -169,6 +172,7 @@ func (w *Writer) handleSuccess(batch []Record, offset int64) {
 func (w *Writer) handleFailure(batch []Record, wait time.Duration, err error) {
 	l := w.log
 	l.cluster.RestoreIfMissing(w.q.Queue, err)
+	l.cluster.NoteFailure(w.q.Broker, err)
 	now := time.Duration(0)
 	if l.opts.Elapsed != nil {
 		now = l.opts.Elapsed()
@@ -247,6 +251,14 @@ func (w *Writer) Failure() (since time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.failingSince, w.writeErr
+}
+
+// Outage is like the error of Failure, but ignores a broker that is merely busy.
+func (w *Writer) Outage() error {
+	if _, err := w.Failure(); !cluster.IsBusy(err) {
+		return err
+	}
+	return nil
 }
 
 // IsBehind reports whether the broker is accepting writes but more records are queued behind the

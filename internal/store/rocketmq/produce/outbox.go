@@ -162,9 +162,9 @@ func (o *Outbox) send(b *batch) {
 		o.refuse(b, err)
 		return
 	}
-	addr := o.Log.Broker.Addr()
-	if addr == "" {
-		o.sendAgain(b, errNoMaster)
+	addr, err := o.Log.Broker.LiveAddr()
+	if err != nil {
+		o.sendAgain(b, err)
 		return
 	}
 	if b.firstSentAt == 0 {

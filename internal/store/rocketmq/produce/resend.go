@@ -13,9 +13,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// errNoMaster means that no route lists a master for the queue's broker.
-var errNoMaster = fmt.Errorf("no route lists a master: %w", remoting.ErrNotSent)
-
 // ErrPaused means that the process was paused and has not yet caught up with what other nodes did
 // in the meantime.
 var ErrPaused = errors.New("this process was paused and has not yet caught up with the other nodes")
@@ -56,13 +53,6 @@ func classifyFailure(err error, n int) (v failureAction, maybeStored bool) {
 func IsPermanent(err error) bool {
 	v, _ := classifyFailure(err, 1)
 	return v == actionFail
-}
-
-// isBusy reports whether the broker rejected a request because it is overloaded. Such a broker is
-// still alive, so it is not failed over.
-func isBusy(err error) bool {
-	outcome, answered := cluster.OutcomeOf(err)
-	return answered && outcome == remoting.Busy
 }
 
 // handleResponse is called when a request completes. It runs on a goroutine of the remoting client,
@@ -150,10 +140,11 @@ func (o *Outbox) sendAgain(b *batch, err error) {
 	delay := min(lower<<min(b.tries, 8), upper)
 	b.tries++
 	b.err = err
+	o.producer.cluster.NoteFailure(o.Log.Broker, err)
 	left := b.items[0].Deadline - o.producer.Elapsed()
 	o.mu.Lock()
 	o.requested = false // From here on, the messages may move to another outbox.
-	if isBusy(err) {
+	if cluster.IsBusy(err) {
 		o.limit = max(o.limit/2, minBatchMessages)
 	}
 	o.mu.Unlock()
@@ -178,7 +169,7 @@ func (o *Outbox) resumeBatch(b *batch) {
 	case finished:
 	case br.HasFailed():
 		p.moveMessages(o)
-	case expired && !isBusy(b.err) && !errors.Is(b.err, ErrPaused):
+	case expired && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused):
 		p.FailOver(br)
 	}
 	o.mu.Lock()

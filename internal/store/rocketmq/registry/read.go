@@ -111,7 +111,11 @@ type noteReader struct {
 // readAll reads up to the current end of the queue, and returns the first-level topics that were
 // not known yet.
 func (r *noteReader) readAll(ctx context.Context) (added []string, err error) {
-	end, err := r.registry.cluster.Client.MaxOffset(ctx, r.q.Broker.Addr(), r.q.Name.Topic, r.q.Name.ID)
+	addr, err := r.q.MasterAddr()
+	if err != nil {
+		return nil, err
+	}
+	end, err := r.registry.cluster.Client.MaxOffset(ctx, addr, r.q.Name.Topic, r.q.Name.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -28,6 +28,9 @@ func (l *Messages) warnUnwritable(q *cluster.Queue, err error) {
 // checkWritable returns an error if writes to this queue have been failing for at least the given
 // timeout. New retained messages whose records belong in this queue should then be rejected.
 func (q *queue) checkWritable(now, timeout time.Duration) error {
+	if _, err := q.MasterAddr(); err != nil && q.Broker.HasFailed() {
+		return fmt.Errorf("cannot store retained messages: %w", err)
+	}
 	since, err := q.Writer.Failure()
 	if err == nil || now-since < timeout {
 		return nil

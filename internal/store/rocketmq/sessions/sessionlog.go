@@ -1,6 +1,7 @@
 package sessions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -113,16 +113,7 @@ func (l *sessionLog) Append(n int, record []byte) {
 
 // Unavailable implements changelog.Log.
 func (l *sessionLog) Unavailable(n int) error {
-	if err := l.queues[n].Reader.CatchUpErr(); err != nil {
-		return err
-	}
-	_, err := l.queues[n].Writer.Failure()
-	if outcome, answered := cluster.OutcomeOf(err); answered && outcome == remoting.Busy {
-		// A broker rejects any request that has been queued for 200 ms as busy, but usually accepts
-		// the next one, so let Connect wait.
-		return nil
-	}
-	return err
+	return cmp.Or(l.queues[n].Reader.CatchUpErr(), l.queues[n].Writer.Outage())
 }
 
 // warnUnwritable logs that a broker does not accept records, unless the store is closing.
