@@ -65,9 +65,10 @@ func (s *Store) build() {
 		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Problems: o.Problems, Clock: o.Clock,
 		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover,
 		RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
-		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait,
+		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait, ReplacedBrokers: o.ReplacedBrokers,
 		QueuesOf: s.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
 		ClientTopics:  func() []string { return s.registry.PublishedTopics() },
+		MessageTopics: func() []string { return append(s.registry.TopicsOf("#"), s.consumer.Subscribed()...) },
 		NamesReserved: func(names map[string]struct{}) { s.registry.DisownTopics(names) },
 		Refreshed:     func() { s.registry.Refresh() },
 	})

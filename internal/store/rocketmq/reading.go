@@ -1,6 +1,10 @@
 package rocketmq
 
-import "github.com/rocketmqtt/rocketmqtt/internal/store"
+import (
+	"fmt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
 
 // Start sets the store's callbacks; see store.Store. It ignores e.Readers, because brokers delete
 // messages by age regardless of who still needs them.
@@ -25,7 +29,13 @@ func (s *Store) Spread(q store.Queue) []store.Queue { return s.consumer.Spread(q
 
 // At returns the offset of the first message in q that was stored at or after the given time; see
 // store.Store.
-func (s *Store) At(q store.Queue, ms int64) (int64, error) { return s.consumer.At(q, ms) }
+func (s *Store) At(q store.Queue, ms int64) (int64, error) {
+	at, err := s.consumer.At(q, ms)
+	if s.cluster.IsGone(q, err) {
+		return s.Next(q), nil
+	}
+	return at, err
+}
 
 // Watch starts tailing the topics that may contain messages matching filter; see store.Store.
 func (s *Store) Watch(filter string) ([]store.Position, error) {
@@ -41,7 +51,15 @@ func (s *Store) Unwatch(filter string) { s.consumer.Unwatch(filter) }
 
 // Read returns the records that match the query q, starting at the given position; see store.Store.
 func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
-	return s.consumer.Read(from, q, maxBytes)
+	recs, next, missed, err = s.consumer.Read(from, q, maxBytes)
+	if !s.cluster.IsGone(from.Queue, err) {
+		return recs, next, missed, err
+	}
+	next = max(from.Offset, s.Next(from.Queue))
+	if known := s.logs.KnownLog(from.Queue); known != nil {
+		missed = known.Offsets.Broker(next) - known.Offsets.Broker(from.Offset)
+	}
+	return nil, next, missed, nil
 }
 
 // Get returns the record at the given position; see store.Store. A retained message remains
@@ -52,6 +70,9 @@ func (s *Store) Get(at store.Position) (rec store.Record, err error) {
 		if kept, found := s.GetRetained(at); found {
 			return kept, nil
 		}
+	}
+	if s.cluster.IsGone(at.Queue, err) {
+		err = fmt.Errorf("%w: queue %x no longer exists", store.ErrExpired, uint64(at.Queue))
 	}
 	return rec, err
 }

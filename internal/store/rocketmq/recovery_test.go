@@ -5,10 +5,15 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -49,4 +54,71 @@ func TestBrokerRecoversWithoutTraffic(t *testing.T) {
 
 	broken.Store(false)
 	testutil.Eventually(t, "the topic is back, and no problem remains", func() bool { return s.queue(t, topic) == q && problems() == "" })
+}
+
+// Whatever waits for a queue continues once the queue is known to be gone, and not before.
+func TestWaitsEndWhenQueueIsGone(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name     string
+		queue    cluster.QueueName // no route lists it
+		messages int               // the number of its messages on broker-a
+		gone     bool
+	}{
+		{"replaced broker", cluster.QueueName{Topic: "t", Broker: "replaced", ID: 1}, 0, true},
+		{"empty broker", cluster.QueueName{Topic: "t", Broker: "broker-a", ID: 7}, 0, true},
+		{"broker has messages", cluster.QueueName{Topic: "t", Broker: "broker-a", ID: 7}, 6, false},
+		{"broker is down", cluster.QueueName{Topic: "t", Broker: "down", ID: 1}, 0, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			f := testkit.StartFakeCluster(t, 1, "t")
+			f.Brokers[0].Log["t/7"] = make([]testkit.Sent, c.messages)
+			o := Options{ReplacedBrokers: map[string]string{"replaced": "broker-a"}}
+			if !c.gone {
+				o.QueueFailover = time.Second
+			}
+			s := startStore(t, f, o)
+			s.cluster.BrokerNamed("down")
+			at := store.Position{Queue: c.queue.Key(), Offset: 5}
+			leaveUnfinished(t, s, at)
+			check := func(what string, err, ifGone error) {
+				t.Helper()
+				if c.gone && !errors.Is(err, ifGone) || !c.gone && !errors.Is(err, store.ErrUnavailable) {
+					t.Errorf("%s: %v", what, err)
+				}
+			}
+
+			a := testkit.NewResults(t)
+			s.Append(&store.Message{Topic: "t/a", QoS: 1, Client: "c", Will: true, WillID: 7}, a, 0)
+			check("claimed will", a.Wait(1)[0].Err, nil)
+			beginSession(t, s)
+			s.publishQoS2(1, "x", a, 1)
+			check("resent QoS 2 message", a.Wait(2)[1].Err, nil)
+			if n := len(f.Brokers[0].Appended()) - c.messages; c.gone && n != 2 || !c.gone && n != 0 {
+				t.Errorf("%d messages were stored", n)
+			}
+			_, err := s.Get(at)
+			check("redelivery", err, store.ErrExpired)
+			_, _, _, err = s.Read(at, &store.Query{Filters: []string{"t/a"}}, 1000)
+			check("catch-up", err, nil)
+			_, err = s.At(at.Queue, 1)
+			check("search by time", err, nil)
+		})
+	}
+}
+
+// leaveUnfinished gives client c the QoS 2 message "x" with packet ID 1, and the will with ID 7.
+// Both may have been stored at the given position.
+func leaveUnfinished(t *testing.T, s *testStore, at store.Position) {
+	t.Helper()
+	_, err := s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000, Will: &store.Will{ID: 7, Topic: "t/a"}})
+	testutil.Must(t, err)
+	a, now := testkit.NewResults(t), time.Now().UnixMilli()
+	receipt := store.Receipt{PacketID: 1, Key: "K", Sum: xxhash.Sum64String("t/a\x00x"), At: at, Since: now}
+	s.Change(&store.Change{Kind: store.Receive, Client: "c", Receipt: receipt}, a, 1)
+	s.Change(&store.Change{Kind: store.Detach, Client: "c", Expiry: 1000, WillAt: store.Immediately}, a, 2)
+	a.WaitAppended(2)
+	s.SessionLog().ClaimWill("c", 7, changelog.Claim{}, changelog.Claim{At: at, Since: now}, a)
+	a.WaitAppended(3)
 }

@@ -38,6 +38,7 @@ type Cluster struct {
 	// Set of missingTopic keys that RestoreIfMissing is working on.
 	restoring  sync.Map
 	refreshNow chan struct{} // see refreshSoon
+	gone       goneChecks
 
 	mu       sync.RWMutex // in the lock order, mu comes after Topic.mu
 	brokers  map[string]*Broker
@@ -67,13 +68,16 @@ type Options struct {
 	// RouteInterval is the interval between route refreshes for topics in use.
 	RouteInterval time.Duration
 	// SessionExpiry is the maximum session expiry interval. Negative means no limit.
-	SessionExpiry time.Duration
-	RequireSendOK bool // see rocketmq.Options
+	SessionExpiry   time.Duration
+	RequireSendOK   bool              // see rocketmq.Options
+	ReplacedBrokers map[string]string // see rocketmq.Options
 
 	// QueuesOf returns the number of queues per broker for a topic that this node creates.
 	QueuesOf func(topic string) int32
 	// ClientTopics returns the RocketMQ topics that this node's clients have published to.
 	ClientTopics func() []string
+	// MessageTopics returns all RocketMQ topics that may hold messages for clients.
+	MessageTopics func() []string
 	// RouteChanged is called, with no lock held, when a topic gains queues or exists again.
 	RouteChanged func(topic string)
 	// NamesReserved receives the broker and cluster names, which client topics must not use.
@@ -95,12 +99,16 @@ type Stats struct {
 
 // New returns an empty Cluster.
 func New(o Options) *Cluster {
-	return &Cluster{
+	c := &Cluster{
 		opts: o, Client: o.Client, Log: o.Log, stats: o.Stats, Context: o.Context,
 		retention: map[string]time.Duration{}, refreshNow: make(chan struct{}, 1),
 		brokers: map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{},
 		absent: map[string]*Topic{}, lacking: map[string]map[string]bool{},
 	}
+	for name := range o.ReplacedBrokers {
+		c.BrokerNamed(name)
+	}
+	return c
 }
 
 // BeforeWait calls Options.BeforeWait. It must be called before a publish blocks, because the

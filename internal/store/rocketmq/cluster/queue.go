@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -52,6 +53,9 @@ func (q *Queue) Withdrawn() []*Queue {
 	}
 	return nil
 }
+
+// IsWritable reports whether new messages of q's topic may go to q.
+func (q *Queue) IsWritable() bool { return q.topic != nil && slices.Contains(q.topic.Writable(), q) }
 
 // HasOtherWriters reports whether RocketMQ applications or Java proxies write to q's topic. Unlike
 // nodes, they spread the messages of one MQTT topic over all queues.

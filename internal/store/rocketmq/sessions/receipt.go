@@ -91,24 +91,29 @@ func (rs *receipts) append(m *store.Message, retain produce.Recorder, done store
 	if err := rs.send(r, m); err != nil {
 		rs.k.producer.CountRefusal()
 		// A pending receipt stays pending, so that the next resend searches again.
-		r.Ended(store.Position{}, err, pending)
+		r.Ended(store.Position{}, err, r.durable.Key != "")
 	}
 }
 
 // findStored searches the queue for the message of a pending receipt. It reports whether that
 // completed the receipt, which happens if the message is found or the search fails. Like a send, it
-// waits up to QueueFailover for an unavailable queue.
+// waits up to QueueFailover for an unavailable queue, unless its topic has failed over already.
 func (rs *receipts) findStored(r *receipt) bool {
 	ctx, cancel := context.WithTimeout(rs.k.ctx, rs.k.opts.QueueFailover)
 	defer cancel()
-	at, ok, err := rs.searchOnce(ctx, r)
+	at, ok, err := rs.k.findAttempt(ctx, r.topic, r.durable.Key, r.durable.At, r.durable.Since)
 	for wait := cluster.MinBackoff; errors.Is(err, store.ErrUnavailable); wait = min(2*wait, cluster.MaxBackoff) {
+		if q := rs.k.cluster.FindQueue(r.durable.At.Queue); q != nil && q.Broker.IsDown() && !q.IsWritable() {
+			break
+		}
 		if cluster.Pause(ctx, wait); ctx.Err() != nil {
 			break
 		}
-		at, ok, err = rs.searchOnce(ctx, r)
+		at, ok, err = rs.k.findAttempt(ctx, r.topic, r.durable.Key, r.durable.At, r.durable.Since)
 	}
 	switch {
+	case errors.Is(err, errQueueGone):
+		r.durable.Key, r.durable.At = "", store.Position{}
 	case err != nil:
 		rs.k.producer.CountRefusal()
 		r.Ended(store.Position{}, fmt.Errorf("check whether message %d of %.200q is already stored: %w", r.id, r.client, err), true)
@@ -120,15 +125,6 @@ func (rs *receipts) findStored(r *receipt) bool {
 	return false
 }
 
-// searchOnce makes one search attempt for findStored.
-func (rs *receipts) searchOnce(ctx context.Context, r *receipt) (at store.Position, ok bool, err error) {
-	// This process has not fetched the topic's route yet.
-	if rs.k.cluster.FindQueue(r.durable.At.Queue) == nil {
-		_, _ = rs.k.registry.SelectQueue(r.topic) // If this fails, FindKey reports the error.
-	}
-	return rs.k.logs.FindKey(ctx, r.durable.At, r.durable.Since, r.durable.Key)
-}
-
 // send encodes a message and records in the session log that it is about to be sent.
 func (rs *receipts) send(r *receipt, m *store.Message) error {
 	p := rs.k.producer
@@ -137,24 +133,13 @@ func (rs *receipts) send(r *receipt, m *store.Message) error {
 		if err := p.AcquireBytes(size); err != nil {
 			return err
 		}
-		err := p.WithOutbox(func() (*cluster.Queue, error) { return rs.selectQueue(r) },
+		err := p.WithOutbox(func() (*cluster.Queue, error) { return rs.k.queueForRetry(r.topic, r.durable.At.Queue) },
 			func(o *produce.Outbox) error { return r.sendTo(o, out, key) })
 		if err != nil {
 			p.ReleaseBytes(size)
 		}
 		return err
 	})
-}
-
-// selectQueue returns the queue for a message. It prefers the queue in which the message may
-// already be stored.
-func (rs *receipts) selectQueue(r *receipt) (*cluster.Queue, error) {
-	if r.durable.Key != "" {
-		if q := rs.k.cluster.FindQueue(r.durable.At.Queue); q != nil && !q.Broker.HasFailed() {
-			return q, nil
-		}
-	}
-	return rs.k.registry.SelectQueue(r.topic)
 }
 
 // sendTo records in the session log that the message goes to o's queue. No message moves between

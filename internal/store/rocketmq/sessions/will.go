@@ -82,17 +82,19 @@ func (w *willSend) claimWill(m *store.Message) error {
 		w.notify(store.Position{}, nil) // The will was already published, or is no longer pending.
 		return nil
 	}
-	w.claim = changelog.Claim{Since: w.k.now()}
-	if w.isRetry = before.Since != 0; w.isRetry {
-		at, found, err := w.findSent(before)
-		if err != nil {
+	if before.Since != 0 {
+		ctx, cancel := context.WithTimeout(w.k.ctx, w.k.opts.QueueFailover)
+		defer cancel()
+		switch at, found, err := w.k.findAttempt(ctx, w.topic, willKey(w.client, w.id), before.At, before.Since); {
+		case errors.Is(err, errQueueGone):
+		case err != nil:
 			return fmt.Errorf("check whether the will of %.200q was already published: %w", w.client, err)
-		}
-		if found {
+		case found:
 			w.recordSent(at, false)
 			return nil
+		default:
+			w.claim = before
 		}
-		w.claim = before
 	}
 	if err := w.encode(m); err != nil {
 		return err
@@ -102,22 +104,6 @@ func (w *willSend) claimWill(m *store.Message) error {
 	return nil
 }
 
-// findSent searches for the message at the position of an earlier claim.
-func (w *willSend) findSent(before changelog.Claim) (at store.Position, found bool, err error) {
-	k := w.k
-	ctx, cancel := context.WithTimeout(k.ctx, k.opts.QueueFailover)
-	defer cancel()
-	// This process has not fetched the topic's route yet.
-	if k.cluster.FindQueue(before.At.Queue) == nil {
-		_, _ = k.registry.SelectQueue(w.topic) // If this fails, FindKey reports the error.
-	}
-	at, found, err = k.logs.FindKey(ctx, before.At, before.Since, willKey(w.client, w.id))
-	if q := k.cluster.FindQueue(before.At.Queue); q != nil {
-		w.outbox = w.k.producer.OutboxOf(q)
-	}
-	return at, found, err
-}
-
 // encode selects the queue for the message and encodes it.
 func (w *willSend) encode(m *store.Message) error {
 	k := w.k
@@ -125,13 +111,14 @@ func (w *willSend) encode(m *store.Message) error {
 		return fmt.Errorf("will of %.200q: payload of %d bytes, the limit is %d: %w",
 			w.client, len(m.Payload), k.opts.MaxMessageBytes, store.ErrTooLarge)
 	}
-	if !w.isRetry {
-		q, err := k.registry.SelectQueue(w.topic)
-		if err != nil {
-			return err
-		}
-		w.outbox = k.producer.OutboxOf(q)
-		w.claim.At = store.Position{Queue: q.Key, Offset: w.outbox.Log.Offsets.Logical(w.outbox.LastAcked())}
+	q, err := k.queueForRetry(w.topic, w.claim.At.Queue)
+	if err != nil {
+		return err
+	}
+	w.outbox = k.producer.OutboxOf(q)
+	if w.isRetry = q.Key == w.claim.At.Queue; !w.isRetry {
+		at := store.Position{Queue: q.Key, Offset: w.outbox.Log.Offsets.Logical(w.outbox.LastAcked())}
+		w.claim = changelog.Claim{At: at, Since: k.now()}
 	}
 	return k.producer.Encode(m, willKey(w.client, w.id), func(out codec.Encoded, _ string) error {
 		var after codec.ResentAfter

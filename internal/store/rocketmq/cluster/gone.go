@@ -1,0 +1,125 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Sessions, groups, receipts and will claims store positions, and wait while the queue of a
+// position is unavailable. That wait has to end if the queue will never return. A queue is gone if
+// the operator has declared its broker as replaced, or if no route lists the queue and its broker
+// confirms that it has no messages for it. A broker that does not answer proves nothing.
+
+const (
+	goneTTL        = time.Second // how long the result of a check is reused
+	maxGoneChecks  = 1 << 14     // limit on the cached results; all are dropped when it is reached
+	searchedQueues = 64          // minimum number of queue IDs that findName tries
+)
+
+// goneChecks caches the results of IsGone, because all sessions ask about the same queues.
+type goneChecks struct {
+	mu  sync.Mutex
+	all map[store.Queue]*goneCheck
+}
+
+// goneCheck is the last result for one queue. goneChecks.mu guards it.
+type goneCheck struct {
+	gone    bool
+	running bool
+	at      time.Time
+}
+
+// IsGone reports whether err, the error of a read from a queue, is permanent because the queue and
+// its messages no longer exist. It may block on the network. While another goroutine is checking,
+// it returns false, so the caller retries as it does for any unavailable queue.
+func (c *Cluster) IsGone(key store.Queue, err error) bool {
+	if !errors.Is(err, store.ErrUnavailable) {
+		return false
+	}
+	g := &c.gone
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	check := g.all[key]
+	switch {
+	case check == nil:
+		if g.all == nil || len(g.all) >= maxGoneChecks {
+			g.all = map[store.Queue]*goneCheck{}
+		}
+		check = new(goneCheck)
+		g.all[key] = check
+	case check.running:
+		return false
+	case time.Since(check.at) < goneTTL:
+		return check.gone
+	}
+	check.running = true
+	was := check.gone
+	g.mu.Unlock()
+	name, found := c.findName(key)
+	gone := found && c.confirmGone(name)
+	if gone && !was {
+		c.Log.Warn("a queue no longer exists; its undelivered messages are lost", "topic", name.Topic, "broker", name.Broker,
+			"queue", name.ID, "hint", "its broker was replaced, or the topic was deleted from it")
+	}
+	g.mu.Lock()
+	*check = goneCheck{gone: gone, at: time.Now()}
+	return gone
+}
+
+// findName returns the name of the queue with the given key. If no route has listed the queue since
+// this process started, it tries the names that the queue could have, because a key is a hash.
+func (c *Cluster) findName(key store.Queue) (name QueueName, found bool) {
+	if q := c.FindQueue(key); q != nil {
+		return q.Name, true
+	}
+	brokers := c.allBrokers()
+	for _, topic := range c.opts.MessageTopics() {
+		ids := max(searchedQueues, c.opts.QueuesOf(topic))
+		if t := c.KnownTopic(topic); t != nil {
+			ids = max(ids, int32(len(t.Queues())))
+		}
+		for _, b := range brokers {
+			for id := range ids {
+				if name = (QueueName{topic, b.Name, id}); name.Key() == key {
+					return name, true
+				}
+			}
+		}
+	}
+	return name, false
+}
+
+func (c *Cluster) confirmGone(name QueueName) bool {
+	b := c.BrokerNamed(name.Broker)
+	if !b.Listed.Load() && c.isReplaced(b) {
+		return true
+	}
+	addr, err := b.LiveAddr()
+	if err != nil {
+		return false
+	}
+	ctx, cancel := c.QueryContext()
+	defer cancel()
+	route, err := c.Client.Route(ctx, name.Topic)
+	if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) ||
+		slices.ContainsFunc(route.Queues, func(d remoting.QueueData) bool { return d.Broker == b.Name && name.ID < d.ReadQueues }) {
+		return false
+	}
+	// The address of a broker that is not registered may belong to another broker by now.
+	if c.FetchBrokers(ctx) != nil || !b.Listed.Load() && !c.listDenied.Load() || b.Addr() != addr {
+		return false
+	}
+	first, err := c.Client.MinOffset(ctx, addr, name.Topic, name.ID)
+	if err != nil {
+		return false
+	}
+	end, err := c.Client.MaxOffset(ctx, addr, name.Topic, name.ID)
+	return err == nil && end <= max(first, 0)
+}
+
+func (c *Cluster) isReplaced(b *Broker) bool { return c.opts.ReplacedBrokers[b.Name] != "" }
