@@ -256,6 +256,7 @@ func (a appended1) Appended(token uint64, at store.Position, err error) {
 	a.in.noteStoredLocked(&a.in.qos1, token, at, err)
 	a.in.qos1.Complete(token, a.in.publishCode(err))
 	a.in.acknowledge1Locked()
+	a.in.endIfUnavailableLocked(err)
 }
 
 // appended2 completes QoS 2 publishes.
@@ -268,6 +269,16 @@ func (a appended2) Appended(token uint64, at store.Position, err error) {
 	a.in.noteStoredLocked(&a.in.qos2, token, at, err)
 	a.in.qos2.Complete(token, a.in.publishCode(err))
 	a.in.acknowledge2Locked()
+	a.in.endIfUnavailableLocked(err)
+}
+
+// endIfUnavailableLocked closes an MQTT 3 connection without waiting for the acknowledgments that
+// precede a failed publish. The client will resend the message, so any publish that was accepted in
+// the meantime would overtake it [MQTT-4.6.0-6 in 3.1.1].
+func (in *receiver) endIfUnavailableLocked(err error) {
+	if err != nil && in.version != mqtt.V5 && errors.Is(err, store.ErrUnavailable) {
+		in.endLocked(storeFault(err).Code, "")
+	}
 }
 
 // publishCode converts the result of an append into a reason code, and counts and logs a failure.

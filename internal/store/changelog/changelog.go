@@ -44,6 +44,9 @@ type Options struct {
 	// Taken is called when this node has lost a client ID. The callee must close the connection and
 	// then submit a Detach or Remove change.
 	Taken func(client string)
+	// Superseded, if set, is called when another node has accepted a connection of a client or is
+	// publishing its will, whether or not this node owned the client ID.
+	Superseded func(client string)
 	// Shared is called when the state of a shared subscription group has changed; see store.Store.
 	Shared func(filter string)
 	// Now returns the current time, including a monotonic clock reading [time.Now].

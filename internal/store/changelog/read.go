@@ -322,6 +322,20 @@ func (c *Changelog) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 	if ch != nil && rec.accepted && c.chains[rec.key] == ch {
 		c.onAccepted(ch, rec, e)
 	}
+	c.notifySuperseded(q, rec, ch, e)
+}
+
+// notifySuperseded schedules the call to Options.Superseded, if the record calls for one. ch may be
+// nil.
+func (c *Changelog) notifySuperseded(q int, rec *readRecord, ch *chain, e *effects) {
+	switch {
+	case c.opts.Superseded == nil || rec.mine || !rec.accepted || rec.kind != kindConnect && rec.kind != kindWill:
+	case rec.after.owner == c.local[q].nodeID:
+	// an announced connection is served before its record is read, so it may be the newer one
+	case ch != nil && ch.role == roleConnecting && ch.request.done == nil:
+	default:
+		e.call(func() { c.opts.Superseded(rec.key) })
+	}
 }
 
 // notifyGroups schedules a call to Options.Shared for each group that the record has changed.

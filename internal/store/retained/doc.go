@@ -6,8 +6,9 @@
 // topic refer to the same queue of the message log, the one with the higher message offset wins,
 // regardless of the order of the records. The retained message is therefore always the topic's last
 // one in the message log. A topic may move to another queue when a RocketMQ broker is unavailable.
-// If two records refer to different queues, the later record wins. The view remembers the topic's
-// positions in earlier queues (head.before), so that it can ignore late records for those queues.
+// If two records refer to different queues, the one with the later publish time wins, and with
+// equal times the later record. The view also remembers the topic's positions in earlier queues
+// (head.before), so that it can ignore late records for those queues.
 // All nodes read the same records and therefore reach the same state.
 //
 // A record with an empty payload deletes its topic's retained message. It is kept as a tombstone

@@ -98,6 +98,11 @@ func (e *entry) compare(r *record) order {
 			return older
 		}
 	}
+	// A hung broker may store a record long after newer ones. A greater difference than any such
+	// delay comes from a wrong clock.
+	if earlier := e.rec.time - r.time; 0 < earlier && earlier < tombstoneTTL {
+		return older
+	}
 	// a rewritten record copies an original that is older than the entry
 	if r.rewritten && !e.rec.rewritten {
 		return older

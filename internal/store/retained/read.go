@@ -183,6 +183,7 @@ func (t *txn) read(en *view.Entry) error {
 		v.opts.Logger.Warn("skipping an unreadable record in the retained message log", "queue", t.q, "offset", en.Offset, "err", err)
 		return nil
 	}
+	v.notePublishTime(e.rec.time)
 	prev, err := t.get(e.rec.Topic)
 	if err != nil {
 		return err

@@ -48,6 +48,8 @@ type View struct {
 	db    *pebble.DB
 	stats Stats
 
+	latest atomic.Int64 // the highest publish time read so far; written with readMu held
+
 	keeper kv.Keeper // tracks users and failures of db
 
 	// readMu is held while records are applied or the view is otherwise modified.
@@ -159,6 +161,17 @@ func QueueOf(topic string, queues int) int { return int(xxhash.Sum64String(topic
 
 // QueueOf returns the queue that holds a topic's records in this view's log.
 func (v *View) QueueOf(topic string) int { return QueueOf(topic, v.opts.Queues) }
+
+// PublishTime returns the publish time for a new record, in Unix milliseconds. It is no earlier
+// than the time of any record that this node has read, so that the record does not lose against an
+// older one from a node whose clock is ahead.
+func (v *View) PublishTime() int64 { return max(v.opts.Now(), v.latest.Load()) }
+
+func (v *View) notePublishTime(ms int64) {
+	if ms > v.latest.Load() && ms < v.opts.Now()+tombstoneTTL {
+		v.latest.Store(ms)
+	}
+}
 
 // Stats returns the live counters, not a copy.
 func (v *View) Stats() *Stats { return &v.stats }

@@ -426,3 +426,20 @@ func FuzzRecord(f *testing.F) {
 		_ = e.decode(b) // must not panic
 	})
 }
+
+// After a failover, a record that a hung broker stores late does not win. A node whose clock is
+// behind can still replace the message.
+func TestLateRecordOfAnotherQueueLoses(t *testing.T) {
+	w := newWorld(t)
+	v := w.node(Options{})
+	late := w.rec("t", "old", 1, 5)
+	w.now += 10_000
+	w.append(w.rec("t", "new", 2, 1), late)
+	w.want(w.read(v), "t=new")
+
+	w.now -= 30_000
+	newest := AppendRecord(nil, &store.Message{Topic: "t", Payload: []byte("newest")}, v.PublishTime())
+	SetPosition(newest, store.Position{Queue: 1, Offset: 6})
+	w.append(newest)
+	w.want(w.read(v), "t=newest")
+}

@@ -18,7 +18,7 @@ func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 	g := s.producer
 	var r produce.Recorder // nil unless the message is retained
 	if m.Retain && s.Messages != nil {
-		admitted, err := s.Admit(m)
+		admitted, err := s.Admit(m, s.FirstAttempt(m))
 		if err != nil {
 			g.Refuse(m, done, token, err)
 			return

@@ -171,14 +171,19 @@ func (t *Topic) publishQueuesLocked(now time.Time, grace time.Duration) {
 		t.all.Store(&all)
 	}
 	if open := writable(t.hosts, now, grace); !slices.Equal(open, t.Writable()) {
-		isOpen := make(map[*Queue]bool, len(open))
-		for _, q := range open {
-			isOpen[q] = true
-		}
-		withdrawn := slices.DeleteFunc(slices.Clone(all), func(q *Queue) bool { return isOpen[q] })
-		t.withdrawn.Store(&withdrawn)
-		t.writable.Store(&open)
+		t.setWritableLocked(open)
 	}
+}
+
+func (t *Topic) setWritableLocked(open []*Queue) {
+	if t.writable.CompareAndSwap(nil, &open) {
+		return
+	}
+	// A publisher that sees the new queues must see a switch, and the final time of the switch must
+	// follow every choice among the old queues.
+	t.switched.Store(new(time.Now()))
+	t.writable.Store(&open)
+	t.switched.Store(new(time.Now()))
 }
 
 // updateWritable recomputes the writable set after a broker has failed or recovered. If the always

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -43,15 +44,23 @@ type Queue struct {
 	warnedGap atomic.Bool // whether missing messages have been logged for this queue
 }
 
-// Withdrawn returns the queues of q's topic that do not accept messages. The caller must not modify
-// the slice.
-func (q *Queue) Withdrawn() []*Queue {
+// Siblings returns all queues of q's topic, including q. The caller must not modify the slice.
+func (q *Queue) Siblings() []*Queue {
+	if q.topic == nil {
+		return nil
+	}
+	return q.topic.Queues()
+}
+
+// LastSwitch returns when the writable queues of q's topic last changed, which moves MQTT topics
+// between queues. It returns the zero time if they never have.
+func (q *Queue) LastSwitch() time.Time {
 	if q.topic != nil {
-		if p := q.topic.withdrawn.Load(); p != nil {
-			return *p
+		if at := q.topic.switched.Load(); at != nil {
+			return *at
 		}
 	}
-	return nil
+	return time.Time{}
 }
 
 // IsWritable reports whether new messages of q's topic may go to q.

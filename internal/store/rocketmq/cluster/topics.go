@@ -28,10 +28,9 @@ const (
 // process.
 type Topic struct {
 	Name     string
-	all      atomic.Pointer[[]*Queue] // see Queues
-	writable atomic.Pointer[[]*Queue] // see Writable
-	// The other queues; see Queue.Withdrawn. It changes before writable does.
-	withdrawn atomic.Pointer[[]*Queue]
+	all      atomic.Pointer[[]*Queue]  // see Queues
+	writable atomic.Pointer[[]*Queue]  // see Writable
+	switched atomic.Pointer[time.Time] // see Queue.LastSwitch
 
 	// A semaphore that is held while fetching the route. It guards lastFetch, lastErr and
 	// warnedStatic.

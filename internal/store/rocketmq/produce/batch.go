@@ -24,12 +24,13 @@ const (
 // batch holds the messages of one send request to one queue. The outbox owns it while it is filling
 // or waiting, and the request's callback owns it while the request is in flight.
 type batch struct {
-	o     *Outbox
-	buf   []byte // encoded messages (message.AppendBatchEntry)
-	from  int    // index in buf at which the first item begins
-	items []Item // in the order in which Append was called
-	bytes int    // total size of the items, including ResendOverhead for each
-	lmq   bool   // some items have LMQs, so the messages are sent individually; see unbatched
+	o      *Outbox
+	buf    []byte    // encoded messages (message.AppendBatchEntry)
+	from   int       // index in buf at which the first item begins
+	items  []Item    // in the order in which Append was called
+	bytes  int       // total size of the items, including ResendOverhead for each
+	oldest time.Time // no item was accepted earlier
+	lmq    bool      // some items have LMQs, so the messages are sent individually; see unbatched
 
 	req remoting.SendRequest
 	// Calls Outbox.handleResponse with this batch; cached to avoid an allocation per request.
@@ -42,7 +43,9 @@ type batch struct {
 
 // Item is one message in a batch.
 type Item struct {
-	Topic string // MQTT topic
+	Topic    string    // MQTT topic
+	Origin   uint64    // store.Message.Origin; 0 if the message never becomes stale
+	Accepted time.Time // when the store received the message
 	// receives the result; nil if Sender receives it or no result is needed
 	done     store.Completion
 	token    uint64
@@ -94,6 +97,9 @@ func (b *batch) addRaw(e *Item, raw []byte) { b.addItem(e, append(b.buf, raw...)
 func (b *batch) addItem(e *Item, buf []byte) {
 	b.buf = buf
 	e.end = len(buf)
+	if len(b.items) == 0 || e.Accepted.Before(b.oldest) {
+		b.oldest = e.Accepted
+	}
 	b.items = append(b.items, *e)
 	b.bytes += int(e.Size)
 	b.lmq = b.lmq || e.HasLMQs
@@ -121,6 +127,30 @@ func (b *batch) takeFirst(n int) []Item {
 	b.from = cut[n-1].end
 	b.items = append(b.items[:0], b.items[n:]...)
 	return cut
+}
+
+// contains reports whether any item satisfies the predicate.
+func (b *batch) contains(matches func(*Item) bool) bool {
+	for i := range b.items {
+		if matches(&b.items[i]) {
+			return true
+		}
+	}
+	return false
+}
+
+// remove removes the items that satisfy the predicate, and passes each to the second callback
+// together with its encoded bytes.
+func (b *batch) remove(matches func(*Item) bool, removed func(e *Item, raw []byte)) {
+	old := *b
+	b.buf, b.from, b.items, b.bytes = nil, 0, nil, 0
+	for i, e := range old.items {
+		if matches(&e) {
+			removed(&e, old.raw(i))
+		} else {
+			b.addRaw(&e, old.raw(i))
+		}
+	}
 }
 
 // countExpired returns the number of items at the front of the batch whose deadline has passed.

@@ -2,6 +2,7 @@ package produce
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -67,7 +68,7 @@ func (p *Producer) moveFrom(o *Outbox) {
 		p.stats.Moved.Add(int64(n))
 		p.cluster.Log.Warn("a queue is not accepting messages; moving them to other queues of the topic",
 			"topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "queue", o.Log.Name.ID, "messages", n,
-			"hint", "the moved messages keep their order, but may overtake earlier messages")
+			"hint", "the moved messages keep their order, but may overtake those on a broker that is down")
 	}
 }
 
@@ -108,40 +109,37 @@ func (o *Outbox) idleBatchesLocked() []*batch {
 
 func (e *Item) movable() bool { return !e.MaybeStored && !e.Moved }
 
-// takeMovable removes and returns the movable messages whose topics are in targets.
-func (o *Outbox) takeMovable(targets map[string]*cluster.Queue) []moving {
+// takeMovable removes and returns the movable messages whose topics are in targets. A message stays
+// if it would overtake an earlier message of its stream.
+func (o *Outbox) takeMovable(targets map[string]*cluster.Queue) (list []moving) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	var list []moving
+	blocked := map[stream]bool{}
+	if o.requested {
+		for i := range o.inFlight.items {
+			blocked[o.inFlight.items[i].stream()] = true
+		}
+	}
+	moves := func(e *Item) bool {
+		if !e.movable() && e.willBeResent() {
+			blocked[e.stream()] = true
+		}
+		return targets[e.Topic] != nil && e.movable() && !blocked[e.stream()]
+	}
+	take := func(e *Item, raw []byte) { list = append(list, moving{Item: *e, raw: raw, to: targets[e.Topic]}) }
 	for _, b := range o.idleBatchesLocked() {
-		list = b.takeMovable(list, targets)
+		b.remove(moves, take)
 	}
 	var stay []announced
 	for _, a := range o.announced {
-		if to := targets[a.Topic]; to != nil && a.movable() {
-			list = append(list, moving{Item: a.Item, raw: a.raw, to: to})
+		if moves(&a.Item) {
+			take(&a.Item, a.raw)
 		} else {
 			stay = append(stay, a)
 		}
 	}
 	o.announced = stay
 	o.wakeWaitersLocked()
-	return list
-}
-
-// takeMovable removes the movable messages whose topics are in targets, and appends them to list.
-func (b *batch) takeMovable(list []moving, targets map[string]*cluster.Queue) []moving {
-	old := *b
-	b.buf, b.from, b.items, b.bytes = nil, 0, nil, 0
-	for i := range old.items {
-		e := &old.items[i]
-		if to := targets[e.Topic]; to != nil && e.movable() {
-			list = append(list, moving{Item: *e, raw: old.raw(i), to: to})
-		} else {
-			stays := *e
-			b.addRaw(&stays, old.raw(i))
-		}
-	}
 	return list
 }
 
@@ -201,30 +199,45 @@ func (p *Producer) moveByNewRoute(ctx context.Context, o *Outbox) error {
 	return err
 }
 
-// awaitWithdrawn waits until the outboxes of the withdrawn queues of q's topic are empty. Any
-// goroutine may fetch a route, and does so without closing the gate. If that route withdraws a
-// queue, a message for q could overtake its publisher's earlier messages, which move only after
-// the broker has rejected them. A failed broker needs no wait, because FailOver closes the gate.
-func (p *Producer) awaitWithdrawn(q *cluster.Queue) {
-	for _, old := range q.Withdrawn() {
-		o := p.outboxes.Find(old.Number)
-		if o == nil || old == q || old.Broker.HasFailed() || o.isEmpty() {
-			continue
+// switchGap separates the last message of a stream in one queue from its first in another. Readers
+// order the two by their store times, so this is how much the brokers' clocks may differ.
+const switchGap = 50 * time.Millisecond
+
+// AwaitEarlier must be called before e goes to q. If the writable queues of q's topic have changed
+// recently, it waits until no other outbox has an earlier message of e's stream. The gate does not
+// cover this, because any goroutine may fetch a route, and because not every message can move.
+func (p *Producer) AwaitEarlier(q *cluster.Queue, e *Item) {
+	changed := q.LastSwitch()
+	if changed.IsZero() || e.Accepted.Sub(changed) > p.maxPendingTime() {
+		return
+	}
+	holdsEarlier := func(other *cluster.Queue) bool {
+		o := p.outboxes.Find(other.Number)
+		return o != nil && other != q && o.holds(e.stream(), changed)
+	}
+	for waits := time.Since(changed) < switchGap; time.Since(changed) < p.maxPendingTime() && !p.IsClosed(); {
+		held := slices.ContainsFunc(q.Siblings(), holdsEarlier)
+		if !held && !waits {
+			return
 		}
 		p.cluster.BeforeWait()
-		ctx, cancel := context.WithTimeout(p.cluster.Context, p.opts.QueueFailover+routeTimeout)
-		for ctx.Err() == nil && !old.Broker.HasFailed() && !o.isEmpty() {
-			cluster.Pause(ctx, minProbePoll)
-		}
-		cancel()
+		cluster.Pause(p.cluster.Context, switchGap)
+		waits, changed = held, q.LastSwitch()
 	}
 }
 
-// isEmpty reports whether o has no message that is waiting or in flight.
-func (o *Outbox) isEmpty() bool {
+// holds reports whether o has a message of the stream that was accepted before the given time.
+func (o *Outbox) holds(s stream, before time.Time) bool {
+	earlier := func(e *Item) bool { return e.stream() == s && e.Accepted.Before(before) }
+	inBatch := func(b *batch) bool { return b != nil && b.oldest.Before(before) && b.contains(earlier) }
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.inFlight == nil && len(o.queue) == 0 && len(o.announced) == 0
+	for i := range o.announced {
+		if earlier(&o.announced[i].Item) {
+			return true
+		}
+	}
+	return inBatch(o.inFlight) || slices.ContainsFunc(o.queue, inBatch)
 }
 
 // hasItems reports whether b still contains messages.

@@ -48,10 +48,11 @@ type Outbox struct {
 
 // outcome is the result of a run of consecutive messages.
 type outcome struct {
-	b     *batch // batch to recycle afterward; may be nil
-	items []Item
-	first int64 // broker offset of the first message, if err is nil
-	err   error
+	b        *batch // batch to recycle afterward; may be nil
+	items    []Item
+	first    int64 // broker offset of the first message, if err is nil
+	err      error
+	timedOut bool // later messages of the same streams are stale until this is reported
 }
 
 func newOutbox(p *Producer, q *cluster.Queue) *Outbox {
@@ -156,6 +157,9 @@ func (o *Outbox) send(b *batch) {
 	p := o.producer
 	if !p.opts.Pulse().Alive() {
 		o.sendAgain(b, ErrPaused)
+		return
+	}
+	if !o.refuseStale(b) {
 		return
 	}
 	if err := b.markPossibleDuplicates(); err != nil {
@@ -271,6 +275,9 @@ func (o *Outbox) notifyOutcome(out *outcome) {
 		p.notify(e, at, out.err)
 		size += e.Size
 	}
+	if out.timedOut {
+		p.cutAfter(out.items, time.Now())
+	}
 	if out.b != nil {
 		p.recycleBatch(out.b)
 	}
@@ -318,6 +325,9 @@ func (p *Producer) notify(e *Item, at store.Position, err error) {
 	}
 	maybeStored := e.MaybeStored || err != nil && isAppended(err)
 	switch {
+	// The message may have been stored after newer ones, so it must not be retained.
+	case e.Sender != nil && err == nil && p.isSuperseded(e):
+		e.Sender.Ended(store.Position{}, errStale, true)
 	case e.Sender != nil:
 		e.Sender.Ended(at, err, maybeStored)
 	case e.done != nil:

@@ -28,8 +28,9 @@ type Producer struct {
 	// Elapsed.
 	began time.Time
 
-	budget Budget
-	gate   gate // closed while messages move to other queues
+	budget  Budget
+	gate    gate // closed while messages move to other queues
+	cutoffs cutoffs
 
 	scratches sync.Pool // pool of *scratch
 	batches   sync.Pool // pool of *batch
@@ -129,16 +130,16 @@ func (p *Producer) addLMQs(e *codec.Encoder, topic string, out codec.Encoded) co
 	return out
 }
 
-// WithOutbox calls the use callback with the outbox of the queue that selectQueue returns. No
+// WithOutbox calls the use callback with the outbox of the queue that selectQueue returns for e. No
 // message moves to another queue until the callback returns.
-func (p *Producer) WithOutbox(selectQueue func() (*cluster.Queue, error), use func(*Outbox) error) error {
+func (p *Producer) WithOutbox(e *Item, selectQueue func() (*cluster.Queue, error), use func(*Outbox) error) error {
 	for {
 		epoch := p.gate.epoch()
 		q, err := selectQueue()
 		if err != nil {
 			return err
 		}
-		p.awaitWithdrawn(q)
+		p.AwaitEarlier(q, e)
 		if p.gate.enter(epoch) {
 			defer p.gate.leave()
 			return use(p.OutboxOf(q))

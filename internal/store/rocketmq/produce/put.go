@@ -2,6 +2,7 @@ package produce
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -11,7 +12,7 @@ import (
 // Append sends a message that does not have to be recorded in the session log first. r records the
 // message as retained, and is nil if the message is not retained.
 func (p *Producer) Append(m *store.Message, r Recorder, done store.Completion, token uint64) {
-	e := Item{Topic: m.Topic, done: done, token: token}
+	e := Item{Topic: m.Topic, Origin: m.Origin, Accepted: time.Now(), done: done, token: token}
 	if m.QoS == 0 {
 		e.done, e.qos0 = nil, true
 	}
@@ -59,7 +60,7 @@ func (p *Producer) enqueue(e *Item, out codec.Encoded) error {
 		q, err := p.opts.SelectQueue(e.Topic)
 		ok := false
 		if err == nil {
-			p.awaitWithdrawn(q)
+			p.AwaitEarlier(q, e)
 			ok, err = p.OutboxOf(q).put(e, out, epoch)
 		}
 		if err != nil {

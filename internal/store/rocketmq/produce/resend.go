@@ -167,10 +167,10 @@ func (o *Outbox) resumeBatch(b *batch) {
 	o.mu.Unlock()
 	switch br := o.Log.Broker; {
 	case finished:
-	case br.HasFailed():
-		p.moveMessages(o)
-	case expired && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused):
+	case expired && !br.HasFailed() && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused):
 		p.FailOver(br)
+	case br.HasFailed() || !o.Log.IsWritable():
+		p.moveMessages(o)
 	}
 	o.mu.Lock()
 	o.expireMessagesLocked(now, refusal)
@@ -192,7 +192,9 @@ func (o *Outbox) resumeBatch(b *batch) {
 // and no request may be outstanding.
 func (o *Outbox) expireMessagesLocked(now time.Duration, err error) {
 	for _, b := range append([]*batch{o.inFlight}, o.queue...) {
-		o.addOutcomeLocked(outcome{items: b.takeFirst(b.countExpired(now)), err: err})
+		expired := b.takeFirst(b.countExpired(now))
+		o.producer.cutAfter(expired, time.Now().Add(o.producer.maxPendingTime()))
+		o.addOutcomeLocked(outcome{items: expired, err: err, timedOut: true})
 		if len(b.items) > 0 {
 			break
 		}

@@ -1,6 +1,7 @@
 package retain
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -49,8 +50,9 @@ type pendingRecord struct {
 }
 
 // Admit prepares to retain m, and returns the Recorder that will write its record. It may block on
-// the byte budget. If it returns an error, nothing has been written.
-func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
+// the byte budget. If it returns an error, nothing has been written. firstAttempt, unless 0, is
+// when m was originally published, in Unix milliseconds.
+func (l *Messages) Admit(m *store.Message, firstAttempt int64) (produce.Recorder, error) {
 	g := l.producer
 	q := l.queues[l.view.QueueOf(m.Topic)]
 	if err := q.checkWritable(g.Elapsed(), l.opts.QueueFailover); err != nil {
@@ -66,7 +68,7 @@ func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
 	}
 	l.published.Store(true)
 	r.gen = q.pending.begin()
-	r.rec = retained.AppendRecord(make([]byte, 0, r.size), m, l.now())
+	r.rec = retained.AppendRecord(make([]byte, 0, r.size), m, cmp.Or(firstAttempt, l.view.PublishTime()))
 	return r, nil
 }
 

@@ -3,6 +3,8 @@ package sessions
 import (
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -49,6 +51,12 @@ func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 		old.SentUpTo = k.findSentUpTo(old)
 	}
 	return old, nil
+}
+
+// supersede gives up the unfinished publishes of a client for which another node now acts.
+func (k *Keeper) supersede(client string) {
+	k.receipts.forgetClient(client)
+	k.producer.Supersede(xxhash.Sum64String(client)) // store.Message.Origin
 }
 
 // takeReceipts moves the pending receipts of a session to k.receipts.

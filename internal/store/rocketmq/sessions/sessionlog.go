@@ -67,7 +67,7 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	}, names)
 	l.queues = from.Queues
 	l.Changelog, err = changelog.Open(changelog.Options{
-		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Shared: l.notifyShared, Failed: l.fail,
+		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Superseded: k.supersede, Shared: l.notifyShared, Failed: l.fail,
 		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers, Finalize: k.opts.FinalizeUpgrade,
 	})
 	if err != nil {

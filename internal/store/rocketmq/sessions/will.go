@@ -115,6 +115,7 @@ func (w *willSend) encode(m *store.Message) error {
 	if err != nil {
 		return err
 	}
+	k.producer.AwaitEarlier(q, &produce.Item{Topic: w.topic, Origin: m.Origin, Accepted: time.Now()})
 	w.outbox = k.producer.OutboxOf(q)
 	if w.isRetry = q.Key == w.claim.At.Queue; !w.isRetry {
 		at := store.Position{Queue: q.Key, Offset: w.outbox.Log.Offsets.Logical(w.outbox.LastAcked())}
