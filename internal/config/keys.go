@@ -292,10 +292,12 @@ func rocketmqKeys() []Key {
 			"Maximum number of first-level topics that get their own RocketMQ topic. Any further ones use defaultTopic."),
 		key(ServiceConf, "topicQueueNums", "8", ints(1, 1024), func(c *Config) *int { return &c.RocketMQ.TopicQueues },
 			"Number of queues per broker in a newly created RocketMQ topic. Existing topics are never changed."),
-		key(ServiceConf, "queueFailover", "10s", durations(time.Second, 5*time.Minute, false),
+		key(ServiceConf, "queueFailover", "10s", durations(time.Second, 5*time.Minute, true),
 			func(c *Config) *time.Duration { return &c.RocketMQ.QueueFailover },
 			"How long publishes wait for an unresponsive broker. After that, its topics move to another broker, "+
-				"and message order is not guaranteed across the move. If there is no other broker, the publishes are rejected."),
+				"and new messages overtake the undelivered ones on the unresponsive broker. If there is no other broker, "+
+				"the publishes are rejected. With never, topics stay and keep their order, and publishes are rejected after 10s. "+
+				"Use the same value on all nodes."),
 		key(ServiceConf, "nodeHeartbeatInterval", "1s", durations(200*time.Millisecond, 10*time.Second, false),
 			func(c *Config) *time.Duration { return &c.Cluster.HeartbeatInterval },
 			"Interval at which a node writes a heartbeat to each queue of the session log. Use the same value on all nodes."),

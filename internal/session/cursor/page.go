@@ -8,9 +8,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Other producers may distribute the messages of one topic over several queues (store.Log.Spread).
-// To preserve their order during catch-up, those queues are read together and merged, oldest
-// message first.
+// Other producers and failovers distribute the messages of one topic over several queues
+// (store.Log.Spread). To preserve their order during catch-up, those queues are read together and
+// merged, oldest message first.
 
 // Page is the result of reading one queue, or several queues together.
 type Page struct {

@@ -276,7 +276,8 @@ func (g *Group) dispatchPage(pg *cursor.Page) (again bool) {
 	}
 	for i := range pg.Records {
 		rec := &pg.Records[i]
-		g.cursors.At(rec.Queue).Next = rec.Offset
+		p := g.cursors.At(rec.Queue)
+		p.Next = rec.Offset + 1
 		if _, begun := g.qos2Started[rec.Position]; begun || !g.sub.Wants(rec.Position) || !g.isMineLocked(rec.Position) {
 			continue
 		}
@@ -285,6 +286,7 @@ func (g *Group) dispatchPage(pg *cursor.Page) (again bool) {
 			continue
 		}
 		if !g.dispatchOrWaitLocked(rec) {
+			p.Next = rec.Offset
 			return false
 		}
 	}

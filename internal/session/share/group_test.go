@@ -148,3 +148,16 @@ func TestMembersTakeTurns(t *testing.T) {
 		t.Errorf("remaining groups: %+v", gs.States())
 	}
 }
+
+// A group that stops within a page of several queues does not repeat a message of the other queues.
+func TestPartOfAMergedPage(t *testing.T) {
+	g := newGroups(t).joinAll(&client{id: "a", room: 1})
+	first, second := store.Position{Queue: 0, Offset: 5}, store.Position{Queue: 1, Offset: 8}
+	g.dispatchPage(&cursor.Page{
+		From:    []store.Position{first, second},
+		Records: []store.Record{{Position: first, Topic: "t", QoS: 2}, {Position: second, Topic: "t", QoS: 2}},
+	})
+	if a, b := g.cursors.At(0).Next, g.cursors.At(1).Next; a != 6 || b != 8 {
+		t.Errorf("the group continues at %d and %d, want 6 and 8", a, b)
+	}
+}

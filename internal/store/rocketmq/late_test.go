@@ -106,3 +106,26 @@ func TestLateMessageOfOldConnectionIsNotRetained(t *testing.T) {
 		t.Errorf("retained %+v, error %v", recs, err)
 	}
 }
+
+func TestNeverFailOver(t *testing.T) {
+	t.Parallel()
+	f := testkit.StartFakeCluster(t, 2, "t")
+	broken := breakable(f.Brokers[0])
+	s := startStore(t, f, Options{NeverFailOver: true, QueueFailover: time.Second})
+	topic, a := topicOn(t, s, "broker-a", 0), testkit.NewResults(t)
+	home := s.queue(t, topic).Broker
+	broken.Store(true)
+	for i := range 2 {
+		s.publish(topic, "refused", a, uint64(i))
+		if err := a.Wait(i + 1)[i].Err; !errors.Is(err, store.ErrUnavailable) {
+			t.Errorf("message %d completed with %v", i, err)
+		}
+	}
+	broken.Store(false)
+	testutil.Eventually(t, "the broker recovers", func() bool { return !home.HasFailed() })
+	s.publish(topic, "stored", a, 2)
+	testutil.Must(t, a.Wait(3)[2].Err)
+	if moved := f.Brokers[1].Appended(); len(moved) > 0 {
+		t.Errorf("the other broker has %q", testkit.Payloads(moved))
+	}
+}

@@ -64,7 +64,7 @@ func (s *Store) build() {
 	s.cluster = cluster.New(cluster.Options{
 		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Problems: o.Problems, Clock: o.Clock,
 		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover,
-		RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
+		NeverFailOver: o.NeverFailOver, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
 		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait, ReplacedBrokers: o.ReplacedBrokers,
 		QueuesOf: s.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
 		ClientTopics:  func() []string { return s.registry.PublishedTopics() },
@@ -98,7 +98,7 @@ func (s *Store) build() {
 	})
 	s.consumer = consume.New(consume.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
-		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes,
+		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes, QueueFailover: o.QueueFailover,
 		NotifiedUpTo:    s.producer.NotifiedUpTo,
 		IndexRunRecords: o.IndexRunRecords, EachSubscription: s.eachSubscription,
 	})

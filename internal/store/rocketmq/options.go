@@ -54,6 +54,8 @@ type Options struct {
 	// QueueFailover is how long sends to an unresponsive broker are retried. After that, the
 	// messages move to another broker, where they are retried for the same length of time [10 s].
 	QueueFailover time.Duration
+	// NeverFailOver makes the messages fail after QueueFailover instead, which keeps their order.
+	NeverFailOver bool
 	// RequireSendOK makes a publish fail if the broker responds with a status such as
 	// FLUSH_DISK_TIMEOUT instead of SEND_OK, even though the message has been stored.
 	RequireSendOK bool

@@ -53,3 +53,31 @@ func TestAQueueThatIsStuckDoesNotStopTheOthers(t *testing.T) {
 	h := sendToTwoQueues(t, func(*remotingtest.Request) bool { return true })
 	testutil.Eventually(t, "the newer message is delivered", func() bool { return h.count("newer") == 1 })
 }
+
+// After a failover, a message waits for an older one of its topic on the other broker, whose tailer
+// is slower. A session that catches up reads both queues together.
+func TestOrderHoldsAcrossBrokers(t *testing.T) {
+	t.Parallel()
+	f := testkit.StartFakeCluster(t, 2, "t")
+	f.Topics["t"] = 1
+	f.Brokers[0].Hook = func(r *remotingtest.Request) bool {
+		return r.Code == testkit.CodePull && r.Fields["suspendTimeoutMillis"] != "0"
+	}
+	s := startStore(t, f, Options{StaticFirstTopics: []string{"t"}})
+	h, a := &checkingSink{t: t}, testkit.NewResults(t)
+	s.Start(store.Events{Records: h.take})
+	topic := topicOn(t, s, "broker-a", 0)
+	s.publish(topic, "older", a, 0)
+	a.WaitAppended(1)
+	s.producer.FailOver(s.queue(t, topic).Broker)
+	s.publish(topic, "newer", a, 1)
+	if list := a.WaitAppended(2); !slices.Contains(s.Spread(list[0].At.Queue), list[1].At.Queue) {
+		t.Error("the two queues are not read together")
+	}
+	testutil.Eventually(t, "the newer message is delivered", func() bool { return h.count("newer") == 1 })
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if want := []string{"older", "newer"}; !slices.Equal(h.payloads, want) {
+		t.Errorf("delivered %q, want %q", h.payloads, want)
+	}
+}

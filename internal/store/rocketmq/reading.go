@@ -23,8 +23,7 @@ func (s *Store) Next(q store.Queue) int64 { return s.consumer.Next(q) }
 // Queues returns the queues that may contain messages matching filter; see store.Store.
 func (s *Store) Queues(filter string) []store.Queue { return s.consumer.Queues(filter) }
 
-// Spread returns all queues of q's topic if RocketMQ applications or Java proxies write to the
-// topic, because they spread messages over all of its queues; see store.Store.
+// Spread returns the queues that have to be read together with q; see store.Store.
 func (s *Store) Spread(q store.Queue) []store.Queue { return s.consumer.Spread(q) }
 
 // At returns the offset of the first message in q that was stored at or after the given time; see

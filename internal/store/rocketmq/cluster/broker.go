@@ -73,6 +73,11 @@ func (c *Cluster) MarkFailed(b *Broker) {
 	}
 	c.stats.BrokersFailed.Add(1)
 	b.setFailed(time.Now(), c.opts.QueueFailover)
+	if c.opts.NeverFailOver {
+		c.Log.Warn("broker is not accepting messages; refusing publishes to its topics", "broker", b.Name, "address", b.Addr(),
+			"hint", "check that it is running, has free disk space and is reachable; queueFailover=never keeps its topics there")
+		return
+	}
 	c.Log.Warn("broker is not accepting messages; failing over to other brokers, if any", "broker", b.Name, "address", b.Addr(),
 		"hint", "check that it is running, has free disk space and is reachable")
 	c.updateWritable(true)

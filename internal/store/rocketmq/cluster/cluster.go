@@ -65,6 +65,7 @@ type Options struct {
 	// ProbeTopic is the topic that health checks query to see whether a broker responds.
 	ProbeTopic    string
 	QueueFailover time.Duration // see rocketmq.Options
+	NeverFailOver bool          // see rocketmq.Options
 	// RouteInterval is the interval between route refreshes for topics in use.
 	RouteInterval time.Duration
 	// SessionExpiry is the maximum session expiry interval. Negative means no limit.

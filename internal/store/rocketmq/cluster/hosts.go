@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
 // host holds the queues of one topic on one broker. It is guarded by Topic.mu.
@@ -17,6 +18,7 @@ type host struct {
 	writePerm bool     // whether the last route that listed the broker had PermWrite
 	// When the routes stopped listing the broker or its master; zero while they list both.
 	droppedAt time.Time
+	pinned    bool // whether the host keeps its MQTT topics during an outage; see Options.NeverFailOver
 }
 
 // hostRank orders hosts by how suitable they are for publishing.
@@ -37,8 +39,10 @@ func (h *host) rank(now time.Time, grace time.Duration) hostRank {
 	switch {
 	case !h.writePerm:
 		return rankClosed
+	case h.pinned && (!h.broker.Listed.Load() || h.broker.IsDown() || h.broker.ReturnedWithin(grace)):
+		return rankHealthy
 	case h.droppedAt.IsZero() || now.Sub(h.droppedAt) < grace:
-		if h.broker.HasFailed() {
+		if h.broker.HasFailed() && !h.pinned {
 			return rankFailed
 		}
 		return rankHealthy
@@ -76,7 +80,7 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 	now := time.Now()
 	first := len(t.hosts) == 0
 	named := map[*host]bool{}
-	for _, d := range r.Queues {
+	for _, d := range c.withAbsentBrokersLocked(t, r.Queues) {
 		h := c.findHostLocked(t, d.Broker)
 		more, e := c.addQueuesLocked(t, h, max(d.ReadQueues, d.WriteQueues))
 		changed = changed || more
@@ -105,12 +109,33 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 	return changed, err
 }
 
+func (c *Cluster) isPinned(t *Topic) bool { return c.opts.NeverFailOver && !topic.Reserved(t.Name) }
+
+// withAbsentBrokersLocked completes the route of a pinned topic that this node first sees during a
+// broker's outage. It assumes that the broker has as many queues as the others. Otherwise this node
+// would send that broker's MQTT topics elsewhere. The caller must hold t.mu.
+func (c *Cluster) withAbsentBrokersLocked(t *Topic, queues []remoting.QueueData) []remoting.QueueData {
+	if !c.isPinned(t) || len(queues) == 0 {
+		return queues
+	}
+	for _, b := range c.allBrokers() {
+		absent := b.Addr() == "" || b.everListed.Load() && !b.Listed.Load()
+		if absent && !c.isReplaced(b) && !slices.ContainsFunc(t.hosts, func(h *host) bool { return h.broker == b }) &&
+			!slices.ContainsFunc(queues, func(d remoting.QueueData) bool { return d.Broker == b.Name }) {
+			assumed := queues[0]
+			assumed.Broker = b.Name
+			queues = append(slices.Clip(queues), assumed)
+		}
+	}
+	return queues
+}
+
 // findHostLocked returns the topic's host for a broker, creating it if necessary. It keeps t.hosts
 // sorted by broker name. The caller must hold t.mu.
 func (c *Cluster) findHostLocked(t *Topic, name string) *host {
 	at, ok := slices.BinarySearchFunc(t.hosts, name, func(h *host, name string) int { return cmp.Compare(h.broker.Name, name) })
 	if !ok {
-		t.hosts = slices.Insert(t.hosts, at, &host{broker: c.BrokerNamed(name)})
+		t.hosts = slices.Insert(t.hosts, at, &host{broker: c.BrokerNamed(name), pinned: c.isPinned(t)})
 	}
 	return t.hosts[at]
 }
@@ -164,10 +189,14 @@ func (t *Topic) DroppedAt(b *Broker) time.Time {
 // The caller must hold t.mu.
 func (t *Topic) publishQueuesLocked(now time.Time, grace time.Duration) {
 	var all []*Queue
+	var byBroker [][]*Queue
 	for _, h := range t.hosts {
-		all = append(all, h.queues...)
+		if len(h.queues) > 0 {
+			all, byBroker = append(all, h.queues...), append(byBroker, h.queues)
+		}
 	}
 	if len(all) != len(t.Queues()) {
+		t.byBroker.Store(&byBroker)
 		t.all.Store(&all)
 	}
 	if open := writable(t.hosts, now, grace); !slices.Equal(open, t.Writable()) {

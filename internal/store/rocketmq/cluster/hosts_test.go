@@ -192,3 +192,18 @@ func TestProbeBackoff(t *testing.T) {
 		t.Errorf("after an hour of stability, probed after %v, want 1 s", b.nextProbe.Sub(now))
 	}
 }
+
+// With queueFailover=never, a node that starts during an outage leaves the absent broker its share
+// of the MQTT topics, unless the broker was replaced or turns out not to have the topic.
+func TestAbsentBrokerKeepsItsTopics(t *testing.T) {
+	s := New(Options{NeverFailOver: true, ReplacedBrokers: map[string]string{"c": "a"}})
+	b, r := s.BrokerNamed("b"), s.HoldTopic("t", false)
+	defer s.ReleaseTopic(r)
+	for _, want := range []int{4, 2} {
+		_, err := s.applyRouteLocked(r, routeOf(remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}))
+		if err != nil || len(r.Writable()) != want {
+			t.Errorf("%d writable queues, error %v; want %d", len(r.Writable()), err, want)
+		}
+		b.Listed.Store(true)
+	}
+}

@@ -52,6 +52,16 @@ func (q *Queue) Siblings() []*Queue {
 	return q.topic.Queues()
 }
 
+// SiblingsByBroker is like Siblings, but groups the queues by broker. No group is empty.
+func (q *Queue) SiblingsByBroker() [][]*Queue {
+	if q.topic != nil {
+		if groups := q.topic.byBroker.Load(); groups != nil {
+			return *groups
+		}
+	}
+	return nil
+}
+
 // LastSwitch returns when the writable queues of q's topic last changed, which moves MQTT topics
 // between queues. It returns the zero time if they never have.
 func (q *Queue) LastSwitch() time.Time {

@@ -40,6 +40,7 @@ type Options struct {
 	Logger   *slog.Logger // used for errors of the topic index
 	Clock    func() time.Time
 
+	QueueFailover time.Duration // see rocketmq.Options
 	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own.
 	DefaultTopic string
 	// MaxRecentBytes limits the size of the cache of recently delivered records, which serves

@@ -21,8 +21,8 @@ import (
 // Before a tailer delivers a message, it makes sure that no other queue of the topic on the same
 // broker has an older undelivered message. A queue is known to have none if its tailer is waiting
 // to deliver a newer message. It is also known to have none if, after the message was pulled, the
-// broker reported an end offset that the queue's tailer has already reached. Tailers on different
-// brokers do not wait for each other.
+// broker reported an end offset that the queue's tailer has already reached. failover.go orders the
+// messages of different brokers.
 
 // A tailer waits for older messages in steps of fixed length. The limit is a number of steps rather
 // than a deadline, so that a process that was paused does not give up immediately.
@@ -64,20 +64,24 @@ func newOrdering(c *Consumer, otherWriters *atomic.Bool) *ordering {
 	return &ordering{c: c, otherWriters: otherWriters, changed: make(chan struct{})}
 }
 
-// Spread returns all queues of the given queue's topic if RocketMQ applications or Java proxies
-// write to the topic, because they spread messages over all of its queues; see store.Store.
-func (c *Consumer) Spread(key store.Queue) []store.Queue {
+// Spread returns the queues that have to be read together with the given one; see store.Store.
+// RocketMQ applications and Java proxies spread messages over all queues of a topic. Nodes do so
+// only in a failover, which leaves no trace, so the queues of several brokers are always merged. A
+// broker that is down is left out, so that it does not delay the others.
+func (c *Consumer) Spread(key store.Queue) (all []store.Queue) {
 	q := c.cluster.FindQueue(key)
-	if q == nil || !q.HasOtherWriters() {
+	if q == nil {
 		return nil
 	}
-	t := c.cluster.KnownTopic(q.Name.Topic)
-	if t == nil {
+	others := q.HasOtherWriters()
+	if !others && (len(q.SiblingsByBroker()) < 2 || q.Broker.IsDown()) {
 		return nil
 	}
-	all := make([]store.Queue, 0, len(t.Queues()))
-	for _, q := range t.Queues() {
-		all = append(all, q.Key)
+	all = make([]store.Queue, 0, len(q.Siblings()))
+	for _, sibling := range q.Siblings() {
+		if others || !sibling.Broker.IsDown() {
+			all = append(all, sibling.Key)
+		}
 	}
 	return all
 }
@@ -185,15 +189,7 @@ func (o *ordering) fetchEndsLocked(ctx context.Context, lanes []*lane) {
 	ends := make([]int64, len(lanes))
 	var wg sync.WaitGroup
 	for i, l := range lanes {
-		wg.Go(func() {
-			end, err := o.c.cluster.Client.MaxOffset(ctx, l.q.Broker.Addr(), l.q.Name.Topic, l.q.Name.ID)
-			if err != nil {
-				// Do not wait for an unresponsive queue, because its messages would not arrive
-				// either.
-				end = 0
-			}
-			ends[i] = end
-		})
+		wg.Go(func() { ends[i] = o.c.endOrZero(ctx, l.q) })
 	}
 	wg.Wait()
 	o.mu.Lock()
@@ -208,16 +204,34 @@ func (o *ordering) fetchEndsLocked(ctx context.Context, lanes []*lane) {
 	o.notifyLocked()
 }
 
+// endOrZero returns the broker offset of the end of q. It returns 0 if the broker does not respond,
+// so that no tailer waits for messages that would not arrive either.
+func (c *Consumer) endOrZero(ctx context.Context, q *cluster.Queue) int64 {
+	addr, err := q.Broker.LiveAddr()
+	if err != nil {
+		return 0
+	}
+	end, err := c.cluster.Client.MaxOffset(ctx, addr, q.Name.Topic, q.Name.ID)
+	if err != nil {
+		c.cluster.NoteFailure(q.Broker, err)
+		return 0
+	}
+	return end
+}
+
 // urgeLanesLocked interrupts the long polls of queues that are known to have an unread message.
 func (o *ordering) urgeLanesLocked() {
 	for _, l := range o.lanes {
-		if !l.hasUnread {
-			continue
+		if l.hasUnread {
+			urge(l.overdue)
 		}
-		select {
-		case l.overdue <- struct{}{}:
-		default: // The lane's tailer is not in a long poll.
-		}
+	}
+}
+
+func urge(overdue chan<- struct{}) {
+	select {
+	case overdue <- struct{}{}:
+	default: // The tailer is not in a long poll.
 	}
 }
 

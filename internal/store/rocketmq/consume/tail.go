@@ -42,6 +42,7 @@ type topicTail struct {
 
 	previous *topicTail // the topic's previous topicTail, which must finish first; may be nil
 	running  sync.WaitGroup
+	across   failoverOrder
 
 	mu      sync.Mutex
 	tailers map[store.Queue]*tailer       // guarded by mu; entries are never removed

@@ -24,6 +24,7 @@ type tailer struct {
 	q      *queuelog.Log
 	order  *ordering
 	lane   *lane // this queue's lane in the ordering
+	across *failoverOrder
 	recent ring
 	next   *atomic.Int64 // see Consumer.Next
 
@@ -52,13 +53,17 @@ type tailer struct {
 	duplicates queuelog.Duplicates
 	indexed    []index.Record // index records of the response being processed
 	physical   []int64        // physical offsets of the messages being delivered
+	// End offsets of other queues that were fetched after those messages; see failoverOrder.
+	ends map[*cluster.Queue]int64
 }
 
-func (c *Consumer) newTailer(q *queuelog.Log, since int64, order *ordering) *tailer {
+func (c *Consumer) newTailer(q *queuelog.Log, since int64, order *ordering, across *failoverOrder) *tailer {
 	f := &tailer{
 		c: c, q: q, order: order, lane: order.join(q.Queue), next: c.tail.nextOf(q.Queue), since: since,
 		end: queuelog.Checkpoint{Offset: -1}, begun: make(chan struct{}), tried: make(chan struct{}), decoder: codec.NewDecoder(),
 	}
+	f.across, f.ends = across, map[*cluster.Queue]int64{}
+	across.join(f.lane)
 	f.recent.total, f.recent.limit = &c.tail.recent, c.opts.MaxRecentBytes
 	f.puller = c.logs.NewPuller(q, 0)
 	f.puller.Overdue = f.lane.overdue
@@ -180,7 +185,7 @@ func (f *tailer) restart() {
 	}
 	f.puller.Epoch = f.q.Offsets.Epoch()
 	f.puller.Jump(f.checkpoint.Offset)
-	f.order.read(f.lane, f.checkpoint.Offset, nil)
+	f.notePending(nil, nil)
 }
 
 // raise records that this node has read up to the given checkpoint. It returns false if the queue
@@ -291,12 +296,18 @@ func (f *tailer) handleMessages(ctx context.Context, res *remoting.PullResult) e
 }
 
 // deliverInOrder is like deliver, but first waits for older messages in the topic's other queues;
-// see ordering. The physical offsets of recs must be in f.physical.
+// see ordering and failoverOrder. The physical offsets of recs must be in f.physical.
 func (f *tailer) deliverInOrder(ctx context.Context, recs []store.Record, from, to, bytes int64) {
-	physical := f.physical
-	f.order.read(f.lane, f.checkpoint.Offset, physical)
-	for f.order.otherWriters.Load() && len(recs) > 0 {
-		n := f.order.await(ctx, f.lane, physical)
+	clear(f.ends)
+	for physical := f.physical; len(recs) > 0; {
+		f.notePending(recs, physical)
+		n := len(recs)
+		if f.order.otherWriters.Load() {
+			n = f.order.await(ctx, f.lane, physical)
+		}
+		if f.mayHaveFailedOver(&recs[0]) {
+			n = f.across.await(ctx, f, recs[:n])
+		}
 		if n == len(recs) {
 			break
 		}
@@ -304,10 +315,15 @@ func (f *tailer) deliverInOrder(ctx context.Context, recs []store.Record, from, 
 		// The size of the whole response is accounted for with the last part.
 		f.deliver(recs[:n], from, next, 0)
 		from, recs, physical = next, recs[n:], physical[n:]
-		f.order.read(f.lane, f.checkpoint.Offset, physical)
 	}
 	f.deliver(recs, from, to, bytes)
-	f.order.read(f.lane, f.checkpoint.Offset, nil)
+	f.notePending(nil, nil)
+}
+
+// notePending shows the topic's other tailers which records this one has read but not delivered.
+func (f *tailer) notePending(recs []store.Record, physical []int64) {
+	f.order.read(f.lane, f.checkpoint.Offset, physical)
+	f.across.advance(f, recs)
 }
 
 // readRecord converts m into a record for the sink. ok is false if m must not be delivered.

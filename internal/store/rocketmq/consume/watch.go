@@ -288,7 +288,7 @@ func (f *topicTail) addTailer(c *Consumer, q *cluster.Queue) *tailer {
 	if f.orders[q.Broker] == nil {
 		f.orders[q.Broker] = newOrdering(c, q.Spread)
 	}
-	tl := c.newTailer(c.logs.LogOf(q), f.since, f.orders[q.Broker])
+	tl := c.newTailer(c.logs.LogOf(q), f.since, f.orders[q.Broker], &f.across)
 	f.tailers[q.Key] = tl
 	return tl
 }

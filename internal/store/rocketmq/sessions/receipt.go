@@ -251,13 +251,14 @@ func (r *receipt) fail(err error, size int64) {
 func (r *receipt) Ended(at store.Position, err error, maybeStored bool) {
 	retain := r.retain
 	r.retain = nil
-	if retain == nil {
+	// An error is reported on this goroutine, before the publisher's next message can overtake.
+	if retain == nil || err != nil {
+		produce.ForgetRecord(retain)
 		r.finish(at, err, maybeStored)
 		return
 	}
-	appended := err == nil
-	retain.Write(at, err, maybeStored, func(err error) {
-		r.set.k.cluster.Tasks.Go(func() { r.finish(at, err, maybeStored || appended) })
+	retain.Write(at, nil, maybeStored, func(err error) {
+		r.set.k.cluster.Tasks.Go(func() { r.finish(at, err, true) })
 	})
 }
 

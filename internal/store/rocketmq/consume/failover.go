@@ -1,0 +1,137 @@
+package consume
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+)
+
+// Around a failover, the messages of one MQTT topic are in queues on different brokers. The
+// rendezvous hash selects the same queue of a broker regardless of which other brokers are
+// writable, so a message has exactly one alternative queue on each other broker. Before a tailer
+// delivers the message, it makes sure that no alternative queue has an older undelivered message of
+// that MQTT topic. It does not wait for a broker that is down.
+//
+// This can cost one request per message, so tailers do it only while a failover is recent, or while
+// they are so far behind that they may have missed one.
+
+// failoverOrder orders the messages of each MQTT topic across the brokers of one RocketMQ topic, by
+// their store times. The zero value is ready to use.
+type failoverOrder struct {
+	mu      sync.Mutex
+	queues  map[*cluster.Queue]*progress
+	changed chan struct{} // closed when a tailer advances; nil if no tailer is waiting
+}
+
+// progress is how far one tailer has come. failoverOrder.mu guards it.
+type progress struct {
+	q       *cluster.Queue
+	next    int64          // broker offset just after the last message read
+	time    int64          // store time of that message, or 0
+	pending []store.Record // read, but not delivered yet
+	waited  int            // steps for which a tailer has waited since this one last advanced
+	overdue chan<- struct{}
+}
+
+func (o *failoverOrder) join(l *lane) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.queues == nil {
+		o.queues = map[*cluster.Queue]*progress{}
+	}
+	o.queues[l.q] = &progress{q: l.q, overdue: l.overdue}
+}
+
+// advance records a tailer's checkpoint, and the records below it that it has yet to deliver.
+func (o *failoverOrder) advance(f *tailer, pending []store.Record) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	p := o.queues[f.q.Queue]
+	if p.next == f.checkpoint.Offset && len(p.pending) == len(pending) {
+		return
+	}
+	p.next, p.time, p.pending, p.waited = f.checkpoint.Offset, f.checkpoint.Time, pending, 0
+	if o.changed != nil {
+		close(o.changed)
+		o.changed = nil
+	}
+}
+
+// mayHaveFailedOver reports whether rec's MQTT topic may have recent messages on another broker.
+func (f *tailer) mayHaveFailedOver(rec *store.Record) bool {
+	failover, brokers := f.c.opts.QueueFailover, f.q.SiblingsByBroker()
+	return len(brokers) > 1 && (time.Since(f.q.LastSwitch()) < 3*failover || f.c.now()-rec.Order.Time > failover.Milliseconds()/2 ||
+		slices.ContainsFunc(brokers, func(qs []*cluster.Queue) bool { return qs[0].Broker.ReturnedWithin(3 * failover) }))
+}
+
+// await blocks until f may deliver at least the first of recs, and returns how many it may deliver.
+// If ctx is done, it allows all of them. Like ordering.await, it waits for at most orderSteps for a
+// tailer that does not advance.
+func (o *failoverOrder) await(ctx context.Context, f *tailer, recs []store.Record) int {
+	step := time.NewTicker(orderStep)
+	defer step.Stop()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for n := 0; n < len(recs) && ctx.Err() == nil; {
+		p, needsEnd := o.findOlderLocked(f, &recs[n])
+		switch {
+		case p == nil:
+			n++
+		case needsEnd:
+			o.mu.Unlock()
+			f.ends[p.q] = f.c.endOrZero(ctx, p.q)
+			o.mu.Lock()
+		case n > 0:
+			return n
+		default:
+			o.waitLocked(ctx, p, step.C)
+		}
+	}
+	return len(recs)
+}
+
+// findOlderLocked returns an alternative queue that may have an older message of rec's MQTT topic,
+// or nil. needsEnd is true if the end offset of that queue would settle the question.
+func (o *failoverOrder) findOlderLocked(f *tailer, rec *store.Record) (p *progress, needsEnd bool) {
+	for _, qs := range f.q.SiblingsByBroker() {
+		if b := qs[0].Broker; b == f.q.Broker || b.IsDown() {
+			continue
+		}
+		if p = o.queues[cluster.ChooseQueue(rec.Topic, qs)]; p == nil || p.waited >= orderSteps {
+			continue
+		}
+		for i := range p.pending {
+			if other := &p.pending[i]; other.Order.Time < rec.Order.Time && other.Topic == rec.Topic {
+				return p, false
+			}
+		}
+		if end, known := f.ends[p.q]; p.time < rec.Order.Time && (!known || p.next < end) {
+			return p, !known
+		}
+	}
+	return nil, false
+}
+
+// waitLocked releases o.mu until a tailer advances or a step has passed.
+func (o *failoverOrder) waitLocked(ctx context.Context, p *progress, step <-chan time.Time) {
+	if o.changed == nil {
+		o.changed = make(chan struct{})
+	}
+	changed, waited := o.changed, p.waited
+	o.mu.Unlock()
+	select {
+	case <-changed:
+		o.mu.Lock()
+	case <-ctx.Done():
+		o.mu.Lock()
+	case <-step:
+		urge(p.overdue)
+		if o.mu.Lock(); p.waited == waited { // concurrent waiters count a step only once
+			p.waited++
+		}
+	}
+}
