@@ -120,7 +120,7 @@ func rocketmqSessions() []family {
 		rocketmqCounter("session_records_appended_total", func(r *RocketMQ) int64 { return r.Sessions.Appended },
 			"Number of records that this node has appended to the session log."),
 		rocketmqCounter("session_changes_refused_total", func(r *RocketMQ) int64 { return r.Sessions.Refused },
-			"Number of session changes refused because too many were already waiting for brokers. "+
+			"Number of session changes refused because too many were already waiting for brokers, or because of their size. "+
 				"Check the brokers that host MQTT_SYS_SESSION."),
 		rocketmqCounter("wills_dropped_total", func(r *RocketMQ) int64 { return r.Sessions.WillsDropped },
 			"Number of will messages dropped because one client had more than 8 pending. "+

@@ -359,6 +359,9 @@ func (r reported) Appended(_ uint64, _ store.Position, err error) {
 		p.reportedMembers, p.report = p.report.Members, nil
 		p.reports++
 	}
+	if errors.Is(err, store.ErrTooLarge) {
+		g.withdrawReportLocked()
+	}
 	joins := p.joins
 	p.joins = nil
 	g.mu.Unlock()
@@ -373,6 +376,18 @@ func (r reported) Appended(_ uint64, _ store.Position, err error) {
 	if err == nil || errors.Is(err, store.ErrTakenOver) {
 		g.scheduleSync()
 	}
+}
+
+// withdrawReportLocked replaces a report that can never be stored with a later one, which lists
+// fewer messages once members have acknowledged them.
+func (g *Group) withdrawReportLocked() {
+	if r := g.part.report; r.Epoch == g.part.epoch {
+		for _, at := range r.Returned {
+			g.redispatchLocked(at)
+		}
+	}
+	g.part.report, g.dirty = nil, true
+	g.part.changed.Store(true) // take the units that it released again
 }
 
 // Await blocks until the store has recorded that this node has a member in the group. From then on

@@ -249,7 +249,8 @@ func (c *Changelog) acceptChange(ch *chain, it queuedChange, e *effects) error {
 	case ch.role == roleHandingOff:
 		c.advance(ch, e)
 		return fmt.Errorf("client %.200q: %w", ch.key, store.ErrTakenOver)
-	case c.pendingBytes+int64(len(it.body)) > c.opts.MaxPending:
+	// Without the end of its connection, a client would stay connected, and its will unpublished.
+	case (!ends || ch.role != roleOwner) && c.pendingBytes+int64(len(it.body)) > c.opts.MaxPending:
 		c.stats.Refused.Add(1)
 		c.advance(ch, e)
 		return fmt.Errorf("%d bytes of session changes are already pending: %w", c.pendingBytes, store.ErrUnavailable)
@@ -369,7 +370,7 @@ func (c *Changelog) finishHandoff(ch *chain, e *effects) {
 // sendChanges sends as many queued changes as fit into one record.
 func (c *Changelog) sendChanges(ch *chain, e *effects) {
 	n, size := 0, 0
-	for ; n < len(ch.queued) && (n == 0 || size+len(ch.queued[n].body) <= maxRecord); n++ {
+	for ; n < len(ch.queued) && (n == 0 || size+len(ch.queued[n].body) <= c.local[ch.q].batchBytes); n++ {
 		size += len(ch.queued[n].body) + 4
 	}
 	items := ch.queued[:n:n]

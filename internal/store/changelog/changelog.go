@@ -23,8 +23,8 @@ import (
 // Log is the shared log that all nodes read. It has a fixed number of queues, numbered from 0.
 type Log interface {
 	// Append writes record to queue q asynchronously, retrying until it succeeds or the log is
-	// closed. The record may be stored more than once. Append takes ownership of record. It must
-	// not block or call the Changelog.
+	// closed, unless it passes the record to Changelog.TooLarge. The record may be stored more than
+	// once. Append takes ownership of record. It must not block or call the Changelog.
 	Append(q int, record []byte)
 	// Unavailable returns the reason why queue q cannot be written at the moment, or nil if no
 	// problem is known. It must not block.
@@ -154,6 +154,7 @@ type localQueue struct {
 	readyAt        time.Time // when the ready field last became true
 	awaitsSnapshot bool      // the queue has been read to its end without a usable snapshot
 
+	batchBytes int          // size limit of a batch of changes and of a snapshot chunk; see TooLarge
 	sent       []sentRecord // chain records that may be in flight, in the order they were sent
 	checkpoint checkpointBuffer
 	retention  *view.RefreshCutoff // set by SetRetention; nil until then
@@ -200,6 +201,7 @@ func Open(o Options) (*Changelog, error) {
 	}
 	for q := range c.local {
 		c.renewIDLocked(q)
+		c.local[q].batchBytes = maxRecord
 	}
 	if err := c.openView(); err != nil {
 		return nil, err
@@ -233,7 +235,7 @@ type Stats struct {
 	// Fences counts the fence records that this node appended. Fenced counts how often other nodes
 	// fenced this node.
 	Fences, Fenced atomic.Int64
-	Refused        atomic.Int64 // changes refused because of Options.MaxPending
+	Refused        atomic.Int64 // changes refused because of Options.MaxPending or their size
 	// Forks counts the sessions and groups whose history differed between nodes, and for which this
 	// node discarded its own version.
 	Forks atomic.Int64

@@ -25,6 +25,7 @@ type world struct {
 	first int64 // first offset of the log; earlier records have been trimmed
 
 	legacy    bool // nodes opened from now on behave like version 04ad1fd
+	maxRecord int  // unless 0, the log refuses larger records
 	finalize  bool
 	snapshots SnapshotLimits
 }
@@ -39,6 +40,7 @@ type node struct {
 	delaying    bool            // its appends are delayed until release is called
 	delayed     []pendingAppend // the delayed appends
 	paused      bool            // settle and tick skip this node, so it reads nothing
+	oversized   []pendingAppend // refused appends, which the next read reports
 	unavailable error
 	taken       []string
 	closed      bool
@@ -127,6 +129,10 @@ func (n *node) Append(q int, record []byte) {
 	if n.legacy {
 		record = asLegacyRecord(record)
 	}
+	if n.w.maxRecord > 0 && len(record) > n.w.maxRecord {
+		n.oversized = append(n.oversized, pendingAppend{q, record})
+		return
+	}
 	if n.delaying {
 		n.delayed = append(n.delayed, pendingAppend{q, record})
 		return
@@ -153,7 +159,10 @@ func (n *node) release() {
 // read lets a node read every queue to its end, and reports whether there was anything to read.
 func (w *world) read(n *node) bool {
 	w.t.Helper()
-	more := false
+	more := len(n.oversized) > 0
+	for ; len(n.oversized) > 0; n.oversized = n.oversized[1:] {
+		check(w.t, n.c.TooLarge(n.oversized[0].q, n.oversized[0].record))
+	}
 	for q := range worldQueues {
 		next, _ := n.c.Next(q)
 		if next == int64(len(w.log[q])) {

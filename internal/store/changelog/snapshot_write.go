@@ -134,9 +134,10 @@ func (c *Changelog) maxRecordsLocked(q int) int64 {
 // previous one has been read back, which limits the rate and leaves room in the log for other
 // records.
 type snapshotWriter struct {
-	q       int
-	begin   attempt
-	lineage uint64
+	q          int
+	begin      attempt
+	lineage    uint64
+	chunkBytes int
 
 	// queue.readMu guards these fields.
 	sent       uint64 // number of records produced
@@ -160,12 +161,12 @@ func (c *Changelog) startWriterLocked(q int) error {
 	s := &qu.snapshots
 	s.closeWriter()
 	c.mu.Lock()
-	closed := c.closed
+	closed, chunkBytes := c.closed, min(c.opts.Snapshots.ChunkBytes, c.local[q].batchBytes)
 	c.mu.Unlock()
 	if closed || c.awaitsSyncedNodeLocked(q) {
 		return nil
 	}
-	w := &snapshotWriter{q: q, begin: s.attempt, lineage: s.lineage, view: c.db.NewSnapshot(), from: []byte{keyHead}}
+	w := &snapshotWriter{q: q, begin: s.attempt, lineage: s.lineage, chunkBytes: chunkBytes, view: c.db.NewSnapshot(), from: []byte{keyHead}}
 	if s.writer = w; s.status != synced {
 		w.lineage = s.attempt.lineage()
 	}
@@ -263,7 +264,7 @@ func (w *snapshotWriter) nextBody(c *Changelog, number uint64) ([]byte, error) {
 	if w.view == nil {
 		return nil, nil
 	}
-	size := c.opts.Snapshots.ChunkBytes
+	size := w.chunkBytes
 	if w.from != nil && len(w.pending) < size {
 		if err := w.addKeys(c, size); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,12 +22,13 @@ type Broker struct {
 	LogID  uint64                 // hash of Name; see store.Order
 	master atomic.Pointer[string] // host:port of the master; nil until a master is known
 	// whether the latest broker list includes this broker's master
-	Listed       atomic.Bool
-	everListed   atomic.Bool // whether any broker list has included this broker's master
-	failed       atomic.Bool // see HasFailed
-	unresponsive atomic.Bool // see IsUnresponsive
-	down         atomic.Bool // see IsDown
-	probing      atomic.Bool // whether probeUntilAnswered is running
+	Listed         atomic.Bool
+	everListed     atomic.Bool  // whether any broker list has included this broker's master
+	failed         atomic.Bool  // see HasFailed
+	unresponsive   atomic.Bool  // see IsUnresponsive
+	down           atomic.Bool  // see IsDown
+	maxMessageSize atomic.Int32 // the setting of that name; 0 if unknown
+	probing        atomic.Bool  // whether probeUntilAnswered is running
 
 	mu           sync.Mutex
 	probeBackoff time.Duration // current delay before the failed broker is probed
@@ -42,6 +44,13 @@ func (b *Broker) Addr() string {
 		return *p
 	}
 	return ""
+}
+
+// MaxMessageBytes returns a size above which the broker is certain to reject a message body. If its
+// settings cannot be read, that is the size of a frame, less room for the header.
+func (b *Broker) MaxMessageBytes() int {
+	const frame = 16<<20 - 64<<10
+	return int(min(cmp.Or(b.maxMessageSize.Load(), frame), frame))
 }
 
 // setMaster records the master's address. If the address changed, it ends the long polls at the old

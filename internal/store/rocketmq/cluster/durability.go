@@ -81,6 +81,8 @@ func (c *Cluster) CheckDurability(ctx context.Context) {
 		if err == nil || IsDenied(err) { // After any other error, keep the last known settings.
 			k = parseDurability(conf)
 			c.warnAboutRetention(b.Name, conf)
+			size, _ := strconv.ParseUint(conf["maxMessageSize"], 10, 31) // 0 if it is missing
+			b.maxMessageSize.Store(int32(size))
 		}
 		if k.setting == dledger5 && before != k {
 			c.Log.Warn("DLedger brokers on RocketMQ 5 can lose messages after a crash", "broker", b.Name, "hint", dledger5Hint)

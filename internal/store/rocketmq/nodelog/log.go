@@ -31,7 +31,7 @@ type Queue struct {
 	Writer *Writer
 }
 
-// Options configures a Log. All fields except Elapsed and ProgressInterval are required.
+// Options configures a Log. All fields except TooLarge, Elapsed and ProgressInterval are required.
 type Options struct {
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
@@ -50,6 +50,9 @@ type Options struct {
 	// Unwritable is called when q's broker stops accepting records. It is called once per outage,
 	// not once for each queue on that broker.
 	Unwritable func(q *cluster.Queue, err error)
+	// TooLarge is called, on its own goroutine, for a record that exceeds the broker's size limit.
+	// Such a record is not retried.
+	TooLarge func(q int, record []byte)
 	// Elapsed is the clock for Record.Deadline. If it is nil, records are retried for as long as
 	// the store is open.
 	Elapsed func() time.Duration
@@ -91,7 +94,7 @@ func New(o Options, names []cluster.QueueName) *Log {
 		}
 		q := &Queue{Log: o.Logs.LogOf(cq), Number: n}
 		q.Reader = &Reader{log: l, q: q, ready: make(chan struct{}), catchUpErr: errCatchingUp}
-		q.Writer = &Writer{log: l, q: q}
+		q.Writer = &Writer{log: l, q: q, bodyLimit: maxBody}
 		l.Queues = append(l.Queues, q)
 	}
 	return l

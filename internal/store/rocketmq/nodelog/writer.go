@@ -33,6 +33,7 @@ type Writer struct {
 	mu           sync.Mutex
 	waiting      []Record // records for the next messages
 	inFlight     bool     // whether a message is in flight or waiting to be resent
+	bodyLimit    int      // like maxBody, but lowered when the broker rejects a message for its size
 	closed       bool
 	idle         chan struct{} // if not nil, closed when there is nothing left to write
 	written      int64         // broker offset just after the last message that this node wrote
@@ -56,6 +57,10 @@ func (r *Record) finish(err error) {
 
 // Append queues a record for writing. It does not block.
 func (w *Writer) Append(r Record) {
+	if len(r.Data) > w.q.Broker.MaxMessageBytes() {
+		w.refuseTooLarge(r)
+		return
+	}
 	w.mu.Lock()
 	if w.closed {
 		w.mu.Unlock()
@@ -77,7 +82,7 @@ func (w *Writer) takeBatchLocked() []Record {
 		return nil
 	}
 	n, size := 0, 0
-	for ; n < len(w.waiting) && (n == 0 || size+len(w.waiting[n].Data) <= maxBody); n++ {
+	for ; n < len(w.waiting) && (n == 0 || size+len(w.waiting[n].Data) <= w.bodyLimit); n++ {
 		size += len(w.waiting[n].Data) + binary.MaxVarintLen32
 	}
 	batch := slices.Clone(w.waiting[:n])
@@ -141,12 +146,38 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 	w.log.cluster.Client.Send(addr, &remoting.SendRequest{
 		Topic: w.q.Name.Topic, QueueID: w.q.Name.ID, BrokerName: w.q.Name.Broker, Born: now, Properties: string(props), Body: body,
 	}, now.Add(produce.RequestTimeout), func(res remoting.SendResult, err error) {
-		if err != nil {
+		if err == nil {
+			w.handleSuccess(batch, res.QueueOffset)
+		} else if outcome, _ := cluster.OutcomeOf(err); outcome == remoting.TooLarge {
+			w.handleTooLarge(batch, len(body))
+		} else {
 			w.handleFailure(batch, wait, err)
-			return
 		}
-		w.handleSuccess(batch, res.QueueOffset)
 	})
+}
+
+// handleTooLarge repeats a batch in smaller messages, or refuses its only record. The broker is
+// healthy, so this is not a failure of the Writer.
+func (w *Writer) handleTooLarge(batch []Record, size int) {
+	w.mu.Lock()
+	if len(batch) > 1 {
+		w.bodyLimit, w.waiting = min(w.bodyLimit, size)/2, slices.Concat(batch, w.waiting)
+	}
+	next := w.endBatchLocked()
+	w.mu.Unlock()
+	if next != nil {
+		w.send(next, cluster.MinBackoff)
+	}
+	if len(batch) == 1 {
+		w.refuseTooLarge(batch[0])
+	}
+}
+
+func (w *Writer) refuseTooLarge(r Record) {
+	r.finish(fmt.Errorf("a record of %d bytes exceeds the maxMessageSize of broker %s: %w", len(r.Data), w.q.Name.Broker, store.ErrTooLarge))
+	if tooLarge := w.log.opts.TooLarge; tooLarge != nil {
+		w.log.cluster.Tasks.Go(func() { tooLarge(w.q.Number, r.Data) })
+	}
 }
 
 // handleSuccess completes a batch that was stored at the given broker offset.

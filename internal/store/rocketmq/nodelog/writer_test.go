@@ -136,3 +136,34 @@ func TestRecordFailsAtItsDeadline(t *testing.T) {
 		return err == nil
 	})
 }
+
+// A record above the broker's size limit is refused, and delays no other record. Records that are
+// only too large together are written separately.
+func TestOversizedRecordIsRefused(t *testing.T) {
+	p := testkit.StartPeer(t)
+	var open atomic.Bool
+	p.On(func(r *remotingtest.Request) bool {
+		switch {
+		case isWrite(r) && !open.Load():
+			r.Reply(2, "busy", nil, nil)
+		case isWrite(r) && len(r.Body) > 10:
+			r.Reply(13, testkit.TooLargeRemark, nil, nil)
+		default:
+			return false
+		}
+		return true
+	})
+	var refused atomic.Int64
+	w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) {}, TooLarge: func(int, []byte) { refused.Add(1) }}).Queues[0].Writer
+	for _, record := range []string{"first", "second", "much-too-large", strings.Repeat("x", 17<<20), "third", "fourth"} {
+		w.Append(Record{Data: []byte(record)})
+	}
+	open.Store(true)
+	if !w.Flush(testutil.Timeout) {
+		t.Fatal("the records were not written")
+	}
+	if got := stored(t, p); !slices.Equal(got, []string{"first", "second", "third", "fourth"}) {
+		t.Errorf("stored: %q", got)
+	}
+	testutil.Eventually(t, "both large records are refused", func() bool { return refused.Load() == 2 })
+}

@@ -2,6 +2,7 @@ package retain
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -59,7 +60,7 @@ func (l *Messages) Admit(m *store.Message, firstAttempt int64) (produce.Recorder
 		return nil, err
 	}
 	r := &pendingRecord{l: l, q: q, size: int64(retained.SizeOf(m))}
-	if limit := int64(l.opts.MaxMessageBytes) + codec.MaxProperties + produce.ResendOverhead; r.size > limit {
+	if limit := min(l.opts.MaxMessageBytes+codec.MaxProperties+produce.ResendOverhead, q.Broker.MaxMessageBytes()); r.size > int64(limit) {
 		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w",
 			m.Topic, r.size, limit, store.ErrTooLarge)
 	}
@@ -102,7 +103,7 @@ func (r *pendingRecord) Write(at store.Position, err error, maybeStored bool, do
 func (r *pendingRecord) record(at store.Position, due time.Duration, done func(error)) {
 	retained.SetPosition(r.rec, at)
 	r.q.Writer.Append(nodelog.Record{Data: r.rec, Deadline: due, Done: func(err error) {
-		if err != nil {
+		if err != nil && !errors.Is(err, store.ErrTooLarge) {
 			err = fmt.Errorf("%w: failed to record the message as retained: %w", store.ErrUnavailable, err)
 		}
 		r.recorded(err, done)

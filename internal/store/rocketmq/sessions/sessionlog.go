@@ -63,7 +63,7 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	l := &sessionLog{k: k, names: names, dir: filepath.Join(k.opts.Dir, nodelog.ViewDir("sessions", names)), failed: make(chan struct{})}
 	from := k.opts.NewLog(nodelog.Options{
 		Name: "the session log", Impact: "the sessions stored on it are unavailable", Fail: l.fail, Failed: l.failed,
-		Unwritable: l.warnUnwritable,
+		Unwritable: l.warnUnwritable, TooLarge: l.refuseRecord,
 	}, names)
 	l.queues = from.Queues
 	l.Changelog, err = changelog.Open(changelog.Options{
@@ -109,6 +109,12 @@ func (l *sessionLog) Begin(n int) error {
 // few records per client.
 func (l *sessionLog) Append(n int, record []byte) {
 	l.queues[n].Writer.Append(nodelog.Record{Data: record})
+}
+
+func (l *sessionLog) refuseRecord(n int, record []byte) {
+	if err := l.TooLarge(n, record); err != nil && !errors.Is(err, store.ErrClosed) {
+		l.fail(err)
+	}
 }
 
 // Unavailable implements changelog.Log.
