@@ -122,3 +122,31 @@ func leaveUnfinished(t *testing.T, s *testStore, at store.Position) {
 	s.SessionLog().ClaimWill("c", 7, changelog.Claim{}, changelog.Claim{At: at, Since: now}, a)
 	a.WaitAppended(3)
 }
+
+// Sessions that subscribed before their topic existed share one search per queue.
+func TestStartOfQueueIsSearchedOnce(t *testing.T) {
+	t.Parallel()
+	f := testkit.StartFakeCluster(t, 1, "t")
+	var requests atomic.Int64
+	f.Brokers[0].Hook = func(r *remotingtest.Request) bool {
+		if r.Fields["topic"] == "t" {
+			requests.Add(1)
+		}
+		return false
+	}
+	now := time.Now().UnixMilli()
+	f.Brokers[0].TruncateQueue(0, "message", 3, now)
+	s := startStore(t, f, Options{})
+	queues := s.queue(t, "t/a").Siblings()
+	for i := range 1000 {
+		if at, err := s.At(queues[i%len(queues)].Key, now-store.ClockSkew-int64(i)); at != 0 || err != nil {
+			t.Fatalf("offset %d, error %v", at, err)
+		}
+	}
+	if n := requests.Load(); n > 50 {
+		t.Errorf("1,000 searches took %d requests", n)
+	}
+	if at, err := s.At(queues[0].Key, now+1); at != 1 || err != nil {
+		t.Errorf("the second message is at offset %d, error %v", at, err)
+	}
+}

@@ -109,7 +109,7 @@ func (c *Consumer) At(key store.Queue, ms int64) (int64, error) {
 	if err := c.logs.EnsureCurrent(ctx, q); err != nil {
 		return 0, err
 	}
-	at, err := c.logs.FindByTime(ctx, q, ms)
+	at, err := c.logs.Locate(ctx, q, ms)
 	return q.Offsets.Logical(at), err
 }
 

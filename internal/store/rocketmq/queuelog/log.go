@@ -1,6 +1,8 @@
 package queuelog
 
 import (
+	"sync/atomic"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
@@ -11,6 +13,7 @@ type Log struct {
 	Offsets Offsets // mapping between broker offsets and logical offsets
 	resends resends // see late.go
 	ends    endQueries
+	start   atomic.Pointer[start] // nil until Locate needs it
 }
 
 // LogOf returns the Log of a queue.
