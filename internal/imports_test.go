@@ -163,6 +163,7 @@ func allowed() map[string][]string {
 		},
 
 		"internal/store/rocketmq": {
+			"internal/base/health",
 			"internal/base/pulse", "internal/base/throttle", "internal/protocol/remoting", "internal/protocol/remoting/message",
 			"internal/store", "internal/store/carrier", "internal/store/changelog", "internal/store/rocketmq/cluster",
 			"internal/store/rocketmq/codec", "internal/store/rocketmq/consume", "internal/store/rocketmq/java",

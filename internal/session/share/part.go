@@ -104,7 +104,8 @@ func (g *Group) syncShare() bool {
 	}
 	queues := g.opts.Store.Queues(g.sub.Filter)
 	g.mu.Lock()
-	if g.checkEpochLocked(); g.part.epoch != epoch || g.part.reports != made { // the result is stale
+	if g.checkEpochLocked(); g.part.epoch != epoch || g.part.reports != made {
+		// the result is stale
 		g.part.changed.Store(true)
 		g.mu.Unlock()
 		return g.syncShare()

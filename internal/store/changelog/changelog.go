@@ -154,7 +154,7 @@ type localQueue struct {
 	readyAt        time.Time // when the ready field last became true
 	awaitsSnapshot bool      // the queue has been read to its end without a usable snapshot
 
-	batchBytes int          // size limit of a batch of changes and of a snapshot chunk; see TooLarge
+	batchBytes int          // limits batches of changes and snapshot chunks; see TooLarge
 	sent       []sentRecord // chain records that may be in flight, in the order they were sent
 	checkpoint checkpointBuffer
 	retention  *view.RefreshCutoff // set by SetRetention; nil until then

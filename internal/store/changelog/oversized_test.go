@@ -44,8 +44,8 @@ func TestOversizedChangesFailAlone(t *testing.T) {
 		end.Cursor = append(end.Cursor, store.Position{Queue: 100 + q})
 	}
 	a.change(end).settled(w).mustFail(t, store.ErrTooLarge)
-	if s, err := a.c.Load("c"); err != nil || s.ExpiresAt == 0 || len(s.Subscriptions) != 20 {
-		t.Errorf("the session is not offline with all of its subscriptions (error %v)", err)
+	if s, err := a.c.Load("c"); err != nil || s.ConnectedElsewhere || len(s.Subscriptions) != 20 {
+		t.Errorf("the session was not released with all of its subscriptions (error %v)", err)
 	}
 }
 

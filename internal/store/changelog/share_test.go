@@ -287,7 +287,7 @@ func TestSharesFenced(t *testing.T) {
 	}
 }
 
-// A report from before a node's fence is not written again under the node's new ID.
+// A report from before a node's fence is not retried under the node's new ID.
 func TestReportEndsWithItsEpoch(t *testing.T) {
 	w := newWorld(t, 2)
 	a := w.sharers(t, 1, 1)[0]

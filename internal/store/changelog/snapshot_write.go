@@ -166,7 +166,9 @@ func (c *Changelog) startWriterLocked(q int) error {
 	if closed || c.awaitsSyncedNodeLocked(q) {
 		return nil
 	}
-	w := &snapshotWriter{q: q, begin: s.attempt, lineage: s.lineage, chunkBytes: chunkBytes, view: c.db.NewSnapshot(), from: []byte{keyHead}}
+	w := &snapshotWriter{
+		q: q, begin: s.attempt, lineage: s.lineage, chunkBytes: chunkBytes, view: c.db.NewSnapshot(), from: []byte{keyHead},
+	}
 	if s.writer = w; s.status != synced {
 		w.lineage = s.attempt.lineage()
 	}

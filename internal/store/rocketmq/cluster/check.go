@@ -148,12 +148,15 @@ func (c *checker) checkTopicTypes() {
 		if now.Sub(c.checked[topic]) < typeCheckInterval {
 			continue
 		}
-		if r := c.cluster.KnownTopic(topic); r != nil && r.IsPresent() {
-			if c.checkTopicType(topic, r.Queues()[0].Broker) {
-				c.checked[topic] = now
-			}
-			left--
+		r := c.cluster.KnownTopic(topic)
+		if r == nil || !r.IsPresent() {
+			c.cluster.opts.Problems.resolve(typeNotNormal, topic)
+			continue
 		}
+		if c.checkTopicType(topic, r.Queues()[0].Broker) {
+			c.checked[topic] = now
+		}
+		left--
 	}
 }
 

@@ -18,7 +18,7 @@ type host struct {
 	writePerm bool     // whether the last route that listed the broker had PermWrite
 	// When the routes stopped listing the broker or its master; zero while they list both.
 	droppedAt time.Time
-	pinned    bool // whether the host keeps its MQTT topics during an outage; see Options.NeverFailOver
+	pinned    bool // keeps its MQTT topics during an outage; see Options.NeverFailOver
 }
 
 // hostRank orders hosts by how suitable they are for publishing.

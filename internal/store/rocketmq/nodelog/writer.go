@@ -33,7 +33,7 @@ type Writer struct {
 	mu           sync.Mutex
 	waiting      []Record // records for the next messages
 	inFlight     bool     // whether a message is in flight or waiting to be resent
-	bodyLimit    int      // like maxBody, but lowered when the broker rejects a message for its size
+	bodyLimit    int      // maxBody, or less once a message was too large
 	closed       bool
 	idle         chan struct{} // if not nil, closed when there is nothing left to write
 	written      int64         // broker offset just after the last message that this node wrote
@@ -174,7 +174,7 @@ func (w *Writer) handleTooLarge(batch []Record, size int) {
 }
 
 func (w *Writer) refuseTooLarge(r Record) {
-	r.finish(fmt.Errorf("a record of %d bytes exceeds the maxMessageSize of broker %s: %w", len(r.Data), w.q.Name.Broker, store.ErrTooLarge))
+	r.finish(fmt.Errorf("a record of %d bytes exceeds maxMessageSize on broker %s: %w", len(r.Data), w.q.Name.Broker, store.ErrTooLarge))
 	if tooLarge := w.log.opts.TooLarge; tooLarge != nil {
 		w.log.cluster.Tasks.Go(func() { tooLarge(w.q.Number, r.Data) })
 	}
