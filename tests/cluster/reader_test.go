@@ -132,7 +132,7 @@ func (r *reader) record(s *stream, n int, p *mqtt.Publish) {
 	a := r.got[s]
 	a.times[n]++
 	switch {
-	case a.times[n] == 1 && n < a.last && r.ordered:
+	case a.times[n] == 1 && n < a.last && r.ordered && s.isOrdered(n):
 		r.noteFaultLocked("%s arrived after number %d", p.Payload, a.last)
 	case a.times[n] == 1:
 		a.last = max(a.last, n)
@@ -140,7 +140,8 @@ func (r *reader) record(s *stream, n int, p *mqtt.Publish) {
 		r.noteFaultLocked("%s arrived %d times at QoS 2, DUP %t", p.Payload, a.times[n], p.Dup)
 	default:
 		r.repeats++
-		if p.Dup {
+		// A node that takes over a part of a group cannot know which member had which message.
+		if p.Dup || strings.HasPrefix(r.filter, "$share/") {
 			return
 		}
 		if a.withoutDup[n]++; a.withoutDup[n] >= s.attempts(n) {

@@ -27,10 +27,11 @@ const (
 // unexpectedly, it reconnects to the next node that accepts it.
 type roamer struct {
 	*session
-	addrs  []string // addresses of the nodes
-	at     int      // index of the current node; guarded by session.mu
-	moves  chan moveRequest
-	stable bool // if set, an unexpected disconnect or a refused CONNECT fails the test
+	addrs   []string // addresses of the nodes
+	at      int      // index of the current node; guarded by session.mu
+	moves   chan moveRequest
+	stable  bool          // if set, an unexpected disconnect or a refused CONNECT fails the test
+	backoff time.Duration // pause after a failed CONNECT
 
 	// Guarded by session.mu.
 	refused   map[string]int // number of failed CONNECTs, by reason
@@ -104,6 +105,7 @@ func (r *roamer) connectAny(ctx context.Context, at int) (*link, error) {
 			return true
 		}
 		r.noteRefusal(err)
+		testutil.WaitUntil(time.Now().Add(r.backoff))
 		at++
 		return false
 	})

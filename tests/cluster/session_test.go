@@ -21,6 +21,8 @@ type session struct {
 
 	user, password string // empty for an anonymous client
 
+	nextWill func() mqtt.Will // returns the will for a CONNECT; nil for a client without one
+
 	mu               sync.Mutex // guards the fields below and the state of role
 	link             *link      // the current connection, or nil
 	conns            int
@@ -30,7 +32,7 @@ type session struct {
 	connectLatencies []time.Duration // from CONNECT to CONNACK, for accepted connections
 }
 
-// role is the behavior of a session, either reader or writer. Its methods are called with
+// role is the behavior of a session, such as reader or writer. Its methods are called with
 // session.mu held.
 type role interface {
 	resume(l *link) // called after CONNACK
@@ -104,10 +106,14 @@ func (s *session) connect(addr string) (*link, error) {
 }
 
 func (s *session) hello() *mqtt.Connect {
-	return &mqtt.Connect{
+	p := &mqtt.Connect{
 		Version: s.version, ClientID: []byte(s.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 65535,
 		HasUsername: s.user != "", Username: []byte(s.user), HasPassword: s.user != "", Password: []byte(s.password),
 	}
+	if s.nextWill != nil {
+		p.HasWill, p.Will = true, s.nextWill()
+	}
+	return p
 }
 
 // abandon makes the session ignore further packets on its current connection.

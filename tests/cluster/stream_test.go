@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,6 +16,7 @@ import (
 type stream struct {
 	topic, name string
 	qos         byte
+	retain      bool
 
 	mu       sync.Mutex
 	sent     []int // number of transmissions of each message
@@ -21,6 +24,8 @@ type stream struct {
 	numAcked int // number of acknowledged messages
 	refused  int
 	refusal  mqtt.ReasonCode // code of the last refusal
+	// Messages below this number may be overtaken, because they may be on a broker that was down.
+	orderedFrom int
 }
 
 // next allocates the sequence number of a new message.
@@ -61,6 +66,31 @@ func (s *stream) count() (begun, acked, refused int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.sent), s.numAcked, s.refused
+}
+
+// setOutage marks the start or the end of a broker's outage. Messages that are first sent after its
+// end must arrive in order.
+func (s *stream) setOutage(ongoing bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ongoing {
+		s.orderedFrom = math.MaxInt
+	} else {
+		s.orderedFrom = min(s.orderedFrom, len(s.sent))
+	}
+}
+
+func (s *stream) isOrdered(n int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return n >= s.orderedFrom
+}
+
+// isSuperseded reports whether a message after number n has been acknowledged.
+func (s *stream) isSuperseded(n int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.acked[n+1:], true)
 }
 
 // firstMissing returns the first acknowledged sequence number that is missing from the given map,

@@ -14,9 +14,10 @@ import (
 
 // workload is a set of readers and writers whose sessions move between nodes.
 type workload struct {
-	t      *testing.T
-	addrs  []string
-	stable bool
+	t       *testing.T
+	addrs   []string
+	stable  bool
+	backoff time.Duration // see roamer
 	// check the delivery order, which is guaranteed as long as no topic moves to another queue
 	ordered bool
 	readers []*reader
@@ -37,6 +38,7 @@ func newWorkload(t *testing.T, addrs []string) *workload {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	t.Cleanup(func() {
 		c.cancel()
+		c.stopPublishing()
 		c.roaming.Wait()
 	})
 	return c
@@ -90,7 +92,7 @@ func (c *workload) addWriter(w *writer, at int) {
 func (c *workload) connect(s *session, at int) *link {
 	c.t.Helper()
 	r := newRoamer(s, c.addrs, at%len(c.addrs))
-	r.stable = c.stable
+	r.stable, r.backoff = c.stable, c.backoff
 	c.roamers = append(c.roamers, r)
 	l, err := r.connectAny(c.ctx, at)
 	testutil.Must(c.t, err)
@@ -221,15 +223,17 @@ func (c *workload) nodeOf(s *session) int {
 	return -1
 }
 
+// stopPublishing stops the writers until publish is called again.
+func (c *workload) stopPublishing() {
+	close(c.stop)
+	c.writing.Wait()
+	c.stop = make(chan struct{})
+}
+
 // drain stops publishing, and waits until all messages are acknowledged and delivered.
 func (c *workload) drain() {
 	c.t.Helper()
-	select {
-	case <-c.stop:
-	default:
-		close(c.stop)
-	}
-	c.writing.Wait()
+	c.stopPublishing()
 	testutil.Eventually(c.t, "all publishes are acknowledged", func() bool {
 		return c.aborted() || !slices.ContainsFunc(c.writers, func(w *writer) bool { return !w.idle() })
 	}, c.state)

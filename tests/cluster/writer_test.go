@@ -79,7 +79,7 @@ func (w *writer) indexOf(id uint16) int {
 }
 
 func (w *writer) publishPacket(s *outgoing, dup bool) *mqtt.Publish {
-	return &mqtt.Publish{Dup: dup, QoS: w.qos, Topic: []byte(w.topic), PacketID: s.id, Payload: w.payload(s.n)}
+	return &mqtt.Publish{Dup: dup, QoS: w.qos, Retain: w.retain, Topic: []byte(w.topic), PacketID: s.id, Payload: w.payload(s.n)}
 }
 
 func (w *writer) resume(l *link) {

@@ -77,20 +77,16 @@ func (b *Broker) configure() {
 	}
 }
 
-// reduceIdleCPU lowers the CPU usage of an idle 5.x broker from 47% to 4% of one core during its
-// first seconds.
+// reduceIdleCPU lowers the CPU usage of an idle 5.x broker, which is otherwise 47% of one core
+// during its first seconds.
 //   - TransactionMetricsFlushService (5.4.0, 5.5.0) spins until the first
 //     transactionMetricFlushInterval has passed, which is 10 s by default. It writes a small file
 //     after each interval, so a very short interval is expensive too.
-//   - TimerFlushService (TimerMessageStore) compares all 37 MB of the timer wheel byte by byte,
-//     every second by default. Timers still work with a longer interval.
-//   - By default six threads each poll for expired timers 100 times per second. Two threads are
-//     enough.
+//   - The timer wheel compares its 37 MB byte by byte every second, and polls with six threads.
+//     rocketmqtt sends no timer messages.
 func (b *Broker) reduceIdleCPU() {
 	b.conf["transactionMetricFlushInterval"] = "250"
-	b.conf["timerFlushIntervalMs"] = "600000"
-	b.conf["timerPutMessageThreadNum"] = "1"
-	b.conf["timerGetMessageThreadNum"] = "1"
+	b.conf["timerWheelEnable"] = "false"
 }
 
 // Start is like Server.Start, but first removes empty consume queue files. A broker that is killed

@@ -12,8 +12,8 @@
 //	}
 //
 // A test that needs a different version or different settings, or that stops servers, gets its own
-// cluster from Start and belongs in "make test-long". Launch and Close are for programs other than
-// tests.
+// cluster from Start and normally belongs in "make test-long". Launch and Close are for programs
+// other than tests.
 //
 // The servers differ from a default installation in these ways:
 //   - TLS is off unless requested, because generating a certificate takes each server 1.5 s at
@@ -21,7 +21,7 @@
 //   - The JVM uses only the first JIT tier, skips bytecode verification, and uses the serial
 //     garbage collector.
 //   - Commit log files are 64 MB.
-//   - Background tasks that keep an idle 5.x broker busy run less often (Broker.reduceIdleCPU).
+//   - Timer messages are off, and an idle 5.x broker uses less CPU time (Broker.reduceIdleCPU).
 //   - A broker is asked to register at startup (Broker.register), and registers every 10 s.
 //
 // As a result, the servers are not representative of RocketMQ's performance unless

@@ -1,5 +1,3 @@
-//go:build long
-
 package rocketmqtest
 
 import (
@@ -9,8 +7,7 @@ import (
 )
 
 // Start starts a cluster for one test, and closes it when the test ends. The test must not be
-// parallel. Start exists only with the build tag "long", so "make test" cannot start a second
-// cluster.
+// parallel. A cluster is slow to start, so such a test normally has the build tag "long".
 func Start(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	Need(t, cmp.Or(o.Version, Default))

@@ -138,7 +138,14 @@ func (b *Broker) WSURL() string { return "ws://" + b.WS + "/mqtt" }
 // Start restarts the broker after Stop or Kill.
 func (b *Broker) Start() {
 	b.t.Helper()
-	cmd, err := b.command()
+	b.Launch()
+	b.AwaitReady()
+}
+
+// Launch is like Start, but does not wait until the broker is ready.
+func (b *Broker) Launch() {
+	b.t.Helper()
+	cmd, err := b.command("serve")
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -163,11 +170,12 @@ func (b *Broker) Start() {
 		close(r.exited)
 	}()
 	b.run.Store(r)
-	b.awaitReady(r)
 }
 
-func (b *Broker) awaitReady(r *run) {
+// AwaitReady waits until the broker accepts connections.
+func (b *Broker) AwaitReady() {
 	b.t.Helper()
+	r := b.run.Load()
 	deadline := time.After(startTimeout)
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

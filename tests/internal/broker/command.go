@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Settings returns the key=value settings for rocketmqtt. A later pair overrides an earlier one.
@@ -26,8 +28,21 @@ func (o Options) Settings() []string {
 	return append(set, o.Set...)
 }
 
-// command returns the command for one run of the broker.
-func (b *Broker) command() (*exec.Cmd, error) {
+// Diagnose runs a subcommand such as status or doctor with the broker's configuration, and returns
+// its output. These commands report problems with a non-zero exit status, so that is not a failure.
+func (b *Broker) Diagnose(subcommand string) string {
+	b.t.Helper()
+	cmd, err := b.command(subcommand)
+	testutil.Must(b.t, err)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		b.t.Fatal(err)
+	}
+	return string(out)
+}
+
+// command returns the command that runs mosquitto, or the given subcommand of rocketmqtt.
+func (b *Broker) command(subcommand string) (*exec.Cmd, error) {
 	if b.opts.Kind == Mosquitto {
 		return b.mosquitto()
 	}
@@ -45,7 +60,7 @@ func (b *Broker) command() (*exec.Cmd, error) {
 		_, exporter, _ = net.SplitHostPort(b.Exporter)
 	}
 	args := []string{
-		"serve", "--data-dir", b.opts.Dir, "--set", "mqttPort=" + tcp, "--set", "mqttWsPort=" + ws, "--set",
+		subcommand, "--data-dir", b.opts.Dir, "--set", "mqttPort=" + tcp, "--set", "mqttWsPort=" + ws, "--set",
 		"exporterPort=" + exporter, "--set", "consolePort=off",
 	}
 	for _, s := range b.opts.Settings() {
