@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -107,16 +108,26 @@ func (s *site) auditRetained(node *broker.Broker) (wrong []string) {
 // none of them does.
 func (s *site) awaitDiagnosis(b *rocketmqtest.Broker, named bool) {
 	s.t.Helper()
+	isProblem := func(line string) bool {
+		// Both commands also name healthy brokers when they describe durability.
+		return strings.Contains(line, b.Name) && !strings.HasPrefix(line, "ok") && !strings.Contains(line, "flushDiskType")
+	}
+	var all sync.WaitGroup // doctor can take seconds during an outage
 	for i, node := range s.nodes {
 		for command, evidence := range map[string]string{"status": "Health", "doctor": "the local broker is"} {
-			var out string
-			testutil.Eventually(s.t, fmt.Sprintf("%s on node %d names %s: %t", command, i, b.Name, named), func() bool {
-				out = node.Diagnose(command)
-				return strings.Contains(out, evidence) && named == slices.ContainsFunc(strings.Split(out, "\n"), func(line string) bool {
-					// Both commands also name healthy brokers when they describe durability.
-					return strings.Contains(line, b.Name) && !strings.HasPrefix(line, "ok") && !strings.Contains(line, "flushDiskType")
-				})
-			}, func() string { return out })
+			all.Go(func() {
+				for deadline := time.Now().Add(testutil.Timeout); ; testutil.WaitUntil(time.Now().Add(s.backoff)) {
+					out := node.Diagnose(command)
+					if strings.Contains(out, evidence) && slices.ContainsFunc(strings.Split(out, "\n"), isProblem) == named {
+						return
+					}
+					if time.Now().After(deadline) {
+						s.t.Errorf("%s on node %d should name %s: %t\n%s", command, i, b.Name, named, out)
+						return
+					}
+				}
+			})
 		}
 	}
+	all.Wait()
 }

@@ -25,6 +25,7 @@ func TestRecovery(t *testing.T) {
 		killed := time.Now()
 		testutil.Eventually(t, "clients are refused", func() bool { return s.countRefusals() > refusals })
 		s.awaitDiagnosis(b, true)
+		t.Logf("every node had named the broker after %.1f s", time.Since(killed).Seconds())
 		testutil.WaitUntil(killed.Add(2 * queueFailover))
 		testutil.Must(t, b.Start())
 	})

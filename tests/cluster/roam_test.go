@@ -31,7 +31,7 @@ type roamer struct {
 	at      int      // index of the current node; guarded by session.mu
 	moves   chan moveRequest
 	stable  bool          // if set, an unexpected disconnect or a refused CONNECT fails the test
-	backoff time.Duration // pause after a failed CONNECT
+	backoff time.Duration // pause after a failed CONNECT or a lost connection
 
 	// Guarded by session.mu.
 	refused   map[string]int // number of failed CONNECTs, by reason
@@ -65,6 +65,7 @@ func (r *roamer) roam(ctx context.Context, l *link) error {
 				r.noteFaultLocked("the connection ended: %v, DISCONNECT %+v", l.err, l.disconnect)
 				r.mu.Unlock()
 			}
+			testutil.WaitUntil(began.Add(r.backoff))
 			next, err := r.connectAny(ctx, r.node()+1)
 			if err != nil {
 				return err

@@ -41,7 +41,7 @@ func startSite(t *testing.T, devices int, set ...string) *site {
 	o.NoRace, o.Exporter = true, true
 	s.nodes = startNodes(t, 3, o)
 	s.workload = newWorkload(t, addresses(s.nodes))
-	s.backoff = 200 * time.Millisecond
+	s.backoff = 500 * time.Millisecond
 
 	var telemetry []*stream
 	for i := range devices {

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Settings returns the key=value settings for rocketmqtt. A later pair overrides an earlier one.
@@ -30,13 +28,17 @@ func (o Options) Settings() []string {
 
 // Diagnose runs a subcommand such as status or doctor with the broker's configuration, and returns
 // its output. These commands report problems with a non-zero exit status, so that is not a failure.
+// It may be called from any goroutine.
 func (b *Broker) Diagnose(subcommand string) string {
 	b.t.Helper()
 	cmd, err := b.command(subcommand)
-	testutil.Must(b.t, err)
+	if err != nil {
+		b.t.Error(err)
+		return ""
+	}
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
-		b.t.Fatal(err)
+		b.t.Error(err)
 	}
 	return string(out)
 }
