@@ -28,26 +28,25 @@ type Delays interface {
 	EachDelayed(q DelayedQuery, visit func(*Delayed) (more bool)) error
 	// CountDelayed returns the number of messages on all nodes, and the sum of their sizes.
 	CountDelayed() (messages, bytes int64)
-	// TakeEarliest returns the earliest due time of the messages that have been added to a lane
-	// since the previous call, or math.MaxInt64 if there are none.
-	TakeEarliest(lane int) int64
-	// OwnsLane reports whether this node should publish the messages of a lane. Two nodes may
-	// briefly own the same lane, which affects neither the order nor the number of publications.
-	OwnsLane(lane int) bool
+	// TakeEarliest returns the earliest due time of the messages that have been added since the
+	// previous call, or math.MaxInt64 if there are none.
+	TakeEarliest() int64
+	// OwnsPartition reports whether this node should publish partition n of the messages. Two nodes
+	// may briefly own the same one, which affects neither the order nor the number of publications.
+	OwnsPartition(n int) bool
 }
 
 // DelayedLanes is the number of lanes into which delayed messages are divided by their publisher.
 // A lane is part of the stored key, so the number cannot change.
 const DelayedLanes = 64
 
-// AllLanes is the DelayedQuery.Lane that selects every lane.
-const AllLanes = -1
-
 // DelayedQuery selects delayed messages.
 type DelayedQuery struct {
-	Lane  int
 	From  int64  // the earliest due time, in Unix milliseconds
 	After string // the key of the last message of the previous page; if set, it replaces From
+	// Partial accepts a result that may be incomplete, because part of the session log is being
+	// read. Otherwise such a query fails with ErrUnavailable.
+	Partial bool
 }
 
 // Delayed is a message that waits for its due time.

@@ -68,7 +68,7 @@ func parseDelayedID(id string) (key string, ok bool) {
 // or maxDelayedScanned is reached. next is the key to continue after, or empty at the end.
 func (a *Admin) scanDelayed(s DelayedSelector, after string, visit func(*store.Delayed) (more bool)) (next string, err error) {
 	scanned, more := 0, true
-	err = a.opts.Store.EachDelayed(store.DelayedQuery{Lane: store.AllLanes, After: after}, func(d *store.Delayed) bool {
+	err = a.opts.Store.EachDelayed(store.DelayedQuery{After: after}, func(d *store.Delayed) bool {
 		if scanned++; !more || scanned > maxDelayedScanned {
 			next = after
 			return false

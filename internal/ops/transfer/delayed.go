@@ -21,7 +21,7 @@ const aDelayed = "delayed message"
 
 // writeDelayed writes the pending delayed messages, in the order in which they are due.
 func (e *exporter) writeDelayed() error {
-	for q := (store.DelayedQuery{Lane: store.AllLanes}); ; {
+	for q := (store.DelayedQuery{}); ; {
 		var page []*store.Delayed
 		var size int64
 		err := e.Store.EachDelayed(q, func(d *store.Delayed) bool {

@@ -2,9 +2,10 @@
 // them to TOPIC when they are due. The store holds the messages (store.Delays), so the memory of
 // this package does not depend on their number.
 //
-// Messages are divided into lanes by their publisher. One goroutine on one node publishes the
-// messages of a lane, in the order of their due times. The store guarantees that each message is
-// published once even if two nodes try, so the choice of the node needs no agreement.
+// One goroutine publishes the messages in the order of their due times. RocketMQ keeps order only
+// within a topic, so a cluster divides the topics into partitions, each with one goroutine on one
+// node. The store guarantees that each message is published once even if two nodes try, so the
+// choice of the node needs no agreement.
 package delayed
 
 import (
@@ -59,12 +60,18 @@ type Scheduler struct {
 	mu      sync.Mutex
 	written sync.Cond // signaled when a write ends
 	writing Limits    // the messages that have been admitted and are not durable yet
+
+	addedMu sync.Mutex
+	added   []int64 // for each partition, the result of its next takeEarliest
 }
 
 // New returns a Scheduler. The caller has to call Run.
 func New(opts Options) *Scheduler {
 	s := &Scheduler{opts: opts}
 	s.written.L = &s.mu
+	if s.added = make([]int64, 1); opts.Store.Clustered() {
+		s.added = make([]int64, clusterPartitions)
+	}
 	s.sequence.Store(rand.Uint64() >> 1) // differs between nodes, and leaves room to count
 	return s
 }
@@ -183,7 +190,7 @@ func (s *Scheduler) Cancel(ctx context.Context, key string) (found, isDue bool, 
 	}
 	s.stats.Canceled.Add(1)
 	isDue = d.Due <= s.opts.Now().UnixMilli()
-	// If the removal fails, the owner of the lane repeats it when the message is due.
+	// If the removal fails, the owner of the partition repeats it when the message is due.
 	if d, _ := s.opts.Store.LoadDelayed(key); d != nil && !d.Awaited {
 		s.remove(ctx.Done(), []*store.Delayed{d})
 	}
@@ -209,13 +216,19 @@ func (r result) Appended(_ uint64, _ store.Position, err error) { r <- err }
 // await starts n writes in order, and waits for their results until the node stops or giveUp,
 // which may be nil, is closed.
 func (s *Scheduler) await(giveUp <-chan struct{}, n int, start func(i int, done store.Completion)) []error {
-	results, errs := make([]result, n), make([]error, n)
+	results := make([]result, n)
 	for i := range results {
 		results[i] = make(result, 1)
 		if !s.isStopped() {
 			start(i, results[i])
 		}
 	}
+	return s.collect(giveUp, results)
+}
+
+// collect waits for the results of writes, like await.
+func (s *Scheduler) collect(giveUp <-chan struct{}, results []result) []error {
+	errs := make([]error, len(results))
 	for i := range results {
 		select {
 		case errs[i] = <-results[i]:

@@ -171,7 +171,7 @@ func TestQoS2AfterAnInterruptedAttempt(t *testing.T) {
 	n.AwaitEnd("pub")
 	// Put the session back into the state before the last step.
 	var key string
-	testutil.Must(t, n.opts.Store.EachDelayed(store.DelayedQuery{Lane: store.AllLanes}, func(d *store.Delayed) bool {
+	testutil.Must(t, n.opts.Store.EachDelayed(store.DelayedQuery{}, func(d *store.Delayed) bool {
 		key = d.Key
 		return true
 	}))
@@ -195,14 +195,14 @@ type completion chan error
 
 func (c completion) Appended(_ uint64, _ store.Position, err error) { c <- err }
 
-// failingStore fails to publish one message while its flag is set. It claims to be clustered, since
-// only such a store can fail one message and accept the next.
+// failingStore fails to publish one message while its flag is set.
 type failingStore struct {
 	store.Store
-	fails *atomic.Bool
+	fails     *atomic.Bool
+	clustered bool
 }
 
-func (s failingStore) Clustered() bool { return true }
+func (s failingStore) Clustered() bool { return s.clustered }
 
 func (s failingStore) Append(m *store.Message, done store.Completion, token uint64) {
 	if m.Will && string(m.Payload) == "first" && s.fails.Load() {
@@ -216,10 +216,10 @@ func TestFailureHoldsOnlyItsTopic(t *testing.T) {
 	t.Parallel()
 	var fails atomic.Bool
 	fails.Store(true)
-	n := start(t, nil, func(o *session.Options) { o.Store = failingStore{o.Store, &fails} })
+	n := start(t, nil, func(o *session.Options) { o.Store = failingStore{o.Store, &fails, true} })
 	sub, pub := n.subscriber("t/#", 1), n.Connect("pub")
-	pub.Publish("$delayed/1000/t/a", "first", 1)
-	pub.Publish("$delayed/1000/t/a", "second", 1)
+	pub.Publish("$delayed/900/t/a", "first", 1)
+	n.Connect("another").Publish("$delayed/1000/t/a", "second", 1)
 	pub.Publish("$delayed/1000/t/b", "other", 1)
 	n.advance(1001 * time.Second)
 	sub.ReceiveMessage("t/b", "other", 1)
@@ -229,12 +229,53 @@ func TestFailureHoldsOnlyItsTopic(t *testing.T) {
 	sub.ReceiveMessage("t/a", "second", 1)
 }
 
-// idleOwnerStore assigns every lane to another node, which publishes nothing.
+func TestStandaloneKeepsTheOrderAfterARefusal(t *testing.T) {
+	t.Parallel()
+	var fails atomic.Bool
+	fails.Store(true)
+	n := start(t, nil, func(o *session.Options) { o.Store = failingStore{o.Store, &fails, false} })
+	sub := n.subscriber("t/#", 1)
+	n.Connect("one").Publish("$delayed/900/t/a", "first", 1)
+	n.Connect("another").Publish("$delayed/1000/t/b", "second", 1)
+	n.advance(1001 * time.Second)
+	testutil.Eventually(t, "the failure is logged", func() bool { return n.countLogged("will retry") > 0 })
+	fails.Store(false)
+	n.advance(time.Second)
+	sub.ReceiveMessage("t/a", "first", 1)
+	sub.ReceiveMessage("t/b", "second", 1)
+}
+
+func TestOverdueMessagesOfManyPublishersKeepTheirOrder(t *testing.T) {
+	test := func(nodes ...*node) {
+		const count = 16
+		sub := nodes[0].subscriber("t/#", 1)
+		for i := count - 1; i >= 0; i-- {
+			pub := nodes[i%len(nodes)].Connect(fmt.Sprint("pub", i))
+			pub.PublishRetained(fmt.Sprintf("$delayed/%d/t/a", 1000+100*i), strconv.Itoa(i), byte(1+i%2))
+		}
+		for _, n := range nodes {
+			n.awaitPending(count)
+		}
+		for _, n := range nodes {
+			n.advance(3000 * time.Second)
+		}
+		for i := range count {
+			sub.ReceiveMessage("t/a", strconv.Itoa(i), 1)
+		}
+		nodes[0].awaitPending(0)
+	}
+	t.Parallel()
+	test(start(t, nil))
+	cluster := newCluster(t)
+	test(start(t, cluster), start(t, cluster))
+}
+
+// idleOwnerStore assigns every partition to another node, which publishes nothing.
 type idleOwnerStore struct{ store.Store }
 
-func (idleOwnerStore) OwnsLane(int) bool { return false }
+func (idleOwnerStore) OwnsPartition(int) bool { return false }
 
-func TestStalledLaneIsTakenOver(t *testing.T) {
+func TestStalledPartitionIsTakenOver(t *testing.T) {
 	t.Parallel()
 	n := start(t, nil, func(o *session.Options) { o.Store = idleOwnerStore{o.Store} })
 	sub := n.subscriber("t/#", 1)
@@ -333,7 +374,7 @@ func TestNodesWithDifferentSettings(t *testing.T) {
 		c.MustSend(&mqtt.Disconnect{})
 	}
 	sub := off.subscriber("t/#", 1)
-	const count = 20 // enough for both nodes to own some
+	const count = 20
 	for i := range count {
 		on.Connect(fmt.Sprint("pub", i)).Publish("$delayed/1000/t/a", "due", 1)
 	}
@@ -382,7 +423,7 @@ func TestWillKeepsItsMeaning(t *testing.T) {
 			await("the other node sees the disconnect", func(s *store.Session) bool { return s.WillAt != 0 })
 			publishes.advance(1010 * time.Second)
 			await("the other node claims the will", func(s *store.Session) bool { return s.Will == nil })
-			accepts.advance(1010 * time.Second) // it may own the lane
+			accepts.advance(1010 * time.Second) // it may own the partition
 			sub.ReceiveMessage(want, "gone", 1)
 		})
 	}

@@ -55,15 +55,14 @@ func (c *Changelog) LoadDelayed(key string) (*store.Delayed, error) {
 	return d, c.checkReady(key)
 }
 
-// EachDelayed implements store.Delays. While a queue is being read, a query for all lanes fails,
-// because its result would be incomplete.
+// EachDelayed implements store.Delays.
 func (c *Changelog) EachDelayed(q store.DelayedQuery, visit func(*store.Delayed) bool) error {
 	done, err := c.keeper.Use()
 	if err != nil {
 		return err
 	}
 	defer done()
-	if q.Lane == store.AllLanes && !c.areAllReady() {
+	if !q.Partial && !c.areAllReady() {
 		return fmt.Errorf("%w: the session log is still being read", store.ErrUnavailable)
 	}
 	return view.EachDelayed(c.db, q, func(d *store.Delayed) error {
@@ -117,30 +116,30 @@ func (c *Changelog) resolveSpent(d *store.Delayed) error {
 func (c *Changelog) CountDelayed() (messages, bytes int64) { return c.tally.Delayed.Count() }
 
 // TakeEarliest implements store.Delays.
-func (c *Changelog) TakeEarliest(lane int) int64 { return c.tally.Delayed.TakeEarliest(lane) }
+func (c *Changelog) TakeEarliest() int64 { return c.tally.Delayed.TakeEarliest() }
 
-// OwnsLane implements store.Delays. A rendezvous hash chooses among the live nodes, except nodes of
-// version 04ad1fd. The node table of an unavailable queue is stale, so the first available queue
-// decides.
-func (c *Changelog) OwnsLane(lane int) bool {
+// OwnsPartition implements store.Delays. A rendezvous hash chooses among the live nodes, except
+// nodes of version 04ad1fd. The node table of an unavailable queue is stale, so the first available
+// queue decides.
+func (c *Changelog) OwnsPartition(n int) bool {
 	for q := range c.queues {
 		if c.whyUnavailable(q) != nil {
 			continue
 		}
-		if owns, serving := c.ownsLaneIn(q, "lane "+strconv.Itoa(lane)); serving {
+		if owns, serving := c.ownsPartitionIn(q, "lane "+strconv.Itoa(n)); serving {
 			return owns
 		}
 	}
 	return false
 }
 
-func (c *Changelog) ownsLaneIn(q int, lane string) (owns, serving bool) {
+func (c *Changelog) ownsPartitionIn(q int, name string) (owns, serving bool) {
 	qu := &c.queues[q]
 	qu.readMu.Lock()
 	defer qu.readMu.Unlock()
-	mine := rendezvousWeight(lane, c.nodeID(q))
+	mine := rendezvousWeight(name, c.nodeID(q))
 	for node, p := range qu.peers {
-		if !p.fenced && p.rules >= snapshotRules && rendezvousWeight(lane, node) > mine {
+		if !p.fenced && p.rules >= snapshotRules && rendezvousWeight(name, node) > mine {
 			return false, qu.serving
 		}
 	}

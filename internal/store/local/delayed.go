@@ -73,7 +73,7 @@ func (s *Store) EachDelayed(q store.DelayedQuery, visit func(*store.Delayed) boo
 func (s *Store) CountDelayed() (messages, bytes int64) { return s.view.tally.Delayed.Count() }
 
 // TakeEarliest implements store.Delays.
-func (s *Store) TakeEarliest(lane int) int64 { return s.view.tally.Delayed.TakeEarliest(lane) }
+func (s *Store) TakeEarliest() int64 { return s.view.tally.Delayed.TakeEarliest() }
 
-// OwnsLane returns true, because no other node shares the embedded store.
-func (s *Store) OwnsLane(int) bool { return true }
+// OwnsPartition returns true, because no other node shares the embedded store.
+func (s *Store) OwnsPartition(int) bool { return true }

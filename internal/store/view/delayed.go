@@ -91,9 +91,6 @@ func EachDelayed(r pebble.Reader, q store.DelayedQuery, f func(*store.Delayed) e
 		}
 	}()
 	for lane := range byte(store.DelayedLanes) {
-		if q.Lane != store.AllLanes && q.Lane != int(lane) {
-			continue
-		}
 		it, err := r.NewIter(&pebble.IterOptions{LowerBound: append(delayedPrefix(lane), first...), UpperBound: delayedPrefix(lane + 1)})
 		if err != nil {
 			return fmt.Errorf("list delayed messages: %w", err)
@@ -170,57 +167,57 @@ type DelayedTally struct {
 	messages, bytes atomic.Int64
 
 	mu       sync.Mutex
-	earliest map[int]int64 // by lane
+	earliest earliestDue
 }
 
 // delayedDelta is a transaction's effect on a DelayedTally.
 type delayedDelta struct {
 	messages, bytes int64
-	earliest        map[int]int64
+	earliest        earliestDue
 }
 
 func (d *delayedDelta) add(key string, n int64) {
-	lane, due, size := store.SplitDelayedKey(key)
+	_, due, size := store.SplitDelayedKey(key)
 	d.messages += n
 	d.bytes += n * size
 	if n > 0 {
-		noteDue(&d.earliest, lane, due)
+		d.earliest.note(due)
 	}
 }
 
-func noteDue(earliest *map[int]int64, lane int, due int64) {
-	if *earliest == nil {
-		*earliest = map[int]int64{}
-	}
-	if known, ok := (*earliest)[lane]; !ok || due < known {
-		(*earliest)[lane] = due
+// earliestDue is the earliest of a possibly empty set of due times.
+type earliestDue struct {
+	due int64
+	ok  bool
+}
+
+func (e *earliestDue) note(due int64) {
+	if !e.ok || due < e.due {
+		*e = earliestDue{due, true}
 	}
 }
 
 func (t *DelayedTally) add(d *delayedDelta) {
 	t.messages.Add(d.messages)
 	t.bytes.Add(d.bytes)
-	if d.earliest == nil {
+	if !d.earliest.ok {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for lane, due := range d.earliest {
-		noteDue(&t.earliest, lane, due)
-	}
+	t.earliest.note(d.earliest.due)
 }
 
 // Count implements store.Delays.CountDelayed.
 func (t *DelayedTally) Count() (messages, bytes int64) { return t.messages.Load(), t.bytes.Load() }
 
 // TakeEarliest implements store.Delays.TakeEarliest.
-func (t *DelayedTally) TakeEarliest(lane int) int64 {
+func (t *DelayedTally) TakeEarliest() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	due, ok := t.earliest[lane]
-	if !ok {
+	if !t.earliest.ok {
 		return math.MaxInt64
 	}
-	delete(t.earliest, lane)
-	return due
+	t.earliest.ok = false
+	return t.earliest.due
 }

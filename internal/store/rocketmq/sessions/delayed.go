@@ -156,7 +156,7 @@ func (k *Keeper) EachDelayed(q store.DelayedQuery, visit func(*store.Delayed) bo
 func (k *Keeper) CountDelayed() (messages, bytes int64) { return k.sessionLog.CountDelayed() }
 
 // TakeEarliest implements store.Delays.
-func (k *Keeper) TakeEarliest(lane int) int64 { return k.sessionLog.TakeEarliest(lane) }
+func (k *Keeper) TakeEarliest() int64 { return k.sessionLog.TakeEarliest() }
 
-// OwnsLane implements store.Delays.
-func (k *Keeper) OwnsLane(lane int) bool { return k.sessionLog.OwnsLane(lane) }
+// OwnsPartition implements store.Delays.
+func (k *Keeper) OwnsPartition(n int) bool { return k.sessionLog.OwnsPartition(n) }
