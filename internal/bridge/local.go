@@ -182,6 +182,13 @@ func (l *local) Full() bool {
 	return full
 }
 
+// Congested implements session.Conn.
+func (l *local) Congested() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.held > maxHeldBytes
+}
+
 // StopReading implements session.Conn.
 func (l *local) StopReading() { l.Close() }
 

@@ -24,6 +24,7 @@ func (*sink) StopReading()            {}
 func (*sink) ReadAhead()              {}
 func (*sink) Gone() bool              { return false }
 func (*sink) Waits()                  {}
+func (*sink) Congested() bool         { return false }
 func (*sink) Full() bool              { return false }
 func (*sink) Close()                  {}
 

@@ -18,6 +18,9 @@ type Conn interface {
 	// should be sent. Once Full has returned true, the server calls Client.Drained when the queue
 	// falls below the low-water mark. It makes that call once, on one of its own goroutines.
 	Full() bool
+	// Congested replaces Full for a QoS 0 message, which cannot wait. It is true only if the client
+	// does not keep up, and it causes no call to Client.Drained.
+	Congested() bool
 	// StopReading stops the handling of incoming packets, and causes Client.Closed to be called
 	// while packets can still be sent. It is idempotent. Close must be called afterwards.
 	StopReading()

@@ -87,7 +87,7 @@ func (out *sender) mergeMatchingLocked(rec *store.Record) (d delivery, ok bool) 
 
 // sendQoS0 sends a QoS 0 message, or drops it if the client cannot keep up.
 func (out *sender) sendQoS0(rec *store.Record, d *delivery) {
-	if out.conn.Full() || len(out.retained.overtaken) >= maxOvertaken {
+	if out.conn.Congested() || len(out.retained.overtaken) >= maxOvertaken {
 		out.env.stats.Dropped[DropFull].Add(1)
 		if out.env.opts.Tracer.Enabled() {
 			out.traceDeliveryLocked(rec, 0, trace.Dropped, "the client is reading too slowly, so the QoS 0 message was dropped")
@@ -306,7 +306,7 @@ func (out *sender) sendStatusLocked(s *subscription) {
 		if s.ID != 0 {
 			d.ids = []uint32{s.ID}
 		}
-		if out.conn.Full() {
+		if out.conn.Congested() {
 			out.env.stats.Dropped[DropFull].Add(1)
 		} else {
 			out.writeQoS0Locked(rec, &d)

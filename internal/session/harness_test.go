@@ -221,6 +221,8 @@ func (cl *client) take(b []byte) {
 func (cl *client) Full() bool { return cl.full.Load() }
 
 // StopReading implements Conn.
+func (cl *client) Congested() bool { return cl.full.Load() }
+
 func (cl *client) StopReading() { cl.stop.Do(func() { close(cl.unread) }) }
 
 // Waits implements Conn.

@@ -59,7 +59,7 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 	}
 	d := m.out.sharedDeliveryLocked(rec, s, group)
 	if d.qos == 0 {
-		if m.conn.Full() {
+		if rec.QoS > 0 && m.conn.Full() || rec.QoS == 0 && m.conn.Congested() {
 			return share.Full
 		}
 		m.out.sendQoS0(rec, &d)

@@ -60,6 +60,7 @@ type conn struct {
 	uncounted    uint64 // packets queued since the last write
 	writing      int    // bytes of out that a loop is currently writing
 	overflow     int    // bytes queued since the queue became full
+	burst        burst
 	writer       writerState
 	writable     bool // the socket has become writable since the last write began
 	wantsDrained bool // Full has returned true, so Drained must be called

@@ -63,3 +63,43 @@ func TestFullIgnoresWriteInProgress(t *testing.T) {
 		t.Error("the received bytes differ from those that were sent")
 	}
 }
+
+func TestQoS0Allowance(t *testing.T) {
+	large, small := frame(mqtt.PUBLISH, 0, make([]byte, 300_000)), frame(mqtt.PUBLISH, 0, make([]byte, 1000))
+	const high = 64 << 10
+	for name, tt := range map[string]struct {
+		first     []byte
+		blocked   bool
+		maxQueued int64
+		want      int // bytes that are admitted after the first packet
+	}{
+		"before any write":       {first: large, want: maxBurst},
+		"during a large message": {first: large, blocked: true, want: len(large)},
+		"slow client":            {first: small, blocked: true, want: high},
+		"low memory":             {first: large, maxQueued: 1 << 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			client, r := start(t, Options{HighWater: high, MaxQueued: tt.maxQueued}, nil).connect()
+			c := r.conn.(*conn)
+			for range 2 { // the allowance is renewed
+				testutil.Eventually(t, "the test has become the writer", func() bool {
+					c.mu.Lock()
+					defer c.mu.Unlock()
+					c.burst.blocked = tt.blocked
+					return c.wantWriterLocked()
+				})
+				c.SendPublish(tt.first, nil)
+				got := 0
+				for ; !c.Congested() && got < 2*maxBurst; got += len(small) {
+					c.SendPublish(small, nil)
+				}
+				if got < tt.want || got > tt.want+len(small) {
+					t.Errorf("%d bytes were admitted, want %d", got, tt.want)
+				}
+				c.startWriter()
+				_, err := io.CopyN(io.Discard, client, int64(len(tt.first)+got))
+				testutil.Must(t, err)
+			}
+		})
+	}
+}

@@ -53,7 +53,7 @@ func (c *conn) send(b, payload []byte) {
 		c.out.reference(pool, payload)
 	}
 	start := c.wantWriterLocked()
-	if !c.noteQueuedLocked(len(b) + len(payload)) {
+	if !c.noteQueuedLocked(b, len(b)+len(payload)) {
 		c.s.stats.slow.Add(1)
 		e := &mqtt.Error{
 			Reason:    "the client's output queue overflowed",
@@ -69,11 +69,16 @@ func (c *conn) send(b, payload []byte) {
 	}
 }
 
-// noteQueuedLocked accounts for n newly queued bytes. It returns false if the queue has exceeded
-// its hard cap.
-func (c *conn) noteQueuedLocked(n int) bool {
+// noteQueuedLocked accounts for a new packet of n bytes that begins with b. It returns false if the
+// queue has exceeded its hard cap.
+func (c *conn) noteQueuedLocked(b []byte, n int) bool {
 	o := &c.s.opts
+	c.burst.largest = max(c.burst.largest, int32(n))
 	if c.full.Load() {
+		if isQoS0Publish(b) && c.burst.used < maxBurst {
+			c.burst.used += int32(n)
+			return true
+		}
 		c.overflow += n
 		return c.overflow <= o.HardCap
 	}
@@ -167,7 +172,7 @@ func (c *conn) flush(op *writeOp) {
 	c.mu.Lock()
 	blocked := (socketFull || !c.sock.backlog.isEmpty()) && !c.writable && !c.dead
 	if blocked {
-		c.writer = writerBlocked
+		c.writer, c.burst.blocked = writerBlocked, true
 	}
 	c.mu.Unlock()
 	if !blocked {
@@ -202,6 +207,8 @@ func (c *conn) gatherOutput(op *writeOp) bool {
 	// A blocking write may never finish, so its bytes still count as queued.
 	if c.sock.isAttached() {
 		c.writing, c.writable = op.size(), false
+	} else {
+		c.burst.blocked = true
 	}
 	return true
 }
@@ -271,7 +278,10 @@ func (c *conn) completeWrite(n int, err error) bool {
 // noteRoomLocked resumes the session and the reader once the queue has drained to its low-water
 // mark.
 func (c *conn) noteRoomLocked() {
-	if !c.full.Load() || c.writeFailed || c.out.size > c.s.opts.LowWater {
+	if c.writeFailed || c.out.size > c.s.opts.LowWater {
+		return
+	}
+	if c.burst = (burst{}); !c.full.Load() {
 		return
 	}
 	c.full.Store(false)

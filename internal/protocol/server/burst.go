@@ -1,0 +1,42 @@
+package server
+
+import "github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+
+// A full queue does not prove that the client is slow. One large message fills it, and so does a
+// batch that arrives before the next write. QoS 1 and 2 messages then wait in the log, but QoS 0
+// messages would be lost, so they get an allowance. It is renewed only when the queue has drained,
+// which keeps a stream of them from starving the messages that wait.
+
+// maxBurst is the allowance in bytes while the socket has accepted everything.
+const maxBurst = 4 << 20
+
+// burst tracks the allowance of a connection since its queue last drained.
+type burst struct {
+	used    int32 // bytes of QoS 0 messages that were added to the full queue
+	largest int32 // size of the largest packet
+	blocked bool  // the socket did not accept a whole write, or the write may block
+}
+
+// Congested implements session.Conn.
+func (c *conn) Congested() bool {
+	if !c.full.Load() {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	allowance := maxBurst
+	switch o := &c.s.opts; {
+	// bursts must not use the memory that the other clients need
+	case c.writeFailed || c.s.outPool.held.Load() > o.MaxQueued/4:
+		allowance = 0
+	case c.burst.blocked: // even a fast client needs time for a large message
+		allowance = min(int(c.burst.largest), maxBurst)
+	}
+	return c.full.Load() && int(c.burst.used) >= allowance
+}
+
+// isQoS0Publish reports whether a packet that begins with b is a PUBLISH with QoS 0.
+func isQoS0Publish(b []byte) bool {
+	const qosBits = 0x06
+	return len(b) > 0 && mqtt.Type(b[0]>>4) == mqtt.PUBLISH && b[0]&qosBits == 0
+}
