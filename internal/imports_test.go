@@ -49,6 +49,7 @@ func allowed() map[string][]string {
 			"internal/session/share", "internal/store", "internal/store/backup", "internal/store/changelog",
 			"internal/store/local", "internal/store/retained", "internal/store/rocketmq", "internal/store/rocketmq/cluster",
 			"internal/store/rocketmq/java", "internal/store/rocketmq/registry", "internal/store/rocketmq/retain",
+			"internal/session/drop",
 		},
 
 		// ctl holds the commands that call the API. It takes only the result types from admin.
@@ -73,6 +74,7 @@ func allowed() map[string][]string {
 			"internal/ops/trace", "internal/ops/transfer", "internal/ops/transfer/exportfile", "internal/protocol/mqtt",
 			"internal/protocol/topic", "internal/session", "internal/session/router", "internal/store",
 			"internal/store/carrier",
+			"internal/session/drop",
 		},
 
 		// topictree observes the router.
@@ -82,6 +84,7 @@ func allowed() map[string][]string {
 			"internal/base/throttle", "internal/ops/transfer/exportfile", "internal/protocol/topic", "internal/session",
 			"internal/session/cursor", "internal/session/delayed", "internal/session/router", "internal/session/share",
 			"internal/store", "internal/store/carrier",
+			"internal/session/drop",
 		},
 		"internal/ops/transfer/dynsec": {"internal/access/auth", "internal/protocol/topic"},
 		"internal/ops/transfer/exportfile": {
@@ -96,6 +99,7 @@ func allowed() map[string][]string {
 			"internal/base/health", "internal/base/throttle", "internal/protocol/client", "internal/protocol/mqtt",
 			"internal/protocol/server", "internal/protocol/topic", "internal/protocol/wire", "internal/session",
 			"internal/store",
+			"internal/session/drop",
 		},
 
 		"internal/protocol/server": {
@@ -108,11 +112,13 @@ func allowed() map[string][]string {
 			"internal/session/cursor", "internal/session/delayed", "internal/session/inflight", "internal/session/limit",
 			"internal/session/pool", "internal/session/router", "internal/session/share", "internal/session/sys",
 			"internal/session/will", "internal/store", "internal/store/carrier",
+			"internal/session/drop",
 		},
 		// share sees clients through an interface, so it needs neither packets nor authentication.
 		"internal/session/share": {
 			"internal/base/throttle", "internal/protocol/topic", "internal/session/cursor", "internal/session/router",
 			"internal/store",
+			"internal/session/drop",
 		},
 		"internal/ops/trace": {"internal/protocol/httpclient", "internal/protocol/topic", "internal/store"},
 		// events publishes client events. session only calls a callback, and does not import it.
@@ -126,6 +132,7 @@ func allowed() map[string][]string {
 		// cursor tracks how far sessions and shared subscriptions have read, and reads the next
 		// page.
 		"internal/session/cursor": {"internal/store"},
+		"internal/session/drop":   {"internal/store"},
 		"internal/session/limit":  {"internal/protocol/mqtt"},
 		"internal/session/pool":   {"internal/base/cores"},
 		"internal/session/sys":    {"internal/store"},
@@ -307,6 +314,7 @@ func importersOf() map[string][]string {
 			"internal/store/backup", "internal/node",
 		},
 		"github.com/cespare/xxhash/v2": {
+			"internal/session/delayed", "internal/session/drop",
 			"internal/session/will", "internal/ops/transfer", "internal/ops/transfer/mosquittodb", "internal/store",
 			"internal/ops/trace", "internal/session", "internal/store/changelog", "internal/store/index",
 			"internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java",

@@ -134,17 +134,17 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	name, mapped := r.in.translate(source)
 	switch {
 	case truncated:
-		r.noteDrop(DropTooLarge, "in", source, "the packet exceeds maxPacketSizeInByte")
+		r.dropIncoming(DropTooLarge, source, "the packet exceeds maxPacketSizeInByte")
 		return false
 	case r.echoes.consume(source, p.Payload):
 		r.counters.echoes.Add(1)
 		return false
 	case !mapped:
-		r.noteDrop(DropUnmapped, "in", source, "no topic rule maps the message to a valid topic")
+		r.dropIncoming(DropUnmapped, source, "no topic rule maps the message to a valid topic")
 		return false
 	}
 	if fault := r.local.session.Admit(p, name); fault != nil {
-		r.noteDrop(DropRefused, "in", source, fault.Reason)
+		r.dropIncoming(DropRefused, source, fault.Reason)
 		return false
 	}
 	// If both sides have changed a retained message, ours is about to replace the remote broker's.
@@ -194,7 +194,7 @@ func (r *relay) stored(a *mqtt.Ack) {
 			in.held[a.PacketID] = true
 		}
 	case a.Code == mqtt.TopicNameInvalid:
-		r.noteDrop(DropRefused, "in", "", "the store cannot hold the message because of its topic or size")
+		r.dropIncoming(DropRefused, "", "the store cannot hold the message because of its topic or size")
 	case in.refusal == nil && r.remote != nil && r.setup.phase != phaseSettling:
 		// The connection stays open for a while, because sending the backlog may free up space.
 		in.refusal, in.refusedAt = &client.Refusal{What: "failed to store an incoming message", Code: a.Code}, time.Now()

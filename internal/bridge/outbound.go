@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 )
 
 // enqueue accepts a message from the session.
@@ -43,14 +44,25 @@ func (r *relay) dropUnkept() {
 	})
 }
 
+// countOutgoing records that m is not forwarded, for this bridge's metrics and in the node's
+// ledger.
+func (r *relay) countOutgoing(m *message, kind Drop) {
+	r.counters.dropped[kind].Add(1)
+	r.local.session.Drop(&m.Publish, [dropReasons]drop.Reason{
+		DropOffline: drop.BridgeOffline, DropExpired: drop.BridgeExpired, DropTooLarge: drop.BridgeTooLarge,
+		DropRefused: drop.BridgeRefused, DropUnmapped: drop.BridgeUnmapped,
+	}[kind])
+}
+
 func (r *relay) dropOffline(m *message) {
 	r.replay.missed = r.replay.missed || m.Retain
-	r.counters.dropped[DropOffline].Add(1)
+	r.countOutgoing(m, DropOffline)
 	r.complete(m)
 }
 
 func (r *relay) dropOutgoing(m *message, kind Drop, reason string) {
-	r.noteDrop(kind, "out", string(m.Topic), reason)
+	r.countOutgoing(m, kind)
+	r.logDrop("out", string(m.Topic), reason)
 	r.complete(m)
 }
 
@@ -86,7 +98,7 @@ func (r *relay) sendMessage(m *message) {
 		waited := uint32(r.active.Sub(m.arrived) / time.Second)
 		if waited > p.MessageExpiry && (m.QoS < 2 || !m.Dup) { // [MQTT-3.3.2-5] [MQTT-4.3.3-7]
 			r.suspect.interrupted()
-			r.counters.dropped[DropExpired].Add(1)
+			r.countOutgoing(m, DropExpired)
 			r.complete(m)
 			return
 		}
@@ -170,8 +182,8 @@ func (r *relay) blame(m *message, err error) (now bool, detailed error) {
 	if r.suspect.step != stepPipelined {
 		detailed = fmt.Errorf("%w after a message to %q", err, m.topic)
 	}
-	drop, now := r.suspect.refused(m, &r.outbox)
-	if drop {
+	convicted, now := r.suspect.refused(m, &r.outbox)
+	if convicted {
 		removeAt(&r.outbox.flight, r.outbox.inFlight(m.PacketID))
 		r.dropOutgoing(m, DropRefused, "the remote broker accepts other messages but not this one: "+err.Error())
 	}

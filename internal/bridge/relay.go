@@ -319,7 +319,7 @@ func (r *relay) stop() {
 	}
 	for _, m := range r.outbox.queued {
 		if m.QoS == 0 {
-			r.counters.dropped[DropOffline].Add(1)
+			r.countOutgoing(m, DropOffline)
 		}
 	}
 	r.counters.held.Store(0)

@@ -108,9 +108,14 @@ func (b *bridge) setState(state State, address Address, err error) {
 	}
 }
 
-// noteDrop counts and logs a message that is lost although both sides are reachable.
-func (b *bridge) noteDrop(kind Drop, direction, topic, reason string) {
+// dropIncoming counts and logs a message from the remote broker that is not published.
+func (b *bridge) dropIncoming(kind Drop, topic, reason string) {
 	b.counters.dropped[kind].Add(1)
+	b.logDrop("in", topic, reason)
+}
+
+// logDrop reports a message that is lost although both sides are reachable.
+func (b *bridge) logDrop(direction, topic, reason string) {
 	b.log.Warn("bridge dropped a message", "bridge", b.config.Name, "direction", direction, "topic", topic, "reason", reason)
 	b.mu.Lock()
 	defer b.mu.Unlock()

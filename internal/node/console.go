@@ -95,7 +95,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		o.PeerID = n.rocketmq.SessionLog().Self
 		o.ShareBans = n.rocketmq.ShareBans
 	}
-	o.Transfer = n.newTransfer(n.sessions.SharedGroups(), n.sessions.Reserve)
+	o.Transfer = n.newTransfer(n.sessions.SharedGroups())
 	c.admin = admin.New(o)
 	mux := http.NewServeMux()
 	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, c.history, n.log) }))

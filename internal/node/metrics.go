@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
@@ -116,13 +117,16 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 	fillTraffic(&s.In, &from.In)
 	fillTraffic(&s.Out, &from.Out)
 	s.Dropped = metrics.Drops{
-		Full:       from.Dropped[session.DropFull].Load(),
-		Expired:    from.Dropped[session.DropExpired].Load(),
-		TooLarge:   from.Dropped[session.DropLarge].Load(),
-		SharedGone: from.Dropped[session.DropShared].Load(),
+		Full:       from.Dropped.Count(drop.Full),
+		Expired:    from.Dropped.Count(drop.Expired),
+		TooLarge:   from.Dropped.Count(drop.TooLarge),
+		SharedGone: from.Dropped.Count(drop.SharedGone),
 
-		QueueLimit:  from.Dropped[session.DropQueueLimit].Load(),
-		NotRetained: from.Dropped[session.DropRetained].Load(),
+		QueueLimit:  from.Dropped.Count(drop.QueueLimit),
+		NotRetained: from.Dropped.Count(drop.NotRetained),
+		NoReader:    from.Dropped.Count(drop.NoReader),
+		Unprintable: from.Dropped.Count(drop.Unprintable),
+		Denied:      from.Dropped.Count(drop.Denied) + from.Dropped.Count(drop.DeniedByServer),
 	}
 	s.Rejected = metrics.Rejections{
 		Topic:    from.Rejected[session.RejectedTopic].Load(),
@@ -140,7 +144,7 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 		Stored: stored, Offline: max(stored-int64(now.Persistent), 0),
 		Connected: int64(now.Connected), Subscriptions: int64(now.Subscriptions), Shared: int64(now.Groups),
 		Sending: int64(now.Sending), Receiving: int64(now.Receiving), Behind: int64(now.Behind), FurthestBehind: now.MaxLag,
-		CatchUps: from.Lagging.Load(), MissedOffsets: from.MissedOffsets.Load(), BudgetWaits: from.BudgetWaits.Load(),
+		CatchUps: from.Lagging.Load(), MissedOffsets: from.Dropped.Count(drop.Deleted), BudgetWaits: from.BudgetWaits.Load(),
 	}
 }
 

@@ -114,7 +114,10 @@ func (n *Node) start(ctx context.Context) (err error) {
 	n.router = router.New()
 	n.attachTopicTree()
 	options := n.sessionOptions()
-	options.Auth = n.auth.all
+	options.Auth, options.Chains = n.auth.all, map[string]*auth.Chain{}
+	for listener, a := range n.auth.access {
+		options.Chains[listener] = a.chain
+	}
 	if err := n.watchACLs(&options); err != nil {
 		return err
 	}

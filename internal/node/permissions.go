@@ -94,7 +94,7 @@ func explainOn(cfg *config.Config, l *config.Listener, client, user, name string
 		}
 		name = inner
 	}
-	_, filter, _, err := topic.ParseFilter(name, cfg.Prefixes.Queue)
+	group, filter, _, err := topic.ParseFilter(name, cfg.Prefixes.Queue)
 	if err != nil || !topic.ValidFilter(filter) {
 		return nil, fmt.Errorf("%q is not a valid topic or topic filter", name)
 	}
@@ -116,7 +116,7 @@ func explainOn(cfg *config.Config, l *config.Listener, client, user, name string
 		}
 		return fmt.Sprintf("%-10s%s, because no rule matches", what, yes)
 	}
-	d, only := permissions.MaySubscribe(filter)
+	d, only := permissions.MaySubscribe(topic.JoinShare(group, filter))
 	lines := []string{answer("subscribe", d)}
 	if only != nil {
 		lines[0] += "; it receives only the topics that it may read"
@@ -133,13 +133,15 @@ func explainOn(cfg *config.Config, l *config.Listener, client, user, name string
 		lines = append(lines, answer("receive", permissions.MayRead(name)))
 	}
 	request := &auth.Request{ClientID: client, HasUsername: user != "", Username: user, Listener: l.Name}
-	return appendServerDecisions(cfg, request, filter, filterOnly, lines)
+	return appendServerDecisions(cfg, request, group, filter, filterOnly, lines)
 }
 
 // appendServerDecisions asks the server at httpAclUrl, if one is configured, and appends its
 // decisions to the given lines. If filterOnly is true, the filter is not a valid topic name, so the
 // permission to publish is not checked.
-func appendServerDecisions(cfg *config.Config, client *auth.Request, filter string, filterOnly bool, lines []string) ([]string, error) {
+func appendServerDecisions(
+	cfg *config.Config, client *auth.Request, group, filter string, filterOnly bool, lines []string,
+) ([]string, error) {
 	if cfg.HTTP.ACL.URL == "" {
 		return lines, nil
 	}
@@ -157,7 +159,7 @@ func appendServerDecisions(cfg *config.Config, client *auth.Request, filter stri
 			break
 		}
 		o, err := server.Authorize(context.Background(),
-			&auth.AuthzRequest{Client: client, Action: one.action, Delivery: delivery, Topic: filter})
+			&auth.AuthzRequest{Client: client, Action: one.action, Delivery: delivery, Topic: filter, Group: group})
 		decision := "no"
 		switch {
 		case err != nil:

@@ -22,12 +22,15 @@ const (
 	transferOpenTimeout = 2 * time.Minute
 )
 
-func (n *Node) newTransfer(groups *share.Groups, reserve func(client string) (release func())) *transfer.Transfer {
+func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 	c := n.cfg
 	o := transfer.Options{
-		Groups: groups, Reserve: reserve, Dir: filepath.Join(c.Store.DataDir, importsDir), Retain: c.Meta.Enabled, P2P: c.Topics.P2P,
+		Groups: groups, Dir: filepath.Join(c.Store.DataDir, importsDir), Retain: c.Meta.Enabled, P2P: c.Topics.P2P,
 		MaxSessions: int64(c.Sessions.MaxPersistent), MaxSubscriptions: c.Sessions.MaxSubscriptions,
 		MaxSessionExpiry: negativeIfNever(c.Sessions.MaxExpiry), MaxDelayed: delayedLimits(c),
+	}
+	if n.sessions != nil {
+		o.Reserve, o.Stored = n.sessions.Reserve, n.sessions.Stored
 	}
 	if n.rocketmq == nil {
 		o.Store, o.Now = n.embedded, n.embedded.Now
@@ -75,5 +78,5 @@ func WithTransfer(ctx context.Context, cfg *config.Config, log *slog.Logger, f f
 	if err != nil {
 		return err
 	}
-	return f(n.newTransfer(groups, nil))
+	return f(n.newTransfer(groups))
 }

@@ -12,10 +12,7 @@ import (
 // A client's permissions are built when it authenticates. Every PUBLISH is checked against them,
 // but read access is decided per subscription: Subscription.Only is nil if the client may read
 // every topic that matches the filter, so such deliveries need no check.
-//
-// Every message reaches a client through a subscription, in sender.merge, member.Offer or
-// retainedDelivery.sendRetainedLocked. The exception is a message that is resent from an earlier
-// connection, which sender.mayReceiveLocked checks.
+// rule.go applies these decisions to messages.
 
 // authorizer decides which topics a client may publish to and read. It applies the client's rules
 // first, and then asks the authorization server if there is one.
@@ -95,30 +92,17 @@ func (az *authorizer) setPermissionsLocked(next *acl.Permissions) {
 
 // limitToReadableLocked restricts s to the topics that the client may read.
 func (az *authorizer) limitToReadableLocked(s *subscription) {
-	may := az.perms.Load()
-	if s.p2p() {
-		s.Only = nil
-		for _, filter := range az.p2pFilters() {
-			if d, only := may.MaySubscribe(filter); !d.Allowed || only != nil {
-				s.Only = func(name string) bool { return may.MayRead(name).Allowed }
-			}
-		}
-		return
-	}
-	d, only := may.MaySubscribe(s.Filter)
-	if s.Only = only; !d.Allowed {
-		s.Only = func(string) bool { return false }
-	}
+	s.Only = s.readableBy(az.id, az.perms.Load())
 }
 
 // p2pFilters returns the filters that match the topics addressed to the client. See
 // topic.Addressee.
-func (az *authorizer) p2pFilters() []string {
-	return []string{"+/p2p/" + az.id + "/#", "/+/p2p/" + az.id + "/#"}
+func p2pFilters(client string) []string {
+	return []string{"+/p2p/" + client + "/#", "/+/p2p/" + client + "/#"}
 }
 
 // maySubscribe reports whether the rules let the client read at least one topic that matches
-// filter. It logs a denial.
+// filter, and join the group if filter has a $share prefix. It logs a denial.
 func (az *authorizer) maySubscribe(filter string) bool {
 	d, _ := az.perms.Load().WithDeniedFilters(nil, "").MaySubscribe(filter)
 	if !d.Allowed {

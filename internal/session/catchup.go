@@ -3,9 +3,9 @@ package session
 import (
 	"errors"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -105,9 +105,7 @@ func (b *backlog) readPage() (again bool) {
 	case pg == nil:
 		return true
 	case pg.Missed > 0:
-		b.env.stats.MissedOffsets.Add(pg.Missed)
-		b.env.log.Warn("messages expired from the log before the session read them", "client", b.id,
-			"offsets", pg.Missed, "hint", cursor.MissedHint)
+		b.dropDeleted(pg.From[0], pg.Missed)
 	}
 	return b.deliverPage(pg, index)
 }
@@ -172,9 +170,7 @@ func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 			return false
 		}
 		p.Next = rec.Offset + 1
-		if read == readAllowed {
-			b.deliverMissed(rec)
-		}
+		b.deliverMissed(rec, read)
 	}
 	for _, at := range pg.Next {
 		b.out.cursors.At(at.Queue).Next = at.Offset
@@ -184,33 +180,30 @@ func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 	return !b.out.cursors.Live()
 }
 
-func (b *backlog) deliverMissed(rec *store.Record) {
-	d, ok := b.out.mergeMatchingLocked(rec)
-	if !ok || d.qos == 0 { // QoS 0 messages are only delivered live
-		return
+// deliverMissed sends or drops a message from the log. read is the authorization server's answer.
+func (b *backlog) deliverMissed(rec *store.Record, read readState) {
+	switch d, result := b.out.mergeMatchingLocked(rec); {
+	case result == unwanted || !waitsInLog(rec.Position, d.qos, b.out.resumedQoS2):
+	case result == forbidden:
+		b.drop(rec, drop.Denied)
+	case read == readDenied:
+		b.drop(rec, drop.DeniedByServer)
+	case !b.countQueuedLocked(rec):
+		b.drop(rec, drop.QueueLimit)
+	default:
+		b.out.send(rec, &d)
 	}
-	if d.qos == 2 && b.out.qos2Started(rec.Position) {
-		return
-	}
-	if limit := b.env.opts.Limits.QueuedMessages; limit > 0 && cursor.Below(rec.Position, b.queuedBelow) && !b.out.isExpired(rec) {
-		if b.queued++; b.queued > limit {
-			b.dropQueuedLocked(rec, &d)
-			return
-		}
-	}
-	b.out.send(rec, &d)
 }
 
-// dropQueuedLocked drops a message because more than Limits.QueuedMessages arrived while the client
-// was offline.
-func (b *backlog) dropQueuedLocked(rec *store.Record, d *delivery) {
-	const reason = "too many messages were queued while the client was offline"
+// countQueuedLocked counts rec if it arrived while the client was offline, and reports whether it
+// is within Limits.QueuedMessages.
+func (b *backlog) countQueuedLocked(rec *store.Record) bool {
 	limit := b.env.opts.Limits.QueuedMessages
-	b.env.stats.Dropped[DropQueueLimit].Add(1)
-	if b.queued == limit+1 {
-		b.report(msgNotSent, &mqtt.Error{Reason: reason, LogFields: []any{"limit", limit, "key", "maxQueuedMessages"}})
+	if limit <= 0 || !cursor.Below(rec.Position, b.queuedBelow) || b.out.isExpired(rec) {
+		return true
 	}
-	if b.env.opts.Tracer.Enabled() {
-		b.traceDeliveryLocked(rec, d.qos, trace.Dropped, reason)
+	if b.queued++; b.queued == limit+1 {
+		b.report(msgNotSent, &mqtt.Error{Reason: drop.QueueLimit.String(), LogFields: []any{"limit", limit, "key", "maxQueuedMessages"}})
 	}
+	return b.queued <= limit
 }

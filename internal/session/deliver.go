@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -33,17 +34,18 @@ func (out *sender) deliver(rec *store.Record, subs []*router.Subscription) {
 	if out.hasEnded() {
 		return
 	}
-	d, ok := out.merge(rec, subs)
+	d, result := out.merge(rec, subs)
 	// while the session is being resumed, the router may know only some of its subscriptions
-	if ok && d.qos == 0 && rec.QoS > 0 && len(out.subs.byName) > 1 {
-		d, ok = out.mergeMatchingLocked(rec)
+	if result == selected && d.qos == 0 && rec.QoS > 0 && len(out.subs.byName) > 1 {
+		d, result = out.mergeMatchingLocked(rec)
 	}
 	switch {
-	case !ok:
+	case result == unwanted:
 		if out.env.opts.Tracer.Enabled() {
-			out.traceDeliveryLocked(rec, rec.QoS, trace.Excluded,
-				"excluded by No Local or permissions, or published before the subscription")
+			out.traceDeliveryLocked(rec, rec.QoS, trace.Excluded, "excluded by No Local, or published before the subscription")
 		}
+	case result == forbidden:
+		out.denyLiveLocked(rec, d.qos)
 	case d.qos > 0:
 		out.deliverLive(rec, &d)
 	case !out.holdLiveLocked(rec, &d, subs):
@@ -51,47 +53,51 @@ func (out *sender) deliver(rec *store.Record, subs []*router.Subscription) {
 	}
 }
 
-// merge combines the matching subscriptions into one delivery, with the highest QoS and all
-// subscription identifiers [MQTT-3.3.4-2] [MQTT-3.3.4-4]. ok is false if none of them accepts the
-// message.
-func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d delivery, ok bool) {
-	d.ids = out.ids[:0]
-	d.p2p = true
-	for _, s := range subs {
-		// [MQTT-3.8.3-3]
-		if s.Ended || !s.Wants(rec.Position) || s.NoLocal && rec.Origin == out.origin || s.Only != nil && !s.Only(rec.Topic) {
-			continue
+// denyLiveLocked drops a live message that the client may not read, unless catch-up decides about
+// it.
+func (out *sender) denyLiveLocked(rec *store.Record, qos byte) {
+	if p := out.cursors.Find(rec.Queue); qos > 0 && p != nil {
+		if !p.Live || rec.Offset < p.Next {
+			return
 		}
-		if rec.Retain && out.retained.wasSentEarlyLocked(s, rec.Position) {
-			continue
-		}
-		ok = true
-		d.p2p = d.p2p && s.Filter == store.P2P
-		d.qos = max(d.qos, min(s.QoS, rec.QoS)) // [MQTT-3.8.4-8]
-		d.retain = d.retain || s.RetainAsPublished && rec.Retain
-		if s.ID != 0 {
-			d.ids = append(d.ids, s.ID)
-		}
+		p.Next = rec.Offset + 1
 	}
+	out.drop(rec, drop.Denied)
+}
+
+// merge applies the rule to rec and the subscriptions that match it.
+func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d delivery, result selection) {
+	d.ids = out.ids[:0]
+	result = d.apply(rec, subs, out.origin, out.retained.sentEarly)
 	out.ids = d.ids
-	return d, ok
+	return d, result
 }
 
 // mergeMatchingLocked looks up all non-shared subscriptions that match rec and merges them.
-func (out *sender) mergeMatchingLocked(rec *store.Record) (d delivery, ok bool) {
+func (out *sender) mergeMatchingLocked(rec *store.Record) (d delivery, result selection) {
 	out.matched = out.subs.indexLocked(out.id).match(out.matched[:0], rec.Topic)
-	d, ok = out.merge(rec, out.matched)
+	d, result = out.merge(rec, out.matched)
 	clear(out.matched)
-	return d, ok
+	return d, result
+}
+
+// selectRetainedLocked applies the rule to a retained message for the new subscription s, and drops
+// the message if it is forbidden.
+func (out *sender) selectRetainedLocked(rec *store.Record, s *subscription) (d delivery, ok bool) {
+	// without a position, the message does not predate the subscription
+	d, result := out.merge(&store.Record{Position: noPosition, Topic: rec.Topic, QoS: rec.QoS, Origin: rec.Origin},
+		[]*router.Subscription{&s.Subscription})
+	if result == forbidden {
+		out.drop(rec, drop.Denied)
+	}
+	d.retained = true
+	return d, result == selected
 }
 
 // sendQoS0 sends a QoS 0 message, or drops it if the client cannot keep up.
 func (out *sender) sendQoS0(rec *store.Record, d *delivery) {
 	if out.conn.Congested() || len(out.retained.overtaken) >= maxOvertaken {
-		out.env.stats.Dropped[DropFull].Add(1)
-		if out.env.opts.Tracer.Enabled() {
-			out.traceDeliveryLocked(rec, 0, trace.Dropped, "the client is reading too slowly, so the QoS 0 message was dropped")
-		}
+		out.drop(rec, drop.Full)
 		return
 	}
 	out.retained.noteOvertakenLocked(rec)
@@ -134,6 +140,8 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	p.Next = rec.Offset + 1
 	if read == readAllowed {
 		out.send(rec, d)
+	} else {
+		out.drop(rec, drop.DeniedByServer)
 	}
 }
 
@@ -211,26 +219,29 @@ func (out *sender) dropIfExpired(rec *store.Record) bool {
 	if !out.isExpired(rec) {
 		return false
 	}
-	out.env.stats.Dropped[DropExpired].Add(1)
-	if out.env.opts.Tracer.Enabled() {
-		out.traceDeliveryLocked(rec, rec.QoS, trace.Dropped, "the message has expired")
-	}
+	out.drop(rec, drop.Expired)
 	return true
 }
 
-// fits reports whether the message is within the client's Maximum Packet Size. If not, it counts
-// and logs the message as dropped [MQTT-3.1.2-25].
+// fits reports whether the message is within the client's Maximum Packet Size, and drops it if not
+// [MQTT-3.1.2-25].
 func (out *sender) fits(rec *store.Record, d *delivery) bool {
-	if out.clientMaxPacket == 0 {
+	if out.clientMaxPacket == 0 || out.checkSize(rec, d) {
 		return true
 	}
+	out.drop(rec, drop.TooLarge)
+	return false
+}
+
+// checkSize reports whether the message is within the client's Maximum Packet Size, which must not
+// be 0. It logs a message that is not.
+func (out *sender) checkSize(rec *store.Record, d *delivery) bool {
 	o := out.header(rec, d, 1)
 	if o.Size() <= int(out.clientMaxPacket) {
 		return true
 	}
-	out.env.stats.Dropped[DropLarge].Add(1)
 	out.report(msgNotSent, &mqtt.Error{
-		Reason:    "the message exceeds the client's Maximum Packet Size",
+		Reason:    drop.TooLarge.String(),
 		LogFields: []any{"topic", rec.Topic, "size", o.Size(), "limit", out.clientMaxPacket},
 	})
 	return false
@@ -299,15 +310,16 @@ func (out *sender) sendStatusLocked(s *subscription) {
 	all := out.env.sys.All()
 	for i := range all {
 		rec := &all[i]
-		if !topic.Match(s.Filter, rec.Topic) || s.Only != nil && !s.Only(rec.Topic) {
+		if !topic.Match(s.Filter, rec.Topic) {
 			continue
 		}
-		d := delivery{retain: out.env.opts.Capabilities.Retain, retained: true}
-		if s.ID != 0 {
-			d.ids = []uint32{s.ID}
+		d, ok := out.selectRetainedLocked(rec, s)
+		if !ok {
+			continue
 		}
+		d.retain = out.env.opts.Capabilities.Retain
 		if out.conn.Congested() {
-			out.env.stats.Dropped[DropFull].Add(1)
+			out.drop(rec, drop.Full)
 		} else {
 			out.writeQoS0Locked(rec, &d)
 		}
@@ -321,11 +333,23 @@ func (out *sender) mayReceiveLocked(rec *store.Record, group string) bool {
 	if may == nil {
 		return true
 	}
-	if s := out.subs.byName[group]; s != nil {
-		return s.Only == nil || s.Only(rec.Topic)
+	allowed, matched := out.subs.mayReadLocked(out.id, rec.Topic, group)
+	return allowed || !matched && may.MayRead(rec.Topic).Allowed
+}
+
+// checkAssignedLocked is mayReceiveLocked for a message that this connection has not checked yet,
+// so it also consults the authorization server. why is the reason for readDenied.
+func (out *sender) checkAssignedLocked(rec *store.Record, group string, imported bool) (read readState, why drop.Reason) {
+	if !out.mayReceiveLocked(rec, group) {
+		return readDenied, drop.Denied
 	}
-	_, ok := out.mergeMatchingLocked(rec)
-	return ok || may.MayRead(rec.Topic).Allowed
+	if imported && out.authz.remote != nil {
+		// no answer about a subscription has ever covered this topic
+		if _, matched := out.subs.mayReadLocked(out.id, rec.Topic, group); !matched {
+			return out.authz.lookUpReadLocked(rec.Topic), drop.DeniedByServer
+		}
+	}
+	return out.authz.checkReadLocked(rec.Topic), drop.DeniedByServer
 }
 
 // isRevokedLocked reports whether the client has lost permission to read the message in b since the

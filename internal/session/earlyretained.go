@@ -33,8 +33,3 @@ func (rd *retainedDelivery) noteSentEarlyLocked(s *subscription, at store.Positi
 func (rd *retainedDelivery) pruneSentEarlyLocked() {
 	rd.sentEarly = slices.DeleteFunc(rd.sentEarly, func(a earlyRetained) bool { return a.at.Offset < rd.env.opts.Router.Done(a.at.Queue) })
 }
-
-// wasSentEarlyLocked reports whether the message at the given position was already sent for s.
-func (rd *retainedDelivery) wasSentEarlyLocked(s *router.Subscription, at store.Position) bool {
-	return slices.Contains(rd.sentEarly, earlyRetained{s, at})
-}

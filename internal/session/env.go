@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
@@ -52,10 +53,15 @@ func (e *env) applyRetainQuotaNow(msg *store.Message) error {
 	}
 	err := e.opts.Store.RoomToRetain(msg)
 	if err != nil {
-		e.stats.Dropped[DropRetained].Add(1)
-		msg.Retain = false
+		e.clearRetain(msg)
 	}
 	return err
+}
+
+// clearRetain clears the RETAIN flag of msg, which is a drop for all future subscribers.
+func (e *env) clearRetain(msg *store.Message) {
+	e.stats.Dropped.Drop("", &store.Record{Position: noPosition, Topic: msg.Topic, QoS: msg.QoS, Origin: msg.Origin}, drop.NotRetained)
+	msg.Retain = false
 }
 
 // append stores msg and waits until it is durable or the Manager is closed. If delay is set, its

@@ -3,7 +3,7 @@ package session
 import (
 	"errors"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
@@ -82,9 +82,7 @@ func (out *sender) readImported(b *importedBacklog) bool {
 		return out.importedFailed(err)
 	}
 	if missed > 0 {
-		out.env.stats.MissedOffsets.Add(missed)
-		out.env.log.Warn("messages expired from the log before the session read them", "client", out.id,
-			"offsets", missed, "hint", cursor.MissedHint)
+		out.dropDeleted(store.Position{Queue: b.Queue, Offset: b.pageEnds}, missed)
 	}
 	out.mu.Lock()
 	defer out.mu.Unlock()
@@ -102,7 +100,7 @@ func (out *sender) sendNextImported(b *importedBacklog) bool {
 		rec, err = carrier.Unwrap(out.env.opts.Store, &b.page[0])
 	}
 	if errors.Is(err, store.ErrExpired) {
-		out.env.stats.Dropped[DropExpired].Add(1)
+		out.env.stats.Dropped.DropUnread(out.id, b.page[0].Position, 1, drop.Expired)
 		skip = true
 	} else if err != nil {
 		return out.importedFailed(err)
@@ -121,11 +119,12 @@ func (out *sender) sendNextImported(b *importedBacklog) bool {
 // deliverImportedLocked sends rec, or drops it if the client must not receive it. It returns false
 // if the message has to wait.
 func (out *sender) deliverImportedLocked(rec *store.Record) bool {
-	if rec.QoS == 2 && out.qos2Started(rec.Position) || !out.authz.perms.Load().MayRead(rec.Topic).Allowed {
+	if rec.QoS == 2 && !waitsInLog(rec.Position, rec.QoS, out.resumedQoS2) {
 		return true
 	}
-	read := out.authz.checkReadLocked(rec.Topic)
+	read, why := out.checkAssignedLocked(rec, "", true)
 	if read == readDenied {
+		out.drop(rec, why)
 		return true
 	}
 	if read == readPending || !out.holdPayloadLocked(rec, false) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -45,7 +46,7 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 		return
 	}
 	if len(rd.replays) >= maxLateRetained {
-		rd.env.stats.Dropped[DropFull].Add(1)
+		rd.drop(rec, drop.Full)
 		return
 	}
 	if rd.overtaken == nil {

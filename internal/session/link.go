@@ -7,6 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 )
@@ -129,7 +130,7 @@ func (l *link) sendPacketLocked(p packet) {
 func (l *link) sendEncodedLocked(b []byte) {
 	l.keepScratch(b)
 	if l.tooLarge(b) {
-		l.env.stats.Dropped[DropLarge].Add(1)
+		l.env.stats.Dropped.DropUnread(l.id, noPosition, 1, drop.TooLarge)
 		return
 	}
 	l.conn.Send(b)

@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
@@ -50,7 +51,7 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 	switch {
 	case m.hasEnded() || s.Ended:
 		return share.Full
-	case s.Only != nil && !s.Only(rec.Topic):
+	case !s.MayRead(rec.Topic):
 		return share.Denied
 	}
 	read := m.out.authz.checkReadLocked(rec.Topic)
@@ -184,8 +185,8 @@ func (m *member) releaseShared(g *share.Group, ends bool) {
 		if e.Group != g.Name() {
 			continue
 		}
-		if ends {
-			m.env.stats.Dropped[DropShared].Add(1)
+		if ends && !e.Released { // after PUBREC, the member has the message
+			m.env.stats.Dropped.DropUnread(e.Group, e.At, 1, drop.SharedGone)
 		}
 		g.Acked(e.At)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -37,7 +38,7 @@ func TestMessageOutlivesRetention(t *testing.T) {
 	}
 	device.accept(device.wantPublish("cmd/device", "reboot", 1))
 	device.nothing()
-	if missed := b.m.stats.MissedOffsets.Load(); missed != 0 {
+	if missed := b.m.stats.Dropped.Count(drop.Deleted); missed != 0 {
 		t.Errorf("%d offsets are reported as missed", missed)
 	}
 }
@@ -59,7 +60,7 @@ func TestQueuedMessagesLimit(t *testing.T) {
 	for _, want := range []string{"0", "1", "2", "new"} {
 		device.accept(device.wantPublish("t", want, 1))
 	}
-	if n := b.m.stats.Dropped[DropQueueLimit].Load(); n != 5 {
+	if n := b.m.stats.Dropped.Count(drop.QueueLimit); n != 5 {
 		t.Errorf("%d messages are counted as dropped, want 5", n)
 	}
 }

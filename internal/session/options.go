@@ -37,6 +37,9 @@ type Options struct {
 	Rules *acl.Rules
 	// Listeners holds the settings of individual listeners, by Peer.Listener.
 	Listeners map[string]*Listener
+	// Chains holds the authentication methods of every listener, by Peer.Listener. They determine
+	// which permissions an offline session can have; see Stored. If nil, those are unknown.
+	Chains map[string]*auth.Chain
 	// DropDeniedWill accepts a client without its will if it may not publish to the will's topic.
 	// By default, the client is refused.
 	DropDeniedWill bool

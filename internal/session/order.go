@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -78,10 +79,14 @@ func (out *sender) countHeldLocked(size int) {
 }
 
 // releaseQoS0Locked releases the memory quota of a held QoS 0 message, and reports whether the
-// client may still read the message.
+// client may still read the message. If not, it drops the message.
 func (out *sender) releaseQoS0Locked(h *heldMessage) bool {
 	out.countHeldLocked(-heldSize(&h.rec))
-	return h.perms == out.authz.perms.Load() || out.mayReceiveLocked(&h.rec, h.group)
+	if h.perms == out.authz.perms.Load() || out.mayReceiveLocked(&h.rec, h.group) {
+		return true
+	}
+	out.drop(&h.rec, drop.Denied)
+	return false
 }
 
 // dropHeldLocked discards the held messages when the connection ends.
@@ -138,7 +143,7 @@ func (out *sender) writeInOrderLocked(rec *store.Record, d *delivery, id uint16)
 	}
 	h, ok := out.holdLocked(rec, d, id, t.begun)
 	if !ok {
-		out.env.stats.Dropped[DropFull].Add(1)
+		out.drop(rec, drop.Full)
 		return
 	}
 	t.held = append(t.held, h)
@@ -161,7 +166,7 @@ func (out *sender) holdLiveLocked(rec *store.Record, d *delivery, subs []*router
 		return true
 	}
 	if follows { // drop it rather than let it overtake a held QoS 0 message [MQTT-4.6.0-5]
-		out.env.stats.Dropped[DropFull].Add(1)
+		out.drop(rec, drop.Full)
 	}
 	return follows
 }
@@ -241,13 +246,17 @@ func (out *sender) sendCaughtUpHeldLocked() {
 // the message has to wait for the authorization server, it is queued.
 func (out *sender) passesReadCheckLocked(rec *store.Record, d *delivery) bool {
 	state, o := out.authz.checkReadLocked(rec.Topic), &out.ordering
-	if state == readDenied || state == readAllowed && len(o.unchecked) == 0 {
-		return state == readAllowed
+	if state == readDenied {
+		out.drop(rec, drop.DeniedByServer)
+		return false
+	}
+	if state == readAllowed && len(o.unchecked) == 0 {
+		return true
 	}
 	if h, ok := out.holdLocked(rec, d, 0, 0); ok {
 		o.unchecked = append(o.unchecked, h)
 	} else {
-		out.env.stats.Dropped[DropFull].Add(1)
+		out.drop(rec, drop.Full)
 	}
 	return false
 }
@@ -265,7 +274,11 @@ func (out *sender) sendCheckedLocked() {
 			}
 			break
 		}
-		if out.releaseQoS0Locked(h) && state == readAllowed {
+		switch {
+		case !out.releaseQoS0Locked(h):
+		case state == readDenied:
+			out.drop(&h.rec, drop.DeniedByServer)
+		default:
 			out.writeInOrderLocked(&h.rec, &h.delivery, 0)
 		}
 		*h, o.unchecked = heldMessage{}, o.unchecked[1:]

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -91,7 +92,7 @@ func TestHeldQoS0IsBounded(t *testing.T) {
 	for range 10 {
 		pub.send("t", string(make([]byte, maxHeldQoS0/8)), 0, retainedBirth)
 	}
-	if held, dropped := b.m.heldQoS0.Load(), b.m.stats.Dropped[DropFull].Load(); held > maxHeldQoS0 || dropped != 3 {
+	if held, dropped := b.m.heldQoS0.Load(), b.m.stats.Dropped.Count(drop.Full); held > maxHeldQoS0 || dropped != 3 {
 		t.Errorf("%d bytes are held and %d messages dropped, want 3 dropped", held, dropped)
 	}
 	sub.gone()

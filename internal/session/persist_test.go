@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -233,7 +234,7 @@ func TestResendExpired(t *testing.T) {
 	}
 	sub.accept(p)
 	sub.nothing()
-	if n := b.m.Stats().Dropped[DropExpired].Load(); n != 3 {
+	if n := b.m.Stats().Dropped.Count(drop.Expired); n != 3 {
 		t.Errorf("%d messages expired, want 3", n)
 	}
 }

@@ -30,8 +30,7 @@ func (e *env) newScheduler() *delayed.Scheduler {
 		},
 		CheckRetain: func(m *store.Message) {
 			if m.Retain && !e.opts.Capabilities.Retain { // it was enabled when the message arrived
-				e.stats.Dropped[DropRetained].Add(1)
-				m.Retain = false
+				e.clearRetain(m)
 			}
 			_ = e.applyRetainQuotaNow(m) // counted, and logged with the other drops
 		},

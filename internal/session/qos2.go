@@ -5,17 +5,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// qos2Started reports whether an earlier connection already started the QoS 2 delivery of the
-// message at p. See store.Session.Sent2.
-func (out *sender) qos2Started(p store.Position) bool {
-	for _, at := range out.resumedQoS2 {
-		if at.Queue == p.Queue {
-			return p.Offset <= at.Offset
-		}
-	}
-	return false
-}
-
 // recordAllQoS2 writes a Send2 change for every QoS 2 delivery that is waiting for one. Each
 // message is sent once its change is durable. It reports whether the connection is still open.
 func (out *sender) recordAllQoS2() bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
@@ -111,7 +112,7 @@ func (az *authorizer) authorizeSubscribe(subs []*subscription, codes []mqtt.Reas
 			subs[i], codes[i] = nil, mqtt.ImplementationSpecific
 		case refused[i]:
 			subs[i], codes[i] = nil, mqtt.NotAuthorized
-			az.reportUnreadable(s.Filter)
+			az.reportUnreadable(s.name())
 		}
 	}
 	if err == nil {
@@ -128,14 +129,15 @@ func (az *authorizer) reportUnreadable(filter string) {
 // requestFor returns the request that asks whether the client may receive messages on subscription
 // s. The request's topic is empty if the rules have already decided.
 func (az *authorizer) requestFor(s *subscription) auth.AuthzRequest {
-	filter := s.Filter
+	filter := s.name()
 	if s.p2p() {
-		filter = az.p2pFilters()[0]
+		filter = p2pFilters(az.id)[0]
 	}
 	if d, _ := az.perms.Load().WithDeniedFilters(nil, "").MaySubscribe(filter); d.FromAuth || !d.Allowed {
 		return auth.AuthzRequest{}
 	}
-	return auth.AuthzRequest{Action: acl.Read, Topic: filter, QoS: s.QoS}
+	group, filter, _, _ := topic.ParseShare(filter) // SUBSCRIBE has validated it
+	return auth.AuthzRequest{Action: acl.Read, Topic: filter, Group: group, QoS: s.QoS}
 }
 
 // askAll sends several requests concurrently, skipping those without a topic. The first error
@@ -176,12 +178,12 @@ func (az *authorizer) applyDecisions(asked []auth.AuthzRequest, refused []bool, 
 		now = slices.Clone(before)
 	}
 	for i := range asked {
-		about := []string{asked[i].Topic}
-		if both := az.p2pFilters(); about[0] == both[0] {
+		about := []string{topic.JoinShare(asked[i].Group, asked[i].Topic)}
+		if both := p2pFilters(az.id); about[0] == both[0] {
 			about = both
 		}
 		now = slices.DeleteFunc(now, func(filter string) bool { return slices.Contains(about, filter) })
-		if refused[i] && (complete || az.subs.hasFilterLocked(about[0])) {
+		if refused[i] && (complete || az.subs.byName[about[0]] != nil) {
 			now = append(now, about...)
 		}
 	}

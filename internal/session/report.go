@@ -5,6 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -63,6 +65,15 @@ func (l *link) report(msg string, e *mqtt.Error) {
 	if notify := l.env.opts.Report; notify != nil {
 		notify(&Report{What: reportKind(msg), Client: l.id, Principal: l.principal, Peer: l.peer, Error: e})
 	}
+}
+
+// drop records that the client does not get a message that matched it.
+func (l *link) drop(rec *store.Record, why drop.Reason) { l.env.stats.Dropped.Drop(l.id, rec, why) }
+
+// dropDeleted records that the store deleted n offsets before the session read them.
+func (l *link) dropDeleted(from store.Position, n int64) {
+	l.env.stats.Dropped.DropUnread(l.id, from, n, drop.Deleted)
+	l.env.log.Warn("messages expired from the log before the session read them", "client", l.id, "offsets", n, "hint", cursor.MissedHint)
 }
 
 func severity(e *mqtt.Error) slog.Level {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
@@ -82,8 +83,8 @@ func (out *sender) resendOne(e *inflight.Entry) bool {
 	switch {
 	case errors.Is(err, store.ErrExpired):
 		out.report(msgNotSent, &mqtt.Error{Reason: "the message was deleted from the store before the client acknowledged it"})
-		out.env.stats.MissedOffsets.Add(1)
-		out.abandon(e)
+		out.env.stats.Dropped.DropUnread(out.id, e.At, 1, drop.Deleted)
+		out.abandon(e, false)
 		return true
 	case errors.Is(err, store.ErrUnavailable):
 		out.mu.Lock()
@@ -94,22 +95,28 @@ func (out *sender) resendOne(e *inflight.Entry) bool {
 		return out.readFailed(e.At, err)
 	}
 	out.mu.Lock()
-	if !out.holdPayloadLocked(&rec, false) {
+	read, why := out.checkAssignedLocked(&rec, e.Group, imported)
+	if read == readPending || !out.holdPayloadLocked(&rec, false) {
+		out.waiting = true
 		out.resend = slices.Insert(out.resend, 0, *e)
 		out.mu.Unlock()
 		return false
 	}
-	may := out.mayReceiveLocked(&rec, e.Group)
+	// another member can get it, unless a QoS 2 delivery has started [MQTT-4.8.2-4]
+	requeue := read == readDenied && e.QoS == 1 && out.subs.byName[e.Group] != nil
+	if read == readDenied && !requeue {
+		out.drop(&rec, why)
+	}
 	d := out.redeliveryLocked(&rec, e, imported)
 	// a QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7]
-	ok := may && (e.QoS == 2 || !out.dropIfExpired(&rec)) && out.fits(&rec, &d)
+	ok := read == readAllowed && (e.QoS == 2 || !out.dropIfExpired(&rec)) && out.fits(&rec, &d)
 	if ok {
 		out.writeOrHoldLocked(&rec, &d, e.PacketID)
 	}
 	out.releasePayloadsLocked()
 	out.mu.Unlock()
 	if !ok {
-		out.abandon(e)
+		out.abandon(e, requeue)
 	}
 	return true
 }
@@ -197,14 +204,20 @@ func (out *sender) redeliveryLocked(rec *store.Record, e *inflight.Entry, import
 	return d
 }
 
-// abandon removes a delivery that can no longer be completed.
-func (out *sender) abandon(e *inflight.Entry) {
+// abandon removes a delivery that can no longer be completed. If requeue is set, its group gets the
+// message back.
+func (out *sender) abandon(e *inflight.Entry, requeue bool) {
 	out.mu.Lock()
 	_, was := out.window.Remove(e.PacketID)
 	out.writeHeldLocked(e.PacketID)
 	out.mu.Unlock()
 	if was && e.QoS == 2 {
 		out.env.opts.Store.Change(&store.Change{Kind: store.Done2, Client: out.id, Inflight: []store.Inflight{e.Inflight}}, nil, 0)
+	}
+	if was && requeue {
+		out.env.groups.Requeue(e.Group, []store.Position{e.At})
+	} else if was && e.Group != "" {
+		out.env.groups.Acked(e.Group, e.At)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -236,12 +237,10 @@ func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 				rd.out.waiting = true
 				return nil, false
 			}
-			if read == readAllowed {
-				// exceed the budget if necessary, because the page is already in memory
-				rd.out.holdPayloadLocked(&r.recs[0], true)
-				rd.sendRetainedLocked(r, &r.recs[0])
-				rd.out.releasePayloadsLocked()
-			}
+			// exceed the budget if necessary, because the page is already in memory
+			rd.out.holdPayloadLocked(&r.recs[0], true)
+			rd.sendRetainedLocked(r, &r.recs[0], read)
+			rd.out.releasePayloadsLocked()
 			r.recs = r.recs[1:]
 		}
 		if !r.sub.Ended {
@@ -261,27 +260,29 @@ func (rd *retainedDelivery) forgetReplayLocked(r *replay) {
 }
 
 // sendRetainedLocked sends one retained message according to the subscription's options
-// [MQTT-3.3.1-8], unless it has to be skipped.
-func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record) {
+// [MQTT-3.3.1-8], unless it has to be skipped. read is the authorization server's answer.
+func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record, read readState) {
 	s := r.sub
 	overtaken := rd.overtaken[rec.Topic] >= r.number
-	if overtaken || rd.arrivesViaLogLocked(r, rec) || s.NoLocal && rec.Origin == rd.origin || s.Only != nil && !s.Only(rec.Topic) {
+	if overtaken || rd.arrivesViaLogLocked(r, rec) || r.onlyQoS0 && min(s.QoS, rec.QoS) > 0 {
 		return
 	}
-	if r.onlyQoS0 && min(s.QoS, rec.QoS) > 0 {
+	d, ok := rd.out.selectRetainedLocked(rec, s)
+	if !ok {
+		return
+	}
+	if read == readDenied {
+		rd.drop(rec, drop.DeniedByServer)
 		return
 	}
 	// the message was retained while control characters were allowed
 	if !rd.env.printable(rec.Topic) {
 		rd.report(msgNotSent, &mqtt.Error{Reason: unprintable, LogFields: []any{"topic", rec.Topic, "key", "allowControlCharacters"}})
+		rd.drop(rec, drop.Unprintable)
 		return
 	}
 	rd.noteSentEarlyLocked(s, rec.Position)
-	d := delivery{qos: min(s.QoS, rec.QoS), retain: !r.late || s.RetainAsPublished, retained: true}
-	if s.ID != 0 {
-		rd.out.ids = append(rd.out.ids[:0], s.ID)
-		d.ids = rd.out.ids
-	}
+	d.retain = !r.late || s.RetainAsPublished
 	if d.qos > 0 {
 		rd.out.send(rec, &d)
 	} else if !rd.out.holdReplayedLocked(r, rec, &d) {

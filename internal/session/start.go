@@ -23,6 +23,7 @@ func New(opts Options) (*Manager, error) {
 	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1)}
 	m.opts, m.stop = opts, make(chan struct{})
 	m.connections.Address, m.connections.User, m.connections.MaxFailures = opts.Limits.Address, opts.Limits.User, opts.Limits.FailedLogins
+	m.stats.Dropped.Trace = m.traceDrop
 	m.policies = newPolicies(&opts)
 	m.log = throttle.New(opts.Log, 10*time.Second, opts.Now)
 	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]int64{}
@@ -39,7 +40,7 @@ func New(opts Options) (*Manager, error) {
 	m.admission = throttle.NewGate(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
 	opts.Store.Start(store.Events{
 		Records: opts.Router.Deliver, OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed,
-		RetainedLate: m.sendLateRetained, Readers: m.readers,
+		RetainedLate: m.sendLateRetained, Readers: m.readers, Narrow: m.narrow,
 	})
 	m.stopped.Go(m.tick)
 	m.stopped.Go(m.publishDelayed)
@@ -98,9 +99,7 @@ func (m *Manager) awaitClients(ctx context.Context) error {
 func (m *Manager) loadGroups() (err error) {
 	m.groups, err = share.Load(share.Options{
 		Store: unwrappingStore{m.opts.Store}, Router: m.opts.Router, Log: m.log, Task: m.work.Func,
-		Counters: share.Counters{
-			Lagging: &m.stats.Lagging, Full: &m.stats.Dropped[DropFull], Lost: &m.stats.MissedOffsets, Ended: &m.stats.Dropped[DropShared],
-		},
+		Lagging: &m.stats.Lagging, Dropped: &m.stats.Dropped,
 	})
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -19,13 +20,9 @@ type Stats struct {
 	Throttled atomic.Int64
 	Rejected  [rejections]atomic.Int64
 	Lagging   atomic.Int64 // times that a session or group fell back from live delivery to catch-up
-	Dropped   [dropReasons]atomic.Int64
+	Dropped   drop.Ledger
 
 	BudgetWaits atomic.Int64 // times that a session waited for Limits.CatchUpBytes
-
-	// MissedOffsets counts log offsets that were deleted before a session or group read them. They
-	// include messages on other topics, so this is not the number of lost messages.
-	MissedOffsets atomic.Int64
 
 	In, Out Traffic
 }
@@ -109,27 +106,4 @@ func rejection(err error) Rejection {
 		return RejectedTopic
 	}
 	return RejectedFailed
-}
-
-// DropReason classifies why a message was not delivered to a client.
-type DropReason int
-
-// The reasons for dropping a message.
-const (
-	DropFull    DropReason = iota // the client was too slow for a QoS 0 message
-	DropExpired                   // the message expired [MQTT-3.3.2-5]
-	// the message exceeds the client's Maximum Packet Size [MQTT-3.1.2-25]
-	DropLarge
-	// a session ended during a QoS 2 delivery from a shared subscription [MQTT-4.8.2-5]
-	DropShared
-	DropRetained   // the message was delivered, but not retained
-	DropQueueLimit // the backlog exceeded Limits.QueuedMessages
-	dropReasons
-)
-
-// String returns the name of the log field that counts this reason.
-func (r DropReason) String() string {
-	return [...]string{
-		"connection full", "expired", "too large for the client", "shared subscriber gone", "not retained", "maxQueuedMessages",
-	}[r]
 }

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -21,18 +23,32 @@ func (c *Client) appendReaders(all []store.Reader) []store.Reader {
 	if c.hasEnded() || c.out.cursors.Live() {
 		return all
 	}
-	var filters []string
+	readers := []store.Reader{{}} // the first is for the subscriptions without a condition
 	for _, s := range c.subs.byName {
-		if s.share == "" && s.QoS > 0 {
-			filters = append(filters, s.Filter)
+		if s.share != "" || s.QoS == 0 {
+			continue
+		}
+		if filters, wants := s.narrow(c.origin, c.authz.perms.Load()); wants == nil {
+			readers[0].Filters = append(readers[0].Filters, filters...)
+		} else {
+			readers = append(readers, store.Reader{Filters: filters, Wants: wants})
 		}
 	}
 	for _, p := range c.out.cursors {
-		if !p.Live {
-			all = append(all, store.Reader{Client: c.id, Filters: filters, From: store.Position{Queue: p.Queue, Offset: p.Next}})
+		for _, r := range readers {
+			if !p.Live {
+				r.Client, r.From = c.id, store.Position{Queue: p.Queue, Offset: p.Next}
+				all = append(all, r)
+			}
 		}
 	}
 	return all
+}
+
+// narrow is the store.Events.Narrow callback.
+func (m *Manager) narrow(s *store.Session, sub *store.Subscription) (filters []string, wants func(*store.Record) bool) {
+	anyOf := m.possiblePermissions(s)
+	return storedSubscription(s.Client, sub, anyOf).narrow(xxhash.Sum64String(s.Client), anyOf...)
 }
 
 // sendLateRetained is the store.Events.RetainedLate callback. It passes rec to each client with a

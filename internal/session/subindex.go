@@ -11,6 +11,7 @@ type subIndex struct {
 	few    []*router.Subscription
 	many   *topic.Trie[*router.Subscription] // nil if a linear scan of the few field is cheaper
 	p2p    *router.Subscription              // nil if the client has no p2p subscription
+	shared []*router.Subscription            // the match method ignores these
 	client string                            // the client ID
 }
 
@@ -23,6 +24,8 @@ func newSubIndex(client string, subs map[string]*subscription) *subIndex {
 			x.p2p = &s.Subscription
 		case s.share == "":
 			x.few = append(x.few, &s.Subscription)
+		default:
+			x.shared = append(x.shared, &s.Subscription)
 		}
 	}
 	if len(x.few) <= few {

@@ -67,7 +67,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	if shared && f.NoLocal { // [MQTT-3.8.3-4]
 		return nil, 0, &mqtt.Error{Code: mqtt.ProtocolError, Reason: "No Local on a shared subscription"}
 	}
-	if !c.authz.maySubscribe(inner) {
+	if !c.authz.maySubscribe(topic.JoinShare(group, inner)) {
 		return nil, mqtt.NotAuthorized, nil
 	}
 	s := &subscription{retainHandling: f.RetainHandling}
@@ -82,7 +82,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	}
 	s.ID = p.SubscriptionID
 	if shared {
-		s.share = "$share/" + group + "/" + inner
+		s.share = topic.JoinShare(group, inner)
 	} else {
 		s.Target = c
 	}

@@ -108,16 +108,6 @@ func (set *subscriptionSet) countFiltersLocked() int {
 	return n
 }
 
-// hasFilterLocked reports whether a subscription has this filter.
-func (set *subscriptionSet) hasFilterLocked(filter string) bool {
-	for _, s := range set.byName {
-		if s.Filter == filter {
-			return true
-		}
-	}
-	return false
-}
-
 // replay is the delivery of retained messages to a new subscription [MQTT-3.3.1-9]. The session's
 // task reads and sends them, subject to the same flow control as other messages.
 //

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -81,7 +82,7 @@ func (m *Manager) recordedClients(all []*Client) []*Client {
 // dropLog logs periodic summaries of dropped messages. One line per message would let clients fill
 // the disk.
 type dropLog struct {
-	logged [dropReasons]int64
+	logged [drop.Reasons]int64
 	last   time.Time
 }
 
@@ -92,9 +93,9 @@ func (d *dropLog) logDrops(m *Manager) {
 		return
 	}
 	var args []any
-	for r := range dropReasons {
-		if n := m.stats.Dropped[r].Load(); n != d.logged[r] {
-			args = append(args, slog.Int64(r.String(), n-d.logged[r]))
+	for r := range drop.Reasons {
+		if n := m.stats.Dropped.Count(r); n != d.logged[r] && r.LogField() != "" {
+			args = append(args, slog.Int64(r.LogField(), n-d.logged[r]))
 			d.logged[r] = n
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -98,4 +99,20 @@ func (l *link) traceFault(msg string, e *mqtt.Error) {
 	if f := l.env.opts.Tracer; f.Wants(name, l.id, l.origin) {
 		f.Record(trace.Step{Kind: trace.Refused, Client: l.id, Topic: name, Detail: msg + ": " + e.Reason, At: noPosition})
 	}
+}
+
+// traceDrop is the drop.Ledger.Trace callback.
+func (e *env) traceDrop(recipient string, rec store.Record, why drop.Reason) {
+	f := e.opts.Tracer
+	if !f.Enabled() || !f.Wants(rec.Topic, recipient, rec.Origin) && (rec.Topic != "" || !f.HasSteps(rec.Position)) {
+		return
+	}
+	kind := trace.Dropped
+	if why == drop.Denied || why == drop.DeniedByServer {
+		kind = trace.Excluded
+	}
+	f.Record(trace.Step{
+		Kind: kind, Client: recipient, Topic: rec.Topic, QoS: rec.QoS, Detail: why.String(), At: rec.Position,
+		Parent: traceParent(rec.Forward),
+	})
 }

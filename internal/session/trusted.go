@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -111,6 +112,17 @@ func (t *Trusted) Admit(p *mqtt.Publish, name string) *mqtt.Error {
 		return malformed
 	}
 	return t.m.checkTopic(p, name, "")
+}
+
+// Drop records that the bridge does not forward p, which this session has sent to it.
+func (t *Trusted) Drop(p *mqtt.Publish, why drop.Reason) {
+	rec := store.Record{Position: noPosition, Topic: string(p.Topic), QoS: p.QoS, Forward: p.Forward}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.out.window.Get(p.PacketID); e != nil && p.QoS > 0 {
+		rec.Position = e.At
+	}
+	t.drop(&rec, why)
 }
 
 // PublishState publishes a retained QoS 1 message as this session, and waits until it is durable.

@@ -225,10 +225,11 @@ type Group struct {
 // Reader describes the progress of a connected client or a shared subscription group in one queue.
 // The store uses it to find out which messages are still pending.
 type Reader struct {
-	Client  string     // empty for a shared subscription group
-	Filters []string   // topic filters without the $share prefix; may include P2P
-	From    Position   // the reader has processed all messages below this position
-	Pending []Position // messages below From that the reader still needs
+	Client  string             // empty for a shared subscription group
+	Filters []string           // topic filters without the $share prefix; may include P2P
+	From    Position           // the reader has processed all messages below this position
+	Pending []Position         // messages below From that the reader still needs
+	Wants   func(*Record) bool // may be nil; see Events.Narrow
 }
 
 // ChangeKind is the type of a Change.

@@ -269,6 +269,10 @@ type Events struct {
 	// space, so that it deletes only messages that no reader still needs. Readers must not call the
 	// store.
 	Readers func() []Reader
+	// Narrow tells the embedded store which messages a subscription that is not shared will get.
+	// They match one of the returned filters, and satisfy wants unless it is nil. wants uses only
+	// Record.Topic and Record.Origin. Neither function may call the store.
+	Narrow func(s *Session, sub *Subscription) (filters []string, wants func(*Record) bool)
 }
 
 // Store stores messages and sessions. Code that needs only one part should depend on the smaller

@@ -25,4 +25,7 @@ type Action uint8
 const (
 	Publish Action = 1 << iota
 	Read           // subscribe and receive
+	// Consume is for filters that begin with $share/. It allows joining such a group, and reading
+	// the topics through that group only.
+	Consume
 )

@@ -37,6 +37,8 @@ func Parse(name string, text []byte) (*Rules, error) {
 type parser struct {
 	rules *Rules
 	user  string // from the most recent "user" line
+	// an earlier line denies joining groups, so grants for $share/ are probably deliberate
+	closesGroups bool
 }
 
 // finish sorts deny rules first and builds the indexes. Within a user's section and within the
@@ -98,13 +100,19 @@ func (p *parser) rule(kind, rest, where string) error {
 		return fmt.Errorf("%.80q: want read, write, readwrite or deny (required if the filter contains spaces)", access)
 	case two:
 		e.Filter = strings.TrimLeft(filter, " ")
+	case e.Actions == Consume: // in mosquitto, this line names the topic "consume"
+		e.Actions = Publish | Read
 	case known:
 		return fmt.Errorf("missing topic filter after %s; if that is the topic name, write %s readwrite %s", access, kind, access)
 	}
 	if !topic.ValidFilter(e.Filter) {
 		return fmt.Errorf("%.80q: %w", e.Filter, errInvalidFilter)
 	}
+	if e.Actions == Consume && !e.isAboutGroups() {
+		return fmt.Errorf("%.80q: consume applies to shared subscriptions: want $share/GROUP/FILTER", e.Filter)
+	}
 	p.rules.count++
+	p.closesGroups = p.closesGroups || !e.Allow && e.isAboutGroups()
 	p.warn(where, e.Filter, p.suspectRule(kind, e))
 	if kind == "topic" {
 		s := p.rules.users[p.user]
@@ -131,6 +139,8 @@ func (e *Entry) setAccess(word string) bool {
 		e.Actions = Read
 	case "write":
 		e.Actions = Publish
+	case "consume":
+		e.Actions = Consume
 	case "readwrite":
 	case "deny":
 		e.Allow = false

@@ -22,6 +22,7 @@ type Permissions struct {
 	entries       []Entry
 	rules         *Rules // nil if there is no ACL file
 	section       *section
+	consumable    []rule   // grants that come last, and apply within one group; see maySubscribeShared
 	deniedFilters []string // see WithDeniedFilters
 	deniedBy      string   // the source to report for deniedFilters
 	unrestricted  bool     // there are no rules, so only deniedFilters restricts the client
@@ -111,10 +112,11 @@ func (p *Permissions) decide(a Action, name, filter string) Decision {
 	if r := p.section.find(a, name); r != nil {
 		return Decision{Allowed: r.Allow, Source: r.Source}
 	}
-	patterns := p.patterns()
-	for i := range patterns {
-		if r := &patterns[i]; r.Actions&a != 0 && r.matches(name, filter, p) {
-			return Decision{Allowed: r.Allow, Source: r.Source}
+	for _, list := range [...][]rule{p.patterns(), p.consumable} {
+		for i := range list {
+			if r := &list[i]; r.Actions&a != 0 && r.matches(name, filter, p) {
+				return Decision{Allowed: r.Allow, Source: r.Source}
+			}
 		}
 	}
 	return Decision{}
@@ -132,7 +134,7 @@ func (p *Permissions) patterns() []rule {
 // all iterates over the rules in order of precedence.
 func (p *Permissions) all() iter.Seq[*rule] {
 	return func(yield func(*rule) bool) {
-		lists := [][]rule{p.authRules, nil, p.patterns()}
+		lists := [][]rule{p.authRules, nil, p.patterns(), p.consumable}
 		if p.section != nil {
 			lists[1] = p.section.rules
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// MaySubscribe decides how much of a topic filter the client may read. The filter must not have a
-// $share prefix. There are three outcomes:
+// MaySubscribe decides how much of a topic filter the client may read. If the filter has a $share
+// prefix, the client must also be allowed to join the group. There are three outcomes:
 //   - d.Allowed is false and only is nil: the client may read none of the matching topics.
 //   - d.Allowed is true and only is nil: it may read all of them.
 //   - d.Allowed is true and only is not nil: each topic must be checked with only.
@@ -21,11 +21,37 @@ func (p *Permissions) MaySubscribe(filter string) (d Decision, only func(name st
 	case p.unrestricted:
 		return Decision{Allowed: true}, nil
 	}
+	if group, inner, shared, _ := topic.ParseShare(filter); shared {
+		return p.maySubscribeShared(group, inner)
+	}
+	return p.mayReadFilter(filter)
+}
+
+func (p *Permissions) mayReadFilter(filter string) (d Decision, only func(name string) bool) {
 	d, allTopics := p.coverage(filter)
 	if !d.Allowed || allTopics {
 		return d, nil
 	}
 	return d, func(name string) bool { return p.decide(Read, name, filter).Allowed }
+}
+
+// Narrow returns filters that together match every topic that the client may read through the given
+// filter, which has no $share prefix. They may also match topics that a rule denies.
+func (p *Permissions) Narrow(filter string) (filters []string) {
+	if p == nil || p.unrestricted {
+		return []string{filter}
+	}
+	levels := slices.Collect(topic.Levels(filter))
+	for r := range p.all() {
+		if !r.Allow || r.Actions&Read == 0 {
+			continue
+		}
+		common, some := topic.Overlap(p.expand(r, filter, levels), levels)
+		if narrow := strings.Join(common, "/"); some && narrow != "" {
+			filters = append(filters, narrow)
+		}
+	}
+	return filters
 }
 
 // coverage compares the given filter with the filter of each rule, in order of precedence.

@@ -25,6 +25,7 @@ type AuthzRequest struct {
 	// Delivery marks an acl.Read request for a single topic that a subscription has matched.
 	Delivery bool
 	Topic    string // a topic filter if Action is acl.Read
+	Group    string // the share name of a shared subscription, which is not part of Topic
 	QoS      byte
 	Retain   bool // the RETAIN flag of a publish
 }

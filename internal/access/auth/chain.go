@@ -72,6 +72,26 @@ func (c *Chain) Authenticate(r *Request) (Identity, Result) {
 	return Identity{Err: errors.New(strings.Join(errs, "; "))}, NotKnown
 }
 
+// MayAdmit reports whether a client could authenticate as the given principal, and whether it could
+// then have Identity.Rules. Both are true if that cannot be known without its credentials.
+func (c *Chain) MayAdmit(principal string) (admits, withRules bool) {
+	for _, l := range *c.methods.Load() {
+		switch m := l.Authenticator.(type) {
+		case *Anonymous:
+			admits = admits || principal == "" || m.TrustUsername
+		case *PasswordFile:
+			admits = admits || m.current.Load().users[principal] != nil
+		case *Signature:
+			admits = admits || principal == m.Username
+		case *Certificate:
+			admits = admits || principal != ""
+		default:
+			return true, true
+		}
+	}
+	return admits, false
+}
+
 // Begin implements Exchanger.
 func (c *Chain) Begin(method string, r *Request) Exchange {
 	for _, l := range *c.methods.Load() {

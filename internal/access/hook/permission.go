@@ -79,6 +79,7 @@ func (p *Permissions) Authorize(ctx context.Context, question *auth.AuthzRequest
 		v["acc"] = "1"
 	}
 	v["topic"], v["routing_key"] = question.Topic, toRoutingKey.Replace(question.Topic)
+	v["share_group"] = question.Group
 	v["qos"], v["retain"] = strconv.Itoa(int(question.QoS)), strconv.FormatBool(question.Retain)
 
 	a, err := p.ask(ctx, q)

@@ -20,7 +20,7 @@ func loginNames() []string {
 }
 
 func aclNames() []string {
-	return append(clientNames(), "action", "access", "acc", "permission", "topic", "routing_key", "qos", "retain")
+	return append(clientNames(), "action", "access", "acc", "permission", "topic", "routing_key", "qos", "retain", "share_group")
 }
 
 // clientValues returns the values for clientNames. ${mountpoint} is always empty, because this

@@ -57,9 +57,9 @@ func (a *Admin) Backlog(id string, limit int) (*Backlog, error) {
 	defer cancel()
 	c := backlogCount{
 		Backlog: Backlog{Exact: true, Bound: maxBacklogCount, Messages: []Seen{}},
-		store:   a.opts.Store, clock: a.storeClock(), limit: min(max(limit, 0), MaxPageSize), inflight: map[store.Position]bool{},
+		store:   a.opts.Store, clock: a.storeClock(), limit: min(max(limit, 0), MaxPageSize),
 	}
-	c.note(c.addInflight(ctx, stored.Inflight))
+	c.note(c.addInflight(ctx, missed))
 	if imported, ok := carrier.BacklogOf(stored); ok {
 		c.note(c.addImported(ctx, missed, imported))
 	}
@@ -94,12 +94,11 @@ func unshared(filter string) string {
 // backlogCount is the state of one call to Backlog.
 type backlogCount struct {
 	Backlog
-	store    store.Log
-	clock    storeClock
-	limit    int
-	inflight map[store.Position]bool
-	first    []logged // the oldest messages so far, at most limit
-	failed   bool
+	store  store.Log
+	clock  storeClock
+	limit  int
+	first  []logged // the oldest messages so far, at most limit
+	failed bool
 }
 
 // note records that part of the log could not be read, unless err is nil.
@@ -110,17 +109,16 @@ func (c *backlogCount) note(err error) {
 	}
 }
 
-func (c *backlogCount) addInflight(ctx context.Context, all []store.Inflight) error {
-	for _, in := range all {
+func (c *backlogCount) addInflight(ctx context.Context, missed *session.Missed) error {
+	for _, in := range missed.Inflight {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		// A delivery through a group or as a retained message does not replace the regular one.
-		c.inflight[in.At] = c.inflight[in.At] || in.Group == "" && !in.Retained
 		if in.Released {
 			continue
 		}
 		switch rec, _, err := carrier.Get(c.store, in.At); {
+		case err == nil && !missed.MayReceive(rec.Topic, in.Group):
 		case err == nil:
 			c.add(&rec, rec.Order.Time)
 			c.Unacknowledged = c.Count
@@ -143,14 +141,14 @@ func (c *backlogCount) addImported(ctx context.Context, missed *session.Missed, 
 			return cmp.Or(err, store.ErrUnavailable)
 		}
 		for i := 0; i < len(carriers) && ctx.Err() == nil; i++ {
-			if carrier.WasSent(&carriers[i]) || c.inflight[carriers[i].Position] {
+			if carrier.WasSent(&carriers[i]) {
 				continue
 			}
 			rec, err := carrier.Unwrap(c.store, &carriers[i])
 			if err != nil && !errors.Is(err, store.ErrExpired) {
 				return err
 			}
-			if err == nil && !c.hasExpired(&rec) && (rec.QoS < 2 || !missed.HasStartedQoS2(rec.Position)) {
+			if err == nil && !c.hasExpired(&rec) && missed.UnsentImported(&rec) {
 				c.add(&rec, 0)
 			}
 		}
@@ -193,7 +191,7 @@ func (c *backlogCount) addQueue(ctx context.Context, missed *session.Missed, i i
 			rec := &recs[j]
 			// keeps the order of the queue if its clock was set back
 			stored = max(stored, rec.Order.Time)
-			if !c.hasExpired(rec) && !c.inflight[rec.Position] && missed.Includes(rec) {
+			if _, _, ok := missed.Unsent(rec); ok && !c.hasExpired(rec) {
 				c.add(rec, stored)
 				added++
 			}

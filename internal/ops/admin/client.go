@@ -82,7 +82,7 @@ func (a *Admin) Client(id string) (*Client, error) {
 	}
 	one := &Client{ID: id, State: Offline, Filters: []Filter{}}
 	if stored != nil {
-		one.fillFromSession(stored)
+		one.fillFromSession(a.opts.Sessions.Stored(stored))
 	}
 	if c := a.opts.Sessions.Client(id); c != nil {
 		if s, is := c.State(); is {
@@ -122,7 +122,7 @@ func errClientNotFound(id string) *Error {
 }
 
 // fillFromSession fills in c from its stored session.
-func (c *Client) fillFromSession(s *store.Session) {
+func (c *Client) fillFromSession(s *session.Stored) {
 	c.User = userOf(s.Principal)
 	if s.ConnectedElsewhere {
 		c.State = Elsewhere
@@ -134,8 +134,8 @@ func (c *Client) fillFromSession(s *store.Session) {
 	if s.Expiry == 0 { // the store only holds the client's will
 		c.Session = nil
 	}
-	for _, sub := range subscriptionsOf(s) {
-		c.Filters = append(c.Filters, c.filterOf(&sub, nil))
+	for _, sub := range subscriptionsOf(s.Session) {
+		c.Filters = append(c.Filters, c.filterOf(&sub, s.Only(sub.Filter)))
 	}
 	c.sortFilters()
 }

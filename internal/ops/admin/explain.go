@@ -69,7 +69,7 @@ func (a *Admin) Explain(name, client string) (*Explanation, error) {
 	if client != "" {
 		checks = append(checks, e.checkTakeovers, e.checkFlapping, e.checkClient)
 		if name != "" {
-			checks = append(checks, e.checkSubscription, e.checkDelivery)
+			checks = append(checks, e.checkSubscription, e.checkDrops, e.checkDelivery)
 		} else {
 			checks = append(checks, e.checkRefusals, e.checkSpelling)
 		}

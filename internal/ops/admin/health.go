@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 )
 
 // Problem is a condition that needs an operator's attention.
@@ -73,7 +74,7 @@ type dropCause struct {
 }
 
 // dropCauses omits expired messages. Their publishers asked for the expiry, and it is routine for
-// devices that sleep.
+// devices that sleep. It also omits messages that a client may not read.
 var dropCauses = []dropCause{
 	{
 		func(s *metrics.Snapshot) int64 { return s.Dropped.Full }, "with QoS 0 for clients that read too slowly",
@@ -90,6 +91,8 @@ var dropCauses = []dropCause{
 		func(s *metrics.Snapshot) int64 { return s.Dropped.SharedGone }, "with QoS 2 for a group member whose session ended",
 		"give the members of shared subscriptions persistent sessions",
 	},
+	{func(s *metrics.Snapshot) int64 { return s.Dropped.NoReader }, "that no member of a group may read", drop.NoReader.Remedy()},
+	{func(s *metrics.Snapshot) int64 { return s.Dropped.Unprintable }, "with control characters in the topic", drop.Unprintable.Remedy()},
 	{
 		func(s *metrics.Snapshot) int64 { return s.Dropped.NotRetained }, "delivered but not retained",
 		"raise maxRetainedTopicNum or maxRetainedBytes",

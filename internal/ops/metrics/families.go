@@ -214,10 +214,15 @@ func messages() []family {
 			p(d.SharedGone, "shared_gone")
 			p(d.NotRetained, "not_retained")
 			p(d.QueueLimit, "queue_limit")
+			p(d.NoReader, "no_reader")
+			p(d.Unprintable, "unprintable")
+			p(d.Denied, "denied")
 		}, "Number of messages dropped, counted once per recipient. full: a QoS 0 message for a slow client whose backlog "+
 			"reached highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. "+
 			"shared_gone: a QoS 2 message was assigned to a shared subscription member, and that member's session ended. "+
-			"not_retained: delivered but not retained; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded."),
+			"not_retained: delivered but not retained; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded. "+
+			"no_reader: no member of a shared subscription may read the topic. unprintable: see allowControlCharacters. "+
+			"denied: the client may not read the topic, which is routine if its filter is wider than its permissions."),
 		single(counter, "publishes_held_back_total", func(s *Snapshot) int64 { return s.Connections.Throttled },
 			"Number of publishes that were throttled because their client exceeded maxPublishRate or maxPublishBytes."),
 		labeled(counter, "publishes_refused_total", "reason", func(s *Snapshot, p put) {

@@ -28,10 +28,11 @@ type Snapshot struct {
 }
 
 // MessagesDropped returns the number of messages that did not reach a receiver, counted once per
-// receiver. It excludes Drops.NotRetained, because those messages were delivered.
+// receiver. It excludes Drops.NotRetained, because those messages were delivered, and Drops.Denied,
+// because those were not meant for the receiver.
 func (s *Snapshot) MessagesDropped() int64 {
 	d := &s.Dropped
-	return d.Full + d.Expired + d.TooLarge + d.SharedGone + d.QueueLimit
+	return d.Full + d.Expired + d.TooLarge + d.SharedGone + d.QueueLimit + d.NoReader + d.Unprintable
 }
 
 // RetainedMessages returns the number of retained messages in either store.
@@ -105,7 +106,7 @@ type Traffic struct {
 type Acks struct{ Puback, Pubrec, Pubrel, Pubcomp int64 }
 
 // Drops counts dropped messages by reason, once per receiver.
-type Drops struct{ Full, Expired, TooLarge, SharedGone, NotRetained, QueueLimit int64 }
+type Drops struct{ Full, Expired, TooLarge, SharedGone, NotRetained, QueueLimit, NoReader, Unprintable, Denied int64 }
 
 // Rejections counts refused publishes by reason.
 type Rejections struct{ Topic, Denied, Retain, Full, TooLarge, Quota, Failed, Throttled, Delayed int64 }

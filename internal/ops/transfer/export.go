@@ -93,7 +93,7 @@ func (e *exporter) writeSession(s *store.Session) error {
 	if err := e.w.Write(exportfile.Record{Session: out}); err != nil {
 		return err
 	}
-	return e.writeBacklog(newSessionReader(s))
+	return e.writeBacklog(e.Stored(s))
 }
 
 // writePending writes a delivery of rec, unless the message has expired.

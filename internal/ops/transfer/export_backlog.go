@@ -5,82 +5,27 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
-
-// sessionReader decides which messages are pending for a stored session. It applies the same rules
-// as a session that catches up, except for permissions, which the importing broker checks when it
-// delivers the messages.
-type sessionReader struct {
-	*store.Session
-	origin   uint64                           // see store.Message.Origin
-	subs     *topic.Trie[*store.Subscription] // by filter; only the ordinary subscriptions
-	p2p      *store.Subscription
-	inflight map[store.Position]bool
-}
-
-func newSessionReader(s *store.Session) *sessionReader {
-	r := &sessionReader{
-		Session: s, origin: xxhash.Sum64String(s.Client), subs: topic.NewTrie[*store.Subscription](), inflight: map[store.Position]bool{},
-	}
-	for i := range s.Subscriptions {
-		switch sub := &s.Subscriptions[i]; {
-		case sub.Filter == store.P2P:
-			r.p2p = sub
-		case isOrdinary(sub):
-			r.subs.Update(sub.Filter, func(*store.Subscription, bool) (*store.Subscription, bool) { return sub, true })
-		}
-	}
-	for _, in := range s.Inflight {
-		r.inflight[in.At] = !in.Released || r.inflight[in.At]
-	}
-	return r
-}
 
 // isOrdinary reports whether the session reads the subscription's messages with its own cursors.
 func isOrdinary(sub *store.Subscription) bool {
 	return !strings.HasPrefix(sub.Filter, "$share/") && !carrier.IsTopic(sub.Filter)
 }
 
-func (r *sessionReader) matching(name string) []*store.Subscription {
-	subs := r.subs.MatchAppend(nil, name)
-	if r.p2p != nil && topic.Addressee(name) == r.Client {
-		subs = append(subs, r.p2p)
-	}
-	return subs
-}
-
-// delivery merges the subscriptions that want rec. The QoS is 0 if there are none.
-func (r *sessionReader) delivery(rec *store.Record) (p exportfile.Pending) {
-	for _, sub := range r.matching(rec.Topic) {
-		if !cursor.Below(rec.Position, sub.Start) && (!sub.NoLocal || rec.Origin != r.origin) {
-			p.QoS = max(p.QoS, min(sub.QoS, rec.QoS))
-			p.Retain = p.Retain || sub.RetainAsPublished && rec.Retain
-		}
-	}
-	return p
-}
-
-// hasStarted reports whether the delivery of the message at the given position has already started.
-func (r *sessionReader) hasStarted(at store.Position, qos byte) bool {
-	return r.inflight[at] || qos == 2 && cursor.Below(store.Position{Queue: at.Queue, Offset: at.Offset - 1}, r.Sent2)
-}
-
 // writeBacklog writes the pending messages of a session, in the order in which it would send them.
-func (e *exporter) writeBacklog(r *sessionReader) error {
+func (e *exporter) writeBacklog(r *session.Stored) error {
 	if err := e.writeInflight(r); err != nil {
 		return err
 	}
 	if err := e.writeImported(r); err != nil {
 		return err
 	}
-	s := scan{owner: r.Client, query: &store.Query{Match: func(name string) bool { return len(r.matching(name)) > 0 }}}
+	s := scan{owner: r.Client, query: r.Query()}
 	defer s.unwatch(e.Store)
 	for i := range r.Subscriptions {
 		sub := &r.Subscriptions[i]
@@ -91,11 +36,6 @@ func (e *exporter) writeBacklog(r *sessionReader) error {
 			return err
 		}
 		s.cursors.Resume(sub.Start, sub.Since, e.Store.Queues(sub.Filter))
-		if sub == r.p2p {
-			s.query.Filters = append(s.query.Filters, topic.AddressedTo(r.Client))
-		} else {
-			s.query.Filters = append(s.query.Filters, sub.Filter)
-		}
 	}
 	for _, at := range r.Cursor {
 		if c := s.cursors.Find(at.Queue); c != nil {
@@ -103,14 +43,14 @@ func (e *exporter) writeBacklog(r *sessionReader) error {
 		}
 	}
 	return e.run(&s, func(rec *store.Record) error {
-		if p := r.delivery(rec); p.QoS > 0 && !r.hasStarted(rec.Position, p.QoS) {
-			return e.writePending(p, rec)
+		if qos, retain, ok := r.Unsent(rec); ok {
+			return e.writePending(exportfile.Pending{QoS: qos, Retain: retain}, rec)
 		}
 		return nil
 	})
 }
 
-func (e *exporter) writeInflight(r *sessionReader) error {
+func (e *exporter) writeInflight(r *session.Stored) error {
 	for _, in := range inResendOrder(r.Inflight) {
 		p := exportfile.Pending{QoS: in.QoS, PacketID: in.PacketID, Released: in.Released}
 		if in.Released {
@@ -120,8 +60,9 @@ func (e *exporter) writeInflight(r *sessionReader) error {
 			continue
 		}
 		rec, imported, err := carrier.Get(e.Store, in.At)
-		if err == nil {
-			p.Retain = in.Retained || imported && rec.Retain || r.delivery(&rec).Retain
+		if err == nil && r.MayReceive(rec.Topic, in.Group) {
+			_, retain, _ := r.Unsent(&rec)
+			p.Retain = in.Retained || imported && rec.Retain || retain
 			err = e.writePending(p, &rec)
 		}
 		if err := e.leaveOutIfDeleted(r.Client, err); err != nil {
@@ -150,7 +91,7 @@ func inResendOrder(stored []store.Inflight) (all []store.Inflight) {
 }
 
 // writeImported writes the messages that an earlier import left for the session.
-func (e *exporter) writeImported(r *sessionReader) error {
+func (e *exporter) writeImported(r *session.Stored) error {
 	b, ok := carrier.BacklogOf(r.Session)
 	if !ok || b.From >= b.To {
 		return nil
@@ -166,7 +107,7 @@ func (e *exporter) writeImported(r *sessionReader) error {
 			return nil
 		}
 		rec, err := carrier.Unwrap(e.Store, wrapped)
-		if err == nil && !r.hasStarted(rec.Position, rec.QoS) {
+		if err == nil && r.UnsentImported(&rec) {
 			rec.Position = carrier.ContentAt(wrapped) // so that a shared body is written once
 			err = e.writePending(exportfile.Pending{QoS: rec.QoS, Retain: rec.Retain}, &rec)
 		}

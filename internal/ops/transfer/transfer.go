@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -36,6 +38,8 @@ type Options struct {
 	Groups  *share.Groups
 	// Reserve is session.Manager.Reserve, or nil if no clients can connect to this process.
 	Reserve func(client string) (release func())
+	// Stored is session.Manager.Stored, or nil if no node is running.
+	Stored func(*store.Session) *session.Stored
 	// Now is the clock by which the store expires data.
 	Now func() time.Time
 	// Dir is where imports keep their journals and temporary files. It is created when needed.
@@ -59,6 +63,9 @@ type Transfer struct {
 
 // New returns a Transfer for a store that has been started.
 func New(o Options) *Transfer {
+	if o.Stored == nil {
+		o.Stored = session.StoredWithoutNode
+	}
 	if o.Reserve == nil {
 		var reserved sync.Map // a file may list a client ID twice
 		o.Reserve = func(client string) func() {
@@ -74,9 +81,10 @@ func New(o Options) *Transfer {
 // StartWithoutNode starts a store that no session.Manager uses, and returns its groups.
 func StartWithoutNode(s store.Store, log *slog.Logger) (*share.Groups, error) {
 	s.Start(store.Events{})
-	// The groups have no connected members, so their tasks and counters are never used.
+	// The groups have no connected members, so their tasks are never used.
 	return share.Load(share.Options{
 		Store: s, Router: router.New(), Log: throttle.New(log, time.Minute, time.Now), Task: func(func() bool) func() { return func() {} },
+		Dropped: new(drop.Ledger),
 	})
 }
 

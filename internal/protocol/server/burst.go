@@ -14,7 +14,7 @@ const maxBurst = 4 << 20
 type burst struct {
 	used    int32 // bytes of QoS 0 messages that were added to the full queue
 	largest int32 // size of the largest packet
-	blocked bool  // the socket did not accept a whole write, or the write may block
+	blocked bool  // the socket did not accept a whole write
 }
 
 // Congested implements session.Conn.
@@ -29,7 +29,9 @@ func (c *conn) Congested() bool {
 	// bursts must not use the memory that the other clients need
 	case c.writeFailed || c.s.outPool.held.Load() > o.MaxQueued/4:
 		allowance = 0
-	case c.burst.blocked: // even a fast client needs time for a large message
+	// A blocking write does not report a full socket, so the age of the output stands in for that.
+	case c.burst.blocked || !c.sock.isAttached() && c.s.now()-c.outputSince.Load() > 1:
+		// even a fast client needs time for a large message
 		allowance = min(int(c.burst.largest), maxBurst)
 	}
 	return c.full.Load() && int(c.burst.used) >= allowance

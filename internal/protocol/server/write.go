@@ -207,8 +207,6 @@ func (c *conn) gatherOutput(op *writeOp) bool {
 	// A blocking write may never finish, so its bytes still count as queued.
 	if c.sock.isAttached() {
 		c.writing, c.writable = op.size(), false
-	} else {
-		c.burst.blocked = true
 	}
 	return true
 }

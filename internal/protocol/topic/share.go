@@ -46,3 +46,11 @@ func ParseShare(filter string) (group, inner string, shared bool, err error) {
 	}
 	return group, inner, true, nil
 }
+
+// JoinShare is the inverse of [ParseShare]. An empty group means that the filter is not shared.
+func JoinShare(group, inner string) string {
+	if group == "" {
+		return inner
+	}
+	return sharePrefix + "/" + group + "/" + inner
+}

@@ -58,6 +58,9 @@ func (s *Subscription) Wants(p store.Position) bool {
 	return true
 }
 
+// MayRead reports whether the target may read a topic that matches the filter.
+func (s *Subscription) MayRead(name string) bool { return s.Only == nil || s.Only(name) }
+
 // SetMany sets whether the target has more than one subscription. The flag must be set on all of
 // the target's subscriptions before the second one is added. The router then groups their matches,
 // so that the target receives each message only once [MQTT-3.3.4-2].

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -103,7 +104,7 @@ func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 	if !g.dispatchOrWaitLocked(rec) {
 		p.Live, p.Next = false, rec.Offset
 		g.cursors.FallBack(g.opts.Store.Spread(rec.Queue), g.opts.Router.Done)
-		g.opts.Counters.Lagging.Add(1)
+		g.opts.Lagging.Add(1)
 		return
 	}
 	p.Next = rec.Offset + 1
@@ -119,7 +120,7 @@ func (g *Group) dispatchQoS0Locked(rec *store.Record) {
 	}
 	g.skipQoS0Locked(rec.Queue, rec.Offset+1)
 	if !g.dispatchLocked(rec) && len(g.members) > 0 {
-		g.opts.Counters.Full.Add(1)
+		g.opts.Dropped.Drop(g.name, rec, drop.Full)
 	}
 }
 
@@ -224,7 +225,7 @@ func (g *Group) runTask() (again bool) {
 		g.cursors.FallBack(g.opts.Store.Spread(at.Queue), g.opts.Router.Done)
 		return true
 	case pg.Missed > 0:
-		g.opts.Counters.Lost.Add(pg.Missed)
+		g.opts.Dropped.DropUnread(g.name, pg.From[0], pg.Missed, drop.Deleted)
 		g.opts.Log.Warn("messages expired from the log before the shared subscription read them", "group", g.name,
 			"offsets", pg.Missed, "hint", cursor.MissedHint)
 	}
@@ -333,7 +334,7 @@ func (g *Group) dispatchReturnedOne(rec *store.Record, at store.Position, err er
 	delete(g.outstanding, at)
 	switch {
 	case err != nil:
-		g.opts.Counters.Lost.Add(1)
+		g.opts.Dropped.DropUnread(g.name, at, 1, drop.Deleted)
 	case !g.dispatchOrWaitLocked(rec):
 		g.outstanding[at] = struct{}{}
 		return false

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
@@ -61,8 +62,8 @@ func newGroups(t *testing.T) *Groups {
 	})
 	gs, err := Load(Options{
 		Store: st, Router: router.New(), Log: throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now),
-		Counters: Counters{Lagging: new(atomic.Int64), Full: new(atomic.Int64), Lost: new(atomic.Int64), Ended: new(atomic.Int64)},
-		Task:     func(func() bool) func() { return func() {} },
+		Lagging: new(atomic.Int64), Dropped: new(drop.Ledger),
+		Task: func(func() bool) func() { return func() {} },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -133,7 +134,7 @@ func TestMembersTakeTurns(t *testing.T) {
 	b.room = 0
 	deliver(7, "t")
 	deliver(8, "t")
-	if s := g.state(); !s.Behind || s.Pending != 6 || g.cursors[0].Next != 7 || gs.opts.Counters.Lagging.Load() != 1 {
+	if s := g.state(); !s.Behind || s.Pending != 6 || g.cursors[0].Next != 7 || gs.opts.Lagging.Load() != 1 {
 		t.Errorf("with all members full: %+v, cursor %+v", s, g.cursors[0])
 	}
 	g.Leave(a, true)

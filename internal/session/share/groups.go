@@ -17,16 +17,18 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Options configure Groups. All fields are required.
 type Options struct {
-	Store    Store
-	Router   *router.Router
-	Log      *throttle.Logger
-	Counters Counters
+	Store   Store
+	Router  *router.Router
+	Log     *throttle.Logger
+	Lagging *atomic.Int64 // times that a group fell back from live delivery to catch-up
+	Dropped *drop.Ledger
 	// Task wraps run in a background task, and returns a function that schedules the task. Calls to
 	// run must not overlap, and may block on the store. If run returns true, the task must be
 	// scheduled again immediately.
@@ -38,14 +40,6 @@ type Store interface {
 	store.Log
 	store.Shares
 	Change(c *store.Change, done store.Completion, token uint64)
-}
-
-// Counters are the statistics that groups update.
-type Counters struct {
-	Lagging *atomic.Int64 // times that a group fell back from live delivery to catch-up
-	Full    *atomic.Int64 // QoS 0 messages dropped because no member had room
-	Lost    *atomic.Int64 // offsets that expired before a group read them
-	Ended   *atomic.Int64 // QoS 2 deliveries lost because their session ended [MQTT-4.8.2-5]
 }
 
 // Groups holds the groups of this node. A group is created by its first member, and deleted when it
@@ -239,7 +233,9 @@ func (gs *Groups) Adopt(m Member, name string) bool {
 func (gs *Groups) Forget(old *store.Session) {
 	for i := range old.Inflight {
 		if in := &old.Inflight[i]; in.Group != "" {
-			gs.opts.Counters.Ended.Add(1)
+			if !in.Released { // otherwise the member has the message
+				gs.opts.Dropped.DropUnread(in.Group, in.At, 1, drop.SharedGone)
+			}
 			gs.Acked(in.Group, in.At)
 		}
 	}

@@ -74,9 +74,9 @@ type Store struct {
 	delivered   atomic.Int64 // the sink has returned for every message below this offset
 	onDelivered notifier     // notified when delivered advances
 
-	kept    atomic.Pointer[keptState]             // only the trim goroutine replaces it
-	readers atomic.Pointer[func() []store.Reader] // Events.Readers, or nil
-	space   spaceState                            // guarded by mu
+	kept   atomic.Pointer[keptState]    // only the trim goroutine replaces it
+	events atomic.Pointer[store.Events] // nil before Start
+	space  spaceState                   // guarded by mu
 	// The earliest time to scan overdue segments again. Only the trim goroutine uses it.
 	nextExpiry    time.Time
 	segmentAnchor atomic.Pointer[kv.Anchor] // detects the deletion of the last segment
@@ -218,16 +218,14 @@ type waiter struct{ done chan error }
 // Appended implements store.Completion.
 func (w *waiter) Appended(_ uint64, _ store.Position, err error) { w.done <- err }
 
-// Start implements store.Store. It uses only Events.Records and Events.Readers. The other events
+// Start implements store.Store. It uses only Events.Records, Readers and Narrow. The other events
 // never occur, because no other node shares the store and FindRetained waits for all earlier
 // appends.
 func (s *Store) Start(e store.Events) {
 	if e.Records != nil {
 		s.sink.Store(&e.Records)
 	}
-	if e.Readers != nil {
-		s.readers.Store(&e.Readers)
-	}
+	s.events.Store(&e)
 }
 
 // Next implements store.Log. The embedded log has a single queue, 0.

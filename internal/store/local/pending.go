@@ -26,40 +26,74 @@ import (
 // offsets have been collected, the records are scanned and collection starts over.
 const maxPendingSetSize = 100_000
 
+// maxConditions limits the conditions that are checked for a message, per filter. The messages of
+// any further readers of that filter are kept unconditionally.
+const maxConditions = 64
+
+// interest describes which of the messages that match one filter are pending.
+type interest struct {
+	from       int64 // all messages from this offset on
+	conditions []condition
+}
+
+// condition selects the messages from an offset on that a reader wants; see store.Events.Narrow.
+type condition struct {
+	from  int64
+	wants func(*store.Record) bool
+}
+
+// with adds a reader to in, which may be nil, and returns the result.
+func (in *interest) with(from int64, wants func(*store.Record) bool) *interest {
+	if in == nil {
+		in = &interest{from: math.MaxInt64}
+	}
+	if wants == nil || len(in.conditions) == maxConditions {
+		in.from = min(in.from, from)
+	} else {
+		in.conditions = append(in.conditions, condition{from, wants})
+	}
+	return in
+}
+
+func (in *interest) includes(rec *store.Record) bool {
+	return rec.Offset >= in.from ||
+		slices.ContainsFunc(in.conditions, func(c condition) bool { return rec.Offset >= c.from && c.wants(rec) })
+}
+
 // pendingSet describes which messages are pending for a subset of the sessions. It covers only
 // offsets below its end field.
 type pendingSet struct {
 	end      int64
-	filters  *topic.Trie[int64] // per filter, the offset from which messages are pending
-	p2p      map[string]int64   // per recipient, the offset from which P2P messages are pending
-	inflight map[int64]struct{} // offsets of in-flight messages
-	query    store.Query        // all filters, for lookups in the topic index
+	filters  *topic.Trie[*interest]
+	p2p      map[string]*interest // by recipient
+	inflight map[int64]struct{}   // offsets of in-flight messages
+	query    store.Query          // all filters, for lookups in the topic index
 	n        int
-	found    []int64 // scratch buffer for contains
+	found    []*interest  // scratch buffer for contains
+	rec      store.Record // likewise
 }
 
 func newPendingSet(end int64) *pendingSet {
-	return &pendingSet{end: end, filters: topic.NewTrie[int64](), p2p: map[string]int64{}, inflight: map[int64]struct{}{}}
+	return &pendingSet{end: end, filters: topic.NewTrie[*interest](), p2p: map[string]*interest{}, inflight: map[int64]struct{}{}}
 }
 
 // addFilter adds the messages that match one filter of a client, starting at the given offset. The
-// filter must not have a $share prefix.
-func (c *pendingSet) addFilter(client, filter string, from int64) {
+// filter must not have a $share prefix. wants may be nil.
+func (c *pendingSet) addFilter(client, filter string, from int64, wants func(*store.Record) bool) {
 	if from >= c.end {
 		return
 	}
 	c.n++
 	if filter == store.P2P {
-		c.p2p[client] = from
+		c.p2p[client] = c.p2p[client].with(from, wants)
 		c.query.Filters = append(c.query.Filters, topic.AddressedTo(client))
 		return
 	}
-	c.filters.Update(filter, func(old int64, ok bool) (int64, bool) {
-		if ok {
-			return min(from, old), true
+	c.filters.Update(filter, func(old *interest, ok bool) (*interest, bool) {
+		if !ok {
+			c.query.Filters = append(c.query.Filters, filter)
 		}
-		c.query.Filters = append(c.query.Filters, filter)
-		return from, true
+		return old.with(from, wants), true
 	})
 }
 
@@ -83,17 +117,26 @@ func (c *pendingSet) contains(h *header, body []byte, now int64) bool {
 	name := messageTopic(h, body)
 	c.found = c.filters.MatchAppend(c.found[:0], name)
 	if len(c.p2p) > 0 {
-		if from, ok := c.p2p[topic.Addressee(name)]; ok {
-			c.found = append(c.found, from)
+		if in, ok := c.p2p[topic.Addressee(name)]; ok {
+			c.found = append(c.found, in)
 		}
 	}
-	for _, from := range c.found {
-		if h.offset >= from {
+	c.rec.Offset, c.rec.Topic, c.rec.Origin = h.offset, name, messageOrigin(h, body)
+	for _, in := range c.found {
+		if in.includes(&c.rec) {
 			expires := messageExpires(h, body)
 			return expires == 0 || now <= expires
 		}
 	}
 	return false
+}
+
+// messageOrigin returns the store.Record.Origin of a message, without decoding the rest.
+func messageOrigin(h *header, body []byte) uint64 {
+	if h.flags&flagOrigin == 0 || len(body) < 8 {
+		return 0
+	}
+	return binary.LittleEndian.Uint64(body)
 }
 
 // messageExpires returns the expiry time of a message, or 0 if it has none, without decoding the
@@ -200,11 +243,12 @@ func (s *Store) markPendingRecords(end int64, lists ...*recordList) (lowest int6
 		c = newPendingSet(end)
 		return nil
 	}
-	if list := s.readers.Load(); list != nil {
-		for _, r := range (*list)() {
+	events := cmp.Or(s.events.Load(), &store.Events{})
+	if events.Readers != nil {
+		for _, r := range events.Readers() {
 			lowest = min(lowest, r.From.Offset)
 			for _, filter := range r.Filters {
-				c.addFilter(r.Client, filter, r.From.Offset)
+				c.addFilter(r.Client, filter, r.From.Offset, r.Wants)
 			}
 			c.addMessages(r.Pending)
 		}
@@ -223,11 +267,11 @@ func (s *Store) markPendingRecords(end int64, lists ...*recordList) (lowest int6
 		}
 		from := offsetIn(g.Cursor, 0)
 		lowest = min(lowest, from)
-		c.addFilter("", filter, from)
+		c.addFilter("", filter, from, nil)
 		c.addMessages(g.Outstanding)
 	}
 	err = view.EachSession(snap, func(sess *store.Session) error {
-		lowest = min(lowest, c.addSession(sess))
+		lowest = min(lowest, c.addSession(sess, events))
 		return settle(maxPendingSetSize)
 	})
 	if err == nil {
@@ -238,7 +282,7 @@ func (s *Store) markPendingRecords(end int64, lists ...*recordList) (lowest int6
 
 // addSession adds the messages that are pending for a stored session, except for unread messages of
 // its shared subscriptions. It returns the lowest offset at which the session will resume reading.
-func (c *pendingSet) addSession(sess *store.Session) (lowest int64) {
+func (c *pendingSet) addSession(sess *store.Session, events *store.Events) (lowest int64) {
 	lowest = math.MaxInt64
 	cursor := offsetIn(sess.Cursor, 0)
 	for i := range sess.Subscriptions {
@@ -248,12 +292,19 @@ func (c *pendingSet) addSession(sess *store.Session) (lowest int64) {
 		}
 		from := max(cursor, offsetIn(sub.Start, 0))
 		lowest = min(lowest, from)
-		if sub.QoS > 0 { // A QoS 0 subscription only receives messages live, so it has no backlog.
-			c.addFilter(sess.Client, sub.Filter, from)
+		switch {
+		case sub.QoS == 0 || from >= c.end: // QoS 0 is only delivered live, so it has no backlog.
+		case events.Narrow == nil || carrier.IsTopic(sub.Filter):
+			c.addFilter(sess.Client, sub.Filter, from, nil)
+		default:
+			filters, wants := events.Narrow(sess, sub)
+			for _, filter := range filters {
+				c.addFilter(sess.Client, filter, from, wants)
+			}
 		}
 		// Its carriers may refer to any earlier body.
 		if carrier.IsTopic(sub.Filter) && offsetIn(sub.Start, 0) > 0 {
-			c.addFilter("", carrier.BodiesOf(sub.Filter), 0)
+			c.addFilter("", carrier.BodiesOf(sub.Filter), 0, nil)
 		}
 	}
 	for i := range sess.Inflight {

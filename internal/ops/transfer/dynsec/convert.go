@@ -37,7 +37,8 @@ func Convert(text []byte) (*Result, error) {
 	c := converter{config: cfg}
 	const banner = "# Converted from dynamic-security.json by rocketmqtt import.\n"
 	c.passwords.WriteString(banner)
-	c.acl.WriteString(banner + "\n# Anonymous clients, if they may connect.\n")
+	c.acl.WriteString(banner + "\n# Only the lines below let a client join a shared subscription.\npattern deny $share/#\n")
+	c.acl.WriteString("\n# Anonymous clients, if they may connect.\n")
 	c.writeRules("(anonymous)", c.rolesOf(nil, []reference{{Rolename: c.AnonymousGroup}}))
 	seen := map[string]bool{}
 	for i := range c.Clients {
@@ -95,16 +96,19 @@ func (c *converter) writeRules(name string, roles []*role) {
 		receiveDefault, subscribeDefault = everything(d.PublishClientReceive, dollar), everything(d.Subscribe, dollar)
 	}
 	write := evaluate(send, sendDefault)
-	read := intersect(evaluate(subscribeRules(roles, dollar), subscribeDefault), evaluate(receive, receiveDefault))
-	if write.narrowed || read.narrowed || write.isRestrictedBy(read) || read.isRestrictedBy(write) {
+	received := evaluate(receive, receiveDefault)
+	read := intersect(evaluate(slices.DeleteFunc(subscribeRules(roles, dollar), isAboutGroups), subscribeDefault), received)
+	join := evaluateJoin(roles, subscribeDefault != nil)
+	consume, consumed := throughGroups(join, received)
+	deny := slices.Concat(write.deny, read.deny, consumed.deny, join.deny)
+	if slices.ContainsFunc([]access{write, read, consumed}, func(a access) bool { return a.narrowed || a.isRestrictedBy(deny) }) {
 		c.leaveOut("rule set", name, reasonNarrowed)
 	}
-	deny := slices.Concat(write.deny, read.deny)
 	slices.Sort(deny)
 	for _, lines := range []struct {
 		access  string
 		filters []string
-	}{{"deny", slices.Compact(deny)}, {"read", read.allow}, {"write", write.allow}} {
+	}{{"deny", slices.Compact(deny)}, {"read", read.allow}, {"write", write.allow}, {"read", join.allow}, {"consume", consume}} {
 		for _, filter := range lines.filters {
 			fmt.Fprintf(&c.acl, "topic %s %s\n", lines.access, filter)
 		}
@@ -122,7 +126,7 @@ func everything(allowed bool, dollar []string) (filters []string) {
 	return append(filters, "#")
 }
 
-// isRestrictedBy reports whether the denials of the other direction take topics away from a.
-func (a *access) isRestrictedBy(other access) bool {
-	return slices.ContainsFunc(other.deny, func(d string) bool { return overlapsAny(a.allow, d) && !coveredBy(a.deny, d) })
+// isRestrictedBy reports whether the denials of all directions take further topics away from a.
+func (a *access) isRestrictedBy(deny []string) bool {
+	return slices.ContainsFunc(deny, func(d string) bool { return overlapsAny(a.allow, d) && !coveredBy(a.deny, d) })
 }

@@ -76,9 +76,10 @@ func subscribeRules(roles []*role, dollar []string) (rules []entry) {
 		for _, e := range r.entries("subscribeLiteral") {
 			switch wildcard := topic.HasWildcard(e.Topic); {
 			// This denies no topic, because the client can still subscribe to each one by name.
-			case wildcard && !e.Allow:
+			// That is no way into a group, though.
+			case wildcard && !e.Allow && !isAboutGroups(e):
 				refused[e.Topic] = true
-			case !refused[e.Topic] && (!wildcard || !noWildcards):
+			case !e.Allow, !refused[e.Topic] && (!wildcard || !noWildcards):
 				rules = append(rules, e)
 			}
 		}

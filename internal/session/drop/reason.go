@@ -1,0 +1,72 @@
+package drop
+
+// Reason says why a recipient does not get a message.
+type Reason uint8
+
+// The reasons. docs/metrics.md and docs/bridges.md list their counters.
+const (
+	Full       Reason = iota
+	Expired           // [MQTT-3.3.2-5]
+	TooLarge          // [MQTT-3.1.2-25]
+	SharedGone        // [MQTT-4.8.2-5]
+	NotRetained
+	QueueLimit
+	NoReader
+	Unprintable
+	Denied
+	DeniedByServer
+	// Deleted is counted in log offsets. They include messages on other topics, so the count is not
+	// the number of lost messages.
+	Deleted
+	BridgeOffline
+	BridgeExpired
+	BridgeTooLarge
+	BridgeRefused
+	BridgeUnmapped
+	// Reasons is the number of reasons.
+	Reasons
+)
+
+var texts = [Reasons]struct{ field, text, remedy string }{
+	Full: {
+		"connection full", "the client is reading too slowly, so the QoS 0 message was dropped",
+		"publish and subscribe with QoS 1, so that messages wait",
+	},
+	Expired: {"expired", "the message has expired", "publish with a longer Message Expiry Interval"},
+	TooLarge: {
+		"too large for the client", "the message exceeds the client's Maximum Packet Size",
+		"raise the client's Maximum Packet Size, or publish smaller messages",
+	},
+	SharedGone: {
+		"shared subscriber gone", "a member's session ended during a QoS 2 delivery",
+		"give the members of shared subscriptions persistent sessions",
+	},
+	NotRetained: {"not retained", "the message was delivered, but not retained", "raise maxRetainedTopicNum or maxRetainedBytes"},
+	QueueLimit:  {"maxQueuedMessages", "too many messages were queued while the client was offline", "raise maxQueuedMessages"},
+	NoReader: {
+		"no member may read", "no member of the shared subscription may read the topic",
+		"allow a member to read the topic, or narrow the group's filter",
+	},
+	Unprintable:    {"control characters", "the topic contains control characters", "set allowControlCharacters=true"},
+	Denied:         {"", "the client's permissions do not let it read the topic", "allow the client to read the topic"},
+	DeniedByServer: {"", "the authorization server does not let the client read the topic", "allow it on the server at httpAclUrl"},
+	Deleted: {
+		"", "the store deleted part of the log before it was read",
+		"raise retentionBytes or free up disk space; on RocketMQ, raise fileReservedTime",
+	},
+	BridgeOffline:  {"", "the bridge was not connected", "forward with QoS 1 and a persistent local session"},
+	BridgeExpired:  {"", "the message expired while the bridge held it", "publish with a longer Message Expiry Interval"},
+	BridgeTooLarge: {"", "the message exceeds the bridge's packet size limit", "raise the limit, or publish smaller messages"},
+	BridgeRefused:  {"", "the remote broker refused the message", "check the bridge's permissions on the remote broker"},
+	BridgeUnmapped: {"", "no topic rule maps the message to a valid topic", "check the bridge's topic rules"},
+}
+
+// String describes the reason to an operator.
+func (r Reason) String() string { return texts[r].text }
+
+// Remedy says how to avoid such drops.
+func (r Reason) Remedy() string { return texts[r].remedy }
+
+// LogField returns the field that counts the reason in the periodic warning. It is empty if the
+// reason is routine, or is reported elsewhere.
+func (r Reason) LogField() string { return texts[r].field }

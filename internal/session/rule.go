@@ -1,0 +1,110 @@
+package session
+
+import (
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// This file holds the rule for which messages a session gets. Live delivery, catch-up, retained
+// messages, resends and imported backlogs apply it to a connected client. Stored applies it to an
+// offline session, for the backlog, export, retention and shared subscription groups.
+
+// selection is the result of the rule for one message.
+type selection byte
+
+const (
+	unwanted  selection = iota // no subscription asks for the message
+	forbidden                  // a subscription asks for it, but the session may not read it
+	selected
+)
+
+// apply decides whether a session gets rec, given its subscriptions that match the topic and the
+// hash of its client ID. It merges them into d, with the highest QoS and all subscription
+// identifiers [MQTT-3.3.4-2] [MQTT-3.3.4-4]. For a forbidden message, d.qos is the QoS that it
+// would have had. sent lists the messages that a subscription has already received.
+func (d *delivery) apply(rec *store.Record, subs []*router.Subscription, origin uint64, sent []earlyRetained) (result selection) {
+	d.p2p = true
+	var forbiddenQoS byte
+	for _, s := range subs {
+		switch qos := min(s.QoS, rec.QoS); { // [MQTT-3.8.4-8]
+		case s.Ended || !s.Wants(rec.Position) || s.NoLocal && rec.Origin == origin: // [MQTT-3.8.3-3]
+		case rec.Retain && slices.Contains(sent, earlyRetained{s, rec.Position}):
+		case !s.MayRead(rec.Topic):
+			result, forbiddenQoS = max(result, forbidden), max(forbiddenQoS, qos)
+		default:
+			result, d.qos = selected, max(d.qos, qos)
+			d.p2p = d.p2p && s.Filter == store.P2P
+			d.retain = d.retain || s.RetainAsPublished && rec.Retain
+			if s.ID != 0 {
+				d.ids = append(d.ids, s.ID)
+			}
+		}
+	}
+	if result == forbidden {
+		d.qos = forbiddenQoS
+	}
+	return result
+}
+
+// waitsInLog reports whether a session gets the message at the given position by catching up. QoS 0
+// is only delivered live, and a QoS 2 delivery must not start twice. sent2 is store.Session.Sent2.
+func waitsInLog(at store.Position, qos byte, sent2 []store.Position) bool {
+	at.Offset--
+	return qos == 1 || qos == 2 && !cursor.Below(at, sent2)
+}
+
+// readableBy returns the router.Subscription.Only that the given permissions impose on s.
+func (s *subscription) readableBy(client string, may *acl.Permissions) func(name string) bool {
+	if s.p2p() {
+		for _, filter := range p2pFilters(client) {
+			if d, only := may.MaySubscribe(filter); !d.Allowed || only != nil {
+				return func(name string) bool { return may.MayRead(name).Allowed }
+			}
+		}
+		return nil
+	}
+	d, only := may.MaySubscribe(s.name())
+	if !d.Allowed {
+		return func(string) bool { return false }
+	}
+	return only
+}
+
+// mayReadLocked decides about a message that was assigned to the session earlier, by a delivery or
+// an import. group is the shared subscription that it came through, if any. If no subscription
+// matches any longer, matched is false, and the permission for the topic itself has to decide.
+func (set *subscriptionSet) mayReadLocked(client, name, group string) (allowed, matched bool) {
+	if s := set.byName[group]; s != nil {
+		return s.MayRead(name), true
+	}
+	var room [4]*router.Subscription
+	index := set.indexLocked(client)
+	subs := index.match(room[:0], name)
+	for _, s := range index.shared {
+		if topic.Match(s.Filter, name) {
+			subs = append(subs, s)
+		}
+	}
+	return slices.ContainsFunc(subs, func(s *router.Subscription) bool { return s.MayRead(name) }), len(subs) > 0
+}
+
+// narrow describes the backlog of s to the store; see store.Events.Narrow. s.Only must reflect the
+// union of the given permissions. The results stay valid if s changes.
+func (s *subscription) narrow(origin uint64, anyOf ...*acl.Permissions) (filters []string, wants func(*store.Record) bool) {
+	if s.Only == nil || s.p2p() {
+		filters, anyOf = []string{s.Filter}, nil
+	}
+	for _, may := range anyOf {
+		filters = append(filters, may.Narrow(s.Filter)...)
+	}
+	if s.Only == nil && !s.NoLocal {
+		return filters, nil
+	}
+	subs := []*router.Subscription{{NoLocal: s.NoLocal, Only: s.Only}}
+	return filters, func(rec *store.Record) bool { return new(delivery).apply(rec, subs, origin, nil) == selected }
+}

@@ -1,0 +1,120 @@
+package session
+
+import (
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
+)
+
+// Stored decides which messages a stored session will get when its client returns. It applies the
+// same rule as delivery (rule.go). The client may return on any listener that admits its user, so a
+// message is denied only if the ACL files of all these listeners deny it. Where the permissions
+// cannot be known, everything is allowed, and delivery decides.
+type Stored struct {
+	*store.Session
+	origin   uint64
+	anyOf    []*acl.Permissions // nil allows everything
+	subs     subscriptionSet
+	inflight map[store.Position]bool
+}
+
+// Stored returns the rule for s under the current permissions. It does not block.
+func (m *Manager) Stored(s *store.Session) *Stored { return newStored(s, m.possiblePermissions(s)) }
+
+// StoredWithoutNode returns the rule for s in a process that does not know the permissions.
+func StoredWithoutNode(s *store.Session) *Stored { return newStored(s, nil) }
+
+func newStored(s *store.Session, anyOf []*acl.Permissions) *Stored {
+	p := &Stored{Session: s, origin: xxhash.Sum64String(s.Client), anyOf: anyOf, inflight: map[store.Position]bool{}}
+	p.subs.byName = map[string]*subscription{}
+	for i := range s.Subscriptions {
+		if sub := &s.Subscriptions[i]; !carrier.IsTopic(sub.Filter) {
+			p.subs.byName[sub.Filter] = storedSubscription(s.Client, sub, anyOf)
+		}
+	}
+	p.subs.indexLocked(s.Client)
+	for _, in := range s.Inflight {
+		// A delivery through a group or as a retained message does not replace the regular one.
+		if in.Group == "" && !in.Retained {
+			p.inflight[in.At] = true
+		}
+	}
+	return p
+}
+
+// possiblePermissions returns the permissions that the session's next connection can have, or nil
+// if they are unrestricted or unknown. The authorization server can only restrict them further.
+func (e *env) possiblePermissions(s *store.Session) (anyOf []*acl.Permissions) {
+	// A bridge is trusted, and the user of these imported sessions is not known yet.
+	if s.Principal == BridgePrincipal || s.Principal == carrier.AnyUser || s.Principal == carrier.Importing {
+		return nil
+	}
+	for listener, chain := range e.opts.Chains {
+		admits, withRules := chain.MayAdmit(s.Principal)
+		switch rules := e.policies.of(listener).rules.Load(); {
+		case !admits:
+		case withRules || rules == nil:
+			return nil
+		case !slices.ContainsFunc(anyOf, func(p *acl.Permissions) bool { return p.BuiltFrom(rules) }):
+			anyOf = append(anyOf, rules.For(s.Client, s.Principal, nil))
+		}
+	}
+	return anyOf
+}
+
+// storedSubscription returns a subscription that may read what any of the permissions allow.
+func storedSubscription(client string, from *store.Subscription, anyOf []*acl.Permissions) *subscription {
+	s := subscriptionOf(from)
+	for _, may := range anyOf {
+		earlier, only := s.Only, s.readableBy(client, may)
+		if s.Only = only; only == nil {
+			break
+		}
+		if earlier != nil {
+			s.Only = func(name string) bool { return earlier(name) || only(name) }
+		}
+	}
+	return s
+}
+
+// Query returns a new query for the candidates, which Unsent has to check.
+func (p *Stored) Query() *store.Query {
+	return &store.Query{Filters: p.subs.index.filters(), Match: p.subs.index.matches}
+}
+
+// Unsent returns the QoS and the RETAIN flag with which the session gets rec. ok reports whether
+// catch-up would deliver it, provided that it has not expired. Shared subscriptions are ignored,
+// because their messages belong to the group.
+func (p *Stored) Unsent(rec *store.Record) (qos byte, retain, ok bool) {
+	var room [4]*router.Subscription
+	var d delivery
+	result := d.apply(rec, p.subs.index.match(room[:0], rec.Topic), p.origin, nil)
+	return d.qos, d.retain, result == selected && !p.inflight[rec.Position] && waitsInLog(rec.Position, d.qos, p.Sent2)
+}
+
+// UnsentImported reports whether the session has yet to get a message of its imported backlog.
+func (p *Stored) UnsentImported(rec *store.Record) bool {
+	return !p.inflight[rec.Position] && (rec.QoS == 0 || waitsInLog(rec.Position, rec.QoS, p.Sent2)) && p.MayReceive(rec.Topic, "")
+}
+
+// MayReceive reports whether the session may read a message that is assigned to it. group is the
+// shared subscription that the message comes through, if any.
+func (p *Stored) MayReceive(name, group string) bool {
+	if allowed, matched := p.subs.mayReadLocked(p.Client, name, group); matched {
+		return allowed
+	}
+	return p.anyOf == nil || slices.ContainsFunc(p.anyOf, func(may *acl.Permissions) bool { return may.MayRead(name).Allowed })
+}
+
+// Only returns Filter.Only for one of the session's subscriptions.
+func (p *Stored) Only(filter string) func(name string) bool {
+	if s := p.subs.byName[filter]; s != nil {
+		return s.Only
+	}
+	return nil
+}
