@@ -314,7 +314,7 @@ func importersOf() map[string][]string {
 			"internal/store/backup", "internal/node",
 		},
 		"github.com/cespare/xxhash/v2": {
-			"internal/session/delayed", "internal/session/drop",
+			"internal/session/delayed", "internal/session/drop", "internal/session/share",
 			"internal/session/will", "internal/ops/transfer", "internal/ops/transfer/mosquittodb", "internal/store",
 			"internal/ops/trace", "internal/session", "internal/store/changelog", "internal/store/index",
 			"internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java",

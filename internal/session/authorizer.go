@@ -87,7 +87,7 @@ func (az *authorizer) setPermissionsLocked(next *acl.Permissions) {
 		az.limitToReadableLocked(s)
 	}
 	// a group may be waiting for a member that can read its next message
-	az.owner.permissionsChangedLocked()
+	az.owner.permissionsChangedLocked(true)
 }
 
 // limitToReadableLocked restricts s to the topics that the client may read.

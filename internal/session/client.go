@@ -80,7 +80,12 @@ func (c *Client) stoppedLocked() {
 }
 
 // permissionsChangedLocked implements linkOwner.
-func (c *Client) permissionsChangedLocked() {
+func (c *Client) permissionsChangedLocked(widened bool) {
+	if widened {
+		for _, g := range c.out.groups {
+			g.Reconsider()
+		}
+	}
 	c.out.sendCheckedLocked()
 	c.out.continueDeliveryLocked()
 }

@@ -44,6 +44,7 @@ type broker struct {
 	reserved        string
 	p2p             bool
 	rules           *acl.Rules
+	chains          map[string]*auth.Chain
 	closeDenied     bool // Options.CloseDenied
 	authorizer      auth.Authorizer
 
@@ -132,6 +133,7 @@ func (b *broker) start() {
 		Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Authorizer: b.authorizer,
 		ReauthorizeInterval: b.reauthorizeInterval, CheckDeliveries: b.checkDeliveries, CloseDenied: b.closeDenied, Missed: b.missed,
 		Unacknowledged: b.unacked, SavePositions: b.savePositions, WillGrace: b.grace, ServerReference: b.serverReference,
+		Chains: b.chains,
 	})
 	if err != nil {
 		b.t.Fatal(err)

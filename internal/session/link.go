@@ -53,8 +53,8 @@ type linkOwner interface {
 	// stoppedLocked is called at least once when deliveries have stopped for good.
 	stoppedLocked()
 	// permissionsChangedLocked is called when the client may have become authorized to read
-	// messages that are waiting.
-	permissionsChangedLocked()
+	// messages that are waiting. If widened is set, that includes topics that were denied before.
+	permissionsChangedLocked(widened bool)
 }
 
 // schedule makes the client's background task run at least once more.

@@ -59,8 +59,12 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 		return share.Denied
 	}
 	d := m.out.sharedDeliveryLocked(rec, s, group)
+	if m.clientMaxPacket != 0 && !m.out.checkSize(rec, &d) {
+		return share.TooLarge
+	}
 	if d.qos == 0 {
-		if rec.QoS > 0 && m.conn.Full() || rec.QoS == 0 && m.conn.Congested() {
+		// a message that can wait in the log must not be taken and then dropped
+		if rec.QoS > 0 && (m.conn.Full() || read == readPending) || rec.QoS == 0 && m.conn.Congested() {
 			return share.Full
 		}
 		m.out.sendQoS0(rec, &d)

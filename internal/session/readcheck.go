@@ -146,7 +146,9 @@ func (az *authorizer) storeReadAnswers(answers map[string]readAnswer) (more bool
 	}
 	// package hook computes expiry times with the system clock
 	earliest := time.Now().Add(minReadAnswerTime)
+	widened := false
 	for topic, a := range answers {
+		widened = widened || a.state == readAllowed && r.answers[topic].state == readDenied
 		if a.until.Before(earliest) {
 			a.until = earliest
 		}
@@ -155,7 +157,7 @@ func (az *authorizer) storeReadAnswers(answers map[string]readAnswer) (more bool
 	}
 	more = len(r.wanted) > 0 // otherwise checkReadLocked starts a new goroutine
 	if len(answers) > 0 {
-		az.owner.permissionsChangedLocked()
+		az.owner.permissionsChangedLocked(widened)
 	}
 	return more
 }

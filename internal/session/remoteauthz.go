@@ -240,7 +240,10 @@ func (az *authorizer) reauthorize(will *store.Will) error {
 	for _, s := range az.subs.byName {
 		asked = append(asked, az.requestFor(s))
 	}
-	clear(az.remote.reads.answers)
+	if len(az.remote.reads.answers) > 0 {
+		clear(az.remote.reads.answers)
+		az.owner.permissionsChangedLocked(true)
+	}
 	az.mu.Unlock()
 	refused, err := az.askAll(asked)
 	if err != nil {

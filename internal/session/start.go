@@ -99,7 +99,7 @@ func (m *Manager) awaitClients(ctx context.Context) error {
 func (m *Manager) loadGroups() (err error) {
 	m.groups, err = share.Load(share.Options{
 		Store: unwrappingStore{m.opts.Store}, Router: m.opts.Router, Log: m.log, Task: m.work.Func,
-		Lagging: &m.stats.Lagging, Dropped: &m.stats.Dropped,
+		Lagging: &m.stats.Lagging, Dropped: &m.stats.Dropped, Now: m.opts.Now, StoredReaders: m.storedReaders,
 	})
 	return err
 }

@@ -118,3 +118,36 @@ func (p *Stored) Only(filter string) func(name string) bool {
 	}
 	return nil
 }
+
+// storedReaders is the share.Options.StoredReaders callback.
+func (m *Manager) storedReaders(group string, skip func(client string) bool) (readerOf func(name string) string, err error) {
+	groups, err := m.opts.Store.Groups()
+	if err != nil {
+		return nil, err
+	}
+	var clients []string
+	if i := slices.IndexFunc(groups, func(g store.Group) bool { return g.Filter == group }); i >= 0 {
+		clients = slices.DeleteFunc(groups[i].Members, skip)
+	}
+	members := map[string]*subscription{}
+	for _, id := range clients {
+		s, err := m.opts.Store.Load(id)
+		if err != nil {
+			return nil, err
+		}
+		if s == nil {
+			continue
+		}
+		if members[id] = storedSubscription(id, &store.Subscription{Filter: group}, m.possiblePermissions(s)); members[id].Only == nil {
+			return func(string) string { return id }, nil
+		}
+	}
+	return func(name string) string {
+		for id, s := range members {
+			if s.MayRead(name) {
+				return id
+			}
+		}
+		return ""
+	}, nil
+}

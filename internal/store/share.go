@@ -73,6 +73,11 @@ type Share struct {
 	// QoS2Started lists the messages whose QoS 2 delivery has started. Each is bound to one session
 	// and must not be sent to another member [MQTT-4.8.2-4].
 	QoS2Started []Position
+
+	Peers []SharePeer // the other nodes in the group, and those whose answers are still needed
+	// Unsettled is true while this node may not know all stored members, or all deliveries that a
+	// dead node has started.
+	Unsettled bool
 }
 
 // ShareReport is a node's report on its state in a shared subscription group. Progress is ignored
@@ -105,10 +110,39 @@ type ShareReport struct {
 	Give        Units      // the subset of Units that the node releases
 	Returned    []Position // unacknowledged messages that the node returns for redelivery
 	Take        Units      // units that the node acquires, unless another node holds them
+	Relay       ShareRelay
 }
 
 // ShareAhead is the cursor of a single unit that is ahead of ShareReport.Cursor.
 type ShareAhead struct {
 	Unit int
 	At   []Position
+}
+
+// SharePeer is another node in a group.
+type SharePeer struct {
+	Members int
+	Present bool        // the node has members or unacknowledged messages, and is not dead
+	Relay   *ShareRelay // from its last report, or nil if this node has read none; read-only
+}
+
+// ShareRelay is the part of a report with which nodes pass on the messages that their own members
+// cannot receive; see session/share/relay.go. It replaces that of the previous report. The store
+// keeps it only in memory, and it is zero for a node of version f08bad05.
+type ShareRelay struct {
+	// Lineup identifies the node's current members and their permissions.
+	Lineup  uint64
+	Waiting bool // asks the other nodes for a report
+	Offers  []ShareOffer
+	// Taken and Refused answer the offers of other nodes, by ticket.
+	Taken, Refused []uint64
+	// Members holds hashes of the client IDs of the connected members, unless Refused is empty.
+	Members []uint64
+}
+
+// ShareOffer offers a message to the members of another node.
+type ShareOffer struct {
+	Ticket uint64 // identifies the offer
+	Lineup uint64 // the addressee's ShareRelay.Lineup
+	At     Position
 }

@@ -1,6 +1,10 @@
 package server
 
-import "github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+import (
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
 
 // A full queue does not prove that the client is slow. One large message fills it, and so does a
 // batch that arrives before the next write. QoS 1 and 2 messages then wait in the log, but QoS 0
@@ -30,7 +34,7 @@ func (c *conn) Congested() bool {
 	case c.writeFailed || c.s.outPool.held.Load() > o.MaxQueued/4:
 		allowance = 0
 	// A blocking write does not report a full socket, so the age of the output stands in for that.
-	case c.burst.blocked || !c.sock.isAttached() && c.s.now()-c.outputSince.Load() > 1:
+	case c.burst.blocked || !c.sock.isAttached() && c.s.now()-c.outputSince.Load() > c.s.ticks(time.Second):
 		// even a fast client needs time for a large message
 		allowance = min(int(c.burst.largest), maxBurst)
 	}

@@ -2,6 +2,7 @@ package share
 
 import (
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -52,6 +53,8 @@ type Group struct {
 	retrying bool // the retry timer is running
 	pause    cursor.Pause
 	part     part
+	declined declined
+	relay    relay
 }
 
 type member struct {
@@ -62,6 +65,7 @@ type member struct {
 func (gs *Groups) newGroup(name, filter string, start []store.Position) *Group {
 	g := &Group{groups: gs, opts: &gs.opts, name: name, stored: map[string]struct{}{}, outstanding: map[store.Position]struct{}{}}
 	g.schedule = gs.opts.Task(g.runTask)
+	g.declined.lineup.Store(rand.Uint64() >> 1)
 	g.sub.Target = g
 	g.sub.Filter = filter
 	g.query = store.Query{Filters: []string{filter}, Match: matches(filter), Ready: g.storeIsReady}
@@ -144,42 +148,6 @@ func (g *Group) cursorLocked(q store.Queue) *cursor.Cursor {
 	return p
 }
 
-// dispatchOrWaitLocked is like dispatchLocked. If no member accepts rec, it also marks the group as
-// waiting, so that the next member to gain room schedules the group's task.
-func (g *Group) dispatchOrWaitLocked(rec *store.Record) bool {
-	if g.dispatchLocked(rec) {
-		return true
-	}
-	g.waiting.Store(true)
-	// retry, because a member may have gained room before g.waiting was set
-	if !g.dispatchLocked(rec) {
-		return false
-	}
-	g.waiting.Store(false)
-	return true
-}
-
-// dispatchLocked offers rec to the members round-robin, and reports whether it was handled. A
-// message that no member may read counts as handled, so that it does not block the rest.
-func (g *Group) dispatchLocked(rec *store.Record) bool {
-	denied := 0
-	for range g.members {
-		g.turn = (g.turn + 1) % len(g.members)
-		to := g.members[g.turn]
-		switch to.Offer(rec, to.through, g.name) {
-		case Pending:
-			g.outstanding[rec.Position] = struct{}{}
-			return true
-		case Sent:
-			return true
-		case Denied:
-			denied++
-		case Full:
-		}
-	}
-	return denied > 0 && denied == len(g.members)
-}
-
 // Resume schedules the group if it is waiting. A member calls it when it has room again.
 func (g *Group) Resume() {
 	if g.waiting.Swap(false) {
@@ -190,7 +158,12 @@ func (g *Group) Resume() {
 // runTask is the group's background task. It dispatches returned messages first, and then catches
 // up from the log. It reports whether it should run again immediately.
 func (g *Group) runTask() (again bool) {
-	if !g.syncShare() || !g.dispatchReturned() {
+	if !g.syncShare() {
+		return false
+	}
+	g.reviewDeclined()
+	g.answerOffers()
+	if !g.dispatchReturned() {
 		return false
 	}
 	g.mu.Lock()
@@ -303,10 +276,7 @@ func (g *Group) dispatchPage(pg *cursor.Page) (again bool) {
 func (g *Group) dispatchReturned() bool {
 	for {
 		g.mu.Lock()
-		i := slices.IndexFunc(g.returned, func(at store.Position) bool {
-			p := g.cursors.Find(at.Queue)
-			return p == nil || !p.Unavailable
-		})
+		i := slices.IndexFunc(g.returned, g.isAvailableLocked)
 		if i < 0 || len(g.members) == 0 {
 			g.mu.Unlock()
 			return i < 0

@@ -62,7 +62,7 @@ func newGroups(t *testing.T) *Groups {
 	})
 	gs, err := Load(Options{
 		Store: st, Router: router.New(), Log: throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now),
-		Lagging: new(atomic.Int64), Dropped: new(drop.Ledger),
+		Lagging: new(atomic.Int64), Dropped: new(drop.Ledger), Now: time.Now,
 		Task: func(func() bool) func() { return func() {} },
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -29,6 +30,10 @@ type Options struct {
 	Log     *throttle.Logger
 	Lagging *atomic.Int64 // times that a group fell back from live delivery to catch-up
 	Dropped *drop.Ledger
+	Now     func() time.Time // the clock by which messages expire
+	// StoredReaders loads the members of a group that have a stored session, unless skip returns
+	// true. readerOf returns the client ID of one that may read a topic, or "" if there is none.
+	StoredReaders func(group string, skip func(client string) bool) (readerOf func(name string) string, err error)
 	// Task wraps run in a background task, and returns a function that schedules the task. Calls to
 	// run must not overlap, and may block on the store. If run returns true, the task must be
 	// scheduled again immediately.
@@ -132,6 +137,7 @@ func (g *Group) join(m Member, through *router.Subscription) {
 	}
 	g.members = slices.DeleteFunc(g.members, func(o member) bool { return o.Member == m })
 	g.members = append(g.members, member{m, through})
+	g.declined.lineup.Add(1)
 	g.dirty = true
 	if g.groups.clustered {
 		return
@@ -165,6 +171,7 @@ func (g *Group) Leave(m Member, permanently bool) {
 	g.members = slices.DeleteFunc(g.members, func(o member) bool { return o.Member == m })
 	if len(g.members) == 0 { // the filter is no longer watched, so the next member has to catch up
 		g.cursors.Freeze(g.opts.Router.Done)
+		g.Reconsider()
 	}
 	if permanently {
 		delete(g.stored, m.ID())
@@ -260,9 +267,12 @@ func (gs *Groups) Acked(name string, at store.Position) {
 	}
 }
 
-// Save stores the progress of all groups.
+// Save stores the progress of all groups, and has them review their declined messages.
 func (gs *Groups) Save() {
 	for _, g := range gs.list() {
+		g.mu.Lock()
+		g.reviewSoonLocked()
+		g.mu.Unlock()
 		if gs.clustered {
 			g.saveReport()
 		} else if ch := g.takeProgress(); ch != nil {

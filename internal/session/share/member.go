@@ -29,8 +29,9 @@ type Answer byte
 
 // The results of Member.Offer.
 const (
-	Full    Answer = iota // the member has no room, or is leaving
-	Denied                // the member may not read the topic
-	Sent                  // the member took the message, and no acknowledgment will follow
-	Pending               // the member took the message, and will acknowledge it
+	Full     Answer = iota // the member has no room, or is leaving
+	Denied                 // the member may not read the topic
+	TooLarge               // the message exceeds the member's Maximum Packet Size
+	Sent                   // the member took the message, and no acknowledgment will follow
+	Pending                // the member took the message, and will acknowledge it
 )

@@ -64,6 +64,8 @@ func (g *Group) checkEpochLocked() {
 	p.forgetAssignment()
 	clear(g.outstanding)
 	g.returned = nil
+	g.declined.list, g.declined.bytes, g.relay = nil, 0, relay{}
+	g.declined.lineup.Add(1)
 }
 
 func (p *part) forgetAssignment() {
@@ -111,6 +113,7 @@ func (g *Group) syncShare() bool {
 		return g.syncShare()
 	}
 	g.applyShareLocked(sh, queues)
+	g.readPeersLocked()
 	due, over := g.isReportDueLocked(), g.isUnusedLocked()
 	g.mu.Unlock()
 	switch {
@@ -279,7 +282,7 @@ func (g *Group) isLeavingLocked() bool {
 func (g *Group) isUnusedLocked() bool {
 	p := &g.part
 	return len(g.members) == 0 && p.report == nil && p.reportedMembers == 0 && p.share.Mine == 0 && p.share.Members == 0 &&
-		len(g.outstanding) == 0 && len(g.returned) == 0
+		len(g.outstanding) == 0 && len(g.returned) == 0 && len(g.relay.answers) == 0
 }
 
 // sendReport writes the pending report to the store, creating one if necessary. It does nothing
@@ -306,7 +309,7 @@ func (g *Group) newReportLocked() *store.ShareReport {
 	r := &store.ShareReport{
 		Filter: g.name, Epoch: p.epoch, Start: g.founded, Since: g.since, Generation: p.share.Generation, Seen: p.share.Version,
 		Members: len(g.members), Units: p.units, Cursor: g.cursors.Positions(g.opts.Router.Done),
-		Give: p.share.Give & p.units, Take: p.share.Take,
+		Give: p.share.Give & p.units, Take: p.share.Take, Relay: g.takeRelayLocked(),
 	}
 	if r.Members == 0 {
 		r.Give, r.Take = p.units, 0

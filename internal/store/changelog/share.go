@@ -40,6 +40,7 @@ type share struct {
 	since   int64
 	nodes   []shareNode // the nodes that have members or in-flight messages, sorted by ID
 	units   [store.ShareUnits]shareUnit
+	relays  relays // from the record that is being applied; not stored
 }
 
 // shareNode is one node's entry in a group.

@@ -34,7 +34,7 @@ func (x *txn) share(filter string) (*share, error) {
 
 // putShare stores the state of a group, or deletes the group if s is nil.
 func (x *txn) putShare(filter string, s *share) error {
-	x.shares = append(x.shares, shareNote{filter, s != nil && s.hasOrphanedUnits(), s != nil && len(s.nodes) == 0})
+	x.shares = append(x.shares, shareNote{filter, s != nil && s.hasOrphanedUnits(), s != nil && len(s.nodes) == 0, s})
 	if s == nil {
 		return x.Delete(shareKey(x.q, filter))
 	}
@@ -44,8 +44,9 @@ func (x *txn) putShare(filter string, s *share) error {
 // shareNote records that a group has changed.
 type shareNote struct {
 	filter   string
-	orphaned bool // at least one unit is orphaned; see shareUnit
-	idle     bool // no node has members
+	orphaned bool   // at least one unit is orphaned; see shareUnit
+	idle     bool   // no node has members
+	group    *share // nil if it was deleted
 }
 
 // hasOrphanedUnits reports whether any unit of the group is orphaned.
@@ -96,6 +97,7 @@ func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*shar
 		}
 	}
 	s.report(node, &rep, x.rec.Offset)
+	s.relays = relays{node: new(rep.Relay)}
 	if err := x.addPeer(node); err != nil { // so that the node can be fenced
 		return s, err
 	}

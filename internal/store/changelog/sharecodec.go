@@ -29,7 +29,7 @@ func appendReport(b []byte, r *store.ShareReport) []byte {
 	for _, a := range r.Ahead {
 		b = view.AppendPositions(binary.AppendUvarint(b, uint64(a.Unit)), a.At)
 	}
-	return b
+	return appendRelay(b, &r.Relay)
 }
 
 // parseReport is the inverse of appendReport. b must not include the type byte.
@@ -42,6 +42,9 @@ func parseReport(b []byte) (r store.ShareReport, err error) {
 	r.Cursor, r.Outstanding, r.Returned = d.Positions(), d.Positions(), d.Positions()
 	for n := min(d.Uint(), store.ShareUnits); n > 0 && d.Err == nil; n-- {
 		r.Ahead = append(r.Ahead, store.ShareAhead{Unit: int(min(d.Uint(), store.ShareUnits)), At: d.Positions()})
+	}
+	if d.Err == nil {
+		r.Relay = parseRelay(d.B)
 	}
 	return r, d.Err
 }

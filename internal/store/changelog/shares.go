@@ -23,10 +23,12 @@ type groupWatch struct {
 	// members.
 	idle map[string]time.Time
 	next time.Time // when to check the groups next
+
+	relays map[string]relays // by group
 }
 
 func newGroupWatch() groupWatch {
-	return groupWatch{orphaned: map[string]time.Time{}, idle: map[string]time.Time{}}
+	return groupWatch{orphaned: map[string]time.Time{}, idle: map[string]time.Time{}, relays: map[string]relays{}}
 }
 
 func (w *groupWatch) note(n *shareNote, now time.Time) {
@@ -39,6 +41,7 @@ func (w *groupWatch) note(n *shareNote, now time.Time) {
 	}
 	note(w.orphaned, n.orphaned)
 	note(w.idle, n.idle)
+	w.noteRelay(n)
 }
 
 // noteSharesLocked updates groupWatch for the groups that have changed. The readMu of their queue
@@ -103,9 +106,11 @@ func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 		return nil, err
 	}
 	out := s.part(me, filter, seen)
+	out.Peers, out.Unsettled = c.groupWatch.relays[filter].peersOf(s, me), !c.areAllReady()
 	if at, orphaned := c.groupWatch.orphaned[filter]; orphaned &&
 		(!c.oldestHeartbeatLocked().After(at) || c.isPartlyFencedLocked(func(int, uint64, *peer) {})) {
 		out.Take &^= s.orphanedUnits()
+		out.Unsettled = true
 	}
 	out.QoS2Started, err = view.QoS2Started(c.db, filter)
 	return out, err
@@ -250,7 +255,7 @@ func (c *Changelog) loadSharesLocked(q int, e *effects) error {
 		if err != nil {
 			return fmt.Errorf("decode shared subscription group %.200q: %w", filter, err)
 		}
-		c.noteSharesLocked([]shareNote{{filter, s.hasOrphanedUnits(), len(s.nodes) == 0}}, now)
+		c.noteSharesLocked([]shareNote{{filter, s.hasOrphanedUnits(), len(s.nodes) == 0, s}}, now)
 		e.call(func() { c.opts.Shared(filter) })
 		return nil
 	})

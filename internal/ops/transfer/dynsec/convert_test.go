@@ -52,7 +52,8 @@ func pluginAllows(c *config, name string, filters []string) (write, read bool) {
 	d := c.DefaultACLAccess
 	matches := func(e entry) bool { return topic.Match(e.Topic, name) }
 	subscribes := slices.ContainsFunc(filters, func(f string) bool {
-		return topic.Match(f, name) && firstMatch(c.Roles, d.Subscribe, func(e entry) bool {
+		_, inner, _, _ := topic.ParseShare(f)
+		return topic.Match(inner, name) && firstMatch(c.Roles, d.Subscribe, func(e entry) bool {
 			// In a pattern, wildcards also match $.
 			return e.Topic == f || e.ACLType == "subscribePattern" && coveredBy([]string{"x/" + e.Topic}, "x/"+f)
 		}, "subscribeLiteral", "subscribePattern")
@@ -64,6 +65,7 @@ func pluginAllows(c *config, name string, filters []string) (write, read bool) {
 func TestNeverGrantsMore(t *testing.T) {
 	names := []string{"a", "b", "a/a", "a/b", "b/a", "b/b", "a/b/c", "$x", "$x/a"}
 	filters := append([]string{"#", "+", "+/#", "+/+", "a/#", "a/+", "+/b", "a/b/#", "$x/#"}, names...)
+	ruled := append([]string{"$share/#", "$share/g/#", "$share/+/a/#", "$share/g/a/b", "$share/h/+/b"}, filters...)
 	types := []string{"publishClientSend", "publishClientReceive", "subscribeLiteral", "subscribePattern"}
 	rng := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 	coin := func() bool { return rng.IntN(2) == 0 }
@@ -73,7 +75,7 @@ func TestNeverGrantsMore(t *testing.T) {
 		for i := range 2 {
 			r := role{Rolename: fmt.Sprint(i)}
 			for range rng.IntN(6) {
-				r.ACLs = append(r.ACLs, entry{types[rng.IntN(4)], filters[rng.IntN(len(filters))], rng.IntN(2), coin()})
+				r.ACLs = append(r.ACLs, entry{types[rng.IntN(4)], ruled[rng.IntN(len(ruled))], rng.IntN(2), coin()})
 			}
 			c.Roles, c.Clients[0].Roles = append(c.Roles, r), append(c.Clients[0].Roles, reference{Rolename: r.Rolename})
 		}
@@ -92,6 +94,16 @@ func TestNeverGrantsMore(t *testing.T) {
 			mayWrite, mayRead := may.MayPublish(name).Allowed, may.MayRead(name).Allowed
 			if mayWrite && !write || mayRead && !read || !reported && name[0] != '$' && (write && !mayWrite || byName && !mayRead) {
 				t.Fatalf("%s: the plugin allows writing %v and reading %v\n%s\n%s", name, write, read, text, r.ACL)
+			}
+			var shared []string
+			for _, f := range filters {
+				shared = append(shared, "$share/g/"+f)
+			}
+			_, read = pluginAllows(&c, name, shared)
+			_, byName = pluginAllows(&c, name, []string{"$share/g/" + name})
+			d, only := may.MaySubscribe("$share/g/" + name)
+			if mayRead = d.Allowed && (only == nil || only(name)); mayRead && !read || !reported && name[0] != '$' && byName && !mayRead {
+				t.Fatalf("%s: the plugin allows reading through a group: %v\n%s\n%s", name, read, text, r.ACL)
 			}
 		}
 	}

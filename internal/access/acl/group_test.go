@@ -1,0 +1,42 @@
+package acl
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestJoiningAGroup(t *testing.T) {
+	const closed = "pattern deny $share/#;"
+	for _, tt := range []struct {
+		file, client string
+		token        []Entry
+		filter, want string // want lists which of the topics j/a and j/b are received
+	}{
+		{file: "topic read j/#", filter: "$share/w/j/#", want: "ab"},
+		{file: "topic read j/#;topic read $share/other/#", filter: "$share/w/j/#", want: "ab"},
+		{file: "topic readwrite $share/#", filter: "$share/w/j/#"},
+		{file: closed + "topic read #", filter: "$share/w/j/#"},
+		{file: closed + "topic read #", client: "a+", filter: "$share/w/j/#"},
+		{file: closed + "topic read #", filter: "j/#", want: "ab"},
+		{file: closed + "topic read j/a;topic read $share/w/#", filter: "$share/w/j/#", want: "a"},
+		{file: closed + "topic consume $share/w/j/#", filter: "$share/w/j/#", want: "ab"},
+		{file: closed + "topic consume $share/w/j/#;topic deny j/a", filter: "$share/w/j/#", want: "b"},
+		{file: "topic consume $share/w/j/#", filter: "$share/x/j/#"},
+		{file: "topic consume $share/w/j/#", filter: "j/#"},
+		{file: "pattern consume $share/%c/j/a", client: "w", filter: "$share/w/j/#", want: "a"},
+		{file: "topic read #", token: []Entry{{Actions: Read, Filter: "$share/w/#"}}, filter: "$share/w/j/#"},
+		{file: closed, token: []Entry{{Allow: true, Actions: Read, All: true}}, filter: "$share/w/j/#", want: "ab"},
+		{token: []Entry{{Allow: true, Actions: Read, Filter: "j/#"}, {Actions: Read, All: true}}, filter: "$share/w/j/#", want: "ab"},
+	} {
+		rules, err := Parse("acl", []byte(strings.ReplaceAll(tt.file, ";", "\n")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, only := rules.For(tt.client, "", tt.token).MaySubscribe(tt.filter)
+		got := slices.DeleteFunc([]string{"a", "b"}, func(last string) bool { return !d.Allowed || only != nil && !only("j/"+last) })
+		if strings.Join(got, "") != tt.want {
+			t.Errorf("%+v: receives %v", tt, got)
+		}
+	}
+}

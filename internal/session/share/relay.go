@@ -1,0 +1,216 @@
+package share
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// In a cluster, a message that this node's members have declined may suit a member on another node.
+// The node offers it to one other node at a time, in its report (store.ShareRelay). The addressee
+// answers in its own report. If it takes the message, that same report lists the message as
+// outstanding, so the message always belongs to at least one node.
+//
+// An offer is addressed to a lineup, and a node accepts offers only for its current one. So once a
+// node has reported another lineup or has left, an offer that it has not taken is void, and the
+// message can go elsewhere without being delivered twice.
+
+// maxOffers limits a node's unanswered offers, and thus the size of its reports. Further messages
+// wait for their turn.
+const maxOffers = 1024
+
+// relay is the state of the offers between this node and the others. Group.mu guards it.
+type relay struct {
+	inbox   []store.ShareOffer  // the unanswered offers to this node, in order
+	answers map[uint64]bool     // whether this node took the message, for the tickets still on offer
+	members map[uint64][]uint64 // store.ShareRelay.Members of the other nodes, by lineup
+	waiting bool                // store.ShareRelay.Waiting
+	news    bool                // the other nodes are waiting for the next report
+}
+
+// readPeersLocked applies the offers and answers in the assignment that was just read.
+func (g *Group) readPeersLocked() {
+	r, lineup := &g.relay, g.declined.lineup.Load()
+	mine, theirs, members := map[uint64]bool{}, map[uint64]bool{}, map[uint64][]uint64{}
+	r.inbox = nil
+	for _, p := range g.part.share.Peers {
+		if p.Relay == nil {
+			continue
+		}
+		for _, ticket := range p.Relay.Taken {
+			theirs[ticket] = true
+		}
+		if !p.Present {
+			continue
+		}
+		for _, ticket := range p.Relay.Refused {
+			theirs[ticket] = false
+		}
+		if members[p.Relay.Lineup] = p.Relay.Members; p.Relay.Members == nil {
+			members[p.Relay.Lineup] = r.members[p.Relay.Lineup]
+		}
+		for _, o := range p.Relay.Offers {
+			if took, answered := r.answers[o.Ticket]; answered {
+				mine[o.Ticket] = took
+			} else if o.Lineup == lineup {
+				r.inbox = append(r.inbox, o)
+			}
+		}
+		g.dirty = g.dirty || p.Relay.Waiting && len(g.members) > 0
+	}
+	r.answers, r.members = mine, members
+	g.applyAnswersLocked(theirs)
+}
+
+// applyAnswersLocked ends the offers of this node that have been answered or are void.
+func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
+	for _, m := range g.declined.list {
+		taken, answered := answers[m.offer.Ticket]
+		_, valid := g.relay.members[m.offer.Lineup]
+		_, begun := g.qos2Started[m.rec.Position] // by a node that died before it could answer
+		switch {
+		case m.offer.Ticket == 0 || !answered && (valid || g.part.share.Unsettled):
+			continue
+		case taken || begun:
+			g.settleLocked(m)
+		case answered:
+			m.refusedBy = append(m.refusedBy, m.offer.Lineup)
+		case m.rec.QoS == 0: // it must not be delivered twice
+			g.dropDeclinedLocked(m, m.why)
+		}
+		m.offer, g.relay.news = store.ShareOffer{}, true
+	}
+	if g.removeSettledLocked(); g.relay.news {
+		g.reviewSoonLocked()
+	}
+}
+
+// offerToPeersLocked offers each declined message to the next node that has not refused it. It
+// returns the messages that all connected members have declined, and the hashes of their IDs.
+func (g *Group) offerToPeersLocked() (refused []*declinedMessage, asked map[uint64]bool) {
+	r := &g.relay
+	if r.waiting = false; len(g.declined.list) == 0 {
+		return nil, nil
+	}
+	var lineups []uint64
+	members, unknown, offers := g.hashMembersLocked(), false, 0
+	for _, p := range g.part.share.Peers {
+		switch {
+		case p.Members == 0:
+		case p.Relay == nil:
+			unknown, g.dirty = true, true
+		case p.Relay.Lineup != 0: // version f08bad05 cannot be asked
+			lineups, members = append(lineups, p.Relay.Lineup), append(members, r.members[p.Relay.Lineup]...)
+		}
+	}
+	rand.Shuffle(len(lineups), func(i, j int) { lineups[i], lineups[j] = lineups[j], lineups[i] })
+	for _, m := range g.declined.list {
+		if m.offer.Ticket != 0 {
+			offers++
+		}
+	}
+	for _, m := range g.declined.list {
+		m.refusedBy = slices.DeleteFunc(m.refusedBy, func(l uint64) bool { return !slices.Contains(lineups, l) })
+		switch next := slices.IndexFunc(lineups, func(l uint64) bool { return !slices.Contains(m.refusedBy, l) }); {
+		case m.offer.Ticket != 0:
+		case next >= 0 && offers < maxOffers:
+			m.offer, r.news = store.ShareOffer{Ticket: rand.Uint64() | 1, Lineup: lineups[next], At: m.rec.Position}, true
+			offers++
+		case next < 0 && !unknown && !g.part.share.Unsettled:
+			refused = append(refused, m)
+		}
+	}
+	r.waiting, asked = unknown || offers > 0, map[uint64]bool{}
+	for _, hash := range members {
+		asked[hash] = true
+	}
+	return refused, asked
+}
+
+func (g *Group) hashMembersLocked() (hashes []uint64) {
+	for _, m := range g.members {
+		hashes = append(hashes, xxhash.Sum64String(m.ID()))
+	}
+	return hashes
+}
+
+// answerOffers dispatches the messages that other nodes have offered, as far as there is room. Only
+// the task calls it.
+func (g *Group) answerOffers() {
+	for {
+		g.mu.Lock()
+		i := slices.IndexFunc(g.relay.inbox, func(o store.ShareOffer) bool { return g.isAvailableLocked(o.At) })
+		if i < 0 {
+			g.mu.Unlock()
+			return
+		}
+		o := g.relay.inbox[i]
+		g.mu.Unlock()
+		rec, err := g.opts.Store.Get(o.At)
+		if err != nil && !errors.Is(err, store.ErrExpired) {
+			if !g.noteReadFailure(o.At, err) {
+				return
+			}
+		} else if !g.answerOffer(o, &rec, err != nil) {
+			return
+		}
+	}
+}
+
+// answerOffer answers one offer, and reports whether to continue with the next.
+func (g *Group) answerOffer(o store.ShareOffer, rec *store.Record, deleted bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	r, answer := &g.relay, Sent
+	g.checkEpochLocked()
+	switch {
+	case o.Lineup != g.declined.lineup.Load():
+		r.inbox = nil
+		return false
+	case deleted:
+		g.opts.Dropped.DropUnread(g.name, o.At, 1, drop.Deleted)
+	default:
+		if answer = g.offerLocked(rec); answer == Full {
+			g.waiting.Store(true)
+			answer = g.offerLocked(rec) // a member may have gained room before g.waiting was set
+		}
+	}
+	if answer == Full {
+		if rec.QoS > 0 {
+			return false
+		}
+		g.opts.Dropped.Drop(g.name, rec, drop.Full)
+	}
+	i := slices.Index(r.inbox, o)
+	r.inbox = slices.Delete(r.inbox, i, i+1)
+	r.answers[o.Ticket], r.news = answer != Denied && answer != TooLarge, true
+	g.reviewSoonLocked()
+	return true
+}
+
+// takeRelayLocked returns the offers and answers for a new report.
+func (g *Group) takeRelayLocked() store.ShareRelay {
+	out := store.ShareRelay{Lineup: g.declined.lineup.Load(), Waiting: g.relay.waiting}
+	for _, m := range g.declined.list {
+		if m.offer.Ticket != 0 {
+			out.Offers = append(out.Offers, m.offer)
+		}
+	}
+	for ticket, took := range g.relay.answers {
+		if took {
+			out.Taken = append(out.Taken, ticket)
+		} else {
+			out.Refused = append(out.Refused, ticket)
+		}
+	}
+	if len(out.Refused) > 0 {
+		out.Members = g.hashMembersLocked()
+	}
+	g.relay.news = false
+	return out
+}
