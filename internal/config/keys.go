@@ -96,11 +96,13 @@ func connectionKeys() []Key {
 			differs("disconnects a client that sends a larger packet (0x95 in MQTT 5); "+
 				"the Java proxy leaves the connection open but stops responding")),
 		key(ConnectConf, "highWater", "262144", sizeInts(1024, 1<<30), func(c *Config) *int { return &c.Connections.HighWater },
-			"Size of a client's write buffer, in bytes, above which the broker stops sending it PUBLISH packets.", java,
+			"Size of a client's write buffer, in bytes, above which the broker stops sending it PUBLISH packets. "+
+				"A burst of QoS 0 messages may exceed it by 4 MB if the client keeps up.", java,
 			differs("delays QoS 1 and 2 messages until the client has read more, and drops and counts QoS 0 messages; "+
 				"the Java proxy skips pushes")),
 		key(ConnectConf, "lowWater", "16384", sizeInts(1, 1<<30), func(c *Config) *int { return &c.Connections.LowWater },
-			"Size of a client's write buffer, in bytes, at which the broker resumes sending it PUBLISH packets.", java),
+			"Size of a client's write buffer, in bytes, at which the broker resumes sending it PUBLISH packets. "+
+				"A burst of QoS 0 messages may exceed it by 4 MB if the client keeps up.", java),
 		key(ConnectConf, "stopTimeout", "6s", durations(time.Second, 10*time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Shutdown.Timeout },
 			"Maximum time that a shutdown waits for clients and for RocketMQ. Note that Docker kills the process after 10 s by default."),

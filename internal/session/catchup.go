@@ -203,7 +203,10 @@ func (b *backlog) countQueuedLocked(rec *store.Record) bool {
 		return true
 	}
 	if b.queued++; b.queued == limit+1 {
-		b.report(msgNotSent, &mqtt.Error{Reason: drop.QueueLimit.String(), LogFields: []any{"limit", limit, "key", "maxQueuedMessages"}})
+		b.report(msgNotSent, &mqtt.Error{
+			Reason:    "too many messages were queued while the client was offline",
+			LogFields: []any{"limit", limit, "key", "maxQueuedMessages"},
+		})
 	}
 	return b.queued <= limit
 }

@@ -79,7 +79,7 @@ func TestHowDeclinedMessagesEnd(t *testing.T) {
 func TestLargeMessageStaysForAnotherMember(t *testing.T) {
 	b := newBroker(t)
 	b.joinMixed("worker", keep).gone()
-	small := b.joinMixed("small", func(p *mqtt.Connect) { p.MaxPacketSize = 200 })
+	small := b.joinMixed("small", func(p *mqtt.Connect) { p.MaximumPacketSize = 200 })
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("t/1", strings.Repeat("x", 300), 1)
 	pub.send("t/1", "m", 1)

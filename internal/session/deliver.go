@@ -164,7 +164,8 @@ func (out *sender) hasRoomLocked() bool {
 // message. It is used instead of hasRoomLocked for messages that take priority over new ones, such
 // as retained messages.
 func (out *sender) hasWindowRoomLocked() bool {
-	return out.countFreeLocked() > 0 && out.mqtt3QoS2.heldBytes <= maxHeldBytes && !out.conn.Full()
+	return out.countFreeLocked() > 0 && out.mqtt3QoS2.heldBytes <= maxHeldBytes && out.ordering.unsentBytes <= maxUnsentBytes &&
+		!out.conn.Full()
 }
 
 // countFreeLocked returns how many more messages may be sent without an acknowledgment.
@@ -200,7 +201,7 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 	if d.qos == 2 && out.expiry != 0 {
 		b := pendingDelivery{id: id, rec: *rec, delivery: *d, perms: out.authz.perms.Load()}
 		b.ids = append([]uint32(nil), d.ids...)
-		out.noteUnsentQoS2Locked(rec.Topic, &b.delivery)
+		out.noteUnsentQoS2Locked(rec, &b.delivery)
 		out.unrecorded = append(out.unrecorded, b)
 		out.noteQoS2StartedLocked(rec.Position)
 		out.schedule()
@@ -241,7 +242,7 @@ func (out *sender) checkSize(rec *store.Record, d *delivery) bool {
 		return true
 	}
 	out.report(msgNotSent, &mqtt.Error{
-		Reason:    drop.TooLarge.String(),
+		Reason:    "the message exceeds the client's Maximum Packet Size",
 		LogFields: []any{"topic", rec.Topic, "size", o.Size(), "limit", out.clientMaxPacket},
 	})
 	return false

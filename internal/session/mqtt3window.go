@@ -33,7 +33,7 @@ func (out *sender) writeOrHoldLocked(rec *store.Record, d *delivery, id uint16) 
 		return
 	case out.version == mqtt.V5:
 	case len(o.unreleased) >= out.env.opts.Limits.OldSendWindow:
-		out.noteUnsentQoS2Locked(rec.Topic, d)
+		out.noteUnsentQoS2Locked(rec, d)
 		o.held = append(o.held, pendingDelivery{delivery: *d, id: id, rec: *rec, perms: out.authz.perms.Load()})
 		o.heldBytes += len(rec.Payload)
 		return
@@ -44,7 +44,7 @@ func (out *sender) writeOrHoldLocked(rec *store.Record, d *delivery, id uint16) 
 		o.unreleased[id] = struct{}{}
 	}
 	out.write(rec, d, id)
-	out.noteSentQoS2Locked(rec.Topic, d)
+	out.noteSentQoS2Locked(rec, d)
 }
 
 // writePendingLocked continues a QoS 2 delivery that had to wait. The message is not sent if the
@@ -54,7 +54,7 @@ func (out *sender) writePendingLocked(b *pendingDelivery) {
 	if e := out.window.Get(b.id); e != nil && !e.Released && !out.isRevokedLocked(b, e) {
 		out.writeOrHoldLocked(&b.rec, &b.delivery, b.id)
 	} else {
-		out.noteSentQoS2Locked(b.rec.Topic, &b.delivery)
+		out.noteSentQoS2Locked(&b.rec, &b.delivery)
 	}
 }
 

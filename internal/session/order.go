@@ -25,11 +25,15 @@ const (
 	maxAllHeldQoS0 = 64 << 20 // the same limit for all clients together
 	// memory that a held message uses in addition to its topic and payload
 	heldOverhead = 256
+	// Above this value of ordering.unsentBytes, the send window counts as full. Those messages are
+	// later written even to a full connection.
+	maxUnsentBytes = 2 << 20
 )
 
 // ordering holds the messages that wait for older messages on the same topic. link.mu guards it.
 type ordering struct {
-	unsentQoS2 map[string]unsentQoS2 // by topic
+	unsentQoS2  map[string]unsentQoS2 // by topic
+	unsentBytes int                   // total size of those deliveries, and of the messages behind them
 	// QoS 0 messages that wait for the session to catch up
 	backlog       map[store.Queue][]*heldMessage
 	backlogTopics map[string]int // the number of messages in backlog, by topic
@@ -97,7 +101,7 @@ func (out *sender) dropHeldLocked() {
 
 // noteUnsentQoS2Locked registers a QoS 2 delivery that cannot be sent immediately.
 // noteSentQoS2Locked must be called for it later.
-func (out *sender) noteUnsentQoS2Locked(topic string, d *delivery) {
+func (out *sender) noteUnsentQoS2Locked(rec *store.Record, d *delivery) {
 	o := &out.ordering
 	if d.unsent {
 		return
@@ -105,31 +109,38 @@ func (out *sender) noteUnsentQoS2Locked(topic string, d *delivery) {
 	if o.unsentQoS2 == nil {
 		o.unsentQoS2 = map[string]unsentQoS2{}
 	}
-	t := o.unsentQoS2[topic]
+	t := o.unsentQoS2[rec.Topic]
 	t.begun++
-	o.unsentQoS2[topic], d.unsent = t, true
+	o.unsentBytes += heldSize(rec)
+	o.unsentQoS2[rec.Topic], d.unsent = t, true
 }
 
 // noteSentQoS2Locked notes that a QoS 2 delivery was sent or abandoned, and sends the messages that
 // were waiting for it.
-func (out *sender) noteSentQoS2Locked(topic string, d *delivery) {
+func (out *sender) noteSentQoS2Locked(rec *store.Record, d *delivery) {
 	o := &out.ordering
-	t, found := o.unsentQoS2[topic]
+	t, found := o.unsentQoS2[rec.Topic]
 	if !d.unsent || !found {
 		return
 	}
+	wasFull := o.unsentBytes > maxUnsentBytes
+	o.unsentBytes -= heldSize(rec)
 	for t.sent++; len(t.held) > 0 && t.held[0].after <= t.sent; t.held = t.held[1:] {
 		h := &t.held[0]
+		o.unsentBytes -= heldSize(&h.rec)
 		e := out.window.Get(h.id)
 		if h.qos == 0 && out.releaseQoS0Locked(h) || h.qos > 0 && e != nil && !out.isRevokedLocked(&h.pendingDelivery, e) {
 			out.write(&h.rec, &h.delivery, h.id)
 		}
 		*h = heldMessage{}
 	}
+	if wasFull && o.unsentBytes <= maxUnsentBytes {
+		out.continueDeliveryLocked()
+	}
 	if t.sent == t.begun {
-		delete(o.unsentQoS2, topic)
+		delete(o.unsentQoS2, rec.Topic)
 	} else {
-		o.unsentQoS2[topic] = t
+		o.unsentQoS2[rec.Topic] = t
 	}
 }
 
@@ -147,6 +158,7 @@ func (out *sender) writeInOrderLocked(rec *store.Record, d *delivery, id uint16)
 		return
 	}
 	t.held = append(t.held, h)
+	out.ordering.unsentBytes += heldSize(rec)
 	out.ordering.unsentQoS2[rec.Topic] = t
 }
 

@@ -2,6 +2,7 @@ package session
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -98,5 +99,30 @@ func TestHeldQoS0IsBounded(t *testing.T) {
 	sub.gone()
 	if n := b.m.heldQoS0.Load(); n != 0 {
 		t.Errorf("%d bytes are still held", n)
+	}
+}
+
+// QoS 2 messages are written when their records are durable, even if the connection is full by
+// then.
+func TestUnsentQoS2IsBounded(t *testing.T) {
+	const count, size = 20, 300_000
+	b := newBroker(t)
+	sub, _ := b.connect(mqtt.V5, "sub", keep)
+	sub.subscribe("t", 2)
+	pub, _ := b.connect(mqtt.V5, "pub")
+	c := b.m.Client("sub")
+	func() {
+		c.changeMu.Lock() // keeps the deliveries from being recorded
+		defer c.changeMu.Unlock()
+		for range count {
+			pub.send("t", strings.Repeat("x", size), 2)
+		}
+		testutil.Eventually(t, "the rest waits in the log", func() bool {
+			s, _ := c.State()
+			return s.Behind && s.Unacknowledged == maxUnsentBytes/size+1
+		})
+	}()
+	for range count { // without any acknowledgment
+		sub.wantPublish("t", strings.Repeat("x", size), 2)
 	}
 }

@@ -30,7 +30,7 @@ func (out *sender) recordNextQoS2() (more, alive bool) {
 	out.unrecorded = out.unrecorded[1:]
 	e := out.window.Get(b.id)
 	if e == nil { // acknowledged before it was sent
-		out.noteSentQoS2Locked(b.rec.Topic, &b.delivery)
+		out.noteSentQoS2Locked(&b.rec, &b.delivery)
 		out.mu.Unlock()
 		return true, true
 	}

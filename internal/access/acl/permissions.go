@@ -22,7 +22,7 @@ type Permissions struct {
 	entries       []Entry
 	rules         *Rules // nil if there is no ACL file
 	section       *section
-	consumable    []rule   // grants that come last, and apply within one group; see maySubscribeShared
+	consumable    []rule   // grants within one group; see maySubscribeShared
 	deniedFilters []string // see WithDeniedFilters
 	deniedBy      string   // the source to report for deniedFilters
 	unrestricted  bool     // there are no rules, so only deniedFilters restricts the client

@@ -3,6 +3,7 @@ package admin_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -245,4 +246,21 @@ func TestExplainFullDisk(t *testing.T) {
 func TestExplainNothing(t *testing.T) {
 	_, err := admintest.Start(t, admintest.Options{}).Admin.Explain("", "")
 	mustFail(t, err, admin.Invalid)
+}
+
+func TestExplainNamesADrop(t *testing.T) {
+	var ahead atomic.Int64
+	n := admintest.Start(t, admintest.Options{Session: func(o *session.Options) {
+		o.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	}})
+	subscribeAndDisconnect(n, "7")
+	pub := n.Connect("back end")
+	p := pub.Message("fleet/7/set", "on", 1)
+	p.HasMessageExpiry, p.MessageExpiry = true, 1
+	pub.PublishPacket(p)
+	ahead.Store(int64(2 * time.Second))
+	n.Connect("7")
+	testutil.Eventually(t, "the expiry is the cause", func() bool {
+		return strings.HasSuffix(explain(t, n, "fleet/7/set", "7"), "the message has expired")
+	})
 }

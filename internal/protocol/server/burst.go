@@ -1,10 +1,6 @@
 package server
 
-import (
-	"time"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-)
+import "time"
 
 // A full queue does not prove that the client is slow. One large message fills it, and so does a
 // batch that arrives before the next write. QoS 1 and 2 messages then wait in the log, but QoS 0
@@ -16,7 +12,7 @@ const maxBurst = 4 << 20
 
 // burst tracks the allowance of a connection since its queue last drained.
 type burst struct {
-	used    int32 // bytes of QoS 0 messages that were added to the full queue
+	used    int32 // bytes of messages that were added to the full queue
 	largest int32 // size of the largest packet
 	blocked bool  // the socket did not accept a whole write
 }
@@ -39,10 +35,4 @@ func (c *conn) Congested() bool {
 		allowance = min(int(c.burst.largest), maxBurst)
 	}
 	return c.full.Load() && int(c.burst.used) >= allowance
-}
-
-// isQoS0Publish reports whether a packet that begins with b is a PUBLISH with QoS 0.
-func isQoS0Publish(b []byte) bool {
-	const qosBits = 0x06
-	return len(b) > 0 && mqtt.Type(b[0]>>4) == mqtt.PUBLISH && b[0]&qosBits == 0
 }

@@ -32,12 +32,12 @@ const (
 )
 
 // Send implements session.Conn.
-func (c *conn) Send(b []byte) { c.send(b, nil) }
+func (c *conn) Send(b []byte) { c.send(b, nil, false) }
 
 // SendPublish implements session.Conn.
-func (c *conn) SendPublish(header, payload []byte) { c.send(header, payload) }
+func (c *conn) SendPublish(header, payload []byte) { c.send(header, payload, true) }
 
-func (c *conn) send(b, payload []byte) {
+func (c *conn) send(b, payload []byte, publish bool) {
 	pool := &c.s.outPool
 	c.mu.Lock()
 	if c.closing || c.dead || c.writeFailed {
@@ -53,7 +53,7 @@ func (c *conn) send(b, payload []byte) {
 		c.out.reference(pool, payload)
 	}
 	start := c.wantWriterLocked()
-	if !c.noteQueuedLocked(b, len(b)+len(payload)) {
+	if !c.noteQueuedLocked(len(b)+len(payload), publish) {
 		c.s.stats.slow.Add(1)
 		e := &mqtt.Error{
 			Reason:    "the client's output queue overflowed",
@@ -69,14 +69,14 @@ func (c *conn) send(b, payload []byte) {
 	}
 }
 
-// noteQueuedLocked accounts for a new packet of n bytes that begins with b. It returns false if the
+// noteQueuedLocked accounts for a new packet of n bytes. It returns false if the
 // queue has exceeded its hard cap.
-func (c *conn) noteQueuedLocked(b []byte, n int) bool {
+func (c *conn) noteQueuedLocked(n int, publish bool) bool {
 	o := &c.s.opts
 	c.burst.largest = max(c.burst.largest, int32(n))
 	if c.full.Load() {
-		if isQoS0Publish(b) && c.burst.used < maxBurst {
-			c.burst.used += int32(n)
+		if publish { // the session limits these
+			c.burst.used = min(c.burst.used+int32(n), maxBurst)
 			return true
 		}
 		c.overflow += n

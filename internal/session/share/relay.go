@@ -17,7 +17,7 @@ import (
 // outstanding, so the message always belongs to at least one node.
 //
 // An offer is addressed to a lineup, and a node accepts offers only for its current one. So once a
-// node has reported another lineup or has left, an offer that it has not taken is void, and the
+// node has reported another lineup or has left, an offer that it has not taken is invalid, and the
 // message can go elsewhere without being delivered twice.
 
 // maxOffers limits a node's unanswered offers, and thus the size of its reports. Further messages
@@ -27,7 +27,7 @@ const maxOffers = 1024
 // relay is the state of the offers between this node and the others. Group.mu guards it.
 type relay struct {
 	inbox   []store.ShareOffer  // the unanswered offers to this node, in order
-	answers map[uint64]bool     // whether this node took the message, for the tickets still on offer
+	answers map[uint64]bool     // for each ticket still on offer, whether this node took it
 	members map[uint64][]uint64 // store.ShareRelay.Members of the other nodes, by lineup
 	waiting bool                // store.ShareRelay.Waiting
 	news    bool                // the other nodes are waiting for the next report
@@ -67,7 +67,7 @@ func (g *Group) readPeersLocked() {
 	g.applyAnswersLocked(theirs)
 }
 
-// applyAnswersLocked ends the offers of this node that have been answered or are void.
+// applyAnswersLocked ends the offers of this node that have been answered or are invalid.
 func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
 	for _, m := range g.declined.list {
 		taken, answered := answers[m.offer.Ticket]

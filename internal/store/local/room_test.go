@@ -321,3 +321,28 @@ func TestSpaceOfKeptMessagesIsReclaimed(t *testing.T) {
 		return err == nil && s.Stats().Kept == 0
 	})
 }
+
+// The messages that a session will never get keep no disk space.
+func TestUnwantedMessagesAreNotPending(t *testing.T) {
+	s, err := local.Open(smallDisk(crashfs.New(1)))
+	testutil.Must(t, err)
+	defer s.Close()
+	const own = 7
+	s.Start(store.Events{Narrow: func(*store.Session, *store.Subscription) ([]string, func(*store.Record) bool) {
+		return []string{"mine"}, func(rec *store.Record) bool { return rec.Origin != own }
+	}})
+	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "device", Expiry: 3600})
+	testutil.Must(t, err)
+	s.Change(&store.Change{Kind: store.Subscribe, Client: "device", Subscription: store.Subscription{Filter: "#", QoS: 1}}, nil, 0)
+	wanted, err := publish(s, &store.Message{Topic: "mine", QoS: 1, Payload: []byte("wanted")})
+	testutil.Must(t, err)
+	for i := range 600 {
+		m := []store.Message{{Topic: "other"}, {Topic: "mine", Origin: own}}[i%2]
+		m.QoS, m.Payload = 1, make([]byte, 100<<10)
+		_, err := publish(s, &m)
+		testutil.Must(t, err)
+	}
+	if _, err := s.Get(wanted); err != nil || s.Stats().Freed == 0 {
+		t.Errorf("%d segments were deleted, and the wanted message gives %v", s.Stats().Freed, err)
+	}
+}

@@ -74,7 +74,9 @@ func subscribeRules(roles []*role, dollar []string) (rules []entry) {
 	noWildcards := slices.ContainsFunc(roles, func(r *role) bool { return r.AllowWildcardSubs != nil && !*r.AllowWildcardSubs })
 	for _, r := range roles {
 		for _, e := range r.entries("subscribeLiteral") {
+			_, _, _, invalid := topic.ParseShare(e.Topic)
 			switch wildcard := topic.HasWildcard(e.Topic); {
+			case invalid != nil: // no client can subscribe to it
 			// This denies no topic, because the client can still subscribe to each one by name.
 			// That is no way into a group, though.
 			case wildcard && !e.Allow && !isAboutGroups(e):
