@@ -101,12 +101,6 @@ func TestClusterPassesOnDeclinedMessages(t *testing.T) {
 			}
 		}))
 	}
-	for _, n := range c.nodes {
-		testutil.Eventually(t, "the node knows the others", func() bool {
-			s, err := n.Share(mixedGroup, 0)
-			return err == nil && s != nil && len(s.Peers) == 2
-		})
-	}
 	pub, _ := c.nodes[1].connect(mqtt.V5, "pub", as("all"))
 	send := func(user string) (names []string) {
 		for i := range count {
@@ -134,4 +128,30 @@ func TestClusterPassesOnDeclinedMessages(t *testing.T) {
 	members[2].gone()
 	back, _ := c.nodes[0].connect(mqtt.V5, "u0", as("u0"), keep)
 	back.wantTopics(kept...)
+}
+
+// The node to which messages were offered dies before its member has room for them.
+func TestClusterTakesBackOffers(t *testing.T) {
+	c := newCluster(t, 2)
+	for _, n := range c.nodes {
+		n.m.SetRules(mixedRules(t))
+	}
+	c.nodes[0].joinMixed("worker", keep).gone()
+	for i := range 8 { // enough for the node to hold units
+		c.nodes[0].joinMixed(fmt.Sprint("device", i))
+	}
+	c.nodes[1].joinMixed("all").full.Store(true)
+	pub, _ := c.nodes[0].connect(mqtt.V5, "pub", as("all"))
+	var names []string
+	for i := range 96 {
+		names = append(names, fmt.Sprint("worker/", i))
+		pub.send(names[i], "m", 1)
+	}
+	testutil.Eventually(t, "messages are on offer", func() bool {
+		s, err := c.nodes[1].Share(mixedGroup, 0)
+		return err == nil && len(s.Peers) == 1 && len(s.Peers[0].Relay.Offers) > 0
+	})
+	c.nodes[1].kill()
+	worker, _ := c.nodes[0].connect(mqtt.V5, "worker", as("worker"), keep)
+	worker.wantTopics(names...)
 }

@@ -99,11 +99,18 @@ func TestPermissionsOfOfflineSessions(t *testing.T) {
 	}
 }
 
+// groupAuthorizer allows the topic t, except through the group "closed".
+type groupAuthorizer struct{ revoked *atomic.Bool }
+
+func (groupAuthorizer) Name() string { return "http://authz/acl" }
+
+func (a groupAuthorizer) Authorize(_ context.Context, q *auth.AuthzRequest) (auth.AuthzResult, error) {
+	return auth.AuthzResult{Allowed: q.Group != "closed" && q.Topic == "t" && (!q.Delivery || !a.revoked.Load())}, nil
+}
+
 func TestServerDecidesAboutGroupsAndResends(t *testing.T) {
 	var revoked atomic.Bool
-	b := newBroker(t, checkedBy(func(_ context.Context, q *auth.AuthzRequest) (bool, error) {
-		return q.Group != "closed" && q.Topic == "t" && (!q.Delivery || !revoked.Load()), nil
-	}))
+	b := newBroker(t, authorizedBy(groupAuthorizer{&revoked}), func(b *broker) { b.checkDeliveries = true })
 	me, _ := b.connect(mqtt.V5, "me", keep)
 	got := []mqtt.ReasonCode{me.subscribe("t", 1), me.subscribe("$share/closed/t", 1), me.subscribe("$share/open/t", 1)}
 	if !slices.Equal(got, []mqtt.ReasonCode{1, mqtt.NotAuthorized, 1}) {

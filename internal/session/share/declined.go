@@ -37,6 +37,9 @@ type declinedMessage struct {
 	refusedBy []uint64         // the lineups of other nodes that declined it
 	offer     store.ShareOffer // the unanswered offer, if Ticket is not 0
 	settled   bool             // it is about to be removed from the list
+	// barrier is the value of part.reports at which this node has read back a report that is newer
+	// than the message. It then knows every node that had joined when the message was published.
+	barrier int
 }
 
 // declined holds the messages that are set aside. Group.mu guards all fields except lineup.
@@ -75,9 +78,15 @@ func (g *Group) declineLocked(rec *store.Record, why drop.Reason, lineup uint64)
 	if len(d.list) >= limit || d.bytes >= maxDeclinedBytes {
 		return false
 	}
-	d.list = append(d.list, &declinedMessage{why: why, lineup: lineup, rec: store.Record{
+	m := &declinedMessage{why: why, lineup: lineup, rec: store.Record{
 		Position: rec.Position, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Origin: rec.Origin, Expires: rec.Expires,
-	}})
+	}}
+	if g.groups.clustered {
+		if m.barrier, g.relay.news = g.part.reports+1, true; g.part.report != nil {
+			m.barrier++
+		}
+	}
+	d.list = append(d.list, m)
 	d.bytes += len(rec.Topic)
 	if rec.QoS > 0 {
 		g.outstanding[rec.Position] = struct{}{}

@@ -31,13 +31,16 @@ type relay struct {
 	members map[uint64][]uint64 // store.ShareRelay.Members of the other nodes, by lineup
 	waiting bool                // store.ShareRelay.Waiting
 	news    bool                // the other nodes are waiting for the next report
+	reports int                 // part.reports when the peers were read
 }
 
 // readPeersLocked applies the offers and answers in the assignment that was just read.
 func (g *Group) readPeersLocked() {
 	r, lineup := &g.relay, g.declined.lineup.Load()
 	mine, theirs, members := map[uint64]bool{}, map[uint64]bool{}, map[uint64][]uint64{}
-	r.inbox = nil
+	if r.inbox = nil; r.reports != g.part.reports { // messages may have passed their barrier
+		g.reviewSoonLocked()
+	}
 	for _, p := range g.part.share.Peers {
 		if p.Relay == nil {
 			continue
@@ -63,7 +66,7 @@ func (g *Group) readPeersLocked() {
 		}
 		g.dirty = g.dirty || p.Relay.Waiting && len(g.members) > 0
 	}
-	r.answers, r.members = mine, members
+	r.answers, r.members, r.reports = mine, members, g.part.reports
 	g.applyAnswersLocked(theirs)
 }
 
@@ -85,7 +88,7 @@ func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
 		}
 		m.offer, g.relay.news = store.ShareOffer{}, true
 	}
-	if g.removeSettledLocked(); g.relay.news {
+	if g.removeSettledLocked(); g.relay.news && g.part.report == nil {
 		g.reviewSoonLocked()
 	}
 }
@@ -121,7 +124,7 @@ func (g *Group) offerToPeersLocked() (refused []*declinedMessage, asked map[uint
 		case next >= 0 && offers < maxOffers:
 			m.offer, r.news = store.ShareOffer{Ticket: rand.Uint64() | 1, Lineup: lineups[next], At: m.rec.Position}, true
 			offers++
-		case next < 0 && !unknown && !g.part.share.Unsettled:
+		case next < 0 && !unknown && !g.part.share.Unsettled && r.reports >= m.barrier:
 			refused = append(refused, m)
 		}
 	}
