@@ -20,8 +20,9 @@ func TestTotalsIncludeEveryReason(t *testing.T) {
 	if want := setAll(&s.Rejected); publishesRefused(&s) != want {
 		t.Errorf("refused publishes: got %d, want %d", publishesRefused(&s), want)
 	}
-	// A message that was only not retained has still been delivered.
-	if want := setAll(&s.Dropped) - 1; s.MessagesDropped() != want {
+	// A message that was only not retained has still been delivered, and a denied one was not meant
+	// for the client.
+	if want := setAll(&s.Dropped) - 2; s.MessagesDropped() != want {
 		t.Errorf("dropped messages: got %d, want %d", s.MessagesDropped(), want)
 	}
 }
