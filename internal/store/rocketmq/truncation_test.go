@@ -184,3 +184,23 @@ func TestMissingQueueFile(t *testing.T) {
 		t.Errorf("%d messages were counted as expired, want 10", n)
 	}
 }
+
+// A session whose position refers to a truncation that no node knows reads the queue from its
+// start, instead of waiting forever.
+func TestLostTruncationNote(t *testing.T) {
+	t.Parallel()
+	f := testkit.StartFakeCluster(t, 1, "t")
+	f.Topics["t"] = 1
+	f.Brokers[0].TruncateQueue(0, "new", 3, time.Now().UnixMilli())
+	s := startStore(t, f, Options{StaticFirstTopics: []string{"t"}, QueueFailover: time.Second})
+	at := store.Position{Queue: s.Queues("t/#")[0], Offset: 1<<44 + 2}
+	var recs []store.Record
+	testutil.Eventually(t, "the position can be read", func() bool {
+		var err error
+		recs, _, _, err = s.Read(at, &store.Query{Filters: []string{"t/#"}, Match: func(string) bool { return true }}, 1<<20)
+		return err == nil
+	})
+	if len(recs) != 3 || recs[0].Offset <= at.Offset {
+		t.Errorf("read %+v, want all three messages at higher positions", recs)
+	}
+}

@@ -42,6 +42,9 @@ func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs
 	switch end := tl.next.Load(); {
 	case from.Offset == end:
 		return nil, end, 0, nil
+	// The tailer has read no message since a truncation, so its offset cannot be compared.
+	case queuelog.EpochAt(from.Offset) > queuelog.EpochAt(end):
+		return r.read(nil, math.MaxInt64)
 	// The position comes from a node that was ahead of this one, or the queue was truncated.
 	case from.Offset > end:
 		return nil, from.Offset, 0, r.checkOffset()

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Offsets translates between a queue's broker offsets and the logical offsets that are used in
@@ -30,6 +31,9 @@ type Offsets struct {
 	sends atomic.Uint64 // generation of the send connection at that time; 0 if there was none
 
 	mu sync.Mutex
+	// The highest unknown epoch that a position has referred to, and since when; guarded by mu.
+	awaited      int64
+	awaitedSince time.Time
 }
 
 // epochShift leaves room for about 17 trillion offsets per queue.
@@ -42,6 +46,9 @@ func epochOf(history []truncation) int64 {
 	}
 	return history[len(history)-1].Logical >> epochShift
 }
+
+// EpochAt returns the truncation epoch of a logical offset.
+func EpochAt(logical int64) int64 { return logical >> epochShift }
 
 // Epoch returns the number of times that the queue has been truncated.
 func (o *Offsets) Epoch() int64 {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -221,7 +222,7 @@ func (l *Logs) EnsureMapped(ctx context.Context, q *Log, at int64) error {
 	if err := l.EnsureCurrent(ctx, q); err != nil {
 		return err
 	}
-	if at>>epochShift <= q.Offsets.Epoch() {
+	if EpochAt(at) <= q.Offsets.Epoch() {
 		return nil
 	}
 	if notes := l.registry.QueueOn(q.Broker); notes != nil {
@@ -232,10 +233,34 @@ func (l *Logs) EnsureMapped(ctx context.Context, q *Log, at int64) error {
 	q.Offsets.mu.Lock()
 	defer q.Offsets.mu.Unlock()
 	l.adoptLocked(q)
-	if at>>epochShift > q.Offsets.Epoch() {
-		return fmt.Errorf("%w: another node has seen a truncation of queue %s that this node does not know of yet",
-			store.ErrUnavailable, q.Name)
+	o := &q.Offsets
+	switch epoch := EpochAt(at); {
+	case epoch <= o.Epoch():
+		return nil
+	case epoch > o.awaited:
+		o.awaited, o.awaitedSince = epoch, time.Now()
+	case time.Since(o.awaitedSince) > l.opts.QueueFailover:
+		return l.renumberLocked(ctx, q)
 	}
+	return fmt.Errorf("%w: another node has seen a truncation of queue %s that this node does not know of yet",
+		store.ErrUnavailable, q.Name)
+}
+
+// renumberLocked ends the wait for a truncation note that the registry has lost and no node has
+// rewritten. Nothing is known about the positions that refer to it, so all messages of q get new,
+// higher ones. Sessions may then receive them twice, but miss none. The caller must hold
+// q.Offsets.mu.
+func (l *Logs) renumberLocked(ctx context.Context, q *Log) error {
+	list := []truncation{{Logical: (q.Offsets.awaited + 1) << epochShift}}
+	if err := l.shareTruncation(ctx, q, list); err != nil {
+		return err
+	}
+	if !l.adoptLocked(q) {
+		q.Offsets.truncations.Store(&list)
+	}
+	l.stats.Truncations.Add(1)
+	l.cluster.Log.Warn("the record of a queue truncation was lost; its messages may be delivered again",
+		"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID)
 	return nil
 }
 
