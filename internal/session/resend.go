@@ -138,11 +138,9 @@ func (out *sender) deferResendLocked(e *inflight.Entry) {
 
 // isBlockedByDeferredLocked reports whether the messages of q have to wait for a deferred resend.
 func (out *sender) isBlockedByDeferredLocked(q store.Queue) bool {
-	if len(out.deferred) == 0 {
-		return false
-	}
-	queues := out.queuesInOrderWith(q)
-	return slices.ContainsFunc(out.deferred, func(e inflight.Entry) bool { return slices.Contains(queues, e.At.Queue) })
+	return slices.ContainsFunc(out.deferred, func(e inflight.Entry) bool {
+		return e.At.Queue == q || slices.Contains(out.env.opts.Store.Spread(e.At.Queue), q)
+	})
 }
 
 // queuesInOrderWith returns q and any other queues whose messages must stay in order with it. See

@@ -2,6 +2,7 @@ package rocketmq
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -47,6 +48,11 @@ func TestBrokerRecoversWithoutTraffic(t *testing.T) {
 		_, err := s.Get(store.Position{Queue: q.Key})
 		return q.Broker.IsDown() && errors.Is(err, remoting.ErrNotSent)
 	})
+	// A session that falls behind on broker-a has to leave live delivery on broker-b too, or the
+	// messages after broker-b's return would overtake its backlog.
+	if other := q.Siblings()[0]; s.Spread(q.Key) != nil || !slices.Contains(s.Spread(other.Key), q.Key) {
+		t.Errorf("the queues are read together with %v and %v", s.Spread(q.Key), s.Spread(other.Key))
+	}
 	s.producer.FailOver(q.Broker)
 	if got := problems(); !strings.Contains(got, "broker-b") || strings.Contains(got, "broker-a") {
 		t.Errorf("the problems are %q, want only broker-b", got)

@@ -67,21 +67,18 @@ func newOrdering(c *Consumer, otherWriters *atomic.Bool) *ordering {
 // Spread returns the queues that have to be read together with the given one; see store.Store.
 // RocketMQ applications and Java proxies spread messages over all queues of a topic. Nodes do so
 // only in a failover, which leaves no trace, so the queues of several brokers are always merged. A
-// broker that is down is left out, so that it does not delay the others.
+// queue on a broker that is down stands alone, so that no other queue waits for it.
 func (c *Consumer) Spread(key store.Queue) (all []store.Queue) {
 	q := c.cluster.FindQueue(key)
 	if q == nil {
 		return nil
 	}
-	others := q.HasOtherWriters()
-	if !others && (len(q.SiblingsByBroker()) < 2 || q.Broker.IsDown()) {
+	if !q.HasOtherWriters() && (len(q.SiblingsByBroker()) < 2 || q.Broker.IsDown()) {
 		return nil
 	}
 	all = make([]store.Queue, 0, len(q.Siblings()))
 	for _, sibling := range q.Siblings() {
-		if others || !sibling.Broker.IsDown() {
-			all = append(all, sibling.Key)
-		}
+		all = append(all, sibling.Key)
 	}
 	return all
 }
