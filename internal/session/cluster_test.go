@@ -211,7 +211,7 @@ func (p *process) Share(filter string, seen int64) (*store.Share, error) {
 }
 
 // ShareEpoch implements store.Store.
-func (p *process) ShareEpoch(filter string) uint64 { return p.log.ShareEpoch(filter) }
+func (p *process) ShareEpoch(filter string) (uint64, bool) { return p.log.ShareEpoch(filter) }
 
 // Report implements store.Store.
 func (p *process) Report(r *store.ShareReport, done store.Completion, token uint64) {

@@ -41,8 +41,9 @@ type Shares interface {
 	// should send the same report again, unless its epoch has ended.
 	Report(r *ShareReport, done Completion, token uint64)
 	// ShareEpoch returns a number that changes whenever this node is declared dead in the group.
-	// Its units and unacknowledged messages then belong to other nodes. ShareEpoch does not block.
-	ShareEpoch(filter string) uint64
+	// Its units and unacknowledged messages then belong to other nodes. certain is false while the
+	// node has reason to believe that it has missed such a change. ShareEpoch does not block.
+	ShareEpoch(filter string) (epoch uint64, certain bool)
 }
 
 // Share is this node's assignment in a shared subscription group whose members may be connected to

@@ -40,6 +40,9 @@ func (g *Group) dispatchLocked(rec *store.Record) bool {
 // offerLocked offers rec to the members round-robin. It returns Denied or TooLarge only if there
 // are members, and all of them decline.
 func (g *Group) offerLocked(rec *store.Record) Answer {
+	if g.part.suspended && rec.QoS > 0 {
+		return Full
+	}
 	declined, result := 0, Denied
 	for range g.members {
 		g.turn = (g.turn + 1) % len(g.members)

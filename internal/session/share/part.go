@@ -25,8 +25,9 @@ import (
 // created. The node stops dispatching the units that the report releases, and forgets the messages
 // that the report gives back.
 type part struct {
-	epoch uint64 // the store.Shares.ShareEpoch in which the units and messages were acquired
-	units store.Units
+	epoch     uint64 // the store.Shares.ShareEpoch in which the units and messages were acquired
+	suspended bool   // the epoch may have ended, so QoS 1 and 2 messages wait
+	units     store.Units
 	// for each unit, its cursors that are ahead of the group's cursors, or nil if there are none
 	ahead   [store.ShareUnits][]store.Position
 	changed atomic.Bool // the assignment has to be read again with store.Shares.Share
@@ -56,8 +57,12 @@ func (g *Group) isMineLocked(p store.Position) bool {
 // would duplicate even QoS 2 messages. None is lost, because the store redelivers everything after
 // the last report that it accepted.
 func (g *Group) checkEpochLocked() {
-	p, epoch := &g.part, g.opts.Store.ShareEpoch(g.name)
-	if epoch == p.epoch {
+	p := &g.part
+	epoch, certain := g.opts.Store.ShareEpoch(g.name)
+	if p.suspended && certain {
+		g.schedule()
+	}
+	if p.suspended = !certain; epoch == p.epoch {
 		return
 	}
 	p.epoch = epoch
@@ -423,6 +428,7 @@ func (g *Group) Await() error {
 // saveReport sends a report if the group has made progress or the previous report failed.
 func (g *Group) saveReport() {
 	g.mu.Lock()
+	g.checkEpochLocked()
 	needed := !g.part.reporting && (g.part.report != nil || g.dirty)
 	g.mu.Unlock()
 	if needed {

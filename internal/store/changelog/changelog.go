@@ -136,19 +136,21 @@ type Changelog struct {
 	waiting map[*chain]struct{}
 	local   []localQueue // by queue
 	// processID is the process ID for node IDs generated from now on (process.go).
-	processID    uint64
-	seq          uint64 // sequence number of the last record that this node created
-	pendingBytes int64  // total size of the changes that have not been read back
-	leaving      bool   // see Leave
-	closed       bool
+	processID     uint64
+	seq           uint64 // sequence number of the last record that this node created
+	seqAfterFence uint64 // the first sequence number after this node last read its own fence
+	pendingBytes  int64  // total size of the changes that have not been read back
+	leaving       bool   // see Leave
+	closed        bool
 }
 
 // localQueue holds the per-queue state that this node needs to append records. It is separate from
 // queue because Changelog.mu guards it, so chains can use it without waiting for a Read to finish.
 type localQueue struct {
-	nodeID     uint64 // this node's ID in the queue, replaced whenever it is fenced
-	processID  uint64 // the process ID that nodeID belongs to (process.go)
-	originTime int64  // see queue.originTimeLocked
+	nodeID       uint64 // this node's ID in the queue, replaced whenever it is fenced
+	processID    uint64 // the process ID that nodeID belongs to (process.go)
+	heartbeatSeq uint64 // sequence number of the last accepted heartbeat of this node
+	originTime   int64  // see queue.originTimeLocked
 
 	ready          bool      // the queue has been read to its end, and chains react to new records
 	readyAt        time.Time // when the ready field last became true
@@ -183,6 +185,7 @@ type queue struct {
 	serving      bool      // atEnd is true and this node serves the queue's sessions
 	servingSince time.Time // when the serving field last became true
 	peers        map[uint64]*peer
+	lostPeers    map[uint64]*peer // the node table from before the queue lost records
 	heartbeats   heartbeats
 	snapshots    snapshots
 	legacy       legacyQueue

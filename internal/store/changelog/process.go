@@ -46,9 +46,14 @@ func processOf(r *record) uint64 {
 func (c *Changelog) isPartlyFencedLocked(f func(q int, node uint64, p *peer)) (found bool) {
 	dead := map[uint64]bool{}
 	for q := range c.queues {
-		for _, p := range c.queues[q].peers {
-			if p.fenced && p.process != 0 {
-				dead[p.process] = true
+		for node, p := range c.queues[q].peers {
+			process := p.process
+			// A node that cannot reach a restored queue holds units there without any heartbeat.
+			if before := c.queues[q].lostPeers[node]; process == 0 && before != nil {
+				process = before.process
+			}
+			if p.fenced && process != 0 {
+				dead[process] = true
 			}
 		}
 	}

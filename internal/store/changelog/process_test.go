@@ -94,3 +94,42 @@ func (w *world) readExcept(n *node, except int) {
 		}
 	}
 }
+
+// A group's queue is restored on another broker, which one node does not know of yet. That node is
+// fenced everywhere before it loses its units, and doubts its epoch until it reads the new queue.
+func TestNodeThatMissesARestoredQueueIsFenced(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	group := a.c.queueOf(shareName(jobs))
+	w.tick()
+	ss := w.sharers(t, 1, 1)
+	w.log[group] = nil
+	check(t, b.c.Rebuild(group, 0, false))
+	check(t, b.c.Begin(group))
+	a.delaying, a.paused = true, true
+	for range 12 {
+		a.c.Tick()
+		for _, r := range a.delayed {
+			if r.q != group {
+				w.append(r.q, r.record)
+			}
+		}
+		a.delayed = nil
+		w.read(b)
+		w.tick()
+		w.readExcept(a, group)
+	}
+	w.rebalance(t, ss[1])
+	if _, certain := a.c.ShareEpoch(jobs); certain || ss[1].units != store.AllUnits {
+		t.Errorf("the first node is certain: %v; the other holds units %016b", certain, ss[1].units)
+	}
+
+	a.delaying, a.paused = false, false
+	check(t, a.c.Rebuild(group, 0, false))
+	w.read(a)
+	check(t, a.c.Begin(group))
+	w.runUntil("the first node is certain again", func() bool {
+		_, certain := a.c.ShareEpoch(jobs)
+		return certain
+	})
+}

@@ -262,8 +262,11 @@ func (c *Changelog) noteNodeLocked(qu *queue, q int, rec *readRecord) {
 			qu.extendDeadlinesLocked(gap, now)
 		}
 		qu.heartbeats.onReadBack(rec.accepted, rec.seq, now)
+		if rec.accepted {
+			c.local[q].heartbeatSeq = rec.seq
+		}
 	case rec.kind == kindFence && rec.accepted && rec.key == nodeKey(me):
-		rec.fencesSelf = true
+		rec.fencesSelf, c.seqAfterFence = true, c.seq+1
 		if !rec.mine {
 			c.stats.Fenced.Add(1)
 		}

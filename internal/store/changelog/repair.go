@@ -131,6 +131,9 @@ func (c *Changelog) clearLocked(q int, from int64, keep keepMode) error {
 	qu.snapshots.closeWriter()
 	qu.snapshots = newSnapshots(from, qu.snapshots.phase)
 	qu.next, qu.origin, qu.firstTime, qu.clock, qu.lastPurge, qu.note = from, 0, 0, 0, 0, nil
+	if keep == keepAll {
+		qu.lostPeers = qu.peers
+	}
 	qu.peers, qu.heartbeats, qu.serving, qu.atEnd = map[uint64]*peer{}, heartbeats{}, false, false
 	c.resetLegacyLocked(q)
 	return c.commit(x, qu)

@@ -295,7 +295,8 @@ func TestReportEndsWithItsEpoch(t *testing.T) {
 	for range 10 {
 		w.tick()
 	}
-	stale := a.report(func(r *store.ShareReport) { r.Epoch, r.Returned = a.n.c.ShareEpoch(jobs), []store.Position{at(7, 100)} })
+	epoch, _ := a.n.c.ShareEpoch(jobs)
+	stale := a.report(func(r *store.ShareReport) { r.Epoch, r.Returned = epoch, []store.Position{at(7, 100)} })
 	a.n.paused = false
 	w.settle()
 	stale.mustFail(t, store.ErrTakenOver)

@@ -83,8 +83,15 @@ func (c *Changelog) Report(r *store.ShareReport, done store.Completion, token ui
 	}
 }
 
-// ShareEpoch returns this node's ID in the group's queue; see store.Store.
-func (c *Changelog) ShareEpoch(filter string) uint64 { return c.nodeID(c.queueOf(shareName(filter))) }
+// ShareEpoch returns this node's ID in the group's queue; see store.Store. A fence in another queue
+// may be the consequence of an unread fence in this one (process.go), until this queue has accepted
+// a later heartbeat.
+func (c *Changelog) ShareEpoch(filter string) (epoch uint64, certain bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	local := &c.local[c.queueOf(shareName(filter))]
+	return local.nodeID, local.heartbeatSeq >= c.seqAfterFence
+}
 
 // Share returns the state of a group as it concerns this node; see store.Store.
 func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {

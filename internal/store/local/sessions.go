@@ -47,7 +47,7 @@ func (s *Store) Clustered() bool { return false }
 func (s *Store) Share(string, int64) (*store.Share, error) { return nil, nil }
 
 // ShareEpoch implements store.Shares. A standalone broker is never declared dead.
-func (s *Store) ShareEpoch(string) uint64 { return 0 }
+func (s *Store) ShareEpoch(string) (epoch uint64, certain bool) { return 0, true }
 
 // Report implements store.Shares. It is never called, because the store is not clustered.
 func (s *Store) Report(_ *store.ShareReport, done store.Completion, token uint64) {
