@@ -3,6 +3,7 @@ package session
 import (
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -80,8 +81,9 @@ func TestDupAfterDisconnectBeforeQoS2Record(t *testing.T) {
 // that connects. It also makes that session's queue unavailable.
 type uncleanStore struct {
 	*outages
-	queue store.Queue
-	armed atomic.Bool
+	queue    store.Queue
+	armed    atomic.Bool
+	searches atomic.Int64 // calls to At
 }
 
 // Connect implements store.Store.
@@ -95,7 +97,24 @@ func (s *uncleanStore) Connect(c *store.Change) (*store.Session, error) {
 }
 
 // At implements store.Store. It assumes that the requested time is in the future.
-func (s *uncleanStore) At(q store.Queue, _ int64) (int64, error) { return s.Next(q), s.check(q) }
+func (s *uncleanStore) At(q store.Queue, _ int64) (int64, error) {
+	s.searches.Add(1)
+	return s.Next(q), s.check(q)
+}
+
+// Sessions that connected before a queue's end was found share that result. A later one does not.
+func TestSessionsShareTheEndOfAQueue(t *testing.T) {
+	b := newBroker(t)
+	s := &uncleanStore{outages: &outages{Store: b.store}}
+	e := &env{opts: Options{Store: s, Now: func() time.Time { return time.UnixMilli(100) }}}
+	for connectedAt := range int64(101) {
+		_, err := e.endAfter(0, connectedAt)
+		testutil.Must(t, err)
+	}
+	if n := s.searches.Load(); n != 2 {
+		t.Errorf("%d searches, want 2", n)
+	}
+}
 
 // The previous node could not record its progress, and the queue is unavailable throughout the next
 // connection. On the connection after that, old messages have DUP set and new ones do not

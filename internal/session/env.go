@@ -32,6 +32,7 @@ type env struct {
 	sys         sys.Values
 	payloads    payloadBudget
 	policies    policies
+	ends        queueEnds
 	// bytes of QoS 0 messages held for all clients; see order.go
 	heldQoS0 atomic.Int64
 	stop     chan struct{} // closed by Manager.Close

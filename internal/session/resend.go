@@ -172,7 +172,7 @@ func (out *sender) findUnknownEnds() {
 		if end.Offset != store.UnknownEnd {
 			continue
 		}
-		if offset, err := out.env.opts.Store.At(end.Queue, began+store.ClockSkew); err == nil {
+		if offset, err := out.env.endAfter(end.Queue, began); err == nil {
 			ends[i].Offset = offset
 		} else {
 			away = true

@@ -156,3 +156,17 @@ func TestStartOfQueueIsSearchedOnce(t *testing.T) {
 		t.Errorf("the second message is at offset %d, error %v", at, err)
 	}
 }
+
+// A session can have a position in a topic that no client of this node uses.
+func TestPositionInUnusedTopicBecomesReadable(t *testing.T) {
+	t.Parallel()
+	f := testkit.StartFakeCluster(t, 1, "t")
+	a := testkit.NewResults(t)
+	startStore(t, f, Options{}).publish("t/a", "x", a, 0)
+	at := a.WaitAppended(1)[0].At
+	s := startStore(t, f, Options{})
+	testutil.Eventually(t, "the message can be read", func() bool {
+		_, err := s.Get(at)
+		return err == nil
+	})
+}

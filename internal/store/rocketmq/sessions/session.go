@@ -99,9 +99,12 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 			add(q.Key)
 		}
 	}
-	// Include the queues of topics that the session no longer subscribes to.
+	// A queue that no route lists may belong to one of these topics. The session's other positions
+	// come from its node's checkpoint, which covers the topics of all clients.
 	for _, p := range sess.Cursor {
-		add(p.Queue)
+		if k.cluster.FindQueue(p.Queue) == nil {
+			add(p.Queue)
+		}
 	}
 	return v
 }
