@@ -170,3 +170,20 @@ func TestPositionInUnusedTopicBecomesReadable(t *testing.T) {
 		return err == nil
 	})
 }
+
+// After an unclean disconnect, a session has positions only in its own topics, and in queues whose
+// topic cannot be determined.
+func TestSessionDropsPositionsOfOtherTopics(t *testing.T) {
+	t.Parallel()
+	f := testkit.StartFakeCluster(t, 1, "t", "other")
+	old, s := startStore(t, f, Options{}), startStore(t, f, Options{})
+	cursor := []store.Position{{Queue: 1}, {Queue: s.queue(t, "t/a").Key}, {Queue: s.queue(t, "other/a").Key}}
+	beginSession(t, old)
+	old.Change(&store.Change{Kind: store.Subscribe, Client: "c", Subscription: store.Subscription{Filter: "t/a", QoS: 1}}, nil, 0)
+	old.Change(&store.Change{Kind: store.Progress, Client: "c", Cursor: cursor}, nil, 0)
+	f.System.SyncChanges(t, old, "c")
+	sess, err := s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000})
+	if err != nil || !slices.Equal(sess.Cursor, cursor[:2]) {
+		t.Errorf("session %+v, error %v; want the cursor %v", sess, err, cursor[:2])
+	}
+}

@@ -106,15 +106,8 @@ func (c *Cluster) confirmGone(name QueueName) bool {
 	ctx, cancel := c.QueryContext()
 	defer cancel()
 	route, err := c.Client.Route(ctx, name.Topic)
-	if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
-		return false
-	}
-	if slices.ContainsFunc(route.Queues, func(d remoting.QueueData) bool { return d.Broker == b.Name && name.ID < d.ReadQueues }) {
-		// If no client of this node uses the topic, nothing else would fetch its route. After an
-		// error, the next check tries again.
-		if c.FindQueue(name.Key()) == nil {
-			_ = c.refreshTopic(ctx, name.Topic)
-		}
+	if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) ||
+		slices.ContainsFunc(route.Queues, func(d remoting.QueueData) bool { return d.Broker == b.Name && name.ID < d.ReadQueues }) {
 		return false
 	}
 	// The address of a broker that is not registered may belong to another broker by now.

@@ -32,7 +32,10 @@ func (r *Registry) readAllNotes(ctx context.Context) {
 	}
 	for _, q := range t.Queues() {
 		reader := &noteReader{registry: r, q: q}
-		if _, err := reader.readAll(ctx); err != nil {
+		added, err := reader.readAll(ctx)
+		// Stored sessions may have positions in any of these topics.
+		r.cluster.Tasks.Go(func() { cluster.ForEachParallel(added, r.fetchRoute) })
+		if err != nil {
 			r.logReadFailure(err)
 		} else {
 			r.notes.setRead(q.Broker)
@@ -162,12 +165,16 @@ func (r *noteReader) restart() {
 
 // findRegistered fetches the route for a first-level topic that another node has registered.
 func (r *Registry) findRegistered(f string) {
+	r.fetchRoute(f)
+	r.opts.Changed(f)
+}
+
+func (r *Registry) fetchRoute(f string) {
 	ctx, cancel := context.WithTimeout(r.cluster.Context, cluster.LookupTimeout)
 	defer cancel()
 	if _, err := r.cluster.FetchTopic(ctx, f); err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
 		r.cluster.LogRefreshFailure(err) // The cluster keeps polling for the topic.
 	}
-	r.opts.Changed(f)
 }
 
 // step performs one pull, and returns the first-level topics that were not known yet.

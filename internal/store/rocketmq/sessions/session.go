@@ -48,6 +48,7 @@ func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 	}
 	k.takeReceipts(old)
 	if old.UncleanDisconnect { // Another node was serving the session until a moment ago.
+		k.dropForeignPositions(old)
 		old.SentUpTo = k.findSentUpTo(old)
 	}
 	return old, nil
@@ -63,6 +64,24 @@ func (k *Keeper) supersede(client string) {
 func (k *Keeper) takeReceipts(sess *store.Session) {
 	k.receipts.setPending(sess.Client, sess.Pending)
 	sess.Pending = nil
+}
+
+// dropForeignPositions removes the session's positions in topics that it does not subscribe to.
+// They come from its node's checkpoint, which covers the topics of all clients. The session would
+// otherwise scan those topics for p2p messages, at this and every later CONNECT.
+func (k *Keeper) dropForeignPositions(sess *store.Session) {
+	all := k.registry.TopicsOf("#") // first, because topics may be added concurrently
+	slices.Sort(all)
+	own := k.findTopics(sess.Subscriptions)
+	sess.Cursor = slices.DeleteFunc(sess.Cursor, func(p store.Position) bool {
+		q := k.cluster.FindQueue(p.Queue)
+		if q == nil {
+			return false
+		}
+		_, registered := slices.BinarySearch(all, q.Name.Topic)
+		_, subscribed := slices.BinarySearch(own, q.Name.Topic)
+		return registered && !subscribed
+	})
 }
 
 // findSentUpTo returns, for each queue of a session, the position below which messages may already
@@ -99,12 +118,9 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 			add(q.Key)
 		}
 	}
-	// A queue that no route lists may belong to one of these topics. The session's other positions
-	// come from its node's checkpoint, which covers the topics of all clients.
+	// Include the queues that no route lists at the moment.
 	for _, p := range sess.Cursor {
-		if k.cluster.FindQueue(p.Queue) == nil {
-			add(p.Queue)
-		}
+		add(p.Queue)
 	}
 	return v
 }
