@@ -246,7 +246,7 @@ func (out *sender) retryLaterLocked() {
 		out.mu.Lock()
 		defer out.mu.Unlock()
 		out.retrying = false
-		out.cursors.Retry()
+		out.cursors.Retry(out.env.opts.Store.Spread, out.env.opts.Router.Done)
 		out.resend = slices.Insert(out.resend, 0, out.deferred...)
 		out.deferred = nil
 		out.schedule()

@@ -147,10 +147,14 @@ func (l List) Lag(next func(store.Queue) int64) (behind bool, offsets int64) {
 	return behind, offsets
 }
 
-// Retry clears the Unavailable flags, so that those queues are read again.
-func (l List) Retry() {
+// Retry clears the Unavailable flags, so that those queues are read again. The queues that share
+// their topics leave live delivery, which would overtake the backlog; see FallBack.
+func (l List) Retry(spread func(store.Queue) []store.Queue, done func(store.Queue) int64) {
 	for i := range l {
-		l[i].Unavailable = false
+		if c := &l[i]; c.Unavailable {
+			c.Unavailable = false
+			l.FallBack(spread(c.Queue), done)
+		}
 	}
 }
 

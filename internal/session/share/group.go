@@ -339,7 +339,7 @@ func (g *Group) retryUnavailable() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.retrying = false
-	g.cursors.Retry()
+	g.cursors.Retry(g.opts.Store.Spread, g.opts.Router.Done)
 	g.schedule()
 }
 
