@@ -33,7 +33,7 @@ const (
 // ordering holds the messages that wait for older messages on the same topic. link.mu guards it.
 type ordering struct {
 	unsentQoS2  map[string]unsentQoS2 // by topic
-	unsentBytes int                   // total size of those deliveries, and of the messages behind them
+	unsentBytes int                   // size of those deliveries and the messages behind them
 	// QoS 0 messages that wait for the session to catch up
 	backlog       map[store.Queue][]*heldMessage
 	backlogTopics map[string]int // the number of messages in backlog, by topic
