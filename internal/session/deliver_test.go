@@ -126,6 +126,7 @@ func TestDeliverProperties(t *testing.T) {
 	later.gone()
 	b.clock.move(61 * time.Second)
 	later, _ = b.connect(mqtt.V5, "later", keep)
+	testutil.Eventually(t, "the expired messages are counted", func() bool { return b.m.Stats().Dropped.Count(drop.Expired) >= 1 })
 	later.nothing() // [MQTT-3.3.2-5]
 	if n := b.m.Stats().Dropped.Count(drop.Expired); n != 1 {
 		t.Fatalf("%d dropped as expired", n)

@@ -233,6 +233,7 @@ func TestResendExpired(t *testing.T) {
 		t.Fatalf("%+v", p)
 	}
 	sub.accept(p)
+	testutil.Eventually(t, "the expired messages are counted", func() bool { return b.m.Stats().Dropped.Count(drop.Expired) >= 3 })
 	sub.nothing()
 	if n := b.m.Stats().Dropped.Count(drop.Expired); n != 3 {
 		t.Errorf("%d messages expired, want 3", n)

@@ -54,8 +54,13 @@ func (q *scriptedQueue) open(sink func([]store.Record)) {
 	testutil.Must(q.t, err)
 	q.t.Cleanup(func() { testutil.Must(q.t, s.Close()) })
 	s.Start(store.Events{Records: sink})
-	at, err := s.Watch("t/#")
-	testutil.Must(q.t, err)
+	var at []store.Position
+	// Watch omits a queue whose broker is slow to respond.
+	testutil.Eventually(q.t, "the queue is tailed", func() bool {
+		at, err = s.Watch("t/#")
+		testutil.Must(q.t, err)
+		return len(at) > 0
+	})
 	q.store, q.key = s, at[0].Queue
 }
 
