@@ -12,7 +12,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
@@ -26,6 +28,18 @@ func assignUnique(v reflect.Value, path string, n *int64, each func(path string,
 	switch at := v.Addr().Interface().(type) {
 	case *atomic.Int64:
 		at.Store(next())
+		return
+	case *drop.Ledger:
+		for why := range drop.BridgeOffline { // each bridge exports its own counts
+			switch why {
+			case drop.Denied: // the two kinds of denial share a label
+				at.DropUnread("", store.Position{}, next()-1, why)
+			case drop.DeniedByServer:
+				at.DropUnread("", store.Position{}, 1, why)
+			default:
+				at.DropUnread("", store.Position{}, next(), why)
+			}
+		}
 		return
 	case *time.Time:
 		*at = time.Unix(next(), 0)
