@@ -47,6 +47,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 	set := map[string]string{
 		"Auth.LoopbackOnly": "allowAnonymous", "Risks": "several", // derived in complete
 		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package node
+		"HTTP.Dial":       "node.Host",
 		"TLS.ClientCADir": "listener.NAME.caDir", "TLS.MinVersion": "listener.NAME.tlsMinVersion", "TLS.Ciphers": "listener.NAME.ciphers",
 	}
 	for _, k := range Keys() {
