@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"sync"
 	"time"
 
@@ -35,8 +36,9 @@ func (c *Client) readHistory(p *mqtt.Subscribe, w *suback) *history {
 		if string(u.Key) == historyProperty {
 			since, ok := parseSince(string(u.Value), time.UnixMilli(c.m.now()))
 			if c.wantsReasons { // [MQTT-3.1.2-29]
-				// echo the property to show the client that it is supported
-				w.User = []mqtt.UserProperty{u}
+				// echo the property to show the client that it is supported; it is copied, because
+				// the read buffer is reused while SUBACK waits for the store
+				w.User = []mqtt.UserProperty{{Key: []byte(historyProperty), Value: bytes.Clone(u.Value)}}
 			}
 			return &history{since: since, invalid: !ok, c: c, w: w}
 		}
