@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -67,11 +68,31 @@ func (m *Manager) Close(ctx context.Context) error {
 	}
 	m.groups.AwaitHandoff(ctx)
 	close(m.stop)
-	m.stopped.Wait()
-	m.wills.Wait()
-	m.work.Close()
-	m.groups.Save()
-	return err
+	return cmp.Or(m.awaitTasks(ctx), err)
+}
+
+// awaitTasks waits for the background work, and then saves the groups. It gives up shortly after
+// ctx is done, because work that waits for an unavailable store ends only when the store is closed.
+func (m *Manager) awaitTasks(ctx context.Context) error {
+	const overtime = 250 * time.Millisecond // in case the clients have used up all of ctx
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		m.stopped.Wait()
+		m.wills.Wait()
+		m.work.Close()
+		m.groups.Save()
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+	select {
+	case <-done:
+		return nil
+	case <-time.After(overtime):
+		return ctx.Err()
+	}
 }
 
 // awaitClients waits until every client has released its client ID, or ctx is done.
