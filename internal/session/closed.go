@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -38,7 +39,7 @@ func (c *Client) Closed(reason string) {
 		c.m.forget(c)
 		return
 	}
-	c.m.opts.Store.Change(ch, detached{c, ch.WillAt == store.Immediately}, 0)
+	c.m.opts.Store.Change(ch, detached{c, ch}, 0)
 	if c.m.opts.SavePositions != nil && ch.Kind == store.Detach && ch.Expiry != 0 && c.unresumed == nil {
 		c.savePositions(ch)
 	}
@@ -66,21 +67,39 @@ func (c *Client) savePositions(ch *store.Change) {
 // detached is the store.Completion for the last session change of a connection. It publishes the
 // will if the will is due immediately, and then releases the client ID.
 type detached struct {
-	c    *Client
-	will bool
+	c      *Client
+	change *store.Change
+}
+
+// retry stores a Detach that was refused for the time being. The client keeps its ID until then,
+// because checkpoints would otherwise advance its session past messages that it never received.
+func (d detached) retry(attempt uint64) {
+	select {
+	case <-d.c.m.stop:
+		d.c.m.stopped.Wait() // for the last checkpoint
+		d.Appended(attempt, store.Position{}, store.ErrClosed)
+	default:
+		d.c.m.opts.Store.Change(d.change, d, attempt)
+	}
 }
 
 // Appended implements store.Completion.
-func (d detached) Appended(_ uint64, _ store.Position, err error) {
+func (d detached) Appended(attempt uint64, _ store.Position, err error) {
 	switch {
 	case err == nil, errors.Is(err, store.ErrTakenOver): // another node now owns the session
 	case errors.Is(err, store.ErrClosed): // RocketMQ did not respond before shutdown
 		d.c.m.log.Info("shut down before the end of a connection was stored", "client", d.c.id)
+	case d.change.Expiry != 0 && (errors.Is(err, store.ErrFull) || errors.Is(err, store.ErrUnavailable)):
+		if attempt == 0 {
+			d.c.m.log.Error("failed to store the end of a connection", "client", d.c.id, "err", err, "hint", "the broker keeps trying")
+		}
+		time.AfterFunc(d.c.m.opts.Limits.ProgressInterval, func() { d.retry(attempt + 1) })
+		return
 	default:
 		d.c.m.log.Error("failed to store the end of a connection", "client", d.c.id, "err", err,
 			"hint", "unacknowledged messages will be resent after a restart")
 	}
-	if d.will {
+	if d.change.WillAt == store.Immediately {
 		d.c.publishWill()
 	}
 	d.c.m.forget(d.c)
