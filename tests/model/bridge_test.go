@@ -1,0 +1,189 @@
+package model
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	bridgeRules      = "a/# out 2; b/# in 2; c/# both 2"
+	bridgeStateTopic = "a/bridge/state"
+	bridgeKeepAlive  = 5 * time.Second
+)
+
+// addBridge adds the remote brokers, and a bridge to them. Each site gets a witness: a client that
+// receives everything, and so shows what has crossed the bridge.
+func (w *world) addBridge(local *broker, s script) {
+	w.bridge, w.remote = s.declaration("bridge"), s.declaration("remote")
+	var addresses []string
+	for i := range w.setup.number("remotes") {
+		settings := append([]string{w.access.loginSetting(), "diskReserve=4MB"}, w.remote.options()...)
+		l := startLink(w, w.addBroker(fmt.Sprint("remote", i+1), step{"world"}, settings))
+		w.links, addresses = append(w.links, l), append(addresses, l.listener.Addr().String())
+	}
+	if addresses == nil {
+		return
+	}
+	for _, option := range append([]string{
+		"address=" + strings.Join(addresses, ","), "topics=" + bridgeRules, "clientId=bridge", "username=bridge", "password=" + password,
+		fmt.Sprint("keepAlive=", bridgeKeepAlive), "reconnectMin=200ms", "reconnectMax=1s",
+	}, w.bridge.options()...) {
+		local.settings = append(local.settings, "bridge.up."+option)
+	}
+	for i, site := range w.sites {
+		w.addClient(stepf("client %s expiry=86400 site=%d", witnessOf(site), i))
+	}
+}
+
+func witnessOf(s *site) string { return "witness-" + s.name }
+
+func (w *world) connectWitnesses() {
+	for _, site := range w.sites {
+		if c := w.client(witnessOf(site)); c != nil && c.online() && c.session.subscriptions == nil {
+			c.subscribe(stepf("subscribe qos=2"))
+			w.sleep(pause)
+		}
+	}
+}
+
+// bridgeDrainTime returns how long the bridge may need to forward its backlog.
+func (w *world) bridgeDrainTime() (d time.Duration) {
+	if len(w.links) == 0 {
+		return 0
+	}
+	for _, m := range w.messages {
+		d += 3 * w.links[0].transferTime(m.size+100)
+	}
+	return d + 8*bridgeKeepAlive
+}
+
+// auditBridge records the bridge's connections, and the retained messages on both sides.
+func (w *world) auditBridge() {
+	for _, l := range w.links {
+		l.mu.Lock()
+		w.bridgeDials = append(w.bridgeDials, l.dials...)
+		l.mu.Unlock()
+	}
+	if len(w.links) != 1 {
+		return
+	}
+	for _, b := range w.brokers {
+		body, err := b.nodes[0].api("GET", "/retained", nil)
+		w.must("list the retained messages", err)
+		var page struct{ Messages []struct{ Topic string } }
+		w.must("decode the retained messages", json.Unmarshal(body, &page))
+		for _, m := range page.Messages {
+			b.retainedTopics = append(b.retainedTopics, m.Topic)
+		}
+	}
+}
+
+// A link relays the connections of the bridge to one remote broker.
+type link struct {
+	host     *host
+	listener net.Listener
+	rate     int // bytes per second; 0 means unlimited
+	buffer   int // bytes that a sender can write before it notices that the link is slow
+
+	mu    sync.Mutex
+	fuse  fuse
+	dials []instant
+}
+
+func startLink(w *world, to *broker) *link {
+	l := &link{host: &host{net: w.net}, rate: w.setup.number("rate"), buffer: cmp.Or(w.setup.number("buffer"), socketBuffer)}
+	l.listener, _ = l.host.listen("127.0.0.1:0")
+	go func() {
+		for {
+			accepted, err := l.listener.Accept()
+			if err != nil {
+				return
+			}
+			l.mu.Lock()
+			l.dials = append(l.dials, w.now())
+			l.mu.Unlock()
+			if near, far := accepted.(*socket), l.host.connect(to.nodes[0].port); far == nil {
+				near.close()
+			} else {
+				go l.relay(near, far)
+				go l.relay(far, near)
+			}
+		}
+	}()
+	return l
+}
+
+// relay copies packets in one direction.
+func (l *link) relay(from, to *socket) {
+	defer to.close()
+	const chunk = 8 * kb
+	_ = from.update(func() { from.capacity = l.buffer })
+	for in := bufio.NewReader(from); ; {
+		first, _ := in.ReadByte() // the next read fails too
+		length, err := binary.ReadUvarint(in)
+		if err != nil {
+			return
+		}
+		passes := false
+		l.mu.Lock()
+		survives := l.fuse.pass(func() { passes = true })
+		l.mu.Unlock()
+		if passes {
+			_, err = to.Write(binary.AppendUvarint([]byte{first}, length))
+			for left := int(length); left > 0 && err == nil; left -= chunk {
+				time.Sleep(l.transferTime(min(left, chunk)))
+				_, err = io.CopyN(to, in, int64(min(left, chunk)))
+			}
+		}
+		if !survives {
+			l.host.unplug()
+		}
+		if !survives || err != nil {
+			return
+		}
+	}
+}
+
+func (l *link) transferTime(bytes int) time.Duration {
+	if l.rate == 0 {
+		return 0
+	}
+	return time.Duration(bytes) * time.Second / time.Duration(l.rate)
+}
+
+func (w *world) breakLink(s step) {
+	if len(w.links) == 0 {
+		return
+	}
+	w.linkFaults = append(w.linkFaults, since(w.now()))
+	if l := w.links[max(slices.Index(w.brokers, w.broker(s))-1, 0)]; s.number("packet") == 0 {
+		l.host.unplug()
+	} else {
+		l.setFuse(newFuse(s))
+	}
+}
+
+func (l *link) setFuse(f fuse) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.fuse = f
+}
+
+func (l *link) repair() {
+	l.setFuse(fuse{})
+	l.host.plugIn()
+}
+
+func (l *link) close() {
+	l.host.unplug()
+	_ = l.listener.Close()
+}

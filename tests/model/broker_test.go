@@ -1,0 +1,213 @@
+package model
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+)
+
+const willGrace = 3 * time.Second
+
+// A broker runs the nodes of one site.
+type broker struct {
+	*site
+	w        *world
+	settings []string
+	diskSize int64
+	nodes    []*process
+	rocketmq *rocketMQ // nil if the broker is standalone
+	repairs  []func()  // end the current faults
+}
+
+// A process is one node, across its restarts.
+type process struct {
+	*broker
+	port    uint16 // for MQTT; the API and the metrics use the next two
+	dataDir string
+	disk    *crashfs.FS
+	doomed  func() // ends the outage that began when a power loss was scheduled; may be nil
+
+	host   *host
+	config *config.Config
+	reload chan *config.Config
+	cancel context.CancelFunc
+	exited chan struct{}
+	err    error // valid once exited is closed
+}
+
+func (w *world) addBroker(name string, setup step, settings []string) *broker {
+	b := &broker{
+		site: &site{name: name, clustered: setup.number("nodes") > 0, drops: map[reason]int{}},
+		w:    w, settings: settings, diskSize: int64(cmp.Or(setup.number("disk"), 1024*mb)),
+	}
+	w.brokers, w.sites = append(w.brokers, b), append(w.sites, b.site)
+	for i := range max(setup.number("nodes"), 1) {
+		b.nodes = append(b.nodes, &process{broker: b, port: uint16(1000*len(w.brokers) + 10*i)})
+	}
+	return b
+}
+
+func (w *world) broker(s step) *broker    { return w.brokers[s.number("site")%len(w.brokers)] }
+func (w *world) brokerOf(s *site) *broker { return w.brokers[slices.Index(w.sites, s)] }
+func (b *broker) node(s step) *process    { return b.nodes[s.number("node")%len(b.nodes)] }
+
+// start starts all nodes on an empty store.
+func (b *broker) start() {
+	if b.clustered {
+		b.rocketmq = startRocketMQ(b.w)
+	}
+	for _, p := range b.nodes {
+		p.replaceDisk()
+		p.start()
+	}
+}
+
+func (b *broker) close() {
+	b.repair()
+	for _, p := range b.nodes {
+		if p.cancel != nil {
+			p.host.plugIn()
+			p.cancel()
+		}
+	}
+}
+
+// record adds a span that begins now to some sets, and returns a function that ends it.
+func (w *world) record(sets ...*spans) (end func()) {
+	var added []int
+	for _, set := range sets {
+		added, *set = append(added, len(*set)), append(*set, since(w.now()))
+	}
+	return func() {
+		for i, set := range sets {
+			(*set)[added[i]].end(w.now())
+		}
+	}
+}
+
+func (b *broker) beginOutage() (end func()) { return b.w.record(&b.faults, &b.outages) }
+
+func (b *broker) fillDisk(s step) {
+	p := b.node(s)
+	usage, err := p.disk.GetDiskUsage("")
+	b.w.must("measure the disk", err)
+	p.disk.Limit(min(int64(usage.UsedBytes)+int64(cmp.Or(s.number("free"), 3*mb)), b.diskSize))
+	b.repairs = append(b.repairs, b.w.record(&b.faults), func() { p.disk.Limit(b.diskSize) })
+}
+
+func (b *broker) breakRocketMQ() {
+	if b.clustered {
+		b.rocketmq.host.unplug()
+		b.repairs = append(b.repairs, b.beginOutage(), b.rocketmq.host.plugIn)
+	}
+}
+
+func (b *broker) repair() {
+	for _, f := range b.repairs {
+		f()
+	}
+	b.repairs = nil
+}
+
+// repairCluster precedes the actions that would wait for RocketMQ forever.
+func (b *broker) repairCluster() {
+	if b.clustered {
+		b.repair()
+	}
+}
+
+func (p *process) replaceDisk() {
+	var err error
+	p.dataDir, err = os.MkdirTemp(p.w.dir, "data")
+	p.w.must("create dataDir", err)
+	p.disk = crashfs.New(uint64(p.w.now()))
+	p.disk.Limit(p.diskSize)
+}
+
+func (p *process) start() {
+	set := append([]string{
+		"bindAddress=127.0.0.1", fmt.Sprint("mqttPort=", p.port), "mqttWsPort=off",
+		"consoleAddress=127.0.0.1", fmt.Sprint("consolePort=", p.port+1),
+		"exporterAddress=127.0.0.1", fmt.Sprint("exporterPort=", p.port+2),
+		"delayedPublish=true", "segmentSize=1MB", "maxPacketSizeInByte=512KB", fmt.Sprint("willGrace=", willGrace),
+	}, p.settings...)
+	if p.repairCluster(); p.clustered {
+		set = append(set, p.rocketmq.settings()...)
+	}
+	cfg, _, err := node.LoadConfig(config.Options{DataDir: p.dataDir, Set: set})
+	p.w.must("load the configuration", err)
+	log := slog.New(slog.DiscardHandler)
+	if p.w.trace != nil {
+		log = slog.New(slog.NewTextHandler(p.w.trace, &slog.HandlerOptions{Level: slog.LevelWarn})).With("node", p.port)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	p.config, p.cancel, p.host = cfg, cancel, &host{net: p.w.net}
+	p.exited, p.reload = make(chan struct{}), make(chan *config.Config, 1)
+	started := make(chan struct{})
+	endStartup := sync.OnceFunc(func() { close(started) })
+	control := node.Control{
+		Host:   node.Host{Listen: p.host.listen, Dial: p.host.dial, Disk: p.disk},
+		Reload: p.reload, Ready: func(*node.Node) { endStartup() },
+	}
+	go func() {
+		p.err = node.Run(ctx, cfg, log, control)
+		close(p.exited)
+		endStartup()
+	}()
+	if p.w.block("startup", func() { <-started }); isClosed(p.exited) {
+		p.w.must("start", p.err)
+	}
+}
+
+// stop shuts the node down, or cuts its power.
+func (p *process) stop(crash bool) {
+	if p.collectDrops(); crash {
+		p.host.unplug()
+		p.disk.Crash()
+	}
+	p.cancel()
+	p.w.block("shutdown", func() { <-p.exited })
+	if p.reprieve(); p.lostPower() {
+		p.disk = p.disk.Restart()
+	} else if len(p.repairs) == 0 {
+		p.w.must("shut down", p.err)
+	}
+}
+
+func (p *process) restart(s step) {
+	defer p.beginOutage()()
+	if p.stop(s.verb() == "crash"); p.clustered && s.has("wipe") {
+		p.replaceDisk()
+	}
+	p.w.sleep(s.seconds("for") + pause)
+	p.start()
+}
+
+func (p *process) doom(s step) {
+	if p.doomed == nil && !p.clustered {
+		p.doomed = p.beginOutage()
+		p.disk.Set(crashfs.Fault{At: int64(max(s.number("operation"), 1))})
+	}
+}
+
+// reprieve cancels the power losses that are scheduled.
+func (b *broker) reprieve() {
+	for _, p := range b.nodes {
+		if p.doomed != nil {
+			p.disk.Clear()
+			p.doomed()
+			p.doomed = nil
+		}
+	}
+}
+
+func (p *process) lostPower() bool { return p.disk.Crashed() }

@@ -1,0 +1,169 @@
+package model
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// read handles the packets that have arrived, and reports whether anything happened.
+func (c *client) read() bool {
+	if c.conn == nil {
+		return false
+	}
+	had, eof := len(c.input), false
+	c.input, eof = c.socket.poll(c.input)
+	progress := eof || len(c.input) > had
+	for c.conn != nil {
+		h, n, err := mqtt.ParseHeader(c.input)
+		if c.w.must("parse a header", err); n == 0 || len(c.input) < n+h.Length {
+			break
+		}
+		body := c.input[n : n+h.Length]
+		c.input = c.input[n+h.Length:]
+		if !c.fuse.pass(func() { c.handle(h, body) }) {
+			c.hangUp(lost)
+		}
+	}
+	if eof {
+		c.hangUp(closed)
+	}
+	return progress
+}
+
+type incoming interface {
+	Decode(v mqtt.Version, flags byte, body []byte) error
+}
+
+func decode[P incoming](c *client, p P, h mqtt.Header, body []byte) P {
+	c.w.must("decode a packet", p.Decode(c.version, h.Flags, body))
+	c.w.tracePacket(c, "receives", p)
+	return p
+}
+
+func (c *client) handle(h mqtt.Header, body []byte) {
+	switch h.Type {
+	case mqtt.CONNACK:
+		c.onConnack(decode(c, new(mqtt.Connack), h, body))
+	case mqtt.PUBLISH:
+		c.onPublish(decode(c, new(mqtt.Publish), h, body))
+	case mqtt.SUBACK, mqtt.UNSUBACK:
+		c.onSuback(decode(c, &mqtt.Suback{Type: h.Type}, h, body))
+	case mqtt.DISCONNECT:
+		decode(c, new(mqtt.Disconnect), h, body)
+		c.hangUp(closed)
+	case mqtt.PUBREL:
+		id := decode(c, &mqtt.Ack{Type: h.Type}, h, body).PacketID
+		delete(c.received, id)
+		c.acknowledge(mqtt.PUBCOMP, id)
+	default:
+		c.onAck(decode(c, &mqtt.Ack{Type: h.Type}, h, body))
+	}
+}
+
+func (c *client) onConnack(p *mqtt.Connack) {
+	conn := c.conn
+	if conn.connack, conn.opened.to = p, c.w.now(); p.Code != mqtt.Success {
+		c.hangUp(closed)
+		return
+	}
+	if c.session == nil || !p.SessionPresent && c.version != mqtt.V31 { // 3.1 lacks the flag
+		c.beginSession()
+	}
+	conn.session, c.session.connections = c.session, append(c.session.connections, conn)
+	c.absences.end(c.w.now())
+	for _, r := range slices.Clone(c.requests) { // [MQTT-4.4.0-1]
+		c.transmit(r)
+	}
+}
+
+func (c *client) beginSession() {
+	c.giveUpSession()
+	for _, old := range c.sessions {
+		for _, sub := range old.subscriptions {
+			sub.possible.end(c.w.now())
+		}
+	}
+	c.session, c.mustClean = &session{device: c.device, expiry: c.expiry}, false
+	if c.conn.clean && c.version != mqtt.V5 {
+		c.session.expiry = 0
+	}
+	c.sessions = append(c.sessions, c.session)
+}
+
+func (c *client) onPublish(p *mqtt.Publish) {
+	if len(p.Payload) > 0 && string(p.Topic) != bridgeStateTopic {
+		id, err := strconv.Atoi(string(p.Payload[:min(idDigits, len(p.Payload))]))
+		if err != nil || id >= len(c.w.messages) ||
+			c.w.messages[id].topic != string(p.Topic) || !bytes.Equal(c.w.messages[id].payload(), p.Payload) {
+			c.w.abort("corrupt message", "%s received %.20q on %s", c.name, p.Payload, p.Topic)
+		}
+		c.conn.session.deliveries = append(c.conn.session.deliveries, &delivery{
+			message: c.w.messages[id], session: c.conn.session, sent: span{min(c.stalled, c.w.now()), c.w.now()},
+			qos: p.QoS, retained: p.Retain, dup: p.Dup, repeat: p.QoS == 2 && c.received[p.PacketID], ids: p.SubscriptionIDs,
+		})
+	}
+	switch p.QoS {
+	case 1:
+		c.acknowledge(mqtt.PUBACK, p.PacketID)
+	case 2:
+		c.received[p.PacketID] = true
+		c.acknowledge(mqtt.PUBREC, p.PacketID)
+	}
+}
+
+func (c *client) acknowledge(t mqtt.Type, id uint16) {
+	if p := (&mqtt.Ack{Type: t, PacketID: id}); c.muted {
+		c.withheld = append(c.withheld, p)
+	} else {
+		c.send(p)
+	}
+}
+
+func (c *client) onAck(p *mqtt.Ack) {
+	if isFailure(p.Code) && c.disk.Crashed() {
+		// The process outlives its disk for a moment, so that premature acknowledgments get out.
+		// A real machine would not have sent this refusal.
+		c.hangUp(closed)
+		return
+	}
+	r := c.finish(p.Type, p.PacketID)
+	if p.Type != mqtt.PUBCOMP {
+		r.message.answered, r.message.code = c.w.now(), p.Code
+	}
+	if p.Type == mqtt.PUBREC && !isFailure(p.Code) {
+		r.released, c.requests = true, append(c.requests, r)
+		c.transmit(r)
+	}
+}
+
+func (c *client) onSuback(p *mqtt.Suback) {
+	r, now, refused := c.finish(p.Type, p.PacketID), c.w.now(), slices.ContainsFunc(p.Codes, isFailure)
+	if sub := r.subscribe; sub != nil {
+		if sub.requested.to, sub.refused = now, refused; !refused {
+			sub.certain.from = now
+		} else if !c.disk.Crashed() {
+			sub.possible.end(now)
+		}
+	}
+	for _, sub := range r.unsubscribe {
+		if !refused {
+			sub.possible.end(now)
+		}
+	}
+}
+
+// finish removes and returns the request that an acknowledgment answers.
+func (c *client) finish(t mqtt.Type, id uint16) *request {
+	i := c.findRequest(id)
+	if i < 0 {
+		c.w.abort("stray acknowledgment", "%s received %v %d", c.name, t, id)
+	}
+	r := c.requests[i]
+	c.requests = slices.Delete(c.requests, i, i+1)
+	return r
+}
+
+func isFailure(code mqtt.ReasonCode) bool { return code >= mqtt.UnspecifiedError }

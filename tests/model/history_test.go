@@ -1,0 +1,157 @@
+package model
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// history is what the clients and the operator did and saw. It is the only input of the oracle.
+//
+// A client often cannot know when a request took effect, or whether it did. The history therefore
+// has spans instead of times, and distinguishes what is certain from what is possible.
+type history struct {
+	setup, settings step // the declarations "world" and "broker"
+	bridge, remote  step
+
+	sites       []*site // the broker under test, followed by the remote brokers of its bridge
+	devices     []*device
+	messages    []*message // indexed by message.id
+	linkFaults  spans
+	bridgeDials []instant
+	drained     instant // the faults had ended, and all clients had had time to catch up
+	end         instant
+}
+
+// A site is one broker, which may consist of several nodes.
+type site struct {
+	name      string
+	clustered bool
+
+	faults     spans // a node was down, or something that it depends on
+	outages    spans // a node was down, or could not reach RocketMQ
+	migrations spans
+	cancels    spans // the operator canceled all delayed messages
+
+	drops        map[reason]int // the broker's counters, summed over all of its processes
+	dropsPartial bool           // a process died before its counters could be read
+
+	retainedTopics []string // at the end of a run with a bridge
+}
+
+// A device is a client ID and its fixed properties.
+type device struct {
+	name      string
+	site      *site
+	version   mqtt.Version
+	expiry    time.Duration // of its sessions
+	window    int           // Receive Maximum
+	maxPacket int
+	noLocal   bool
+
+	grants      []grant
+	bans        spans
+	kicks       spans // the operator disconnected it
+	absences    spans // it was not connected, not reading or not acknowledging
+	connections []*connection
+	sessions    []*session
+}
+
+// A grant lists the first-level topics that a device may use, with one letter for each.
+type grant struct {
+	span
+	read, write string
+}
+
+type connection struct {
+	opened  span          // from CONNECT to CONNACK
+	connack *mqtt.Connack // nil if none arrived
+	session *session      // nil unless the connection was accepted
+	resumes *session      // the session that the client asked for
+	clean   bool
+	will    *message
+
+	ended  span // contains the moment at which the broker saw the end
+	ending ending
+}
+
+type ending int
+
+const (
+	lost         ending = iota // the client vanished, or connected again
+	disconnected               // the client sent DISCONNECT
+	closed                     // the broker closed the connection
+)
+
+type session struct {
+	device        *device
+	expiry        time.Duration
+	connections   []*connection
+	subscriptions []*subscription
+	deliveries    []*delivery
+}
+
+func (s *session) lastConnection() *connection { return s.connections[len(s.connections)-1] }
+
+// A subscription is the result of one SUBSCRIBE.
+type subscription struct {
+	session *session
+	name    string // as sent, which includes the group
+	filter  string
+	qos     byte
+	id      uint32
+	replay  time.Duration // how far back it asks for earlier messages
+	renews  bool          // the session may already have had a subscription of this name
+
+	requested span // from SUBSCRIBE to SUBACK
+	refused   bool
+	possible  span
+	certain   span
+}
+
+func (s *subscription) shared() bool { return s.name != s.filter }
+
+type message struct {
+	id     int
+	from   *device
+	topic  string
+	qos    byte
+	retain bool
+	size   int // 0 if it clears a retained message
+	expiry time.Duration
+	delay  time.Duration // for $delayed, or the Will Delay Interval
+
+	willOf   *connection
+	via      *connection // the connection that first carried it
+	sent     span        // from the first transmission to the last
+	copies   int         // the number of transmissions
+	answered instant
+	code     mqtt.ReasonCode
+
+	fate // filled in by the oracle
+}
+
+func (m *message) String() string {
+	kind := "message"
+	if m.willOf != nil {
+		kind = "will"
+	}
+	return fmt.Sprintf("%s %d (%s to %s, QoS %d, at %v)", kind, m.id, m.from.name, m.topic, m.qos, m.sent.from)
+}
+
+func (m *message) delayed() bool { return m.delay > 0 && m.willOf == nil }
+
+// A delivery is a PUBLISH that a client received.
+type delivery struct {
+	message  *message
+	session  *session
+	sent     span // longer than an instant if the client had stopped reading
+	qos      byte
+	retained bool
+	dup      bool
+	repeat   bool // its QoS 2 exchange was already open, so the application did not see it again
+	ids      []uint32
+
+	routes []*subscription // the subscriptions that can explain it; filled in by the oracle
+}

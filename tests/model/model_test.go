@@ -1,0 +1,96 @@
+// Package model tests the features of the broker in combination.
+//
+// A seed becomes a script (generate_test.go). A world (world_test.go) runs the script on complete
+// nodes, through MQTT, the HTTP API and the configuration, with a fake clock, network and disk. It
+// records what the clients saw in a history (history_test.go), which the oracle (oracle_test.go)
+// checks against the guarantees. A script that fails is shrunk and printed.
+//
+// The seed fixes the script and the clock, but not the scheduling of goroutines. A script that
+// fails only sometimes has therefore found a race.
+package model
+
+import (
+	"flag"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+var (
+	// The broker does not yet keep all guarantees with a bridge or a small disk.
+	without = flag.String("without", "bridge,disk", "the features that the generator leaves out")
+
+	duration        = flag.Duration("for", 0, "run consecutive seeds for this long")
+	maxFindings     = flag.Int("findings", 0, "keep searching, and report this many scripts for each kind of finding")
+	shrinkTime      = flag.Duration("shrink", 2*time.Minute, "the time limit for shrinking a script")
+	compareCounters = flag.Bool("counters", true, "check the counters of dropped messages")
+	scripts         = flag.String("scripts", "testdata/*.txt", "the files that TestScripts runs")
+	traced          = flag.Bool("packets", false, "make TestScripts print each step, packet and warning")
+)
+
+func TestModel(t *testing.T) {
+	seeds, began := testutil.Seeds(t, 150, 1000), time.Now()
+	reported := map[string]int{}
+	defer debug.SetGCPercent(debug.SetGCPercent(300)) // each run allocates much, and keeps nothing
+	n := 0
+	for ; *duration == 0 && n < len(seeds) || time.Since(began) < *duration; n++ {
+		seed := seeds[0] + uint64(n)
+		s := generate(seed, strings.Split(*without, ","))
+		for _, f := range run(t, s, nil) {
+			if reported[f.kind]++; reported[f.kind] > max(*maxFindings, 1) {
+				continue
+			}
+			t.Errorf("%s=%d, after %v: %s", testutil.SeedEnv, seed, time.Since(began).Round(time.Millisecond), f.kind)
+			short, f := shrinkFinding(t, s, f)
+			if t.Logf("\n# %s: %s\n%v", f.kind, f.detail, short); *maxFindings == 0 {
+				return
+			}
+		}
+	}
+	t.Logf("ran %d seeds, starting with %d; findings: %v", n, seeds[0], reported)
+}
+
+// shrinkFinding returns a short script with a finding of the same kind.
+func shrinkFinding(t *testing.T, s script, f finding) (script, finding) {
+	began := time.Now()
+	s = shrink(s, func(s script) bool {
+		if time.Since(began) >= *shrinkTime {
+			return false
+		}
+		found := run(t, s, nil)
+		i := slices.IndexFunc(found, func(other finding) bool { return other.kind == f.kind })
+		if i >= 0 {
+			f = found[i]
+		}
+		return i >= 0
+	})
+	return s, f
+}
+
+// Each script in testdata has found a bug. Unlike a seed, it outlives changes to the generator.
+func TestScripts(t *testing.T) {
+	paths, err := filepath.Glob(*scripts)
+	if testutil.Must(t, err); len(paths) == 0 {
+		t.Fatalf("no file matches %s", *scripts)
+	}
+	for _, path := range paths {
+		t.Run(filepath.Base(path), func(t *testing.T) {
+			text, err := os.ReadFile(path)
+			testutil.Must(t, err)
+			var trace io.Writer
+			if *traced {
+				trace = os.Stdout
+			}
+			for _, f := range run(t, parseScript(string(text)), trace) {
+				t.Errorf("%s: %s", f.kind, f.detail)
+			}
+		})
+	}
+}

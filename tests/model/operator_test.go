@@ -1,0 +1,204 @@
+package model
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
+)
+
+var errNoTarget = errors.New("no such session, connection or ban")
+
+func (w *world) request(port uint16, method, path string, body []byte) (response []byte, err error) {
+	r, err := http.NewRequest(method, fmt.Sprint("http://", loopback(port), path), bytes.NewReader(body))
+	w.must("build a request", err)
+	r.Header.Set("Content-Type", "application/json")
+	w.block(method+" "+path, func() {
+		var res *http.Response
+		transport := &http.Transport{DialContext: w.host.dial, DisableKeepAlives: true, DisableCompression: true}
+		if res, err = transport.RoundTrip(r); err != nil {
+			return
+		}
+		defer res.Body.Close()
+		if response, err = io.ReadAll(res.Body); res.StatusCode == http.StatusNotFound || res.StatusCode == http.StatusConflict {
+			err = errNoTarget
+		} else if res.StatusCode >= http.StatusMultipleChoices {
+			err = fmt.Errorf("%s: %s", res.Status, response)
+		}
+	})
+	w.tracef("%s %s: %v", method, path, err)
+	return response, err
+}
+
+func (p *process) api(method, path string, body []byte) ([]byte, error) {
+	return p.w.request(p.port+1, method, "/api/v1"+path, body)
+}
+
+// manage performs an action that may fail only because of a fault, or because its target does not
+// exist. It reports whether the action has certainly taken effect.
+func (p *process) manage(method, path, body string) bool {
+	began := p.w.now()
+	_, err := p.api(method, path, []byte(body))
+	if !errors.Is(err, errNoTarget) && !p.disturbed(span{began, p.w.now()}) {
+		p.w.must("manage the broker", err)
+	}
+	return err == nil
+}
+
+func (c *client) kick() {
+	defer c.w.record(&c.kicks)()
+	c.node.manage("POST", "/client/disconnect", fmt.Sprintf(`{"id":%q}`, c.name))
+}
+
+func (c *client) deleteSession() {
+	c.node.repairCluster()
+	defer c.w.record(&c.kicks)()
+	deleted := c.node.manage("DELETE", "/client?id="+c.name, "")
+	c.hangUp(lost)
+	c.giveUpSession()
+	c.mustClean = !deleted
+}
+
+func (c *client) ban() {
+	if !c.site.disturbed(at(c.w.now())) { // or else the outcome is unknown
+		c.bans = append(c.bans, since(c.w.now()))
+		c.node.manage("POST", "/bans", fmt.Sprintf(`{"kind":"client","value":%q}`, c.name))
+	}
+}
+
+func (c *client) unban() {
+	if c.bans.overlaps(at(never)) && !c.site.disturbed(at(c.w.now())) &&
+		c.node.manage("DELETE", "/bans?kind=client&value="+c.name, "") {
+		c.bans.end(c.w.now())
+	}
+}
+
+func (b *broker) inject(s step) {
+	b.repairCluster()
+	m := b.w.newMessage(b.w.operator, s)
+	body, err := json.Marshal(map[string]any{
+		"topic": m.address(), "payload": m.payload(), "encoding": "base64", "qos": m.qos, "retain": m.retain,
+		"expiry": wholeSeconds(m.expiry),
+	})
+	b.w.must("encode a message", err)
+	m.copies = 1
+	if _, err := b.nodes[0].api("POST", "/publish", body); err == nil {
+		m.answered = b.w.now()
+	}
+}
+
+func (b *broker) cancelDelayed() {
+	b.repairCluster()
+	defer b.w.record(&b.cancels)()
+	b.nodes[0].manage("DELETE", "/delayed?expect=100000", "")
+}
+
+// prepareMove ends the faults, as an operator would before moving a broker.
+func (b *broker) prepareMove() {
+	b.w.repair()
+	b.reprieve()
+	if b.w.supervise(); b.disturbed(at(b.w.now())) {
+		b.w.sleep(b.grace())
+	}
+}
+
+// restore moves the broker with a backup. The clients see nothing that happens after the backup
+// has begun, so to them it must look like a crash.
+func (b *broker) restore() {
+	if b.clustered || len(b.w.links) > 0 { // a remote broker would notice the rollback
+		return
+	}
+	b.prepareMove()
+	defer b.beginOutage()()
+	w, p := b.w, b.nodes[0]
+	for _, c := range w.clients {
+		if c.conn != nil {
+			c.abandon(closed)
+		}
+	}
+	archive, err := b.nodes[0].api("GET", "/backup", nil)
+	w.must("back up", err)
+	p.stop(true)
+	p.replaceDisk()
+	r, err := backup.NewReader(bytes.NewReader(archive))
+	w.must("read the backup", err)
+	_, err = r.Restore(p.dataDir, false)
+	w.must("restore", err)
+	w.must("copy the restored files", copyDurably(p.disk, p.dataDir))
+	w.sleep(pause)
+	p.start()
+}
+
+// copyDurably copies a directory from the real disk.
+func copyDurably(to vfs.FS, dir string) error {
+	_, err := vfs.Clone(vfs.Default, to, dir, dir, vfs.CloneSync)
+	for err == nil && dir != filepath.Dir(dir) {
+		var parent vfs.File
+		dir = filepath.Dir(dir)
+		if parent, err = to.OpenDir(dir); err == nil {
+			err = errors.Join(parent.Sync(), parent.Close())
+		}
+	}
+	return err
+}
+
+// migrate moves the broker with an export, after its clients have lost their connections.
+func (b *broker) migrate() {
+	if len(b.w.links) > 0 { // the bridge would keep forwarding after the export
+		return
+	}
+	b.prepareMove()
+	w := b.w
+	defer w.record(&b.faults, &b.outages, &b.migrations)()
+	for _, c := range w.clients {
+		c.hangUp(lost)
+		c.bans.end(w.now()) // an export has no bans
+	}
+	w.sleep(pause)
+	file, err := b.nodes[0].api("GET", "/export", nil)
+	w.must("export", err)
+	w.tracef("%.3000s", file)
+	for _, p := range b.nodes {
+		p.stop(false)
+	}
+	b.start()
+	report, err := b.nodes[0].api("POST", "/import", file)
+	if w.must("import", err); !bytes.Contains(report, []byte(`"done":true`)) {
+		w.abort("failed to import", "%s", report)
+	}
+}
+
+// collectDrops adds the counters of a process that is about to end to the history.
+func (p *process) collectDrops() {
+	if p.w.busy { // waiting for the metrics would end the race
+		p.dropsPartial = true
+		return
+	}
+	page, err := p.w.request(p.port+2, "GET", "/metrics", nil)
+	if p.lostPower() {
+		p.dropsPartial = true
+		return
+	}
+	if isClosed(p.exited) {
+		p.w.abort("broker exited", "%v", p.err)
+	}
+	p.w.must("read the metrics", err)
+	for line := range strings.Lines(string(page)) {
+		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if why, ok := reasonOf(series); ok && value != "0" {
+			p.w.tracef("%s %s", series, value)
+			n, err := strconv.Atoi(value)
+			p.w.must("parse a counter", err)
+			p.drops[why] += n
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package model
+
+import "slices"
+
+// destinations returns the sites to one of which bridgeRules must forward m. The bridge ends up on
+// its first address, so it need not fetch messages from the second.
+func (o *oracle) destinations(m *message) []*site {
+	switch from := slices.Index(o.sites, m.from.site); {
+	case from == 0 && covers("ac", m.topic):
+		return o.sites[1:]
+	case from == 1 && covers("bc", m.topic):
+		return o.sites[:1]
+	}
+	return nil
+}
+
+// witnessed returns the deliveries of m to the witness of a site.
+func (o *oracle) witnessed(m *message, s *site) (got []*delivery) {
+	for _, d := range where(o.devices, func(d *device) bool { return d.name == witnessOf(s) }) {
+		for _, session := range d.sessions {
+			got = append(got, where(session.deliveriesOf(m), func(d *delivery) bool { return !d.repeat })...)
+		}
+	}
+	return got
+}
+
+func (o *oracle) bridgeDisturbed(during span) bool {
+	return o.linkFaults.overlaps(during) || slices.ContainsFunc(o.sites, func(s *site) bool { return o.impaired(s, during) })
+}
+
+// mayResend reports whether docs/bridges.md allows the bridge to forward a message again.
+func (o *oracle) mayResend(first *delivery) bool {
+	m := first.message
+	// The acknowledgment may wait behind a large message, or be lost.
+	inDoubt := o.setup.number("rate")+o.remote.number("maxPacketSizeInByte") > 0 || o.bridgeDisturbed(first.sent.widen(2*timerSlack))
+	return m.qos == 0 || m.qos == 1 && (m.copies > 1 || inDoubt) || o.bridge.has("cleanSession=true") || len(o.sites) > 2 && m.retain
+}
+
+// crossedAt returns when m was published on the other side of the bridge for the last time.
+func (o *oracle) crossedAt(m *message, s *site) instant {
+	if got := o.witnessed(m, s); len(got) > 0 && !o.mayResend(got[0]) {
+		return got[0].sent.to
+	}
+	return never
+}
+
+// bridgeKeepsOrder excludes the cases in which a message is refused, rerouted or sent as retained.
+func (o *oracle) bridgeKeepsOrder(m *message) bool {
+	return len(o.sites) == 2 && !m.retain && len(o.sites[0].faults)+len(o.sites[1].faults)+len(o.crowded) == 0
+}
+
+// bridgeMayDrop reports whether docs/bridges.md or a configured limit allows the loss of m.
+func (o *oracle) bridgeMayDrop(m *message) bool {
+	return m.qos == 0 || m.expiry > 0 || o.exceedsRemoteLimit(m) ||
+		o.bridge.has("cleanSession=true") && (m.from.site != o.sites[0] || !o.bridge.has("localCleanSession=false")) ||
+		o.settings.number("maxQueuedMessages")+o.settings.number("retentionBytes") > 0
+}
+
+func (o *oracle) exceedsRemoteLimit(m *message) bool {
+	limit := o.remote.number("maxPacketSizeInByte")
+	return limit > 0 && m.size > limit
+}
+
+// checkBridgeDials requires a cause for each reconnect. A message on which the remote broker closes
+// the connection is such a cause, but not forever.
+func (o *oracle) checkBridgeDials() {
+	for _, t := range o.bridgeDials {
+		switch {
+		case t == 0 || o.bridgeDisturbed(span{t - 2*bridgeKeepAlive, t}):
+		case !slices.ContainsFunc(o.messages, o.exceedsRemoteLimit):
+			o.report("bridge reconnected without cause", "at %v", t)
+		case t > o.drained-bridgeKeepAlive:
+			o.report("bridge keeps reconnecting", "%d connections, one of them at %v", len(o.bridgeDials), t)
+		}
+	}
+}
+
+func (o *oracle) checkBridge() {
+	if len(o.sites) == 1 {
+		return
+	}
+	for _, m := range o.messages {
+		arrivals, to := 0, o.destinations(m)
+		for _, s := range to {
+			got := o.witnessed(m, s)
+			if arrivals += len(got); len(got) > 1 && m.qos == 2 && !o.mayResend(got[0]) {
+				o.report("QoS 2 forwarded twice", "%v reached %s at %v and %v", m, s.name, got[0].sent.to, got[1].sent.to)
+			}
+			if len(got) > 1 && o.replaced(m, s, got[len(got)-1].sent.from) {
+				o.report("replaced retained message forwarded again", "%v reached %s at %v", m, s.name, got[len(got)-1].sent.to)
+			}
+		}
+		if len(to) > 0 && arrivals == 0 && m.accepted && m.size > 0 && !o.bridgeMayDrop(m) {
+			o.report("message not forwarded", "%v", m)
+		}
+	}
+	o.checkBridgeDials()
+	for _, topic := range o.sites[0].retainedTopics {
+		inDoubt := slices.ContainsFunc(o.messages, func(m *message) bool {
+			return m.topic == topic && m.retain && (m.from.site != o.sites[0] || o.bridgeMayDrop(m))
+		})
+		if covers("ac", topic) && !inDoubt && !slices.Contains(o.sites[1].retainedTopics, topic) {
+			o.report("retained message not forwarded", "%s", topic)
+		}
+	}
+}

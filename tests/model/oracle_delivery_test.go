@@ -1,0 +1,220 @@
+package model
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+func (o *oracle) subscriptionsAt(site *site) (all []*subscription) {
+	for _, d := range where(o.devices, func(d *device) bool { return d.site == site }) {
+		for _, s := range d.sessions {
+			all = append(all, s.subscriptions...)
+		}
+	}
+	return all
+}
+
+func (s *session) deliveriesOf(m *message) []*delivery {
+	return where(s.deliveries, func(d *delivery) bool { return d.message == m })
+}
+
+// covers reports whether the filter matches m, and No Local does not exclude it [MQTT-3.8.3-3].
+func (s *subscription) covers(m *message) bool {
+	return matches(s.filter, m.topic) && (s.shared() || m.from != s.session.device || !m.from.noLocal)
+}
+
+// mayGet reports whether s can explain a delivery of m other than as a retained message.
+func (s *subscription) mayGet(m *message) bool {
+	window := s.possible
+	if s.shared() {
+		window.from = 0 // the group may have a backlog
+	} else if s.replay > 0 {
+		window.from -= s.replay + timerSlack
+	}
+	return s.covers(m) && window.overlaps(m.publishedAt(s.session.device.site))
+}
+
+func (s *subscription) mayGetRetained(m *message) bool { return m.retain && !s.shared() && s.covers(m) }
+
+// mustGet reports whether s was certainly entitled to m when m was published or replayed.
+func (o *oracle) mustGet(s *subscription, m *message) bool {
+	site := s.session.device.site
+	if !m.accepted || m.size == 0 || m.from.site != site || !s.covers(m) {
+		return false
+	}
+	return s.certain.from < m.published.from ||
+		s.replay > 0 && !s.renews && m.qos > 0 && s.certain.from-s.replay < m.published.from &&
+			!o.hasRetention() && !site.migrations.overlaps(span{m.published.from, s.certain.from})
+}
+
+func (o *oracle) hasRetention() bool {
+	return o.settings.text("retentionBytes")+o.settings.text("retentionTime")+o.settings.text("diskReserve") != ""
+}
+
+// checkDeliveries checks that the session was entitled to everything that it received.
+func (o *oracle) checkDeliveries(s *session) {
+	name, site := s.device.name, s.device.site
+	for _, d := range s.deliveries {
+		m := d.message
+		d.routes = where(s.subscriptions, func(sub *subscription) bool {
+			// A resent message loses the identifier of a subscription that has ended.
+			identified := s.device.version != mqtt.V5 || d.dup || len(d.ids) == 0 || slices.Contains(d.ids, sub.id)
+			return identified && sub.possible.from <= d.sent.to && (d.retained && sub.mayGetRetained(m) || !d.retained && sub.mayGet(m))
+		})
+		switch {
+		case m.rejected:
+			o.report("rejected message delivered", "%s received %v at %v", name, m, d.sent.to)
+		case d.sent.to+time.Millisecond < m.published.from:
+			o.report("delivered early", "%s received %v at %v", name, m, d.sent.to)
+		case len(d.routes) == 0 || d.qos > m.qos:
+			o.report("delivered without subscription", "%s received %v at %v", name, m, d.sent.to)
+		case !o.mayRead(d.routes[0], m, d.sent).ever:
+			o.report("delivered without permission", "%s received %v at %v", name, m, d.sent.to)
+		case m.expiry > 0 && !d.dup && d.qos < 2 && m.from.site == site && d.sent.from > m.arrived.to+m.expiry+time.Second:
+			o.report("expired message delivered", "%s received %v at %v", name, m, d.sent.to) // [MQTT-3.3.2-5]
+		}
+	}
+	seen := map[*message]int{}
+	for _, d := range s.deliveries {
+		if d.qos != 2 || d.repeat || d.retained || d.message.from.site != site || slices.ContainsFunc(d.routes, (*subscription).shared) {
+			continue
+		}
+		replays := where(s.subscriptions, func(sub *subscription) bool { return sub.replay > 0 && sub.mayGet(d.message) })
+		if seen[d.message]++; seen[d.message] > 1+len(replays) {
+			o.report("QoS 2 delivered twice", "%s received %v again at %v", name, d.message, d.sent.to)
+		}
+	}
+}
+
+// checkOrder checks the order of first deliveries [MQTT-4.6.0-5]. Groups, replays and retained
+// messages bring older messages by design.
+func (o *oracle) checkOrder(s *session) {
+	var firsts []*delivery
+	seen := map[*message]bool{}
+	for _, d := range s.deliveries {
+		m := d.message
+		again := seen[m]
+		seen[m] = true
+		if again || d.retained || m.from.site != s.device.site && !o.bridgeKeepsOrder(m) ||
+			slices.ContainsFunc(d.routes, func(sub *subscription) bool { return sub.shared() || sub.replay > 0 }) {
+			continue
+		}
+		for _, earlier := range firsts {
+			if earlier.qos == d.qos && m.precedes(earlier.message) {
+				o.report(orderKind(m), "%s received %v after %v", s.device.name, m, earlier.message)
+			}
+		}
+		firsts = append(firsts, d)
+	}
+}
+
+func orderKind(m *message) string {
+	if m.delayed() {
+		return "delayed messages out of order"
+	}
+	return "out of order"
+}
+
+// checkCompleteness checks that the session received every message that it was entitled to, as soon
+// as both its client and the broker were able.
+func (o *oracle) checkCompleteness(s *session) {
+	d := s.device
+	for _, m := range o.messages {
+		for _, sub := range where(s.subscriptions, func(sub *subscription) bool { return !sub.shared() && o.mustGet(sub, m) }) {
+			pending := span{m.published.from, d.deadline(max(m.published.to, sub.certain.from))}
+			qos := min(m.qos, sub.qos)
+			if pending.to >= min(sub.certain.to, o.end) || qos == 0 && (d.absences.overlaps(pending) || d.site.disturbed(pending)) {
+				continue
+			}
+			got := where(s.deliveriesOf(m), func(d *delivery) bool { return d.qos >= qos || sub.replay > 0 || d.retained })
+			reasons := o.reasonsToDrop(sub, m, pending)
+			switch {
+			case reasons != 0 && len(s.deliveriesOf(m)) == 0:
+				o.noteMiss(miss{m, s, reasons})
+			case reasons != 0:
+			case len(got) == 0 && qos == 0:
+				o.report("QoS 0 message lost", "%s kept up, but never received %v", d.name, m)
+			case len(got) == 0:
+				o.report("message lost", "%s never received %v through %s", d.name, m, sub.name)
+			case got[0].sent.from > pending.to:
+				o.report("delivery stalled", "%s received %v only at %v", d.name, m, got[0].sent.to)
+			}
+		}
+	}
+}
+
+func (o *oracle) checkGroups(site *site) {
+	groups := map[string][]*subscription{}
+	for _, sub := range where(o.subscriptionsAt(site), (*subscription).shared) {
+		groups[sub.name] = append(groups[sub.name], sub)
+	}
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		for _, m := range o.messages {
+			if m.from.site == site && m.qos > 0 && m.size > 0 && groups[name][0].covers(m) {
+				o.checkGroup(name, groups[name], m)
+			}
+		}
+	}
+}
+
+// checkGroup checks that some member received m, and at QoS 2 only one.
+func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
+	var got []*delivery
+	var exists, hasReader spans
+	var ofAny, ofAssignee reason
+	for _, sub := range members {
+		for _, d := range sub.session.deliveriesOf(m) {
+			if !d.repeat && slices.Contains(d.routes, sub) && !slices.Contains(got, d) {
+				got = append(got, d)
+			}
+		}
+		if !sub.mayGet(m) {
+			continue
+		}
+		reasons := o.reasonsToDrop(sub, m, span{m.published.from, o.end})
+		if sub.certain.from < sub.certain.to {
+			if exists = append(exists, sub.certain.widen(-1)); reasons&^sharedGone == 0 {
+				hasReader = append(hasReader, sub.certain.widen(-1))
+			}
+		}
+		switch ofAny |= reasons; min(m.qos, sub.qos) {
+		case 0:
+			return // at most once
+		case 2:
+			ofAssignee |= reasons & (sharedGone | denied) // [MQTT-4.8.2-5]
+		}
+	}
+	o.checkGroupOnce(name, members, got)
+	switch {
+	case len(got) > 0 || !m.accepted || m.published.to+m.from.site.grace() > o.end || exists.afterGap(m.published.from, 0) < o.end:
+	case hasReader.afterGap(m.published.from, 0) < o.end:
+		o.noteMiss(miss{m, name, ofAny})
+	case ofAssignee != 0:
+		o.noteMiss(miss{m, name, ofAssignee})
+	default:
+		o.report("group message lost", "no member of %s received %v", name, m)
+	}
+}
+
+// checkGroupOnce allows the exception in the README's limitations: only persistent members keep a
+// group's QoS 2 deliveries across the failure of a node.
+func (o *oracle) checkGroupOnce(name string, members []*subscription, got []*delivery) {
+	got = where(got, func(d *delivery) bool {
+		return d.qos == 2 && !slices.ContainsFunc(d.routes, func(sub *subscription) bool { return sub.name != name })
+	})
+	slices.SortFunc(got, func(a, b *delivery) int { return cmp.Compare(a.sent.from, b.sent.from) })
+	for i := 1; i < len(got); i++ {
+		first, between := got[i-1], span{got[i-1].sent.from, got[i].sent.to}
+		site := first.session.device.site
+		recorded := first.session.expiry > 0 && (!site.clustered || slices.ContainsFunc(members, func(sub *subscription) bool {
+			return sub.session.expiry > 0 && sub.certain.surrounds(between)
+		}))
+		if recorded || !site.outages.overlaps(between) {
+			o.report("QoS 2 delivered twice in a group", "%s received %v at %v and %v", name, first.message, between.from, between.to)
+		}
+	}
+}

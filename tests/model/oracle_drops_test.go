@@ -1,0 +1,147 @@
+package model
+
+import (
+	"math/bits"
+	"slices"
+	"strings"
+)
+
+// reason is a set of the documented reasons for not delivering a message; see docs/metrics.md.
+type reason uint
+
+const (
+	full reason = 1 << iota
+	expired
+	tooLarge
+	queueLimit
+	sharedGone
+	denied
+	noReader
+	deleted    // by retention
+	allReasons = 1<<iota - 1
+)
+
+var reasonLabels = []string{"full", "expired", "too_large", "queue_limit", "shared_gone", "denied", "no_reader", "deleted"}
+
+func (r reason) String() string {
+	return strings.Join(where(reasonLabels, func(label string) bool { return r&(1<<slices.Index(reasonLabels, label)) != 0 }), " or ")
+}
+
+// reasonOf returns the reason that a series of the metrics counts.
+func reasonOf(series string) (_ reason, ok bool) {
+	for i, label := range reasonLabels {
+		if series == `rocketmqtt_messages_dropped_total{reason="`+label+`"}` {
+			return 1 << i, true
+		}
+	}
+	return deleted, series == "rocketmqtt_store_pending_deleted_total"
+}
+
+// reasonsToDrop returns the reasons that may have applied while m was pending for sub.
+func (o *oracle) reasonsToDrop(sub *subscription, m *message, pending span) (r reason) {
+	d, qos := sub.session.device, min(m.qos, sub.qos)
+	add := func(why reason, applies bool) {
+		if applies {
+			r |= why
+		}
+	}
+	add(full, qos == 0 && o.mayBeCongested(sub.session, pending))
+	add(expired, m.mayHaveExpired(pending.to))
+	add(tooLarge, d.maxPacket > 0 && m.size > d.maxPacket/2)
+	add(queueLimit, qos > 0 && !sub.shared() && o.mayExceedQueue(sub.session, m, pending))
+	add(sharedGone, qos == 2 && sub.shared() && sub.session != d.sessions[len(d.sessions)-1])
+	add(denied, !o.mayRead(sub, m, pending).always)
+	add(noReader, sub.shared() && r&denied != 0)
+	add(deleted, o.crowded.overlaps(pending) && o.settings.text("retentionBytes")+o.settings.text("retentionTime") != "")
+	return r
+}
+
+// mayBeCongested reports whether the session was sent more than fits into its socket.
+func (o *oracle) mayBeCongested(s *session, during span) bool {
+	bytes := 0
+	for _, d := range s.deliveries {
+		if d.sent.overlaps(during) {
+			bytes += d.message.size
+		}
+	}
+	return bytes > socketBuffer*3/4 || s.device.absences.overlaps(span{during.from + 1, during.to})
+}
+
+// mayExceedQueue reports whether the session was resumed with m and a full queue of other messages.
+func (o *oracle) mayExceedQueue(s *session, m *message, pending span) bool {
+	limit := o.settings.number("maxQueuedMessages")
+	return limit > 0 && slices.ContainsFunc(s.device.connections, func(c *connection) bool {
+		if c.resumes != s || !c.opened.overlaps(pending) {
+			return false
+		}
+		queued := 0
+		for _, n := range o.messages {
+			got := s.deliveriesOf(n)
+			if n.qos > 0 && !n.rejected && n.published.from <= c.opened.to && (len(got) == 0 || got[len(got)-1].sent.to >= c.opened.from) &&
+				slices.ContainsFunc(s.subscriptions, func(sub *subscription) bool { return sub.mayGet(n) }) {
+				queued += max(n.copies, 1)
+			}
+		}
+		return queued > limit || len(o.sites) > 1 // a bridge adds duplicates and notifications
+	})
+}
+
+// A miss is a message that a recipient did not get, with the reasons that can explain it.
+type miss struct {
+	message   *message
+	recipient any // a session, or the name of a group
+	reasons   reason
+}
+
+func (o *oracle) noteMiss(m miss) {
+	if last := len(o.missing) - 1; last >= 0 && o.missing[last].message == m.message && o.missing[last].recipient == m.recipient {
+		o.missing[last].reasons |= m.reasons
+	} else {
+		o.missing = append(o.missing, m)
+	}
+}
+
+// checkCounters compares the broker's counters with the oracle's own count. A miss can have several
+// explanations, so each set of counters has to cover the misses that no other counter explains.
+func (o *oracle) checkCounters(s *site) {
+	if !*compareCounters {
+		return
+	}
+	misses := where(o.missing, func(m miss) bool {
+		// Retention and exports leave out the messages that nobody will receive.
+		leftOut := m.reasons&(expired|denied) != 0 && (o.hasRetention() || s.migrations.overlaps(since(m.message.sent.from)))
+		// A shutdown ends sessions after the counters have been read.
+		unseen := m.reasons&(sharedGone|noReader) != 0 && s.outages.overlaps(since(m.message.sent.from))
+		return m.message.from.site == s && !unseen && !leftOut && !s.dropsPartial
+	})
+	for set := reason(1); set <= allReasons; set++ {
+		counted := 0
+		for why, n := range s.drops {
+			if why == deleted { // counts messages instead of recipients
+				n *= len(o.subscriptionsAt(s))
+			}
+			if set&why != 0 {
+				counted += n
+			}
+		}
+		if only := where(misses, func(m miss) bool { return m.reasons&^set == 0 }); counted < len(only) {
+			o.report("drop not counted", "%d counted as %v, but %d dropped, such as %v", counted, set, len(only), only[0].message)
+		}
+		if bits.OnesCount(uint(set)) == 1 && set != deleted && counted > 0 && len(o.sites) == 1 && counted > o.maxDrops(s, set) {
+			o.report("drop counted without cause", "%d counted as %v, but at most %d dropped", counted, set, o.maxDrops(s, set))
+		}
+	}
+}
+
+// maxDrops returns how often a reason may have applied. A node counts a message again if it has
+// lost its progress.
+func (o *oracle) maxDrops(s *site, why reason) (n int) {
+	for _, sub := range o.subscriptionsAt(s) {
+		for _, m := range o.messages {
+			if !m.rejected && (sub.mayGet(m) || sub.mayGetRetained(m)) && o.reasonsToDrop(sub, m, span{m.published.from, o.end})&why != 0 {
+				n += max(m.copies, 1)
+			}
+		}
+	}
+	return n * (1 + len(s.outages))
+}

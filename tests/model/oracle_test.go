@@ -1,0 +1,219 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// The oracle checks a history against the README, the pages under docs/ and the MQTT
+// specification. It calls no code of the broker, and must accept every order of concurrent events.
+type oracle struct {
+	*history
+	found   []finding
+	crowded spans // the messages that were still needed may have filled the store
+	missing []miss
+}
+
+func check(h *history) []finding {
+	o := &oracle{history: h}
+	o.decideFates()
+	if o.crowded = o.findCrowding(); o.crowded != nil {
+		o.decideFates() // a full store postpones wills and delayed messages
+	}
+	for _, d := range o.devices {
+		o.checkConnections(d)
+		for _, s := range d.sessions {
+			o.checkDeliveries(s)
+			o.checkOrder(s)
+			o.checkCompleteness(s)
+			for _, sub := range s.subscriptions {
+				o.checkSuback(sub)
+				o.checkRetained(sub)
+			}
+		}
+	}
+	for _, m := range o.messages {
+		o.checkAnswer(m)
+	}
+	for _, site := range o.sites {
+		o.checkGroups(site)
+		o.checkCounters(site)
+	}
+	o.checkBridge()
+	return o.found
+}
+
+// report records the first finding of each kind.
+func (o *oracle) report(kind, format string, args ...any) {
+	if !slices.ContainsFunc(o.found, func(f finding) bool { return f.kind == kind }) {
+		o.found = append(o.found, finding{kind, fmt.Sprintf(format, args...)})
+	}
+}
+
+// lag returns how long a healthy broker may take to act on something that it does not acknowledge.
+func (s *site) lag() time.Duration {
+	if s.clustered {
+		return time.Second
+	}
+	return 0
+}
+
+// grace returns how long a broker may take to recover from a fault, and to deliver a backlog.
+func (s *site) grace() time.Duration {
+	if s.clustered {
+		return 15 * time.Second
+	}
+	return 2500 * time.Millisecond
+}
+
+// disturbed reports whether the broker may have been suffering or recovering from a fault.
+func (s *site) disturbed(during span) bool {
+	return s.faults.overlaps(span{during.from - s.grace(), during.to})
+}
+
+// impaired is like disturbed, but includes a store that is rightly full.
+func (o *oracle) impaired(s *site, during span) bool {
+	return s.disturbed(during) || o.crowded.overlaps(during)
+}
+
+// settled returns when the broker must have finished work that was due at t.
+func (o *oracle) settled(s *site, t instant) instant {
+	if o.impaired(s, span{t, t + s.lag()}) {
+		return slices.Concat(s.faults, o.crowded).afterGap(t, s.grace())
+	}
+	return t + s.lag()
+}
+
+// deadline returns when a device must have received what was pending for it at t.
+func (d *device) deadline(t instant) instant {
+	return slices.Concat(d.site.faults, d.absences).afterGap(t, d.site.grace())
+}
+
+// mayExpire returns the earliest time at which the session ends unless it is resumed.
+func (s *session) mayExpire() instant { return s.lastConnection().earliestEnd() + s.expiry }
+
+// earliestEnd allows for a crash, after which the broker knows only when it was last alive.
+func (c *connection) earliestEnd() instant {
+	if site := c.session.device.site; site.clustered && site.disturbed(c.ended) {
+		return c.opened.from
+	}
+	return c.ended.from
+}
+
+// A permission says whether something was allowed throughout a span, and at any time in it.
+type permission struct{ always, ever bool }
+
+func (o *oracle) permitted(d *device, during span, allows func(grant) bool) permission {
+	p := permission{always: true}
+	for _, g := range d.grants {
+		if o.setup.text("acl") != "file" { // docs/security.md: about twice httpAclCache
+			g.to = d.site.faults.afterGap(g.to, 3*aclCache)
+		}
+		if g.overlaps(during) {
+			p = permission{p.always && allows(g), p.ever || allows(g)}
+		}
+	}
+	return p
+}
+
+func (o *oracle) mayWrite(m *message, during span) permission {
+	return o.permitted(m.from, during, func(g grant) bool { return covers(g.write, m.topic) })
+}
+
+func (o *oracle) mayRead(sub *subscription, m *message, during span) permission {
+	p := o.permitted(sub.session.device, during, func(g grant) bool { return covers(g.read, m.topic) })
+	p.always = p.always && o.maySubscribe(sub, during).always
+	return p
+}
+
+func (o *oracle) maySubscribe(sub *subscription, during span) permission {
+	return o.permitted(sub.session.device, during, func(g grant) bool {
+		return covers(g.read, sub.filter) || o.setup.text("acl") != "http" && touches(g.read, sub.filter)
+	})
+}
+
+// matches implements section 4.7.1 of the specification.
+func matches(filter, topic string) bool {
+	f, filter, moreFilter := strings.Cut(filter, "/")
+	t, topic, moreTopic := strings.Cut(topic, "/")
+	switch {
+	case f != "+" && f != t:
+		return f == "#"
+	case moreFilter && moreTopic:
+		return matches(filter, topic)
+	}
+	return moreFilter == moreTopic || filter == "#"
+}
+
+// checkConnections requires a cause for every refusal and every disconnect, and checks which
+// sessions survive.
+func (o *oracle) checkConnections(d *device) {
+	for i, c := range d.connections {
+		banned := d.bans.overlaps(c.ended.widen(d.site.lag()))
+		switch {
+		case c.session != nil:
+			o.checkSessionPresent(d, c, d.connections[:i])
+			o.checkBans(d, c)
+			stalled := c.ended.from < c.ended.to
+			if c.ending == closed && !banned && !stalled && !d.kicks.overlaps(c.ended.widen(d.site.lag())) && !o.impaired(d.site, c.ended) {
+				o.report("disconnected without cause", "%s at %v", d.name, c.ended.to)
+			}
+		case c.ending != closed || banned || d.site.disturbed(c.opened):
+		case c.will == nil || o.mayWrite(c.will, c.opened).always:
+			o.report("connection refused without cause", "%s at %v", d.name, c.opened.from)
+		}
+	}
+}
+
+func (o *oracle) checkBans(d *device, c *connection) {
+	for _, ban := range d.bans {
+		served := span{max(ban.from, c.opened.to), min(ban.to, c.ended.from)}
+		admitted := !d.site.clustered && ban.surrounds(c.opened)
+		if admitted || served.to-served.from > d.site.grace() && !d.site.disturbed(served) {
+			o.report("banned client served", "%s, connected at %v", d.name, c.opened.to)
+		}
+	}
+}
+
+func (o *oracle) checkSessionPresent(d *device, c *connection, earlier []*connection) {
+	if d.version == mqtt.V31 {
+		return
+	}
+	if !c.connack.SessionPresent {
+		if c.resumes != nil && c.opened.to+d.site.lag() < c.resumes.mayExpire() {
+			o.report("session lost", "%s at %v", d.name, c.opened.to)
+		}
+		return
+	}
+	mayExist := slices.ContainsFunc(earlier, func(e *connection) bool {
+		return (e.session == nil || e.session == c.resumes) && c.opened.from <= o.settled(d.site, e.ended.to)+d.expiry+time.Second
+	})
+	if c.clean || !mayExist { // [MQTT-3.2.2-2] [MQTT-3.2.2-3]
+		o.report("ended session resumed", "%s at %v", d.name, c.opened.to)
+	}
+}
+
+func (o *oracle) checkSuback(sub *subscription) {
+	d := sub.session.device
+	if sub.refused && o.maySubscribe(sub, sub.requested).always && !o.impaired(d.site, sub.requested) {
+		o.report("subscription refused without cause", "%s to %s at %v", d.name, sub.name, sub.requested.from)
+	}
+}
+
+// checkAnswer requires that a publish is acknowledged, unless there is a cause to refuse it.
+func (o *oracle) checkAnswer(m *message) {
+	if m.willOf != nil || m.qos == 0 {
+		return
+	}
+	switch during := m.arrived; {
+	case o.impaired(m.from.site, during):
+	case isFailure(m.code) && o.mayWrite(m, during).always:
+		o.report("publish refused without cause", "%v: %v", m, m.code)
+	case m.answered == never && (m.via == nil || m.from.deadline(m.sent.to) < min(m.via.ended.from, o.end)):
+		o.report("publish not acknowledged", "%v", m)
+	}
+}

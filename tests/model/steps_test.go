@@ -1,0 +1,193 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// perform runs one step. These verbs concern the brokers:
+//
+//	wait for=SECONDS
+//	restart [for=SECONDS]                 shut down gracefully, and stay down for that long
+//	crash [for=SECONDS] [wipe]            lose power; on RocketMQ, wipe also loses dataDir
+//	doom operation=N                      lose power at the Nth disk operation from now
+//	restore                               take a backup, and restore it on a new machine
+//	migrate                               export, and import into an empty broker
+//	inject MESSAGE                        publish through the API
+//	cancel                                cancel all delayed messages
+//	fill [free=SIZE]                      let another program fill the disk
+//	break-http [hang]                     make the authorization server fail
+//	break-rocketmq                        make RocketMQ unreachable
+//	break-link [packet=N] [before]        cut the link of the bridge
+//	repair                                end the previous four faults
+//
+// The options site=N and node=N select the target. MESSAGE stands for [topic=TOPIC] [qos=N]
+// [retain] [clear] [size=SIZE] [expiry=SECONDS] [delay=SECONDS].
+func (w *world) perform(s step) {
+	w.tracef("--- %v", s)
+	switch b := w.broker(s); s.verb() {
+	case "wait":
+		w.sleep(s.seconds("for"))
+	case "restart", "crash":
+		b.node(s).restart(s)
+	case "doom":
+		b.node(s).doom(s)
+	case "restore":
+		b.restore()
+	case "migrate":
+		b.migrate()
+	case "inject":
+		b.inject(s)
+	case "cancel":
+		b.cancelDelayed()
+	case "fill":
+		b.fillDisk(s)
+	case "break-http":
+		w.access.breakServer(s)
+	case "break-rocketmq":
+		b.breakRocketMQ()
+	case "break-link":
+		w.breakLink(s)
+	case "repair":
+		w.repair()
+	default:
+		if c := w.client(s.client()); c != nil {
+			c.perform(s)
+		}
+	}
+	if w.busy = s.has("&"); !w.busy {
+		w.sleep(pause)
+		w.supervise()
+	}
+}
+
+// perform runs a step that names a client. The client connects first if it has to.
+//
+//	connect [clean] [will MESSAGE]        a takeover if the client is connected
+//	disconnect, vanish                    leave with or without DISCONNECT
+//	cut [packet=N] [before]               vanish after or before the Nth packet from now
+//	stall [reading], resume               stop acknowledging, or even reading
+//	publish MESSAGE [count=N] [paced]
+//	subscribe [filter=FILTER] [group=NAME] [qos=N] [replay=SECONDS]
+//	unsubscribe [filter=FILTER] [group=NAME]
+//	deny [read=LEVELS] [write=LEVELS]     allow everything except these first-level topics
+//	kick, delete, ban, unban              the operator's actions
+func (c *client) perform(s step) {
+	switch s.verb() {
+	case "connect":
+		c.connect(s)
+	case "disconnect":
+		c.disconnect()
+	case "vanish":
+		c.hangUp(lost)
+	case "cut":
+		c.fuse = newFuse(s)
+	case "stall":
+		c.stall(s)
+	case "resume":
+		c.resume()
+	case "publish":
+		c.publish(s)
+	case "subscribe":
+		c.subscribe(s)
+	case "unsubscribe":
+		c.unsubscribe(s)
+	case "deny":
+		c.w.access.deny(c.device, s)
+	case "kick":
+		c.kick()
+	case "delete":
+		c.deleteSession()
+	case "ban":
+		c.ban()
+	case "unban":
+		c.unban()
+	default:
+		panic("unknown verb: " + s.verb())
+	}
+}
+
+func (w *world) client(name string) *client {
+	if i := slices.IndexFunc(w.clients, func(c *client) bool { return c.name == name }); i >= 0 {
+		return w.clients[i]
+	}
+	return nil
+}
+
+// supervise restarts the nodes that have lost power.
+func (w *world) supervise() {
+	for _, b := range w.brokers {
+		for _, p := range b.nodes {
+			if p.lostPower() {
+				p.restart(step{"crash"})
+			} else if isClosed(p.exited) {
+				w.abort("broker exited", "%v", p.err)
+			}
+		}
+	}
+	w.connectWitnesses()
+}
+
+func (w *world) repair() {
+	for _, b := range w.brokers {
+		b.repair()
+	}
+	for _, l := range w.links {
+		l.repair()
+	}
+	w.linkFaults.end(w.now())
+}
+
+// auditorOf names a client that first connects at the end of a run, to read the retained messages.
+func auditorOf(s *site) string { return "auditor-" + s.name }
+
+// drain ends all faults and brings every client back, without restarting a running broker. The
+// oracle then expects all pending messages, and full service.
+func (w *world) drain() {
+	w.tracef("--- the faults end")
+	w.repair()
+	for _, b := range w.brokers {
+		b.reprieve()
+	}
+	w.supervise()
+	for _, c := range w.clients {
+		c.fuse = fuse{}
+		c.resume()
+	}
+	grace := w.sites[0].grace()
+	w.sleep(grace + pause)
+	for _, c := range w.clients {
+		c.unban()
+	}
+	// A full store disconnects MQTT 3 publishers until the subscribers have read their backlog.
+	for _, wait := range []time.Duration{grace, w.longestDelay() + w.bridgeDrainTime(), grace} {
+		for _, c := range w.clients {
+			c.online()
+		}
+		w.sleep(wait + pause)
+	}
+	w.drained = w.now()
+	for _, site := range w.sites {
+		w.perform(stepf("subscribe %s qos=1", auditorOf(site)))
+	}
+	for _, c := range w.clients {
+		c.publish(stepf("publish topic=a/1 qos=1"))
+	}
+	w.sleep(2*grace + pause)
+	w.supervise()
+	w.auditBridge()
+	for _, b := range w.brokers {
+		for _, p := range b.nodes {
+			p.collectDrops()
+		}
+	}
+	w.end = w.now()
+}
+
+// longestDelay returns the time until all delayed messages and wills must have been published.
+func (w *world) longestDelay() (d time.Duration) {
+	for _, m := range w.messages {
+		d = max(d, m.delay)
+	}
+	return d + willGrace
+}
