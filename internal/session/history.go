@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"slices"
 	"sync"
 	"time"
 
@@ -98,5 +99,8 @@ func (c *Client) findHistory(s *subscription, start []store.Position) ([]store.P
 			return nil, err
 		}
 	}
-	return s.beginBefore(start, earlier), nil
+	// Queues without past messages are read too, because a message may have arrived since Watch.
+	start = s.beginBefore(start, earlier)
+	s.rewindTo = slices.Clone(start)
+	return start, nil
 }

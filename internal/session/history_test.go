@@ -2,10 +2,12 @@ package session
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // subscribeFrom subscribes with the user property that requests past messages.
@@ -63,6 +65,37 @@ func TestSubscribeFromTime(t *testing.T) {
 				sub.gone()
 			}
 		})
+	}
+}
+
+// interruptedSearch is a store that calls a function before At returns.
+type interruptedSearch struct {
+	store.Store
+	meanwhile func()
+}
+
+// At implements store.Store.
+func (s interruptedSearch) At(q store.Queue, _ int64) (int64, error) {
+	defer s.meanwhile()
+	return s.Next(q), nil
+}
+
+// There is no gap between past and live messages, even in a queue without past messages.
+func TestSubscribeFromTimeDuringPublish(t *testing.T) {
+	var pub *client
+	publish := sync.OnceFunc(func() {
+		pub.send("a/b", "meanwhile", 1)
+		pub.send("other", "acknowledged after the first one was routed", 1)
+	})
+	b := newBroker(t, func(b *broker) {
+		b.wrap = func(s store.Store) store.Store { return interruptedSearch{s, publish} }
+	})
+	pub, _ = b.connect(mqtt.V5, "pub")
+	sub, _ := b.connect(mqtt.V5, "sub")
+	sub.subscribeFrom("1s", "a/#", 1)
+	pub.send("a/b", "live", 1)
+	if got := sub.payloads(1); got[0] != "meanwhile" {
+		t.Errorf("got %q, want the message that was published during SUBSCRIBE", got)
 	}
 }
 

@@ -106,10 +106,10 @@ func (c *Client) rewindLocked(s *subscription) {
 			c.out.cursors = append(c.out.cursors, cursor.Cursor{Queue: at.Queue, Next: at.Offset})
 			continue
 		}
-		now := p.Next
-		if p.Live {
-			now = max(now, c.m.opts.Router.Done(at.Queue))
+		if p.Live { // the router may have matched its current batch without s
+			p.Live, p.Next = false, max(p.Next, c.m.opts.Router.Done(at.Queue))
 		}
+		now := p.Next
 		if p.Since != 0 || now <= at.Offset { // catch-up already starts at or before this position
 			continue
 		}
@@ -118,7 +118,7 @@ func (c *Client) rewindLocked(s *subscription) {
 				s.moved = append(s.moved, other)
 			}
 		}
-		p.Live, p.Next = false, at.Offset
+		p.Next = at.Offset
 	}
 	if len(s.rewindTo) > 0 {
 		c.out.follows = false
