@@ -143,7 +143,7 @@ func (c *client) onSuback(p *mqtt.Suback) {
 	r, now, refused := c.finish(p.Type, p.PacketID), c.w.now(), slices.ContainsFunc(p.Codes, isFailure)
 	if sub := r.subscribe; sub != nil {
 		if sub.requested.to, sub.refused = now, refused; !refused {
-			sub.certain.from = now
+			sub.certain.from, sub.qos = now, byte(p.Codes[0]) // [MQTT-3.8.4-7]
 		} else if !c.disk.Crashed() {
 			sub.possible.end(now)
 		}
