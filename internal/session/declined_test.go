@@ -32,14 +32,15 @@ func (b *broker) joinMixed(user string, change ...func(*mqtt.Connect)) *client {
 }
 
 func TestDeclinedMessagesStayForOfflineMember(t *testing.T) {
-	for _, count := range []int{3, 4200} { // the second exceeds what a group sets aside
+	name := "worker/" + strings.Repeat("x", 32<<10)
+	for _, count := range []int{3, 40} { // 40 such topics exceed what a group sets aside
 		b := newBroker(t, ruled(mixedRules(t)), knownUsers)
 		b.joinMixed("worker", keep).gone()
 		device := b.joinMixed("device")
 		pub, _ := b.connect(mqtt.V5, "pub", as("all"))
 		pub.send("nobody/1", "m", 1)
 		for i := range count {
-			if pub.send("worker/1", strconv.Itoa(i), 1); i == 0 {
+			if pub.send(name, strconv.Itoa(i), 1); i == 0 {
 				pub.send("device/1", "m", 1)
 			}
 		}
@@ -50,7 +51,7 @@ func TestDeclinedMessagesStayForOfflineMember(t *testing.T) {
 		}
 		worker, _ := b.connect(mqtt.V5, "worker", as("worker"), keep)
 		for i := range count {
-			worker.ack(mqtt.PUBACK, worker.wantPublish("worker/1", strconv.Itoa(i), 1).PacketID)
+			worker.ack(mqtt.PUBACK, worker.wantPublish(name, strconv.Itoa(i), 1).PacketID)
 		}
 		worker.nothing()
 	}
