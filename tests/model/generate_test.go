@@ -129,10 +129,8 @@ func (g *generator) declareBroker() {
 	broker = append(broker, g.with("retention", 100, "retention", "Time=1m", "Bytes=4MB", "Bytes=12MB", "Bytes=12MB"))
 	if g.enabled["disk"] {
 		size := g.pick("16MB", "16MB", "24MB", "200MB")
-		if world = append(world, "disk="+size); size != "200MB" {
-			broker = append(broker, "diskReserve=4MB")
-		} else {
-			broker = append(broker, g.maybe(80, "diskReserve=", "1MB", "4MB"))
+		if world = append(world, "disk="+size); size == "200MB" {
+			broker = append(broker, "diskReserve="+g.maybe(80, "", "1MB", "4MB"))
 		}
 	}
 	if g.enabled["bridge"] {

@@ -104,12 +104,21 @@ func (o *oracle) checkOrder(s *session) {
 			continue
 		}
 		for _, earlier := range firsts {
-			if earlier.qos == d.qos && m.precedes(earlier.message) {
+			if earlier.qos == d.qos && m.precedes(earlier.message) && !o.mayBeReread(d, earlier) {
 				o.report(orderKind(m), "%s received %v after %v", s.device.name, m, earlier.message)
 			}
 		}
 		firsts = append(firsts, d)
 	}
+}
+
+// mayBeReread reports whether d may have been dropped in its turn, and then read again after a
+// crash together with the message that had passed it.
+func (o *oracle) mayBeReread(d, passed *delivery) bool {
+	return d.session.device.site.outages.overlaps(span{passed.sent.from, d.sent.to}) &&
+		slices.ContainsFunc(d.routes, func(sub *subscription) bool {
+			return o.reasonsToDrop(sub, d.message, span{d.message.published.from, passed.sent.to})&(denied|queueLimit) != 0
+		})
 }
 
 func orderKind(m *message) string {

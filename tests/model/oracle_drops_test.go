@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+	"time"
 )
 
 // reason is a set of the documented reasons for not delivering a message; see docs/metrics.md.
@@ -76,8 +77,7 @@ func (o *oracle) mayExceedQueue(s *session, m *message, pending span) bool {
 		}
 		queued := 0
 		for _, n := range o.messages {
-			got := s.deliveriesOf(n)
-			if n.qos > 0 && !n.rejected && n.published.from <= c.opened.to && (len(got) == 0 || got[len(got)-1].sent.to >= c.opened.from) &&
+			if n.qos > 0 && !n.rejected && n.published.from <= c.opened.to && !s.hadFinished(n, c.opened.from) &&
 				slices.ContainsFunc(s.subscriptions, func(sub *subscription) bool { return sub.mayGet(n) }) {
 				queued += max(n.copies, 1)
 			}
@@ -85,6 +85,20 @@ func (o *oracle) mayExceedQueue(s *session, m *message, pending span) bool {
 		return queued > limit || len(o.sites) > 1 // a bridge adds duplicates and notifications
 	})
 }
+
+// hadFinished reports whether the broker knew at t that the session had received m. A crash makes
+// it forget the most recent acknowledgments.
+func (s *session) hadFinished(m *message, t instant) bool {
+	got := s.deliveriesOf(m)
+	if len(got) == 0 {
+		return false
+	}
+	last := got[len(got)-1].sent.to
+	return last < t && !s.device.site.outages.overlaps(span{last, min(t, s.device.deadline(last)+checkpointDelay)})
+}
+
+// checkpointDelay is how long one session may delay the recording of all others' progress.
+const checkpointDelay = 5 * time.Second
 
 // A miss is a message that a recipient did not get, with the reasons that can explain it.
 type miss struct {
