@@ -98,7 +98,11 @@ func TestLateMessageOfOldConnectionIsNotRetained(t *testing.T) {
 	a.WaitAppended(1)
 	f.System.SyncChanges(t, old, "other") // the old node has read the CONNECT
 	execute()
-	left.Wait(2)
+	for _, one := range left.Wait(2) {
+		if one.Token == 1 && !errors.Is(one.Err, store.ErrTakenOver) {
+			t.Errorf("the waiting message completed with %v", one.Err)
+		}
+	}
 	if got := testkit.Payloads(f.Brokers[0].Appended()); got != "new in-flight" {
 		t.Errorf("the broker has %q", got)
 	}

@@ -21,6 +21,9 @@ import (
 
 var errStale = fmt.Errorf("%w: an earlier message to this topic failed, or the publisher has moved to another node", store.ErrUnavailable)
 
+// errMoved is not reported as a fault, because a client may move while RocketMQ is healthy.
+var errMoved = fmt.Errorf("%w: %w", errStale, store.ErrTakenOver)
+
 const (
 	// A QoS 0 message is never resent, so it becomes stale only if it was delayed for this long.
 	qos0Grace = time.Second
@@ -106,7 +109,13 @@ func (o *Outbox) refuseStale(b *batch) (left bool) {
 	var stale []Item
 	o.mu.Lock()
 	b.remove(o.producer.isStale, func(e *Item, _ []byte) { stale = append(stale, *e) })
-	o.addOutcomeLocked(outcome{items: stale, err: errStale})
+	err := errMoved
+	for i := range stale {
+		if e := &stale[i]; !e.willBeResent() || !o.producer.isSuperseded(e) {
+			err = errStale
+		}
+	}
+	o.addOutcomeLocked(outcome{items: stale, err: err})
 	o.mu.Unlock()
 	if len(b.items) == 0 {
 		o.refuse(b, errStale)
