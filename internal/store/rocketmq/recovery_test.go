@@ -187,3 +187,27 @@ func TestSessionDropsPositionsOfOtherTopics(t *testing.T) {
 		t.Errorf("session %+v, error %v; want the cursor %v", sess, err, cursor[:2])
 	}
 }
+
+// A broker that joined after the system topics were created gets a copy of their layout. Without
+// it, a node that starts while only this broker is registered would create a second session log.
+func TestLayoutIsCopiedToNewBroker(t *testing.T) {
+	t.Parallel()
+	f := testkit.StartFakeCluster(t, 1, "t")
+	f.Brokers[0].Hook = func(r *remotingtest.Request) bool {
+		if r.Code != 17 { // UPDATE_AND_CREATE_TOPIC
+			return false
+		}
+		f.Mu.Lock()
+		f.Topics[r.Fields["topic"]] = 1
+		f.Mu.Unlock()
+		r.Reply(0, "", nil, nil)
+		return true
+	}
+	s := startStore(t, f, Options{RouteInterval: 100 * time.Millisecond})
+	testutil.Eventually(t, "broker-a has the layout of the session log", func() bool {
+		return slices.ContainsFunc(f.Brokers[0].Appended(), func(m testkit.Sent) bool {
+			return strings.Contains(m.Payload, s.opts.Prefix.Sessions()) && strings.Contains(m.Payload, `"settled":true`) &&
+				!strings.Contains(m.Payload, "broker-a/")
+		})
+	})
+}

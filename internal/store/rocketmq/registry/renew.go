@@ -76,6 +76,7 @@ func (r *Registry) RenewLater() { r.renewal.retryAt.Store(r.now() + renewRetryDe
 // Renew starts once the store is open, but waits briefly before its first check. This gives nodes
 // that start together time to discover each other, so that only one of them rewrites the records.
 func (r *Registry) Renew(others func(expiring bool)) {
+	var extended extension
 	for r.cluster.Context.Err() == nil {
 		wait := time.NewTimer(retentionCheckInterval + rand.N(retentionCheckInterval/2))
 		lost := false
@@ -87,6 +88,7 @@ func (r *Registry) Renew(others func(expiring bool)) {
 			return
 		}
 		wait.Stop()
+		r.extend(r.cluster.Context, &extended)
 		expiring, retryAt := r.checkRetention(r.cluster.Context, r.now()), r.renewal.retryAt.Load()
 		if !expiring && !lost && (retryAt == 0 || r.now() < retryAt) {
 			continue
