@@ -101,8 +101,7 @@ func connectionKeys() []Key {
 			differs("delays QoS 1 and 2 messages until the client has read more, and drops and counts QoS 0 messages; "+
 				"the Java proxy skips pushes")),
 		key(ConnectConf, "lowWater", "16384", sizeInts(1, 1<<30), func(c *Config) *int { return &c.Connections.LowWater },
-			"Size of a client's write buffer, in bytes, at which the broker resumes sending it PUBLISH packets. "+
-				"A burst of QoS 0 messages may exceed it by 4 MB if the client keeps up.", java),
+			"Size of a client's write buffer, in bytes, at which the broker resumes sending it PUBLISH packets.", java),
 		key(ConnectConf, "stopTimeout", "6s", durations(time.Second, 10*time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Shutdown.Timeout },
 			"Maximum time that a shutdown waits for clients and for RocketMQ. Note that Docker kills the process after 10 s by default."),

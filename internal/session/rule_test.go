@@ -18,8 +18,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// knownUsers makes the ACL file the only source of permissions, so those of offline sessions are
-// known.
+// knownUsers makes the ACL file the only source of permissions, so the broker knows what offline
+// sessions may read.
 func knownUsers(b *broker) {
 	b.chains = map[string]*auth.Chain{"": auth.NewChain(auth.Method{Authenticator: &auth.Anonymous{TrustUsername: true}})}
 }

@@ -128,7 +128,7 @@ type SharePeer struct {
 }
 
 // ShareRelay is the part of a report with which nodes pass on the messages that their own members
-// cannot receive; see session/share/relay.go. It replaces that of the previous report. The store
+// cannot receive; see session/share/relay.go. Each report replaces the previous value. The store
 // keeps it only in memory, and it is zero for a node of version f08bad05.
 type ShareRelay struct {
 	// Lineup identifies the node's current members and their permissions.

@@ -171,7 +171,7 @@ func (g *Group) retryDeclinedLocked(lineup uint64) {
 	}
 }
 
-// dropUnreadable drops those of the given messages that no stored member may read. All connected
+// dropUnreadable drops the refused messages that no stored member may read. All connected
 // members have declined them, and asked holds the hashes of their client IDs.
 func (g *Group) dropUnreadable(refused []*declinedMessage, asked map[uint64]bool, lineup uint64) {
 	began := time.Now()
