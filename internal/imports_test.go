@@ -28,17 +28,19 @@ func allowed() map[string][]string {
 			"internal/ops/apiclient", "internal/ops/ctl", "internal/ops/systemd", "internal/ops/transfer",
 			"internal/ops/transfer/dynsec", "internal/ops/transfer/exportfile", "internal/ops/transfer/mosquittodb",
 			"internal/protocol/client", "internal/protocol/mqtt", "internal/store/backup", "internal/tools",
+			"internal/base/textfile",
 		},
 		// tools implements pub and sub.
 		"internal/tools": {
 			"internal/base/ciphers", "internal/base/duration", "internal/protocol/client", "internal/protocol/mqtt",
-			"internal/protocol/topic", "internal/protocol/wire",
+			"internal/protocol/topic", "internal/protocol/wire", "internal/base/certs",
 		},
 		// The root package embeds the broker in other Go programs.
 		".": {"internal/config", "internal/node"},
 
 		// node assembles everything, and only cmd and the root package import it.
 		"internal/node": {
+			"internal/base/certs", "internal/base/textfile",
 			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/access/hook",
 			"internal/access/operator", "internal/base/ciphers", "internal/base/filewatch", "internal/base/health", "internal/base/pulse",
 			"internal/base/throttle", "internal/bridge", "internal/config", "internal/ops/admin", "internal/ops/api",
@@ -56,7 +58,7 @@ func allowed() map[string][]string {
 		"internal/ops/ctl": {
 			"internal/base/duration", "internal/base/termtext", "internal/ops/admin", "internal/ops/apiclient",
 		},
-		"internal/ops/apiclient": {"internal/base/termtext"},
+		"internal/ops/apiclient": {"internal/base/certs", "internal/base/termtext"},
 		// console renders admin as web pages.
 		"internal/ops/console": {
 			"internal/access/operator", "internal/base/termtext", "internal/base/throttle", "internal/ops/admin", "internal/ops/api",
@@ -96,6 +98,7 @@ func allowed() map[string][]string {
 
 		// bridge is a client of the local sessions and of a remote broker.
 		"internal/bridge": {
+			"internal/base/certs",
 			"internal/base/health", "internal/base/throttle", "internal/protocol/client", "internal/protocol/mqtt",
 			"internal/protocol/server", "internal/protocol/topic", "internal/protocol/wire", "internal/session",
 			"internal/store",
@@ -142,6 +145,8 @@ func allowed() map[string][]string {
 
 		"internal/store/backup":   {"internal/store/kv", "internal/store/local"},
 		"internal/store/carrier":  {"internal/store"},
+		"internal/base/certs":     {"internal/base/textfile"},
+		"internal/base/textfile":  {},
 		"internal/base/ciphers":   {},
 		"internal/base/duration":  {},
 		"internal/base/manual":    {},
@@ -252,6 +257,7 @@ func allowed() map[string][]string {
 		},
 		"internal/protocol/remoting/remotingtest": {},
 		"internal/testsupport/rocketmqtest":       {"internal/testsupport/porttest"},
+		"internal/testsupport/certtest":           {"internal/testsupport/testutil"},
 		// independent of the client under test
 		"internal/testsupport/porttest":                 {},
 		"internal/testsupport/rocketmqtest/withcluster": {"internal/testsupport/rocketmqtest"},
@@ -267,12 +273,13 @@ func allowed() map[string][]string {
 
 		// config checks the syntax of RocketMQ addresses, authentication settings and bridge rules.
 		"internal/config": {
+			"internal/base/textfile",
 			"internal/access/auth", "internal/access/hook", "internal/base/redact", "internal/bridge", "internal/protocol/mqtt",
 			"internal/protocol/remoting", "internal/protocol/topic", "internal/session",
 		},
 
 		// mosquitto translates a mosquitto.conf into settings.
-		"internal/config/mosquitto": {"internal/config"},
+		"internal/config/mosquitto": {"internal/base/textfile", "internal/config"},
 
 		"internal/protocol/httpclient": {},
 		// hook calls HTTP servers for authentication and authorization.
@@ -338,7 +345,7 @@ func importersOf() map[string][]string {
 		// These give pub and sub SOCKS5, and encrypted keys, which the standard library cannot
 		// read.
 		"golang.org/x/net/proxy":   {"internal/tools"},
-		"github.com/youmark/pkcs8": {"internal/tools"},
+		"github.com/youmark/pkcs8": {"internal/base/certs"},
 		// text knows how many columns a character takes in a terminal.
 		"golang.org/x/text": {"internal/base/termtext"},
 		// term reads a password without echoing it.

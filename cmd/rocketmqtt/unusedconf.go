@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -26,7 +27,7 @@ func unusedConfWarnings(dirs []string) []string {
 
 // hasSettings reports whether a file has a line that is not a comment. The sample files have none.
 func hasSettings(path string) bool {
-	text, err := config.ReadFile(path, config.MaxFileSize)
+	text, err := textfile.Read(path, config.MaxFileSize)
 	if err != nil {
 		return false
 	}

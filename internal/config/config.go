@@ -85,13 +85,16 @@ type TLS struct {
 	RequireClientCert bool   // if false, a client certificate is verified only when presented
 
 	// Only named listeners have keys for these fields.
-	ClientCADir string
-	MinVersion  string
-	Ciphers     []string
+	ClientCADir    string
+	SkipClientCert bool // the CAs only complete the server's chain
+	MinVersion     string
+	Ciphers        []string
 }
 
 // HasClientCAs reports whether client certificates are verified.
-func (t *TLS) HasClientCAs() bool { return t.ClientCAFile != "" || t.ClientCADir != "" }
+func (t *TLS) HasClientCAs() bool {
+	return !t.SkipClientCert && (t.ClientCAFile != "" || t.ClientCADir != "")
+}
 
 // Metrics configures the HTTP port for metrics and health checks.
 type Metrics struct {

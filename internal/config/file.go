@@ -4,16 +4,15 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/magiconair/properties"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 )
 
 // MaxFileSize is the size limit for conf files and other small files, in bytes. The Java proxy's
@@ -38,7 +37,7 @@ func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 	found := 0
 	for _, name := range confFiles() {
 		path := filepath.Join(dir, name)
-		b, err := ReadFile(path, MaxFileSize)
+		b, err := textfile.Read(path, MaxFileSize)
 		if errors.Is(err, fs.ErrNotExist) {
 			if other := findMisnamed(entries, name); other != "" {
 				warnings = append(warnings, fmt.Sprintf("%s is ignored: rename it to %s", filepath.Join(dir, other), name))
@@ -46,7 +45,7 @@ func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 			continue
 		}
 		if err == nil {
-			if b, err = DecodeText(b); err != nil {
+			if b, err = textfile.Decode(b); err != nil {
 				err = fmt.Errorf("%s: %w", path, err)
 			}
 		}
@@ -88,40 +87,6 @@ func lostBackslashes(path string, b []byte) (warnings []string) {
 		}
 	}
 	return warnings
-}
-
-// ReadFile reads a file, and fails if it is larger than maxBytes. A permission error includes the
-// command that fixes it.
-func ReadFile(path string, maxBytes int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrPermission) {
-		return nil, fmt.Errorf("%w%s", err, permissionHint(path))
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() //nolint:errcheck // the file is only read
-	b, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if int64(len(b)) > maxBytes {
-		return nil, fmt.Errorf("%s: file is larger than the limit of %d bytes", path, maxBytes)
-	}
-	return b, nil
-}
-
-// permissionHint returns a shell command that the operator can run to give this process read access
-// to a file.
-func permissionHint(path string) string {
-	if os.Getgid() < 0 { // Windows
-		return ""
-	}
-	group := strconv.Itoa(os.Getgid())
-	if g, err := user.LookupGroupId(group); err == nil {
-		group = g.Name
-	}
-	return fmt.Sprintf("; run as root: chgrp %s %q && chmod g+r %[2]q", group, path)
 }
 
 // parseFile parses Java properties. As in Java, "${" is plain text and is not expanded. The input

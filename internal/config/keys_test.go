@@ -49,6 +49,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package node
 		"HTTP.Dial":       "node.Host",
 		"TLS.ClientCADir": "listener.NAME.caDir", "TLS.MinVersion": "listener.NAME.tlsMinVersion", "TLS.Ciphers": "listener.NAME.ciphers",
+		"TLS.SkipClientCert": "listener.NAME.caForChainOnly",
 	}
 	for _, k := range Keys() {
 		if k.IgnoredReason != "" {

@@ -172,7 +172,9 @@ func (l *loader) completeListenerTLS(one *Listener) {
 	require(!t.Enabled, one.Key("certFile")+" to enable TLS", "keyFile", "caFile", "caDir", "crlFile", "requireCertificate",
 		"tlsMinVersion", "ciphers")
 	require(t.KeyFile == "", one.Key("keyFile"), "certFile")
-	require(t.Enabled && !t.HasClientCAs(), one.Key("caFile")+" to the CAs that issue client certificates", "crlFile", "requireCertificate")
+	require(t.SkipClientCert, one.Key("caForChainOnly")+"=false", "crlFile", "requireCertificate")
+	require(t.Enabled && !t.SkipClientCert && !t.HasClientCAs(), one.Key("caFile")+" to the CAs that issue client certificates",
+		"crlFile", "requireCertificate")
 	if t.Enabled && t.MinVersion < "1.2" {
 		l.warn("%s: TLS versions before 1.2 are insecure", l.withSource(one.Key("tlsMinVersion")))
 	}

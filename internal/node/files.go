@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -20,11 +21,11 @@ const maxPasswordFileSize = 256 << 20
 // loadPasswords reads a password file. It skips invalid lines as mosquitto does, and describes them
 // with their file name and line number.
 func loadPasswords(path string) (p *auth.Passwords, skipped []string, err error) {
-	b, err := config.ReadFile(path, maxPasswordFileSize)
+	b, err := textfile.Read(path, maxPasswordFileSize)
 	if err != nil {
 		return nil, nil, err
 	}
-	if b, err = config.DecodeText(b); err != nil {
+	if b, err = textfile.Decode(b); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
 	p, invalid := auth.SalvagePasswords(b)
@@ -36,7 +37,7 @@ func loadPasswords(path string) (p *auth.Passwords, skipped []string, err error)
 
 // loadJWTKeys reads the public keys in jwtKeyFile.
 func loadJWTKeys(c *config.Config) (*auth.Keys, error) {
-	b, err := config.ReadFile(c.JWT.KeyFile, config.MaxFileSize)
+	b, err := textfile.Read(c.JWT.KeyFile, config.MaxFileSize)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +58,7 @@ func loadJWTSecret(c *config.Config) (*auth.Keys, error) {
 }
 
 func readJWTSecret(c *config.Config) ([]byte, error) {
-	b, err := config.ReadFile(c.JWT.SecretFile, config.MaxFileSize)
+	b, err := textfile.Read(c.JWT.SecretFile, config.MaxFileSize)
 	// omit the path from the error, because the operator may have mistakenly set jwtSecretFile to
 	// the secret itself
 	if errors.Is(err, fs.ErrNotExist) {
@@ -81,10 +82,10 @@ func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
 	var b []byte
 	var err error
 	if c.Console.UsersFile != "" {
-		if b, err = config.ReadFile(c.Console.UsersFile, config.MaxFileSize); err != nil {
+		if b, err = textfile.Read(c.Console.UsersFile, config.MaxFileSize); err != nil {
 			return nil, err
 		}
-		if b, err = config.DecodeText(b); err != nil {
+		if b, err = textfile.Decode(b); err != nil {
 			return nil, fmt.Errorf("%s: %w", c.Console.UsersFile, err)
 		}
 	}
@@ -110,11 +111,11 @@ func loadACL(path string) (*acl.Rules, error) {
 	if path == "" {
 		return nil, nil
 	}
-	b, err := config.ReadFile(path, maxACLFileSize)
+	b, err := textfile.Read(path, maxACLFileSize)
 	if err != nil {
 		return nil, err
 	}
-	if b, err = config.DecodeText(b); err != nil {
+	if b, err = textfile.Decode(b); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return acl.Parse(filepath.Base(path), b)

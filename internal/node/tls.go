@@ -48,13 +48,7 @@ func (l *authenticators) openTLS(listener *config.Listener, log *slog.Logger) (*
 	return id, l.files.Add(own, func() []string { return append([]string{id.files.TLS.CertFile, id.files.TLS.KeyFile}, id.caPaths()...) })
 }
 
-// caPaths returns the paths to watch for changes of the client CAs. The directory itself changes
-// when a CA is added or removed.
-func (id *identity) caPaths() []string {
-	t := &id.files.TLS
-	files, _ := listCADir(t.ClientCADir) // loading the CAs reports the error
-	return append([]string{t.ClientCAFile, t.ClientCADir}, files...)
-}
+func (id *identity) caPaths() []string { return tlsFiles(id.files).CAPaths() }
 
 // use makes new connections use the given TLS configuration.
 func (id *identity) use(next *tls.Config, log *slog.Logger) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/ciphers"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
@@ -79,6 +80,11 @@ func (v *validator) checkTLS(l *config.Listener) {
 	}
 	if skipped := ciphers.Unsupported(l.TLS.Ciphers); skipped != nil {
 		v.warn(l.Key("ciphers"), "ignoring suites that are unsupported or belong to TLS 1.3: %s", strings.Join(skipped, ", "))
+	}
+	if l.TLS.SkipClientCert {
+		if e, ok := errors.AsType[*certs.Error](tlsFiles(l).CheckCAs()); ok {
+			v.warn(e.Name, "%v; clients get no intermediate certificates from there", e.Err)
+		}
 	}
 	if !l.TLS.HasClientCAs() || l.TLS.CRLFile == "" {
 		return

@@ -3,18 +3,14 @@ package tools
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
-	"github.com/youmark/pkcs8"
-
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/ciphers"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 )
 
 // tlsFlags holds the TLS options.
@@ -96,21 +92,23 @@ func (o *options) tlsConfig(host string) (*tls.Config, error) {
 				badSetup("", errors.New("--ciphers: the list contains no supported cipher suite, such as ECDHE-RSA-AES128-GCM-SHA256"))
 		}
 	}
-	roots, err := t.loadRoots(o.Mosquitto && t.systemCAs)
+	files := certs.Files{
+		CAFile: certs.Source{Name: "--cafile", Path: t.caFile}, CADir: certs.Source{Name: "--capath", Path: t.caPath},
+		Cert: certs.Source{Name: "--cert", Path: t.cert}, Key: certs.Source{Name: "--key", Path: t.key}, Passphrase: o.passphrase,
+	}
+	roots, err := files.Roots(o.Mosquitto && t.systemCAs)
+	if errors.Is(err, certs.ErrEmptyDir) { // mosquitto's tools fail only in the handshake
+		roots, err = x509.NewCertPool(), nil
+	}
+	if err == nil {
+		err = files.Present(c)
+	}
 	if err != nil {
 		return nil, badFile(err)
 	}
-	if t.cert != "" {
-		pair, err := o.loadKeyPair()
-		if err != nil {
-			return nil, badFile(fmt.Errorf("--cert and --key: %w", err))
-		}
-		// Like OpenSSL, present the certificate even if the broker does not list its CA.
-		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
-	}
 	c.InsecureSkipVerify = true // VerifyConnection replaces the standard check
 	if !t.insecure || t.hasCAs() || o.Mosquitto {
-		c.VerifyConnection = client.Verifier(roots, host, t.insecure)
+		c.VerifyConnection = certs.Verifier(roots, host, t.insecure)
 	}
 	return c, nil
 }
@@ -122,84 +120,14 @@ func badFile(err error) error {
 	return badSetup("Unable to connect (A TLS error occurred.).\n", err)
 }
 
-// loadRoots returns the CAs to trust, or nil for the system's CAs. If addSystem is set, the
-// system's CAs are trusted in addition to the given ones.
-func (t *tlsFlags) loadRoots(addSystem bool) (*x509.CertPool, error) {
-	if !t.hasCAs() {
-		return nil, nil //nolint:nilnil // as in x509.VerifyOptions
+// passphrase returns the passphrase of an encrypted key.
+func (o *options) passphrase() ([]byte, error) {
+	if given := os.Getenv("MQTT_KEY_PASSWORD"); given != "" {
+		return []byte(given), nil
 	}
-	roots := x509.NewCertPool()
-	if addSystem {
-		if system, err := x509.SystemCertPool(); err == nil {
-			roots = system
-		}
-	}
-	if t.caFile != "" {
-		content, err := os.ReadFile(t.caFile)
-		if err != nil {
-			return nil, fmt.Errorf("--cafile: %w", err)
-		}
-		if !roots.AppendCertsFromPEM(content) {
-			return nil, fmt.Errorf("--cafile %s: the file contains no PEM certificate", t.caFile)
-		}
-	}
-	if t.caPath == "" {
-		return roots, nil
-	}
-	entries, err := os.ReadDir(t.caPath)
+	typed, err := o.AskSecret("Enter PEM pass phrase:")
 	if err != nil {
-		return nil, fmt.Errorf("--capath: %w", err)
+		return nil, fmt.Errorf("the key is encrypted: set MQTT_KEY_PASSWORD, or run this command on a terminal: %w", err)
 	}
-	for _, e := range entries {
-		// The directory may also hold subdirectories and other users' keys.
-		if content, err := os.ReadFile(filepath.Join(t.caPath, e.Name())); err == nil {
-			roots.AppendCertsFromPEM(content)
-		}
-	}
-	return roots, nil
-}
-
-func (o *options) loadKeyPair() (tls.Certificate, error) {
-	cert, err := os.ReadFile(o.tls.cert)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	key, err := os.ReadFile(o.tls.key)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	for block, rest := pem.Decode(key); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == encryptedPKCS8 || block.Headers["DEK-Info"] != "" {
-			if key, err = o.decryptKey(block); err != nil {
-				return tls.Certificate{}, err
-			}
-			break
-		}
-	}
-	return tls.X509KeyPair(cert, key)
-}
-
-const encryptedPKCS8 = "ENCRYPTED PRIVATE KEY"
-
-// decryptKey asks for the passphrase, and returns the key in PEM format.
-func (o *options) decryptKey(block *pem.Block) (key []byte, err error) {
-	passphrase := []byte(os.Getenv("MQTT_KEY_PASSWORD"))
-	if len(passphrase) == 0 {
-		if passphrase, err = o.AskSecret("Enter PEM pass phrase:"); err != nil {
-			return nil, fmt.Errorf("the key is encrypted: set MQTT_KEY_PASSWORD, or run this command on a terminal: %w", err)
-		}
-	}
-	var der []byte
-	if block.Type == encryptedPKCS8 {
-		var private any
-		if private, err = pkcs8.ParsePKCS8PrivateKey(block.Bytes, passphrase); err == nil {
-			der, err = x509.MarshalPKCS8PrivateKey(private)
-		}
-	} else {
-		der, err = x509.DecryptPEMBlock(block, passphrase) //nolint:staticcheck // OpenSSL 1 wrote keys in this format
-	}
-	if err != nil {
-		return nil, fmt.Errorf("decrypt the key: %w; if the passphrase is right, convert the key with openssl pkey -aes256", err)
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
+	return typed, nil
 }

@@ -31,18 +31,33 @@ func (t *translator) translateTLS(prefix string, l *block) {
 		!listsAll(e.value, ":", "TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256") {
 		t.fail(e, "the TLS 1.3 cipher suites cannot be restricted; remove the line to allow AES-GCM and ChaCha20")
 	}
-	// Without this option mosquitto requests no certificate, so the CAs and the CRL are unused.
+	t.translateCAs(prefix, l)
+}
+
+// translateCAs handles the CAs of a TLS listener. They always complete the server's chain, but
+// mosquitto asks clients for a certificate only if it requires one.
+func (t *translator) translateCAs(prefix string, l *block) {
+	for _, s := range [][2]string{{"cafile", "caFile"}, {"capath", "caDir"}} {
+		if e := l.get(s[0]); e.value != "" {
+			t.set(prefix+s[1], e.value, e.from)
+		}
+	}
+	ca, crl, required := cmp.Or(l.get("cafile"), l.get("capath")), l.get("crlfile"), l.get("require_certificate")
 	if !required.isTrue() {
+		if ca.value != "" {
+			t.set(prefix+"caForChainOnly", "true", cmp.Or(required.from, fromDefault))
+		}
+		if crl.value != "" {
+			t.warn(crl, "has no effect, as in mosquitto, because require_certificate is not true")
+		}
 		return
 	}
 	if ca.value == "" {
 		t.fail(required, "set cafile or capath to the CAs that issue client certificates")
 	}
 	t.set(prefix+"requireCertificate", "true", required.from)
-	for _, s := range [][2]string{{"cafile", "caFile"}, {"capath", "caDir"}, {"crlfile", "crlFile"}} {
-		if e := l.get(s[0]); e.value != "" {
-			t.set(prefix+s[1], e.value, e.from)
-		}
+	if crl.value != "" {
+		t.set(prefix+"crlFile", crl.value, crl.from)
 	}
 }
 

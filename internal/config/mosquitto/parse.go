@@ -11,6 +11,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -59,7 +60,7 @@ type files interface {
 
 type osFiles struct{}
 
-func (osFiles) read(path string) ([]byte, error) { return config.ReadFile(path, config.MaxFileSize) }
+func (osFiles) read(path string) ([]byte, error) { return textfile.Read(path, config.MaxFileSize) }
 
 func (osFiles) list(dir string) (names []string, err error) {
 	entries, err := os.ReadDir(dir)
@@ -85,7 +86,7 @@ func (t *translator) parseFile(path string, main bool) {
 		t.errs = append(t.errs, err)
 		return
 	}
-	if text, err = config.DecodeText(text); err != nil {
+	if text, err = textfile.Decode(text); err != nil {
 		t.errs = append(t.errs, fmt.Errorf("%s: %w", path, err))
 		return
 	}

@@ -93,7 +93,8 @@ func TestTranslation(t *testing.T) {
 			"L.login=anonymous|L.aclFile=|aclFile=|listener.1884.login=file|listener.1884.aclFile=/a", "",
 		},
 		{open + "password_file /p|listener 1884|listener_allow_anonymous false", "L.login=file,anonymous|listener.1884.login=file", ""},
-		{withTLS + "cafile /a|tls_version tlsv1.3", "L.certFile=/c|L.caFile=|L.tlsMinVersion=1.3", ""},
+		{withTLS + "cafile /a|tls_version tlsv1.3", "L.certFile=/c|L.caFile=/a|L.caForChainOnly=true|L.tlsMinVersion=1.3", ""},
+		{withTLS + "crlfile /r", "L.crlFile=", "require_certificate is not true"},
 		{
 			withTLS + "capath /a|require_certificate true|use_subject_as_username true",
 			"L.caDir=/a|L.login=certificate|L.certificateUser=subject|L.allowAnonymous=", "",

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,9 +14,10 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 )
 
 const (
@@ -75,13 +75,10 @@ func Remote(console, caFile, password string) (*Client, error) {
 		if base.Scheme != "https" {
 			return nil, errors.New("--cafile needs a --console URL that begins with https://")
 		}
-		pem, err := os.ReadFile(caFile) //nolint:gosec // the user names the file
+		files := certs.Files{CAFile: certs.Source{Name: "--cafile", Path: caFile}}
+		roots, err := files.Roots(false)
 		if err != nil {
-			return nil, fmt.Errorf("--cafile: %w", err)
-		}
-		roots := x509.NewCertPool()
-		if !roots.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("--cafile: %s contains no PEM certificate", caFile)
+			return nil, err
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}

@@ -1,4 +1,4 @@
-package client
+package certs
 
 import (
 	"crypto/tls"
