@@ -25,7 +25,7 @@ type authorizer struct {
 	// nil without Options.Authorizer; set during authentication
 	remote *remoteAuthz
 
-	lastPublish publishGrant // only the reader goroutine uses it
+	lastPublish rare[publishGrant] // only the reader goroutine uses it
 }
 
 // publishGrant caches the last publish that was allowed. It is valid for the same topic until the
@@ -47,7 +47,7 @@ func (g *publishGrant) covers(p *mqtt.Publish, name string, may *acl.Permissions
 // the authorization server did not answer. Only the reader goroutine calls it, and it may block.
 func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decision, error) {
 	may := az.perms.Load()
-	if may == nil && az.remote == nil || az.lastPublish.covers(p, name, may) {
+	if may == nil && az.remote == nil || az.lastPublish.edit().covers(p, name, may) {
 		return acl.Decision{Allowed: true}, nil
 	}
 	d := may.MayPublish(name)
@@ -60,7 +60,7 @@ func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decisi
 			&auth.AuthzRequest{Action: acl.Publish, Topic: name, QoS: p.QoS, Retain: p.Retain})
 	}
 	if d.Allowed {
-		az.lastPublish = grant
+		*az.lastPublish.edit() = grant
 	}
 	return d, err
 }
@@ -83,7 +83,7 @@ func (az *authorizer) applyRules() {
 // subscriptions.
 func (az *authorizer) setPermissionsLocked(next *acl.Permissions) {
 	az.perms.Store(next)
-	for _, s := range az.subs.byName {
+	for _, s := range az.subs.all {
 		az.limitToReadableLocked(s)
 	}
 	// a group may be waiting for a member that can read its next message

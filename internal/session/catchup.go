@@ -15,16 +15,16 @@ type backlog struct {
 	*link
 	out *sender
 
-	lastRead  store.Queue  // the queue that was read last
-	tries     int          // see cursor.List.Join
-	returning bool         // the session was resumed and has not caught up yet
+	lastRead  store.Queue // the queue that was read last
+	returning bool        // the session was resumed and has not caught up yet
+	pause     cursor.Pause
 	query     *store.Query // the query for catch-up reads; nil while the session is live
 	queryOf   *subIndex    // the subscriptions that query was built from
 	// the end of the log when the session was resumed; for Limits.QueuedMessages
 	queuedBelow []store.Position
 	// the number of messages before queuedBelow that this connection has read
 	queued int
-	pause  cursor.Pause
+	tries  int // see cursor.List.Join
 }
 
 func (b *backlog) afterPause() {
@@ -183,7 +183,7 @@ func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 // deliverMissed sends or drops a message from the log. read is the authorization server's answer.
 func (b *backlog) deliverMissed(rec *store.Record, read readState) {
 	switch d, result := b.out.mergeMatchingLocked(rec); {
-	case result == unwanted || !waitsInLog(rec.Position, d.qos, b.out.resumedQoS2):
+	case result == unwanted || !waitsInLog(rec.Position, d.qos, b.out.qos2.get().resumed):
 	case result == forbidden:
 		b.drop(rec, drop.Denied)
 	case read == readDenied:

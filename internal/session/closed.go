@@ -50,7 +50,7 @@ func (c *Client) savePositions(ch *store.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var filters []string
-	for _, s := range c.subs.byName {
+	for _, s := range c.subs.all {
 		if s.share == "" {
 			filters = append(filters, s.Filter)
 		}
@@ -109,13 +109,13 @@ func (d detached) Appended(attempt uint64, _ store.Position, err error) {
 // subscriptions to their groups.
 func (c *Client) unroute() {
 	// safe without the lock, because the reader goroutine has finished
-	for _, s := range c.subs.byName {
+	for _, s := range c.subs.all {
 		if s.share == "" {
 			c.unrouteFrom(s)
 		}
 	}
 	c.member.leaveGroups()
-	for _, s := range c.subs.byName {
+	for _, s := range c.subs.all {
 		c.m.opts.Store.Unwatch(s.Filter)
 	}
 }

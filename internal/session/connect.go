@@ -140,7 +140,6 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 	c.mu.Lock()
-	c.subs.byName = map[string]*subscription{}
 	c.acquire(holdsClientID)
 	c.mu.Unlock()
 	if fault := c.watchLogin(); fault != nil {

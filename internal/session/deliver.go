@@ -36,7 +36,7 @@ func (out *sender) deliver(rec *store.Record, subs []*router.Subscription) {
 	}
 	d, result := out.merge(rec, subs)
 	// while the session is being resumed, the router may know only some of its subscriptions
-	if result == selected && d.qos == 0 && rec.QoS > 0 && len(out.subs.byName) > 1 {
+	if result == selected && d.qos == 0 && rec.QoS > 0 && len(out.subs.all) > 1 {
 		d, result = out.mergeMatchingLocked(rec)
 	}
 	switch {
@@ -164,8 +164,11 @@ func (out *sender) hasRoomLocked() bool {
 // message. It is used instead of hasRoomLocked for messages that take priority over new ones, such
 // as retained messages.
 func (out *sender) hasWindowRoomLocked() bool {
-	return out.countFreeLocked() > 0 && out.mqtt3QoS2.heldBytes <= maxHeldBytes && out.ordering.unsentBytes <= maxUnsentBytes &&
-		!out.conn.Full()
+	return out.countFreeLocked() > 0 && !out.holdsTooMuchQoS2Locked() && !out.conn.Full()
+}
+
+func (out *sender) holdsTooMuchQoS2Locked() bool {
+	return out.qos2.p != nil && out.qos2.p.mqtt3.heldBytes > maxHeldBytes || out.ordering.get().unsentBytes > maxUnsentBytes
 }
 
 // countFreeLocked returns how many more messages may be sent without an acknowledgment.
@@ -202,7 +205,8 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 		b := pendingDelivery{id: id, rec: *rec, delivery: *d, perms: out.authz.perms.Load()}
 		b.ids = append([]uint32(nil), d.ids...)
 		out.noteUnsentQoS2Locked(rec, &b.delivery)
-		out.unrecorded = append(out.unrecorded, b)
+		q := out.qos2.edit()
+		q.unrecorded = append(q.unrecorded, b)
 		out.noteQoS2StartedLocked(rec.Position)
 		out.schedule()
 		return

@@ -343,7 +343,7 @@ func TestDeliverWithSomeSubscriptions(t *testing.T) {
 	if len(recs) != 1 {
 		t.Fatal(recs)
 	}
-	sub.c.Deliver(&recs[0], []*router.Subscription{&sub.c.subs.byName["t/+"].Subscription})
+	sub.c.Deliver(&recs[0], []*router.Subscription{&sub.c.subs.find("t/+").Subscription})
 	sub.nothing()
 }
 

@@ -119,7 +119,7 @@ func (out *sender) sendNextImported(b *importedBacklog) bool {
 // deliverImportedLocked sends rec, or drops it if the client must not receive it. It returns false
 // if the message has to wait.
 func (out *sender) deliverImportedLocked(rec *store.Record) bool {
-	if rec.QoS == 2 && !waitsInLog(rec.Position, rec.QoS, out.resumedQoS2) {
+	if rec.QoS == 2 && !waitsInLog(rec.Position, rec.QoS, out.qos2.get().resumed) {
 		return true
 	}
 	read, why := out.checkAssignedLocked(rec, "", true)

@@ -38,7 +38,7 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 	}
 	var begun []*subscription
 	for _, is := range rd.out.subs.indexLocked(rd.id).match(nil, rec.Topic) {
-		if s := rd.out.subs.byName[is.Filter]; s != nil && &s.Subscription == is && s.missesRetainedLocked(rec.Position) {
+		if s := rd.out.subs.find(is.Filter); s != nil && &s.Subscription == is && s.missesRetainedLocked(rec.Position) {
 			begun = append(begun, s)
 		}
 	}

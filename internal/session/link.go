@@ -20,13 +20,13 @@ type link struct {
 	owner  linkOwner
 	conn   Conn
 	peer   Peer
-	slot   limit.Slot
 	opened time.Time // when the connection was accepted
 
 	// These fields are set while CONNECT is handled and are constant afterwards.
 	id, principal   string
 	origin          uint64 // hash of id, for No Local
 	version         mqtt.Version
+	slot            limit.Slot
 	wantsReasons    bool   // Request Problem Information: the client accepts reason strings
 	trusted         bool   // the local end of an outgoing bridge; see trusted.go
 	clientMaxPacket uint32 // the client's Maximum Packet Size, or 0 for no limit

@@ -98,7 +98,7 @@ func (s *subscription) beginBefore(start, earlier []store.Position) []store.Posi
 // of such a delivery still needs that position. The caller must also schedule the client's task.
 func (c *Client) rewindLocked(s *subscription) {
 	for _, at := range s.rewindTo {
-		if cursor.Below(at, c.out.qos2StartedBelow) {
+		if cursor.Below(at, c.out.qos2.get().startedBelow) {
 			s.QoS = min(s.QoS, 1)
 		}
 		p := c.out.cursors.Find(at.Queue)
@@ -113,7 +113,7 @@ func (c *Client) rewindLocked(s *subscription) {
 		if p.Since != 0 || now <= at.Offset { // catch-up already starts at or before this position
 			continue
 		}
-		for _, other := range c.subs.byName {
+		for _, other := range c.subs.all {
 			if other != s && other.share == "" && other.beginAtLocked(store.Position{Queue: at.Queue, Offset: now}) {
 				s.moved = append(s.moved, other)
 			}
@@ -128,7 +128,7 @@ func (c *Client) rewindLocked(s *subscription) {
 // flushQoS2Locked records the pending QoS 2 deliveries if s is about to move the session's cursors
 // back. It releases c.mu while doing so.
 func (c *Client) flushQoS2Locked(s *subscription) {
-	for len(s.rewindTo) > 0 && len(c.out.unrecorded) > 0 && !c.hasEnded() {
+	for len(s.rewindTo) > 0 && len(c.out.qos2.get().unrecorded) > 0 && !c.hasEnded() {
 		c.mu.Unlock()
 		c.out.recordAllQoS2()
 		c.mu.Lock()

@@ -26,11 +26,11 @@ type mqtt3QoS2 struct {
 // writeOrHoldLocked sends a message of any QoS. It holds a QoS 2 message if an MQTT 3 client
 // already has too many in flight.
 func (out *sender) writeOrHoldLocked(rec *store.Record, d *delivery, id uint16) {
-	o := &out.mqtt3QoS2
-	switch {
-	case d.qos < 2:
+	if d.qos < 2 {
 		out.writeInOrderLocked(rec, d, id)
 		return
+	}
+	switch o := &out.qos2.edit().mqtt3; {
 	case out.version == mqtt.V5:
 	case len(o.unreleased) >= out.env.opts.Limits.OldSendWindow:
 		out.noteUnsentQoS2Locked(rec, d)
@@ -61,7 +61,10 @@ func (out *sender) writePendingLocked(b *pendingDelivery) {
 // writeHeldLocked sends the next held messages. It is called when PUBREL has been sent for the
 // given packet ID, or when that delivery has ended.
 func (out *sender) writeHeldLocked(id uint16) {
-	o := &out.mqtt3QoS2
+	if out.qos2.p == nil {
+		return
+	}
+	o := &out.qos2.p.mqtt3
 	delete(o.unreleased, id)
 	for len(o.held) > 0 && len(o.unreleased) < out.env.opts.Limits.OldSendWindow && !out.hasEnded() {
 		b := o.held[0]

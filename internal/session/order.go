@@ -68,7 +68,7 @@ func (out *sender) holdLocked(rec *store.Record, d *delivery, id uint16, after i
 		return h, true
 	}
 	size := heldSize(rec)
-	if out.ordering.bytes+size > maxHeldQoS0 || out.env.heldQoS0.Load() > maxAllHeldQoS0 {
+	if out.ordering.get().bytes+size > maxHeldQoS0 || out.env.heldQoS0.Load() > maxAllHeldQoS0 {
 		return h, false
 	}
 	out.countHeldLocked(size)
@@ -78,7 +78,7 @@ func (out *sender) holdLocked(rec *store.Record, d *delivery, id uint16, after i
 }
 
 func (out *sender) countHeldLocked(size int) {
-	out.ordering.bytes += size
+	out.ordering.edit().bytes += size
 	out.env.heldQoS0.Add(int64(size))
 }
 
@@ -95,14 +95,14 @@ func (out *sender) releaseQoS0Locked(h *heldMessage) bool {
 
 // dropHeldLocked discards the held messages when the connection ends.
 func (out *sender) dropHeldLocked() {
-	out.countHeldLocked(-out.ordering.bytes)
-	out.ordering = ordering{}
+	out.env.heldQoS0.Add(-int64(out.ordering.get().bytes))
+	out.ordering = rare[ordering]{}
 }
 
 // noteUnsentQoS2Locked registers a QoS 2 delivery that cannot be sent immediately.
 // noteSentQoS2Locked must be called for it later.
 func (out *sender) noteUnsentQoS2Locked(rec *store.Record, d *delivery) {
-	o := &out.ordering
+	o := out.ordering.edit()
 	if d.unsent {
 		return
 	}
@@ -118,11 +118,11 @@ func (out *sender) noteUnsentQoS2Locked(rec *store.Record, d *delivery) {
 // noteSentQoS2Locked notes that a QoS 2 delivery was sent or abandoned, and sends the messages that
 // were waiting for it.
 func (out *sender) noteSentQoS2Locked(rec *store.Record, d *delivery) {
-	o := &out.ordering
-	t, found := o.unsentQoS2[rec.Topic]
+	t, found := out.ordering.get().unsentQoS2[rec.Topic]
 	if !d.unsent || !found {
 		return
 	}
+	o := out.ordering.edit()
 	wasFull := o.unsentBytes > maxUnsentBytes
 	o.unsentBytes -= heldSize(rec)
 	for t.sent++; len(t.held) > 0 && t.held[0].after <= t.sent; t.held = t.held[1:] {
@@ -147,7 +147,7 @@ func (out *sender) noteSentQoS2Locked(rec *store.Record, d *delivery) {
 // writeInOrderLocked sends a QoS 0 or 1 message, or holds it until the unsent QoS 2 messages on its
 // topic have been sent.
 func (out *sender) writeInOrderLocked(rec *store.Record, d *delivery, id uint16) {
-	t, found := out.ordering.unsentQoS2[rec.Topic]
+	t, found := out.ordering.get().unsentQoS2[rec.Topic]
 	if !found {
 		out.write(rec, d, id)
 		return
@@ -158,14 +158,14 @@ func (out *sender) writeInOrderLocked(rec *store.Record, d *delivery, id uint16)
 		return
 	}
 	t.held = append(t.held, h)
-	out.ordering.unsentBytes += heldSize(rec)
-	out.ordering.unsentQoS2[rec.Topic] = t
+	out.ordering.edit().unsentBytes += heldSize(rec)
+	out.ordering.edit().unsentQoS2[rec.Topic] = t
 }
 
 // holdLiveLocked holds a live QoS 0 message that might overtake one in the session's backlog. It
 // returns false if the message is to be sent now.
 func (out *sender) holdLiveLocked(rec *store.Record, d *delivery, subs []*router.Subscription) bool {
-	follows := out.ordering.backlogTopics[rec.Topic] > 0
+	follows := out.ordering.get().backlogTopics[rec.Topic] > 0
 	if !follows && (!rec.Retain || !out.hasBacklogLocked(rec.Queue, subs)) {
 		return false
 	}
@@ -197,7 +197,7 @@ func (out *sender) holdReplayedLocked(r *replay, rec *store.Record, d *delivery)
 // holdForBacklogLocked holds a QoS 0 message until the session has read the message's queue up to
 // the given offset. It returns false if holding the message would exceed the memory limits.
 func (out *sender) holdForBacklogLocked(rec *store.Record, d *delivery, after int64) bool {
-	o := &out.ordering
+	o := out.ordering.edit()
 	h, ok := out.holdLocked(rec, d, 0, after)
 	if !ok {
 		return false
@@ -222,7 +222,10 @@ func (out *sender) hasBacklogLocked(q store.Queue, subs []*router.Subscription) 
 // sendHeldBeforeLocked sends the held QoS 0 messages that come before the given position. It
 // returns false if the connection does not have room for all of them.
 func (out *sender) sendHeldBeforeLocked(at store.Position) bool {
-	o := &out.ordering
+	o := out.ordering.p
+	if o == nil {
+		return true
+	}
 	for held := o.backlog[at.Queue]; len(held) > 0 && held[0].after <= at.Offset; held = o.backlog[at.Queue] {
 		if out.conn.Full() {
 			return false
@@ -245,7 +248,7 @@ func (out *sender) sendHeldBeforeLocked(at store.Position) bool {
 // sendCaughtUpHeldLocked sends the held QoS 0 messages whose positions catch-up has now reached. If
 // the connection is full, the rest are sent after Drained is called.
 func (out *sender) sendCaughtUpHeldLocked() {
-	for q := range out.ordering.backlog {
+	for q := range out.ordering.get().backlog {
 		at := store.Position{Queue: q, Offset: store.UnknownEnd}
 		if p := out.cursors.Find(q); p != nil && !p.Live {
 			at.Offset = p.Next
@@ -257,15 +260,16 @@ func (out *sender) sendCaughtUpHeldLocked() {
 // passesReadCheckLocked reports whether the client is authorized to receive a QoS 0 message now. If
 // the message has to wait for the authorization server, it is queued.
 func (out *sender) passesReadCheckLocked(rec *store.Record, d *delivery) bool {
-	state, o := out.authz.checkReadLocked(rec.Topic), &out.ordering
+	state := out.authz.checkReadLocked(rec.Topic)
 	if state == readDenied {
 		out.drop(rec, drop.DeniedByServer)
 		return false
 	}
-	if state == readAllowed && len(o.unchecked) == 0 {
+	if state == readAllowed && len(out.ordering.get().unchecked) == 0 {
 		return true
 	}
 	if h, ok := out.holdLocked(rec, d, 0, 0); ok {
+		o := out.ordering.edit()
 		o.unchecked = append(o.unchecked, h)
 	} else {
 		out.drop(rec, drop.Full)
@@ -276,8 +280,8 @@ func (out *sender) passesReadCheckLocked(rec *store.Record, d *delivery) bool {
 // sendCheckedLocked sends the held QoS 0 messages whose topics have been authorized in the
 // meantime.
 func (out *sender) sendCheckedLocked() {
-	o := &out.ordering
-	for !out.hasEnded() && len(o.unchecked) > 0 {
+	o := out.ordering.p
+	for o != nil && !out.hasEnded() && len(o.unchecked) > 0 {
 		h := &o.unchecked[0]
 		state := out.authz.checkReadLocked(h.rec.Topic)
 		if state == readPending {

@@ -17,7 +17,7 @@ import (
 // or one that was created while p2p was off. For a persistent session, the subscription is durable
 // when beginP2P returns, and therefore before CONNACK. Only the reader goroutine calls it.
 func (c *Client) beginP2P() error {
-	if !c.receivesP2P() || c.subs.byName[store.P2P] != nil {
+	if !c.receivesP2P() || c.subs.find(store.P2P) != nil {
 		return nil
 	}
 	s := &subscription{since: c.m.now(), retainHandling: retainNever}
@@ -39,7 +39,7 @@ func (c *Client) beginP2P() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.authz.limitToReadableLocked(s)
-	c.subs.byName[store.P2P] = s
+	c.subs.put(s)
 	return nil
 }
 
@@ -52,7 +52,7 @@ func (c *Client) endP2P() {
 // routeP2PLocked routes the p2p subscription of a new session. For a resumed session,
 // resumeSessionLocked does this.
 func (c *Client) routeP2PLocked() {
-	s := c.subs.byName[store.P2P]
+	s := c.subs.find(store.P2P)
 	if s == nil {
 		return
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 )
 
 // Discarded counts and logs the messages that were still waiting for the rate limit when a
@@ -116,9 +115,11 @@ func (c *Client) Quiet() {
 	defer c.mu.Unlock()
 	c.out.window.Shrink()
 	c.in.qos1.Shrink()
-	c.in.qos2.Shrink()
-	if c.in.received.Len() == 0 {
-		c.in.received = inflight.Receipts{}
+	if q := c.in.qos2.p; q != nil && q.acks.Len()+q.received.Len() == 0 {
+		c.in.qos2.p = nil
+	}
+	if c.out.cursors.Live() { // catch-up reads again if the index changes
+		c.subs.index = nil
 	}
 	c.scratch, c.out.ids, c.out.matched = nil, nil, nil
 }

@@ -104,17 +104,18 @@ func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	if i >= in.authz.policy.TopicAliases {
 		return "", &mqtt.Error{Code: mqtt.TopicAliasInvalid, Reason: "the topic alias exceeds the Topic Alias Maximum"}
 	}
+	aliases := in.aliases.edit()
 	if len(p.Topic) == 0 {
-		if i >= len(in.aliases) || in.aliases[i] == "" {
+		if i >= len(*aliases) || (*aliases)[i] == "" {
 			return "", &mqtt.Error{Code: mqtt.ProtocolError, Reason: "the topic alias has not been assigned a topic"}
 		}
-		return in.aliases[i], nil
+		return (*aliases)[i], nil
 	}
-	for len(in.aliases) <= i {
-		in.aliases = append(in.aliases, "")
+	for len(*aliases) <= i {
+		*aliases = append(*aliases, "")
 	}
-	in.aliases[i] = string(p.Topic)
-	return in.aliases[i], nil
+	(*aliases)[i] = string(p.Topic)
+	return (*aliases)[i], nil
 }
 
 // intern converts name to a string, without allocating if it equals the previous topic. Only the
@@ -155,8 +156,8 @@ func (in *receiver) publish2(m *store.Message, p *mqtt.Publish) error {
 		in.mu.Unlock()
 		return err
 	}
-	in.received.Set(p.PacketID, inflight.Storing)
-	token := in.qos2.Push(p.PacketID)
+	in.qos2.edit().received.Set(p.PacketID, inflight.Storing)
+	token := in.qos2.edit().acks.Push(p.PacketID)
 	if in.expiry != 0 { // store the packet ID atomically with the message
 		m.Client, m.PacketID = in.id, p.PacketID
 	}
@@ -169,9 +170,10 @@ func (in *receiver) publish2(m *store.Message, p *mqtt.Publish) error {
 // if so repeats the PUBREC [MQTT-4.3.3-10]. If the original is still being stored, its own PUBREC
 // is pending and no second one is sent.
 func (in *receiver) ackDuplicateLocked(id uint16) bool {
-	receipt := in.received.Get(id)
+	receipt := in.qos2.edit().received.Get(id)
 	if receipt != nil && *receipt != inflight.Storing {
-		in.qos2.Complete(in.qos2.Push(id), mqtt.Success)
+		acks := &in.qos2.edit().acks
+		acks.Complete(acks.Push(id), mqtt.Success)
 		in.acknowledge2Locked()
 	}
 	return receipt != nil
@@ -190,10 +192,10 @@ func (in *receiver) awaitQuotaLocked() error {
 		}
 		return nil
 	}
-	if in.space.L == nil {
-		in.space.L = &in.mu
-	}
-	for in.qos1.Len()+in.qos2.Len() >= limit && !in.hasEnded() {
+	for in.countPendingAcks() >= limit && !in.hasEnded() {
+		if in.space == nil {
+			in.space = sync.NewCond(&in.mu)
+		}
 		in.conn.Waits()
 		in.space.Wait()
 	}
@@ -232,9 +234,10 @@ func (in *receiver) answerPublish(p *mqtt.Publish, code mqtt.ReasonCode) error {
 		return nil
 	}
 	if code == mqtt.Success {
-		in.received.Set(p.PacketID, inflight.Storing)
+		in.qos2.edit().received.Set(p.PacketID, inflight.Storing)
 	}
-	in.qos2.Complete(in.qos2.Push(p.PacketID), code)
+	acks := &in.qos2.edit().acks
+	acks.Complete(acks.Push(p.PacketID), code)
 	in.acknowledge2Locked()
 	return nil
 }
@@ -266,8 +269,8 @@ type appended2 struct{ in *receiver }
 func (a appended2) Appended(token uint64, at store.Position, err error) {
 	a.in.mu.Lock()
 	defer a.in.mu.Unlock()
-	a.in.noteStoredLocked(&a.in.qos2, token, at, err)
-	a.in.qos2.Complete(token, a.in.publishCode(err))
+	a.in.noteStoredLocked(&a.in.qos2.edit().acks, token, at, err)
+	a.in.qos2.edit().acks.Complete(token, a.in.publishCode(err))
 	a.in.acknowledge2Locked()
 	a.in.endIfUnavailableLocked(err)
 }
@@ -312,13 +315,13 @@ func (in *receiver) acknowledge1Locked() {
 // acknowledge2Locked sends the PUBRECs that are ready, in order.
 func (in *receiver) acknowledge2Locked() {
 	for {
-		id, code, ok := in.qos2.Take()
+		id, code, ok := in.qos2.edit().acks.Take()
 		if !ok {
 			break
 		}
 		if code >= mqtt.UnspecifiedError {
 			in.forget(id) // an error ends the exchange [MQTT-4.3.3-9]
-		} else if receipt := in.received.Get(id); receipt != nil && *receipt == inflight.Storing {
+		} else if receipt := in.qos2.edit().received.Get(id); receipt != nil && *receipt == inflight.Storing {
 			*receipt = inflight.Stored
 		}
 		in.answerLocked(mqtt.PUBREC, id, code)

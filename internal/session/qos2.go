@@ -5,6 +5,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
+// outgoingQoS2 is the state of the QoS 2 deliveries to a client. link.mu guards it.
+type outgoingQoS2 struct {
+	mqtt3         mqtt3QoS2
+	unrecorded    []pendingDelivery // messages in the window that still need a Send2 change
+	recording     int               // Send2 changes that the store has not completed
+	recordingDone chan struct{}     // if not nil, closed when recording reaches 0
+	resumed       []store.Position  // store.Session.Sent2 of the resumed session
+	// deliveries have started only below these positions; see Client.rewindLocked
+	startedBelow []store.Position
+}
+
 // recordAllQoS2 writes a Send2 change for every QoS 2 delivery that is waiting for one. Each
 // message is sent once its change is durable. It reports whether the connection is still open.
 func (out *sender) recordAllQoS2() bool {
@@ -20,14 +31,15 @@ func (out *sender) recordNextQoS2() (more, alive bool) {
 	out.changeMu.Lock()
 	defer out.changeMu.Unlock()
 	out.mu.Lock()
-	if out.hasEnded() || len(out.unrecorded) == 0 {
+	if out.hasEnded() || len(out.qos2.get().unrecorded) == 0 {
 		ended := out.hasEnded()
 		out.mu.Unlock()
 		return false, !ended
 	}
-	b := out.unrecorded[0]
-	out.unrecorded[0] = pendingDelivery{}
-	out.unrecorded = out.unrecorded[1:]
+	q := out.qos2.edit()
+	b := q.unrecorded[0]
+	q.unrecorded[0] = pendingDelivery{}
+	q.unrecorded = q.unrecorded[1:]
 	e := out.window.Get(b.id)
 	if e == nil { // acknowledged before it was sent
 		out.noteSentQoS2Locked(&b.rec, &b.delivery)
@@ -35,7 +47,7 @@ func (out *sender) recordNextQoS2() (more, alive bool) {
 		return true, true
 	}
 	e.Recorded = true
-	out.recording++
+	q.recording++
 	ch := store.Change{Kind: store.Send2, Client: out.id, Inflight: []store.Inflight{e.Inflight}}
 	out.mu.Unlock()
 	out.env.opts.Store.Change(&ch, &qos2Recorded{out, b}, 0)
@@ -68,9 +80,10 @@ func (r *qos2Recorded) Appended(_ uint64, _ store.Position, err error) {
 
 // noteQoS2RecordedLocked notes that the store has completed a Send2 change.
 func (out *sender) noteQoS2RecordedLocked() {
-	if out.recording--; out.recording == 0 && out.recordingDone != nil {
-		close(out.recordingDone)
-		out.recordingDone = nil
+	q := out.qos2.edit()
+	if q.recording--; q.recording == 0 && q.recordingDone != nil {
+		close(q.recordingDone)
+		q.recordingDone = nil
 	}
 }
 
@@ -80,9 +93,9 @@ func (out *sender) noteQoS2RecordedLocked() {
 func (out *sender) awaitQoS2Records() {
 	out.mu.Lock()
 	var begun chan struct{}
-	if out.recording > 0 {
+	if out.qos2.get().recording > 0 {
 		begun = make(chan struct{})
-		out.recordingDone = begun
+		out.qos2.edit().recordingDone = begun
 	}
 	out.mu.Unlock()
 	if begun != nil {
@@ -93,13 +106,14 @@ func (out *sender) awaitQoS2Records() {
 // noteQoS2StartedLocked notes, for Client.rewindLocked, that the QoS 2 delivery of the message at p
 // has started.
 func (out *sender) noteQoS2StartedLocked(p store.Position) {
-	for i := range out.qos2StartedBelow {
-		if out.qos2StartedBelow[i].Queue == p.Queue {
-			out.qos2StartedBelow[i].Offset = max(out.qos2StartedBelow[i].Offset, p.Offset+1)
+	q := out.qos2.edit()
+	for i := range q.startedBelow {
+		if q.startedBelow[i].Queue == p.Queue {
+			q.startedBelow[i].Offset = max(q.startedBelow[i].Offset, p.Offset+1)
 			return
 		}
 	}
-	out.qos2StartedBelow = append(out.qos2StartedBelow, store.Position{Queue: p.Queue, Offset: p.Offset + 1})
+	q.startedBelow = append(q.startedBelow, store.Position{Queue: p.Queue, Offset: p.Offset + 1})
 }
 
 // pendingDelivery is a delivery that cannot be sent yet, such as a QoS 2 delivery whose Send2

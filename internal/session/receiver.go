@@ -18,32 +18,55 @@ type receiver struct {
 	count          atomic.Int64 // PUBLISH packets received on this connection
 	throttledUntil atomic.Int64 // Unix nanoseconds; 0 if the client was never throttled
 
-	qos1, qos2 inflight.Ring
-	received   inflight.Receipts // QoS 2 messages that are not released yet
-	// the packet IDs in received that were carried over from an earlier connection
-	resumed   map[uint16]bool
+	qos1      inflight.Ring
+	qos2      rare[incomingQoS2]
 	positions map[uint16]store.Position // positions to report in acknowledgments; see position.go
-	aliases   []string                  // aliases[i] is the topic of alias i+1
-	space     sync.Cond                 // signaled when the acknowledgment rings have room
+	aliases   rare[[]string]            // aliases[i] is the topic of alias i+1
+	space     *sync.Cond                // signaled when the acknowledgment rings have room; may be nil
 
 	// Only the reader goroutine uses these fields.
 	lastTopic string
 	checked   string // the last topic that passed checkTopic
-	bucket    limit.Bucket
+	bucket    rare[limit.Bucket]
+}
+
+// incomingQoS2 is the state of the QoS 2 messages from a client. link.mu guards it.
+type incomingQoS2 struct {
+	acks     inflight.Ring
+	received inflight.Receipts // messages that are not released yet
+	// the packet IDs in received that were carried over from an earlier connection
+	resumed map[uint16]bool
 }
 
 // forget releases the packet ID of an incoming QoS 2 message.
 func (in *receiver) forget(id uint16) {
-	in.received.Remove(id)
-	delete(in.resumed, id)
+	q := in.qos2.edit()
+	q.received.Remove(id)
+	delete(q.resumed, id)
 }
 
 // quotaUsed returns how much of the Receive Maximum the client is using on this connection
 // [MQTT-4.9.0-1].
-func (in *receiver) quotaUsed() int { return in.qos1.Len() + in.received.Len() - len(in.resumed) }
+func (in *receiver) quotaUsed() int {
+	if q := in.qos2.p; q != nil {
+		return in.qos1.Len() + q.received.Len() - len(q.resumed)
+	}
+	return in.qos1.Len()
+}
+
+// countReceiving returns the number of messages from the client that are not fully acknowledged.
+func (in *receiver) countReceiving() int { return in.quotaUsed() + len(in.qos2.get().resumed) }
+
+// countPendingAcks returns the number of entries in both rings.
+func (in *receiver) countPendingAcks() int {
+	if q := in.qos2.p; q != nil {
+		return in.qos1.Len() + q.acks.Len()
+	}
+	return in.qos1.Len()
+}
 
 func (in *receiver) wake() {
-	if in.space.L != nil {
+	if in.space != nil {
 		in.space.Broadcast()
 	}
 }
@@ -64,7 +87,7 @@ func (in *receiver) pubrel(id uint16) error {
 func (in *receiver) release(id uint16) (durably bool, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	receipt := in.received.Get(id)
+	receipt := in.qos2.edit().received.Get(id)
 	switch {
 	case receipt == nil:
 		// MQTT 3 omits the reason code

@@ -183,7 +183,7 @@ func (az *authorizer) applyDecisions(asked []auth.AuthzRequest, refused []bool, 
 			about = both
 		}
 		now = slices.DeleteFunc(now, func(filter string) bool { return slices.Contains(about, filter) })
-		if refused[i] && (complete || az.subs.byName[about[0]] != nil) {
+		if refused[i] && (complete || az.subs.find(about[0]) != nil) {
 			now = append(now, about...)
 		}
 	}
@@ -237,7 +237,7 @@ func (az *authorizer) authorizeStored(old *store.Session) *mqtt.Error {
 func (az *authorizer) reauthorize(will *store.Will) error {
 	az.mu.Lock()
 	var asked []auth.AuthzRequest
-	for _, s := range az.subs.byName {
+	for _, s := range az.subs.all {
 		asked = append(asked, az.requestFor(s))
 	}
 	if len(az.remote.reads.answers) > 0 {

@@ -54,7 +54,8 @@ func (out *sender) resendAll() bool {
 			return !ended
 		}
 		e := out.resend[0]
-		if out.conn.Full() || out.mqtt3QoS2.heldBytes > maxHeldBytes || !e.Released && out.countUnacknowledgedLocked() >= out.sendWindow {
+		if out.conn.Full() || out.qos2.get().mqtt3.heldBytes > maxHeldBytes ||
+			!e.Released && out.countUnacknowledgedLocked() >= out.sendWindow {
 			out.waiting = true
 			out.mu.Unlock()
 			return false
@@ -103,7 +104,7 @@ func (out *sender) resendOne(e *inflight.Entry) bool {
 		return false
 	}
 	// another member can get it, unless a QoS 2 delivery has started [MQTT-4.8.2-4]
-	requeue := read == readDenied && e.QoS == 1 && out.subs.byName[e.Group] != nil
+	requeue := read == readDenied && e.QoS == 1 && out.subs.find(e.Group) != nil
 	if read == readDenied && !requeue {
 		out.drop(&rec, why)
 	}
@@ -190,7 +191,7 @@ func (out *sender) findUnknownEnds() {
 // DUP.
 func (out *sender) redeliveryLocked(rec *store.Record, e *inflight.Entry, imported bool) delivery {
 	var d delivery
-	if s := out.subs.byName[e.Group]; s != nil {
+	if s := out.subs.find(e.Group); s != nil {
 		d = out.sharedDeliveryLocked(rec, &s.Subscription, e.Group)
 	} else if imported {
 		d = out.importedDeliveryLocked(rec)

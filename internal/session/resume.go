@@ -12,7 +12,7 @@ import (
 // filters. This must happen before the session can switch to live delivery. The unroute method
 // undoes it.
 func (c *Client) watchSubscriptions(old *store.Session) error {
-	subs := make(map[string]*subscription, len(old.Subscriptions))
+	var subs subscriptionSet
 	var queuedBelow []store.Position
 	for i := range old.Subscriptions {
 		s := subscriptionOf(&old.Subscriptions[i])
@@ -25,12 +25,12 @@ func (c *Client) watchSubscriptions(old *store.Session) error {
 		}
 		ends, err := c.m.opts.Store.Watch(s.Filter)
 		if err != nil {
-			for _, s := range subs {
+			for _, s := range subs.all {
 				c.m.opts.Store.Unwatch(s.Filter)
 			}
 			return err
 		}
-		subs[s.name()] = s
+		subs.put(s)
 		for _, end := range ends {
 			if c.m.opts.Limits.QueuedMessages > 0 && !c.trusted && !cursor.Has(queuedBelow, end.Queue) {
 				queuedBelow = append(queuedBelow, end)
@@ -39,8 +39,8 @@ func (c *Client) watchSubscriptions(old *store.Session) error {
 	}
 	c.mu.Lock()
 	c.backlog.queuedBelow = queuedBelow
-	c.subs.byName = subs
-	for _, s := range subs {
+	c.subs = subs
+	for _, s := range subs.all {
 		c.authz.limitToReadableLocked(s)
 	}
 	c.mu.Unlock()
@@ -54,19 +54,22 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 		c.out.window.Restore(inflight.Entry{Inflight: in, Recorded: true})
 	}
 	c.out.resend = c.out.window.InOrder()
-	c.out.resumedQoS2 = old.Sent2
+	if len(old.Sent2) > 0 {
+		c.out.qos2.edit().resumed = old.Sent2
+	}
 	for _, at := range old.Sent2 {
 		c.out.noteQoS2StartedLocked(at)
 	}
 	c.out.dupBelow = old.SentUpTo
 	for _, id := range old.Received {
-		c.in.received.Set(id, inflight.Stored)
-		if c.in.resumed == nil {
-			c.in.resumed = map[uint16]bool{}
+		q := c.in.qos2.edit()
+		q.received.Set(id, inflight.Stored)
+		if q.resumed == nil {
+			q.resumed = map[uint16]bool{}
 		}
-		c.in.resumed[id] = true
+		q.resumed[id] = true
 	}
-	for _, s := range c.subs.byName {
+	for _, s := range c.subs.all {
 		if s.share == "" {
 			s.Target = c
 			c.out.cursors.Resume(s.Start, s.since, c.m.opts.Store.Queues(s.Filter))
@@ -80,7 +83,7 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 	c.backlog.returning = true
 	c.resumeReplays()
 	c.subs.setMany(c.subs.countFiltersLocked() > 1)
-	for _, s := range c.subs.byName {
+	for _, s := range c.subs.all {
 		if s.share == "" {
 			c.routeTo(s)
 		}
@@ -91,7 +94,7 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 // rejoinGroups makes the client a connected member of the groups that its resumed session
 // subscribes to.
 func (c *Client) rejoinGroups() {
-	for _, s := range c.subs.byName { // safe without the lock, because this is the reader goroutine
+	for _, s := range c.subs.all { // safe without the lock, because this is the reader goroutine
 		if s.share != "" {
 			c.member.joinGroup(s)
 		}
@@ -104,7 +107,7 @@ func (c *Client) resumeReplays() {
 	if !c.m.opts.Capabilities.Retain {
 		return
 	}
-	for _, s := range c.subs.byName {
+	for _, s := range c.subs.all {
 		if s.replay {
 			// the caller routes s before anything is sent
 			c.retained.beginReplayLocked(s).routed = true

@@ -79,7 +79,7 @@ func (s *subscription) readableBy(client string, may *acl.Permissions) func(name
 // an import. group is the shared subscription that it came through, if any. If no subscription
 // matches any longer, matched is false, and the permission for the topic itself has to decide.
 func (set *subscriptionSet) mayReadLocked(client, name, group string) (allowed, matched bool) {
-	if s := set.byName[group]; s != nil {
+	if s := set.find(group); s != nil {
 		return s.MayRead(name), true
 	}
 	var room [4]*router.Subscription

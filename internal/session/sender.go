@@ -33,19 +33,12 @@ type sender struct {
 	// [MQTT-4.4.0-1].
 	resend   []inflight.Entry
 	deferred []inflight.Entry // resends that wait for an unavailable queue
-	retrying bool             // the retry timer is running
 	imported *importedBacklog // nil unless the session has messages from an import
 
 	payloads []store.Position // the payloads that this client holds in the payloadBudget
 
-	ordering      ordering
-	mqtt3QoS2     mqtt3QoS2
-	unrecorded    []pendingDelivery // QoS 2 messages in the window that still need a Send2 change
-	recording     int               // Send2 changes that the store has not completed
-	recordingDone chan struct{}     // if not nil, closed when recording reaches 0
-	resumedQoS2   []store.Position  // store.Session.Sent2 of the resumed session
-	// QoS 2 deliveries have started only below these positions; see Client.rewindLocked
-	qos2StartedBelow []store.Position
+	ordering rare[ordering]
+	qos2     rare[outgoingQoS2]
 	// store.Session.SentUpTo; messages below it are sent with DUP
 	dupBelow []store.Position
 	aliases  map[string]uint16 // the assigned topic aliases, by topic
@@ -54,6 +47,8 @@ type sender struct {
 	matched []*router.Subscription // reused by mergeMatchingLocked
 
 	groups []*share.Group // the groups that the client is a member of
+
+	retrying bool // the timer for the deferred resends is running
 	// a delivery is waiting for room, so an acknowledgment must schedule the task
 	waiting bool
 	follows bool // the last Progress change had Follows set

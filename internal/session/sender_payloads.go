@@ -30,7 +30,10 @@ func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
 // releasePayloadsLocked returns the client's payloads to the budget if its connection has written
 // most of them. Otherwise, Drained or a store.Completion triggers another attempt later.
 func (out *sender) releasePayloadsLocked() {
-	if len(out.payloads) == 0 || !out.hasEnded() && (len(out.unrecorded) > 0 || out.recording > 0 || out.conn.Full()) {
+	if len(out.payloads) == 0 {
+		return
+	}
+	if q := out.qos2.get(); !out.hasEnded() && (len(q.unrecorded) > 0 || q.recording > 0 || out.conn.Full()) {
 		return
 	}
 	b := &out.env.payloads

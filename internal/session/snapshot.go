@@ -41,7 +41,7 @@ func (c *Client) addToSnapshot(s *Snapshot, m *Manager, next map[store.Queue]int
 	}
 	s.Subscriptions += c.subs.countFiltersLocked()
 	s.Sending += c.out.window.Len()
-	s.Receiving += c.in.qos1.Len() + c.in.received.Len()
+	s.Receiving += c.in.countReceiving()
 	s.addBehind(c.out.cursors, m, next)
 }
 

@@ -73,7 +73,7 @@ func (c *Client) State() (State, bool) {
 		Client: c.id, Principal: c.principal, Peer: c.peer, Version: c.version,
 		Connected: time.UnixMilli(c.connectedAt), KeepAlive: c.KeepAlive(), Expiry: c.expiry,
 		Received: c.in.count.Load(), Sent: c.out.count, Acknowledged: c.out.acked, Postponed: c.out.postponed,
-		Unacknowledged: c.out.window.Len(), Window: c.out.sendWindow, Receiving: c.in.qos1.Len() + c.in.received.Len(),
+		Unacknowledged: c.out.window.Len(), Window: c.out.sendWindow, Receiving: c.in.countReceiving(),
 		Full: c.conn.Full(), Filters: c.subs.countFiltersLocked(),
 	}
 	if c.will != nil {
@@ -88,8 +88,8 @@ func (c *Client) State() (State, bool) {
 func (c *Client) Filters() []Filter {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := make([]Filter, 0, len(c.subs.byName))
-	for _, s := range c.subs.byName {
+	all := make([]Filter, 0, len(c.subs.all))
+	for _, s := range c.subs.all {
 		all = append(all, Filter{s.stored(), s.Only})
 	}
 	return all

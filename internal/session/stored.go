@@ -31,10 +31,9 @@ func StoredWithoutNode(s *store.Session) *Stored { return newStored(s, nil) }
 
 func newStored(s *store.Session, anyOf []*acl.Permissions) *Stored {
 	p := &Stored{Session: s, origin: xxhash.Sum64String(s.Client), anyOf: anyOf, inflight: map[store.Position]bool{}}
-	p.subs.byName = map[string]*subscription{}
 	for i := range s.Subscriptions {
 		if sub := &s.Subscriptions[i]; !carrier.IsTopic(sub.Filter) {
-			p.subs.byName[sub.Filter] = storedSubscription(s.Client, sub, anyOf)
+			p.subs.put(storedSubscription(s.Client, sub, anyOf))
 		}
 	}
 	p.subs.indexLocked(s.Client)
@@ -113,7 +112,7 @@ func (p *Stored) MayReceive(name, group string) bool {
 
 // Only returns Filter.Only for one of the session's subscriptions.
 func (p *Stored) Only(filter string) func(name string) bool {
-	if s := p.subs.byName[filter]; s != nil {
+	if s := p.subs.find(filter); s != nil {
 		return s.Only
 	}
 	return nil

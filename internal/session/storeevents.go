@@ -24,7 +24,7 @@ func (c *Client) appendReaders(all []store.Reader) []store.Reader {
 		return all
 	}
 	readers := []store.Reader{{}} // the first is for the subscriptions without a condition
-	for _, s := range c.subs.byName {
+	for _, s := range c.subs.all {
 		if s.share != "" || s.QoS == 0 {
 			continue
 		}

@@ -15,7 +15,7 @@ type subIndex struct {
 	client string                            // the client ID
 }
 
-func newSubIndex(client string, subs map[string]*subscription) *subIndex {
+func newSubIndex(client string, subs []*subscription) *subIndex {
 	const few = 8
 	x := &subIndex{client: client}
 	for _, s := range subs {

@@ -133,7 +133,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.flushQoS2Locked(s)
-	if old := c.subs.byName[s.name()]; old != nil {
+	if old := c.subs.find(s.name()); old != nil {
 		s.replaces = true
 		// messages that were pending for the old subscription stay pending
 		s.Start, s.since = old.Start, old.since
@@ -147,8 +147,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
 	}
 	s.Start = start
 	c.authz.limitToReadableLocked(s)
-	c.subs.byName[s.name()] = s
-	c.subs.index = nil
+	c.subs.put(s)
 	if s.share != "" {
 		return true
 	}
@@ -295,7 +294,7 @@ func (c *Client) leaveQueuesLocked(s *subscription) {
 		return
 	}
 	left := c.m.opts.Store.Queues(s.Filter)
-	for _, other := range c.subs.byName {
+	for _, other := range c.subs.all {
 		if len(left) == 0 {
 			return
 		}
@@ -311,19 +310,18 @@ func (c *Client) leaveQueuesLocked(s *subscription) {
 func (c *Client) subscription(filter string) *subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.subs.byName[filter]
+	return c.subs.find(filter)
 }
 
 // unrouteOne removes s, unless it has been replaced or the connection has ended.
 func (c *Client) unrouteOne(s *subscription) {
 	c.mu.Lock()
-	if c.hasEnded() || c.subs.byName[s.name()] != s {
+	if c.hasEnded() || c.subs.find(s.name()) != s {
 		c.mu.Unlock()
 		return
 	}
-	delete(c.subs.byName, s.name())
+	c.subs.remove(s)
 	s.Ended = true
-	c.subs.index = nil
 	c.mu.Unlock()
 	if s.share != "" {
 		c.member.leaveGroup(s)

@@ -10,11 +10,11 @@ import (
 type subscription struct {
 	router.Subscription
 	share          string // "$share/name/filter", or empty if the subscription is not shared
-	replaces       bool   // an existing subscription with this filter took over these options
-	replay         bool   // store.Subscription.Replay; link.mu guards it
 	pendingReplay  *replay
 	since          int64 // store.Subscription.Since
 	retainHandling byte
+	replaces       bool // an existing subscription with this filter took over these options
+	replay         bool // store.Subscription.Replay; link.mu guards it
 	// the requested start time in Unix milliseconds, or nil; see history.go
 	history *int64
 	// liveFrom holds the positions from which messages are certain to arrive through live delivery.
@@ -28,20 +28,6 @@ type subscription struct {
 	// moved lists the other subscriptions whose start positions rewindLocked has advanced. It is
 	// cleared once they have been stored.
 	moved []*subscription
-}
-
-// subscriptionSet holds the subscriptions of a client. link.mu guards it.
-type subscriptionSet struct {
-	byName map[string]*subscription // keyed by subscription.name
-	index  *subIndex                // built on demand, and reset by every change
-}
-
-// indexLocked returns the index of the subscriptions that are not shared.
-func (set *subscriptionSet) indexLocked(clientID string) *subIndex {
-	if set.index == nil {
-		set.index = newSubIndex(clientID, set.byName)
-	}
-	return set.index
 }
 
 // name returns the topic filter as the client sent it, including any "$share/name/" prefix.
@@ -91,7 +77,7 @@ func subscriptionOf(from *store.Subscription) *subscription {
 }
 
 func (set *subscriptionSet) setMany(many bool) {
-	for _, s := range set.byName {
+	for _, s := range set.all {
 		s.SetMany(many)
 	}
 }
@@ -101,8 +87,8 @@ func (s *subscription) p2p() bool { return s.Filter == store.P2P }
 
 // countFiltersLocked returns the number of subscriptions, excluding the p2p subscription.
 func (set *subscriptionSet) countFiltersLocked() int {
-	n := len(set.byName)
-	if set.byName[store.P2P] != nil {
+	n := len(set.all)
+	if set.find(store.P2P) != nil {
 		n--
 	}
 	return n

@@ -21,18 +21,18 @@ const (
 func (in *receiver) throttle(size int) {
 	opts := &in.env.opts
 	cost := limit.PublishCost(size, opts.Limits.PublishRate, opts.Limits.PublishBytes)
-	if in.trusted || !in.bucket.Take(cost, opts.Now) || in.phase() != phaseLive {
+	if cost == 0 || in.trusted || !in.bucket.edit().Take(cost, opts.Now) || in.phase() != phaseLive {
 		return
 	}
 	in.env.stats.Throttled.Add(1)
-	if in.throttledUntil.Swap(in.bucket.Due().Add(throttleStep).UnixNano()) == 0 {
+	if in.throttledUntil.Swap(in.bucket.edit().Due().Add(throttleStep).UnixNano()) == 0 {
 		in.report(msgThrottled, &mqtt.Error{
 			Reason: "the client exceeded the publish rate limit", LogFields: []any{"hint", "see maxPublishRate and maxPublishBytes"},
 		})
 	}
 	in.conn.ReadAhead()
 	for in.phase() == phaseLive {
-		left := in.bucket.Due().Sub(opts.Now())
+		left := in.bucket.edit().Due().Sub(opts.Now())
 		if left <= 0 {
 			return
 		}

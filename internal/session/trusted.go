@@ -2,7 +2,6 @@ package session
 
 import (
 	"errors"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -58,7 +57,6 @@ func (c *Client) beginTrusted(clean bool) (*store.Session, error) {
 		return nil, fault
 	}
 	c.mu.Lock()
-	c.subs.byName = map[string]*subscription{}
 	c.acquire(holdsClientID)
 	c.mu.Unlock()
 	// A client may have used the ID before the bridge was configured.
@@ -140,7 +138,7 @@ func (t *Trusted) ReplayRetained(onlyQoS0 bool) {
 		return
 	}
 	t.mu.Lock()
-	subs := slices.Collect(maps.Values(t.subs.byName))
+	subs := slices.Clone(t.subs.all)
 	t.mu.Unlock()
 	for _, s := range subs {
 		end, from := t.retained.findLiveStart(s)
