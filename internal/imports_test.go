@@ -218,7 +218,7 @@ func allowed() map[string][]string {
 		"internal/store/rocketmq/retain": {
 			"internal/base/throttle", "internal/store", "internal/store/retained", "internal/store/rocketmq/cluster",
 			"internal/store/rocketmq/codec", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/produce",
-			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry",
+			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/store/view",
 		},
 		"internal/store/rocketmq/sessions": {
 			"internal/base/pulse", "internal/base/throttle", "internal/protocol/remoting", "internal/protocol/topic",

@@ -153,7 +153,7 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	if fault != nil {
 		return fault
 	}
-	w := will.FromConnect(p)
+	w := will.FromConnect(p, c.principal)
 	if w != nil {
 		w.Delayed, w.Listener = c.m.isDelayed(w.Topic), c.authz.policy.tag
 		w.Granted = c.authz.perms.Load().MayPublish(c.m.realTopic(w.Topic)).FromAuth

@@ -70,7 +70,7 @@ func (e *env) clearRetain(msg *store.Message) {
 func (e *env) append(msg *store.Message, delay bool) error {
 	w := waiter{make(chan error, 1)}
 	if delay {
-		e.delays.Accept(msg, msg.Client, "", w, 0)
+		e.delays.Accept(msg, msg.Client, msg.Publisher.User, w, 0)
 	} else {
 		e.opts.Store.Append(msg, w, 0)
 	}

@@ -128,7 +128,10 @@ func (in *receiver) intern(name []byte) string {
 }
 
 func (in *receiver) message(m *store.Message, p *mqtt.Publish, name string) {
-	*m = store.Message{Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Origin: in.origin, Forward: p.Forward}
+	*m = store.Message{
+		Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Origin: in.origin, Forward: p.Forward,
+		Publisher: store.NewPublisher(in.id, in.principal),
+	}
 	if p.HasMessageExpiry {
 		m.Expires = in.env.now() + 1000*int64(p.MessageExpiry)
 	}

@@ -127,6 +127,7 @@ func (t *Trusted) Drop(p *mqtt.Publish, why drop.Reason) {
 func (t *Trusted) PublishState(name, payload string) *mqtt.Error {
 	_, fault := t.m.Publish(&store.Message{
 		Topic: name, Payload: []byte(payload), QoS: 1, Retain: t.m.opts.Capabilities.Retain, Origin: t.origin,
+		Publisher: store.NewPublisher(t.id, t.principal),
 	})
 	return fault
 }

@@ -76,6 +76,7 @@ const DelayedWillID = 1
 func (d *Delayed) Publication() *Message {
 	m := d.Message
 	m.Client, m.PacketID, m.Will, m.WillID = d.Key, 0, true, DelayedWillID
+	m.Publisher = NewPublisher(d.Publisher, d.User)
 	return &m
 }
 
@@ -86,7 +87,12 @@ func (d *Delayed) Withdrawal() *Message {
 
 // Size returns the number of bytes that d counts toward the limit.
 func (d *Delayed) Size() int64 {
-	return int64(len(d.Message.Topic) + len(d.Message.Payload) + len(d.Message.Forward) + len(d.Publisher) + len(d.User))
+	n := len(d.Message.Topic) + len(d.Message.Payload) + len(d.Message.Forward) + len(d.Publisher)
+	// Every node must derive the same key from a will, and version f08bad05 stores no user for it.
+	if !d.Message.Will {
+		n += len(d.User)
+	}
+	return int64(n)
 }
 
 // A key consists of DelayedMarker, the lane (1 byte), the due time (8), the sequence number (8),

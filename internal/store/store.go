@@ -84,6 +84,8 @@ type Message struct {
 	Expires int64  // Unix milliseconds, or 0 if the message never expires
 	Forward []byte // encoded MQTT 5 properties to forward (mqtt.Publish.Forward)
 
+	Publisher Publisher // made by NewPublisher
+
 	// Tag and Key are for applications that read messages directly from the store instead of over
 	// MQTT. RocketMQ consumers filter by the tag and look messages up by the key. Neither field may
 	// contain white space or control characters, so neither is filled in from messages that clients
@@ -109,7 +111,7 @@ type Message struct {
 }
 
 // Record is a stored Message. Its byte slices are shared and immutable: callers may keep them for
-// as long as they like, but must never modify them.
+// as long as they like, but must never modify them. Its strings may share their memory.
 type Record struct {
 	Position // Offset is -1 for a QoS 0 message that was not written
 	Topic    string
@@ -120,6 +122,8 @@ type Record struct {
 	Expires  int64 // Unix milliseconds, or 0 if the message never expires
 	Forward  []byte
 	Order    Order
+
+	Publisher Publisher
 }
 
 // Order orders a record relative to the records of other queues; see Log.Spread. A store with a
@@ -226,8 +230,11 @@ type Retained interface {
 	//
 	// FindRetained first waits until the store has applied every message below the given positions.
 	// The records have Retain set, and have the same positions as when they were passed to the
-	// sink.
+	// sink. They may lack their Publisher, which subscriptions do not need.
 	FindRetained(filter, after string, at []Position, maxBytes int) (recs []Record, next string, err error)
+	// AddPublishers sets the Publisher of records that FindRetained has returned. It may omit the
+	// publisher of a message that has been replaced since.
+	AddPublishers(recs []Record) error
 	// RoomToRetain checks whether there is room to retain m, which has Retain set. If it returns an
 	// error, m should be appended without Retain. The error is ErrQuota if there are too many
 	// retained messages, or ErrFull if the disk is full. Deleting a retained message needs no room.

@@ -50,3 +50,21 @@ func TestSampleBackup(t *testing.T) {
 		}
 	}
 }
+
+// Pending and retained messages keep their publishers through an import and an export.
+func TestSampleWithPublishers(t *testing.T) {
+	t.Parallel()
+	o, file := standalone(t, "maxSessionExpiry=never"), filepath.Join(t.TempDir(), "export.jsonl")
+	sample := filepath.Join(filepath.Dir(sampleExport), "publishers.jsonl")
+	for _, args := range [][]string{{"import", sample}, {"export", file}} {
+		if out, err := command(t, o, args...).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", args[0], err, out)
+		}
+	}
+	exported := string(readFile(t, file))
+	for _, want := range []string{`"b24=","client":"panel","user":"ann"`, `"b2Zm","client":"pump-7","user":"pumps"`} {
+		if !strings.Contains(exported, want) {
+			t.Errorf("the export lacks %s:\n%s", want, exported)
+		}
+	}
+}

@@ -38,6 +38,13 @@ type site struct {
 	dropsPartial bool           // a process died before its counters could be read
 
 	retainedTopics []string // at the end of a run with a bridge
+	listed         []listed // the retained messages and the newest messages at the end of a run
+}
+
+// A listed message is one that the API has shown to the operator.
+type listed struct {
+	message      *message
+	client, user string
 }
 
 // A device is a client ID and its fixed properties.

@@ -2,6 +2,7 @@ package model
 
 import (
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -100,6 +101,30 @@ func (b *broker) cancelDelayed() {
 	b.repairCluster()
 	defer b.w.record(&b.cancels)()
 	b.nodes[0].manage("DELETE", "/delayed?expect=100000", "")
+}
+
+// listMessages records whom the API names as the publishers of the stored messages.
+func (b *broker) listMessages() {
+	for _, path := range []string{"/retained", "/messages/history?filter=%23&limit=20"} {
+		body, err := b.nodes[0].api("GET", path, nil)
+		b.w.must("list messages", err)
+		var page struct {
+			Messages []struct{ Payload, Encoding, Client, User string }
+		}
+		b.w.must("decode the messages", json.Unmarshal(body, &page))
+		for _, m := range page.Messages {
+			payload := []byte(m.Payload)
+			if m.Encoding == "hex" {
+				payload, _ = hex.DecodeString(m.Payload)
+			}
+			if len(payload) < idDigits { // a deletion, or the state of a bridge
+				continue
+			}
+			id, err := strconv.Atoi(string(payload[:idDigits]))
+			b.w.must("identify a listed message", err)
+			b.listed = append(b.listed, listed{b.w.messages[id], m.Client, m.User})
+		}
+	}
 }
 
 // prepareMove ends the faults, as an operator would before moving a broker.

@@ -42,6 +42,7 @@ func check(h *history) []finding {
 	for _, site := range o.sites {
 		o.checkGroups(site)
 		o.checkCounters(site)
+		o.checkPublishers(site)
 	}
 	o.checkBridge()
 	return o.found
@@ -201,6 +202,19 @@ func (o *oracle) checkSuback(sub *subscription) {
 	d := sub.session.device
 	if sub.refused && o.maySubscribe(sub, sub.requested).always && !o.impaired(d.site, sub.requested) {
 		o.report("subscription refused without cause", "%s to %s at %v", d.name, sub.name, sub.requested.from)
+	}
+}
+
+// checkPublishers requires that stored messages name the client that sent them.
+func (o *oracle) checkPublishers(s *site) {
+	for _, l := range s.listed {
+		client, user := l.message.from.name, l.message.from.name
+		if client == "operator" {
+			client, user = "", ""
+		}
+		if l.message.from.site == s && (l.client != client || l.user != user) {
+			o.report("wrong publisher", "%v is listed with the client %q and the user %q", l.message, l.client, l.user)
+		}
 	}
 }
 

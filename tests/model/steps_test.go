@@ -177,6 +177,7 @@ func (w *world) drain() {
 	w.supervise()
 	w.auditBridge()
 	for _, b := range w.brokers {
+		b.listMessages()
 		for _, p := range b.nodes {
 			p.collectDrops()
 		}

@@ -236,6 +236,7 @@ func (s *lmqSite) checkGolden() {
 				"TAGS": "MQTT_COMMON", "INNER_MULTI_DISPATCH": want.lmqs, "INNER_MULTI_QUEUE_OFFSET": want.offsets,
 				"originMqttTopic": want.topic, "qosLevel": strconv.Itoa(qos),
 				"IS_EMPTY_MSG": want.empty, "retryTimes": "0", "extData": fmt.Sprintf(`{"qosLevel":"%d"}`, qos),
+				"clientId": "golden", // the name that the Java proxy uses for the publisher
 			}
 			if string(m.Topic) != "golden" || string(m.Body) != want.body || len(id) != 32 || m.Flag != 0 ||
 				m.SysFlag&^message.BornHostV6&^message.StoreHostV6 != 0 || !maps.Equal(props, golden) {

@@ -19,7 +19,7 @@ type DelayedMessage struct {
 	ID      string    `json:"id" doc:"Identifies the message on every node. Pass it to DELETE /delayed/message to cancel the message."`
 	Due     time.Time `json:"due" doc:"When the message is to be published."`
 	Client  string    `json:"client,omitempty" doc:"The client ID of the publisher. Absent if an operator published the message."`
-	User    string    `json:"user,omitempty" doc:"The publisher's authenticated user name. Absent if there is none, and for a will."`
+	User    string    `json:"user,omitempty" doc:"The publisher's authenticated user name. Absent if there is none."`
 	Message Seen      `json:"message" doc:"The message, with the topic that it will be published to and the time when it arrived."`
 }
 
@@ -111,7 +111,7 @@ func (c storeClock) delayedOf(d *store.Delayed, limit int) DelayedMessage {
 	m := &d.Message
 	rec := &store.Record{
 		Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Expires: m.Expires, Forward: m.Forward,
-		Order: store.Order{Time: d.Received},
+		Order: store.Order{Time: d.Received}, Publisher: store.NewPublisher(d.Publisher, d.User),
 	}
 	return DelayedMessage{ID: delayedID(d.Key), Due: c.timeOf(d.Due), Client: d.Publisher, User: d.User, Message: c.seenOf(rec, "", limit)}
 }

@@ -20,6 +20,8 @@ type Seen struct {
 	Topic      string             `json:"topic" doc:"The name of the topic."`
 	Time       *time.Time         `json:"time,omitempty" doc:"When the message was stored or, if it was not, when it arrived."`
 	QoS        byte               `json:"qos" doc:"The QoS with which the message was published."`
+	Client     string             `json:"client,omitempty" doc:"The client ID of the publisher. Absent for the messages of operators and RocketMQ applications, for those that an older version stored, and for a value from the topic tree."`
+	User       string             `json:"user,omitempty" doc:"The publisher's authenticated user name. Absent if there is none."`
 	Retained   bool               `json:"retained" doc:"Whether the message was published with RETAIN set."`
 	Size       int                `json:"size" doc:"The size of the whole payload in bytes."`
 	Payload    *string            `json:"payload,omitempty" doc:"The payload, or its beginning if truncated is set. Lists contain at most 4096 bytes of it. Only returned to operators."`
@@ -72,6 +74,8 @@ func (c storeClock) timeOf(ms int64) time.Time { return time.UnixMilli(ms).Add(c
 // seenOf copies a record for display, with up to limit bytes of its payload.
 func (c storeClock) seenOf(rec *store.Record, id string, limit int) Seen {
 	s := Seen{ID: id, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Retained: rec.Retain, Size: len(rec.Payload)}
+	by := rec.Publisher.Clone()
+	s.Client, s.User = by.Client, by.User
 	if rec.Order.Time != 0 {
 		s.Time = new(c.timeOf(rec.Order.Time))
 	}
@@ -166,7 +170,11 @@ func (a *Admin) findRecord(name, id string) (rec store.Record, err error) {
 	found := false
 	switch {
 	case id == RetainedID:
-		err = a.eachRetained(name, func(page []store.Record) error { rec, found = page[0], true; return nil })
+		err = a.eachRetained(name, func(page []store.Record) error {
+			err := a.addPublishers(page[:1])
+			rec, found = page[0], true
+			return err
+		})
 	case scans(liveIDFormat, &serial):
 		rec, found = a.watches.find(serial)
 	case scans(logIDFormat, &at.Queue, &at.Offset) && at.Offset >= 0:

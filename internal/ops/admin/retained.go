@@ -40,6 +40,9 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 		if recs, next, err = a.opts.Store.FindRetained(filter, next, ends, left*minRetainedWeight); err != nil {
 			return nil, storeError(err)
 		}
+		if err := a.addPublishers(recs); err != nil {
+			return nil, err
+		}
 		for i := range recs {
 			p.Messages = append(p.Messages, clock.seenOf(&recs[i], RetainedID, maxShownPayload))
 		}
@@ -49,6 +52,13 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 	}
 	p.Next = base64.RawURLEncoding.EncodeToString([]byte(next))
 	return p, nil
+}
+
+func (a *Admin) addPublishers(retained []store.Record) error {
+	if err := a.opts.Store.AddPublishers(retained); err != nil {
+		return storeError(err)
+	}
+	return nil
 }
 
 func errBadCursor(parameter string) error {

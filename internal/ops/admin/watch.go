@@ -102,6 +102,7 @@ func (w *watch) appendLocked(rec *store.Record, arrived time.Time) {
 	} else if w.copiedInSecond+size <= maxWatchedBytes {
 		whole := *rec
 		whole.Topic, whole.Payload, whole.Forward = strings.Clone(rec.Topic), bytes.Clone(rec.Payload), bytes.Clone(rec.Forward)
+		whole.Publisher = store.Publisher{Client: m.seen.Client, User: m.seen.User}
 		m.whole, m.serial = &whole, w.serial.Add(1)
 		m.seen.ID = fmt.Sprintf(liveIDFormat, m.serial)
 		w.copiedInSecond, w.wholeBytes = w.copiedInSecond+size, w.wholeBytes+size

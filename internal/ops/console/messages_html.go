@@ -99,11 +99,17 @@ func messageTable(messages []admin.Seen) node {
 
 // messageHeadings returns the headings for messageCells.
 func messageHeadings() node {
-	return group(headings("Payload"), el("th.n.tiny", "QoS"), numberHeadings("Size"))
+	return group(headings("Payload"), el("th.from", "Publisher"), el("th.n.tiny", "QoS"), numberHeadings("Size"))
 }
 
 func messageCells(m *admin.Seen) node {
-	return group(el("td.value", payloadPreview(m, m.Retained)), qosCell(m.QoS), el("td.n", size(m.Size)))
+	return group(el("td.value", payloadPreview(m, m.Retained)), el("td.from", attr("data-before", "from "), publisher(m)),
+		qosCell(m.QoS), el("td.n", size(m.Size)))
+}
+
+// publisher returns the client and the user that published a message, or nil if they are unknown.
+func publisher(m *admin.Seen) node {
+	return when(m.Client != "", group(clientLink(m.Client), when(m.User != "", faint(" as ", m.User))))
 }
 
 func qosCell(qos byte) node { return el("td.n", attr("data-before", "QoS "), qos) }

@@ -25,6 +25,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -149,6 +150,21 @@ func TestNamesAndPayloadsStayText(t *testing.T) {
 	}
 	if got := n.output(ctl.Env{}, "retained", "get", "a/"+name); got != payload {
 		t.Errorf("a pipe received %q", got)
+	}
+}
+
+// The names come from the connection, whatever the properties of a message say.
+func TestListsNameThePublisher(t *testing.T) {
+	n := start(t, admintest.Options{})
+	c := n.Connect("pump-7", func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte("ann") })
+	m := c.Message("state", "on", 1)
+	m.Retain = true
+	m.Forward = (&mqtt.Properties{User: []mqtt.UserProperty{{Key: []byte("clientId"), Value: []byte("boss")}}}).Append(nil)
+	c.PublishPacket(m)
+	for _, list := range []string{"retained", "messages"} {
+		testutil.Eventually(t, list+" list names the publisher", func() bool {
+			return strings.HasSuffix(strings.Join(strings.Fields(n.output(ctl.Env{}, list, "list", "#")), " "), " pump-7 ann on")
+		})
 	}
 }
 

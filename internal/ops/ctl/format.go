@@ -111,6 +111,7 @@ func qos(level byte) string { return strconv.Itoa(int(level)) }
 func (d *details) addMessage(m *admin.Seen) {
 	d.add("Time", timestamp(m.Time))
 	d.add("QoS", qos(m.QoS))
+	d.add("Publisher", m.Client+when(m.User != "", " (user "+m.User+")"))
 	d.add("Expires", timestamp(m.Expires))
 	if p := m.Properties; p != nil {
 		d.add("Payload format", p.PayloadFormat)

@@ -25,8 +25,8 @@ type retainedList struct {
 // Execute implements Command.
 func (c *retainedList) Execute(ctx context.Context, e *Env) error {
 	list := pages{path: "/retained", query: params("filter", c.Filter), field: "messages", limit: c.Limit}
-	return view[admin.Seen]{"TOPIC TIME QOS SIZE PAYLOAD", func(m *admin.Seen) []string {
-		return []string{m.Topic, timestamp(m.Time), qos(m.QoS), byteSize(m.Size), preview(m)}
+	return view[admin.Seen]{"TOPIC TIME QOS SIZE CLIENT USER PAYLOAD", func(m *admin.Seen) []string {
+		return []string{m.Topic, timestamp(m.Time), qos(m.QoS), byteSize(m.Size), m.Client, m.User, preview(m)}
 	}, fmt.Sprintf("No retained messages match %q.", c.Filter)}.printPages(ctx, e, list)
 }
 

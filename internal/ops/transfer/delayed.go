@@ -50,8 +50,9 @@ func (e *exporter) writeOneDelayed(d *store.Delayed) error {
 	if err != nil {
 		return err
 	}
+	c.SetPublisher(d.Publisher, d.User)
 	return e.w.Write(exportfile.Record{Delayed: &exportfile.Delayed{
-		Content: c, QoS: m.QoS, Retain: m.Retain, Client: d.Publisher, User: d.User,
+		Content: c, QoS: m.QoS, Retain: m.Retain,
 		Received: e.clock.toFile(d.Received), Due: e.clock.toFile(d.Due), Sequence: d.Sequence,
 	}})
 }

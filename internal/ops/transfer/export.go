@@ -106,7 +106,9 @@ func (e *exporter) writePending(p exportfile.Pending, rec *store.Record) error {
 }
 
 func (e *exporter) contentOf(rec *store.Record) (exportfile.Content, error) {
-	return exportfile.NewContent(rec.Topic, rec.Payload, rec.Forward, e.clock.toFile(rec.Expires))
+	c, err := exportfile.NewContent(rec.Topic, rec.Payload, rec.Forward, e.clock.toFile(rec.Expires))
+	c.SetPublisher(rec.Publisher.Client, rec.Publisher.User)
+	return c, err
 }
 
 func (e *exporter) writeRetained() error {
@@ -124,7 +126,7 @@ func (e *exporter) writeRetained() error {
 	}
 	for after := ""; ; {
 		recs, next, err := e.Store.FindRetained(store.AllRetained, after, end, cursor.PageBytes)
-		if err = errors.Join(err, e.ctx.Err()); err != nil {
+		if err = errors.Join(err, e.Store.AddPublishers(recs), e.ctx.Err()); err != nil {
 			return err
 		}
 		for i := range recs {

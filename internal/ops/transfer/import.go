@@ -202,6 +202,9 @@ func (im *importer) endBacklog() {
 func (im *importer) importRetained(r *exportfile.Retained) error {
 	m := r.Stored()
 	m.QoS, m.Retain, m.Origin, m.Expires = r.QoS, true, r.Origin, im.clock.toStore(r.Expires)
+	if m.Origin == 0 && r.Client != "" {
+		m.Origin = store.OriginOf(r.Client)
+	}
 	if im.isRepeated(aRetained, m.Topic) {
 		return nil
 	}

@@ -195,7 +195,7 @@ func (p *Publisher) beginPendingWill(o store.PendingWill) bool {
 
 // publishPendingWill publishes a will, unless another node is doing so, and then marks w as done.
 func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
-	msg := p.willMessage(o.Client, o.Will)
+	msg := p.willMessage(o)
 	msg.Client, msg.Will, msg.WillID = o.Client, true, o.Will.ID
 	if !p.opts.Allowed(o.Client, o.Principal, o.Will) {
 		msg.Withdrawn, msg.Retain = true, false

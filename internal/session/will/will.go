@@ -30,15 +30,15 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// FromConnect converts the will in a CONNECT to its stored form. It returns nil if there is no
-// will.
-func FromConnect(p *mqtt.Connect) *store.Will {
+// FromConnect converts the will in a CONNECT of the given user to its stored form. It returns nil
+// if there is no will.
+func FromConnect(p *mqtt.Connect, user string) *store.Will {
 	if !p.HasWill {
 		return nil
 	}
 	w := &p.Will
 	return &store.Will{
-		ID:        rand.Uint64(),
+		ID:        bindID(rand.Uint64(), user),
 		Topic:     string(w.Topic),
 		Payload:   append([]byte(nil), w.Payload...),
 		QoS:       w.QoS,
@@ -50,14 +50,31 @@ func FromConnect(p *mqtt.Connect) *store.Will {
 	}
 }
 
+// bindID replaces the low 24 bits of a will's ID with a hash of its other bits and of the user.
+//
+// A cluster knows only the current user of a client ID. If another user has taken the client ID
+// while the will was pending, the hash keeps the will from being published in that user's name.
+func bindID(id uint64, user string) uint64 {
+	const hashBits = 1<<24 - 1
+	var h xxhash.Digest
+	h.ResetWithSeed(id &^ hashBits)
+	_, _ = h.WriteString(user) // cannot fail
+	return id&^hashBits | h.Sum64()&hashBits
+}
+
 // Delay returns the number of seconds from the end of the connection until the will is due. expiry
 // is the session expiry interval.
 func Delay(w *store.Will, expiry uint32) uint32 { return min(w.Delay, expiry) }
 
 // willMessage builds the message to publish for a client's will.
-func (p *Publisher) willMessage(client string, w *store.Will) *store.Message {
+func (p *Publisher) willMessage(o *store.PendingWill) *store.Message {
+	w, user := o.Will, o.Principal
+	if w.ID != bindID(w.ID, user) {
+		user = ""
+	}
 	msg := &store.Message{
-		Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Origin: xxhash.Sum64String(client), Forward: w.Forward,
+		Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Origin: store.OriginOf(o.Client), Forward: w.Forward,
+		Publisher: store.NewPublisher(o.Client, user),
 	}
 	if w.HasExpiry {
 		msg.Expires = p.opts.Now().UnixMilli() + 1000*int64(w.Expiry)

@@ -126,7 +126,7 @@ func Wrap(topic string, d Delivery, m *store.Message) *store.Message {
 	b = append(b, version, d.flags())
 	b = append(binary.AppendUvarint(b, uint64(len(m.Topic))), m.Topic...)
 	b = append(binary.AppendUvarint(b, uint64(len(m.Forward))), m.Forward...)
-	return &store.Message{Topic: topic, Payload: append(b, m.Payload...), QoS: 1, Expires: m.Expires, Tag: tag}
+	return &store.Message{Topic: topic, Payload: append(b, m.Payload...), QoS: 1, Expires: m.Expires, Tag: tag, Publisher: m.Publisher}
 }
 
 // Refer returns a carrier for the message that the carrier at body contains.
@@ -162,7 +162,7 @@ type Getter interface {
 // Unwrap returns the message of the carrier rec. The result keeps the carrier's position. Errors
 // are the same as for store.Log.Get.
 func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
-	b, expires := rec.Payload, rec.Expires
+	b, expires, by := rec.Payload, rec.Expires, rec.Publisher
 	if at := ContentAt(rec); at != rec.Position {
 		body, err := log.Get(at)
 		if err != nil {
@@ -172,7 +172,7 @@ func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
 		if body.Topic != BodiesOf(rec.Topic) {
 			return store.Record{}, fmt.Errorf("the imported message at offset %d: %w", body.Offset, store.ErrExpired)
 		}
-		b, expires = body.Payload, body.Expires
+		b, expires, by = body.Payload, body.Expires, body.Publisher
 	}
 	if len(b) >= headerSize && b[0] == version && b[1]&flagRefers == 0 {
 		name, rest := cutField(b[headerSize:])
@@ -180,7 +180,7 @@ func Unwrap(log Getter, rec *store.Record) (store.Record, error) {
 		if flags := rec.Payload[1]; payload != nil && len(name) > 0 && flags&flagQoS <= 2 {
 			return store.Record{
 				Position: rec.Position, Topic: string(name), Payload: payload, Forward: forward, Expires: expires,
-				QoS: flags & flagQoS, Retain: flags&flagRetain != 0,
+				QoS: flags & flagQoS, Retain: flags&flagRetain != 0, Publisher: by,
 			}, nil
 		}
 	}

@@ -58,7 +58,8 @@ func (s *Store) prepareQoS0(m *store.Message) error {
 
 // recordSize returns an upper bound on the encoded size of m.
 func recordSize(m *store.Message) int64 {
-	return int64(recordHeader+maxFixed) + int64(len(m.Topic)) + int64(len(m.Forward)) + int64(len(m.Client)) + int64(len(m.Payload))
+	return int64(recordHeader+maxFixed+publisherSize(m.Publisher)) +
+		int64(len(m.Topic)) + int64(len(m.Forward)) + int64(len(m.Client)) + int64(len(m.Payload))
 }
 
 // write encodes m and adds it to the log.
@@ -208,7 +209,7 @@ func (s *Store) deliverDirect(m *store.Message, done store.Completion, token uin
 		}
 		d.rec[0] = store.Record{
 			Position: at, Topic: m.Topic, Payload: payload, Retain: m.Retain,
-			Origin: m.Origin, Expires: m.Expires, Forward: forward,
+			Origin: m.Origin, Expires: m.Expires, Forward: forward, Publisher: m.Publisher,
 		}
 		(*sink)(d.rec[:])
 		d.rec[0] = store.Record{}

@@ -23,6 +23,8 @@ type batch struct {
 	size   int            // total bytes in chunks
 	views  int            // number of records that change the view
 
+	hasPublisher bool // a record needs a segment of version 3
+
 	// The committer sets this field and the next two. Every record below the offset in durable has
 	// been synced.
 	durable int64
@@ -48,7 +50,8 @@ func affectsView(kind, flags byte) bool {
 func (b *batch) add(rec []byte, done store.Completion, token uint64) {
 	b.items = append(b.items, item{done: done, token: token, rec: rec})
 	b.size += len(rec)
-	if affectsView(rec[offKind], rec[offFlags]) {
+	b.hasPublisher = b.hasPublisher || rec[offKind]&kindHasPublisher != 0
+	if affectsView(rec[offKind]&^kindHasPublisher, rec[offFlags]) {
 		b.views++
 	}
 }

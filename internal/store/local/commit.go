@@ -180,7 +180,10 @@ func (s *Store) commitBatch(b *batch) error {
 
 func (s *Store) needsRoll(b *batch) bool {
 	size := s.writer.segment.size.Load()
-	return size > segmentHeader && (size+int64(b.size) > s.opts.SegmentSize || s.isOld())
+	// The new segment makes older releases refuse the log before they misread a record. The old
+	// segment is never empty, because it has the start record of this run.
+	upgrades := b.hasPublisher && s.writer.segment.version < segmentVersion
+	return size > segmentHeader && (size+int64(b.size) > s.opts.SegmentSize || s.isOld() || upgrades)
 }
 
 // finish is the finisher goroutine.

@@ -20,21 +20,25 @@ func FuzzMessage(f *testing.F) {
 	for _, m := range []store.Message{
 		{Topic: "a/b", Payload: []byte("payload"), QoS: 1},
 		{Topic: "t", QoS: 2, Retain: true, Origin: 7, Expires: 9, Forward: []byte{1, 2}, Client: "c", PacketID: 3},
+		{Topic: "t", QoS: 1, Origin: store.OriginOf("c"), Publisher: store.Publisher{Client: "c", User: "u"}, Payload: []byte("p")},
+		{Topic: "t", QoS: 1, Publisher: store.Publisher{Client: "c"}},
 		{},
 	} {
 		form := layOutMessage(&m)
 		rec := make([]byte, form.h.size())
 		form.write(rec, &m, 1)
-		f.Add(form.h.flags, form.h.topicLen, rec[recordHeader:])
+		f.Add(form.h.flags, form.h.hasPublisher, form.h.topicLen, rec[recordHeader:])
 	}
 	// The fixed-size parts are truncated.
-	f.Add(flagOrigin|flagExpires|flagForward|flagClient, uint16(1), []byte{1, 2, 3})
+	f.Add(flagOrigin|flagExpires|flagForward|flagClient, false, uint16(1), []byte{1, 2, 3})
 	// The length of the properties exceeds the body.
-	f.Add(flagForward, uint16(0), []byte{0xFF, 0xFF, 0xFF, 0xFF, 'a'})
+	f.Add(flagForward, false, uint16(0), []byte{0xFF, 0xFF, 0xFF, 0xFF, 'a'})
 	// The lengths of the topic and client ID exceed the body.
-	f.Add(flagClient, uint16(0xFFFF), append([]byte{0xFF, 0xFF, 0, 1}, bytes.Repeat([]byte{0}, 9)...))
-	f.Fuzz(func(t *testing.T, flags byte, topicLen uint16, body []byte) {
-		h := header{kind: kindMessage, flags: flags, topicLen: topicLen, length: uint32(len(body))}
+	f.Add(flagClient, false, uint16(0xFFFF), append([]byte{0xFF, 0xFF, 0, 1}, bytes.Repeat([]byte{0}, 9)...))
+	// The length of the user exceeds the body.
+	f.Add(byte(0), true, uint16(0), []byte{1, 'c', 9, 'u'})
+	f.Fuzz(func(t *testing.T, flags byte, hasPublisher bool, topicLen uint16, body []byte) {
+		h := header{kind: kindMessage, flags: flags, hasPublisher: hasPublisher, topicLen: topicLen, length: uint32(len(body))}
 		var p messageParts
 		var err error
 		storetest.CheckAllocs(t, len(body), 1, func() { p, err = parseMessage(&h, body) })
@@ -45,12 +49,16 @@ func FuzzMessage(f *testing.F) {
 		if p.rec.Topic != topic {
 			t.Errorf("messageTopic returned %q, but parseMessage returned %q", topic, p.rec.Topic)
 		}
+		if got := messageOrigin(&h, body); got != p.rec.Origin {
+			t.Errorf("messageOrigin returned %x, but parseMessage returned %x", got, p.rec.Origin)
+		}
 		m := store.Message{
 			Topic: p.rec.Topic, Payload: p.rec.Payload, QoS: p.rec.QoS, Retain: p.rec.Retain, Origin: p.rec.Origin, Expires: p.rec.Expires,
-			Forward: p.rec.Forward, Client: p.client, PacketID: p.packetID,
+			Forward: p.rec.Forward, Client: p.client, PacketID: p.packetID, Publisher: p.rec.Publisher,
 		}
 		form := layOutMessage(&m)
-		if form.h.flags != flags { // an optional part is present but empty
+		// An optional part is present but empty, or a varint is padded.
+		if form.h.flags != flags || form.h.hasPublisher != hasPublisher || hasPublisher && form.h.length < h.length {
 			return
 		}
 		rec := make([]byte, form.h.size())
@@ -82,7 +90,7 @@ const fuzzSalt = 7
 // segmentOf builds a segment with valid checksums from a script. For each record, the script has
 // the kind (1 byte), the flags (1), the topic length (2), the body length (2) and the body.
 func segmentOf(script []byte) []byte {
-	seg := segment{salt: fuzzSalt, prevBase: -1}
+	seg := segment{salt: fuzzSalt, prevBase: -1, version: segmentVersion}
 	out := seg.appendHeader(nil)
 	for offset := int64(0); len(script) >= 6; offset++ {
 		le := binary.LittleEndian

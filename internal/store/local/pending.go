@@ -131,8 +131,12 @@ func (c *pendingSet) contains(h *header, body []byte, now int64) bool {
 	return false
 }
 
-// messageOrigin returns the store.Record.Origin of a message, without decoding the rest.
+// messageOrigin returns the store.Record.Origin of a message, or 0 if the body is malformed.
 func messageOrigin(h *header, body []byte) uint64 {
+	if h.hasPublisher {
+		p, _ := parseMessage(h, body)
+		return p.rec.Origin
+	}
 	if h.flags&flagOrigin == 0 || len(body) < 8 {
 		return 0
 	}

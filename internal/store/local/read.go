@@ -180,7 +180,7 @@ func (r *reader) readRecent(batches []recentBatch, part index.Range) (next int64
 			if !r.wants(rec.Topic) {
 				continue
 			}
-			size := len(rec.Topic) + len(rec.Payload) + len(rec.Forward)
+			size := len(rec.Topic) + len(rec.Payload) + len(rec.Forward) + rec.Publisher.Size()
 			if !r.fits(size) {
 				return rec.Offset
 			}

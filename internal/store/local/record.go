@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"math/bits"
 	"unsafe"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -29,7 +30,12 @@ import (
 // The body of a message is as follows. The flags indicate which of the parts in brackets are
 // present.
 //
-//	[origin 8][expires 8][forward len 4][client len 2, packet ID 2] topic forward client payload
+//	[origin 8][expires 8][forward len 4][client len 2, packet ID 2] topic forward client
+//	[publisher] payload
+//
+// No flag is left for the publisher, so the bit kindHasPublisher of the kind indicates it. It
+// consists of the client ID and the user, each preceded by its length as a varint. A record with a
+// publisher omits the origin if that is the hash of the client ID.
 //
 // A will message stores the will's number in place of the packet ID (wills.go). Older versions
 // wrote 0 there.
@@ -42,6 +48,8 @@ const (
 	offFlags     = 33
 	offTopicLen  = 34
 	maxFixed     = 8 + 8 + 4 + 4 // total size of the optional fixed-size parts of a body
+
+	kindHasPublisher byte = 0x80 // since segment version 3
 
 	noWatermark = math.MaxUint32 // the lag of a record without a sync watermark
 )
@@ -78,6 +86,8 @@ type header struct {
 	kind     byte
 	flags    byte
 	topicLen uint16
+
+	hasPublisher bool
 }
 
 // size returns the size of the whole record in bytes.
@@ -92,6 +102,9 @@ func (h *header) put(dst []byte, salt uint32) {
 	le.PutUint64(dst[offOffset:], uint64(h.offset))
 	le.PutUint64(dst[offTime:], uint64(h.time))
 	dst[offKind], dst[offFlags] = h.kind, h.flags
+	if h.hasPublisher {
+		dst[offKind] |= kindHasPublisher
+	}
 	le.PutUint16(dst[offTopicLen:], h.topicLen)
 	le.PutUint32(dst, crc32.Update(salt, castagnoli, dst[4:recordHeader]))
 }
@@ -108,7 +121,8 @@ func parseHeader(b []byte, salt uint32) (h header, ok bool) {
 	}
 	h.bodyCRC, h.length, h.lag = le.Uint32(b[4:]), le.Uint32(b[8:]), le.Uint32(b[offLag:])
 	h.offset, h.time = int64(le.Uint64(b[offOffset:])), int64(le.Uint64(b[offTime:]))
-	h.kind, h.flags, h.topicLen = b[offKind], b[offFlags], le.Uint16(b[offTopicLen:])
+	h.kind, h.hasPublisher = b[offKind]&^kindHasPublisher, b[offKind]&kindHasPublisher != 0
+	h.flags, h.topicLen = b[offFlags], le.Uint16(b[offTopicLen:])
 	return h, true
 }
 
@@ -147,7 +161,11 @@ func layOutMessage(m *store.Message) (f messageLayout) {
 	if m.Retain {
 		flags |= flagRetain
 	}
-	if m.Origin != 0 {
+	hasPublisher, impliedOrigin := m.Publisher.Size() > 0, uint64(0)
+	if hasPublisher {
+		impliedOrigin = store.OriginOf(m.Publisher.Client)
+	}
+	if m.Origin != impliedOrigin {
 		flags |= flagOrigin
 		le.PutUint64(f.fixed[f.n:], m.Origin)
 		f.n += 8
@@ -171,12 +189,14 @@ func layOutMessage(m *store.Message) (f messageLayout) {
 			flags |= flagWill
 		}
 	}
-	length := f.n + len(m.Topic) + len(m.Forward) + len(m.Client) + len(m.Payload)
+	length := f.n + len(m.Topic) + len(m.Forward) + len(m.Client) + publisherSize(m.Publisher) + len(m.Payload)
 	kind := kindMessage
 	if m.QoS == 0 {
 		kind = kindRetained
 	}
-	f.h = header{length: uint32(length), lag: noWatermark, kind: kind, flags: flags, topicLen: uint16(len(m.Topic))}
+	f.h = header{
+		length: uint32(length), lag: noWatermark, kind: kind, flags: flags, topicLen: uint16(len(m.Topic)), hasPublisher: hasPublisher,
+	}
 	return f
 }
 
@@ -189,6 +209,11 @@ func (f *messageLayout) write(dst []byte, m *store.Message, salt uint32) store.R
 	n += copy(dst[n:], m.Forward)
 	c := n
 	n += copy(dst[n:], m.Client)
+	var by store.Publisher
+	if f.h.hasPublisher {
+		by.Client, n = putName(dst, n, m.Publisher.Client)
+		by.User, n = putName(dst, n, m.Publisher.User)
+	}
 	p := n
 	n += copy(dst[n:], m.Payload)
 	f.h.bodyCRC = crc32.Update(salt, castagnoli, dst[recordHeader:n])
@@ -196,6 +221,7 @@ func (f *messageLayout) write(dst []byte, m *store.Message, salt uint32) store.R
 	return store.Record{
 		Position: store.Position{Offset: f.h.offset}, Topic: unsafeString(dst[t:w]), Payload: dst[p:n:n],
 		QoS: m.QoS, Retain: m.Retain, Origin: m.Origin, Expires: m.Expires, Forward: dst[w:c:c], Order: store.Order{Time: f.h.time},
+		Publisher: by,
 	}
 }
 
@@ -221,7 +247,7 @@ func parseMessage(h *header, body []byte) (p messageParts, err error) {
 	}
 	p.rec = store.Record{Position: store.Position{Offset: h.offset}, QoS: h.flags & flagQoS, Retain: h.flags&flagRetain != 0}
 	p.rec.Order.Time = h.time
-	var forward, client int
+	var forward, client int64 // their sum can overflow a 32-bit int
 	if h.flags&flagOrigin != 0 {
 		p.rec.Origin = le.Uint64(take(8))
 	}
@@ -229,18 +255,28 @@ func parseMessage(h *header, body []byte) (p messageParts, err error) {
 		p.rec.Expires = int64(le.Uint64(take(8)))
 	}
 	if h.flags&flagForward != 0 {
-		forward = int(le.Uint32(take(4)))
+		forward = int64(le.Uint32(take(4)))
 	}
 	if h.flags&flagClient != 0 {
 		v := take(4)
-		client, p.packetID = int(le.Uint16(v)), le.Uint16(v[2:])
+		client, p.packetID = int64(le.Uint16(v)), le.Uint16(v[2:])
 	}
-	if err != nil || int(h.topicLen)+forward+client > len(b) {
+	if err != nil || int64(h.topicLen)+forward+client > int64(len(b)) {
 		return p, fmt.Errorf("message at offset %d: field lengths exceed the body of %d bytes: %w", h.offset, len(body), store.ErrCorrupt)
 	}
 	p.rec.Topic = unsafeString(take(int(h.topicLen)))
-	p.rec.Forward = take(forward)
-	p.client = unsafeString(take(client))
+	p.rec.Forward = take(int(forward))
+	p.client = unsafeString(take(int(client)))
+	if h.hasPublisher {
+		var ok bool
+		if p.rec.Publisher, b, ok = cutPublisher(b); !ok {
+			return p, fmt.Errorf("message at offset %d: the publisher exceeds the body of %d bytes: %w",
+				h.offset, len(body), store.ErrCorrupt)
+		}
+		if h.flags&flagOrigin == 0 {
+			p.rec.Origin = store.OriginOf(p.rec.Publisher.Client)
+		}
+	}
 	p.rec.Payload = b[:len(b):len(b)]
 	return p, nil
 }
@@ -262,6 +298,35 @@ func messageTopic(h *header, body []byte) string {
 		return ""
 	}
 	return unsafeString(body[n:end])
+}
+
+// publisherSize returns the number of bytes that p takes in a body.
+func publisherSize(p store.Publisher) int {
+	if p.Size() == 0 {
+		return 0
+	}
+	lengthSize := func(name string) int { return (bits.Len(uint(len(name))|1) + 6) / 7 }
+	return lengthSize(p.Client) + lengthSize(p.User) + p.Size()
+}
+
+// putName writes a name and its length at dst[at:]. It returns the copy and the position after it.
+func putName(dst []byte, at int, name string) (copied string, end int) {
+	at += binary.PutUvarint(dst[at:], uint64(len(name)))
+	end = at + copy(dst[at:], name)
+	return unsafeString(dst[at:end]), end
+}
+
+// cutPublisher decodes the publisher at the start of b. The result aliases b.
+func cutPublisher(b []byte) (p store.Publisher, rest []byte, ok bool) {
+	var names [2]string
+	for i := range names {
+		size, n := binary.Uvarint(b)
+		if n <= 0 || size > uint64(len(b)-n) {
+			return p, nil, false
+		}
+		names[i], b = unsafeString(b[n:][:size]), b[n:][size:]
+	}
+	return store.Publisher{Client: names[0], User: names[1]}, b, true
 }
 
 var zeros [16]byte

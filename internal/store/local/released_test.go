@@ -3,6 +3,7 @@ package local_test
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -88,4 +89,67 @@ func TestFormat2Opens(t *testing.T) {
 		}
 		testutil.Must(t, s.Close())
 	}
+}
+
+// A data directory in format 4 has the publishers of its messages. The sample was made by opening
+// the sample of format 2, and appending the messages that this test lists.
+func TestFormat4Opens(t *testing.T) {
+	s := openSample(t, "testdata/format4", t.TempDir())
+	recs, _, _, err := s.Read(store.Position{}, &store.Query{Filters: []string{"#"}, Match: func(string) bool { return true }}, 1<<20)
+	testutil.Must(t, err)
+	retained, _, err := s.FindRetained("#", "", nil, 1000)
+	testutil.Must(t, err)
+	var got []string
+	for _, r := range append(recs[399:], retained...) {
+		got = append(got, fmt.Sprintf("%s=%s %s %t", r.Topic, r.Payload, r.Publisher, r.Origin == store.OriginOf(r.Publisher.Client)))
+	}
+	want := []string{
+		"fleet/9/telemetry=399 { } false", "by/ann=1 {pump-7 ann} true", "by/anonymous=2 {pump-8 } true", "by/operator=3 { } false",
+		"by/ann=1 {pump-7 ann} true", "by/qos0=4 {pump-9 bob} true",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// Older releases would deliver the publisher as part of the payload, but they refuse a log that has
+// a segment of version 3. Until the first message with a publisher, they can still open the log.
+func TestFirstPublisherStartsSegmentOfNewVersion(t *testing.T) {
+	dir := t.TempDir()
+	s := openSample(t, "testdata/format2", dir)
+	appendAndListVersions := func(by store.Publisher) (versions []byte) {
+		done := make(appendResult, 1)
+		s.Append(&store.Message{Topic: "t", QoS: 1, Publisher: by}, done, 0)
+		testutil.Must(t, <-done)
+		segments, err := filepath.Glob(filepath.Join(dir, local.LogDir, "*.log"))
+		testutil.Must(t, err)
+		for _, path := range segments {
+			b, err := os.ReadFile(path)
+			testutil.Must(t, err)
+			versions = append(versions, b[len("RMQTTLOG")])
+		}
+		return versions
+	}
+	before := appendAndListVersions(store.Publisher{})
+	appendAndListVersions(store.Publisher{Client: "c"})
+	if after := appendAndListVersions(store.Publisher{Client: "c"}); fmt.Sprint(before, after) != "[2] [2 3]" {
+		t.Errorf("the segments have the versions %v before the first publisher, and %v afterward", before, after)
+	}
+}
+
+type appendResult chan error
+
+func (r appendResult) Appended(_ uint64, _ store.Position, err error) { r <- err }
+
+// openSample opens a copy of a sample in dir.
+func openSample(t *testing.T, sample, dir string) *local.Store {
+	t.Helper()
+	testutil.Must(t, os.CopyFS(dir, os.DirFS(sample)))
+	s, err := local.Open(local.Options{
+		Dir: dir, RetentionTime: -1, DiskReserve: -1, Clock: func() time.Time { return time.UnixMilli(1_700_000_020_000) },
+	})
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, s.Close()) })
+	s.Start(store.Events{})
+	return s
 }

@@ -154,6 +154,9 @@ func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes
 	})
 }
 
+// AddPublishers implements store.Retained. The records have their publishers already.
+func (s *Store) AddPublishers([]store.Record) error { return nil }
+
 // storedRecord decodes and verifies a record that is stored in the view. The result does not alias
 // value.
 func (s *Store) storedRecord(value []byte) (rec store.Record, err error) {

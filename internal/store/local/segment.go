@@ -32,8 +32,10 @@ import (
 const (
 	segmentHeader  = 64
 	segmentMagic   = "RMQTTLOG"
-	segmentVersion = 2 // also the version of the record and view formats
+	segmentVersion = 3 // also the version of the record and view formats; 3 adds the publisher
 	segmentSuffix  = ".log"
+
+	oldestSegmentVersion = 2
 )
 
 // writeCategory labels the log's writes for file systems that keep statistics by category.
@@ -47,6 +49,7 @@ type segment struct {
 	prevEnd  int64 // offset after the last record of the previous segment
 	created  int64 // Unix milliseconds
 	salt     uint32
+	version  uint32
 	// size is the number of bytes in the header and the records. For a segment that was completed
 	// in an earlier run, it is the size of the file.
 	size atomic.Int64
@@ -69,7 +72,7 @@ func (s *segment) appendHeader(b []byte) []byte {
 	n := len(b)
 	le := binary.LittleEndian
 	b = append(b, segmentMagic...)
-	b = le.AppendUint32(b, segmentVersion)
+	b = le.AppendUint32(b, s.version)
 	b = le.AppendUint32(b, s.salt)
 	b = le.AppendUint64(b, uint64(s.base))
 	b = le.AppendUint64(b, uint64(s.prevBase))
@@ -90,8 +93,9 @@ func (s *segment) parseHeader(b []byte) error {
 	if string(b[:8]) != segmentMagic {
 		return errSegmentHeader
 	}
-	if v := le.Uint32(b[8:]); v != segmentVersion {
-		return fmt.Errorf("unsupported format version %d (this program reads version %d); use the release that wrote it", v, segmentVersion)
+	if s.version = le.Uint32(b[8:]); s.version < oldestSegmentVersion || s.version > segmentVersion {
+		return fmt.Errorf("unsupported format version %d (this program reads versions %d to %d); use the release that wrote it",
+			s.version, oldestSegmentVersion, segmentVersion)
 	}
 	s.salt, s.base = le.Uint32(b[12:]), int64(le.Uint64(b[16:]))
 	s.prevBase, s.prevEnd, s.created = int64(le.Uint64(b[24:])), int64(le.Uint64(b[32:])), int64(le.Uint64(b[40:]))

@@ -135,7 +135,7 @@ func (s *Store) roll(offset int64) error {
 func (s *Store) beginSegment(base, prevEnd int64) error {
 	seg := &segment{
 		path: s.opts.FS.PathJoin(s.logDir, segmentName(base)),
-		base: base, prevBase: -1, prevEnd: prevEnd, created: s.now(), salt: s.salt,
+		base: base, prevBase: -1, prevEnd: prevEnd, created: s.now(), salt: s.salt, version: segmentVersion,
 	}
 	if s.writer.segment != nil {
 		seg.prevBase = s.writer.segment.base

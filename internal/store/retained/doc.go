@@ -30,4 +30,6 @@
 //	topic     length, bytes
 //	forward   length, bytes
 //	payload   the remaining bytes
+//
+// The publisher of the message is stored beside the record (publisher.go).
 package retained

@@ -17,6 +17,7 @@ import (
 //	"p" queue offset        the topic whose retained message is at this position
 //	"c" first-level topic   the number of retained messages under it
 //	"q" queue               the read progress in a queue of the log
+//	"u" topic               the publisher of a topic's retained message (publisher.go)
 const (
 	keyRetained      = 'r'
 	keyTombstone     = 't'
@@ -24,6 +25,7 @@ const (
 	keyPosition      = 'p'
 	keyCount         = 'c'
 	keyQueue         = 'q'
+	keyPublisher     = 'u'
 )
 
 // head is the metadata that the view keeps with an entry's record.

@@ -49,6 +49,10 @@ func (v *View) Get(at store.Position) (rec store.Record, found bool, err error) 
 		return rec, false, err
 	}
 	var e entry
-	err = e.decode(value)
+	if err := e.decode(value); err != nil {
+		return rec, false, err
+	}
+	annotation, err := annotationOf(snap, &e.rec.Record)
+	e.rec.Publisher = parseAnnotation(annotation)
 	return e.rec.Record, err == nil, err
 }

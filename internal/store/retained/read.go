@@ -3,6 +3,7 @@ package retained
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -145,7 +146,7 @@ func (t *txn) replace(prev, e *entry, value []byte) error {
 	if prev.rec.Position == e.rec.Position {
 		return nil
 	}
-	if err := t.Delete(positionKey(prev.rec.Position)); err != nil {
+	if err := errors.Join(t.Delete(positionKey(prev.rec.Position)), t.Delete(publisherKey(name))); err != nil {
 		return err
 	}
 	return t.Set(positionKey(e.rec.Position), []byte(name))
@@ -160,7 +161,7 @@ func (t *txn) drop(e *entry) error {
 	if e.kind() == keyTombstone {
 		return t.Delete(tombstoneTimeKey(e.stored, name))
 	}
-	if err := t.Delete(positionKey(e.rec.Position)); err != nil {
+	if err := errors.Join(t.Delete(positionKey(e.rec.Position)), t.Delete(publisherKey(name))); err != nil {
 		return err
 	}
 	return t.tally(name, -1, -int64(len(e.value())))
@@ -203,7 +204,7 @@ func (t *txn) read(en *view.Entry) error {
 		return nil
 	case same:
 		e.raw, e.before = prev.raw, prev.before // only the record's offset and store time are new
-		return t.put(prev, e)
+		return errors.Join(t.put(prev, e), t.putPublisher(prev, en.Annotation))
 	}
 	if prev != nil {
 		e.before = prev.nextBefore(&e.rec)
@@ -211,9 +212,10 @@ func (t *txn) read(en *view.Entry) error {
 	if t.qu.caughtUp && v.isLate(e.rec.Position) {
 		v.stats.Late.Add(1)
 		rec := e.rec.Record
+		rec.Publisher = parseAnnotation(en.Annotation)
 		v.opts.Late(&rec)
 	}
-	return t.put(prev, e)
+	return errors.Join(t.put(prev, e), t.putPublisher(e, en.Annotation))
 }
 
 // purgeTombstones removes this queue's tombstones that were stored before the given time, in Unix

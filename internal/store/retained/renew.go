@@ -16,9 +16,9 @@ type RenewOptions struct {
 }
 
 // Renew returns a batch of records that the caller must append to the log again, omitting expired
-// messages. The after argument is "" on the first call, and the returned next value on later calls.
-// next is "" at the end.
-func (v *View) Renew(after string, opts *RenewOptions) (recs [][]byte, next string, err error) {
+// messages. It sets only their Data and Annotation. The after argument is "" on the first call, and
+// the returned next value on later calls. next is "" at the end.
+func (v *View) Renew(after string, opts *RenewOptions) (recs []view.Entry, next string, err error) {
 	done, err := v.keeper.Use()
 	if err != nil {
 		return nil, "", err
@@ -44,7 +44,11 @@ func (v *View) Renew(after string, opts *RenewOptions) (recs [][]byte, next stri
 	for _, e := range batch {
 		rec := slices.Clone(e.raw)
 		rec[atFlags] |= flagRewritten
-		recs = append(recs, rec)
+		annotation, err := annotationOf(v.db, &e.rec.Record)
+		if err != nil {
+			return nil, "", err
+		}
+		recs = append(recs, view.Entry{Data: rec, Annotation: annotation})
 	}
 	v.stats.Renewed.Add(int64(len(recs)))
 	switch {

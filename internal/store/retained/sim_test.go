@@ -236,7 +236,7 @@ func (s *sim) renew(n *simNode, before time.Time) {
 		recs, next, err := n.v.Renew(after, opts)
 		s.check(err)
 		for _, rec := range recs {
-			n.net = append(n.net, simPacket{rec, s.now})
+			n.net = append(n.net, simPacket{rec.Data, s.now})
 		}
 		if after = next; next == "" {
 			return

@@ -233,7 +233,9 @@ func (w *world) renew(v *View, chosen bool, dropped int64) [][]byte {
 	for after := ""; ; {
 		recs, next, err := v.Renew(after, &d)
 		check(w.t, err)
-		all = append(all, recs...)
+		for _, rec := range recs {
+			all = append(all, rec.Data)
+		}
 		if after = next; next == "" {
 			return all
 		}

@@ -23,6 +23,8 @@ func diffMessage(rec *store.Record, m *store.Message) string {
 		return fmt.Sprintf("QoS %d, retain %v, want %d, %v", rec.QoS, rec.Retain, m.QoS, m.Retain)
 	case rec.Origin != m.Origin || rec.Expires != m.Expires:
 		return fmt.Sprintf("origin %x, expires %d, want %x, %d", rec.Origin, rec.Expires, m.Origin, m.Expires)
+	case rec.Publisher != m.Publisher:
+		return fmt.Sprintf("publisher %.40q, want %.40q", rec.Publisher, m.Publisher)
 	case !bytes.Equal(rec.Forward, m.Forward):
 		return fmt.Sprintf("properties %x, want %x", rec.Forward, m.Forward)
 	}
@@ -75,8 +77,11 @@ func (f *fixture) variedMessages() []store.Message {
 		{Topic: strings.Repeat("t", longest), QoS: 1},
 		{
 			Topic: "q", QoS: 2, Client: "a client", PacketID: 65535, Payload: []byte("with a packet ID"),
-			Forward: []byte{0x01, 0x00}, Origin: 7, Expires: 9, Retain: retain,
+			Forward: []byte{0x01, 0x00}, Origin: 7, Expires: 9, Retain: retain, Publisher: store.NewPublisher("a client", "ann"),
 		},
+		{Topic: "anonymous", QoS: 1, Origin: store.OriginOf("c"), Publisher: store.NewPublisher("c", ""), Payload: []byte{1}},
+		{Topic: "no origin", QoS: 1, Publisher: store.NewPublisher("\x02mqttUser\x01root", "ü\x01")},
+		{Topic: "long names", QoS: 1, Publisher: store.NewPublisher(strings.Repeat("c", 65535), strings.Repeat("\x01", 65535))},
 	}
 }
 
@@ -236,6 +241,7 @@ func testParallel(f *fixture) {
 
 func testQoS0(f *fixture) {
 	m := store.Message{Topic: "t", Payload: []byte("now"), Retain: !f.backend.NoRetained, Origin: 3, Forward: []byte{1, 1}}
+	m.Publisher = store.NewPublisher("c", "ann")
 	f.append(store.Message{Topic: "t", QoS: 1})
 	f.sink.records(f.T, 1)
 	at := f.append(m)

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -78,4 +79,14 @@ func (p *prefixed) Get(at store.Position) (store.Record, error) {
 func (p *prefixed) FindRetained(filter, after string, at []store.Position, maxBytes int) ([]store.Record, string, error) {
 	recs, next, err := p.Store.FindRetained(p.level+filter, after, at, maxBytes)
 	return p.strip(recs), next, err
+}
+
+func (p *prefixed) AddPublishers(recs []store.Record) error {
+	inner := slices.Clone(recs)
+	for i := range inner {
+		inner[i].Topic = p.level + inner[i].Topic
+	}
+	err := p.Store.AddPublishers(inner)
+	copy(recs, p.strip(inner))
+	return err
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -48,15 +49,20 @@ func testRetained(f *fixture) {
 	if f.store.MayHaveRetained() {
 		f.Error("MayHaveRetained is true in an empty store")
 	}
+	by := store.NewPublisher("c", "ann")
 	message := func(name, payload string) store.Message {
-		return store.Message{Topic: name, Payload: []byte(payload), QoS: 1, Retain: true, Origin: 7, Forward: []byte{1, 1}}
+		return store.Message{Topic: name, Payload: []byte(payload), QoS: 1, Retain: true, Origin: 7, Forward: []byte{1, 1}, Publisher: by}
 	}
 	at := f.append(message("a/b", "1"))
 	f.append(message("a", "2"))
 	f.append(store.Message{Topic: "a/b", Payload: []byte("not retained"), QoS: 1})
 	f.expectRetained("two", "a/b=1", "a=2")
 	want := store.Record{Position: at, Topic: "a/b", Payload: []byte("1"), QoS: 1, Retain: true, Origin: 7, Forward: []byte{1, 1}}
+	want.Publisher = by
 	found := f.retained("a/b")
+	if err := f.store.AddPublishers(found); err != nil {
+		f.Fatal(err)
+	}
 	for i := range found {
 		if found[i].Order.Time == 0 {
 			f.Error("the retained message has no time")
@@ -88,6 +94,37 @@ func testRetained(f *fixture) {
 	f.expectRetained("before the expiry", "a/b=3", "short=x")
 	f.clock.Advance(2 * time.Second)
 	f.expectRetained("after the expiry", "a/b=3")
+}
+
+// testRetainedPublishers checks that each of many retained messages keeps its own publisher, even
+// if the names are too long to be written together.
+func testRetainedPublishers(f *fixture) {
+	if f.backend.NoRetained {
+		return
+	}
+	const n = 300
+	publisherOf := func(name string) store.Publisher {
+		if strings.HasSuffix(name, "0") {
+			return store.Publisher{}
+		}
+		return store.NewPublisher(name+strings.Repeat("c", 1000), name+strings.Repeat("u", 2000))
+	}
+	answers := &recorder{}
+	for i := range n {
+		name := fmt.Sprint("t/", i)
+		f.store.Append(&store.Message{Topic: name, Payload: []byte("x"), QoS: 1, Retain: true, Publisher: publisherOf(name)}, answers, 0)
+	}
+	answers.wait(f.T, n)
+	f.reopen()
+	found := f.retained("#")
+	if err := f.store.AddPublishers(found); err != nil || len(found) != n {
+		f.Fatalf("%d retained messages, %v", len(found), err)
+	}
+	for i := range found {
+		if rec := &found[i]; rec.Publisher != publisherOf(rec.Topic) {
+			f.Fatalf("%s has the publisher %.20q", rec.Topic, rec.Publisher)
+		}
+	}
 }
 
 // testRetainedFilters compares FindRetained with a brute-force match against all topics.

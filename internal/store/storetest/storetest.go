@@ -113,6 +113,7 @@ func Run(t *testing.T, makeBackend func(t *testing.T, clock *Clock) Backend) {
 		{"a node acquires and releases the units of a group", testShares},
 		{"the last retained message of a topic wins", testRetained},
 		{"retained messages are found by every matching filter", testRetainedFilters},
+		{"retained messages keep their publishers", testRetainedPublishers},
 		{"a retained QoS 0 message is visible to later subscribers", testRetainedQoS0},
 		{"wills become due, are published and are replaced", testWills},
 		{"a will is published once, regardless of its session", testDetachedWills},

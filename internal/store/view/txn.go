@@ -29,6 +29,9 @@ type Entry struct {
 	Offset int64
 	Time   int64 // when it was stored, in Unix milliseconds
 	Data   []byte
+	// Annotation is optional data about the record, which version f08bad05 neither reads nor
+	// writes.
+	Annotation []byte
 }
 
 // RefreshCutoff specifies which records of a queue must be rewritten because the log is about to

@@ -10,8 +10,6 @@ type Delayed struct {
 	Content
 	QoS      byte      `json:"qos"`
 	Retain   bool      `json:"retain,omitempty"`
-	Client   string    `json:"client,omitempty"` // the publisher; empty for an operator
-	User     string    `json:"user,omitempty"`
 	Received time.Time `json:"received,omitzero"`
 	Due      time.Time `json:"due"`
 	// Sequence orders the messages that have the same due time, and must differ between them.
@@ -19,11 +17,8 @@ type Delayed struct {
 }
 
 func (d *Delayed) validate() error {
-	switch {
-	case d.QoS > 2 || d.Due.IsZero():
+	if d.QoS > 2 || d.Due.IsZero() {
 		return errors.New("a delayed message needs a due time and a QoS from 0 to 2")
-	case !ValidString(d.Client) || !ValidString(d.User):
-		return errors.New("a delayed message has an invalid client ID or user name")
 	}
 	return d.Validate()
 }

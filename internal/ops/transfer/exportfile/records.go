@@ -52,7 +52,7 @@ type Message struct {
 	Content
 }
 
-// Content holds the topic, payload and MQTT 5 properties of a message.
+// Content holds the topic, payload, MQTT 5 properties and publisher of a message.
 type Content struct {
 	Topic           string      `json:"topic"`
 	Payload         []byte      `json:"payload,omitempty"`
@@ -62,6 +62,8 @@ type Content struct {
 	ResponseTopic   *string     `json:"responseTopic,omitempty"`
 	CorrelationData []byte      `json:"correlationData,omitzero"` // empty differs from absent
 	UserProperties  [][2]string `json:"userProperties,omitempty"`
+	Client          string      `json:"client,omitempty"`
+	User            string      `json:"user,omitempty"`
 }
 
 // Group begins the backlog of a shared subscription. It precedes the sessions of its members.
@@ -146,6 +148,17 @@ func NewContent(name string, payload, forward []byte, expires time.Time) (Conten
 	return c, nil
 }
 
+// SetPublisher sets the client ID and the user. It omits a name that a file cannot hold, so that
+// the message itself is not lost.
+func (c *Content) SetPublisher(client, user string) {
+	if ValidString(client) {
+		c.Client = client
+	}
+	if ValidString(user) {
+		c.User = user
+	}
+}
+
 // Stored converts c to a message for the store. It leaves Expires unset, because that depends on
 // the store's clock.
 func (c *Content) Stored() *store.Message {
@@ -162,5 +175,5 @@ func (c *Content) Stored() *store.Message {
 	for _, u := range c.UserProperties {
 		p.User = append(p.User, mqtt.UserProperty{Key: []byte(u[0]), Value: []byte(u[1])})
 	}
-	return &store.Message{Topic: c.Topic, Payload: c.Payload, Forward: p.Append(nil)}
+	return &store.Message{Topic: c.Topic, Payload: c.Payload, Forward: p.Append(nil), Publisher: store.NewPublisher(c.Client, c.User)}
 }

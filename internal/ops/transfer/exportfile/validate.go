@@ -126,6 +126,9 @@ func (c *Content) Validate() error {
 	if !topic.ValidName(c.Topic) || !utf8.ValidString(c.Topic) {
 		return fmt.Errorf("invalid topic %.80q", c.Topic)
 	}
+	if !ValidString(c.Client) || !ValidString(c.User) {
+		return fmt.Errorf("a message to %.80q has an invalid client ID or user name", c.Topic)
+	}
 	// Longer values cannot be encoded, so the decoder would not notice them.
 	ok := len(c.CorrelationData) <= math.MaxUint16 && (c.PayloadFormat == nil || *c.PayloadFormat <= 1)
 	for _, s := range []*string{c.ContentType, c.ResponseTopic} {

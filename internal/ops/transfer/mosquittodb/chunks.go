@@ -55,6 +55,7 @@ type message struct {
 	id         storeID
 	expires    time.Time
 	source     string // the publisher's client ID
+	user       string // the publisher's user name
 	topic      string
 	qos        byte
 	retain     bool
@@ -145,7 +146,8 @@ func (d *decoder) message() (m message) {
 	if d.version < structVersion {
 		m.source = d.text(d.length())
 		if d.version == 4 {
-			d.bytes(d.length() + 2) // the publisher's user name and port
+			m.user = d.text(d.length())
+			d.bytes(2) // the publisher's port
 		}
 		d.bytes(4) // two packet IDs
 		m.topic, m.qos, m.retain = d.text(d.length()), d.byte(), d.byte() != 0
@@ -158,8 +160,7 @@ func (d *decoder) message() (m message) {
 	sourceSize, userSize, topicSize := d.length(), d.length(), d.length()
 	d.bytes(2) // the publisher's port
 	m.qos, m.retain = d.byte(), d.byte() != 0
-	m.source = d.text(sourceSize)
-	d.bytes(userSize)
+	m.source, m.user = d.text(sourceSize), d.text(userSize)
 	m.topic, m.payload = d.text(topicSize), d.bytes(payloadSize)
 	if len(d.b) > 0 { // MQTT's variable byte integer is a Uvarint
 		size, n := binary.Uvarint(d.b)

@@ -250,5 +250,6 @@ func (c *converter) load(id storeID) (m message, content exportfile.Content, err
 	if content, err = exportfile.NewContent(m.topic, m.payload, m.properties, m.expires); err != nil || content.Validate() != nil {
 		return m, content, errUnusable
 	}
+	content.SetPublisher(m.source, m.user)
 	return m, content, nil
 }

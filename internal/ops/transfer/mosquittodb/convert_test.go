@@ -82,6 +82,15 @@ func TestReleases(t *testing.T) {
 	}
 }
 
+func TestPublishers(t *testing.T) {
+	db := sample(t, "2.0.11")
+	var out bytes.Buffer
+	testutil.Must(t, Convert(&out, io.NewSectionReader(bytes.NewReader(db), 0, int64(len(db))), Options{}))
+	if want := `"payload":"aWRsZQ==","client":"app"`; !strings.Contains(out.String(), want) {
+		t.Errorf("the export lacks %s:\n%s", want, &out)
+	}
+}
+
 func TestTruncation(t *testing.T) {
 	for _, release := range releases {
 		db := sample(t, release)

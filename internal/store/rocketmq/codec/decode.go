@@ -103,7 +103,7 @@ func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 	s := Decoded{Key: f.key, FromNode: len(f.node) > 0, retry: isRetry(f.dispatch), StoredAt: m.StoreTimestamp}
 	s.Record = store.Record{
 		Topic: name, Payload: body, QoS: f.qosLevel(), Retain: string(f.retain) == "1",
-		Origin: f.origin(), Expires: f.expiry(m), Forward: d.appendForward(&f, m.Properties),
+		Origin: f.origin(), Expires: f.expiry(m), Forward: d.appendForward(&f, m.Properties), Publisher: d.readPublisher(&f),
 	}
 	if f.after != nil {
 		s.After, s.Resent = ParseResentAfter(f.after)
@@ -128,6 +128,7 @@ type fields struct {
 	from, expires, interval, retain, after               []byte
 	format, content, content64, response, response64     []byte
 	correlation, correlation64, user                     []byte
+	client, client64, userName, userName64               []byte
 }
 
 // readAll fills f from encoded properties. If a name appears twice, the last value wins, as in
@@ -135,6 +136,8 @@ type fields struct {
 func (f *fields) readAll(props []byte) {
 	for name, value, rest, ok := message.Next(props); ok; name, value, rest, ok = message.Next(rest) {
 		if to := f.field(name); to != nil {
+			*to = value
+		} else if to = f.fieldOfPublisher(name); to != nil {
 			*to = value
 		}
 	}

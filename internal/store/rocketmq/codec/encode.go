@@ -50,6 +50,8 @@ import (
 //	mqttNode     random ID of the run that wrote the message; marks the message as written by
 //	             a node, which means that its UNIQ_KEY is unique
 //	mqttFrom     store.Message.Origin in hex; absent if 0
+//	clientId     the publisher's client ID; absent if there is none
+//	mqttUser     the publisher's authenticated user name; absent if there is none
 //	mqttExpires  expiry time in Unix milliseconds; absent if the message never expires
 //	mqttRetain   1; absent if RETAIN is not set
 //	mqttAfter    set on a resend whose earlier attempt had an unknown outcome; a broker offset
@@ -154,14 +156,17 @@ func (e *Encoder) Encode(m *store.Message, node string, key []byte) (Encoded, er
 	e.putFixed(m)
 	putPlain(e, PropUniqKey, key)
 	putPlain(e, propNode, node)
-	e.putTopic(m.Topic)
+	e.putString(PropTopic, PropTopic+inBase64, m.Topic)
 	e.putNumbers(m)
 	e.putMQTT5()
+	size := len(e.props)
+	e.putPublisher(m.Publisher)
+	size = max(size, len(e.props)-publisherRoom)
 	switch {
 	case e.err != nil:
 		return Encoded{}, fmt.Errorf("publish to %.200q: %w", m.Topic, e.err)
-	case len(e.props) > MaxProperties:
-		return Encoded{}, tooLarge(m, len(e.props))
+	case size > MaxProperties:
+		return Encoded{}, tooLarge(m, size)
 	}
 	body := m.Payload
 	if len(body) == 0 {
@@ -256,15 +261,6 @@ func putChecked[V string | []byte](e *Encoder, name string, value V) {
 	if e.err == nil {
 		e.props, e.err = message.AppendProperty(e.props, name, value)
 	}
-}
-
-// putTopic appends the MQTT topic, which may be any string.
-func (e *Encoder) putTopic(name string) {
-	if name == "" || strings.IndexByte(name, 1) >= 0 || strings.IndexByte(name, 2) >= 0 || !utf8.ValidString(name) {
-		e.putBase64(PropTopic+inBase64, []byte(name))
-		return
-	}
-	putPlain(e, PropTopic, name)
 }
 
 // putText appends a property with an arbitrary value. If possible, it stores the value verbatim.

@@ -49,7 +49,7 @@ func isPrintable(b []byte) bool { return utf8.Valid(b) && bytes.IndexFunc(b, uni
 func isSystemProperty(name []byte) bool {
 	switch string(name) {
 	// See org.apache.rocketmq.mqtt.common.model.Constants.
-	case propRetries, "clientId", "cleanSessionFlag", "namespace":
+	case propRetries, propClientID, "cleanSessionFlag", "namespace":
 		return true
 	}
 	return isRocketMQProperty(name)

@@ -320,9 +320,11 @@ func (r *Reader) handleMessages(res *remoting.PullResult) error {
 			return nil
 		}
 		next = queuelog.CheckpointAfter(m)
+		first := len(entries)
 		valid := m.CheckCRC() == nil && eachRecord(m.Body, func(record []byte) {
 			entries = append(entries, view.Entry{Offset: m.QueueOffset, Time: m.StoreTimestamp, Data: record})
 		})
+		annotate(entries[first:], m.Properties)
 		if !valid {
 			// The view counts an entry without data as unreadable.
 			entries = append(entries, view.Entry{Offset: m.QueueOffset, Time: m.StoreTimestamp})

@@ -47,6 +47,8 @@ type Record struct {
 	Deadline time.Duration // when to stop retrying, on the clock of Options.Elapsed
 	// if not nil, called once with the result, on any goroutine; must not block
 	Done func(error)
+	// Annotation becomes view.Entry.Annotation. It must be smaller than maxAnnotations.
+	Annotation []byte
 }
 
 func (r *Record) finish(err error) {
@@ -81,9 +83,15 @@ func (w *Writer) takeBatchLocked() []Record {
 	if w.inFlight || len(w.waiting) == 0 {
 		return nil
 	}
-	n, size := 0, 0
-	for ; n < len(w.waiting) && (n == 0 || size+len(w.waiting[n].Data) <= w.bodyLimit); n++ {
-		size += len(w.waiting[n].Data) + binary.MaxVarintLen32
+	n, size, annotations := 0, 0, 0
+	for ; n < len(w.waiting); n++ {
+		r := &w.waiting[n]
+		annotations += len(r.Annotation)
+		isAnnotationsFull := annotations > 0 && annotations+n*binary.MaxVarintLen16 > maxAnnotations
+		if n > 0 && (size+len(r.Data) > w.bodyLimit || isAnnotationsFull) {
+			break
+		}
+		size += len(r.Data) + binary.MaxVarintLen32
 	}
 	batch := slices.Clone(w.waiting[:n])
 	clear(w.waiting[:n])
@@ -129,6 +137,9 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 	props, err := message.AppendProperty(nil, codec.PropUniqKey, w.log.opts.IDs.AppendNext(nil))
 	if err == nil {
 		props, err = message.AppendProperty(props, "TAGS", tag)
+	}
+	if err == nil {
+		props, err = appendAnnotations(props, batch)
 	}
 	if err != nil {
 		w.handleFailure(batch, wait, err)

@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
 // Messages manages the RocketMQ topic that stores the retained messages of all nodes, and this
@@ -207,12 +208,12 @@ func (l *Messages) RenewRetained() {
 
 // rewrite writes records again, and returns when each has been written or has failed. Failures are
 // retried by a later renewal.
-func (l *Messages) rewrite(recs [][]byte) {
+func (l *Messages) rewrite(recs []view.Entry) {
 	var written sync.WaitGroup
 	for _, rec := range recs {
 		written.Add(1)
-		q := l.queues[l.view.QueueOf(retained.TopicOf(rec))]
-		q.Writer.Append(nodelog.Record{Data: rec, Deadline: l.producer.Deadline(), Done: func(err error) {
+		q := l.queues[l.view.QueueOf(retained.TopicOf(rec.Data))]
+		q.Writer.Append(nodelog.Record{Data: rec.Data, Annotation: rec.Annotation, Deadline: l.producer.Deadline(), Done: func(err error) {
 			if err != nil {
 				l.registry.RenewLater()
 			}
@@ -234,6 +235,14 @@ func (l *Messages) FindRetained(filter, after string, _ []store.Position, maxByt
 		l.wait(filter)
 	}
 	return l.view.Find(filter, after, maxBytes)
+}
+
+// AddPublishers implements store.Retained.
+func (l *Messages) AddPublishers(recs []store.Record) error {
+	if l == nil {
+		return nil
+	}
+	return l.view.AddPublishers(recs)
 }
 
 // wait blocks until the view has caught up with the current end of every queue that may hold topics

@@ -48,6 +48,8 @@ type pendingRecord struct {
 	rec  []byte
 	size int64       // bytes acquired from Messages.budget
 	gen  *generation // registration in queue.pending
+
+	annotation []byte
 }
 
 // Admit prepares to retain m, and returns the Recorder that will write its record. It may block on
@@ -64,6 +66,8 @@ func (l *Messages) Admit(m *store.Message, firstAttempt int64) (produce.Recorder
 		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w",
 			m.Topic, r.size, limit, store.ErrTooLarge)
 	}
+	r.annotation = retained.Annotation(m.Publisher)
+	r.size += int64(len(r.annotation))
 	if err := l.budget.Acquire(r.size); err != nil {
 		return nil, err
 	}
@@ -102,7 +106,7 @@ func (r *pendingRecord) Write(at store.Position, err error, maybeStored bool, do
 // record appends the record for a message that is stored at the given position.
 func (r *pendingRecord) record(at store.Position, due time.Duration, done func(error)) {
 	retained.SetPosition(r.rec, at)
-	r.q.Writer.Append(nodelog.Record{Data: r.rec, Deadline: due, Done: func(err error) {
+	r.q.Writer.Append(nodelog.Record{Data: r.rec, Annotation: r.annotation, Deadline: due, Done: func(err error) {
 		if err != nil && !errors.Is(err, store.ErrTooLarge) {
 			err = fmt.Errorf("%w: failed to record the message as retained: %w", store.ErrUnavailable, err)
 		}

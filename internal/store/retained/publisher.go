@@ -1,0 +1,73 @@
+package retained
+
+import (
+	"bytes"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// Version f08bad05 would deliver any additional bytes of a record as part of the payload. The
+// publisher is therefore kept where that version does not look: in the record's annotation in the
+// log (view.Entry.Annotation), and under its own key in the view.
+//
+// After a rollback, that version replaces entries without updating their publishers. The value in
+// the view thus begins with the position of the message to which it belongs.
+
+// Annotation returns the annotation for a record whose message p published. It is nil if the
+// publisher is unknown.
+func Annotation(p store.Publisher) []byte {
+	if p == (store.Publisher{}) {
+		return nil
+	}
+	return view.AppendString(view.AppendString(make([]byte, 0, p.Size()+4), p.Client), p.User)
+}
+
+// parseAnnotation returns the zero value for a malformed annotation. It ignores trailing bytes, so
+// that later versions can add fields.
+func parseAnnotation(b []byte) store.Publisher {
+	d := view.Decoder{B: b}
+	if p := store.NewPublisher(d.String(), d.String()); d.Err == nil {
+		return p
+	}
+	return store.Publisher{}
+}
+
+func publisherKey(topic string) []byte { return append([]byte{keyPublisher}, topic...) }
+
+// putPublisher stores the publisher of e, which has just become its topic's entry.
+func (t *txn) putPublisher(e *entry, annotation []byte) error {
+	if len(annotation) == 0 || e.kind() == keyTombstone {
+		return nil
+	}
+	return t.Set(publisherKey(e.rec.Topic), append(positionKey(e.rec.Position), annotation...))
+}
+
+// annotationOf returns the annotation of a retained message, or nil if it has none.
+func annotationOf(r pebble.Reader, rec *store.Record) ([]byte, error) {
+	value, err := kv.Get(r, publisherKey(rec.Topic))
+	if annotation, ok := bytes.CutPrefix(value, positionKey(rec.Position)); ok {
+		return annotation, err
+	}
+	return nil, err
+}
+
+// AddPublishers implements store.Retained.
+func (v *View) AddPublishers(recs []store.Record) error {
+	done, err := v.keeper.Use()
+	if err != nil {
+		return err
+	}
+	defer done()
+	for i := range recs {
+		annotation, err := annotationOf(v.db, &recs[i])
+		if err != nil {
+			return err
+		}
+		recs[i].Publisher = parseAnnotation(annotation)
+	}
+	return nil
+}
