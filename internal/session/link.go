@@ -40,10 +40,13 @@ type link struct {
 
 	// mu guards the fields below, and the fields of the other parts unless their comments say
 	// otherwise.
-	mu      sync.Mutex
-	ending  Ending
-	expiry  uint32 // Session Expiry Interval in seconds
-	scratch []byte // buffer for encoding packets
+	mu     sync.Mutex
+	ending Ending
+	expiry uint32 // Session Expiry Interval in seconds
+	// The session has ended, but its pending acknowledgments are still sent. See lastacks.go.
+	sendsLastAcks bool
+	otherAcks     uint16 // SUBACK, UNSUBACK and PUBCOMP packets that wait for the store
+	scratch       []byte // buffer for encoding packets
 }
 
 // linkOwner is implemented by Client. It lets one part of a Client notify the other parts without
@@ -83,6 +86,7 @@ func (l *link) end(code mqtt.ReasonCode, reason string) {
 
 func (l *link) endLocked(code mqtt.ReasonCode, reason string) {
 	if l.hasEnded() {
+		l.stopLastAcksLocked()
 		return
 	}
 	if code == mqtt.SessionTakenOver {

@@ -145,8 +145,10 @@ func (c *Client) disconnect(h mqtt.Header, body []byte) error {
 	if !c.hasEnded() {
 		c.ending = Ending{ByClient, d.Code, d.Reason}
 	}
-	c.stopLocked(phaseEnded)
-	c.conn.Close() // the client should close the connection [MQTT-3.14.4-1], but may fail to
+	if !c.beginLastAcksLocked() {
+		c.stopLocked(phaseEnded)
+		c.conn.Close() // the client should close the connection [MQTT-3.14.4-1], but may fail to
+	}
 	return nil
 }
 
@@ -169,6 +171,7 @@ type driven interface {
 	KeepAliveExpired()
 	Drained()
 	Quiet()
+	InputEnded() (acksPending bool)
 	Discarded(publishes int, truncated bool)
 	Closed(reason string)
 }

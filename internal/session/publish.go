@@ -312,6 +312,7 @@ func (in *receiver) acknowledge1Locked() {
 		}
 		in.answerLocked(mqtt.PUBACK, id, code)
 	}
+	in.closeAfterLastAckLocked()
 	in.wake()
 }
 
@@ -329,13 +330,14 @@ func (in *receiver) acknowledge2Locked() {
 		}
 		in.answerLocked(mqtt.PUBREC, id, code)
 	}
+	in.closeAfterLastAckLocked()
 	in.wake()
 }
 
 // answerLocked sends an acknowledgment. MQTT 3 has no reason codes, so a failure closes the
 // connection instead.
 func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
-	if in.hasEnded() {
+	if !in.mayAckLocked() {
 		return
 	}
 	if code == mqtt.SessionTakenOver {

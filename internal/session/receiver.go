@@ -100,6 +100,7 @@ func (in *receiver) release(id uint16) (durably bool, err error) {
 		in.sendAckLocked(mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
 	default:
 		*receipt = inflight.Releasing
+		in.otherAcks++
 		return true, nil
 	}
 	return false, nil
@@ -114,6 +115,10 @@ func (p pubrelStored) Appended(id uint64, _ store.Position, err error) {
 	defer p.in.mu.Unlock()
 	if p.in.continuesAfterLocked(err) {
 		p.in.forget(uint16(id))
+	}
+	if err == nil && p.in.mayAckLocked() {
 		p.in.sendAckLocked(mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: uint16(id)})
 	}
+	p.in.otherAcks--
+	p.in.closeAfterLastAckLocked()
 }

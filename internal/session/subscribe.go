@@ -208,17 +208,27 @@ func (w *suback) complete(i int, err error) {
 	if w.Type == mqtt.UNSUBACK && i >= 0 && err == nil {
 		w.c.leaveQueuesLocked(w.subs[i])
 	}
-	if w.pending--; w.pending == 0 && !w.c.hasEnded() {
+	if i < 0 {
+		w.c.in.otherAcks++
+	}
+	if w.pending--; w.pending > 0 {
+		return
+	}
+	if w.c.mayAckLocked() {
 		w.c.sendPacketLocked(&w.Suback)
-		for i, s := range w.subs {
-			if w.Type == mqtt.SUBACK && s != nil && w.Codes[i] < mqtt.UnspecifiedError {
-				w.c.out.sendStatusLocked(s)
-			}
+	}
+	w.c.in.otherAcks--
+	if w.c.in.closeAfterLastAckLocked(); w.c.hasEnded() {
+		return
+	}
+	for i, s := range w.subs {
+		if w.Type == mqtt.SUBACK && s != nil && w.Codes[i] < mqtt.UnspecifiedError {
+			w.c.out.sendStatusLocked(s)
 		}
-		// rewindLocked may have moved a cursor back
-		if len(w.c.retained.replays) > 0 || !w.c.out.cursors.Live() {
-			w.c.schedule()
-		}
+	}
+	// rewindLocked may have moved a cursor back
+	if len(w.c.retained.replays) > 0 || !w.c.out.cursors.Live() {
+		w.c.schedule()
 	}
 }
 

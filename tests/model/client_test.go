@@ -127,10 +127,8 @@ func (c *client) disconnect() {
 	if c.conn != nil && c.fuse.packets == 1 && !c.fuse.before {
 		c.fuse = fuse{} // the connection ends after this packet anyway
 	}
-	if c.send(&mqtt.Disconnect{}); c.conn != nil {
-		_ = c.socket.CloseWrite() // a reset could overtake the DISCONNECT
-		c.abandon(disconnected)
-	}
+	c.send(&mqtt.Disconnect{})
+	c.hangUp(disconnected)
 }
 
 func (c *client) hangUp(how ending) {

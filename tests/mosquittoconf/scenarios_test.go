@@ -23,10 +23,13 @@ func scenarios() map[string]scenario {
 		"local": {
 			args: []string{"-p", "${mqtt}"}, steps: with(restart), facts: facts{"mqtt admits stranger": yes, "session present": "false"},
 		},
-		"open":   {steps: with(restart), facts: facts{"ws admits anonymous": yes, "session present": "false", "retained": ""}},
+		"open": {steps: with(restart, unusedFlags), facts: facts{
+			"ws admits anonymous": yes, "session present": "false", "retained": "", "MQTT 3.1 PINGREQ with flags": "true",
+		}},
 		"closed": {steps: with(), facts: facts{"mqtt admits anonymous": no, "mqtt admits ann": no}},
-		"debian": {steps: with(restart, serviceFiles), facts: facts{
-			"mqtt admits anonymous": no, "mqtt admits ann": yes, "session present": "true", "retained": "state=kept",
+		"debian": {steps: with(restart, halfClose, serviceFiles), facts: facts{
+			"half-closed after QoS 1 1": "*mqtt.Connack *mqtt.Ack",
+			"mqtt admits anonymous":     no, "mqtt admits ann": yes, "session present": "true", "retained": "state=kept",
 			"PID file": "true false",
 		}},
 		"acl": {steps: with(wills), facts: facts{

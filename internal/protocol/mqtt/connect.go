@@ -15,11 +15,12 @@ import "math"
 // use No Local and Retain As Published, which an MQTT 3 client has no other way to request.
 func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 	*c = Connect{ReceiveMaximum: math.MaxUint16, RequestProblem: true, User: reuse(c.User)}
-	if err := checkFlags(CONNECT, flags); err != nil {
-		return err
-	}
 	r := newReader(body)
 	c.protocol(&r)
+	if err := checkVersionFlags(CONNECT, c.Version, flags); err != nil {
+		c.Version = 0
+		return err
+	}
 	connect := r.uint8()
 	c.flags(&r, connect)
 	c.KeepAlive = r.uint16()

@@ -15,8 +15,8 @@ const (
 // more.
 //
 // Any error is an *Error, and is returned as early as possible. For example, the first byte is
-// enough to detect an invalid type or invalid flags. Checks that depend on the protocol version are
-// left to Header.Check.
+// enough to detect an invalid type or QoS. Checks that depend on the protocol version are left to
+// Header.Check.
 func ParseHeader(b []byte) (h Header, n int, err error) {
 	if len(b) == 0 {
 		return Header{}, 0, nil
@@ -57,27 +57,25 @@ func (h Header) Check(v Version) error {
 
 // checkFlags rejects packet types and flags that are invalid in every version.
 func checkFlags(t Type, flags byte) error {
-	switch t {
-	case 0:
+	switch {
+	case t == 0:
 		return malformed("packet type 0")
-	case PUBLISH:
-		return checkPublishFlags(flags)
-	case PUBREL, SUBSCRIBE, UNSUBSCRIBE:
-		// MQTT 3.1 sets DUP when it retransmits these packets. See checkVersionFlags.
-		flags &^= flagDup
-	}
-	if flags != wantFlags(t) {
-		return malformed("invalid flags in the fixed header") // [MQTT-2.1.3-1]
+	case t == PUBLISH && flags>>1&3 == 3:
+		return malformed("PUBLISH with QoS 3") // [MQTT-3.3.1-4]
 	}
 	return nil
 }
 
-// checkVersionFlags rejects packet types and flags that are invalid in version v.
+// checkVersionFlags rejects packet types and flags that are invalid in version v. MQTT 3.1 calls
+// the flags that have no meaning unused, and does not prescribe their values.
 func checkVersionFlags(t Type, v Version, flags byte) error {
-	if v <= V31 || t == PUBLISH {
-		return checkFlags(t, flags)
-	}
-	if t == 0 || flags != wantFlags(t) { // [MQTT-3.6.1-1] [MQTT-3.8.1-1] [MQTT-3.10.1-1] [MQTT-3.14.1-1] [MQTT-3.15.1-1]
+	switch err := checkFlags(t, flags); {
+	case err != nil || v == V31:
+		return err
+	case t == PUBLISH && flags&^flagRetain == flagDup:
+		return malformed("PUBLISH with DUP at QoS 0") // [MQTT-3.3.1-2]
+	// [MQTT-2.1.3-1] [MQTT-3.6.1-1] [MQTT-3.8.1-1] [MQTT-3.10.1-1] [MQTT-3.14.1-1] [MQTT-3.15.1-1]
+	case t != PUBLISH && flags != wantFlags(t):
 		return malformed("invalid flags in the fixed header")
 	}
 	return nil
@@ -96,16 +94,6 @@ func wantFlags(t Type) byte {
 		return flagReserved
 	}
 	return 0
-}
-
-func checkPublishFlags(flags byte) error {
-	switch qos := flags >> 1 & 3; {
-	case qos == 3:
-		return malformed("PUBLISH with QoS 3") // [MQTT-3.3.1-4]
-	case qos == 0 && flags&flagDup != 0:
-		return malformed("PUBLISH with DUP at QoS 0") // [MQTT-3.3.1-2]
-	}
-	return nil
 }
 
 // String returns the name of the packet type in the specification.

@@ -41,6 +41,25 @@ func TestParseHeader(t *testing.T) {
 func TestParseHeaderRejects(t *testing.T) {
 	for _, row := range []struct{ name, bytes string }{
 		{"type 0 [MQTT-2.1.3-1]", "00"},
+		{"QoS 3 [MQTT-3.3.1-4]", "36"},
+		{"five-byte length, incomplete", "30 FF FF FF FF"},
+		{"five-byte length, complete", "30 80 80 80 80 01"},
+		{"PINGREQ with a body", "C0 01"},
+		{"PINGRESP with a body", "D0 80 01"},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			h, n, err := ParseHeader(wire(row.bytes))
+			wantCode(t, err, MalformedPacket)
+			if h != (Header{}) || n != 0 {
+				t.Errorf("got header %+v of %d bytes together with an error", h, n)
+			}
+		})
+	}
+}
+
+// TestReservedFlags checks that only MQTT 3.1 accepts any value in the flags that it does not use.
+func TestReservedFlags(t *testing.T) {
+	for _, row := range []struct{ name, bytes string }{
 		{"CONNECT flags [MQTT-2.1.3-1]", "11"},
 		{"CONNACK flags", "21"},
 		{"PUBACK flags", "42"},
@@ -56,23 +75,27 @@ func TestParseHeaderRejects(t *testing.T) {
 		{"PINGRESP flags", "D8"},
 		{"DISCONNECT flags [MQTT-3.14.1-1]", "E1"},
 		{"AUTH flags [MQTT-3.15.1-1]", "F1"},
+		{"DUP at QoS 0 [MQTT-3.3.1-2]", "38"},
 		{"HTTP request", "'GET / HTTP/1.1'"},
 		{"TLS client hello", "16 03 01"},
-		{"QoS 3 [MQTT-3.3.1-4]", "36"},
-		{"DUP at QoS 0 [MQTT-3.3.1-2]", "38"},
-		{"five-byte length, incomplete", "30 FF FF FF FF"},
-		{"five-byte length, complete", "30 80 80 80 80 01"},
-		{"PINGREQ with a body", "C0 01"},
-		{"PINGRESP with a body", "D0 80 01"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			h, n, err := ParseHeader(wire(row.bytes))
-			wantCode(t, err, MalformedPacket)
-			if h != (Header{}) || n != 0 {
-				t.Errorf("got header %+v of %d bytes together with an error", h, n)
+			h, _, err := ParseHeader(append(wire(row.bytes), 0))
+			if err != nil {
+				t.Fatal(err)
+			}
+			wantCode(t, h.Check(V311), MalformedPacket)
+			wantCode(t, h.Check(V5), MalformedPacket)
+			if err := h.Check(V31); err != nil && h.Type != AUTH {
+				t.Errorf("MQTT 3.1: %v", err)
 			}
 		})
 	}
+	var c Connect
+	if err := c.Decode(0, 2, wire("00 06 'MQIsdp' 03 02 00 00 00 01 'a'")); err != nil {
+		t.Errorf("MQTT 3.1 CONNECT with QoS 1: %v", err)
+	}
+	wantCode(t, c.Decode(0, 2, wire("00 04 'MQTT' 04 02 00 00 00 01 'a'")), MalformedPacket)
 }
 
 // TestHeaderCheck covers the header checks that depend on the protocol version.

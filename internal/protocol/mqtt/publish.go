@@ -14,7 +14,7 @@ const maxRetainedForward = 4 << 10
 // packet's fields undefined.
 func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 	p.reset()
-	if err := checkPublishFlags(flags); err != nil {
+	if err := checkVersionFlags(PUBLISH, v, flags); err != nil {
 		return err
 	}
 	p.Dup, p.QoS, p.Retain = flags&flagDup != 0, flags>>1&3, flags&flagRetain != 0

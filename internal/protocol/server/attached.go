@@ -13,8 +13,10 @@ type readiness = uint32
 
 const (
 	readable readiness = 1 << iota // a read may return data
-	// the peer has closed, so even a short read must be followed by another
-	hungUp
+	// A short read does not prove that the socket is empty, and must be followed by another. A read
+	// stops before the end of the stream, at TCP's urgent mark, and on a Unix socket also where
+	// descriptors were passed.
+	shortReads
 	writable // used only in poller events
 	claimed  // a loop or a goroutine is responsible for reading
 	awaited  // a goroutine may be blocked in awaitInput
@@ -43,6 +45,9 @@ func (s *sock) attach(ls *loops) error {
 		return nil
 	}
 	l := ls.all[fd%len(ls.all)]
+	if _, ok := nc.(*net.UnixConn); ok {
+		s.c.readiness.Or(shortReads)
+	}
 	if s.c.stream != s {
 		s.backlog = new(backlog)
 	}
@@ -103,7 +108,7 @@ func (s *sock) readAttached(b []byte) (int, error) {
 		n, err = readFD(int(s.fd), b)
 		s.release()
 	}
-	if n == len(b) || was&hungUp != 0 && n > 0 || err != nil && !errors.Is(err, errWouldBlock) {
+	if n == len(b) || was&shortReads != 0 && n > 0 || err != nil && !errors.Is(err, errWouldBlock) {
 		state.Or(readable)
 	}
 	return n, err

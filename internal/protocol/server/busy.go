@@ -61,6 +61,9 @@ func (b *busyClient) Drained() {}
 // Quiet implements Client.
 func (b *busyClient) Quiet() {}
 
+// InputEnded implements Client.
+func (b *busyClient) InputEnded() bool { return false }
+
 // Discarded implements Client.
 func (b *busyClient) Discarded(int, bool) {}
 

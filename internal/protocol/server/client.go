@@ -49,6 +49,9 @@ type Client interface {
 	// Quiet is called once whenever the client has sent no packet for a few seconds. It must not
 	// block.
 	Quiet()
+	// InputEnded is called by the reader when the client has shut down its sending side. If it
+	// returns true, the Client has called StopReading, and calls Close after its last packet.
+	InputEnded() (acksPending bool)
 	// Discarded is called before Closed if PUBLISH packets were read ahead (see readahead.go) but
 	// never handled. If truncated is set, more of them may have been left unread in the socket.
 	Discarded(publishes int, truncated bool)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -43,7 +44,8 @@ type conn struct {
 	opened    atomic.Bool
 	stop      atomic.Bool // no more packets will be handled
 	closeNext atomic.Bool // StopReading was called
-	throttled atomic.Bool // ReadAhead has been called
+	// A write has failed, but the remaining input is still being handled.
+	writeFailed atomic.Bool
 	// The queue has exceeded its high-water mark, and has not yet fallen to the low-water mark.
 	full         atomic.Bool
 	connectBy    atomic.Uint32 // deadline for accepting a CONNECT; 0 once it is accepted
@@ -65,16 +67,14 @@ type conn struct {
 	writable     bool // the socket has become writable since the last write began
 	wantsDrained bool // Full has returned true, so Drained must be called
 	// No new output is accepted, and the connection ends when the queue is empty.
-	closing bool
-	flushed bool // closing is set and the queue has been written
-	// A write has failed, but the remaining input of a throttled client is still being handled.
-	writeFailed bool
-	dead        bool           // the socket is closed or broken
-	ended       bool           // Closed has been called, so no other callbacks may follow
-	lingering   bool           // writing has finished, and conn.end will close the socket
-	wake        chan struct{}  // closed when any of these fields changes; see await
-	reason      string         // why the connection ended
-	calls       sync.WaitGroup // running callbacks, such as Drained and KeepAliveExpired
+	closing   bool
+	flushed   bool           // closing is set and the queue has been written
+	dead      bool           // the socket is closed or broken
+	ended     bool           // Closed has been called, so no other callbacks may follow
+	lingering bool           // writing has finished, and conn.end will close the socket
+	wake      chan struct{}  // closed when any of these fields changes; see await
+	reason    string         // why the connection ended
+	calls     sync.WaitGroup // running callbacks, such as Drained and KeepAliveExpired
 
 	next *conn // link in the outputList
 }
@@ -144,6 +144,8 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 			if c.prepareIdle(); !c.stop.Load() && c.unclaim() {
 				return n, false
 			}
+		case errors.Is(err, io.EOF):
+			c.endInput()
 		// A deadline error only means that wakeReader was called.
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			c.kill(readReason(err), false)
@@ -152,6 +154,27 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 	c.Waits()
 	c.end()
 	return n, false
+}
+
+// endInput handles the end of the client's stream. The client may have shut down only its sending
+// side, as nc -N does, so it still gets the responses to its packets.
+func (c *conn) endInput() {
+	reason := readReason(io.EOF)
+	c.mu.Lock()
+	c.reason = cmp.Or(c.reason, reason)
+	c.mu.Unlock()
+	if c.client.InputEnded() {
+		return
+	}
+	c.mu.Lock()
+	idle := c.writer == writerIdle
+	c.mu.Unlock()
+	if idle {
+		c.kill(reason, false)
+		return
+	}
+	c.StopReading() // the session ends now, because the client may never read
+	c.Close()
 }
 
 // Waits implements session.Conn. It hands the event loop over to another goroutine.
@@ -318,6 +341,10 @@ func (c *conn) startKeepAlive() {
 	ticks := uint32(0)
 	if d := c.client.KeepAlive(); d > 0 {
 		ticks = c.s.ticks(d + d/2) // [MQTT-3.1.2-22]
+		// With a shorter timeout, the connection is never idle for long enough to be probed.
+		if d+d/2 >= keepAlive.Idle {
+			c.sock.stopProbes()
+		}
 	}
 	c.keepAlive.Store(ticks)
 	c.connectBy.Store(0)

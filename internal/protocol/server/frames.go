@@ -154,7 +154,8 @@ func (w *wsStream) checkFrame() error {
 func (w *wsStream) handleControl() error {
 	switch w.frame.OpCode {
 	case ws.OpPing:
-		if err := w.writeFrame(ws.OpPong, w.control); !errors.Is(err, net.ErrClosed) {
+		// If the client has closed its socket, the frames after this one must still be handled.
+		if err := w.writeFrame(ws.OpPong, w.control); errors.Is(err, errBacklog) {
 			return err
 		}
 	case ws.OpClose:

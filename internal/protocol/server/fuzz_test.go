@@ -30,6 +30,7 @@ func (n *packetLog) KeepAliveExpired()         {}
 func (n *packetLog) Discarded(int, bool)       {}
 func (n *packetLog) Disconnecting(*mqtt.Error) {}
 func (n *packetLog) Drained()                  {}
+func (n *packetLog) InputEnded() bool          { return false }
 func (n *packetLog) Quiet()                    {}
 func (n *packetLog) Closed(string)             {}
 
@@ -61,6 +62,9 @@ func FuzzFraming(f *testing.F) {
 func feedAtOnce(c *packetLog, b []byte) bool {
 	for len(b) > 0 {
 		h, n, err := mqtt.ParseHeader(b)
+		if n > 0 && h.Type != mqtt.CONNECT { // c is never connected
+			err = mqtt.Header{Type: h.Type, Flags: h.Flags}.Check(mqtt.V5)
+		}
 		if err != nil || n > 0 && n+h.Length > c.max {
 			c.bad++
 			return false

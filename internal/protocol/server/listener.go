@@ -113,8 +113,8 @@ type listener struct {
 }
 
 // keepAlive is the TCP keep-alive configuration. It detects a vanished peer after about four
-// minutes, even if the client has disabled the MQTT keep-alive. More frequent probes would be
-// costly for devices on metered links.
+// minutes if the client has disabled the MQTT keep-alive. Other clients are not probed, because a
+// sleeping modem does not answer, and its MQTT keep-alive says how long it may sleep.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 30 * time.Second, Count: 4}
 
 // Listen binds to an address and returns the bound address, including the chosen port. Connections

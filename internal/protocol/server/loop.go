@@ -156,7 +156,7 @@ func (l *loop) handleEvent(c *conn, e readiness) {
 	if e&writable != 0 {
 		c.noteWritable()
 	}
-	if e&readable != 0 && c.claim(e&(readable|hungUp)) {
+	if e&readable != 0 && c.claim(e&(readable|shortReads)) {
 		l.ready = append(l.ready, c)
 	}
 }

@@ -115,6 +115,8 @@ func (r *recorder) Drained() {
 	}
 }
 
+func (r *recorder) InputEnded() bool { return false }
+
 func (r *recorder) Quiet() {
 	r.checkNotClosed("Quiet")
 	r.quiet.Add(1)

@@ -54,7 +54,7 @@ func (p *poller) wake() {
 func (p *poller) add(fd int, c *conn) error {
 	p.set(fd, c)
 	return unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{
-		Events: unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET, Fd: int32(fd),
+		Events: unix.EPOLLIN | unix.EPOLLPRI | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET, Fd: int32(fd),
 	})
 }
 
@@ -99,8 +99,11 @@ func (p *poller) poll(block bool, handle func(*conn, readiness)) int {
 		if e.Events&unix.EPOLLIN != 0 {
 			r |= readable
 		}
+		if e.Events&unix.EPOLLPRI != 0 {
+			r |= readable | shortReads
+		}
 		if e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 {
-			r |= readable | hungUp | writable
+			r |= readable | shortReads | writable
 		}
 		if e.Events&unix.EPOLLOUT != 0 {
 			r |= writable
@@ -176,6 +179,8 @@ func quickAckFD(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_
 
 // restrictFD limits the permissions of the file that binding a Unix socket will create.
 func restrictFD(fd int, mode fs.FileMode) { _ = unix.Fchmod(fd, uint32(mode)) }
+
+func stopProbesFD(fd int) { _ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 0) }
 
 func closeWriteFD(fd int) { _ = unix.Shutdown(fd, unix.SHUT_WR) }
 

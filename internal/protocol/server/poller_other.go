@@ -24,6 +24,7 @@ func duplicate(streamSocket) (int, error)             { return -1, errors.ErrUns
 func readFD(int, []byte) (int, error)                 { return 0, errors.ErrUnsupported }
 func writeFD(int, [][]byte) (int, error)              { return 0, errors.ErrUnsupported }
 func quickAckFD(int)                                  {}
+func stopProbesFD(int)                                {}
 func closeWriteFD(int)                                {}
 func discardUnsentFD(int)                             {}
 func restrictFD(int, fs.FileMode)                     {}

@@ -44,7 +44,6 @@ func (c *conn) ReadAhead() {
 		a = new(readAhead)
 		a.changed.L = &a.mu
 		c.ahead = a
-		c.throttled.Store(true)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -131,6 +131,12 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 		if n == 0 {
 			break
 		}
+		// Another protocol is refused without waiting for the body that its bytes seem to announce.
+		if !c.connected && h.Type != mqtt.CONNECT {
+			if err := (mqtt.Header{Type: h.Type, Flags: h.Flags}).Check(mqtt.V5); err != nil {
+				return handled, c.rejectInput(err)
+			}
+		}
 		if c.packetSize = n + h.Length; c.packetSize > c.maxPacketSize() {
 			return handled, c.rejectInput(c.tooLarge())
 		}

@@ -89,6 +89,10 @@ func (c *conn) checkDeadlines(now uint32) {
 		return
 	}
 	idle := since(now, active)
+	if idle > t.close && c.writeFailed.Load() { // the read side has not reported the failure
+		c.kill("write failed", true)
+		return
+	}
 	if p := c.partialAt.Load(); p != 0 && since(now, p) > t.packet {
 		c.s.stats.timeouts.Add(1)
 		c.disconnect(&mqtt.Error{Reason: "timed out waiting for the rest of a packet", LogFields: []any{"waited", c.s.opts.PacketTimeout}},

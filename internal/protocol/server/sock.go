@@ -123,6 +123,14 @@ func (s *sock) abort() {
 	_ = s.Close()
 }
 
+// stopProbes turns off TCP keep-alive. See keepAlive.
+func (s *sock) stopProbes() {
+	if tcp, ok := s.unattached().(*net.TCPConn); ok {
+		_ = tcp.SetKeepAlive(false)
+	}
+	s.control(stopProbesFD)
+}
+
 // closeWrite tells the peer that no more data follows.
 func (s *sock) closeWrite() {
 	if nc, ok := s.unattached().(streamSocket); ok {

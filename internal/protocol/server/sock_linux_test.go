@@ -9,6 +9,7 @@ import (
 	"github.com/coder/websocket"
 	"golang.org/x/sys/unix"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -73,4 +74,42 @@ func TestSmallPacketsAreAcknowledgedAtOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TCP must not probe a client whose MQTT keep-alive allows it to sleep.
+func TestSleepingClientIsNotProbed(t *testing.T) {
+	for _, noLoops := range []bool{false, true} {
+		h := start(t, Options{NoLoops: noLoops}, func(r *recorder) { r.keepAlive = time.Hour })
+		c, r := h.connect()
+		send(t, c, pingreq)
+		expect(t, c, pingresp)
+		probes, s := -1, &r.conn.(*conn).sock
+		read := func(fd int) { probes, _ = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE) }
+		if s.control(read); noLoops {
+			raw, err := s.unattached().(streamSocket).SyscallConn()
+			testutil.Must(t, err)
+			testutil.Must(t, raw.Control(func(fd uintptr) { read(int(fd)) }))
+		}
+		if probes != 0 {
+			t.Errorf("NoLoops %v: SO_KEEPALIVE is %d", noLoops, probes)
+		}
+	}
+}
+
+// Linux ends a read at the urgent mark, although more data is queued.
+func TestDataAfterUrgentByte(t *testing.T) {
+	entered, release := make(chan struct{}), make(chan struct{})
+	h := start(t, Options{}, holdPublish(t, entered, release))
+	c, r := h.connect()
+	send(t, c, frame(mqtt.PUBLISH, 0, nil))
+	testutil.Receive(t, entered)
+	send(t, c, pingreq)
+	raw, err := c.(*net.TCPConn).SyscallConn()
+	testutil.Must(t, err)
+	testutil.Must(t, raw.Control(func(fd uintptr) { err = unix.Send(int(fd), []byte("!"), unix.MSG_OOB) }))
+	testutil.Must(t, err)
+	send(t, c, pingreq)
+	testutil.Eventually(t, "the loop has seen the input", func() bool { return r.conn.(*conn).readiness.Load()&readable != 0 })
+	close(release)
+	expect(t, c, bytes.Repeat(pingresp, 2))
 }

@@ -1,12 +1,13 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"net"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-
 	"github.com/gobwas/ws"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // writerState describes whether the queued output of a connection is being written.
@@ -40,7 +41,7 @@ func (c *conn) SendPublish(header, payload []byte) { c.send(header, payload, tru
 func (c *conn) send(b, payload []byte, publish bool) {
 	pool := &c.s.outPool
 	c.mu.Lock()
-	if c.closing || c.dead || c.writeFailed {
+	if c.closing || c.dead || c.writeFailed.Load() {
 		c.mu.Unlock()
 		c.s.stats.dropped.Add(1)
 		return
@@ -244,10 +245,11 @@ func (c *conn) completeWrite(n int, err error) bool {
 	c.uncounted = 0
 	c.writing = 0
 	c.out.advance(&c.s.outPool, n)
-	if err != nil && c.throttled.Load() && !c.stop.Load() {
+	if err != nil && !c.stop.Load() && !errors.Is(err, errBacklog) {
 		// The client has closed its socket. Its last packets, which may include DISCONNECT, must
 		// still be handled. The reader ends the connection after that.
-		c.writeFailed, c.overflow = true, 0
+		c.reason, c.overflow = cmp.Or(c.reason, writeReason(err)), 0
+		c.writeFailed.Store(true)
 		c.full.Store(true)
 		c.out.drop(&c.s.outPool)
 		c.endWriterLocked()
@@ -276,7 +278,7 @@ func (c *conn) completeWrite(n int, err error) bool {
 // noteRoomLocked resumes the session and the reader once the queue has drained to its low-water
 // mark.
 func (c *conn) noteRoomLocked() {
-	if c.writeFailed || c.out.size > c.s.opts.LowWater {
+	if c.writeFailed.Load() || c.out.size > c.s.opts.LowWater {
 		return
 	}
 	if c.burst = (burst{}); !c.full.Load() {
