@@ -211,3 +211,17 @@ func TestLayoutIsCopiedToNewBroker(t *testing.T) {
 		})
 	})
 }
+
+// A stored position is readable on a node that has never used its topic.
+func TestUnknownQueueIsLookedUp(t *testing.T) {
+	t.Parallel()
+	f := testkit.StartFakeCluster(t, 1, "t")
+	a := testkit.NewResults(t)
+	first := startStore(t, f, Options{})
+	first.publish("t/a", "in flight", a, 0)
+	at := a.WaitAppended(1)[0].At
+
+	if rec, err := startStore(t, f, Options{}).Get(at); err != nil || string(rec.Payload) != "in flight" {
+		t.Errorf("got %q, %v", rec.Payload, err)
+	}
+}

@@ -39,6 +39,7 @@ type Cluster struct {
 	restoring  sync.Map
 	refreshNow chan struct{} // see refreshSoon
 	gone       goneChecks
+	lookups    lookups
 
 	mu       sync.RWMutex // in the lock order, mu comes after Topic.mu
 	brokers  map[string]*Broker

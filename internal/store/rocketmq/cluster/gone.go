@@ -16,9 +16,8 @@ import (
 // confirms that it has no messages for it. A broker that does not answer proves nothing.
 
 const (
-	goneTTL        = time.Second // how long the result of a check is reused
-	maxGoneChecks  = 1 << 14     // limit on the cached results; all are dropped when it is reached
-	searchedQueues = 64          // minimum number of queue IDs that findName tries
+	goneTTL       = time.Second // how long the result of a check is reused
+	maxGoneChecks = 1 << 14     // limit on the cached results; all are dropped when it is reached
 )
 
 // goneChecks caches the results of IsGone, because all sessions ask about the same queues.
@@ -69,29 +68,6 @@ func (c *Cluster) IsGone(key store.Queue, err error) bool {
 	g.mu.Lock()
 	*check = goneCheck{gone: gone, at: time.Now()}
 	return gone
-}
-
-// findName returns the name of the queue with the given key. If no route has listed the queue since
-// this process started, it tries the names that the queue could have, because a key is a hash.
-func (c *Cluster) findName(key store.Queue) (name QueueName, found bool) {
-	if q := c.FindQueue(key); q != nil {
-		return q.Name, true
-	}
-	brokers := c.allBrokers()
-	for _, topic := range c.opts.MessageTopics() {
-		ids := max(searchedQueues, c.opts.QueuesOf(topic))
-		if t := c.KnownTopic(topic); t != nil {
-			ids = max(ids, int32(len(t.Queues())))
-		}
-		for _, b := range brokers {
-			for id := range ids {
-				if name = (QueueName{topic, b.Name, id}); name.Key() == key {
-					return name, true
-				}
-			}
-		}
-	}
-	return name, false
 }
 
 func (c *Cluster) confirmGone(name QueueName) bool {

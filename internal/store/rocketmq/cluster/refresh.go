@@ -170,6 +170,8 @@ func (c *Cluster) noteListed(b *Broker, listed bool) {
 	case listed && b.everListed.Swap(true):
 		c.Log.Info("broker registered with the name servers again", "broker", b.Name)
 		c.refreshSoon()
+	case listed && c.KnowsBrokers(): // this node started before the broker had registered
+		c.refreshSoon()
 	case !listed:
 		c.Log.Warn("broker is no longer registered; its messages are delayed until it returns", "broker", b.Name,
 			"hint", "if it is gone permanently, see replacedBrokers")

@@ -240,11 +240,11 @@ func (l *Logs) SaveCheckpoint(q *Log, cp Checkpoint) {
 	l.opts.SaveNote(q.Key, value)
 }
 
-// FindLog returns the Log of the queue with the given key, or a retryable error if no route has
-// listed the queue yet.
+// FindLog returns the Log of the queue with the given key, or a retryable error if no route lists
+// the queue. For a queue that this node has not used yet, it blocks on the name servers.
 func (l *Logs) FindLog(key store.Queue) (*Log, error) {
-	if q := l.KnownLog(key); q != nil {
-		return q, nil
+	if q := l.cluster.LookUpQueue(key); q != nil {
+		return l.LogOf(q), nil
 	}
 	return nil, fmt.Errorf("%w: no route lists queue %x", store.ErrUnavailable, uint64(key))
 }
