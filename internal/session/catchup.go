@@ -81,7 +81,11 @@ func (b *backlog) readPage() (again bool) {
 		b.mu.Unlock()
 		return false
 	}
-	all := b.out.cursors.Together(p, b.env.opts.Store.Spread(p.Queue))
+	all := b.out.cursors.Together(p, b.env.opts.Store.Spread)
+	if all == nil {
+		b.mu.Unlock()
+		return true
+	}
 	b.out.cursors.SetPending(all, true)
 	b.lastRead = p.Queue
 	b.out.waiting = false
@@ -145,10 +149,7 @@ func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 	if b.out.subs.index != index {
 		return true
 	}
-	for _, from := range pg.From {
-		p := b.out.cursors.At(from.Queue)
-		p.Next, p.Since = from.Offset, 0
-	}
+	b.out.cursors.Begin(pg)
 	// Checkpoints do not cover a session that is catching up, so it has to write its own Progress
 	// record. A page without matching messages is cheap to skip again, and does not justify a
 	// record that every node has to read.

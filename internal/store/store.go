@@ -192,7 +192,8 @@ type Log interface {
 	// Spread handles producers that distribute the messages of a single topic over several queues.
 	// If q is one of those queues, Spread lists them all, including q. It returns nil if, as far as
 	// the store knows, each topic is in a single queue. The store may discover such a set of queues
-	// only when one of them is read.
+	// only when one of them is read. The list of a queue that is known to be out of service leaves
+	// out the queues that are not. The caller must not modify the list.
 	//
 	// The sink receives the messages of such a topic in their original order. A caller that reads
 	// the queues must restore that order from Record.Order. Spread does not block.

@@ -25,6 +25,7 @@ type Cursor struct {
 	// Pending is set before a Read, and stays set if the Read returns store.ErrPending. If it were
 	// only set after the Read, a call to store.Query.Ready could be missed.
 	Pending bool
+	awaited uint8 // the retries for which other queues have waited since the last successful read
 
 	Next int64 // all records below this offset have been processed
 	// if not 0, Next is unknown and has to be looked up from this timestamp (store.Log.At)
@@ -186,16 +187,39 @@ func (l List) Positions(done func(store.Queue) int64) []store.Position {
 }
 
 // Together returns copies of the cursors that have to be read together with c. These are c itself
-// and the catch-up cursors of the available queues in spread, which lists the queues that share a
-// topic's messages. See store.Log.Spread.
-func (l List) Together(c *Cursor, spread []store.Queue) []Cursor {
-	all := []Cursor{*c}
-	for _, q := range spread {
-		if other := l.Find(q); other != nil && other != c && !other.Live && !other.Unavailable {
+// and the catch-up cursors of the available queues that share a topic's messages with it. spread is
+// store.Log.Spread.
+//
+// Reading them while another of these queues is unavailable would overtake its messages. That is
+// accepted if the store knows that the queue is out of service, or after maxAwaited retries.
+// Otherwise Together marks all of them as unavailable until the next retry, and returns nil.
+func (l List) Together(c *Cursor, spread func(store.Queue) []store.Queue) []Cursor {
+	all, waits := []Cursor{*c}, false
+	for _, q := range spread(c.Queue) {
+		switch other := l.Find(q); {
+		case other == nil || other == c || other.Live:
+		case !other.Unavailable:
 			all = append(all, *other)
+		case other.awaited < maxAwaited && slices.Contains(spread(q), c.Queue):
+			other.awaited++
+			waits = true
 		}
 	}
-	return all
+	if !waits {
+		return all
+	}
+	for i := range all {
+		l.Find(all[i].Queue).Unavailable = true
+	}
+	return nil
+}
+
+// Begin moves the cursors of a page to its start.
+func (l *List) Begin(p *Page) {
+	for _, from := range p.From {
+		c := l.At(from.Queue)
+		c.Next, c.Since, c.awaited = from.Offset, 0, 0
+	}
 }
 
 // FallBack switches the cursors of the given queues from live delivery to catch-up. The queues

@@ -25,6 +25,8 @@ const (
 	pageRounds = 64 // maximum rounds of reads for a page that merges several queues
 	// failed attempts to go live together, after which each queue goes live on its own
 	joinTries = 32
+	// retries of an unavailable queue, after which the queues that share its topics stop waiting
+	maxAwaited = 5
 
 	// PageBytes is the approximate maximum size of one read from the store.
 	PageBytes = 256 << 10

@@ -82,7 +82,7 @@ func TestPagesOfSeveralQueuesAreInOrder(t *testing.T) {
 			}
 			place, ended := int64(0), 0
 			for ended < 2 { // a second page picks up messages that arrived during the first
-				pg, _, err := ReadPage(s, ps.Together(&ps[0], s.Spread(0)), &store.Query{}, 1+s.random.IntN(50))
+				pg, _, err := ReadPage(s, ps.Together(&ps[0], s.Spread), &store.Query{}, 1+s.random.IntN(50))
 				if err != nil {
 					t.Fatal(err)
 				}

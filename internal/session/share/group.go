@@ -177,7 +177,11 @@ func (g *Group) runTask() (again bool) {
 		g.mu.Unlock()
 		return false
 	}
-	all := g.cursors.Together(p, g.opts.Store.Spread(p.Queue))
+	all := g.cursors.Together(p, g.opts.Store.Spread)
+	if all == nil {
+		g.mu.Unlock()
+		return true
+	}
 	g.cursors.SetPending(all, true)
 	g.lastRead = p.Queue
 	g.mu.Unlock()
@@ -244,10 +248,7 @@ func (g *Group) dispatchPage(pg *cursor.Page) (again bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.dirty = true
-	for _, from := range pg.From {
-		p := g.cursors.At(from.Queue)
-		p.Next, p.Since = from.Offset, 0
-	}
+	g.cursors.Begin(pg)
 	for i := range pg.Records {
 		rec := &pg.Records[i]
 		p := g.cursors.At(rec.Queue)

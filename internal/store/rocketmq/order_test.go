@@ -81,3 +81,28 @@ func TestOrderHoldsAcrossBrokers(t *testing.T) {
 		t.Errorf("delivered %q, want %q", h.payloads, want)
 	}
 }
+
+// Order also holds on a node that has seen no failure itself, because only the publisher's node has
+// failed over.
+func TestOrderHoldsWhenAnotherNodeFailsOver(t *testing.T) {
+	t.Parallel()
+	f := testkit.StartFakeCluster(t, 2, "t")
+	f.Topics["t"] = 1
+	f.Brokers[0].Hook = func(r *remotingtest.Request) bool {
+		return r.Code == testkit.CodePull && r.Fields["suspendTimeoutMillis"] != "0"
+	}
+	reader, writer := startStore(t, f, Options{StaticFirstTopics: []string{"t"}}), startStore(t, f, Options{})
+	h, a := &checkingSink{t: t}, testkit.NewResults(t)
+	reader.Start(store.Events{Records: h.take})
+	topic := topicOn(t, writer, "broker-a", 0)
+	writer.publish(topic, "older", a, 0)
+	a.WaitAppended(1)
+	writer.producer.FailOver(writer.queue(t, topic).Broker)
+	writer.publish(topic, "newer", a, 1)
+	testutil.Eventually(t, "the newer message is delivered", func() bool { return h.count("newer") == 1 })
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if want := []string{"older", "newer"}; !slices.Equal(h.payloads, want) {
+		t.Errorf("delivered %q, want %q", h.payloads, want)
+	}
+}

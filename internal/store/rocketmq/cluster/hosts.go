@@ -196,6 +196,7 @@ func (t *Topic) publishQueuesLocked(now time.Time, grace time.Duration) {
 		}
 	}
 	if len(all) != len(t.Queues()) {
+		t.keys.Store(new(Keys(all)))
 		t.byBroker.Store(&byBroker)
 		t.all.Store(&all)
 	}

@@ -52,6 +52,25 @@ func (q *Queue) Siblings() []*Queue {
 	return q.topic.Queues()
 }
 
+// SiblingKeys returns the keys of Siblings. The caller must not modify the slice.
+func (q *Queue) SiblingKeys() []store.Queue {
+	if q.topic != nil {
+		if keys := q.topic.keys.Load(); keys != nil {
+			return *keys
+		}
+	}
+	return nil
+}
+
+// Keys returns the keys of the queues.
+func Keys(qs []*Queue) []store.Queue {
+	keys := make([]store.Queue, len(qs))
+	for i, q := range qs {
+		keys[i] = q.Key
+	}
+	return keys
+}
+
 // SiblingsByBroker is like Siblings, but groups the queues by broker. No group is empty.
 func (q *Queue) SiblingsByBroker() [][]*Queue {
 	if q.topic != nil {
@@ -71,6 +90,16 @@ func (q *Queue) LastSwitch() time.Time {
 		}
 	}
 	return time.Time{}
+}
+
+// IsMisplaced reports whether this node would send the messages of an MQTT topic to a broker other
+// than q's.
+func (q *Queue) IsMisplaced(topic string) bool {
+	if len(q.SiblingsByBroker()) < 2 {
+		return false
+	}
+	chosen := ChooseQueue(topic, q.topic.Writable())
+	return chosen != nil && chosen.Broker != q.Broker
 }
 
 // IsWritable reports whether new messages of q's topic may go to q.

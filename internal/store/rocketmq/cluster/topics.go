@@ -28,10 +28,11 @@ const (
 // process.
 type Topic struct {
 	Name     string
-	all      atomic.Pointer[[]*Queue]   // see Queues
-	byBroker atomic.Pointer[[][]*Queue] // see Queue.SiblingsByBroker
-	writable atomic.Pointer[[]*Queue]   // see Writable
-	switched atomic.Pointer[time.Time]  // see Queue.LastSwitch
+	all      atomic.Pointer[[]*Queue]      // see Queues
+	byBroker atomic.Pointer[[][]*Queue]    // see Queue.SiblingsByBroker
+	keys     atomic.Pointer[[]store.Queue] // see Queue.SiblingKeys
+	writable atomic.Pointer[[]*Queue]      // see Writable
+	switched atomic.Pointer[time.Time]     // see Queue.LastSwitch
 
 	// A semaphore that is held while fetching the route. It guards lastFetch, lastErr and
 	// warnedStatic.

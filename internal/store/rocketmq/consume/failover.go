@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -17,11 +18,15 @@ import (
 // that MQTT topic. It does not wait for a broker that is down.
 //
 // This can cost one request per message, so tailers do it only while a failover is recent, or while
-// they are so far behind that they may have missed one.
+// they are so far behind that they may have missed one. Another node can fail over on its own, such
+// as one that starts while a restarted name server lists only some of the brokers. A tailer notices
+// that when it reads a message that this node would have sent to a different broker.
 
 // failoverOrder orders the messages of each MQTT topic across the brokers of one RocketMQ topic, by
 // their store times. The zero value is ready to use.
 type failoverOrder struct {
+	misplacedAt atomic.Int64 // when a tailer last noticed another node's failover, in Unix milliseconds
+
 	mu      sync.Mutex
 	queues  map[*cluster.Queue]*progress
 	changed chan struct{} // closed when a tailer advances; nil if no tailer is waiting
@@ -63,9 +68,14 @@ func (o *failoverOrder) advance(f *tailer, pending []store.Record) {
 
 // mayHaveFailedOver reports whether rec's MQTT topic may have recent messages on another broker.
 func (f *tailer) mayHaveFailedOver(rec *store.Record) bool {
-	failover, brokers := f.c.opts.QueueFailover, f.q.SiblingsByBroker()
-	return len(brokers) > 1 && (time.Since(f.q.LastSwitch()) < 3*failover || f.c.now()-rec.Order.Time > failover.Milliseconds()/2 ||
-		slices.ContainsFunc(brokers, func(qs []*cluster.Queue) bool { return qs[0].Broker.ReturnedWithin(3 * failover) }))
+	brokers := f.q.SiblingsByBroker()
+	if len(brokers) < 2 {
+		return false
+	}
+	now, recent := f.c.now(), 3*f.c.opts.QueueFailover
+	return time.Since(f.q.LastSwitch()) < recent || now-f.across.misplacedAt.Load() < recent.Milliseconds() ||
+		now-rec.Order.Time > f.c.opts.QueueFailover.Milliseconds()/2 ||
+		slices.ContainsFunc(brokers, func(qs []*cluster.Queue) bool { return qs[0].Broker.ReturnedWithin(recent) })
 }
 
 // await blocks until f may deliver at least the first of recs, and returns how many it may deliver.

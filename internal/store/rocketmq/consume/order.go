@@ -67,20 +67,20 @@ func newOrdering(c *Consumer, otherWriters *atomic.Bool) *ordering {
 // Spread returns the queues that have to be read together with the given one; see store.Store.
 // RocketMQ applications and Java proxies spread messages over all queues of a topic. Nodes do so
 // only in a failover, which leaves no trace, so the queues of several brokers are always merged. A
-// queue on a broker that is down stands alone, so that no other queue waits for it.
-func (c *Consumer) Spread(key store.Queue) (all []store.Queue) {
-	q := c.cluster.FindQueue(key)
-	if q == nil {
-		return nil
+// broker that is down stands alone, so that no other broker's queue waits for it.
+func (c *Consumer) Spread(key store.Queue) []store.Queue {
+	switch q := c.cluster.FindQueue(key); {
+	case q == nil || !q.HasOtherWriters() && (len(q.SiblingsByBroker()) < 2 || q.Broker.IsDown()):
+	case !q.Broker.IsDown():
+		return q.SiblingKeys()
+	default:
+		for _, qs := range q.SiblingsByBroker() {
+			if qs[0].Broker == q.Broker {
+				return cluster.Keys(qs)
+			}
+		}
 	}
-	if !q.HasOtherWriters() && (len(q.SiblingsByBroker()) < 2 || q.Broker.IsDown()) {
-		return nil
-	}
-	all = make([]store.Queue, 0, len(q.Siblings()))
-	for _, sibling := range q.Siblings() {
-		all = append(all, sibling.Key)
-	}
-	return all
+	return nil
 }
 
 // orderOf returns the sort key that orders message m of q among the messages of all queues.

@@ -341,6 +341,8 @@ func (f *tailer) readRecord(ctx context.Context, m *message.Message) (rec store.
 	if !st.FromNode {
 		f.c.stats.Foreign.Add(1)
 		f.q.NoteOtherWriters()
+	} else if f.q.IsMisplaced(st.Record.Topic) {
+		f.across.misplacedAt.Store(f.c.now())
 	}
 	if strings.HasSuffix(st.Record.Topic, "/") && !f.c.trailingSlashes.Load() {
 		f.c.trailingSlashes.Store(true)

@@ -327,7 +327,7 @@ func (p *Producer) notify(e *Item, at store.Position, err error) {
 	switch {
 	// The message may have been stored after newer ones, so it must not be retained.
 	case e.Sender != nil && err == nil && p.isSuperseded(e):
-		e.Sender.Ended(store.Position{}, errStale, true)
+		e.Sender.Ended(store.Position{}, errMoved, true)
 	case e.Sender != nil:
 		e.Sender.Ended(at, err, maybeStored)
 	case e.done != nil:
