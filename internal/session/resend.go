@@ -203,16 +203,18 @@ func (out *sender) redeliveryLocked(rec *store.Record, e *inflight.Entry, import
 	return d
 }
 
-// abandon removes a delivery that can no longer be completed. If requeue is set, its group gets the
-// message back.
+// abandon ends a delivery whose message can no longer be sent. If requeue is set, its group gets
+// the message back.
 func (out *sender) abandon(e *inflight.Entry, requeue bool) {
+	if e.QoS == 2 {
+		// The client may have received the message on an earlier connection. Without a PUBREL it
+		// would keep the packet ID, and discard the next message with that ID [MQTT-4.3.3-10].
+		_ = out.pubrec(e.PacketID, mqtt.Success) // fails only for a QoS 1 message
+		return
+	}
 	out.mu.Lock()
 	_, was := out.window.Remove(e.PacketID)
-	out.writeHeldLocked(e.PacketID)
 	out.mu.Unlock()
-	if was && e.QoS == 2 {
-		out.env.opts.Store.Change(&store.Change{Kind: store.Done2, Client: out.id, Inflight: []store.Inflight{e.Inflight}}, nil, 0)
-	}
 	if was && requeue {
 		out.env.groups.Requeue(e.Group, []store.Position{e.At})
 	} else if was && e.Group != "" {
