@@ -118,13 +118,6 @@ func (b *broker) repair() {
 	b.repairs = nil
 }
 
-// repairCluster precedes the actions that would wait for RocketMQ forever.
-func (b *broker) repairCluster() {
-	if b.clustered {
-		b.repair()
-	}
-}
-
 func (p *process) replaceDisk() {
 	var err error
 	p.dataDir, err = os.MkdirTemp(p.w.dir, "data")
@@ -140,7 +133,8 @@ func (p *process) start() {
 		"exporterAddress=127.0.0.1", fmt.Sprint("exporterPort=", p.port+2),
 		"delayedPublish=true", "segmentSize=1MB", "maxPacketSizeInByte=512KB", fmt.Sprint("willGrace=", willGrace),
 	}, p.settings...)
-	if p.repairCluster(); p.clustered {
+	if p.clustered {
+		p.repair() // startup waits for RocketMQ
 		set = append(set, p.rocketmq.settings()...)
 	}
 	cfg, _, err := node.LoadConfig(config.Options{DataDir: p.dataDir, Set: set})

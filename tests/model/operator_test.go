@@ -61,10 +61,10 @@ func (c *client) kick() {
 }
 
 func (c *client) deleteSession() {
-	c.node.repairCluster()
 	defer c.w.record(&c.kicks)()
 	deleted := c.node.manage("DELETE", "/client?id="+c.name, "")
 	c.hangUp(lost)
+	c.node.finishOverdueAction()
 	c.giveUpSession()
 	c.mustClean = !deleted
 }
@@ -84,7 +84,7 @@ func (c *client) unban() {
 }
 
 func (b *broker) inject(s step) {
-	b.repairCluster()
+	defer b.finishOverdueAction()
 	m := b.w.newMessage(b.w.operator, s)
 	body, err := json.Marshal(map[string]any{
 		"topic": m.address(), "payload": m.payload(), "encoding": "base64", "qos": m.qos, "retain": m.retain,
@@ -98,9 +98,18 @@ func (b *broker) inject(s step) {
 }
 
 func (b *broker) cancelDelayed() {
-	b.repairCluster()
 	defer b.w.record(&b.cancels)()
 	b.nodes[0].manage("DELETE", "/delayed?expect=100000", "")
+	b.finishOverdueAction()
+}
+
+// finishOverdueAction ends an outage of RocketMQ, because an action that has timed out may still
+// take effect afterward.
+func (b *broker) finishOverdueAction() {
+	if b.clustered && len(b.repairs) > 0 {
+		b.repair()
+		b.w.sleep(b.grace())
+	}
 }
 
 // listMessages records whom the API names as the publishers of the stored messages.

@@ -39,14 +39,13 @@ func errOnOtherNode() *Error {
 	}
 }
 
-// actionTimeout is how long an action waits for the store and for connections to close.
-const actionTimeout = 10 * time.Second
-
 // EndSession disconnects a client and deletes its session, including its subscriptions and pending
 // messages.
 func (a *Admin) EndSession(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
-	defer cancel()
+	return a.await(ctx, func(ctx context.Context) error { return a.endSession(ctx, id) })
+}
+
+func (a *Admin) endSession(ctx context.Context, id string) error {
 	switch found, err := a.opts.Sessions.EndSession(ctx, id); {
 	case errors.Is(err, store.ErrTakenOver):
 		return errOnOtherNode()
@@ -97,9 +96,16 @@ func (a *Admin) Publish(m *Message) (Published, error) {
 	if m.Expiry != 0 {
 		msg.Expires = time.Now().Add(time.Duration(m.Expiry) * time.Second).UnixMilli()
 	}
-	retained, fault := a.opts.Sessions.Publish(msg)
-	if fault != nil {
-		return Published{}, publishError(fault)
+	var retained bool
+	err := a.await(context.Background(), func(context.Context) error {
+		var fault *mqtt.Error
+		if retained, fault = a.opts.Sessions.Publish(msg); fault != nil {
+			return publishError(fault)
+		}
+		return nil
+	})
+	if err != nil {
+		return Published{}, err
 	}
 	return Published{Retained: retained}, nil
 }

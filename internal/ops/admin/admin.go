@@ -13,6 +13,7 @@ import (
 	"context"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
@@ -94,6 +95,8 @@ type Admin struct {
 
 	snapshotMu sync.Mutex // held while a metrics snapshot is taken
 	snapshot   sample     // the latest one; guarded by snapshotMu
+
+	overdue atomic.Int64 // see maxOverdue
 
 	listings clientListings
 	watches  watches

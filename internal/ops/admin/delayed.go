@@ -200,6 +200,8 @@ func (a *Admin) cancelDelayed(parent context.Context, keys []string, done *Delay
 	workers.SetLimit(concurrent)
 	for i := 0; i < len(keys) && ctx.Err() == nil; i++ {
 		workers.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, actionTimeout)
+			defer cancel()
 			found, isDue, err := scheduler.Cancel(ctx, keys[i])
 			mu.Lock()
 			defer mu.Unlock()

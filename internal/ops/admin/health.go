@@ -30,15 +30,14 @@ func (a *Admin) problems(now *sample) []Problem {
 		p.Critical, p.Hint = true, cmp.Or(p.Hint, "see any other problems in this list, and the node's log")
 		all = append(all, p)
 	}
-	h := a.opts.History
+	h, reported := a.opts.History, a.opts.Problems()
 	for _, alert := range metrics.Active(now.s, h.hourAgo()) {
-		// This alert needs hours of history, and lagProblems reports the same cause with a name.
-		if alert.Name == "SubscribersFallBehind" || len(all) > 0 && all[0].Name == alert.Name {
+		if !isCurrent(alert.Name, reported) || len(all) > 0 && all[0].Name == alert.Name {
 			continue
 		}
 		all = append(all, Problem{Name: alert.Name, Text: alert.Text, Hint: alert.Hint, Link: alertLink(alert.Name)})
 	}
-	all = slices.Concat(all, a.opts.Problems(), h.refusals.problems(now.at), h.flapping.problems(now.at),
+	all = slices.Concat(all, reported, h.refusals.problems(now.at), h.flapping.problems(now.at),
 		h.churn.problems(now.at), a.lagProblems())
 	if before := h.sampleBefore(now.at, time.Minute); now.s != nil && before.s != nil {
 		all = append(all, dropProblems(now, &before)...)
@@ -47,6 +46,20 @@ func (a *Admin) problems(now *sample) []Problem {
 		all[i].Link = cmp.Or(all[i].Link, "/settings")
 	}
 	return append([]Problem{}, all...) // an empty list must not be null in JSON
+}
+
+// isCurrent reports whether an active alert belongs in the list of problems, given those that the
+// node's components report.
+func isCurrent(alert string, reported []Problem) bool {
+	switch alert {
+	case "SubscribersFallBehind": // needs hours of history; lagProblems reports the cause with a name
+		return false
+	case "RocketMQBrokerFailed": // would outlast the outage by an hour
+		return slices.ContainsFunc(reported, func(p Problem) bool {
+			return p.Name == "RocketMQBrokerUnavailable" || p.Name == "RocketMQBrokerUnreachable"
+		})
+	}
+	return true
 }
 
 // healthOf summarizes a result of Admin.problems.
