@@ -285,7 +285,7 @@ func allowed() map[string][]string {
 		// hook calls HTTP servers for authentication and authorization.
 		"internal/access/hook": {
 			"internal/access/acl", "internal/access/auth", "internal/base/redact", "internal/base/throttle",
-			"internal/protocol/httpclient",
+			"internal/base/certs", "internal/protocol/httpclient",
 		},
 
 		// An authentication method can return permissions.

@@ -73,7 +73,12 @@ func (l *loader) completeTLS(confDir string) {
 	c := l.config
 	c.TLS.CertFile, c.TLS.KeyFile, c.TLS.ClientCAFile = resolve(confDir, c.TLS.CertFile), resolve(confDir,
 		c.TLS.KeyFile), resolve(confDir, c.TLS.ClientCAFile)
-	c.TLS.CRLFile = resolve(confDir, c.TLS.CRLFile)
+	for _, path := range []*string{&c.TLS.CRLFile, &c.HTTP.TLS.CAFile, &c.HTTP.TLS.CertFile, &c.HTTP.TLS.KeyFile} {
+		*path = resolve(confDir, *path)
+	}
+	if (c.HTTP.TLS.CertFile == "") != (c.HTTP.TLS.KeyFile == "") {
+		l.fail("httpCertFile and httpKeyFile must be set together")
+	}
 	if !c.TLS.Enabled {
 		return
 	}

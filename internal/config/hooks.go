@@ -32,6 +32,12 @@ func hookKeys() []Key {
 		key(ServiceConf, "httpMaxConnections", "256", ints(2, 10_000), func(c *Config) *int { return &c.HTTP.MaxConnections },
 			"Maximum number of concurrent requests to each of the two servers. "+
 				"A single user, or a single address before authentication, can use at most half of them."),
+		key(ServiceConf, "httpCaFile", "", files(), func(c *Config) *string { return &c.HTTP.TLS.CAFile },
+			"CAs that are trusted for the HTTP servers and jwtKeysUrl, in addition to the system's. It is read at startup."),
+		key(ServiceConf, "httpCertFile", "", files(), func(c *Config) *string { return &c.HTTP.TLS.CertFile },
+			"Client certificate for those of these servers that ask for one. It is read for each connection."),
+		key(ServiceConf, "httpKeyFile", "", files(), func(c *Config) *string { return &c.HTTP.TLS.KeyFile },
+			"Private key of httpCertFile, in unencrypted PEM format."),
 
 		key(ServiceConf, "httpLoginUrl", "", urls(), func(c *Config) *string { return &c.HTTP.Login.URL },
 			"URL of the server that authenticates clients. The query may contain placeholders such as ${username}.", secretQuery),

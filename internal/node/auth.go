@@ -175,12 +175,19 @@ func (l *authenticators) newTokenMethod(c *config.Config, log *slog.Logger) (aut
 		t.Sources = append(t.Sources, keys)
 	}
 	if c.JWT.KeysURL != "" {
-		l.keySet = hook.NewKeySet(hook.KeySetOptions{URL: c.JWT.KeysURL, Refresh: c.JWT.KeysRefresh, Log: log, Removed: func() {
+		secure, err := c.HTTP.TLS.Load()
+		if err != nil {
+			return nil, err
+		}
+		removed := func() {
 			select {
 			case l.keyRemoved <- struct{}{}:
 			default:
 			}
-		}})
+		}
+		l.keySet = hook.NewKeySet(hook.KeySetOptions{
+			URL: c.JWT.KeysURL, Refresh: c.JWT.KeysRefresh, Log: log, TLS: secure, Removed: removed,
+		})
 		t.Sources = append(t.Sources, l.keySet)
 	}
 	return t, nil

@@ -87,8 +87,7 @@ func wordingOf(l *config.Listener) *strings.Replacer {
 	}
 	return strings.NewReplacer(
 		"sslServerCertFile", l.Key("certFile"), "sslCaCertFile", l.Key("caFile"), "sslCrlFile", l.Key("crlFile"),
-		"needClientAuth", l.Key("requireCertificate"), "TLS 1.2", "TLS "+l.TLS.MinVersion,
-		"tlsRsaKeyExchange=true", "a suite such as AES128-SHA in "+l.Key("ciphers"),
+		"needClientAuth", l.Key("requireCertificate"), "listener.NAME.", "listener."+l.Name+".",
 		"allowedOrigins", l.Key("allowedOrigins"), "proxyProtocolTrustedIPs", l.Key("proxyProtocolTrustedIPs"),
 		"forwardedForTrustedIPs", l.Key("forwardedForTrustedIPs"),
 		"mqttPort", "a listener", "mqttTlsPort", "a listener", "mqttWsPort", "a listener", "mqttWssPort", "a listener")

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -33,17 +35,24 @@ func validate(c *config.Config) config.Validation {
 		_, err := loadRocketMQTLS(c)
 		v.check("rocketmqCaCertFile", err)
 	}
+	hooks := c.HTTP
+	if _, err := hooks.TLS.Load(); err != nil {
+		if e, ok := errors.AsType[*certs.Error](err); ok {
+			v.check(e.Name, e.Err)
+		}
+		hooks.TLS = hook.TLS{} // report it only once
+	}
 	for _, method := range c.AllMethods() {
 		switch {
 		case method == auth.LoginToken:
 			v.checkJWTKeys()
 		case method == auth.LoginHTTP && c.HTTP.Login.URL != "":
-			_, err := hook.NewLogin(c.HTTP)
+			_, err := hook.NewLogin(hooks)
 			v.check("httpLoginUrl", err)
 		}
 	}
 	if c.HTTP.ACL.URL != "" {
-		_, err := hook.NewPermissions(c.HTTP)
+		_, err := hook.NewPermissions(hooks)
 		v.check("httpAclUrl", err)
 	}
 	if c.Console.Port != config.Off && (c.Console.UsersFile != "" || c.Console.Password != "") {
@@ -70,8 +79,9 @@ func (v *validator) warn(key, format string, args ...any) {
 func (v *validator) checkJWTKeys() {
 	c := v.cfg
 	if c.JWT.KeyFile != "" {
-		_, err := loadJWTKeys(c)
-		v.check("jwtKeyFile", err)
+		if keys, err := loadJWTKeys(c); v.check("jwtKeyFile", err) && keys.Weak() > 0 {
+			v.warn("jwtKeyFile", "some keys are ignored, because %s", auth.WeakKeyHint)
+		}
 	}
 	if c.JWT.SecretFile == "" {
 		return

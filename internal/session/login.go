@@ -81,7 +81,8 @@ func (li *login) loginFault(who auth.Identity, result auth.Result, p *mqtt.Conne
 	if who.Err != nil {
 		facts = append(facts, "err", who.Err)
 	}
-	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), LogFields: append(facts, "hint", result.Hint())}
+	facts = append(facts, "hint", auth.HintOf(who.Err, result.Hint()))
+	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), LogFields: facts}
 }
 
 func loginCode(r auth.Result) mqtt.ReasonCode {

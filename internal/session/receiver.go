@@ -22,7 +22,7 @@ type receiver struct {
 	qos2      rare[incomingQoS2]
 	positions map[uint16]store.Position // positions to report in acknowledgments; see position.go
 	aliases   rare[[]string]            // aliases[i] is the topic of alias i+1
-	space     *sync.Cond                // signaled when the acknowledgment rings have room; may be nil
+	space     *sync.Cond                // signaled when the rings have room; may be nil
 
 	// Only the reader goroutine uses these fields.
 	lastTopic string

@@ -71,7 +71,8 @@ func (az *authorizer) ask(ctx context.Context, q *auth.AuthzRequest) (allowed bo
 // authzUnavailable returns the error for a failed request to the authorization server.
 func authzUnavailable(code mqtt.ReasonCode, err error) *mqtt.Error {
 	return &mqtt.Error{
-		Code: code, Reason: authorizerUnavailable, LogFields: []any{"err", err, "hint", "restore the server or correct httpAclUrl"},
+		Code: code, Reason: authorizerUnavailable,
+		LogFields: []any{"err", err, "hint", auth.HintOf(err, "restore the server or correct httpAclUrl")},
 	}
 }
 

@@ -18,7 +18,21 @@ import (
 )
 
 // Keys is an immutable set of keys that verify tokens.
-type Keys struct{ all []*key }
+type Keys struct {
+	all  []*key
+	weak int
+}
+
+// minRSABits is the size below which an RSA key must not be used for tokens [RFC 7518, 3.3].
+const minRSABits = 2048
+
+// WeakKeyHint tells an operator what to do about the keys that Keys.Weak counts.
+const WeakKeyHint = "an RSA key needs at least 2048 bits: sign the tokens with a new key"
+
+var errWeakKey = errors.New(WeakKeyHint)
+
+// Weak returns the number of keys that were skipped because they are too short.
+func (k *Keys) Weak() int { return k.weak }
 
 // key is a verification key with the algorithms that it may be used for. The restriction prevents a
 // public key from being accepted as an HMAC secret.
@@ -41,14 +55,18 @@ func (k *Keys) Has(id string) bool {
 
 // SecretKey returns a set with one shared secret, for tokens signed with HS256, HS384 or HS512.
 func SecretKey(secret []byte) *Keys {
-	return &Keys{[]*key{{methods: []string{"HS256", "HS384", "HS512"}, value: secret}}}
+	return &Keys{all: []*key{{methods: []string{"HS256", "HS384", "HS512"}, value: secret}}}
 }
 
 // ParseKeys parses public keys, either from PEM (keys or certificates) or from a JSON Web Key Set.
 func ParseKeys(b []byte) (*Keys, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")) {
 		keys, err := ParseKeySet(b)
-		if err == nil && keys.Len() == 0 {
+		switch {
+		case err != nil || keys.Len() > 0:
+		case keys.weak > 0:
+			return nil, errWeakKey
+		default:
 			return nil, errNoUsableKey
 		}
 		return keys, err
@@ -63,7 +81,14 @@ func ParseKeys(b []byte) (*Keys, error) {
 		if err != nil {
 			return nil, err
 		}
+		if k.isWeak() {
+			all.weak++
+			continue
+		}
 		all.all = append(all.all, k)
+	}
+	if len(all.all) == 0 && all.weak > 0 {
+		return nil, errWeakKey
 	}
 	if len(all.all) == 0 {
 		return nil, errors.New("no public key found: want PEM (BEGIN PUBLIC KEY) or a JSON Web Key Set")
@@ -102,7 +127,11 @@ func ParseKeySet(b []byte) (*Keys, error) {
 	}
 	all := &Keys{}
 	for _, raw := range set.Keys {
-		if k := parseJWK(raw); k != nil {
+		switch k := parseJWK(raw); {
+		case k == nil:
+		case k.isWeak():
+			all.weak++
+		default:
 			all.all = append(all.all, k)
 		}
 	}
@@ -152,6 +181,11 @@ func newKey(id string, public any) (*key, error) {
 		return &key{id: id, methods: []string{"EdDSA"}, value: k}, nil
 	}
 	return nil, fmt.Errorf("a key of type %T cannot verify tokens", public)
+}
+
+func (k *key) isWeak() bool {
+	public, ok := k.value.(*rsa.PublicKey)
+	return ok && public.N.BitLen() < minRSABits
 }
 
 func (k *key) same(other *key) bool {

@@ -1,5 +1,9 @@
 package auth
 
+import (
+	"errors"
+)
+
 // Result is the outcome of authenticating a Request.
 type Result int
 
@@ -70,3 +74,23 @@ func (r Result) Reason() string { return refusals[r].reason }
 
 // Hint tells the operator what to change if the client should have been accepted.
 func (r Result) Hint() string { return refusals[r].hint }
+
+// HintError is an error whose cause is known well enough to say what the operator should change.
+type HintError struct {
+	Err  error
+	Hint string
+}
+
+// Error implements error.
+func (e *HintError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *HintError) Unwrap() error { return e.Err }
+
+// HintOf returns the hint of a HintError in err, or fallback if there is none. err may be nil.
+func HintOf(err error, fallback string) string {
+	if e, ok := errors.AsType[*HintError](err); ok {
+		return e.Hint
+	}
+	return fallback
+}

@@ -3,6 +3,7 @@ package hook
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -43,17 +44,28 @@ type client struct {
 	cache       *cache
 	cacheDenial bool
 	stats       Stats
+	advisor     advisor // without urlKey, which depends on the endpoint
 }
 
-func newClient(o *Options, h *Hook) *client {
+var errBusy = errors.New("too many requests are pending (httpMaxConnections)")
+
+func newClient(o *Options, h *Hook, timeoutKey string) (*client, error) {
+	secure, err := o.TLS.Load()
+	if err != nil {
+		return nil, err
+	}
 	n := cmp.Or(o.MaxConnections, defaultMaxConnections)
-	return &client{http: newHTTP(n, o.Dial), limiter: newFairLimiter(n), timeout: h.Timeout, cache: newCache(h.Cache)}
+	return &client{
+		http: newHTTP(n, o.Dial, secure), limiter: newFairLimiter(n), timeout: h.Timeout, cache: newCache(h.Cache),
+		advisor: advisor{files: o.TLS.files(), timeoutKey: timeoutKey},
+	}, nil
 }
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-func newHTTP(maxIdle int, dial dialFunc) *http.Client {
+func newHTTP(maxIdle int, dial dialFunc, secure *tls.Config) *http.Client {
 	t := httpclient.NewTransport(maxIdle)
+	t.TLSClientConfig = secure
 	if dial != nil {
 		t.DialContext = dial
 	}
@@ -90,14 +102,18 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 	}
 	var a Answer
 	resp, err := c.send(ctx, q, req)
-	if err == nil {
+	advisor := c.advisor
+	if advisor.urlKey = q.endpoint.key; err == nil {
 		a, err = q.endpoint.decode(resp)
+		a, err = advisor.explain(q.endpoint, resp, a, err)
+	} else {
+		err = withHint(withoutURL(err), advisor.forError(err))
 	}
 	if err != nil {
 		if ctx.Err() == nil { // a canceled context means that the client disconnected
 			c.stats.Failed.Add(1)
 		}
-		return Answer{}, fmt.Errorf("%s: %w", q.endpoint.base, withoutURL(err))
+		return Answer{}, fmt.Errorf("%s: %w", q.endpoint.base, err)
 	}
 	[...]*atomic.Int64{Deny: &c.stats.Denied, Allow: &c.stats.Allowed, Ignore: &c.stats.Ignored}[a.Decision].Add(1)
 	if !q.endpoint.isLogin {
@@ -116,7 +132,7 @@ func (c *client) send(ctx context.Context, q call, req request) (*response, erro
 	defer cancel()
 	slot, err := c.limiter.acquire(ctx, q.group)
 	if err != nil {
-		return nil, fmt.Errorf("too many requests are pending (httpMaxConnections): %w", err)
+		return nil, fmt.Errorf("%w: %w", errBusy, err)
 	}
 	defer c.limiter.release(slot)
 	resp, err := c.roundTrip(ctx, q, req)
@@ -167,7 +183,7 @@ func fetch(c *http.Client, r *http.Request) (*response, error) {
 		return nil, fmt.Errorf("the response is larger than %d bytes", maxResponse)
 	}
 	mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
-	return &response{status: resp.StatusCode, mediaType: mediaType, body: b}, nil
+	return &response{status: resp.StatusCode, mediaType: mediaType, allow: resp.Header.Get("Allow"), body: b}, nil
 }
 
 // withoutURL removes the URL that net/http adds to errors, since its query may contain a password.

@@ -15,6 +15,7 @@ import (
 
 // endpoint is one kind of request to a server.
 type endpoint struct {
+	key     string // that sets the URL
 	method  string
 	base    string // the URL without the query, because the query may contain a secret
 	query   template
@@ -23,6 +24,8 @@ type endpoint struct {
 	headers []header
 	decode  decoder
 	isLogin bool
+	// The protocol denies access in the body of a response, so status 404 is a mistake.
+	deniesInBody bool
 }
 
 type header struct {
@@ -38,6 +41,7 @@ type request struct {
 
 // endpointSpec is the configuration of an endpoint.
 type endpointSpec struct {
+	key       string
 	url, body string
 	headers   []string
 	names     []string // the placeholders that are available
@@ -49,7 +53,10 @@ func newEndpoint(o *Options, s endpointSpec, decode decoder) (*endpoint, error) 
 		return nil, err
 	}
 	query, body := expandShort(query, s.names), expandShort(s.body, s.names)
-	e := &endpoint{method: o.Method, base: base, decode: decode, isJSON: strings.HasPrefix(strings.TrimSpace(body), "{")}
+	e := &endpoint{
+		key: s.key, method: o.Method, base: base, decode: decode, isJSON: strings.HasPrefix(strings.TrimSpace(body), "{"),
+		deniesInBody: o.Preset == RabbitMQ || o.Preset == VerneMQ || o.Preset == EMQX5,
+	}
 	// With GET, the fields go into the query. Only mosquitto-go-auth sends a JSON body with GET.
 	if e.method == http.MethodGet && body != "" && (o.Preset != GoAuth || !e.isJSON) {
 		form, err := asForm(body, e.isJSON)

@@ -2,6 +2,7 @@ package hook
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -26,6 +27,7 @@ type KeySetOptions struct {
 	URL     string
 	Refresh time.Duration
 	Log     *slog.Logger
+	TLS     *tls.Config // from TLS.Load; may be nil
 	// Removed is called when a key has been removed from the set.
 	Removed func()
 }
@@ -51,7 +53,7 @@ type KeySet struct {
 // NewKeySet starts fetching the keys in the background. Close stops it.
 func NewKeySet(o KeySetOptions) *KeySet {
 	k := &KeySet{
-		opts: o, http: newHTTP(1, nil), log: throttle.New(o.Log, time.Minute, time.Now), keys: auth.NewKeyFile(&auth.Keys{}),
+		opts: o, http: newHTTP(1, nil, o.TLS), log: throttle.New(o.Log, time.Minute, time.Now), keys: auth.NewKeyFile(&auth.Keys{}),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), pending: make(chan struct{}),
 	}
 	k.http.Timeout = keysTimeout
@@ -124,7 +126,8 @@ func (k *KeySet) run(ctx context.Context) {
 		if err := k.refresh(ctx); err == nil {
 			retry = keysRetry
 		} else if ctx.Err() == nil {
-			k.log.Warn("failed to fetch the token keys; keeping the previous ones", "err", err)
+			k.log.Warn("failed to fetch the token keys; keeping the previous ones", "err", err,
+				"hint", auth.HintOf(err, "check that jwtKeysUrl returns a JSON Web Key Set"))
 			wait, retry = min(wait, retry), min(2*retry, keysPause)
 		}
 		select {
@@ -141,7 +144,7 @@ func (k *KeySet) refresh(ctx context.Context) error {
 	removed := err == nil && k.keys.Replace(keys)
 	if err != nil {
 		base := redact.URL(k.opts.URL)
-		err = fmt.Errorf("%s: %w", base, withoutURL(err))
+		err = fmt.Errorf("%s: %w", base, err)
 	}
 	k.mu.Lock()
 	k.err, k.fetched = err, time.Now()
@@ -163,11 +166,18 @@ func (k *KeySet) fetch(ctx context.Context) (*auth.Keys, error) {
 	}
 	r.Close = true // close the connection, because the next request is minutes away
 	resp, err := fetch(k.http, r)
+	advisor := advisor{files: new(TLS).files(), urlKey: "jwtKeysUrl"}
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, withHint(withoutURL(err), advisor.forError(err))
+	case resp.status/100 == 3:
+		return nil, withHint(resp.statusError(), advisor.forStatus(resp, ""))
 	case resp.status != http.StatusOK:
 		return nil, resp.statusError()
 	}
-	return auth.ParseKeySet(resp.body)
+	keys, err := auth.ParseKeySet(resp.body)
+	if err == nil && keys.Weak() > 0 {
+		k.log.Warn("ignoring token keys that are too short", "keys", keys.Weak(), "hint", auth.WeakKeyHint)
+	}
+	return keys, err
 }

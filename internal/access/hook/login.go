@@ -30,19 +30,24 @@ type Login struct {
 
 // NewLogin validates the options and returns a Login. It sends no request.
 func NewLogin(o Options) (*Login, error) {
-	l := &Login{client: newClient(&o, &o.Login), opts: o}
+	c, err := newClient(&o, &o.Login, "httpLoginTimeout")
+	if err != nil {
+		return nil, err
+	}
+	l := &Login{client: c, opts: o}
 	p := presetOf(o.Preset, o.Login.Answer)
-	spec := endpointSpec{url: o.Login.URL, body: *cmp.Or(o.Login.Body, &p.login), headers: o.Login.Headers, names: loginNames()}
+	spec := endpointSpec{
+		key: "httpLoginUrl", url: o.Login.URL, body: *cmp.Or(o.Login.Body, &p.login), headers: o.Login.Headers, names: loginNames(),
+	}
 	if o.Preset == VerneMQ {
 		spec.headers = slices.Concat(spec.headers, []string{"vernemq-hook: auth_on_register"})
 	}
-	var err error
 	if l.user, err = newEndpoint(&o, spec, p.decode); err != nil {
 		return nil, err
 	}
 	l.user.isLogin = true
 	if o.VhostURL != "" {
-		spec.url, spec.body = o.VhostURL, rabbitVhost
+		spec.key, spec.url, spec.body = "httpVhostUrl", o.VhostURL, rabbitVhost
 		if l.vhost, err = newEndpoint(&o, spec, p.decode); err != nil {
 			return nil, fmt.Errorf("httpVhostUrl: %w", err)
 		}
@@ -51,7 +56,7 @@ func NewLogin(o Options) (*Login, error) {
 		if p.superuser == "" {
 			return nil, fmt.Errorf("httpSuperuserUrl: the %s protocol has no superuser request", o.Preset)
 		}
-		spec.url, spec.body = o.SuperuserURL, *cmp.Or(o.SuperuserBody, &p.superuser)
+		spec.key, spec.url, spec.body = "httpSuperuserUrl", o.SuperuserURL, *cmp.Or(o.SuperuserBody, &p.superuser)
 		if l.superuser, err = newEndpoint(&o, spec, p.decode); err != nil {
 			return nil, fmt.Errorf("httpSuperuserUrl: %w", err)
 		}
@@ -79,7 +84,7 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	case err != nil:
 		return auth.Identity{Err: err}, auth.HookUnavailable
 	case a.Decision == Ignore:
-		return auth.Identity{Err: errors.New("the server does not know the client")}, auth.NotKnown
+		return auth.Identity{Err: cmp.Or(a.Reason, errors.New("the server does not know the client"))}, auth.NotKnown
 	case a.Decision == Deny:
 		return auth.Identity{Err: a.Reason}, auth.HookDenied
 	}
@@ -114,7 +119,7 @@ func (l *Login) askUser(ctx context.Context, q call) (Answer, error) {
 	}
 	q.endpoint, q.values["tags"] = l.vhost, a.Tags
 	if vhost, err := l.ask(ctx, q); err != nil || vhost.Decision != Allow {
-		return Answer{Reason: errors.New("httpVhostUrl denies access to the virtual host")}, err
+		return Answer{Reason: cmp.Or(vhost.Reason, errors.New("httpVhostUrl denies access to the virtual host"))}, err
 	}
 	return a, nil
 }

@@ -22,6 +22,7 @@ type Options struct {
 	MaxConnections int    // limits concurrent requests, separately for Login and ACL
 
 	Login, ACL Hook
+	TLS        TLS
 
 	SuperuserURL  string
 	SuperuserBody *string // nil selects the preset's body

@@ -27,17 +27,20 @@ type Permissions struct {
 // NewPermissions validates the options and returns a Permissions. It sends no request.
 func NewPermissions(o Options) (*Permissions, error) {
 	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	p := &Permissions{client: newClient(&o, &o.ACL), opts: o, log: throttle.New(log, 10*time.Second, time.Now)}
+	c, err := newClient(&o, &o.ACL, "httpAclTimeout")
+	if err != nil {
+		return nil, err
+	}
+	p := &Permissions{client: c, opts: o, log: throttle.New(log, 10*time.Second, time.Now)}
 	p.cacheDenial = true
 	preset := presetOf(o.Preset, o.ACL.Answer)
 	forAction := func(body, verneHook string) (*endpoint, error) {
-		spec := endpointSpec{url: o.ACL.URL, body: *cmp.Or(o.ACL.Body, &body), headers: o.ACL.Headers, names: aclNames()}
+		spec := endpointSpec{key: "httpAclUrl", url: o.ACL.URL, body: *cmp.Or(o.ACL.Body, &body), headers: o.ACL.Headers, names: aclNames()}
 		if o.Preset == VerneMQ {
 			spec.headers = slices.Concat(spec.headers, []string{"vernemq-hook: " + verneHook})
 		}
 		return newEndpoint(&o, spec, preset.decode)
 	}
-	var err error
 	if p.publish, err = forAction(preset.publish, "auth_on_publish"); err != nil {
 		return nil, err
 	}
@@ -45,7 +48,7 @@ func NewPermissions(o Options) (*Permissions, error) {
 		return nil, err
 	}
 	if o.ResourceURL != "" {
-		spec := endpointSpec{o.ResourceURL, rabbitResource, o.ACL.Headers, append(aclNames(), "resource", "name")}
+		spec := endpointSpec{"httpResourceUrl", o.ResourceURL, rabbitResource, o.ACL.Headers, append(aclNames(), "resource", "name")}
 		if p.resource, err = newEndpoint(&o, spec, preset.decode); err != nil {
 			return nil, fmt.Errorf("httpResourceUrl: %w", err)
 		}
@@ -88,7 +91,7 @@ func (p *Permissions) Authorize(ctx context.Context, question *auth.AuthzRequest
 	}
 	if a.Reason != nil {
 		p.log.Warn("treating the authorization server's response as a denial", "reason", a.Reason.Error(),
-			"client", question.Client.ClientID, "topic", question.Topic)
+			"client", question.Client.ClientID, "topic", question.Topic, "hint", auth.HintOf(a.Reason, "see docs/hooks.md"))
 	}
 	return auth.AuthzResult{Allowed: a.Decision == Allow, Abstained: a.Decision == Ignore, Until: a.Until}, err
 }

@@ -43,6 +43,7 @@ const (
 type response struct {
 	status    int
 	mediaType string
+	allow     string // the Allow header
 	body      []byte
 
 	isLogin bool

@@ -52,7 +52,8 @@ const (
 // one that differs from that of any other broker. failed is called whenever spans are lost.
 func NewExporter(endpoint, node string, scope func() string, failed func(error)) *Exporter {
 	endpoint, query, _ := strings.Cut(endpoint, "?")
-	endpoint = strings.TrimSuffix(endpoint, "/")
+	// Many vendors document the full URL.
+	endpoint = strings.TrimSuffix(strings.TrimSuffix(endpoint, "/"), "/v1/traces")
 	return &Exporter{
 		url: endpoint + "/v1/traces", query: query, node: node, scope: scope,
 		client: &http.Client{Transport: httpclient.NewTransport(1), Timeout: spanTimeout},

@@ -83,8 +83,10 @@ func TestEndpointQuery(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	defer collector.Close()
-	err := NewExporter(collector.URL+"/?key=s3cret", "node", inScope("a"), nil).send(t.Context(), nil)
-	if err == nil || strings.Contains(err.Error(), "s3cret") {
-		t.Errorf("the error is missing or leaks the query: %v", err)
+	for _, path := range []string{"/", "/v1/traces", "/v1/traces/"} {
+		err := NewExporter(collector.URL+path+"?key=s3cret", "node", inScope("a"), nil).send(t.Context(), nil)
+		if err == nil || strings.Contains(err.Error(), "s3cret") {
+			t.Errorf("the error is missing or leaks the query: %v", err)
+		}
 	}
 }

@@ -98,7 +98,7 @@ func (c *conn) open() {
 		if errors.Is(err, errNoHeader) || c.sock.handshake.bytes == 0 {
 			c.kill("handshake failed", false)
 		} else {
-			c.disconnect(c.l.explainTLSError(err.Error(), &c.sock.handshake), false)
+			c.disconnect(c.l.explainTLSError(err, &c.sock.handshake), false)
 		}
 		c.end()
 		return
@@ -137,6 +137,7 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 		}
 		switch err := c.receive(); {
 		case err == nil:
+			c.sock.handshake.hello = nil
 			if n += c.lastRead; !c.handleInput() {
 				c.stop.Store(true)
 			}
@@ -145,9 +146,13 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 				return n, false
 			}
 		case errors.Is(err, io.EOF):
+			c.reportEarlyClose()
 			c.endInput()
 		// A deadline error only means that wakeReader was called.
 		case !errors.Is(err, os.ErrDeadlineExceeded):
+			if !c.stop.Load() {
+				c.reportEarlyClose()
+			}
 			c.kill(readReason(err), false)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // protocol is the protocol that a client uses, as detected from its first bytes.
-type protocol int
+type protocol byte
 
 const (
 	protocolUnknown protocol = iota

@@ -3,8 +3,10 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"log/slog"
-	"net/netip"
+	"net"
+	"net/http"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -13,9 +15,17 @@ import (
 // handshakeInput summarizes the bytes that arrived during a handshake, so that a failure can be
 // explained.
 type handshakeInput struct {
+	hello    *clientHello // nil without TLS, and once the client has sent data over TLS
 	bytes    int
 	protocol protocol
 	alert    byte // code of an unencrypted TLS alert, or 0
+	handled  bool // an HTTP request has reached the handler, which reports its own failures
+}
+
+// clientHello is what a client has offered, together with the settings that were applied to it.
+type clientHello struct {
+	*tls.ClientHelloInfo
+	config *tls.Config
 }
 
 // record inspects the bytes of one read. When OpenSSL rejects the server's certificate in TLS 1.3,
@@ -31,105 +41,81 @@ func (e *handshakeInput) record(b []byte) {
 	}
 }
 
-// explainTLSError turns the error of a failed TLS handshake into a reason and a hint for the
-// operator.
-func (l *listener) explainTLSError(err string, e *handshakeInput) *mqtt.Error {
-	if rejection := l.kind.wrongPort(e.protocol); rejection != nil {
-		return rejection
-	}
-	if e.alert != 0 {
-		err = tls.AlertError(e.alert).Error()
-	}
-	for _, k := range tlsFailures {
-		if strings.Contains(err, k.err) {
-			e := &mqtt.Error{Reason: k.reason, LogFields: []any{"err", err}}
-			if k.hint != "" {
-				e.LogFields = append(e.LogFields, "hint", k.hint)
+// recordingHello returns a copy of config that records the ClientHello of each connection.
+func recordingHello(config *tls.Config) *tls.Config {
+	recording := config.Clone()
+	recording.GetConfigForClient = func(info *tls.ClientHelloInfo) (chosen *tls.Config, err error) {
+		hello := &clientHello{info, config}
+		if config.GetConfigForClient != nil {
+			if chosen, err = config.GetConfigForClient(info); chosen != nil {
+				hello.config = chosen
 			}
-			return e
 		}
+		info.Conn.(*sock).handshake.hello = hello
+		return chosen, err
 	}
-	return &mqtt.Error{Reason: "TLS handshake failed", LogFields: []any{"err", err}}
+	return recording
 }
 
-// tlsFailures maps error texts of crypto/tls to explanations. It matches text because that package
-// does not export these errors as values. More specific entries come first.
-var tlsFailures = []struct{ err, reason, hint string }{
-	{
-		err: "client certificate was revoked", reason: "the client certificate has been revoked",
-		hint: "it is listed in sslCrlFile; the client needs a new certificate",
-	},
-	{
-		err: "expired certificate", reason: "the client reports that the server certificate has expired",
-		hint: "renew sslServerCertFile, and check the client's clock",
-	},
-	{err: "unknown certificate authority", reason: reasonUntrustedServer, hint: hintTrustCA},
-	{err: "bad certificate", reason: reasonUntrustedServer, hint: hintTrustCA},
-	{err: "unknown certificate", reason: reasonUntrustedServer, hint: hintTrustCA},
-	{err: "certificate unknown", reason: reasonUntrustedServer, hint: hintTrustCA},
-	{err: "bad record MAC", reason: reasonUntrustedServer, hint: hintTrustCA},
-	{
-		err: "certificate has expired or is not yet valid", reason: "the client certificate has expired or is not yet valid",
-		hint: "renew the certificate, and check the clocks",
-	},
-	{
-		err: "certificate signed by unknown authority", reason: "the client certificate is not signed by a CA in sslCaCertFile",
-		hint: "add the CA that signed it to sslCaCertFile",
-	},
-	{err: "failed to verify certificate", reason: "the client certificate is invalid"},
-	{err: "didn't provide a certificate", reason: "the client presented no certificate", hint: "needClientAuth=true requires one"},
-	{err: "unsupported versions", reason: "the client's TLS version is too old", hint: "the minimum supported version is TLS 1.2"},
-	{
-		err: "protocol version not supported", reason: "the client's TLS version is too old",
-		hint: "the minimum supported version is TLS 1.2",
-	},
-	{
-		err: "no cipher suite", reason: "the client and the server have no cipher suite in common",
-		hint: "old modems need tlsRsaKeyExchange=true and a certificate with an RSA key",
-	},
-	{
-		err: "does not look like a TLS handshake", reason: "the client did not use TLS on a TLS port",
-		hint: "use mqttPort for MQTT without TLS",
-	},
-	{
-		err: "HTTP request to an HTTPS server", reason: "the client sent plain HTTP to a TLS port",
-		hint: "use mqttWsPort for WebSocket without TLS",
-	},
-	{
-		err: "EOF", reason: "the client closed the connection during the TLS handshake",
-		hint: "many clients do this when they do not trust the server certificate: " + hintTrustCA,
-	},
-	{
-		err: "connection reset", reason: "the client closed the connection during the TLS handshake",
-		hint: "many clients do this when they do not trust the server certificate: " + hintTrustCA,
-	},
+// reportEarlyClose explains why a client has left after a TLS handshake without sending anything.
+// Node.js checks the server's certificate only then. Monitoring tools behave in the same way, so it
+// is only a refusal if the certificate has a fault.
+func (c *conn) reportEarlyClose() {
+	hello := c.sock.handshake.hello
+	if hello == nil {
+		return
+	}
+	if e := hello.certificateFault(); e != nil {
+		c.s.stats.handshakes.Add(1)
+		c.l.logRefusal(c.sock.peer(), e)
+		return
+	}
+	c.s.throttledLog.Info("client closed a TLS connection without sending anything", append(
+		[]any{"address", c.sock.peer(), "listener", c.l.name, "hint", c.l.reword(hintSilentClose)}, hello.certificateFields()...)...)
 }
 
-const (
-	reasonUntrustedServer = "the client does not trust the server certificate"
-	hintTrustCA           = "configure the client with the CA that signed sslServerCertFile, " +
-		"and connect to a host name listed in the certificate"
-)
-
-// httpLogHandler receives the error log of net/http. That package performs the TLS handshakes for
-// WSS itself, and its log is the only place where it reports why they fail.
-type httpLogHandler struct {
-	slog.Handler
-	l *listener
+// httpStateChanged explains the connections that net/http closes before they reach the handler.
+func (l *listener) httpStateChanged(nc net.Conn, state http.ConnState) {
+	if state != http.StateClosed {
+		return
+	}
+	c := connOf(nc)
+	input := &c.sock.handshake
+	var err error
+	if t, ok := nc.(*tls.Conn); ok {
+		err = t.Handshake() // returns the result of the earlier attempt
+	}
+	switch {
+	case input.handled:
+	case input.bytes == 0, errors.Is(err, net.ErrClosed): // a port probe, or closed by the server
+	case err != nil:
+		l.s.stats.handshakes.Add(1)
+		l.logRefusal(c.sock.peer(), l.explainTLSError(err, input))
+	case input.bytes > maxHeaderBytes:
+		l.s.stats.handshakes.Add(1)
+		l.logRefusal(c.sock.peer(), &mqtt.Error{Reason: "the headers of the WebSocket request are too large", LogFields: []any{
+			"limit", maxHeaderBytes, "hint", "give the broker a host name for which the browser has fewer cookies",
+		}})
+	default:
+		c.reportEarlyClose()
+	}
 }
 
-// Enabled implements slog.Handler.
-func (httpLogHandler) Enabled(context.Context, slog.Level) bool { return true }
+// connOf returns the connection that net/http has accepted as nc.
+func connOf(nc net.Conn) *conn {
+	if t, ok := nc.(*tls.Conn); ok {
+		nc = t.NetConn()
+	}
+	return nc.(*sock).c
+}
+
+// httpLogHandler receives the error log of net/http, and drops what httpStateChanged reports.
+type httpLogHandler struct{ slog.Handler }
 
 // Handle implements slog.Handler.
 func (w httpLogHandler) Handle(ctx context.Context, r slog.Record) error {
-	peer, err, found := strings.Cut(strings.TrimPrefix(r.Message, "http: TLS handshake error from "), ": ")
-	addr, bad := netip.ParseAddrPort(peer)
-	// A peer that closes immediately is only probing the port.
-	if !found || bad != nil || err == "EOF" {
-		return w.Handler.Handle(ctx, r)
+	if strings.HasPrefix(r.Message, "http: TLS handshake error") {
+		return nil
 	}
-	w.l.s.stats.handshakes.Add(1)
-	w.l.logRefusal(addr, w.l.explainTLSError(err, &handshakeInput{}))
-	return nil
+	return w.Handler.Handle(ctx, r)
 }

@@ -153,7 +153,7 @@ func (s *Server) listener(nl net.Listener, o Listener) *listener {
 		balancers: o.Balancers, proxyCertificates: o.ProxyCertificates,
 	}
 	if o.Kind == TLS || o.Kind == WSS {
-		l.tls = o.TLS
+		l.tls = recordingHello(o.TLS)
 	}
 	if o.Kind == WS || o.Kind == WSS {
 		l.web = l.httpServer(o)

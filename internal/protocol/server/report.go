@@ -24,20 +24,24 @@ func (c *conn) disconnect(e *mqtt.Error, abort bool) {
 // logRefusal logs why a connection was refused before it had a Client. It uses the same format as
 // session.Client.
 func (l *listener) logRefusal(peer netip.AddrPort, e *mqtt.Error) {
-	reason, fields := e.Reason, append([]any{"listener", l.name}, e.LogFields...)
-	if l.wording != nil {
-		reason = l.wording.Replace(reason)
-		for i := 1; i < len(fields); i += 2 {
-			// the other fields may hold text from the client
-			if text, ok := fields[i].(string); ok && (fields[i-1] == "hint" || fields[i-1] == "key") {
-				fields[i] = l.wording.Replace(text)
-			}
+	reason, fields := l.reword(e.Reason), append([]any{"listener", l.name}, e.LogFields...)
+	for i := 1; i < len(fields); i += 2 {
+		// the other fields may hold text from the client
+		if text, ok := fields[i].(string); ok && (fields[i-1] == "hint" || fields[i-1] == "key") {
+			fields[i] = l.reword(text)
 		}
 	}
 	l.s.throttledLog.Warn("client refused", append([]any{"reason", reason, "address", peer}, fields...)...)
 	if refused := l.s.opts.Refused; refused != nil {
 		refused(peer, &mqtt.Error{Reason: reason, LogFields: fields})
 	}
+}
+
+func (l *listener) reword(text string) string {
+	if l.wording == nil {
+		return text
+	}
+	return l.wording.Replace(text)
 }
 
 // logTooManyConns logs that a connection was refused because of the connection limit.

@@ -97,7 +97,12 @@ func TestHandshakeFailuresAreExplained(t *testing.T) {
 		},
 		{"an expired certificate", TLS, handshake(expired), "the client certificate has expired or is not yet valid"},
 		{"MQTT on a TLS port", TLS, say(string(connect)), "the client sent plain MQTT to a TLS port"},
-		{"MQTT on a WSS port", WSS, say(string(connect)), "the client did not use TLS on a TLS port"},
+		{"MQTT on a WSS port", WSS, say(string(connect)), "the client sent plain MQTT to a TLS port"},
+		{"SSH on a WSS port", WSS, say("SSH-2.0-OpenSSH\r\n"), "the client did not use TLS on a TLS port"},
+		{
+			"too many cookies", WS, say("GET / HTTP/1.1\r\nCookie: " + strings.Repeat("x", 2*maxHeaderBytes)),
+			"the headers of the WebSocket request are too large",
+		},
 		{"HTTP on a WSS port", WSS, say("GET /mqtt HTTP/1.1\r\n\r\n"), "the client sent plain HTTP to a TLS port"},
 		{"TLS on a TCP port", TCP, handshake(ours.client(nil, 0)), "the client used TLS on a port without TLS"},
 		{"TLS on a WS port", WS, handshake(ours.client(nil, 0)), "the client used TLS on a port without TLS"},

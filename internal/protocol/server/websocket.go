@@ -16,7 +16,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-const headerBytes = 8 << 10
+// maxHeaderBytes is the most that mosquitto can be configured to accept. A browser sends all of a
+// site's cookies with the request.
+const maxHeaderBytes = 64 << 10
 
 // subprotocols lists the WebSocket subprotocols that clients may request [MQTT-6.0.0-3]. MQTT 3.1
 // uses a different subprotocol name.
@@ -31,15 +33,13 @@ func (l *listener) httpServer(o Listener) *http.Server {
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { l.upgrade(w, r, &o) }),
 		// This covers the TLS handshake and the request header. The scanner limits the total time.
 		ReadHeaderTimeout: l.s.opts.ConnectTimeout,
-		MaxHeaderBytes:    headerBytes,
-		ErrorLog:          slog.NewLogLogger(httpLogHandler{l.s.throttledLog.Handler("HTTP"), l}, slog.LevelDebug),
+		MaxHeaderBytes:    maxHeaderBytes,
+		ConnState:         l.httpStateChanged,
+		ErrorLog:          slog.NewLogLogger(httpLogHandler{l.s.throttledLog.Handler("HTTP")}, slog.LevelDebug),
 		// Disable HTTP/2, whose connections cannot be hijacked.
 		TLSNextProto: map[string]func(*http.Server, *tls.Conn, http.Handler){},
 		ConnContext: func(ctx context.Context, nc net.Conn) context.Context {
-			if t, ok := nc.(*tls.Conn); ok {
-				nc = t.NetConn()
-			}
-			return context.WithValue(ctx, connKey{}, nc.(*sock).c)
+			return context.WithValue(ctx, connKey{}, connOf(nc))
 		},
 	}
 	web.SetKeepAlivesEnabled(false)
@@ -49,6 +49,7 @@ func (l *listener) httpServer(o Listener) *http.Server {
 // upgrade turns an HTTP request into an MQTT connection.
 func (l *listener) upgrade(w http.ResponseWriter, r *http.Request, o *Listener) {
 	c := r.Context().Value(connKey{}).(*conn)
+	c.sock.handshake.hello, c.sock.handshake.handled = nil, true
 	client, code, rejection := o.checkRequest(r, c.sock.peer())
 	if rejection != nil {
 		l.s.stats.handshakes.Add(1)
