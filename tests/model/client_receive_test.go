@@ -94,6 +94,11 @@ func (c *client) beginSession() {
 }
 
 func (c *client) onPublish(p *mqtt.Publish) {
+	name, held := string(p.Topic)+" "+string(p.Payload[:min(idDigits, len(p.Payload))]), c.received[p.PacketID]
+	// A client of MQTT 3.1 is not told when its session has ended.
+	if p.QoS == 2 && held != "" && held != name && c.version != mqtt.V31 {
+		c.w.abort("packet ID reused", "%s would discard %s as a duplicate of %s", c.name, name, held)
+	}
 	if len(p.Payload) > 0 && string(p.Topic) != bridgeStateTopic {
 		id, err := strconv.Atoi(string(p.Payload[:min(idDigits, len(p.Payload))]))
 		if err != nil || id >= len(c.w.messages) ||
@@ -102,14 +107,14 @@ func (c *client) onPublish(p *mqtt.Publish) {
 		}
 		c.conn.session.deliveries = append(c.conn.session.deliveries, &delivery{
 			message: c.w.messages[id], session: c.conn.session, sent: span{min(c.stalled, c.w.now()), c.w.now()},
-			qos: p.QoS, retained: p.Retain, dup: p.Dup, repeat: p.QoS == 2 && c.received[p.PacketID], ids: p.SubscriptionIDs,
+			qos: p.QoS, retained: p.Retain, dup: p.Dup, repeat: p.QoS == 2 && held == name, ids: p.SubscriptionIDs,
 		})
 	}
 	switch p.QoS {
 	case 1:
 		c.acknowledge(mqtt.PUBACK, p.PacketID)
 	case 2:
-		c.received[p.PacketID] = true
+		c.received[p.PacketID] = name
 		c.acknowledge(mqtt.PUBREC, p.PacketID)
 	}
 }

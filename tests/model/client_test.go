@@ -22,7 +22,7 @@ type client struct {
 	session   *session // nil if the client has none
 	mustClean bool     // the broker may hold a session that the client has given up
 	requests  []*request
-	received  map[uint16]bool // the packet IDs of incoming QoS 2 messages that await PUBREL
+	received  map[uint16]string // the incoming QoS 2 messages that await PUBREL, by packet ID
 
 	conn     *connection // nil while offline
 	node     *process    // the one that it connected to last
@@ -154,7 +154,7 @@ func (c *client) giveUpSession() {
 			sub.certain.end(min(c.w.now(), c.session.mayExpire()))
 		}
 	}
-	c.session, c.mustClean, c.requests, c.received = nil, true, nil, map[uint16]bool{}
+	c.session, c.mustClean, c.requests, c.received = nil, true, nil, map[uint16]string{}
 }
 
 func (c *client) stall(s step) {

@@ -90,6 +90,18 @@ func (o *oracle) checkDeliveries(s *session) {
 	}
 }
 
+// checkResends checks that an unfinished QoS 2 delivery continues as soon as the session does, even
+// if its subscription has ended [MQTT-4.4.0-1] [MQTT-3.10.4-3].
+func (o *oracle) checkResends(s *session) {
+	last := map[*message]instant{}
+	for _, d := range s.deliveries {
+		if before, sent := last[d.message]; sent && d.repeat && d.sent.from > o.settled(s.device.site, s.device.deadline(before)) {
+			o.report("resend stalled", "%s received %v again only at %v", s.device.name, d.message, d.sent.to)
+		}
+		last[d.message] = d.sent.to
+	}
+}
+
 // checkOrder checks the order of first deliveries [MQTT-4.6.0-5]. Groups, replays and retained
 // messages bring older messages by design.
 func (o *oracle) checkOrder(s *session) {

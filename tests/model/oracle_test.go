@@ -28,6 +28,7 @@ func check(h *history) []finding {
 		o.checkConnections(d)
 		for _, s := range d.sessions {
 			o.checkDeliveries(s)
+			o.checkResends(s)
 			o.checkOrder(s)
 			o.checkCompleteness(s)
 			for _, sub := range s.subscriptions {

@@ -52,24 +52,33 @@ func (e *exporter) writeBacklog(r *session.Stored) error {
 
 func (e *exporter) writeInflight(r *session.Stored) error {
 	for _, in := range inResendOrder(r.Inflight) {
-		p := exportfile.Pending{QoS: in.QoS, PacketID: in.PacketID, Released: in.Released}
-		if in.Released {
-			if err := e.w.Write(exportfile.Record{Pending: &p}); err != nil {
-				return err
-			}
-			continue
+		p := exportfile.Pending{QoS: in.QoS, PacketID: in.PacketID}
+		written, err := false, error(nil)
+		if !in.Released {
+			written, err = e.writeResend(r, in, p)
 		}
-		rec, imported, err := carrier.Get(e.Store, in.At)
-		if err == nil && r.MayReceive(rec.Topic, in.Group) {
-			_, retain, _ := r.Unsent(&rec)
-			p.Retain = in.Retained || imported && rec.Retain || retain
-			err = e.writePending(p, &rec)
+		// Even without its message, a QoS 2 exchange needs a PUBREL to free the client's packet ID.
+		if err == nil && !written && in.QoS == 2 {
+			p.Released = true
+			err = e.w.Write(exportfile.Record{Pending: &p})
 		}
-		if err := e.leaveOutIfDeleted(r.Client, err); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// writeResend writes a message that is in flight, unless it is deleted or no longer permitted.
+func (e *exporter) writeResend(r *session.Stored, in store.Inflight, p exportfile.Pending) (written bool, err error) {
+	rec, imported, err := carrier.Get(e.Store, in.At)
+	if err == nil && r.MayReceive(rec.Topic, in.Group) {
+		_, retain, _ := r.Unsent(&rec)
+		p.Retain = in.Retained || imported && rec.Retain || retain
+		err = e.writePending(p, &rec)
+		written = err == nil
+	}
+	return written, e.leaveOutIfDeleted(r.Client, err)
 }
 
 // inResendOrder interleaves a session's QoS 1 and 2 messages by offset, as a resumed session does.
