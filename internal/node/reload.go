@@ -88,7 +88,7 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 			// Ignore further changes until the next poll, so that many bans cause only one scan.
 			banned = nil
 		case <-purge.C:
-			if err := n.bans.Purge(); err != nil {
+			if err := n.bans.Sweep(); err != nil {
 				n.log.Warn("failed to compact the list of bans", "err", err)
 			}
 		}

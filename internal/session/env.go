@@ -129,6 +129,9 @@ func (e *env) authorizerName() string {
 // willAllowed reports whether a will that is now due may still be published. A permission that came
 // with the client's credentials at CONNECT remains valid.
 func (e *env) willAllowed(client, principal string, w *store.Will) bool {
+	if e.purgesWill(client, principal, w) {
+		return false
+	}
 	if w.Granted {
 		return true
 	}

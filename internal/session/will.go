@@ -51,7 +51,7 @@ func (c *Client) willAtEnd() (due int64, inGrace bool) {
 	c.mu.Lock()
 	w, expiry, stops := c.will, c.expiry, c.ending.Code == mqtt.ServerShuttingDown && c.ending.By == ByServer
 	c.mu.Unlock()
-	if w == nil || c.authz.remote != nil && c.authz.remote.willDenied.Load() ||
+	if w == nil || c.m.purgesWill(c.id, c.principal, w) || c.authz.remote != nil && c.authz.remote.willDenied.Load() ||
 		!c.authz.perms.Load().MayPublish(c.m.realTopic(w.Topic)).Allowed && !c.m.willAllowed(c.id, c.principal, w) {
 		return 0, false
 	}

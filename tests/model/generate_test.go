@@ -38,7 +38,7 @@ var features = []feature{
 	{"unsubscribe", 40, 3, func(g *generator) { g.add("unsubscribe", g.client(), g.oneOf(g.filters)) }},
 	{"acl", 40, 4, func(g *generator) { g.deny(g.client()) }},
 	{"operator", 25, 3, (*generator).operate},
-	{"bans", 15, 3, func(g *generator) { g.add(g.pick("ban", "unban", "unban"), g.client()) }},
+	{"bans", 15, 3, (*generator).ban},
 	{"backup", 10, 1, func(g *generator) { g.add("restore") }},
 	{"export", 15, 1, func(g *generator) { g.add("migrate") }},
 	{"retention", 15, 8, (*generator).flood},
@@ -203,6 +203,14 @@ func (g *generator) deny(client string) {
 
 func (g *generator) operate() {
 	g.add(g.pick("kick "+g.client(), "delete "+g.client(), "inject "+g.message(), "cancel"))
+}
+
+func (g *generator) ban() {
+	if verb, client := g.pick("ban", "unban", "unban"), g.client(); verb == "ban" {
+		g.add(verb, client, g.maybe(60, "purge"))
+	} else {
+		g.add(verb, client)
+	}
 }
 
 func (g *generator) crash() {

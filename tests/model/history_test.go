@@ -59,10 +59,17 @@ type device struct {
 
 	grants      []grant
 	bans        spans
+	purges      []purge
 	kicks       spans // the operator disconnected it
 	absences    spans // it was not connected, not reading or not acknowledging
 	connections []*connection
 	sessions    []*session
+}
+
+// A purge is a ban with that option.
+type purge struct {
+	span              // the ban
+	confirmed instant // when the API reported success, or never
 }
 
 // A grant lists the first-level topics that a device may use, with one letter for each.

@@ -69,17 +69,35 @@ func (c *client) deleteSession() {
 	c.mustClean = !deleted
 }
 
-func (c *client) ban() {
-	if !c.site.disturbed(at(c.w.now())) { // or else the outcome is unknown
-		c.bans = append(c.bans, since(c.w.now()))
-		c.node.manage("POST", "/bans", fmt.Sprintf(`{"kind":"client","value":%q}`, c.name))
+func (c *client) ban(s step) {
+	if c.site.disturbed(at(c.w.now())) { // the outcome would be unknown
+		return
+	}
+	p := purge{since(c.w.now()), never}
+	c.bans = append(c.bans, p.span)
+	if c.node.manage("POST", "/bans", fmt.Sprintf(`{"kind":"client","value":%q,"purge":%t}`, c.name, s.has("purge"))) {
+		p.confirmed = c.w.now()
+	}
+	if c.endPurges(c.w.now()); s.has("purge") { // the new ban replaces the old one
+		c.purges = append(c.purges, p)
+	}
+}
+
+func (d *device) endBans(t instant) {
+	d.bans.end(t)
+	d.endPurges(t)
+}
+
+func (d *device) endPurges(t instant) {
+	for i := range d.purges {
+		d.purges[i].end(t)
 	}
 }
 
 func (c *client) unban() {
 	if c.bans.overlaps(at(never)) && !c.site.disturbed(at(c.w.now())) &&
 		c.node.manage("DELETE", "/bans?kind=client&value="+c.name, "") {
-		c.bans.end(c.w.now())
+		c.endBans(c.w.now())
 	}
 }
 
@@ -195,7 +213,7 @@ func (b *broker) migrate() {
 	defer w.record(&b.faults, &b.outages, &b.migrations)()
 	for _, c := range w.clients {
 		c.hangUp(lost)
-		c.bans.end(w.now()) // an export has no bans
+		c.endBans(w.now()) // an export has no bans
 	}
 	w.sleep(pause)
 	file, err := b.nodes[0].api("GET", "/export", nil)

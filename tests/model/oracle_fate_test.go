@@ -24,6 +24,7 @@ func (o *oracle) decideFates() {
 		} else if m.fate = o.fateOfPublish(m); m.delayed() {
 			m.fate = o.fateOfDelayed(m)
 		}
+		o.applyPurges(m)
 	}
 }
 

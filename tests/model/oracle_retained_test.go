@@ -7,7 +7,8 @@ func (o *oracle) checkRetained(sub *subscription) {
 	s, d := sub.session, sub.session.device
 	for _, got := range s.deliveries {
 		// The first of the routes is the oldest, so it admits the most values.
-		if got.retained && len(got.routes) > 0 && got.routes[0] == sub && o.replaced(got.message, d.site, sub.requested.from) {
+		if got.retained && len(got.routes) > 0 && got.routes[0] == sub &&
+			(o.replaced(got.message, d.site, sub.requested.from) || got.message.isPurgedAt(d.site, sub.requested.from)) {
 			o.report("stale retained message", "%s received %v at %v", d.name, got.message, got.sent.to)
 		}
 	}
@@ -29,7 +30,7 @@ func (o *oracle) checkRetained(sub *subscription) {
 				return true
 			}
 			mayDrop := o.reasonsToDrop(sub, n, pending)&^deleted != 0 || interrupted && min(n.qos, sub.qos) == 0
-			return n.retain && (n.size == 0 || !sub.covers(n) || mayDrop)
+			return n.retain && (n.size == 0 || !sub.covers(n) || mayDrop || o.mayBePurged(n, pending.to))
 		})
 		if !satisfied {
 			o.report("retained message lost", "%s subscribed to %s at %v, but never received %v", d.name, sub.name, pending.from, m)

@@ -71,7 +71,7 @@ func (w *world) perform(s step) {
 //	subscribe [filter=FILTER] [group=NAME] [qos=N] [replay=SECONDS]
 //	unsubscribe [filter=FILTER] [group=NAME]
 //	deny [read=LEVELS] [write=LEVELS]     allow everything except these first-level topics
-//	kick, delete, ban, unban              the operator's actions
+//	kick, delete, ban [purge], unban      the operator's actions
 func (c *client) perform(s step) {
 	switch s.verb() {
 	case "connect":
@@ -99,7 +99,7 @@ func (c *client) perform(s step) {
 	case "delete":
 		c.deleteSession()
 	case "ban":
-		c.ban()
+		c.ban(s)
 	case "unban":
 		c.unban()
 	default:

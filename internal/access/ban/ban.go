@@ -102,6 +102,10 @@ type Ban struct {
 	Expires int64 `json:"expires,omitempty"` // 0 means never
 	Lifted  bool  `json:"lifted,omitempty"`
 	Keep    int64 `json:"keep,omitempty"` // when to delete the entry; 0 means never
+	// Purge removes the wills, delayed messages and retained messages of the client or user.
+	// Version f08bad05 ignores this field, and omits it when it shares the ban again. The complete
+	// ban still wins in compare.
+	Purge bool `json:"purge,omitempty"`
 }
 
 func (b *Ban) active(now int64) bool { return !b.Lifted && (b.Expires == 0 || now < b.Expires) }

@@ -110,7 +110,7 @@ func TestJournal(t *testing.T) {
 		testutil.Must(t, n.AddAutomatic(Key{Client, fmt.Sprint(i)}, "", time.Second))
 	}
 	n.advance(time.Second)
-	testutil.Must(t, n.Purge())
+	testutil.Must(t, n.Sweep())
 	n.ban(Client, "after compaction", 0)
 	if n.restart(); n.Count() != 4 || n.journal.lines != 5 {
 		t.Errorf("%d bans in %d lines", n.Count(), n.journal.lines)
@@ -174,12 +174,12 @@ func TestStaleVersionDoesNotRestoreBan(t *testing.T) {
 	testutil.Must(t, n.Lift(lifted))
 	n.ban(Client, "shortened", time.Minute)
 	n.advance(tombstoneTime - time.Hour)
-	testutil.Must(t, n.Purge())
+	testutil.Must(t, n.Sweep())
 	if n.Merge(old, 1); n.Count() != 0 {
 		t.Errorf("%d bans", n.Count())
 	}
 	n.advance(time.Hour)
-	if testutil.Must(t, n.Purge()); len(n.entries) != 0 {
+	if testutil.Must(t, n.Sweep()); len(n.entries) != 0 {
 		t.Errorf("%d tombstones are kept forever", len(n.entries))
 	}
 }

@@ -13,6 +13,7 @@ import (
 type List struct {
 	now     func() time.Time
 	changed chan struct{}
+	purges  chan struct{}
 	size    atomic.Int64 // len(entries), so that Check takes no lock if the list is empty
 
 	// write serializes changes and guards the journal. It is held during I/O, so Check never takes
@@ -33,7 +34,10 @@ type entry struct {
 
 // Open loads the journal at path, which need not exist. Close releases it.
 func Open(path string, now func() time.Time) (*List, error) {
-	l := &List{now: now, changed: make(chan struct{}, 1), entries: map[Key]*entry{}, networks: map[netip.Prefix]*entry{}}
+	l := &List{
+		now: now, changed: make(chan struct{}, 1), purges: make(chan struct{}, 1),
+		entries: map[Key]*entry{}, networks: map[netip.Prefix]*entry{},
+	}
 	var err error
 	l.journal, err = openJournal(path, func(b *Ban) {
 		if old := l.entries[b.Key]; old == nil || b.compare(&old.Ban) > 0 {
@@ -85,10 +89,14 @@ func (l *List) Check(clientID, user string, addr netip.Addr) *Ban {
 // Add bans the given key, replacing any earlier ban. A duration of 0 makes the ban permanent. The
 // ban is durable on this node when Add returns.
 func (l *List) Add(key Key, reason, by string, duration time.Duration) (Ban, error) {
-	if len(reason) > maxReason {
+	return l.add(Ban{Key: key, Reason: reason, By: by}, duration)
+}
+
+func (l *List) add(b Ban, duration time.Duration) (Ban, error) {
+	if len(b.Reason) > maxReason {
 		return Ban{}, fmt.Errorf("%w: the reason is longer than %d bytes", ErrInvalid, maxReason)
 	}
-	b := Ban{Key: key, Reason: reason, By: by[:min(len(by), maxValue)]}
+	b.By = b.By[:min(len(b.By), maxValue)]
 	if duration > 0 {
 		b.Expires = l.now().Add(duration).UnixMilli()
 	}
@@ -158,6 +166,12 @@ func (l *List) putLocked(e *entry) {
 		l.lengths[network.Bits()]++
 	}
 	l.size.Store(int64(len(l.entries)))
+	if e.Purge {
+		select {
+		case l.purges <- struct{}{}:
+		default:
+		}
+	}
 }
 
 func (l *List) deleteLocked(key Key) {
@@ -169,9 +183,9 @@ func (l *List) deleteLocked(key Key) {
 	delete(l.entries, key)
 }
 
-// Purge deletes obsolete entries, and compacts the journal when it is mostly obsolete. It is called
+// Sweep deletes obsolete entries, and compacts the journal when it is mostly obsolete. It is called
 // periodically.
-func (l *List) Purge() error {
+func (l *List) Sweep() error {
 	l.write.Lock()
 	defer l.write.Unlock()
 	now := l.now().UnixMilli()

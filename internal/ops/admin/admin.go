@@ -12,6 +12,7 @@ package admin
 import (
 	"context"
 	"io"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +40,7 @@ type Options struct {
 	Tracer   *trace.Tracer
 	Settings []Setting
 	Bans     *ban.List
+	Log      *slog.Logger
 
 	// Transfer exports and imports sessions and retained messages. It may be nil in tests.
 	Transfer Transfer
@@ -101,13 +103,20 @@ type Admin struct {
 	listings clientListings
 	watches  watches
 	merger   retainedMerger
+	purger   purger
 }
 
 // New returns an Admin for a running node. The caller must call Close.
-func New(o Options) *Admin { return &Admin{opts: o} }
+func New(o Options) *Admin {
+	a := &Admin{opts: o}
+	a.startPurging()
+	return a
+}
 
-// Close stops all topic watches. It must be called before the router and the store are closed.
+// Close stops all topic watches and purges. It must be called before the router and the store are
+// closed.
 func (a *Admin) Close() {
+	a.purger.cancel()
 	a.watches.close()
 	a.merger.close()
 	a.discardScan()

@@ -18,6 +18,24 @@ type Ban struct {
 	By      string     `json:"by,omitempty" doc:"The operator who added the ban, or automatic for a flapping client."`
 	Since   time.Time  `json:"since" doc:"When the ban was added."`
 	Expires *time.Time `json:"expires,omitempty" doc:"Absent if the ban is permanent."`
+	Purge   bool       `json:"purge,omitempty" doc:"True if the ban also removes wills, delayed messages and retained messages."`
+	Purged  *Purged    `json:"purged,omitempty" doc:"What the purge has removed. Only in the response to adding a ban with purge."`
+}
+
+// NewBan is a request to add a ban.
+type NewBan struct {
+	Kind, Value string
+	Reason, By  string
+	Duration    time.Duration // 0 makes the ban permanent
+	Purge       bool
+}
+
+// Action describes the request for the audit log.
+func (b *NewBan) Action() string {
+	if b.Purge {
+		return "ban and purge " + b.Kind
+	}
+	return "ban " + b.Kind
 }
 
 // BanPage is one page of bans, ordered by kind and value.
@@ -27,7 +45,7 @@ type BanPage struct {
 }
 
 func banOf(b *ban.Ban) Ban {
-	out := Ban{Kind: string(b.Kind), Value: b.Value, Reason: b.Reason, By: b.By, Since: time.UnixMilli(b.Version).UTC()}
+	out := Ban{Kind: string(b.Kind), Value: b.Value, Reason: b.Reason, By: b.By, Since: time.UnixMilli(b.Version).UTC(), Purge: b.Purge}
 	if b.Expires != 0 {
 		out.Expires = new(time.UnixMilli(b.Expires).UTC())
 	}
@@ -56,18 +74,33 @@ func (a *Admin) FindBan(client, user string) *Ban {
 	return nil
 }
 
-// Ban adds a ban, or replaces the one with the same kind and value. A duration of 0 makes it
-// permanent.
-func (a *Admin) Ban(ctx context.Context, kind, value, reason, by string, duration time.Duration) (Ban, error) {
-	key, err := ban.NewKey(ban.Kind(kind), value)
+// Ban adds a ban, or replaces the one with the same kind and value. With Purge, it returns once the
+// messages have been removed.
+func (a *Admin) Ban(ctx context.Context, b NewBan) (Ban, error) {
+	key, err := ban.NewKey(ban.Kind(b.Kind), b.Value)
 	if err != nil {
 		return Ban{}, banError(err)
 	}
-	added, err := a.opts.Bans.Add(key, reason, by, duration)
+	add := a.opts.Bans.Add
+	if b.Purge {
+		add = a.opts.Bans.AddWithPurge
+	}
+	added, err := add(key, b.Reason, b.By, b.Duration)
 	if err != nil {
 		return Ban{}, banError(err)
 	}
-	return banOf(&added), a.shareBans(ctx)
+	out := banOf(&added)
+	if err := a.shareBans(ctx); err != nil || !b.Purge {
+		return out, err
+	}
+	purged, err := a.purge(ctx)
+	if out.Purged = &purged; err != nil {
+		return out, &Error{
+			Kind: Unavailable, Title: "the ban is in effect, but its purge is incomplete", Detail: err.Error(),
+			Hint: "the node keeps trying for as long as the ban lasts",
+		}
+	}
+	return out, nil
 }
 
 // LiftBan ends a ban.

@@ -52,6 +52,9 @@ func (s DelayedSelector) matches(d *store.Delayed) bool {
 	return !d.Spent && (s.Client == "" || s.Client == d.Publisher) && (s.Filter == "" || topic.Match(s.Filter, d.Message.Topic))
 }
 
+// delayedFilter reports whether a delayed message is selected.
+type delayedFilter func(*store.Delayed) bool
+
 // maxDelayedScanned is how many messages one read of the store examines.
 const maxDelayedScanned = 20_000
 
@@ -66,14 +69,14 @@ func parseDelayedID(id string) (key string, ok bool) {
 
 // scanDelayed passes the matching messages after the given key to visit, until visit returns false
 // or maxDelayedScanned is reached. next is the key to continue after, or empty at the end.
-func (a *Admin) scanDelayed(s DelayedSelector, after string, visit func(*store.Delayed) (more bool)) (next string, err error) {
+func (a *Admin) scanDelayed(matches delayedFilter, after string, visit func(*store.Delayed) (more bool)) (next string, err error) {
 	scanned, more := 0, true
 	err = a.opts.Store.EachDelayed(store.DelayedQuery{After: after}, func(d *store.Delayed) bool {
 		if scanned++; !more || scanned > maxDelayedScanned {
 			next = after
 			return false
 		}
-		after, more = d.Key, !s.matches(d) || visit(d)
+		after, more = d.Key, !matches(d) || visit(d)
 		return true
 	})
 	if err != nil {
@@ -92,7 +95,7 @@ func (a *Admin) Delayed(s DelayedSelector, after string, limit int) (*DelayedPag
 		return nil, errBadCursor("after")
 	}
 	p, clock := &DelayedPage{Messages: []DelayedMessage{}}, a.storeClock()
-	next, err := a.scanDelayed(s, key, func(d *store.Delayed) bool {
+	next, err := a.scanDelayed(s.matches, key, func(d *store.Delayed) bool {
 		p.Messages = append(p.Messages, clock.delayedOf(d, maxShownPayload))
 		return len(p.Messages) < min(limit, MaxPageSize)
 	})
@@ -140,13 +143,10 @@ func (a *Admin) DelayedByID(id string) (*DelayedMessage, error) {
 }
 
 // eachDelayedKeys passes the keys of all matching messages to f, one page at a time.
-func (a *Admin) eachDelayedKeys(ctx context.Context, s DelayedSelector, f func(keys []string) error) error {
-	if err := s.check(); err != nil {
-		return err
-	}
+func (a *Admin) eachDelayedKeys(ctx context.Context, matches delayedFilter, f func(keys []string) error) error {
 	for after := ""; ; {
 		var keys []string
-		next, err := a.scanDelayed(s, after, func(d *store.Delayed) bool { keys = append(keys, d.Key); return true })
+		next, err := a.scanDelayed(matches, after, func(d *store.Delayed) bool { keys = append(keys, d.Key); return true })
 		if err == nil {
 			err = errors.Join(f(keys), ctx.Err())
 		}
@@ -158,7 +158,10 @@ func (a *Admin) eachDelayedKeys(ctx context.Context, s DelayedSelector, f func(k
 
 // CountDelayed returns the number of pending messages that match.
 func (a *Admin) CountDelayed(ctx context.Context, s DelayedSelector) (n int, err error) {
-	err = a.eachDelayedKeys(ctx, s, func(keys []string) error { n += len(keys); return nil })
+	if err := s.check(); err != nil {
+		return 0, err
+	}
+	err = a.eachDelayedKeys(ctx, s.matches, func(keys []string) error { n += len(keys); return nil })
 	return n, err
 }
 
@@ -187,7 +190,7 @@ func (a *Admin) CancelAllDelayed(ctx context.Context, s DelayedSelector, expect 
 			Hint: "nothing was canceled; count the messages again, and pass that number as expect",
 		}
 	}
-	err = a.eachDelayedKeys(ctx, s, func(keys []string) error { return a.cancelDelayed(ctx, keys, &done) })
+	err = a.eachDelayedKeys(ctx, s.matches, func(keys []string) error { return a.cancelDelayed(ctx, keys, &done) })
 	return done, err
 }
 

@@ -55,7 +55,7 @@ func (e *explainer) checkPublishes() bool {
 // message, they are the reason why none has arrived.
 func (e *explainer) noteDelayed() {
 	pending, due := 0, int64(math.MaxInt64)
-	next, err := e.a.scanDelayed(DelayedSelector{Filter: e.topic}, "", func(d *store.Delayed) bool {
+	next, err := e.a.scanDelayed(DelayedSelector{Filter: e.topic}.matches, "", func(d *store.Delayed) bool {
 		pending, due = pending+1, min(due, d.Due)
 		return true
 	})

@@ -125,12 +125,7 @@ func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error
 	}
 	var done clearing
 	err = a.eachRetained(filter, func(page []store.Record) error {
-		done.left.Add(len(page))
-		for i := range page {
-			a.opts.Store.Append(&store.Message{Topic: page[i].Topic, QoS: 1, Retain: true, Origin: topictree.ForgetOrigin}, &done, 0)
-		}
-		done.left.Wait()
-		if done.err != nil {
+		if a.clearAll(page, &done); done.err != nil {
 			return storeError(fmt.Errorf("cleared only %d of %d messages: %w", done.cleared, n, done.err))
 		}
 		return nil
@@ -139,7 +134,16 @@ func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error
 	return done.cleared, err
 }
 
-// clearing collects the results of the appends that ClearRetained starts.
+// clearAll deletes the given retained messages, and waits until done has all results.
+func (a *Admin) clearAll(retained []store.Record, done *clearing) {
+	done.left.Add(len(retained))
+	for i := range retained {
+		a.opts.Store.Append(&store.Message{Topic: retained[i].Topic, QoS: 1, Retain: true, Origin: topictree.ForgetOrigin}, done, 0)
+	}
+	done.left.Wait()
+}
+
+// clearing collects the results of the appends that clearAll starts.
 type clearing struct {
 	left    sync.WaitGroup
 	mu      sync.Mutex

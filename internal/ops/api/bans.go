@@ -15,6 +15,7 @@ type newBan struct {
 		Value   string `json:"value" minLength:"1" doc:"A client ID, a user name, or an IP address or network such as 10.0.0.0/8."`
 		Reason  string `json:"reason,omitempty" doc:"A note for operators, up to 256 bytes. It is not sent to the client."`
 		Seconds uint32 `json:"seconds,omitempty" doc:"The duration of the ban. With 0, it lasts until it is lifted."`
+		Purge   bool   `json:"purge,omitempty" doc:"Also discard the wills and delayed messages of the client or user, and clear its retained messages."`
 	}
 }
 
@@ -29,8 +30,12 @@ func (api *API) banRoutes() {
 	route(api, operator.Manage, http.MethodPost, "/bans", "Ban a client ID, a user or a network on all nodes, and disconnect its clients",
 		func(ctx context.Context, in *newBan) (admin.Ban, error) {
 			b := &in.Body
-			added, err := api.admin.Ban(ctx, b.Kind, b.Value, b.Reason, CallerOf(ctx).Name, time.Duration(b.Seconds)*time.Second)
-			api.audit(ctx, "ban "+b.Kind, b.Value, err)
+			request := admin.NewBan{
+				Kind: b.Kind, Value: b.Value, Reason: b.Reason, By: CallerOf(ctx).Name,
+				Duration: time.Duration(b.Seconds) * time.Second, Purge: b.Purge,
+			}
+			added, err := api.admin.Ban(ctx, request)
+			api.audit(ctx, request.Action(), b.Value, err)
 			return added, err
 		})
 	type key struct {

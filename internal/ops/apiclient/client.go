@@ -113,6 +113,9 @@ func (c *Client) Post(ctx context.Context, path string, body, out any) error {
 	return c.call(ctx, c.Timeout, http.MethodPost, path, nil, bytes.NewReader(text), out)
 }
 
+// AllowDeletion gives all later requests as much time as a DELETE request.
+func (c *Client) AllowDeletion() { c.Timeout = max(c.Timeout, deleteTimeout) }
+
 // Delete sends a DELETE request and decodes the JSON response into out.
 func (c *Client) Delete(ctx context.Context, path string, query url.Values, out any) error {
 	return c.call(ctx, max(c.Timeout, deleteTimeout), http.MethodDelete, path, query, http.NoBody, out)

@@ -102,9 +102,12 @@ func (c *Console) ban(r *http.Request) (string, error) {
 	if err != nil || valueErr != nil {
 		return "", &admin.Error{Kind: admin.Invalid, Title: "invalid ban", Hint: "choose what to ban, and for how long"}
 	}
-	_, err = c.Admin.Ban(r.Context(), kind, value, r.FormValue("reason"), api.CallerOf(r.Context()).Name,
-		time.Duration(seconds)*time.Second)
-	c.audit(r, "ban "+kind, value, err)
+	request := admin.NewBan{
+		Kind: kind, Value: value, Reason: r.FormValue("reason"), By: api.CallerOf(r.Context()).Name,
+		Duration: time.Duration(seconds) * time.Second, Purge: r.FormValue("purge") != "",
+	}
+	_, err = c.Admin.Ban(r.Context(), request)
+	c.audit(r, request.Action(), value, err)
 	return "/bans?note=banned", err
 }
 

@@ -24,7 +24,7 @@ func (p *bansPage) render(isOperator bool) content {
 func banRow(b *admin.Ban, isOperator bool) node {
 	whole := attr("class", "whole")
 	return el("tr",
-		cell("Kind", whole, banKind(b.Kind)),
+		cell("Kind", whole, banKind(b.Kind), when(b.Purge, " ", tag("purged"))),
 		cell("Value", either(b.Kind == "client", clientLink(b.Value), el("span.name", b.Value))),
 		cell("Reason", when(b.Reason+b.By != "", el("span", b.Reason, small(either(b.By == "automatic", "", "by "), b.By)))),
 		cell("Since", timestamp(b.Since)),
@@ -51,6 +51,8 @@ func (p *banPage) render(isOperator bool) content {
 		el("div.bar", dropDown("Duration", "seconds", "3600", banDurations),
 			el("label", "Reason, for other operators ",
 				el("input", attr("name", "reason"), attr("maxlength", "256"), attr("autocomplete", "off")))),
+		when(p.Choices[0].Kind != "address", el("div.choices", el("label", el("input", attr("type", "checkbox"), attr("name", "purge")),
+			el("span", "Purge ", el("small", "Delete the wills, delayed messages and retained messages of the client or user."))))),
 		el("div.confirm", confirmButtons(isOperator, p.Back, "Ban", operatorsOnly)),
 	)}
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/console"
@@ -124,7 +125,7 @@ func TestNamesAreEscaped(t *testing.T) {
 	}
 	b.node.Connect(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
 	b.node.AwaitEnd(evil + "2")
-	_, err := b.node.Admin.Ban(t.Context(), "client", evil+"2", evil, evil, 0)
+	_, err := b.node.Admin.Ban(t.Context(), admin.NewBan{Kind: "client", Value: evil + "2", Reason: evil, By: evil, Purge: true})
 	testutil.Must(t, err)
 	q := url.QueryEscape(evil)
 	for path, shows := range map[string]bool{

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -20,8 +21,8 @@ type bansList struct{ limited }
 
 // Execute implements Command.
 func (c *bansList) Execute(ctx context.Context, e *Env) error {
-	return view[admin.Ban]{"KIND VALUE SINCE EXPIRES BY REASON", func(b *admin.Ban) []string {
-		return []string{b.Kind, b.Value, timestamp(&b.Since), expiry(b.Expires), b.By, b.Reason}
+	return view[admin.Ban]{"KIND VALUE SINCE EXPIRES PURGE BY REASON", func(b *admin.Ban) []string {
+		return []string{b.Kind, b.Value, timestamp(&b.Since), expiry(b.Expires), yesNo(b.Purge), b.By, b.Reason}
 	}, "No bans."}.printPages(ctx, e, pages{path: "/bans", field: "bans", limit: c.Limit})
 }
 
@@ -36,20 +37,33 @@ type bansAdd struct {
 	confirmation
 	For    Duration `placeholder:"TIME" help:"Duration of the ban, such as 30m or 7d. Default: until it is lifted."`
 	Reason string   `placeholder:"TEXT" help:"Note for other operators. The client does not see it."`
+	Purge  bool     `help:"Also discard the wills and delayed messages of the client or user, and clear its retained messages."`
 }
 
 // Execute implements Command.
 func (c *bansAdd) Execute(ctx context.Context, e *Env) error {
-	if err := c.confirm(ctx, e, fmt.Sprintf("ban %s %q and close its connections", c.Kind, c.Value)); err != nil {
+	if c.Purge && c.Kind == "address" {
+		return UsageError("--purge needs a client or a user, because messages are not stored with an address")
+	}
+	purging := when(c.Purge, ", and delete its wills, delayed messages and retained messages")
+	if err := c.confirm(ctx, e, fmt.Sprintf("ban %s %q and close its connections%s", c.Kind, c.Value, purging)); err != nil {
 		return err
 	}
 	var added object[admin.Ban]
 	body := map[string]any{"kind": c.Kind, "value": c.Value, "reason": c.Reason, "seconds": c.For.in(time.Second)}
+	if c.Purge { // older nodes refuse the field
+		body["purge"] = true
+		e.API.AllowDeletion()
+	}
 	if err := e.API.Post(ctx, "/bans", body, &added); err != nil {
 		return err
 	}
-	b := &added.value
-	return e.report(added, "banned %s %q%s", b.Kind, b.Value, when(b.Expires != nil, " until "+timestamp(b.Expires)))
+	b, purged := &added.value, ""
+	if p := b.Purged; p != nil {
+		purged = fmt.Sprintf("; discarded its wills, cleared %s and canceled %s",
+			termtext.Plural(p.Retained, "retained message"), termtext.Plural(p.Delayed, "delayed message"))
+	}
+	return e.report(added, "banned %s %q%s%s", b.Kind, b.Value, when(b.Expires != nil, " until "+timestamp(b.Expires)), purged)
 }
 
 type bansDelete struct {

@@ -26,6 +26,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/ctl"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -165,6 +169,59 @@ func TestListsNameThePublisher(t *testing.T) {
 		testutil.Eventually(t, list+" list names the publisher", func() bool {
 			return strings.HasSuffix(strings.Join(strings.Fields(n.output(ctl.Env{}, list, "list", "#")), " "), " pump-7 ann on")
 		})
+	}
+}
+
+func TestPurge(t *testing.T) {
+	n := start(t, admintest.Options{Session: func(o *session.Options) {
+		o.DelayedPublish, o.DelayedLimits = true, delayed.Limits{Messages: 10, Bytes: 1000}
+	}})
+	connect := func(id, user string, willDelay uint32) *mqtttest.Client {
+		c := n.Connect(id, func(p *mqtt.Connect) {
+			p.HasUsername, p.Username, p.HasWill = true, []byte(user), true
+			p.Will = mqtt.Will{Topic: []byte("will/" + id), Payload: []byte("gone"), QoS: 1, Retain: true, Delay: willDelay}
+		})
+		c.PublishRetained("state/"+id, "on", 1)
+		c.Publish("$delayed/3600/later/"+id, "on", 1)
+		return c
+	}
+	connect("online", "intruder", 0).PublishRetained("shared", "open", 1)
+	testutil.Must(t, connect("offline", "intruder", 3000).Close())
+	connect("honest", "ann", 0).PublishRetained("shared", "closed", 1)
+	connect("stolen", "ann", 0).PublishRetained("$hidden/set", "open", 0)
+	// This is how f08bad05 stored a message.
+	_, fault := n.Sessions.Publish(&store.Message{Topic: "old", Payload: []byte("x"), QoS: 1, Retain: true, Origin: store.OriginOf("stolen")})
+	if n.AwaitEnd("offline"); fault != nil {
+		t.Fatal(fault)
+	}
+	for target, want := range map[[2]string]string{
+		{"user", "intruder"}: "cleared 2 retained messages and canceled 2 delayed messages\n",
+		{"client", "stolen"}: "cleared 3 retained messages and canceled 1 delayed message\n",
+	} {
+		if got := n.output(ctl.Env{}, "bans", "add", target[0], target[1], "--purge", "-y"); !strings.HasSuffix(got, want) {
+			t.Errorf("the purge of %s printed %q", target, got)
+		}
+		n.output(ctl.Env{}, "bans", "lift", target[0], target[1], "-y")
+	}
+	// A clean start would publish a will that is still pending.
+	for id, user := range map[string]string{"online": "intruder", "offline": "intruder", "stolen": "ann"} {
+		n.Connect(id, func(p *mqtt.Connect) { p.HasUsername, p.Username, p.CleanStart = true, []byte(user), true })
+	}
+	var left []string
+	recs, _, err := n.Store.FindRetained(store.AllRetained, "", nil, 1<<20)
+	for _, rec := range recs {
+		left = append(left, rec.Topic)
+	}
+	err = errors.Join(err, n.Store.EachDelayed(store.DelayedQuery{}, func(d *store.Delayed) bool {
+		left = append(left, d.Message.Topic)
+		return true
+	}))
+	if fmt.Sprint(left) != "[shared state/honest later/honest]" || err != nil {
+		t.Errorf("%q remain, %v", left, err)
+	}
+	err = n.execute(t.Context(), ctl.Env{}, "bans", "add", "address", "10.0.0.1", "--purge", "-y")
+	if !errors.As(err, new(ctl.UsageError)) {
+		t.Errorf("the purge of an address returned %v", err)
 	}
 }
 

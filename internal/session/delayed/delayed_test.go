@@ -321,7 +321,7 @@ func TestListCancelAndBan(t *testing.T) {
 		if _, err := n.Admin.CancelDelayed(t.Context(), all[0].ID); err == nil {
 			t.Error("a message was canceled twice")
 		}
-		_, err := n.Admin.Ban(t.Context(), "client", "pub8", "", "", 0)
+		_, err := n.Admin.Ban(t.Context(), admin.NewBan{Kind: "client", Value: "pub8"})
 		testutil.Must(t, err)
 		n.awaitPending(2)
 		n.advance(3000 * time.Second)

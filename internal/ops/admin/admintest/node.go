@@ -91,7 +91,7 @@ func Start(t testing.TB, o Options) *Node {
 	t.Cleanup(n.stop)
 	ao := admin.Options{
 		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Tracer: so.Tracer,
-		Bans: bans, Topics: topics,
+		Bans: bans, Topics: topics, Log: log,
 		Settings: []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}},
 		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting,
 		Problems:   func() []admin.Problem { return nil },

@@ -1,0 +1,47 @@
+package ban
+
+import (
+	"fmt"
+	"time"
+)
+
+// AddWithPurge is like Add, and sets Ban.Purge.
+func (l *List) AddWithPurge(key Key, reason, by string, duration time.Duration) (Ban, error) {
+	if key.Kind == Address {
+		return Ban{}, fmt.Errorf("%w: messages are not stored with an address, so only a client or a user can be purged", ErrInvalid)
+	}
+	return l.add(Ban{Key: key, Reason: reason, By: by, Purge: true}, duration)
+}
+
+// PurgeAdded returns a channel that receives a value after a ban with Purge has entered the list,
+// whether from this node, another node or the journal.
+func (l *List) PurgeAdded() <-chan struct{} { return l.purges }
+
+// Purges reports whether an active ban with Purge matches a client ID or a user. Empty arguments
+// match nothing.
+func (l *List) Purges(clientID, user string) bool {
+	if l == nil || l.size.Load() == 0 {
+		return false
+	}
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, key := range [...]Key{{Client, clientID}, {User, user}} {
+		if e := l.entries[key]; e != nil && e.Purge && e.active(l.now().UnixMilli()) {
+			return true
+		}
+	}
+	return false
+}
+
+// PurgeTargets returns the keys of the active bans with Purge.
+func (l *List) PurgeTargets() (keys []Key) {
+	now := l.now().UnixMilli()
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for key, e := range l.entries {
+		if e.Purge && e.active(now) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
