@@ -110,9 +110,9 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"topics tree fleet", "fleet/7/ 1 1 1"},
 		{"topics show fleet/7/set", "Payload on"},
 		{"topics top --sort bytes", "fleet/7/set"},
-		{"retained", "1 2 B on"},
+		{"retained", "1 2 B dev-1 - on"},
 		{"retained get fleet/7/set --json", `"payload":"on"`},
-		{"messages recent fleet/+/set", "fleet/7/set 1 yes 2 B on"},
+		{"messages recent fleet/+/set", "fleet/7/set 1 yes 2 B dev-1 - on"},
 		{"messages get fleet/7/set " + n.firstID("messages list fleet/#"), "on"},
 		{"trace", "dev-1 fleet/#"},
 		{"trace show", "fleet/7/set stored"},
@@ -132,6 +132,7 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"events --client dev-1 --address 127. --what disconnected --fold --since 1h", "closed by the server"},
 		{"bans add address 10.0.0.0/8 --for 7d --reason scan -y", `banned address "10.0.0.0/8" until`},
 		{"bans", "admin scan"},
+		{"bans add client dev-1 --purge -y", "discarded its wills, cleared 1 retained message"},
 		{"bans delete address 10.0.0.0/8 -y", "lifted"},
 	} {
 		n.expect(c[0], 0, c[1])
@@ -198,6 +199,29 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		code, _, stderr := run(t, strings.Fields(c.line)...)
 		if code != c.code || !strings.Contains(stderr, c.want) || strings.Contains(stderr, "hunter2") {
 			t.Errorf("%s: exit status %d, want %d and %q:\n%s", c.line, code, c.code, c.want, stderr)
+		}
+	}
+}
+
+// A payload and a file name keep bytes that are not UTF-8. Other arguments must be text.
+func TestArgumentsKeepTheirBytes(t *testing.T) {
+	const binary = "\xff\xfe\x01"
+	data, file := t.TempDir(), filepath.Join(t.TempDir(), binary)
+	startBrokerIn(t, data, nil)
+	testutil.Must(t, os.WriteFile(file, []byte("from a file"), 0o600))
+	for want, args := range map[string][]string{binary: {binary}, "from a file": {"--file=" + file}} {
+		const topic = "\uFFFD/\\ufffd" // both are valid
+		_, _, stderr := run(t, append([]string{"messages", "publish", "--data-dir", data, "-r", topic}, args...)...)
+		if _, got, _ := run(t, "retained", "get", topic, "--data-dir", data); got != want {
+			t.Errorf("%q published %q: %s", args, got, stderr)
+		}
+	}
+	for _, args := range [][]string{
+		{"messages", "publish", binary, "x"}, {"messages", "publish", "t", "x", "--property", "k=" + binary},
+		{"bans", "add", "-y", "user", binary},
+	} {
+		if code, _, stderr := run(t, append(args, "--data-dir", data)...); code == 0 || !strings.Contains(stderr, "not valid UTF-8") {
+			t.Errorf("%q exited with status %d: %s", args, code, stderr)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"reflect"
 	"slices"
 
 	"github.com/alecthomas/kong"
@@ -71,6 +72,7 @@ type commands struct {
 // newParser returns the parser of the command line.
 func newParser(stdout, stderr io.Writer) (*kong.Kong, error) {
 	parser, err := kong.New(new(commands), kong.Name("rocketmqtt"), kong.Writers(stdout, stderr),
+		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
 		kong.Description("An MQTT 3.1, 3.1.1 and 5 broker that runs standalone or as a cluster on Apache RocketMQ."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
 		kong.Groups{

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,6 +44,16 @@ func parseArgs(parser *kong.Kong, args []string) (*kong.Context, error) {
 		}
 	}
 	return ctx, checkComplete(ctx.Selected())
+}
+
+// decodeString keeps the bytes of an argument. kong's own decoder passes it through JSON, which
+// replaces the bytes that are not UTF-8 in a payload or a file name.
+func decodeString(ctx *kong.DecodeContext, target reflect.Value) error {
+	token, err := ctx.Scan.PopValue("string")
+	if err == nil {
+		target.SetString(fmt.Sprint(token.Value))
+	}
+	return err
 }
 
 // checkValues enforces the enum and xor tags of a command's flags and arguments.

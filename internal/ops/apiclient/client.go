@@ -110,6 +110,11 @@ func (c *Client) Post(ctx context.Context, path string, body, out any) error {
 	if err != nil {
 		return err
 	}
+	// Marshal writes this escape only in place of an invalid byte. The request would then concern
+	// another topic, client or user than the one that was named.
+	if bytes.Contains(bytes.ReplaceAll(text, []byte(`\\`), nil), []byte(`\ufffd`)) {
+		return errors.New("an argument is not valid UTF-8; only a payload may contain arbitrary bytes")
+	}
 	return c.call(ctx, c.Timeout, http.MethodPost, path, nil, bytes.NewReader(text), out)
 }
 

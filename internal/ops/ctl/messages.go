@@ -114,15 +114,15 @@ func printPayload(ctx context.Context, e *Env, topic, id string) error {
 }
 
 type messagesPublish struct {
-	Topic         string            `arg:"" help:"Topic, without wildcards."`
-	Payload       *string           `arg:"" optional:"" help:"Payload. Put -- before one that begins with a dash."`
-	File          string            `short:"f" placeholder:"FILE" help:"Read the payload from this file, or from standard input with -."`
-	QoS           int               `name:"qos" short:"q" enum:"0,1,2" default:"1" help:"QoS: 0, 1 or 2."`
-	Retain        bool              `short:"r" help:"Retain the message for later subscribers."`
-	Expiry        Duration          `placeholder:"TIME" help:"Message expiry interval, such as 10m. Default: never."`
-	ContentType   string            `placeholder:"TYPE" help:"MQTT 5 content type."`
-	ResponseTopic string            `placeholder:"TOPIC" help:"MQTT 5 response topic."`
-	Property      map[string]string `placeholder:"NAME=VALUE" mapsep:"none" help:"MQTT 5 user property. May be repeated."`
+	Topic         string   `arg:"" help:"Topic, without wildcards."`
+	Payload       *string  `arg:"" optional:"" help:"Payload. Put -- before one that begins with a dash."`
+	File          string   `short:"f" placeholder:"FILE" help:"Read the payload from this file, or from standard input with -."`
+	QoS           int      `name:"qos" short:"q" enum:"0,1,2" default:"1" help:"QoS: 0, 1 or 2."`
+	Retain        bool     `short:"r" help:"Retain the message for later subscribers."`
+	Expiry        Duration `placeholder:"TIME" help:"Message expiry interval, such as 10m. Default: never."`
+	ContentType   string   `placeholder:"TYPE" help:"MQTT 5 content type."`
+	ResponseTopic string   `placeholder:"TOPIC" help:"MQTT 5 response topic."`
+	Property      []string `placeholder:"NAME=VALUE" sep:"none" help:"MQTT 5 user property. May be repeated."`
 }
 
 // maxPublished is the size of a payload that fills the API's 4 MiB request body as Base64.
@@ -159,8 +159,13 @@ func (c *messagesPublish) Execute(ctx context.Context, e *Env) error {
 		"topic": c.Topic, "payload": base64.StdEncoding.EncodeToString(payload), "encoding": "base64", "qos": c.QoS, "retain": c.Retain,
 		"expiry": c.Expiry.in(time.Second), "contentType": c.ContentType, "responseTopic": c.ResponseTopic,
 	}
-	if len(c.Property) > 0 {
-		body["userProperties"] = c.Property
+	properties := map[string]string{}
+	for _, p := range c.Property { // kong's decoder for maps would replace bytes that are not UTF-8
+		name, value, ok := strings.Cut(p, "=")
+		if !ok {
+			return UsageError(fmt.Sprintf("--property: expected NAME=VALUE but got %q", p))
+		}
+		properties[name], body["userProperties"] = value, properties
 	}
 	var done object[admin.Published]
 	if err := e.API.Post(ctx, "/publish", body, &done); err != nil {
