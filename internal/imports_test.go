@@ -65,7 +65,7 @@ func allowed() map[string][]string {
 		},
 		// api serves admin over HTTP and checks the caller's role.
 		"internal/ops/api": {
-			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/ops/transfer",
+			"internal/access/operator", "internal/base/termtext", "internal/base/throttle", "internal/ops/admin", "internal/ops/transfer",
 			"internal/protocol/listen",
 		},
 		// operator holds the console's accounts, whose passwords are hashed like those of clients.

@@ -19,6 +19,9 @@ type archiveFile struct {
 	io.Writer
 	file  *os.File // nil for standard output
 	final string   // the name that commit gives to the file; empty for a pipe or a device
+	// inPlace means that file is an existing file that cannot be replaced. It keeps its contents
+	// until the first write.
+	inPlace bool
 }
 
 func createArchiveFile(name string, stdout io.Writer) (*archiveFile, error) {
@@ -36,6 +39,10 @@ func createArchiveFile(name string, stdout io.Writer) (*archiveFile, error) {
 		name = target
 	}
 	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".partial-")
+	if mustWriteInPlace(name, err) {
+		f, err := os.OpenFile(name, os.O_WRONLY, 0) //nolint:gosec // the operator chose the path
+		return &archiveFile{Writer: f, file: f, inPlace: true}, err
+	}
 	if err != nil {
 		return nil, fmt.Errorf("create %s: %w", name, errors.Unwrap(err))
 	}
@@ -46,13 +53,17 @@ func (a *archiveFile) commit() error {
 	switch {
 	case a.file == nil:
 		return nil
+	case a.inPlace:
+		return finishInPlace(a.file)
 	case a.final == "":
 		return a.file.Close()
 	}
 	if err := errors.Join(a.file.Sync(), a.file.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(a.file.Name(), a.final); err != nil {
+	if err := os.Rename(a.file.Name(), a.final); mustWriteInPlace(a.final, err) {
+		return a.copyInPlace()
+	} else if err != nil {
 		return err
 	}
 	if dir, err := os.Open(filepath.Dir(a.final)); err == nil {
@@ -60,6 +71,15 @@ func (a *archiveFile) commit() error {
 		_ = dir.Close()
 	}
 	return nil
+}
+
+func (a *archiveFile) copyInPlace() error {
+	complete, err := os.Open(a.file.Name())
+	if err != nil {
+		return err
+	}
+	defer complete.Close() //nolint:errcheck // read-only
+	return writeInPlace(a.final, complete)
 }
 
 // discard removes the file unless it has been committed.
@@ -115,8 +135,9 @@ func (m *archiveMeter) clear() {
 
 // printSummary prints the summary of a successful command.
 func (m *archiveMeter) printSummary(verb string, of *backup.Manifest) {
-	_, _ = fmt.Fprintf(m.w, "%s %s in %v: %d sessions and %d retained messages as of %s\n", verb, formatMegabytes(of.Bytes),
-		time.Since(m.began).Round(time.Millisecond), of.Sessions, of.Retained, of.Created.Format(time.RFC3339))
+	_, _ = fmt.Fprintf(m.w, "%s %s in %v: %s and %s as of %s\n", verb, formatMegabytes(of.Bytes),
+		time.Since(m.began).Round(time.Millisecond), countOf(of.Sessions, "session"), countOf(of.Retained, "retained message"),
+		of.Created.Format(time.RFC3339))
 }
 
 func formatMegabytes(n int64) string {

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
@@ -116,6 +117,9 @@ func (c *importCommand) spool(write func(io.Writer) error) (*io.SectionReader, e
 			return nil, err
 		}
 		if f, err = transfer.TempFile(cfg.Store.DataDir); err != nil {
+			f, err = transfer.TempFile(node.ScratchDir(cfg))
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

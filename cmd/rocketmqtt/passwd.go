@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"golang.org/x/term"
 
@@ -151,13 +150,10 @@ func (p *passwdRun) warnIfInvalid(file []byte) {
 	}
 }
 
-// writePasswords replaces the file, or writes to it if it cannot be replaced. That is the case for
-// /dev/stdout, and for a single file that is mounted into a container.
+// writePasswords replaces the file, or writes to a device such as /dev/stdout.
 func writePasswords(path string, b []byte) error {
 	if info, err := os.Stat(path); err != nil || info.Mode().IsRegular() {
-		if err := replaceFile(path, b); !errors.Is(err, syscall.EBUSY) {
-			return err
-		}
+		return replaceFile(path, b)
 	}
 	return os.WriteFile(path, b, 0o600)
 }
@@ -230,9 +226,18 @@ func checkPassword(p string) (string, error) {
 	return p, nil
 }
 
-// replaceFile replaces a file atomically, so that readers see either the old or the new contents.
-// It preserves the mode and owner. For new files, see shareWithService.
+// replaceFile sets the contents of a file, atomically if possible.
 func replaceFile(path string, b []byte) error {
+	err := replaceAtomically(path, b)
+	if mustWriteInPlace(path, err) {
+		return writeInPlace(path, bytes.NewReader(b))
+	}
+	return err
+}
+
+// replaceAtomically replaces a file, so that readers see either the old or the new contents. It
+// preserves the mode and owner. For new files, see shareWithService.
+func replaceAtomically(path string, b []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"sync"
@@ -111,9 +112,16 @@ func (n *Node) activateConsole(ctx context.Context) {
 	if n.control.Host.Listen != nil {
 		return
 	}
-	if err := c.server.ListenOnSocket(ctx, SocketPath(n.cfg)); err != nil {
-		n.log.Info("failed to open the API socket; local commands cannot query this node", "err", err)
+	var failures []error
+	for _, path := range socketPaths(n.cfg) {
+		err := c.server.ListenOnSocket(ctx, path)
+		if err == nil {
+			return
+		}
+		failures = append(failures, err)
 	}
+	n.log.Info("failed to open the API socket; local commands cannot query this node", "err", errors.Join(failures...),
+		"hint", "set dataDir to a writable directory with a short path, or use --console")
 }
 
 // makeHandlerOnDemand defers creating a handler until its first request. The schemas of the API

@@ -3,7 +3,6 @@ package node
 import (
 	"crypto/sha256"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -12,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
-// openMemoryStore opens the embedded store for persistence=false. It does not touch dataDir, which
+// openMemoryStore opens the embedded store for persistence=false. It does not read dataDir, which
 // may hold the data of an earlier run with persistence.
 func (n *Node) openMemoryStore() (err error) {
 	if n.bans, err = ban.Open("", time.Now); err != nil {
@@ -27,12 +26,15 @@ func (n *Node) openMemoryStore() (err error) {
 	return nil
 }
 
-// memorySocketPath returns the path of the API socket of a node that has no data directory. The
+// memorySocketPaths returns the possible paths of the API socket of a node without persistence. The
 // name is derived from the addresses of the listeners, which no two running nodes can share.
-func memorySocketPath(c *config.Config) string {
+func memorySocketPaths(c *config.Config) (paths []string) {
 	h := sha256.New()
 	for _, l := range c.AllListeners() {
 		fmt.Fprintln(h, l.BindAddress, l.Port, l.Socket) //nolint:errcheck // a hash never fails
 	}
-	return filepath.Join(os.TempDir(), fmt.Sprintf("rocketmqtt-%x.sock", h.Sum(nil)[:8]))
+	for _, dir := range scratchDirs(c) {
+		paths = append(paths, filepath.Join(dir, fmt.Sprintf("rocketmqtt-%x.sock", h.Sum(nil)[:8])))
+	}
+	return paths
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -39,7 +38,7 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 	}
 	switch {
 	case !c.Store.Persistence: // the journals would outlive the store
-		o.Dir, o.NoJournal = os.TempDir(), true
+		o.Dir, o.NoJournal = ScratchDir(c), true
 	case n.rocketmq != nil: // dataDir may also hold a standalone store, with its own journals
 		o.Dir += "-rocketmq"
 	}

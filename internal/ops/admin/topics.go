@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 )
 
@@ -87,10 +88,11 @@ func (a *Admin) TopicCoverage() Coverage {
 	}
 	loading, err := a.merger.state()
 	note(!c.Enabled, "The topic tree is off, because maxTopicTreeBytes is 0.")
-	note(s.Evicted > 0, "The tree is full and has evicted quiet topics %d times, so topics may be missing and counts may be too low. "+
-		"Raise maxTopicTreeBytes to keep more.", s.Evicted)
-	note(s.RetainedOmitted > 0, "%d retained messages do not fit into the tree. Raise maxTopicTreeBytes to see them.", s.RetainedOmitted)
-	note(s.TooLong > 0, "%d messages are not counted, because their topics are longer than %d bytes.", s.TooLong, topictree.MaxName)
+	note(s.Evicted > 0, "The tree is full and has evicted quiet topics %s, so topics may be missing and counts may be too low. "+
+		"Raise maxTopicTreeBytes to keep more.", termtext.Plural(s.Evicted, "time"))
+	note(s.RetainedOmitted > 0, "The tree has no room for %s. Raise maxTopicTreeBytes to see all.",
+		termtext.Plural(s.RetainedOmitted, "retained message"))
+	note(s.TooLong > 0, "The counts omit %s with a topic of more than %d bytes.", termtext.Plural(s.TooLong, "message"), topictree.MaxName)
 	note(loading, "Stored retained messages are still being loaded.")
 	note(err != nil, "The retained state may be out of date, because reading the store failed: %v.", err)
 	return c

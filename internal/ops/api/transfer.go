@@ -3,10 +3,10 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 )
 
@@ -39,7 +39,7 @@ func (api *API) transferRoutes() {
 			api.audit(ctx, "import", "sessions and retained messages", err)
 			return err
 		}
-		api.audit(ctx, "import", fmt.Sprintf("%d sessions and %d retained messages", report.Sessions, report.Retained), nil)
+		api.audit(ctx, "import", termtext.Plural(report.Sessions, "session")+" and "+termtext.Plural(report.Retained, "retained message"), nil)
 		return out.Encode(report)
 	})
 }
