@@ -23,6 +23,7 @@ func allowed() map[string][]string {
 	return map[string][]string{
 		// auth and operator are needed to write password files.
 		"cmd/rocketmqtt": {
+			"internal/base/memory",
 			"internal/access/auth", "internal/access/operator", "internal/base/cores", "internal/base/manual",
 			"internal/base/termtext", "internal/config", "internal/config/mosquitto", "internal/node", "internal/ops/admin",
 			"internal/ops/apiclient", "internal/ops/ctl", "internal/ops/systemd", "internal/ops/transfer",
@@ -40,6 +41,7 @@ func allowed() map[string][]string {
 
 		// node assembles everything, and only cmd and the root package import it.
 		"internal/node": {
+			"internal/base/memory", "internal/base/descriptors", "internal/session/pool", "internal/store/index",
 			"internal/base/certs", "internal/base/textfile",
 			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/access/hook",
 			"internal/access/operator", "internal/base/ciphers", "internal/base/filewatch", "internal/base/health", "internal/base/pulse",
@@ -65,6 +67,7 @@ func allowed() map[string][]string {
 		},
 		// api serves admin over HTTP and checks the caller's role.
 		"internal/ops/api": {
+			"internal/base/descriptors",
 			"internal/access/operator", "internal/base/termtext", "internal/base/throttle", "internal/ops/admin", "internal/ops/transfer",
 			"internal/protocol/listen",
 		},
@@ -106,10 +109,12 @@ func allowed() map[string][]string {
 		},
 
 		"internal/protocol/server": {
+			"internal/base/descriptors", "internal/base/memory",
 			"internal/base/cores", "internal/base/pulse", "internal/base/throttle", "internal/protocol/listen",
 			"internal/protocol/mqtt", "internal/session",
 		},
 		"internal/session": {
+			"internal/base/memory",
 			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/base/duration",
 			"internal/base/throttle", "internal/ops/trace", "internal/protocol/mqtt", "internal/protocol/topic",
 			"internal/session/cursor", "internal/session/delayed", "internal/session/inflight", "internal/session/limit",
@@ -129,7 +134,7 @@ func allowed() map[string][]string {
 		// router works with messages and topics instead of packets, so its tests need no
 		// connection.
 		"internal/session/router": {"internal/protocol/topic", "internal/store", "internal/store/carrier"},
-		"internal/ops/metrics":    {"internal/protocol/listen"},
+		"internal/ops/metrics":    {"internal/base/descriptors", "internal/protocol/listen"},
 		// inflight tracks packet IDs and record positions, and knows neither clients nor stores.
 		"internal/session/inflight": {"internal/protocol/mqtt", "internal/store"},
 		// cursor tracks how far sessions and shared subscriptions have read, and reads the next
@@ -143,23 +148,26 @@ func allowed() map[string][]string {
 
 		"internal/session/delayed": {"internal/base/throttle", "internal/protocol/topic", "internal/store"},
 
-		"internal/store/backup":   {"internal/store/kv", "internal/store/local"},
-		"internal/store/carrier":  {"internal/store"},
-		"internal/base/certs":     {"internal/base/textfile"},
-		"internal/base/textfile":  {},
-		"internal/base/ciphers":   {},
-		"internal/base/duration":  {},
-		"internal/base/manual":    {},
-		"internal/base/termtext":  {},
-		"internal/base/health":    {},
-		"internal/base/cores":     {},
-		"internal/base/redact":    {},
-		"internal/store/kv":       {"internal/store"},
-		"internal/store/retaindb": {"internal/store", "internal/store/kv"},
-		"internal/store":          {},
+		"internal/store/backup":     {"internal/store/kv", "internal/store/local"},
+		"internal/store/carrier":    {"internal/store"},
+		"internal/base/certs":       {"internal/base/textfile"},
+		"internal/base/textfile":    {},
+		"internal/base/ciphers":     {},
+		"internal/base/duration":    {},
+		"internal/base/manual":      {},
+		"internal/base/termtext":    {},
+		"internal/base/health":      {},
+		"internal/base/cores":       {},
+		"internal/base/memory":      {},
+		"internal/base/descriptors": {},
+		"internal/base/redact":      {},
+		"internal/store/kv":         {"internal/base/descriptors", "internal/store"},
+		"internal/store/retaindb":   {"internal/store", "internal/store/kv"},
+		"internal/store":            {},
 		// index finds the messages for a topic filter in either store.
 		"internal/store/index": {"internal/store"},
 		"internal/store/local": {
+			"internal/base/memory",
 			"internal/base/health", "internal/base/throttle", "internal/protocol/topic", "internal/store",
 			"internal/store/carrier", "internal/store/index", "internal/store/kv", "internal/store/retaindb",
 			"internal/store/view",
@@ -175,6 +183,7 @@ func allowed() map[string][]string {
 		},
 
 		"internal/store/rocketmq": {
+			"internal/base/memory",
 			"internal/base/health",
 			"internal/base/pulse", "internal/base/throttle", "internal/protocol/remoting", "internal/protocol/remoting/message",
 			"internal/store", "internal/store/carrier", "internal/store/changelog", "internal/store/rocketmq/cluster",
@@ -192,10 +201,12 @@ func allowed() map[string][]string {
 			"internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/view",
 		},
 		"internal/store/rocketmq/queuelog": {
+			"internal/base/memory",
 			"internal/protocol/remoting", "internal/protocol/remoting/message", "internal/store",
 			"internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/registry",
 		},
 		"internal/store/rocketmq/consume": {
+			"internal/base/memory",
 			"internal/protocol/remoting", "internal/protocol/remoting/message", "internal/protocol/topic", "internal/store",
 			"internal/store/index", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
 			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry",
@@ -273,6 +284,7 @@ func allowed() map[string][]string {
 
 		// config checks the syntax of RocketMQ addresses, authentication settings and bridge rules.
 		"internal/config": {
+			"internal/base/descriptors", "internal/base/memory",
 			"internal/base/textfile",
 			"internal/access/auth", "internal/access/hook", "internal/base/redact", "internal/bridge", "internal/protocol/mqtt",
 			"internal/protocol/remoting", "internal/protocol/topic", "internal/session",
@@ -327,7 +339,7 @@ func importersOf() map[string][]string {
 			"internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java",
 			"internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions",
 		},
-		"golang.org/x/sys/unix":          {"internal/base/filewatch", "internal/protocol/server"},
+		"golang.org/x/sys/unix":          {"internal/base/filewatch", "internal/base/memory", "internal/protocol/server"},
 		"golang.org/x/sync/singleflight": {"internal/store/local"},
 		"golang.org/x/sync/errgroup":     {"internal/ops/admin", "internal/ops/transfer"},
 		"golang.org/x/sync/semaphore":    {"internal/ops/api"},

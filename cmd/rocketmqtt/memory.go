@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Go's garbage collector lets the heap grow to twice its live size and keeps the free memory for
+// Go's garbage collector lets the heap grow up to twice its live size and keeps the free memory for
 // reuse. For example, a broker with 15,000 idle clients holds 78 MB for 44 MB of objects. The
 // process therefore returns unused memory to the operating system when it is idle, meaning that it
 // allocates so little that no collection would run soon.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/systemd"
@@ -69,12 +70,14 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 	pid := pidFile{cfg.Process.PIDFile, log}
 	pid.writeIfMissing()
 	defer pid.remove()
-	cores.AddSpareProcs()
+	cores.AddSpareProcs(ctx)
+	limitHeap(cfg.MemoryBudget().Heap)
+	go paceCollector(ctx)
 	go releaseMemory(ctx)
 	var first sync.Once
 	var current atomic.Pointer[node.Node] // runNode replaces the node to rebuild its view
 	err = s.runNode(ctx, cfg, log, node.Control{
-		Reload: reload, ReloadError: &invalid, LogDropped: logs.writer.dropped.Load, Settings: report.Values,
+		Reload: reload, ReloadError: &invalid, LogDropped: logs.writer.dropped.Load, Settings: report.Values, Memory: memory.Process,
 		Ready: func(n *node.Node) {
 			current.Store(n)
 			first.Do(func() {

@@ -23,6 +23,8 @@ func (l *loader) complete(confDir string) {
 	l.checkPorts()
 	l.completeConsole(confDir)
 	l.completeTLS(confDir)
+	l.completeMemory()
+	l.completeHookConnections()
 	l.completeProcess(confDir)
 	l.completeBridges(confDir)
 	l.checkSizes()

@@ -22,9 +22,10 @@ func consoleKeys() []Key {
 		key(ConnectConf, "consolePassword", "", texts(), func(c *Config) *string { return &c.Console.Password },
 			"Password of the console user admin, which has the operator role. "+
 				"Use it instead of consoleUsers where a file is inconvenient, such as in a container.", keepSpaces, secret),
-		key(ServiceConf, "maxTopicTreeBytes", "160MB", sizes(0, 64<<30), func(c *Config) *int64 { return &c.Console.TopicTreeBytes },
+		key(ServiceConf, "maxTopicTreeBytes", "", sizes(0, 64<<30), func(c *Config) *int64 { return &c.Console.TopicTreeBytes },
 			"Memory limit of the console's topic tree, which uses about 150 bytes per topic. At the limit, it evicts quiet topics. "+
-				"0 turns off the tree and the list of busiest topics. Other values below 4MB are raised to 4MB."),
+				"0 turns off the tree and the list of busiest topics. Other values below 4MB are raised to 4MB. "+
+				"Default: about 3% of memoryLimit, at most 160MB."),
 	}
 }
 

@@ -31,7 +31,8 @@ func hookKeys() []Key {
 				"Default: POST, or GET if the body is off."),
 		key(ServiceConf, "httpMaxConnections", "256", ints(2, 10_000), func(c *Config) *int { return &c.HTTP.MaxConnections },
 			"Maximum number of concurrent requests to each of the two servers. "+
-				"A single user, or a single address before authentication, can use at most half of them."),
+				"A single user, or a single address before authentication, can use at most half of them. "+
+				"The default is lower if the open file limit is below 8,192."),
 		key(ServiceConf, "httpCaFile", "", files(), func(c *Config) *string { return &c.HTTP.TLS.CAFile },
 			"CAs that are trusted for the HTTP servers and jwtKeysUrl, in addition to the system's. It is read at startup."),
 		key(ServiceConf, "httpCertFile", "", files(), func(c *Config) *string { return &c.HTTP.TLS.CertFile },

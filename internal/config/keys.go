@@ -227,10 +227,10 @@ func storeKeys() []Key {
 			"Disk space in dataDir for the topic index, which lets a resumed session read only its own messages. "+
 				"At the limit, the oldest part of the index is dropped, and sessions scan that part of the log instead. "+
 				"On RocketMQ, auto means 1GB. In standalone mode, it means that the index shrinks with the log. 0 disables the index."),
-		key(ServiceConf, "maxCatchUpBytes", "128MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.Store.MaxCatchUpBytes },
+		key(ServiceConf, "maxCatchUpBytes", "", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.Store.MaxCatchUpBytes },
 			"Memory for payloads of 4KB or more that were read from the log and are waiting for slow clients. "+
 				"Sessions that receive the same message share one copy. "+
-				"At the limit, other sessions wait before they read more large messages."),
+				"At the limit, other sessions wait before they read more large messages. Default: about 4% of memoryLimit, at most 128MB."),
 	}
 }
 
@@ -319,11 +319,12 @@ func rocketmqKeys() []Key {
 			"Decides what happens when a broker stores a message with less durability than it is configured for "+
 				"(FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE). "+
 				"If true, the publish is rejected so that the client can retry. If false, it is acknowledged and counted in the metrics."),
-		key(ServiceConf, "maxPendingBytes", "64MB", sizes(8<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxPendingBytes },
-			"Memory for messages that RocketMQ has not acknowledged yet. At the limit, publishers wait."),
-		key(ServiceConf, "maxRecentBytes", "64MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxRecentBytes },
+		key(ServiceConf, "maxPendingBytes", "", sizes(8<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxPendingBytes },
+			"Memory for messages that RocketMQ has not acknowledged yet. At the limit, publishers wait. "+
+				"Default: about 4% of memoryLimit, at most 64MB."),
+		key(ServiceConf, "maxRecentBytes", "", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxRecentBytes },
 			"Memory for caching the newest messages, so that they do not have to be read from RocketMQ again when a client "+
-				"briefly falls behind."),
+				"briefly falls behind. Default: about 3% of memoryLimit, at most 64MB."),
 		key(ServiceConf, "lmqDispatch", LMQAuto, oneOf(LMQAuto, LMQAlways, LMQNever),
 			func(c *Config) *string { return &c.RocketMQ.LMQDispatch },
 			"Whether messages are also written to the LMQs that the clients of Java proxies read. "+

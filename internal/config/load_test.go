@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 )
 
 // confDir writes files to a temporary directory and returns its path. The arguments alternate
@@ -39,9 +40,10 @@ func mustLoad(t *testing.T, o Options) (*Config, *Report) {
 
 // Users rely on the defaults, so this test spells out every field.
 func TestDefaults(t *testing.T) {
-	c, r := mustLoad(t, Options{})
+	c, r := mustLoad(t, Options{Set: []string{"memoryLimit=8GB"}}) // independent of the machine
 	here := []string{"localhost"}
 	want := &Config{
+		Process: Process{MemoryLimit: 8 << 30},
 		Listeners: Listeners{
 			TCP: Predefined{Port: 1883, BindAddress: here}, TLS: Predefined{Port: Off, BindAddress: here},
 			WS: Predefined{Port: 8888, BindAddress: here}, WSS: Predefined{Port: Off, BindAddress: here},
@@ -64,7 +66,8 @@ func TestDefaults(t *testing.T) {
 		JWT:  JWT{In: TokenInPassword, UserClaim: "sub", KeysRefresh: 5 * time.Minute},
 		ACL:  ACL{DeniedPublish: DeniedAcknowledge, DeniedWill: DeniedRefuse},
 		HTTP: hook.Options{
-			MaxConnections: 256, Login: hook.Hook{Timeout: 5 * time.Second}, ACL: hook.Hook{Timeout: 5 * time.Second, Cache: time.Minute},
+			MaxConnections: descriptors.Current().Hook,
+			Login:          hook.Hook{Timeout: 5 * time.Second}, ACL: hook.Hook{Timeout: 5 * time.Second, Cache: time.Minute},
 		},
 		Store: Store{
 			Type: StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: 64 << 20, RetentionTime: 72 * time.Hour,

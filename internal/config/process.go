@@ -4,12 +4,16 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 )
 
 // Process configures how the broker runs as a system service.
 type Process struct {
 	PIDFile string
 	User    string // account that root switches to; empty for none, or UserAuto
+
+	MemoryLimit int64 // bytes
 }
 
 // UserAuto selects the account that mosquitto runs as by default.
@@ -79,14 +83,18 @@ func policyKeys() []Key {
 	}
 }
 
-// memoryKeys returns the keys of the embedded store that runs without a disk.
+// memoryKeys returns the memory limit, and the keys of the embedded store that runs without a disk.
 func memoryKeys() []Key {
 	return []Key{
+		key(ServiceConf, "memoryLimit", "", sizes(memory.MinLimit, 1<<44), func(c *Config) *int64 { return &c.Process.MemoryLimit },
+			"Resident memory that the broker stays within. The sizes of its buffers and caches follow from it; see docs/memory.md. "+
+				"Default: the memory limit of its container or cgroup, otherwise half of the physical memory."),
 		key(ServiceConf, "persistence", "true", bools(), func(c *Config) *bool { return &c.Store.Persistence },
 			"If false, the embedded store is kept in memory, so messages, sessions and bans are lost when the broker stops. "+
 				"dataDir is then neither read nor changed, and the defaults of segmentSize and retentionTime are 4MB and 1m."),
-		key(ServiceConf, "maxMemoryStoreBytes", "256MB", sizes(32<<20, 1<<40), func(c *Config) *int64 { return &c.Store.MaxMemoryBytes },
-			"Size of the store with persistence=false. It acts like a disk of this size, of which a quarter is the diskReserve."),
+		key(ServiceConf, "maxMemoryStoreBytes", "", sizes(32<<20, 1<<40), func(c *Config) *int64 { return &c.Store.MaxMemoryBytes },
+			"Size of the store with persistence=false. It acts like a disk of this size, of which a quarter is the diskReserve. "+
+				"Default: about 30% of memoryLimit, at most 256MB."),
 	}
 }
 
@@ -129,7 +137,7 @@ func (l *loader) completeMemoryStore() {
 	}
 	const why = "default: persistence=false"
 	if !l.isSet("segmentSize") {
-		c.Store.SegmentSize, l.reasons["segmentSize"] = 4<<20, why
+		c.Store.SegmentSize, l.reasons["segmentSize"] = min(max(c.Store.MaxMemoryBytes>>23, 1), 4)<<20, why
 	}
 	if !l.isSet("retentionTime") {
 		c.Store.RetentionTime, l.reasons["retentionTime"] = time.Minute, why

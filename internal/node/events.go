@@ -19,7 +19,9 @@ func (n *Node) openEvents() error {
 	case topic.Reserved(first):
 		return fmt.Errorf("clientEventTopic=%s is reserved by RocketMQ or by this broker; choose a different name", first)
 	}
-	n.events = events.New(events.Options{Store: n.store, Topic: first, Node: nodeName(n.cfg.Cluster.LocalAddress), Log: n.log})
+	n.events = events.New(events.Options{
+		Store: n.store, Topic: first, Node: nodeName(n.cfg.Cluster.LocalAddress), Log: n.log, MaxWaiting: int(n.cfg.MemoryBudget().Events),
+	})
 	return nil
 }
 

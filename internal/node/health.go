@@ -43,7 +43,7 @@ func (n *Node) problems() []health.Problem {
 
 // publicProblems returns the problems that the unauthenticated /readyz endpoint may reveal.
 func (n *Node) publicProblems() []health.Problem {
-	all := n.troubles.List()
+	all := append(n.troubles.List(), n.memoryProblems()...)
 	if n.started.Load() {
 		for _, line := range n.server.Warnings() {
 			all = append(all, health.ParseLine("OpenFileLimitLow", line))

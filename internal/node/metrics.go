@@ -59,6 +59,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	if n.embedded != nil {
 		fillStore(s, n.embedded.Stats())
 	}
+	s.MemoryPressure = int64(n.pressure.Level())
 	s.Bridges = n.bridgeMetrics()
 	s.Bans = int64(n.bans.Count())
 	s.Delayed = n.delayedMetrics()

@@ -16,6 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -38,6 +40,7 @@ type Node struct {
 	log        *slog.Logger
 	control    Control
 	status     status
+	pressure   memory.Pressure
 	dataDir    dataDir
 	auth       *authenticators
 	bans       *ban.List
@@ -77,7 +80,9 @@ func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Cont
 	}
 	log.Info("ready", n.readyAttrs()...)
 	control.ready(n)
+	stopWatching := n.watchMemory()
 	n.maintain(ctx, control.Reload)
+	stopWatching()
 	var failed error
 	if ctx.Err() == nil {
 		failed = fmt.Errorf("the store failed and no longer accepts messages: %w", n.store.Err())
@@ -186,6 +191,8 @@ func (n *Node) sessionOptions() session.Options {
 
 		QueuePrefix: c.Prefixes.Queue, DelayedPublish: c.Prefixes.Delayed, DelayedLimits: delayedLimits(c),
 
+		Memory: &n.pressure, HasRoomFor: n.hasRoomFor,
+
 		ServerReference: c.Shutdown.ServerReference,
 		Limits: session.Limits{
 			MaxPacket:       c.Connections.MaxPacket,
@@ -202,6 +209,8 @@ func (n *Node) sessionOptions() session.Options {
 			FailedLogins:    c.Quotas.FailedLogins,
 			QueuedMessages:  c.Quotas.QueuedMessages,
 			CatchUpBytes:    c.Store.MaxCatchUpBytes,
+			HeldQoS0Bytes:   c.MemoryBudget().HeldQoS0,
+			Readers:         readers(c),
 			PendingConnects: c.Quotas.PendingConnects,
 			PublishRate:     c.Quotas.PublishRate,
 			PublishBytes:    c.Quotas.PublishBytes,
@@ -237,7 +246,12 @@ func (n *Node) serverOptions() server.Options {
 	} else {
 		batcher = n.embedded
 	}
+	budget, files := c.MemoryBudget(), descriptors.Current()
 	return server.Options{
+		Memory: &n.pressure, MaxQueued: budget.Output, MaxPartial: budget.Input, MaxPacket: budget.Packet, MaxReadAhead: budget.ReadAhead,
+		MaxUnsent: int(budget.Unsent), Workers: workers(c), MaxWorkers: budget.Workers,
+		ReservedFiles: reservedFiles(c, files), MaxRefusing: files.Refusing,
+
 		NoLoops:        n.control.Host.Listen != nil,
 		Batcher:        batcher,
 		DialListener:   c.InProcessListener().Name,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/filewatch"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -29,6 +30,10 @@ type Control struct {
 
 	// RebuildView allows the embedded store to rebuild a damaged view even if that loses data.
 	RebuildView bool
+
+	// Memory measures the memory in use. If it is nil, the node does not react to a shortage, which
+	// is right if it shares its process, because it cannot tell its own memory from the rest.
+	Memory memory.Meter
 
 	Host Host
 }

@@ -138,7 +138,7 @@ func maxIndexBytes(c *config.Config) int64 {
 }
 
 func localOptions(n *Node) local.Options {
-	c := n.cfg
+	c, budget := n.cfg, n.cfg.MemoryBudget()
 	return local.Options{
 		Dir:            c.Store.DataDir,
 		FS:             n.control.Host.Disk,
@@ -150,6 +150,8 @@ func localOptions(n *Node) local.Options {
 		// safe, because payloads up to this size are copied when sent, and sessions keep only the
 		// topic of a QoS 0 message
 		LendBytes: server.CopiedPayload,
+
+		RecentBytes: budget.Recent, ViewBytes: budget.View, IndexMemoryBytes: budget.Index, Pressure: &n.pressure,
 
 		MaxRetained:      int64(c.Meta.MaxRetained),
 		MaxRetainedBytes: c.Meta.MaxRetainedBytes,
@@ -179,6 +181,8 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 	return rocketmq.Options{
 		Retained: retained,
 		Bans:     n.bans,
+		Memory:   c.MemoryBudget(),
+		Pressure: &n.pressure,
 
 		Client:   n.client,
 		Dir:      n.dataDir.views,

@@ -72,7 +72,7 @@ func (b *backlog) readPage() (again bool) {
 		b.mu.Unlock()
 		return false
 	}
-	if !b.out.hasRoomLocked() || !b.pause.Ready(b.out.countFreeLocked(), b.out.sendWindow, b.afterPause) {
+	if !b.out.hasRoomLocked() || !b.pause.Ready(b.out.countFreeLocked(), b.out.currentWindow(), b.afterPause) {
 		b.out.waiting = true
 		b.mu.Unlock()
 		return false

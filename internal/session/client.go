@@ -101,6 +101,9 @@ func (c *Client) Run(in pool.Lane) (next pool.Lane) {
 	}
 	c.mu.Lock()
 	c.out.releasePayloadsLocked()
+	for _, g := range c.out.groups { // the payload budget may have scheduled the task
+		g.Resume()
+	}
 	own, resends := pool.Live, len(c.out.resend) > 0 || c.out.hasImportedLocked()
 	if c.backlog.returning {
 		own = pool.Backlog

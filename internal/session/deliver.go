@@ -96,7 +96,7 @@ func (out *sender) selectRetainedLocked(rec *store.Record, s *subscription) (d d
 
 // sendQoS0 sends a QoS 0 message, or drops it if the client cannot keep up.
 func (out *sender) sendQoS0(rec *store.Record, d *delivery) {
-	if out.conn.Congested() || len(out.retained.overtaken) >= maxOvertaken {
+	if out.conn.Congested() || len(out.retained.overtaken) >= maxOvertaken || !out.env.hasRoomFor(rec.Payload, false) {
 		out.drop(rec, drop.Full)
 		return
 	}
@@ -127,7 +127,7 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 		return
 	}
 	read := out.authz.checkReadLocked(rec.Topic)
-	if !out.sendHeldBeforeLocked(rec.Position) || !out.hasRoomLocked() || read == readPending {
+	if !out.sendHeldBeforeLocked(rec.Position) || !out.hasRoomLocked() || read == readPending || !out.affordsLocked(rec) {
 		p.Live, p.Next = false, rec.Offset
 		out.cursors.FallBack(out.env.opts.Store.Spread(rec.Queue), out.env.opts.Router.Done)
 		out.waiting = true
@@ -143,6 +143,7 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	} else {
 		out.drop(rec, drop.DeniedByServer)
 	}
+	out.releasePayloadsLocked()
 }
 
 // beginCursorLocked adds a cursor for q. It is called when d is the first live delivery from that
@@ -172,7 +173,9 @@ func (out *sender) holdsTooMuchQoS2Locked() bool {
 }
 
 // countFreeLocked returns how many more messages may be sent without an acknowledgment.
-func (out *sender) countFreeLocked() int { return out.sendWindow - out.countUnacknowledgedLocked() }
+func (out *sender) countFreeLocked() int {
+	return out.currentWindow() - out.countUnacknowledgedLocked()
+}
 
 // countUnacknowledgedLocked returns the number of unacknowledged messages that were sent on this
 // connection.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -34,6 +35,8 @@ type broker struct {
 	m               *Manager
 	caps            Capabilities
 	limits          Limits
+	pressure        memory.Pressure
+	hasRoomFor      func([]byte, bool) bool
 	grace           time.Duration // Options.WillGrace
 	noGrace         bool          // local.Options.NoWillGrace
 	retains         bool          // use the store's default retention time
@@ -133,7 +136,7 @@ func (b *broker) start() {
 		Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Authorizer: b.authorizer,
 		ReauthorizeInterval: b.reauthorizeInterval, CheckDeliveries: b.checkDeliveries, CloseDenied: b.closeDenied, Missed: b.missed,
 		Unacknowledged: b.unacked, SavePositions: b.savePositions, WillGrace: b.grace, ServerReference: b.serverReference,
-		Chains: b.chains,
+		Chains: b.chains, Memory: &b.pressure, HasRoomFor: b.hasRoomFor,
 	})
 	if err != nil {
 		b.t.Fatal(err)

@@ -39,9 +39,9 @@ func (m *member) Room() (free, window int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.hasRoomForGroupsLocked() {
-		free = m.out.countFreeLocked()
+		free = max(m.out.countFreeLocked(), 0)
 	}
-	return free, m.out.sendWindow
+	return free, m.out.currentWindow()
 }
 
 // Offer implements share.Member.
@@ -64,15 +64,17 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 	}
 	if d.qos == 0 {
 		// a message that can wait in the log must not be taken and then dropped
-		if rec.QoS > 0 && (m.conn.Full() || read == readPending) || rec.QoS == 0 && m.conn.Congested() {
+		if rec.QoS > 0 && (m.conn.Full() || read == readPending || !m.out.affordsLocked(rec)) || rec.QoS == 0 && m.conn.Congested() {
 			return share.Full
 		}
 		m.out.sendQoS0(rec, &d)
+		m.out.releasePayloadsLocked()
 		return share.Sent
 	}
-	if !m.hasRoomForGroupsLocked() || read == readPending {
+	if !m.hasRoomForGroupsLocked() || read == readPending || !m.out.affordsLocked(rec) {
 		return share.Full
 	}
+	defer m.out.releasePayloadsLocked()
 	before := m.out.window.Len()
 	m.out.send(rec, &d)
 	if m.out.window.Len() > before {

@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
@@ -32,6 +33,12 @@ type Options struct {
 
 	Capabilities Capabilities
 	Limits       Limits
+	// Memory makes the sessions use short send windows, and then refuse new subscriptions. It may
+	// be nil. See Manager.ResumeDeliveries.
+	Memory *memory.Pressure
+	// HasRoomFor reports whether a connection may keep a large payload in memory until its client
+	// reads it. canWait says whether the message is in the log. nil allows all payloads.
+	HasRoomFor func(payload []byte, canWait bool) bool
 	// Rules decide which topics clients may publish to and read. nil allows everything. See
 	// Manager.SetRules.
 	Rules *acl.Rules
@@ -153,6 +160,8 @@ type Limits struct {
 	// total bytes of large payloads that were read from the log and are waiting for slow clients
 	// [128 MiB]
 	CatchUpBytes    int64
+	HeldQoS0Bytes   int64 // all QoS 0 messages that wait for older ones [64 MiB]
+	Readers         int   // sessions that read from the log concurrently [depends on the cores]
 	PendingConnects int   // CONNECTs that use the store concurrently [1024]
 	PublishRate     int   // messages per second that a client may publish [unlimited]
 	PublishBytes    int64 // bytes of PUBLISH packets per second that a client may send [unlimited]
@@ -179,6 +188,10 @@ func (l Limits) withDefaults() Limits {
 	if l.CatchUpBytes <= 0 {
 		l.CatchUpBytes = 128 << 20
 	}
+	if l.HeldQoS0Bytes <= 0 {
+		l.HeldQoS0Bytes = 64 << 20
+	}
+	def(&l.Readers, math.MaxInt)
 	if l.Sessions <= 0 {
 		l.Sessions = 1_000_000
 	}

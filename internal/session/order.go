@@ -21,8 +21,7 @@ import (
 //     flag. Other QoS 0 messages are not delayed.
 
 const (
-	maxHeldQoS0    = 4 << 20  // bytes of QoS 0 messages held for one client
-	maxAllHeldQoS0 = 64 << 20 // the same limit for all clients together
+	maxHeldQoS0 = 4 << 20 // bytes of QoS 0 messages held for one client
 	// memory that a held message uses in addition to its topic and payload
 	heldOverhead = 256
 	// Above this value of ordering.unsentBytes, the send window counts as full. Those messages are
@@ -68,7 +67,7 @@ func (out *sender) holdLocked(rec *store.Record, d *delivery, id uint16, after i
 		return h, true
 	}
 	size := heldSize(rec)
-	if out.ordering.get().bytes+size > maxHeldQoS0 || out.env.heldQoS0.Load() > maxAllHeldQoS0 {
+	if out.ordering.get().bytes+size > maxHeldQoS0 || out.env.heldQoS0.Load() > out.env.opts.Limits.HeldQoS0Bytes {
 		return h, false
 	}
 	out.countHeldLocked(size)

@@ -3,6 +3,7 @@ package session
 import (
 	"sync"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -37,11 +38,7 @@ func (b *payloadBudget) hold(c *link, rec *store.Record, force bool) (shared []b
 	h, size := b.held[rec.Position], int64(len(rec.Payload))
 	if h == nil {
 		if !force && b.used > 0 && b.used+size > c.env.opts.Limits.CatchUpBytes {
-			if _, waits := b.needs[c]; !waits {
-				b.waiting = append(b.waiting, c)
-				c.env.stats.BudgetWaits.Add(1)
-			}
-			b.needs[c] = size
+			b.waitLocked(c, size)
 			return nil, false
 		}
 		h = &heldPayload{bytes: rec.Payload}
@@ -50,6 +47,26 @@ func (b *payloadBudget) hold(c *link, rec *store.Record, force bool) (shared []b
 	}
 	h.holders++
 	return h.bytes, true
+}
+
+func (b *payloadBudget) waitLocked(c *link, size int64) {
+	if _, waits := b.needs[c]; !waits {
+		b.waiting = append(b.waiting, c)
+		c.env.stats.BudgetWaits.Add(1)
+	}
+	b.needs[c] = size
+}
+
+// isOverdrawn reports whether payloads that were held by force have doubled the budget. If so, c
+// waits for room.
+func (b *payloadBudget) isOverdrawn(c *link) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	overdrawn := len(b.held) > 1 && b.used > 2*c.env.opts.Limits.CatchUpBytes
+	if overdrawn {
+		b.waitLocked(c, max(b.needs[c], cursor.PageBytes))
+	}
+	return overdrawn
 }
 
 // wakePayloadWaiters schedules as many waiting clients as the budget has room for. It reserves

@@ -196,8 +196,12 @@ func (rd *retainedDelivery) replayAll() bool {
 			rd.finishReplay(r)
 			continue
 		}
+		bytes := rd.out.retainedPageBytes()
+		if bytes == 0 {
+			return false
+		}
 		readAt := rd.env.opts.Store.Next(0)
-		recs, next, err := rd.env.opts.Store.FindRetained(r.sub.Filter, r.after, r.end, cursor.PageBytes)
+		recs, next, err := rd.env.opts.Store.FindRetained(r.sub.Filter, r.after, r.end, bytes)
 		if err != nil {
 			rd.mu.Lock()
 			defer rd.mu.Unlock()

@@ -28,7 +28,7 @@ func New(opts Options) (*Manager, error) {
 	m.policies = newPolicies(&opts)
 	m.log = throttle.New(opts.Log, 10*time.Second, opts.Now)
 	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]int64{}
-	m.work = pool.New()
+	m.work = pool.New(opts.Limits.Readers)
 	if err := m.loadGroups(); err != nil {
 		m.work.Close()
 		return nil, err

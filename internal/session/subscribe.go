@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
@@ -105,16 +106,13 @@ func (c *Client) route(s *subscription) mqtt.ReasonCode {
 		c.m.opts.Store.Unwatch(s.Filter)
 		return c.storeCode(err, msgSubscriptionRefused)
 	}
-	entered := c.addSubscription(s, start)
-	if !entered || s.replaces { // an existing subscription already watches the filter
+	fault := c.addSubscription(s, start)
+	if fault != nil || s.replaces { // an existing subscription already watches the filter
 		c.m.opts.Store.Unwatch(s.Filter)
 	}
-	if !entered {
-		c.report(msgSubscriptionRefused, &mqtt.Error{
-			Code: mqtt.QuotaExceeded, Reason: "the client has too many subscriptions",
-			LogFields: []any{"filter", s.Filter, "limit", c.m.opts.Limits.Subscriptions, "key", "maxSubscriptions"},
-		})
-		return mqtt.QuotaExceeded
+	if fault != nil {
+		c.report(msgSubscriptionRefused, fault)
+		return fault.Code
 	}
 	c.retained.readyReplay(s)
 	if s.share != "" && !s.replaces {
@@ -126,10 +124,10 @@ func (c *Client) route(s *subscription) mqtt.ReasonCode {
 	return mqtt.Success
 }
 
-// addSubscription adds s to the session, and returns false if the client has too many
-// subscriptions. If a subscription with the same filter exists, the existing one takes over the
-// options of s and stays in the router, so that no message is lost or duplicated during the change.
-func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
+// addSubscription adds s to the session, or returns why there is no room for it. If a
+// subscription with the same filter exists, the existing one takes over the options of s and stays
+// in the router, so that no message is lost or duplicated during the change.
+func (c *Client) addSubscription(s *subscription, start []store.Position) *mqtt.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.flushQoS2Locked(s)
@@ -140,16 +138,16 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
 		old.takeOptionsLocked(s)
 		c.subs.index = nil
 		c.retained.requestReplayLocked(s, old)
-		return true
+		return nil
 	}
-	if c.subs.countFiltersLocked() >= c.m.opts.Limits.Subscriptions && !c.trusted {
-		return false
+	if fault := c.checkSubscriptionQuotaLocked(s); fault != nil {
+		return fault
 	}
 	s.Start = start
 	c.authz.limitToReadableLocked(s)
 	c.subs.put(s)
 	if s.share != "" {
-		return true
+		return nil
 	}
 	c.rewindLocked(s)
 	c.out.cursors.AddLive(start)
@@ -160,7 +158,24 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
 		s.SetMany(n > 1)
 	}
 	c.m.opts.Router.Add(&s.Subscription)
-	return true
+	return nil
+}
+
+func (c *Client) checkSubscriptionQuotaLocked(s *subscription) *mqtt.Error {
+	switch n, opts := c.subs.countFiltersLocked(), &c.m.opts; {
+	case c.trusted:
+	case n >= opts.Limits.Subscriptions:
+		return &mqtt.Error{
+			Code: mqtt.QuotaExceeded, Reason: "the client has too many subscriptions",
+			LogFields: []any{"filter", s.Filter, "limit", opts.Limits.Subscriptions, "key", "maxSubscriptions"},
+		}
+	// A device that was admitted gets its first few, because many ignore a refusal.
+	case n >= fewSubscriptions && opts.Memory.Level() >= memory.Refuse:
+		return &mqtt.Error{
+			Code: mqtt.QuotaExceeded, Reason: "the broker is short of memory", LogFields: []any{"filter", s.Filter, "key", "memoryLimit"},
+		}
+	}
+	return nil
 }
 
 // writeSubscription stores s if the session is persistent.

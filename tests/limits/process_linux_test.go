@@ -3,9 +3,13 @@ package limits
 import (
 	"bytes"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -75,6 +79,43 @@ func TestFewDescriptors(t *testing.T) {
 	}
 	if n := openDescriptors(t, b); n >= descriptors {
 		t.Errorf("%d file descriptors are open, which reaches the limit", n)
+	}
+}
+
+// The connections to slow HTTP servers count against the open file limit too.
+func TestDescriptorsOfHooks(t *testing.T) {
+	const descriptors, sockets = 512, 300
+	release := make(chan struct{})
+	var held atomic.Int64
+	hooks := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); bytes.Contains(body, []byte("slow"+r.URL.Path[1:])) {
+			held.Add(1)
+			testutil.Hold(t, release)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, `{"result": "allow"}`)
+	}))
+	defer hooks.Close()
+	defer close(release)
+	b := broker.Start(t, broker.Options{NoRace: true, MaxOpenFiles: descriptors, Set: []string{
+		"httpLoginUrl=" + hooks.URL + "/login", "httpAclUrl=" + hooks.URL + "/acl", "segmentSize=1MB", "maxPacketSizeInByte=64KB",
+	}})
+	login := func(user string) *mqtt.Connect {
+		p := hello(mqtt.V5, user)
+		p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte(user), true, []byte("secret")
+		return p
+	}
+	writer := mqtttest.Connect(t, b.TCP, login("writer"))
+	writer.Publish("other", "the answer is cached", 1)
+	for i := range sockets {
+		c := mqtttest.Dial(t, b.TCP, mqtt.V5)
+		_ = c.Send(login(fmt.Sprint([]string{"slowlogin", "slowacl"}[i%2], i)), mqtttest.Subscription(1, 1, "a"))
+	}
+	testutil.Eventually(t, "the HTTP servers are busy", func() bool { return held.Load() >= descriptors/32 })
+	testutil.Must(t, publishOver(writer.Conn, "other", 1, 0, 3*mib/payloadSize))
+	const forStore = 200 // the view and the indexes, when they are as large as they get
+	if n := openDescriptors(t, b); n > descriptors-forStore {
+		t.Errorf("%d of %d file descriptors are open, which leaves too few for the store", n, descriptors)
 	}
 }
 

@@ -56,7 +56,7 @@ func TestSubscribersThatStop(t *testing.T) {
 		}
 	}
 
-	peak := peakRSSDuring(t, b, func() {
+	peak := peakDuring(t, b.RSS, func() {
 		var all errgroup.Group
 		for i := range publishers {
 			all.Go(func() error { return publish(b.TCP, fmt.Sprintf("one/%d", i), 1, i, published) })
@@ -88,15 +88,15 @@ func TestSubscribersThatStop(t *testing.T) {
 	checkServing(t, b)
 }
 
-// peakRSSDuring runs f and returns the broker's highest resident memory while it ran.
-func peakRSSDuring(t *testing.T, b *broker.Broker, f func()) int64 {
+// peakDuring runs f and returns the highest value that measure returned while it ran.
+func peakDuring(t *testing.T, measure func() (int64, error), f func()) int64 {
 	t.Helper()
 	var peak atomic.Int64
 	done := make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for {
-			now, err := b.RSS()
+			now, err := measure()
 			if err != nil {
 				t.Error(err)
 				return
@@ -112,7 +112,9 @@ func peakRSSDuring(t *testing.T, b *broker.Broker, f func()) int64 {
 	defer watching.Wait()
 	defer close(done)
 	f()
-	return max(peak.Load(), rss(t, b))
+	last, err := measure()
+	testutil.Must(t, err)
+	return max(peak.Load(), last)
 }
 
 // publish sends count messages to a topic and waits for their acknowledgments. Each payload begins

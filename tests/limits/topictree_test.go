@@ -52,12 +52,12 @@ func (f *flood) send(t testing.TB, addr string) {
 	testutil.Must(t, <-written)
 }
 
-// With the default settings and 15,000 clients, the tree holds a million topics. The test logs how
+// With a large memoryLimit and 15,000 clients, the tree holds a million topics. The test logs how
 // long each query takes; the goal is 200 ms.
 func TestMillionTopics(t *testing.T) {
 	const topics = 1_000_000
 	console := porttest.Addr(t)
-	b := broker.Start(t, broker.Options{NoRace: true, Set: []string{broker.ConsoleAt(console)}})
+	b := broker.Start(t, broker.Options{NoRace: true, Set: []string{broker.ConsoleAt(console), "memoryLimit=8GB"}})
 	connectIdle(t, b.TCP, idleCount(t), false, 0)
 	newFlood(topics, topics, 0, 1).send(t, b.TCP)
 	for path, want := range map[string]int64{

@@ -10,7 +10,8 @@ import (
 )
 
 // Build compiles the named programs into dir, skipping any that are not built from Go sources in
-// this repository. The first argument is the directory of the bench module.
+// this repository. rocketmqtt is built like a release. The first argument is the directory of the
+// bench module.
 func Build(module, dir string, names ...string) error {
 	module, err := filepath.Abs(module)
 	if err != nil {
@@ -28,6 +29,9 @@ func Build(module, dir string, names ...string) error {
 			continue
 		}
 		cmd := exec.Command("go", "build", "-trimpath", "-o", filepath.Join(dir, name), src[1])
+		if name == "rocketmqtt" { // with cgo, Pebble would keep its memory outside of Go's heap
+			cmd = exec.Command(filepath.Join(src[0], "packaging", "compile"), filepath.Join(dir, name))
+		}
 		cmd.Dir = src[0]
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("build %s: %w\n%s", name, err, out)

@@ -63,9 +63,10 @@ func newClient(o *Options, h *Hook, timeoutKey string) (*client, error) {
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-func newHTTP(maxIdle int, dial dialFunc, secure *tls.Config) *http.Client {
-	t := httpclient.NewTransport(maxIdle)
+func newHTTP(maxConns int, dial dialFunc, secure *tls.Config) *http.Client {
+	t := httpclient.NewTransport(maxConns)
 	t.TLSClientConfig = secure
+	t.MaxConnsPerHost = maxConns // a dial can outlive its request
 	if dial != nil {
 		t.DialContext = dial
 	}

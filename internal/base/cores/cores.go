@@ -3,9 +3,11 @@
 package cores
 
 import (
+	"context"
 	"os"
 	"runtime"
 	"sync/atomic"
+	"time"
 )
 
 // spareProcs is the number of processors added to GOMAXPROCS: one for the goroutine that syncs the
@@ -29,8 +31,33 @@ func Count() int {
 // takes it away. With one event loop per core in epoll_wait and a sync in progress, no processor is
 // left. Other goroutines then wait up to 10 ms for the monitor. The monitor also polls every 20 µs,
 // which accounts for a quarter of the CPU time at low load.
-func AddSpareProcs() {
-	if n := runtime.GOMAXPROCS(0); os.Getenv("GOMAXPROCS") == "" && count.CompareAndSwap(0, int32(n)) {
-		runtime.GOMAXPROCS(n + spareProcs)
+//
+// Setting GOMAXPROCS stops the runtime from following changes of the container's CPU limit, so
+// AddSpareProcs follows them instead, until ctx is done.
+func AddSpareProcs(ctx context.Context) {
+	if os.Getenv("GOMAXPROCS") != "" {
+		return
 	}
+	addSpareProcs()
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(limitInterval):
+				addSpareProcs()
+			}
+		}
+	}()
+}
+
+// limitInterval is the time between two looks at the CPU limit. Each stops the world twice, for
+// some microseconds, because the runtime reveals the limit only by applying it.
+const limitInterval = 30 * time.Second
+
+func addSpareProcs() {
+	runtime.SetDefaultGOMAXPROCS()
+	n := runtime.GOMAXPROCS(0)
+	count.Store(int32(n))
+	runtime.GOMAXPROCS(n + spareProcs)
 }

@@ -141,7 +141,7 @@ func limitDirectives() []directive {
 			"Counts only persistent sessions.").withDefault("-1"),
 		ignore("max_inflight_bytes", number, "highWater limits the bytes that are buffered for a client", "0"),
 		ignore("max_queued_bytes", number, "queues are positions in one log, whose size retentionBytes limits", "0"),
-		ignore("memory_limit", number, "each buffer has its own limit; GOMEMLIMIT sets a target for the whole process", "0"),
+		ignore("memory_limit", number, "set memoryLimit, which covers the whole process and not only the heap", "0"),
 	}
 }
 

@@ -21,11 +21,11 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
 const (
-	maxConns        = 64
 	maxHeaderBytes  = 16 << 10
 	headerTimeout   = 5 * time.Second
 	readTimeout     = 30 * time.Second
@@ -65,6 +65,7 @@ func NewServer(gate *Gate, first http.Handler, log slog.Handler) *Server {
 		listen.Authenticated(r.Context())
 		current.ServeHTTP(w, r.WithContext(WithCaller(r.Context(), who)))
 	}))
+	maxConns := descriptors.Current().HTTP
 	s.portLimit, s.socketLimit = listen.LimitHTTP(s.port, maxConns), listen.LimitHTTP(s.socket, maxConns)
 	return s
 }

@@ -157,6 +157,9 @@ func connections() []family {
 			"Number of MQTT packets received, of all types."),
 		single(counter, "network_sent_packets_total", func(s *Snapshot) int64 { return s.Out.Packets },
 			"Number of MQTT packets sent, of all types."),
+		single(gauge, "memory_pressure", func(s *Snapshot) int64 { return s.MemoryPressure },
+			"What the node does to stay within memoryLimit: 0 is nothing, 1 shrinks caches, 2 also slows down publishers, "+
+				"and 3 also refuses new connections and subscriptions."),
 		single(gauge, "output_queue_bytes", func(s *Snapshot) int64 { return s.Connections.QueuedBytes },
 			"Memory used by data waiting to be written to clients. If it stays high, "+
 				"clients or their networks are too slow for their subscriptions."),

@@ -25,11 +25,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
 const (
-	maxConns        = 64
 	maxScrapes      = 8 // concurrent scrapes, which share one collection
 	maxHeaderBytes  = 8 << 10
 	headerTimeout   = 5 * time.Second
@@ -78,6 +78,7 @@ func New(o Options) *Server {
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          errs,
 	}}
+	maxConns := descriptors.Current().HTTP
 	s.limit = listen.LimitHTTP(s.http, maxConns)
 	return s
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -159,7 +160,7 @@ func TestBounds(t *testing.T) {
 	s.client.CloseIdleConnections()
 
 	var open []net.Conn
-	for range maxConns {
+	for range descriptors.Current().HTTP {
 		c, err := net.Dial("tcp", s.addr)
 		if err != nil {
 			t.Fatal(err)

@@ -24,7 +24,8 @@ type Snapshot struct {
 	SurvivesPowerLoss bool // acknowledged messages survive a power loss
 	Failed            bool // the store has failed and accepts no more writes
 
-	LogDropped int64 // log lines dropped because their reader stalled
+	LogDropped     int64 // log lines dropped because their reader stalled
+	MemoryPressure int64 // a memory.Level
 }
 
 // MessagesDropped returns the number of messages that did not reach a receiver, counted once per

@@ -195,17 +195,21 @@ func (s *shard) makeRoom(length int) bool {
 }
 
 func (s *shard) growIndex() bool {
-	old := s.slots
-	if s.bytes()+int64(len(old))*slotBytes > s.limit {
+	if s.bytes()+int64(len(s.slots))*slotBytes > s.limit {
 		return false
 	}
-	s.slots = make([]uint64, max(2*len(old), minSlots))
+	s.rehash(max(2*len(s.slots), minSlots))
+	return true
+}
+
+func (s *shard) rehash(slots int) {
+	old := s.slots
+	s.slots = make([]uint64, slots)
 	for _, slot := range old {
 		if slot != 0 {
 			s.link(slot)
 		}
 	}
-	return true
 }
 
 func (s *shard) link(slot uint64) {

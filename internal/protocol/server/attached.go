@@ -44,6 +44,9 @@ func (s *sock) attach(ls *loops) error {
 	if err != nil {
 		return nil
 	}
+	if n := s.c.s.opts.MaxUnsent; n > 0 {
+		limitUnsentFD(fd, n)
+	}
 	l := ls.all[fd%len(ls.all)]
 	if _, ok := nc.(*net.UnixConn); ok {
 		s.c.readiness.Or(shortReads)

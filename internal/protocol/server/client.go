@@ -41,7 +41,8 @@ type Client interface {
 	// returns true, and the result applies for the rest of the connection.
 	KeepAlive() time.Duration
 	// KeepAliveExpired is called when no packet has arrived for one and a half times the keep-alive
-	// interval [MQTT-3.1.2-22]. The server closes the connection after it returns.
+	// interval [MQTT-3.1.2-22]. The server closes the connection after it returns. It must not
+	// block.
 	KeepAliveExpired()
 	// Drained is called once when the output queue has room again after session.Conn.Full has
 	// returned true.

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"errors"
@@ -33,6 +32,9 @@ type conn struct {
 	lastRead   int        // size of the last read in bytes
 	packetSize int        // size of the packet at the start of c.in; 0 if unknown
 	maxPacket  int        // 0 until connected
+	reserved   int32      // bytes of a lane that the packet at the start of c.in has reserved
+	working    laneID     // the lane that has admitted the connection's current work
+	wants      laneID     // the lane that the packet at the start of c.in has to wait for
 	connected  bool
 	hot        bool // a read has filled its buffer, so larger buffers are used
 	// The last read was small and ended with a packet that gets no response. See quickAckFD.
@@ -41,6 +43,8 @@ type conn struct {
 	overLimit bool
 
 	readiness atomic.Uint32
+	parked    atomic.Uint32 // a laneID; a goroutine that resets it becomes the reader
+	opening   atomic.Bool   // the connection counts against listener.opening
 	opened    atomic.Bool
 	stop      atomic.Bool // no more packets will be handled
 	closeNext atomic.Bool // StopReading was called
@@ -54,6 +58,7 @@ type conn struct {
 	partialAt    atomic.Uint32 // when the last byte of an incomplete packet arrived, or 0
 	outputSince  atomic.Uint32 // when output became pending, or 0 if there is none
 	closeAt      atomic.Uint32 // when Close was called
+	lingerBy     atomic.Uint32 // when linger gives up; 0 until it begins
 
 	// mu guards the following fields. It is acquired after the session's lock, and is never held
 	// during I/O or a callback.
@@ -110,6 +115,7 @@ func (c *conn) open() {
 	}
 	c.lastPacketAt.Store(c.s.now())
 	c.opened.Store(true)
+	c.endOpening()
 	c.serveOffLoop()
 }
 
@@ -127,9 +133,13 @@ func (c *conn) tls() *tls.Conn {
 func (c *conn) serveOffLoop() { c.serve(0, math.MaxInt) }
 
 // serve reads and handles packets until the connection ends or, for an attached connection, until
-// no more input is available. Once it has read limit bytes, it returns early with more == true, and
-// the caller remains the connection's reader.
+// no more input is available. It also returns when it has parked the connection. Once it has read
+// limit bytes, it returns early with more == true, and the caller remains the connection's reader.
 func (c *conn) serve(step uint64, limit int) (n int, more bool) {
+	if c.lingerBy.Load() != 0 {
+		c.linger()
+		return 0, false
+	}
 	c.step = step
 	for !c.stop.Load() {
 		if n >= limit {
@@ -140,6 +150,12 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 			c.sock.handshake.hello = nil
 			if n += c.lastRead; !c.handleInput() {
 				c.stop.Store(true)
+			}
+			if c.wants != noLane && c.park() {
+				return n, false
+			}
+			if c.step == 0 && c.lastRead >= smallRead { // a loop pauses after its turn instead
+				time.Sleep(c.s.pause(c.lastRead))
 			}
 		case errors.Is(err, errWouldBlock):
 			if c.prepareIdle(); !c.stop.Load() && c.unclaim() {
@@ -154,6 +170,13 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 				c.reportEarlyClose()
 			}
 			c.kill(readReason(err), false)
+		}
+	}
+	if c.working != ending {
+		if c.leaveWork(); !c.enter(ending, 1) {
+			c.step = 0
+			c.s.lanes[ending].add(c, 1)
+			return n, false
 		}
 	}
 	c.Waits()
@@ -193,60 +216,12 @@ func (c *conn) Waits() {
 // wakeReader interrupts the reader's wait for input, or starts a reader if there is none.
 func (c *conn) wakeReader() {
 	_ = c.sock.SetReadDeadline(time.Unix(1, 0))
-	if c.claim(readable) {
+	switch {
+	case !c.claim(readable):
+	case c.stop.Load() && c.lingerBy.Load() == 0:
+		c.s.lanes[ending].add(c, 1)
+	default:
 		go c.serveOffLoop()
-	}
-}
-
-// end finishes the connection. It writes the queued output, notifies the session, and then gives
-// the client time to read the output. Notifying the session before that wait ensures that a
-// vanished client does not delay a new connection that takes over the session. After StopReading,
-// the session is notified even before the output is written, because it still has something to
-// send.
-func (c *conn) end() {
-	var unhandled []byte
-	if c.in != nil {
-		if c.ahead != nil {
-			unhandled = bytes.Clone(c.in.mem[c.in.r:c.in.w])
-		}
-		c.s.inPool.put(c.in)
-		c.in = nil
-	}
-	if c.closeNext.Load() {
-		c.endReadAhead(unhandled)
-		c.notifySession()
-		c.await(func() bool { return c.closing || c.dead })
-	}
-	c.closeAfterFlush("closed by the server")
-	c.await(func() bool { return c.writer == writerIdle && (c.flushed || c.dead) })
-	c.endReadAhead(unhandled)
-	c.mu.Lock()
-	c.lingering = true
-	dead := c.dead
-	c.mu.Unlock()
-	c.notifySession()
-	if !dead {
-		b := c.s.inPool.get(minChunk)
-		c.sock.linger(c.s.opts.Linger, b.mem)
-		c.s.inPool.put(b)
-	}
-	_ = c.sock.Close()
-	c.sock.dropBacklog()
-	c.s.goroutines.Done()
-}
-
-// notifySession calls Client.Closed, unless it has already been called.
-func (c *conn) notifySession() {
-	c.mu.Lock()
-	notified, reason := c.ended, c.reason
-	c.ended = true
-	c.mu.Unlock()
-	if notified {
-		return
-	}
-	c.calls.Wait()
-	if c.client != nil {
-		c.client.Closed(reason)
 	}
 }
 
@@ -317,8 +292,10 @@ func (c *conn) await(ok func() bool) {
 	}
 }
 
-// wakeWaitersLocked wakes the goroutines that are blocked in await.
+// wakeWaitersLocked wakes the goroutines that are blocked in await, and a parked connection
+// that has stopped.
 func (c *conn) wakeWaitersLocked() {
+	c.unparkLocked()
 	if c.wake != nil {
 		close(c.wake)
 		c.wake = nil

@@ -2,11 +2,9 @@ package server
 
 import "fmt"
 
-// reservedFDs is the number of file descriptors that are kept free for the rest of the process. If
-// the store cannot open a file, it fails and takes the broker down with it, so connections must
-// never use the last descriptors. Pebble keeps up to 200 tables open, the log needs a few files,
-// and each listener needs one.
-const reservedFDs = 300
+// reservedFDs returns the number of file descriptors that connections must leave free. A loop has
+// two, and needs a third for a moment whenever a socket is attached to it.
+func (o *Options) reservedFDs() int { return o.ReservedFiles + o.MaxRefusing + 3*o.loops }
 
 // fewConnections is the threshold for a startup warning, which is logged if the open file limit
 // allows fewer connections than this.
@@ -15,13 +13,13 @@ const fewConnections = 1000
 // fitFileLimit lowers Options.MaxConn to the number of connections that the open file limit allows.
 func (s *Server) fitFileLimit(openFiles uint64) error {
 	o := &s.opts
-	if openFiles >= uint64(o.MaxConn+o.MaxRefusing+reservedFDs) {
+	if openFiles >= uint64(o.MaxConn+o.reservedFDs()) {
 		return nil
 	}
-	room := int(openFiles) - o.MaxRefusing - reservedFDs
+	room := int(openFiles) - o.reservedFDs()
 	if room < 1 {
 		return fmt.Errorf("server: the open file limit is %d, but at least %d is required: raise it (ulimit -n, or LimitNOFILE in systemd)",
-			openFiles, o.MaxRefusing+reservedFDs+1)
+			openFiles, o.reservedFDs()+1)
 	}
 	// The limit is logged whenever a connection is refused. If it is very low, it is also logged at
 	// startup.

@@ -9,6 +9,7 @@ import (
 
 // The connection limit leaves enough file descriptors for the rest of the process.
 func TestFitFileLimit(t *testing.T) {
+	const reservedFDs = 300 + 2*3
 	for _, c := range []struct {
 		openFiles uint64
 		want      int // 0 means that an error is expected
@@ -20,7 +21,7 @@ func TestFitFileLimit(t *testing.T) {
 		{10 + reservedFDs, 0},
 		{0, 0},
 	} {
-		s := &Server{opts: Options{MaxConn: 1000, MaxRefusing: 10}, log: slog.New(slog.DiscardHandler)}
+		s := &Server{opts: Options{MaxConn: 1000, MaxRefusing: 10, ReservedFiles: 300, loops: 2}, log: slog.New(slog.DiscardHandler)}
 		err := s.fitFileLimit(c.openFiles)
 		switch {
 		case c.want == 0 && (err == nil || !strings.Contains(err.Error(), "ulimit -n")):

@@ -104,6 +104,9 @@ type listener struct {
 	tls  *tls.Config
 	web  *http.Server  // only for WS and WSS
 	stop chan struct{} // closed by the close method
+	// opening is a semaphore for the connections that have been accepted and have no Client yet.
+	// Each has a goroutine, so the kernel's backlog is a cheaper place for the others to wait.
+	opening chan struct{}
 
 	maxConn           int
 	wording           *strings.Replacer
@@ -158,6 +161,11 @@ func (s *Server) listener(nl net.Listener, o Listener) *listener {
 	if o.Kind == WS || o.Kind == WSS {
 		l.web = l.httpServer(o)
 	}
+	opening := s.opts.MaxWorkers
+	if o.Kind == TCP && len(o.Balancers) == 0 { // nothing waits for the client
+		opening = min(opening, s.opts.Workers)
+	}
+	l.opening = make(chan struct{}, opening)
 	return l
 }
 
@@ -221,6 +229,12 @@ func (l *listener) next() (*conn, error) {
 		if l.failed.Load() != nil {
 			l.failed.Store(nil)
 		}
+		select {
+		case l.opening <- struct{}{}:
+		case <-l.stop:
+			_ = nc.Close()
+			return nil, net.ErrClosed
+		}
 		if c := l.admit(nc); c != nil {
 			return c, nil
 		}
@@ -236,10 +250,18 @@ func (l *listener) admit(nc net.Conn) *conn {
 		l.logTooManyConns(c.sock.peer(), listenerFull)
 	}
 	if !admitted {
+		c.endOpening()
 		_ = nc.Close()
 		return nil
 	}
 	return c
+}
+
+// endOpening lets the listener accept another connection. It is idempotent.
+func (c *conn) endOpening() {
+	if c.opening.Swap(false) {
+		<-c.l.opening
+	}
 }
 
 // acceptHint returns advice for the operator about an accept error.
@@ -256,6 +278,7 @@ func (l *listener) newConn(nc net.Conn) *conn {
 	c.sock.nc, c.sock.c, c.sock.addr = nc, c, addrOf(nc)
 	c.readiness.Store(claimed | readable) // claimed by the goroutine that will run open
 	c.stream = &c.sock
+	c.opening.Store(l.opening != nil)
 	if len(l.balancers) > 0 && l.balancers.Contains(c.sock.peer().Addr()) {
 		c.sock.proxied = &proxied{}
 	}

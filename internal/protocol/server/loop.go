@@ -3,6 +3,7 @@ package server
 import (
 	"runtime"
 	"sync/atomic"
+	"time"
 )
 
 // On Linux, each socket belongs to one of several event loops, and a connection has no goroutine of
@@ -34,7 +35,8 @@ type loop struct {
 	loops   *loops
 	poller  *poller
 	batcher Batcher
-	done    chan struct{} // closed when the loop has ended
+	pause   func(bytes int) time.Duration // Server.pause
+	done    chan struct{}                 // closed when the loop has ended
 
 	// step identifies the step that the holder is executing, or is 0 between steps. A step serves
 	// one connection or commits one batch. Whichever goroutine resets step to 0 becomes, or
@@ -44,16 +46,17 @@ type loop struct {
 
 	// Only the holder of the loop uses the following fields.
 	steps    uint64
-	ready    []*conn // connections that have input and are claimed by this loop
-	served   int     // number of entries in ready that have been served
-	input    int     // bytes read in this turn
-	batching bool    // Batcher.BeginBatch has been called, but EndBatch has not
+	ready    []*conn       // connections that have input and are claimed by this loop
+	served   int           // number of entries in ready that have been served
+	input    int           // bytes read in this turn
+	wait     time.Duration // how long to pause after this turn
+	batching bool          // Batcher.BeginBatch has been called, but EndBatch has not
 	op       writeOp
 }
 
 // startLoops starts n event loops. It returns errors.ErrUnsupported on systems that do not support
 // them.
-func startLoops(n int, batcher Batcher) (*loops, error) {
+func startLoops(n int, batcher Batcher, pause func(int) time.Duration) (*loops, error) {
 	ls := new(loops)
 	ls.output.init(n)
 	for range n {
@@ -62,7 +65,7 @@ func startLoops(n int, batcher Batcher) (*loops, error) {
 			ls.stop()
 			return nil, err
 		}
-		l := &loop{loops: ls, poller: p, batcher: batcher, done: make(chan struct{}), op: newWriteOp()}
+		l := &loop{loops: ls, poller: p, batcher: batcher, pause: pause, done: make(chan struct{}), op: newWriteOp()}
 		ls.all = append(ls.all, l)
 		ls.output.join()
 		go l.run()
@@ -117,6 +120,7 @@ func (l *loop) read() (held bool) {
 	}
 	n := copy(l.ready, l.ready[l.served:])
 	clear(l.ready[n:])
+	l.wait = l.pause(l.input)
 	l.ready, l.served, l.input = l.ready[:n], 0, 0
 	return true
 }
@@ -143,6 +147,10 @@ func (l *loop) write() {
 
 // poll collects the connections of the next turn. It sleeps if there is nothing to do.
 func (l *loop) poll() {
+	if l.wait > 0 && l.loops.output.leave() {
+		time.Sleep(l.wait)
+		l.loops.output.join()
+	}
 	if l.poller.poll(false, l.handleEvent) > 0 || len(l.ready) > 0 || !l.loops.output.leave() {
 		runtime.Gosched() // A busy loop would otherwise keep other goroutines waiting for 10 ms.
 		return

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -24,6 +25,8 @@ type Options struct {
 	// immediately.
 	MaxConn     int
 	MaxRefusing int
+	// ReservedFiles is the number of file descriptors that the rest of the process may open [0].
+	ReservedFiles int
 
 	// ConnectTimeout limits the time from accepting a socket to accepting its CONNECT, including
 	// handshakes [10 s].
@@ -53,9 +56,24 @@ type Options struct {
 	// true for every connection that has more than 4 KiB queued.
 	MaxQueued int64
 	// MaxPartial limits the total memory for packets that are incomplete or are being handled [256
-	// MiB]. Above it, a packet whose buffer would have to grow beyond 64 KiB is rejected with
-	// reason code 0x97.
+	// MiB]. Above it, packets wait for their turn, for at most PacketTimeout. One packet at a time
+	// may be as large as MaxPacket [MaxPartial]. Larger ones are rejected with reason code 0x97.
 	MaxPartial int64
+	MaxPacket  int64
+	// MaxReadAhead limits the input that is buffered for all throttled clients combined [64 MiB].
+	MaxReadAhead int64
+	// MaxUnsent limits the bytes that wait in the kernel for one TCP connection, not counting those
+	// in flight [the system's limit].
+	MaxUnsent int
+
+	// Workers is the number of connections that do one kind of blocking work at a time [128]. It
+	// rises up to MaxWorkers [32,768] while they make little progress; see lane.go. MaxWorkers also
+	// limits the handshakes of each listener.
+	Workers    int
+	MaxWorkers int
+
+	// Memory makes the server read more slowly, and then refuse connections [never].
+	Memory *memory.Pressure
 
 	// Pulse suspends packet handling and writing after the process has been paused, until the node
 	// has caught up [never suspends].
@@ -150,6 +168,10 @@ func (o *Options) withDefaults() Options {
 	orInt(&d.HardCap, 1<<20)
 	orInt(&d.MaxQueued, 256<<20)
 	orInt(&d.MaxPartial, 256<<20)
+	orInt(&d.MaxPacket, d.MaxPartial)
+	orInt(&d.MaxReadAhead, 64<<20)
+	orInt(&d.Workers, 128)
+	orInt(&d.MaxWorkers, 1<<15)
 	if d.Stopping == nil {
 		d.Stopping = func(context.Context) {}
 	}

@@ -177,6 +177,12 @@ func writeFD(fd int, bufs [][]byte) (n int, err error) {
 // sends those in larger batches.
 func quickAckFD(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) }
 
+// limitUnsentFD keeps the kernel from accepting megabytes for a client that does not read. It has
+// no effect on a Unix socket.
+func limitUnsentFD(fd, bytes int) {
+	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
+}
+
 // restrictFD limits the permissions of the file that binding a Unix socket will create.
 func restrictFD(fd int, mode fs.FileMode) { _ = unix.Fchmod(fd, uint32(mode)) }
 

@@ -25,6 +25,7 @@ func readFD(int, []byte) (int, error)                 { return 0, errors.ErrUnsu
 func writeFD(int, [][]byte) (int, error)              { return 0, errors.ErrUnsupported }
 func quickAckFD(int)                                  {}
 func stopProbesFD(int)                                {}
+func limitUnsentFD(int, int)                          {}
 func closeWriteFD(int)                                {}
 func discardUnsentFD(int)                             {}
 func restrictFD(int, fs.FileMode)                     {}

@@ -35,9 +35,18 @@ func (c *chunk) free() []byte {
 // pool hands out chunks and tracks how many bytes are in use. Like sync.Pool, it keeps returned
 // chunks for up to two garbage collections.
 type pool struct {
-	held    atomic.Int64 // bytes in use, including references
+	held    atomic.Int64 // bytes in use; a payload with many references counts once
 	classes [classes]sync.Pool
 	refs    sync.Pool // chunks for references, which have no memory of their own
+
+	mu     sync.Mutex        // a leaf lock
+	shared map[payloadID]int // number of references
+}
+
+// payloadID identifies the memory of a payload.
+type payloadID struct {
+	start *byte
+	size  int
 }
 
 // get returns an empty chunk of at least n bytes. Its size is minChunk or less than twice n.
@@ -56,7 +65,7 @@ func (p *pool) get(n int) *chunk {
 
 // ref returns a chunk that refers to b without copying it.
 func (p *pool) ref(b []byte) *chunk {
-	p.held.Add(int64(len(b)))
+	p.countReferences(b, 1)
 	c, ok := p.refs.Get().(*chunk)
 	if !ok {
 		c = &chunk{class: reference}
@@ -65,9 +74,38 @@ func (p *pool) ref(b []byte) *chunk {
 	return c
 }
 
+func (p *pool) countReferences(b []byte, change int) {
+	id := payloadID{&b[0], len(b)}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.shared == nil {
+		p.shared = map[payloadID]int{}
+	}
+	before := p.shared[id]
+	if before == 0 || before+change == 0 {
+		p.held.Add(int64(change * len(b)))
+	}
+	if before+change == 0 {
+		delete(p.shared, id)
+	} else {
+		p.shared[id] = before + change
+	}
+}
+
+// refersTo reports whether b is already counted in held.
+func (p *pool) refersTo(b []byte) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.shared[payloadID{&b[0], len(b)}] > 0
+}
+
 // put returns c to the pool. Neither c nor its memory may be used afterward.
 func (p *pool) put(c *chunk) {
-	p.held.Add(-int64(len(c.mem)))
+	if c.class == reference {
+		p.countReferences(c.mem, -1)
+	} else {
+		p.held.Add(-int64(len(c.mem)))
+	}
 	c.next, c.r, c.w = nil, 0, 0
 	switch c.class {
 	case notPooled:

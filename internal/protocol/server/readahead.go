@@ -15,10 +15,9 @@ import (
 
 const (
 	maxReadAhead = 1 << 20 // bytes per connection
-	// bytes that a connection may buffer even if maxAllReadAhead is reached
-	minReadAhead    = 16 << 10
-	maxAllReadAhead = 64 << 20 // bytes for all connections combined
-	readAheadChunk  = 4 << 10  // bytes per read
+	// bytes that a connection may buffer even if Options.MaxReadAhead is reached
+	minReadAhead   = 16 << 10
+	readAheadChunk = 4 << 10 // bytes per read
 )
 
 var pingresp = []byte{byte(mqtt.PINGRESP) << 4, 0}
@@ -103,7 +102,7 @@ func (c *conn) bufferReadAhead(a *readAhead, b []byte, err error) bool {
 }
 
 func (c *conn) isReadAheadFull(n int) bool {
-	return n >= maxReadAhead || n >= minReadAhead && c.s.readAhead.Load() >= maxAllReadAhead
+	return n >= maxReadAhead || n >= minReadAhead && c.s.readAhead.Load() >= c.s.opts.MaxReadAhead
 }
 
 // answerPingsLocked removes each PINGREQ from the unscanned part of the buffer, and answers it

@@ -15,12 +15,14 @@ const (
 	aliveBytes = 1000
 	// maxQuickAckRead is the size of the largest read that can trigger a quick TCP ACK.
 	maxQuickAckRead = 512
-	// A packet's buffer may grow to this size regardless of Options.MaxPartial.
-	freeGrowth = 64 << 10
 )
 
 // receive reads into c.in. On an attached connection, it returns errWouldBlock instead of blocking.
 func (c *conn) receive() error {
+	if c.wants != noLane { // the connection was parked, and c.in still holds the packet that waited
+		c.wants = noLane
+		return nil
+	}
 	if c.ahead != nil {
 		return c.receiveAhead()
 	}
@@ -51,9 +53,16 @@ func (c *conn) prepareIdle() {
 
 // readSpace returns the buffer to read into, which is never empty. If c.in is full, it holds the
 // start of an incomplete packet, and readSpace enlarges it. The new size is at most twice the bytes
-// received so far, regardless of the length that the packet claims.
+// received so far, regardless of the length that the packet claims, unless that length is reserved.
 func (c *conn) readSpace() []byte {
 	in, p := c.in, &c.s.inPool
+	if c.reserved > 0 {
+		if len(in.mem) < c.packetSize {
+			c.resizeInput(c.packetSize)
+		}
+		return c.in.mem[c.in.w:c.packetSize] // the next packet needs its own reservation
+	}
+	c.hot = c.hot && p.held.Load() <= c.s.opts.MaxPartial
 	switch {
 	case in == nil && c.hot:
 		c.in = p.get(largeRead)
@@ -86,10 +95,9 @@ func (c *conn) noteRead(n int) {
 func (c *conn) shrink() {
 	c.hot = c.hot && c.lastRead >= smallRead
 	switch {
-	case c.in == nil:
+	case c.in == nil || c.reserved > 0:
 	case c.in.w == 0:
-		c.s.inPool.put(c.in)
-		c.in = nil
+		c.releaseInput()
 	case len(c.in.mem) > minChunk && len(c.in.mem) > 4*c.in.w:
 		c.resizeInput(2 * c.in.w)
 	}
@@ -107,7 +115,7 @@ func (c *conn) handleInput() bool {
 	c.s.opts.Pulse.Wait()
 	handled, ok := c.handlePackets()
 	c.s.stats.packetsIn.Add(uint64(handled))
-	if handled > 0 || c.lastRead >= aliveBytes {
+	if handled > 0 || c.lastRead >= aliveBytes || before == 0 {
 		before = c.s.now()
 	}
 	c.lastPacketAt.Store(before)
@@ -143,6 +151,9 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 		if len(b) < c.packetSize {
 			break
 		}
+		if !c.admitPacket(h.Type) {
+			break
+		}
 		handled++ // a packet that ends the connection, such as DISCONNECT, counts too
 		if !c.handlePacket(h, b[n:c.packetSize:c.packetSize]) {
 			return handled, false
@@ -150,16 +161,34 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 		c.needsQuickAck = c.lastRead <= maxQuickAckRead && (h.Type == mqtt.PUBACK || h.Type == mqtt.PUBCOMP)
 		c.packetSize = 0
 	}
-	return handled, c.compactInput()
+	if c.compactInput(); handled > 0 && c.reserved > 0 {
+		c.releaseReserved()
+		c.shrink()
+	}
+	if c.in != nil && c.in.w == len(c.in.mem) && c.wants == noLane && !c.mayGrowInput() {
+		return handled, c.wants != noLane
+	}
+	return handled, true
 }
 
-// handlePacket passes one packet to the Client. If too much output is queued for the client, it
-// first waits for the queue to drain, because handling more packets would only queue more
-// responses.
-func (c *conn) handlePacket(h mqtt.Header, body []byte) bool {
+// admitPacket reports whether a packet of type t can be handled now, or has to wait in a lane. If
+// too much output is queued for the client, it first waits for the queue to drain, because handling
+// more packets would only queue more responses.
+func (c *conn) admitPacket(t mqtt.Type) bool {
 	if c.full.Load() {
 		c.awaitOutputRoom()
 	}
+	switch {
+	case c.connected && (isQuick(t) || t == mqtt.DISCONNECT) || c.overLimit || c.working != noLane:
+		return true
+	case c.connected:
+		return c.enter(requesting, 1)
+	}
+	return c.enter(connecting, 1)
+}
+
+// handlePacket passes one packet to the Client.
+func (c *conn) handlePacket(h mqtt.Header, body []byte) bool {
 	if !c.connected {
 		c.Waits()
 		growStack()
@@ -170,7 +199,8 @@ func (c *conn) handlePacket(h mqtt.Header, body []byte) bool {
 		return false
 	}
 	c.in.r += c.packetSize // ReadAhead and Gone inspect the input after this packet.
-	if !c.client.Packet(h, body) {
+	ok := c.client.Packet(h, body)
+	if c.leaveWork(); !ok {
 		return false
 	}
 	if !c.connected && c.client.Connected() {
@@ -225,21 +255,17 @@ func (c *conn) maxPacketSize() int {
 	return c.client.MaxPacket()
 }
 
-// compactInput prepares c.in for the next read by moving any incomplete packet to its start. It
-// returns false if that packet has been rejected for lack of memory.
-func (c *conn) compactInput() bool {
+// compactInput prepares c.in for the next read by moving the unhandled input to its start.
+func (c *conn) compactInput() {
 	in := c.in
-	in.w = copy(in.mem, in.mem[in.r:in.w])
-	in.r = 0
+	if in.r > 0 {
+		in.r, in.w = 0, copy(in.mem, in.mem[in.r:in.w])
+	}
 	if in.w == 0 {
 		c.partialAt.Store(0)
-		return true
+	} else {
+		c.partialAt.Store(c.s.now())
 	}
-	c.partialAt.Store(c.s.now())
-	if in.w == len(in.mem) && 2*in.w > freeGrowth && c.s.inPool.held.Load() > c.s.opts.MaxPartial {
-		return c.rejectInput(&mqtt.Error{Code: mqtt.QuotaExceeded, Reason: "too much memory is in use for incomplete packets"})
-	}
-	return true
 }
 
 // rejectInput lets the Client respond to invalid input, and closes the connection. It always

@@ -50,6 +50,8 @@ func (l *listener) logTooManyConns(peer netip.AddrPort, listenerFull bool) {
 	switch {
 	case listenerFull:
 		e.LogFields = []any{"limit", l.maxConn, "key", "listener." + l.name + ".maxConn"}
+	case l.s.isOutOfMemory():
+		e = &mqtt.Error{Reason: "the broker is short of memory", LogFields: []any{"key", "memoryLimit"}}
 	case l.s.fdLimited:
 		e.LogFields = []any{"limit", l.s.opts.MaxConn, "hint", hintRaiseOpenFiles}
 	}

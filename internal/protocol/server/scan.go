@@ -45,6 +45,7 @@ func (s *Server) scan() {
 		if ls := s.loops.Load(); ls != nil {
 			ls.handOverStuck()
 		}
+		s.tickLanes(now)
 		var batch [scanBatch]*conn
 		for i := 0; ; i += scanBatch {
 			n := s.batch(batch[:], i)
@@ -69,6 +70,12 @@ func (s *Server) batch(b []*conn, i int) int {
 // checkDeadlines closes c if a timeout has expired.
 func (c *conn) checkDeadlines(now uint32) {
 	t := &c.s.limits
+	if by := c.lingerBy.Load(); by != 0 {
+		if since(now, by) > 0 {
+			_ = c.sock.Close()
+		}
+		return
+	}
 	if issuer := c.connectBy.Load(); issuer != 0 && since(now, issuer) >= 0 {
 		c.connectBy.Store(0)
 		c.connectExpired()
@@ -103,13 +110,13 @@ func (c *conn) checkDeadlines(now uint32) {
 		c.keepAlive.Store(0)
 		c.keepAliveExpired()
 	} else if idle == t.quiet {
-		c.notifyQuiet()
+		c.callback(c.client.Quiet)
 	}
 }
 
-// notifyQuiet calls Client.Quiet. It does not start a goroutine, because an entire fleet may go
-// quiet in the same tick.
-func (c *conn) notifyQuiet() {
+// callback is like goCallback, for a function that does not block. It does not start a goroutine,
+// because an entire fleet may go quiet or vanish in the same tick.
+func (c *conn) callback(f func()) {
 	c.mu.Lock()
 	ended := c.ended
 	if !ended {
@@ -117,7 +124,7 @@ func (c *conn) notifyQuiet() {
 	}
 	c.mu.Unlock()
 	if !ended {
-		c.client.Quiet()
+		f()
 		c.calls.Done()
 	}
 }
@@ -146,7 +153,7 @@ func (c *conn) connectExpired() {
 
 func (c *conn) keepAliveExpired() {
 	c.s.stats.timeouts.Add(1)
-	c.goCallback(func() {
+	c.callback(func() {
 		c.client.KeepAliveExpired()
 		c.closeAfterFlush("keep-alive expired")
 	})

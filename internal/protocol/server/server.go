@@ -8,6 +8,8 @@
 //   - On Linux, an idle connection has no buffer and no goroutine (see loop.go). On other systems,
 //     and for in-process connections, it has one of each. Memory grows with the bytes that arrive,
 //     not with the length that a packet claims.
+//   - The number of goroutines does not grow with the number of clients that connect or disconnect
+//     at once (see lane.go).
 //   - Send never blocks. The output queued for each client is bounded, and so is the total. A
 //     client that stops reading, or does not finish a packet, is disconnected after a timeout.
 //   - Handling a packet creates no timer and sets no deadline. A single scanner goroutine enforces
@@ -23,6 +25,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 )
 
@@ -36,9 +40,14 @@ type Server struct {
 	inPool       pool                  // input buffers
 	outPool      pool                  // queued output
 	loops        atomic.Pointer[loops] // nil if there are no event loops
+	lanes        [flushing]lane        // by laneID
 	stats        counters
 	readAhead    atomic.Int64  // bytes in the read-ahead buffers of all connections
 	clock        atomic.Uint32 // current scanner tick
+	pace         struct {
+		sync.Mutex
+		until time.Time // see pause
+	}
 
 	mu         sync.Mutex // guards the following fields; acquired with no other lock held
 	listeners  []*listener
@@ -70,7 +79,8 @@ func New(o Options) (*Server, error) {
 		quiet:   int32(s.ticks(s.opts.quiet)),
 		close:   int32(s.ticks(s.opts.CloseTimeout)),
 	}
-	if err := s.fitFileLimit(openFiles()); err != nil {
+	s.initLanes()
+	if err := s.fitFileLimit(descriptors.Limit()); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -95,7 +105,7 @@ func (s *Server) Start() error {
 // listener.
 func (s *Server) serveLocked(l *listener) {
 	if s.loops.Load() == nil && !s.opts.NoLoops {
-		ls, err := startLoops(s.opts.loops, s.opts.Batcher)
+		ls, err := startLoops(s.opts.loops, s.opts.Batcher, s.pause)
 		if s.loops.Store(ls); err != nil {
 			s.log.Debug("event loops are unavailable; using one goroutine per connection", "err", err)
 		}
@@ -135,7 +145,7 @@ func (s *Server) admit(c *conn) (admitted, listenerFull bool) {
 		return false, false
 	}
 	listenerFull = c.l.maxConn > 0 && s.byListener[c.l.name] >= c.l.maxConn
-	if listenerFull || len(s.conns)-s.overLimit >= s.opts.MaxConn {
+	if listenerFull || len(s.conns)-s.overLimit >= s.opts.MaxConn || s.isOutOfMemory() {
 		s.stats.refused.Add(1)
 		if s.overLimit >= s.opts.MaxRefusing {
 			return false, listenerFull
@@ -150,6 +160,8 @@ func (s *Server) admit(c *conn) (admitted, listenerFull bool) {
 	s.conns = append(s.conns, c)
 	return true, listenerFull
 }
+
+func (s *Server) isOutOfMemory() bool { return s.opts.Memory.Level() >= memory.Refuse }
 
 // remove unregisters c after its socket has been closed.
 func (s *Server) remove(c *conn) {

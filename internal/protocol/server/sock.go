@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"net"
 	"net/netip"
 	"sync/atomic"
@@ -109,6 +108,7 @@ func (s *sock) Close() (err error) {
 		s.closeFD()
 	}
 	s.c.s.remove(s.c)
+	s.c.endOpening()
 	s.c.wakeReader()
 	return err
 }
@@ -137,29 +137,6 @@ func (s *sock) closeWrite() {
 		_ = nc.CloseWrite()
 	}
 	s.control(closeWriteFD)
-}
-
-// maxLinger is the maximum number of bytes that linger discards.
-const maxLinger = 4 << 20
-
-// linger discards input until the peer closes the connection or the timeout d expires. Closing a
-// socket with unread input resets the connection, and the peer might then miss the last packets,
-// which explain why it was disconnected. An in-process pipe does not need to linger, because it is
-// unbuffered and its peer has already read everything.
-func (s *sock) linger(d time.Duration, b []byte) {
-	if _, ok := s.unattached().(pipe); ok {
-		return
-	}
-	_ = s.SetReadDeadline(time.Time{})
-	defer time.AfterFunc(d, func() { _ = s.Close() }).Stop()
-	for left := maxLinger; left > 0; {
-		n, err := s.Read(b)
-		if left -= n; errors.Is(err, errWouldBlock) {
-			s.c.awaitInput()
-		} else if err != nil {
-			return
-		}
-	}
 }
 
 // peer returns the address of the client.

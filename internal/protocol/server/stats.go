@@ -13,8 +13,7 @@ type Stats struct {
 	BytesOut   uint64
 	PacketsIn  uint64
 	PacketsOut uint64
-	// Queued is a gauge of the memory for queued output, in bytes. A shared payload is counted once
-	// per connection.
+	// Queued is a gauge of the memory for queued output, in bytes. A shared payload counts once.
 	Queued  int64
 	Partial int64 // gauge: bytes of memory in input buffers
 

@@ -52,12 +52,20 @@ type Pool struct {
 	done    sync.WaitGroup
 }
 
-// New returns a Pool and starts its goroutines.
-func New() *Pool {
-	p := &Pool{}
-	// Tasks wait for the disk or for RocketMQ, so there are more goroutines than CPU cores.
+// sizes returns the number of goroutines of each lane. Tasks wait for the disk or for RocketMQ, so
+// there are more goroutines than CPU cores.
+func sizes(most int) [None]int {
 	procs := cores.Count()
-	for l, n := range [None]int{Live: max(4, 2*procs), Backlog: max(16, 4*procs)} {
+	return [None]int{Live: min(max(4, 2*procs), most), Backlog: min(max(16, 4*procs), most)}
+}
+
+// Size returns the number of goroutines that New starts.
+func Size(most int) int { return sizes(most)[Live] + sizes(most)[Backlog] }
+
+// New returns a Pool and starts its goroutines, at most the given number for each lane.
+func New(most int) *Pool {
+	p := &Pool{}
+	for l, n := range sizes(most) {
 		p.lanes[l].wake.L = &p.mu
 		for range n {
 			p.done.Go(func() { p.loop(Lane(l)) })

@@ -66,6 +66,7 @@ type Options struct {
 	// MaxPending limits the total size in bytes of the changes that have not been read back yet.
 	// Changes beyond the limit are refused [64 MiB].
 	MaxPending int64
+	ViewBytes  int64 // memory for the view's memtables and block cache [96 MiB]
 }
 
 func (o Options) withDefaults() Options {
@@ -92,6 +93,7 @@ func (o Options) withDefaults() Options {
 	}
 	o.Timers = o.WithDefaults()
 	o.Snapshots.MinRecords = cmp.Or(o.Snapshots.MinRecords, 5000)
+	o.ViewBytes = cmp.Or(o.ViewBytes, 96<<20)
 	o.Snapshots.ChunkBytes = cmp.Or(o.Snapshots.ChunkBytes, 128<<10)
 	if o.MaxPending == 0 {
 		o.MaxPending = 64 << 20

@@ -62,7 +62,7 @@ func (x *Index) makeRoom(wait bool) bool {
 	defer x.mu.Unlock()
 	for !x.closed.Load() {
 		switch {
-		case !x.active.isFull(x.opts.MemtableRecords):
+		case !x.active.isFull(&x.opts):
 			return true
 		case !x.flushing:
 			x.flushLocked()

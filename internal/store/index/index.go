@@ -27,6 +27,9 @@ type Options struct {
 	// MemtableRecords is the maximum number of records per memtable, and so bounds how many must be
 	// reindexed after a crash. 0 means 262,144.
 	MemtableRecords int
+	// MemtableBytes is the approximate memory limit of a memtable, of which there are two. 0 means
+	// the maximum, 10 MiB.
+	MemtableBytes int64
 
 	// Fill reads the first part of a gap, at least one offset, and passes it to Add. It may instead
 	// call Expire if that part has expired. Calls for the same queue never overlap.
@@ -35,6 +38,13 @@ type Options struct {
 	// is assumed to be available.
 	Reserve func(bytes int64) bool
 }
+
+// MaxFiles is the number of files that an Index may have open: its runs, and those being written.
+// MaxFills is the number of concurrent calls to Options.Fill.
+const (
+	MaxFiles = maxRuns + maxRuns/mergeWidth + 1
+	MaxFills = maxConcurrentFills
+)
 
 // Stats are the counters of an Index.
 type Stats struct {

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// Limits of a memtable. Reaching any of them makes it full. Together they allow about 10 MiB.
+// Limits of a memtable. Reaching any of them makes it full. Together they allow about maxMemBytes.
 const (
+	maxMemBytes = 10 << 20
 	maxSlots    = 88_000  // posting lists; the hash table then has 2^17 slots
 	maxArena    = 1 << 19 // postings and topics stored outside the slots
 	maxMemSpans = 1 << 13 // must fit into the low 16 bits of slot.key
@@ -63,8 +64,13 @@ func newMemtable() *memtable { return &memtable{slots: make([]slot, 256)} }
 
 func slotKey(t term, s *span) uint64 { return uint64(t)<<16 | uint64(s.number) }
 
-func (m *memtable) isFull(maxRecords int) bool {
-	return m.used >= maxSlots || len(m.arena)+len(m.topics) >= maxArena || len(m.spans) >= maxMemSpans || m.records >= maxRecords
+func (m *memtable) isFull(o *Options) bool {
+	halvings := 0 // the hash table can only be halved
+	if o.MemtableBytes > 0 {
+		halvings = bits.Len64(uint64((maxMemBytes - 1) / o.MemtableBytes))
+	}
+	return m.used >= maxSlots>>halvings || len(m.arena)+len(m.topics) >= maxArena>>halvings || len(m.spans) >= maxMemSpans ||
+		m.records >= o.MemtableRecords
 }
 
 // reset empties m and keeps its memory.

@@ -7,6 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 )
 
 // OpenOptions configures Open. All fields except Locked and Checkpoints are required.
@@ -20,7 +22,7 @@ type OpenOptions struct {
 
 	CacheBytes    int64 // includes the memtables; the remainder caches blocks
 	MemTableBytes uint64
-	Files         int // maximum number of open files
+	Files         int // maximum number of open files, if the open file limit allows it
 
 	// Fail is called when the view cannot be written or a file is missing. Nothing more is written
 	// after that, and the owner should shut down. Failed returns the first error passed to Fail, or
@@ -70,7 +72,7 @@ func (o *OpenOptions) pebbleOptions() *pebble.Options {
 		FormatMajorVersion:         format,
 		MemTableSize:               o.MemTableBytes,
 		L0StopWritesThreshold:      noStopWrites,
-		MaxOpenFiles:               o.Files,
+		MaxOpenFiles:               min(o.Files, descriptors.Current().View),
 		CompactionConcurrencyRange: o.compactions,
 		Logger:                     l,
 		EventListener:              &pebble.EventListener{BackgroundError: l.background, DataCorruption: l.corruption},

@@ -137,7 +137,7 @@ func Open(o Options) (*Store, error) {
 	s.failure.done = make(chan struct{})
 	s.changeBufs.New = func() any { return new([]byte) }
 	s.directBufs.New = newDirectBuf
-	s.recent.limit = o.RecentBytes
+	s.recent.limit, s.recent.pressure = o.RecentBytes, o.Pressure
 	s.disk.init(&s.opts)
 	s.clock.init(&s.opts)
 	s.stats = newCounters()

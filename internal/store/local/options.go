@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 )
 
 // Options configures Open. Only Dir is required.
@@ -30,6 +32,12 @@ type Options struct {
 	// RecentBytes is the size of the in-memory cache of the newest messages. The default is 16 MiB.
 	// A negative value disables the cache.
 	RecentBytes int64
+	// ViewBytes is the memory for the view's memtables and block cache. The default is 12 MiB.
+	ViewBytes int64
+	// IndexMemoryBytes sets index.Options.MemtableBytes.
+	IndexMemoryBytes int64
+	// Pressure shrinks the cache of the newest messages. It may be nil.
+	Pressure *memory.Pressure
 
 	// MaxIndexBytes limits the size of the topic index on disk. With 0, the index shrinks only when
 	// the log does. A negative value disables the index.
@@ -104,6 +112,7 @@ func (o Options) withDefaults() (Options, error) {
 	setDefault(&o.RetentionTime, 72*time.Hour)
 	setDefault(&o.MaxRecord, 257<<20)
 	setDefault(&o.RecentBytes, 16<<20)
+	setDefault(&o.ViewBytes, 12<<20)
 	setDefault(&o.DiskReserve, 256<<20)
 	setDefault(&o.FlushInterval, 500*time.Millisecond)
 	setDefault(&o.CheckInterval, time.Second)

@@ -3,8 +3,10 @@ package local
 import (
 	"sort"
 	"sync"
+	"time"
 	"unsafe"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -12,19 +14,29 @@ import (
 // in-flight messages. It evicts the oldest batches when their size exceeds the limit, but always
 // keeps the newest one.
 type ring struct {
-	limit int64
+	limit    int64
+	pressure *memory.Pressure
 
 	mu      sync.Mutex
 	batches []recentBatch // oldest first, with contiguous offsets; guarded by mu
 	bytes   int64         // guarded by mu
 }
 
+// A reader that lags by more than recentTime reads whole pages from the file system's cache, which
+// costs little more. Beyond minRecentBytes, the ring therefore grows only with the rate of
+// messages.
+const (
+	recentTime     = time.Second
+	minRecentBytes = 2 << 20
+)
+
 // recentBatch is a batch as cached in the ring. Its records are immutable.
 type recentBatch struct {
 	first, next int64
 	bytes       int64
 	recs        []store.Record // messages only
-	lastSum     uint64         // header.sum of the last record
+	since       time.Time
+	lastSum     uint64 // header.sum of the last record
 }
 
 // add caches the records of a committed batch.
@@ -32,14 +44,14 @@ func (r *ring) add(b *batch, lastSum uint64) {
 	if r.limit < 0 {
 		return
 	}
-	n := recentBatch{first: b.first, next: b.next(), recs: b.recs, bytes: int64(b.size), lastSum: lastSum}
+	n := recentBatch{first: b.first, next: b.next(), recs: b.recs, bytes: int64(b.size), since: b.since, lastSum: lastSum}
 	n.bytes += int64(cap(b.recs))*int64(unsafe.Sizeof(store.Record{})) + int64(unsafe.Sizeof(n))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.batches = append(r.batches, n)
 	r.bytes += n.bytes
-	drop := 0
-	for r.bytes > r.limit && drop < len(r.batches)-1 {
+	drop, limit := 0, r.pressure.CacheLimit(r.limit)
+	for drop < len(r.batches)-1 && (r.bytes > limit || r.bytes > minRecentBytes && b.since.Sub(r.batches[drop].since) > recentTime) {
 		r.bytes -= r.batches[drop].bytes
 		r.batches[drop] = recentBatch{}
 		drop++

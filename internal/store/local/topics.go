@@ -51,7 +51,8 @@ func (s *Store) openIndexes() (err error) {
 	x.wake = make(chan struct{}, 1)
 	o := index.Options{
 		FS: s.opts.FS, Dir: s.opts.FS.PathJoin(s.opts.Dir, "index"), Logger: s.limitedLog, Stats: &x.stats,
-		MaxBytes: s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Reserve: s.disk.reserveForIndex,
+		MemtableBytes: s.opts.IndexMemoryBytes,
+		MaxBytes:      s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Reserve: s.disk.reserveForIndex,
 	}
 	kept := o
 	kept.Dir, kept.Fill = o.Dir+"-kept", s.fillKeptIndex

@@ -62,14 +62,17 @@ func (v *viewState) decode(b []byte) error {
 	return d.Err
 }
 
+// ViewFiles is the maximum number of files that the view keeps open.
+const ViewFiles = 200
+
 // openView opens the view in the store's directory, creating it if necessary.
 func openView(s *Store) (*sessionView, error) {
 	v := &sessionView{s: s}
 	dir := s.path(ViewDir)
 	db, err := kv.Open(&kv.OpenOptions{
-		Dir: dir, FS: s.opts.FS, Locked: true, Checkpoints: s.path(snapshotDir), Files: 200,
-		// Pebble charges its two memtables to the cache, which leaves 4 MiB for blocks.
-		CacheBytes: 12 << 20, MemTableBytes: 4 << 20,
+		Dir: dir, FS: s.opts.FS, Locked: true, Checkpoints: s.path(snapshotDir), Files: ViewFiles,
+		// Pebble charges its two memtables to the cache, which leaves a third for blocks.
+		CacheBytes: s.opts.ViewBytes, MemTableBytes: uint64(s.opts.ViewBytes / 3),
 		Failed: s.failure.get,
 		Fail: func(err error) {
 			s.fail("maintain the view", err) //nolint:errcheck // fail records the error

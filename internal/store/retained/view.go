@@ -24,6 +24,8 @@ type Options struct {
 	FS     vfs.FS // file system of the view [the operating system's]
 	Queues int    // number of queues in the log, which never changes
 
+	ViewBytes int64 // memory for the memtables and the block cache [64 MiB]
+
 	MaxTopics int64         // maximum number of retained messages per first-level topic [no limit]
 	MaxBytes  int64         // maximum total size of the retained messages [no limit]
 	KeepFor   time.Duration // how long retained messages are kept [forever]
@@ -114,10 +116,13 @@ func Open(o Options) (*View, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
+	if o.ViewBytes == 0 {
+		o.ViewBytes = 64 << 20
+	}
 	v := &View{opts: o, queues: make([]queue, o.Queues), next: make([]int64, o.Queues), watched: map[store.Queue]int64{}}
 	v.keeper.OnFailure = o.Failed
 	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
-		Dir: o.Dir, FS: o.FS, CacheBytes: 64 << 20, MemTableBytes: 16 << 20, Files: 500,
+		Dir: o.Dir, FS: o.FS, CacheBytes: o.ViewBytes, MemTableBytes: uint64(o.ViewBytes / 4), Files: 500,
 		Failed: v.keeper.Failed, Fail: v.keeper.Fail, Warn: func(text string) {
 			o.Logger.Warn("warning from the retained message view's database", "text", text)
 		},

@@ -84,6 +84,7 @@ func (s *Store) build() {
 	})
 	s.logs = queuelog.New(queuelog.Options{
 		Cluster: s.cluster, Registry: s.registry, Stats: &s.stats.logStats, QueueFailover: o.QueueFailover,
+		CacheBytes: o.Memory.Pulls, Pressure: o.Pressure,
 		LoadNote:  func(q store.Queue) ([]byte, error) { return s.LoadNote(q) },
 		SaveNote:  func(q store.Queue, note []byte) { s.SaveNote(q, note) },
 		Truncated: func(q *cluster.Queue, at int64) { s.producer.NoteTruncation(q, at) },
@@ -100,7 +101,7 @@ func (s *Store) build() {
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
 		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes, QueueFailover: o.QueueFailover,
 		NotifiedUpTo:    s.producer.NotifiedUpTo,
-		IndexRunRecords: o.IndexRunRecords, EachSubscription: s.eachSubscription,
+		IndexRunRecords: o.IndexRunRecords, EachSubscription: s.eachSubscription, IndexMemoryBytes: o.Memory.Index, Pressure: o.Pressure,
 	})
 	s.java = java.New(java.Options{
 		Settings: o.Java, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Consumer: s.consumer, Stats: &s.stats.javaStats,
@@ -110,7 +111,7 @@ func (s *Store) build() {
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats,
 		Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic,
 		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
-		Timers: o.Timers, FinalizeUpgrade: o.FinalizeUpgrade,
+		Timers: o.Timers, FinalizeUpgrade: o.FinalizeUpgrade, ViewBytes: o.Memory.SessionView, MaxPendingBytes: o.Memory.PendingChanges,
 	})
 }
 
@@ -209,7 +210,7 @@ func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 		Limits: *o.Retained, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer,
 		Stats: &s.stats.retainStats, Logger: o.Logger, Clock: o.Clock,
 		Topic: o.Prefix.Retained(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover,
-		MaxMessageBytes: o.MaxMessageBytes, MaxPendingBytes: o.MaxPendingBytes / 2,
+		MaxMessageBytes: o.MaxMessageBytes, MaxPendingBytes: o.MaxPendingBytes / 2, ViewBytes: o.Memory.RetainedView,
 		FailView: s.FailView, Failed: s.Failed(), Chosen: s.SessionLog().Chosen,
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -71,6 +72,9 @@ type Options struct {
 	// MaxRecentBytes limits the size of the cache of recently delivered records, which serves
 	// sessions that have almost caught up [64 MiB].
 	MaxRecentBytes int64
+	// Memory holds the sizes of the other buffers and caches [the largest ones].
+	Memory   memory.Budget
+	Pressure *memory.Pressure // shrinks the caches [never]
 	// MaxIndexBytes limits the size of the topic index on disk. A negative value disables the index
 	// [1 GiB].
 	MaxIndexBytes   int64

@@ -17,6 +17,9 @@ func (b *Broker) RSS() (int64, error) { return b.memory("VmRSS:") }
 // PeakRSS returns the highest RSS that the process has reached.
 func (b *Broker) PeakRSS() (int64, error) { return b.memory("VmHWM:") }
 
+// AnonymousRSS returns the part of RSS that is not backed by files such as the executable.
+func (b *Broker) AnonymousRSS() (int64, error) { return b.memory("RssAnon:") }
+
 func (b *Broker) memory(field string) (int64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.PID()))
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -45,9 +46,11 @@ type Options struct {
 	DefaultTopic string
 	// MaxRecentBytes limits the size of the cache of recently delivered records, which serves
 	// sessions that have almost caught up.
-	MaxRecentBytes  int64
-	MaxIndexBytes   int64 // maximum size of the topic index on disk
-	IndexRunRecords int   // see index.Options.MemtableRecords
+	MaxRecentBytes   int64
+	MaxIndexBytes    int64            // maximum size of the topic index on disk
+	IndexRunRecords  int              // see index.Options.MemtableRecords
+	IndexMemoryBytes int64            // see index.Options.MemtableBytes
+	Pressure         *memory.Pressure // shrinks the cache; may be nil
 
 	// EachSubscription calls visit for the subscriptions of the stored sessions until visit returns
 	// false.

@@ -33,7 +33,7 @@ const (
 func (c *Consumer) OpenIndex(dir string) {
 	x, err := index.Open(index.Options{
 		FS: vfs.Default, Dir: dir, Logger: c.cluster.Log, Stats: &c.stats.Index,
-		MaxBytes: c.opts.MaxIndexBytes, MemtableRecords: c.opts.IndexRunRecords, Fill: c.fill,
+		MaxBytes: c.opts.MaxIndexBytes, MemtableRecords: c.opts.IndexRunRecords, MemtableBytes: c.opts.IndexMemoryBytes, Fill: c.fill,
 	})
 	if err != nil {
 		c.opts.Logger.Error("failed to open the topic index; continuing without it", "err", err,

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 )
@@ -14,8 +15,9 @@ import (
 // caught up. Options.MaxRecentBytes limits the total size of all rings, and recentTime limits the
 // age of the records.
 type ring struct {
-	total *atomic.Int64 // total size of all rings, in bytes
-	limit int64
+	total    *atomic.Int64 // total size of all rings, in bytes
+	limit    int64
+	pressure *memory.Pressure
 
 	mu      sync.Mutex
 	batches []ringBatch
@@ -42,7 +44,7 @@ func (r *ring) add(from, to int64, recs []store.Record, bytes int64, now time.Ti
 	r.batches = append(r.batches, ringBatch{from, to, recs, bytes, now})
 	r.total.Add(bytes)
 	k := 0
-	for k < len(r.batches)-1 && r.total.Load() > r.limit {
+	for k < len(r.batches)-1 && r.total.Load() > r.pressure.CacheLimit(r.limit) {
 		k++
 		r.total.Add(-r.batches[k-1].bytes)
 		r.batches[k-1].bytes = 0

@@ -64,7 +64,7 @@ func (c *Consumer) newTailer(q *queuelog.Log, since int64, order *ordering, acro
 	}
 	f.across, f.ends = across, map[*cluster.Queue]int64{}
 	across.join(f.lane)
-	f.recent.total, f.recent.limit = &c.tail.recent, c.opts.MaxRecentBytes
+	f.recent.total, f.recent.limit, f.recent.pressure = &c.tail.recent, c.opts.MaxRecentBytes, c.opts.Pressure
 	f.puller = c.logs.NewPuller(q, 0)
 	f.puller.Overdue = f.lane.overdue
 	f.duplicates = queuelog.Duplicates{L: c.logs, Q: q}

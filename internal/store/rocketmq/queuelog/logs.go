@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
@@ -25,7 +26,9 @@ type Options struct {
 	Cluster       *cluster.Cluster
 	Registry      *registry.Registry
 	Stats         *Stats
-	QueueFailover time.Duration // how long a failed message keeps being resent
+	QueueFailover time.Duration    // how long a failed message keeps being resent
+	CacheBytes    int64            // size of the cache of pull responses [32 MiB]
+	Pressure      *memory.Pressure // shrinks that cache; may be nil
 
 	// LoadNote returns the last note that SaveNote saved for a queue, possibly in a previous run,
 	// or nil if there is none.
@@ -45,6 +48,7 @@ type Stats struct {
 // New returns an empty Logs.
 func New(o Options) *Logs {
 	l := &Logs{opts: o, cluster: o.Cluster, registry: o.Registry, stats: o.Stats}
+	l.pulls.limit, l.pulls.pressure = o.CacheBytes, o.Pressure
 	o.Registry.OnNote(truncationTag, l.truncations.read)
 	return l
 }

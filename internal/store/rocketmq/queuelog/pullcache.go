@@ -1,11 +1,13 @@
 package queuelog
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
 	"unsafe"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
@@ -17,6 +19,9 @@ import (
 // a multiple of pullBlockSize, so readers that start at different offsets soon request the same
 // blocks. The cache is bounded in size and evicts the oldest responses first.
 type pullCache struct {
+	limit    int64 // 0 means pullCacheBytes
+	pressure *memory.Pressure
+
 	mu     sync.Mutex
 	known  map[blockKey][]*sharedPull
 	cached []*sharedPull // cached responses, oldest first
@@ -91,7 +96,8 @@ func (r *pullCache) handleResponse(p *sharedPull, response cluster.PullResponse)
 		p.response, p.arrived, p.size = response, time.Now(), len(response.Body)+int(unsafe.Sizeof(*p))
 		r.cached = append(r.cached, p)
 		r.bytes += p.size
-		r.evictLocked(func(*sharedPull) bool { return r.bytes > pullCacheBytes })
+		limit := r.pressure.CacheLimit(cmp.Or(r.limit, pullCacheBytes))
+		r.evictLocked(func(*sharedPull) bool { return int64(r.bytes) > limit })
 	} else {
 		r.removeLocked(p)
 	}

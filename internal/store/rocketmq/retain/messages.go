@@ -71,6 +71,7 @@ type Options struct {
 	QueueFailover   time.Duration // see rocketmq.Options
 	MaxMessageBytes int           // maximum payload size
 	MaxPendingBytes int64         // limit on the size of records that RocketMQ has not acknowledged
+	ViewBytes       int64         // see retained.Options
 
 	// FailView stops the store because the view of the named log in dir has failed.
 	FailView func(log, dir string, err error)
@@ -107,7 +108,7 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 	}
 	l.budget.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
 	l.view, err = retained.Open(retained.Options{
-		Dir: l.dir, Queues: len(names), MaxTopics: o.MaxTopics, MaxBytes: o.MaxBytes, KeepFor: o.KeepFor,
+		Dir: l.dir, Queues: len(names), MaxTopics: o.MaxTopics, MaxBytes: o.MaxBytes, KeepFor: o.KeepFor, ViewBytes: o.ViewBytes,
 		Late: l.notifyLate, Now: l.now, Failed: l.fail, Logger: o.Logger,
 	})
 	if err != nil {

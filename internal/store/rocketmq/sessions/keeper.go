@@ -60,6 +60,8 @@ type Options struct {
 	FinalizeUpgrade bool             // see changelog.Options.Finalize
 	QueueFailover   time.Duration    // see rocketmq.Options
 	MaxMessageBytes int              // maximum payload size
+	ViewBytes       int64            // see changelog.Options
+	MaxPendingBytes int64            // see changelog.Options.MaxPending
 }
 
 // Stats holds the monotonic counters of a Keeper.

@@ -69,6 +69,7 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	l.Changelog, err = changelog.Open(changelog.Options{
 		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Superseded: k.supersede, Shared: l.notifyShared, Failed: l.fail,
 		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers, Finalize: k.opts.FinalizeUpgrade,
+		ViewBytes: k.opts.ViewBytes, MaxPending: k.opts.MaxPendingBytes,
 	})
 	if err != nil {
 		return nil, err

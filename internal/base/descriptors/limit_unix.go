@@ -1,14 +1,14 @@
 //go:build unix
 
-package server
+package descriptors
 
 import (
 	"math"
 	"syscall"
 )
 
-// openFiles returns the open file limit of this process.
-func openFiles() uint64 {
+// Limit returns the open file limit of this process.
+func Limit() uint64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return math.MaxUint64

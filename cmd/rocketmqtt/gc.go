@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"os"
+	"runtime/debug"
+	"time"
+)
+
+// limitHeap sets Go's memory limit, unless the environment does.
+func limitHeap(bytes int64) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(bytes)
+	}
+}
+
+// gcPercent returns the value of GOGC for a live heap and an allocation rate in bytes per second.
+//
+// By default, the heap doubles between two collections. A fleet of devices is mostly long-lived
+// state with little garbage, so that would waste half of the memory to save little CPU time. The
+// heap therefore grows by as little as a quarter, as long as that causes at most four collections
+// per second. Collecting a large heap is expensive, so it grows almost as usual.
+func gcPercent(live, perSecond uint64) int {
+	const leastGrowth, mostSaved, step = 8 << 20, 40 << 20, 5
+	growth := max(live/4, perSecond/4, leastGrowth, live-min(live, mostSaved))
+	return int(min(100*growth/max(live, 1), 100)) / step * step
+}
+
+// paceCollector applies gcPercent until ctx is done, unless the environment sets GOGC.
+func paceCollector(ctx context.Context) {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	before, percent := readHeapStats(), 100
+	for {
+		select {
+		case <-ctx.Done():
+			debug.SetGCPercent(100)
+			return
+		case <-tick.C:
+		}
+		now := readHeapStats()
+		if next := gcPercent(now.live, now.allocated-before.allocated); next != percent {
+			percent = next
+			debug.SetGCPercent(percent)
+		}
+		before = now
+	}
+}

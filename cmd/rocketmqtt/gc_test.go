@@ -1,0 +1,38 @@
+package main
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+func TestGCPercent(t *testing.T) {
+	for _, c := range []struct {
+		name            string
+		live, perSecond uint64 // MiB
+		want            int
+	}{
+		{"startup", 0, 0, 100},
+		{"a home", 4, 0, 100},
+		{"a fleet", 48, 10, 25},
+		{"full load", 30, 200, 100},
+		{"a large fleet", 400, 10, 90},
+	} {
+		if got := gcPercent(c.live<<20, c.perSecond<<20); got != c.want {
+			t.Errorf("%s: %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestEnvironmentOverridesHeapLimit(t *testing.T) {
+	before := debug.SetMemoryLimit(-1)
+	defer debug.SetMemoryLimit(before)
+	for _, c := range []struct {
+		env  string
+		want int64
+	}{{"1GiB", before}, {"", 1 << 40}} {
+		t.Setenv("GOMEMLIMIT", c.env)
+		if limitHeap(1 << 40); debug.SetMemoryLimit(-1) != c.want {
+			t.Errorf("GOMEMLIMIT=%s: the limit is %d", c.env, debug.SetMemoryLimit(-1))
+		}
+	}
+}

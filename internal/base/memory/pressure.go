@@ -1,0 +1,40 @@
+// Package memory owns the memory budget of a broker. It finds out how much memory the machine
+// offers (machine.go), divides a limit among the buffers and caches (budget.go), and tells the
+// components when the process is close to that limit anyway (pressure.go, watch.go).
+package memory
+
+import "sync/atomic"
+
+// Level says how close the process is to its limit. Each level includes the measures of the levels
+// below it.
+type Level int32
+
+// The levels, in rising order.
+const (
+	Normal Level = iota
+	Shrink       // caches give up most of their memory
+	Slow         // clients are read more slowly, and are sent fewer messages at a time
+	Refuse       // new connections and subscriptions are refused
+)
+
+// Pressure holds the current level. It is safe for concurrent use. A nil Pressure is always Normal.
+type Pressure struct{ level atomic.Int32 }
+
+// Level returns the current level.
+func (p *Pressure) Level() Level {
+	if p == nil {
+		return Normal
+	}
+	return Level(p.level.Load())
+}
+
+// Set changes the level.
+func (p *Pressure) Set(l Level) { p.level.Store(int32(l)) }
+
+// CacheLimit returns how many bytes a cache with the given limit may hold right now.
+func (p *Pressure) CacheLimit(limit int64) int64 {
+	if p.Level() >= Shrink {
+		return limit / 4
+	}
+	return limit
+}

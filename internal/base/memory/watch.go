@@ -1,0 +1,86 @@
+package memory
+
+import (
+	"context"
+	"runtime"
+	"runtime/metrics"
+	"time"
+)
+
+const (
+	// hysteresis is how far the use must fall below the threshold of a level before that level
+	// ends, in percent of the heap.
+	hysteresis = 5
+	// regrowAfter is how long the use must stay low before the caches may grow again. Shrinking
+	// them lowers the use, so they would otherwise be emptied and filled in turn.
+	regrowAfter = 30 * time.Second
+	// fastestGrowth is the rate in bytes per second at which samples are still frequent enough.
+	fastestGrowth = 500 * mib
+)
+
+// levelAt returns the level for a use in percent of the heap. Above the last threshold, the garbage
+// collector would run almost all the time.
+func levelAt(percent int64) Level {
+	switch {
+	case percent >= 88:
+		return Refuse
+	case percent >= 80:
+		return Slow
+	case percent >= 70:
+		return Shrink
+	}
+	return Normal
+}
+
+// Meter returns the bytes in use, without garbage. The figure may be as old as the last garbage
+// collection, unless fresh is set.
+type Meter func(fresh bool) int64
+
+// Process is the Meter for the whole process.
+func Process(fresh bool) int64 {
+	if fresh {
+		runtime.GC()
+	}
+	s := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+	}
+	metrics.Read(s)
+	return int64(s[0].Value.Uint64() - s[1].Value.Uint64() - s[2].Value.Uint64() - s[3].Value.Uint64() + s[4].Value.Uint64())
+}
+
+// Watch keeps the level up to date until ctx is done, and calls changed after each change. heap is
+// Budget.Heap.
+func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed func(from, to Level, used int64)) {
+	var lastHigh, nextFresh time.Time
+	for {
+		// A broker that refuses work allocates little, so no collection might show that the cause
+		// is gone. Forced collections take at most a twentieth of the time.
+		from, now := p.Level(), time.Now()
+		fresh := from > Normal && now.After(nextFresh)
+		used := meter(fresh)
+		if fresh {
+			nextFresh = now.Add(max(time.Second, 20*time.Since(now)))
+		}
+		percent := 100 * used / heap
+		to := max(levelAt(percent), min(from, levelAt(percent+hysteresis)))
+		if to > Normal {
+			lastHigh = now
+		} else if from > Normal && now.Sub(lastHigh) < regrowAfter {
+			to = Shrink
+		}
+		if to != from {
+			p.Set(to)
+			changed(from, to, used)
+		}
+		wait := time.Duration((heap-used)/(fastestGrowth/1000)) * time.Millisecond
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(min(max(wait, 20*time.Millisecond), time.Second)):
+		}
+	}
+}

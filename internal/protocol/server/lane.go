@@ -1,0 +1,202 @@
+package server
+
+import (
+	"slices"
+	"sync"
+)
+
+// Some work blocks its goroutine: a CONNECT or a SUBSCRIBE waits for the store, and so may the end
+// of a connection. When a whole fleet arrives or leaves at once, a goroutine for each device would
+// take more memory than the devices themselves. Each kind of work therefore has a lane, which
+// admits a limited number of connections. The others are parked: they wait in the lane's list, and
+// have no reader until it is their turn. The same mechanism shares the memory for large packets.
+
+// laneID names a lane, or another reason for which a connection is parked.
+type laneID uint8
+
+const (
+	noLane laneID = iota
+	// A CONNECT may wait for the end of the client's previous connection, so the two must not
+	// share a lane. Connected clients have their own lane, so that they do not wait for a storm.
+	connecting
+	requesting // SUBSCRIBE, UNSUBSCRIBE and AUTH
+	ending
+	smallPackets // memory for incomplete packets of up to smallPacket bytes
+	largePackets
+	flushing // not a lane: the connection waits for its last output to be written
+)
+
+// lane is a semaphore whose waiters have no goroutines. Its unit is a connection or a byte.
+type lane struct {
+	id          laneID
+	least, most int64 // the range of limit
+
+	mu          sync.Mutex // acquired after conn.mu
+	limit, used int64
+	finished    int64 // units that were returned during this tick
+	waiting     []waiter
+}
+
+// waiter is an entry in a lane's list. It is stale if the connection has stopped in the meantime.
+type waiter struct {
+	c     *conn
+	since uint32
+	units int32
+}
+
+func (s *Server) initLanes() {
+	o := &s.opts
+	for id := connecting; id < flushing; id++ {
+		l := &s.lanes[id]
+		switch l.id = id; id {
+		case smallPackets:
+			l.least, l.most = o.MaxPartial/8, o.MaxPartial/8
+		case largePackets:
+			l.least, l.most = o.MaxPartial/8*3, o.MaxPartial/8*3
+		default:
+			l.least, l.most = int64(min(o.Workers, o.MaxWorkers)), int64(o.MaxWorkers)
+		}
+		l.limit = l.least
+	}
+}
+
+// fitsLocked lets a request that exceeds the whole limit proceed when it is the only one.
+func (l *lane) fitsLocked(units int32) bool { return l.used == 0 || l.used+int64(units) <= l.limit }
+
+// tryEnter takes units if that needs no waiting.
+func (l *lane) tryEnter(units int32) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ok := len(l.waiting) == 0 && l.fitsLocked(units)
+	if ok {
+		l.used += int64(units)
+	}
+	return ok
+}
+
+func (l *lane) leave(units int32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.used -= int64(units)
+	l.finished += int64(units)
+	l.admitLocked()
+}
+
+// add parks c. The caller must be the connection's reader, and no longer is afterward.
+func (l *lane) add(c *conn, units int32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.parked.Store(uint32(l.id))
+	l.waiting = append(l.waiting, waiter{c, c.s.now(), units})
+	l.admitLocked()
+}
+
+// admitLocked starts a reader for each waiting connection that fits, in order of arrival.
+func (l *lane) admitLocked() {
+	for len(l.waiting) > 0 && l.fitsLocked(l.waiting[0].units) {
+		w := l.waiting[0]
+		l.waiting[0] = waiter{}
+		if l.waiting = l.waiting[1:]; len(l.waiting) == 0 {
+			l.waiting = nil
+		}
+		if w.c.parked.CompareAndSwap(uint32(l.id), 0) {
+			l.used += int64(w.units)
+			w.c.noteEntered(l.id, w.units)
+			go w.c.serveOffLoop()
+		}
+	}
+}
+
+// tick adjusts the limit, and returns the connections that have waited for more than the given
+// number of ticks. The caller becomes their reader.
+//
+// A few workers keep the CPUs busy. If they hardly finish, they are waiting for something else,
+// such as an unavailable store. More are then admitted, because those may not need it.
+func (l *lane) tick(now uint32, timeout int32) (expired []*conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.waiting = slices.DeleteFunc(l.waiting, func(w waiter) bool {
+		if since(now, w.since) > timeout && w.c.parked.CompareAndSwap(uint32(l.id), 0) {
+			expired = append(expired, w.c)
+		}
+		return w.c.parked.Load() != uint32(l.id)
+	})
+	if len(l.waiting) > 0 && 4*l.finished < l.used {
+		l.limit = min(2*l.limit, l.most)
+	} else {
+		l.limit = max(l.limit/2, l.least)
+	}
+	l.finished = 0
+	l.admitLocked()
+	return expired
+}
+
+// tickLanes is called by the scanner.
+func (s *Server) tickLanes(now uint32) {
+	const never = 1<<31 - 1
+	for _, c := range s.lanes[connecting].tick(now, s.limits.connect/2) {
+		c.refuseWaitingConnect()
+		s.lanes[ending].add(c, 1)
+	}
+	s.lanes[requesting].tick(now, never)
+	s.lanes[ending].tick(now, never)
+	for _, id := range []laneID{smallPackets, largePackets} {
+		for _, c := range s.lanes[id].tick(now, s.limits.packet) {
+			c.rejectInput(noMemoryForPacket())
+			s.lanes[ending].add(c, 1)
+		}
+	}
+}
+
+// enter takes units of a lane. If the connection has to wait, it returns false, and serve parks the
+// connection.
+func (c *conn) enter(id laneID, units int32) bool {
+	if !c.s.lanes[id].tryEnter(units) {
+		c.wants = id
+		return false
+	}
+	c.noteEntered(id, units)
+	return true
+}
+
+func (c *conn) noteEntered(id laneID, units int32) {
+	if id < smallPackets {
+		c.working = id
+	} else {
+		c.reserved = units
+	}
+}
+
+// leaveWork leaves the lane in which the connection is working, if any.
+func (c *conn) leaveWork() {
+	if id := c.working; id != noLane {
+		c.working = noLane
+		c.s.lanes[id].leave(1)
+	}
+}
+
+// park makes the connection wait for the lane that it could not enter. It returns false if the
+// connection has stopped, in which case the caller is still the reader.
+func (c *conn) park() bool {
+	id, units := c.wants, int32(1)
+	if id >= smallPackets {
+		units = int32(c.packetSize)
+	}
+	c.shrink()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stop.Load() {
+		return false
+	}
+	c.lastPacketAt.Store(0) // the client is not to blame for the pause
+	c.step = 0
+	c.s.lanes[id].add(c, units)
+	return true
+}
+
+// unparkLocked moves a parked connection that has stopped to the lane in which it ends.
+func (c *conn) unparkLocked() {
+	if id := c.parked.Load(); id != 0 && id != uint32(ending) && c.stop.Load() && c.parked.CompareAndSwap(id, 0) {
+		c.s.lanes[ending].add(c, 1)
+	}
+}

@@ -1,0 +1,86 @@
+package server
+
+import (
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// smallPacket is the size in bytes up to which a packet does not wait behind larger ones.
+const smallPacket = 64 << 10
+
+// mayGrowInput reports whether c.in, which is full, may grow for the rest of its packet. If not,
+// the connection has to wait or has been closed.
+//
+// Half of Options.MaxPartial goes to bytes as they arrive, so a client cannot occupy it by claiming
+// a length. Beyond that, packets that all need more could block each other forever. A packet then
+// reserves its whole length from the other half, which guarantees that it can finish.
+func (c *conn) mayGrowInput() bool {
+	switch o := &c.s.opts; {
+	case c.reserved > 0 || c.s.inPool.held.Load()+int64(min(2*c.in.w, c.packetSize)) <= o.MaxPartial/2:
+		return true
+	case c.packetSize > smallPacket && int64(c.packetSize) > o.MaxPacket:
+		return c.rejectInput(noMemoryForPacket())
+	}
+	return c.enter(packetLane(int32(c.packetSize)), int32(c.packetSize))
+}
+
+func packetLane(size int32) laneID {
+	if size <= smallPacket {
+		return smallPackets
+	}
+	return largePackets
+}
+
+func noMemoryForPacket() *mqtt.Error {
+	return &mqtt.Error{
+		Code: mqtt.QuotaExceeded, Reason: "too much memory is in use for incomplete packets", LogFields: []any{"key", "memoryLimit"},
+	}
+}
+
+// releaseInput frees c.in and the memory that is reserved for it.
+func (c *conn) releaseInput() {
+	if c.in != nil {
+		c.s.inPool.put(c.in)
+		c.in = nil
+	}
+	c.releaseReserved()
+}
+
+func (c *conn) releaseReserved() {
+	if size := c.reserved; size > 0 {
+		c.reserved = 0
+		c.s.lanes[packetLane(size)].leave(size)
+	}
+}
+
+// HasRoomFor reports whether the budget for output allows queuing a payload for one more client.
+// Every connection accepts one message of any size, so without this check, clients that do not read
+// could each keep a large payload in memory. A message that cannot wait in the log, or is small,
+// may use three times Options.MaxQueued, so that such clients do not hold up the others.
+func (s *Server) HasRoomFor(payload []byte, canWait bool) bool {
+	limit := s.opts.MaxQueued
+	if !canWait || len(payload) <= smallPacket {
+		limit *= 3
+	}
+	return len(payload) <= CopiedPayload || s.outPool.held.Load() <= limit || s.outPool.refersTo(payload)
+}
+
+// pause returns how long a reader has to wait after it has read n bytes. While memory is short, all
+// readers together take in at most Options.MaxQueued in a tenth of a second, which leaves the
+// garbage collector time to keep up. TCP passes the delay on to the busiest publishers.
+func (s *Server) pause(n int) time.Duration {
+	const period, longest = 100 * time.Millisecond, 250 * time.Millisecond
+	if n == 0 || s.opts.Memory.Level() < memory.Slow {
+		return 0
+	}
+	cost := time.Duration(n) * period / time.Duration(s.opts.MaxQueued)
+	s.pace.Lock()
+	defer s.pace.Unlock()
+	wait := min(max(time.Until(s.pace.until), 0)+cost, longest)
+	if s.pace.until = time.Now().Add(wait); wait < time.Millisecond {
+		return 0
+	}
+	return wait
+}
