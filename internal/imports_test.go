@@ -285,13 +285,13 @@ func allowed() map[string][]string {
 		// config checks the syntax of RocketMQ addresses, authentication settings and bridge rules.
 		"internal/config": {
 			"internal/base/descriptors", "internal/base/memory",
-			"internal/base/textfile",
+			"internal/base/textfile", "internal/protocol/listen",
 			"internal/access/auth", "internal/access/hook", "internal/base/redact", "internal/bridge", "internal/protocol/mqtt",
 			"internal/protocol/remoting", "internal/protocol/topic", "internal/session",
 		},
 
 		// mosquitto translates a mosquitto.conf into settings.
-		"internal/config/mosquitto": {"internal/base/textfile", "internal/config"},
+		"internal/config/mosquitto": {"internal/base/textfile", "internal/config", "internal/protocol/listen"},
 
 		"internal/protocol/httpclient": {},
 		// hook calls HTTP servers for authentication and authorization.

@@ -20,6 +20,7 @@ import (
 type brokerFlags struct {
 	Port    []uint16 `short:"p" placeholder:"PORT" help:"Port for MQTT over TCP. With a mosquitto.conf, it applies only if the file defines no listener, and may be repeated."`
 	Verbose bool     `short:"v" help:"Log everything, including debug messages, connections and subscriptions."`
+	Quiet   bool     `short:"q" help:"Log nothing."`
 }
 
 // addShortConfFlag lets -c stand for --conf, as in mosquitto. The clients are left out, because -c
@@ -53,7 +54,9 @@ func (s *source) loadWith(flags brokerFlags) (l loaded, err error) {
 	case slices.Contains(flags.Port, 0):
 		return l, errors.New("-p: want a port from 1 to 65535")
 	case path != "":
-		l.translation, err = mosquitto.Translate(path, mosquitto.Flags{Ports: flags.Port, Verbose: flags.Verbose})
+		l.translation, err = mosquitto.Translate(path, mosquitto.Flags{
+			Ports: flags.Port, Verbose: flags.Verbose, Quiet: flags.Quiet, PersistenceLocation: os.Getenv(mosquitto.PersistenceVariable),
+		})
 		if l.report.Warnings = l.translation.Warnings; err != nil {
 			return l, err
 		}
@@ -81,7 +84,30 @@ func (f brokerFlags) settings() (set []string) {
 	if f.Verbose {
 		set = append(set, "logLevel=debug", "logConnections=true", "logSubscriptions=true")
 	}
+	if f.Quiet {
+		set = append(set, "logDestinations="+config.LogToNone)
+	}
 	return set
+}
+
+// testConfig handles --test-config. Unlike check, it prints only problems and mosquitto's result.
+func (s *serveCommand) testConfig(stdout, stderr io.Writer) (code int) {
+	if s.Conf == "" {
+		printError(stderr, errors.New("--test-config needs a configuration: add -c FILE"))
+		return exitUsage
+	}
+	l, err := s.loadWith(s.brokerFlags)
+	for _, w := range l.report.Warnings {
+		printError(stderr, errors.New("warning: "+w))
+	}
+	if err != nil {
+		printError(stderr, err)
+		return exitUsage
+	}
+	if !s.Quiet {
+		_, _ = fmt.Fprintln(stdout, "Configuration file is OK.")
+	}
+	return exitOK
 }
 
 // findMosquittoConf returns the mosquitto.conf that --conf refers to, or "" if it refers to our

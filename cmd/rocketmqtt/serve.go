@@ -22,6 +22,7 @@ type serveCommand struct {
 	source
 	brokerFlags
 	Daemon      bool `short:"d" help:"Run in the background. The command returns when the broker is ready or has failed to start."`
+	TestConfig  bool `help:"Exit after loading the configuration, as mosquitto does. The command check shows more."`
 	RebuildView bool `help:"Rebuild a damaged view even if that loses the sessions and messages from deleted segments."`
 }
 
@@ -31,6 +32,8 @@ const stopMargin = 5 * time.Second
 
 func (s *serveCommand) run(stdout, stderr io.Writer) (code int) {
 	switch {
+	case s.TestConfig:
+		return s.testConfig(stdout, stderr)
 	case !s.Daemon:
 		return s.serve(stdout, stderr, func() {})
 	case os.Getenv(daemonVariable) == "":
@@ -78,6 +81,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 	var current atomic.Pointer[node.Node] // runNode replaces the node to rebuild its view
 	err = s.runNode(ctx, cfg, log, node.Control{
 		Reload: reload, ReloadError: &invalid, LogDropped: logs.writer.dropped.Load, Settings: report.Values, Memory: memory.Process,
+		AwaitAddresses: true,
 		Ready: func(n *node.Node) {
 			current.Store(n)
 			first.Do(func() {

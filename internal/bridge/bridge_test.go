@@ -230,7 +230,7 @@ func TestTransports(t *testing.T) {
 		{"localhost:" + tls, ".caPath=" + filepath.Dir(serverCert), ""},
 		{"mqtts://127.0.0.1:" + tls, ".insecure=true", ""},
 		{"wss://127.0.0.1:" + wss + "/mqtt?token=hush", ".insecure=false", "cannot validate certificate for 127.0.0.1"},
-		{"mqtts://127.0.0.1:" + tls, ".caFile=" + clientCert, "unknown authority"},
+		{"mqtts://127.0.0.1:" + tls, ".caFile=" + clientCert, "unknown authority (add the CA"},
 	} {
 		edge := newBroker(t).start(".address="+c.address, ".topics=t out 1",
 			".insecure="+strconv.FormatBool(strings.HasPrefix(c.address, "mqtts")),

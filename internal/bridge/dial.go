@@ -39,7 +39,7 @@ func (d *dialer) dial(ctx context.Context, first, count int) (*remote, error) {
 		if err == nil {
 			return c, nil
 		}
-		err = fmt.Errorf("%s: %w", d.config.Addresses[i], err)
+		err = fmt.Errorf("%s: %w", d.config.Addresses[i], d.config.TLS.explain(err))
 		if failures != nil {
 			err = fmt.Errorf("%w, %w", failures, err)
 		}

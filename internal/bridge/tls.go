@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"crypto/tls"
+	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 )
@@ -18,10 +19,7 @@ type TLS struct {
 // Load reads the files and returns the configuration for a connection to host. A bridge calls it
 // for every connection, so renewed certificates need no restart.
 func (t *TLS) Load(host string) (*tls.Config, error) {
-	files := certs.Files{
-		CAFile: certs.Source{Name: "caFile", Path: t.CAFile}, CADir: certs.Source{Name: "caPath", Path: t.CAPath},
-		Cert: certs.Source{Name: "certFile", Path: t.CertFile}, Key: certs.Source{Name: "keyFile", Path: t.KeyFile},
-	}
+	files := t.files()
 	roots, err := files.Roots(false)
 	if err != nil {
 		return nil, err
@@ -36,4 +34,19 @@ func (t *TLS) Load(host string) (*tls.Config, error) {
 	c.InsecureSkipVerify = true // VerifyConnection replaces the standard check
 	c.VerifyConnection = certs.Verifier(roots, host, t.Insecure)
 	return c, nil
+}
+
+func (t *TLS) files() *certs.Files {
+	return &certs.Files{
+		CAFile: certs.Source{Name: "caFile", Path: t.CAFile}, CADir: certs.Source{Name: "caPath", Path: t.CAPath},
+		Cert: certs.Source{Name: "certFile", Path: t.CertFile}, Key: certs.Source{Name: "keyFile", Path: t.KeyFile},
+	}
+}
+
+// explain adds advice to the error of a connection attempt, if TLS is its cause.
+func (t *TLS) explain(err error) error {
+	if advice := t.files().Advice(err); advice != "" {
+		return fmt.Errorf("%w (%s)", err, advice)
+	}
+	return err
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -148,7 +149,7 @@ func levels() kind[slog.Level] {
 // hosts parses a list of addresses and host names to listen on. See package listen.
 func hosts() kind[[]string] {
 	k := list(", ;", "comma-separated IP addresses or host names, or * for all interfaces (0.0.0.0 is IPv4 only)", func(s string) error {
-		if s == allInterfaces || isAddress(plainHost(s)) || isHostName(s) {
+		if _, _, isInterface := listen.CutInterface(s); isInterface || s == allInterfaces || isAddress(plainHost(s)) || isHostName(s) {
 			return nil
 		}
 		return errNotAllowed

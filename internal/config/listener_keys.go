@@ -106,7 +106,8 @@ func tlsFields(s instance[Listener]) []Key {
 		field(s, "crlFile", "", files(), func(l *Listener) *string { return &l.TLS.CRLFile },
 			"Certificate revocation lists in PEM or DER format, signed by this listener's CAs."),
 		field(s, "requireCertificate", "false", bools(), func(l *Listener) *bool { return &l.TLS.RequireClientCert },
-			"Require clients to present a certificate issued by one of this listener's CAs.", reloadable),
+			"Require clients to present a certificate issued by one of this listener's CAs. Without TLS, require one that a "+
+				"load balancer has verified; see proxyProtocolCertificates.", reloadable),
 		field(s, "tlsMinVersion", "1.2", oneOf("1.0", "1.1", "1.2", "1.3"), func(l *Listener) *string { return &l.TLS.MinVersion },
 			"Oldest TLS version that clients may use.", reloadable),
 		field(s, "ciphers", "", cipherLists(), func(l *Listener) *[]string { return &l.TLS.Ciphers },

@@ -169,8 +169,8 @@ func (l *loader) completeListenerTLS(one *Listener) {
 			}
 		}
 	}
-	require(!t.Enabled, one.Key("certFile")+" to enable TLS", "keyFile", "caFile", "caDir", "crlFile", "requireCertificate",
-		"tlsMinVersion", "ciphers")
+	require(!t.Enabled, one.Key("certFile")+" to enable TLS", "keyFile", "caFile", "caDir", "crlFile", "tlsMinVersion", "ciphers")
+	require(!t.Enabled && !one.ProxyCertificates, one.Key("certFile")+" to enable TLS", "requireCertificate")
 	require(t.KeyFile == "", one.Key("keyFile"), "certFile")
 	require(t.SkipClientCert, one.Key("caForChainOnly")+"=false", "crlFile", "requireCertificate")
 	require(t.Enabled && !t.SkipClientCert && !t.HasClientCAs(), one.Key("caFile")+" to the CAs that issue client certificates",
@@ -180,12 +180,16 @@ func (l *loader) completeListenerTLS(one *Listener) {
 	}
 }
 
-// changedEncryption returns the certFile keys that turn TLS on or off. A reload can only replace a
-// certificate.
+// changedEncryption returns the keys that turn TLS on or off, or change what a listener without TLS
+// requires. A reload can only replace the settings of a TLS listener.
 func changedEncryption(old, next *Config) (keys []string) {
 	for _, l := range next.AllListeners() {
-		if before := old.Listener(l.Name); before != nil && before.TLS.Enabled != l.TLS.Enabled {
+		switch before := old.Listener(l.Name); {
+		case before == nil:
+		case before.TLS.Enabled != l.TLS.Enabled:
 			keys = append(keys, l.Key("certFile"))
+		case !l.TLS.Enabled && before.TLS.RequireClientCert != l.TLS.RequireClientCert:
+			keys = append(keys, l.Key("requireCertificate"))
 		}
 	}
 	return keys

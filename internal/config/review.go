@@ -55,6 +55,8 @@ func (l *Listener) review() Exposure {
 		how = "without authentication"
 	case len(l.Methods) == 0:
 		how = "but refuses every client"
+	case l.AllowAnonymous && !l.TLS.Enabled:
+		how = "with any client certificate that a load balancer reports"
 	case l.AllowAnonymous && l.TLS.ClientCAFile == "":
 		how = "with any client certificate issued by a CA in " + l.Key("caDir")
 	case l.AllowAnonymous:

@@ -58,9 +58,8 @@ func (n *Node) openConsole(ctx context.Context) error {
 		return nil
 	}
 	var err error
-	c.addr, err = listen.Hosts(ctx, n.cfg.Console.Address, n.cfg.Console.Port.String(), func(addr string) (net.Addr, error) {
-		return c.server.Listen(ctx, addr)
-	}, n.log)
+	c.addr, err = n.bind(ctx, "consolePort", false, listen.NewPort(n.cfg.Console.Address, n.cfg.Console.Port.String(),
+		func(addr string) (net.Addr, error) { return c.server.Listen(ctx, addr) }, n.log))
 	if err != nil { // serving clients matters more, so a busy console port is not fatal
 		n.log.Warn("failed to open the console port; running without a console", "err", err,
 			"hint", "set consolePort to a free port, or to off")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
@@ -24,6 +25,11 @@ const identifyTimeout = time.Second
 func dialHost(addrs []string) string {
 	if len(addrs) == 0 || addrs[0] == "*" || addrs[0] == "0.0.0.0" || addrs[0] == "::" {
 		return "localhost"
+	}
+	if family, name, ok := listen.CutInterface(addrs[0]); ok {
+		if current, err := listen.InterfaceAddresses(family, name); err == nil {
+			return current[0]
+		}
 	}
 	return addrs[0]
 }

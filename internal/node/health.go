@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
@@ -43,7 +44,7 @@ func (n *Node) problems() []health.Problem {
 
 // publicProblems returns the problems that the unauthenticated /readyz endpoint may reveal.
 func (n *Node) publicProblems() []health.Problem {
-	all := append(n.troubles.List(), n.memoryProblems()...)
+	all := slices.Concat(n.troubles.List(), n.memoryProblems(), n.late.problems.List())
 	if n.started.Load() {
 		for _, line := range n.server.Warnings() {
 			all = append(all, health.ParseLine("OpenFileLimitLow", line))

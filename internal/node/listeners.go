@@ -48,6 +48,7 @@ func (n *Node) listen(ctx context.Context) (err error) {
 			Origins: l.AllowedOrigins, GuardRebinding: l.AllowAnonymous, IPv6Only: l.IPv6Only,
 			Hosts:     append([]string{hostname, hostname + ".local"}, l.BindAddress...),
 			Balancers: l.Balancers, ProxyCertificates: l.ProxyCertificates, Forwarders: l.Forwarders,
+			RequireProxyCertificate: l.TLS.RequireClientCert && !l.TLS.Enabled,
 		}
 		if l.TLS.Enabled {
 			o.TLS = n.auth.identityOf(l).Config()
@@ -58,8 +59,9 @@ func (n *Node) listen(ctx context.Context) (err error) {
 		}
 		if l.Socket != "" {
 			n.addrs[l.Name], err = open("")
+			n.late.serves.Store(true)
 		} else {
-			n.addrs[l.Name], err = listen.Hosts(ctx, l.BindAddress, l.Port.String(), open, n.log)
+			n.addrs[l.Name], err = n.bind(ctx, l.Key("port"), true, listen.NewPort(l.BindAddress, l.Port.String(), open, n.log))
 		}
 		if err != nil {
 			return err
@@ -102,7 +104,7 @@ func (n *Node) listenerAttrs() (args []any) {
 		}
 	}
 	for _, l := range n.cfg.AllListeners() {
-		if !l.IsPredefined() {
+		if !l.IsPredefined() && n.addrs[l.Name] != nil {
 			args = append(args, "listener."+l.Name, n.addrs[l.Name].String())
 		}
 	}

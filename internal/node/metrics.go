@@ -34,9 +34,8 @@ func (n *Node) openExporter(ctx context.Context) error {
 		Log:       throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
 	})
 	var err error
-	n.metrics, err = listen.Hosts(ctx, n.cfg.Metrics.Address, n.cfg.Metrics.Port.String(), func(addr string) (net.Addr, error) {
-		return n.exporter.Listen(ctx, addr)
-	}, n.log)
+	n.metrics, err = n.bind(ctx, "exporterPort", false, listen.NewPort(n.cfg.Metrics.Address, n.cfg.Metrics.Port.String(),
+		func(addr string) (net.Addr, error) { return n.exporter.Listen(ctx, addr) }, n.log))
 	return err
 }
 

@@ -62,7 +62,8 @@ type Node struct {
 	console  console
 	addrs    map[string]net.Addr // by listener name
 	metrics  net.Addr            // address of the exporter
-	started  atomic.Bool         // all fields above are set and no longer change
+	late     lateAddrs
+	started  atomic.Bool // all fields above are set and no longer change
 }
 
 // Run serves clients until ctx is done, and then shuts down gracefully. It returns an error if the
@@ -152,6 +153,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	n.started.Store(true)
 	n.status.publishValues(n)
 	n.activateConsole(ctx)
+	n.awaitAddresses(ctx)
 	return nil
 }
 

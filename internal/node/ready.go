@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,7 @@ func (n *Node) checkReadiness() error {
 	if !n.started.Load() {
 		return n.startupStatus()
 	}
-	if err := n.server.Ready(); err != nil {
+	if err := cmp.Or(n.late.ready(), n.server.Ready()); err != nil {
 		return &health.Error{Err: err, Problem: health.Problem{Name: "NotAcceptingClients", Text: err.Error(), Link: "/clients"}}
 	}
 	if err := n.store.Accepting(); err != nil {

@@ -35,6 +35,9 @@ type Control struct {
 	// is right if it shares its process, because it cannot tell its own memory from the rest.
 	Memory memory.Meter
 
+	// AwaitAddresses lets the node start although an address to listen on does not exist yet.
+	AwaitAddresses bool
+
 	Host Host
 }
 

@@ -82,6 +82,7 @@ func (st *status) publishValues(n *Node) {
 		st.began, st.last, st.loads = now, now, map[string]*loadAverage{}
 	}
 	values := st.values(s, now)
+	values["$SYS/broker/clients/expired"] = fmt.Sprint(n.sessions.ExpiredSessions())
 	st.addLoads(values, s, now)
 	n.sessions.SetStatus(values)
 }
@@ -103,14 +104,16 @@ func (st *status) values(s *exporter.Snapshot, now time.Time) map[string]string 
 		"publish/bytes/received":   sum(s.In.Payload), "publish/bytes/sent": sum(s.Out.Payload),
 		"bytes/received": s.In.Bytes, "bytes/sent": s.Out.Bytes,
 		"subscriptions/count": s.Sessions.Subscriptions, "shared_subscriptions/count": s.Sessions.Shared,
-		"retained messages/count": s.RetainedMessages(),
-		"heap/current":            int64(heap), "heap/maximum": int64(st.heap),
+		"retained messages/count":  s.RetainedMessages(),
+		"connections/socket/count": s.Connections.Accepted, "packet/out/bytes": s.Connections.QueuedBytes,
+		"heap/current": int64(heap), "heap/maximum": int64(st.heap),
 	} {
 		v["$SYS/broker/"+name] = fmt.Sprint(n)
 	}
 	// set only for the embedded store, because RocketMQ's storage is not this node's own
 	if s.Store != nil {
 		v["$SYS/broker/store/messages/count"] = fmt.Sprint(s.Store.NextOffset - s.Store.FirstOffset)
+		v["$SYS/broker/messages/stored"] = v["$SYS/broker/store/messages/count"]
 		v["$SYS/broker/store/messages/bytes"] = fmt.Sprint(s.Store.Bytes)
 	}
 	return v

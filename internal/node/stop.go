@@ -30,6 +30,7 @@ func (n *Node) Stop() error {
 	// reserve the last third of the timeout for closing the store
 	early, cancelEarly := context.WithTimeout(ctx, n.cfg.Shutdown.DrainTime+n.cfg.Shutdown.Timeout*2/3)
 	defer cancelEarly()
+	n.late.close()
 	n.deactivateConsole()
 	n.bridges.Stop(early)
 	clientsErr := n.closeClients(early)

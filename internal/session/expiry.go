@@ -18,13 +18,19 @@ func (m *Manager) sweep() {
 			if !m.isExpired(old) {
 				return
 			}
+			switch err := m.remove(old); {
+			case err == nil:
+				m.expired.Add(1)
 			// another node may have removed or taken over the session first
-			if err := m.remove(old); err != nil && !errors.Is(err, store.ErrTakenOver) {
+			case !errors.Is(err, store.ErrTakenOver):
 				m.log.Error("failed to remove an expired session; will retry", "client", id, "err", err)
 			}
 		})
 	}
 }
+
+// ExpiredSessions returns how many sessions this node has removed because they had expired.
+func (m *Manager) ExpiredSessions() int64 { return m.expired.Load() }
 
 // maxSweep is the maximum number of sessions that one sweep removes.
 const maxSweep = 1000

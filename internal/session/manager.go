@@ -17,6 +17,7 @@ type Manager struct {
 	takeovers      limit.Takeovers
 	admission      *throttle.Gate // limits the CONNECTs that use the store
 	expiries       expiries
+	expired        atomic.Int64 // see ExpiredSessions
 	rechecks       rechecks
 	reauthorizeNow chan struct{} // see ReauthorizeNow
 

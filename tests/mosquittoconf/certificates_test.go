@@ -10,9 +10,12 @@ import (
 	"encoding/pem"
 	"math/big"
 	"net"
+	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -44,7 +47,26 @@ func newCertificates(t *testing.T) *certificates {
 		clients: map[string]tls.Certificate{"bob": issue(t, "bob", &ca), "revoked": revoked, "foreign": issue(t, "bob", &otherCA)},
 	}
 	c.roots.AddCert(ca.Leaf)
+	c.addChain(t, &ca)
 	return c
+}
+
+// addChain adds a server certificate with two intermediate CAs, in files named as by certbot.
+func (c *certificates) addChain(t *testing.T, root *tls.Certificate) {
+	t.Helper()
+	top := certtest.From(t, root)
+	upper := top.Issue("upper", certtest.CA)
+	lower := upper.Issue("lower", certtest.CA)
+	leaf := lower.Issue("server")
+	c.files["cert.pem"], c.files["privkey.pem"] = []byte(certtest.PEM(leaf)), []byte(leaf.KeyPEM())
+	c.files["chain.pem"], c.files["fullchain.pem"] = []byte(certtest.PEM(lower, upper)), []byte(certtest.PEM(leaf, lower, upper))
+	for _, ca := range []*certtest.Cert{top, upper, lower} {
+		cmd := exec.CommandContext(t.Context(), "openssl", "x509", "-noout", "-hash")
+		cmd.Stdin = strings.NewReader(certtest.PEM(ca))
+		hash, err := cmd.Output()
+		testutil.Must(t, err)
+		c.files["capath/"+strings.TrimSpace(string(hash))+".0"] = []byte(certtest.PEM(ca))
+	}
 }
 
 // issue creates a certificate. If by is nil, it creates a CA.

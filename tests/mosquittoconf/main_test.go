@@ -1,5 +1,6 @@
 // Package mosquittoconf runs mosquitto and rocketmqtt on the same mosquitto.conf files, and checks
-// that the same clients are admitted and receive the same messages.
+// that the same clients are admitted, receive the same messages and certificates, and meet the same
+// limits.
 //
 // Each directory in testdata holds one configuration. In its files, ${dir} is the broker's working
 // directory, ${remote} is the address of another broker, and any other variable is a free port. The
@@ -31,6 +32,8 @@ type scenario struct {
 	// facts are some of the observations. They show that the configuration has its intended effect,
 	// so that two brokers that both do nothing cannot pass.
 	facts map[string]string
+	// warnings has a part of each warning that rocketmqtt prints about the configuration.
+	warnings []string
 }
 
 func TestSameAsMosquitto(t *testing.T) {
@@ -99,6 +102,9 @@ func play(t *testing.T, program, name string, s scenario, certs *certificates, r
 	r.command = []string{program, "-c", filepath.Join(dir, "mosquitto.conf")}
 	for _, arg := range s.args {
 		r.command = append(r.command, os.Expand(arg, r.variable))
+	}
+	if reference != nil {
+		r.checkWarnings(s.warnings)
 	}
 	r.start()
 	defer r.stop()

@@ -19,6 +19,7 @@ func scenarios() map[string]scenario {
 	type facts = map[string]string
 	with := func(more ...func(*run)) []func(*run) { return append([]func(*run){admission, exchange}, more...) }
 	const yes, no = "true true", "false false" // for MQTT 3.1.1 and 5
+	const refusesAll = "every client is refused"
 	return map[string]scenario{
 		"local": {
 			args: []string{"-p", "${mqtt}"}, steps: with(restart), facts: facts{"mqtt admits stranger": yes, "session present": "false"},
@@ -26,8 +27,8 @@ func scenarios() map[string]scenario {
 		"open": {steps: with(restart, unusedFlags), facts: facts{
 			"ws admits anonymous": yes, "session present": "false", "retained": "", "MQTT 3.1 PINGREQ with flags": "true",
 		}},
-		"closed": {steps: with(), facts: facts{"mqtt admits anonymous": no, "mqtt admits ann": no}},
-		"debian": {steps: with(restart, halfClose, serviceFiles), facts: facts{
+		"closed": {steps: with(), warnings: []string{refusesAll}, facts: facts{"mqtt admits anonymous": no, "mqtt admits ann": no}},
+		"debian": {steps: with(restart, halfClose, serviceFiles), warnings: []string{"autosave_interval: ignored"}, facts: facts{
 			"half-closed after QoS 1 1": "*mqtt.Connack *mqtt.Ack",
 			"mqtt admits anonymous":     no, "mqtt admits ann": yes, "session present": "true", "retained": "state=kept",
 			"PID file": "true false",
@@ -37,11 +38,13 @@ func scenarios() map[string]scenario {
 			"wills": "public/news=will",
 		}},
 		"unverified": {steps: with(wills), facts: facts{"mqtt admits wrong password": yes, "wills": "public/news=will"}},
-		"perlistener": {steps: with(), facts: facts{
+		"perlistener": {steps: with(), warnings: []string{refusesAll, "can take over the session"}, facts: facts{
 			"mqtt admits stranger": yes, "mqtt admits anonymous without ID": no, "mqtt2 admits anonymous": no, "mqtt3 admits ann": no,
 			"ws admits anonymous": yes, "ws admits stranger": no,
 		}},
-		"legacy": {steps: with(), facts: facts{"mqtt admits anonymous": no, "mqtt admits ann": yes, "unix admits anonymous": yes}},
+		"legacy": {steps: with(), warnings: []string{"retry_interval: ignored"}, facts: facts{
+			"mqtt admits anonymous": no, "mqtt admits ann": yes, "unix admits anonymous": yes,
+		}},
 		"tls": {steps: with(), facts: facts{
 			"tls admits TLS 1.2": no, "tls admits foreign certificate": yes, "wss admits ann": yes, "tls2 admits ann": no,
 			"tls2 admits certificate": no, "tls2 admits certificate and password": yes,
@@ -53,9 +56,15 @@ func scenarios() map[string]scenario {
 		"limits": {steps: with(connectionLimit, sizes, restart), facts: facts{
 			"admitted with a limit": "true true false", "granted": "1", "sizes": "size=" + strings.Repeat("x", 100), "queued count": "5",
 		}},
+		"chain": {steps: []func(*run){handshakes}, facts: facts{
+			"tls2 chain": "server lower upper", "tls2 asks for a certificate": "false", "tls3 chain": "server lower upper",
+			"tls3 asks for a certificate": "true", "tls suite": "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
+		}},
+		"sys":        {steps: []func(*run){statistics, cookies}, facts: facts{"format of uptime": "0 seconds", "16 KB of cookies": "true"}},
+		"connack":    {steps: []func(*run){announcedLimits, window}, facts: facts{"CONNACK": "plant 2000 4 1", "in flight": "3"}},
 		"unlimited":  {steps: with(sizes, backlog), facts: facts{"queued count": "1100"}},
 		"restricted": {steps: with(noRetained, logTopic), facts: facts{"mqtt admits ann": yes, "mqtt admits stranger": no}},
-		"bridge": {steps: []func(*run){bridge}, facts: facts{
+		"bridge": {steps: []func(*run){bridge}, warnings: []string{"looks like a comment"}, facts: facts{
 			"bridged out": "site/7/temp=local both/a=local", "bridged in": "cmd/ready=remote both/a=local cmd/stop=remote both/b=remote",
 		}},
 	}

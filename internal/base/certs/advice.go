@@ -32,7 +32,7 @@ func (f *Files) Advice(err error) string {
 		return "renew the certificate in " + f.Cert.Name
 	case says("remote error: tls: unknown certificate"), says("remote error: tls: bad certificate"):
 		return "set " + f.Cert.Name + " and " + f.Key.Name + " to a client certificate from a CA that the server trusts"
-	case says("protocol version"):
+	case says("tls: protocol version not supported"), says("tls: server selected unsupported protocol version"):
 		return "enable a newer TLS version on the server"
 	}
 	return ""

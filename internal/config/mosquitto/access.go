@@ -1,10 +1,17 @@
 package mosquitto
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 func (t *translator) translateTLS(prefix string, l *block) {
 	cert, key, required := l.get("certfile"), l.get("keyfile"), l.get("require_certificate")
 	ca := cmp.Or(l.get("cafile"), l.get("capath"))
+	if usesProxyCertificates(l) {
+		t.translateProxyCertificates(prefix, l)
+		return
+	}
 	if cert.value == "" || key.value == "" {
 		if !required.isTrue() {
 			required = entry{}
@@ -32,6 +39,23 @@ func (t *translator) translateTLS(prefix string, l *block) {
 		t.fail(e, "the TLS 1.3 cipher suites cannot be restricted; remove the line to allow AES-GCM and ChaCha20")
 	}
 	t.translateCAs(prefix, l)
+}
+
+// usesProxyCertificates reports whether a listener requires certificates that a load balancer has
+// verified, as mosquitto 2.1 can.
+func usesProxyCertificates(l *block) bool {
+	return l.get("enable_proxy_protocol").value == "2" && l.get("require_certificate").isTrue() && !l.has("certfile") && !l.has("keyfile")
+}
+
+func (t *translator) translateProxyCertificates(prefix string, l *block) {
+	required := l.get("require_certificate")
+	t.set(prefix+"requireCertificate", "true", required.from)
+	t.set(prefix+"proxyProtocolCertificates", "true", required.from)
+	if e := l.get("use_subject_as_username"); e.isTrue() {
+		t.fail(e, "a PROXY header carries only the common name; use use_identity_as_username")
+	}
+	unused := []string{"cafile", "capath", "crlfile", "tls_version", "ciphers", "ciphers_tls1.3"}
+	t.warnUnused(l, func(name string) bool { return !slices.Contains(unused, name) }, "the load balancer terminates TLS")
 }
 
 // translateCAs handles the CAs of a TLS listener. They always complete the server's chain, but
@@ -107,7 +131,7 @@ func (t *translator) translateLogin(prefix string, l *block, passwords, anonymou
 	identity := identityOf(l)
 	switch {
 	// The certificate replaces the password, and no other client is accepted.
-	case identity.value != "" && l.has("certfile"):
+	case identity.value != "" && (l.has("certfile") || usesProxyCertificates(l)):
 		if !l.get("require_certificate").isTrue() {
 			t.fail(identity, "it needs require_certificate true, or no client could connect")
 		}

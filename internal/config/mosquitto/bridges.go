@@ -59,6 +59,12 @@ func (t *translator) translateBridges() {
 			t.warn(e, "has no effect, as in mosquitto, because remote_username is missing")
 			delete(b.entries, "remote_password")
 		}
+		if e := b.get("bridge_tls_version"); e.value == "tlsv1" || e.value == "tlsv1.1" {
+			t.warn(e, "raised to tlsv1.2, the oldest version that bridges use")
+		}
+		if e := b.get("bridge_tls_use_os_certs"); e.isTrue() && (b.has("bridge_cafile") || b.has("bridge_capath")) {
+			t.warn(e, "only bridge_cafile and bridge_capath are trusted; to trust the system's CAs, make them the bridge_capath")
+		}
 		t.setDirect(prefix, b, perBridge)
 	}
 }

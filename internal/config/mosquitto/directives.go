@@ -104,7 +104,8 @@ func generalDirectives() []directive {
 		combined("port", number, "The port of the default listener.").guarding(),
 		combined("bind_address", text, "The address of the default listener.").guarding(),
 		combined("persistence retained_persistence", boolean, "`persistence`"),
-		combined("persistence_location", text, "`dataDir` is the directory `rocketmqtt-data` in this location."),
+		combined("persistence_location", text,
+			"`dataDir` is the directory `rocketmqtt-data` in this location. `MOSQUITTO_PERSISTENCE_LOCATION` overrides it."),
 		combined("persistence_file", text, "A name other than `mosquitto.db` is appended to `dataDir`."),
 		direct("persistent_client_expiration", word, "maxSessionExpiry", expiration, "`2m` is two months.").withDefault("0"),
 		direct("pid_file", path, "pidFile", nil, ""),
@@ -121,16 +122,19 @@ func generalDirectives() []directive {
 		ignore("set_tcp_nodelay", boolean, "TCP_NODELAY is always on", "true"),
 		ignore("retain_expiry_interval", number, "expired retained messages are removed automatically", "0"),
 		ignore("enable_control_api", boolean, "there are no $CONTROL topics; use the HTTP API", "false"),
-		ignore("packet_buffer_size websockets_headers_size", number, "buffer sizes are not configurable"),
+		combined("websockets_headers_size packet_buffer_size", number, "WebSocket requests may always have 64 KB of headers."),
 		ignore("retry_interval store_clean_interval trace_level trace_output ffdc_output max_log_entries", line,
 			"mosquitto does not use it either"),
 	}
 }
 
+const minPacketLimit = 1024
+
 func limitDirectives() []directive {
 	const maxPacket = 1<<28 - 1
 	return []directive{
-		direct("max_packet_size", number, "maxPacketSizeInByte", limit(1024, maxPacket, maxPacket), "At least 1024.").withDefault("0"),
+		direct("max_packet_size", number, "maxPacketSizeInByte", limit(minPacketLimit, maxPacket, maxPacket),
+			"At least 1024.").withDefault("0"),
 		direct("message_size_limit", number, "maxPayloadSize", limit(1, maxPacket, 0), ""),
 		direct("max_inflight_messages", number, "maxInflight", limit(1, math.MaxUint16, math.MaxUint16),
 			"Also sets `maxInflightQoS2`.").withDefault("20"),
@@ -184,7 +188,7 @@ func listenerDirectives() []directive {
 			"`port` and `bindAddress`, or `socket`. The port is the listener's name."),
 		combined("protocol", word, "`protocol`. A listener for `http_api` is skipped with a warning."),
 		combined("socket_domain", word, "`bindAddress` and `ipv6Only`"),
-		combined("bind_interface", text, "`bindAddress` lists the addresses that the interface has at startup."),
+		combined("bind_interface", text, "`bindAddress` follows the addresses of the interface."),
 		direct("max_connections", number, "maxConn", limit(1, 10_000_000, 0), ""),
 		direct("max_qos maximum_qos", number, "maxQos", nil, ""),
 		direct("max_topic_alias", number, "topicAliasMaximum", nil, "").withDefault("10"),
@@ -205,7 +209,8 @@ func tlsDirectives() []directive {
 	return []directive{
 		direct("certfile", path, "certFile", nil, ""),
 		direct("keyfile", path, "keyFile", nil, ""),
-		combined("require_certificate", boolean, "`requireCertificate`"),
+		combined("require_certificate", boolean,
+			"`requireCertificate`. With `enable_proxy_protocol 2` and no `certfile`, also `proxyProtocolCertificates`."),
 		combined("cafile", path, "`caFile`, and `caForChainOnly` unless certificates are required."),
 		combined("capath", path, "`caDir`, and `caForChainOnly` unless certificates are required."),
 		combined("crlfile", path, "`crlFile`, if certificates are required."),

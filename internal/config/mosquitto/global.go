@@ -11,7 +11,11 @@ import (
 )
 
 func (t *translator) translateGlobal() {
+	if location := t.flags.PersistenceLocation; location != "" {
+		t.global.add("persistence_location", entry{value: location, from: PersistenceVariable})
+	}
 	t.translatePersistence()
+	t.warnAboutLimits()
 	t.translateLogDestinations()
 	t.translateLogTypes()
 	if t.flags.Verbose {
@@ -28,6 +32,16 @@ func (t *translator) translateGlobal() {
 	}
 	for _, port := range []string{"mqttPort", "mqttWsPort", "exporterPort", "consolePort"} {
 		t.set(port, "off", "not in "+filepath.Base(t.Path))
+	}
+}
+
+// warnAboutLimits warns about the limits that apply with another value than the file gives them.
+func (t *translator) warnAboutLimits() {
+	if e := t.global.get("max_packet_size"); atoi(e.value) > 0 && atoi(e.value) < minPacketLimit {
+		t.warn(e, "raised to %d, the lowest limit; message_size_limit can be lower", minPacketLimit)
+	}
+	if e := t.global.get("websockets_headers_size"); atoi(e.value) > 64<<10 {
+		t.warn(e, "lowered to 65536, the highest limit")
 	}
 }
 
@@ -81,6 +95,8 @@ func (t *translator) translateLogDestinations() {
 	isNone := func(e entry) bool { kind, _ := cutWord(e.value); return kind == config.LogToNone }
 	from := t.global.get("log_dest").from
 	switch types := t.global.get("log_type"); {
+	case t.flags.Quiet:
+		t.set("logDestinations", config.LogToNone, "-q")
 	case isNone(types) && !t.flags.Verbose:
 		t.set("logDestinations", config.LogToNone, types.from)
 	case all != nil:

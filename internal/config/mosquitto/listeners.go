@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
 const defaultPort = "1883"
@@ -158,6 +159,8 @@ func (t *translator) warnUnused(b *block, isUsed func(name string) bool, why str
 func (t *translator) translateAddress(prefix string, l *block) {
 	if e := l.get("socket"); e.value != "" {
 		t.set(prefix+"socket", e.value, e.from)
+		isUsed := func(name string) bool { return name != "socket_domain" && name != "bind_interface" }
+		t.warnUnused(l, isUsed, "the listener is a Unix socket")
 		return
 	}
 	port, host, domain, device := l.get("port"), l.get("bind_address"), l.get("socket_domain"), l.get("bind_interface")
@@ -169,14 +172,10 @@ func (t *translator) translateAddress(prefix string, l *block) {
 	address, _ := netip.ParseAddr(host.value) // a host name yields the zero Addr
 	switch {
 	case device.value != "":
-		addresses, err := interfaceAddresses(device.value, func(a netip.Addr) bool {
-			return (domain.value == "" || a.Is4() == (domain.value == "ipv4")) &&
-				(!address.IsValid() || a.WithZone("") == address.WithZone("") || address.IsUnspecified() && a.Is4() == address.Is4())
-		})
-		if err != nil {
-			t.fail(device, "%v", err)
+		if address.IsUnspecified() {
+			everywhere = address.String()
 		}
-		t.set(prefix+"bindAddress", strings.Join(addresses, ","), device.from)
+		t.set(prefix+"bindAddress", t.interfaceHosts(device, everywhere, address), device.from)
 	case host.value == "localhost" && domain.value != "":
 		t.set(prefix+"bindAddress", map[string]string{"ipv4": "127.0.0.1", "ipv6": "::1"}[domain.value], host.from)
 	default:
@@ -187,32 +186,35 @@ func (t *translator) translateAddress(prefix string, l *block) {
 	}
 }
 
-// interfaceAddresses returns those addresses of a network interface that the filter accepts.
-func interfaceAddresses(name string, accept func(netip.Addr) bool) (all []string, err error) {
-	device, err := net.InterfaceByName(name)
+// interfaceHosts returns the bindAddress for a bind_interface line. only is the address in the
+// listener line, if there is one.
+func (t *translator) interfaceHosts(device entry, family string, only netip.Addr) string {
+	current, err := listen.InterfaceAddresses(family, device.value)
 	if err != nil {
-		return nil, fmt.Errorf("%q: %w", name, err)
+		t.warn(device, "%v; the listener waits for it", err)
 	}
-	networks, err := device.Addrs()
-	for _, network := range networks {
-		prefix, err := netip.ParsePrefix(network.String())
-		a := prefix.Addr().Unmap()
-		if a.Is6() && a.IsLinkLocalUnicast() {
-			a = a.WithZone(name)
+	switch {
+	case only.IsValid() && !only.IsUnspecified():
+		i := slices.IndexFunc(current, func(a string) bool { return strings.Split(a, "%")[0] == only.WithZone("").String() })
+		if i >= 0 {
+			return current[i]
 		}
-		if err == nil && accept(a) {
-			all = append(all, a.String())
+		// Binding to the address of another interface could expose the listener.
+		if err == nil {
+			t.fail(device, "the interface does not have the listener's address")
 		}
+		return only.String()
+	// The addresses show the other checks that the listener is not reachable from the network.
+	case err == nil && netip.MustParseAddr(current[0]).IsLoopback():
+		return strings.Join(current, ",")
 	}
-	if err == nil && all == nil {
-		err = fmt.Errorf("%q has no address that the listener can use", name)
-	}
-	return all, err
+	return family + "%" + device.value
 }
 
 func (t *translator) translateProtocol(prefix string, l *block) {
 	switch e := l.get("protocol"); e.value {
 	case "", "mqtt":
+		t.warnUnused(l, func(name string) bool { return name != "websockets_origin" }, "the listener does not use WebSocket")
 	case "websockets":
 		t.set(prefix+"protocol", "websocket", e.from)
 		var origins []string

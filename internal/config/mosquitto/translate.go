@@ -24,7 +24,13 @@ const FileName = "mosquitto.conf"
 type Flags struct {
 	Ports   []uint16 // -p: the local ports to use if the file defines no listener
 	Verbose bool     // -v: log everything
+	Quiet   bool     // -q: log nothing, even with -v
+
+	PersistenceLocation string // the value of PersistenceVariable
 }
+
+// PersistenceVariable is the environment variable that overrides persistence_location.
+const PersistenceVariable = "MOSQUITTO_PERSISTENCE_LOCATION"
 
 // Translation is the equivalent of a mosquitto.conf.
 type Translation struct {

@@ -126,6 +126,17 @@ func TestTranslation(t *testing.T) {
 		{withTLS + "ciphers HIGH:!aNULL:@STRENGTH", "L.ciphers=HIGH:!aNULL:@STRENGTH", ""},
 		{remote + `topic a out "" ""`, "B.topics=a out 0", "counts as 0"},
 		{bridged + "restart_timeout 5 100000", "B.reconnectMax=86400s", ""},
+		{open + "bind_interface none0", "L.bindAddress=*%none0", "the listener waits for it"},
+		{open + "bind_interface none0|socket_domain ipv6", "L.bindAddress=::%none0", "the listener waits for it"},
+		{
+			"listener 1883|enable_proxy_protocol 2|require_certificate true|use_identity_as_username true",
+			"L.requireCertificate=true|L.proxyProtocolCertificates=true|L.login=certificate|L.certFile=", "",
+		},
+		{open + "enable_proxy_protocol 2|require_certificate true|cafile /a", "L.requireCertificate=true|L.caFile=", "terminates TLS"},
+		{open + "protocol websockets|websockets_headers_size 40000", "", ""},
+		{open + "websockets_origin https://a", "L.allowedOrigins=", "does not use WebSocket"},
+		{"max_packet_size 100", "maxPacketSizeInByte=1024", "raised to 1024"},
+		{bridged + "bridge_cafile /a|bridge_tls_version tlsv1.1", "B.tlsVersion=1.2", "raised to tlsv1.2"},
 		{"log_timestmp false", "", "did you mean log_timestamp?"},
 		{"plugin_load p /lib/mosquitto_password_file.so|plugin_opt_password_file /p|listener 1883|plugin_use p", "L.passwordFile=/p", ""},
 		{open + "global_plugin /lib/mosquitto_acl_file.so|plugin_opt_acl_file /a", "aclFile=/a", ""},
@@ -170,6 +181,10 @@ func TestFlags(t *testing.T) {
 		s["logLevel"] != "debug" || s["logDestinations"] != "" {
 		t.Errorf("got %v", s)
 	}
+	got, err = translateLines("persistence true|persistence_location /a", Flags{Verbose: true, Quiet: true, PersistenceLocation: "/b"})
+	if s := settingsOf(got); err != nil || s["logDestinations"] != "none" || s["dataDir"] != absolute("/b/rocketmqtt-data") {
+		t.Errorf("got %v, %v", s, err)
+	}
 	got, err = translateLines(open, Flags{Ports: []uint16{1}})
 	if err != nil || settingsOf(got)["listener.1.port"] != "" || len(got.Warnings) != 1 {
 		t.Errorf("-p with a listener: %+v, %v", got, err)
@@ -178,12 +193,13 @@ func TestFlags(t *testing.T) {
 
 func TestErrors(t *testing.T) {
 	for lines, want := range map[string]string{
-		open + "mount_point a/":                           "m.conf:3: mount_point: not supported",
-		open + "psk_hint h":                               "m.conf:3: psk_hint: not supported",
-		open + "cafile /a":                                "needs both certfile and keyfile",
-		open + "require_certificate true":                 "needs both certfile and keyfile",
-		open + "accept_protocol_versions 4,5":             "cannot refuse MQTT versions",
-		open + "bind_interface none0":                     "m.conf:3: bind_interface",
+		open + "mount_point a/": "m.conf:3: mount_point: not supported",
+		open + "psk_hint h":     "m.conf:3: psk_hint: not supported",
+		open + "enable_proxy_protocol 1|require_certificate 1": "needs both certfile and keyfile",
+		open + "cafile /a":                    "needs both certfile and keyfile",
+		open + "require_certificate true":     "needs both certfile and keyfile",
+		open + "accept_protocol_versions 4,5": "cannot refuse MQTT versions",
+
 		withTLS + "require_certificate true":              "set cafile or capath",
 		withTLS + "use_identity_as_username true":         "needs require_certificate true",
 		withTLS + "ciphers_tls1.3 TLS_AES_256_GCM_SHA384": "cannot be restricted",

@@ -3,11 +3,13 @@
 package listen
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -18,28 +20,69 @@ const (
 	localhost = "localhost"
 )
 
-// Hosts calls open for the given port on each host. A host is an IP address, "*" for all
-// interfaces, or a name. For a name, every address that it resolves to and that belongs to this
-// machine is opened. Port "0" selects a free port, which is then used for all hosts. Hosts returns
-// the first address that open returned. After an error, the listeners that were already opened stay
-// open.
-func Hosts(ctx context.Context, hosts []string, port string, open func(addr string) (net.Addr, error), log *slog.Logger) (net.Addr, error) {
-	o := opening{open: open, log: log, port: port, done: map[string]bool{}}
-	for _, host := range hosts {
+// ErrAbsent is matched by the error for a host that this machine does not have, or cannot resolve.
+// That may change while the broker runs.
+var ErrAbsent = errors.New("the address is not available")
+
+type absentError struct{ error }
+
+func (e absentError) Unwrap() []error { return []error{e.error, ErrAbsent} }
+
+// Port is one port on several hosts. A host is an IP address, "*" for all interfaces, a name, or a
+// network interface (see CutInterface). For a name, every address that it resolves to and that
+// belongs to this machine is opened. Port "0" selects a free port, which is then used for all
+// hosts.
+type Port struct {
+	hosts []string
+	open  func(addr string) (net.Addr, error)
+	log   *slog.Logger
+	port  string
+	done  map[string]bool // addresses that have been opened
+	first net.Addr
+}
+
+// NewPort returns a Port that calls open once for each address.
+func NewPort(hosts []string, port string, open func(addr string) (net.Addr, error), log *slog.Logger) *Port {
+	return &Port{hosts: hosts, open: open, log: log, port: port, done: map[string]bool{}}
+}
+
+// Addr returns the first address that was opened, or nil.
+func (p *Port) Addr() net.Addr { return p.first }
+
+// FollowsInterface reports whether a host is a network interface, which can get further addresses
+// at any time.
+func (p *Port) FollowsInterface() bool { return slices.ContainsFunc(p.hosts, isInterface) }
+
+func isInterface(host string) bool {
+	_, _, ok := CutInterface(host)
+	return ok
+}
+
+// Open opens the addresses that are not open yet. An absent host does not keep the others from
+// being opened, and a later call tries it again. After an error, the listeners that were already
+// opened stay open.
+func (p *Port) Open(ctx context.Context) (absent error) {
+	var remaining []string
+	for _, host := range p.hosts {
 		addrs, err := addresses(ctx, host)
 		if err != nil {
-			return o.first, err
+			err = absentError{err}
+		} else if err = p.host(host, addrs); err != nil && !errors.Is(err, ErrAbsent) {
+			return err
 		}
-		if err := o.host(host, addrs); err != nil {
-			return o.first, err
+		if absent = cmp.Or(absent, err); err != nil || isInterface(host) {
+			remaining = append(remaining, host)
 		}
 	}
-	return o.first, nil
+	p.hosts = remaining
+	return absent
 }
 
 // addresses returns the IP addresses of host.
 func addresses(ctx context.Context, host string) ([]string, error) {
-	switch {
+	switch family, name, isInterface := CutInterface(host); {
+	case isInterface:
+		return InterfaceAddresses(family, name)
 	case host == allInterfaces:
 		return []string{""}, nil
 	case strings.EqualFold(host, localhost):
@@ -52,32 +95,24 @@ func addresses(ctx context.Context, host string) ([]string, error) {
 	return addrs, nil
 }
 
-type opening struct {
-	open  func(addr string) (net.Addr, error)
-	log   *slog.Logger
-	port  string
-	done  map[string]bool // addresses that have been opened
-	first net.Addr
-}
-
-func (o *opening) host(name string, addrs []string) error {
+func (p *Port) host(name string, addrs []string) error {
 	var absent error
 	found := false
 	for _, a := range addrs {
-		if o.done[a] {
+		if p.done[a] {
 			found = true
 			continue
 		}
-		got, err := o.open(net.JoinHostPort(a, o.port))
+		got, err := p.open(net.JoinHostPort(a, p.port))
 		switch {
 		case err == nil:
-			found, o.done[a] = true, true
-			o.opened(got)
-		case len(addrs) > 1 && isAbsent(err):
-			absent = err
+			found, p.done[a] = true, true
+			p.opened(got)
+		case isAbsent(err):
+			absent = absentError{err}
 		// This is not fatal, because the operator did not explicitly ask for this address.
 		case found && strings.EqualFold(name, localhost) && errors.Is(err, syscall.EADDRINUSE):
-			o.log.Warn("port is in use by another program on one of the localhost addresses", "address", net.JoinHostPort(a, o.port),
+			p.log.Warn("port is in use by another program on one of the localhost addresses", "address", net.JoinHostPort(a, p.port),
 				"hint", "clients that connect to localhost may reach that program; choose another port")
 		default:
 			return err
@@ -89,19 +124,22 @@ func (o *opening) host(name string, addrs []string) error {
 	return nil
 }
 
-func (o *opening) opened(addr net.Addr) {
-	if o.first == nil {
-		o.first = addr
+func (p *Port) opened(addr net.Addr) {
+	if p.first == nil {
+		p.first = addr
 	}
-	if tcp, ok := addr.(*net.TCPAddr); ok && o.port == "0" {
-		o.port = fmt.Sprint(tcp.Port)
+	if tcp, ok := addr.(*net.TCPAddr); ok && p.port == "0" {
+		p.port = fmt.Sprint(tcp.Port)
 	}
 }
 
 // isAbsent reports whether err means that this machine does not have the address, or does not
 // support its address family.
 func isAbsent(err error) bool {
-	return errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT)
+	// Windows sockets have error numbers of their own.
+	const wsaeafnosupport, wsaeaddrnotavail = syscall.Errno(10047), syscall.Errno(10049)
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return errno == syscall.EADDRNOTAVAIL || errno == syscall.EAFNOSUPPORT || errno == wsaeafnosupport || errno == wsaeaddrnotavail
 }
 
 type openerKey struct{}

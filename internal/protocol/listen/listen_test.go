@@ -52,6 +52,8 @@ func TestHosts(t *testing.T) {
 		{"no IPv4", "localhost", "1", map[string]error{"127.0.0.1:1": none}, "127.0.0.1:1 [::1]:1", nil, false},
 		{"neither", "localhost", "1", map[string]error{"127.0.0.1:1": none, "[::1]:1": none}, "127.0.0.1:1 [::1]:1", none, false},
 		{"absent address", "127.0.0.1,10.9.9.9", "1", map[string]error{"10.9.9.9:1": none}, "127.0.0.1:1 10.9.9.9:1", none, false},
+		{"absent first", "10.9.9.9,127.0.0.1", "1", map[string]error{"10.9.9.9:1": none}, "10.9.9.9:1 127.0.0.1:1", ErrAbsent, false},
+		{"absent interface", "*%none0,127.0.0.1", "1", nil, "127.0.0.1:1", ErrAbsent, false},
 		{"taken", "localhost", "1", map[string]error{"127.0.0.1:1": taken}, "127.0.0.1:1", taken, false},
 		{"one address in use", "localhost", "1", map[string]error{"[::1]:1": taken}, "127.0.0.1:1 [::1]:1", nil, true},
 		{"one explicit address in use", "127.0.0.1,::1", "1", map[string]error{"[::1]:1": taken}, "127.0.0.1:1 [::1]:1", taken, false},
@@ -59,7 +61,7 @@ func TestHosts(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var log strings.Builder
 			a := fakeOpener{fails: tt.fails}
-			_, err := Hosts(t.Context(), strings.Split(tt.hosts, ","), tt.port, a.open, slog.New(slog.NewTextHandler(&log, nil)))
+			err := NewPort(strings.Split(tt.hosts, ","), tt.port, a.open, slog.New(slog.NewTextHandler(&log, nil))).Open(t.Context())
 			if got := strings.Join(a.addrs, " "); got != tt.want || !errors.Is(err, tt.err) || (err == nil) != (tt.err == nil) {
 				t.Errorf("opened %s, error %v; want %s, %v", got, err, tt.want, tt.err)
 			}
@@ -86,8 +88,28 @@ func TestIPv4Only(t *testing.T) {
 func TestUnknownHost(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // Canceling avoids a real DNS query.
-	if _, err := Hosts(ctx, []string{"broker.invalid"}, "1", (&fakeOpener{}).open, slog.New(slog.DiscardHandler)); err == nil ||
+	if err := NewPort([]string{"broker.invalid"}, "1", (&fakeOpener{}).open, slog.New(slog.DiscardHandler)).Open(ctx); err == nil ||
 		!strings.Contains(err.Error(), "broker.invalid") {
 		t.Errorf("%v", err)
+	}
+}
+
+// An interface is looked at again on each call, but no address is opened twice.
+func TestInterface(t *testing.T) {
+	devices, err := net.Interfaces()
+	if err != nil {
+		t.Fatal(err)
+	}
+	loopback := devices[slices.IndexFunc(devices, func(d net.Interface) bool { return d.Flags&net.FlagLoopback != 0 })]
+	var a fakeOpener
+	p := NewPort([]string{"0.0.0.0%" + loopback.Name}, "1", a.open, slog.New(slog.DiscardHandler))
+	for range 2 {
+		if err := p.Open(t.Context()); err != nil || !p.FollowsInterface() {
+			t.Fatal(err)
+		}
+	}
+	i := slices.Index(a.addrs, "127.0.0.1:1")
+	if i < 0 || slices.Contains(a.addrs[i+1:], a.addrs[i]) || slices.Contains(a.addrs, "[::1]:1") {
+		t.Errorf("opened %q", a.addrs)
 	}
 }

@@ -70,6 +70,8 @@ type Listener struct {
 	// ProxyCertificates makes the listener trust the client certificate that a load balancer
 	// reports in its PROXY header.
 	ProxyCertificates bool
+	// RequireProxyCertificate refuses the clients for which no load balancer reports one.
+	RequireProxyCertificate bool
 	// Forwarders are the HTTP proxies whose X-Forwarded-For header is trusted.
 	Forwarders listen.Networks
 	// GuardRebinding enables protection against DNS rebinding, which a listener needs if it admits
@@ -112,6 +114,7 @@ type listener struct {
 	wording           *strings.Replacer
 	balancers         listen.Networks
 	proxyCertificates bool
+	needsCertificate  bool                          // see Listener.RequireProxyCertificate
 	failed            atomic.Pointer[acceptFailure] // nil unless the last accept failed
 }
 
@@ -153,7 +156,7 @@ func (l *Listener) open(ctx context.Context) (net.Listener, error) {
 func (s *Server) listener(nl net.Listener, o Listener) *listener {
 	l := &listener{
 		Listener: nl, s: s, name: o.name(), kind: o.Kind, stop: make(chan struct{}), maxConn: o.MaxConn, wording: o.Wording,
-		balancers: o.Balancers, proxyCertificates: o.ProxyCertificates,
+		balancers: o.Balancers, proxyCertificates: o.ProxyCertificates, needsCertificate: o.RequireProxyCertificate,
 	}
 	if o.Kind == TLS || o.Kind == WSS {
 		l.tls = recordingHello(o.TLS)
@@ -297,6 +300,9 @@ func (l *listener) handshake(c *conn) (*tls.ConnectionState, error) {
 		if l.tls != nil {
 			c.stream = tls.Server(&c.sock, l.tls)
 		}
+	}
+	if err := c.checkProxyCertificate(); err != nil {
+		return nil, err
 	}
 	t := c.tls()
 	if t == nil {

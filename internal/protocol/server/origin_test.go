@@ -56,7 +56,7 @@ func TestCommonNameInProxyHeader(t *testing.T) {
 		testutil.Must(t, err)
 		h := &proxyproto.Header{Version: 2}
 		testutil.Must(t, h.SetTLVs([]proxyproto.TLV{tlv}))
-		if got := verifiedCommonName(h); got != tt.want {
+		if got, _ := verifiedCommonName(h); got != tt.want {
 			t.Errorf("%+v: %q", tt, got)
 		}
 	}

@@ -29,6 +29,7 @@ type proxied struct {
 	client atomic.Pointer[netip.AddrPort]
 	// commonName is the common name of the client certificate that the load balancer has verified.
 	commonName string
+	verified   bool   // there is such a certificate, with or without a common name
 	rest       []byte // bytes that were read past the end of the header
 }
 
@@ -61,7 +62,7 @@ func (s *sock) readHeader() error {
 			addr = netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port())
 			p.client.Store(&addr)
 			if s.c.l.proxyCertificates {
-				p.commonName = verifiedCommonName(h)
+				p.commonName, p.verified = verifiedCommonName(h)
 			}
 		}
 		p.rest, _ = r.Peek(r.Buffered())
@@ -74,17 +75,32 @@ func (s *sock) readHeader() error {
 // verified. HAProxy can be configured to ignore verification errors, and then reports the name of
 // an invalid certificate. It also reports success if there was no certificate at all [PROXY
 // protocol, 2.2.6].
-func verifiedCommonName(h *proxyproto.Header) string {
+func verifiedCommonName(h *proxyproto.Header) (name string, verified bool) {
 	tlvs, err := h.TLVs()
 	if err != nil {
-		return ""
+		return "", false
 	}
 	ssl, found := tlvparse.FindSSL(tlvs)
 	if !found || !ssl.ClientSSL() || !ssl.Verified() || !ssl.ClientCertConn() && !ssl.ClientCertSess() {
-		return ""
+		return "", false
 	}
-	name, _ := ssl.ClientCN()
-	return name
+	name, _ = ssl.ClientCN()
+	return name, true
+}
+
+// checkProxyCertificate enforces Listener.RequireProxyCertificate, and logs a refusal.
+func (c *conn) checkProxyCertificate() error {
+	p := c.sock.proxied
+	if !c.l.needsCertificate || p != nil && p.verified {
+		return nil
+	}
+	// a header without a client is the load balancer's health check
+	if p == nil || p.client.Load() != nil {
+		c.l.logRefusal(c.sock.peer(), &mqtt.Error{Reason: "no load balancer has verified a client certificate", LogFields: []any{
+			"hint", "the client needs a certificate, which the load balancer must verify and report (HAProxy: send-proxy-v2-ssl-cn)",
+		}})
+	}
+	return errNoHeader
 }
 
 // describePeer returns the session's view of the peer. It must be called after the handshakes.

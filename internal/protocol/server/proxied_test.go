@@ -152,3 +152,31 @@ func TestProxyHeaderRefused(t *testing.T) {
 		})
 	}
 }
+
+// Only a certificate that was both presented and verified satisfies RequireProxyCertificate.
+func TestProxyCertificateRequired(t *testing.T) {
+	header := func(client, verify byte) []byte {
+		addr := net.TCPAddrFromAddrPort(netip.MustParseAddrPort("192.0.2.7:1"))
+		h := proxyproto.HeaderProxyFromAddrs(2, addr, addr)
+		// The flags are followed by the result of the verification, and the TLS version.
+		value := append([]byte{client, 0, 0, 0, verify}, "\x21\x00\x07TLSv1.3"...)
+		testutil.Must(t, h.SetTLVs([]proxyproto.TLV{{Type: proxyproto.PP2_TYPE_SSL, Value: value}}))
+		b, err := h.Format()
+		testutil.Must(t, err)
+		return b
+	}
+	for name, sent := range map[string][]byte{
+		"verified": header(7, 0), "invalid": header(7, 1), "none": header(1, 0), "no TLS": headerOf(t, 2, "192.0.2.7:1"), "direct": nil,
+	} {
+		log, l := &logBuffer{}, Listener{Kind: TCP, ProxyCertificates: true, RequireProxyCertificate: true}
+		if sent != nil {
+			l.Balancers = thisMachine
+		}
+		nc := start(t, Options{Log: log.logger()}, nil, l).dial()
+		if send(t, nc, slices.Concat(sent, connect)); name == "verified" {
+			expect(t, nc, connack)
+		} else if got := expectEnd(t, nc); len(got) > 0 || !strings.Contains(log.String(), "no load balancer has verified") {
+			t.Errorf("%s: got %x, and the log %s", name, got, log)
+		}
+	}
+}

@@ -51,6 +51,11 @@ func Root(t testing.TB, name string, options ...Option) *Cert {
 	return (&Cert{t: t}).Issue(name, append([]Option{CA}, options...)...)
 }
 
+// From converts a certificate whose Leaf is set.
+func From(t testing.TB, c *tls.Certificate) *Cert {
+	return &Cert{Certificate: c.Leaf, Key: c.PrivateKey.(crypto.Signer), t: t}
+}
+
 // Issue returns a certificate that is valid for localhost and 127.0.0.1, and signed by ca.
 func (ca *Cert) Issue(name string, options ...Option) *Cert {
 	t := ca.t

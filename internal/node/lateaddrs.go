@@ -1,0 +1,105 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
+)
+
+// At boot, the broker may start before Wi-Fi, DHCP or DNS. A port whose address does not exist yet
+// must not keep the other ports from serving, so it is opened in the background.
+
+const (
+	addressUnavailable = "AddressUnavailable"
+	addressRetry       = time.Second
+)
+
+// lateAddrs tracks the ports that are waiting for an address.
+type lateAddrs struct {
+	ports    []*latePort
+	problems health.Registry
+	serves   atomic.Bool // at least one listener for clients is open
+	stop     context.CancelFunc
+	running  sync.WaitGroup
+}
+
+type latePort struct {
+	*listen.Port
+	key     string
+	clients bool // it is a listener for MQTT clients
+	waiting bool
+}
+
+// bind opens a port on its hosts, and returns its first address. The address is nil if the port has
+// to wait for all of them. key is the configuration key of the port.
+func (n *Node) bind(ctx context.Context, key string, clients bool, port *listen.Port) (net.Addr, error) {
+	p := &latePort{Port: port, key: key, clients: clients}
+	err := p.Open(ctx)
+	if err != nil && (!n.control.AwaitAddresses || !errors.Is(err, listen.ErrAbsent) || ctx.Err() != nil) {
+		return p.Addr(), err
+	}
+	if n.noteAddresses(p, err); p.waiting || p.FollowsInterface() {
+		n.late.ports = append(n.late.ports, p)
+	}
+	return p.Addr(), nil
+}
+
+// noteAddresses reports the result of an attempt to open a port.
+func (n *Node) noteAddresses(p *latePort, err error) {
+	const hint = "the broker keeps trying; if the address is wrong, correct it and restart"
+	if p.clients && p.Addr() != nil {
+		n.late.serves.Store(true)
+	}
+	switch {
+	case err != nil:
+		if !p.waiting {
+			n.log.Warn("waiting for an address to listen on", "key", p.key, "err", err, "hint", hint)
+		}
+		n.late.problems.Raise(p.key, health.Problem{Name: addressUnavailable, Text: p.key + " is not open: " + err.Error(), Hint: hint})
+	case p.waiting:
+		n.log.Info("the address has become available", "key", p.key)
+		n.late.problems.Clear(addressUnavailable, p.key)
+	}
+	p.waiting = err != nil
+}
+
+// awaitAddresses keeps opening the waiting ports until lateAddrs.close is called. Each port has a
+// goroutine, because resolving a name can take long.
+func (n *Node) awaitAddresses(ctx context.Context) {
+	ctx, n.late.stop = context.WithCancel(ctx)
+	for _, p := range n.late.ports {
+		n.late.running.Go(func() {
+			for p.waiting || p.FollowsInterface() {
+				select {
+				case <-ctx.Done():
+					return
+				case <-time.After(addressRetry):
+				}
+				if err := p.Open(ctx); ctx.Err() == nil {
+					n.noteAddresses(p, err)
+				}
+			}
+		})
+	}
+}
+
+func (l *lateAddrs) close() {
+	if l.stop != nil {
+		l.stop()
+	}
+	l.running.Wait()
+}
+
+// ready returns an error while no client can connect for lack of an address.
+func (l *lateAddrs) ready() error {
+	if l.serves.Load() {
+		return nil
+	}
+	return errors.New("every listener is waiting for its address")
+}
