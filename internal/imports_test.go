@@ -105,7 +105,7 @@ func allowed() map[string][]string {
 			"internal/base/health", "internal/base/throttle", "internal/protocol/client", "internal/protocol/mqtt",
 			"internal/protocol/server", "internal/protocol/topic", "internal/protocol/wire", "internal/session",
 			"internal/store",
-			"internal/session/drop",
+			"internal/session/cursor", "internal/session/drop",
 		},
 
 		"internal/protocol/server": {
@@ -333,13 +333,13 @@ func importersOf() map[string][]string {
 			"internal/store/backup", "internal/node",
 		},
 		"github.com/cespare/xxhash/v2": {
-			"internal/session/delayed", "internal/session/drop", "internal/session/share",
+			"internal/bridge", "internal/session/delayed", "internal/session/drop", "internal/session/share",
 			"internal/session/will", "internal/ops/transfer", "internal/ops/transfer/mosquittodb", "internal/store",
 			"internal/ops/trace", "internal/session", "internal/store/changelog", "internal/store/index",
 			"internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java",
 			"internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions",
 		},
-		"golang.org/x/sys/unix":          {"internal/base/filewatch", "internal/base/memory", "internal/protocol/server"},
+		"golang.org/x/sys/unix":          {"internal/base/filewatch", "internal/base/memory", "internal/bridge", "internal/protocol/server"},
 		"golang.org/x/sync/singleflight": {"internal/store/local"},
 		"golang.org/x/sync/errgroup":     {"internal/ops/admin", "internal/ops/transfer"},
 		"golang.org/x/sync/semaphore":    {"internal/ops/api"},

@@ -148,7 +148,9 @@ func (c *importCommand) prepare(file *io.SectionReader, saved time.Time) (_ *io.
 		return nil, nil, errors.New("the file is empty")
 	case mosquittodb.Matches(start):
 		file, err = c.spool(func(w io.Writer) error {
-			return mosquittodb.Convert(w, db, mosquittodb.Options{Saved: saved, Incomplete: c.Incomplete, Bridges: c.bridges()})
+			o := mosquittodb.Options{Saved: saved, Incomplete: c.Incomplete}
+			o.Bridges, o.LocalIDs = c.bridges()
+			return mosquittodb.Convert(w, db, o)
 		})
 	case !exportfile.Matches(start):
 		return nil, nil, errors.New("this is not an export, a mosquitto.db or a dynamic-security.json, or it is truncated; " +
@@ -164,16 +166,18 @@ func (c *importCommand) prepare(file *io.SectionReader, saved time.Time) (_ *io.
 	return file, report, err
 }
 
-// bridges returns the value of mosquittodb.Options.Bridges. An invalid configuration is reported
-// later, when the import needs it.
-func (c *importCommand) bridges() map[string]string {
-	ids := map[string]string{}
+// bridges returns the values of mosquittodb.Options.Bridges and LocalIDs. An invalid configuration
+// is reported later, when the import needs it.
+func (c *importCommand) bridges() (remoteIDs, localIDs map[string]string) {
+	remoteIDs, localIDs = map[string]string{}, map[string]string{}
 	if cfg, _, err := c.load(); err == nil {
 		for name, b := range cfg.Bridges {
-			ids[name] = b.ClientID
+			if remoteIDs[name] = b.ClientID; b.LocalClientID != "" {
+				localIDs[b.LocalClientID] = name
+			}
 		}
 	}
-	return ids
+	return remoteIDs, localIDs
 }
 
 // importExport imports an export into the running node or, if there is none, into its store.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -51,9 +52,11 @@ type Options struct {
 // Set runs the bridges of a node. A nil Set has no bridges.
 type Set struct {
 	opts    Options
-	bridges []*bridge
+	running context.Context
 	cancel  context.CancelFunc
-	stopped chan struct{}
+	workers sync.WaitGroup
+	bridges atomic.Pointer[[]*bridge]
+	removed chan struct{} // signaled when a reload has removed a bridge
 }
 
 // bridge is one configured bridge, whether or not this node is running it.
@@ -62,33 +65,82 @@ type bridge struct {
 	opts     *Options
 	out, in  routes
 	log      *throttle.Logger
-	counters counters
+	counters *counters
 	attached atomic.Pointer[local] // nil unless this node owns the session
+	discards chan discardRequest
+	cancel   context.CancelFunc
+	stopped  chan struct{}
 
 	mu        sync.Mutex
 	condition condition
 }
 
+type discardRequest struct {
+	filter string
+	count  chan int
+}
+
 // Start starts the bridges. When it returns, each bridge is subscribed to its local topics, unless
 // another node runs it or the store has failed to respond. ctx limits only this call.
 func Start(ctx context.Context, o Options) *Set {
-	s := &Set{opts: o, stopped: make(chan struct{})}
-	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	s.cancel = cancel
-	var all sync.WaitGroup
-	for _, c := range o.Bridges {
-		b := &bridge{config: c, opts: &s.opts, log: throttle.New(o.Log, 10*time.Second, time.Now)}
-		b.out, b.in = routesOf(c.Rules)
-		s.bridges = append(s.bridges, b)
-		first := b.tryAttach(ctx)
-		all.Go(func() { b.supervise(running, first) })
-	}
-	all.Go(func() { s.expireOrphans(running) })
-	go func() {
-		all.Wait()
-		close(s.stopped)
-	}()
+	s := &Set{opts: o, removed: make(chan struct{}, 1)}
+	s.running, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	s.bridges.Store(new([]*bridge))
+	s.Reload(ctx, o.Bridges)
+	s.workers.Go(func() { s.expireOrphans(s.running) })
 	return s
+}
+
+// Reload starts, restarts and stops bridges to match configs, and returns their names. The others
+// keep their connections, and a restarted one keeps its backlog and counters. It must not be called
+// concurrently with itself or Stop.
+func (s *Set) Reload(ctx context.Context, configs []*Config) (changed []string) {
+	old := map[string]*bridge{}
+	for _, b := range *s.bridges.Load() {
+		old[b.config.Name] = b
+		if !slices.ContainsFunc(configs, func(c *Config) bool { return reflect.DeepEqual(c, b.config) }) {
+			b.cancel()
+			changed = append(changed, b.config.Name)
+		}
+	}
+	// A new bridge may use the client ID of one that is stopping.
+	for _, name := range changed {
+		select {
+		case <-old[name].stopped:
+		case <-ctx.Done():
+		}
+	}
+	var next []*bridge
+	for _, c := range configs {
+		b := old[c.Name]
+		if b == nil {
+			b, changed = s.start(ctx, c, new(counters)), append(changed, c.Name)
+		} else if slices.Contains(changed, c.Name) {
+			b = s.start(ctx, c, b.counters)
+		}
+		next = append(next, b)
+		delete(old, c.Name)
+	}
+	if s.bridges.Store(&next); len(old) > 0 && len(s.removed) == 0 {
+		s.removed <- struct{}{}
+	}
+	return changed
+}
+
+func (s *Set) start(ctx context.Context, c *Config, n *counters) *bridge {
+	b := &bridge{
+		config: c, opts: &s.opts, log: throttle.New(s.opts.Log, 10*time.Second, time.Now), counters: n,
+		discards: make(chan discardRequest), stopped: make(chan struct{}),
+	}
+	b.out, b.in = routesOf(c.Rules)
+	running, cancel := context.WithCancel(s.running)
+	b.cancel = cancel
+	first := b.tryAttach(ctx)
+	s.workers.Go(func() {
+		defer close(b.stopped)
+		b.supervise(running, first)
+	})
+	return b
 }
 
 // Stop stops the bridges and waits until their sessions have ended, ctx is done or stopTimeout
@@ -98,22 +150,57 @@ func (s *Set) Stop(ctx context.Context) {
 		return
 	}
 	s.cancel()
+	stopped := make(chan struct{})
+	go func() {
+		s.workers.Wait()
+		close(stopped)
+	}()
 	select {
-	case <-s.stopped:
+	case <-stopped:
 	case <-ctx.Done():
 	case <-time.After(stopTimeout):
 	}
 }
 
-// Status describes the bridges, in the order of Options.Bridges.
+// Status describes the bridges, in the order of their configurations.
 func (s *Set) Status() (all []Status) {
 	if s == nil {
 		return nil
 	}
-	for _, b := range s.bridges {
+	for _, b := range *s.bridges.Load() {
 		all = append(all, b.status())
 	}
 	return all
+}
+
+func (s *Set) find(name string) *bridge {
+	all := *s.bridges.Load()
+	if i := slices.IndexFunc(all, func(b *bridge) bool { return b.config.Name == name }); i >= 0 {
+		return all[i]
+	}
+	return nil
+}
+
+// Discard drops the messages that a bridge has set aside, if their local topics match the filter or
+// the filter is empty. running is false if this node does not run the bridge.
+func (s *Set) Discard(ctx context.Context, name, filter string) (count int, running bool) {
+	var l *local
+	b := s.find(name)
+	if b != nil {
+		l = b.attached.Load()
+	}
+	if l == nil {
+		return 0, false
+	}
+	request := discardRequest{filter, make(chan int, 1)}
+	select {
+	case b.discards <- request:
+		return <-request.count, true
+	case <-l.closed:
+	case <-b.stopped:
+	case <-ctx.Done():
+	}
+	return 0, false
 }
 
 // supervise runs the bridge whenever this node can get its session. r is the relay of the first
@@ -125,7 +212,10 @@ func (b *bridge) supervise(ctx context.Context, r *relay) {
 			b.attached.Store(nil)
 			r.local.session.Closed(err.Error())
 			r.workers.Wait()
-			if ctx.Err() == nil && !b.standBy() {
+			if ctx.Err() != nil {
+				return
+			}
+			if !b.standBy() {
 				b.setState(Disconnected, b.config.Addresses[r.address], err)
 			}
 		}
@@ -186,10 +276,15 @@ func (s *Set) expireOrphans(ctx context.Context) {
 			}
 		}
 		before = found
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(orphanInterval):
+		for next, waiting := time.After(orphanInterval), true; waiting; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-s.removed: // the end of its session is still being stored
+				next, before = time.After(attachInterval), nil
+			case <-next:
+				waiting = false
+			}
 		}
 	}
 }
@@ -201,8 +296,7 @@ func (s *Set) findOrphans() (names []string) {
 	found, _, _ := s.opts.Store.Clients(&store.ClientQuery{Prefix: session.BridgePrefix, Limit: maxBridges})
 	for _, c := range found {
 		name := strings.TrimPrefix(c.Client, session.BridgePrefix)
-		configured := slices.ContainsFunc(s.opts.Bridges, func(b *Config) bool { return b.Name == name })
-		if !configured && c.Principal == session.BridgePrincipal && !c.ConnectedElsewhere && c.ExpiresAt == 0 {
+		if s.find(name) == nil && c.Principal == session.BridgePrincipal && !c.ConnectedElsewhere && c.ExpiresAt == 0 {
 			names = append(names, name)
 		}
 	}

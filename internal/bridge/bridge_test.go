@@ -8,6 +8,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"math/big"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -160,6 +161,40 @@ func TestRemovedTopicsAndBridges(t *testing.T) {
 	s := newScript(t)
 	edge.start(s.settings(".topics=kept out 1")...)
 	s.accept(&mqtt.Connack{}).expectPublish("x")
+}
+
+// A reload adds a bridge, whose notifications are forwarded if a rule covers them.
+func TestReloadAndForwardedNotifications(t *testing.T) {
+	t.Parallel()
+	cloud, edge := newBroker(t).start(), newBroker(t).start()
+	edge.reload <- edge.configure(".address="+cloud.addr, `.topics=up/# out 1 "" site/`,
+		".notifications=local", ".notificationTopic=up/state")
+	for sub := cloud.subscriber("sub", "site/up/state"); string(sub.Receive().Payload) != "1"; {
+	}
+	testutil.Eventually(t, "the API lists the bridge", func() bool { return strings.Contains(edge.get("/bridges"), `"connected"`) })
+	if overview := edge.get("/overview"); strings.Contains(overview, "RestartRequired") {
+		t.Errorf("the overview is %s", overview)
+	}
+}
+
+// An MQTT 3 broker closes the connection for a packet above its limit.
+func TestOperatorDiscardsSetAsideMessage(t *testing.T) {
+	t.Parallel()
+	cloud := newBroker(t).start("maxPacketSizeInByte=1024")
+	edge := newBroker(t).start(".address="+cloud.addr, ".topics=+ out 1", ".reconnectMax=1h")
+	sub, device := cloud.subscriber("sub", "small"), edge.client("device")
+	device.Publish("large", strings.Repeat("x", 2000), 1)
+	device.Publish("small", "x", 1)
+	sub.ReceiveMessage("small", "x", 1)
+	s := edge.await("the message is set aside", func(s *admin.Bridge) bool { return s.SetAside == 1 })
+	if m := s.OldestSetAside[0]; m.Topic != "large" || m.Size != 2000 ||
+		!strings.Contains(edge.get("/overview"), "BridgeMessagesSetAside") {
+		t.Errorf("got %+v", s)
+	}
+	testutil.Eventually(t, "it is discarded between two attempts", func() bool {
+		return strings.Contains(edge.call(http.MethodDelete, "/bridge/set-aside?name=up"), `"discarded":1`)
+	})
+	edge.await("the drop is counted", func(s *admin.Bridge) bool { return s.SetAside == 0 && s.Dropped == 1 && s.Lag == 0 })
 }
 
 func TestFallbackAddress(t *testing.T) {

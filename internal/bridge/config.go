@@ -34,6 +34,9 @@ type Config struct {
 	OutgoingRetain     bool
 	MaxPacket          int // 0 means no limit
 	MaxInflight        int
+	// MaxInflightQoS2 applies to QoS 2 messages unless the remote broker announces its own limit.
+	MaxInflightQoS2 int
+	MaxPublishRate  int // messages per second; 0 means that the rate adapts
 
 	Notifications     string // one of the Notify constants
 	NotificationTopic string
@@ -43,6 +46,10 @@ type Config struct {
 	IdleTimeout                time.Duration
 	ReconnectMin, ReconnectMax time.Duration
 }
+
+// SafeInflightQoS2 is the default of Config.MaxInflightQoS2. mosquitto holds 20 unfinished QoS 2
+// messages, and acknowledges and discards what exceeds them. One is left for the notification.
+const SafeInflightQoS2 = 19
 
 // Values of Config.Notifications.
 const (

@@ -9,7 +9,7 @@ import (
 	"math"
 	"net"
 	"net/url"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
@@ -85,11 +85,11 @@ func (d *dialer) negotiate(ctx context.Context, address int) (*remote, error) {
 func (d *dialer) connect(ctx context.Context, a Address, t terms) (*remote, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	nc, err := d.open(ctx, a)
+	nc, socket, err := d.open(ctx, a)
 	if err != nil {
 		return nil, err
 	}
-	c := newRemote(nc, t, d.maxPacket)
+	c := newRemote(nc, socket, t, d.maxPacket)
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	err = d.handshake(c)
 	if !stop() {
@@ -102,22 +102,37 @@ func (d *dialer) connect(ctx context.Context, a Address, t terms) (*remote, erro
 	return c, nil
 }
 
-func (d *dialer) open(ctx context.Context, a Address) (nc net.Conn, err error) {
-	o := &client.Options{Addr: a.HostPort, WebSocket: a.Path, Dial: d.dialTCP}
-	if ip := net.ParseIP(d.config.BindAddr); ip != nil {
-		o.LocalAddr = &net.TCPAddr{IP: ip}
+func (d *dialer) open(ctx context.Context, a Address) (nc net.Conn, socket *meter, err error) {
+	dial := d.dialTCP
+	if dial == nil {
+		tcp := &net.Dialer{}
+		if ip := net.ParseIP(d.config.BindAddr); ip != nil {
+			tcp.LocalAddr = &net.TCPAddr{IP: ip}
+		}
+		dial = tcp.DialContext
+	}
+	var last atomic.Pointer[meter] // a WebSocket handshake dials on another goroutine
+	o := &client.Options{Addr: a.HostPort, WebSocket: a.Path}
+	o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		nc, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		m := &meter{Conn: nc}
+		last.Store(m)
+		return m, nil
 	}
 	if a.Encrypted() {
 		host, _, _ := net.SplitHostPort(a.HostPort)
 		if o.TLS, err = d.config.TLS.Load(host); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	nc, err = client.Open(ctx, o)
 	if withURL := (*url.Error)(nil); errors.As(err, &withURL) {
 		err = withURL.Err // the URL may contain a secret
 	}
-	return nc, err
+	return nc, last.Load(), err
 }
 
 func (d *dialer) connectPacket(t terms) *mqtt.Connect {
@@ -141,12 +156,12 @@ func (d *dialer) connectPacket(t terms) *mqtt.Connect {
 // handshake exchanges CONNECT and CONNACK, and adopts the limits of the remote broker.
 func (d *dialer) handshake(c *remote) error {
 	var f frame
-	err := c.write(d.connectPacket(c.terms).Append(nil, c.version))
+	_, err := c.nc.Write(d.connectPacket(c.terms).Append(nil, c.version))
 	if err == nil {
 		f, err = readFrame(c.in, c.limit)
 	}
 	switch malformed := (*mqtt.Error)(nil); {
-	case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET):
+	case errors.Is(err, io.EOF) || isReset(err):
 		return errNoConnack
 	case errors.As(err, &malformed) || err == nil && f.Type != mqtt.CONNACK:
 		return errors.New("the server does not speak MQTT, or requires TLS or WebSocket")
@@ -174,6 +189,9 @@ func (d *dialer) adoptLimits(c *remote, a *mqtt.Connack) {
 	c.window = min(d.config.MaxInflight, int(valueOr(a.ReceiveMaximum, math.MaxUint16))) // [MQTT-3.3.4-7]
 	c.maxQoS = min(c.maxQoS, valueOr(a.MaximumQoS, 2))                                   // [MQTT-3.2.2-11]
 	c.retain = c.retain && valueOr(a.RetainAvailable, true)                              // [MQTT-3.2.2-14]
+	if c.windowQoS2 = c.window; a.ReceiveMaximum == nil {
+		c.windowQoS2 = d.config.MaxInflightQoS2
+	}
 	c.maxPacket = cmp.Or(d.config.MaxPacket, mqtt.MaxLength)
 	c.maxPacket = int(min(uint32(c.maxPacket), valueOr(a.MaximumPacketSize, math.MaxUint32)))          // [MQTT-3.2.2-15]
 	c.keepAlive = cmp.Or(time.Duration(valueOr(a.ServerKeepAlive, 0))*time.Second, d.config.KeepAlive) // [MQTT-3.1.2-21]

@@ -5,9 +5,9 @@
 // the node that owns the session runs the bridge, and the other nodes wait until it has no owner.
 //
 // A relay passes packets between the session and the remote broker, and keeps their packet IDs. It
-// acknowledges a message to one side only after the other side has acknowledged it. The relay
-// therefore has no durable state of its own: after a crash, both sessions resend what is
-// unacknowledged, and QoS 2 stays exactly once.
+// acknowledges a message to one side only after the other side has acknowledged it, so after a
+// crash both sessions resend what is unacknowledged. The rest of its state is stored with the
+// session (state.go). docs/design/bridges.md explains the design.
 //
 // One goroutine owns the state of a relay. Two more read and write the remote connection.
 package bridge

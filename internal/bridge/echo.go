@@ -1,70 +1,167 @@
 package bridge
 
-import "hash/maphash"
+import (
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// Some brokers send a bridge's own messages back although they have accepted No Local, and a
+// message cannot be marked without changing it. The relay therefore recognizes an echo by its topic
+// and payload. Another client may publish the same, so the relay first observes whether the remote
+// broker echoes at all: one that does so returns every message, and at once.
+
+// echoBehavior is what the relay has found out about a remote broker. The values are stored.
+type echoBehavior byte
+
+const (
+	echoUnknown echoBehavior = iota
+	echoNever
+	echoAlways
+)
 
 const (
 	// maxEchoes limits the expected echoes. At the limit, outgoing messages wait.
 	maxEchoes = 50_000
-	// echoTicks is how many ticks of a connection may pass without one of the older echoes arriving
-	// before those echoes are no longer expected.
-	echoTicks = 30
+	// echoDelay is how long an echo may follow the acknowledgment of its message, unless the remote
+	// broker has other messages queued. For the first message, the limit is firstEchoDelay without
+	// No Local, and one round trip with it.
+	echoDelay      = 2 * time.Second
+	firstEchoDelay = 500 * time.Millisecond
+	// maxEchoDelay applies after the last echo if the remote broker's queue never becomes empty.
+	maxEchoDelay = 30 * time.Second
+
+	// The relay changes its mind after this many consecutive messages that contradict it. It needs
+	// more evidence to suppress messages, especially if the remote broker has accepted No Local.
+	missesToStop, echoesToStart, echoesToStartWithNoLocal = 3, 4, 32
 )
 
-// echoes recognizes the bridge's own messages when a remote broker without No Local sends them
-// back. MQTT 3 messages cannot be marked, so they are recognized by topic and payload. Each sent
-// message cancels at most one incoming message, so another client's identical message still
-// arrives.
+// echo is the possible return of one message.
+type echo struct {
+	sum      uint64
+	accepted time.Time // zero while the message is in flight
+	done     bool
+	next     *echo // with the same sum
+}
+
+// echoes tracks the messages that may come back. Each cancels at most one incoming message.
 type echoes struct {
-	seed         maphash.Seed
-	newer, older map[uint64]int // by hash, how many echoes are expected
-	quiet        int            // ticks since an echo in older arrived
+	expected []*echo // in the order of sending
+	bySum    map[uint64]struct{ first, last *echo }
+	lastSeen time.Time
+	// the consecutive messages that came back, or if negative, that did not
+	streak int
 }
 
-func newEchoes() *echoes {
-	return &echoes{seed: maphash.MakeSeed(), newer: map[uint64]int{}, older: map[uint64]int{}}
+func sumOf(name string, payload []byte) uint64 {
+	return (31*xxhash.Sum64String(name) + xxhash.Sum64(payload)) | 1 // 0 means unknown
 }
 
-func (e *echoes) hash(topic string, payload []byte) uint64 {
-	var h maphash.Hash
-	h.SetSeed(e.seed)
-	_, _ = h.WriteString(topic) // writes to a hash never fail
-	_ = h.WriteByte(0)
-	_, _ = h.Write(payload)
-	return h.Sum64()
+func (e *echoes) full() bool { return len(e.expected) >= maxEchoes }
+
+func (e *echoes) expect(name string, payload []byte) *echo {
+	x := &echo{sum: sumOf(name, payload)}
+	if e.bySum == nil {
+		e.bySum = map[uint64]struct{ first, last *echo }{}
+	}
+	list := e.bySum[x.sum]
+	if list.first == nil {
+		list.first = x
+	} else {
+		list.last.next = x
+	}
+	list.last = x
+	e.bySum[x.sum], e.expected = list, append(e.expected, x)
+	return x
 }
 
-func (e *echoes) full() bool { return len(e.newer)+len(e.older) >= maxEchoes }
+func (e *echoes) accepted(m *message, now time.Time) {
+	if m.echo != nil {
+		m.echo.accepted = now
+	}
+}
 
-func (e *echoes) expect(topic string, payload []byte) { e.newer[e.hash(topic, payload)]++ }
+// cancel withdraws the echo of a message that the remote broker has not taken.
+func (e *echoes) cancel(m *message) {
+	if m.echo != nil {
+		e.finish(m.echo)
+		m.echo = nil
+	}
+}
 
-// consume reports whether a message is an expected echo.
-func (e *echoes) consume(topic string, payload []byte) bool {
-	if len(e.newer)+len(e.older) == 0 {
+func (e *echoes) finish(x *echo) {
+	x.done = true
+	list := e.bySum[x.sum]
+	for list.first != nil && list.first.done {
+		list.first = list.first.next
+	}
+	if list.first == nil {
+		delete(e.bySum, x.sum)
+	} else {
+		e.bySum[x.sum] = list
+	}
+	for len(e.expected) > 0 && e.expected[0].done {
+		e.expected[0], e.expected = nil, e.expected[1:]
+	}
+}
+
+// isEcho reports whether an incoming message is an echo that has to be ignored.
+func (r *relay) isEcho(name string, payload []byte) bool {
+	e, s := &r.echoes, r.sessions.current
+	if len(e.expected) == 0 {
 		return false
 	}
-	key, counts := e.hash(topic, payload), e.newer
-	if e.older[key] > 0 {
-		counts, e.quiet = e.older, 0
+	x := e.bySum[sumOf(name, payload)].first
+	if x == nil {
+		return false
 	}
-	n := counts[key]
-	if n > 1 {
-		counts[key]--
-	} else {
-		delete(counts, key)
+	needed := echoesToStart
+	if r.remote.hasNoLocal() {
+		needed = echoesToStartWithNoLocal
 	}
-	return n > 0
+	isFirst := x == e.expected[0] || !r.remote.hasNoLocal()
+	e.finish(x)
+	e.streak, e.lastSeen = max(e.streak, 0)+1, r.now
+	if s.echoes == echoUnknown && isFirst || e.streak >= needed {
+		r.setEchoBehavior(echoAlways)
+	}
+	return s.echoes == echoAlways
 }
 
-// tick forgets the echoes that are overdue, for example because the remote broker's permissions
-// withhold them.
-func (e *echoes) tick() {
-	if e.quiet++; e.quiet >= echoTicks || len(e.older) == 0 {
-		clear(e.older)
-		e.newer, e.older, e.quiet = e.older, e.newer, 0
+func (r *relay) setEchoBehavior(b echoBehavior) {
+	if s := r.sessions.current; s.echoes != b {
+		if s.echoes, r.sessions.changed = b, true; b == echoAlways {
+			r.log.Info("the remote broker returns a bridge's messages; ignoring them", "bridge", r.config.Name)
+		}
 	}
 }
 
-func (e *echoes) reset() {
-	clear(e.newer)
-	clear(e.older)
+// expireEchoes gives up on the echoes that are overdue.
+func (r *relay) expireEchoes() {
+	e, s := &r.echoes, r.sessions.current
+	for len(e.expected) > 0 && r.isEchoOverdue(e.expected[0]) {
+		e.finish(e.expected[0])
+		if e.streak = min(e.streak, 0) - 1; s.echoes == echoUnknown || e.streak <= -missesToStop {
+			r.setEchoBehavior(echoNever)
+		}
+	}
+}
+
+func (r *relay) isEchoOverdue(x *echo) bool {
+	c, since := r.remote, latest(x.accepted, r.setup.began)
+	switch behavior := r.sessions.current.echoes; {
+	case x.accepted.IsZero():
+		return false
+	case behavior == echoNever:
+		return r.now.Sub(since) >= echoDelay
+	case r.now.Sub(latest(since, r.echoes.lastSeen)) >= maxEchoDelay:
+		return true
+	case behavior == echoAlways:
+		return r.wasCalm(since.Add(echoDelay))
+	case !c.hasNoLocal():
+		return r.wasCalm(since.Add(firstEchoDelay))
+	case c.calmAt.IsZero(): // the echo may be behind the backlog of an outage
+		return r.wasCalm(since)
+	}
+	return r.hasAnswered(since)
 }

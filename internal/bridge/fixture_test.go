@@ -33,6 +33,7 @@ type broker struct {
 	t                  *testing.T
 	addr, console, dir string
 	stop               func()
+	reload             chan *config.Config
 	clients            []*mqtttest.Client
 }
 
@@ -42,10 +43,8 @@ func newBroker(t *testing.T) *broker {
 
 func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
 
-// start starts or restarts the broker. A setting that begins with a dot belongs to the bridge up.
-func (b *broker) start(settings ...string) *broker {
-	b.t.Helper()
-	b.stop()
+// configure returns a configuration. A setting that begins with a dot belongs to the bridge up.
+func (b *broker) configure(settings ...string) *config.Config {
 	set := []string{
 		"mqttPort=" + portOf(b.addr), "consolePort=" + portOf(b.console), "mqttWsPort=off", "exporterPort=off", "flushDiskType=ASYNC_FLUSH",
 	}
@@ -60,10 +59,22 @@ func (b *broker) start(settings ...string) *broker {
 	}
 	cfg, _, err := node.LoadConfig(config.Options{DataDir: b.dir, Set: set})
 	testutil.Must(b.t, err)
+	return cfg
+}
+
+// start starts or restarts the broker.
+func (b *broker) start(settings ...string) *broker {
+	b.t.Helper()
+	b.stop()
+	cfg := b.configure(settings...)
+	b.reload = make(chan *config.Config)
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, done := make(chan struct{}), make(chan error, 1)
 	log := slog.New(slog.NewTextHandler(b.t.Output(), nil)).With("node", portOf(b.addr))
-	go func() { done <- node.Run(ctx, cfg, log, node.Control{Ready: func(*node.Node) { close(ready) }}) }()
+	started := sync.OnceFunc(func() { close(ready) })
+	go func() {
+		done <- node.Run(ctx, cfg, log, node.Control{Reload: b.reload, Ready: func(*node.Node) { started() }})
+	}()
 	select {
 	case <-ready:
 	case err := <-done:
@@ -83,9 +94,11 @@ func (b *broker) start(settings ...string) *broker {
 	return b
 }
 
-func (b *broker) get(path string) string {
+func (b *broker) get(path string) string { return b.call(http.MethodGet, path) }
+
+func (b *broker) call(method, path string) string {
 	b.t.Helper()
-	r, err := http.NewRequestWithContext(b.t.Context(), http.MethodGet, "http://"+b.console+"/api/v1"+path, http.NoBody)
+	r, err := http.NewRequestWithContext(b.t.Context(), method, "http://"+b.console+"/api/v1"+path, http.NoBody)
 	testutil.Must(b.t, err)
 	r.Close = true
 	resp, err := http.DefaultClient.Do(r)

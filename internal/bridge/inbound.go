@@ -1,12 +1,9 @@
 package bridge
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
-	"syscall"
+	"io"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
@@ -21,22 +18,13 @@ type reply struct {
 
 // inbox tracks the incoming messages. The number of packet IDs limits its size.
 type inbox struct {
-	order []reply         // in the order in which they have to be sent [MQTT-4.6.0-2]
-	ready map[reply]bool  // for each reply in order, whether it can be sent
-	held  map[uint16]bool // the QoS 2 messages that the session has stored and not released
+	order []reply        // in the order in which they have to be sent [MQTT-4.6.0-2]
+	ready map[reply]bool // for each reply in order, whether it can be sent
 	// why the store refused a message on this connection; later messages must not overtake it
 	refusal   error
 	refusedAt time.Time
 
 	publish mqtt.Publish // reused
-}
-
-func newInbox(received []uint16) inbox {
-	in := inbox{ready: map[reply]bool{}, held: map[uint16]bool{}}
-	for _, id := range received {
-		in.held[id] = true
-	}
-	return in
 }
 
 func (in *inbox) add(key reply, ready bool) { in.order, in.ready[key] = append(in.order, key), ready }
@@ -50,10 +38,8 @@ func (r *relay) handleBatch(b batch) {
 	}
 	switch {
 	case b.err == nil || r.remote != c:
-	case isEOF(b.err) || errors.Is(b.err, syscall.ECONNRESET) || client.IsWebSocketClose(b.err):
+	case errors.Is(b.err, io.EOF) || errors.Is(b.err, io.ErrUnexpectedEOF) || isReset(b.err) || client.IsWebSocketClose(b.err):
 		r.lose(errClosed, true)
-	case errors.Is(b.err, os.ErrDeadlineExceeded) || errors.Is(b.err, context.DeadlineExceeded) || errors.Is(b.err, net.ErrClosed):
-		r.lose(errors.New("the remote broker stopped responding"), false)
 	default:
 		r.lose(b.err, false)
 	}
@@ -62,9 +48,10 @@ func (r *relay) handleBatch(b batch) {
 func (r *relay) handleFrame(f *frame) error {
 	v := r.remote.version
 	if f.Type == mqtt.PINGRESP {
+		r.handlePong()
 		return nil
 	}
-	r.active = time.Now()
+	r.active = r.now
 	switch f.Type {
 	case mqtt.PUBLISH:
 		return r.handlePublish(f)
@@ -74,11 +61,10 @@ func (r *relay) handleFrame(f *frame) error {
 		case err != nil:
 			return err
 		case a.Type == mqtt.PUBREL:
+			r.remote.activity++
 			r.releaseIncoming(a.PacketID)
-		case r.setup.phase == phaseReady:
+		case !r.handleRequestAck(&a):
 			r.handleAck(&a)
-		default:
-			r.handleStateAck(&a)
 		}
 	case mqtt.SUBACK, mqtt.UNSUBACK:
 		a := mqtt.Suback{Type: f.Type}
@@ -114,21 +100,60 @@ func (r *relay) handlePublish(f *frame) error {
 	if p.QoS == 2 {
 		key.kind = mqtt.PUBREC
 	}
-	_, repeated := r.inbox.ready[key]
-	switch {
-	case p.QoS == 0:
+	if p.QoS == 0 {
 		r.forward(p, f.truncated)
+		return nil
+	}
+	r.remote.activity++
+	switch _, repeated := r.inbox.ready[key]; {
 	case repeated || r.draining || r.inbox.refusal != nil:
 		// it stays unacknowledged, so the remote broker keeps it
-	case p.QoS == 2 && r.inbox.held[p.PacketID]: // [MQTT-4.3.3-10]
-		r.inbox.add(key, true)
+	case p.QoS == 1:
+		r.receive(key, p, f.truncated)
 	default:
-		r.inbox.add(key, !r.forward(p, f.truncated))
+		r.receiveOnce(key, p, f.truncated)
 	}
 	return nil
 }
 
-// forward passes a message to the session. It returns false if it drops the message instead.
+// receive forwards a message that needs the given reply. It returns false if the reply is ready at
+// once, because the session does not get the message.
+func (r *relay) receive(key reply, p *mqtt.Publish, truncated bool) bool {
+	forwarded := r.forward(p, truncated)
+	r.inbox.add(key, !forwarded)
+	return forwarded
+}
+
+// receiveOnce is receive for a QoS 2 message, which may be a duplicate.
+func (r *relay) receiveOnce(key reply, p *mqtt.Publish, truncated bool) {
+	s, source := r.sessions.current, string(p.Topic)
+	sum := sumOf(source, p.Payload)
+	if p.Retain {
+		defer r.pinValue(source, p.Payload)
+	}
+	if r.sessions.isDuplicate(key.id, sum, p.Dup) {
+		r.inbox.add(key, true)
+		return
+	}
+	if s.incoming[key.id].local && !r.releaseLocally(key.id) { // from a session that was lost
+		return
+	}
+	if r.sessions.release(key.id) {
+		r.save(false)
+	}
+	s.incoming[key.id] = receipt{sum: sum, local: r.receive(key, p, truncated)}
+}
+
+// releaseLocally makes the session forget packet IDs. If that fails, it ends the relay.
+func (r *relay) releaseLocally(ids ...uint16) bool {
+	err := r.local.session.Release(ids)
+	if err != nil {
+		r.local.fail(err)
+	}
+	return err == nil
+}
+
+// forward passes a message to the session. It returns false if it drops or ignores the message.
 func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	source := string(p.Topic)
 	name, mapped := r.in.translate(source)
@@ -136,23 +161,19 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	case truncated:
 		r.dropIncoming(DropTooLarge, source, "the packet exceeds maxPacketSizeInByte")
 		return false
-	case r.echoes.consume(source, p.Payload):
+	case r.isEcho(source, p.Payload):
 		r.counters.echoes.Add(1)
 		return false
 	case !mapped:
 		r.dropIncoming(DropUnmapped, source, "no topic rule maps the message to a valid topic")
 		return false
 	}
+	if p.Retain && !r.reconcile(p, name) {
+		return false
+	}
 	if fault := r.local.session.Admit(p, name); fault != nil {
 		r.dropIncoming(DropRefused, source, fault.Reason)
 		return false
-	}
-	// If both sides have changed a retained message, ours is about to replace the remote broker's.
-	// Retaining the incoming one would leave each side with the other side's value.
-	if p.Retain && r.outbox.len() > 0 {
-		if _, returns := r.out.translate(name); returns && r.local.session.HasPendingRetained(name) {
-			p.Retain = false
-		}
 	}
 	p.Topic, p.SubscriptionIDs = []byte(name), p.SubscriptionIDs[:0]
 	r.local.submit(p)
@@ -168,39 +189,45 @@ func (r *relay) releaseIncoming(id uint16) {
 	if _, repeated := r.inbox.ready[key]; repeated {
 		return
 	}
-	r.inbox.add(key, !r.inbox.held[id])
-	if r.inbox.held[id] {
+	local := r.sessions.current.incoming[id].local
+	if r.inbox.add(key, !local); local {
 		r.local.submit(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
-	}
-}
-
-// releaseStale releases the QoS 2 packet IDs of a session that the remote broker has lost. New
-// messages with the same IDs would otherwise be discarded as duplicates.
-func (r *relay) releaseStale() {
-	for id := range r.inbox.held {
-		r.releaseIncoming(id)
+	} else if r.sessions.release(id) {
+		r.saveNow = true
 	}
 }
 
 // stored handles a PUBACK, PUBREC or PUBCOMP from the session.
 func (r *relay) stored(a *mqtt.Ack) {
 	in := &r.inbox
+	failed := a.Code >= mqtt.UnspecifiedError
+	if (a.Type == mqtt.PUBCOMP || a.Type == mqtt.PUBREC && failed) && r.sessions.release(a.PacketID) {
+		r.saveNow = true
+	}
 	switch {
 	case a.Type == mqtt.PUBCOMP:
-		delete(in.held, a.PacketID)
-	case a.Code < mqtt.UnspecifiedError:
+	case !failed:
 		r.counters.received.Add(1)
-		if a.Type == mqtt.PUBREC {
-			in.held[a.PacketID] = true
-		}
 	case a.Code == mqtt.TopicNameInvalid:
 		r.dropIncoming(DropRefused, "", "the store cannot hold the message because of its topic or size")
-	case in.refusal == nil && r.remote != nil && r.setup.phase != phaseSettling:
-		// The connection stays open for a while, because sending the backlog may free up space.
-		in.refusal, in.refusedAt = &client.Refusal{What: "failed to store an incoming message", Code: a.Code}, time.Now()
-		r.noteIncomingBlocked()
+	default:
+		clear(r.retained.values) // one of them may have been this message
+		clear(r.retained.pinned)
+		r.retained.unsaved = true
+		if in.refusal == nil && r.remote != nil && r.setup.step != stepSettling {
+			// The connection stays open for a while, because sending the backlog may free up space.
+			in.refusal, in.refusedAt = &client.Refusal{What: "failed to store an incoming message", Code: a.Code}, r.now
+			r.update(func(c *condition) { c.blocked = true })
+		}
 	}
 	in.ready[reply{a.Type, a.PacketID}] = true
+}
+
+// dropIncoming counts and logs a message from the remote broker that is not published.
+func (r *relay) dropIncoming(kind Drop, name, reason string) {
+	r.counters.dropped[kind].Add(1)
+	r.local.session.DropIncoming(name)
+	r.logDrop("in", name, reason)
 }
 
 // flushReplies sends the acknowledgments that are ready. It discards those that belong to an
@@ -211,7 +238,7 @@ func (r *relay) flushReplies() {
 		key := in.order[0]
 		in.order = in.order[1:]
 		delete(in.ready, key)
-		if r.remote != nil && r.setup.phase != phaseSettling && in.refusal == nil {
+		if r.remote != nil && r.setup.step != stepSettling && in.refusal == nil {
 			a := mqtt.Ack{Type: key.kind, PacketID: key.id}
 			r.remote.out = a.Append(r.remote.out, r.remote.version)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -16,7 +17,7 @@ const (
 	// the log, and the session drops and counts QoS 0 messages.
 	maxHeldBytes = 4 << 20
 	// messageOverhead is the memory that a message needs in addition to its packet.
-	messageOverhead = 400
+	messageOverhead = 600
 )
 
 // localPacket is a packet from the session: a PUBLISH if message is set, otherwise ack.
@@ -25,30 +26,37 @@ type localPacket struct {
 	ack     mqtt.Ack
 }
 
-// local is the connection to the bridge's session. It implements session.Conn, whose methods may be
-// called on any goroutine. Only the relay's goroutine calls the others.
+// local is the connection to the bridge's session. It implements session.TrustedConn, whose methods
+// may be called on any goroutine. Only the relay's goroutine calls the others.
 type local struct {
 	session *session.Trusted
+	isNew   bool // the session had no subscriptions
 	scratch []byte
 	wake    chan struct{}     // signaled when there are packets
 	subacks chan *mqtt.Suback // only one request is pending at a time
 	closed  chan struct{}
 	close   sync.Once
+	// the memory of the messages that the relay has made itself
+	copyBytes int
 
 	mu      sync.Mutex
 	packets []localPacket
 	held    int  // bytes of the messages that have not been released
 	wasFull bool // the session is waiting for Drained
 	reason  string
+	// The topics whose retained messages the session has dropped. It holds at most one more than
+	// maxChanged, which makes the relay send all of them.
+	missed map[string]bool
 }
 
 // attach connects to the bridge's session and makes its subscriptions match the given routes.
 func attach(ctx context.Context, sessions *session.Manager, c *Config, out routes) (*local, error) {
 	l := &local{wake: make(chan struct{}, 1), subacks: make(chan *mqtt.Suback, 1), closed: make(chan struct{})}
 	var err error
-	if l.session, err = sessions.Attach(l, c.Name, c.LocalCleanSession, c.MaxInflight); err != nil {
+	if l.session, err = sessions.Attach(l, c.Name, c.MaxInflight); err != nil {
 		return nil, err
 	}
+	l.isNew = len(l.session.Filters()) == 0
 	if err := l.subscribe(ctx, out.subscriptions()); err != nil {
 		l.session.Closed(err.Error())
 		return nil, err
@@ -105,24 +113,34 @@ func (l *local) submit(p wire.Packet) {
 	}
 }
 
-// take returns the packets that the session has sent. It reuses spare for the following ones.
-func (l *local) take(spare []localPacket) []localPacket {
+// take returns the packets that the session has sent, and the retained messages that it has
+// dropped. It reuses spare for the following packets.
+func (l *local) take(spare []localPacket) (packets []localPacket, missed map[string]bool) {
 	clear(spare)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	packets := l.packets
-	l.packets = spare[:0]
-	return packets
+	packets, missed, l.packets, l.missed = l.packets, l.missed, spare[:0], nil
+	return packets, missed
 }
 
-// release frees a message that the relay has finished with.
+// holdCopy accounts for a message that the relay has made itself.
+func (l *local) holdCopy(m *message) {
+	m.size = m.length + messageOverhead
+	l.copyBytes += m.size
+}
+
+// release stops counting the memory of a message.
 func (l *local) release(m *message) {
+	size := m.size
+	if m.size = 0; m.own {
+		l.copyBytes -= size
+		return
+	}
 	l.mu.Lock()
-	l.held -= m.size
+	l.held -= size
 	drained := l.wasFull && l.held <= maxHeldBytes/2
 	l.wasFull = l.wasFull && !drained
 	l.mu.Unlock()
-	m.recycle()
 	if drained {
 		l.session.Drained()
 	}
@@ -135,15 +153,40 @@ func (l *local) err() error {
 	return fmt.Errorf("the local session ended: %s", l.reason)
 }
 
+// fail ends the connection to the session.
+func (l *local) fail(err error) {
+	l.mu.Lock()
+	l.reason = err.Error()
+	l.mu.Unlock()
+	l.Close()
+}
+
 func (l *local) push(p localPacket, size int) {
 	l.mu.Lock()
 	l.packets = append(l.packets, p)
 	l.held += size
 	l.mu.Unlock()
+	l.signal()
+}
+
+func (l *local) signal() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
 	}
+}
+
+// MissedRetained implements session.TrustedConn.
+func (l *local) MissedRetained(name string) {
+	l.mu.Lock()
+	if l.missed == nil {
+		l.missed = map[string]bool{}
+	}
+	if len(l.missed) <= maxChanged {
+		l.missed[strings.Clone(name)] = true
+	}
+	l.mu.Unlock()
+	l.signal()
 }
 
 // Send implements session.Conn. The session's own packets are well-formed.

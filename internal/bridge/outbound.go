@@ -1,36 +1,46 @@
 package bridge
 
 import (
+	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 )
 
 // enqueue accepts a message from the session.
-func (r *relay) enqueue(m *message, now time.Time) {
+func (r *relay) enqueue(m *message) {
 	var mapped bool
 	m.topic, mapped = r.out.translate(string(m.Topic))
+	m.arrived = r.now
+	if m.QoS == 2 && !m.Dup { // the session may have given up an earlier message with this ID
+		r.abandon(m.PacketID)
+	}
+	if m.Retain && mapped {
+		r.beginChange(m)
+	}
 	switch {
 	case m.malformed || !mapped:
 		r.dropOutgoing(m, DropUnmapped, "no topic rule maps the message to a valid topic")
-	case r.remote == nil && r.state != Connecting && !r.keepsOffline(m):
+	case r.remote == nil && r.phase != Connecting && !r.keepsOffline(m),
+		r.config.LocalCleanSession && m.QoS > 0 && !m.hasBegun() && !r.retained.isNew && r.local.session.PredatesAttach(m.PacketID):
 		r.dropOffline(m)
-	default:
-		r.outbox.add(m, now)
+	case !r.restoreAside(m):
+		r.outbox.add(m, r.now)
 	}
 }
 
+// hasBegun reports whether a QoS 2 exchange may have started, in which case it must be completed.
+func (m *message) hasBegun() bool { return m.QoS == 2 && (m.Dup || m.stage != stagePublishing) }
+
 // keepsOffline reports whether a message waits for the next connection.
 func (r *relay) keepsOffline(m *message) bool {
-	if m.QoS == 0 {
-		return r.state == Idle
-	}
-	// a QoS 2 exchange that has started must be completed, or its packet ID stays in use
-	return r.state == Idle || !r.config.LocalCleanSession || m.QoS == 2 && m.Dup
+	return r.phase == Idle || m.own || m.hasBegun() || !m.asideSince.IsZero() || m.QoS > 0 && !r.config.LocalCleanSession
 }
 
 // dropUnkept drops the queued messages that do not wait for the next connection.
@@ -48,19 +58,24 @@ func (r *relay) dropUnkept() {
 // ledger.
 func (r *relay) countOutgoing(m *message, kind Drop) {
 	r.counters.dropped[kind].Add(1)
-	r.local.session.Drop(&m.Publish, [dropReasons]drop.Reason{
+	p := m.Publish
+	if m.own {
+		p.PacketID = 0
+	}
+	r.local.session.Drop(&p, [dropReasons]drop.Reason{
 		DropOffline: drop.BridgeOffline, DropExpired: drop.BridgeExpired, DropTooLarge: drop.BridgeTooLarge,
 		DropRefused: drop.BridgeRefused, DropUnmapped: drop.BridgeUnmapped,
 	}[kind])
 }
 
 func (r *relay) dropOffline(m *message) {
-	r.replay.missed = r.replay.missed || m.Retain
+	r.retained.markChanged(m.change, changeMissed)
 	r.countOutgoing(m, DropOffline)
 	r.complete(m)
 }
 
 func (r *relay) dropOutgoing(m *message, kind Drop, reason string) {
+	r.noteRefusedChange(m)
 	r.countOutgoing(m, kind)
 	r.logDrop("out", string(m.Topic), reason)
 	r.complete(m)
@@ -69,6 +84,7 @@ func (r *relay) dropOutgoing(m *message, kind Drop, reason string) {
 // complete ends the session's delivery of a message that is not in the outbox.
 func (r *relay) complete(m *message) {
 	switch {
+	case m.own:
 	case m.stage != stagePublishing:
 		r.local.submit(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: m.PacketID})
 	case m.QoS == 2: // a PUBREC with an error ends the exchange in one step [MQTT-4.3.3-4]
@@ -76,116 +92,325 @@ func (r *relay) complete(m *message) {
 	case m.QoS == 1:
 		r.local.submit(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID})
 	}
+	if m.QoS == 2 {
+		r.abandon(m.PacketID)
+	}
+	if m.echo != nil && m.echo.accepted.IsZero() {
+		r.echoes.cancel(m)
+	}
+	if !m.asideSince.IsZero() {
+		r.forgetAside(m)
+	}
+	r.endChange(m)
 	r.local.release(m)
+	m.recycle()
+}
+
+func (r *relay) abandon(id uint16) {
+	if r.sessions.abandon(id) {
+		r.setup.mustRelease = true
+	}
+}
+
+// unload frees the memory of a message that is set aside.
+func (r *relay) unload(m *message) {
+	r.local.release(m)
+	if m.length > server.CopiedPayload || m.own {
+		m.Payload, m.unloaded = nil, true
+	}
+}
+
+var errSuperseded = errors.New("the retained message has been replaced")
+
+// reload prepares a message that is sent out of order. It must not replace a newer retained
+// message.
+func (r *relay) reload(m *message) error {
+	if m.unloaded && !m.own {
+		rec, err := r.local.session.Reload(m.PacketID)
+		if err != nil {
+			return err
+		}
+		m.fill(&rec, r.now)
+		m.Retain = rec.Retain
+		if m.topic, _ = r.out.translate(rec.Topic); m.topic == "" {
+			return errSuperseded
+		}
+	}
+	if !m.Retain {
+		return nil
+	}
+	current, err := r.findRetained(string(m.Topic))
+	switch {
+	case err != nil:
+		return err
+	case !m.own:
+		m.Retain = bytes.Equal(current.Payload, m.Payload) && !r.local.session.IsIncoming(current)
+	case r.local.session.IsIncoming(current) || r.retained.busy[m.change] > 1:
+		return errSuperseded
+	default:
+		m.fill(current, r.now)
+	}
+	return nil
 }
 
 // sendQueued sends the queued messages that the remote broker has room for.
 func (r *relay) sendQueued() {
-	c, o := r.remote, &r.outbox
-	for len(c.out) < batchBytes && !r.echoes.full() {
-		i := r.suspect.next(o)
-		if i < 0 || o.queued[i].QoS > 0 && len(o.flight) >= c.window { // [MQTT-3.3.4-7]
-			return
+	c, o, s := r.remote, &r.outbox, &r.setbacks
+	if s.refused != nil || s.overdue {
+		return
+	}
+	if r.now.Before(s.pausedUntil) {
+		r.wakeAt(s.pausedUntil)
+		return
+	}
+	needsPing := false
+	for r.retryAside(); len(o.queued) > 0 && len(c.out) < batchBytes && !r.echoes.full(); r.retryAside() {
+		m := o.queued[0]
+		if len(r.aside.messages) > 0 && r.aside.isHopeless(m) {
+			m.reason = "the previous messages to its topic have failed"
+			r.keepAside(removeAt(&o.queued, 0))
+			continue
 		}
-		r.active = time.Now()
-		r.sendMessage(removeAt(&o.queued, i))
+		if !r.maySend(m) {
+			break
+		}
+		r.active = r.now
+		needsPing = r.sendMessage(removeAt(&o.queued, 0)) == mqtt.PINGRESP || needsPing
+	}
+	if needsPing || c.offset()-c.asked >= pingBytes {
+		r.sendPing()
 	}
 }
 
-func (r *relay) sendMessage(m *message) {
-	c, p := r.remote, m.Publish
-	if p.HasMessageExpiry { // [MQTT-3.3.2-6]
-		waited := uint32(r.active.Sub(m.arrived) / time.Second)
-		if waited > p.MessageExpiry && (m.QoS < 2 || !m.Dup) { // [MQTT-3.3.2-5] [MQTT-4.3.3-7]
-			r.suspect.interrupted()
+// isSentAlone reports whether a failure has to be attributable to m.
+func (r *relay) isSentAlone(m *message) bool {
+	return m.failures >= 2 || !m.asideSince.IsZero() || m.QoS > 0 && r.aside.suspects(m)
+}
+
+// maySend reports whether m, the next message, can be sent now.
+func (r *relay) maySend(m *message) bool {
+	c, o := r.remote, &r.outbox
+	if first := o.firstUnaccepted(); first != nil && (r.isSentAlone(first) || r.isSentAlone(m)) || r.waitsForSnapshot(m) {
+		return false
+	}
+	if w := r.setbacks.window; w > 0 && m.QoS > 0 && o.countUnaccepted() >= w {
+		return false
+	}
+	// With a full window of QoS 2 messages, mosquitto discards QoS 1 messages too.
+	if m.QoS > 0 && (o.inFlight[1]+o.inFlight[2] >= c.window || o.inFlight[2] >= c.windowQoS2) { // [MQTT-3.3.4-7]
+		return false
+	}
+	if m.QoS > 0 && !m.own && r.isIDBusy(m.PacketID) {
+		return false
+	}
+	at, ok := r.pacer.take(r.now)
+	if !ok {
+		r.wakeAt(at)
+	}
+	return ok
+}
+
+// sendMessage sends m, or continues its exchange. It returns the response that m now awaits.
+func (r *relay) sendMessage(m *message) mqtt.Type {
+	if m.QoS == 2 && r.sessions.isAt(m.PacketID, exchangeReceived) { // [MQTT-4.4.0-1]
+		m.sentQoS = 2
+		r.outbox.launch(m)
+		r.continueExchange(m)
+		return m.awaits
+	}
+	// Another session has the message. It may never get the PUBREL, and mosquitto and NATS publish
+	// a message only then, so this session gets a copy.
+	if m.stage != stagePublishing && r.reload(m) != nil {
+		r.complete(m)
+		return 0
+	}
+	p, ok := r.encode(m)
+	if !ok {
+		return 0
+	}
+	if m.echo == nil && r.setup.isEchoable(m.topic) {
+		// A resent message expects no second echo. That may let a duplicate through, whereas an
+		// echo that never comes could cancel another client's message.
+		m.echo = r.echoes.expect(m.topic, m.Payload)
+	}
+	m.sentAt, m.sentQoS, m.resent = r.now, p.QoS, p.Dup
+	// A ping confirms a retained QoS 0 message, so that the change is repeated if it was lost.
+	if p.QoS == 0 && m.change == "" {
+		r.accept(m)
+		r.complete(m)
+		return 0
+	}
+	if m.Dup = true; p.QoS == 2 {
+		r.sessions.current.outgoing[m.PacketID] = exchangePublished
+	}
+	r.await(m, [...]mqtt.Type{mqtt.PINGRESP, mqtt.PUBACK, mqtt.PUBREC}[p.QoS])
+	r.outbox.launch(m)
+	return m.awaits
+}
+
+// encode appends the PUBLISH for m to the output, or drops m.
+func (r *relay) encode(m *message) (p mqtt.Publish, ok bool) {
+	c := r.remote
+	if p = m.Publish; p.HasMessageExpiry { // [MQTT-3.3.2-6]
+		waited := uint32(r.now.Sub(m.arrived) / time.Second)
+		if waited > p.MessageExpiry && !m.hasBegun() { // [MQTT-3.3.2-5] [MQTT-4.3.3-7]
+			r.retained.markChanged(m.change, changeMissed) // it has still replaced an older value
 			r.countOutgoing(m, DropExpired)
 			r.complete(m)
-			return
+			return p, false
 		}
 		p.MessageExpiry = max(p.MessageExpiry-min(waited, p.MessageExpiry), 1)
 	}
 	p.Topic, p.QoS, p.Retain = []byte(m.topic), min(p.QoS, c.maxQoS), p.Retain && c.retain
-	p.Dup = p.Dup && p.QoS > 0 // [MQTT-3.3.1-2]
+	p.Dup = p.Dup && p.QoS > 0 && !m.own // [MQTT-3.3.1-2]
+	if m.own && p.QoS > 0 {
+		m.PacketID = r.newRequest(requestMessage, m.topic)
+		p.PacketID = m.PacketID
+	}
 	start := len(c.out)
 	c.out = p.Append(c.out, c.version)
 	if size := len(c.out) - start; size > c.maxPacket { // [MQTT-3.2.2-15]
 		c.out = c.out[:start]
-		r.suspect.interrupted()
+		r.releaseOwnID(m)
 		r.dropOutgoing(m, DropTooLarge, fmt.Sprintf("the packet exceeds the limit of %d bytes", c.maxPacket))
-		return
+		return p, false
 	}
-	// A resent message expects no second echo. That may let a duplicate through, whereas an echo
-	// that never comes could cancel another client's message.
-	if !m.wasSent && r.setup.isEchoed(m.topic) {
-		r.echoes.expect(m.topic, m.Payload)
-	}
-	if p.QoS == 0 {
-		r.counters.sent.Add(1)
-		r.complete(m)
-		return
-	}
-	m.Dup, m.wasSent, m.sentQoS = true, true, p.QoS
-	r.outbox.flight = append(r.outbox.flight, m)
+	return p, true
 }
 
-// handleAck handles a PUBACK, PUBREC or PUBCOMP from the remote broker.
-func (r *relay) handleAck(a *mqtt.Ack) {
+func (r *relay) releaseOwnID(m *message) {
+	if m.own {
+		delete(r.setup.requests, m.PacketID)
+		m.PacketID = 0
+	}
+}
+
+// await notes that the packet at the end of the output belongs to m, and needs a response.
+func (r *relay) await(m *message, response mqtt.Type) {
+	c := r.remote
+	m.awaits, m.end, m.sentAt, m.reached, c.asked = response, c.offset(), r.now, time.Time{}, c.offset()
+}
+
+// accept notes that the remote broker has taken m.
+func (r *relay) accept(m *message) {
+	if m.stage == stagePublishing {
+		r.counters.sent.Add(1)
+	}
+	r.pacer.accepted(m.sentAt)
+	if m.sentQoS < 2 {
+		r.echoes.accepted(m, r.now)
+	}
+	r.noteAcceptedChange(m)
+	if m.QoS > 0 || m.change != "" { // nothing is known about other messages
+		r.setbacks.fruitless = 0
+		if w := &r.setbacks.window; *w > 0 {
+			*w = (*w + 1) % (r.config.MaxInflight + 1)
+		}
+		r.aside.noteAccepted(m, r.now)
+		r.noteProgress()
+	} else if len(r.outbox.flight) == 0 {
+		r.noteProgress()
+	}
+	if !m.asideSince.IsZero() {
+		r.forgetAside(m)
+	}
+	m.failures, m.strikes = 0, 0
+}
+
+// noteArrived notes that the output up to end has reached the remote broker.
+func (r *relay) noteArrived(end int64) {
 	o := &r.outbox
-	i := o.inFlight(a.PacketID)
-	if i < 0 {
+	for i := 0; i < len(o.flight); i++ {
+		switch m := o.flight[i]; {
+		case m.end > end:
+		case m.awaits == mqtt.PINGRESP:
+			r.accept(o.land(i))
+			r.complete(m)
+			i--
+		case m.reached.IsZero():
+			m.reached = r.now
+		}
+	}
+}
+
+// handleAck handles a PUBACK, PUBREC or PUBCOMP for a message.
+func (r *relay) handleAck(a *mqtt.Ack) {
+	c, o := r.remote, &r.outbox
+	i := o.find(a.PacketID)
+	if i < 0 || o.flight[i].awaits != a.Type { // a repeated or misplaced acknowledgment
 		return
 	}
-	switch m := o.flight[i]; {
-	case a.Type == mqtt.PUBCOMP && m.stage == stageReleased:
-		r.complete(removeAt(&o.flight, i))
-	case a.Type == mqtt.PUBCOMP || m.stage != stagePublishing || (a.Type == mqtt.PUBREC) != (m.sentQoS == 2):
-		// a repeated or misplaced acknowledgment
-	case a.Code == mqtt.NotAuthorized || a.Code == mqtt.TopicNameInvalid || a.Code == mqtt.PayloadFormatInvalid:
-		r.suspect.interrupted()
-		r.dropOutgoing(removeAt(&o.flight, i), DropRefused, refusalOf(a).Error())
-	case a.Code >= mqtt.UnspecifiedError:
-		// A message can only be resent on a new connection [MQTT-4.4.0-1].
-		r.loseOver(m, refusalOf(a), true)
+	m := o.flight[i]
+	r.releaseOwnID(m)
+	c.acknowledged[a.Type], c.arrived, c.lastAck = max(c.acknowledged[a.Type], m.end), max(c.arrived, m.end), r.now
+	if !m.reached.IsZero() {
+		r.setbacks.slowestAck = max(r.setbacks.slowestAck, r.now.Sub(m.reached))
+	}
+	switch {
+	case a.Type == mqtt.PUBCOMP:
+		delete(r.sessions.current.outgoing, m.PacketID)
+		r.echoes.accepted(m, r.now) // the message may not have been published until now
+		r.noteProgress()
+		r.complete(o.land(i))
+	// EMQX answers a duplicate with Packet Identifier in use.
+	case a.Code >= mqtt.UnspecifiedError && (a.Code != mqtt.PacketIDInUse || !m.resent || a.Type != mqtt.PUBREC):
+		r.handleRefusal(o.land(i), a)
+	case a.Type == mqtt.PUBACK:
+		r.accept(o.land(i))
+		r.complete(m)
 	default:
-		r.counters.sent.Add(1)
-		r.suspect.accepted(m, o)
-		if a.Type == mqtt.PUBACK {
-			r.complete(removeAt(&o.flight, i))
-			return
-		}
+		r.accept(m)
+		r.continueExchange(m)
+	}
+}
+
+// continueExchange moves a QoS 2 message on that the remote broker has received. PUBREL waits until
+// the session has recorded that, so that the message is not sent again after a crash.
+func (r *relay) continueExchange(m *message) {
+	r.sessions.current.outgoing[m.PacketID], m.awaits = exchangeReceived, 0
+	switch m.stage {
+	case stagePublishing:
 		m.stage = stageReceived
 		r.local.submit(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: m.PacketID})
+	case stageReleased:
+		r.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: m.PacketID})
+		r.await(m, mqtt.PUBCOMP)
 	}
-}
-
-func refusalOf(a *mqtt.Ack) error {
-	return &client.Refusal{What: "the remote broker refused the message", Code: a.Code, Reason: a.Reason}
 }
 
 // release handles a PUBREL from the session. After a restart, its message is not in the outbox.
-func (r *relay) release(id uint16, now time.Time) {
+func (r *relay) release(id uint16) {
 	o := &r.outbox
-	i := o.inFlight(id)
-	if i < 0 {
-		i, o.flight = len(o.flight), append(o.flight, &message{Publish: mqtt.Publish{PacketID: id, QoS: 2}, arrived: now})
+	matches := func(m *message) bool { return m.PacketID == id && m.QoS == 2 }
+	sent := firstOf(o.flight, matches)
+	m := sent
+	if m == nil {
+		m = cmp.Or(firstOf(o.queued, matches), firstOf(r.aside.messages, matches))
 	}
-	o.flight[i].stage = stageReleased
-	if r.setup.phase == phaseReady {
-		r.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
+	if m == nil {
+		m = &message{Publish: mqtt.Publish{PacketID: id, QoS: 2}, unloaded: true}
+		o.add(m, r.now)
+	}
+	if m.stage = stageReleased; sent != nil && m.awaits == 0 {
+		r.continueExchange(m)
 	}
 }
 
-// blame holds m responsible for err, and drops it if the evidence suffices. It reports whether to
-// reconnect immediately, and returns err with the topic of m.
-func (r *relay) blame(m *message, err error) (now bool, detailed error) {
-	detailed = err
-	if r.suspect.step != stepPipelined {
-		detailed = fmt.Errorf("%w after a message to %q", err, m.topic)
+// requeue takes back the messages in flight. A QoS 0 message is not sent again, but its topic is
+// marked as changed. If the message keep is such a message, it stays queued until dropUnkept.
+func (r *relay) requeue(keep *message) {
+	o := &r.outbox
+	for len(o.flight) > 0 {
+		m := o.land(0)
+		r.releaseOwnID(m)
+		if !m.isDisposable() || m == keep {
+			o.queued = append(o.queued, m)
+			continue
+		}
+		r.counters.sent.Add(1)
+		r.echoes.accepted(m, r.now)
+		r.retained.markChanged(m.change, changeMissed)
+		r.complete(m)
 	}
-	convicted, now := r.suspect.refused(m, &r.outbox)
-	if convicted {
-		removeAt(&r.outbox.flight, r.outbox.inFlight(m.PacketID))
-		r.dropOutgoing(m, DropRefused, "the remote broker accepts other messages but not this one: "+err.Error())
-	}
-	return now, detailed
+	slices.SortFunc(o.queued, func(a, b *message) int { return cmp.Compare(a.number, b.number) })
 }

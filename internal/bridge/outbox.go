@@ -8,28 +8,46 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // message is an outgoing message between its delivery by the session and its acknowledgment.
 type message struct {
 	mqtt.Publish        // as the session delivered it; Dup is set once it has been sent
 	buffer       []byte // the memory that Publish refers to, except for a large payload
-	size         int
+	size         int    // what it counts toward maxHeldBytes
+	length       int    // of the payload, also while that is unloaded
 	malformed    bool
+	unloaded     bool // the content has to be read from the store again
+	own          bool // a copy of a retained message that the relay has made (resync.go)
 
 	number  uint64 // counts the messages in the order of their delivery
 	arrived time.Time
 	topic   string // the topic on the remote broker
-	sentQoS byte   // lower than QoS if the remote broker supports no more
-	wasSent bool
+	change  string // the local topic, if the message changes its retained message
 	stage   stage
+	echo    *echo
+
+	// These fields describe the current or last attempt.
+	sentQoS byte      // lower than QoS if the remote broker supports no more
+	resent  bool      // it had the DUP flag
+	awaits  mqtt.Type // PUBACK, PUBREC, PUBCOMP or PINGRESP; 0 while it waits for the session
+	end     int64     // the offset in the output at which its last packet ends
+	sentAt  time.Time
+	reached time.Time // when a ping proved that the packet has arrived
+
+	failures, strikes int // the setbacks in which it was the first suspect, and the only one
+	firstStrike       time.Time
+	asideSince        time.Time
+	at                store.Position // only while it is set aside
+	reason            string
 }
 
-// stage is the progress of a message.
+// stage is the progress of a QoS 2 message in the local session.
 type stage byte
 
 const (
-	stagePublishing stage = iota // the remote broker has not accepted the message yet
+	stagePublishing stage = iota // no remote broker has accepted the message yet
 	stageReceived                // PUBREC was passed to the session, which is recording it
 	stageReleased                // the session has sent PUBREL
 )
@@ -49,8 +67,19 @@ func newMessage(header, payload []byte) *message {
 	if err == nil {
 		err = m.Decode(mqtt.V5, h.Flags, m.buffer[n:len(header)])
 	}
-	m.Payload, m.size, m.malformed = payload, m.size+cap(m.buffer)+messageOverhead, err != nil
+	m.Payload, m.length, m.size, m.malformed = payload, len(payload), m.size+cap(m.buffer)+messageOverhead, err != nil
 	return m
+}
+
+// fill sets the content of m from the store.
+func (m *message) fill(rec *store.Record, now time.Time) {
+	m.Topic, m.Payload, m.Forward, m.length, m.unloaded = []byte(rec.Topic), rec.Payload, rec.Forward, len(rec.Payload), false
+	if m.HasMessageExpiry = rec.Expires != 0; m.HasMessageExpiry {
+		m.MessageExpiry = uint32(max(rec.Expires-m.arrived.UnixMilli()+999, 0) / 1000)
+		if rec.Expires < now.UnixMilli() {
+			m.MessageExpiry = 0
+		}
+	}
 }
 
 func (m *message) recycle() {
@@ -58,12 +87,21 @@ func (m *message) recycle() {
 	messages.Put(m)
 }
 
+// isUnaccepted reports whether the remote broker has yet to accept a message that is in flight.
+func (m *message) isUnaccepted() bool { return m.awaits != 0 && m.awaits != mqtt.PUBCOMP }
+
+func (m *message) isAwaited() bool { return m.awaits != 0 }
+
+// isDisposable reports whether m is a QoS 0 message from the session, which is sent at most once.
+func (m *message) isDisposable() bool { return m.QoS == 0 && !m.own }
+
 // outbox holds the outgoing messages that are in memory. The session's send window limits their
 // number at QoS 1 and 2, and maxHeldBytes limits their size.
 type outbox struct {
-	queued []*message // not sent on the current connection, oldest first
-	flight []*message // sent and not fully acknowledged, in the order of sending
-	last   uint64     // the number of the newest message
+	queued   []*message // not sent on the current connection, oldest first
+	flight   []*message // sent and not fully acknowledged, in the order of sending
+	inFlight [3]int     // the messages in flight by sentQoS
+	last     uint64     // the number of the newest message
 }
 
 func (o *outbox) len() int { return len(o.queued) + len(o.flight) }
@@ -74,38 +112,70 @@ func (o *outbox) add(m *message, now time.Time) {
 	o.queued = append(o.queued, m)
 }
 
-// inFlight returns the index in flight of the message with the given packet ID, or -1.
-func (o *outbox) inFlight(id uint16) int {
-	return slices.IndexFunc(o.flight, func(m *message) bool { return m.PacketID == id })
+// putBack queues a message again, at its original position [MQTT-4.6.0-1].
+func (o *outbox) putBack(m *message) {
+	i, _ := slices.BinarySearchFunc(o.queued, m, func(a, b *message) int { return cmp.Compare(a.number, b.number) })
+	o.queued = slices.Insert(o.queued, i, m)
 }
 
-// firstUnaccepted returns the first message in flight that the remote broker has not accepted.
-func (o *outbox) firstUnaccepted() *message {
-	if i := slices.IndexFunc(o.flight, func(m *message) bool { return m.stage == stagePublishing }); i >= 0 {
-		return o.flight[i]
+func (o *outbox) unqueue(m *message) {
+	if i := slices.Index(o.queued, m); i >= 0 {
+		removeAt(&o.queued, i)
+	}
+}
+
+func (o *outbox) launch(m *message) {
+	o.flight = append(o.flight, m)
+	o.inFlight[m.sentQoS]++
+}
+
+// land removes and returns a message in flight.
+func (o *outbox) land(i int) *message {
+	m := removeAt(&o.flight, i)
+	o.inFlight[m.sentQoS]--
+	return m
+}
+
+// find returns the index in flight of the message with the given packet ID, or -1.
+func (o *outbox) find(id uint16) int {
+	return slices.IndexFunc(o.flight, func(m *message) bool { return m.PacketID == id && m.sentQoS > 0 })
+}
+
+func firstOf(list []*message, ok func(*message) bool) *message {
+	if i := slices.IndexFunc(list, ok); i >= 0 {
+		return list[i]
 	}
 	return nil
 }
 
-// requeue prepares the messages that the remote broker has not accepted to be sent again, in their
-// original order [MQTT-4.6.0-1].
-func (o *outbox) requeue() {
-	o.flight = slices.DeleteFunc(o.flight, func(m *message) bool {
-		if m.stage == stagePublishing {
-			o.queued = append(o.queued, m)
+func (o *outbox) firstUnaccepted() *message { return firstOf(o.flight, (*message).isUnaccepted) }
+func (o *outbox) firstAwaited() *message    { return firstOf(o.flight, (*message).isAwaited) }
+
+func (o *outbox) countUnaccepted() (n int) {
+	for _, m := range o.flight {
+		if m.isUnaccepted() {
+			n++
 		}
-		return m.stage == stagePublishing
-	})
-	slices.SortFunc(o.queued, func(a, b *message) int { return cmp.Compare(a.number, b.number) })
+	}
+	return n
 }
 
-// oldest returns when the message that has waited longest arrived, or the zero time.
+// lastAwaited returns the message whose response is expected last, or nil.
+func (o *outbox) lastAwaited() (last *message) {
+	for _, m := range o.flight {
+		if m.isAwaited() && (last == nil || m.end > last.end) {
+			last = m
+		}
+	}
+	return last
+}
+
+// oldest returns when the message that has waited longest arrived, or the zero time. It ignores the
+// messages that are set aside.
 func (o *outbox) oldest() time.Time {
-	switch {
-	case len(o.flight) > 0:
-		return o.flight[0].arrived
-	case len(o.queued) > 0:
-		return o.queued[0].arrived
+	isRegular := func(m *message) bool { return m.asideSince.IsZero() }
+	if m := cmp.Or(firstOf(o.flight, isRegular), firstOf(o.queued, isRegular)); m != nil {
+		return m.arrived
 	}
 	return time.Time{}
 }

@@ -3,7 +3,6 @@ package bridge
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -26,21 +25,38 @@ const (
 // relay forwards messages for as long as this node owns the bridge's session.
 type relay struct {
 	*bridge
-	local   *local
-	packets []localPacket
-	outbox  outbox
-	inbox   inbox
-	suspect suspicion
-	echoes  *echoes
+	*state
+	saved   map[string]bool // the stored facts; false if a failed write has left that in doubt
+	saveNow bool            // the state has to be saved before more is written to the remote broker
+
+	local    *local
+	packets  []localPacket
+	outbox   outbox
+	inbox    inbox
+	aside    aside
+	setbacks setbacks
+	pacer    pacer
+	echoes   echoes
+	resync   resync
 
 	remote *remote // nil while disconnected
-	setup  setup
+	// a connection to the first address, which replaces remote once nothing is in flight
+	successor      *remote
+	successorSince time.Time
+	setup          setup
+	address        int   // the address of the current or last connection
+	phase          State // never Stalled or Standby
+	draining       bool
+	provoked       bool // the last connection ended because the relay tested a limit
+	slowness       int  // how often the time for a large transfer has been doubled
+
+	now time.Time // when the current event began
 	// when the remote broker last sent anything but PINGRESP, or was sent a message
-	active   time.Time
-	address  int // the address of the current or last connection
-	state    State
-	draining bool
-	replay   replay
+	active     time.Time
+	progressAt time.Time // when the backlog last moved or was empty
+	stalled    bool
+	alarm      *time.Timer
+	alarmAt    time.Time // zero unless alarm is running
 
 	dialer  dialer
 	dialed  chan dialResult // nil unless a dial is in progress
@@ -56,15 +72,33 @@ type dialResult struct {
 }
 
 func newRelay(b *bridge, l *local) *relay {
+	facts := l.session.Facts()
 	r := &relay{
-		bridge: b, local: l, inbox: newInbox(l.session.Received), echoes: newEchoes(),
-		suspect: suspicion{parkTime: b.config.ReconnectMax},
-		replay:  replay{missed: true, isNew: !l.session.Resumed},
-		dialer:  dialer{config: b.config, maxPacket: b.opts.MaxPacket, dialTCP: b.opts.Dial, known: map[int]terms{}},
-		redial:  time.NewTimer(0), ping: time.NewTicker(b.config.KeepAlive), backoff: b.config.ReconnectMin,
+		bridge: b, state: loadState(facts), saved: map[string]bool{}, local: l, inbox: inbox{ready: map[reply]bool{}},
+		aside: aside{streaks: map[string]streak{}}, pacer: pacer{fixed: float64(b.config.MaxPublishRate)},
+		dialer: dialer{config: b.config, maxPacket: b.opts.MaxPacket, dialTCP: b.opts.Dial, known: map[int]terms{}},
+		redial: time.NewTimer(0), ping: time.NewTicker(b.config.KeepAlive), backoff: b.config.ReconnectMin,
+		alarm: time.NewTimer(0), now: time.Now(), progressAt: time.Now(),
 	}
+	for _, f := range facts {
+		r.saved[f] = true
+	}
+	r.state.adopt(&l.session.Before, r.sessionAddress(0))
+	r.retained.isNew = r.retained.isNew || l.isNew && len(r.out) > 0
 	r.enter(Connecting, nil)
 	return r
+}
+
+// start does the part of the initialization that may block.
+func (r *relay) start() {
+	if since := r.local.session.Before.Cursor; !r.local.isNew && r.config.OutgoingRetain {
+		if len(r.saved) == 0 { // an earlier release did not record what it dropped
+			since = nil
+		}
+		r.findUnseenChanges(since)
+	}
+	r.save(false)
+	r.notifyLocal("0")
 }
 
 // run forwards messages until ctx is done or the session ends. It returns the reason.
@@ -76,15 +110,17 @@ func (r *relay) run(ctx context.Context) error {
 		tick.Stop()
 		r.stop()
 	}()
-	r.notifyLocal("0")
+	r.start()
 	stopping, deadline := ctx.Done(), (<-chan time.Time)(nil)
 	for !r.draining || !r.drained() {
 		r.advance()
 		batches, writes, out := r.remoteChannels()
 		select {
 		case <-r.local.wake:
+			r.now = time.Now()
 			r.takeLocal()
 		case b := <-batches:
+			r.now = time.Now()
 			r.handleBatch(b)
 		case writes <- out:
 			r.remote.swap()
@@ -93,9 +129,15 @@ func (r *relay) run(ctx context.Context) error {
 		case result := <-r.dialed:
 			r.finishDial(result)
 		case <-r.ping.C:
-			r.send(wire.Ping{})
-		case now := <-tick.C:
-			r.tick(now)
+			if r.now = time.Now(); r.remote != nil {
+				r.sendPing()
+			}
+		case <-r.alarm.C:
+			r.alarmAt = time.Time{}
+		case <-tick.C:
+			r.tick()
+		case request := <-r.discards:
+			request.count <- r.discardAside(request.filter)
 		case <-stopping:
 			r.draining, stopping, deadline = true, nil, time.After(drainTimeout)
 		case <-deadline:
@@ -114,7 +156,7 @@ func (r *relay) remoteChannels() (batches <-chan batch, writes chan<- []byte, ou
 	if c == nil {
 		return nil, nil, nil
 	}
-	if r.setup.phase != phaseSettling && len(c.out) < maxUnwritten+r.opts.MaxPacket {
+	if r.setup.step != stepSettling && len(c.out) < maxUnwritten+r.opts.MaxPacket {
 		batches = c.batches
 	}
 	if len(c.out) > 0 {
@@ -125,19 +167,52 @@ func (r *relay) remoteChannels() (batches <-chan batch, writes chan<- []byte, ou
 
 // advance does the work that the last event has made possible.
 func (r *relay) advance() {
+	r.now = time.Now()
 	r.flushReplies()
-	switch {
-	case r.state == Idle && (r.outbox.len() >= min(r.config.Threshold, r.config.MaxInflight) || r.local.Full()):
+	if r.phase == Idle && (r.outbox.len() >= min(r.config.Threshold, r.config.MaxInflight) || r.local.Full()) {
 		r.enter(Connecting, nil)
 		r.redial.Reset(0)
-	case r.remote == nil || r.draining:
-	case r.setup.phase != phaseReady:
+	}
+	if r.successor != nil && !r.draining {
+		r.switchOver()
+	}
+	if r.remote != nil && !r.draining && r.setup.step != stepReady {
 		r.continueSetup()
 	}
-	if r.remote != nil && r.setup.phase == phaseReady && !r.draining {
-		r.sendQueued()
+	if r.isReady() {
+		r.checkSetbacks()
 	}
-	r.counters.held.Store(int64(r.outbox.len()))
+	if r.isReady() {
+		r.releaseAbandoned(false)
+		r.expireEchoes()
+		r.continueResync()
+		r.sendQueued()
+		r.checkSetbacks() // starts the timer for what was just sent
+	}
+	if r.saveNow {
+		r.save(false)
+	}
+	r.counters.held.Store(int64(r.countHeld()))
+}
+
+func (r *relay) isReady() bool {
+	return r.remote != nil && r.setup.step == stepReady && !r.draining && r.successor == nil
+}
+
+func (r *relay) countHeld() int {
+	n := r.outbox.len() + len(r.aside.messages)
+	if r.aside.trying != nil {
+		n--
+	}
+	return n
+}
+
+// wakeAt makes advance run again no later than t.
+func (r *relay) wakeAt(t time.Time) {
+	if r.alarmAt.IsZero() || t.Before(r.alarmAt) {
+		r.alarmAt = t
+		r.alarm.Reset(t.Sub(r.now))
+	}
 }
 
 // drained reports whether a shutdown has nothing more to wait for.
@@ -147,18 +222,27 @@ func (r *relay) drained() bool {
 }
 
 func (r *relay) takeLocal() {
-	r.packets = r.local.take(r.packets)
-	now := time.Now()
+	var missed map[string]bool
+	r.packets, missed = r.local.take(r.packets)
+	for name := range missed {
+		r.retained.markChanged(name, changeMissed)
+	}
 	for i := range r.packets {
 		switch p := &r.packets[i]; {
 		case p.message != nil:
-			r.enqueue(p.message, now)
+			r.enqueue(p.message)
 		case p.ack.Type == mqtt.PUBREL:
-			r.release(p.ack.PacketID, now)
+			r.release(p.ack.PacketID)
 		default:
 			r.stored(&p.ack)
 		}
 	}
+}
+
+// isBehind reports whether the session has messages in the log that it has not delivered.
+func (r *relay) isBehind() bool {
+	s, _ := r.local.session.State()
+	return s.Behind
 }
 
 // send queues a packet for the remote broker, if there is a connection.
@@ -168,140 +252,47 @@ func (r *relay) send(p wire.Packet) {
 	}
 }
 
-func (r *relay) tick(now time.Time) {
-	r.noteLag(now, r.outbox.oldest(), r.suspect.step == stepParked)
-	if r.remote == nil {
-		// the session is dropping QoS 0 messages
-		r.replay.missed = r.replay.missed || r.local.Full()
-		return
+func (r *relay) tick() {
+	r.now = time.Now()
+	if r.sessions.changed || r.retained.unsaved {
+		r.saveNow = true
 	}
-	r.echoes.tick()
-	quiet := now.Sub(r.active)
-	switch {
-	case r.setup.phase != phaseReady && quiet > setupTimeout:
+	r.pacer.tick()
+	r.setbacks.slowestAck -= r.setbacks.slowestAck / 64
+	r.resync.changes = true
+	if r.remote != nil {
+		r.checkLiveness()
+	}
+	r.checkProgress()
+	switch quiet := r.now.Sub(r.active); {
+	case r.remote == nil:
+	case r.setup.step != stepReady && quiet > setupTimeout:
 		r.lose(errors.New("timed out setting up the connection"), false)
-	case r.inbox.refusal != nil && now.Sub(r.inbox.refusedAt) >= r.config.ReconnectMax:
+	case r.inbox.refusal != nil && r.now.Sub(r.inbox.refusedAt) >= r.config.ReconnectMax:
 		r.lose(r.inbox.refusal, false) // the remote broker resends only on a new connection
 	case r.config.StartType == StartLazy && quiet >= r.config.IdleTimeout && r.outbox.len() == 0:
 		r.disconnect()
 		r.enter(Idle, nil)
+	default:
+		r.repeatNotification()
 	}
 }
 
-// dial starts to connect. While there is a connection, it tries only the first address.
-func (r *relay) dial(ctx context.Context) {
-	switch {
-	case r.dialed != nil || r.draining || r.state == Idle || r.state == Stopped:
-		return
-	case r.opts.Isolated != nil:
-		// Another node may have taken over, and the two would disconnect each other.
-		if err := r.opts.Isolated(); err != nil {
-			r.finishDial(dialResult{err: err})
-			return
-		}
+// checkProgress updates the status.
+func (r *relay) checkProgress() {
+	if r.phase == Idle || r.lag() == 0 || r.countHeld() == 0 && !r.isBehind() {
+		r.progressAt = r.now
 	}
-	first, count := 0, len(r.config.Addresses)
-	if r.remote != nil {
-		count = 1
-	} else if r.config.RoundRobin && r.counters.connects.Load() > 0 {
-		first = r.address + 1
-	}
-	dialed := make(chan dialResult, 1)
-	r.dialed = dialed
-	r.workers.Go(func() {
-		c, err := r.dialer.dial(ctx, first, count)
-		dialed <- dialResult{c, err}
-	})
+	r.stalled = r.now.Sub(r.progressAt) >= stallTime
+	r.update(func(c *condition) { c.stalled, c.rate = r.stalled, int(r.pacer.currentRate()) })
+	r.noteLag(r.now, r.outbox.oldest())
 }
 
-func (r *relay) finishDial(result dialResult) {
-	r.dialed = nil
-	switch {
-	case result.err == nil:
-		r.adopt(result.remote)
-	case r.remote != nil:
-		r.redial.Reset(primaryInterval)
-	case r.state != Idle:
-		r.suspect.interrupted()
-		r.retry(result.err, false)
+func (r *relay) noteProgress() {
+	if r.progressAt = r.now; r.stalled {
+		r.stalled = false
+		r.update(func(c *condition) { c.stalled = false })
 	}
-}
-
-// adopt makes c the current connection.
-func (r *relay) adopt(c *remote) {
-	r.disconnect()
-	r.redial.Stop()
-	r.workers.Go(c.readLoop)
-	r.workers.Go(c.writeLoop)
-	r.active = time.Now()
-	r.setup = setup{began: r.active, isNewSession: !c.present || c.address != r.address}
-	r.remote, r.address = c, c.address
-	r.ping.Reset(c.keepAlive)
-	r.counters.connects.Add(1)
-	// the first address answered just after the other connection ended
-	if r.state == Idle || r.state == Stopped {
-		r.enter(Connecting, nil)
-	}
-	if c.address != 0 && !r.config.RoundRobin {
-		r.redial.Reset(primaryInterval)
-	}
-}
-
-// lose ends a connection that has failed. byRemote means that the remote broker ended it, possibly
-// because of a message.
-func (r *relay) lose(err error, byRemote bool) {
-	r.loseOver(r.outbox.firstUnaccepted(), err, byRemote)
-}
-
-// loseOver is like lose, with the message that was the likely cause, which may be nil.
-func (r *relay) loseOver(m *message, err error, byRemote bool) {
-	now := false
-	if m != nil && byRemote {
-		now, err = r.blame(m, err)
-	} else {
-		r.suspect.interrupted()
-	}
-	if time.Since(r.setup.began) > r.config.ReconnectMax {
-		r.backoff = r.config.ReconnectMin
-	}
-	err = r.describeLoss(err)
-	r.disconnect()
-	r.retry(err, now)
-}
-
-// retry schedules the next connection. The delay grows with decorrelated jitter, as in mosquitto.
-func (r *relay) retry(err error, now bool) {
-	if r.draining {
-		return
-	}
-	if r.config.StartType == StartOnce {
-		r.enter(Stopped, err)
-	} else {
-		r.enter(Disconnected, err)
-	}
-	r.dropUnkept()
-	if now {
-		r.redial.Reset(0)
-		return
-	}
-	low := r.config.ReconnectMin
-	r.backoff = min(low+rand.N(3*r.backoff-low), r.config.ReconnectMax)
-	r.redial.Reset(r.backoff)
-}
-
-// disconnect closes the current connection, if any. A bridge with a will omits DISCONNECT, so that
-// the remote broker publishes the will.
-func (r *relay) disconnect() {
-	c := r.remote
-	if c == nil {
-		return
-	}
-	if r.config.Notifications != NotifyBoth {
-		c.send(&mqtt.Disconnect{})
-	}
-	r.remote, r.inbox.refusal = nil, nil
-	r.workers.Go(c.close)
-	r.outbox.requeue()
 }
 
 // stop closes the remote connection. Its goroutines may take a moment to finish.
@@ -309,7 +300,11 @@ func (r *relay) stop() {
 	r.disconnect()
 	r.redial.Stop()
 	r.ping.Stop()
-	if r.draining && r.state == Connected {
+	r.alarm.Stop()
+	if r.successor != nil {
+		_ = r.successor.nc.Close()
+	}
+	if r.draining && r.phase == Connected {
 		r.notifyLocal("0")
 	}
 	if r.dialed != nil {
@@ -317,18 +312,22 @@ func (r *relay) stop() {
 			_ = result.remote.nc.Close()
 		}
 	}
+	r.takeLocal()
 	for _, m := range r.outbox.queued {
-		if m.QoS == 0 {
+		if m.isDisposable() {
+			r.retained.markChanged(m.change, changeMissed)
 			r.countOutgoing(m, DropOffline)
 		}
 	}
+	r.save(true)
 	r.counters.held.Store(0)
+	r.update(func(c *condition) { c.stalled, c.rate, c.setAside, c.oldestAside = false, 0, 0, nil })
 }
 
 // enter changes the state, and tells the local subscribers if the bridge went up or down.
 func (r *relay) enter(next State, err error) {
-	was := r.state
-	r.state = next
+	was := r.phase
+	r.phase = next
 	r.setState(next, r.config.Addresses[r.address], err)
 	if next == Connected && was != Connected {
 		r.notifyLocal("1")

@@ -3,10 +3,9 @@ package bridge
 import (
 	"bufio"
 	"encoding/binary"
-	"errors"
 	"io"
 	"net"
-	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -44,47 +43,55 @@ func (t *terms) hasNoLocal() bool { return t.version == mqtt.V5 || t.private }
 // remote is one connection to the remote broker.
 type remote struct {
 	terms
-	address   int // index in Config.Addresses
-	present   bool
-	window    int
-	maxPacket int
-	keepAlive time.Duration
+	address            int // index in Config.Addresses
+	present            bool
+	window, windowQoS2 int
+	maxPacket          int
+	keepAlive          time.Duration
+	timeout            time.Duration // how long the remote broker may be silent on an idle link
 
 	nc      net.Conn
+	meter   *meter
 	in      *bufio.Reader
-	limit   int           // the size of the largest packet that is read completely
-	timeout time.Duration // how long a read or a write may make no progress
+	limit   int // the size of the largest packet that is read completely
 	batches chan batch
+	blocked atomic.Bool // the reader is waiting for the relay
 	writes  chan []byte // unbuffered, so the writer has finished a buffer when it takes the next
 	done    chan struct{}
 
-	// Only the relay's goroutine uses these fields.
+	// Only the relay's goroutine uses the remaining fields.
 	out, spare []byte
+	liveness   liveness
+
+	// These are offsets in the output.
+	flushed      int64                   // the start of out
+	asked        int64                   // the end of the last packet that needs a response
+	arrived      int64                   // the end of the last packet that got one
+	acknowledged [mqtt.PUBCOMP + 1]int64 // likewise, by the type of the acknowledgment
+
+	pings      []ping
+	lastPing   ping
+	answeredAt time.Time // when the last ping that was answered was sent
+	calmAt     time.Time // likewise, for a ping during which activity did not change
+	activity   int64     // counts the incoming packets that belong to QoS 1 and 2 messages
+	lastAck    time.Time
 }
 
-func newRemote(nc net.Conn, t terms, limit int) *remote {
-	c := &remote{
-		terms: t, nc: nc, limit: limit, timeout: connectTimeout,
+func newRemote(nc net.Conn, socket *meter, t terms, limit int) *remote {
+	return &remote{
+		terms: t, nc: nc, meter: socket, in: bufio.NewReaderSize(nc, batchBytes), limit: limit,
 		batches: make(chan batch), writes: make(chan []byte), done: make(chan struct{}),
 	}
-	c.in = bufio.NewReaderSize(c, batchBytes)
-	return c
 }
 
-// Read implements io.Reader. The timeout applies to each read instead of each packet, because a
-// large packet takes long on a slow link.
-func (c *remote) Read(b []byte) (int, error) {
-	if err := c.nc.SetReadDeadline(time.Now().Add(c.timeout)); err != nil {
-		return 0, err
-	}
-	return c.nc.Read(b)
-}
+// offset returns the number of bytes that have been queued on this connection.
+func (c *remote) offset() int64 { return c.flushed + int64(len(c.out)) }
 
 // send queues a packet for the writer.
 func (c *remote) send(p wire.Packet) { c.out = p.Append(c.out, c.version) }
 
 // swap starts a new buffer after the writer has taken out.
-func (c *remote) swap() { c.out, c.spare = c.spare[:0], c.out }
+func (c *remote) swap() { c.flushed, c.out, c.spare = c.offset(), c.spare[:0], c.out }
 
 // readLoop passes incoming packets to the relay until the connection ends.
 func (c *remote) readLoop() {
@@ -96,8 +103,10 @@ func (c *remote) readLoop() {
 				b.frames, size = append(b.frames, f), size+mqtt.MaxHeader+len(f.body)
 			}
 		}
+		c.blocked.Store(true)
 		select {
 		case c.batches <- b:
+			c.blocked.Store(false)
 		case <-c.done:
 			return
 		}
@@ -150,35 +159,18 @@ func readFrame(in *bufio.Reader, limit int) (f frame, err error) {
 func (c *remote) writeLoop() {
 	var err error
 	for b := range c.writes {
-		if err != nil {
-			continue
-		}
-		if err = c.write(b); errors.Is(err, os.ErrDeadlineExceeded) {
-			_ = c.nc.Close()
+		if err == nil && len(b) > 0 {
+			_, err = c.nc.Write(b)
 		}
 	}
 	_ = c.nc.Close()
-}
-
-func (c *remote) write(b []byte) error {
-	const chunk = 2 * batchBytes
-	for {
-		n := min(len(b), chunk)
-		_ = c.nc.SetWriteDeadline(time.Now().Add(c.timeout)) // Write reports a closed connection
-		if _, err := c.nc.Write(b[:n]); err != nil || n == len(b) {
-			return err
-		}
-		b = b[n:]
-		// PINGREQ waits behind a large packet, so the remote broker has nothing to respond to
-		_ = c.nc.SetReadDeadline(time.Now().Add(c.timeout))
-	}
 }
 
 // close ends the connection. It gives the writer a moment to write the queued packets.
 func (c *remote) close() {
 	const grace = time.Second
 	close(c.done)
-	abort := time.AfterFunc(grace, func() { _ = c.nc.Close() })
+	abort := time.AfterFunc(grace, func() { _ = c.meter.Close() })
 	defer abort.Stop()
 	c.writes <- c.out
 	c.writes <- nil // returns once the previous buffer has been written

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -157,4 +158,26 @@ func (rs routes) subscriptions() map[string]byte {
 		all[r.subscription] = max(all[r.subscription], r.qos)
 	}
 	return all
+}
+
+// qosOf returns the highest QoS of the routes that match a topic.
+func (rs routes) qosOf(name string) (qos byte) {
+	for i := range rs {
+		if topic.Match(rs[i].filter, name) {
+			qos = max(qos, rs[i].qos)
+		}
+	}
+	return qos
+}
+
+// countRetaining returns the number of subscriptions that get the retained message of a topic.
+// Shared subscriptions get none.
+func (rs routes) countRetaining(name string) (count int) {
+	for i, r := range rs {
+		isSame := func(other route) bool { return other.subscription == r.subscription }
+		if r.subscription == r.filter && topic.Match(r.filter, name) && !slices.ContainsFunc(rs[:i], isSame) {
+			count++
+		}
+	}
+	return count
 }

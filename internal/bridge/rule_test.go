@@ -65,21 +65,6 @@ func TestParseAddress(t *testing.T) {
 	}
 }
 
-func TestEchoes(t *testing.T) {
-	e := newEchoes()
-	e.expect("t", []byte("a"))
-	e.expect("t", []byte("lost"))
-	if e.consume("ta", nil) || !e.consume("t", []byte("a")) || e.consume("t", []byte("a")) {
-		t.Error("one sent message must cancel exactly one identical message")
-	}
-	for range echoTicks + 1 {
-		e.tick()
-	}
-	if e.consume("t", []byte("lost")) {
-		t.Error("an overdue echo is still expected")
-	}
-}
-
 func FuzzParse(f *testing.F) {
 	f.Add(`# both 2 a/ "b c/"; x`)
 	f.Add("wss://[::1]:1/a?b")

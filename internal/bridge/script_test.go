@@ -1,14 +1,12 @@
 package bridge_test
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func TestRemoteLimits(t *testing.T) {
@@ -56,64 +54,6 @@ func TestFallbackToPlainMQTT311(t *testing.T) {
 	}
 }
 
-// serve acknowledges QoS 1 messages over any number of connections until it has accepted count
-// payloads. It refuses a message by closing the connection, or with Quota exceeded in MQTT 5.
-func (s *script) serve(count int, refuses func(payload string) bool) (accepted []string) {
-	for {
-		p := s.accept(&mqtt.Connack{SessionPresent: true})
-		for h, body, ok := p.read(); ok && h.Type == mqtt.PUBLISH; h, body, ok = p.read() {
-			var m mqtt.Publish
-			testutil.Must(s.t, m.Decode(p.connect.Version, h.Flags, body))
-			payload := string(m.Payload)
-			if refuses(payload) {
-				if p.connect.Version == mqtt.V5 {
-					p.send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID, Code: mqtt.QuotaExceeded})
-				}
-				break
-			}
-			p.ack(mqtt.PUBACK, m.PacketID)
-			if !slices.Contains(accepted, payload) {
-				accepted = append(accepted, payload)
-			}
-			if len(accepted) == count {
-				return accepted
-			}
-		}
-		p.close()
-	}
-}
-
-// A message is dropped if it is the cause of the refusals, but not if the remote broker refuses all
-// messages for a while.
-func TestRefusedMessages(t *testing.T) {
-	t.Parallel()
-	for _, version := range []string{"3.1.1", "5"} {
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			s := newScript(t)
-			edge := s.edge(".topics=+ out 1", ".protocolVersion="+version)
-			device := edge.client("device")
-			for _, payload := range []string{"a", "bad", "bad"} {
-				device.Publish(payload, payload, 1)
-			}
-			const good = 10
-			for i := range good - 1 {
-				device.Publish("t", strconv.Itoa(i), 1)
-			}
-			attempts := 0
-			accepted := s.serve(good, func(payload string) bool {
-				attempts++
-				return attempts <= 20 || payload == "bad"
-			})
-			// if the remote broker recovers during a test, one control message overtakes the first
-			if accepted[0] != "a" && accepted[1] != "a" {
-				t.Errorf("the remote broker accepted %q", accepted)
-			}
-			edge.await("two messages are dropped", func(s *admin.Bridge) bool { return s.Dropped == 2 })
-		})
-	}
-}
-
 // QoS 2 exchanges continue in both directions after a restart.
 func TestExactlyOnceAcrossRestart(t *testing.T) {
 	t.Parallel()
@@ -136,7 +76,6 @@ func TestExactlyOnceAcrossRestart(t *testing.T) {
 	sub := edge.start(settings...).subscriber("sub", "in")
 	edge.await("the exchanges are resumed", func(s *admin.Bridge) bool { return s.Lag >= 2 })
 	p = s.accept(&mqtt.Connack{SessionPresent: true})
-	p.grantSubscription(mqtt.GrantedQoS2)
 	p.expectAck(mqtt.PUBREL, released)
 	if m := p.expectPublish("unanswered"); m.PacketID != unanswered || !m.Dup {
 		t.Errorf("packet ID %d was resent as %+v", unanswered, m)
@@ -208,12 +147,11 @@ func TestRetainedConflict(t *testing.T) {
 	edge.await("the message waits", func(s *admin.Bridge) bool { return s.Lag == 1 })
 	p := s.accept(&mqtt.Connack{})
 	p.grantSubscription(mqtt.GrantedQoS1)
-	id := p.expectPublish("new").PacketID
 	old := message("t", "old", 1, 1)
 	old.Retain = true
 	p.send(old)
 	p.expectAck(mqtt.PUBACK, 1)
-	p.ack(mqtt.PUBACK, id)
+	p.ack(mqtt.PUBACK, p.expectPublish("new").PacketID)
 	edge.subscriber("sub", "t").ReceiveMessage("t", "new", 1)
 }
 
@@ -224,27 +162,6 @@ func TestCleanSessionKeepsNoBacklog(t *testing.T) {
 	edge.awaitState("disconnected")
 	edge.client("device").Publish("t", "x", 1)
 	edge.await("the message is dropped", func(s *admin.Bridge) bool { return s.Dropped == 1 && s.Lag == 0 })
-}
-
-// A refused message that no later message can convict does not keep QoS 0 messages from flowing.
-func TestLoneRefusedMessage(t *testing.T) {
-	t.Parallel()
-	s := newScript(t)
-	edge := s.edge(".topics=t out 1", ".reconnectMax=1h")
-	device := edge.client("device")
-	device.Publish("t", "bad", 1)
-	for range 3 {
-		p := s.accept(&mqtt.Connack{SessionPresent: true})
-		p.expectPublish("bad")
-		p.close()
-	}
-	p := s.accept(&mqtt.Connack{SessionPresent: true})
-	edge.await("the fourth connection is up", func(s *admin.Bridge) bool { return s.State == "connected" && s.Connects == 4 })
-	device.Publish("t", "passes", 0)
-	p.expectPublish("passes")
-	device.Publish("t", "next", 1)
-	p.ack(mqtt.PUBACK, p.expectPublish("bad").PacketID)
-	p.ack(mqtt.PUBACK, p.expectPublish("next").PacketID)
 }
 
 func TestConnectAndRequests(t *testing.T) {

@@ -3,9 +3,7 @@ package bridge
 import (
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -14,152 +12,327 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// setupTimeout is how long the remote broker may stay silent while requests are unanswered.
-const setupTimeout = 30 * time.Second
-
-// phase is the progress of a new remote connection.
-type phase byte
-
 const (
-	// phaseSettling lasts until the session has answered the packets of the previous connection.
-	// Their acknowledgments must not be applied to new messages with the same IDs.
-	phaseSettling phase = iota
-	// phaseRequesting lasts until the remote broker has answered the bridge's own requests. No
-	// messages are sent meanwhile, so the requests can use any packet ID that is not in flight.
-	phaseRequesting
-	phaseReady
+	// setupTimeout is how long the remote broker may stay silent while requests are unanswered.
+	setupTimeout = 30 * time.Second
+	// A remote broker at its rate limit may ignore the notification. Messages wait for it for
+	// notificationWait, and it is repeated up to maxNotifications times.
+	notificationWait = 500 * time.Millisecond
+	maxNotifications = 3
 )
 
-// setup is the state of a remote connection's start.
-type setup struct {
-	phase phase
-	began time.Time
-	// the remote broker does not have the session of the last connection
-	isNewSession bool
-	requests     map[uint16]string // the filter or topic of each unanswered request
-	lastID       uint16
-	echoed       []string // the filters through which the remote broker returns our own messages
-	refused      []string // the filters that the remote broker refused
+// step is the progress of a new remote connection.
+type step byte
+
+const (
+	// stepSettling lasts until the session has answered the packets of the previous connection.
+	// Their acknowledgments must not be applied to new messages with the same IDs.
+	stepSettling step = iota
+	// stepRequesting lasts until the remote broker has answered the bridge's own requests, so that
+	// no message is blamed if it closes the connection instead.
+	stepRequesting
+	stepReady
+)
+
+// requestKind is the purpose of a packet that does not come from the session.
+type requestKind byte
+
+const (
+	requestNotify requestKind = iota
+	requestSubscribe
+	requestUnsubscribe
+	requestProbe
+	requestRelease // a PUBREL for an abandoned exchange
+	requestMessage // a copy of a retained message
+	requestKinds
+)
+
+type request struct {
+	kind    requestKind
+	subject string // the filter or topic
+	sent    time.Time
 }
 
-// replay tracks which retained messages the remote broker may lack.
-type replay struct {
-	missed bool // a retained message may have been dropped
-	isNew  bool // the local session is new, so it has just delivered all retained messages
+// setup is the state of the relay's own requests on a connection.
+type setup struct {
+	step          step
+	began         time.Time
+	requests      map[uint16]request // the unanswered ones, by packet ID
+	pending       [requestKinds]int  // their number, except for requestMessage
+	lastID        uint16
+	notifications int
+	mustRelease   bool // the current session has exchanges that were abandoned
+	// an earlier connection to this address has removed what other addresses or rules left behind
+	isTidy   bool
+	echoable []string // the filters through which the remote broker may return our own messages
+	refused  []string // the filters that the remote broker refused
+}
+
+func (s *setup) awaits(kind requestKind) bool { return s.pending[kind] > 0 }
+
+// finish removes a request, if the packet ID belongs to one of the given kinds.
+func (s *setup) finish(id uint16, kinds ...requestKind) (q request, found bool) {
+	if q, found = s.requests[id]; !found || !slices.Contains(kinds, q.kind) {
+		return q, false
+	}
+	delete(s.requests, id)
+	s.pending[q.kind]--
+	return q, true
 }
 
 func (r *relay) continueSetup() {
 	s := &r.setup
-	if s.phase == phaseSettling {
-		if s.isNewSession && len(r.inbox.order) == 0 {
-			r.releaseStale()
-		}
-		if len(r.inbox.order) > 0 {
+	if s.step == stepSettling {
+		if len(r.inbox.order) > 0 || !r.leaveSession() {
 			return
 		}
-		s.phase = phaseRequesting
-		r.sendRequests()
+		s.step = stepRequesting
+		r.resumeSession()
 	}
-	if len(s.requests) > 0 {
+	if limit := s.began.Add(notificationWait); s.awaits(requestNotify) && r.now.Before(limit) {
+		r.wakeAt(limit)
 		return
 	}
-	s.phase = phaseReady
-	if s.isNewSession {
-		r.echoes.reset()
+	if len(s.requests) > s.pending[requestNotify] {
+		return
 	}
-	for _, m := range r.outbox.flight {
-		if m.stage == stageReleased { // [MQTT-4.4.0-1]
-			r.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: m.PacketID})
-		}
-	}
-	r.noteRefusedFilters(s.refused)
+	s.step, s.isTidy = stepReady, true
 	r.enter(Connected, nil)
-	all := !r.replay.isNew && s.isNewSession || r.replay.missed && r.config.LocalCleanSession
-	if all || r.replay.missed {
-		r.local.session.ReplayRetained(!all)
-	}
-	r.replay = replay{}
 }
 
-// sendRequests announces the bridge and updates its subscriptions on the remote broker. Each filter
-// has its own packet, because some brokers limit the filters per packet.
-func (r *relay) sendRequests() {
-	c := r.remote
-	r.setup.requests, r.setup.lastID = map[uint16]string{}, math.MaxUint16
-	if name := r.config.NotificationTopic; r.config.Notifications == NotifyBoth {
+// sessionAddress identifies the session at one of the configured addresses.
+func (r *relay) sessionAddress(i int) string {
+	return r.config.Addresses[i].HostPort + " " + r.config.ClientID
+}
+
+// leaveSession takes the incoming packet IDs of the last remote session out of the local session,
+// unless the new connection resumes that session. It reports whether that has succeeded.
+func (r *relay) leaveSession() bool {
+	last := r.sessions.current
+	if last == nil {
+		return true
+	}
+	moves := last.address != r.sessionAddress(r.address)
+	if !moves && r.remote.present {
+		return true
+	}
+	var ids []uint16
+	for id, held := range last.incoming {
+		if held.local {
+			ids = append(ids, id)
+		}
+		last.incoming[id] = receipt{sum: held.sum, stored: held.stored || moves}
+	}
+	if moves {
+		r.save(false)
+	}
+	return r.releaseLocally(ids...)
+}
+
+// resumeSession adopts the session of a new connection, and sends the first requests.
+func (r *relay) resumeSession() {
+	c, s, last := r.remote, &r.setup, r.sessions.current
+	otherBroker := r.sessions.use(r.sessionAddress(r.address), c.present, len(r.config.Addresses))
+	current, wanted := r.sessions.current, r.in.subscriptions()
+	if !c.present || otherBroker {
+		r.echoes = echoes{}
+		for _, m := range slices.Concat(r.outbox.queued, r.aside.messages) {
+			m.echo = nil
+		}
+	}
+	kept := c.present && c.version != mqtt.V31 // MQTT 3.1 has no Session Present flag
+	for filter, qos := range wanted {
+		kept = kept && slices.ContainsFunc(r.sessions.all, func(other *remoteSession) bool {
+			had, found := other.filters[filter]
+			return found && had == qos && other.group == current.group
+		})
+		if !strings.HasPrefix(filter, "$share/") {
+			s.echoable = append(s.echoable, filter)
+		}
+	}
+	r.beginResync(kept, otherBroker, r.provoked)
+	r.saveNow = r.saveNow || current != last || !c.present
+	r.notifyRemote()
+	s.mustRelease = true
+	r.releaseAbandoned(!s.isTidy)
+	if !kept && len(wanted) > 0 {
+		r.subscribe()
+	}
+	if c.present && r.config.AttemptUnsubscribe {
+		r.unsubscribeUnwanted(wanted)
+	}
+}
+
+func (r *relay) notifyRemote() {
+	if c, name := r.remote, r.config.NotificationTopic; r.config.Notifications == NotifyBoth {
 		p := &mqtt.Publish{Topic: []byte(name), Payload: []byte("1"), QoS: min(1, c.maxQoS), Retain: c.retain}
 		if p.QoS > 0 {
-			p.PacketID = r.newRequest(name)
+			p.PacketID = r.newRequest(requestNotify, name)
 		}
 		c.send(p)
+		r.setup.notifications++
 	}
-	wanted := r.in.subscriptions()
+}
+
+func (r *relay) repeatNotification() {
+	s := &r.setup
+	if !s.awaits(requestNotify) || s.notifications >= maxNotifications {
+		return
+	}
+	for id, q := range s.requests {
+		if q.kind == requestNotify && r.hasAnswered(q.sent.Add(ackTimeout)) {
+			s.finish(id, requestNotify)
+			r.notifyRemote()
+			return
+		}
+	}
+}
+
+// subscribe subscribes to the remote topics. Each filter has its own packet, because some brokers
+// limit the filters per packet.
+func (r *relay) subscribe() {
+	c, wanted := r.remote, r.in.subscriptions()
+	r.setup.refused = nil
 	for _, filter := range slices.Sorted(maps.Keys(wanted)) {
 		f := mqtt.SubscribeFilter{Filter: []byte(filter), QoS: min(wanted[filter], c.maxQoS)}
 		if c.version == mqtt.V5 {
 			f.NoLocal, f.RetainAsPublished = !strings.HasPrefix(filter, "$share/"), true // [MQTT-3.8.3-4]
 		}
-		c.send(&mqtt.Subscribe{PacketID: r.newRequest(filter), Filters: []mqtt.SubscribeFilter{f}})
+		c.send(&mqtt.Subscribe{PacketID: r.newRequest(requestSubscribe, filter), Filters: []mqtt.SubscribeFilter{f}})
 	}
+	r.beginSnapshot()
+}
+
+// unsubscribeUnwanted removes the subscriptions of earlier rules and of unfinished probes.
+func (r *relay) unsubscribeUnwanted(wanted map[string]byte) {
+	filters := slices.Collect(maps.Keys(r.sessions.current.filters))
 	for i := range r.config.Rules {
-		// the rule may have had the direction in before
-		filter := r.config.Rules[i].remoteFilter()
-		if _, subscribed := wanted[filter]; !subscribed && r.config.AttemptUnsubscribe && c.present {
-			c.send(&mqtt.Unsubscribe{PacketID: r.newRequest(filter), Filters: [][]byte{[]byte(filter)}})
+		if !r.setup.isTidy { // the rule may have had the direction in before
+			filters = append(filters, r.config.Rules[i].remoteFilter())
+		}
+	}
+	slices.Sort(filters)
+	for _, filter := range slices.Compact(filters) {
+		if _, keep := wanted[filter]; !keep {
+			r.unsubscribe(filter)
 		}
 	}
 }
 
-// newRequest returns a packet ID for a request. The remote broker may still know the IDs of the
-// messages in the outbox from the previous connection, so those are skipped.
-func (r *relay) newRequest(subject string) uint16 {
+func (r *relay) unsubscribe(filter string) {
+	r.send(&mqtt.Unsubscribe{PacketID: r.newRequest(requestUnsubscribe, filter), Filters: [][]byte{[]byte(filter)}})
+}
+
+// releaseAbandoned sends PUBREL for the exchanges whose messages are gone.
+func (r *relay) releaseAbandoned(everywhere bool) {
 	s := &r.setup
-	inUse := func(m *message) bool { return m.PacketID == s.lastID }
-	for s.lastID--; slices.ContainsFunc(r.outbox.queued, inUse) || slices.ContainsFunc(r.outbox.flight, inUse); s.lastID-- {
+	if !s.mustRelease {
+		return
 	}
-	s.requests[s.lastID] = subject
-	return s.lastID
+	s.mustRelease = false
+	for _, id := range r.sessions.abandoned(everywhere) {
+		if _, busy := s.requests[id]; !busy {
+			r.addRequest(id, requestRelease, "")
+			r.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
+		}
+	}
+}
+
+// newRequest returns a packet ID for a request. It counts down, and the session counts up, so a
+// message rarely has to wait for its ID.
+func (r *relay) newRequest(kind requestKind, subject string) uint16 {
+	s := &r.setup
+	for s.lastID--; ; s.lastID-- {
+		_, busy := s.requests[s.lastID]
+		isOpen := func(other *remoteSession) bool { return other.outgoing[s.lastID] != 0 }
+		if s.lastID != 0 && !busy && r.outbox.find(s.lastID) < 0 && !slices.ContainsFunc(r.sessions.all, isOpen) {
+			r.addRequest(s.lastID, kind, subject)
+			return s.lastID
+		}
+	}
+}
+
+func (r *relay) addRequest(id uint16, kind requestKind, subject string) {
+	if r.setup.requests[id] = (request{kind, subject, r.now}); kind != requestMessage {
+		r.setup.pending[kind]++
+	}
+}
+
+// isIDBusy reports whether the packet ID of a message is in use for something else.
+func (r *relay) isIDBusy(id uint16) bool {
+	q, busy := r.setup.requests[id]
+	if busy && q.kind != requestMessage && r.hasAnswered(q.sent.Add(setupTimeout)) { // it was ignored
+		r.setup.finish(id, q.kind)
+		delete(r.sessions.current.outgoing, id)
+		return false
+	}
+	if !busy && r.sessions.current.outgoing[id] == exchangeAbandoned {
+		r.setup.mustRelease, busy = true, true
+		r.wakeAt(r.now)
+	}
+	return busy
 }
 
 // handleSuback handles a SUBACK or an UNSUBACK.
 func (r *relay) handleSuback(a *mqtt.Suback) {
-	s := &r.setup
-	filter, requested := s.requests[a.PacketID]
-	delete(s.requests, a.PacketID)
-	if !requested || a.Type != mqtt.SUBACK || len(a.Codes) == 0 {
+	s, current := &r.setup, r.sessions.current
+	q, requested := s.finish(a.PacketID, requestSubscribe, requestUnsubscribe, requestProbe)
+	refused := len(a.Codes) > 0 && a.Codes[0] >= mqtt.UnspecifiedError
+	switch {
+	case !requested:
 		return
+	case q.kind == requestUnsubscribe:
+		delete(current.filters, q.subject)
+	case q.kind == requestProbe:
+		if r.resync.probes.granted = r.now; refused {
+			name, _ := r.in.translate(q.subject)
+			r.resync.probes.cancel(name)
+		}
+	default:
+		current.filters[q.subject], r.resync.lastSeen = r.in.subscriptions()[q.subject], r.now
+		if refused {
+			s.refused = append(s.refused, q.subject)
+			r.log.Warn("the remote broker refused a subscription of a bridge", "bridge", r.config.Name, "filter", q.subject,
+				"code", a.Codes[0].String())
+		}
+		r.update(func(c *condition) { c.refused = s.refused })
 	}
-	if a.Codes[0] >= mqtt.UnspecifiedError {
-		s.refused = append(s.refused, filter)
-		r.log.Warn("the remote broker refused a subscription of a bridge", "bridge", r.config.Name, "filter", filter,
-			"code", a.Codes[0].String())
-	} else if !r.remote.hasNoLocal() && !strings.HasPrefix(filter, "$share/") {
-		s.echoed = append(s.echoed, filter)
-	}
+	r.sessions.changed = true
 }
 
-// handleStateAck handles the acknowledgment of the bridge's notification.
-func (r *relay) handleStateAck(a *mqtt.Ack) {
-	name, requested := r.setup.requests[a.PacketID]
-	delete(r.setup.requests, a.PacketID)
-	if requested && a.Code >= mqtt.UnspecifiedError {
-		r.log.Warn("failed to publish the state of a bridge", "bridge", r.config.Name, "topic", name, "err", a.Code.String())
+// handleRequestAck handles an acknowledgment if it does not belong to a message.
+func (r *relay) handleRequestAck(a *mqtt.Ack) bool {
+	kind := requestNotify
+	if a.Type == mqtt.PUBCOMP {
+		kind = requestRelease
 	}
+	q, requested := r.setup.finish(a.PacketID, kind)
+	switch current := r.sessions.current; {
+	case !requested:
+	case kind == requestRelease && current.outgoing[a.PacketID] == exchangeAbandoned:
+		delete(current.outgoing, a.PacketID)
+		r.saveNow = true // before the ID is used again
+	case kind == requestNotify && a.Code >= mqtt.UnspecifiedError:
+		r.log.Warn("failed to publish the state of a bridge", "bridge", r.config.Name, "topic", q.subject, "err", a.Code.String())
+	}
+	return requested
 }
 
-// isEchoed reports whether the remote broker sends the bridge's messages on a topic back to it.
-func (s *setup) isEchoed(name string) bool {
-	return slices.ContainsFunc(s.echoed, func(filter string) bool { return topic.Match(filter, name) })
+// isEchoable reports whether the bridge's messages on a remote topic match its own subscriptions.
+func (s *setup) isEchoable(name string) bool {
+	return slices.ContainsFunc(s.echoable, func(filter string) bool { return topic.Match(filter, name) })
 }
 
-var errClosed = errors.New("the remote broker closed the connection")
-
-// describeLoss adds the address and the likely cause to the error that ended the connection.
+// describeLoss adds the likely cause to the error that ended the connection.
 func (r *relay) describeLoss(err error) error {
-	if errors.Is(err, errClosed) && len(r.setup.requests) > 0 {
-		err = fmt.Errorf("%w, so it may not permit the topics %q", err, slices.Sorted(maps.Values(r.setup.requests)))
+	var topics []string
+	for _, q := range r.setup.requests {
+		if q.kind != requestRelease && q.kind != requestMessage {
+			topics = append(topics, q.subject)
+		}
 	}
-	return fmt.Errorf("%s: %w", r.config.Addresses[r.address], err)
+	if slices.Sort(topics); errors.Is(err, errClosed) && topics != nil {
+		return fmt.Errorf("%w, so it may not permit the topics %q", err, topics)
+	}
+	return err
 }
-
-func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }

@@ -15,6 +15,7 @@ type State string
 const (
 	Connecting   State = "connecting"   // the first attempt is in progress
 	Connected    State = "connected"    // messages are forwarded
+	Stalled      State = "stalled"      // it is connected, but its backlog is not moving
 	Disconnected State = "disconnected" // the last attempt failed, and another one follows
 	Idle         State = "idle"         // a lazy bridge is waiting for messages
 	Stopped      State = "stopped"      // a bridge that starts only once has lost its connection
@@ -39,6 +40,11 @@ const (
 	// records behind, for lagTime.
 	lagTime = time.Minute
 	minLag  = 1000
+	// stallTime is how long a backlog may make no progress. It leaves time for a tick before a
+	// minute has passed.
+	stallTime = 55 * time.Second
+	// maxListedAside limits Status.OldestAside.
+	maxListedAside = 20
 	// dropProblemTime is how long a dropped message is reported as a problem.
 	dropProblemTime = time.Hour
 )
@@ -56,11 +62,23 @@ type Status struct {
 	// not read. The log also holds other topics, so it is an upper bound for the backlog.
 	Lag     int64
 	Lagging bool
+	Rate    int // the limit for outgoing messages per second, or 0 if there is none
+
+	SetAside    int
+	OldestAside []AsideMessage
 
 	Connects, Sent, Received, Echoes int64
 	Dropped                          [dropReasons]int64
 
 	Problems []health.Problem
+}
+
+// AsideMessage describes a message that is set aside.
+type AsideMessage struct {
+	Topic  string
+	Size   int // of the payload, in bytes
+	Since  time.Time
+	Reason string
 }
 
 // Down reports whether the bridge should be connected on this node but has failed to.
@@ -79,6 +97,10 @@ type condition struct {
 	err         string
 	behindSince time.Time
 	lagging     bool
+	stalled     bool
+	rate        int
+	setAside    int
+	oldestAside []AsideMessage
 	refused     []string // filters
 	blocked     bool     // the store refuses incoming messages
 	lastDrop    string
@@ -89,7 +111,7 @@ type condition struct {
 func (b *bridge) setState(state State, address Address, err error) {
 	text := ""
 	if err != nil {
-		text = fmt.Sprintf("%.500s", err)
+		text = shorten(err.Error())
 	}
 	b.mu.Lock()
 	c := &b.condition
@@ -108,35 +130,25 @@ func (b *bridge) setState(state State, address Address, err error) {
 	}
 }
 
-// dropIncoming counts and logs a message from the remote broker that is not published.
-func (b *bridge) dropIncoming(kind Drop, topic, reason string) {
-	b.counters.dropped[kind].Add(1)
-	b.logDrop("in", topic, reason)
-}
+func shorten(s string) string { return fmt.Sprintf("%.500s", s) }
 
 // logDrop reports a message that is lost although both sides are reachable.
 func (b *bridge) logDrop(direction, topic, reason string) {
 	b.log.Warn("bridge dropped a message", "bridge", b.config.Name, "direction", direction, "topic", topic, "reason", reason)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.condition.lastDrop, b.condition.droppedAt = fmt.Sprintf("%.500s", reason), time.Now()
+	b.condition.lastDrop, b.condition.droppedAt = shorten(reason), time.Now()
 }
 
-func (b *bridge) noteRefusedFilters(filters []string) {
+func (b *bridge) update(change func(*condition)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.condition.refused = filters
-}
-
-func (b *bridge) noteIncomingBlocked() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.condition.blocked = true
+	change(&b.condition)
 }
 
 // noteLag decides whether the bridge is lagging. oldest is when its oldest message in memory
-// arrived, or the zero time. refused means that the remote broker keeps refusing that message.
-func (b *bridge) noteLag(now, oldest time.Time, refused bool) {
+// arrived, or the zero time.
+func (b *bridge) noteLag(now, oldest time.Time) {
 	lag := b.lag()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -144,7 +156,7 @@ func (b *bridge) noteLag(now, oldest time.Time, refused bool) {
 	if lag < minLag || c.behindSince.IsZero() {
 		c.behindSince = now
 	}
-	stuck := !oldest.IsZero() && now.Sub(oldest) >= lagTime && (refused || now.Sub(c.since) >= lagTime)
+	stuck := !oldest.IsZero() && now.Sub(oldest) >= lagTime && now.Sub(c.since) >= lagTime
 	c.lagging = c.state == Connected && (stuck || now.Sub(c.behindSince) >= lagTime)
 }
 
@@ -161,11 +173,14 @@ func (b *bridge) status() Status {
 	b.mu.Lock()
 	c := b.condition
 	b.mu.Unlock()
-	n := &b.counters
+	n := b.counters
 	s := Status{
 		Name: b.config.Name, ClientID: b.config.ClientID, State: c.state, Since: c.since, Address: c.address, Err: c.err,
-		Lag: b.lag(), Lagging: c.lagging,
+		Lag: b.lag(), Lagging: c.lagging, Rate: c.rate, SetAside: c.setAside, OldestAside: c.oldestAside,
 		Connects: n.connects.Load(), Sent: n.sent.Load(), Received: n.received.Load(), Echoes: n.echoes.Load(),
+	}
+	if c.stalled && c.state == Connected {
+		s.State, s.Lagging = Stalled, true
 	}
 	for i := range b.config.Rules {
 		s.Topics = append(s.Topics, b.config.Rules[i].String())
@@ -187,11 +202,20 @@ func (c *condition) problems(s *Status) (all []health.Problem) {
 		add("BridgeDown", down, "it has startType=once, so restart the node")
 	case s.Down():
 		add("BridgeDown", down, "check the remote broker, and the bridge's address, credentials and certificates")
+	case s.State == Stalled:
+		add("BridgeStalled", fmt.Sprintf("is connected, but has forwarded nothing for a minute, with a lag of %d", s.Lag),
+			"check the remote broker's limits, permissions and disk")
 	case s.Lagging:
 		add("BridgeLagging", fmt.Sprintf("is behind by up to %d messages", s.Lag),
 			"this is normal after an outage; if the lag keeps growing, raise the bridge's maxInflight or forward fewer topics")
 	}
-	if s.State == Connected && len(c.refused) > 0 {
+	if s.SetAside > 0 {
+		first := s.OldestAside[0]
+		add("BridgeMessagesSetAside",
+			fmt.Sprintf("has set messages aside (%d), the first on %.200q: %s", s.SetAside, first.Topic, first.Reason),
+			"they are retried slowly; fix the cause on the remote broker, or run rocketmqtt bridges discard "+s.Name)
+	}
+	if c.state == Connected && len(c.refused) > 0 {
 		add("BridgeSubscriptionRefused", fmt.Sprintf("may not subscribe to %q", c.refused), "check its permissions on the remote broker")
 	}
 	if c.blocked {

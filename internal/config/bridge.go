@@ -19,6 +19,7 @@ import (
 // Bridge holds the settings of one outgoing bridge.
 type Bridge struct {
 	bridge.Config
+	LocalClientID string // only for import
 
 	// These fields are converted into Config by completeBridges.
 	topics        string
@@ -26,9 +27,15 @@ type Bridge struct {
 }
 
 func bridgeSection() section {
-	return newSection("bridge", func(c *Config) *map[string]*Bridge { return &c.Bridges }, func(s instance[Bridge]) []Key {
-		return slices.Concat(bridgeRouteFields(s), bridgeSessionFields(s), bridgeStartFields(s), bridgeTLSFields(s))
+	all := newSection("bridge", func(c *Config) *map[string]*Bridge { return &c.Bridges }, func(s instance[Bridge]) []Key {
+		keys := slices.Concat(bridgeRouteFields(s), bridgeSessionFields(s), bridgeStartFields(s), bridgeTLSFields(s))
+		for i := range keys {
+			keys[i].Reloadable = true
+		}
+		return keys
 	})
+	all.reloadable = true
+	return all
 }
 
 func bridgeRouteFields(s instance[Bridge]) []Key {
@@ -48,7 +55,10 @@ func bridgeRouteFields(s instance[Bridge]) []Key {
 		field(s, "maxPacketSize", "0", sizeInts(0, 256<<20), func(b *Bridge) *int { return &b.MaxPacket },
 			"Larger outgoing packets are dropped and counted. 0 means that only the limit of an MQTT 5 broker applies."),
 		field(s, "maxInflight", "100", ints(1, 4096), func(b *Bridge) *int { return &b.MaxInflight },
-			"Maximum number of unacknowledged messages in each direction. An MQTT 5 broker may lower it."),
+			"Maximum number of unacknowledged messages in each direction. An MQTT 5 broker may lower it. Unless this is set or the "+
+				"remote broker announces a limit, at most 19 outgoing messages have QoS 2, because mosquitto discards more."),
+		field(s, "maxPublishRate", "0", ints(0, 1_000_000), func(b *Bridge) *int { return &b.MaxPublishRate },
+			"Maximum number of outgoing messages per second. With 0, the bridge finds the remote broker's limit by itself."),
 		field(s, "notifications", bridge.NotifyBoth, bridgeNotifications(), func(b *Bridge) *string { return &b.Notifications },
 			"Whether the bridge publishes a retained 1 or 0 on both brokers when it connects or disconnects. "+
 				"local publishes it only here."),
@@ -66,6 +76,8 @@ func bridgeSessionFields(s instance[Bridge]) []Key {
 			"MQTT version of the connection. Only MQTT 5 forwards properties. It falls back to 3.1.1 if the remote broker refuses it."),
 		field(s, "clientId", "", texts(), func(b *Bridge) *string { return &b.ClientID },
 			"Client ID on the remote broker. Default: HOSTNAME-NAME, or rocketmqtt-NAME in a cluster."),
+		field(s, "localClientId", "", texts(), func(b *Bridge) *string { return &b.LocalClientID },
+			"The local_clientid that the bridge had in mosquitto. The command import needs it to find the bridge's queue."),
 		field(s, "username", "", texts(), func(b *Bridge) *string { return &b.Username }, "User name on the remote broker."),
 		field(s, "password", "", texts(), func(b *Bridge) *string { return &b.Password }, "Password on the remote broker.", secret),
 		field(s, "cleanSession", "false", bools(), func(b *Bridge) *bool { return &b.CleanSession },
@@ -78,9 +90,10 @@ func bridgeSessionFields(s instance[Bridge]) []Key {
 			func(b *Bridge) *time.Duration { return &b.KeepAlive }, "Keep-alive interval of the connection."),
 		field(s, "tryPrivate", "true", bools(), func(b *Bridge) *bool { return &b.TryPrivate },
 			"Whether the bridge identifies itself as a bridge in MQTT 3, so that the remote broker preserves RETAIN flags and does not "+
-				"return the bridge's own messages. If the broker refuses, the bridge filters those messages itself."),
+				"return the bridge's own messages. If they come back anyway, the bridge filters them itself."),
 		field(s, "attemptUnsubscribe", "true", bools(), func(b *Bridge) *bool { return &b.AttemptUnsubscribe },
-			"Whether the bridge unsubscribes from the remote topics of its out rules, in case they were in rules before."),
+			"Whether the bridge unsubscribes from the remote topics that it no longer needs. Without this, it cannot check "+
+				"whether a retained message was deleted on the remote broker during an outage."),
 	}
 }
 
@@ -95,7 +108,8 @@ func bridgeStartFields(s instance[Bridge]) []Key {
 		field(s, "idleTimeout", "60s", durations(time.Second, 30*24*time.Hour, false),
 			func(b *Bridge) *time.Duration { return &b.IdleTimeout }, "How long a lazy bridge stays connected without messages."),
 		field(s, "reconnectMin", "5s", delays, func(b *Bridge) *time.Duration { return &b.ReconnectMin },
-			"Shortest delay before reconnecting. The delay grows with random jitter."),
+			"Shortest delay before reconnecting. The delay grows with random jitter. If the remote broker closes the connection "+
+				"instead of accepting a message, the first attempts come sooner."),
 		field(s, "reconnectMax", "30s", delays, func(b *Bridge) *time.Duration { return &b.ReconnectMax },
 			"Longest delay before reconnecting."),
 	}
@@ -212,6 +226,9 @@ func (l *loader) fillBridgeDefaults(b *Bridge, prefix string) {
 	}
 	if !l.isSet(prefix + "localCleanSession") {
 		b.LocalCleanSession = b.CleanSession
+	}
+	if b.MaxInflightQoS2 = b.MaxInflight; !l.isSet(prefix + "maxInflight") {
+		b.MaxInflightQoS2 = bridge.SafeInflightQoS2
 	}
 	if !l.isSet(prefix + "reconnectMax") {
 		b.ReconnectMax = max(b.ReconnectMax, b.ReconnectMin)

@@ -22,6 +22,8 @@ type section struct {
 	keys   func(name string) []Key
 	add    func(c *Config, name string)
 	names  func(*Config) []string // sorted
+	// a reload applies every change, including added and removed names
+	reloadable bool
 }
 
 // instance is one name of a section whose values are stored in an S.
@@ -69,6 +71,9 @@ func SectionKeys() (all []Key) {
 // reported as prefix.NAME.
 func changedSections(old, next *Config) (changed []string) {
 	for _, s := range sections() {
+		if s.reloadable {
+			continue
+		}
 		before, after := s.names(old), s.names(next)
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(before, after)))) {
 			if slices.Contains(before, name) && slices.Contains(after, name) {

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
@@ -25,11 +27,23 @@ func (n *Node) startBridges(ctx context.Context) {
 	n.bridges = bridge.Start(ctx, o)
 }
 
+// reloadBridges applies the bridges of next, and returns the names of those that have changed.
+func (n *Node) reloadBridges(next *config.Config) string {
+	const timeout = 5 * time.Second // a bridge that has no session by then keeps trying
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return strings.Join(n.bridges.Reload(ctx, next.AllBridges()), ",")
+}
+
+func (n *Node) discardSetAside(ctx context.Context, name, filter string) (count int, running bool) {
+	return n.bridges.Discard(ctx, name, filter)
+}
+
 func (n *Node) bridgeMetrics() map[string]*metrics.Bridge {
 	all := map[string]*metrics.Bridge{}
 	for _, s := range n.bridges.Status() {
 		all[s.Name] = &metrics.Bridge{
-			Connected: s.State == bridge.Connected, Down: s.Down(), Lagging: s.Lagging, Lag: s.Lag,
+			Connected: s.State == bridge.Connected || s.State == bridge.Stalled, Down: s.Down(), Lagging: s.Lagging, Lag: s.Lag,
 			Connects: s.Connects, Sent: s.Sent, Received: s.Received, Echoes: s.Echoes,
 			Offline: s.Dropped[bridge.DropOffline], Expired: s.Dropped[bridge.DropExpired], TooLarge: s.Dropped[bridge.DropTooLarge],
 			Refused: s.Dropped[bridge.DropRefused], Unmapped: s.Dropped[bridge.DropUnmapped],
@@ -44,6 +58,10 @@ func (n *Node) describeBridges() (all []admin.Bridge) {
 			Name: s.Name, State: string(s.State), Since: s.Since, Error: s.Err, Address: s.Address,
 			ClientID: s.ClientID, Session: session.BridgePrefix + s.Name, Topics: s.Topics,
 			Lag: s.Lag, Lagging: s.Lagging, Connects: s.Connects, Sent: s.Sent, Received: s.Received,
+			Rate: s.Rate, SetAside: s.SetAside,
+		}
+		for _, m := range s.OldestAside {
+			b.OldestSetAside = append(b.OldestSetAside, admin.SetAsideMessage(m))
 		}
 		for _, count := range s.Dropped {
 			b.Dropped += count
@@ -84,7 +102,7 @@ func examineBridges(cfg *config.Config, values map[string]float64) (found []Find
 		case !known:
 			found = append(found, Finding{
 				Level: Doubtful, Text: "bridge " + b.Name + ": unknown to the running node",
-				Hint: "restart the node to apply the configuration",
+				Hint: "send SIGHUP to apply the configuration",
 			})
 			continue
 		case values[series("down")] == 1:

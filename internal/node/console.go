@@ -86,7 +86,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
 		Backup: n.backupWriter(),
 	}
-	o.Bridges = n.describeBridges
+	o.Bridges, o.DiscardSetAside = n.describeBridges, n.discardSetAside
 	for _, v := range n.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))
 	}

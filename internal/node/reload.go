@@ -112,6 +112,9 @@ func (n *Node) reload(next *config.Config) {
 		args = append(args, "renewed", renewed)
 	}
 	n.restrictAccess(next)
+	if changed := n.reloadBridges(next); changed != "" {
+		args = append(args, "bridges", changed)
+	}
 	if n.authorizer != nil {
 		n.authorizer.ClearCache()
 		n.sessions.ReauthorizeNow()

@@ -51,6 +51,8 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 		return found, err
 	case old.ConnectedElsewhere:
 		return true, store.ErrTakenOver
+	case found && old.Principal == BridgePrincipal:
+		return true, m.discardBridgeBacklog(old.Client)
 	}
 	return true, m.remove(old)
 }

@@ -68,7 +68,12 @@ func (l *link) report(msg string, e *mqtt.Error) {
 }
 
 // drop records that the client does not get a message that matched it.
-func (l *link) drop(rec *store.Record, why drop.Reason) { l.env.stats.Dropped.Drop(l.id, rec, why) }
+func (l *link) drop(rec *store.Record, why drop.Reason) {
+	l.env.stats.Dropped.Drop(l.id, rec, why)
+	if l.trusted && rec.Retain {
+		l.conn.(TrustedConn).MissedRetained(rec.Topic)
+	}
+}
 
 // dropDeleted records that the store deleted n offsets before the session read them.
 func (l *link) dropDeleted(from store.Position, n int64) {

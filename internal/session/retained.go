@@ -268,7 +268,7 @@ func (rd *retainedDelivery) forgetReplayLocked(r *replay) {
 func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record, read readState) {
 	s := r.sub
 	overtaken := rd.overtaken[rec.Topic] >= r.number
-	if overtaken || rd.arrivesViaLogLocked(r, rec) || r.onlyQoS0 && min(s.QoS, rec.QoS) > 0 {
+	if overtaken || rd.arrivesViaLogLocked(r, rec) {
 		return
 	}
 	d, ok := rd.out.selectRetainedLocked(rec, s)

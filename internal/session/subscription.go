@@ -114,7 +114,6 @@ type replay struct {
 	after    string           // the pagination token for FindRetained
 	read     bool             // the last page has been read
 	late     bool             // a single late message; see lateretained.go
-	onlyQoS0 bool             // see Trusted.ReplayRetained
 	recs     []store.Record
 	// the end of the embedded log just before recs was read; used for records without an offset
 	readAt int64

@@ -3,15 +3,16 @@ package session
 import (
 	"errors"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // The local end of an outgoing bridge is a persistent MQTT 5 session that runs inside this process.
@@ -24,35 +25,50 @@ const (
 	BridgePrincipal = "$bridge"
 )
 
+// TrustedConn is the connection of a bridge to its session.
+type TrustedConn interface {
+	Conn
+	// MissedRetained reports that the session has dropped a message that changes the retained
+	// message of a topic. The rules for the methods of Conn apply.
+	MissedRetained(name string)
+}
+
 // Trusted is the connected session of an outgoing bridge. Its owner drives it through Packet,
 // Drained and Closed, as the server does for a network client.
 type Trusted struct {
 	*Client
-	Resumed  bool     // the session existed before
-	Received []uint16 // the packet IDs of incoming QoS 2 messages that await PUBREL
+	// Before is the stored session as Attach found it. It is empty if the session is new.
+	Before store.Session
+	ends   []store.Position // where the queues of the backlog ended at that time
 }
 
 // Attach connects conn to the session of the named bridge. It takes the session over if another
 // node has it. window is the number of QoS 1 and 2 messages that conn accepts at a time.
-func (m *Manager) Attach(conn Conn, name string, clean bool, window int) (*Trusted, error) {
+func (m *Manager) Attach(conn TrustedConn, name string, window int) (*Trusted, error) {
 	c := newClient(m, conn, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:0"), Listener: BridgePrincipal})
 	c.trusted, c.version, c.wantsReasons, c.out.sendWindow = true, mqtt.V5, true, window
 	c.id, c.principal = BridgePrefix+name, BridgePrincipal
 	c.origin = xxhash.Sum64String(c.id)
-	old, err := c.beginTrusted(clean)
+	old, err := c.beginTrusted()
 	if err != nil {
 		c.Closed(err.Error())
 		return nil, err
 	}
 	t := &Trusted{Client: c}
 	if old != nil {
-		t.Resumed, t.Received = true, old.Received
+		t.Before = *old
+	}
+	for _, f := range t.Filters() {
+		if ends, err := m.opts.Store.Watch(f.Filter); err == nil {
+			m.opts.Store.Unwatch(f.Filter)
+			t.ends = append(t.ends, ends...)
+		}
 	}
 	return t, nil
 }
 
 // beginTrusted is beginSession without the checks. It returns the resumed session, if any.
-func (c *Client) beginTrusted(clean bool) (*store.Session, error) {
+func (c *Client) beginTrusted() (*store.Session, error) {
 	if fault := c.m.claim(c); fault != nil {
 		return nil, fault
 	}
@@ -65,9 +81,7 @@ func (c *Client) beginTrusted(clean bool) (*store.Session, error) {
 			return nil, err
 		}
 	}
-	old, err := c.m.opts.Store.Connect(&store.Change{
-		Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: neverExpires, Clean: clean,
-	})
+	old, err := c.m.opts.Store.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: c.principal, Expiry: neverExpires})
 	if err != nil {
 		return nil, err
 	}
@@ -123,56 +137,69 @@ func (t *Trusted) Drop(p *mqtt.Publish, why drop.Reason) {
 	t.drop(&rec, why)
 }
 
-// PublishState publishes a retained QoS 1 message as this session, and waits until it is durable.
+// DropIncoming records that the bridge does not publish a message from the remote broker.
+func (t *Trusted) DropIncoming(name string) {
+	t.drop(&store.Record{Position: noPosition, Topic: name}, drop.BridgeIncoming)
+}
+
+// SetWindow changes the number of QoS 1 and 2 messages that the connection accepts at a time.
+func (t *Trusted) SetWindow(window int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.out.sendWindow = window
+	t.out.continueDeliveryLocked()
+}
+
+// Position returns where the unacknowledged message with the given packet ID is stored. The offset
+// is negative if there is no such message.
+func (t *Trusted) Position(id uint16) store.Position {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.out.window.Get(id); e != nil {
+		return e.At
+	}
+	return noPosition
+}
+
+// PredatesAttach reports whether an unacknowledged message was published before Attach.
+func (t *Trusted) PredatesAttach(id uint16) bool { return cursor.Below(t.Position(id), t.ends) }
+
+// Reload reads an unacknowledged message from the store again. The errors are those of Log.Get.
+func (t *Trusted) Reload(id uint16) (store.Record, error) {
+	at := t.Position(id)
+	if at.Offset < 0 {
+		return store.Record{}, store.ErrExpired
+	}
+	rec, _, err := carrier.Get(t.m.opts.Store, at)
+	return rec, err
+}
+
+// Release forgets the packet IDs of incoming QoS 2 messages as PUBREL does, but waits until that
+// is durable, and sends no PUBCOMP. No packet with one of these IDs may be awaiting its response.
+func (t *Trusted) Release(ids []uint16) error {
+	changes := make([]store.Change, len(ids))
+	for i, id := range ids {
+		changes[i] = store.Change{Kind: store.Release, Client: t.id, PacketID: id}
+	}
+	if err := t.m.changeAll(changes); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, id := range ids {
+		t.in.forget(id)
+	}
+	return nil
+}
+
+// PublishState publishes a retained QoS 1 message, and waits until it is durable. The session gets
+// the message too if it subscribes to the topic.
 func (t *Trusted) PublishState(name, payload string) *mqtt.Error {
 	_, fault := t.m.Publish(&store.Message{
-		Topic: name, Payload: []byte(payload), QoS: 1, Retain: t.m.opts.Capabilities.Retain, Origin: t.origin,
+		Topic: name, Payload: []byte(payload), QoS: 1, Retain: t.m.opts.Capabilities.Retain,
 		Publisher: store.NewPublisher(t.id, t.principal),
 	})
 	return fault
-}
-
-// ReplayRetained sends the retained messages of every subscription again. If onlyQoS0 is set, it
-// sends only those that are delivered at QoS 0, which the session cannot get from the log.
-func (t *Trusted) ReplayRetained(onlyQoS0 bool) {
-	if !t.m.opts.Capabilities.Retain || !t.m.opts.Store.MayHaveRetained() {
-		return
-	}
-	t.mu.Lock()
-	subs := slices.Clone(t.subs.all)
-	t.mu.Unlock()
-	for _, s := range subs {
-		end, from := t.retained.findLiveStart(s)
-		t.mu.Lock()
-		// a replay that has not started is replaced, so the new one has to cover it
-		replacesFull := slices.ContainsFunc(t.retained.replays, func(r *replay) bool { return r.sub == s && !r.begun && !r.onlyQoS0 })
-		r := t.retained.beginReplayLocked(s)
-		r.routed, r.end, r.liveFrom, r.onlyQoS0 = true, end, slices.Clip(from), onlyQoS0 && !replacesFull
-		t.mu.Unlock()
-	}
-	t.schedule()
-}
-
-// HasPendingRetained reports whether the retained message of a topic came from another client and
-// has yet to be acknowledged by this session.
-func (t *Trusted) HasPendingRetained(name string) bool {
-	if !t.m.opts.Capabilities.Retain {
-		return false
-	}
-	recs, _, err := t.m.opts.Store.FindRetained(name, "", nil, 1)
-	if err != nil || len(recs) == 0 || recs[0].Origin == t.origin {
-		return false
-	}
-	at := recs[0].Position
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for e := range t.out.window.All() {
-		if e.At == at {
-			return true
-		}
-	}
-	p := t.out.cursors.Find(at.Queue)
-	return p != nil && !p.Live && recs[0].QoS > 0 && at.Offset >= p.Next
 }
 
 // ExpireBridge makes the session of a bridge that no node is running expire after the given time.

@@ -1,3 +1,3 @@
 // Package bridge_test runs outgoing bridges against real processes: rocketmqtt, mosquitto and NATS.
-// All of its tests need the tag long. Package internal/bridge has the quick ones.
+// Without the tag long, it runs only a selection against mosquitto.
 package bridge_test

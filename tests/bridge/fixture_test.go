@@ -4,10 +4,8 @@ package bridge_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,16 +16,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
-
-func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
 // process is a broker that can be killed and started again.
 type process interface {
@@ -73,37 +67,6 @@ func (n *nats) Kill() {
 	_ = n.cmd.Process.Kill() // it may have been killed already
 	_ = n.cmd.Wait()
 }
-
-// edge is a broker with the bridge up.
-type edge struct {
-	*broker.Broker
-	t        *testing.T
-	console  string
-	settings []string
-}
-
-func startEdge(t *testing.T, o broker.Options, remote string, settings ...string) *edge {
-	e := &edge{t: t, console: porttest.Addr(t)}
-	o.Kind, o.Exporter, o.Set = broker.Rocketmqtt, true, []string{broker.ConsoleAt(e.console)}
-	for _, s := range append([]string{"address=" + remote, "reconnectMin=50ms", "reconnectMax=200ms"}, settings...) {
-		o.Set = append(o.Set, "bridge.up."+s)
-	}
-	e.Broker, e.settings = broker.Start(t, o), o.Set
-	return e
-}
-
-func (e *edge) status() admin.Bridge {
-	var all []admin.Bridge
-	testutil.Must(e.t, json.Unmarshal([]byte(broker.MustCall(e.t, e.console, http.MethodGet, "/bridges", "")), &all))
-	return all[0]
-}
-
-func (e *edge) awaitState(state string) {
-	e.t.Helper()
-	testutil.Eventually(e.t, "the bridge is "+state, func() bool { return e.status().State == state }, e.describe)
-}
-
-func (e *edge) describe() string { return fmt.Sprintf("%+v", e.status()) }
 
 // stream publishes numbered QoS 1 messages to one topic. After a connection loss, it continues with
 // the first message that was not acknowledged.

@@ -115,8 +115,8 @@ func TestKillsWithNATS(t *testing.T) {
 	device := mqtttest.ConnectAsync(t, l.edge.TCP, "device", new(mqtttest.Inbox))
 	testutil.Must(t, device.Publish("here/a b", "0", 1))
 	l.out.limit.Add(10)
-	l.settle("refused message")
-	if s := l.edge.status(); s.Dropped != 1 || !strings.Contains(l.edge.Log(), `topic="here/a b"`) {
+	l.there.await("site/out", l.out.limit.Load(), l.edge.describe)
+	if s := l.edge.status(); s.Dropped != 0 || s.SetAside != 1 || !strings.Contains(l.edge.Log(), `topic="here/a b"`) {
 		t.Errorf("the refused message was not reported: %+v", s)
 	}
 }

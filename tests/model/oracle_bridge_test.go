@@ -33,6 +33,8 @@ func (o *oracle) mayResend(first *delivery) bool {
 	m := first.message
 	// The acknowledgment may wait behind a large message, or be lost.
 	inDoubt := o.setup.number("rate")+o.remote.number("maxPacketSizeInByte") > 0 || o.bridgeDisturbed(first.sent.widen(2*timerSlack))
+	// A crash makes the bridge forget which retained values of a one-way rule it has delivered.
+	inDoubt = inDoubt || m.retain && covers("b", m.topic) && o.sites[0].outages.overlaps(since(first.sent.from))
 	return m.qos == 0 || m.qos == 1 && (m.copies > 1 || inDoubt) || o.bridge.has("cleanSession=true") || len(o.sites) > 2 && m.retain
 }
 
@@ -62,15 +64,19 @@ func (o *oracle) exceedsRemoteLimit(m *message) bool {
 }
 
 // checkBridgeDials requires a cause for each reconnect. A message on which the remote broker closes
-// the connection is such a cause, but not forever.
+// the connection is such a cause, but it is retried slowly.
 func (o *oracle) checkBridgeDials() {
+	const maxRetries = 3
+	late := 0
 	for _, t := range o.bridgeDials {
 		switch {
 		case t == 0 || o.bridgeDisturbed(span{t - 2*bridgeKeepAlive, t}):
 		case !slices.ContainsFunc(o.messages, o.exceedsRemoteLimit):
 			o.report("bridge reconnected without cause", "at %v", t)
 		case t > o.drained-bridgeKeepAlive:
-			o.report("bridge keeps reconnecting", "%d connections, one of them at %v", len(o.bridgeDials), t)
+			if late++; late > maxRetries {
+				o.report("bridge keeps reconnecting", "%d connections, one of them at %v", len(o.bridgeDials), t)
+			}
 		}
 	}
 }

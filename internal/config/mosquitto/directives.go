@@ -253,11 +253,12 @@ func bridgeDirectives() []directive {
 		direct("bridge_max_packet_size", number, "maxPacketSize", limit(1, 1<<28-1, 0), ""),
 		direct("bridge_session_expiry_interval", word, "sessionExpiry", sessionExpiry, ""),
 		direct("bridge_bind_address", text, "bindAddress", nil, ""),
-		ignore("local_clientid local_username local_password", line,
+		direct("local_clientid", text, "localClientId", nil, ""),
+		ignore("local_username local_password", line,
 			"the local end of a bridge does not connect as a client; as in mosquitto, the ACL file does not apply to it"),
 		ignore("bridge_receive_maximum bridge_max_topic_alias", number, "a bridge chooses its own MQTT 5 limits"),
 		ignore("bridge_tcp_keepalive bridge_tcp_user_timeout", line, "keepalive_interval detects dead connections"),
-		ignore("bridge_reload_type", word, "changes to bridges take effect at a restart"),
+		ignore("bridge_reload_type", word, "SIGHUP restarts a bridge that has changed at once"),
 	}
 }
 

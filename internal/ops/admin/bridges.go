@@ -1,11 +1,18 @@
 package admin
 
-import "time"
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+)
 
 // Bridge describes an outgoing bridge as this node sees it. Its counters start with the process.
 type Bridge struct {
 	Name     string    `json:"name" doc:"The NAME in the bridge.NAME keys."`
-	State    string    `json:"state" enum:"connecting,connected,disconnected,idle,stopped,standby" doc:"standby: another node runs it."`
+	State    string    `json:"state" enum:"connecting,connected,stalled,disconnected,idle,stopped,standby" doc:"See docs/bridges.md."`
 	Since    time.Time `json:"since" doc:"When the state last changed."`
 	Error    string    `json:"error,omitempty" doc:"Why the bridge is disconnected or stopped."`
 	Address  string    `json:"address" doc:"The address of the current or last connection."`
@@ -18,6 +25,43 @@ type Bridge struct {
 	Sent     int64     `json:"sent" doc:"Messages forwarded to the remote broker."`
 	Received int64     `json:"received" doc:"Messages forwarded from the remote broker."`
 	Dropped  int64     `json:"dropped" doc:"Messages that were not forwarded. The metrics give the reasons."`
+
+	Rate           int               `json:"rate,omitempty" doc:"The outgoing messages per second to which the bridge limits itself."`
+	SetAside       int               `json:"setAside" doc:"Messages that keep failing. They are kept and retried slowly."`
+	OldestSetAside []SetAsideMessage `json:"oldestSetAside,omitempty" doc:"Up to 20 of those messages."`
+}
+
+// SetAsideMessage describes a message that a bridge has set aside.
+type SetAsideMessage struct {
+	Topic  string    `json:"topic" doc:"The local topic."`
+	Size   int       `json:"size" doc:"The size of the payload in bytes."`
+	Since  time.Time `json:"since" doc:"When it was set aside, or when the bridge was last started."`
+	Reason string    `json:"reason" doc:"How the last attempt failed."`
+}
+
+// BridgeDiscard is the result of DiscardSetAside.
+type BridgeDiscard struct {
+	Discarded int `json:"discarded" doc:"The number of messages that were discarded."`
+}
+
+// DiscardSetAside discards the messages that a bridge has set aside. filter may be empty.
+func (a *Admin) DiscardSetAside(ctx context.Context, name, filter string) (BridgeDiscard, error) {
+	if filter != "" && !topic.ValidFilter(filter) {
+		return BridgeDiscard{}, &Error{
+			Kind: Invalid, Title: "invalid topic filter", Detail: fmt.Sprintf("%.100q", filter), Hint: "omit it to select all messages",
+		}
+	}
+	if !slices.ContainsFunc(a.Bridges(), func(b Bridge) bool { return b.Name == name }) {
+		return BridgeDiscard{}, &Error{
+			Kind: NotFound, Title: "bridge not found", Detail: fmt.Sprintf("this node has no bridge %.100q", name),
+			Hint: "GET /api/v1/bridges lists the bridges",
+		}
+	}
+	count, running := a.opts.DiscardSetAside(ctx, name, filter)
+	if !running {
+		return BridgeDiscard{}, &Error{Kind: Conflict, Title: "this node is not running the bridge", Hint: "ask the node that runs it"}
+	}
+	return BridgeDiscard{count}, nil
 }
 
 // Bridges lists the bridges that are configured on this node, sorted by name.

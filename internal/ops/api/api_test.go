@@ -64,7 +64,10 @@ func users(t *testing.T) *operator.Accounts {
 
 func serve(t *testing.T, accounts *operator.Accounts) *service {
 	t.Helper()
-	s := &service{t: t, node: admintest.Start(t, admintest.Options{})}
+	s := &service{t: t, node: admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
+		o.Bridges = func() []admin.Bridge { return []admin.Bridge{{Name: "up", State: "stalled", Topics: []string{"t out 1"}}} }
+		o.DiscardSetAside = func(context.Context, string, string) (int, bool) { return 1, true }
+	}})}
 	log := slog.New(slog.NewTextHandler(&s.log, nil))
 	s.Server = api.NewServer(api.NewGate(accounts), api.Waiting(func() error { return nil }), slog.DiscardHandler)
 	s.Use(api.New(s.node.Admin, s.node.History, log))
@@ -168,7 +171,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2",
 		"DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1",
 		"GET /messages/history": "?filter=a/%23", "GET /topic": "?name=a/b", "DELETE /delayed": "?expect=0",
-		"GET /client/backlog": "?id=dev-4",
+		"GET /client/backlog": "?id=dev-4", "DELETE /bridge/set-aside": "?name=up",
 	}
 	body := map[string]string{
 		"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -12,5 +13,15 @@ func (api *API) bridgeRoutes() {
 	route(api, operator.View, http.MethodGet, "/bridges", "List this node's outgoing bridges with their state and lag",
 		func(context.Context, *nothing) ([]admin.Bridge, error) {
 			return api.admin.Bridges(), nil
+		})
+	type selection struct {
+		Name   string `query:"name" required:"true" doc:"The name of the bridge."`
+		Filter string `query:"filter" doc:"Only messages whose local topic matches this filter."`
+	}
+	route(api, operator.Manage, http.MethodDelete, "/bridge/set-aside", "Discard the messages that a bridge has set aside",
+		func(ctx context.Context, in *selection) (admin.BridgeDiscard, error) {
+			done, err := api.admin.DiscardSetAside(ctx, in.Name, in.Filter)
+			api.audit(ctx, "discard bridge messages", fmt.Sprintf("%d of %q with filter %q", done.Discarded, in.Name, in.Filter), err)
+			return done, err
 		})
 }

@@ -108,6 +108,9 @@ func ownFailures() map[string]causes {
 		"POST /publish": {
 			invalid: "The topic, the payload or a property is invalid.", unavailable: "The store refused the message.",
 		},
+		"DELETE /bridge/set-aside": {
+			invalid: badFilter, notFound: "This node has no such bridge.", conflict: "This node is not running the bridge.",
+		},
 		"POST /follow":   {invalid: "The rule is empty or invalid, or too many traces are active."},
 		"DELETE /follow": {invalid: "The filter has an unescaped plus sign as a level."},
 		"POST /bans": {

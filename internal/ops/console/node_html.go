@@ -99,7 +99,7 @@ func bridgeSection(b *admin.Bridge) node {
 	switch b.State {
 	case "connected":
 		badge += ".online"
-	case "disconnected", "stopped":
+	case "stalled", "disconnected", "stopped":
 		badge += ".ill"
 	}
 	return el("section",
@@ -114,6 +114,9 @@ func bridgeSection(b *admin.Bridge) node {
 			el("div", el("dt", "Topic rules"), each(b.Topics, func(rule *string) node { return el("dd.name", *rule) })),
 			when(!standby, fact("Lag", either(b.Lag != 0, "at most "+termtext.Plural(b.Lag, "message"), "none"))),
 			fact("Messages", count(b.Sent), " out, ", count(b.Received), " in"),
+			when(b.Rate > 0, fact("Throttled to", count(int64(b.Rate)), " per second")),
+			when(b.SetAside > 0, el("div", el("dt", "Set aside: ", count(int64(b.SetAside))),
+				each(b.OldestSetAside, func(m *admin.SetAsideMessage) node { return el("dd", m.Topic, ": ", m.Reason) }))),
 			fact("Dropped", count(b.Dropped)),
 			fact("Connects", count(b.Connects))))
 }

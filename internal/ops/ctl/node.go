@@ -40,23 +40,6 @@ func (*groupsList) Execute(ctx context.Context, e *Env) error {
 	}, "No shared subscription groups."}.printArray(ctx, e, "/groups", nil)
 }
 
-// Bridges holds the bridges commands.
-type Bridges struct {
-	List bridgesList `cmd:"" default:"withargs" aliases:"ls" help:"List this node's outgoing bridges (the default)."`
-}
-
-type bridgesList struct{}
-
-// Execute implements Command.
-func (*bridgesList) Execute(ctx context.Context, e *Env) error {
-	return view[admin.Bridge]{"BRIDGE STATE FOR ADDRESS LAG SENT RECEIVED DROPPED ERROR", func(b *admin.Bridge) []string {
-		return []string{
-			b.Name, b.State + when(b.Lagging, ",lagging"), age(&b.Since), b.Address,
-			number(b.Lag), number(b.Sent), number(b.Received), number(b.Dropped), b.Error,
-		}
-	}, "No bridges are configured."}.printArray(ctx, e, "/bridges", nil)
-}
-
 // Settings holds the settings commands.
 type Settings struct {
 	List settingsList `cmd:"" default:"withargs" aliases:"ls" help:"List the settings that the node is running with (the default)."`

@@ -23,6 +23,7 @@ const (
 	BridgeTooLarge
 	BridgeRefused
 	BridgeUnmapped
+	BridgeIncoming
 	// Reasons is the number of reasons.
 	Reasons
 )
@@ -59,6 +60,7 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 	BridgeTooLarge: {"", "the message exceeds the bridge's packet size limit", "raise the limit, or publish smaller messages"},
 	BridgeRefused:  {"", "the remote broker refused the message", "check the bridge's permissions on the remote broker"},
 	BridgeUnmapped: {"", "no topic rule maps the message to a valid topic", "check the bridge's topic rules"},
+	BridgeIncoming: {"", "this broker cannot accept the message from the remote broker", "see the reason in the log"},
 }
 
 // String describes the reason to an operator.

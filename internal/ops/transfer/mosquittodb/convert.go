@@ -26,6 +26,8 @@ type Options struct {
 	// Bridges maps the names of the configured outgoing bridges to their remote client IDs. The
 	// queue of each of mosquitto's bridges goes to the bridge with the same name or ID.
 	Bridges map[string]string
+	// LocalIDs maps each local_clientid to the name of its bridge.
+	LocalIDs map[string]string
 }
 
 type converter struct {
@@ -112,6 +114,9 @@ func (c *converter) writeSessions() error {
 		case cl.id == "" || !exportfile.ValidString(cl.id):
 			_ = c.w.LeaveOut("session", cl.id, "its client ID is invalid")
 			continue
+		case cl.looksLikeBridge():
+			_ = c.w.LeaveOut("session", cl.id, "it belongs to a bridge that is not in this configuration")
+			continue
 		case cl.expiry == 0:
 			_ = c.w.LeaveOut("session", cl.id, "it ended with its connection, or belongs to a bridge that is not in this configuration")
 			continue
@@ -129,8 +134,12 @@ func (c *converter) writeSessions() error {
 }
 
 // bridgeOf returns the name of the bridge whose local session has the given client ID, or "". The
-// ID is "local." and the remote client ID, which defaults to the host name, a dot and the name.
+// default ID is "local." and the remote client ID, which defaults to the host name, a dot and the
+// name.
 func (c *converter) bridgeOf(id string) (found string) {
+	if name := c.LocalIDs[id]; name != "" {
+		return name
+	}
 	remote, ok := strings.CutPrefix(id, bridgePrefix)
 	for name, clientID := range c.Bridges {
 		if ok && remote == clientID {
@@ -141,6 +150,17 @@ func (c *converter) bridgeOf(id string) (found string) {
 		}
 	}
 	return found
+}
+
+// looksLikeBridge reports whether cl has the default ID and the subscription options of a bridge's
+// local session. No client would ever resume it, so it would collect messages forever.
+func (cl *client) looksLikeBridge() bool {
+	for _, s := range cl.subscriptions {
+		if !s.NoLocal || !s.RetainAsPublished {
+			return false
+		}
+	}
+	return cl.expiry != 0 && len(cl.subscriptions) > 0 && strings.HasPrefix(cl.id, bridgePrefix)
 }
 
 func (c *converter) sessionOf(cl *client) *exportfile.Session {

@@ -1,0 +1,203 @@
+package bridge
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+const (
+	// maxAside limits the messages that are set aside. At the limit, a failing message blocks the
+	// bridge, which then reports that it has stalled.
+	maxAside = 1000
+	// maxStreak is the number of consecutive failures on a topic after which its further messages
+	// are set aside without an attempt, unless they are smaller.
+	maxStreak = 8
+	// codeRetryInterval is the time between two attempts that do not cost the connection.
+	codeRetryInterval = 2 * time.Second
+	// The time between other attempts doubles from Config.ReconnectMax to maxRetryInterval.
+	maxRetryInterval = 5 * time.Minute
+)
+
+// aside holds the messages that the remote broker keeps failing on, so that the others can pass.
+// They stay unacknowledged in the session, whose window grows by their number, so the store keeps
+// them. One at a time is tried again.
+type aside struct {
+	messages []*message        // oldest first; includes trying
+	streaks  map[string]streak // by topic
+	run      int               // the messages that were set aside since one was accepted
+
+	trying    *message
+	next      int // the index of the message to try next
+	due       time.Time
+	interval  time.Duration
+	recovered bool // the last attempt succeeded
+}
+
+// streak describes the messages of a topic that have failed since one was accepted.
+type streak struct{ count, smallest int }
+
+func (a *aside) hasRoom() bool { return len(a.messages) < maxAside }
+
+// suspects reports whether m is likely to fail like the messages before it.
+func (a *aside) suspects(m *message) bool {
+	return len(a.messages) > 0 && (a.run >= 2 || a.streaks[m.topic].count > 0)
+}
+
+// isHopeless reports whether m is not even worth an attempt.
+func (a *aside) isHopeless(m *message) bool {
+	s := a.streaks[m.topic]
+	return s.count >= maxStreak && m.length >= s.smallest && a.hasRoom() && !m.isDisposable() && m != a.trying
+}
+
+// setAside moves a queued message aside after it has failed.
+func (r *relay) setAside(m *message, how signal, err error) {
+	a := &r.aside
+	r.outbox.unqueue(m)
+	r.echoes.cancel(m)
+	m.reason = err.Error()
+	first := m != a.trying
+	if first {
+		r.log.Warn("bridge set a message aside", "bridge", r.config.Name, "topic", string(m.Topic), "reason", m.reason,
+			"hint", "it is retried slowly; see rocketmqtt bridges")
+		s, known := a.streaks[m.topic]
+		if !known {
+			s.smallest = m.length
+		}
+		a.streaks[m.topic] = streak{s.count + 1, min(s.smallest, m.length)}
+		a.run++
+		r.keepAside(m)
+	} else {
+		a.trying, a.next = nil, a.next+1
+		r.unload(m)
+		r.noteAside()
+	}
+	switch {
+	case a.recovered && !first: // this message may be the only one that still fails
+		a.due = r.now
+	case how == signalCode:
+		a.due = r.now.Add(codeRetryInterval)
+	case !first || len(a.messages) == 1:
+		a.interval = max(min(2*a.interval, maxRetryInterval), r.config.ReconnectMax)
+		a.due = r.now.Add(a.interval)
+	}
+	a.recovered = false
+}
+
+// keepAside adds a message that is not in the queue.
+func (r *relay) keepAside(m *message) {
+	m.asideSince = r.now
+	r.echoes.cancel(m)
+	r.aside.messages = append(r.aside.messages, m)
+	if !m.own {
+		m.at = r.local.session.Position(m.PacketID)
+		r.asideAt[m.at], r.sessions.changed = true, true
+	}
+	r.unload(m)
+	r.noteAside()
+}
+
+// restoreAside sets m aside if it was set aside before the session was attached.
+func (r *relay) restoreAside(m *message) bool {
+	if len(r.asideAt) == 0 || !m.Dup {
+		return false
+	}
+	if restored, found := r.asideAt[r.local.session.Position(m.PacketID)]; !found || restored {
+		return false
+	}
+	m.reason = "it was set aside before a restart"
+	r.keepAside(m)
+	return true
+}
+
+// retryAside moves a message to the head of the queue if an attempt is due.
+func (r *relay) retryAside() {
+	a := &r.aside
+	for a.trying == nil && len(a.messages) > 0 {
+		if r.now.Before(a.due) {
+			r.wakeAt(a.due)
+			return
+		}
+		a.next %= len(a.messages)
+		m := a.messages[a.next]
+		switch err := r.reload(m); {
+		case errors.Is(err, errSuperseded):
+			r.complete(m)
+		case errors.Is(err, store.ErrExpired):
+			r.dropOutgoing(m, DropExpired, "the store deleted the message while it was set aside")
+		case err != nil:
+			a.due = r.now.Add(codeRetryInterval)
+		default:
+			a.trying = m
+			r.outbox.queued = slices.Insert(r.outbox.queued, 0, m)
+		}
+	}
+}
+
+// noteAccepted reconsiders the messages that are set aside, now that the remote broker has accepted
+// m. If it refused everything until now, they have not had a fair chance.
+func (a *aside) noteAccepted(m *message, now time.Time) {
+	if len(a.messages) == 0 {
+		return
+	}
+	if m == a.trying || a.run > 0 || a.streaks[m.topic].count > 1 {
+		if !a.recovered {
+			a.next = 0
+		}
+		a.due, a.recovered = now, m == a.trying
+	}
+	if m == a.trying {
+		a.interval = 0
+	}
+	a.run = 0
+	delete(a.streaks, m.topic)
+}
+
+// forgetAside removes a message that is accepted or dropped.
+func (r *relay) forgetAside(m *message) {
+	a := &r.aside
+	a.messages = slices.DeleteFunc(a.messages, func(other *message) bool { return other == m })
+	if m == a.trying {
+		a.trying = nil
+	}
+	if !slices.ContainsFunc(a.messages, func(other *message) bool { return other.topic == m.topic }) {
+		delete(a.streaks, m.topic)
+	}
+	if len(a.messages) == 0 {
+		*a = aside{streaks: a.streaks}
+	}
+	if !m.own {
+		delete(r.asideAt, m.at)
+		r.sessions.changed = true
+	}
+	m.asideSince = time.Time{}
+	r.noteAside()
+}
+
+// discardAside drops the messages that are set aside and match a filter for local topics. An empty
+// filter matches all. A message that is in flight is left to its attempt.
+func (r *relay) discardAside(filter string) (count int) {
+	for _, m := range slices.Clone(r.aside.messages) {
+		if filter != "" && !topic.Match(filter, string(m.Topic)) || slices.Contains(r.outbox.flight, m) || m == r.setbacks.refused {
+			continue
+		}
+		r.outbox.unqueue(m)
+		r.dropOutgoing(m, DropRefused, "an operator discarded the message, which was set aside")
+		count++
+	}
+	return count
+}
+
+// noteAside adjusts the session's window and the status to the messages that are set aside.
+func (r *relay) noteAside() {
+	all := r.aside.messages
+	r.local.session.SetWindow(r.config.MaxInflight + len(all))
+	var oldest []AsideMessage
+	for _, m := range all[:min(len(all), maxListedAside)] {
+		oldest = append(oldest, AsideMessage{Topic: string(m.Topic), Size: m.length, Since: m.asideSince, Reason: shorten(m.reason)})
+	}
+	r.update(func(c *condition) { c.setAside, c.oldestAside = len(all), oldest })
+}

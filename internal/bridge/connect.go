@@ -1,0 +1,156 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+var (
+	errClosed = errors.New("the remote broker closed the connection")
+	errSilent = errors.New("the remote broker stopped responding")
+)
+
+// dial starts to connect. While there is a connection, it tries only the first address.
+func (r *relay) dial(ctx context.Context) {
+	switch {
+	case r.dialed != nil || r.successor != nil || r.draining || r.phase == Idle || r.phase == Stopped:
+		return
+	case r.opts.Isolated != nil:
+		// Another node may have taken over, and the two would disconnect each other.
+		if err := r.opts.Isolated(); err != nil {
+			r.finishDial(dialResult{err: err})
+			return
+		}
+	}
+	first, count := 0, len(r.config.Addresses)
+	if r.remote != nil {
+		count = 1
+	} else if r.config.RoundRobin && r.counters.connects.Load() > 0 {
+		first = r.address + 1
+	}
+	dialed := make(chan dialResult, 1)
+	r.dialed = dialed
+	r.workers.Go(func() {
+		c, err := r.dialer.dial(ctx, first, count)
+		dialed <- dialResult{c, err}
+	})
+}
+
+func (r *relay) finishDial(result dialResult) {
+	r.dialed, r.now = nil, time.Now()
+	switch {
+	case result.err == nil:
+		r.successor, r.successorSince = result.remote, r.now
+	case r.remote != nil:
+		r.redial.Reset(primaryInterval)
+	case r.phase != Idle:
+		r.provoked = false
+		r.retry(result.err, false)
+	}
+}
+
+// switchOver returns to the first address. Waiting for the messages in flight avoids duplicates.
+func (r *relay) switchOver() {
+	limit := r.successorSince.Add(drainTimeout)
+	if !r.drained() && r.now.Before(limit) {
+		r.wakeAt(limit)
+		return
+	}
+	c := r.successor
+	r.successor = nil
+	r.adopt(c)
+}
+
+// adopt makes c the current connection.
+func (r *relay) adopt(c *remote) {
+	r.disconnect()
+	r.redial.Stop()
+	r.workers.Go(c.readLoop)
+	r.workers.Go(c.writeLoop)
+	r.active, c.liveness.lastSign = r.now, r.now
+	r.setup = setup{
+		began: r.now, requests: map[uint16]request{}, isTidy: r.setup.isTidy && c.address == r.address, refused: r.setup.refused,
+	}
+	r.remote, r.address = c, c.address
+	r.ping.Reset(c.keepAlive)
+	r.counters.connects.Add(1)
+	// the first address answered just after the other connection ended
+	if r.phase == Idle || r.phase == Stopped {
+		r.enter(Connecting, nil)
+	}
+	if c.address != 0 && !r.config.RoundRobin {
+		r.redial.Reset(primaryInterval)
+	}
+}
+
+// lose ends a connection that has failed. byRemote means that the remote broker ended it, possibly
+// because of a message or a limit.
+func (r *relay) lose(err error, byRemote bool) {
+	err = r.describeLoss(err)
+	// With a backlog, a limit may also be exceeded by the requests that start a connection.
+	quick := byRemote && r.successor == nil &&
+		(len(r.outbox.flight) > 0 || r.setbacks.refused != nil || r.pacer.rate > 0 || r.setbacks.fruitless > 0 && r.outbox.len() > 0)
+	if quick {
+		how, refusal := signalClose, &client.Refusal{}
+		if errors.As(err, &refusal) && slices.Contains([]mqtt.ReasonCode{
+			mqtt.MessageRateTooHigh, mqtt.QuotaExceeded, mqtt.ServerBusy, mqtt.ReceiveMaximumExceeded,
+		}, refusal.Code) {
+			how = signalLimit
+		}
+		err = r.failFlight(how, err)
+	}
+	r.reconnect(err, quick)
+}
+
+// reconnect ends the connection, and schedules the next one. quick means that a setback has ended
+// it.
+func (r *relay) reconnect(err error, quick bool) {
+	if r.now.Sub(r.setup.began) > r.config.ReconnectMax {
+		r.backoff = r.config.ReconnectMin
+	}
+	r.provoked = quick && (r.pacer.rate > 0 || len(r.aside.messages) > 0 || r.setbacks.fruitless > 1)
+	r.disconnect()
+	r.retry(fmt.Errorf("%s: %w", r.config.Addresses[r.address], err), quick)
+}
+
+// retry schedules the next connection. The delay grows with decorrelated jitter, as in mosquitto.
+func (r *relay) retry(err error, quick bool) {
+	if r.draining {
+		return
+	}
+	if r.config.StartType == StartOnce {
+		r.enter(Stopped, err)
+	} else {
+		r.enter(Disconnected, err)
+	}
+	r.dropUnkept()
+	if d, helps := r.pause(); quick && helps {
+		r.redial.Reset(d)
+		return
+	}
+	low := r.config.ReconnectMin
+	r.backoff = min(low+rand.N(3*r.backoff-low), r.config.ReconnectMax)
+	r.redial.Reset(r.backoff)
+}
+
+// disconnect closes the current connection, if any. A bridge with a will omits DISCONNECT, so that
+// the remote broker publishes the will.
+func (r *relay) disconnect() {
+	c := r.remote
+	if c == nil {
+		return
+	}
+	if r.config.Notifications != NotifyBoth {
+		c.send(&mqtt.Disconnect{})
+	}
+	r.remote, r.inbox.refusal, r.setbacks.refused, r.setbacks.overdue = nil, nil, nil, false
+	r.workers.Go(c.close)
+	r.requeue(nil)
+}

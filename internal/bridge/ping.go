@@ -1,0 +1,89 @@
+package bridge
+
+import (
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+)
+
+// A broker handles the packets of a connection in order. A PINGRESP therefore proves that
+// everything before the PINGREQ has arrived, however slow the link is. The relay uses pings instead
+// of timeouts wherever it has to conclude something from the absence of a packet.
+
+const (
+	// pingBytes is the amount of output after which the relay asks for a response. It matters only
+	// for QoS 0 messages, which get none.
+	pingBytes = 64 << 10
+	// calmInterval is the pause between two attempts to find the remote broker calm.
+	calmInterval = 100 * time.Millisecond
+)
+
+// ping is an unanswered PINGREQ.
+type ping struct {
+	end      int64 // its offset in the output
+	sent     time.Time
+	activity int64 // remote.activity at that time, or -1 if the remote broker awaited a reply
+}
+
+func (r *relay) sendPing() {
+	c := r.remote
+	c.send(wire.Ping{})
+	p := ping{end: c.offset(), sent: r.now, activity: c.activity}
+	if len(r.inbox.order) > 0 || r.inbox.refusal != nil {
+		p.activity = -1
+	}
+	c.pings, c.lastPing, c.asked = append(c.pings, p), p, p.end
+}
+
+func (r *relay) handlePong() {
+	c := r.remote
+	if len(c.pings) == 0 {
+		return
+	}
+	p := c.pings[0]
+	c.pings, c.answeredAt, c.arrived = c.pings[1:], p.sent, max(c.arrived, p.end)
+	if p.activity == c.activity {
+		c.calmAt = p.sent
+	}
+	r.noteArrived(p.end)
+}
+
+// hasAnswered reports whether the remote broker has answered a ping that was sent at t or later. If
+// not, it arranges for such a ping.
+func (r *relay) hasAnswered(t time.Time) bool {
+	c := r.remote
+	switch {
+	case !c.answeredAt.Before(t):
+		return true
+	case r.now.Before(t):
+		r.wakeAt(t)
+	case c.lastPing.sent.Before(t):
+		r.sendPing()
+	}
+	return false
+}
+
+// wasCalm reports whether the remote broker had no messages queued for the bridge at t or later.
+// That is the case if a whole round trip has passed without one. If not, it arranges for a test.
+func (r *relay) wasCalm(t time.Time) bool {
+	c := r.remote
+	if !c.calmAt.Before(t) {
+		return true
+	}
+	if !c.lastPing.sent.Before(t) {
+		t = c.lastPing.sent.Add(calmInterval)
+	}
+	if r.now.Before(t) {
+		r.wakeAt(t)
+	} else if len(c.pings) == 0 && len(r.inbox.order) == 0 {
+		r.sendPing()
+	}
+	return false
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,153 @@
+package bridge
+
+import "slices"
+
+// maxRemoteSessions limits the sessions that are remembered, unless more addresses are configured.
+// At the limit, the one that was used least recently is forgotten.
+const maxRemoteSessions = 16
+
+// exchange is what a remote session may know about the packet ID of an outgoing QoS 2 message.
+type exchange byte
+
+const (
+	exchangePublished exchange = iota + 1 // it may have received the PUBLISH
+	exchangeReceived                      // it has sent PUBREC, so it must not get the PUBLISH again
+	// The message was completed elsewhere or discarded. Until the ID is released, the session would
+	// mistake a new message with that ID for a duplicate.
+	exchangeAbandoned
+)
+
+// receipt stands for an incoming QoS 2 message that its remote session has not released.
+type receipt struct {
+	sum    uint64 // of the topic and payload, or 0 if a restart has lost it
+	local  bool   // the local session holds the packet ID
+	stored bool   // the receipt is part of the stored state
+}
+
+// remoteSession is the bridge's session at one address.
+type remoteSession struct {
+	address string // with the client ID
+	// Addresses with the same group are believed to lead to the same session. A wrong belief must
+	// cost no more than a duplicate or a delay.
+	group    int
+	outgoing map[uint16]exchange
+	incoming map[uint16]receipt
+	filters  map[string]byte // the subscriptions that were requested, with their QoS
+	echoes   echoBehavior
+}
+
+func newRemoteSession(address string, group int) *remoteSession {
+	return &remoteSession{
+		address: address, group: group, outgoing: map[uint16]exchange{}, incoming: map[uint16]receipt{}, filters: map[string]byte{},
+	}
+}
+
+// remoteSessions tracks the sessions at all addresses. The local session records the unfinished
+// exchanges, and they belong to current. Only what differs from that is stored separately.
+type remoteSessions struct {
+	all     []*remoteSession // the least recently used comes first
+	current *remoteSession   // nil before the first connection
+	changed bool             // since the state was saved
+}
+
+func (rs *remoteSessions) find(address string) *remoteSession {
+	if i := slices.IndexFunc(rs.all, func(s *remoteSession) bool { return s.address == address }); i >= 0 {
+		return rs.all[i]
+	}
+	return nil
+}
+
+// use makes the session at an address the current one. present is the Session Present flag. The
+// local session must not hold any receipts of another session. It reports whether the address leads
+// to a different broker than the last one.
+func (rs *remoteSessions) use(address string, present bool, configured int) (otherBroker bool) {
+	last, s := rs.current, rs.find(address)
+	if s == nil {
+		// The bridge has never been here, so a session that is present came from another address.
+		s = newRemoteSession(address, 0)
+		if last != nil && present {
+			s.group = last.group
+		} else {
+			for _, other := range rs.all {
+				s.group = max(s.group, other.group+1)
+			}
+		}
+	}
+	rs.all = append(slices.DeleteFunc(rs.all, func(other *remoteSession) bool { return other == s }), s)
+	rs.all = rs.all[max(len(rs.all)-max(maxRemoteSessions, configured), 0):]
+	rs.current, rs.changed = s, true
+	if !present {
+		clear(s.outgoing)
+		clear(s.incoming)
+		clear(s.filters)
+		for _, other := range rs.all {
+			for id := range other.outgoing {
+				if other.group == s.group {
+					other.outgoing[id] = exchangeAbandoned
+				}
+			}
+		}
+	}
+	return last != nil && last.group != s.group
+}
+
+// hasOneBroker reports whether all addresses lead to the same session.
+func (rs *remoteSessions) hasOneBroker() bool {
+	return !slices.ContainsFunc(rs.all, func(s *remoteSession) bool { return s.group != rs.current.group })
+}
+
+// isAt reports whether an exchange has the given state in the session of the current connection.
+func (rs *remoteSessions) isAt(id uint16, state exchange) bool {
+	return slices.ContainsFunc(rs.all, func(s *remoteSession) bool { return s.group == rs.current.group && s.outgoing[id] == state })
+}
+
+// abandon ends the exchanges with the given packet ID, whose message is gone.
+func (rs *remoteSessions) abandon(id uint16) (inCurrent bool) {
+	for _, s := range rs.all {
+		if state := s.outgoing[id]; state != 0 && state != exchangeAbandoned {
+			s.outgoing[id], rs.changed, inCurrent = exchangeAbandoned, true, inCurrent || s == rs.current
+		}
+	}
+	return inCurrent
+}
+
+// abandoned lists the packet IDs to release on the current connection. With everywhere, that
+// includes the IDs of other addresses, because a needless PUBREL is harmless and a missing one is
+// not.
+func (rs *remoteSessions) abandoned(everywhere bool) (ids []uint16) {
+	for _, s := range rs.all {
+		for id, state := range s.outgoing {
+			if state == exchangeAbandoned &&
+				(s == rs.current || everywhere && !rs.isAt(id, exchangePublished) && !rs.isAt(id, exchangeReceived)) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// isDuplicate reports whether an incoming QoS 2 message has been received before [MQTT-4.3.3-10].
+// The content has to match too, because a CONNACK that reported a new session may have been lost.
+func (rs *remoteSessions) isDuplicate(id uint16, sum uint64, dup bool) bool {
+	return slices.ContainsFunc(rs.all, func(s *remoteSession) bool {
+		r, held := s.incoming[id]
+		if s == rs.current {
+			return held && (r.sum == sum || r.sum == 0)
+		}
+		return held && dup && s.group == rs.current.group && r.sum == sum
+	})
+}
+
+// release forgets the receipts for a packet ID in the current session. It reports whether one of
+// them was stored.
+func (rs *remoteSessions) release(id uint16) (stored bool) {
+	for _, s := range rs.all {
+		if s.group == rs.current.group {
+			stored = stored || s.incoming[id].stored
+			delete(s.incoming, id)
+		}
+	}
+	rs.changed = rs.changed || stored
+	return stored
+}

@@ -1,0 +1,289 @@
+package bridge
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// A session does not queue the changes of retained messages that have QoS 0, and a session that is
+// lost queues none. After each connect, the relay therefore compares the two sides:
+//
+//  1. It subscribes, which makes the remote broker send a snapshot of its retained messages. These
+//     look like live messages, so a session that was kept first gets time to send its backlog.
+//  2. It scans the local retained messages. It sends those that the remote broker may lack, and
+//     asks for those that were missing from the snapshot (probe.go).
+//  3. It sends the current value of each topic whose change it has dropped.
+
+const (
+	// A session that was kept is subscribed to again once it is calm, but within these limits.
+	minSnapshotDelay, maxSnapshotDelay = time.Second, time.Minute
+	// A snapshot is complete after snapshotGap without another message if the remote broker is
+	// calm, and otherwise after maxSnapshotGap.
+	snapshotGap, maxSnapshotGap = 300 * time.Millisecond, 10 * time.Second
+	// maxSnapshotWait is how long an outgoing change waits for the next message of a snapshot.
+	maxSnapshotWait = 3 * time.Second
+	// snapshotInterval is the minimum time between the snapshots that conflicts cause.
+	snapshotInterval = 10 * time.Second
+	// changesPerStep is the number of changed topics that are examined at a time.
+	changesPerStep = 256
+)
+
+// resync is the progress of the comparison.
+type resync struct {
+	draining    bool      // the remote session is sending its backlog
+	due         time.Time // when to subscribe again, or zero
+	again       bool      // another snapshot is needed
+	otherBroker bool      // the last connection led to a different broker
+
+	// seen counts the messages of the snapshot, by the hash of the topic. It is nil if there is
+	// none.
+	seen     map[uint64]uint8
+	reading  bool
+	lastSeen time.Time
+	hasData  bool // the remote broker has not lost its retained messages
+
+	scan    *scan // nil unless a scan is in progress
+	rescan  bool
+	probes  probes
+	copies  []string // the topics to send next
+	changes bool     // changed topics may be ready to be sent
+}
+
+// scan is a position in the local retained messages.
+type scan struct {
+	rule   int
+	after  string
+	resend bool
+}
+
+// beginResync is called for each connection. kept means that the remote session and its
+// subscriptions still exist.
+func (r *relay) beginResync(kept, otherBroker, provoked bool) {
+	y, s := &r.resync, &r.retained
+	present := r.remote.present
+	// A session that the relay has ended by exceeding a limit says nothing about the broker's data.
+	if lost := !present && !provoked || otherBroker; lost && !s.isNew && r.config.OutgoingRetain {
+		s.resend, y.scan = true, nil
+	}
+	if otherBroker {
+		clear(s.values)
+		clear(s.pinned)
+	}
+	s.isNew, s.unsaved = false, true
+	y.draining, y.otherBroker, y.due = present, y.otherBroker || otherBroker, time.Time{}
+	y.probes.reset()
+	if y.rescan, y.changes = true, true; kept && len(r.in) > 0 {
+		y.due = r.now.Add(minSnapshotDelay)
+	}
+}
+
+// beginSnapshot is called when the relay subscribes.
+func (r *relay) beginSnapshot() {
+	y := &r.resync
+	y.seen, y.reading, y.lastSeen, y.hasData = map[uint64]uint8{}, true, r.now, r.remote.present
+	y.due, y.again, y.rescan = time.Time{}, false, true
+}
+
+// mayBeSnapshot reports whether the next retained message on a remote topic may be one that a
+// SUBSCRIBE has caused. Each subscription causes at most one.
+func (r *relay) mayBeSnapshot(source string, key uint64) bool {
+	y := &r.resync
+	return y.probes.awaits(source) || y.reading && int(y.seen[key]) < r.in.countRetaining(source)
+}
+
+// noteSeen notes that the remote broker has sent a retained message.
+func (r *relay) noteSeen(name string, key uint64, repeated bool) {
+	y := &r.resync
+	y.probes.cancel(name)
+	count, seen := y.seen[key]
+	if y.seen == nil || !seen && len(y.seen) >= maxValues {
+		return
+	}
+	// Before SUBACK, a new value is a live message, so its copy is still to come.
+	if repeated || !r.remote.present || !r.setup.awaits(requestSubscribe) {
+		count = min(count, 254) + 1
+	}
+	y.seen[key], y.hasData = count, y.hasData || repeated
+	if _, known := r.retained.values[key]; !seen && (repeated || known) {
+		y.lastSeen = r.now
+	}
+}
+
+// waitsForSnapshot reports whether m has to wait. Once the remote broker has accepted a change, the
+// old value in a snapshot would look like a newer change.
+func (r *relay) waitsForSnapshot(m *message) bool {
+	y := &r.resync
+	if m.change == "" || !y.reading || !y.due.IsZero() || r.in.countRetaining(m.topic) == 0 {
+		return false
+	}
+	limit := y.lastSeen.Add(maxSnapshotWait)
+	if !r.now.Before(limit) {
+		y.again = true
+		return false
+	}
+	r.wakeAt(limit)
+	return true
+}
+
+// continueResync does the next step that is possible.
+func (r *relay) continueResync() {
+	y := &r.resync
+	if y.draining && (len(r.in) == 0 || r.wasCalm(r.setup.began)) || !r.remote.present {
+		y.draining = false
+		clear(r.retained.ahead)
+	}
+	switch {
+	case !y.due.IsZero():
+		if r.wasCalm(y.due) || r.now.Sub(y.due) >= maxSnapshotDelay {
+			y.draining = false
+			clear(r.retained.ahead)
+			r.subscribe()
+		}
+	case y.reading:
+		if !r.setup.awaits(requestSubscribe) && (r.wasCalm(y.lastSeen.Add(snapshotGap)) || r.now.Sub(y.lastSeen) >= maxSnapshotGap) {
+			y.reading = false
+			r.wakeAt(r.now)
+		}
+	case r.continueProbes() || len(y.copies) > 0:
+	case y.scan != nil || y.rescan || r.retained.resend:
+		r.continueScan()
+	case y.again:
+		y.due = latest(r.now.Add(minSnapshotDelay), y.lastSeen.Add(snapshotInterval))
+	default:
+		y.seen = nil
+	}
+	r.sendCopies()
+}
+
+// continueScan examines one page of the local retained messages.
+func (r *relay) continueScan() {
+	y, s := &r.resync, &r.retained
+	if y.scan == nil {
+		y.scan, y.rescan = &scan{resend: s.resend}, false
+	}
+	sc := y.scan
+	if sc.rule == len(r.config.Rules) {
+		if sc.resend && slices.ContainsFunc(slices.Concat(r.outbox.queued, r.outbox.flight), func(m *message) bool { return m.own }) {
+			return
+		}
+		s.resend, s.unsaved, y.otherBroker, y.scan = s.resend && !sc.resend, s.unsaved || sc.resend, false, nil
+		return
+	}
+	var recs []store.Record
+	rule, next := &r.config.Rules[sc.rule], ""
+	if rule.Out && sc.resend || rule.In && r.mayProbe() && !strings.HasPrefix(rule.remoteFilter(), "$share/") {
+		var err error
+		if recs, next, err = r.local.session.FindRetained(rule.localFilter(), sc.after); err != nil {
+			return // the next tick tries again
+		}
+	}
+	for i := range recs {
+		r.examine(&recs[i], sc)
+	}
+	if sc.after = next; next == "" {
+		sc.rule++
+	}
+	r.wakeAt(r.now)
+}
+
+// examine compares a local retained message with the snapshot.
+func (r *relay) examine(rec *store.Record, sc *scan) {
+	y, rule, key := &r.resync, &r.config.Rules[sc.rule], xxhash.Sum64String(rec.Topic)
+	_, seen := y.seen[key]
+	last, sum := r.retained.values[key], sumOf(rec.Topic, rec.Payload)
+	source := rule.RemotePrefix + strings.TrimPrefix(rec.Topic, rule.LocalPrefix)
+	name, comesIn := r.in.translate(source)
+	incoming := r.local.session.IsIncoming(rec)
+	// A value that was published here is missing for many reasons, such as permissions. It counts
+	// as deleted only if the remote broker has shown it before.
+	if !seen && comesIn && name == rec.Topic && rule.In && r.mayProbe() && (incoming || y.hasData && last == value{sum, true}) {
+		y.probes.waiting = append(y.probes.waiting, probe{name: strings.Clone(name), source: strings.Clone(source), sum: sum})
+		return
+	}
+	isEarlier := func(other Rule) bool { return other.Out && topic.Match(other.localFilter(), rec.Topic) }
+	if sc.resend && rule.Out && !incoming && (!seen || y.otherBroker && last.sum != sum) &&
+		!slices.ContainsFunc(r.config.Rules[:sc.rule], isEarlier) {
+		y.copies = append(y.copies, strings.Clone(rec.Topic))
+	}
+}
+
+// sendCopies queues the current values of the topics that the remote broker may lack.
+func (r *relay) sendCopies() {
+	y, s := &r.resync, &r.retained
+	if len(y.copies) == 0 && y.changes {
+		y.changes = false
+		for name, state := range s.changed {
+			if state != changeSent && len(y.copies) < changesPerStep {
+				y.copies = append(y.copies, name)
+			}
+		}
+	}
+	for len(y.copies) > 0 && r.local.copyBytes < maxHeldBytes/4 {
+		name := y.copies[0]
+		if y.copies = y.copies[1:]; r.sendCopy(name) {
+			y.changes = true
+			r.wakeAt(r.now)
+		}
+	}
+}
+
+// sendCopy queues the current value of a topic, unless that is needless. It returns false if the
+// topic has to be examined again later, because an older change is still on its way.
+func (r *relay) sendCopy(name string) (done bool) {
+	s := &r.retained
+	unsent := r.local.session.HasUnsentRetained(name)
+	rec, err := r.findRetained(name)
+	if r.takeLocal(); err != nil {
+		s.markChanged(name, changeMissed)
+	}
+	if unsent || s.busy[name] > 0 || err != nil {
+		return false
+	}
+	source, mapped := r.out.translate(name)
+	state, sum := s.changed[name], sumOf(name, rec.Payload)
+	last, known := s.values[xxhash.Sum64String(name)]
+	if !mapped || !r.remote.retain || r.local.session.IsIncoming(rec) || s.refused[sum] ||
+		state == changeReordered && known && last.sum == sum {
+		delete(s.changed, name)
+		s.unsaved = s.unsaved || state != 0
+		return true
+	}
+	if state != 0 {
+		s.changed[name] = changeSent
+	}
+	// QoS 2 would need a stored packet ID, and a value that arrives twice is still the same value.
+	m := &message{Publish: mqtt.Publish{QoS: min(1, rec.QoS, r.out.qosOf(name)), Retain: true}, own: true, topic: source}
+	r.outbox.add(m, r.now)
+	m.fill(rec, r.now)
+	r.local.holdCopy(m)
+	r.beginChange(m)
+	return true
+}
+
+// findUnseenChanges marks the QoS 0 changes that were made while no node ran the bridge, or just
+// before a crash. since is the position that the session had reached.
+func (r *relay) findUnseenChanges(since []store.Position) {
+	for filter := range r.out.subscriptions() {
+		for after := ""; ; {
+			recs, next, err := r.local.session.FindRetained(filter, after)
+			r.retained.resend = r.retained.resend || err != nil
+			for i := range recs {
+				rec := &recs[i]
+				if min(rec.QoS, r.out.qosOf(rec.Topic)) == 0 && !r.local.session.IsIncoming(rec) && !cursor.Below(rec.Position, since) {
+					r.retained.markChanged(strings.Clone(rec.Topic), changeMissed)
+				}
+			}
+			if after = next; next == "" {
+				break
+			}
+		}
+	}
+}

@@ -1,0 +1,222 @@
+package bridge
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Both brokers end up with the same retained messages because the remote broker decides their
+// order. A local change that it has not accepted yet will replace whatever it has, so until then
+// its values are not retained here. Otherwise its value is the newer one. resync.go recovers the
+// changes that neither session has queued.
+
+const (
+	// maxChanged limits retainedState.changed. At the limit, all retained messages are sent again,
+	// and further deletions are lost.
+	maxChanged = 10_000
+	// maxValues limits the maps with an entry per topic. A topic without an entry is compared with
+	// the local retained message.
+	maxValues = 100_000
+	// maxRefused limits retainedState.refused. At the limit, a random entry is replaced.
+	maxRefused = 1000
+	// maxPinned limits retainedState.pinned in the same way.
+	maxPinned = 1000
+)
+
+// change is the state of a topic whose retained message has to be sent.
+type change byte
+
+const (
+	changeSent      change = iota + 1 // a copy is in the outbox
+	changeReordered                   // it was sent, but an older one in the backlog may follow it
+	changeMissed                      // it was dropped, or may have been lost
+)
+
+// value is the remote broker's retained message on a topic, as far as the relay knows.
+type value struct {
+	sum   uint64
+	shown bool // the remote broker has sent it, as opposed to acknowledging it
+}
+
+// retainedState compares the retained messages of the two brokers. Topics are local ones.
+type retainedState struct {
+	changed map[string]change
+	values  map[uint64]value // by the hash of the topic; only for topics that come in
+	refused map[uint64]bool  // the sums of the values that were dropped, and are not sent again
+	// The keys of the values that are stored at once. They came with QoS 2 on a one-way topic,
+	// where the local retained message may change and so cannot show that they were delivered.
+	pinned  map[uint64]bool
+	resend  bool // the remote broker may lack any retained message
+	isNew   bool // the session is new, so it delivers all retained messages by itself
+	unsaved bool
+
+	busy map[string]int // the changes in the outbox or set aside
+	// The changes from an outage that were accepted before the remote broker had sent its own
+	// backlog, by the hash of the topic.
+	ahead map[uint64]bool
+}
+
+func newRetainedState() retainedState {
+	return retainedState{
+		changed: map[string]change{}, values: map[uint64]value{}, refused: map[uint64]bool{},
+		busy: map[string]int{}, ahead: map[uint64]bool{}, pinned: map[uint64]bool{},
+	}
+}
+
+// markChanged notes that the retained message of a topic has to be sent. It ignores an empty name.
+func (s *retainedState) markChanged(name string, how change) {
+	switch was, known := s.changed[name]; {
+	case name == "":
+	case known || len(s.changed) < maxChanged:
+		s.changed[name], s.unsaved = max(was, how), s.unsaved || !known
+	case how == changeMissed:
+		s.resend, s.unsaved = true, s.unsaved || !s.resend
+	}
+}
+
+func (s *retainedState) setValue(name string, payload []byte, shown bool) {
+	key := xxhash.Sum64String(name)
+	s.unsaved = s.unsaved || s.pinned[key]
+	delete(s.pinned, key)
+	if _, known := s.values[key]; len(payload) == 0 {
+		delete(s.values, key)
+	} else if known || len(s.values) < maxValues {
+		s.values[key] = value{sumOf(name, payload), shown}
+	}
+}
+
+// findRetained returns the retained message of a topic, or the message that deletes it.
+func (r *relay) findRetained(name string) (*store.Record, error) {
+	rec, err := r.local.session.Retained(name)
+	if rec == nil {
+		rec = &store.Record{Topic: name, QoS: 1, Retain: true}
+	}
+	return rec, err
+}
+
+// beginChange starts to track an outgoing message with the RETAIN flag.
+func (r *relay) beginChange(m *message) {
+	if !r.config.OutgoingRetain {
+		return
+	}
+	m.change = string(m.Topic)
+	r.retained.busy[m.change]++
+	if m.isDisposable() && r.isBehind() {
+		r.retained.markChanged(m.change, changeReordered)
+	}
+}
+
+func (r *relay) endChange(m *message) {
+	s := &r.retained
+	if m.change == "" {
+		return
+	}
+	if s.busy[m.change]--; s.busy[m.change] == 0 {
+		delete(s.busy, m.change)
+	}
+	if m.own && s.changed[m.change] == changeSent {
+		delete(s.changed, m.change)
+		s.unsaved = true
+	}
+}
+
+func (r *relay) noteAcceptedChange(m *message) {
+	s := &r.retained
+	if m.change == "" || !m.Retain {
+		return
+	}
+	_, returns := r.in.translate(m.topic)
+	if returns || s.changed[m.change] == changeReordered {
+		s.setValue(m.change, m.Payload, false)
+	}
+	if returns && r.resync.draining && len(s.ahead) < maxValues && (m.arrived.Before(r.setup.began) || r.isBehind()) {
+		s.ahead[xxhash.Sum64String(m.change)] = true
+	}
+}
+
+func (r *relay) noteRefusedChange(m *message) {
+	s := &r.retained
+	if m.change == "" {
+		return
+	}
+	if m.unloaded && r.reload(m) != nil {
+		return
+	}
+	makeRoom(s.refused, maxRefused)
+	s.refused[sumOf(m.change, m.Payload)], s.unsaved = true, true
+}
+
+func makeRoom(set map[uint64]bool, limit int) {
+	for key := range set {
+		if len(set) < limit {
+			return
+		}
+		delete(set, key)
+	}
+}
+
+// pinValue stores the value of an incoming QoS 2 message before the message is acknowledged, so
+// that a snapshot does not deliver it again after a crash.
+func (r *relay) pinValue(source string, payload []byte) {
+	s := &r.retained
+	name, mapped := r.in.translate(source)
+	key := xxhash.Sum64String(name)
+	stored := s.pinned[key] && s.values[key].sum == sumOf(name, payload)
+	if _, twoWay := r.out.translate(name); mapped && !twoWay && len(payload) > 0 && !stored {
+		s.setValue(name, payload, true)
+		makeRoom(s.pinned, maxPinned)
+		s.pinned[key], r.saveNow = true, true
+	}
+}
+
+// isChangedHere reports whether a local change of a retained message has yet to take effect on the
+// remote broker.
+func (r *relay) isChangedHere(name string) bool {
+	s := &r.retained
+	// The session is asked first, because a message moves from there to the outbox.
+	unsent := r.local.session.HasUnsentRetained(name)
+	r.takeLocal()
+	if unsent || s.changed[name] > changeReordered || s.ahead[xxhash.Sum64String(name)] {
+		return true
+	}
+	pending := func(m *message) bool { return m.change == name && m.Retain && m.stage == stagePublishing }
+	return s.busy[name] > 0 && (slices.ContainsFunc(r.outbox.queued, pending) || slices.ContainsFunc(r.outbox.flight, pending) ||
+		slices.ContainsFunc(r.aside.messages, pending))
+}
+
+// reconcile decides about an incoming message with the RETAIN flag, whose local topic is name. It
+// clears the flag if a local change wins, and returns false for a value that is not news.
+func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
+	s, key, sum := &r.retained, xxhash.Sum64String(name), sumOf(name, p.Payload)
+	_, twoWay := r.out.translate(name)
+	twoWay = twoWay && r.config.OutgoingRetain && r.remote.retain
+	changedHere := twoWay && r.isChangedHere(name)
+	last, known := s.values[key]
+	requested, repeated := len(p.Payload) > 0 && r.mayBeSnapshot(string(p.Topic), key), false
+	if requested {
+		here, _ := r.findRetained(name)
+		equal := bytes.Equal(here.Payload, p.Payload)
+		repeated = equal || known && last.sum == sum && (last.shown || changedHere)
+		// The value of another broker is older than any that was published here in the meantime.
+		changedHere = changedHere || twoWay && r.resync.otherBroker && len(here.Payload) > 0 && !r.local.session.IsIncoming(here)
+		if equal && last != (value{sum, true}) {
+			s.setValue(name, p.Payload, true)
+		}
+	}
+	r.noteSeen(name, key, repeated)
+	if repeated || requested && changedHere && !known {
+		return false
+	}
+	if changedHere || s.busy[name] > 0 {
+		r.resync.again = true // the remote broker may have ordered the two changes differently
+	}
+	if p.Retain = !changedHere; p.Retain {
+		s.setValue(name, p.Payload, true)
+	}
+	return true
+}

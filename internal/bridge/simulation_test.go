@@ -1,0 +1,169 @@
+package bridge_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// site runs the bridge up on the fake clock, with real sessions and a real store. Its addresses a
+// and b lead to imitations.
+type site struct {
+	t        *testing.T
+	a, b     *imitation
+	disk     vfs.FS
+	store    *local.Store
+	sessions *session.Manager
+	bridges  *bridge.Set
+
+	mu    sync.Mutex
+	heard []string // the payloads that a local subscriber would get
+}
+
+func simulate(t *testing.T, name string, test func(*testing.T, *site)) {
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			s := &site{t: t, a: new(imitation), b: new(imitation), disk: vfs.NewMem()}
+			defer func() {
+				s.stop()
+				s.a.cut(true)
+				s.b.cut(true)
+				time.Sleep(time.Hour) // the links empty their buffers
+			}()
+			test(t, s)
+		})
+	})
+}
+
+// configure returns the bridges. A setting without a dot in its key belongs to the bridge up.
+func (s *site) configure(settings ...string) []*bridge.Config {
+	set := []string{"bridge.up.address=a", "bridge.up.clientId=edge"}
+	for _, one := range settings {
+		if !strings.HasPrefix(one, "bridge.") {
+			one = "bridge.up." + one
+		}
+		set = append(set, one)
+	}
+	cfg, _, err := config.Load(config.Options{Set: set})
+	testutil.Must(s.t, err)
+	return cfg.AllBridges()
+}
+
+// start starts or restarts the site.
+func (s *site) start(settings ...string) {
+	s.stop()
+	log := slog.New(slog.NewTextHandler(s.t.Output(), nil))
+	var err error
+	s.store, err = local.Open(local.Options{
+		Dir: "data", FS: s.disk, DiskReserve: -1, RetentionTime: -1, Logger: slog.New(slog.DiscardHandler),
+	})
+	testutil.Must(s.t, err)
+	routes := router.New()
+	routes.Add(&router.Subscription{Filter: "#", Target: s})
+	s.sessions, err = session.New(session.Options{
+		Store: s.store, Router: routes, Log: log, NoAuth: true, Capabilities: session.Capabilities{Retain: true, Will: true},
+	})
+	testutil.Must(s.t, err)
+	s.bridges = bridge.Start(s.t.Context(), bridge.Options{
+		Bridges: s.configure(settings...), Sessions: s.sessions, Store: s.store, MaxPacket: 8 << 20, Log: log,
+		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			return map[string]*imitation{"a:1883": s.a, "b:1883": s.b}[addr].dial(ctx)
+		},
+	})
+	synctest.Wait()
+}
+
+func (s *site) stop() {
+	if s.store != nil {
+		s.bridges.Stop(context.Background())
+		testutil.Must(s.t, s.sessions.Close(context.Background()))
+		testutil.Must(s.t, s.store.Close())
+		s.store = nil
+	}
+}
+
+// Deliver implements router.Target.
+func (s *site) Deliver(rec *store.Record, _ []*router.Subscription) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.heard = append(s.heard, string(rec.Payload[:min(len(rec.Payload), 20)]))
+}
+
+func (s *site) expectHeard(want ...string) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Equal(s.heard, want) {
+		s.t.Fatalf("a local subscriber got %q, want %q", s.heard, want)
+	}
+	s.heard = nil
+}
+
+func (s *site) publish(name string, qos byte, payloads ...string) {
+	for _, payload := range payloads {
+		s.store.Append(&store.Message{Topic: name, QoS: qos, Payload: []byte(payload)}, nil, 0)
+	}
+	synctest.Wait()
+}
+
+func (s *site) retain(name string, qos byte, payload string) {
+	s.store.Append(&store.Message{Topic: name, QoS: qos, Payload: []byte(payload), Retain: true}, nil, 0)
+	synctest.Wait()
+}
+
+func numbers(from, to int) (all []string) {
+	for i := from; i < to; i++ {
+		all = append(all, strconv.Itoa(i))
+	}
+	return all
+}
+
+func (s *site) status() bridge.Status { return s.bridges.Status()[0] }
+
+// within lets time pass until ok is true, and returns how long that took.
+func (s *site) within(limit time.Duration, what string, ok func() bool) time.Duration {
+	s.t.Helper()
+	began := time.Now()
+	for synctest.Wait(); !ok(); synctest.Wait() {
+		if time.Since(began) > limit {
+			s.t.Fatalf("not within %v: %s; the imitations have %d and %d messages; %s", limit, what, s.a.distinct(), s.b.distinct(),
+				fmt.Sprintf("%+v", s.status()))
+		}
+		time.Sleep(max(limit/200, 10*time.Millisecond))
+	}
+	return time.Since(began)
+}
+
+func (s *site) awaitAddress(address string) {
+	s.t.Helper()
+	s.within(time.Minute, "the bridge uses "+address, func() bool {
+		return s.status().State == bridge.Connected && s.status().Address == address+":1883"
+	})
+	time.Sleep(3 * time.Second)
+}
+
+func (s *site) expectReceived(b *imitation, want ...string) {
+	s.t.Helper()
+	if got := b.received(); !slices.Equal(got, want) {
+		s.t.Fatalf("the remote broker got %q, want %q", got, want)
+	}
+}

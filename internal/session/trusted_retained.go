@@ -1,0 +1,99 @@
+package session
+
+import (
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// FindRetained returns a page of retained messages; see store.Retained.
+func (t *Trusted) FindRetained(filter, after string) (recs []store.Record, next string, err error) {
+	if !t.m.opts.Capabilities.Retain || !t.m.opts.Store.MayHaveRetained() {
+		return nil, "", nil
+	}
+	return t.m.opts.Store.FindRetained(filter, after, nil, cursor.PageBytes)
+}
+
+// Retained returns the retained message of a topic, or nil if it has none. The result reflects
+// every message that the session has been sent.
+func (t *Trusted) Retained(name string) (*store.Record, error) {
+	if !t.m.opts.Capabilities.Retain {
+		return nil, nil
+	}
+	// a QoS 0 message is delivered before it appears among the retained messages
+	end, err := t.m.opts.Store.Watch(name)
+	if err != nil {
+		return nil, err
+	}
+	t.m.opts.Store.Unwatch(name)
+	recs, _, err := t.m.opts.Store.FindRetained(name, "", end, 1)
+	if err != nil || len(recs) == 0 {
+		return nil, err
+	}
+	return &recs[0], nil
+}
+
+// IsIncoming reports whether a message came in over this bridge.
+func (t *Trusted) IsIncoming(rec *store.Record) bool { return rec.Origin == t.origin }
+
+// ClearRetained deletes a retained message on behalf of the remote broker.
+func (t *Trusted) ClearRetained(name string) *mqtt.Error {
+	_, fault := t.m.Publish(&store.Message{
+		Topic: name, QoS: 1, Retain: true, Origin: t.origin, Publisher: store.NewPublisher(t.id, t.principal),
+	})
+	return fault
+}
+
+// HasUnsentRetained reports whether the session has yet to send a message that sets or deletes the
+// retained message of a topic. It may read the log.
+func (t *Trusted) HasUnsentRetained(name string) bool {
+	t.mu.Lock()
+	replaying := len(t.retained.replays) > 0
+	behind := slices.DeleteFunc(slices.Clone(t.out.cursors), func(c cursor.Cursor) bool { return c.Live })
+	var waiting []store.Position
+	for _, e := range t.out.resend {
+		if !e.Released {
+			waiting = append(waiting, e.At)
+		}
+	}
+	t.mu.Unlock()
+	if replaying {
+		if rec, _ := t.Retained(name); rec != nil && !t.IsIncoming(rec) {
+			return true
+		}
+	}
+	// The messages in waiting are below the cursors, so the search has to begin at the first one.
+	isUnsent := func(rec store.Record) bool {
+		c := behind.Find(rec.Queue)
+		return rec.Retain && rec.QoS > 0 && !t.IsIncoming(&rec) &&
+			(c != nil && (c.Since != 0 || rec.Offset >= c.Next) || slices.Contains(waiting, rec.Position))
+	}
+	query := &store.Query{Filters: []string{name}, Match: func(other string) bool { return other == name }}
+	for _, q := range t.m.opts.Store.Queues(name) {
+		at, found := t.findFirstUnsent(q, behind, waiting)
+		for found {
+			recs, next, _, err := t.m.opts.Store.Read(at, query, cursor.PageBytes)
+			if slices.ContainsFunc(recs, isUnsent) {
+				return true
+			}
+			found, at.Offset = err == nil && next > at.Offset, next
+		}
+	}
+	return false
+}
+
+func (t *Trusted) findFirstUnsent(q store.Queue, behind cursor.List, waiting []store.Position) (at store.Position, found bool) {
+	if c := behind.Find(q); c != nil {
+		var err error
+		at, err = cursor.Locate(t.m.opts.Store, *c)
+		found = err == nil
+	}
+	for _, p := range waiting {
+		if p.Queue == q && (!found || p.Offset < at.Offset) {
+			at, found = p, true
+		}
+	}
+	return at, found
+}

@@ -1,0 +1,54 @@
+//go:build long
+
+package bridge_test
+
+import (
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
+)
+
+func startRocketmqtt(t *testing.T) string {
+	return broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, NoRace: true, Set: []string{"flushDiskType=ASYNC_FLUSH"}}).TCP
+}
+
+func TestCutsInEveryCombination(t *testing.T) {
+	for _, peer := range []struct {
+		name     string
+		start    func(*testing.T) string
+		versions []string
+	}{
+		{"mosquitto", startMosquitto, []string{"3.1", "3.1.1", "5"}},
+		{"rocketmqtt", startRocketmqtt, []string{"3.1", "3.1.1", "5"}},
+		{"NATS", func(t *testing.T) string { return startNATS(t).addr }, []string{"3.1.1"}},
+	} {
+		t.Run(peer.name, func(t *testing.T) {
+			t.Parallel()
+			remote := peer.start(t)
+			for _, version := range peer.versions {
+				for _, direction := range []string{"out", "in", "both"} {
+					crossing{version, direction, 1, 2000, 500}.run(t, remote)
+					crossing{version, direction, 2, 2000, 500}.run(t, remote)
+				}
+			}
+		})
+	}
+}
+
+func TestCutsInALongStream(t *testing.T) {
+	crossing{"3.1.1", "out", 2, 100_000, 2000}.run(t, startMosquitto(t))
+}
+
+func TestRetainedInEveryCombination(t *testing.T) {
+	for name, start := range map[string]func(*testing.T) string{"mosquitto": startMosquitto, "rocketmqtt": startRocketmqtt} {
+		t.Run(name, func(t *testing.T) {
+			for i, qos := range [][2]byte{{0, 1}, {1, 0}, {1, 1}, {2, 2}} {
+				for j, settings := range []string{
+					"", "protocolVersion=5", "cleanSession=true", "cleanSession=true localCleanSession=false",
+				} {
+					outage{qos[0], qos[1], settings, (i+j)%2 == 0}.run(t, start)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,119 @@
+package bridge_test
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
+)
+
+// retainedOn returns the retained messages that match a filter.
+func retainedOn(t *testing.T, addr, filter string) map[string]string {
+	var inbox mqtttest.Inbox
+	c, err := mqtttest.OpenAsync(addr, "", &inbox, mqtttest.V311)
+	testutil.Must(t, err)
+	defer c.Close()
+	// The second subscription's retained message comes after those of the first.
+	c.MustRetain(t, "end", "end", 1)
+	testutil.Must(t, c.Subscribe(0, filter))
+	testutil.Must(t, c.Subscribe(0, "end"))
+	_, err = inbox.Await("end")
+	testutil.Must(t, err)
+	all := inbox.Latest()
+	delete(all, "end")
+	return all
+}
+
+// outage changes retained messages on both sides while the link is down.
+type outage struct {
+	ruleQoS, qos byte
+	settings     string
+	restart      bool
+}
+
+func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
+	t.Run(fmt.Sprintf("%+v", o), func(t *testing.T) {
+		t.Parallel()
+		remote := startRemote(t)
+		link := startBadLink(t, remote, 0)
+		e := startEdge(t, broker.Options{NoRace: true}, link.addr,
+			append(strings.Fields(o.settings), fmt.Sprint("topics=r/# both ", o.ruleQoS))...)
+		e.awaitState("connected")
+		here := mqtttest.ConnectAsync(t, e.TCP, "here", new(mqtttest.Inbox), mqtttest.V311)
+		there := mqtttest.ConnectAsync(t, remote, "there", new(mqtttest.Inbox), mqtttest.V311)
+		want := map[string]string{}
+		set := func(c *mqtttest.Async, name, payload string) {
+			if c.MustRetain(t, "r/"+name, payload, o.qos); payload == "" {
+				delete(want, "r/"+name)
+			} else {
+				want["r/"+name] = payload
+			}
+		}
+		converge := func(step string) {
+			t.Helper()
+			testutil.Eventually(t, step, func() bool {
+				return maps.Equal(retainedOn(t, e.TCP, "r/#"), want) && maps.Equal(retainedOn(t, remote, "r/#"), want) &&
+					e.status().Lag == 0
+			}, e.describe, func() string {
+				return fmt.Sprintf("\nhere  %v\nthere %v\nwant  %v", retainedOn(t, e.TCP, "r/#"), retainedOn(t, remote, "r/#"), want)
+			})
+		}
+		for _, name := range []string{"kept", "setHere", "setThere", "clearedHere", "setBoth", "clearedHereSetThere"} {
+			set(here, "ours/"+name, "old")
+			set(there, "theirs/"+name, "old")
+		}
+		set(there, "theirs/clearedThere", "old")
+		converge("the values cross")
+
+		link.setDown(true)
+		e.awaitState("disconnected")
+		for _, origin := range []string{"ours/", "theirs/"} {
+			set(there, origin+"setThere", "there")
+			set(there, origin+"setBoth", "there")
+			set(there, origin+"clearedHereSetThere", "there")
+			set(here, origin+"setBoth", "here")
+			set(here, origin+"setHere", "here")
+			set(here, origin+"clearedHere", "")
+			set(here, origin+"clearedHereSetThere", "")
+		}
+		set(there, "theirs/clearedThere", "")
+		set(there, "newThere", "there")
+		set(here, "newHere", "here")
+		if o.restart {
+			here.Close()
+			e.Stop()
+			e.Start()
+		}
+		var heard mqtttest.Inbox
+		testutil.Must(t, mqtttest.ConnectAsync(t, e.TCP, "listener", &heard).Subscribe(2, "r/#"))
+		link.setDown(false)
+		converge("both sides agree after the outage")
+
+		// Only a new snapshot can bring this value, so the others have been compared too.
+		link.setDown(true)
+		e.awaitState("disconnected")
+		there.MustRetain(t, "r/zzz", "last", 0)
+		want["r/zzz"] = "last"
+		link.setDown(false)
+		converge("both sides agree after another outage")
+		counts := map[string]int{}
+		for _, d := range heard.Deliveries() {
+			undone := d.Payload == "old" && strings.Contains(d.Topic, "Here")
+			if counts[d.Topic+" "+d.Payload]++; counts[d.Topic+" "+d.Payload] > 1 && o.qos == 2 || undone ||
+				d.Payload == "old" && counts[d.Topic+" old"] > 1 {
+				t.Errorf("a local subscriber got %q on %s again", d.Payload, d.Topic)
+			}
+		}
+	})
+}
+
+func TestRetainedWithMosquitto(t *testing.T) {
+	t.Parallel()
+	outage{2, 2, "protocolVersion=5", true}.run(t, startMosquitto)
+	outage{0, 0, "", true}.run(t, startMosquitto)
+	outage{1, 1, "cleanSession=true", false}.run(t, startMosquitto)
+}
