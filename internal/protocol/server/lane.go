@@ -3,6 +3,7 @@ package server
 import (
 	"slices"
 	"sync"
+	"time"
 )
 
 // Some work blocks its goroutine: a CONNECT or a SUBSCRIBE waits for the store, and so may the end
@@ -33,8 +34,10 @@ type lane struct {
 
 	mu          sync.Mutex // acquired after conn.mu
 	limit, used int64
-	finished    int64 // units that were returned during this tick
-	waiting     []waiter
+	// While connections are waiting: since which tick the units in finished have been returned.
+	watched  uint32
+	finished int64
+	waiting  []waiter
 }
 
 // waiter is an entry in a lane's list. It is stale if the connection has stopped in the meantime.
@@ -107,12 +110,9 @@ func (l *lane) admitLocked() {
 	}
 }
 
-// tick adjusts the limit, and returns the connections that have waited for more than the given
-// number of ticks. The caller becomes their reader.
-//
-// A few workers keep the CPUs busy. If they hardly finish, they are waiting for something else,
-// such as an unavailable store. More are then admitted, because those may not need it.
-func (l *lane) tick(now uint32, timeout int32) (expired []*conn) {
+// tick adjusts the limit, and returns the connections that have waited for more than timeout ticks.
+// The caller becomes their reader. second is the number of ticks in a second.
+func (l *lane) tick(now uint32, second, timeout int32) (expired []*conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting = slices.DeleteFunc(l.waiting, func(w waiter) bool {
@@ -121,27 +121,38 @@ func (l *lane) tick(now uint32, timeout int32) (expired []*conn) {
 		}
 		return w.c.parked.Load() != uint32(l.id)
 	})
-	if len(l.waiting) > 0 && 4*l.finished < l.used {
-		l.limit = min(2*l.limit, l.most)
-	} else {
-		l.limit = max(l.limit/2, l.least)
-	}
-	l.finished = 0
+	l.adjustLocked(now, second)
 	l.admitLocked()
 	return expired
+}
+
+// adjustLocked admits more workers if hardly any has finished for a second. They are then waiting
+// for something like an unavailable store, which the parked connections may not need. Workers that
+// are merely slow get no help, because more of them would only compete for the same CPUs.
+func (l *lane) adjustLocked(now uint32, second int32) {
+	switch {
+	case len(l.waiting) == 0:
+		l.limit = min(l.limit, l.used+l.least)
+	case since(now, l.watched) < second:
+		return
+	case 2*l.finished < l.least:
+		l.limit = min(4*l.limit, l.most)
+	}
+	l.watched, l.finished = now, 0
 }
 
 // tickLanes is called by the scanner.
 func (s *Server) tickLanes(now uint32) {
 	const never = 1<<31 - 1
-	for _, c := range s.lanes[connecting].tick(now, s.limits.connect/2) {
+	second := int32(s.ticks(time.Second))
+	for _, c := range s.lanes[connecting].tick(now, second, s.limits.connect/2) {
 		c.refuseWaitingConnect()
 		s.lanes[ending].add(c, 1)
 	}
-	s.lanes[requesting].tick(now, never)
-	s.lanes[ending].tick(now, never)
+	s.lanes[requesting].tick(now, second, never)
+	s.lanes[ending].tick(now, second, never)
 	for _, id := range []laneID{smallPackets, largePackets} {
-		for _, c := range s.lanes[id].tick(now, s.limits.packet) {
+		for _, c := range s.lanes[id].tick(now, second, s.limits.packet) {
 			c.rejectInput(noMemoryForPacket())
 			s.lanes[ending].add(c, 1)
 		}

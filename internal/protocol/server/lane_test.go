@@ -63,6 +63,19 @@ func TestConnectsWaitInALane(t *testing.T) {
 	})
 }
 
+// A lane grows when its workers are stuck, but not when they are slow.
+func TestLaneGrowth(t *testing.T) {
+	l := &lane{least: 100, most: 1000, limit: 100}
+	for i, step := range []struct{ waiting, finished, want int64 }{
+		{1, 60, 100}, {1, 10, 400}, {1, 60, 400}, {1, 0, 1000}, {0, 0, 100},
+	} {
+		l.waiting, l.finished = make([]waiter, step.waiting), step.finished
+		if l.adjustLocked(uint32(i+1), 1); l.limit != step.want {
+			t.Errorf("second %d: the limit is %d, want %d", i+1, l.limit, step.want)
+		}
+	}
+}
+
 func TestWaitingConnectIsRefused(t *testing.T) {
 	var held atomic.Int64
 	release := make(chan struct{})
