@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -24,8 +25,9 @@ type broker struct {
 	settings []string
 	diskSize int64
 	nodes    []*process
-	rocketmq *rocketMQ // nil if the broker is standalone
-	repairs  []func()  // end the current faults
+	rocketmq *rocketMQ    // nil if the broker is standalone
+	repairs  []func()     // end the current faults
+	heapUsed atomic.Int64 // what the nodes measure, in percent of their budget
 }
 
 // A process is one node, across its restarts.
@@ -104,6 +106,12 @@ func (b *broker) fillDisk(s step) {
 	b.repairs = append(b.repairs, b.w.record(&b.faults), func() { p.disk.Limit(b.diskSize) })
 }
 
+// breakMemory makes the nodes believe that they are close to memoryLimit.
+func (b *broker) breakMemory(s step) {
+	b.heapUsed.Store(int64(cmp.Or(s.number("percent"), 95)))
+	b.repairs = append(b.repairs, b.w.record(&b.faults), func() { b.heapUsed.Store(0) })
+}
+
 func (b *broker) breakRocketMQ() {
 	if b.clustered {
 		b.rocketmq.host.unplug()
@@ -131,7 +139,7 @@ func (p *process) start() {
 		"bindAddress=127.0.0.1", fmt.Sprint("mqttPort=", p.port), "mqttWsPort=off",
 		"consoleAddress=127.0.0.1", fmt.Sprint("consolePort=", p.port+1),
 		"exporterAddress=127.0.0.1", fmt.Sprint("exporterPort=", p.port+2),
-		"delayedPublish=true", "segmentSize=1MB", "maxPacketSizeInByte=512KB", fmt.Sprint("willGrace=", willGrace),
+		"memoryLimit=8GB", "delayedPublish=true", "segmentSize=1MB", "maxPacketSizeInByte=512KB", fmt.Sprint("willGrace=", willGrace),
 	}, p.settings...)
 	if p.clustered {
 		p.repair() // startup waits for RocketMQ
@@ -150,6 +158,7 @@ func (p *process) start() {
 	endStartup := sync.OnceFunc(func() { close(started) })
 	control := node.Control{
 		Host:   node.Host{Listen: p.host.listen, Dial: p.host.dial, Disk: p.disk},
+		Memory: func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
 		Reload: p.reload, Ready: func(*node.Node) { endStartup() },
 	}
 	go func() {

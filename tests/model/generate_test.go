@@ -46,6 +46,7 @@ var features = []feature{
 	{"bridge", 50, 10, (*generator).disturbBridge},
 	{"rocketmq", 12, 1, func(g *generator) { g.fault("break-rocketmq") }},
 	{"http", 40, 2, func(g *generator) { g.fault("break-http", g.maybe(30, "hang")) }},
+	{"memory", 15, 2, func(g *generator) { g.fault("break-memory", g.maybe(50, "percent=85")) }},
 	{"cuts", 50, 6, func(g *generator) { g.add("cut", g.client(), g.fuse()) }},
 	{"stalls", 40, 5, func(g *generator) { g.add(g.pick("stall", "stall", "resume"), g.client(), g.maybe(40, "reading")) }},
 	{"restarts", 35, 2, func(g *generator) { g.add("restart", g.target(), g.maybe(40, "for=", 2, 8)) }},

@@ -17,9 +17,10 @@ import (
 //	cancel                                cancel all delayed messages
 //	fill [free=SIZE]                      let another program fill the disk
 //	break-http [hang]                     make the authorization server fail
+//	break-memory [percent=N]              use that much of the heap
 //	break-rocketmq                        make RocketMQ unreachable
 //	break-link [packet=N] [before]        cut the link of the bridge
-//	repair                                end the previous four faults
+//	repair                                end the previous five faults
 //
 // The options site=N and node=N select the target. MESSAGE stands for [topic=TOPIC] [qos=N]
 // [retain] [clear] [size=SIZE] [expiry=SECONDS] [delay=SECONDS].
@@ -44,6 +45,8 @@ func (w *world) perform(s step) {
 		b.fillDisk(s)
 	case "break-http":
 		w.access.breakServer(s)
+	case "break-memory":
+		b.breakMemory(s)
 	case "break-rocketmq":
 		b.breakRocketMQ()
 	case "break-link":
