@@ -21,7 +21,7 @@ func limitHeap(bytes int64) {
 // heap therefore grows by as little as a quarter, as long as that causes at most four collections
 // per second. Collecting a large heap is expensive, so it grows almost as usual.
 func gcPercent(live, perSecond uint64) int {
-	const leastGrowth, mostSaved, step = 8 << 20, 40 << 20, 5
+	const leastGrowth, mostSaved, step = 12 << 20, 40 << 20, 5
 	growth := max(live/4, perSecond/4, leastGrowth, live-min(live, mostSaved))
 	return int(min(100*growth/max(live, 1), 100)) / step * step
 }
@@ -33,7 +33,7 @@ func paceCollector(ctx context.Context) {
 	}
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	before, percent := readHeapStats(), 100
+	before, percent, lastRate := readHeapStats(), 100, uint64(0)
 	for {
 		select {
 		case <-ctx.Done():
@@ -42,10 +42,12 @@ func paceCollector(ctx context.Context) {
 		case <-tick.C:
 		}
 		now := readHeapStats()
-		if next := gcPercent(now.live, now.allocated-before.allocated); next != percent {
+		rate := now.allocated - before.allocated
+		// A single busy second, such as that of a storm, is not worth a larger heap.
+		if next := gcPercent(now.live, min(rate, lastRate)); next != percent {
 			percent = next
 			debug.SetGCPercent(percent)
 		}
-		before = now
+		before, lastRate = now, rate
 	}
 }

@@ -139,8 +139,7 @@ func (w *Window) index(id uint16) int { return int(id) & (len(w.slots) - 1) }
 
 // grow resizes the table to the smallest power of two that is at least n and causes no collisions.
 func (w *Window) grow(n int) {
-	const smallest = 4
-	n = max(n, smallest)
+	n = max(n, 1) // most devices never have more than one message in flight
 	for n = 1 << bits.Len(uint(n-1)); ; n *= 2 {
 		if slots, ok := spread(w.slots, n); ok {
 			w.slots = slots

@@ -26,8 +26,8 @@ type ring struct {
 // costs little more. Beyond minRecentBytes, the ring therefore grows only with the rate of
 // messages.
 const (
-	recentTime     = time.Second
-	minRecentBytes = 2 << 20
+	recentTime     = 500 * time.Millisecond
+	minRecentBytes = 1 << 20
 )
 
 // recentBatch is a batch as cached in the ring. Its records are immutable.
