@@ -74,7 +74,8 @@ func (e *exporter) writeResend(r *session.Stored, in store.Inflight, p exportfil
 	rec, imported, err := carrier.Get(e.Store, in.At)
 	if err == nil && r.MayReceive(rec.Topic, in.Group) {
 		_, retain, _ := r.Unsent(&rec)
-		p.Retain = in.Retained || imported && rec.Retain || retain
+		// A group's message was imported with the flag that it was published with.
+		p.Retain = in.Retained || imported && in.Group == "" && rec.Retain || retain
 		err = e.writePending(p, &rec)
 		written = err == nil
 	}
