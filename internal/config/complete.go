@@ -1,5 +1,7 @@
 package config
 
+import "cmp"
+
 // complete applies the rules that involve several keys. It fills in defaults that depend on other
 // keys, and rejects combinations that cannot work or are unsafe.
 func (l *loader) complete(confDir string) {
@@ -99,13 +101,16 @@ func (l *loader) checkSizes() {
 		l.fail("%s=%d must be less than %s=%d", l.withSource("lowWater"), c.Connections.LowWater, l.withSource("highWater"),
 			c.Connections.HighWater)
 	}
-	// A larger message gets an oversized segment, which matters only if the sizes were planned.
-	if l.isSet("segmentSize", "retentionBytes") && int64(c.Connections.MaxPacket) > c.Store.SegmentSize/2 {
-		l.fail("%s=%d must be at most half of %s=%d", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket,
-			l.withSource("segmentSize"), c.Store.SegmentSize)
+	segment, named := c.Store.SegmentSize, l.withSource("segmentSize")
+	if segment == Auto { // it adapts to retentionBytes, so any size that would do is enough
+		segment = max(min(64<<20, cmp.Or(c.Store.RetentionBytes/2, 64<<20)), 1<<20)
 	}
-	if c.Store.RetentionBytes > 0 && c.Store.RetentionBytes < 2*c.Store.SegmentSize {
+	// A larger message gets an oversized segment, which matters only if the sizes were planned.
+	if (c.Store.RetentionBytes > 0 || c.Store.SegmentSize != Auto && l.isSet("segmentSize")) && int64(c.Connections.MaxPacket) > segment/2 {
+		l.fail("%s=%d must be at most half of %s=%d", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket, named, segment)
+	}
+	if c.Store.RetentionBytes > 0 && c.Store.RetentionBytes < 2*segment {
 		l.fail("%s=%d must be 0 or at least twice %s=%d, because the log is deleted one segment at a time",
-			l.withSource("retentionBytes"), c.Store.RetentionBytes, l.withSource("segmentSize"), c.Store.SegmentSize)
+			l.withSource("retentionBytes"), c.Store.RetentionBytes, named, segment)
 	}
 }

@@ -209,8 +209,9 @@ func storeKeys() []Key {
 			"With SYNC_FLUSH, a message is acknowledged once it would survive a power loss. "+
 				"With ASYNC_FLUSH, it is acknowledged once it would survive a crash of this process. "+
 				"On RocketMQ, the brokers' own flushDiskType applies instead."),
-		key(ServiceConf, "segmentSize", "64MB", sizes(1<<20, 1<<30), func(c *Config) *int64 { return &c.Store.SegmentSize },
+		key(ServiceConf, "segmentSize", "auto", sizesOrAuto(1<<20, 1<<30), func(c *Config) *int64 { return &c.Store.SegmentSize },
 			"Size of one segment file of the embedded log. The log is deleted one segment at a time. "+
+				"auto means 1/32 of the disk or 1/8 of retentionBytes, whichever is less, from 1MB to 64MB. "+
 				"On RocketMQ, this key has no effect, and neither do retentionTime, retentionBytes and diskReserve."),
 		key(ServiceConf, "retentionTime", "3d", durations(time.Minute, 3650*24*time.Hour, true),
 			func(c *Config) *time.Duration { return &c.Store.RetentionTime },
@@ -219,10 +220,11 @@ func storeKeys() []Key {
 		key(ServiceConf, "retentionBytes", "0", sizes(0, 1<<50), func(c *Config) *int64 { return &c.Store.RetentionBytes },
 			"Log size above which the oldest messages are deleted, starting with those that are not pending for any session. "+
 				"0 means no limit."),
-		key(ServiceConf, "diskReserve", "256MB", sizes(1<<20, 1<<50), func(c *Config) *int64 { return &c.Store.DiskReserve },
+		key(ServiceConf, "diskReserve", "auto", sizesOrAuto(1<<20, 1<<50), func(c *Config) *int64 { return &c.Store.DiskReserve },
 			"Disk space to keep free. As free space approaches this value, "+
 				"the oldest messages that are not pending for any session are deleted. "+
-				"If that frees too little, publishes are rejected with 0x97 until space is available."),
+				"If that frees too little, publishes are rejected with 0x97 until space is available. "+
+				"auto means 1/8 of the disk, from 2MB to 256MB. The files of other programs do not count as part of the disk."),
 		key(ServiceConf, "maxIndexBytes", "auto", sizesOrAuto(0, 1<<50), func(c *Config) *int64 { return &c.Store.MaxIndexBytes },
 			"Disk space in dataDir for the topic index, which lets a resumed session read only its own messages. "+
 				"At the limit, the oldest part of the index is dropped, and sessions scan that part of the log instead. "+

@@ -70,8 +70,8 @@ func TestDefaults(t *testing.T) {
 			Login:          hook.Hook{Timeout: 5 * time.Second}, ACL: hook.Hook{Timeout: 5 * time.Second, Cache: time.Minute},
 		},
 		Store: Store{
-			Type: StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: 64 << 20, RetentionTime: 72 * time.Hour,
-			DiskReserve: 256 << 20, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20, Persistence: true, MaxMemoryBytes: 256 << 20,
+			Type: StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: Auto, RetentionTime: 72 * time.Hour,
+			DiskReserve: Auto, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20, Persistence: true, MaxMemoryBytes: 256 << 20,
 		},
 		RocketMQ: RocketMQ{
 			DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second,
@@ -241,7 +241,7 @@ func TestInvalidConfig(t *testing.T) {
 		{"no client CA", "", []string{"enableTlsSever=true", "needClientAuth=true"}, "set sslCaCertFile"},
 		{"watermarks", "", []string{"lowWater=262144"}, "must be less than highWater"},
 		{"packet and segment", "", []string{"segmentSize=1MB", "maxPacketSizeInByte=1000000"}, "at most half of segmentSize"},
-		{"retention and segment", "", []string{"retentionBytes=64MB"}, "at least twice segmentSize"},
+		{"retention and segment", "", []string{"retentionBytes=64MB", "segmentSize=64MB"}, "at least twice segmentSize"},
 		{"escape", `mqttPort=\u00zz`, nil, "service.conf:1: invalid Java properties syntax"},
 		{"encoding", "localAddress=\xff", nil, "service.conf:1: not valid UTF-8"},
 	}

@@ -87,6 +87,9 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Backup: n.backupWriter(),
 	}
 	o.Bridges, o.DiscardSetAside = n.describeBridges, n.discardSetAside
+	if n.embedded != nil {
+		o.Backlogs = n.embedded.Backlogs
+	}
 	for _, v := range n.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))
 	}

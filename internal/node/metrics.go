@@ -126,6 +126,7 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 		NotRetained: from.Dropped.Count(drop.NotRetained),
 		NoReader:    from.Dropped.Count(drop.NoReader),
 		Unprintable: from.Dropped.Count(drop.Unprintable),
+		NoSpace:     from.Dropped.Count(drop.NoSpace),
 		Denied:      from.Dropped.Count(drop.Denied) + from.Dropped.Count(drop.DeniedByServer),
 	}
 	s.Rejected = metrics.Rejections{

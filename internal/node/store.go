@@ -142,10 +142,10 @@ func localOptions(n *Node) local.Options {
 	return local.Options{
 		Dir:            c.Store.DataDir,
 		FS:             n.control.Host.Disk,
-		SegmentSize:    c.Store.SegmentSize,
+		SegmentSize:    max(c.Store.SegmentSize, 0), // 0 for config.Auto
 		RetentionTime:  negativeIfNever(c.Store.RetentionTime),
 		RetentionBytes: c.Store.RetentionBytes,
-		DiskReserve:    c.Store.DiskReserve,
+		DiskReserve:    max(c.Store.DiskReserve, 0),
 		MaxIndexBytes:  maxIndexBytes(c),
 		// safe, because payloads up to this size are copied when sent, and sessions keep only the
 		// topic of a QoS 0 message
@@ -161,6 +161,7 @@ func localOptions(n *Node) local.Options {
 		NoWillGrace:      c.Meta.WillGrace == 0,
 		NoSync:           !c.Store.SyncFlush,
 		RebuildView:      n.control.RebuildView,
+		AwaitStart:       true,
 		BeforeWait:       n.beforeStoreWaits,
 		Logger:           n.log,
 	}

@@ -1,15 +1,20 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
@@ -30,19 +35,44 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 	}
 	if n.sessions != nil {
 		o.Reserve, o.Stored = n.sessions.Reserve, n.sessions.Stored
+	} else {
+		o.Stored = session.StoredWithoutNode(n.loadPermissions())
 	}
 	if n.rocketmq == nil {
-		o.Store, o.Now = n.embedded, n.embedded.Now
+		o.Store, o.Now, o.TakeSpace, o.BeginImport = n.embedded, n.embedded.Now, n.embedded.TakeSpace, n.embedded.BeginImport
 	} else {
 		o.Store, o.Cluster, o.Now = n.rocketmq, n.rocketmq.SessionLog(), time.Now
 	}
 	switch {
 	case !c.Store.Persistence: // the journals would outlive the store
-		o.Dir, o.NoJournal = ScratchDir(c), true
+		o.Dir, o.NoJournal, o.TakeSpace = ScratchDir(c), true, nil
 	case n.rocketmq != nil: // dataDir may also hold a standalone store, with its own journals
 		o.Dir += "-rocketmq"
 	}
 	return transfer.New(o)
+}
+
+// loadPermissions returns the options from which a node that serves no clients can tell what its
+// sessions may read. They are empty if that is unknown, so that no message is left out by mistake.
+func (n *Node) loadPermissions() session.Options {
+	o := session.Options{Listeners: sessionListeners(n.cfg), Chains: map[string]*auth.Chain{}}
+	n.auth = newAuthenticators()
+	err := n.watchACLs(&o)
+	for _, l := range servedListeners(n.cfg) {
+		// These methods bring permissions of their own, and would contact their servers.
+		if slices.Contains(l.Methods, auth.LoginToken) || slices.Contains(l.Methods, auth.LoginHTTP) {
+			o.Chains[l.Name] = auth.NewChain(auth.Method{Name: auth.LoginToken, Authenticator: new(auth.Token)})
+			continue
+		}
+		methods, failed := n.auth.buildChain(l, new(atomic.Bool), n.cfg, n.log)
+		o.Chains[l.Name], err = auth.NewChain(methods...), cmp.Or(err, failed)
+	}
+	n.auth.close()
+	if n.auth = nil; err != nil {
+		n.log.Warn("failed to load the permissions; an export may include unreadable messages", "err", err)
+		return session.Options{}
+	}
+	return o
 }
 
 // CheckExportable returns an error if cfg refers to an embedded store that does not exist. Opening

@@ -37,11 +37,13 @@ func New(opts Options) (*Manager, error) {
 	m.wills = will.NewPublisher(will.Options{
 		Store: opts.Store, Log: m.log, Now: opts.Now, Grace: opts.WillGrace, Stop: m.stop,
 		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuotaNow, Append: m.append,
+		Discarded: func(client string) { m.dropUnread(client, 1, false) },
 	})
 	m.admission = throttle.NewGate(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
 	opts.Store.Start(store.Events{
 		Records: opts.Router.Deliver, OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed,
 		RetainedLate: m.sendLateRetained, Readers: m.readers, Narrow: m.narrow,
+		NarrowGroup: m.narrowGroup, QueueLimits: m.queueLimits, Dropped: m.dropUnread,
 	})
 	m.stopped.Go(m.tick)
 	m.stopped.Go(m.publishDelayed)

@@ -26,8 +26,12 @@ type Stored struct {
 // Stored returns the rule for s under the current permissions. It does not block.
 func (m *Manager) Stored(s *store.Session) *Stored { return newStored(s, m.possiblePermissions(s)) }
 
-// StoredWithoutNode returns the rule for s in a process that does not know the permissions.
-func StoredWithoutNode(s *store.Session) *Stored { return newStored(s, nil) }
+// StoredWithoutNode returns Manager.Stored for a process that serves no clients. It uses only the
+// Rules, Listeners and Chains of o.
+func StoredWithoutNode(o Options) func(*store.Session) *Stored {
+	e := &env{opts: o, policies: newPolicies(&o)}
+	return func(s *store.Session) *Stored { return newStored(s, e.possiblePermissions(s)) }
+}
 
 func newStored(s *store.Session, anyOf []*acl.Permissions) *Stored {
 	p := &Stored{Session: s, origin: xxhash.Sum64String(s.Client), anyOf: anyOf, inflight: map[store.Position]bool{}}
@@ -64,6 +68,25 @@ func (e *env) possiblePermissions(s *store.Session) (anyOf []*acl.Permissions) {
 		}
 	}
 	return anyOf
+}
+
+// knowsPermissions reports whether the session has the same permissions wherever its client
+// returns, and whether they are those of possiblePermissions.
+func (e *env) knowsPermissions(s *store.Session) bool {
+	if e.opts.Authorizer != nil {
+		return false
+	}
+	possible := map[*acl.Rules]bool{}
+	for listener, chain := range e.opts.Chains {
+		admits, withRules := chain.MayAdmit(s.Principal)
+		if withRules {
+			return false
+		}
+		if admits || s.Principal == carrier.AnyUser {
+			possible[e.policies.of(listener).rules.Load()] = true
+		}
+	}
+	return len(possible) == 1 && (possible[nil] || e.possiblePermissions(s) != nil)
 }
 
 // storedSubscription returns a subscription that may read what any of the permissions allow.

@@ -1,8 +1,12 @@
 package session
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -49,6 +53,52 @@ func (c *Client) appendReaders(all []store.Reader) []store.Reader {
 func (m *Manager) narrow(s *store.Session, sub *store.Subscription) (filters []string, wants func(*store.Record) bool) {
 	anyOf := m.possiblePermissions(s)
 	return storedSubscription(s.Client, sub, anyOf).narrow(xxhash.Sum64String(s.Client), anyOf...)
+}
+
+// narrowGroup is the store.Events.NarrowGroup callback.
+func (m *Manager) narrowGroup(group string) (wants func(*store.Record) bool, err error) {
+	var connected []func(name string) bool
+	for _, id := range m.groups.Members(group) {
+		c := m.Client(id)
+		if c == nil { // the store has it if it is still a member
+			continue
+		}
+		for _, f := range c.Filters() {
+			if f.Filter == group && f.Only == nil {
+				return nil, nil
+			} else if f.Filter == group {
+				connected = append(connected, f.Only)
+			}
+		}
+	}
+	readerOf, err := m.storedReaders(group, func(string) bool { return false })
+	return func(rec *store.Record) bool {
+		return readerOf(rec.Topic) != "" || slices.ContainsFunc(connected, func(only func(string) bool) bool { return only(rec.Topic) })
+	}, err
+}
+
+// queueLimits is the store.Events.QueueLimits callback. Messages that a session may not read do not
+// count toward its limit, so the limit applies only if its permissions are known exactly.
+func (m *Manager) queueLimits() func(*store.Session) int {
+	m.mu.Lock()
+	connected := maps.Clone(m.clients)
+	m.mu.Unlock()
+	return func(s *store.Session) int {
+		limit := m.opts.Limits.QueuedMessages
+		if limit <= 0 || connected[s.Client] != nil || s.Principal == BridgePrincipal || !m.knowsPermissions(s) {
+			return 0
+		}
+		return limit
+	}
+}
+
+// dropUnread is the store.Events.Dropped callback.
+func (m *Manager) dropUnread(recipient string, n int64, beyondLimit bool) {
+	why := drop.NoSpace
+	if beyondLimit {
+		why = drop.QueueLimit
+	}
+	m.stats.Dropped.DropUnread(recipient, noPosition, n, why)
 }
 
 // sendLateRetained is the store.Events.RetainedLate callback. It passes rec to each client with a

@@ -41,3 +41,11 @@ func (q *ClientQuery) ShouldStop(found, examined int) bool {
 	const step = 256 // the clock is read only once per this many client IDs
 	return found >= q.Limit || examined%step == step-1 && !q.Deadline.IsZero() && time.Now().After(q.Deadline)
 }
+
+// Backlog counts the messages that are pending for one session or shared subscription group.
+type Backlog struct {
+	Recipient string // a client ID, or "$share/name/filter"
+	IsGroup   bool
+	Messages  int64
+	Bytes     int64 // the size of their records, which other recipients may share
+}

@@ -226,6 +226,7 @@ type Group struct {
 // The store uses it to find out which messages are still pending.
 type Reader struct {
 	Client  string             // empty for a shared subscription group
+	Group   string             // "$share/name/filter", or empty for a client
 	Filters []string           // topic filters without the $share prefix; may include P2P
 	From    Position           // the reader has processed all messages below this position
 	Pending []Position         // messages below From that the reader still needs

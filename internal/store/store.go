@@ -281,6 +281,16 @@ type Events struct {
 	// They match one of the returned filters, and satisfy wants unless it is nil. wants uses only
 	// Record.Topic and Record.Origin. Neither function may call the store.
 	Narrow func(s *Session, sub *Subscription) (filters []string, wants func(*Record) bool)
+	// NarrowGroup is Narrow for the group "$share/name/filter". wants selects the messages that any
+	// member may read, and is nil if that is all of them. NarrowGroup may read from the store.
+	NarrowGroup func(group string) (wants func(*Record) bool, err error)
+	// QueueLimits returns a function that says how many of its unread messages a stored session
+	// will get, or 0 for all of them. The embedded store calls QueueLimits before it reads the
+	// sessions, and the limit applies only to clients that are offline at that time.
+	QueueLimits func() func(*Session) int
+	// Dropped is called when the embedded store has deleted n messages that matched a session or
+	// group and had not reached it. They were either beyond its queue limit or pending.
+	Dropped func(recipient string, n int64, beyondLimit bool)
 }
 
 // Store stores messages and sessions. Code that needs only one part should depend on the smaller

@@ -129,10 +129,8 @@ func (g *generator) declareBroker() {
 	}
 	broker = append(broker, g.with("retention", 100, "retention", "Time=1m", "Bytes=4MB", "Bytes=12MB", "Bytes=12MB"))
 	if g.enabled["disk"] {
-		size := g.pick("16MB", "16MB", "24MB", "200MB")
-		if world = append(world, "disk="+size); size == "200MB" {
-			broker = append(broker, "diskReserve="+g.maybe(80, "", "1MB", "4MB"))
-		}
+		world = append(world, "disk="+g.pick("16MB", "16MB", "24MB", "64MB"))
+		broker = append(broker, g.maybe(50, "diskReserve=", "1MB", "4MB", "4MB"))
 	}
 	if g.enabled["bridge"] {
 		world = append(world, "remotes="+g.pick(1, 2),
@@ -235,7 +233,7 @@ func (g *generator) strainDisk() {
 	if g.chance(70) {
 		g.flood()
 	} else {
-		g.fault("fill")
+		g.fault("fill", g.maybe(30, "free=", "1", "300KB"))
 	}
 }
 

@@ -24,8 +24,7 @@ import (
 )
 
 var (
-	// The broker does not yet keep all guarantees with a small disk.
-	without = flag.String("without", "disk", "the features that the generator leaves out")
+	without = flag.String("without", "", "the features that the generator leaves out")
 
 	duration        = flag.Duration("for", 0, "run consecutive seeds for this long")
 	maxFindings     = flag.Int("findings", 0, "keep searching, and report this many scripts for each kind of finding")

@@ -52,7 +52,7 @@ func (o *oracle) mustGet(s *subscription, m *message) bool {
 }
 
 func (o *oracle) hasRetention() bool {
-	return o.settings.text("retentionBytes")+o.settings.text("retentionTime")+o.settings.text("diskReserve") != ""
+	return o.settings.text("retentionBytes")+o.settings.text("retentionTime")+o.setup.text("disk") != ""
 }
 
 // checkDeliveries checks that the session was entitled to everything that it received.

@@ -35,7 +35,7 @@ func reasonOf(series string) (_ reason, ok bool) {
 			return 1 << i, true
 		}
 	}
-	return deleted, series == "rocketmqtt_store_pending_deleted_total"
+	return 0, false
 }
 
 // reasonsToDrop returns the reasons that may have applied while m was pending for sub.
@@ -131,9 +131,6 @@ func (o *oracle) checkCounters(s *site) {
 	for set := reason(1); set <= allReasons; set++ {
 		counted := 0
 		for why, n := range s.drops {
-			if why == deleted { // counts messages instead of recipients
-				n *= len(o.subscriptionsAt(s))
-			}
 			if set&why != 0 {
 				counted += n
 			}

@@ -135,7 +135,11 @@ func (m *message) precedes(n *message) bool {
 // findCrowding returns when the messages that someone still needed took up so much of the store
 // that the broker may refuse publishes or, with retentionBytes, delete pending messages.
 func (o *oracle) findCrowding() (crowded spans) {
-	room := cmp.Or(o.settings.number("retentionBytes"), o.setup.number("disk")-o.settings.number("diskReserve"))
+	disk := o.setup.number("disk")
+	room := disk - cmp.Or(o.settings.number("diskReserve"), disk/8)
+	if limit := o.settings.number("retentionBytes"); limit > 0 && (disk == 0 || limit < room) {
+		room = limit
+	}
 	if room <= 0 {
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -98,11 +97,6 @@ func run(t *testing.T, s script, trace io.Writer) (found []finding) {
 func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: &network{listeners: map[uint16]*listener{}}}
 	w.setup, w.settings = s.declaration("world"), s.declaration("broker")
-	// Otherwise, the shrinker would turn every finding on a small disk into one about the default
-	// reserve. An empty value selects that default.
-	if w.setup.number("disk") > 0 && !strings.Contains(w.settings.String(), "diskReserve=") {
-		w.settings = append(slices.Clone(w.settings), "diskReserve=4MB")
-	}
 	w.host = &host{net: w.net, readable: make(chan struct{}, 1)}
 	w.access = newAccess(w)
 	local := w.addBroker("local", w.setup, slices.Concat(w.settings.options(), w.access.settings()))

@@ -52,6 +52,9 @@ type Options struct {
 	// Backup writes an archive of the data directory. It is nil on RocketMQ.
 	Backup func(io.Writer) error
 
+	// Backlogs is local.Store.Backlogs. It is nil on RocketMQ.
+	Backlogs func(limit int, deadline time.Time) (largest []store.Backlog, complete bool, err error)
+
 	// Snapshot returns the current metrics, or nil until they are available.
 	Snapshot func() *metrics.Snapshot
 	// Ready returns an error if the node cannot serve clients or accept messages.

@@ -21,6 +21,7 @@ type ClientEntry struct {
 	Node       string      `json:"node,omitempty" doc:"The node that the client is connected to, as GET /nodes names it. Absent if the client is offline or the node is not known yet."`
 	Expires    *time.Time  `json:"expires,omitempty" doc:"When the session of an offline client expires. Absent if it never does."`
 	Connection *Connection `json:"connection,omitempty" doc:"Present only if the client is connected to this node."`
+	Backlog *BacklogSize `json:"backlog,omitempty" doc:"Present only with sort=backlog, on a standalone broker."`
 }
 
 // ClientPage is one page of the client list.
@@ -35,7 +36,7 @@ type ClientPage struct {
 // ClientQuery selects one page of clients.
 type ClientQuery struct {
 	ClientFilter
-	Sort  string `query:"sort" enum:"id,lag,unacknowledged,received,sent,traffic,newest,oldest" default:"id" doc:"id sorts in byte order. newest and oldest sort by connect time. The others put the largest value first, and traffic is the sum of received and sent. Clients that are not connected to this node follow by ID. A client whose value changes between pages may be skipped or repeated."`
+	Sort  string `query:"sort" enum:"id,backlog,lag,unacknowledged,received,sent,traffic,newest,oldest" default:"id" doc:"id sorts in byte order. newest and oldest sort by connect time. The others put the largest value first, and traffic is the sum of received and sent. Clients that are not connected to this node follow by ID, except with backlog, which ranks all clients by the bytes that are pending for them. On RocketMQ, backlog is the same as id. A client whose value changes between pages may be skipped or repeated."`
 	After string `query:"after" doc:"The value of next from the previous page."`
 	Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of clients."`
 }
@@ -54,9 +55,10 @@ const (
 
 // rankOf returns the function that ranks a connected client, lowest first, or nil if the order is
 // unknown.
-func rankOf(order string) func(*session.State) int64 {
+func (l *clientListing) rankOf(order string) func(*session.State) int64 {
 	return map[string]func(*session.State) int64{
 		SortByID:         func(*session.State) int64 { return unranked },
+		ByBacklog:        func(s *session.State) int64 { return l.backlogs.rank(s.Client) },
 		ByLag:            func(s *session.State) int64 { return -s.Lag },
 		ByUnacknowledged: func(s *session.State) int64 { return -int64(s.Unacknowledged) },
 		ByReceived:       func(s *session.State) int64 { return -s.Received },
@@ -107,6 +109,7 @@ type clientListing struct {
 	limit     int
 	connected map[string]bool // the IDs of all clients of this node
 	rows      []clientRow     // candidates for the page
+	backlogs  *backlogRanking // nil unless the list is ranked by backlog
 	examined  int             // the stored clients that have been read
 }
 
@@ -121,11 +124,11 @@ type clientRow struct {
 // number of stored sessions. Only the total does; see countClientsLocked.
 func (a *Admin) Clients(q *ClientQuery) (*ClientPage, error) {
 	order := cmp.Or(q.Sort, SortByID)
-	rank := rankOf(order)
-	if rank == nil {
-		return nil, errInvalidClientQuery("sort", order, "use id, lag, unacknowledged, received, sent, traffic, newest or oldest")
-	}
 	l := &clientListing{a: a, limit: min(max(q.Limit, 1), MaxPageSize)}
+	rank := l.rankOf(order)
+	if rank == nil {
+		return nil, errInvalidClientQuery("sort", order, "use id, backlog, lag, unacknowledged, received, sent, traffic, newest or oldest")
+	}
 	var err error
 	if l.clientMatcher, err = a.newClientMatcher(&q.ClientFilter); err != nil {
 		return nil, err
@@ -135,13 +138,24 @@ func (a *Admin) Clients(q *ClientQuery) (*ClientPage, error) {
 	}
 	a.listings.mu.Lock()
 	defer a.listings.mu.Unlock()
+	if order == ByBacklog {
+		if l.backlogs, err = a.rankBacklogsLocked(q.After == ""); err != nil {
+			return nil, err
+		}
+	}
 	online := l.addOnline(rank)
+	if err := l.addHolders(); err != nil {
+		return nil, err
+	}
 	stoppedAt, err := l.addStored()
 	if err != nil {
 		return nil, err
 	}
 	p := l.page(order, stoppedAt)
 	p.Notes, p.Total, p.TotalIs = a.clientNotes(q), len(p.Clients), Exact
+	if l.backlogs != nil {
+		p.Notes = append(p.Notes, l.backlogs.notes...)
+	}
 	if q.After != "" || p.Next != "" {
 		p.Total, p.TotalIs, err = l.countClientsLocked(online)
 	}
@@ -191,7 +205,10 @@ func (l *clientListing) addStored() (stoppedAt string, err error) {
 		after = l.after.id
 	}
 	return l.scanStored(after, l.limit+2, searchTime, func(e *ClientEntry) bool {
-		key := clientKey{unranked, e.ID}
+		key := clientKey{l.backlogs.rank(e.ID), e.ID}
+		if key.rank != unranked { // addHolders has seen it
+			return true
+		}
 		if !l.wants(key) {
 			return false
 		}
@@ -246,6 +263,7 @@ func (l *clientListing) page(order, stoppedAt string) *ClientPage {
 		if r.state != nil {
 			r.entry.Connection = connectionOf(r.state)
 		}
+		r.entry.Backlog = l.backlogs.sizeOf(r.entry.ID)
 		p.Clients = append(p.Clients, r.entry)
 	}
 	return p

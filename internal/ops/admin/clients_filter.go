@@ -118,7 +118,7 @@ func (a *Admin) clientNotes(q *ClientQuery) (notes []string) {
 	} else if q.Subscription != "" {
 		notes = append(notes, "For clients on other nodes, only the subscriptions of persistent sessions are known.")
 	}
-	if q.Sort != "" && q.Sort != SortByID {
+	if q.Sort != "" && q.Sort != SortByID && q.Sort != ByBacklog {
 		notes = append(notes, "Only the clients of this node can be ranked. The others follow in the order of their IDs.")
 	}
 	return notes

@@ -29,6 +29,8 @@ type clientListings struct {
 	// mu allows one listing at a time, so that frequent requests cannot slow down clients.
 	mu     sync.Mutex
 	recent map[ClientFilter]clientCount // the results of recent expensive counts
+	// backlogs is the last ranking by backlog, which later pages use too. It may be nil.
+	backlogs *backlogRanking
 }
 
 type clientCount struct {

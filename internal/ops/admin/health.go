@@ -110,10 +110,7 @@ var dropCauses = []dropCause{
 		func(s *metrics.Snapshot) int64 { return s.Dropped.NotRetained }, "delivered but not retained",
 		"raise maxRetainedTopicNum or maxRetainedBytes",
 	},
-	{
-		func(s *metrics.Snapshot) int64 { return cmp.Or(s.Store, &metrics.Store{}).LostMessages }, "deleted while pending for a session",
-		"raise retentionBytes, or free up disk space",
-	},
+	{func(s *metrics.Snapshot) int64 { return s.Dropped.NoSpace }, "deleted while pending for a session", drop.NoSpace.Remedy()},
 	{
 		func(s *metrics.Snapshot) int64 { return cmp.Or(s.RocketMQ, &metrics.RocketMQ{}).DroppedQoS0 },
 		"with QoS 0 that RocketMQ did not accept", "run rocketmqtt doctor to check RocketMQ",

@@ -20,6 +20,7 @@ type Sessions struct {
 type sessionsList struct {
 	clientFilters
 	Offline bool `help:"Only sessions whose client is not connected."`
+	Sort string `enum:"backlog,id" default:"backlog" help:"Sort by backlog or id. Backlogs are shown only with backlog, and not on RocketMQ."`
 }
 
 // Execute implements Command.
@@ -28,9 +29,14 @@ func (c *sessionsList) Execute(ctx context.Context, e *Env) error {
 	if c.Offline {
 		state = "offline"
 	}
-	return view[admin.ClientEntry]{"CLIENT STATE USER NODE EXPIRES", func(c *admin.ClientEntry) []string {
-		return []string{c.ID, stateName(c.State), c.User, c.Node, when(c.State == admin.Offline, expiry(c.Expires))}
-	}, "No sessions" + when(c.Search != "", fmt.Sprintf(" like %q", c.Search)) + " were found."}.printPages(ctx, e, c.pages("state", state))
+	list := c.pages("state", state, "sort", when(c.Sort != "id", c.Sort))
+	return view[admin.ClientEntry]{"CLIENT STATE USER NODE EXPIRES PENDING BACKLOG", func(c *admin.ClientEntry) []string {
+		row := []string{c.ID, stateName(c.State), c.User, c.Node, when(c.State == admin.Offline, expiry(c.Expires))}
+		if b := c.Backlog; b != nil {
+			return append(row, number(b.Messages), byteSize(b.Bytes))
+		}
+		return append(row, "", "")
+	}, "No sessions" + when(c.Search != "", fmt.Sprintf(" like %q", c.Search)) + " were found."}.printPages(ctx, e, list)
 }
 
 type sessionsBacklog struct {

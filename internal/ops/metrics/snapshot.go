@@ -33,7 +33,7 @@ type Snapshot struct {
 // because those were not meant for the receiver.
 func (s *Snapshot) MessagesDropped() int64 {
 	d := &s.Dropped
-	return d.Full + d.Expired + d.TooLarge + d.SharedGone + d.QueueLimit + d.NoReader + d.Unprintable
+	return d.Full + d.Expired + d.TooLarge + d.SharedGone + d.QueueLimit + d.NoReader + d.Unprintable + d.NoSpace
 }
 
 // RetainedMessages returns the number of retained messages in either store.
@@ -107,7 +107,7 @@ type Traffic struct {
 type Acks struct{ Puback, Pubrec, Pubrel, Pubcomp int64 }
 
 // Drops counts dropped messages by reason, once per receiver.
-type Drops struct{ Full, Expired, TooLarge, SharedGone, NotRetained, QueueLimit, NoReader, Unprintable, Denied int64 }
+type Drops struct{ Full, Expired, TooLarge, SharedGone, NotRetained, QueueLimit, NoReader, Unprintable, Denied, NoSpace int64 }
 
 // Rejections counts refused publishes by reason.
 type Rejections struct{ Topic, Denied, Retain, Full, TooLarge, Quota, Failed, Throttled, Delayed int64 }

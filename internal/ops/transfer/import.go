@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -75,10 +76,32 @@ func (t *Transfer) ImportFrom(ctx context.Context, in io.Reader, o ImportOptions
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // the contents are no longer needed
-	if _, err := Verify(io.TeeReader(in, f)); err != nil {
-		return nil, err
+	spool := &spoolWriter{file: f, takeSpace: t.opts.TakeSpace}
+	if _, err := Verify(io.TeeReader(in, spool)); err != nil {
+		return nil, cmp.Or(spool.err, err)
 	}
 	return t.Import(ctx, f, o)
+}
+
+// spoolWriter writes a temporary file within the store's disk budget.
+type spoolWriter struct {
+	file      io.Writer
+	takeSpace func(bytes int64) error // may be nil
+	err       error                   // keeps a failed write from being reported as an invalid export
+}
+
+// Write implements io.Writer.
+func (w *spoolWriter) Write(p []byte) (n int, err error) {
+	if w.takeSpace != nil {
+		err = w.takeSpace(int64(len(p)))
+	}
+	if err == nil {
+		n, err = w.file.Write(p)
+	}
+	if err != nil {
+		w.err = fmt.Errorf("store a copy of the file: %w", err)
+	}
+	return n, err
 }
 
 // Import imports an export that has passed Verify. It never replaces a session or a retained
@@ -108,6 +131,10 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, im.journal.close()) }()
+	if im.BeginImport != nil {
+		end := im.BeginImport()
+		defer func() { err = errors.Join(err, end()) }()
+	}
 	if err := im.readAll(ctx, r); err != nil {
 		if errors.Is(err, store.ErrTopic) {
 			err = fmt.Errorf("imported messages are stored in defaultTopic: %w", err)

@@ -38,7 +38,7 @@ type Options struct {
 	Groups  *share.Groups
 	// Reserve is session.Manager.Reserve, or nil if no clients can connect to this process.
 	Reserve func(client string) (release func())
-	// Stored is session.Manager.Stored, or nil if no node is running.
+	// Stored is session.Manager.Stored. If it is nil, every session may read every topic.
 	Stored func(*store.Session) *session.Stored
 	// Now is the clock by which the store expires data.
 	Now func() time.Time
@@ -46,6 +46,10 @@ type Options struct {
 	Dir string
 	// NoJournal turns the journals off. It is for a store that is not persistent.
 	NoJournal bool
+	// TakeSpace and BeginImport are the methods of local.Store. TakeSpace is nil unless Dir is on that
+	// store's disk, and BeginImport is nil on RocketMQ.
+	TakeSpace   func(bytes int64) error
+	BeginImport func() (end func() error)
 
 	Retain           bool // retained messages are enabled
 	P2P              bool // see session.Options
@@ -64,7 +68,7 @@ type Transfer struct {
 // New returns a Transfer for a store that has been started.
 func New(o Options) *Transfer {
 	if o.Stored == nil {
-		o.Stored = session.StoredWithoutNode
+		o.Stored = session.StoredWithoutNode(session.Options{})
 	}
 	if o.Reserve == nil {
 		var reserved sync.Map // a file may list a client ID twice

@@ -18,6 +18,8 @@ const (
 	// Deleted is counted in log offsets. They include messages on other topics, so the count is not
 	// the number of lost messages.
 	Deleted
+	// NoSpace is for the pending messages that the embedded store deletes, and for wills.
+	NoSpace
 	BridgeOffline
 	BridgeExpired
 	BridgeTooLarge
@@ -55,6 +57,7 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 		"", "the store deleted part of the log before it was read",
 		"raise retentionBytes or free up disk space; on RocketMQ, raise fileReservedTime",
 	},
+	NoSpace:        {"", "the message was deleted for lack of disk space", "raise retentionBytes, or free up disk space"},
 	BridgeOffline:  {"", "the bridge was not connected", "forward with QoS 1 and a persistent local session"},
 	BridgeExpired:  {"", "the message expired while the bridge held it", "publish with a longer Message Expiry Interval"},
 	BridgeTooLarge: {"", "the message exceeds the bridge's packet size limit", "raise the limit, or publish smaller messages"},

@@ -27,6 +27,14 @@ func (gs *Groups) States() []State {
 	return all
 }
 
+// Members returns the client IDs of a group's members that are connected to this node.
+func (gs *Groups) Members(name string) []string {
+	if g := gs.find(name); g != nil {
+		return g.state().Members
+	}
+	return nil
+}
+
 func (g *Group) state() State {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -66,7 +74,7 @@ func (g *Group) appendReaders(all []store.Reader) []store.Reader {
 	defer g.mu.Unlock()
 	pending := slices.Collect(maps.Keys(g.outstanding))
 	for _, c := range g.cursors {
-		r := store.Reader{Pending: pending}
+		r := store.Reader{Group: g.name, Pending: pending}
 		if !c.Live {
 			r.Filters = []string{g.sub.Filter}
 			r.From = store.Position{Queue: c.Queue, Offset: c.Next}

@@ -55,8 +55,8 @@ func (p *Publisher) Await(client string) error {
 		}
 		select {
 		case <-done:
-			if w.err != nil {
-				return w.err
+			if err := p.discardIfFull(client, w); err != nil {
+				return err
 			}
 		case <-again:
 		case <-timeout:
@@ -65,6 +65,21 @@ func (p *Publisher) Await(client string) error {
 			return ErrStopping
 		}
 	}
+}
+
+// discardIfFull returns the result of publishing a will whose client is reconnecting. If even the
+// part of the disk's reserve that wills may use is full, it withdraws the will instead, because
+// this client may be the only one that can free space, by reading its backlog.
+func (p *Publisher) discardIfFull(client string, w *willInFlight) error {
+	if !errors.Is(w.err, store.ErrFull) {
+		return w.err
+	}
+	err := p.opts.Append(&store.Message{Client: client, Will: true, WillID: w.id, Withdrawn: true}, false)
+	if err == nil {
+		p.opts.Discarded(client)
+		p.opts.Log.Error("failed to publish a will message; dropping it", "client", client, "err", w.err)
+	}
+	return err
 }
 
 // beginWillForConnect starts to publish a will without taking a token from Publisher.slots, so that

@@ -28,6 +28,8 @@ type Options struct {
 	// Append stores a message and waits until it is durable. Once Stop is closed, it returns
 	// ErrStopping. With delay, it stores a delayed message; see store.Will.Delayed.
 	Append func(m *store.Message, delay bool) error
+	// Discarded is called when a will is dropped because the disk is full.
+	Discarded func(client string)
 }
 
 // ErrStopping means that the node stopped before it knew whether a message was stored.

@@ -87,7 +87,11 @@ func (f *haltingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 			return nil, err
 		}
 	}
-	return f.file(name, func() (vfs.File, error) { return f.FS.Create(name, c) })
+	file, err := f.file(name, func() (vfs.File, error) { return f.FS.Create(name, c) })
+	if output, ok := file.(*haltingFile); ok && c == compactionCategory && f.o.Compactions != nil {
+		return compactionFile{output, f.o.Compactions}, nil
+	}
+	return file, err
 }
 
 // Open implements vfs.FS.
@@ -134,6 +138,11 @@ func (f *haltingFS) OpenDir(name string) (vfs.File, error) {
 
 // Link implements vfs.FS.
 func (f *haltingFS) Link(oldname, newname string) error {
+	// Pebble adopts a new table by linking it and removing the original. A rename has the same
+	// effect, and needs no copy on a file system without hard links.
+	if f.PathBase(oldname) == newTableName {
+		return f.Rename(oldname, newname)
+	}
 	err := f.change(newname, func() error { return f.FS.Link(oldname, newname) })
 	if errors.Is(err, fs.ErrPermission) {
 		// That is how FAT reports its lack of hard links, but Pebble would not fall back to a copy.
@@ -144,6 +153,9 @@ func (f *haltingFS) Link(oldname, newname string) error {
 
 // Remove implements vfs.FS.
 func (f *haltingFS) Remove(name string) error {
+	if f.PathBase(name) == newTableName { // see Link
+		return nil
+	}
 	return f.change(name, func() error { return f.FS.Remove(name) })
 }
 

@@ -11,7 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 )
 
-// OpenOptions configures Open. All fields except Locked and Checkpoints are required.
+// OpenOptions configures Open. All fields except Locked, Checkpoints, Bulk and Compactions are
+// required.
 type OpenOptions struct {
 	Dir    string
 	FS     vfs.FS
@@ -19,6 +20,10 @@ type OpenOptions struct {
 	// Checkpoints is the directory under which the owner creates checkpoints. A write error there
 	// fails only the checkpoint.
 	Checkpoints string
+	// Bulk is the first byte of the keys that are written with a Table, or 0 if there are none.
+	Bulk byte
+	// Compactions, if not nil, limits compactions to the free disk space.
+	Compactions *Compactions
 
 	CacheBytes    int64 // includes the memtables; the remainder caches blocks
 	MemTableBytes uint64
@@ -77,6 +82,14 @@ func (o *OpenOptions) pebbleOptions() *pebble.Options {
 		Logger:                     l,
 		EventListener:              &pebble.EventListener{BackgroundError: l.background, DataCorruption: l.corruption},
 	}
+	if o.Bulk != 0 {
+		opts.Experimental.SpanPolicyFunc = o.splitAtBulk
+		// The alternative relies on the write-ahead log.
+		opts.Experimental.DisableIngestAsFlushable = func() bool { return true }
+	}
+	if o.Compactions != nil {
+		opts.Experimental.CompactionScheduler = o.Compactions
+	}
 	// Use Bloom filters, because most lookups are for keys that do not exist.
 	for n := range opts.Levels {
 		opts.Levels[n].FilterPolicy = bloom.FilterPolicy(10)
@@ -118,8 +131,14 @@ func (l logger) background(err error) {
 	if pebble.IsCorruptionError(err) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if l.o.Failed() == nil && !errors.Is(err, pebble.ErrCancelledCompaction) {
+	if errors.Is(err, ErrNoRoom) || errors.Is(err, pebble.ErrCancelledCompaction) {
+		return
+	}
+	if l.o.Failed() == nil {
 		l.o.Fail(err)
+	}
+	if c := l.o.Compactions; c != nil { // the retry would fail too
+		c.pause()
 	}
 }
 

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"math"
@@ -24,11 +25,11 @@ func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 func (s *Store) appendMessage(m *store.Message, done store.Completion, token uint64) {
 	var err error
 	if m.QoS == 0 {
-		if err = s.prepareQoS0(m); err == nil {
+		if err = s.prepareQoS0(m, s.priorityOfMessage(m)); err == nil {
 			s.deliverDirect(m, done, token)
 		}
-	} else if err = s.checkSize(m); err == nil {
-		err = s.write(m, done, token)
+	} else if err = cmp.Or(s.checkSize(m), s.checkImportSize(m)); err == nil {
+		err = s.write(m, s.priorityOfMessage(m), done, token)
 	}
 	if err != nil {
 		completeWithError(done, token, err)
@@ -49,11 +50,11 @@ func (s *Store) checkSize(m *store.Message) error {
 // prepareQoS0 checks the size of a QoS 0 message before its delivery. A retained message is also
 // written to the log, solely to update the view, so that clients that subscribe after the delivery
 // can find the message.
-func (s *Store) prepareQoS0(m *store.Message) error {
+func (s *Store) prepareQoS0(m *store.Message, p priority) error {
 	if err := s.checkSize(m); err != nil || !m.Retain {
 		return err
 	}
-	return s.write(m, nil, 0)
+	return s.write(m, p, nil, 0)
 }
 
 // recordSize returns an upper bound on the encoded size of m.
@@ -63,25 +64,23 @@ func recordSize(m *store.Message) int64 {
 }
 
 // write encodes m and adds it to the log.
-func (s *Store) write(m *store.Message, done store.Completion, token uint64) error {
+func (s *Store) write(m *store.Message, p priority, done store.Completion, token uint64) error {
 	if m.Retain {
 		s.sawRetained.Store(true)
 	}
 	f := layOutMessage(m)
-	return s.put(&f, m, done, token)
+	return s.put(&f, m, p, done, token)
 }
 
 // put adds a message to the pending batch. It blocks until the batch and the disk have room.
-func (s *Store) put(f *messageLayout, m *store.Message, done store.Completion, token uint64) error {
-	n := int(f.h.size())
+func (s *Store) put(f *messageLayout, m *store.Message, p priority, done store.Completion, token uint64) error {
+	n, inView := int(f.h.size()), 0
+	if m.Retain {
+		inView = n + 2*len(m.Topic) // the topic is also in two keys
+	}
 	now := s.now()
 	s.mu.Lock()
-	b, err := s.awaitBatchLocked(n)
-	for err == nil && s.disk.lacks(int64(s.writing+b.size+n)) && !s.disk.isExempt(m) {
-		if err = s.awaitRoomLocked(int64(s.writing + b.size + n)); err == nil {
-			b, err = s.awaitBatchLocked(n)
-		}
-	}
+	b, err := s.awaitRoomLocked(p, n, inView)
 	if err != nil {
 		s.mu.Unlock()
 		return err
@@ -102,10 +101,10 @@ func (s *Store) put(f *messageLayout, m *store.Message, done store.Completion, t
 
 // Change implements store.Sessions.
 func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
-	if s.disk.refusesChange(c.Kind, s.isFull) {
-		completeWithError(done, token, s.disk.fullError())
-		return
-	}
+	s.change(c, s.priorityOfChange(c), done, token)
+}
+
+func (s *Store) change(c *store.Change, p priority, done store.Completion, token uint64) {
 	if err := view.Validate(c); err != nil {
 		// An invalid change must not reach the log, because every later replay would fail on it.
 		completeWithError(done, token, fmt.Errorf("change of kind %d: %w", c.Kind, err))
@@ -116,7 +115,7 @@ func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
 	if int64(len(body)) > s.opts.MaxRecord {
 		completeWithError(done, token, fmt.Errorf("change of %d bytes exceeds the limit of %d: %w",
 			len(body), s.opts.MaxRecord, store.ErrTooLarge))
-	} else if err := s.putBody(kindChange, body, done, token); err != nil {
+	} else if err := s.putBody(kindChange, body, p, done, token); err != nil {
 		completeWithError(done, token, err)
 	}
 	if cap(body) <= slabSize {
@@ -126,11 +125,11 @@ func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
 }
 
 // putBody adds a record other than a message to the pending batch.
-func (s *Store) putBody(kind byte, body []byte, done store.Completion, token uint64) error {
+func (s *Store) putBody(kind byte, body []byte, p priority, done store.Completion, token uint64) error {
 	h := header{bodyCRC: crc32.Update(s.salt, castagnoli, body), length: uint32(len(body)), lag: noWatermark, kind: kind, time: s.now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b, err := s.awaitBatchLocked(recordHeader + len(body))
+	b, err := s.awaitRoomLocked(p, recordHeader+len(body), recordHeader+len(body))
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,8 @@ type batch struct {
 	recs   []store.Record // the records that are messages; they alias chunks
 	size   int            // total bytes in chunks
 	views  int            // number of records that change the view
+	// viewBytes is roughly how much the records add to the view.
+	viewBytes int64
 
 	hasPublisher bool // a record needs a segment of version 3
 

@@ -39,7 +39,7 @@ func (s *Store) EndBatch() {
 		b.err = s.commitBatch(b)
 		s.finishBatch(b)
 		s.mu.Lock()
-		s.committing = false
+		s.committing, s.writing = false, 0
 	}
 	if s.hasWorkLocked() || s.closing {
 		s.work.Signal()
@@ -90,7 +90,7 @@ func (s *Store) commit() {
 			s.toFinish <- b
 		}
 		s.mu.Lock()
-		s.committing = false
+		s.committing, s.writing = false, 0
 		s.mu.Unlock()
 	}
 }
@@ -165,11 +165,15 @@ func (s *Store) commitBatch(b *batch) error {
 			return s.fail("start a new segment", err)
 		}
 	}
-	if err := s.writer.write(b, s.salt, !s.opts.NoSync, s.opts.SegmentSize); err != nil {
+	fillLimit := s.opts.SegmentSize
+	if s.disk.spare() < lastBytes+4*zerosAhead {
+		fillLimit = 0
+	}
+	if err := s.writer.write(b, s.salt, !s.opts.NoSync, fillLimit); err != nil {
 		return s.fail("write the log", err)
 	}
 	s.stats.written.Add(int64(b.size))
-	if s.disk.recordWrite(int64(b.size)) && s.disk.bytesToFree(0, s.opts.SegmentSize) > 0 {
+	if s.disk.recordWrite(int64(b.size)) && s.bytesToFree(0) > 0 {
 		s.trimSoon()
 	}
 	if s.writer.unsynced > maxUnsynced {
@@ -217,6 +221,7 @@ func (s *Store) makeVisible(b *batch) error {
 	if err := s.view.applyBatch(b, b.segment != s.visibleSegment); err != nil {
 		return s.fail("update the view", err)
 	}
+	s.disk.viewApplied.Add(b.viewBytes)
 	s.recent.add(b, s.view.lastSum)
 	s.next.Store(b.next())
 	s.topics.noteBatch(b)

@@ -19,15 +19,15 @@ func (s *Store) Delay(d *store.Delayed, done store.Completion, token uint64) {
 	key := d.NewKey(0)
 	publication := *m
 	publication.Client = key
-	err := s.checkSize(&publication)
-	if err == nil && s.isFull() { // Change would use the reserve, which is meant for CONNECT
-		err = s.disk.fullError()
-	}
-	if err != nil {
+	if err := s.checkSize(&publication); err != nil {
 		completeWithError(done, token, err)
 		return
 	}
-	s.Change(view.DelayedChange(key, d), withoutPosition{done}, token)
+	p := ordinary
+	if m.Will {
+		p = favored
+	}
+	s.change(view.DelayedChange(key, d), p, withoutPosition{done}, token)
 }
 
 // withoutPosition hides the position of a change from a caller that expects a message's position.

@@ -1,171 +1,186 @@
 package local
 
 import (
-	"fmt"
+	"cmp"
 	"math"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// disk tracks the free disk space, so that publishes are refused before the disk is full.
+// disk is the one account of the store's disk space. Every writer either asks it first or reports
+// to it: the log, the view and its compactions, the topic index, kept messages, backups and
+// imports. It distinguishes three amounts:
 //
-// As the free space approaches the reserve (Options.DiskReserve), the store deletes old messages
-// that are not pending for any session (room.go).
+//	free       what the file system reports, plus the ballast, minus the writes since then
+//	spare      free, minus the space that has been promised: to the view for records that it has
+//	           not flushed, and to copies that are being written
+//	available  spare, minus the space that a compaction of the view needs
 //
-// Below the reserve, messages and new subscriptions are refused with store.ErrFull. Deletions of
-// retained messages and all other session changes are still accepted, because they are small and
-// either free space (Remove, Unsubscribe, Done2), let subscribers drain their backlog (Connect,
-// Send2, Progress), or are bookkeeping.
-//
-// Below a quarter of the reserve, even those writes are refused, so that they cannot fill the disk.
-// A write that fails with ENOSPC would fail the store and require a restart.
+// New messages are accepted while more than the reserve is available. admit.go decides which writes
+// may use the reserve, and room.go frees space.
 type disk struct {
 	fs      vfs.FS
 	dir     string
-	reserve int64
-	level   atomic.Int32 // holds a spaceLevel
+	reserve int64 // negative if the free space is not checked
+	ballast ballast
+
 	freeMu  sync.Mutex   // keeps a measurement from overwriting the effect of a later write
-	free    atomic.Int64 // free bytes at the last measurement, minus the bytes written since
-	written int64        // bytes since the last measurement; only the committer uses it
+	free    atomic.Int64 // unlimited until it has been measured
+	written int64        // bytes since the last measurement; guarded by freeMu
+	claimed atomic.Int64
+
+	// The view stores a copy of some records. These are the total sizes of those that have been
+	// accepted, applied to the view, and flushed.
+	viewAccepted, viewApplied, viewFlushed atomic.Int64
+	viewSize                               atomic.Int64 // on disk, without the kept messages
+	compactions                            kv.Compactions
 }
 
-// spaceLevel classifies the free disk space relative to the reserve.
-type spaceLevel = int32
-
 const (
-	enough   spaceLevel = iota
-	low                 // less than the reserve is free
-	critical            // less than a quarter of the reserve is free
+	unlimited = math.MaxInt64 / 4
+	// measureEvery is the maximum number of bytes that are written between two measurements of the
+	// free space.
+	measureEvery = 8 << 20
+	// maxCompaction is the most space that is set aside for a compaction. A small view is compacted
+	// as a whole, but a large one has several levels, and is compacted a few tables at a time.
+	maxCompaction = 512 << 20
+	// lastBytes is the space that only writes which cannot be refused may use; see admit.go.
+	lastBytes = 64 << 10
 )
 
-// measureEvery is the maximum number of bytes that the log writes between two measurements of the
-// free space.
-const measureEvery = 8 << 20
+// The default reserve and segment size, on a disk of 2 GiB or more.
+const (
+	defaultReserve     = 256 << 20
+	defaultSegmentSize = 64 << 20
+)
+
+// fitToDisk fills in the options whose defaults follow the size of the disk. That size is the space
+// that the store could use, so it excludes the files of other programs.
+func (o *Options) fitToDisk() {
+	reserve := int64(defaultReserve)
+	if u, err := o.FS.GetDiskUsage(o.Dir); err == nil && u.TotalBytes > 0 && u.AvailBytes < 8*defaultReserve {
+		size := int64(u.AvailBytes + bytesBelow(o.FS, o.Dir))
+		reserve = min(max(size/8&^(1<<20-1), 2<<20), reserve)
+	}
+	// Deleting a segment takes room for a copy of its pending messages.
+	segment := min(reserve/4, cmp.Or(o.RetentionBytes/8, defaultSegmentSize))
+	setDefault(&o.DiskReserve, reserve)
+	setDefault(&o.SegmentSize, max(segment, 1<<20))
+}
+
+// bytesBelow returns the size of a file or a directory tree. Files that are deleted in the meantime
+// count as empty.
+func bytesBelow(fsys vfs.FS, path string) (total uint64) {
+	info, err := fsys.Stat(path)
+	if err != nil {
+		return 0
+	}
+	if !info.IsDir() {
+		return uint64(info.Size())
+	}
+	names, _ := fsys.List(path)
+	for _, name := range names {
+		total += bytesBelow(fsys, fsys.PathJoin(path, name))
+	}
+	return total
+}
 
 func (d *disk) init(o *Options) {
 	d.fs, d.dir, d.reserve = o.FS, o.Dir, o.DiskReserve
+	d.free.Store(unlimited)
+	d.compactions.Claim = d.claimForCompaction
 }
 
-// measureLevel measures the free space and returns the level.
-func (d *disk) measureLevel() spaceLevel {
-	now := enough
-	if d.reserve < 0 {
-		return now
-	}
+// measure asks the file system for the free space. If it cannot say, the store relies on write
+// errors.
+func (d *disk) measure() {
 	d.freeMu.Lock()
 	defer d.freeMu.Unlock()
-	u, err := d.fs.GetDiskUsage(d.dir)
-	if err != nil {
-		// If the file system cannot report its usage, keep the last level and rely on write errors.
-		return d.level.Load()
-	}
-	free := int64(min(u.AvailBytes, 1<<62))
-	d.free.Store(free)
-	switch {
-	case free < d.reserve/4:
-		now = critical
-	case free < d.reserve:
-		now = low
-	}
-	d.level.Store(now)
-	return now
+	d.measureLocked()
 }
 
-// recordWrite accounts for n bytes written to the log, and reports whether it measured the free
+func (d *disk) measureLocked() {
+	if d.written = 0; d.reserve < 0 {
+		return
+	}
+	if u, err := d.fs.GetDiskUsage(d.dir); err == nil {
+		d.free.Store(int64(min(u.AvailBytes, unlimited/2)) + d.ballast.size())
+	}
+}
+
+func (d *disk) isMeasured() bool { return d.free.Load() != unlimited }
+
+// recordWrite accounts for n bytes that have been written, and reports whether it measured the free
 // space again.
 func (d *disk) recordWrite(n int64) (measured bool) {
-	d.freeMu.Lock()
-	if free := d.free.Load(); free > 0 {
-		d.free.Store(max(free-n, 1)) // 0 means unknown
-	}
-	d.freeMu.Unlock()
-	if d.written += n; d.written < min(measureEvery, max(d.reserve/8, 1)) {
+	if !d.isMeasured() {
 		return false
 	}
-	d.written = 0
-	d.measureLevel()
-	return true
-}
-
-// reserveForIndex reports whether the topic index may write a file of n bytes, and if so, deducts
-// that size from the free space. The index never uses the disk reserve, because the log must not
-// run out of space.
-func (d *disk) reserveForIndex(n int64) bool {
-	d.measureLevel()
 	d.freeMu.Lock()
 	defer d.freeMu.Unlock()
-	free := d.free.Load()
-	if d.reserve < 0 || free == 0 && !d.refusesMessages() { // the free space is unknown
-		return true
-	}
-	if free-n <= d.reserve {
+	free := d.free.Add(-n)
+	if d.written += n; d.written < min(measureEvery, d.reserve/8, free/8) {
 		return false
 	}
-	d.free.Store(free - n)
+	d.measureLocked()
 	return true
 }
 
-func (d *disk) refusesMessages() bool { return d.level.Load() != enough }
+func (d *disk) unflushed() int64 { return d.viewAccepted.Load() - d.viewFlushed.Load() }
 
-// lacks reports whether there is too little space for n bytes of in-flight messages. That is the
-// case if the free space is already below the reserve, or if the write would leave less than half
-// of the reserve. The view needs that half.
-func (d *disk) lacks(n int64) bool {
-	if d.refusesMessages() {
-		return true
-	}
-	free := d.free.Load()
-	return d.reserve > 0 && free > 0 && free-n < d.reserve/2
+func (d *disk) spare() int64 { return d.free.Load() - d.unflushed() - d.claimed.Load() }
+
+// available lets a compaction use a quarter of the reserve, so a small view costs nothing extra.
+// The output of a running compaction is already missing from the free space.
+func (d *disk) available() int64 {
+	compaction := min(d.viewSize.Load()+d.unflushed(), maxCompaction)
+	return d.spare() + d.compactions.Written() - max(compaction-max(d.reserve, 0)/4, 0)
 }
 
-// bytesToFree returns how many bytes must be freed so that n bytes can be written. It aims for some
-// headroom above the reserve, so that publishers do not have to wait.
-func (d *disk) bytesToFree(n, segment int64) int64 {
-	if d.reserve < 0 {
-		return 0
-	}
-	return max(d.reserve+min(d.reserve/2, 2*segment), d.reserve/2+n) - d.free.Load()
-}
+// lacks reports whether there is too little space for n more bytes of messages. A large message may
+// take half of the reserve.
+func (d *disk) lacks(n int64) bool { return d.available() < max(d.reserve, d.reserve/2+n) }
 
-// maxKeptBytes returns how many bytes of messages from deleted segments the view may hold. A Pebble
-// compaction may rewrite all of them, and that has to fit in the remaining space when the disk is
-// otherwise full. The store would fail if the view ran out of space.
-func (d *disk) maxKeptBytes() int64 {
-	if d.reserve < 0 {
-		return math.MaxInt64
-	}
-	return d.reserve / 2
-}
-
-// isExempt reports whether m is accepted even though other messages are refused. That applies to
-// the deletion of a retained message, because it frees space.
-func (d *disk) isExempt(m *store.Message) bool {
-	return m.Retain && len(m.Payload) == 0 && d.level.Load() != critical
-}
-
-// refusesChange reports whether a change of this kind must be refused for lack of space. The full
-// callback returns true if messages are being refused, and false if publishers are only waiting for
-// space to be freed.
-func (d *disk) refusesChange(kind store.ChangeKind, full func() bool) bool {
-	switch d.level.Load() {
-	case enough:
+// claim sets space aside for a copy that frees more space than it takes, and reports whether the
+// copy fits. The caller must then call release.
+func (d *disk) claim(n int64) bool {
+	d.measure()
+	if n > 0 && d.spare()-n < lastBytes {
 		return false
-	case low:
-		return (kind == store.Subscribe || kind == store.Receive) && full()
-	default:
-		return true
 	}
+	d.claimed.Add(n)
+	return true
 }
 
-func (d *disk) fullError() error {
-	return &health.Error{Err: store.ErrFull, Problem: health.Problem{
-		Name: "StoreFull", Link: "/storage", Hint: "free space or lower the retention",
-		Text: fmt.Sprintf("the disk is full: %d bytes are free on the disk of %s and %d are kept in reserve",
-			d.free.Load(), d.dir, d.reserve),
-	}}
+func (d *disk) release(n int64) {
+	d.measure()
+	d.claimed.Add(-n)
+}
+
+// claimForCompaction leaves some space for the writes that continue during the compaction.
+func (d *disk) claimForCompaction(n int64) bool {
+	if d.spare()-n < min(d.reserve/8, 1<<20) {
+		return false
+	}
+	d.recordWrite(n)
+	return true
+}
+
+// takeOptional reports whether a file of n bytes fits above the reserve, and if so, deducts its
+// size. It is for files that the store can do without, such as those of the topic index.
+func (d *disk) takeOptional(n int64) bool {
+	d.freeMu.Lock()
+	defer d.freeMu.Unlock()
+	if d.measureLocked(); !d.isMeasured() {
+		return true
+	}
+	if d.available()-n <= d.reserve {
+		return false
+	}
+	d.free.Add(-n)
+	return true
 }

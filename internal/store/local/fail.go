@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -39,7 +38,7 @@ func (f *failure) get() error {
 // success.
 func (s *Store) fail(what string, cause error) error {
 	advice := "check the disk and the kernel log, then restart; acknowledged messages are safe"
-	if errors.Is(cause, syscall.ENOSPC) || errors.Is(cause, syscall.EDQUOT) {
+	if kv.IsNoSpace(cause) {
 		advice = "free space on the disk or lower the retention, then restart; acknowledged messages are safe"
 	}
 	switch {

@@ -120,8 +120,7 @@ func TestRefusesBeforeDiskIsFull(t *testing.T) {
 }
 
 // On a nearly full disk, the store still accepts changes that free space or let subscribers drain
-// their backlog. On an even fuller disk, it refuses those too. It accepts everything again once
-// there is space.
+// their backlog. It accepts everything again once there is space.
 func TestChangesOnAFullDisk(t *testing.T) {
 	disk := crashfs.New(1)
 	disk.Limit(12 << 20)
@@ -137,6 +136,8 @@ func TestChangesOnAFullDisk(t *testing.T) {
 	}
 	taken := []store.Change{
 		{Kind: store.Connect, Client: "d", Expiry: 100},
+		{Kind: store.Subscribe, Client: "c", Subscription: subscription}, // renews it
+		{Kind: store.Subscribe, Client: "c", Subscription: store.Subscription{Filter: "$share/g/a", QoS: 1}},
 		{Kind: store.Send2, Client: "c", Inflight: []store.Inflight{{PacketID: 1, QoS: 2}}},
 		{Kind: store.Pubrec, Client: "c", Inflight: []store.Inflight{{PacketID: 1}}},
 		{Kind: store.Done2, Client: "c", Inflight: []store.Inflight{{PacketID: 1}}},
@@ -175,14 +176,13 @@ func TestChangesOnAFullDisk(t *testing.T) {
 	if err := s.RoomToRetain(picture); !errors.Is(err, store.ErrFull) {
 		t.Errorf("RoomToRetain for a QoS 0 message returned %v, want ErrFull", err)
 	}
+	will := *picture
+	if will.Will = true; s.RoomToRetain(&will) != nil {
+		t.Error("a will or a delayed message loses its RETAIN flag, although it could be tried again")
+	}
 	if _, err := publish(s, none); err != nil || s.RoomToRetain(none) != nil {
 		t.Errorf("failed to delete a retained message: %v", err)
 	}
-
-	used := 12<<20 - s.Stats().DiskFree
-	disk.Limit(used + 1<<19)
-	testutil.Eventually(t, "changes are refused", func() bool { return errors.Is(change(s, &taken[0]), store.ErrFull) })
-	all(slices.Concat(taken, refused), store.ErrFull)
 
 	disk.Limit(1 << 30)
 	testutil.Eventually(t, "messages are accepted", func() bool { _, err := publish(s, message(1)); return err == nil })
@@ -206,8 +206,9 @@ func publishLive(s *local.Store) error {
 	return err
 }
 
-// If other programs fill the disk completely, the store fails with an error that tells the operator
-// what to do. The acknowledged messages are still there once space has been freed.
+// If other programs take even the space that the store's ballast frees, the store fails with an error
+// that tells the operator what to do. The acknowledged messages are still there once space has been
+// freed.
 func TestDiskFilledByOthers(t *testing.T) {
 	disk := crashfs.New(1)
 	opts := local.Options{Dir: "data", FS: disk, DiskReserve: 4 << 20, CheckInterval: time.Hour}

@@ -1,6 +1,43 @@
 package local
 
-import "github.com/rocketmqtt/rocketmqtt/internal/store"
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
+)
+
+// runningImport stands in for the sessions of an import, which are stored only after their messages.
+type runningImport struct {
+	reader      store.Reader
+	bytes, lost atomic.Int64
+}
+
+// BeginImport makes the carriers that are appended from now on pending, until end is called. end
+// returns store.ErrFull if any of them have been deleted. Imports must not overlap.
+func (s *Store) BeginImport() (end func() error) {
+	im := &runningImport{reader: store.Reader{
+		Client: carrier.Importing, Filters: []string{carrier.FirstLevel + "/#"}, From: store.Position{Offset: s.tail.Load()},
+	}}
+	s.importing.Store(im)
+	return func() error {
+		if s.importing.Store(nil); im.lost.Load() > 0 {
+			return fmt.Errorf("%w: %d imported messages were deleted to stay within retentionBytes", store.ErrFull, im.lost.Load())
+		}
+		return nil
+	}
+}
+
+// checkImportSize refuses a carrier for which Options.RetentionBytes has no room, because the
+// import would otherwise displace its own first messages.
+func (s *Store) checkImportSize(m *store.Message) error {
+	im, limit := s.importing.Load(), s.opts.RetentionBytes
+	if im != nil && limit > 0 && carrier.IsTopic(m.Topic) && im.bytes.Add(recordSize(m)) > limit-limit/8 {
+		return fmt.Errorf("%w: the pending messages of the import do not fit within retentionBytes=%d", store.ErrFull, limit)
+	}
+	return nil
+}
 
 // SetRetained implements store.Importer. It writes a kindRetained record, which only updates the
 // view.
@@ -10,7 +47,7 @@ func (s *Store) SetRetained(m *store.Message, done store.Completion, token uint6
 		s.sawRetained.Store(true)
 		f := layOutMessage(m)
 		f.h.kind = kindRetained
-		err = s.put(&f, m, done, token)
+		err = s.put(&f, m, ordinary, done, token)
 	}
 	if err != nil {
 		completeWithError(done, token, err)

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -18,9 +17,13 @@ import (
 // to the view, keyed by their offsets. These copies are called kept messages. Read and Get look for
 // them when an offset is below the start of the log.
 //
-// The copies need no sync of their own, because the view is always flushed before a segment is
-// removed. If a crash happens before the removal, the leftover copies have offsets at or above the
-// start of the log, so they are never read.
+// They are bulk data (kv.Table): they are written as whole tables, which Pebble never compacts, so
+// they can take up most of the disk. The space of a table is freed by replacing it with one that
+// has only the messages that are still pending.
+//
+// A table is durable at once, and keptState follows with the next flush. A crash in between leaves
+// either copies at or above the start of the log, which Open removes, or a count that is too high,
+// which the next pruneKept corrects.
 //
 // Only the goroutine that removes segments writes kept messages.
 
@@ -67,7 +70,30 @@ func (s *Store) openKept() error {
 		}
 	}
 	s.kept.Store(&k)
-	return nil
+	s.newKeptTable().Discard()
+	return s.removeLeftoverCopies()
+}
+
+// removeLeftoverCopies removes the copies from a segment whose deletion was interrupted.
+func (s *Store) removeLeftoverCopies() error {
+	from, end, found := keptKey((*s.segs.Load())[0].base), []byte{keyKept + 1}, false
+	err := kv.Range(s.view.db, from, end, func(_, _ []byte) error { found = true; return kv.Stop })
+	if err != nil || !found {
+		return err
+	}
+	return s.newKeptTable().Replace(from, end)
+}
+
+func (s *Store) newKeptTable() *kv.Table { return kv.NewTable(s.view.db, s.view.opts, &s.keptMu) }
+
+// keptTableSize is the size at which a table of kept messages ends. Replacing a table takes that
+// much space in addition, and a table keeps its space until all of its messages are gone.
+func (s *Store) keptTableSize() int64 {
+	size := min(s.opts.SegmentSize/2, 16<<20)
+	if s.disk.reserve > 0 {
+		size = min(size, s.disk.reserve/8)
+	}
+	return size
 }
 
 // removeDroppedSegments finishes deletions that a crash interrupted. It removes the segments that
@@ -84,44 +110,56 @@ func (s *Store) removeDroppedSegments() error {
 	return nil
 }
 
-// copyPending copies the marked records of the segment that starts at base to the view.
-func (s *Store) copyPending(base int64, l *recordList) error {
-	const maxBatchBytes = 1 << 20 // size limit of one Pebble batch
-	db := s.view.db
-	b := db.NewBatch()
-	defer func() { b.Close() }() //nolint:errcheck // only frees memory
-	// Delete any leftovers of an interrupted attempt.
-	if err := b.DeleteRange(keptKey(base), []byte{keyKept + 1}, nil); err != nil {
-		return err
+// keepMarked makes the marked records of consecutive lists the only kept messages in their range of
+// offsets. It may return kv.ErrNoRoom, after doing that for a part of the range.
+func (s *Store) keepMarked(lists ...*recordList) error {
+	var size int64
+	for _, l := range lists {
+		size += l.bytes
 	}
-	if l.count > 0 {
+	if !s.disk.claim(size) {
+		return kv.ErrNoRoom
+	}
+	defer s.disk.release(size)
+	table, from := s.newKeptTable(), lists[0].offsets.From
+	defer table.Discard()
+	var value []byte
+	for _, l := range lists {
+		if l.count == 0 {
+			continue
+		}
 		err := l.each(l.markedRanges(), func(i int, h *header, body []byte) error {
 			if !l.marked(i) {
 				return nil
 			}
-			value := make([]byte, h.size())
-			h.put(value, s.salt)
-			copy(value[recordHeader:], body)
-			if err := b.Set(keptKey(h.offset), value, nil); err != nil || b.Len() < maxBatchBytes {
-				return err
+			if table.Size >= s.keptTableSize() {
+				if err := table.Replace(keptKey(from), keptKey(h.offset)); err != nil {
+					return err
+				}
+				from = h.offset
 			}
-			err := b.Commit(pebble.NoSync)
-			b.Close() //nolint:errcheck // as above
-			b = db.NewBatch()
-			return err
+			value = append(append(value[:0], zeroBlock[:recordHeader]...), body...)
+			h.put(value, s.salt)
+			return table.Set(keptKey(h.offset), value)
 		})
 		if err != nil {
 			return err
 		}
 	}
-	return b.Commit(pebble.NoSync)
+	return table.Replace(keptKey(from), keptKey(lists[len(lists)-1].offsets.To))
 }
 
 // eachKept calls f for each kept record with an offset in [from, end), until f returns an error.
 // kv.Stop ends the iteration without an error. For a record with a bad checksum, eachKept calls the
 // damaged callback instead of f.
 func (s *Store) eachKept(from, end int64, f func(h *header, value []byte) error, damaged func(offset int64) error) error {
-	return kv.Range(s.view.db, keptKey(from), keptKey(end), func(key, value []byte) error {
+	s.keptMu.RLock()
+	it, err := s.view.db.NewIter(&pebble.IterOptions{LowerBound: keptKey(from), UpperBound: keptKey(end)})
+	s.keptMu.RUnlock()
+	if err != nil {
+		return err
+	}
+	return kv.Scan(it, func(key, value []byte) error {
 		h, ok := parseHeader(value, s.salt)
 		if !ok || !h.bodyOK(value[recordHeader:], s.salt) {
 			at, _ := view.SplitNumber(key)
@@ -183,6 +221,8 @@ func (r *reader) readKept(part index.Range) (next int64, err error) {
 
 // getKept returns the kept message at offset, and whether it exists.
 func (s *Store) getKept(offset int64) (rec store.Record, found bool, err error) {
+	s.keptMu.RLock()
+	defer s.keptMu.RUnlock()
 	return s.recordAt(keptKey(offset))
 }
 
@@ -200,100 +240,3 @@ func (s *Store) recordAt(key []byte) (rec store.Record, found bool, err error) {
 	return rec, err == nil, err
 }
 
-// dropKept deletes kept messages, oldest first, until shouldDrop returns false. shouldDrop receives
-// the header of the next message and the state after the deletions so far. The deleted messages are
-// counted as lost, and the given reason is logged.
-func (s *Store) dropKept(reason string, shouldDrop func(h *header, k *keptState) bool) error {
-	k := *s.kept.Load()
-	if k.count == 0 {
-		return nil
-	}
-	before := k.count
-	err := s.eachKept(0, k.first, func(h *header, _ []byte) error {
-		if !shouldDrop(h, &k) {
-			return kv.Stop
-		}
-		k.floor = max(k.floor, h.offset+1)
-		k.count--
-		k.bytes -= h.size()
-		return nil
-	}, s.skipDamaged)
-	if err != nil || k.count == before {
-		return err
-	}
-	s.reportLoss(reason, before-k.count)
-	b := s.view.db.NewBatch()
-	defer b.Close() //nolint:errcheck // only frees memory
-	if err := b.DeleteRange(keptKey(0), keptKey(k.floor), nil); err != nil {
-		return err
-	}
-	return s.putKept(b, &k)
-}
-
-// putKept commits b together with the state k, and flushes the view, because Pebble can reclaim the
-// space only after the deletions have left the memtable.
-func (s *Store) putKept(b *pebble.Batch, k *keptState) error {
-	if err := b.Set([]byte{keyKeptState}, k.encode(), nil); err != nil {
-		return err
-	}
-	// Publish the new state first, so that a reader that finds a message missing already knows that
-	// it has expired.
-	s.kept.Store(k)
-	if err := b.Commit(pebble.NoSync); err != nil {
-		return fmt.Errorf("write to the view: %w", err)
-	}
-	s.view.flushMu.Lock()
-	defer s.view.flushMu.Unlock()
-	return s.view.flushAll()
-}
-
-// pruneKept deletes the kept messages that are no longer pending for any session.
-func (s *Store) pruneKept() error {
-	k := *s.kept.Load()
-	if k.count == 0 {
-		return nil
-	}
-	began := time.Now()
-	defer func() { s.lastPrune.at, s.lastPrune.took = time.Now(), time.Since(began) }()
-	l := &recordList{each: func(_ []index.Range, visit visitor) error {
-		i := -1
-		return s.eachKept(0, k.first, func(h *header, value []byte) error {
-			i++
-			return visit(i, h, value[recordHeader:])
-		}, s.skipDamaged)
-	}}
-	lowest, err := s.markPendingRecords(k.first, l)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errPendingScan, err)
-	}
-	if l.count == k.count {
-		return nil
-	}
-	b := s.view.db.NewBatch()
-	defer b.Close() //nolint:errcheck // only frees memory
-	from := int64(0)
-	// Use one range deletion for each gap between two messages that are still pending.
-	gap := func(to int64) error {
-		if to <= from {
-			return nil
-		}
-		return b.DeleteRange(keptKey(from), keptKey(to), nil)
-	}
-	err = l.each(nil, func(i int, h *header, _ []byte) error {
-		if !l.marked(i) {
-			return nil
-		}
-		err := gap(h.offset)
-		from = h.offset + 1
-		return err
-	})
-	if err == nil {
-		err = gap(k.first)
-	}
-	if err != nil {
-		return err
-	}
-	k.count, k.bytes = l.count, l.bytes
-	k.floor = max(k.floor, min(lowest, k.first))
-	return s.putKept(b, &k)
-}

@@ -17,6 +17,7 @@ const (
 	ViewDir  = "view"
 	LockFile = "LOCK"
 
+	ballastDir        = "ballast"
 	snapshotDir       = "snapshot.tmp"
 	damagedViewPrefix = "view.damaged-"
 )
@@ -25,7 +26,7 @@ const (
 // Snapshot contains everything that is needed from those entries.
 func Owns(name string) bool {
 	switch name {
-	case LogDir, ViewDir, LockFile, snapshotDir, "index", "index-kept":
+	case LogDir, ViewDir, LockFile, ballastDir, snapshotDir, "index", "index-kept":
 		return true
 	}
 	return strings.HasPrefix(name, damagedViewPrefix)

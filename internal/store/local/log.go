@@ -24,6 +24,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,8 +47,8 @@ type Store struct {
 	work       sync.Cond  // the committer waits here for work
 	room       sync.Cond  // publishers wait here for room in the batch or on the disk
 	pending    *batch
-	writing    int // size in bytes of the batch that was last taken for writing
-	lastBatch  int // number of messages in that batch
+	writing    int // size in bytes of the batch that is being written
+	lastBatch  int // number of messages in the last batch
 	slab       slab
 	requested  requests
 	refuse     error // if not nil, every append fails with this error
@@ -75,19 +76,12 @@ type Store struct {
 	onDelivered notifier     // notified when delivered advances
 
 	kept   atomic.Pointer[keptState]    // only the trim goroutine replaces it
+	keptMu sync.RWMutex // see kv.NewTable
 	events atomic.Pointer[store.Events] // nil before Start
 	space  spaceState                   // guarded by mu
-	// The earliest time to scan overdue segments again. Only the trim goroutine uses it.
-	nextExpiry    time.Time
-	segmentAnchor atomic.Pointer[kv.Anchor] // detects the deletion of the last segment
-	// The earliest time to try to free disk space again. Only the trim goroutine uses it.
-	nextReclaim time.Time
-	// Whether the full disk has been logged. Only the trim goroutine uses it.
-	loggedFull bool
-	lastPrune  struct {
-		at   time.Time
-		took time.Duration
-	} // time and duration of the last pruneKept
+	trimmer       trimmer
+	importing     atomic.Pointer[runningImport] // nil unless an import is running
+	segmentAnchor atomic.Pointer[kv.Anchor]     // detects the deletion of the last segment
 
 	sawRetained atomic.Bool // a retained message was published during this run
 
@@ -126,6 +120,10 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := kv.MakeDir(o.FS, o.FS.PathJoin(o.Dir, LogDir)); err != nil {
+		return nil, fmt.Errorf("open store in %s: %w", o.Dir, err)
+	}
+	o.fitToDisk()
 	s := &Store{
 		opts: o, log: o.Logger, logDir: o.FS.PathJoin(o.Dir, LogDir),
 		pending: new(batch), toFinish: make(chan *batch, 2), free: make(chan *batch, 3),
@@ -133,6 +131,8 @@ func Open(o Options) (*Store, error) {
 		stop: make(chan struct{}), flushes: make(chan struct{}, 1), trims: make(chan struct{}, 1),
 	}
 	s.limitedLog = throttle.New(s.log, time.Second, time.Now)
+	s.space.recheckAt = math.MinInt64 // no write waits for space until the trim goroutine runs
+	s.space.favoredFloor = unlimited
 	s.work.L, s.room.L = &s.mu, &s.mu
 	s.failure.done = make(chan struct{})
 	s.changeBufs.New = func() any { return new([]byte) }
@@ -152,9 +152,6 @@ func Open(o Options) (*Store, error) {
 // it has acquired.
 func (s *Store) open() (err error) {
 	fs := s.opts.FS
-	if err := kv.MakeDir(fs, s.logDir); err != nil {
-		return err
-	}
 	if s.lock, err = lockDir(fs, s.opts.Dir); err != nil {
 		return err
 	}
@@ -166,6 +163,14 @@ func (s *Store) open() (err error) {
 	if err = fs.RemoveAll(s.path(snapshotDir)); err != nil { // left by a crash
 		return err
 	}
+	if _, inMemory := fs.(*memoryFS); !inMemory && s.disk.reserve > 0 {
+		s.disk.ballast.open(fs, s.path(ballastDir))
+		s.opts.FS = ballastFS{fs, &s.disk.ballast}
+	}
+	s.disk.measure()
+	if s.disk.free.Load()-s.disk.ballast.size() < lastBytes { // the node has other small files to write
+		s.disk.ballast.shed()
+	}
 	lossy, err := s.recover()
 	if err != nil {
 		return err
@@ -174,7 +179,8 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.delivered.Store(s.next.Load())
-	s.disk.measureLevel()
+	s.settled()
+	s.trimmer.compacted.live = max(s.liveInView(), int64(s.view.db.Metrics().DiskSpaceUsage())-s.kept.Load().bytes)
 	if err := s.openIndexes(); err != nil {
 		s.topics.close()
 		s.topics.log, s.topics.kept = nil, nil
@@ -190,8 +196,8 @@ func (s *Store) open() (err error) {
 	if err = s.beginRun(); err == nil && lossy {
 		err = s.removeEmptySessions()
 	}
-	if err == nil {
-		err = s.makeRoom() // detect a full disk before the first append
+	for again := true; again && err == nil; { // detect a full disk before the first append
+		again, err = s.makeRoom()
 	}
 	if err != nil {
 		s.stopTasks()
@@ -206,7 +212,7 @@ func (s *Store) open() (err error) {
 func (s *Store) beginRun() error {
 	s.opened = s.tail.Load()
 	w := waiter{done: make(chan error, 1)}
-	if err := s.putBody(kindStart, nil, &w, 0); err != nil {
+	if err := s.putBody(kindStart, nil, concluding, &w, 0); err != nil {
 		return err
 	}
 	return <-w.done
@@ -218,9 +224,8 @@ type waiter struct{ done chan error }
 // Appended implements store.Completion.
 func (w *waiter) Appended(_ uint64, _ store.Position, err error) { w.done <- err }
 
-// Start implements store.Store. It uses only Events.Records, Readers and Narrow. The other events
-// never occur, because no other node shares the store and FindRetained waits for all earlier
-// appends.
+// Start implements store.Store. Events.OwnerChanged, GroupChanged and RetainedLate never occur,
+// because no other node shares the store and FindRetained waits for all earlier appends.
 func (s *Store) Start(e store.Events) {
 	if e.Records != nil {
 		s.sink.Store(&e.Records)

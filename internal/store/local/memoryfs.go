@@ -16,23 +16,6 @@ func NewMemoryFS(size int64) vfs.FS { return &memoryFS{FS: vfs.NewMem(), size: u
 // GetDiskUsage implements vfs.FS. It counts only the files below dir, which is the store's
 // directory.
 func (m *memoryFS) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
-	used := m.bytesBelow(dir)
+	used := bytesBelow(m, dir)
 	return vfs.DiskUsage{TotalBytes: m.size, UsedBytes: used, AvailBytes: m.size - min(used, m.size)}, nil
-}
-
-// bytesBelow returns the size of a file or a directory tree. Files that are deleted in the meantime
-// count as empty.
-func (m *memoryFS) bytesBelow(path string) (total uint64) {
-	info, err := m.Stat(path)
-	if err != nil {
-		return 0
-	}
-	if !info.IsDir() {
-		return uint64(info.Size())
-	}
-	names, _ := m.List(path)
-	for _, name := range names {
-		total += m.bytesBelow(m.PathJoin(path, name))
-	}
-	return total
 }

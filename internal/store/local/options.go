@@ -18,8 +18,8 @@ type Options struct {
 	// FS is used for all file access. The default is the operating system's file system.
 	FS vfs.FS
 
-	// SegmentSize is the size in bytes at which a new segment is started. The default is 64 MiB and
-	// the maximum is 2 GiB.
+	// SegmentSize is the size in bytes at which a new segment is started. The default follows the
+	// size of the disk, up to 64 MiB. The maximum is 2 GiB.
 	SegmentSize int64
 	// RetentionTime is the age after which messages may be deleted. The default is 72 hours. A
 	// negative value disables deletion by age.
@@ -66,8 +66,8 @@ type Options struct {
 	// connection. By default, such a will is discarded when the client reconnects.
 	NoWillGrace bool
 
-	// DiskReserve is the free space in bytes below which publishes are refused. The default is 256
-	// MiB. A negative value disables the check.
+	// DiskReserve is the free space in bytes below which publishes are refused. The default is an
+	// eighth of the disk, up to 256 MiB. A negative value disables the check.
 	DiskReserve int64
 	// NoSync acknowledges appends before they are synced (ASYNC_FLUSH). The log is then synced
 	// every FlushInterval.
@@ -81,6 +81,10 @@ type Options struct {
 	// RebuildView lets Open replace a damaged view even though segments have been deleted, which
 	// loses the state that only the view held. It has no effect on an intact view.
 	RebuildView bool
+
+	// AwaitStart keeps the store from deleting pending messages until Start is called with
+	// Events.Dropped, because only the events tell it which messages are really pending.
+	AwaitStart bool
 
 	// BeforeWait is called before a publish blocks or reads from the disk, possibly with a lock
 	// held. See server.Server.BeforeWait.
@@ -108,15 +112,13 @@ func (o Options) withDefaults() (Options, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	setDefault(&o.SegmentSize, 64<<20)
 	setDefault(&o.RetentionTime, 72*time.Hour)
 	setDefault(&o.MaxRecord, 257<<20)
 	setDefault(&o.RecentBytes, 16<<20)
 	setDefault(&o.ViewBytes, 12<<20)
-	setDefault(&o.DiskReserve, 256<<20)
 	setDefault(&o.FlushInterval, 500*time.Millisecond)
 	setDefault(&o.CheckInterval, time.Second)
-	if o.SegmentSize < 4096 || o.SegmentSize > maxSegmentSize {
+	if o.SegmentSize != 0 && o.SegmentSize < 4096 || o.SegmentSize > maxSegmentSize {
 		return o, fmt.Errorf("open store: Options.SegmentSize is %d; it must be between 4096 and %d bytes",
 			o.SegmentSize, int64(maxSegmentSize))
 	}

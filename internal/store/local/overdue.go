@@ -1,15 +1,19 @@
 package local
 
 import (
-	"context"
-	"fmt"
+	"math"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // A message that is pending for a session outlives RetentionTime. A segment is called overdue when
 // all its records are older than RetentionTime. The segment's pending messages are then copied to
-// the view (kept.go), and the segment is deleted. Once the view has reached its limit for such
-// messages, overdue segments stay in place. Overdue pending messages are deleted only when disk
+// the view (kept.go), and the segment is deleted. Once the view holds half as much as the
+// reserve, overdue segments stay in place until their space is needed, because every startup
+// verifies the whole view. Overdue pending messages are deleted only when disk
 // space is so low that publishes would otherwise be refused.
 
 // Reasons for deleting pending messages.
@@ -41,62 +45,131 @@ func (s *Store) overdue() segments {
 func (s *Store) expireSegments() error {
 	segs := s.overdue()
 	began := time.Now()
-	if len(segs) == 0 || began.Before(s.nextExpiry) {
+	if len(segs) == 0 || began.Before(s.trimmer.nextExpiry) {
 		return nil
 	}
-	segs = segs[:min(len(segs), maxExpiredAtOnce)]
-	lists, lowest, err := s.findPending(segs)
-	s.nextExpiry = time.Now().Add(20 * time.Since(began))
+	found, err := s.surveySegments(segs[:min(len(segs), maxExpiredAtOnce)], false)
+	s.trimmer.nextExpiry = after(began, 20)
 	if err != nil {
 		return err
 	}
-	for _, pending := range lists {
-		if pending.bytes > 0 && s.kept.Load().bytes+pending.bytes > s.disk.maxKeptBytes() {
-			s.nextExpiry = time.Now().Add(100 * time.Since(began))
+	for _, l := range found.segments {
+		if l.bytes > 0 && s.disk.reserve > 0 && s.kept.Load().bytes+l.bytes > s.disk.reserve/2 {
+			s.trimmer.nextExpiry = after(began, 100)
 			return nil
 		}
-		if err := s.dropOldest(pending, lowest); err != nil {
+		if err := s.dropOldest(found, l, true); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// dropOverdue deletes pending messages that are older than RetentionTime, oldest first, in order to
-// free the requested number of bytes. It returns the number of bytes actually freed, which may be
-// lower.
-func (s *Store) dropOverdue(need int64) (freed int64, err error) {
+// dropOverdue deletes pending messages that are older than RetentionTime, in order to free the
+// requested number of bytes. It reports whether it freed any.
+func (s *Store) dropOverdue(need int64) (bool, error) {
 	if s.opts.RetentionTime <= 0 {
-		return 0, nil
+		return false, nil
 	}
-	before, oldest := s.kept.Load().bytes, s.now()-s.opts.RetentionTime.Milliseconds()
-	err = s.dropKept(reasonDiskFull, func(h *header, k *keptState) bool { return h.time < oldest && before-k.bytes < need })
-	if err != nil {
-		return 0, err
-	}
-	k := s.kept.Load()
-	// Publishers are waiting, so make Pebble free the space now.
-	if freed = before - k.bytes; freed > 0 {
-		if err := s.view.db.Compact(context.Background(), keptKey(0), keptKey(k.floor), false); err != nil {
-			return freed, fmt.Errorf("compact the view: %w", err)
-		}
-		return freed, nil
-	}
-	segs := s.overdue()
-	if len(segs) == 0 {
-		return 0, nil
-	}
-	lists, _, err := s.findPending(segs[:1])
-	if err != nil {
-		return 0, err
-	}
-	s.reportLoss(reasonDiskFull, lists[0].count)
-	return segs[0].size.Load(), s.dropOldest(nil, 0)
+	freed, err := s.dropPending(reasonDiskFull, need, s.now()-s.opts.RetentionTime.Milliseconds(), s.overdue())
+	return freed > 0, err
 }
 
-// reportLoss logs and counts the deletion of n messages that sessions had not yet received.
-func (s *Store) reportLoss(reason string, n int64) {
-	if n > 0 {
-		s.limitedLog.Warn("pending messages were deleted", "messages", n, "total", s.stats.lost.Add(n), "reason", reason)
+// shrink deletes messages while the store is larger than RetentionBytes. Pending messages are
+// deleted, oldest first, only after a survey of the whole store has found nothing else.
+func (s *Store) shrink() error {
+	for limit := s.opts.RetentionBytes; limit > 0 && s.size() > limit; {
+		began := time.Now()
+		if began.Before(s.trimmer.nextShrink) {
+			return nil
+		}
+		excess := s.size() - limit // messages that arrive from now on may be unneeded
+		freed, found, err := s.deleteUnneeded(excess, lastResort)
+		if err != nil {
+			return err
+		}
+		if freed {
+			continue
+		}
+		s.trimmer.nextShrink = after(began, 4)
+		for excess -= found.unconfirmed; excess > 0; {
+			n, err := s.dropPending(reasonSizeLimit, excess, math.MaxInt64, s.droppable())
+			if err != nil || n == 0 {
+				return err
+			}
+			excess -= n
+		}
+		return nil
+	}
+	return nil
+}
+
+// dropPending deletes the oldest messages, although they are pending, and returns their size. These
+// are either up to need bytes of kept messages from before the given time or, if there are no kept
+// messages, the first of the given segments.
+func (s *Store) dropPending(reason string, need, before int64, segs segments) (freed int64, err error) {
+	if events := s.events.Load(); s.opts.AwaitStart && (events == nil || events.Dropped == nil) {
+		return 0, nil
+	}
+	k, end, anyKept := *s.kept.Load(), int64(0), false
+	err = s.eachKept(0, k.first, func(h *header, _ []byte) error {
+		if anyKept = true; freed >= need || h.time >= before {
+			return kv.Stop
+		}
+		end, freed = h.offset+1, freed+h.size()
+		k.count--
+		return nil
+	}, s.skipDamaged)
+	var lost []store.Backlog
+	found := &survey{end: end, each: func(b store.Backlog) { lost = append(lost, b) }}
+	var l *recordList
+	switch all := *s.segs.Load(); {
+	case err != nil || freed == 0 && (anyKept || len(segs) == 0):
+		return 0, err
+	case anyKept:
+		l = s.keptList(index.Range{To: end})
+		found.kept, k.floor, k.bytes = []*recordList{l}, max(k.floor, end), k.bytes-freed
+	default:
+		l = s.segmentList(all, 0, 0)
+		found.segments, found.end, freed = []*recordList{l}, all[1].base, l.size
+	}
+	if err := s.run(found); err != nil {
+		return 0, err
+	}
+	// The loss is reported first, so that a crash cannot hide it.
+	if l.count > 0 {
+		s.limitedLog.Warn("pending messages were deleted", "messages", l.count, "total", s.stats.lost.Add(l.count), "reason", reason)
+	}
+	for _, b := range lost {
+		s.reportDropped(b, false)
+	}
+	if !anyKept {
+		return freed, s.dropOldest(found, l, l.count == 0)
+	}
+	return freed, s.dropKept(found, &k)
+}
+
+// dropKept deletes the kept messages of a survey. k is the state afterwards.
+func (s *Store) dropKept(found *survey, k *keptState) error {
+	report, err := found.countExcess(found.kept...)
+	if err != nil {
+		return err
+	}
+	// Publish the new state first, so that a reader that finds a message missing already knows that
+	// it has expired.
+	s.kept.Store(k)
+	if err := s.newKeptTable().Replace(keptKey(0), keptKey(found.end)); err != nil {
+		return err
+	}
+	report()
+	return s.putKept(k)
+}
+
+// reportDropped reports that messages of a recipient have been deleted.
+func (s *Store) reportDropped(b store.Backlog, beyondLimit bool) {
+	if im := s.importing.Load(); im != nil && b.Recipient == im.reader.Client {
+		im.lost.Add(b.Messages)
+	} else if events := s.events.Load(); events != nil && events.Dropped != nil {
+		events.Dropped(b.Recipient, b.Messages, beyondLimit)
 	}
 }

@@ -3,132 +3,221 @@ package local
 import (
 	"cmp"
 	"encoding/binary"
-	"fmt"
-	"math"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// This file determines which messages are pending. A message is pending if a session or a shared
-// subscription group has yet to read it, or if it was sent but not acknowledged. The view provides
-// this information for stored sessions, and store.Reader provides it for clients whose sessions end
-// with their connection.
-//
-// The view lags slightly, so a scan may treat a message as pending when it no longer is. It never
-// misses a pending message.
+// This file matches records against the readers of a survey (survey.go).
 
-// maxPendingSetSize bounds the memory used to find pending messages. Whenever this many filters and
-// offsets have been collected, the records are scanned and collection starts over.
-const maxPendingSetSize = 100_000
+// holder is a session or a group, with the messages that have been found to be pending for it.
+type holder struct {
+	store.Backlog
+	claims    []claim
+	inflight  []store.Position
+	connected bool
 
-// maxConditions limits the conditions that are checked for a message, per filter. The messages of
-// any further readers of that filter are kept unconditionally.
-const maxConditions = 64
+	// The reader gets only the first limit of its unread messages, or all if limit is 0. QoS 2
+	// deliveries up to the offset started may have begun, so those messages do not count.
+	limit, started  int64
+	queued, limitAt int64 // how many messages count toward the limit, and the offset of the last one
 
-// interest describes which of the messages that match one filter are pending.
+	first, last int64 // the offsets of the first and the last message found, or 0
+}
+
+func (h *holder) isAtLimit() bool { return h.limit > 0 && h.queued == h.limit }
+
+// take counts a message for h, and reports whether it had not been counted yet.
+func (h *holder) take(rec *header) bool {
+	if h.last == rec.offset {
+		return false
+	}
+	h.first, h.last = cmp.Or(h.first, rec.offset), rec.offset
+	h.Messages++
+	h.Bytes += rec.size()
+	return true
+}
+
+// claim selects the messages of one filter that a reader wants, from an offset on. The filter has
+// no $share prefix.
+type claim struct {
+	holder *holder
+	filter string
+	from   int64
+	wants  func(*store.Record) bool // may be nil; see store.Events.Narrow
+}
+
+// maxChecked limits the claims of each kind that are checked for every message of a filter. Any
+// further ones get all of its messages and share one counter, so a message counts twice for them if
+// another of their filters matches it. Claims with a queue limit are checked until they reach it.
+const maxChecked = 64
+
+// interest holds the claims on one filter. Both lists are sorted by offset once the scan begins.
 type interest struct {
-	from       int64 // all messages from this offset on
-	conditions []condition
+	checked, others      []*claim
+	kinds [3]int // the checked claims without a limit: with a condition, of readers with one filter, and others
+	begun                int   // the number of others whose offset has been reached
+	messages, totalBytes int64 // the messages since the first of them was reached
 }
 
-// condition selects the messages from an offset on that a reader wants; see store.Events.Narrow.
-type condition struct {
-	from  int64
-	wants func(*store.Record) bool
-}
-
-// with adds a reader to in, which may be nil, and returns the result.
-func (in *interest) with(from int64, wants func(*store.Record) bool) *interest {
-	if in == nil {
-		in = &interest{from: math.MaxInt64}
+func (in *interest) add(c *claim) {
+	n := &in.kinds[min(len(c.holder.claims), 2)]
+	if c.wants != nil {
+		n = &in.kinds[0]
 	}
-	if wants == nil || len(in.conditions) == maxConditions {
-		in.from = min(in.from, from)
-	} else {
-		in.conditions = append(in.conditions, condition{from, wants})
+	switch {
+	case c.holder.limit > 0:
+	case *n == maxChecked:
+		in.others = append(in.others, c)
+		return
+	default:
+		*n++
 	}
-	return in
+	in.checked = append(in.checked, c)
 }
 
-func (in *interest) includes(rec *store.Record) bool {
-	return rec.Offset >= in.from ||
-		slices.ContainsFunc(in.conditions, func(c condition) bool { return rec.Offset >= c.from && c.wants(rec) })
+// count counts a message for the claims that want it, and reports whether there are any.
+func (in *interest) count(h *header, rec *store.Record) (pending bool) {
+	for ; in.begun < len(in.others) && in.others[in.begun].from <= h.offset; in.begun++ {
+		r := in.others[in.begun].holder
+		r.first = cmp.Or(r.first, h.offset)
+		r.Messages, r.Bytes = r.Messages-in.messages, r.Bytes-in.totalBytes // finish adds the totals
+	}
+	if pending = in.begun > 0; pending {
+		in.messages, in.totalBytes = in.messages+1, in.totalBytes+h.size()
+	}
+	limited, anyAtLimit := !carrier.IsTopic(rec.Topic), false
+	for _, c := range in.checked {
+		if c.from > h.offset {
+			break
+		}
+		switch r := c.holder; {
+		case limited && r.isAtLimit():
+			anyAtLimit = true
+		case c.wants == nil || c.wants(rec):
+			if pending = true; r.take(h) && limited && h.offset > r.started {
+				r.queued, r.limitAt = r.queued+1, h.offset
+			}
+		}
+	}
+	if anyAtLimit {
+		in.checked = slices.DeleteFunc(in.checked, func(c *claim) bool { return c.holder.isAtLimit() })
+	}
+	return pending
 }
 
-// pendingSet describes which messages are pending for a subset of the sessions. It covers only
-// offsets below its end field.
+// pendingSet holds some of the readers of a survey. It covers only offsets below its end field, and
+// must be given the records in order.
 type pendingSet struct {
-	end      int64
-	filters  *topic.Trie[*interest]
-	p2p      map[string]*interest // by recipient
-	inflight map[int64]struct{}   // offsets of in-flight messages
-	query    store.Query          // all filters, for lookups in the topic index
-	n        int
-	found    []*interest  // scratch buffer for contains
-	rec      store.Record // likewise
+	end       int64
+	holders   []*holder
+	interests []*interest
+	filters   *topic.Trie[*interest]
+	p2p       map[string]*interest // by recipient
+	inflight  map[int64][]*holder
+	query     store.Query // all filters, for lookups in the topic index
+	size      int         // the number of claims and in-flight messages
+	sorted    bool
+	found     []*interest  // scratch buffer for count
+	rec       store.Record // likewise
 }
 
 func newPendingSet(end int64) *pendingSet {
-	return &pendingSet{end: end, filters: topic.NewTrie[*interest](), p2p: map[string]*interest{}, inflight: map[int64]struct{}{}}
+	return &pendingSet{end: end, filters: topic.NewTrie[*interest](), p2p: map[string]*interest{}, inflight: map[int64][]*holder{}}
 }
 
-// addFilter adds the messages that match one filter of a client, starting at the given offset. The
-// filter must not have a $share prefix. wants may be nil.
-func (c *pendingSet) addFilter(client, filter string, from int64, wants func(*store.Record) bool) {
-	if from >= c.end {
-		return
+func (set *pendingSet) add(h *holder) {
+	before := set.size
+	for i := range h.claims {
+		set.size++
+		set.interestIn(&h.claims[i]).add(&h.claims[i])
 	}
-	c.n++
-	if filter == store.P2P {
-		c.p2p[client] = c.p2p[client].with(from, wants)
-		c.query.Filters = append(c.query.Filters, topic.AddressedTo(client))
-		return
-	}
-	c.filters.Update(filter, func(old *interest, ok bool) (*interest, bool) {
-		if !ok {
-			c.query.Filters = append(c.query.Filters, filter)
+	for _, p := range h.inflight {
+		if p.Offset < set.end {
+			set.size++
+			set.inflight[p.Offset] = append(set.inflight[p.Offset], h)
 		}
-		return old.with(from, wants), true
+	}
+	if set.size > before {
+		set.holders = append(set.holders, h)
+	}
+}
+
+func (set *pendingSet) interestIn(c *claim) (in *interest) {
+	create := func(filter string) *interest {
+		set.interests, set.query.Filters = append(set.interests, new(interest)), append(set.query.Filters, filter)
+		return set.interests[len(set.interests)-1]
+	}
+	if client := c.holder.Recipient; c.filter == store.P2P {
+		if set.p2p[client] == nil {
+			set.p2p[client] = create(topic.AddressedTo(client))
+		}
+		return set.p2p[client]
+	}
+	set.filters.Update(c.filter, func(old *interest, ok bool) (*interest, bool) {
+		if in = old; !ok {
+			in = create(c.filter)
+		}
+		return in, true
 	})
+	return in
 }
 
-func (c *pendingSet) addMessages(list []store.Position) {
-	for _, p := range list {
-		if p.Offset < c.end {
-			c.n++
-			c.inflight[p.Offset] = struct{}{}
-		}
-	}
-}
-
-// contains reports whether a record is a pending message.
-func (c *pendingSet) contains(h *header, body []byte, now int64) bool {
+// count counts a record for the readers that it is pending for, and reports whether there are any.
+func (set *pendingSet) count(h *header, body []byte, now int64) (pending bool) {
 	if h.kind != kindMessage {
 		return false
 	}
-	if _, ok := c.inflight[h.offset]; ok {
-		return true
+	for _, r := range set.inflight[h.offset] {
+		r.take(h)
+		pending = true
+	}
+	if expires := messageExpires(h, body); expires != 0 && now > expires {
+		return pending
 	}
 	name := messageTopic(h, body)
-	c.found = c.filters.MatchAppend(c.found[:0], name)
-	if len(c.p2p) > 0 {
-		if in, ok := c.p2p[topic.Addressee(name)]; ok {
-			c.found = append(c.found, in)
+	set.found = set.filters.MatchAppend(set.found[:0], name)
+	if len(set.p2p) > 0 {
+		if in, ok := set.p2p[topic.Addressee(name)]; ok {
+			set.found = append(set.found, in)
 		}
 	}
-	c.rec.Offset, c.rec.Topic, c.rec.Origin = h.offset, name, messageOrigin(h, body)
-	for _, in := range c.found {
-		if in.includes(&c.rec) {
-			expires := messageExpires(h, body)
-			return expires == 0 || now <= expires
+	if len(set.found) == 0 {
+		return pending
+	}
+	set.sortClaims()
+	set.rec.Offset, set.rec.Topic, set.rec.Origin = h.offset, name, messageOrigin(h, body)
+	for _, in := range set.found {
+		pending = in.count(h, &set.rec) || pending
+	}
+	return pending
+}
+
+func (set *pendingSet) sortClaims() {
+	if set.sorted {
+		return
+	}
+	set.sorted = true
+	byOffset := func(a, b *claim) int { return cmp.Compare(a.from, b.from) }
+	for _, in := range set.interests {
+		slices.SortFunc(in.checked, byOffset)
+		slices.SortFunc(in.others, byOffset)
+	}
+}
+
+// finish ends the scan, and returns the readers that have pending messages.
+func (set *pendingSet) finish() []*holder {
+	for _, in := range set.interests {
+		for _, c := range in.others[:in.begun] {
+			c.holder.Messages += in.messages
+			c.holder.Bytes += in.totalBytes
 		}
 	}
-	return false
+	return slices.DeleteFunc(set.holders, func(h *holder) bool { return h.Messages == 0 })
 }
 
 // messageOrigin returns the store.Record.Origin of a message, or 0 if the body is malformed.
@@ -158,20 +247,21 @@ func messageExpires(h *header, body []byte) int64 {
 	return int64(binary.LittleEndian.Uint64(body))
 }
 
-// candidates returns offset ranges within a segment that cover all of its pending records. It uses
+// candidates returns offset ranges that cover all pending records of a list. For a segment it uses
 // the topic index, unless the set is so large that reading the whole segment is cheaper.
-func (c *pendingSet) candidates(x *index.Index, segment index.Range) (all []index.Range) {
+func (set *pendingSet) candidates(x *index.Index, l *recordList) (all []index.Range) {
 	const recordsPerLookup = 16
-	if int64(c.n)*recordsPerLookup > segment.To-segment.From {
-		return []index.Range{segment}
+	whole := l.offsets
+	if l.isKept || int64(set.size)*recordsPerLookup > whole.To-whole.From {
+		return []index.Range{whole}
 	}
-	for offset := range c.inflight {
-		if offset >= segment.From && offset < segment.To {
+	for offset := range set.inflight {
+		if offset >= whole.From && offset < whole.To {
 			all = append(all, index.Range{From: offset, To: offset + 1})
 		}
 	}
-	for from := segment.From; from < segment.To && len(c.query.Filters) > 0; {
-		step := x.Find(0, from, segment.To, &c.query)
+	for from := whole.From; from < whole.To && len(set.query.Filters) > 0; {
+		step := x.Find(0, from, whole.To, &set.query)
 		all, from = append(all, step.Ranges...), step.End
 	}
 	slices.SortFunc(all, func(a, b index.Range) int { return cmp.Compare(a.From, b.From) })
@@ -181,12 +271,14 @@ func (c *pendingSet) candidates(x *index.Index, segment index.Range) (all []inde
 // visitor is called for record number i of a recordList. body is valid only during the call.
 type visitor func(i int, h *header, body []byte) error
 
-// recordList is a sequence of records, either a segment or the kept messages, in which the pending
-// ones can be marked.
+// recordList is a sequence of records, either a segment or a range of kept messages, in which the
+// pending ones can be marked. In a segment, a record's number is its distance from the first
+// offset.
 type recordList struct {
-	// offsets is the offset range of the segment. A record's number is its distance from the start
-	// of that range. The range is empty for the list of kept messages.
 	offsets index.Range
+	isKept  bool
+	// The size of the whole list, and its number of records. For kept messages, each sets both.
+	size, records int64
 	// each visits the records in order. The ranges must be sorted, and records outside them may be
 	// skipped.
 	each  func(ranges []index.Range, visit visitor) error
@@ -212,10 +304,14 @@ func (l *recordList) markedRanges() (all []index.Range) {
 	return all
 }
 
-// markPending marks the records that c contains.
-func (l *recordList) markPending(c *pendingSet, x *index.Index, now int64) error {
-	return l.each(c.candidates(x, l.offsets), func(i int, h *header, body []byte) error {
-		if l.marked(i) || !c.contains(h, body, now) {
+// markPending marks the records that are pending for any reader of the set. It may return
+// kv.Stop once isLate is true.
+func (l *recordList) markPending(set *pendingSet, x *index.Index, now int64, isLate func() bool) error {
+	return l.each(set.candidates(x, l), func(i int, h *header, body []byte) error {
+		if isLate() {
+			return kv.Stop
+		}
+		if !set.count(h, body, now) || l.marked(i) {
 			return nil
 		}
 		for i/64 >= len(l.marks) {
@@ -226,106 +322,4 @@ func (l *recordList) markPending(c *pendingSet, x *index.Index, now int64) error
 		l.bytes += h.size()
 		return nil
 	})
-}
-
-// markPendingRecords marks the records in the given lists that are pending for any session or
-// group. All the records must have offsets below end. It returns the lowest offset at which any
-// session or group will resume reading.
-func (s *Store) markPendingRecords(end int64, lists ...*recordList) (lowest int64, err error) {
-	now := s.now()
-	lowest = math.MaxInt64
-	c := newPendingSet(end)
-	settle := func(limit int) error {
-		if c.n <= limit {
-			return nil
-		}
-		for _, l := range lists {
-			if err := l.markPending(c, s.topics.log, now); err != nil {
-				return err
-			}
-		}
-		c = newPendingSet(end)
-		return nil
-	}
-	events := cmp.Or(s.events.Load(), &store.Events{})
-	if events.Readers != nil {
-		for _, r := range events.Readers() {
-			lowest = min(lowest, r.From.Offset)
-			for _, filter := range r.Filters {
-				c.addFilter(r.Client, filter, r.From.Offset, r.Wants)
-			}
-			c.addMessages(r.Pending)
-		}
-	}
-	snap := s.view.db.NewSnapshot()
-	defer snap.Close() //nolint:errcheck // read-only
-	groups, err := view.Groups(snap)
-	if err != nil {
-		return 0, err
-	}
-	for i := range groups {
-		g := &groups[i]
-		_, filter, _, err := topic.ParseShare(g.Filter)
-		if err != nil {
-			return 0, fmt.Errorf("shared subscription %q: %w", g.Filter, err)
-		}
-		from := offsetIn(g.Cursor, 0)
-		lowest = min(lowest, from)
-		c.addFilter("", filter, from, nil)
-		c.addMessages(g.Outstanding)
-	}
-	err = view.EachSession(snap, func(sess *store.Session) error {
-		lowest = min(lowest, c.addSession(sess, events))
-		return settle(maxPendingSetSize)
-	})
-	if err == nil {
-		err = settle(0)
-	}
-	return lowest, err
-}
-
-// addSession adds the messages that are pending for a stored session, except for unread messages of
-// its shared subscriptions. It returns the lowest offset at which the session will resume reading.
-func (c *pendingSet) addSession(sess *store.Session, events *store.Events) (lowest int64) {
-	lowest = math.MaxInt64
-	cursor := offsetIn(sess.Cursor, 0)
-	for i := range sess.Subscriptions {
-		sub := &sess.Subscriptions[i]
-		if _, _, shared, _ := topic.ParseShare(sub.Filter); shared {
-			continue
-		}
-		from := max(cursor, offsetIn(sub.Start, 0))
-		lowest = min(lowest, from)
-		switch {
-		case sub.QoS == 0 || from >= c.end: // QoS 0 is only delivered live, so it has no backlog.
-		case events.Narrow == nil || carrier.IsTopic(sub.Filter):
-			c.addFilter(sess.Client, sub.Filter, from, nil)
-		default:
-			filters, wants := events.Narrow(sess, sub)
-			for _, filter := range filters {
-				c.addFilter(sess.Client, filter, from, wants)
-			}
-		}
-		// Its carriers may refer to any earlier body.
-		if carrier.IsTopic(sub.Filter) && offsetIn(sub.Start, 0) > 0 {
-			c.addFilter("", carrier.BodiesOf(sub.Filter), 0, nil)
-		}
-	}
-	for i := range sess.Inflight {
-		if in := &sess.Inflight[i]; !in.Released {
-			c.addMessages([]store.Position{in.At})
-		}
-	}
-	return lowest
-}
-
-// offsetIn returns the offset that v holds for queue 0, the only queue, or missing if it holds
-// none.
-func offsetIn(v []store.Position, missing int64) int64 {
-	for _, p := range v {
-		if p.Queue == 0 {
-			return p.Offset
-		}
-	}
-	return missing
 }

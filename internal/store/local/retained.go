@@ -96,8 +96,10 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 	switch {
 	case len(m.Payload) == 0:
 		return nil
-	case m.QoS == 0: // For QoS 1 and 2, a full disk makes the whole publish fail instead.
-		if err := s.awaitDiskSpace(recordSize(m)); err != nil {
+	// For QoS 1 and 2, a full disk makes the whole publish fail instead. A will or a delayed message
+	// is then tried again.
+	case m.QoS == 0 && !m.Will:
+		if err := s.awaitDiskSpace(3 * recordSize(m)); err != nil {
 			return err
 		}
 	}
@@ -212,7 +214,7 @@ func (s *Store) sweepRetained(from string) (next string) {
 	}
 	for _, rec := range expired {
 		body := view.AppendString(binary.AppendVarint(nil, rec.Offset), rec.Topic)
-		if err := s.putBody(kindRetainedExpired, body, nil, 0); err != nil {
+		if err := s.putBody(kindRetainedExpired, body, concluding, nil, 0); err != nil {
 			return ""
 		}
 	}

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -43,21 +44,26 @@ func (s *Store) trimSoon() {
 // applyRetention deletes data that exceeds the age or size limits. It never deletes the last
 // segment.
 func (s *Store) applyRetention() error {
+	s.settled()
 	if s.opts.RetentionTime > 0 {
-		if err := s.tolerateScanError(s.expireSegments()); err != nil {
+		if err := s.tolerate(s.expireSegments()); err != nil {
 			return err
 		}
 		s.request(requestRollIfOld)
 	}
-	if err := s.tolerateScanError(s.shrink()); err != nil {
+	if err := s.tolerate(s.shrink()); err != nil {
 		return err
 	}
-	if took := s.lastPrune.took; time.Since(s.lastPrune.at) > max(time.Minute, 100*took) {
-		if err := s.tolerateScanError(s.pruneKept()); err != nil {
+	if !time.Now().Before(s.trimmer.nextRoutinePrune) {
+		if _, err := s.pruneKept(inAdvance); s.tolerate(err) != nil {
 			return err
 		}
 	}
-	return s.makeRoom()
+	again, err := s.makeRoom()
+	if again {
+		s.trimSoon()
+	}
+	return err
 }
 
 // droppable lists the segments whose messages have all been passed to the sink, oldest first,
@@ -85,70 +91,34 @@ func (s *Store) size() int64 {
 // that case, and the store keeps running.
 var errPendingScan = errors.New("failed to determine which messages are pending")
 
-// tolerateScanError logs an errPendingScan and returns nil for it. It returns any other error
-// unchanged, and that error then fails the store.
-func (s *Store) tolerateScanError(err error) error {
-	if !errors.Is(err, errPendingScan) {
+// tolerate returns nil for the errors that only keep space from being freed, which are
+// errPendingScan and kv.ErrNoRoom. It returns any other error unchanged, and that error then fails
+// the store.
+func (s *Store) tolerate(err error) error {
+	switch {
+	case errors.Is(err, errPendingScan):
+		s.limitedLog.Error("failed to free space; keeping old messages", "err", err)
+	case !errors.Is(err, kv.ErrNoRoom):
 		return err
 	}
-	s.limitedLog.Error("failed to free space; keeping old messages", "err", err)
 	return nil
 }
 
-// shrink deletes the oldest segments while the log is larger than RetentionBytes. It keeps their
-// pending messages, but only up to half of RetentionBytes or disk.maxKeptBytes, whichever is less.
-// Beyond that size, the oldest messages are deleted even though they are pending.
-func (s *Store) shrink() error {
-	limit := s.opts.RetentionBytes
-	for limit > 0 && s.size() > limit {
-		segs := s.droppable()
-		if len(segs) == 0 {
-			excess := s.size() - limit
-			enough := s.kept.Load().bytes - excess
-			return s.dropKept(reasonSizeLimit, func(_ *header, k *keptState) bool { return k.bytes > enough })
-		}
-		list, lowest, err := s.findPending(segs[:1])
-		if err != nil {
-			return err
-		}
-		room := min(limit/2, s.disk.maxKeptBytes()) - list[0].bytes
-		if err := s.dropKept(reasonSizeLimit, func(_ *header, k *keptState) bool { return k.bytes > room }); err != nil {
-			return err
-		}
-		if room < 0 {
-			s.reportLoss(reasonSizeLimit, list[0].count)
-			list[0] = nil
-		}
-		if err := s.dropOldest(list[0], lowest); err != nil {
-			return err
-		}
+// segmentList returns the list of the records in segment i. end is the end of the log, and matters
+// only for the last segment.
+func (s *Store) segmentList(all segments, i int, end int64) *recordList {
+	l := &recordList{offsets: index.Range{From: all[i].base, To: all.end(i, end)}, size: all[i].size.Load()}
+	l.each = func(ranges []index.Range, visit visitor) error {
+		return s.eachRecord(all[i:min(i+2, len(all))], l.offsets.To, ranges, visit)
 	}
-	return nil
+	return l
 }
 
-// findPending marks the pending messages in consecutive segments.
-func (s *Store) findPending(segs segments) (lists []*recordList, lowest int64, err error) {
-	all := *s.segs.Load()
-	end := int64(0)
-	for _, seg := range segs {
-		next := all[all.find(seg.base)+1]
-		end = next.base
-		lists = append(lists, &recordList{
-			offsets: index.Range{From: seg.base, To: next.prevEnd},
-			each:    func(ranges []index.Range, visit visitor) error { return s.eachRecord(seg, next, ranges, visit) },
-		})
-	}
-	if lowest, err = s.markPendingRecords(end, lists...); err != nil {
-		return nil, 0, fmt.Errorf("%w: %w", errPendingScan, err)
-	}
-	return lists, lowest, nil
-}
-
-// eachRecord visits the records of seg that fall in the given ranges, which must be sorted. next is
-// the segment after seg. Corrupt records are logged and skipped, so they are lost when the segment
-// is deleted.
-func (s *Store) eachRecord(seg, next *segment, ranges []index.Range, visit visitor) error {
-	r := s.newScanner(segments{seg, next}, next.prevEnd)
+// eachRecord visits the records of segs[0] that fall in the given ranges, which must be sorted. end
+// is the end of that segment. Corrupt records are logged and skipped, so they are lost when the
+// segment is deleted.
+func (s *Store) eachRecord(segs segments, end int64, ranges []index.Range, visit visitor) error {
+	seg, r := segs[0], s.newScanner(segs, end)
 	defer r.release()
 	at := seg.base
 	for _, part := range ranges {
@@ -181,33 +151,32 @@ func (s *Store) eachRecord(seg, next *segment, ranges []index.Range, visit visit
 	return nil
 }
 
-// dropOldest deletes the oldest segment, after copying the marked records of the pending list to
-// the view. If the list is nil, nothing is copied, and all older kept messages are deleted too.
-// lowest is the lowest offset at which any session will resume reading.
+// dropOldest deletes the oldest segment, whose records a survey has marked in l. If keep is true,
+// the pending ones are copied to the view first. Otherwise there must be no kept messages.
 //
 // The view is flushed before the file is removed, because the view then holds the only copy of the
-// session state and pending messages from that segment.
-func (s *Store) dropOldest(pending *recordList, lowest int64) error {
+// session state from that segment.
+func (s *Store) dropOldest(found *survey, l *recordList, keep bool) error {
 	segs := *s.segs.Load()
 	old, first, overdue := segs[0], segs[1].base, len(s.overdue()) > 0
-	k := *s.kept.Load()
-	k.first = first
-	if pending != nil {
-		if err := s.copyPending(old.base, pending); err != nil {
-			return fmt.Errorf("copy the pending messages of %s to the view: %w", old.path, err)
-		}
-		k.floor = max(k.floor, min(lowest, first))
-		k.count += pending.count
-		k.bytes += pending.bytes
-	} else {
-		k = keptState{first: first, floor: first}
-		if err := s.view.db.DeleteRange(keptKey(0), []byte{keyKept + 1}, pebble.NoSync); err != nil {
-			return fmt.Errorf("write to the view: %w", err)
+	report, err := found.countExcess(l)
+	if err != nil {
+		return err
+	}
+	k := keptState{first: first, floor: first}
+	if before := s.kept.Load(); keep {
+		k.floor, k.count, k.bytes = max(before.floor, min(found.lowest, first)), before.count+l.count, before.bytes+l.bytes
+	}
+	if keep && l.count > 0 {
+		if err := s.keepMarked(l); err != nil {
+			return fmt.Errorf("copy the pending messages of %s to the view: %w", old.path, cmp.Or(s.removeLeftoverCopies(), err))
 		}
 	}
 	if err := s.advanceLogStart(old, &k); err != nil {
 		return err
 	}
+	s.noteFreed()
+	report()
 	// Sync after every removal. Otherwise a crash could bring back an older segment without its
 	// successors.
 	if err := kv.SyncDir(s.opts.FS, s.logDir); err != nil {
@@ -215,14 +184,13 @@ func (s *Store) dropOldest(pending *recordList, lowest int64) error {
 	}
 	s.stats.dropped.Add(1)
 	s.stats.droppedBytes.Add(old.size.Load())
-	if pending == nil || overdue {
+	if !keep || overdue {
 		s.limitedLog.Info("deleted the oldest segment", "segment", old.path, "from_offset", old.base,
 			"to_offset", first, "kept_messages", k.count)
 	} else {
 		s.stats.freed.Add(1)
 		s.limitedLog.Info("freed space by deleting old messages that no session needs", "segment", old.path,
-			"bytes", old.size.Load()-pending.bytes,
-			"kept_messages", pending.count, "kept_bytes", pending.bytes, "free", s.disk.free.Load())
+			"bytes", l.size-l.bytes, "kept_messages", l.count, "kept_bytes", l.bytes, "free", s.disk.free.Load())
 	}
 	if err := s.view.db.DeleteRange([]byte{keyMarks}, view.NumberKey(keyMarks, first>>blockShift, ""), pebble.NoSync); err != nil {
 		return fmt.Errorf("delete the positions of %s: %w", old.path, err)

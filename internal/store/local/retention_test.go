@@ -155,7 +155,11 @@ func TestRetentionBySizeWithPendingMessages(t *testing.T) {
 	k := newRetentionFixture(t, local.Options{RetentionBytes: limit})
 	defer func() { k.close() }()
 	from := subscribeOffline(t, k.store, "away", "house/#")
-	k.publish(2000)
+	for range 1000 {
+		k.publish(2)
+		_, err := publish(k.store, &store.Message{Topic: "unneeded", QoS: 1, Payload: make([]byte, 200)})
+		testutil.Must(t, err)
+	}
 	testutil.Eventually(t, "the log is small enough", func() bool { st := k.store.Stats(); return st.LogBytes+st.KeptBytes <= limit })
 	if k.store.Stats().Kept == 0 {
 		t.Error("no messages were kept from deleted segments, so the test proves nothing")
@@ -166,7 +170,14 @@ func TestRetentionBySizeWithPendingMessages(t *testing.T) {
 		if err != nil || missed == 0 || len(recs) == 0 {
 			t.Fatalf("%d messages, missed %d, %v", len(recs), missed, err)
 		}
-		n := countFrom(t, k.store, recs[0].Position)
+		n := 0
+		for from := recs[0].Position; from.Offset < k.store.Next(0); {
+			page, next, missed, err := k.store.Read(from, everything(), 1<<20)
+			if err != nil || missed != 0 {
+				t.Fatalf("read from %d: missed %d, error %v", from.Offset, missed, err)
+			}
+			n, from.Offset = n+len(slices.DeleteFunc(page, func(r store.Record) bool { return r.Topic == "unneeded" })), next
+		}
 		if want := k.sent[len(k.sent)-n]; string(recs[0].Payload) != want {
 			t.Errorf("the first of %d messages is %.20q, want %.20q", n, recs[0].Payload, want)
 		}

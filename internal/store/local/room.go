@@ -1,110 +1,236 @@
 package local
 
 import (
+	"errors"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// When the disk is nearly full, the oldest segments are deleted before their retention time has
-// passed, and their pending messages are copied to the view. Publishers wait while this happens.
-// They are refused only if no space can be reclaimed and no overdue message is left (overdue.go),
-// which happens when almost all stored messages are pending or other programs fill the disk.
+// When the disk is nearly full, the trim goroutine frees space in this order:
 //
-// A rejected alternative is to rewrite segments with only their pending messages. Segments would
-// then have gaps, the index of file positions would be out of date, and small files would have to
-// be merged, and each of those steps would need its own crash recovery. The view provides all of
-// that already. The cost is write amplification: pending messages are written once more, and again
-// whenever Pebble compacts them.
+//  1. It deletes the messages that are not pending. The oldest segments go first, and their pending
+//     messages are copied to the view (kept.go), so that the log stays contiguous.
+//  2. It compacts the view, which drops deleted retained messages, delayed messages and sessions.
+//  3. If publishes would otherwise be refused, it deletes the pending messages that are older than
+//     RetentionTime (overdue.go).
+//
+// Publishers wait in the meantime, and are refused only if all three steps free nothing.
 
-// minReclaimRatio is the minimum fraction of their size that deleting segments must free. Below
-// this ratio, copying their pending messages is not worth the space gained.
-const minReclaimRatio = 1.0 / 8
+// effort says how much copying is acceptable in order to free space. It is the largest ratio of
+// the size of the data that is processed to the space that is freed.
+type effort int64
 
-// spaceState is shared between the publishers that wait for disk space and the goroutine that frees
-// it. Store.mu guards it.
-type spaceState struct {
-	needed    int64 // the most bytes that any waiting publisher needs to write
-	exhausted bool  // no space can be freed, so publishers are refused instead of waiting
-}
+const (
+	inAdvance  effort = 8  // nobody is waiting yet
+	lastResort effort = 64 // the alternative is to refuse publishes or to delete pending messages
+	atAnyCost  effort = 1 << 20
+)
 
-// awaitDiskSpace waits until the disk has space for n bytes. It returns store.ErrFull if no space
-// can be freed.
-func (s *Store) awaitDiskSpace(n int64) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for s.disk.lacks(n) {
-		if err := s.awaitRoomLocked(n); err != nil {
-			return err
-		}
+// trimmer holds the state that only the trim goroutine uses.
+type trimmer struct {
+	// the earliest times to repeat the scans of each kind
+	nextExpiry, nextReclaim, nextShrink, nextPrune, nextRoutinePrune time.Time
+
+	recent     []logGrowth // see settled
+	loggedFull bool
+	pausedAt   int64 // the spare space when compactions were found to be paused, or 0
+	compacted  struct {
+		next          time.Time
+		applied, live int64 // disk.viewApplied and Store.liveInView at that time
 	}
-	return nil
 }
 
-// awaitRoomLocked asks the trim goroutine to free space for n bytes, and waits for a wakeup, after
-// which the caller must check the space again. It releases mu while it waits.
-func (s *Store) awaitRoomLocked(n int64) error {
-	if s.refuse != nil {
-		return s.refuse
-	}
-	if s.space.exhausted {
-		return s.disk.fullError()
-	}
-	s.space.needed = max(s.space.needed, n)
-	s.trimSoon()
-	s.waitForRoomLocked()
-	return s.refuse
+// after returns when work that began at the given time may be repeated, so that it takes only one
+// part in n of the time.
+func after(began time.Time, n time.Duration) time.Time { return time.Now().Add(n * time.Since(began)) }
+
+// bytesToFree returns how many bytes must be freed so that n bytes can be written. It aims for some
+// headroom, so that publishers do not have to wait, and so that the pending messages of the oldest
+// segment can still be copied.
+func (s *Store) bytesToFree(n int64) int64 {
+	reserve := s.disk.reserve
+	target := max(reserve, (*s.segs.Load())[0].size.Load()) + min(reserve/2, 2*s.opts.SegmentSize)
+	return max(target, reserve/2+n) - s.disk.available()
 }
 
-// isFull reports whether messages are being refused for lack of space.
-func (s *Store) isFull() bool {
+// makeRoom makes one attempt to free disk space if any is needed, and then wakes the waiting
+// writers. It reports whether another attempt may free more.
+func (s *Store) makeRoom() (again bool, err error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.space.exhausted && s.disk.refusesMessages()
-}
-
-// makeRoom deletes the oldest segments while the disk is nearly full, and then wakes the waiting
-// publishers.
-func (s *Store) makeRoom() error {
-	s.mu.Lock()
-	needed, none := s.space.needed, s.space.exhausted
+	before := s.space
 	s.space.needed = 0
 	s.mu.Unlock()
-	need := s.measureShortage(needed)
+	need, err := s.measureShortage(before.needed)
+	if err != nil {
+		return false, err
+	}
+	s.disk.refillBallast()
+	s.resumeCompactions()
+	e := inAdvance
+	if s.disk.lacks(before.needed) {
+		if e = lastResort; before.forced {
+			e = atAnyCost
+		}
+	}
 	began := time.Now()
 	// If the last attempt freed nothing, back off, because another attempt would be expensive.
-	if need > 0 && (none || needed == 0) && began.Before(s.nextReclaim) {
-		s.wakeSpaceWaiters(none && s.disk.lacks(needed))
-		return nil
+	if need <= 0 || began.Before(s.trimmer.nextReclaim) && (e == inAdvance || e == lastResort && before.exhausted) {
+		s.endRound(before.exhausted && e != inAdvance, false, before.forced, nil)
+		return false, nil
 	}
-	for need > 0 {
-		gained, err := s.reclaim(need)
-		if err = s.tolerateScanError(err); err != nil {
-			return err
-		}
-		if need -= gained; gained > 0 || s.sealLastSegment() {
-			continue
-		}
-		gained, err = s.dropOverdue(need)
-		if err = s.tolerateScanError(err); err != nil {
-			return err
-		}
-		if need -= gained; gained == 0 {
-			s.nextReclaim = time.Now().Add(max(time.Second, 10*time.Since(began)))
-			break
-		}
+	again, found, err := s.freeSpace(need, e, before.exhausted)
+	if again = again && err == nil; s.tolerate(err) != nil {
+		return false, err
 	}
-	s.disk.measureLevel()
-	s.wakeSpaceWaiters(need > 0 && s.disk.lacks(needed))
-	return nil
+	s.disk.measure()
+	if !again {
+		s.trimmer.nextReclaim = time.Now().Add(max(time.Second, 10*time.Since(began)))
+	}
+	lacks := e != inAdvance && s.disk.lacks(before.needed)
+	if lacks && !again && !before.exhausted && s.isUnconfirmed(found) {
+		return false, nil // the writers keep waiting until the next check
+	}
+	s.endRound(lacks && (!again || before.exhausted), again, before.forced, found)
+	return again, nil
 }
 
-// wakeSpaceWaiters wakes the publishers that are waiting for disk space. The argument is true if no
-// more space can be freed.
-func (s *Store) wakeSpaceWaiters(none bool) {
+// isUnconfirmed reports whether enough space may turn out to be unneeded within a moment. A fast
+// publisher can fill a small disk before its subscribers have recorded their progress.
+func (s *Store) isUnconfirmed(found *survey) bool {
+	return found != nil && found.unconfirmed > s.disk.reserve/8
+}
+
+// freeSpace takes the first step that frees anything, and reports whether there was one. If there
+// was none, it returns a survey of the whole store.
+func (s *Store) freeSpace(need int64, e effort, exhausted bool) (freed bool, found *survey, err error) {
+	if freed, found, err = s.deleteUnneeded(need, e); freed || err != nil {
+		return freed, nil, err
+	}
+	if freed, err = s.compactView(); freed || err != nil || e == inAdvance || !exhausted && s.isUnconfirmed(found) {
+		return freed, found, err
+	}
+	freed, err = s.dropOverdue(need)
+	return freed, found, err
+}
+
+// endRound wakes the writers that are waiting for disk space. exhausted is true if they should be
+// refused, and again is true if another attempt follows. found may be nil.
+func (s *Store) endRound(exhausted, again, forced bool, found *survey) {
+	spare := s.disk.spare() + s.disk.compactions.Written()
+	limit := s.disk.reserve + spare - s.disk.available() // the spare space at which messages stop
 	s.mu.Lock()
-	s.space.exhausted = none
+	space := &s.space
+	space.favoredFloor = min(space.favoredFloor, limit-s.disk.reserve/2)
+	if spare >= limit {
+		space.favoredFloor, space.favoredBytes = limit-s.disk.reserve/2, 0
+	} else if found != nil && !again &&
+		(spare < space.favoredFloor/2 || spare < space.favoredFloor+lastBytes && space.favoredBytes < spare/2) {
+		// Another program has taken the share of the favored writes, so they get half of the rest.
+		space.favoredFloor, space.favoredBytes = spare/2, 0
+	}
+	if !again {
+		if forced || !space.exhausted || !exhausted {
+			space.recheckAt = min(spare, limit) - min(spare, s.disk.reserve)/8
+		}
+		space.rounds, space.forced = space.rounds+1, space.forced && !forced
+	}
+	if found != nil {
+		space.holders = found.largest.top(namedHolders)
+	}
+	space.exhausted, space.err = exhausted, nil
 	s.room.Broadcast()
 	s.mu.Unlock()
 	s.logDiskLevel()
+}
+
+// namedHolders is the number of backlogs that the report of a full disk names.
+const namedHolders = 3
+
+// deleteUnneeded deletes messages that are not pending, in order to free the requested number of
+// bytes, and reports whether it deleted any. It looks at as few segments as possible. If it deletes
+// nothing, it returns a survey of the whole store.
+func (s *Store) deleteUnneeded(need int64, e effort) (freed bool, found *survey, err error) {
+	if !time.Now().Before(s.trimmer.nextPrune) {
+		if freed, err = s.pruneKept(e); freed || err != nil {
+			return freed, nil, err
+		}
+	}
+	for size := need; ; size *= 4 {
+		all := s.droppable()
+		segs := all.covering(size)
+		whole := len(segs) == len(all)
+		if whole && e != inAdvance && s.sealLastSegment() {
+			segs = s.droppable()
+		}
+		if found, err = s.surveySegments(segs, whole); err != nil {
+			return false, nil, err
+		}
+		if n, gain := s.plan(found.segments, need, e); gain >= need || whole && n > 0 {
+			return true, nil, s.dropSegments(found, n)
+		}
+		if whole {
+			freed, err = s.rewriteKept(found, e)
+			return freed, found, err
+		}
+	}
+}
+
+// covering returns the shortest prefix of l that has at least the given size, or all of l.
+func (l segments) covering(size int64) segments {
+	for i, seg := range l {
+		if size -= seg.size.Load(); size <= 0 {
+			return l[:i+1]
+		}
+	}
+	return l
+}
+
+// plan returns how many of the oldest segments should be deleted, and how much space that frees.
+// It stops at a segment whose pending messages cannot be copied for lack of space.
+func (s *Store) plan(lists []*recordList, need int64, e effort) (n int, gain int64) {
+	spare := s.disk.spare()
+	var size, sum int64
+	for i, l := range lists {
+		if gain >= need || l.bytes > 0 && spare+sum-l.bytes < lastBytes {
+			break
+		}
+		size, sum = size+l.size, sum+l.size-l.bytes
+		enough := size / int64(e)
+		if e == atAnyCost {
+			enough = min(size/int64(lastResort), min(s.disk.reserve, spare)/16)
+		}
+		if sum > max(gain, enough) && (n == 0 || l.size-l.bytes > l.size/int64(min(e, lastResort))) {
+			n, gain = i+1, sum
+		}
+	}
+	return n, gain
+}
+
+// dropSegments deletes the first n segments of a survey, and keeps their pending messages.
+func (s *Store) dropSegments(found *survey, n int) error {
+	for _, l := range found.segments[:n] {
+		if err := s.dropOldest(found, l, true); err != nil {
+			return err
+		}
+		select {
+		case <-s.stop: // a shutdown does not wait for a long series of copies
+			return nil
+		default:
+		}
+	}
+	return nil
+}
+
+// noteFreed lets writers use the space that has just been freed, without waiting for the round to
+// end.
+func (s *Store) noteFreed() {
+	s.disk.measure()
+	s.trimmer.nextReclaim = time.Time{}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.space.exhausted = s.space.exhausted && s.disk.lacks(0)
+	s.room.Broadcast()
 }
 
 // sealLastSegment closes the last segment, starts a new one, and waits until the closed segment can
@@ -112,8 +238,11 @@ func (s *Store) wakeSpaceWaiters(none bool) {
 // store stops.
 func (s *Store) sealLastSegment() bool {
 	segs := *s.segs.Load()
-	last := segs[len(segs)-1]
-	if last.size.Load() < min(s.opts.SegmentSize, s.opts.DiskReserve)/8 {
+	last, worthwhile := segs[len(segs)-1], s.opts.SegmentSize
+	if s.disk.reserve > 0 {
+		worthwhile = min(worthwhile, s.disk.reserve, max(s.disk.spare(), lastBytes))
+	}
+	if last.size.Load() <= segmentHeader+worthwhile/16 {
 		return false
 	}
 	s.request(requestRoll)
@@ -132,68 +261,42 @@ func (s *Store) sealLastSegment() bool {
 	}
 }
 
-// reclaim deletes the oldest segments until it has freed the requested number of bytes or no more
-// segments can be deleted. It returns the number of bytes freed, which is 0 if there is too little
-// to gain.
-func (s *Store) reclaim(need int64) (gained int64, err error) {
-	if time.Since(s.lastPrune.at) > 10*s.lastPrune.took {
-		if err := s.pruneKept(); err != nil {
-			return 0, err
-		}
-	}
-	segs := s.droppable()
-	var plan []*recordList
-	var size, pending, lowest int64
-	for len(plan) < len(segs) && (size-pending < need || float64(size-pending) < minReclaimRatio*float64(size)) {
-		from := len(plan)
-		for more := need - (size - pending); len(plan) < len(segs) && more > 0; {
-			plan = append(plan, nil)
-			more -= segs[len(plan)-1].size.Load()
-		}
-		if len(plan) == from {
-			plan = append(plan, nil)
-		}
-		lists, low, err := s.findPending(segs[from:len(plan)])
-		if err != nil {
-			return 0, err
-		}
-		copy(plan[from:], lists)
-		if from == 0 || low < lowest {
-			lowest = low
-		}
-		for i, l := range lists {
-			size += segs[from+i].size.Load()
-			pending += l.bytes
-		}
-	}
-	if float64(size-pending) < minReclaimRatio*float64(size) {
-		return 0, nil
-	}
-	for i, l := range plan {
-		if l.bytes > 0 && s.kept.Load().bytes+l.bytes > s.disk.maxKeptBytes() {
-			break
-		}
-		if err := s.dropOldest(l, lowest); err != nil {
-			return gained, err
-		}
-		gained += segs[i].size.Load() - l.bytes
-	}
-	return gained, nil
+// liveInView returns the size of the messages that the view holds, other than kept ones.
+func (s *Store) liveInView() int64 {
+	_, delayed := s.CountDelayed()
+	return delayed + s.view.retainedBytes.Load()
 }
 
-// logDiskLevel logs when the store starts to refuse messages, and when it accepts them again.
-func (s *Store) logDiskLevel() {
-	full := s.isFull()
-	switch {
-	case full == s.loggedFull:
-		return
-	case full:
-		s.log.Warn("the disk is nearly full; refusing publishes",
-			"free", s.disk.free.Load(), "reserve", s.opts.DiskReserve, "log_bytes", s.size(), "dir", s.opts.Dir,
-			"hint", "the stored messages are pending for sessions; free disk space, lower retentionTime or retentionBytes, "+
-				"or delete abandoned sessions")
-	default:
-		s.log.Info("disk space is available again; accepting publishes", "free", s.disk.free.Load())
+// compactView compacts the view if much of it may be obsolete, and reports whether that freed any
+// space. The size of deleted sessions is not known, so any change is reason enough now and then.
+func (s *Store) compactView() (freed bool, err error) {
+	const minGain = 32 << 10
+	last, began := &s.trimmer.compacted, time.Now()
+	size, applied, live := s.disk.viewSize.Load(), s.disk.viewApplied.Load(), s.liveInView()
+	obsolete := applied - last.applied + last.live - live
+	if size < minGain || obsolete < max(minGain, size/16) && (applied == last.applied || began.Before(last.next)) {
+		return false, nil
 	}
-	s.loggedFull = full
+	s.disk.compactions.Resume()
+	err = s.disk.compactions.Compact(s.view.db, []byte{0}, []byte{keyKept - 1, 0xFF})
+	if err != nil && !errors.Is(err, kv.ErrNoRoom) {
+		return false, err
+	}
+	last.applied, last.live, last.next = applied, live, after(began, 1000).Add(time.Minute)
+	err = s.view.measure()
+	return s.disk.viewSize.Load() <= size-minGain, err
+}
+
+// resumeCompactions lets Pebble try again once there is considerably more space than when a
+// compaction ran out of it.
+func (s *Store) resumeCompactions() {
+	switch spare, t := max(s.disk.spare(), 1), &s.trimmer; {
+	case !s.disk.compactions.Paused():
+		t.pausedAt = 0
+	case !s.disk.lacks(0) && t.pausedAt == 0 && s.disk.viewSize.Load() < maxCompaction, t.pausedAt > 0 && spare > t.pausedAt+t.pausedAt/4:
+		t.pausedAt = 0
+		s.disk.compactions.Resume()
+	case t.pausedAt == 0:
+		t.pausedAt = spare
+	}
 }

@@ -109,7 +109,7 @@ func (s *Store) makeSnapshotDir() error {
 	if fsys.Link(s.path(LockFile), probe) == nil {
 		return fsys.Remove(probe)
 	}
-	if !s.disk.reserveForIndex(int64(s.view.db.Metrics().DiskSpaceUsage())) {
+	if !s.disk.takeOptional(int64(s.view.db.Metrics().DiskSpaceUsage())) {
 		return ErrSnapshotSpace
 	}
 	return nil
@@ -316,18 +316,27 @@ func (snap *Snapshot) heldBytes() int64 {
 // measureShortage returns how many bytes retention must free so that n bytes can be written. The
 // space that a snapshot holds counts as free, so a backup never costs any stored messages. In
 // exchange, the snapshot is canceled as soon as publishers have to wait for that space.
-func (s *Store) measureShortage(n int64) int64 {
-	s.disk.measureLevel()
-	need := s.disk.bytesToFree(n, s.opts.SegmentSize)
-	snap := s.snapshots.current.Load()
+func (s *Store) measureShortage(n int64) (int64, error) {
+	if err := s.view.measure(); err != nil || s.bytesToFree(n) <= 0 {
+		return 0, err
+	}
+	kv.AwaitRemovals(s.view.db)
+	s.disk.measure()
+	// The view often takes less space than was promised to it.
+	if unflushed := s.disk.viewApplied.Load() - s.disk.viewFlushed.Load(); unflushed > min(s.disk.reserve, s.disk.spare())/16 {
+		if err := s.view.flush(); err != nil {
+			return 0, err
+		}
+	}
+	need, snap := s.bytesToFree(n), s.snapshots.current.Load()
 	if snap == nil || need <= 0 {
-		return need
+		return need, nil
 	}
 	held := snap.heldBytes()
 	if held == 0 || !s.disk.lacks(n) {
-		return need - held
+		return need - held, nil
 	}
 	snap.end(ErrSnapshotSpace)
-	s.disk.measureLevel()
-	return s.disk.bytesToFree(n, s.opts.SegmentSize)
+	s.disk.measure()
+	return s.bytesToFree(n), nil
 }

@@ -54,11 +54,14 @@ func (s *Store) Stats() Stats {
 		First: segs[0].base, Next: s.next.Load(), Segments: len(segs), Oldest: time.UnixMilli(segs[0].created + s.clock.ahead.Load()),
 		Dropped: s.stats.dropped.Load(), DroppedBytes: s.stats.droppedBytes.Load(),
 		Lost: s.stats.lost.Load(), Freed: s.stats.freed.Load(), Kept: s.kept.Load().count, KeptBytes: s.kept.Load().bytes,
-		DiskFree: s.disk.free.Load(), DiskReserve: max(s.disk.reserve, 0),
+		DiskReserve: max(s.disk.reserve, 0),
 		IndexBytes:     s.topics.log.Bytes() + s.topics.kept.Bytes(),
 		IndexEvictions: s.topics.stats.Evictions.Load(), IndexBackfilled: s.topics.stats.Backfilled.Load(),
 		Full: s.isFull(), Failed: s.failure.get() != nil,
 		Retained: s.view.retained.Load(), RetainedBytes: s.view.retainedBytes.Load(),
+	}
+	if s.disk.isMeasured() {
+		st.DiskFree = max(s.disk.free.Load(), 0)
 	}
 	for _, seg := range segs {
 		st.LogBytes += seg.size.Load()
@@ -69,10 +72,9 @@ func (s *Store) Stats() Stats {
 // Accepting returns nil if the store is accepting messages, and otherwise the reason why it is not.
 func (s *Store) Accepting() error {
 	s.mu.Lock()
-	err := s.refuse
-	s.mu.Unlock()
-	if err == nil && s.isFull() {
-		err = s.disk.fullError()
+	defer s.mu.Unlock()
+	if s.refuse == nil && s.isFullLocked() {
+		return s.fullErrorLocked()
 	}
-	return err
+	return s.refuse
 }

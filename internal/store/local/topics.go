@@ -50,9 +50,9 @@ func (s *Store) openIndexes() (err error) {
 	x := &s.topics
 	x.wake = make(chan struct{}, 1)
 	o := index.Options{
-		FS: s.opts.FS, Dir: s.opts.FS.PathJoin(s.opts.Dir, "index"), Logger: s.limitedLog, Stats: &x.stats,
+		FS: s.disk.fs, Dir: s.opts.FS.PathJoin(s.opts.Dir, "index"), Logger: s.limitedLog, Stats: &x.stats,
 		MemtableBytes: s.opts.IndexMemoryBytes,
-		MaxBytes:      s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Reserve: s.disk.reserveForIndex,
+		MaxBytes:      s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Reserve: s.disk.takeOptional,
 	}
 	kept := o
 	kept.Dir, kept.Fill = o.Dir+"-kept", s.fillKeptIndex

@@ -18,6 +18,7 @@ import (
 type sessionView struct {
 	s     *Store
 	db    *pebble.DB
+	opts  *kv.OpenOptions
 	state viewState // as of the last applied batch; only the updating goroutine uses it
 	tally view.Tally
 
@@ -69,7 +70,8 @@ const ViewFiles = 200
 func openView(s *Store) (*sessionView, error) {
 	v := &sessionView{s: s}
 	dir := s.path(ViewDir)
-	db, err := kv.Open(&kv.OpenOptions{
+	v.opts = &kv.OpenOptions{
+		Bulk: keyKept, Compactions: &s.disk.compactions,
 		Dir: dir, FS: s.opts.FS, Locked: true, Checkpoints: s.path(snapshotDir), Files: ViewFiles,
 		// Pebble charges its two memtables to the cache, which leaves a third for blocks.
 		CacheBytes: s.opts.ViewBytes, MemTableBytes: uint64(s.opts.ViewBytes / 3),
@@ -78,7 +80,8 @@ func openView(s *Store) (*sessionView, error) {
 			s.fail("maintain the view", err) //nolint:errcheck // fail records the error
 		},
 		Warn: func(text string) { s.limitedLog.Warn("warning from the session view's database", "text", text) },
-	})
+	}
+	db, err := kv.Open(v.opts)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +150,7 @@ func (v *sessionView) applyBatch(b *batch, forceWrite bool) error {
 func (v *sessionView) flush() error {
 	v.flushMu.Lock()
 	defer v.flushMu.Unlock()
-	if v.written.Load() <= v.flushed {
+	if v.written.Load() <= v.flushed && v.s.disk.viewApplied.Load() == v.s.disk.viewFlushed.Load() {
 		return nil
 	}
 	return v.flushAll()
@@ -186,7 +189,7 @@ func (v *sessionView) markLogDurable() error {
 
 // flushAll flushes the view unconditionally. The caller must hold flushMu.
 func (v *sessionView) flushAll() error {
-	next := v.written.Load()
+	applied, next := v.s.disk.viewApplied.Load(), v.written.Load()
 	done, err := v.db.AsyncFlush()
 	if err != nil {
 		return fmt.Errorf("flush the view: %w", err)
@@ -197,5 +200,20 @@ func (v *sessionView) flushAll() error {
 		return err
 	}
 	v.flushed = next
+	defer v.s.disk.viewFlushed.Store(applied)
+	return v.measure()
+}
+
+// measure updates the free disk space, and the size of the part of the view that Pebble compacts.
+func (v *sessionView) measure() error {
+	d := &v.s.disk
+	if d.measure(); !d.isMeasured() {
+		return nil
+	}
+	size, err := v.db.EstimateDiskUsage([]byte{0}, []byte{keyKept - 1, 0xFF})
+	if err != nil {
+		return fmt.Errorf("measure the view: %w", err)
+	}
+	d.viewSize.Store(int64(size))
 	return nil
 }

@@ -46,7 +46,7 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 	// dead client.
 	msg.Client, msg.Will = "", false
 	if !m.Withdrawn {
-		err = s.prepareQoS0(&msg)
+		err = s.prepareQoS0(&msg, favored)
 	}
 	if err == nil {
 		err = s.changeSync(&store.Change{Kind: store.WillDone, Client: m.Client, Will: &store.Will{ID: m.WillID}})

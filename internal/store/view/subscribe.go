@@ -1,7 +1,10 @@
 package view
 
 import (
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 func (t *Txn) subscribe(c *store.Change) error {
@@ -21,4 +24,16 @@ func (t *Txn) unsubscribe(client, filter string) error {
 		}
 	}
 	return t.Delete(filterKey(client, filter))
+}
+
+// HasSubscription reports whether a stored session subscribes to filter.
+func HasSubscription(r pebble.Reader, client, filter string) (bool, error) {
+	value, err := kv.Get(r, filterKey(client, filter))
+	return value != nil, err
+}
+
+// HasSession reports whether a client has a stored session.
+func HasSession(r pebble.Reader, client string) (bool, error) {
+	value, err := kv.Get(r, sessionKey(client, partHead))
+	return value != nil, err
 }

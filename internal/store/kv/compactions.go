@@ -1,0 +1,183 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// ErrNoRoom means that a compaction or a new table did not fit on the disk. The database is
+// unchanged.
+var ErrNoRoom = errors.New("not enough free disk space")
+
+// IsNoSpace reports whether err means that the disk or the user's quota is full.
+func IsNoSpace(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || isDiskFull(err)
+}
+
+// compactionCategory is the label under which Pebble creates the output of a compaction.
+const compactionCategory = "pebble-compaction"
+
+// Compactions keeps the compactions of one database from filling the disk. A compaction needs space
+// for its output before it frees its input. One that runs out of space is abandoned, and no other
+// one starts until Resume is called, because Pebble would retry it in a tight loop.
+//
+// It implements pebble.CompactionScheduler, and runs one compaction at a time.
+type Compactions struct {
+	// Claim reports whether a compaction may write n more bytes. It must be set before Open.
+	Claim func(n int64) bool
+
+	written  atomic.Int64
+	granting sync.WaitGroup
+
+	mu                      sync.Mutex
+	db                      pebble.DBForCompaction // nil once it is closed
+	running, paused, wanted bool
+	cancel                  context.CancelFunc // ends the current call to Compact; may be nil
+}
+
+// Written returns the size of the running compaction's output so far.
+func (c *Compactions) Written() int64 { return c.written.Load() }
+
+// Paused reports whether a compaction has run out of space since the last call to Resume.
+func (c *Compactions) Paused() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.paused
+}
+
+// Resume lets compactions run again.
+func (c *Compactions) Resume() {
+	c.mu.Lock()
+	c.paused = false
+	c.mu.Unlock()
+	c.grant()
+}
+
+// Compact compacts a range of keys, and waits until the replaced files have been removed. It
+// returns ErrNoRoom if compactions are or become paused. Calls must not overlap.
+func (c *Compactions) Compact(db *pebble.DB, start, end []byte) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	c.mu.Lock()
+	if c.cancel = cancel; c.paused {
+		cancel()
+	}
+	c.mu.Unlock()
+	err := db.Compact(ctx, start, end, true)
+	AwaitRemovals(db)
+	if ctx.Err() != nil {
+		return ErrNoRoom
+	}
+	return err
+}
+
+// AwaitRemovals waits until Pebble has removed the files that are obsolete. It does that in the
+// background, and offers no other way to wait for it.
+func AwaitRemovals(db *pebble.DB) { db.TestOnlyWaitForCleaning() }
+
+func (c *Compactions) pause() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.paused = true; c.cancel != nil {
+		c.cancel()
+	}
+}
+
+// grant starts the compaction that TrySchedule has turned down, if it may run now.
+func (c *Compactions) grant() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for db := c.db; c.wanted && !c.running && !c.paused && c.db != nil; {
+		c.wanted, c.running = false, true
+		c.granting.Add(1)
+		c.mu.Unlock()
+		started := db.Schedule(c)
+		c.granting.Done()
+		c.mu.Lock()
+		if started {
+			return
+		}
+		c.running = false
+	}
+}
+
+// Register implements pebble.CompactionScheduler.
+func (c *Compactions) Register(_ int, db pebble.DBForCompaction) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.db = db
+}
+
+// Unregister implements pebble.CompactionScheduler.
+func (c *Compactions) Unregister() {
+	c.Register(0, nil)
+	c.granting.Wait()
+}
+
+// TrySchedule implements pebble.CompactionScheduler.
+func (c *Compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.running || c.paused || c.db == nil {
+		c.wanted = true
+		return false, nil
+	}
+	c.running = true
+	return true, c
+}
+
+// Done implements pebble.CompactionGrantHandle.
+func (c *Compactions) Done() {
+	c.written.Store(0)
+	c.mu.Lock()
+	c.running, c.wanted = false, true // once Pebble has been turned down, it waits until grant finds no work
+	c.mu.Unlock()
+	c.grant()
+}
+
+// UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler.
+func (*Compactions) UpdateGetAllowedWithoutPermission() {}
+
+// Started implements pebble.CompactionGrantHandle.
+func (*Compactions) Started() {}
+
+// MeasureCPU implements pebble.CompactionGrantHandle.
+func (*Compactions) MeasureCPU(pebble.CompactionGoroutineKind) {}
+
+// CumulativeStats implements pebble.CompactionGrantHandle.
+func (*Compactions) CumulativeStats(pebble.CompactionGrantHandleStats) {}
+
+// compactionFile is an output of a compaction. Pebble gets to see that it does not fit, because
+// it handles that error by removing the output.
+type compactionFile struct {
+	*haltingFile
+	compactions *Compactions
+}
+
+// Write implements vfs.File.
+func (f compactionFile) Write(p []byte) (int, error) {
+	fits := f.compactions.Claim(int64(len(p)))
+	err := f.fs.do(func() (err error) {
+		if fits {
+			_, err = f.File.Write(p)
+		}
+		if IsNoSpace(err) {
+			fits, err = false, nil
+		}
+		return err
+	})
+	if !fits {
+		f.compactions.pause()
+		return 0, ErrNoRoom
+	}
+	f.compactions.written.Add(int64(len(p)))
+	return len(p), err
+}
+
+var _ vfs.File = compactionFile{}

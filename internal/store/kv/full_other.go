@@ -1,0 +1,5 @@
+//go:build !windows
+
+package kv
+
+func isDiskFull(error) bool { return false }

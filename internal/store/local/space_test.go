@@ -1,0 +1,434 @@
+package local_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// noise is a payload that Pebble cannot compress.
+var noise = sync.OnceValue(func() []byte {
+	b := make([]byte, 100<<10)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
+	return b
+})
+
+// device is a store with the default options on a small disk, under a fake clock.
+type device struct {
+	*testing.T
+	*local.Store
+	disk *crashfs.FS
+	opts local.Options
+
+	mu      sync.Mutex
+	dropped map[string]int64 // by recipient and cause
+}
+
+func onDevice(t *testing.T, size int64, opts local.Options, test func(d *device)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := &device{T: t, disk: crashfs.New(1), opts: opts, dropped: map[string]int64{}}
+		d.disk.Limit(size)
+		d.open()
+		defer func() { testutil.Must(t, errors.Join(d.Store.Err(), d.Close())) }()
+		test(d)
+	})
+}
+
+func (d *device) open() {
+	d.Helper()
+	d.opts.Dir, d.opts.FS, d.opts.RecentBytes = "data", d.disk, -1
+	var err error
+	d.Store, err = local.Open(d.opts)
+	testutil.Must(d.T, err)
+	d.Start(store.Events{
+		QueueLimits: func() func(*store.Session) int {
+			return func(s *store.Session) int { return map[bool]int{true: 10}[strings.HasPrefix(s.Client, "limited")] }
+		},
+		NarrowGroup: func(string) (func(*store.Record) bool, error) {
+			return func(rec *store.Record) bool { return rec.Topic == "readable" }, nil
+		},
+		Dropped: func(recipient string, n int64, beyondLimit bool) {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.dropped[fmt.Sprint(recipient, " ", beyondLimit)] += n
+		},
+	})
+}
+
+func (d *device) crash() {
+	d.disk.Crash()
+	_ = d.Close() // writes fail after the crash
+	d.disk = d.disk.Restart()
+	d.open()
+}
+
+// fillByOthers takes all free space, as another program would.
+func (d *device) fillByOthers() {
+	synctest.Wait()
+	usage, err := d.disk.GetDiskUsage("")
+	testutil.Must(d.T, err)
+	d.disk.Limit(int64(usage.UsedBytes))
+}
+
+func (d *device) pass(t time.Duration) {
+	<-time.After(t)
+	synctest.Wait()
+}
+
+// send publishes n messages of 100 KiB, all of which must be accepted.
+func (d *device) send(name string, n int) {
+	d.Helper()
+	for i := range n {
+		if _, err := publish(d.Store, &store.Message{Topic: name, QoS: 1, Payload: noise()}); err != nil {
+			d.Fatalf("message %d to %s: %v", i, name, err)
+		}
+	}
+}
+
+// untilFull repeats a write until it is refused, and returns the number of successes.
+func (d *device) untilFull(write func(i int) error) int {
+	d.Helper()
+	for i := 0; ; i++ {
+		if err := write(i); errors.Is(err, store.ErrFull) {
+			return i
+		} else if err != nil {
+			d.Fatal(err)
+		}
+	}
+}
+
+func (d *device) acknowledge(client string, upTo int64) {
+	d.Helper()
+	c := store.Change{Kind: store.Detach, Client: client, Expiry: 1 << 20, Cursor: []store.Position{{Offset: upTo}}}
+	testutil.Must(d.T, change(d.Store, &c))
+}
+
+type result chan error
+
+func (r result) Appended(_ uint64, _ store.Position, err error) { r <- err }
+
+func TestDefaultsFollowTheDisk(t *testing.T) {
+	for size, want := range map[int64]int64{8 << 20: 2 << 20, 64 << 20: 8 << 20, 200 << 20: 25 << 20, 1 << 40: 256 << 20} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			onDevice(t, size, local.Options{}, func(d *device) {
+				d.send("a", 20)
+				d.crash() // the store's own files count as part of the disk
+				if got := d.Stats().DiskReserve; got != want {
+					d.Errorf("the reserve is %d, want %d", got, want)
+				}
+			})
+		})
+	}
+}
+
+// Unneeded messages are deleted even if they follow a backlog that takes up most of the store.
+func TestUnneededMessagesGoFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		disk int64
+		opts local.Options
+	}{
+		"disk":           {16 << 20, local.Options{}},
+		"overdue":        {16 << 20, local.Options{RetentionTime: time.Minute}},
+		"retentionBytes": {1 << 30, local.Options{RetentionBytes: 13 << 20, DiskReserve: 2 << 20}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onDevice(t, c.disk, c.opts, func(d *device) {
+				from := subscribeOffline(d.T, d.Store, "away", "alarm")
+				d.send("alarm", 115)
+				d.pass(2 * time.Minute)
+				d.send("noise", 200)
+				d.pass(5 * time.Second)
+				if st := d.Stats(); st.Lost > 0 || st.LogBytes+st.KeptBytes > 14<<20 {
+					d.Errorf("%+v", st)
+				}
+				d.crash()
+				if got := len(readAll(d.T, d.Store, from, "alarm")); got != 115 {
+					d.Errorf("%d of 115 messages are left", got)
+				}
+				// The space of the copies returns as the session reads them.
+				d.acknowledge("away", from.Offset+60)
+				d.send("alarm", 50)
+				d.pass(5 * time.Second)
+				if st := d.Stats(); st.Lost > 0 {
+					d.Errorf("%+v", st)
+				}
+			})
+		})
+	}
+}
+
+// A queue limit keeps the oldest messages of each session. The others are counted exactly once.
+func TestMessagesBeyondTheQueueLimitKeepNoSpace(t *testing.T) {
+	onDevice(t, 16<<20, local.Options{}, func(d *device) {
+		from := subscribeOffline(d.T, d.Store, "limited-1", "t")
+		d.send("t", 5)
+		subscribeOffline(d.T, d.Store, "limited-2", "+")
+		d.send("t", 395)
+		for i := range int64(5) {
+			if _, err := d.Get(store.Position{Offset: from.Offset + 3 + i}); err != nil {
+				d.Errorf("message %d: %v", i, err)
+			}
+		}
+		d.pass(2 * time.Minute)
+		left := int64(len(readAll(d.T, d.Store, from, "t")))
+		if st := d.Stats(); st.Kept != 15 || st.Lost != 0 || d.dropped["limited-1 true"] != 400-left || d.dropped["limited-2 true"] != 400-left {
+			d.Errorf("%d messages are left, %d kept and %d lost; dropped: %v", left, st.Kept, st.Lost, d.dropped)
+		}
+	})
+}
+
+func TestGroupKeepsOnlyWhatAMemberMayRead(t *testing.T) {
+	onDevice(t, 8<<20, local.Options{}, func(d *device) {
+		from := subscribeOffline(d.T, d.Store, "worker", "$share/g/#")
+		d.send("readable", 3)
+		d.send("other", 100)
+		if got := len(readAll(d.T, d.Store, from, "readable")); got != 3 {
+			d.Errorf("%d of 3 messages are left", got)
+		}
+	})
+}
+
+func TestDeletedPendingMessagesAreCountedPerRecipient(t *testing.T) {
+	onDevice(t, 1<<30, local.Options{RetentionBytes: 4 << 20}, func(d *device) {
+		from := subscribeOffline(d.T, d.Store, "both", "#")
+		subscribeOffline(d.T, d.Store, "one", "a")
+		for range 40 {
+			d.send("a", 1)
+			d.send("b", 1)
+		}
+		d.pass(5 * time.Second)
+		left := map[string]int64{}
+		for from.Offset < d.Next(0) {
+			recs, next, _, err := d.Read(from, everything(), 1<<20)
+			testutil.Must(d.T, err)
+			for i := range recs {
+				left[recs[i].Topic]++
+			}
+			from.Offset = next
+		}
+		lost := 80 - left["a"] - left["b"]
+		if lost == 0 || d.Stats().Lost != lost || d.dropped["both false"] != lost || d.dropped["one false"] != 40-left["a"] {
+			d.Errorf("left: %v; dropped: %v", left, d.dropped)
+		}
+	})
+}
+
+// The view counts too. Whatever has filled it, the store keeps running, starts again, and accepts
+// messages once that data has been deleted.
+func TestViewDoesNotFillTheDisk(t *testing.T) {
+	retain := func(d *device, i int, payload []byte) error {
+		_, err := publish(d.Store, &store.Message{Topic: fmt.Sprint("t/", i*7919%1000), QoS: 1, Retain: true, Payload: payload})
+		return err
+	}
+	for name, c := range map[string]struct{ add, remove func(d *device, i int) error }{
+		"retained": {
+			func(d *device, i int) error { return retain(d, i, noise()) },
+			func(d *device, i int) error { return retain(d, i, nil) },
+		},
+		"delayed": {
+			func(d *device, i int) error {
+				done := make(result, 1)
+				d.Delay(&store.Delayed{Message: store.Message{Topic: "t", QoS: 1, Payload: noise()}, Due: int64(i * 7919 % 1000)}, done, 0)
+				return <-done
+			},
+			func(d *device, _ int) error {
+				var first *store.Delayed
+				testutil.Must(d.T, d.EachDelayed(store.DelayedQuery{}, func(m *store.Delayed) bool { first = m; return false }))
+				if _, err := publish(d.Store, first.Publication()); err != nil {
+					return err
+				}
+				return change(d.Store, &store.Change{Kind: store.Remove, Client: first.Key})
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onDevice(t, 16<<20, local.Options{}, func(d *device) {
+				n := d.untilFull(func(i int) error { return c.add(d, i) })
+				if st := d.Stats(); n < 60 || st.DiskFree < st.DiskReserve {
+					d.Errorf("%d messages were accepted; %+v", n, st)
+				}
+				if p := health.Of(c.add(d, n), health.Problem{}); !strings.Contains(p.Text, name+" messages take") {
+					d.Errorf("the problem is %+v", p)
+				}
+				d.crash()
+				for i := range n {
+					testutil.Must(d.T, c.remove(d, i))
+				}
+				d.pass(2 * time.Second)
+				subscribeOffline(d.T, d.Store, "away", "full")
+				d.send("full", 120)
+			})
+		})
+	}
+}
+
+// Recording QoS 2 deliveries takes several times the reserve, and the oldest messages stay pending
+// for another session throughout.
+func TestDrainingMayWriteMoreThanTheReserve(t *testing.T) {
+	onDevice(t, 8<<20, local.Options{}, func(d *device) {
+		from := subscribeOffline(d.T, d.Store, "away", "full")
+		client := strings.Repeat("c", 5000)
+		subscribeOffline(d.T, d.Store, client, "full")
+		n := d.untilFull(func(int) error {
+			_, err := publish(d.Store, &store.Message{Topic: "full", QoS: 2, Payload: noise()})
+			return err
+		})
+		for range 600 {
+			for _, kind := range []store.ChangeKind{store.Send2, store.Done2} {
+				testutil.Must(d.T, change(d.Store, &store.Change{Kind: kind, Client: client, Inflight: []store.Inflight{{PacketID: 1, QoS: 2}}}))
+			}
+		}
+		if got := len(readAll(d.T, d.Store, from, "full")); got != n {
+			d.Errorf("%d of %d messages are left", got, n)
+		}
+	})
+}
+
+// Wills take only a part of the reserve, so the subscriber that holds the backlog can always return.
+func TestWillsLeaveRoomForDraining(t *testing.T) {
+	onDevice(t, 8<<20, local.Options{}, func(d *device) {
+		subscribeOffline(d.T, d.Store, "archiver", "#")
+		subscribeOffline(d.T, d.Store, "small", "status")
+		d.untilFull(func(int) error {
+			_, err := publish(d.Store, &store.Message{Topic: "full", QoS: 1, Payload: noise()})
+			return err
+		})
+		wills := d.untilFull(func(i int) error {
+			will := &store.Will{ID: uint64(i), Topic: "status", QoS: 1, Payload: noise()[:10<<10]}
+			testutil.Must(d.T, change(d.Store, &store.Change{Kind: store.Connect, Client: "small", Expiry: 100, Will: will}))
+			_, err := publish(d.Store, &store.Message{Topic: "status", QoS: 1, Payload: will.Payload, Client: "small", Will: true, WillID: will.ID})
+			return err
+		})
+		if st := d.Stats(); wills < 20 || st.DiskFree < st.DiskReserve/3 {
+			d.Errorf("%d wills were published, and %d bytes are free", wills, st.DiskFree)
+		}
+		d.pass(2 * time.Second)
+		err := d.Accepting()
+		if text := health.Of(err, health.Problem{}).Text; !strings.Contains(text, `belong to "archiver" (`) || !strings.Contains(text, `, "small"`) {
+			d.Errorf("the problem is %q", text)
+		}
+		if strings.Contains(err.Error(), "archiver") {
+			d.Errorf("the public text names a client: %v", err)
+		}
+		_, err = d.Connect(&store.Change{Kind: store.Connect, Client: "archiver", Expiry: 100})
+		testutil.Must(d.T, err)
+		d.acknowledge("archiver", d.Next(0))
+		d.pass(2 * time.Second)
+		d.send("t", 1)
+	})
+}
+
+// Another program takes the last byte, again and again. The store starts, a subscriber reads its
+// backlog, and that makes room for new messages.
+func TestDrainingOnADiskWithNoFreeByte(t *testing.T) {
+	onDevice(t, 32<<20, local.Options{}, func(d *device) {
+		from := subscribeOffline(d.T, d.Store, "away", "t")
+		d.send("t", 100)
+		d.fillByOthers()
+		d.crash()
+		d.fillByOthers()
+		_, err := d.Connect(&store.Change{Kind: store.Connect, Client: "away", Expiry: 100})
+		testutil.Must(d.T, err)
+		if got := len(readAll(d.T, d.Store, from, "t")); got != 100 || d.Accepting() == nil {
+			d.Errorf("read %d of 100 messages; Accepting returns %v", got, d.Accepting())
+		}
+		d.fillByOthers()
+		d.acknowledge("away", d.Next(0))
+		d.pass(2 * time.Second)
+		d.send("t", 10)
+	})
+}
+
+// Publishers wait instead of being refused while a subscriber has yet to record its progress.
+func TestFastPublisherWaitsForProgress(t *testing.T) {
+	onDevice(t, 8<<20, local.Options{}, func(d *device) {
+		subscribeOffline(d.T, d.Store, "online", "t")
+		testutil.Must(d.T, change(d.Store, &store.Change{Kind: store.Connect, Client: "online", Expiry: 100}))
+		done := make(chan struct{})
+		defer close(done)
+		go func() {
+			for tick := time.Tick(time.Second); ; {
+				select {
+				case <-done:
+					return
+				case <-tick:
+					d.Change(&store.Change{Kind: store.Progress, Client: "online", Cursor: []store.Position{{Offset: d.Next(0)}}}, nil, 0)
+				}
+			}
+		}()
+		d.send("t", 200)
+	})
+}
+
+// The messages of an import have no session yet. They are kept, or the import is refused.
+func TestImportThatDoesNotFit(t *testing.T) {
+	for name, size := range map[string][2]int64{"disk": {8 << 20, 0}, "retentionBytes": {1 << 30, 4 << 20}} {
+		t.Run(name, func(t *testing.T) {
+			onDevice(t, size[0], local.Options{RetentionBytes: size[1]}, func(d *device) {
+				d.send("old", 30)
+				end, from, name := d.BeginImport(), store.Position{Offset: d.Next(0)}, carrier.Topic("run", 1)
+				n := d.untilFull(func(i int) error {
+					if i == 100 {
+						return errors.New("the import was not refused")
+					}
+					_, err := publish(d.Store, &store.Message{Topic: name, QoS: 1, Payload: noise()})
+					return err
+				})
+				d.pass(5 * time.Second)
+				if got := len(readAll(d.T, d.Store, from, name)); n < 30 || got != n {
+					d.Errorf("%d of %d messages are left", got, n)
+				}
+				testutil.Must(d.T, end())
+			})
+		})
+	}
+}
+
+func TestBacklogs(t *testing.T) {
+	onDevice(t, 1<<30, local.Options{}, func(d *device) {
+		want := map[string]int64{"overlapping": 200, "limited": 10, "$share/g/#": 1}
+		for _, filter := range []string{"t", "+"} {
+			at := []store.Position{{Offset: d.Next(0)}}
+			subscribeOffline(d.T, d.Store, "overlapping", filter)
+			d.acknowledge("overlapping", at[0].Offset)
+		}
+		subscribeOffline(d.T, d.Store, "limited", "t")
+		subscribeOffline(d.T, d.Store, "worker", "$share/g/#")
+		subscribeOffline(d.T, d.Store, "idle", "quiet")
+		for i := range int64(200) { // more readers than are checked individually
+			subscribeOffline(d.T, d.Store, fmt.Sprint("reader-", i), "t")
+			want[fmt.Sprint("reader-", i)] = 200 - i
+			_, err := publish(d.Store, &store.Message{Topic: "t", QoS: 1})
+			testutil.Must(d.T, err)
+		}
+		d.send("readable", 1)
+		want["overlapping"]++
+		all, complete, err := d.Backlogs(1000, time.Now().Add(time.Second))
+		sorted := slices.IsSortedFunc(all, func(a, b store.Backlog) int { return int(b.Bytes - a.Bytes) })
+		if err != nil || !complete || !sorted || len(all) != len(want) {
+			d.Fatalf("%v, complete: %t, error %v", all, complete, err)
+		}
+		for _, b := range all {
+			if b.Messages != want[b.Recipient] {
+				d.Errorf("%+v, want %d messages", b, want[b.Recipient])
+			}
+		}
+		if _, complete, _ := d.Backlogs(1, time.Now().Add(-time.Second)); complete {
+			d.Error("the count is complete after its deadline")
+		}
+	})
+}

@@ -1,0 +1,300 @@
+package local
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// A survey determines which messages are pending, and for whom. A message is pending if a session
+// or a shared subscription group has yet to read it, or if it was sent but not acknowledged. It is
+// not pending if it has expired, if the reader may not read it, or if it is beyond the queue limit
+// of an offline session. The view describes stored sessions and groups, and store.Reader describes
+// the connected ones.
+//
+// The view lags slightly, so a survey may treat a message as pending when it no longer is. It never
+// misses a pending message. A survey that omits the oldest messages applies a queue limit too late,
+// and the next complete one corrects that.
+type survey struct {
+	kept, segments []*recordList // in the order of their offsets
+	end            int64         // the offset after the last list
+	// each, if not nil, is called for every reader that has pending messages.
+	each     func(store.Backlog)
+	deadline time.Time // if it is set, the records that have not been read by then are ignored
+
+	lowest  int64   // the lowest offset at which any session or group will resume reading
+	largest ranking // the largest backlogs
+	// overLimit has the messages that the readers will not get because of their queue limit.
+	overLimit []*holder
+	// unconfirmed is an upper bound on the size of the messages that may already have been
+	// acknowledged, without that being recorded.
+	unconfirmed int64
+
+	s      *Store
+	now    int64
+	set    *pendingSet
+	newest int64 // the highest offset at which the backlog of a connected reader begins
+}
+
+// maxPendingSetSize bounds the memory of a survey. Whenever this many filters and offsets have been
+// collected, the records are scanned and collection starts over.
+const maxPendingSetSize = 100_000
+
+// surveySegments surveys the oldest segments, and optionally the kept messages before them.
+func (s *Store) surveySegments(segs segments, withKept bool) (found *survey, err error) {
+	found = &survey{end: s.kept.Load().first, largest: ranking{limit: namedHolders}}
+	if withKept {
+		if found.kept, err = s.keptLists(); err != nil {
+			return nil, err
+		}
+	}
+	all := *s.segs.Load()
+	for i := range segs {
+		found.segments, found.end = append(found.segments, s.segmentList(all, i, 0)), all[i+1].base
+	}
+	if err := s.run(found); err != nil {
+		return nil, err
+	}
+	if since := s.settled(); found.newest >= since.offset {
+		found.unconfirmed = s.stats.written.Load() - since.written
+	}
+	return found, nil
+}
+
+// logGrowth is a sample of the end of the log.
+type logGrowth struct {
+	at              time.Time
+	offset, written int64
+}
+
+// settleTime is how long connected clients take to record their progress.
+const settleTime = 1500 * time.Millisecond
+
+// settled samples the log, and returns the latest sample that is at least settleTime old.
+func (s *Store) settled() logGrowth {
+	t, now := &s.trimmer, logGrowth{time.Now(), s.next.Load(), s.stats.written.Load()}
+	if n := len(t.recent); n == 0 || now.at.Sub(t.recent[n-1].at) > settleTime/8 {
+		t.recent = append(t.recent, now)
+	}
+	for len(t.recent) > 1 && now.at.Sub(t.recent[1].at) >= settleTime {
+		t.recent = t.recent[1:]
+	}
+	return t.recent[0]
+}
+
+// run marks the pending records in the lists of v, and fills in its results.
+func (s *Store) run(v *survey) error {
+	v.s, v.now, v.lowest, v.set = s, s.now(), math.MaxInt64, newPendingSet(v.end)
+	if err := v.addAll(cmp.Or(s.events.Load(), &store.Events{})); err != nil {
+		return fmt.Errorf("%w: %w", errPendingScan, err)
+	}
+	return nil
+}
+
+func (v *survey) addAll(events *store.Events) error {
+	limitOf := func(*store.Session) int { return 0 }
+	if events.QueueLimits != nil {
+		limitOf = events.QueueLimits()
+	}
+	connected := v.connectedReaders(events)
+	take := func(who store.Backlog) *holder {
+		h := cmp.Or(connected[who], &holder{Backlog: who})
+		delete(connected, who)
+		return h
+	}
+	snap := v.s.view.db.NewSnapshot()
+	defer snap.Close() //nolint:errcheck // read-only
+	groups, err := view.Groups(snap)
+	if err != nil {
+		return err
+	}
+	for i := range groups {
+		g, h := &groups[i], take(store.Backlog{Recipient: groups[i].Filter, IsGroup: true})
+		_, filter, _, err := topic.ParseShare(g.Filter)
+		if err != nil {
+			return fmt.Errorf("shared subscription %q: %w", g.Filter, err)
+		}
+		h.connected, h.inflight = true, append(h.inflight, g.Outstanding...)
+		v.subscribe(h, offsetIn(g.Cursor, 0), nil, filter)
+		if err := v.add(h, events); err != nil {
+			return err
+		}
+	}
+	err = view.EachSession(snap, func(sess *store.Session) error {
+		h := take(store.Backlog{Recipient: sess.Client})
+		if !h.connected {
+			h.limit = int64(limitOf(sess))
+		}
+		v.describeSession(h, sess, events)
+		return v.add(h, events)
+	})
+	for _, h := range connected {
+		err = cmp.Or(err, v.add(h, events))
+	}
+	if err != nil {
+		return err
+	}
+	return v.scan()
+}
+
+// connectedReaders returns the readers that the view does not describe completely. The keys are
+// their empty backlogs.
+func (v *survey) connectedReaders(events *store.Events) map[store.Backlog]*holder {
+	var readers []store.Reader
+	if events.Readers != nil {
+		readers = events.Readers()
+	}
+	if im := v.s.importing.Load(); im != nil {
+		readers = append(readers, im.reader)
+	}
+	all := map[store.Backlog]*holder{}
+	for _, r := range readers {
+		who := store.Backlog{Recipient: r.Client + r.Group, IsGroup: r.Group != ""}
+		h := cmp.Or(all[who], &holder{Backlog: who, connected: true})
+		all[who], h.inflight = h, append(h.inflight, r.Pending...)
+		v.subscribe(h, r.From.Offset, r.Wants, r.Filters...)
+	}
+	return all
+}
+
+// subscribe makes the messages that match the filters pending for h, starting at an offset. wants
+// may be nil.
+func (v *survey) subscribe(h *holder, from int64, wants func(*store.Record) bool, filters ...string) {
+	if v.lowest = min(v.lowest, from); from >= v.end {
+		return
+	}
+	for _, filter := range filters {
+		h.claims = append(h.claims, claim{holder: h, filter: filter, from: from, wants: wants})
+	}
+}
+
+// describeSession adds the messages that are pending for a stored session to h, except for unread
+// messages of its shared subscriptions.
+func (v *survey) describeSession(h *holder, sess *store.Session, events *store.Events) {
+	cursor := offsetIn(sess.Cursor, 0)
+	h.connected, h.started = h.connected || sess.Connected, offsetIn(sess.Sent2, -1)
+	for i := range sess.Subscriptions {
+		sub := &sess.Subscriptions[i]
+		from := max(cursor, offsetIn(sub.Start, 0))
+		switch _, _, shared, _ := topic.ParseShare(sub.Filter); {
+		case shared:
+		case carrier.IsTopic(sub.Filter):
+			v.subscribe(h, from, nil, sub.Filter)
+			if offsetIn(sub.Start, 0) > 0 { // its carriers may refer to any earlier body
+				h.claims = append(h.claims, claim{holder: h, filter: carrier.BodiesOf(sub.Filter)})
+			}
+		case sub.QoS == 0 || from >= v.end: // QoS 0 is only delivered live, so it has no backlog.
+			v.subscribe(h, from, nil)
+		case events.Narrow == nil:
+			v.subscribe(h, from, nil, sub.Filter)
+		default:
+			filters, wants := events.Narrow(sess, sub)
+			v.subscribe(h, from, wants, filters...)
+		}
+	}
+	for i := range sess.Inflight {
+		if in := &sess.Inflight[i]; !in.Released {
+			h.inflight = append(h.inflight, in.At)
+		}
+	}
+}
+
+// add includes a reader in the next scan.
+func (v *survey) add(h *holder, events *store.Events) error {
+	if h.IsGroup && len(h.claims) > 0 && events.NarrowGroup != nil {
+		wants, err := events.NarrowGroup(h.Recipient)
+		if err != nil {
+			return err
+		}
+		for i := range h.claims {
+			h.claims[i].wants = wants
+		}
+	}
+	if v.set.add(h); v.set.size <= maxPendingSetSize {
+		return nil
+	}
+	return v.scan()
+}
+
+// scan marks the messages of the readers that have been added since the last scan.
+func (v *survey) scan() error {
+	set := v.set
+	if v.set = newPendingSet(v.end); set.size == 0 {
+		return nil
+	}
+	for _, l := range slices.Concat(v.kept, v.segments) {
+		if err := l.markPending(set, v.s.topics.log, v.now, v.isLate); errors.Is(err, kv.Stop) {
+			break
+		} else if err != nil {
+			return err
+		}
+	}
+	for _, h := range set.finish() {
+		if v.largest.add(h.Backlog); v.each != nil {
+			v.each(h.Backlog)
+		}
+		if h.connected {
+			v.newest = max(v.newest, h.first)
+		}
+		if h.isAtLimit() {
+			v.overLimit = append(v.overLimit, h)
+		}
+	}
+	return nil
+}
+
+func (v *survey) isLate() bool { return !v.deadline.IsZero() && time.Now().After(v.deadline) }
+
+// countExcess counts the unmarked records of some lists that are beyond the queue limits of their
+// readers. It returns a function to call once they have been deleted.
+func (v *survey) countExcess(lists ...*recordList) (report func(), err error) {
+	set := newPendingSet(v.end)
+	for _, full := range v.overLimit {
+		h := &holder{Backlog: store.Backlog{Recipient: full.Recipient}}
+		for _, c := range full.claims {
+			if !carrier.IsTopic(c.filter) {
+				h.claims = append(h.claims, claim{holder: h, filter: c.filter, from: max(c.from, full.limitAt+1), wants: c.wants})
+			}
+		}
+		set.add(h)
+	}
+	for _, l := range lists {
+		if set.size == 0 {
+			break
+		}
+		err := l.each(set.candidates(v.s.topics.log, l), func(i int, h *header, body []byte) error {
+			if !l.marked(i) {
+				set.count(h, body, v.now)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", errPendingScan, err)
+		}
+	}
+	return func() {
+		for _, h := range set.finish() {
+			v.s.reportDropped(h.Backlog, true)
+		}
+	}, nil
+}
+
+// offsetIn returns the offset that v holds for queue 0, the only queue, or missing if it holds
+// none.
+func offsetIn(v []store.Position, missing int64) int64 {
+	for _, p := range v {
+		if p.Queue == 0 {
+			return p.Offset
+		}
+	}
+	return missing
+}
