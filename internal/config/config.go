@@ -206,6 +206,7 @@ type Store struct {
 	Type           string // StoreEmbedded or StoreRocketMQ
 	DataDir        string
 	SyncFlush      bool // acknowledge messages only after fsync
+	CommitDelay    time.Duration
 	SegmentSize    int64
 	RetentionTime  time.Duration // Never means no limit
 	RetentionBytes int64         // 0 means no limit

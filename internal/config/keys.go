@@ -209,6 +209,11 @@ func storeKeys() []Key {
 			"With SYNC_FLUSH, a message is acknowledged once it would survive a power loss. "+
 				"With ASYNC_FLUSH, it is acknowledged once it would survive a crash of this process. "+
 				"On RocketMQ, the brokers' own flushDiskType applies instead."),
+		key(ServiceConf, "commitDelay", "0", durations(0, 30*time.Second, false),
+			func(c *Config) *time.Duration { return &c.Store.CommitDelay },
+			"Time for which the embedded log collects messages before it syncs them, which reduces the wear of flash storage. "+
+				"With SYNC_FLUSH, QoS 1 and 2 messages are acknowledged and delivered that much later. "+
+				"With ASYNC_FLUSH, nothing waits, and a power loss loses the messages of this time instead of those of 500 ms."),
 		key(ServiceConf, "segmentSize", "auto", sizesOrAuto(1<<20, 1<<30), func(c *Config) *int64 { return &c.Store.SegmentSize },
 			"Size of one segment file of the embedded log. The log is deleted one segment at a time. "+
 				"auto means 1/32 of the disk or 1/8 of retentionBytes, whichever is less, from 1MB to 64MB. "+

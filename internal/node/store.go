@@ -162,6 +162,8 @@ func localOptions(n *Node) local.Options {
 		NoSync:           !c.Store.SyncFlush,
 		RebuildView:      n.control.RebuildView,
 		AwaitStart:       true,
+		CommitDelay:      c.Store.CommitDelay,
+		CheckpointDelay:  time.Second,
 		BeforeWait:       n.beforeStoreWaits,
 		Logger:           n.log,
 	}

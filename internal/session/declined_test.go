@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -54,6 +55,20 @@ func TestDeclinedMessagesStayForOfflineMember(t *testing.T) {
 			worker.ack(mqtt.PUBACK, worker.wantPublish(name, strconv.Itoa(i), 1).PacketID)
 		}
 		worker.nothing()
+	}
+}
+
+// The store keeps a group's messages if any member, connected or not, may read them.
+func TestGroupNeedsWhatItsMembersMayRead(t *testing.T) {
+	b := newBroker(t, ruled(mixedRules(t)), knownUsers)
+	b.joinMixed("worker", keep).gone()
+	b.joinMixed("device")
+	wants, err := b.m.narrowGroup(mixedGroup)
+	testutil.Must(t, err)
+	for name, want := range map[string]bool{"worker/1": true, "device/1": true, "nobody/1": false} {
+		if got := wants(&store.Record{Topic: name}); got != want {
+			t.Errorf("%s is needed: %t, want %t", name, got, want)
+		}
 	}
 }
 

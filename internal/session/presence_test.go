@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -65,11 +66,12 @@ func TestWillThatIsDueComesBeforeBirth(t *testing.T) {
 // willRefuser is a store that refuses wills while refusing is set.
 type willRefuser struct {
 	store.Store
-	refusing atomic.Bool
+	refusing  atomic.Bool
+	withdraws bool // it still accepts the withdrawal of a will
 }
 
 func (s *willRefuser) Append(m *store.Message, done store.Completion, token uint64) {
-	if m.Will && s.refusing.Load() {
+	if m.Will && s.refusing.Load() && (!m.Withdrawn || !s.withdraws) {
 		done.Appended(token, store.Position{}, store.ErrFull)
 		return
 	}
@@ -91,6 +93,20 @@ func TestConnectIsRefusedWhileTheWillCannotBeStored(t *testing.T) {
 	refused.gone()
 	s.refusing.Store(false)
 	watch.accept(watch.wantPublish("w/c", "gone", 1))
+	b.ticks(2)
+	watch.nothing()
+}
+
+// A full disk does not lock a client out. Its previous will is dropped instead, and counted.
+func TestWillGivesWayOnAFullDisk(t *testing.T) {
+	s := &willRefuser{withdraws: true}
+	b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
+	watch := b.watch()
+	b.connect(mqtt.V5, "c", keep, withWill(0))
+	s.refusing.Store(true)
+	b.connect(mqtt.V5, "c", keep)
+	b.awaitDropped(drop.NoSpace, 1)
+	s.refusing.Store(false)
 	b.ticks(2)
 	watch.nothing()
 }

@@ -50,7 +50,7 @@ func TestEveryUseOfTheRuleAgrees(t *testing.T) {
 	for _, name := range names {
 		rec, want := &store.Record{Position: store.Position{Offset: 1000}, Topic: name, QoS: 1}, name == "me/1"
 		_, _, unsent := b.m.Stored(s).Unsent(rec)
-		_, _, ifUnknown := StoredWithoutNode(s).Unsent(rec)
+		_, _, ifUnknown := StoredWithoutNode(Options{})(s).Unsent(rec)
 		if imported := b.m.Stored(s).UnsentImported(rec); unsent != want || imported != want || wants(rec) != want || !ifUnknown {
 			t.Errorf("%s: backlog %v, imported %v, retention %v, without permissions %v", name, unsent, imported, wants(rec), ifUnknown)
 		}
@@ -95,6 +95,11 @@ func TestPermissionsOfOfflineSessions(t *testing.T) {
 		got := slices.DeleteFunc([]string{"a", "b", "c"}, func(name string) bool { return !s.MayReceive(name, "") })
 		if strings.Join(got, "") != tt.want {
 			t.Errorf("%s: may read %v, want %s", name, got, tt.want)
+		}
+		// With any doubt, the first messages might be ones that the session cannot read.
+		m.opts.Limits.QueuedMessages = 5
+		if limit := m.queueLimits()(s.Session); (limit == 5) != (tt.want == "a") {
+			t.Errorf("%s: the store may apply the queue limit %d", name, limit)
 		}
 	}
 }

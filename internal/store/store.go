@@ -286,7 +286,8 @@ type Events struct {
 	NarrowGroup func(group string) (wants func(*Record) bool, err error)
 	// QueueLimits returns a function that says how many of its unread messages a stored session
 	// will get, or 0 for all of them. The embedded store calls QueueLimits before it reads the
-	// sessions, and the limit applies only to clients that are offline at that time.
+	// sessions, so the result for a client that is connected at that time must allow for a stored
+	// cursor that is out of date.
 	QueueLimits func() func(*Session) int
 	// Dropped is called when the embedded store has deleted n messages that matched a session or
 	// group and had not reached it. They were either beyond its queue limit or pending.

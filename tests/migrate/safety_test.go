@@ -220,6 +220,9 @@ func TestOwners(t *testing.T) {
 	to := standalone(t, "passwordFile="+writeFile(t, []byte("ann:"+hash+"\nbob:"+hash+"\n")), "bindAddress=127.0.0.1",
 		"aclFile="+writeFile(t, []byte("user ann\ntopic a\nuser bob\ntopic b\n")))
 	importAll(t, to, file)
+	if r := run(t, to, "export", filepath.Join(t.TempDir(), "export")); r.Pending != 2 {
+		t.Errorf("the stopped broker exports %d pending messages, but bob may not read the third", r.Pending)
+	}
 	addr := broker.Start(t, to).TCP
 	for _, id := range []string{"known", "unknown"} {
 		c := resume(t, addr, id, asUser("ann", "secret"))

@@ -65,11 +65,11 @@ var features = []feature{
 	{name: "slow", percent: 25},
 }
 
-func generate(seed uint64, without []string) script {
+func generate(seed uint64, with, without []string) script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), enabled: map[string]bool{}}
 	on := g.enabled
 	for _, f := range features {
-		on[f.name] = g.chance(f.percent) && !slices.Contains(without, f.name)
+		on[f.name] = (g.chance(f.percent) || slices.Contains(with, f.name)) && !slices.Contains(without, f.name)
 	}
 	// Some features need others, exclude others, or matter most in combination.
 	on["http"] = on["http"] && on["acl"]

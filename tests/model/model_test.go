@@ -25,6 +25,7 @@ import (
 
 var (
 	without = flag.String("without", "", "the features that the generator leaves out")
+	with    = flag.String("with", "", "the features that every script has")
 
 	duration        = flag.Duration("for", 0, "run consecutive seeds for this long")
 	maxFindings     = flag.Int("findings", 0, "keep searching, and report this many scripts for each kind of finding")
@@ -41,7 +42,7 @@ func TestModel(t *testing.T) {
 	n := 0
 	for ; *duration == 0 && n < len(seeds) || time.Since(began) < *duration; n++ {
 		seed := seeds[0] + uint64(n)
-		s := generate(seed, strings.Split(*without, ","))
+		s := generate(seed, strings.Split(*with, ","), strings.Split(*without, ","))
 		for _, f := range run(t, s, nil) {
 			if reported[f.kind]++; reported[f.kind] > max(*maxFindings, 1) {
 				continue

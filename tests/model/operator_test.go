@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -222,8 +223,18 @@ func (b *broker) migrate() {
 	for _, p := range b.nodes {
 		p.stop(false)
 	}
+	p := b.nodes[0]
+	oldDir, oldDisk := p.dataDir, p.disk
 	b.start()
-	report, err := b.nodes[0].api("POST", "/import", file)
+	report, err := p.api("POST", "/import", file)
+	// An export that does not fit must be refused. The operator then returns to the old machine.
+	if room := w.room(); room > 0 && len(file) > room/3 && strings.Contains(fmt.Sprint(err, string(report)), "the store is full") {
+		p.stop(false)
+		p.dataDir, p.disk = oldDir, oldDisk
+		w.must("lift the bans", os.RemoveAll(filepath.Join(oldDir, "bans.jsonl")))
+		p.start()
+		return
+	}
 	if w.must("import", err); !bytes.Contains(report, []byte(`"done":true`)) {
 		w.abort("failed to import", "%s", report)
 	}

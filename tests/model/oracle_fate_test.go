@@ -132,14 +132,20 @@ func (m *message) precedes(n *message) bool {
 		m.qos == 2 && m.accepted && !m.from.site.disturbed(m.arrived)
 }
 
+// room returns how many bytes the local store may hold, or at most 0 if there is no limit.
+func (h *history) room() int {
+	disk := h.setup.number("disk")
+	room := disk - cmp.Or(h.settings.number("diskReserve"), disk/8)
+	if limit := h.settings.number("retentionBytes"); limit > 0 && (disk == 0 || limit < room) {
+		return limit
+	}
+	return room
+}
+
 // findCrowding returns when the messages that someone still needed took up so much of the store
 // that the broker may refuse publishes or, with retentionBytes, delete pending messages.
 func (o *oracle) findCrowding() (crowded spans) {
-	disk := o.setup.number("disk")
-	room := disk - cmp.Or(o.settings.number("diskReserve"), disk/8)
-	if limit := o.settings.number("retentionBytes"); limit > 0 && (disk == 0 || limit < room) {
-		room = limit
-	}
+	room := o.room()
 	if room <= 0 {
 		return nil
 	}

@@ -71,7 +71,7 @@ func minimize[S ~[]E, E any](list S, fails func(S) bool) S {
 }
 
 func TestShrink(t *testing.T) {
-	s := append(generate(1, nil), parseScript("publish zed qos=2 retain size=9\nwait for=3\ncrash for=99 wipe")...)
+	s := append(generate(1, nil, nil), parseScript("publish zed qos=2 retain size=9\nwait for=3\ncrash for=99 wipe")...)
 	got := shrink(s, func(s script) bool {
 		return slices.ContainsFunc(s, func(st step) bool { return st.has("zed") && st.has("retain") }) &&
 			strings.Contains(s.String(), "crash for=99")

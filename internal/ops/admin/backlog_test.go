@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -130,5 +131,33 @@ func TestBacklogBound(t *testing.T) {
 			b, err := n.Admin.Backlog("dev", 5)
 			return err == nil && b.Count == b.Bound && b.Exact == step.exact && len(b.Messages) == 5 && len(b.Notes) == 1
 		})
+	}
+}
+
+// The order holds across pages, and clients without a backlog follow by ID.
+func TestClientsByBacklog(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	for _, id := range []string{"a", "b", "c", "cc", "d"} {
+		c := n.Connect(id)
+		c.TrySubscribe(1, id)
+		goOffline(t, n, c, id)
+	}
+	sender := n.Connect("sender")
+	for _, name := range []string{"d", "d", "d", "a", "c", "c"} {
+		sender.Publish(name, "m", 1)
+	}
+	var got []string
+	for q := (admin.ClientQuery{Sort: admin.ByBacklog, Limit: 2}); ; {
+		page, err := n.Admin.Clients(&q)
+		testutil.Must(t, err)
+		for _, c := range page.Clients {
+			got = append(got, fmt.Sprint(c.ID, "=", c.Backlog.Messages))
+		}
+		if q.After = page.Next; q.After == "" {
+			break
+		}
+	}
+	if want := []string{"d=3", "c=2", "a=1", "b=0", "cc=0", "sender=0"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -15,13 +15,13 @@ import (
 
 // ClientEntry is one client in a ClientPage.
 type ClientEntry struct {
-	ID         string      `json:"id" doc:"The client ID."`
-	User       string      `json:"user,omitempty" doc:"The authenticated user, who owns the session."`
-	State      ClientState `json:"state" enum:"online,elsewhere,away" doc:"online: connected to this node. elsewhere: connected to another node. away: offline, with a persistent session."`
-	Node       string      `json:"node,omitempty" doc:"The node that the client is connected to, as GET /nodes names it. Absent if the client is offline or the node is not known yet."`
-	Expires    *time.Time  `json:"expires,omitempty" doc:"When the session of an offline client expires. Absent if it never does."`
-	Connection *Connection `json:"connection,omitempty" doc:"Present only if the client is connected to this node."`
-	Backlog *BacklogSize `json:"backlog,omitempty" doc:"Present only with sort=backlog, on a standalone broker."`
+	ID         string       `json:"id" doc:"The client ID."`
+	User       string       `json:"user,omitempty" doc:"The authenticated user, who owns the session."`
+	State      ClientState  `json:"state" enum:"online,elsewhere,away" doc:"online: connected to this node. elsewhere: connected to another node. away: offline, with a persistent session."`
+	Node       string       `json:"node,omitempty" doc:"The node that the client is connected to, as GET /nodes names it. Absent if the client is offline or the node is not known yet."`
+	Expires    *time.Time   `json:"expires,omitempty" doc:"When the session of an offline client expires. Absent if it never does."`
+	Connection *Connection  `json:"connection,omitempty" doc:"Present only if the client is connected to this node."`
+	Backlog    *BacklogSize `json:"backlog,omitempty" doc:"Present only with sort=backlog, on a standalone broker."`
 }
 
 // ClientPage is one page of the client list.

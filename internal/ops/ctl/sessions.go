@@ -19,8 +19,8 @@ type Sessions struct {
 
 type sessionsList struct {
 	clientFilters
-	Offline bool `help:"Only sessions whose client is not connected."`
-	Sort string `enum:"backlog,id" default:"backlog" help:"Sort by backlog or id. Backlogs are shown only with backlog, and not on RocketMQ."`
+	Offline bool   `help:"Only sessions whose client is not connected."`
+	Sort    string `enum:"backlog,id" default:"backlog" help:"Sort by backlog or id. Backlogs are shown only with backlog, and not on RocketMQ."`
 }
 
 // Execute implements Command.

@@ -187,7 +187,7 @@ func TestSeriesAreFixed(t *testing.T) {
 		return n
 	}
 	if empty, full := count(&Snapshot{Store: &Store{}, RocketMQ: &RocketMQ{}, Events: &Events{}}),
-		count(numbered()); empty != full || empty > 189 {
+		count(numbered()); empty != full || empty > 190 {
 		t.Errorf("%d series for an empty snapshot, %d for a full one", empty, full)
 	}
 }

@@ -87,7 +87,7 @@ func (t *Transfer) ImportFrom(ctx context.Context, in io.Reader, o ImportOptions
 type spoolWriter struct {
 	file      io.Writer
 	takeSpace func(bytes int64) error // may be nil
-	err       error                   // keeps a failed write from being reported as an invalid export
+	err       error                   // so that a failed write is not reported as a bad export
 }
 
 // Write implements io.Writer.

@@ -46,8 +46,8 @@ type Options struct {
 	Dir string
 	// NoJournal turns the journals off. It is for a store that is not persistent.
 	NoJournal bool
-	// TakeSpace and BeginImport are the methods of local.Store. TakeSpace is nil unless Dir is on that
-	// store's disk, and BeginImport is nil on RocketMQ.
+	// TakeSpace and BeginImport are the methods of local.Store. TakeSpace is nil unless Dir is on
+	// that store's disk, and BeginImport is nil on RocketMQ.
 	TakeSpace   func(bytes int64) error
 	BeginImport func() (end func() error)
 

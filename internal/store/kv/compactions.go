@@ -136,7 +136,8 @@ func (c *Compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 func (c *Compactions) Done() {
 	c.written.Store(0)
 	c.mu.Lock()
-	c.running, c.wanted = false, true // once Pebble has been turned down, it waits until grant finds no work
+	// Once Pebble has been turned down, it does not ask again until grant finds no work.
+	c.running, c.wanted = false, true
 	c.mu.Unlock()
 	c.grant()
 }

@@ -43,9 +43,11 @@ type Table struct {
 // NewTable returns an empty table for db, which was opened with o. The caller must call Discard.
 //
 // Pebble removes the old keys a moment before the new ones become visible, so a read that begins in
-// between finds neither. Replace holds lock during that time, and readers must exclude it while they
-// get a key or create an iterator.
-func NewTable(db *pebble.DB, o *OpenOptions, lock sync.Locker) *Table { return &Table{db: db, o: o, lock: lock} }
+// between finds neither. Replace holds lock during that time, and readers must exclude it while
+// they get a key or create an iterator.
+func NewTable(db *pebble.DB, o *OpenOptions, lock sync.Locker) *Table {
+	return &Table{db: db, o: o, lock: lock}
+}
 
 func (o *OpenOptions) newTablePath() string { return o.FS.PathJoin(o.Dir, newTableName) }
 

@@ -45,7 +45,7 @@ type spaceState struct {
 	forced    bool
 
 	holders []store.Backlog // the largest backlogs, as of the last attempt that freed nothing
-	err     error     // caches the result of fullErrorLocked until the next attempt
+	err     error           // caches the result of fullErrorLocked until the next attempt
 }
 
 // hasRoomLocked reports whether a write of n bytes may proceed now. If it returns neither true nor
@@ -102,6 +102,9 @@ func (s *Store) awaitRoomLocked(p priority, n, inView int) (*batch, error) {
 			if inView > 0 {
 				b.viewBytes += int64(inView)
 				s.disk.viewAccepted.Add(int64(inView))
+			}
+			if s.checkpoint.body != nil {
+				s.addCheckpointLocked()
 			}
 			return b, nil
 		}

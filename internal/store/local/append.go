@@ -101,7 +101,9 @@ func (s *Store) put(f *messageLayout, m *store.Message, p priority, done store.C
 
 // Change implements store.Sessions.
 func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
-	s.change(c, s.priorityOfChange(c), done, token)
+	if s.change(c, s.priorityOfChange(c), done, token); isUrgent(c.Kind) {
+		s.hurry()
+	}
 }
 
 func (s *Store) change(c *store.Change, p priority, done store.Completion, token uint64) {
@@ -115,8 +117,10 @@ func (s *Store) change(c *store.Change, p priority, done store.Completion, token
 	if int64(len(body)) > s.opts.MaxRecord {
 		completeWithError(done, token, fmt.Errorf("change of %d bytes exceeds the limit of %d: %w",
 			len(body), s.opts.MaxRecord, store.ErrTooLarge))
-	} else if err := s.putBody(kindChange, body, p, done, token); err != nil {
-		completeWithError(done, token, err)
+	} else if c.Kind != store.Checkpoint || done != nil || !s.deferCheckpoint(body) {
+		if err := s.putBody(kindChange, body, p, done, token); err != nil {
+			completeWithError(done, token, err)
+		}
 	}
 	if cap(body) <= slabSize {
 		*bufp = body
@@ -126,20 +130,28 @@ func (s *Store) change(c *store.Change, p priority, done store.Completion, token
 
 // putBody adds a record other than a message to the pending batch.
 func (s *Store) putBody(kind byte, body []byte, p priority, done store.Completion, token uint64) error {
-	h := header{bodyCRC: crc32.Update(s.salt, castagnoli, body), length: uint32(len(body)), lag: noWatermark, kind: kind, time: s.now()}
+	h := s.headerFor(kind, body)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b, err := s.awaitRoomLocked(p, recordHeader+len(body), recordHeader+len(body))
 	if err != nil {
 		return err
 	}
+	s.addBodyLocked(b, h, body, done, token)
+	s.noteAppendLocked()
+	return nil
+}
+
+func (s *Store) headerFor(kind byte, body []byte) header {
+	return header{bodyCRC: crc32.Update(s.salt, castagnoli, body), length: uint32(len(body)), lag: noWatermark, kind: kind, time: s.now()}
+}
+
+func (s *Store) addBodyLocked(b *batch, h header, body []byte, done store.Completion, token uint64) {
 	h.offset = s.assignOffsetLocked(b)
 	rec := s.slab.allocateRecord(b, recordHeader+len(body))
 	h.put(rec, s.salt)
 	copy(rec[recordHeader:], body)
 	b.add(rec, done, token)
-	s.noteAppendLocked()
-	return nil
 }
 
 // awaitBatchLocked waits until the pending batch has room for n bytes, and returns that batch. It
@@ -162,7 +174,7 @@ func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 // been freed.
 func (s *Store) waitForRoomLocked() {
 	s.opts.BeforeWait()
-	s.work.Signal()
+	s.hurryLocked()
 	s.room.Wait()
 }
 
@@ -172,7 +184,9 @@ func (s *Store) assignOffsetLocked(b *batch) int64 {
 	s.tail.Store(offset + 1)
 	if len(b.items) == 0 {
 		// Read the clock only once per batch, because that costs more than encoding a record.
-		b.first, b.since = offset, time.Now()
+		if b.first, b.since = offset, time.Now(); s.opts.CommitDelay > 0 {
+			s.startCommitDelayLocked()
+		}
 	}
 	return offset
 }

@@ -23,7 +23,9 @@ func (r *ranking) add(b store.Backlog) {
 
 // top returns up to n backlogs, the largest first.
 func (r *ranking) top(n int) []store.Backlog {
-	slices.SortFunc(r.all, func(a, b store.Backlog) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Recipient, b.Recipient)) })
+	slices.SortFunc(r.all, func(a, b store.Backlog) int {
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Recipient, b.Recipient))
+	})
 	return r.all[:min(n, len(r.all))]
 }
 

@@ -22,6 +22,7 @@ type batch struct {
 	recs   []store.Record // the records that are messages; they alias chunks
 	size   int            // total bytes in chunks
 	views  int            // number of records that change the view
+	urgent bool           // the batch does not wait for Options.CommitDelay
 	// viewBytes is roughly how much the records add to the view.
 	viewBytes int64
 

@@ -27,7 +27,7 @@ func (s *Store) EndBatch() {
 	s.batchers.Add(-1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.pending.items) == 0 {
+	if !s.isDueLocked() {
 		return
 	}
 	if !s.committing && !s.closing && s.unfinished.Load() == 0 && !s.isForCommitterLocked() {
@@ -112,7 +112,7 @@ func (s *Store) request(w requests) {
 	s.mu.Unlock()
 }
 
-func (s *Store) hasWorkLocked() bool { return len(s.pending.items) > 0 || s.requested != 0 }
+func (s *Store) hasWorkLocked() bool { return s.isDueLocked() || s.requested != 0 }
 
 // awaitWork waits for a batch or a request. It returns neither when the committer should exit.
 func (s *Store) awaitWork() (*batch, requests) {
@@ -126,7 +126,7 @@ func (s *Store) awaitWork() (*batch, requests) {
 	}
 	w := s.requested
 	s.requested, s.committing = 0, true
-	if len(s.pending.items) == 0 {
+	if !s.isDueLocked() {
 		return nil, w
 	}
 	return s.takeBatchLocked(), w

@@ -28,6 +28,9 @@ func (s *Store) Delay(d *store.Delayed, done store.Completion, token uint64) {
 		p = favored
 	}
 	s.change(view.DelayedChange(key, d), p, withoutPosition{done}, token)
+	if m.Will {
+		s.hurry()
+	}
 }
 
 // withoutPosition hides the position of a change from a caller that expects a message's position.

@@ -206,9 +206,9 @@ func publishLive(s *local.Store) error {
 	return err
 }
 
-// If other programs take even the space that the store's ballast frees, the store fails with an error
-// that tells the operator what to do. The acknowledged messages are still there once space has been
-// freed.
+// If other programs take even the space that the store's ballast frees, the store fails with an
+// error that tells the operator what to do. The acknowledged messages are still there once space
+// has been freed.
 func TestDiskFilledByOthers(t *testing.T) {
 	disk := crashfs.New(1)
 	opts := local.Options{Dir: "data", FS: disk, DiskReserve: 4 << 20, CheckInterval: time.Hour}

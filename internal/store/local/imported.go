@@ -8,7 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
-// runningImport stands in for the sessions of an import, which are stored only after their messages.
+// runningImport stands in for the sessions of an import, which are stored only after their
+// messages.
 type runningImport struct {
 	reader      store.Reader
 	bytes, lost atomic.Int64
@@ -48,6 +49,7 @@ func (s *Store) SetRetained(m *store.Message, done store.Completion, token uint6
 		f := layOutMessage(m)
 		f.h.kind = kindRetained
 		err = s.put(&f, m, ordinary, done, token)
+		s.hurry()
 	}
 	if err != nil {
 		completeWithError(done, token, err)

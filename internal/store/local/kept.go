@@ -239,4 +239,3 @@ func (s *Store) recordAt(key []byte) (rec store.Record, found bool, err error) {
 	rec, err = s.storedRecord(value)
 	return rec, err == nil, err
 }
-

@@ -43,17 +43,19 @@ type Store struct {
 	salt       uint32 // initial value of all record checksums in this log
 	lock       closer // the directory's lock file
 
-	mu         sync.Mutex // guards the following fields, up to and including slab
-	work       sync.Cond  // the committer waits here for work
-	room       sync.Cond  // publishers wait here for room in the batch or on the disk
-	pending    *batch
-	writing    int // size in bytes of the batch that is being written
-	lastBatch  int // number of messages in the last batch
-	slab       slab
-	requested  requests
-	refuse     error // if not nil, every append fails with this error
-	committing bool  // a goroutine is using writer
-	closing    bool  // the committer exits once nothing is pending
+	mu          sync.Mutex // guards the following fields, up to and including slab
+	work        sync.Cond  // the committer waits here for work
+	room        sync.Cond  // publishers wait here for room in the batch or on the disk
+	pending     *batch
+	writing     int // size in bytes of the batch that is being written
+	lastBatch   int // number of messages in the last batch
+	checkpoint  deferredCheckpoint
+	commitTimer *time.Timer // nil until a batch waits for Options.CommitDelay
+	slab        slab
+	requested   requests
+	refuse      error // if not nil, every append fails with this error
+	committing  bool  // a goroutine is using writer
+	closing     bool  // the committer exits once nothing is pending
 
 	tail   atomic.Int64 // offset of the next append; written with mu held
 	next   atomic.Int64 // every record below this offset is visible to readers
@@ -75,10 +77,10 @@ type Store struct {
 	delivered   atomic.Int64 // the sink has returned for every message below this offset
 	onDelivered notifier     // notified when delivered advances
 
-	kept   atomic.Pointer[keptState]    // only the trim goroutine replaces it
-	keptMu sync.RWMutex // see kv.NewTable
-	events atomic.Pointer[store.Events] // nil before Start
-	space  spaceState                   // guarded by mu
+	kept          atomic.Pointer[keptState]    // only the trim goroutine replaces it
+	keptMu        sync.RWMutex                 // see kv.NewTable
+	events        atomic.Pointer[store.Events] // nil before Start
+	space         spaceState                   // guarded by mu
 	trimmer       trimmer
 	importing     atomic.Pointer[runningImport] // nil unless an import is running
 	segmentAnchor atomic.Pointer[kv.Anchor]     // detects the deletion of the last segment
@@ -168,7 +170,8 @@ func (s *Store) open() (err error) {
 		s.opts.FS = ballastFS{fs, &s.disk.ballast}
 	}
 	s.disk.measure()
-	if s.disk.free.Load()-s.disk.ballast.size() < lastBytes { // the node has other small files to write
+	// The node has other small files to write.
+	if s.disk.free.Load()-s.disk.ballast.size() < lastBytes {
 		s.disk.ballast.shed()
 	}
 	lossy, err := s.recover()
@@ -215,6 +218,7 @@ func (s *Store) beginRun() error {
 	if err := s.putBody(kindStart, nil, concluding, &w, 0); err != nil {
 		return err
 	}
+	s.hurry()
 	return <-w.done
 }
 
@@ -266,6 +270,9 @@ func (s *Store) Close() error {
 func (s *Store) stopTasks() {
 	s.mu.Lock()
 	if s.refuse == nil {
+		if s.checkpoint.body != nil {
+			s.addCheckpointLocked()
+		}
 		s.refuse = store.ErrClosed
 	}
 	s.closing = true

@@ -75,6 +75,12 @@ type Options struct {
 	// FlushInterval is the time between syncs when NoSync is set. It limits how much data can be
 	// lost in a power failure. The default is 500 ms.
 	FlushInterval time.Duration
+	// CommitDelay is how long a message waits for others to share its sync. With NoSync, it is
+	// instead the minimum of FlushInterval.
+	CommitDelay time.Duration
+	// CheckpointDelay is how long a store.Checkpoint change without a completion waits for the next
+	// record. With 0, it is written at once.
+	CheckpointDelay time.Duration
 	// CheckInterval is how often retention and free space are checked. The default is 1 s.
 	CheckInterval time.Duration
 
@@ -128,6 +134,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.RetentionBytes < 0 || o.FlushInterval < 0 || o.CheckInterval < 0 {
 		return o, fmt.Errorf("open store: Options.RetentionBytes, FlushInterval and CheckInterval cannot be negative")
+	}
+	if o.NoSync {
+		o.FlushInterval, o.CommitDelay = max(o.FlushInterval, o.CommitDelay), 0
 	}
 	if o.BeforeWait == nil {
 		o.BeforeWait = func() {}

@@ -24,7 +24,7 @@ type holder struct {
 	// The reader gets only the first limit of its unread messages, or all if limit is 0. QoS 2
 	// deliveries up to the offset started may have begun, so those messages do not count.
 	limit, started  int64
-	queued, limitAt int64 // how many messages count toward the limit, and the offset of the last one
+	queued, limitAt int64 // the messages that count toward the limit, and the last offset
 
 	first, last int64 // the offsets of the first and the last message found, or 0
 }
@@ -58,8 +58,10 @@ const maxChecked = 64
 
 // interest holds the claims on one filter. Both lists are sorted by offset once the scan begins.
 type interest struct {
-	checked, others      []*claim
-	kinds [3]int // the checked claims without a limit: with a condition, of readers with one filter, and others
+	checked, others []*claim
+	// kinds counts the checked claims without a limit: those with a condition, those of readers
+	// with one filter, and the rest.
+	kinds                [3]int
 	begun                int   // the number of others whose offset has been reached
 	messages, totalBytes int64 // the messages since the first of them was reached
 }
@@ -85,7 +87,7 @@ func (in *interest) count(h *header, rec *store.Record) (pending bool) {
 	for ; in.begun < len(in.others) && in.others[in.begun].from <= h.offset; in.begun++ {
 		r := in.others[in.begun].holder
 		r.first = cmp.Or(r.first, h.offset)
-		r.Messages, r.Bytes = r.Messages-in.messages, r.Bytes-in.totalBytes // finish adds the totals
+		r.Messages, r.Bytes = r.Messages-in.messages, r.Bytes-in.totalBytes // see finish
 	}
 	if pending = in.begun > 0; pending {
 		in.messages, in.totalBytes = in.messages+1, in.totalBytes+h.size()

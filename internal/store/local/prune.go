@@ -57,7 +57,9 @@ func (s *Store) pruneKept(e effort) (freed bool, err error) {
 		return false, nil
 	}
 	began := time.Now()
-	defer func() { s.trimmer.nextPrune, s.trimmer.nextRoutinePrune = after(began, 10), after(began, 100).Add(time.Minute) }()
+	defer func() {
+		s.trimmer.nextPrune, s.trimmer.nextRoutinePrune = after(began, 10), after(began, 100).Add(time.Minute)
+	}()
 	found, err := s.surveySegments(nil, true)
 	if err != nil {
 		return false, err
@@ -103,7 +105,8 @@ func (s *Store) nextRewrite(tables []*recordList, e effort) (n int, worthwhile b
 	for limit := s.keptTableSize(); n < len(tables) && size < limit; n++ {
 		l := tables[n]
 		wasteful := l.size-l.bytes > l.size/int64(e)
-		if !wasteful && l.size > limit/4 || size == 0 && worthwhile && l.bytes > 0 { // empty tables need no room
+		// Tables without pending messages are removed by themselves, because that needs no room.
+		if !wasteful && l.size > limit/4 || size == 0 && worthwhile && l.bytes > 0 {
 			break
 		}
 		size, worthwhile = size+l.bytes, worthwhile || wasteful

@@ -96,8 +96,8 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 	switch {
 	case len(m.Payload) == 0:
 		return nil
-	// For QoS 1 and 2, a full disk makes the whole publish fail instead. A will or a delayed message
-	// is then tried again.
+	// For QoS 1 and 2, a full disk makes the whole publish fail instead. A will or a delayed
+	// message is then tried again.
 	case m.QoS == 0 && !m.Will:
 		if err := s.awaitDiskSpace(3 * recordSize(m)); err != nil {
 			return err
@@ -278,6 +278,7 @@ func (s *Store) awaitVisible(offset int64) error {
 		if s.next.Load() >= offset {
 			return nil
 		}
+		s.hurry()
 		select {
 		case <-more:
 		case <-s.failure.done:

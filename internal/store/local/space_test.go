@@ -185,7 +185,8 @@ func TestMessagesBeyondTheQueueLimitKeepNoSpace(t *testing.T) {
 		}
 		d.pass(2 * time.Minute)
 		left := int64(len(readAll(d.T, d.Store, from, "t")))
-		if st := d.Stats(); st.Kept != 15 || st.Lost != 0 || d.dropped["limited-1 true"] != 400-left || d.dropped["limited-2 true"] != 400-left {
+		st := d.Stats()
+		if st.Kept != 15 || st.Lost != 0 || d.dropped["limited-1 true"] != 400-left || d.dropped["limited-2 true"] != 400-left {
 			d.Errorf("%d messages are left, %d kept and %d lost; dropped: %v", left, st.Kept, st.Lost, d.dropped)
 		}
 	})
@@ -289,7 +290,8 @@ func TestDrainingMayWriteMoreThanTheReserve(t *testing.T) {
 		})
 		for range 600 {
 			for _, kind := range []store.ChangeKind{store.Send2, store.Done2} {
-				testutil.Must(d.T, change(d.Store, &store.Change{Kind: kind, Client: client, Inflight: []store.Inflight{{PacketID: 1, QoS: 2}}}))
+				c := store.Change{Kind: kind, Client: client, Inflight: []store.Inflight{{PacketID: 1, QoS: 2}}}
+				testutil.Must(d.T, change(d.Store, &c))
 			}
 		}
 		if got := len(readAll(d.T, d.Store, from, "full")); got != n {
@@ -298,7 +300,8 @@ func TestDrainingMayWriteMoreThanTheReserve(t *testing.T) {
 	})
 }
 
-// Wills take only a part of the reserve, so the subscriber that holds the backlog can always return.
+// Wills take only a part of the reserve, so the subscriber that holds the backlog can always
+// return.
 func TestWillsLeaveRoomForDraining(t *testing.T) {
 	onDevice(t, 8<<20, local.Options{}, func(d *device) {
 		subscribeOffline(d.T, d.Store, "archiver", "#")
@@ -310,7 +313,8 @@ func TestWillsLeaveRoomForDraining(t *testing.T) {
 		wills := d.untilFull(func(i int) error {
 			will := &store.Will{ID: uint64(i), Topic: "status", QoS: 1, Payload: noise()[:10<<10]}
 			testutil.Must(d.T, change(d.Store, &store.Change{Kind: store.Connect, Client: "small", Expiry: 100, Will: will}))
-			_, err := publish(d.Store, &store.Message{Topic: "status", QoS: 1, Payload: will.Payload, Client: "small", Will: true, WillID: will.ID})
+			m := store.Message{Topic: "status", QoS: 1, Payload: will.Payload, Client: "small", Will: true, WillID: will.ID}
+			_, err := publish(d.Store, &m)
 			return err
 		})
 		if st := d.Stats(); wills < 20 || st.DiskFree < st.DiskReserve/3 {

@@ -54,7 +54,7 @@ func (s *Store) Stats() Stats {
 		First: segs[0].base, Next: s.next.Load(), Segments: len(segs), Oldest: time.UnixMilli(segs[0].created + s.clock.ahead.Load()),
 		Dropped: s.stats.dropped.Load(), DroppedBytes: s.stats.droppedBytes.Load(),
 		Lost: s.stats.lost.Load(), Freed: s.stats.freed.Load(), Kept: s.kept.Load().count, KeptBytes: s.kept.Load().bytes,
-		DiskReserve: max(s.disk.reserve, 0),
+		DiskReserve:    max(s.disk.reserve, 0),
 		IndexBytes:     s.topics.log.Bytes() + s.topics.kept.Bytes(),
 		IndexEvictions: s.topics.stats.Evictions.Load(), IndexBackfilled: s.topics.stats.Backfilled.Load(),
 		Full: s.isFull(), Failed: s.failure.get() != nil,

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// A survey determines which messages are pending, and for whom. A message is pending if a session
+// survey determines which messages are pending, and for whom. A message is pending if a session
 // or a shared subscription group has yet to read it, or if it was sent but not acknowledged. It is
 // not pending if it has expired, if the reader may not read it, or if it is beyond the queue limit
 // of an offline session. The view describes stored sessions and groups, and store.Reader describes
@@ -64,7 +64,7 @@ func (s *Store) surveySegments(segs segments, withKept bool) (found *survey, err
 	if err := s.run(found); err != nil {
 		return nil, err
 	}
-	if since := s.settled(); found.newest >= since.offset {
+	if since := s.settled(); found.newest >= max(since.offset, 1) {
 		found.unconfirmed = s.stats.written.Load() - since.written
 	}
 	return found, nil
@@ -76,11 +76,10 @@ type logGrowth struct {
 	offset, written int64
 }
 
-// settleTime is how long connected clients take to record their progress.
-const settleTime = 1500 * time.Millisecond
-
-// settled samples the log, and returns the latest sample that is at least settleTime old.
+// settled samples the log, and returns the latest sample since which connected clients have had
+// time to record their progress.
 func (s *Store) settled() logGrowth {
+	settleTime := 1200*time.Millisecond + s.opts.CheckpointDelay + s.opts.CommitDelay
 	t, now := &s.trimmer, logGrowth{time.Now(), s.next.Load(), s.stats.written.Load()}
 	if n := len(t.recent); n == 0 || now.at.Sub(t.recent[n-1].at) > settleTime/8 {
 		t.recent = append(t.recent, now)
@@ -131,9 +130,7 @@ func (v *survey) addAll(events *store.Events) error {
 	}
 	err = view.EachSession(snap, func(sess *store.Session) error {
 		h := take(store.Backlog{Recipient: sess.Client})
-		if !h.connected {
-			h.limit = int64(limitOf(sess))
-		}
+		h.limit = int64(limitOf(sess))
 		v.describeSession(h, sess, events)
 		return v.add(h, events)
 	})

@@ -38,6 +38,7 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 			done = afterSink{done}
 		}
 		s.appendMessage(&msg, done, token)
+		s.hurry() // the client's next CONNECT waits for it
 		return
 	}
 	// A QoS 0 message leaves no record in the log to show that it was published, so the will is

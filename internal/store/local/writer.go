@@ -24,7 +24,7 @@ type writer struct {
 
 // A small batch preallocates space by writing zeros after its records, which later batches
 // overwrite. The file then does not grow on every sync, which would force the file system to commit
-// its journal each time. A batch larger than smallBatch skips this, because it amortizes that cost.
+// its journal each time. A sync of more than smallBatch bytes amortizes that cost, and skips this.
 const (
 	zerosAhead = 64 << 10
 	smallBatch = 16 << 10
@@ -62,12 +62,12 @@ func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
 	w.end = b.next()
 	w.segment.size.Store(pos)
 	w.unsynced += b.size
-	if synced {
-		if b.size <= smallBatch {
-			if err := w.fillAhead(pos, limit); err != nil {
-				return err
-			}
+	if w.unsynced <= smallBatch {
+		if err := w.fillAhead(pos, limit); err != nil {
+			return err
 		}
+	}
+	if synced {
 		if err := w.sync(); err != nil {
 			return err
 		}

@@ -1,0 +1,90 @@
+package local
+
+import (
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// A sync writes at least one block of the file system, however small its batch is. With a few
+// messages per second, the wear of flash storage therefore depends on the number of syncs, and not
+// on the data. This file holds the two ways in which the store saves syncs.
+
+// deferredCheckpoint is a store.Checkpoint change that waits for the next record, in order to share
+// its sync. Store.mu guards it.
+type deferredCheckpoint struct {
+	body  []byte // nil if there is none
+	timer *time.Timer
+}
+
+// deferCheckpoint makes body the deferred checkpoint, unless it should be written now. It replaces
+// an earlier one, because no other record lies between the two.
+func (s *Store) deferCheckpoint(body []byte) (deferred bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// On a full disk, the checkpoint may be what frees space.
+	if s.opts.CheckpointDelay == 0 || len(s.pending.items) > 0 || s.refuse != nil || s.disk.lacks(0) {
+		return false
+	}
+	if s.checkpoint.body == nil {
+		s.checkpoint.timer = time.AfterFunc(s.opts.CheckpointDelay, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if s.refuse == nil && s.checkpoint.body != nil {
+				s.addCheckpointLocked()
+				s.work.Signal()
+			}
+		})
+	}
+	s.checkpoint.body = append(s.checkpoint.body[:0], body...)
+	return true
+}
+
+// addCheckpointLocked moves the deferred checkpoint to the pending batch.
+func (s *Store) addCheckpointLocked() {
+	c := s.checkpoint
+	s.checkpoint = deferredCheckpoint{}
+	c.timer.Stop()
+	s.addBodyLocked(s.pending, s.headerFor(kindChange, c.body), c.body, nil, 0)
+}
+
+// isDueLocked reports whether the pending batch should be committed now. With Options.CommitDelay,
+// it waits for more records until that time has passed.
+func (s *Store) isDueLocked() bool {
+	b, delay := s.pending, s.opts.CommitDelay
+	return len(b.items) > 0 && (delay == 0 || b.urgent || s.closing || time.Since(b.since) >= delay)
+}
+
+// startCommitDelayLocked wakes the committer when the batch that has just begun is due.
+func (s *Store) startCommitDelayLocked() {
+	if s.commitTimer != nil {
+		s.commitTimer.Reset(s.opts.CommitDelay)
+		return
+	}
+	s.commitTimer = time.AfterFunc(s.opts.CommitDelay, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.work.Signal()
+	})
+}
+
+// hurry commits the records that have been appended so far without waiting for the commit delay.
+func (s *Store) hurry() {
+	if s.opts.CommitDelay > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.hurryLocked()
+	}
+}
+
+func (s *Store) hurryLocked() {
+	s.pending.urgent = len(s.pending.items) > 0
+	s.work.Signal()
+}
+
+// isUrgent reports whether a client or an operator waits for a change of this kind. The commit
+// delay applies only to messages and their acknowledgments.
+func isUrgent(kind store.ChangeKind) bool {
+	return kind == store.Connect || kind == store.Detach || kind == store.Remove || kind == store.Subscribe ||
+		kind == store.Unsubscribe || kind == store.WillDone
+}
