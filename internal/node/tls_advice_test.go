@@ -137,11 +137,13 @@ func TestTLSAdviceHelps(t *testing.T) {
 		client: &tls.Config{RootCAs: root.Pool(), ServerName: "localhost"},
 	}, []mistake{
 		{
-			"unknown CA", serve(other.Issue("server")), []string{"does not trust", `issuer="CN=other"`, "root CA of listener.a.certFile"},
+			"unknown CA", serve(other.Issue("server")),
+			[]string{"does not trust", `issuer="CN=other"`, "root CA of listener.a.certFile"},
 			func(in *installation) { in.client.RootCAs = other.Pool() },
 		},
 		{
-			"missing intermediate", serve(middle.Issue("server")), []string{`issuer="CN=middle"`, "append its certificate"},
+			"missing intermediate", serve(middle.Issue("server")),
+			[]string{`issuer="CN=middle"`, "append its certificate"},
 			func(in *installation) { in.files["c"] += certtest.PEM(middle) },
 		},
 		{
@@ -156,7 +158,8 @@ func TestTLSAdviceHelps(t *testing.T) {
 		},
 		{"no client certificate", present(nil), []string{"presented no certificate", "a CA in listener.a.caFile"}, present(device)},
 		{
-			"foreign client", present(other.Issue("device")), []string{`issuer="CN=other"`, "its issuer to listener.a.caFile"},
+			"foreign client", present(other.Issue("device")),
+			[]string{`issuer="CN=other"`, "its issuer to listener.a.caFile"},
 			func(in *installation) { in.files["ca"] += certtest.PEM(other) },
 		},
 		{
@@ -237,7 +240,8 @@ func TestHookAdviceHelps(t *testing.T) {
 		files: map[string]string{"ca": certtest.PEM(root), "c": certtest.PEM(device), "k": device.KeyPEM()},
 	}, []mistake{
 		{
-			"method", func(in *installation) { delete(in.keys, "httpMethod") }, []string{"405", "httpMethod=GET"},
+			"method", func(in *installation) { delete(in.keys, "httpMethod") },
+			[]string{"405", "httpMethod=GET"},
 			setKey("httpMethod", "GET"),
 		},
 		{"path", url("http://" + plain + "/typo"), []string{"404", "correct the path in httpLoginUrl"}, working},
@@ -246,7 +250,8 @@ func TestHookAdviceHelps(t *testing.T) {
 		{"https without TLS", https(plain), []string{"begin httpLoginUrl with http://"}, working},
 		{"http with TLS", url("http://" + secure + "/auth"), []string{"begin httpLoginUrl with https://"}, https(secure)},
 		{
-			"preset", url("http://" + plain + "/json"), []string{"set httpPreset to the broker"},
+			"preset", url("http://" + plain + "/json"),
+			[]string{"set httpPreset to the broker"},
 			func(in *installation) { delete(in.keys, "httpPreset") },
 		},
 		{
@@ -255,13 +260,15 @@ func TestHookAdviceHelps(t *testing.T) {
 			setKey("httpLoginTimeout", "1m"),
 		},
 		{
-			"private CA", https(serve(other.Issue("hook"))), []string{"unknown authority", "certificate to httpCaFile"},
+			"private CA", https(serve(other.Issue("hook"))),
+			[]string{"unknown authority", "certificate to httpCaFile"},
 			func(in *installation) { in.files["ca"] += certtest.PEM(other) },
 		},
 		{"host name", https(named), []string{"use a host name that"}, https(strings.Replace(named, "127.0.0.1", "localhost", 1))},
 		{"expired", https(serve(root.Issue("hook", certtest.Expired))), []string{"renew the server's certificate"}, https(secure)},
 		{
-			"client certificate", https(mutual), []string{"set httpCertFile and httpKeyFile"},
+			"client certificate", https(mutual),
+			[]string{"set httpCertFile and httpKeyFile"},
 			func(in *installation) { in.keys["httpCertFile"], in.keys["httpKeyFile"] = "c", "k" },
 		},
 	})
