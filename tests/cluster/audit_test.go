@@ -109,7 +109,7 @@ func (s *site) auditRetained(node *broker.Broker) (wrong []string) {
 func (s *site) awaitDiagnosis(b *rocketmqtest.Broker, named bool) {
 	s.t.Helper()
 	isProblem := func(line string) bool {
-		if !named && strings.Contains(line, "its topics moved to another broker") { // RocketMQBrokerFailed
+		if !named && strings.Contains(line, "its topics moved to another broker") {
 			return true
 		}
 		// Both commands also name healthy brokers when they describe durability.

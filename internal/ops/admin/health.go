@@ -52,7 +52,7 @@ func (a *Admin) problems(now *sample) []Problem {
 // node's components report.
 func isCurrent(alert string, reported []Problem) bool {
 	switch alert {
-	case "SubscribersFallBehind": // needs hours of history; lagProblems reports the cause with a name
+	case "SubscribersFallBehind": // needs hours of history, and lagProblems names the cause
 		return false
 	case "RocketMQBrokerFailed": // would outlast the outage by an hour
 		return slices.ContainsFunc(reported, func(p Problem) bool {

@@ -13,7 +13,7 @@ import (
 
 const (
 	lookupTTL      = time.Second // minimum interval between two lookups of the same queue
-	maxLookups     = 1 << 14     // limit on the remembered lookups; all are dropped when it is reached
+	maxLookups     = 1 << 14     // limit on remembered lookups; at the limit, all are dropped
 	searchedQueues = 64          // minimum number of queue IDs that findName tries
 )
 
@@ -37,7 +37,7 @@ func (c *Cluster) LookUpQueue(key store.Queue) *Queue {
 	l := c.lookups.current(key)
 	l.once.Do(func() {
 		if name, found := c.findName(key); found {
-			_ = c.refreshTopic(c.Context, name.Topic) // the caller retries while the queue is unknown
+			_ = c.refreshTopic(c.Context, name.Topic) // after an error, the caller retries
 		}
 		c.lookups.mu.Lock()
 		defer c.lookups.mu.Unlock()

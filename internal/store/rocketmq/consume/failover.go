@@ -25,7 +25,8 @@ import (
 // failoverOrder orders the messages of each MQTT topic across the brokers of one RocketMQ topic, by
 // their store times. The zero value is ready to use.
 type failoverOrder struct {
-	misplacedAt atomic.Int64 // when a tailer last noticed another node's failover, in Unix milliseconds
+	// When a tailer last noticed another node's failover, in Unix milliseconds.
+	misplacedAt atomic.Int64
 
 	mu      sync.Mutex
 	queues  map[*cluster.Queue]*progress
