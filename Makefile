@@ -33,8 +33,9 @@ tools-long: ## installs the missing dependencies of "make test-long"
 	@tests/install long $(AREA)
 
 # The linters run with the tag "long" (.golangci.yml), and go vet checks the files without it.
-lint: $(GOLANGCI) ## runs go vet and the linters, and checks formatting and go.mod
+lint: $(GOLANGCI) ## runs go vet, also for Windows and macOS, and the linters, and checks formatting and go.mod
 	go vet ./...
+	go -C tests/crossvet run . windows/amd64 darwin/arm64
 	$(GOLANGCI) run --allow-serial-runners ./...
 	cd bench && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners . ./fleet ./internal/...
 	cd examples/go && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners ./...
@@ -44,6 +45,7 @@ lint: $(GOLANGCI) ## runs go vet and the linters, and checks formatting and go.m
 	go -C bench mod tidy -diff
 	go -C examples/go mod tidy -diff
 	go -C tests/console mod tidy -diff
+	go -C tests/crossvet mod tidy -diff
 
 $(GOLANGCI):
 	GOBIN=$(CURDIR)/.tools/install go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)

@@ -33,7 +33,7 @@ func allowed() map[string][]string {
 		},
 		// tools implements pub and sub.
 		"internal/tools": {
-			"internal/base/ciphers", "internal/base/duration", "internal/protocol/client", "internal/protocol/mqtt",
+			"internal/base/errno", "internal/base/ciphers", "internal/base/duration", "internal/protocol/client", "internal/protocol/mqtt",
 			"internal/protocol/topic", "internal/protocol/wire", "internal/base/certs",
 		},
 		// The root package embeds the broker in other Go programs.
@@ -109,7 +109,7 @@ func allowed() map[string][]string {
 		},
 
 		"internal/protocol/server": {
-			"internal/base/descriptors", "internal/base/memory",
+			"internal/base/errno", "internal/base/descriptors", "internal/base/memory",
 			"internal/base/cores", "internal/base/pulse", "internal/base/throttle", "internal/protocol/listen",
 			"internal/protocol/mqtt", "internal/session",
 		},
@@ -134,7 +134,7 @@ func allowed() map[string][]string {
 		// router works with messages and topics instead of packets, so its tests need no
 		// connection.
 		"internal/session/router": {"internal/protocol/topic", "internal/store", "internal/store/carrier"},
-		"internal/ops/metrics":    {"internal/base/descriptors", "internal/protocol/listen"},
+		"internal/ops/metrics":    {"internal/base/errno", "internal/base/descriptors", "internal/protocol/listen"},
 		// inflight tracks packet IDs and record positions, and knows neither clients nor stores.
 		"internal/session/inflight": {"internal/protocol/mqtt", "internal/store"},
 		// cursor tracks how far sessions and shared subscriptions have read, and reads the next
@@ -160,6 +160,7 @@ func allowed() map[string][]string {
 		"internal/base/cores":       {},
 		"internal/base/memory":      {},
 		"internal/base/descriptors": {},
+		"internal/base/errno":       {},
 		"internal/base/redact":      {},
 		"internal/store/kv":         {"internal/base/descriptors", "internal/store"},
 		"internal/store/retaindb":   {"internal/store", "internal/store/kv"},
@@ -307,7 +308,7 @@ func allowed() map[string][]string {
 		"internal/access/acl":     {"internal/protocol/topic"},
 
 		// These packages import nothing from this module.
-		"internal/protocol/listen":   {},
+		"internal/protocol/listen":   {"internal/base/errno"},
 		"internal/protocol/mqtt":     {},
 		"internal/base/pulse":        {},
 		"internal/protocol/remoting": {},
@@ -339,7 +340,10 @@ func importersOf() map[string][]string {
 			"internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java",
 			"internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions",
 		},
-		"golang.org/x/sys/unix":          {"internal/base/filewatch", "internal/base/memory", "internal/bridge", "internal/protocol/server"},
+		"golang.org/x/sys/unix": {
+			"internal/base/filewatch", "internal/base/memory", "internal/bridge", "internal/protocol/server",
+		},
+		"golang.org/x/sys/windows":       {"internal/base/errno"},
 		"golang.org/x/sync/singleflight": {"internal/store/local"},
 		"golang.org/x/sync/errgroup":     {"internal/ops/admin", "internal/ops/transfer"},
 		"golang.org/x/sync/semaphore":    {"internal/ops/api"},

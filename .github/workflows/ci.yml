@@ -35,7 +35,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        area: [seeds, model, store, rocketmq, cluster, crash, clients, limits, operations, console, bench]
+        area: [seeds, model, store, rocketmq, cluster, crash, clients, limits, operations, console, bench, 32bit]
     env:
       ALLOW_UPGRADES: "1"
     steps:

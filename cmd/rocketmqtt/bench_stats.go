@@ -44,7 +44,7 @@ func (s *receiver) add(m *mqtt.Publish) (more bool) {
 	}
 	from, n := binary.LittleEndian.Uint32(m.Payload), binary.LittleEndian.Uint64(m.Payload[4:])
 	sent := time.Duration(binary.LittleEndian.Uint64(m.Payload[12:])) //nolint:gosec // publish wrote a Duration
-	if int(from) >= len(s.sequences) || n > s.sequences[from].next+1<<24 {
+	if int64(from) >= int64(len(s.sequences)) || n > s.sequences[from].next+1<<24 {
 		return true // not a message from this benchmark
 	}
 	isNew, late := s.sequences[from].add(n)

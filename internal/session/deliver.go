@@ -245,7 +245,7 @@ func (out *sender) fits(rec *store.Record, d *delivery) bool {
 // be 0. It logs a message that is not.
 func (out *sender) checkSize(rec *store.Record, d *delivery) bool {
 	o := out.header(rec, d, 1)
-	if o.Size() <= int(out.clientMaxPacket) {
+	if int64(o.Size()) <= int64(out.clientMaxPacket) {
 		return true
 	}
 	out.report(msgNotSent, &mqtt.Error{

@@ -168,6 +168,15 @@ func TestDeliverMaximumPacketSize(t *testing.T) {
 	}
 }
 
+// The largest Maximum Packet Size does not fit into the int of a 32-bit platform.
+func TestLargestMaximumPacketSize(t *testing.T) {
+	b := newBroker(t)
+	c, _ := b.connect(mqtt.V5, "c", func(p *mqtt.Connect) { p.MaximumPacketSize = 1<<32 - 1 })
+	c.subscribe("#", 0)
+	c.send("t", "x", 0)
+	c.wantPublish("t", "x", 0)
+}
+
 // A client never has more unacknowledged messages than its Receive Maximum [MQTT-3.3.4-9]. The rest
 // wait in the store and arrive in order.
 func TestDeliverReceiveMaximum(t *testing.T) {

@@ -141,7 +141,7 @@ func (l *link) sendEncodedLocked(b []byte) {
 }
 
 func (l *link) tooLarge(b []byte) bool {
-	return l.clientMaxPacket != 0 && len(b) > int(l.clientMaxPacket)
+	return l.clientMaxPacket != 0 && int64(len(b)) > int64(l.clientMaxPacket)
 }
 
 // dropReason removes the reason string and the user properties from p, and reports whether it had

@@ -9,9 +9,9 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
@@ -209,7 +209,7 @@ func (s *session) lost(p incoming) error {
 	var malformed *mqtt.Error
 	cause := p.err
 	switch {
-	case s.closing && s.tool == pub && !s.Mosquitto && errors.Is(cause, syscall.ECONNRESET):
+	case s.closing && s.tool == pub && !s.Mosquitto && errors.Is(cause, errno.ConnReset):
 		cause = errors.New("the broker closed the connection before it had read all messages")
 	case s.closing && s.unwritten == nil:
 		return nil

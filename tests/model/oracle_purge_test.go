@@ -19,7 +19,8 @@ func (d *device) mayPurge(during span) bool {
 func (d *device) purgedBetween(s span) bool {
 	return slices.ContainsFunc(d.purges, func(p purge) bool {
 		// In a cluster, the ban has to last until the other nodes know of it.
-		return s.surrounds(span{p.from, p.confirmed}) && p.to >= p.confirmed+d.site.lag() && !d.site.disturbed(at(p.from).widen(d.site.lag()))
+		return s.surrounds(span{p.from, p.confirmed}) && p.to >= p.confirmed+d.site.lag() &&
+			!d.site.disturbed(at(p.from).widen(d.site.lag()))
 	})
 }
 
@@ -34,9 +35,9 @@ func (o *oracle) applyPurges(m *message) {
 		m.rejected = m.rejected || d.purgedBetween(span{m.arrived.to + d.site.lag(), m.published.from})
 	} else if c.session != nil {
 		// The end of the connection is concurrent with a ban that causes it.
+		isPlainBan := func(ban span) bool { return ban.from > c.opened.from && ban.from <= c.ended.to && !d.isPurge(ban) }
 		causedEnd := c.ending == closed && !d.kicks.overlaps(c.ended.widen(time.Second)) && c.ended.from == c.ended.to &&
-			!slices.ContainsFunc(d.bans, func(ban span) bool { return ban.from > c.opened.from && !d.isPurge(ban) && ban.from <= c.ended.to }) &&
-			d.purgedBetween(span{c.opened.to, c.ended.to + 1}) && !d.site.disturbed(c.ended)
+			!slices.ContainsFunc(d.bans, isPlainBan) && d.purgedBetween(span{c.opened.to, c.ended.to + 1}) && !d.site.disturbed(c.ended)
 		m.rejected = m.rejected || causedEnd || d.purgedBetween(span{c.opened.to + d.site.lag(), m.published.from})
 	}
 }

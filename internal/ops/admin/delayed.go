@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -219,7 +218,7 @@ func (a *Admin) cancelDelayed(parent context.Context, keys []string, done *Delay
 		})
 	}
 	if err := errors.Join(workers.Wait(), parent.Err()); err != nil {
-		return storeError(fmt.Errorf("canceled only %s: %w", termtext.Plural(done.Canceled, "message"), err))
+		return storeError(fmt.Errorf("canceled only %s: %w", plural(done.Canceled, "message"), err))
 	}
 	return nil
 }

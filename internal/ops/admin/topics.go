@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 )
 
@@ -89,10 +88,10 @@ func (a *Admin) TopicCoverage() Coverage {
 	loading, err := a.merger.state()
 	note(!c.Enabled, "The topic tree is off, because maxTopicTreeBytes is 0.")
 	note(s.Evicted > 0, "The tree is full and has evicted quiet topics %s, so topics may be missing and counts may be too low. "+
-		"Raise maxTopicTreeBytes to keep more.", termtext.Plural(s.Evicted, "time"))
+		"Raise maxTopicTreeBytes to keep more.", plural(s.Evicted, "time"))
 	note(s.RetainedOmitted > 0, "The tree has no room for %s. Raise maxTopicTreeBytes to see all.",
-		termtext.Plural(s.RetainedOmitted, "retained message"))
-	note(s.TooLong > 0, "The counts omit %s with a topic of more than %d bytes.", termtext.Plural(s.TooLong, "message"), topictree.MaxName)
+		plural(s.RetainedOmitted, "retained message"))
+	note(s.TooLong > 0, "The counts omit %s with a topic of more than %d bytes.", plural(s.TooLong, "message"), topictree.MaxName)
 	note(loading, "Stored retained messages are still being loaded.")
 	note(err != nil, "The retained state may be out of date, because reading the store failed: %v.", err)
 	return c

@@ -92,7 +92,8 @@ func route[I, O any](api *API, right operator.Right, method, path, summary strin
 	op := api.newOperation(right, method, path, summary)
 	op.MaxBodyBytes = maxBody + 1 // huma rejects a body whose size is exactly the limit
 	op.Middlewares = append(op.Middlewares, api.limitBody)
-	if method == http.MethodDelete || method == http.MethodPost && path == "/bans" { // a purge deletes too
+	mayPurge := method == http.MethodPost && path == "/bans"
+	if method == http.MethodDelete || mayPurge {
 		op.Middlewares = append(op.Middlewares, allowSlowAction)
 	}
 	huma.Register(api.huma, op, func(ctx context.Context, in *I) (*response[O], error) {

@@ -39,7 +39,8 @@ func (api *API) transferRoutes() {
 			api.audit(ctx, "import", "sessions and retained messages", err)
 			return err
 		}
-		api.audit(ctx, "import", termtext.Plural(report.Sessions, "session")+" and "+termtext.Plural(report.Retained, "retained message"), nil)
+		counts := termtext.Plural(report.Sessions, "session") + " and " + termtext.Plural(report.Retained, "retained message")
+		api.audit(ctx, "import", counts, nil)
 		return out.Encode(report)
 	})
 }

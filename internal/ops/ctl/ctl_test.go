@@ -190,7 +190,9 @@ func TestPurge(t *testing.T) {
 	connect("honest", "ann", 0).PublishRetained("shared", "closed", 1)
 	connect("stolen", "ann", 0).PublishRetained("$hidden/set", "open", 0)
 	// This is how f08bad05 stored a message.
-	_, fault := n.Sessions.Publish(&store.Message{Topic: "old", Payload: []byte("x"), QoS: 1, Retain: true, Origin: store.OriginOf("stolen")})
+	_, fault := n.Sessions.Publish(&store.Message{
+		Topic: "old", Payload: []byte("x"), QoS: 1, Retain: true, Origin: store.OriginOf("stolen"),
+	})
 	if n.AwaitEnd("offline"); fault != nil {
 		t.Fatal(fault)
 	}

@@ -20,12 +20,12 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
@@ -88,7 +88,7 @@ func New(o Options) *Server {
 func (s *Server) Listen(ctx context.Context, addr string) (net.Addr, error) {
 	var config net.ListenConfig
 	l, err := listen.TCP(ctx, &config, addr)
-	if errors.Is(err, syscall.EADDRINUSE) {
+	if errors.Is(err, errno.AddrInUse) {
 		return nil,
 			fmt.Errorf(
 				"listen for metrics on %s: %w: another process is using this port (Prometheus itself uses 9090); "+

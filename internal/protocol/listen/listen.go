@@ -11,7 +11,8 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"syscall"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
 const (
@@ -111,7 +112,7 @@ func (p *Port) host(name string, addrs []string) error {
 		case isAbsent(err):
 			absent = absentError{err}
 		// This is not fatal, because the operator did not explicitly ask for this address.
-		case found && strings.EqualFold(name, localhost) && errors.Is(err, syscall.EADDRINUSE):
+		case found && strings.EqualFold(name, localhost) && errors.Is(err, errno.AddrInUse):
 			p.log.Warn("port is in use by another program on one of the localhost addresses", "address", net.JoinHostPort(a, p.port),
 				"hint", "clients that connect to localhost may reach that program; choose another port")
 		default:
@@ -136,10 +137,7 @@ func (p *Port) opened(addr net.Addr) {
 // isAbsent reports whether err means that this machine does not have the address, or does not
 // support its address family.
 func isAbsent(err error) bool {
-	// Windows sockets have error numbers of their own.
-	const wsaeafnosupport, wsaeaddrnotavail = syscall.Errno(10047), syscall.Errno(10049)
-	errno, _ := errors.AsType[syscall.Errno](err)
-	return errno == syscall.EADDRNOTAVAIL || errno == syscall.EAFNOSUPPORT || errno == wsaeafnosupport || errno == wsaeaddrnotavail
+	return errors.Is(err, errno.AddrNotAvailable) || errors.Is(err, errno.FamilyNotSupported)
 }
 
 type openerKey struct{}

@@ -89,7 +89,7 @@ func TestOptions(t *testing.T) {
 	for name, o := range map[string]Options{
 		"no port":       {Namesrv: []string{"localhost"}},
 		"negative":      {MaxPending: -1},
-		"large frame":   {MaxFrame: 1 << 40},
+		"large frame":   {MaxFrame: maxMaxFrame + 1},
 		"queue < frame": {MaxFrame: 1000, MaxQueued: 999},
 		"no secret":     {Credentials: Credentials{AccessKey: "a"}},
 		"timeout":       {DialTimeout: -time.Second},

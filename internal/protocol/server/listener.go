@@ -11,9 +11,9 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
@@ -269,7 +269,7 @@ func (c *conn) endOpening() {
 
 // acceptHint returns advice for the operator about an accept error.
 func acceptHint(err error) string {
-	if errors.Is(err, syscall.EMFILE) {
+	if errors.Is(err, errno.TooManySockets) {
 		return hintRaiseOpenFiles + ", or lower maxConn"
 	}
 	return "the operating system refused the connection; check the state of the machine"

@@ -110,11 +110,11 @@ func (c *conn) isReadAheadFull(n int) bool {
 func (c *conn) answerPingsLocked(a *readAhead) {
 	from := a.scanned
 	for {
-		n := copy(a.buf[a.scanned:], a.buf[from:min(from+a.skip, len(a.buf))])
+		n := copy(a.buf[a.scanned:], a.buf[from:][:min(a.skip, len(a.buf)-from)])
 		a.scanned, from, a.skip = a.scanned+n, from+n, a.skip-n
 		h, size, err := mqtt.ParseHeader(a.buf[from:])
 		if err != nil {
-			a.skip = math.MaxInt32
+			a.skip = math.MaxInt
 			continue
 		}
 		if size == 0 {

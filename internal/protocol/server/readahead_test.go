@@ -67,6 +67,22 @@ func TestReadAhead(t *testing.T) {
 	}
 }
 
+// Nothing after a malformed header is searched for PINGREQ.
+func TestReadAheadStopsAtMalformedHeader(t *testing.T) {
+	h, release := throttling(t)
+	c, r := h.connect()
+	malformed := []byte{byte(mqtt.PUBLISH) << 4, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF}
+	ping(t, c, frame(mqtt.PUBLISH, 0, nil))
+	input := slices.Concat(frame(mqtt.PUBLISH, 0, nil), malformed, frame(mqtt.PINGREQ, 0, nil))
+	mustWrite(t, c, input)
+	testutil.Eventually(t, "all input is buffered", func() bool { return h.readAhead.Load() == int64(len(input)) })
+	close(release)
+	r.waitClosed()
+	if rest, _ := io.ReadAll(c); bytes.Contains(rest, pingresp) {
+		t.Errorf("the server sent % x", rest)
+	}
+}
+
 // The buffer is bounded, and the messages in it are reported when the connection ends.
 func TestReadAheadIsBounded(t *testing.T) {
 	const size = 1 << 10

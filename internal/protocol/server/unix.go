@@ -9,6 +9,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
 // maxSocketPath is the longest path of a Unix socket on this system, in bytes.
@@ -56,8 +58,8 @@ func removeStaleSocket(ctx context.Context, path string) error {
 	switch {
 	case err == nil:
 		_ = c.Close()
-		return fmt.Errorf("another listener is using the socket: %w", syscall.EADDRINUSE)
-	case !errors.Is(err, syscall.ECONNREFUSED):
+		return fmt.Errorf("another listener is using the socket: %w", errno.AddrInUse)
+	case !errors.Is(err, errno.ConnRefused):
 		return fmt.Errorf("the socket exists and may be in use; remove it if it is not: %w", err)
 	}
 	return os.Remove(path)

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -408,7 +409,7 @@ func (g *Group) restore(from *store.Group) {
 			g.returned = append(g.returned, p)
 		}
 	}
-	slices.SortFunc(g.returned, func(a, b store.Position) int { return int(a.Offset - b.Offset) })
+	slices.SortFunc(g.returned, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
 }
 
 func matches(filter string) func(string) bool {

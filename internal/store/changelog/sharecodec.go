@@ -37,7 +37,7 @@ func parseReport(b []byte) (r store.ShareReport, err error) {
 	d := newDecoder(b)
 	r.Start, r.Since = d.Positions(), d.Int()
 	r.Generation, r.Seen = d.Int(), d.Int()
-	r.Members = int(min(d.Uint(), 1<<31))
+	r.Members = int(min(d.Uint(), 1<<31-1))
 	r.Units, r.Give, r.Take = store.Units(d.Uint()), store.Units(d.Uint()), store.Units(d.Uint())
 	r.Cursor, r.Outstanding, r.Returned = d.Positions(), d.Positions(), d.Positions()
 	for n := min(d.Uint(), store.ShareUnits); n > 0 && d.Err == nil; n-- {

@@ -205,7 +205,7 @@ func (c *Changelog) continueSnapshots(now time.Time) {
 		return
 	}
 	defer done()
-	first := int(c.snapshotTurn.Add(1))
+	first := int(c.snapshotTurn.Add(1) % uint32(len(c.queues)))
 	for i := range c.queues {
 		q := (first + i) % len(c.queues)
 		record, err := c.nextSnapshotRecord(q, now)

@@ -6,11 +6,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// benchMessages returns a plain MQTT 3.1.1 message and a message with every property.
+// benchMessages returns a plain MQTT 3.1.1 message, the same with a publisher, and a message with
+// every property.
 func benchMessages() map[string]*store.Message {
 	return map[string]*store.Message{
 		"plain": {Topic: "sensors/building-7/floor-3/temperature", Payload: make([]byte, 256), QoS: 1, Origin: 0xDEADBEEF0123},
-		"full":  fullMessage(),
+		"named": {
+			Topic: "sensors/building-7/floor-3/temperature", Payload: make([]byte, 256), QoS: 1, Origin: 0xDEADBEEF0123,
+			Publisher: store.NewPublisher("sensor-0012345", "fleet"),
+		},
+		"full": fullMessage(),
 	}
 }
 

@@ -1,0 +1,19 @@
+package internal_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// On Windows, an error never equals one of these constants. Package base/errno has portable ones.
+func TestErrorsAreComparedPortably(t *testing.T) {
+	comparison := regexp.MustCompile(`errors\.Is\([^,]+, syscall\.E(CONN\w+|ADDR\w+|AFNOSUPPORT|MFILE)\)`)
+	for _, f := range sources(t) {
+		text := readFile(t, f.name)
+		portable := !strings.HasPrefix(text, "//go:build ") && !strings.HasSuffix(f.name, "_linux.go")
+		if found := comparison.FindString(text); found != "" && portable && !strings.HasPrefix(f.pkg, "internal/testsupport") {
+			t.Errorf("%s: %s is always false on Windows; use package internal/base/errno", f.name, found)
+		}
+	}
+}
