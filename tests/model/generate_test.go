@@ -42,7 +42,7 @@ var features = []feature{
 	{"backup", 10, 1, func(g *generator) { g.add("restore") }},
 	{"export", 15, 1, func(g *generator) { g.add("migrate") }},
 	{"retention", 15, 8, (*generator).flood},
-	{"disk", 25, 10, (*generator).strainDisk},
+	{"disk", 10, 10, (*generator).strainDisk},
 	{"bridge", 50, 10, (*generator).disturbBridge},
 	{"rocketmq", 12, 1, func(g *generator) { g.fault("break-rocketmq") }},
 	{"http", 40, 2, func(g *generator) { g.fault("break-http", g.maybe(30, "hang")) }},

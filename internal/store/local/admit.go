@@ -209,11 +209,11 @@ func (e *fullError) Unwrap() error { return e.problem }
 
 func (s *Store) fullErrorLocked() error {
 	if s.space.err == nil {
-		text := fmt.Sprintf("the disk is full: %d bytes are available on the disk of %s and %d are kept in reserve",
+		text := fmt.Sprintf("the disk is full: %d bytes are free on the disk of %s and %d are kept in reserve",
 			max(s.disk.available(), 0), s.disk.dir, s.disk.reserve)
 		cause, hint := s.explainFullLocked()
 		problem := health.Problem{Name: "StoreFull", Link: "/storage", Text: text + "; " + cause, Hint: hint}
-		s.space.err = &fullError{text + "; " + hint, &health.Error{Err: store.ErrFull, Problem: problem}}
+		s.space.err = &fullError{text + "; free space or lower the retention", &health.Error{Err: store.ErrFull, Problem: problem}}
 	}
 	return s.space.err
 }
