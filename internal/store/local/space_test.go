@@ -43,7 +43,7 @@ func onDevice(t *testing.T, size int64, opts local.Options, test func(d *device)
 		d := &device{T: t, disk: crashfs.New(1), opts: opts, dropped: map[string]int64{}}
 		d.disk.Limit(size)
 		d.open()
-		defer func() { testutil.Must(t, errors.Join(d.Store.Err(), d.Close())) }()
+		defer func() { testutil.Must(t, errors.Join(d.Err(), d.Close())) }()
 		test(d)
 	})
 }
