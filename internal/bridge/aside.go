@@ -18,8 +18,9 @@ const (
 	maxStreak = 8
 	// codeRetryInterval is the time between two attempts that do not cost the connection.
 	codeRetryInterval = 2 * time.Second
-	// The time between other attempts doubles from Config.ReconnectMax to maxRetryInterval.
-	maxRetryInterval = 5 * time.Minute
+	// The time between other attempts doubles from Config.ReconnectMax to maxRetryInterval. It is
+	// at least minRetryInterval while other messages pass, because each attempt interrupts them.
+	minRetryInterval, maxRetryInterval = 30 * time.Second, 5 * time.Minute
 )
 
 // aside holds the messages that the remote broker keeps failing on, so that the others can pass.
@@ -82,6 +83,9 @@ func (r *relay) setAside(m *message, how signal, err error) {
 		a.due = r.now.Add(codeRetryInterval)
 	case !first || len(a.messages) == 1:
 		a.interval = max(min(2*a.interval, maxRetryInterval), r.config.ReconnectMax)
+		if a.run == 0 {
+			a.interval = max(a.interval, minRetryInterval)
+		}
 		a.due = r.now.Add(a.interval)
 	}
 	a.recovered = false
@@ -194,7 +198,7 @@ func (r *relay) discardAside(filter string) (count int) {
 // noteAside adjusts the session's window and the status to the messages that are set aside.
 func (r *relay) noteAside() {
 	all := r.aside.messages
-	r.local.session.SetWindow(r.config.MaxInflight + len(all))
+	r.local.session.SetWindow(r.config.window() + len(all))
 	var oldest []AsideMessage
 	for _, m := range all[:min(len(all), maxListedAside)] {
 		oldest = append(oldest, AsideMessage{Topic: string(m.Topic), Size: m.length, Since: m.asideSince, Reason: shorten(m.reason)})

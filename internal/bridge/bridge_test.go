@@ -103,6 +103,23 @@ func TestBacklog(t *testing.T) {
 	}
 }
 
+// The messages beyond the limit keep no space, so local publishes continue during an outage.
+func TestQueueLimitFreesSpace(t *testing.T) {
+	t.Parallel()
+	s := newScript(t)
+	edge := newBroker(t).start(s.settings(".topics=t out 1", ".maxQueuedMessages=5", "persistence=false", "maxMemoryStoreBytes=32MB")...)
+	device, padding := edge.client("device"), strings.Repeat(" ", 100_000)
+	const count = 400
+	for i := range count {
+		device.Publish("t", strconv.Itoa(i)+padding, 1)
+	}
+	p := s.accept(&mqtt.Connack{})
+	for i := range 5 {
+		p.ack(mqtt.PUBACK, p.expectPublish(strconv.Itoa(i)+padding).PacketID)
+	}
+	edge.await("the others are dropped", func(s *admin.Bridge) bool { return s.Lag == 0 && s.Dropped == count-5 })
+}
+
 // The IDs of bridges are ordinary client IDs until a bridge is configured. The bridge does not
 // inherit a client's session, and its own session stays protected after it is removed.
 func TestClientIDsWithoutBridges(t *testing.T) {

@@ -36,6 +36,7 @@ type Config struct {
 	MaxInflight        int
 	// MaxInflightQoS2 applies to QoS 2 messages unless the remote broker announces its own limit.
 	MaxInflightQoS2 int
+	MaxQueued       int // 0 means no limit
 	MaxPublishRate  int // messages per second; 0 means that the rate adapts
 
 	Notifications     string // one of the Notify constants
@@ -46,6 +47,9 @@ type Config struct {
 	IdleTimeout                time.Duration
 	ReconnectMin, ReconnectMax time.Duration
 }
+
+// window returns the number of QoS 1 and 2 messages that the relay takes from its session.
+func (c *Config) window() int { return min(c.MaxInflight, cmp.Or(c.MaxQueued, c.MaxInflight)) }
 
 // SafeInflightQoS2 is the default of Config.MaxInflightQoS2. mosquitto holds 20 unfinished QoS 2
 // messages, and acknowledges and discards what exceeds them. One is left for the notification.

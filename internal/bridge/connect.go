@@ -135,6 +135,7 @@ func (r *relay) retry(err error, quick bool) {
 		r.redial.Reset(d)
 		return
 	}
+	r.local.queue.applies.Store(true)
 	low := r.config.ReconnectMin
 	r.backoff = min(low+rand.N(3*r.backoff-low), r.config.ReconnectMax)
 	r.redial.Reset(r.backoff)

@@ -2,6 +2,7 @@ package bridge_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -193,6 +194,26 @@ func TestReload(t *testing.T) {
 		s.expectReceived(s.b, "kept", "new")
 		if old, err := s.store.Load("$bridge/x"); err != nil || old.ExpiresAt == 0 || s.status().Connects != 1 {
 			t.Errorf("the removed bridge has the session %+v (%v), and the other one is %+v", old, err, s.status())
+		}
+	})
+}
+
+// QoS 0 changes are not queued, and may be made while no node runs the bridge.
+func TestRetainedChangesWhileStopped(t *testing.T) {
+	simulate(t, "set and cleared", func(t *testing.T, s *site) {
+		s.start("topics=+ out 0")
+		for _, name := range []string{"kept", "set", "cleared"} {
+			s.retain(name, 0, name)
+		}
+		time.Sleep(3 * time.Second)
+		s.bridges.Stop(t.Context())
+		s.retain("set", 0, "new")
+		s.retain("cleared", 1, "")
+		s.a.do(func() { s.a.got = nil })
+		s.start("topics=+ out 0")
+		time.Sleep(3 * time.Second)
+		if got := s.a.received(); !slices.Equal(slices.Sorted(slices.Values(got)), []string{"", "new"}) {
+			t.Errorf("the remote broker got %q", got)
 		}
 	})
 }

@@ -149,8 +149,8 @@ func TestSetAside(t *testing.T) {
 				s.publish("t", qos, numbers(0, 10)...)
 				s.within(3*time.Minute, "the others pass", func() bool { return s.a.distinct() == 10 && s.status().SetAside == 3 })
 				before := s.status().Connects
-				if time.Sleep(time.Hour); s.status().Connects > before+20 {
-					t.Errorf("%d connections in an hour", s.status().Connects-before)
+				if time.Sleep(10 * time.Minute); s.status().Connects > before+6 {
+					t.Errorf("%d connections in ten minutes", s.status().Connects-before)
 				}
 				s.start(settings...)
 				s.publish("t", qos, "after")
@@ -236,4 +236,27 @@ func TestSetAsideRetained(t *testing.T) {
 			}
 		})
 	})
+}
+
+// The limit keeps the oldest messages of an outage, and spares a burst on a working link.
+func TestQueueLimit(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []int{10, 150} {
+		simulate(t, fmt.Sprint(limit), func(t *testing.T, s *site) {
+			settings := []string{"topics=t out 1", fmt.Sprint("maxQueuedMessages=", limit)}
+			s.a.down, s.a.delay = true, 50*time.Millisecond
+			s.start(settings...)
+			s.publish("t", 1, numbers(0, 300)...)
+			s.start(settings...)
+			s.publish("t", 1, numbers(300, 400)...)
+			s.a.cut(false)
+			s.awaitAddress("a")
+			s.publish("t", 1, numbers(400, 800)...)
+			s.within(time.Minute, "the backlog is gone", func() bool { return s.status().Lag == 0 })
+			s.expectReceived(s.a, slices.Concat(numbers(0, limit), numbers(400, 800))...)
+			if n := s.status().Dropped[bridge.DropQueueLimit]; n != int64(400-limit) {
+				t.Errorf("%d drops were counted", n)
+			}
+		})
+	}
 }

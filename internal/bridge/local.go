@@ -36,6 +36,7 @@ type local struct {
 	subacks chan *mqtt.Suback // only one request is pending at a time
 	closed  chan struct{}
 	close   sync.Once
+	queue   queueLimit
 	// the memory of the messages that the relay has made itself
 	copyBytes int
 
@@ -52,8 +53,10 @@ type local struct {
 // attach connects to the bridge's session and makes its subscriptions match the given routes.
 func attach(ctx context.Context, sessions *session.Manager, c *Config, out routes) (*local, error) {
 	l := &local{wake: make(chan struct{}, 1), subacks: make(chan *mqtt.Suback, 1), closed: make(chan struct{})}
+	l.queue.limit = c.MaxQueued
+	l.queue.applies.Store(true)
 	var err error
-	if l.session, err = sessions.Attach(l, c.Name, c.MaxInflight); err != nil {
+	if l.session, err = sessions.Attach(l, c.Name, c.window()); err != nil {
 		return nil, err
 	}
 	l.isNew = len(l.session.Filters()) == 0

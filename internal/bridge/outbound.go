@@ -101,6 +101,9 @@ func (r *relay) complete(m *message) {
 	if !m.asideSince.IsZero() {
 		r.forgetAside(m)
 	}
+	if m.QoS > 0 {
+		r.local.queue.noteCompleted()
+	}
 	r.endChange(m)
 	r.local.release(m)
 	m.recycle()

@@ -169,7 +169,7 @@ func (r *relay) remoteChannels() (batches <-chan batch, writes chan<- []byte, ou
 func (r *relay) advance() {
 	r.now = time.Now()
 	r.flushReplies()
-	if r.phase == Idle && (r.outbox.len() >= min(r.config.Threshold, r.config.MaxInflight) || r.local.Full()) {
+	if r.phase == Idle && (r.outbox.len() >= min(r.config.Threshold, r.config.window()) || r.local.Full()) {
 		r.enter(Connecting, nil)
 		r.redial.Reset(0)
 	}
@@ -224,6 +224,7 @@ func (r *relay) drained() bool {
 func (r *relay) takeLocal() {
 	var missed map[string]bool
 	r.packets, missed = r.local.take(r.packets)
+	r.countExcess()
 	for name := range missed {
 		r.retained.markChanged(name, changeMissed)
 	}
@@ -258,6 +259,7 @@ func (r *relay) tick() {
 		r.saveNow = true
 	}
 	r.pacer.tick()
+	r.local.queue.tick()
 	r.setbacks.slowestAck -= r.setbacks.slowestAck / 64
 	r.resync.changes = true
 	if r.remote != nil {
@@ -285,7 +287,9 @@ func (r *relay) checkProgress() {
 	}
 	r.stalled = r.now.Sub(r.progressAt) >= stallTime
 	r.update(func(c *condition) { c.stalled, c.rate = r.stalled, int(r.pacer.currentRate()) })
-	r.noteLag(r.now, r.outbox.oldest())
+	if lagging := r.noteLag(r.now, r.outbox.oldest()); r.phase == Connected {
+		r.limitQueue(lagging || r.stalled)
+	}
 }
 
 func (r *relay) noteProgress() {
@@ -312,6 +316,8 @@ func (r *relay) stop() {
 			_ = result.remote.nc.Close()
 		}
 	}
+	r.retained.stoppedAt = time.Now().UnixMilli()
+	r.local.session.StopDeliveries()
 	r.takeLocal()
 	for _, m := range r.outbox.queued {
 		if m.isDisposable() {
@@ -329,7 +335,11 @@ func (r *relay) enter(next State, err error) {
 	was := r.phase
 	r.phase = next
 	r.setState(next, r.config.Addresses[r.address], err)
+	if next == Idle {
+		r.local.queue.applies.Store(true)
+	}
 	if next == Connected && was != Connected {
+		r.endOutage()
 		r.notifyLocal("1")
 	} else if next != Connected && was == Connected {
 		r.notifyLocal("0")

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -269,17 +270,28 @@ func (r *relay) sendCopy(name string) (done bool) {
 }
 
 // findUnseenChanges marks the QoS 0 changes that were made while no node ran the bridge, or just
-// before a crash. since is the position that the session had reached.
+// before a crash. since is the position that the session had reached, or nil if that is unknown.
 func (r *relay) findUnseenChanges(since []store.Position) {
-	for filter := range r.out.subscriptions() {
+	mark := func(rec *store.Record) {
+		unseen := since == nil || !cursor.Below(rec.Position, since)
+		// The embedded store gives a QoS 0 message no offset. After a crash, it is sent again only
+		// if that cannot undo a change on the remote broker.
+		if stopped := r.retained.stoppedAt; since != nil && rec.Offset < 0 {
+			source, _ := r.out.translate(rec.Topic)
+			unseen = stopped > 0 && rec.Order.Time >= stopped || stopped == 0 && r.in.countRetaining(source) == 0
+		}
+		if unseen && min(rec.QoS, r.out.qosOf(rec.Topic)) == 0 && !r.local.session.IsIncoming(rec) {
+			r.retained.markChanged(strings.Clone(rec.Topic), changeMissed)
+		}
+	}
+	filters := slices.Collect(maps.Keys(r.out.subscriptions()))
+	r.local.session.EachUnseenDeletion(filters, mark)
+	for _, filter := range filters {
 		for after := ""; ; {
 			recs, next, err := r.local.session.FindRetained(filter, after)
 			r.retained.resend = r.retained.resend || err != nil
 			for i := range recs {
-				rec := &recs[i]
-				if min(rec.QoS, r.out.qosOf(rec.Topic)) == 0 && !r.local.session.IsIncoming(rec) && !cursor.Below(rec.Position, since) {
-					r.retained.markChanged(strings.Clone(rec.Topic), changeMissed)
-				}
+				mark(&recs[i])
 			}
 			if after = next; next == "" {
 				break

@@ -50,10 +50,11 @@ type retainedState struct {
 	refused map[uint64]bool  // the sums of the values that were dropped, and are not sent again
 	// The keys of the values that are stored at once. They came with QoS 2 on a one-way topic,
 	// where the local retained message may change and so cannot show that they were delivered.
-	pinned  map[uint64]bool
-	resend  bool // the remote broker may lack any retained message
-	isNew   bool // the session is new, so it delivers all retained messages by itself
-	unsaved bool
+	pinned    map[uint64]bool
+	resend    bool // the remote broker may lack any retained message
+	isNew     bool // the session is new, so it delivers all retained messages by itself
+	unsaved   bool
+	stoppedAt int64 // when the last relay stopped, in Unix milliseconds, or 0 after a crash
 
 	busy map[string]int // the changes in the outbox or set aside
 	// The changes from an outage that were accepted before the remote broker had sent its own
@@ -199,7 +200,10 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 	last, known := s.values[key]
 	requested, repeated := len(p.Payload) > 0 && r.mayBeSnapshot(string(p.Topic), key), false
 	if requested {
-		here, _ := r.findRetained(name)
+		here := &store.Record{}
+		if recs, _, _ := r.local.session.FindRetained(name, ""); len(recs) > 0 {
+			here = &recs[0]
+		}
 		equal := bytes.Equal(here.Payload, p.Payload)
 		repeated = equal || known && last.sum == sum && (last.shown || changedHere)
 		// The value of another broker is older than any that was published here in the meantime.

@@ -27,6 +27,7 @@ const (
 	factPinned   = "pinned"   // a key of retainedState.pinned, and its value
 	factResend   = "resend"   // retainedState.resend
 	factNew      = "new"      // retainedState.isNew
+	factStopped  = "stopped"  // retainedState.stoppedAt, after a clean stop
 	factValues   = "values"   // pairs of hashes from retainedState.values, after a clean stop
 )
 
@@ -115,6 +116,7 @@ func (s *retainedState) addFacts(add addFact, final bool) {
 	if !final {
 		return
 	}
+	add(factStopped, uint64(s.stoppedAt), 0, "")
 	const perFact = 2048
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(s.values)), perFact) {
 		var b []byte
@@ -165,6 +167,8 @@ func (s *state) load(f fact) {
 		s.retained.pinned[f.a], s.retained.values[f.a] = true, value{f.b, true}
 	case f.kind == factResend:
 		s.retained.resend = true
+	case f.kind == factStopped:
+		s.retained.stoppedAt = int64(f.a)
 	case f.kind == factNew:
 		s.retained.isNew = true
 	case f.kind == factValues:

@@ -24,6 +24,7 @@ var storedFacts = []string{
 	"resend 0 0 ",
 	"session 0 2 a:1883 edge",
 	"session 1 0 b:1883 edge",
+	"stopped 946684800000 0 ",
 	"values 0 0 \x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x03",
 }
 

@@ -27,11 +27,12 @@ type Drop int
 
 // The reasons for dropping a message.
 const (
-	DropOffline  Drop = iota // QoS 0 or a clean session, while there was no connection
-	DropExpired              // the Message Expiry Interval passed
-	DropTooLarge             // the receiving side's packet size limit
-	DropRefused              // the receiving side refuses the message permanently
-	DropUnmapped             // no topic rule applies
+	DropOffline    Drop = iota // QoS 0 or a clean session, while there was no connection
+	DropExpired                // the Message Expiry Interval passed
+	DropTooLarge               // the receiving side's packet size limit
+	DropRefused                // the receiving side refuses the message permanently
+	DropUnmapped               // no topic rule applies
+	DropQueueLimit             // Config.MaxQueued
 	dropReasons
 )
 
@@ -148,7 +149,7 @@ func (b *bridge) update(change func(*condition)) {
 
 // noteLag decides whether the bridge is lagging. oldest is when its oldest message in memory
 // arrived, or the zero time.
-func (b *bridge) noteLag(now, oldest time.Time) {
+func (b *bridge) noteLag(now, oldest time.Time) (lagging bool) {
 	lag := b.lag()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -158,6 +159,7 @@ func (b *bridge) noteLag(now, oldest time.Time) {
 	}
 	stuck := !oldest.IsZero() && now.Sub(oldest) >= lagTime && now.Sub(c.since) >= lagTime
 	c.lagging = c.state == Connected && (stuck || now.Sub(c.behindSince) >= lagTime)
+	return c.lagging
 }
 
 func (b *bridge) lag() int64 {

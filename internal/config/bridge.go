@@ -57,6 +57,9 @@ func bridgeRouteFields(s instance[Bridge]) []Key {
 		field(s, "maxInflight", "100", ints(1, 4096), func(b *Bridge) *int { return &b.MaxInflight },
 			"Maximum number of unacknowledged messages in each direction. An MQTT 5 broker may lower it. Unless this is set or the "+
 				"remote broker announces a limit, at most 19 outgoing messages have QoS 2, because mosquitto discards more."),
+		field(s, "maxQueuedMessages", "0", ints(0, 1_000_000_000), func(b *Bridge) *int { return &b.MaxQueued },
+			"Maximum number of QoS 1 and 2 messages that wait while the bridge is down or lagging. The oldest are forwarded and "+
+				"the rest are dropped. 0 means no limit."),
 		field(s, "maxPublishRate", "0", ints(0, 1_000_000), func(b *Bridge) *int { return &b.MaxPublishRate },
 			"Maximum number of outgoing messages per second. With 0, the bridge finds the remote broker's limit by itself."),
 		field(s, "notifications", bridge.NotifyBoth, bridgeNotifications(), func(b *Bridge) *string { return &b.Notifications },

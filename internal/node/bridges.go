@@ -46,7 +46,7 @@ func (n *Node) bridgeMetrics() map[string]*metrics.Bridge {
 			Connected: s.State == bridge.Connected || s.State == bridge.Stalled, Down: s.Down(), Lagging: s.Lagging, Lag: s.Lag,
 			Connects: s.Connects, Sent: s.Sent, Received: s.Received, Echoes: s.Echoes,
 			Offline: s.Dropped[bridge.DropOffline], Expired: s.Dropped[bridge.DropExpired], TooLarge: s.Dropped[bridge.DropTooLarge],
-			Refused: s.Dropped[bridge.DropRefused], Unmapped: s.Dropped[bridge.DropUnmapped],
+			Refused: s.Dropped[bridge.DropRefused], Unmapped: s.Dropped[bridge.DropUnmapped], QueueLimit: s.Dropped[bridge.DropQueueLimit],
 		}
 	}
 	return all

@@ -200,10 +200,15 @@ func (b *backlog) deliverMissed(rec *store.Record, read readState) {
 // is within Limits.QueuedMessages.
 func (b *backlog) countQueuedLocked(rec *store.Record) bool {
 	limit := b.env.opts.Limits.QueuedMessages
+	if b.trusted {
+		limit, _ = b.conn.(TrustedConn).QueueLimit()
+	}
 	if limit <= 0 || !cursor.Below(rec.Position, b.queuedBelow) || b.out.isExpired(rec) {
 		return true
 	}
-	if b.queued++; b.queued == limit+1 {
+	if b.queued++; b.trusted && b.queued > limit {
+		b.conn.(TrustedConn).ExceededQueueLimit(1, false)
+	} else if b.queued == limit+1 {
 		b.report(msgNotSent, &mqtt.Error{
 			Reason:    "too many messages were queued while the client was offline",
 			LogFields: []any{"limit", limit, "key", "maxQueuedMessages"},

@@ -24,7 +24,8 @@ func (m *Manager) readers() []store.Reader {
 func (c *Client) appendReaders(all []store.Reader) []store.Reader {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.hasEnded() || c.out.cursors.Live() {
+	// The stored session of a bridge covers its backlog, and is subject to its queue limit.
+	if c.hasEnded() || c.out.cursors.Live() || c.bridgeQueueLimit() > 0 {
 		return all
 	}
 	readers := []store.Reader{{}} // the first is for the subscriptions without a condition
@@ -84,6 +85,9 @@ func (m *Manager) queueLimits() func(*store.Session) int {
 	connected := maps.Clone(m.clients)
 	m.mu.Unlock()
 	return func(s *store.Session) int {
+		if c := connected[s.Client]; c != nil && s.Principal == BridgePrincipal {
+			return c.bridgeQueueLimit()
+		}
 		limit := m.opts.Limits.QueuedMessages
 		if limit <= 0 || connected[s.Client] != nil || s.Principal == BridgePrincipal || !m.knowsPermissions(s) {
 			return 0
@@ -97,6 +101,9 @@ func (m *Manager) dropUnread(recipient string, n int64, beyondLimit bool) {
 	why := drop.NoSpace
 	if beyondLimit {
 		why = drop.QueueLimit
+		if c := m.Client(recipient); c != nil && c.trusted {
+			c.conn.(TrustedConn).ExceededQueueLimit(n, true)
+		}
 	}
 	m.stats.Dropped.DropUnread(recipient, noPosition, n, why)
 }

@@ -31,6 +31,12 @@ type TrustedConn interface {
 	// MissedRetained reports that the session has dropped a message that changes the retained
 	// message of a topic. The rules for the methods of Conn apply.
 	MissedRetained(name string)
+	// QueueLimit returns the bridge's counterpart of Limits.QueuedMessages, and the number of
+	// messages after the stored cursor that the store has to keep now. 0 means no limit.
+	QueueLimit() (limit, keep int)
+	// ExceededQueueLimit reports that n messages were dropped because of that limit. unread means
+	// that the store has deleted them, so MissedRetained was not called.
+	ExceededQueueLimit(n int64, unread bool)
 }
 
 // Trusted is the connected session of an outgoing bridge. Its owner drives it through Packet,
@@ -58,13 +64,43 @@ func (m *Manager) Attach(conn TrustedConn, name string, window int) (*Trusted, e
 	if old != nil {
 		t.Before = *old
 	}
+	t.ends = t.findEnds()
+	return t, nil
+}
+
+// bridgeQueueLimit returns the limit that the store may apply to the unread messages of a connected
+// bridge, or 0.
+func (c *Client) bridgeQueueLimit() int {
+	if conn, ok := c.conn.(TrustedConn); ok {
+		_, keep := conn.QueueLimit()
+		return keep
+	}
+	return 0
+}
+
+// findEnds returns where the queues of the session's subscriptions end.
+func (t *Trusted) findEnds() (all []store.Position) {
 	for _, f := range t.Filters() {
-		if ends, err := m.opts.Store.Watch(f.Filter); err == nil {
-			m.opts.Store.Unwatch(f.Filter)
-			t.ends = append(t.ends, ends...)
+		if ends, err := t.m.opts.Store.Watch(f.Filter); err == nil {
+			t.m.opts.Store.Unwatch(f.Filter)
+			all = append(all, ends...)
 		}
 	}
-	return t, nil
+	return all
+}
+
+// LimitQueue applies TrustedConn.QueueLimit to the messages that are in the log now. Unless restart
+// is set, it does nothing while the session is reading those of the previous call.
+func (t *Trusted) LimitQueue(restart bool) {
+	ends := t.findEnds()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.out.cursors {
+		if !restart && !c.Live && cursor.Below(store.Position{Queue: c.Queue, Offset: c.Next}, t.backlog.queuedBelow) {
+			return
+		}
+	}
+	t.backlog.queuedBelow, t.backlog.queued = ends, t.out.window.Len()
 }
 
 // beginTrusted is beginSession without the checks. It returns the resumed session, if any.
@@ -136,6 +172,10 @@ func (t *Trusted) Drop(p *mqtt.Publish, why drop.Reason) {
 	}
 	t.drop(&rec, why)
 }
+
+// StopDeliveries ends the connection, so that later messages stay unread. SaveFacts still works
+// until Closed is called.
+func (t *Trusted) StopDeliveries() { t.end(mqtt.ServerShuttingDown, "the bridge has stopped") }
 
 // DropIncoming records that the bridge does not publish a message from the remote broker.
 func (t *Trusted) DropIncoming(name string) {

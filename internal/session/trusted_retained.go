@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -17,7 +18,7 @@ func (t *Trusted) FindRetained(filter, after string) (recs []store.Record, next 
 }
 
 // Retained returns the retained message of a topic, or nil if it has none. The result reflects
-// every message that the session has been sent.
+// every message that the session has been sent, which may take a request to RocketMQ.
 func (t *Trusted) Retained(name string) (*store.Record, error) {
 	if !t.m.opts.Capabilities.Retain {
 		return nil, nil
@@ -44,6 +45,34 @@ func (t *Trusted) ClearRetained(name string) *mqtt.Error {
 		Topic: name, QoS: 1, Retain: true, Origin: t.origin, Publisher: store.NewPublisher(t.id, t.principal),
 	})
 	return fault
+}
+
+// EachUnseenDeletion calls visit for the deletions of retained messages that the session had not
+// reached before Attach. It reads only the start and the end of a large backlog, and skips the
+// queues that are unavailable.
+func (t *Trusted) EachUnseenDeletion(filters []string, visit func(*store.Record)) {
+	const maxPages, lastOffsets = 64, 1000
+	query := &store.Query{Filters: filters, Match: func(name string) bool {
+		return slices.ContainsFunc(filters, func(filter string) bool { return topic.Match(filter, name) })
+	}}
+	for _, at := range t.Before.Cursor {
+		i := slices.IndexFunc(t.ends, func(end store.Position) bool { return end.Queue == at.Queue })
+		for page := 0; i >= 0 && at.Offset < t.ends[i].Offset && page < 2*maxPages; page++ {
+			if page == maxPages {
+				at.Offset = max(at.Offset, t.ends[i].Offset-lastOffsets)
+			}
+			recs, next, _, err := t.m.opts.Store.Read(at, query, cursor.PageBytes)
+			if err != nil {
+				break
+			}
+			for j := range recs {
+				if recs[j].Retain && len(recs[j].Payload) == 0 {
+					visit(&recs[j])
+				}
+			}
+			at.Offset = next
+		}
+	}
 }
 
 // HasUnsentRetained reports whether the session has yet to send a message that sets or deletes the

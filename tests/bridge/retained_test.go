@@ -84,6 +84,7 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
 		set(there, "newThere", "there")
 		set(here, "newHere", "here")
 		if o.restart {
+			here.MustRetain(t, "stored", "x", 1) // QoS 0 messages are not acknowledged
 			here.Close()
 			e.Stop()
 			e.Start()

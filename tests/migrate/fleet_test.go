@@ -190,12 +190,18 @@ func TestFromMosquitto(t *testing.T) {
 }
 
 // TestBridgeQueue moves a gateway whose bridge has been offline.
-func TestBridgeQueue(t *testing.T) {
+func TestBridgeQueue(t *testing.T) { moveBridgeQueue(t, "", "") }
+
+func TestBridgeQueueWithLocalClientID(t *testing.T) {
+	moveBridgeQueue(t, "local_clientid gateway", "gateway")
+}
+
+func moveBridgeQueue(t *testing.T, line, localID string) {
 	t.Parallel()
 	cloud := broker.Start(t, standalone(t))
 	subscribeAndLeave(t, cloud.TCP, "backend", "site/#")
 	old := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: []string{
-		"connection up", "address " + cloud.TCP, "topic site/# out 1", "notifications false",
+		"connection up", "address " + cloud.TCP, "topic site/# out 1", "notifications false", line,
 	}})
 	cloud.Stop()
 	pub := publisher(t, old.TCP)
@@ -203,7 +209,8 @@ func TestBridgeQueue(t *testing.T) {
 		pub.Publish("site/a", number(i), 1)
 	}
 	old.Stop()
-	gateway := standalone(t, "bridge.up.address="+cloud.TCP, "bridge.up.topics=site/# out 1", "bridge.up.notifications=false")
+	gateway := standalone(t, "bridge.up.address="+cloud.TCP, "bridge.up.topics=site/# out 1", "bridge.up.notifications=false",
+		"bridge.up.localClientId="+localID)
 	importAll(t, gateway, filepath.Join(old.Dir(), "mosquitto.db"))
 	cloud.Start()
 	addr := broker.Start(t, gateway).TCP

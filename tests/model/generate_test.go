@@ -77,7 +77,7 @@ func generate(seed uint64, with, without []string) script {
 	on["large"] = on["large"] || on["bridge"] && g.chance(25)
 	floods := on["retention"] || on["disk"]
 	on["slow"] = on["slow"] && !floods
-	on["rocketmq"] = on["rocketmq"] && !floods && !on["bridge"]
+	on["rocketmq"] = on["rocketmq"] && !floods
 	g.chooseVocabulary()
 	g.declareBroker()
 	g.declareClients()
@@ -263,7 +263,7 @@ func (g *generator) fuse() string {
 }
 
 func (g *generator) target() string {
-	return g.with("rocketmq", 50, "node=1") + g.with("bridge", 30, "site=1")
+	return g.with("rocketmq", 50, "node=1") + " " + g.with("bridge", 30, "site=1")
 }
 
 // add appends a step. If an option is given twice, the first value applies.

@@ -65,6 +65,11 @@ func (t *translator) translateBridges() {
 		if e := b.get("bridge_tls_use_os_certs"); e.isTrue() && (b.has("bridge_cafile") || b.has("bridge_capath")) {
 			t.warn(e, "only bridge_cafile and bridge_capath are trusted; to trust the system's CAs, make them the bridge_capath")
 		}
+		// mosquitto's default of 1,000 is left out, because it would lose messages that nobody gave
+		// up.
+		if e := t.global.get("max_queued_messages"); e.value != "" {
+			t.set(prefix+"maxQueuedMessages", fmt.Sprint(min(max(atoi(e.value), 0), 1_000_000_000)), e.from)
+		}
 		t.setDirect(prefix, b, perBridge)
 	}
 }

@@ -151,6 +151,8 @@ func TestTranslation(t *testing.T) {
 		},
 		{"connection b|addresses a ::1:8883 # c|topic #|bridge_tls_use_os_certs true", "B.address=mqtts://a:1883,mqtts://[::1]:8883", ""},
 		{bridged + "password p|bridge_session_expiry_interval 0", "B.password=|B.sessionExpiry=1s", "remote_username is missing"},
+		{bridged, "B.maxQueuedMessages=|maxQueuedMessages=1000", ""},
+		{"max_queued_messages 100|" + bridged + "local_clientid gw", "B.maxQueuedMessages=100|B.localClientId=gw", ""},
 		{"connection a/b|address h|topic #|connection a.b|address i|topic #", "bridge.a_b.address=h|bridge.a_b-2.address=i", ""},
 	} {
 		got, err := translateLines(c.lines, Flags{})

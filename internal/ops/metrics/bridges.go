@@ -9,7 +9,7 @@ type Bridge struct {
 	Lag                              int64
 	Connects, Sent, Received, Echoes int64
 
-	Offline, Expired, TooLarge, Refused, Unmapped int64 // dropped messages
+	Offline, Expired, TooLarge, Refused, Unmapped, QueueLimit int64 // dropped messages
 }
 
 // perBridge returns a family with one series for each configured bridge.
@@ -54,5 +54,6 @@ func bridgeDrops(s *Snapshot, p put) {
 		p(b.TooLarge, name, "too_large")
 		p(b.Refused, name, "refused")
 		p(b.Unmapped, name, "unmapped")
+		p(b.QueueLimit, name, "queue_limit")
 	}
 }
