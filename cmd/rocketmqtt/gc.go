@@ -19,11 +19,15 @@ func limitHeap(bytes int64) {
 // By default, the heap doubles between two collections. A fleet of devices is mostly long-lived
 // state with little garbage, so that would waste half of the memory to save little CPU time. The
 // heap therefore grows by as little as a quarter, as long as that causes at most four collections
-// per second. Collecting a large heap is expensive, so it grows almost as usual.
+// per second. Collecting a large heap is expensive, so it grows almost as usual. A small heap
+// under load more than doubles, because each collection also has a fixed cost.
 func gcPercent(live, perSecond uint64) int {
 	const leastGrowth, mostSaved, step = 12 << 20, 40 << 20, 5
+	const runtimeMinimum = 4 << 20 // the runtime treats a smaller heap as if it had this size
+	live = max(live, runtimeMinimum)
 	growth := max(live/4, perSecond/4, leastGrowth, live-min(live, mostSaved))
-	return int(min(100*growth/max(live, 1), 100)) / step * step
+	growth = min(growth, max(live, min(4*perSecond, leastGrowth)))
+	return int(100*growth/live) / step * step
 }
 
 // paceCollector applies gcPercent until ctx is done, unless the environment sets GOGC.

@@ -13,6 +13,7 @@ func TestGCPercent(t *testing.T) {
 	}{
 		{"startup", 0, 0, 100},
 		{"a home", 4, 0, 100},
+		{"a small broker under load", 6, 5, 200},
 		{"a fleet", 48, 10, 25},
 		{"full load", 30, 200, 100},
 		{"a large fleet", 400, 10, 90},
