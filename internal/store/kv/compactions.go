@@ -32,6 +32,7 @@ type Compactions struct {
 	// Claim reports whether a compaction may write n more bytes. It must be set before Open.
 	Claim func(n int64) bool
 
+	failed   func() error // OpenOptions.Failed
 	written  atomic.Int64
 	granting sync.WaitGroup
 
@@ -84,16 +85,29 @@ func AwaitRemovals(db *pebble.DB) { db.TestOnlyWaitForCleaning() }
 func (c *Compactions) pause() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.pauseLocked()
+}
+
+func (c *Compactions) pauseLocked() {
 	if c.paused = true; c.cancel != nil {
 		c.cancel()
 	}
+}
+
+// mayStartLocked reports whether a compaction may start now. Compactions are pointless after a
+// failure, because their output is discarded and their input may be missing.
+func (c *Compactions) mayStartLocked() bool {
+	if c.db != nil && c.failed() != nil {
+		c.pauseLocked()
+	}
+	return !c.running && !c.paused && c.db != nil
 }
 
 // grant starts the compaction that TrySchedule has turned down, if it may run now.
 func (c *Compactions) grant() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for db := c.db; c.wanted && !c.running && !c.paused && c.db != nil; {
+	for db := c.db; c.wanted && c.mayStartLocked(); {
 		c.wanted, c.running = false, true
 		c.granting.Add(1)
 		c.mu.Unlock()
@@ -124,7 +138,7 @@ func (c *Compactions) Unregister() {
 func (c *Compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.running || c.paused || c.db == nil {
+	if !c.mayStartLocked() {
 		c.wanted = true
 		return false, nil
 	}

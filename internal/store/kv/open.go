@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -72,24 +73,22 @@ func openLocked(o *OpenOptions, lock *pebble.Lock) (*pebble.DB, error) {
 func (o *OpenOptions) pebbleOptions() *pebble.Options {
 	l := logger{o}
 	opts := &pebble.Options{
-		FS:                         &haltingFS{FS: o.FS, o: o},
-		DisableWAL:                 true,
-		FormatMajorVersion:         format,
-		MemTableSize:               o.MemTableBytes,
-		L0StopWritesThreshold:      noStopWrites,
-		MaxOpenFiles:               min(o.Files, descriptors.Current().View),
-		CompactionConcurrencyRange: o.compactions,
-		Logger:                     l,
-		EventListener:              &pebble.EventListener{BackgroundError: l.background, DataCorruption: l.corruption},
+		FS:                    &haltingFS{FS: o.FS, o: o},
+		DisableWAL:            true,
+		FormatMajorVersion:    format,
+		MemTableSize:          o.MemTableBytes,
+		L0StopWritesThreshold: noStopWrites,
+		MaxOpenFiles:          min(o.Files, descriptors.Current().View),
+		Logger:                l,
+		EventListener:         &pebble.EventListener{BackgroundError: l.background, DataCorruption: l.corruption},
 	}
 	if o.Bulk != 0 {
 		opts.Experimental.SpanPolicyFunc = o.splitAtBulk
 		// The alternative relies on the write-ahead log.
 		opts.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	}
-	if o.Compactions != nil {
-		opts.Experimental.CompactionScheduler = o.Compactions
-	}
+	scheduler := cmp.Or(o.Compactions, new(Compactions))
+	scheduler.failed, opts.Experimental.CompactionScheduler = o.Failed, scheduler
 	// Use Bloom filters, because most lookups are for keys that do not exist.
 	for n := range opts.Levels {
 		opts.Levels[n].FilterPolicy = bloom.FilterPolicy(10)
@@ -101,15 +100,6 @@ func (o *OpenOptions) pebbleOptions() *pebble.Options {
 // writes could block forever if compactions kept failing on unreadable data. Writes still wait for
 // flushes, but flushes never fail (see haltingFS).
 const noStopWrites = 1 << 20
-
-// compactions returns the minimum and maximum number of concurrent compactions. Compactions are
-// pointless after a failure, because their output is discarded and their input may be missing.
-func (o *OpenOptions) compactions() (atLeast, atMost int) {
-	if o.Failed() != nil {
-		return 0, 1
-	}
-	return 1, 1
-}
 
 // logger receives Pebble's log messages. Pebble calls Fatalf when a file is missing or an invariant
 // is violated, and expects the process to exit. The broker must not exit abruptly, so the store
