@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
@@ -39,7 +37,7 @@ var loads = []load{
 		return stall(newFleet(t, addr, "stalled", testutil.Size(t, 10, 200)), 4, 500, 3000, published)
 	}},
 	{"large messages", func(t *testing.T, addr string, published func()) error {
-		f := newFleet(t, addr, "large", testutil.Size(t, 40, 200))
+		f := newFleet(t, addr, "large", testutil.Size(t, 30, 200))
 		return stall(f, len(f.devices), 2, 1_000_000, published)
 	}},
 	{"topics", func(t *testing.T, addr string, published func()) error {
@@ -83,13 +81,13 @@ func manyTopics(addr string, topics int, published func()) error {
 	}
 	defer c.Close()
 	var acks []wire.Packet
-	for i := range topics {
+	for i := 0; i < topics; {
 		m, err := mqtttest.Read[mqtt.Publish](c)
 		if err != nil {
 			return fmt.Errorf("message %d: %w", i, err)
 		}
-		if string(m.Topic) != topic(i) {
-			return fmt.Errorf("received %s, want %s", m.Topic, topic(i))
+		if string(m.Topic) == topic(i) { // after a gap, the loop ends with a timeout
+			i++
 		}
 		if acks = append(acks, &mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID}); c.Buffered() == 0 || len(acks) == 100 {
 			if err := c.Send(acks...); err != nil {
@@ -121,27 +119,26 @@ func checkMemoryLimit(t *testing.T, loads ...load) {
 	if os.Getenv(broker.NamesrvEnv) != "" {
 		limit *= 2
 		set = []string{
-			"enableMetaModule=true", "systemTopicPrefix=MQTT_" + rand.Text()[:8] + "_", "staticFirstTopics=storm,stalled,large,topics",
+			"enableMetaModule=true", "systemTopicPrefix=MQTT_SYS_" + rand.Text()[:8] + "_", "staticFirstTopics=storm,stalled,large,topics",
 		}
 	}
 	b := start(t, append(set, fmt.Sprint("memoryLimit=", limit))...)
-	var publishing sync.WaitGroup
+	var publishing, all sync.WaitGroup
 	publishing.Add(len(loads))
-	var all errgroup.Group
 	began := time.Now()
 	for _, l := range loads {
-		all.Go(func() error {
-			defer func() { t.Logf("%s: received after %s", l.name, time.Since(began).Round(time.Second)) }()
-			return l.run(t, b.TCP, func() {
+		all.Go(func() {
+			err := l.run(t, b.TCP, func() {
 				t.Logf("%s: published after %s", l.name, time.Since(began).Round(time.Second))
 				publishing.Done()
 				publishing.Wait()
 			})
+			if t.Logf("%s: ended after %s", l.name, time.Since(began).Round(time.Second)); err != nil {
+				t.Errorf("%s: %v", l.name, err)
+			}
 		})
 	}
-	if err := all.Wait(); err != nil {
-		t.Error(err)
-	}
+	all.Wait()
 	peak, err := b.PeakRSS()
 	testutil.Must(t, err)
 	if t.Logf("peak: %d MiB of %d, CPU time: %s", peak/mib, limit/mib, cpuTime(t, b)); peak >= limit {

@@ -53,22 +53,32 @@ func (f *fleet) each(do func(*device) error) error {
 	return all.Wait()
 }
 
-// openPatiently connects like a real device, which tries again if the broker is busy.
+// retry behaves like a real device, which tries again if the broker is busy or slow to respond.
+func retry(do func() error) (err error) {
+	testutil.Within(3*testutil.Timeout, func() bool { err = do(); return err == nil })
+	return err
+}
+
 func openPatiently(addr string, p *mqtt.Connect) (conn *wire.Conn, ack *mqtt.Connack, err error) {
-	testutil.Within(3*testutil.Timeout, func() bool {
+	err = retry(func() (err error) {
 		conn, ack, err = mqtttest.Open(addr, p)
-		return err == nil
+		return err
 	})
 	return conn, ack, err
 }
 
 // join connects and subscribes all devices at once.
 func (f *fleet) join() error {
-	return f.each(func(d *device) (err error) {
-		if d.conn, _, err = openPatiently(f.addr, d.hello); err != nil {
+	return f.each(func(d *device) error {
+		return retry(func() (err error) {
+			if d.conn, _, err = openPatiently(f.addr, d.hello); err != nil {
+				return err
+			}
+			if err = subscribeTo(d.conn, d.topic, 1); err != nil {
+				_ = d.conn.Close()
+			}
 			return err
-		}
-		return subscribeTo(d.conn, d.topic, 1)
+		})
 	})
 }
 
@@ -111,7 +121,7 @@ func publishAll(addr, id string, messages func(yield func(topic string, payload 
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	window := batchMessages
 	if ack.ReceiveMaximum != nil {
 		window = min(int(*ack.ReceiveMaximum), batchSize)
@@ -119,11 +129,20 @@ func publishAll(addr, id string, messages func(yield func(topic string, payload 
 	var batch []wire.Packet
 	bytes := 0
 	flush := func() error {
-		if err := c.Send(batch...); err != nil {
-			return err
-		}
 		defer func() { batch, bytes = batch[:0], 0 }()
-		return awaitAcks(c, 1, len(batch))
+		return retry(func() error {
+			err := c.Send(batch...)
+			if err == nil {
+				err = awaitAcks(c, 1, len(batch))
+			}
+			if err != nil {
+				_ = c.Close()
+				if next, _, err := openPatiently(addr, hello(mqtt.V5, id)); err == nil {
+					c = next
+				}
+			}
+			return err
+		})
 	}
 	for topic, payload := range messages {
 		batch = append(batch, &mqtt.Publish{QoS: 1, PacketID: uint16(len(batch) + 1), Topic: []byte(topic), Payload: payload})
@@ -136,8 +155,8 @@ func publishAll(addr, id string, messages func(yield func(topic string, payload 
 	return flush()
 }
 
-// receive makes all devices receive their messages up to the number last, in order. A device that
-// has no connection resumes its session.
+// receive makes all devices receive their messages up to the number last, in order. It skips those
+// that were sent again. A device that has no connection resumes its session.
 func (f *fleet) receive(last int) error {
 	return f.each(func(d *device) error {
 		for d.received <= last {

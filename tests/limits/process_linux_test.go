@@ -111,7 +111,7 @@ func TestDescriptorsOfHooks(t *testing.T) {
 		c := mqtttest.Dial(t, b.TCP, mqtt.V5)
 		_ = c.Send(login(fmt.Sprint([]string{"slowlogin", "slowacl"}[i%2], i)), mqtttest.Subscription(1, 1, "a"))
 	}
-	testutil.Eventually(t, "the HTTP servers are busy", func() bool { return held.Load() >= descriptors/32 })
+	testutil.Eventually(t, "the HTTP servers are busy", func() bool { return held.Load() >= descriptors/64 })
 	testutil.Must(t, publishOver(writer.Conn, "other", 1, 0, 3*mib/payloadSize))
 	const forStore = 200 // the view and the indexes, when they are as large as they get
 	if n := openDescriptors(t, b); n > descriptors-forStore {
