@@ -86,7 +86,7 @@ func (r *relay) checkLiveness() {
 	transfer := time.Duration(awaited/slowestLink) * time.Second << r.slowness
 	if r.now.Sub(c.liveness.lastSign) > c.timeout+transfer {
 		const maxSlowness = 4
-		if transfer > c.timeout { // the link may be slower still, so the next attempt gets more time
+		if transfer > c.timeout { // the link may be slower still, so allow more time
 			r.slowness = min(r.slowness+1, maxSlowness)
 		}
 		r.lose(errSilent, false)

@@ -102,7 +102,7 @@ func (p *pacer) limited(sent time.Time) {
 	if p.since == 0 || estimate == 0 {
 		return
 	}
-	if p.rate > 0 && p.rate < 0.95*p.limit { // the estimate included a burst that the remote broker had saved up
+	if p.rate > 0 && p.rate < 0.95*p.limit { // the estimate included a burst
 		estimate = min(estimate, 0.9*p.rate)
 	}
 	p.confirmed = p.rate > 0 && math.Abs(estimate-p.limit) <= 0.15*p.limit

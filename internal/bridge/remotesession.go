@@ -11,7 +11,7 @@ type exchange byte
 
 const (
 	exchangePublished exchange = iota + 1 // it may have received the PUBLISH
-	exchangeReceived                      // it has sent PUBREC, so it must not get the PUBLISH again
+	exchangeReceived                      // it has sent PUBREC, so only PUBREL may follow
 	// The message was completed elsewhere or discarded. Until the ID is released, the session would
 	// mistake a new message with that ID for a duplicate.
 	exchangeAbandoned

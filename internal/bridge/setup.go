@@ -261,7 +261,7 @@ func (r *relay) addRequest(id uint16, kind requestKind, subject string) {
 // isIDBusy reports whether the packet ID of a message is in use for something else.
 func (r *relay) isIDBusy(id uint16) bool {
 	q, busy := r.setup.requests[id]
-	if busy && q.kind != requestMessage && r.hasAnswered(q.sent.Add(setupTimeout)) { // it was ignored
+	if busy && q.kind != requestMessage && r.hasAnswered(q.sent.Add(setupTimeout)) { // ignored
 		r.setup.finish(id, q.kind)
 		delete(r.sessions.current.outgoing, id)
 		return false

@@ -183,7 +183,7 @@ func (v *survey) describeSession(h *holder, sess *store.Session, events *store.E
 		sub := &sess.Subscriptions[i]
 		from := max(cursor, offsetIn(sub.Start, 0))
 		switch _, _, shared, _ := topic.ParseShare(sub.Filter); {
-		case shared, sub.QoS == 0 && carrier.IsTopic(sub.Filter): // the latter is the state of a bridge
+		case shared, sub.QoS == 0 && carrier.IsTopic(sub.Filter): // a bridge's state
 		case carrier.IsTopic(sub.Filter):
 			v.subscribe(h, from, nil, sub.Filter)
 			if offsetIn(sub.Start, 0) > 0 { // its carriers may refer to any earlier body
