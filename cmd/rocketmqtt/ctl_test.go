@@ -217,7 +217,8 @@ func TestArgumentsKeepTheirBytes(t *testing.T) {
 		}
 	}
 	for _, args := range [][]string{
-		{"messages", "publish", binary, "x"}, {"messages", "publish", "t", "x", "--property", "k=" + binary},
+		{"messages", "publish", binary, "x"},
+		{"messages", "publish", "t", "x", "--property", "k=" + binary},
 		{"bans", "add", "-y", "user", binary},
 	} {
 		if code, _, stderr := run(t, append(args, "--data-dir", data)...); code == 0 || !strings.Contains(stderr, "not valid UTF-8") {
