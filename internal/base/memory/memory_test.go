@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -42,6 +43,7 @@ func TestDefaultLimit(t *testing.T) {
 		for file, text := range c.files {
 			root["sys/fs/cgroup/"+file] = &fstest.MapFile{Data: []byte(text)}
 		}
+		c.want = min(c.want, math.MaxInt/mib*mib) // the address space of a 32-bit process
 		if got, source := defaultLimit(root, ram); got != c.want {
 			t.Errorf("%s: %d MiB (%s), want %d", name, got/mib, source, c.want/mib)
 		}

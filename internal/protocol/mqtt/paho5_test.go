@@ -13,7 +13,12 @@ import (
 )
 
 // paho5 decodes an MQTT 5 body with Paho's decoder, which shares no code with ours.
-func paho5(t Type, flags byte, body []byte) (paho.Packet, error) {
+func paho5(t Type, flags byte, body []byte) (_ paho.Packet, err error) {
+	defer func() { // on 32-bit platforms, Paho panics if a malformed length overflows an int
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("panic: %v", cause)
+		}
+	}()
 	p := paho.NewControlPacket(byte(t)).Content
 	if p, ok := p.(*paho.Publish); ok {
 		p.Duplicate, p.QoS, p.Retain = flags&flagDup != 0, flags>>1&3, flags&flagRetain != 0
