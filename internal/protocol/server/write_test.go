@@ -96,10 +96,10 @@ func TestOrderUnderConcurrency(t *testing.T) {
 	})
 }
 
-// fill sends to r until Full returns true, and returns the number of bytes sent.
+// fill sends to r until it is full or closed, and returns the number of bytes sent.
 func fill(r *recorder) (sent int) {
 	b := frame(mqtt.PUBLISH, 0, make([]byte, 1000))
-	for !r.conn.Full() {
+	for !r.conn.Full() && !r.ended.Load() {
 		r.conn.Send(b)
 		sent += len(b)
 	}
@@ -150,7 +150,11 @@ func TestSlowReaderIsClosed(t *testing.T) {
 		o.WriteTimeout = 200 * time.Millisecond
 		h := start(t, o, nil)
 		_, r := h.connect()
-		saturate(t, h, r)
+		// A writer that was only delayed would empty the queue, so it is refilled until the end.
+		testutil.Eventually(t, "the connection is closed", func() bool {
+			fill(r)
+			return r.ended.Load()
+		})
 		if reason := r.waitClosed(); !strings.Contains(reason, "is not reading") {
 			t.Errorf("reason is %q", reason)
 		}

@@ -159,11 +159,9 @@ func TestMissingQueueFile(t *testing.T) {
 		b.Mu.Lock()
 		end := len(b.Log["t/0"])
 		b.Mu.Unlock()
-		if end == 0 {
-			return false
-		}
+		// The hook also answers for the empty queue, which could fill before the broker gets to it.
 		r.Reply(19, "OFFSET_FOUND_NULL", map[string]string{
-			"nextBeginOffset": "10", "minOffset": "0", "maxOffset": fmt.Sprint(end), "suggestWhichBrokerId": "0",
+			"nextBeginOffset": fmt.Sprint(min(end, 10)), "minOffset": "0", "maxOffset": fmt.Sprint(end), "suggestWhichBrokerId": "0",
 		}, nil)
 		return true
 	}
