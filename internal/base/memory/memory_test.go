@@ -35,7 +35,8 @@ func TestDefaultLimit(t *testing.T) {
 		},
 		"v1 container": {
 			"4:cpu,memory:/docker/1\n", "40 36 0:36 /docker/1 /sys/fs/cgroup/memory ro - cgroup cgroup rw,cpu,memory\n",
-			map[string]string{"memory/memory.limit_in_bytes": "268435456\n"}, 256 * mib,
+			map[string]string{"memory/memory.limit_in_bytes": "268435456\n"},
+			256 * mib,
 		},
 		"malformed": {"x\n0::/\n", " - \n1 2 - cgroup2\n" + v2, map[string]string{"memory.max": "-1"}, ram / 2},
 	} {
