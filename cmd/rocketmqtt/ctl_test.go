@@ -138,6 +138,7 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		n.expect(c[0], 0, c[1])
 	}
 	n.expect("explain silent/topic", 1, "CAUSE nothing was published")
+	n.expect("bridges discard cloud fleet/# -y", 1, `this node has no bridge "cloud"`)
 	var nodes []struct{ Name string }
 	testutil.Must(t, json.Unmarshal([]byte(n.expect("nodes --json", 0, "name")), &nodes))
 	n.expect("clients --node "+nodes[0].Name, 0, "No clients were found")
