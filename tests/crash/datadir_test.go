@@ -31,7 +31,7 @@ func TestBackupCommands(t *testing.T) {
 	archives := t.TempDir()
 	file := filepath.Join(archives, "mqtt.tar.gz")
 
-	piped := expectTool(t, 0, "1 retained messages", nil, "backup", "-", "--console", "http://"+console)
+	piped := expectTool(t, 0, "1 retained message", nil, "backup", "-", "--console", "http://"+console)
 	expectTool(t, 0, "verified", piped, "restore", "-", "--verify-only")
 	expectTool(t, 1, "truncated", piped[:len(piped)/2], "restore", "-", "--verify-only")
 	expectTool(t, 1, "another process", piped, "restore", "-", "--force", "--data-dir", b.Dir())
