@@ -148,9 +148,8 @@ func TestNodesCreateTopicConcurrently(t *testing.T) {
 }
 
 // If a topic that is in use is deleted, the next publish recreates it.
-
 func TestDeletedTopicIsRecreated(t *testing.T) {
-	c := rocketmqtest.Shared(t)
+	c := rocketmqtest.Start(t, rocketmqtest.Options{DeletesTopics: true})
 	s := openNode(t, c.Namesrv(), nodeOptions{QueueFailover: 2 * time.Second, RouteInterval: 100 * time.Millisecond})
 	selectedTopic(t, s, "deleted/a")
 	r := s.cluster.KnownTopic("deleted")
