@@ -35,7 +35,7 @@ func (a *Admin) await(ctx context.Context, action func(context.Context) error) e
 	}
 	a.overdue.Add(1)
 	go func() {
-		<-result
+		<-result //nolint:errcheck // the caller was told that the outcome is unknown
 		a.overdue.Add(-1)
 	}()
 	return &Error{

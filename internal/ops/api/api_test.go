@@ -65,7 +65,9 @@ func users(t *testing.T) *operator.Accounts {
 func serve(t *testing.T, accounts *operator.Accounts) *service {
 	t.Helper()
 	s := &service{t: t, node: admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-		o.Bridges = func() []admin.Bridge { return []admin.Bridge{{Name: "up", State: "stalled", Topics: []string{"t out 1"}}} }
+		o.Bridges = func() []admin.Bridge {
+			return []admin.Bridge{{Name: "up", State: "stalled", Topics: []string{"t out 1"}}}
+		}
 		o.DiscardSetAside = func(context.Context, string, string) (int, bool) { return 1, true }
 	}})}
 	log := slog.New(slog.NewTextHandler(&s.log, nil))

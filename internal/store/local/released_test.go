@@ -132,7 +132,7 @@ func TestFirstPublisherStartsSegmentOfNewVersion(t *testing.T) {
 	}
 	before := appendAndListVersions(store.Publisher{})
 	appendAndListVersions(store.Publisher{Client: "c"})
-	if after := appendAndListVersions(store.Publisher{Client: "c"}); fmt.Sprint(before, after) != "[2] [2 3]" {
+	if after := appendAndListVersions(store.Publisher{Client: "c"}); string(before) != "\x02" || string(after) != "\x02\x03" {
 		t.Errorf("the segments have the versions %v before the first publisher, and %v afterward", before, after)
 	}
 }
