@@ -131,6 +131,12 @@ func (r *relay) noteAcceptedChange(m *message) {
 	if m.change == "" || !m.Retain {
 		return
 	}
+	// The backlog may hold a newer value than the one that was missed, so that no copy is needed.
+	if s.changed[m.change] == changeMissed && !m.unloaded {
+		if current, err := r.findRetained(m.change); err == nil && bytes.Equal(current.Payload, m.Payload) {
+			s.changed[m.change] = changeReordered
+		}
+	}
 	_, returns := r.in.translate(m.topic)
 	if returns || s.changed[m.change] == changeReordered {
 		s.setValue(m.change, m.Payload, false)
@@ -213,7 +219,8 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 		}
 	}
 	r.noteSeen(name, key, repeated)
-	if repeated || requested && changedHere && !known {
+	// A session that was kept owes its live messages, so a stale value is the lesser harm.
+	if repeated || requested && changedHere && !known && (p.QoS == 0 || !r.remote.present) {
 		return false
 	}
 	if changedHere || s.busy[name] > 0 {
