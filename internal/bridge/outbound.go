@@ -21,6 +21,12 @@ func (r *relay) enqueue(m *message) {
 	if m.QoS == 2 && !m.Dup { // the session may have given up an earlier message with this ID
 		r.abandon(m.PacketID)
 	}
+	// After a crash, the session repeats changes that the remote broker had accepted. If a value
+	// has come in since then, the repetition must not replace it.
+	if m.Retain && m.Dup {
+		current, err := r.findRetained(string(m.Topic))
+		m.Retain = err != nil || !r.local.session.IsIncoming(current)
+	}
 	if m.Retain && mapped {
 		r.beginChange(m)
 	}

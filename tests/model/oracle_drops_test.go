@@ -124,8 +124,8 @@ func (o *oracle) checkCounters(s *site) {
 	misses := where(o.missing, func(m miss) bool {
 		// Retention and exports leave out the messages that nobody will receive.
 		leftOut := m.reasons&(expired|denied) != 0 && (o.hasRetention() || s.migrations.overlaps(since(m.message.sent.from)))
-		// A shutdown ends sessions after the counters have been read.
-		unseen := m.reasons&(sharedGone|noReader) != 0 && s.outages.overlaps(since(m.message.sent.from))
+		// A shutdown ends sessions, and retention continues, after the counters have been read.
+		unseen := m.reasons&(sharedGone|noReader|deleted) != 0 && s.outages.overlaps(since(m.message.sent.from))
 		return m.message.from.site == s && !unseen && !leftOut && !s.dropsPartial
 	})
 	for set := reason(1); set <= allReasons; set++ {
