@@ -20,6 +20,8 @@ type reply struct {
 type inbox struct {
 	order []reply        // in the order in which they have to be sent [MQTT-4.6.0-2]
 	ready map[reply]bool // for each reply in order, whether it can be sent
+	// the local topics of the retained messages that the session has yet to store, by packet ID
+	retained map[uint16]string
 	// why the store refused a message on this connection; later messages must not overtake it
 	refusal   error
 	refusedAt time.Time
@@ -175,6 +177,9 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 		r.dropIncoming(DropRefused, source, fault.Reason)
 		return false
 	}
+	if p.Retain && p.QoS > 0 {
+		r.inbox.retained[p.PacketID] = name
+	}
 	p.Topic, p.SubscriptionIDs = []byte(name), p.SubscriptionIDs[:0]
 	r.local.submit(p)
 	if p.QoS == 0 {
@@ -201,6 +206,11 @@ func (r *relay) releaseIncoming(id uint16) {
 func (r *relay) stored(a *mqtt.Ack) {
 	in := &r.inbox
 	failed := a.Code >= mqtt.UnspecifiedError
+	if name, found := in.retained[a.PacketID]; found && a.Type != mqtt.PUBCOMP {
+		if delete(in.retained, a.PacketID); failed {
+			r.retained.setValue(name, nil, false) // so that the value is news when it comes again
+		}
+	}
 	if (a.Type == mqtt.PUBCOMP || a.Type == mqtt.PUBREC && failed) && r.sessions.release(a.PacketID) {
 		r.saveNow = true
 	}
@@ -211,9 +221,6 @@ func (r *relay) stored(a *mqtt.Ack) {
 	case a.Code == mqtt.TopicNameInvalid:
 		r.dropIncoming(DropRefused, "", "the store cannot hold the message because of its topic or size")
 	default:
-		clear(r.retained.values) // one of them may have been this message
-		clear(r.retained.pinned)
-		r.retained.unsaved = true
 		if in.refusal == nil && r.remote != nil && r.setup.step != stepSettling {
 			// The connection stays open for a while, because sending the backlog may free up space.
 			in.refusal, in.refusedAt = &client.Refusal{What: "failed to store an incoming message", Code: a.Code}, r.now

@@ -74,7 +74,8 @@ type dialResult struct {
 func newRelay(b *bridge, l *local) *relay {
 	facts := l.session.Facts()
 	r := &relay{
-		bridge: b, state: loadState(facts), saved: map[string]bool{}, local: l, inbox: inbox{ready: map[reply]bool{}},
+		bridge: b, state: loadState(facts), saved: map[string]bool{}, local: l,
+		inbox: inbox{ready: map[reply]bool{}, retained: map[uint16]string{}},
 		aside: aside{streaks: map[string]streak{}}, pacer: pacer{fixed: float64(b.config.MaxPublishRate)},
 		dialer: dialer{config: b.config, maxPacket: b.opts.MaxPacket, dialTCP: b.opts.Dial, known: map[int]terms{}},
 		redial: time.NewTimer(0), ping: time.NewTicker(b.config.KeepAlive), backoff: b.config.ReconnectMin,

@@ -219,7 +219,7 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 		}
 	}
 	r.noteSeen(name, key, repeated)
-	// A session that was kept owes its live messages, so a stale value is the lesser harm.
+	// A session that was kept must not lose a live message, so a stale value is the lesser harm.
 	if repeated || requested && changedHere && !known && (p.QoS == 0 || !r.remote.present) {
 		return false
 	}
