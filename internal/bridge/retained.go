@@ -226,8 +226,8 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 	if changedHere || s.busy[name] > 0 {
 		r.resync.again = true // the remote broker may have ordered the two changes differently
 	}
-	if p.Retain = !changedHere; p.Retain {
-		s.setValue(name, p.Payload, true)
-	}
+	// A value that has lost to a local change is remembered too, because a snapshot may repeat it.
+	p.Retain = !changedHere
+	s.setValue(name, p.Payload, p.Retain)
 	return true
 }
