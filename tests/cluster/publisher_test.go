@@ -19,10 +19,10 @@ import (
 // a newer node. A purge of a client ID includes the messages that such a node has stored.
 func TestPublishersBesideAnOldNode(t *testing.T) {
 	c, console, released := rocketmqtest.Shared(t), porttest.Addr(t), broker.Released(t, "f08bad05")
-	o := nodeOptions(c, broker.NoFailover())
+	o := willOptions(c, broker.NoFailover())
 	o.Program, o.NoRace = released, true
 	old := broker.Start(t, o)
-	current := broker.Start(t, nodeOptions(c, broker.NoFailover(), broker.ConsoleAt(console)))
+	current := broker.Start(t, willOptions(c, broker.NoFailover(), broker.ConsoleAt(console)))
 	retain := func(on *broker.Broker, id, topic string) {
 		client := mqtttest.Connect(t, on.TCP, mqtttest.Hello(id))
 		client.PublishRetained("publishers/"+topic, topic, 1)
