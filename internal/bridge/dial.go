@@ -56,23 +56,23 @@ func (d *dialer) negotiate(ctx context.Context, address int) (*remote, error) {
 		t = terms{version: d.config.Version, private: d.config.TryPrivate, maxQoS: 2, retain: d.config.OutgoingRetain}
 	}
 	delete(d.known, address)
-	for certain := true; ; {
-		c, err := d.connect(ctx, d.config.Addresses[address], t)
-		if err == nil {
-			// The broker may also have closed an earlier attempt because it was just starting.
-			if c.address = address; certain {
-				d.known[address] = t
-			}
+	for guessed := false; ; {
+		began := time.Now()
+		c, err := d.connect(ctx, address, t)
+		if err == nil && guessed {
+			return d.retryPrivate(ctx, c, t, time.Since(began)), nil
+		} else if err == nil {
+			d.known[address] = t
 			return c, nil
 		}
-		refusal, silent := &client.Refusal{}, errors.Is(err, errNoConnack)
+		// If the last attempt succeeded with the same terms, a close is more likely a link failure.
+		refusal, silent := &client.Refusal{}, errors.Is(err, errNoConnack) && !known
 		errors.As(err, &refusal)
-		certain = certain && !silent
 		switch code := refusal.Code; {
 		case code == mqtt.UnsupportedProtocolVersion && t.version == mqtt.V5:
 			t.version = mqtt.V311
 		case (code == mqtt.UnsupportedProtocolVersion || silent) && t.private && t.version != mqtt.V5:
-			t.private = false
+			t.private, guessed = false, silent
 		case code == mqtt.RetainNotSupported && t.retain:
 			t.retain = false
 		case code == mqtt.QoSNotSupported && t.maxQoS > 0:
@@ -83,14 +83,37 @@ func (d *dialer) negotiate(ctx context.Context, address int) (*remote, error) {
 	}
 }
 
-func (d *dialer) connect(ctx context.Context, a Address, t terms) (*remote, error) {
+// retryPrivate returns the connection to use after one with tryPrivate was closed and plain was
+// accepted with the terms t. Some brokers refuse that way, but the link may also have returned
+// between the two attempts. Now that it works, another attempt shows which it was.
+func (d *dialer) retryPrivate(ctx context.Context, plain *remote, t terms, took time.Duration) *remote {
+	// Nothing keeps plain alive in the meantime.
+	ctx, cancel := context.WithTimeout(ctx, min(2*time.Second+2*took, plain.keepAlive))
+	defer cancel()
+	private := t
+	private.private = true
+	c, err := d.connect(ctx, plain.address, private)
+	if err != nil {
+		if errors.Is(err, errNoConnack) {
+			d.known[plain.address] = t
+		}
+		return plain
+	}
+	_ = plain.nc.Close()
+	c.present = c.present && plain.present // plain may have created the session
+	d.known[c.address] = private
+	return c
+}
+
+func (d *dialer) connect(ctx context.Context, address int, t terms) (*remote, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	nc, socket, err := d.open(ctx, a)
+	nc, socket, err := d.open(ctx, d.config.Addresses[address])
 	if err != nil {
 		return nil, err
 	}
 	c := newRemote(nc, socket, t, d.maxPacket)
+	c.address = address
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	err = d.handshake(c)
 	if !stop() {

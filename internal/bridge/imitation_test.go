@@ -38,6 +38,7 @@ type imitation struct {
 	noQoS2    bool          // it ignores a SUBSCRIBE for QoS 2
 	noFilters bool          // it refuses every subscription
 	noPrivate bool          // it refuses a client that identifies itself as a bridge
+	closes    int           // how many of the next connections end before their CONNECT arrives
 	needsUser bool
 	onPublish func(*mqtt.Publish)
 	// lose reports whether a packet is lost on the way, along with all later ones.
@@ -53,6 +54,8 @@ type imitation struct {
 	present  bool
 	held     map[uint16]*mqtt.Publish
 	filters  []string
+	private  bool // the client has identified itself as a bridge
+	attempts int
 	connects int
 	resends  int // of an unacknowledged packet on the same connection
 	got      []string
@@ -142,9 +145,8 @@ func (b *imitation) serve(nc net.Conn) {
 		b.do(func() {
 			kind := mqtt.Type(first >> 4)
 			if kind == mqtt.CONNECT {
-				b.nc, b.lost = nc, false
-			}
-			if b.nc == nc && !b.isLost(kind, true) {
+				b.connect(nc, first&15, body)
+			} else if b.nc == nc && !b.isLost(kind, true) {
 				b.handle(kind, first&15, body, unanswered)
 			}
 		})
@@ -164,22 +166,27 @@ func (b *imitation) write(packet []byte) {
 	}
 }
 
+func (b *imitation) connect(nc net.Conn, flags byte, body []byte) {
+	var c mqtt.Connect
+	_ = c.Decode(0, flags, body)
+	if b.attempts++; b.closes > 0 || c.Bridge && b.noPrivate || b.needsUser && !c.HasUsername {
+		b.closes, _ = max(b.closes-1, 0), nc.Close()
+		return
+	}
+	if b.nc, b.lost = nc, false; b.isLost(mqtt.CONNECT, true) {
+		return
+	}
+	a := b.connack
+	if a.SessionPresent = b.present && !c.CleanStart; !a.SessionPresent {
+		b.held, b.filters = map[uint16]*mqtt.Publish{}, nil
+	}
+	b.version, b.private, b.present = c.Version, c.Bridge, true
+	b.connects++
+	b.send(&a)
+}
+
 func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered map[uint16]bool) {
 	switch kind {
-	case mqtt.CONNECT:
-		var c mqtt.Connect
-		_ = c.Decode(0, flags, body)
-		if c.Bridge && b.noPrivate || b.needsUser && !c.HasUsername {
-			_ = b.nc.Close()
-			return
-		}
-		a := b.connack
-		if a.SessionPresent = b.present && !c.CleanStart; !a.SessionPresent {
-			b.held, b.filters = map[uint16]*mqtt.Publish{}, nil
-		}
-		b.version, b.present = c.Version, true
-		b.connects++
-		b.send(&a)
 	case mqtt.PINGREQ:
 		b.write([]byte{byte(mqtt.PINGRESP) << 4, 0})
 	case mqtt.SUBSCRIBE:
