@@ -201,7 +201,7 @@ func (l *loader) checkMethods() {
 
 // verifiesCertificates reports whether any listener can authenticate a client by its certificate.
 func (c *Config) verifiesCertificates() bool {
-	return c.Listeners.ProxyCertificates || (c.TLS.Enabled || c.servesQUIC()) && c.TLS.HasClientCAs() ||
+	return c.Listeners.ProxyCertificates || c.TLS.Enabled && c.TLS.HasClientCAs() ||
 		slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return l.ProxyCertificates || l.TLS.HasClientCAs() })
 }
 

@@ -11,7 +11,7 @@ func (l *loader) complete(confDir string) {
 	l.completeFirstTopics()
 	l.checkEventTopic()
 	l.locateNamedListeners(confDir)
-	l.completeQUIC(confDir)
+	l.checkQUICName()
 	methodsValid := l.completeAuth(confDir)
 	l.config.ACL.File = resolve(confDir, l.config.ACL.File)
 	l.checkACLHook()
@@ -87,7 +87,7 @@ func (l *loader) completeTLS(confDir string) {
 	if (c.HTTP.TLS.CertFile == "") != (c.HTTP.TLS.KeyFile == "") {
 		l.fail("httpCertFile and httpKeyFile must be set together")
 	}
-	if !c.TLS.Enabled {
+	if !c.TLS.Enabled && !c.servesQUIC() {
 		return
 	}
 	if c.TLS.RequireClientCert && c.TLS.ClientCAFile == "" {

@@ -1,12 +1,9 @@
 package config
 
 import (
-	"errors"
-	"maps"
 	"slices"
 	"strconv"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
 )
 
@@ -37,34 +34,14 @@ func (c *Config) quicListener() *Listener {
 	return l
 }
 
-// completeQUIC turns the predefined QUIC listener off if it cannot work. That is not an error,
-// because versions up to 0.3 ignored enableQuic, and their configurations have to keep working.
-func (l *loader) completeQUIC(confDir string) {
-	c := l.config
-	if !c.servesQUIC() {
-		return
-	}
-	var err error
-	switch t := &c.TLS; {
-	case c.Listeners.Named[ProtocolQUIC] != nil:
-		err = errors.New("a named listener is called quic: rename it")
-	case slices.ContainsFunc(slices.Collect(maps.Values(c.Listeners.Named)), func(one *Listener) bool {
-		return one.IsQUIC() && one.Port == c.Listeners.QUICPort && !l.isSet("quicPort")
-	}):
-		err = errors.New("a named listener uses the default port: set quicPort")
-	case t.Enabled: // the TLS listener needs the same files, and reports their errors
-	case t.ClientCAFile == "" && (t.RequireClientCert || t.CRLFile != ""):
-		err = errors.New("client certificates need sslCaCertFile")
-	default:
-		files := certs.Files{
-			Cert: certs.Source{Name: "sslServerCertFile", Path: resolve(confDir, t.CertFile)},
-			Key:  certs.Source{Name: "sslServerKeyFile", Path: resolve(confDir, t.KeyFile)},
-		}
-		_, err = files.KeyPair()
-	}
-	if err != nil {
-		l.warn("%s: starting without QUIC: %v", l.withSource("enableQuic"), err)
-		c.Listeners.QUICPort, l.reasons["quicPort"] = Off, "see the warning about enableQuic"
+func (l *loader) turnOffQUIC(cause error) {
+	l.warn("%s: starting without QUIC: %v", l.withSource("enableQuic"), cause)
+	l.config.Listeners.QUICPort, l.reasons["quicPort"] = Off, "see the warning about enableQuic"
+}
+
+func (l *loader) checkQUICName() {
+	if c := l.config; c.servesQUIC() && c.Listeners.Named[ProtocolQUIC] != nil {
+		l.fail("a named listener is called quic: rename it")
 	}
 }
 

@@ -58,6 +58,24 @@ type Report struct {
 // configuration is invalid, the Config is nil and the error wraps ErrInvalid and lists every
 // problem, one per line.
 func Load(o Options) (*Config, *Report, error) {
+	l := load(o, nil)
+	// Versions up to 0.3 ignored enableQuic, so it must not make their configurations invalid.
+	if len(l.errs) > 0 && l.config.servesQUIC() {
+		if without := load(o, l.errs[0]); len(without.errs) == 0 {
+			l = without
+		}
+	}
+	if len(l.errs) > 0 {
+		return nil, l.report, fmt.Errorf("%w:\n%w", ErrInvalid, errors.Join(l.errs...))
+	}
+	l.reportValues()
+	l.report.Access, l.report.Limits = l.summary()
+	return l.config, l.report, nil
+}
+
+// load does the work of Load. A non-nil noQUIC is the reason to turn the predefined QUIC listener
+// off.
+func load(o Options, noQUIC error) *loader {
 	l := &loader{
 		keys:     Keys(),
 		config:   &Config{Auth: Auth{Functions: o.Functions}},
@@ -72,18 +90,15 @@ func Load(o Options) (*Config, *Report, error) {
 	for _, layer := range layers {
 		l.applyLayer(layer)
 	}
-	l.apply()
+	if l.apply(); noQUIC != nil {
+		l.turnOffQUIC(noQUIC)
+	}
 	if len(l.errs) == 0 { // checking keys against each other is pointless if one is invalid
 		l.complete(o.ConfDir)
 		l.validate(o.Validate)
 		l.reportDifferences()
 	}
-	if len(l.errs) > 0 {
-		return nil, l.report, fmt.Errorf("%w:\n%w", ErrInvalid, errors.Join(l.errs...))
-	}
-	l.reportValues()
-	l.report.Access, l.report.Limits = l.summary()
-	return l.config, l.report, nil
+	return l
 }
 
 type loader struct {
