@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -40,6 +41,7 @@ type imitation struct {
 	noPrivate bool          // it refuses a client that identifies itself as a bridge
 	closes    int           // how many of the next connections end before their CONNECT arrives
 	needsUser bool
+	retained  map[string]string // by topic; if it is nil, nothing is retained
 	onPublish func(*mqtt.Publish)
 	// lose reports whether a packet is lost on the way, along with all later ones.
 	lose  func(kind mqtt.Type, incoming bool) bool
@@ -196,6 +198,7 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 		} else if s.Filters[0].QoS < 2 || !b.noQoS2 {
 			b.filters = append(b.filters, string(s.Filters[0].Filter))
 			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.ReasonCode(s.Filters[0].QoS)}})
+			b.sendRetained(string(s.Filters[0].Filter))
 		}
 	case mqtt.UNSUBSCRIBE:
 		b.send(&mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: binary.BigEndian.Uint16(body), Codes: []mqtt.ReasonCode{0}})
@@ -212,6 +215,14 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 			b.publish(p)
 		}
 		b.send(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
+	}
+}
+
+func (b *imitation) sendRetained(filter string) {
+	for _, name := range slices.Sorted(maps.Keys(b.retained)) {
+		if topic.Match(filter, name) {
+			b.send(&mqtt.Publish{Topic: []byte(name), Payload: []byte(b.retained[name]), Retain: true})
+		}
 	}
 }
 
@@ -248,6 +259,11 @@ func (b *imitation) handlePublish(p *mqtt.Publish) (answered bool) {
 func (b *imitation) publish(p *mqtt.Publish) {
 	if strings.HasPrefix(string(p.Topic), "$") {
 		return
+	}
+	if p.Retain && len(p.Payload) == 0 {
+		delete(b.retained, string(p.Topic))
+	} else if p.Retain && b.retained != nil {
+		b.retained[string(p.Topic)] = string(p.Payload)
 	}
 	const kept = 20 // bytes of a payload
 	b.got = append(b.got, string(p.Payload[:min(len(p.Payload), kept)]))

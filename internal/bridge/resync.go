@@ -39,17 +39,18 @@ const (
 
 // resync is the progress of the comparison.
 type resync struct {
-	draining    bool      // the remote session is sending its backlog
-	due         time.Time // when to subscribe again, or zero
-	again       bool      // another snapshot is needed
-	otherBroker bool      // the last connection led to a different broker
+	draining bool      // the remote session is sending its backlog
+	due      time.Time // when to subscribe again, or zero
+	again    bool      // another snapshot is needed
 
 	// seen counts the messages of the snapshot, by the hash of the topic. It is nil if there is
 	// none.
 	seen     map[uint64]uint8
 	reading  bool
 	lastSeen time.Time
-	hasData  bool // the remote broker has not lost its retained messages
+	// The remote broker has not lost its retained messages: it has kept the session, or still shows
+	// a value that was published here. Other values prove nothing, because devices repeat them.
+	hasData bool
 
 	scan    *scan // nil unless a scan is in progress
 	rescan  bool
@@ -75,11 +76,12 @@ func (r *relay) beginResync(kept, otherBroker, provoked bool) {
 		s.resend, y.scan = true, nil
 	}
 	if otherBroker {
+		s.otherBroker = true
 		clear(s.values)
 		clear(s.pinned)
 	}
 	s.isNew, s.unsaved = false, true
-	y.draining, y.otherBroker, y.due = present, y.otherBroker || otherBroker, time.Time{}
+	y.draining, y.due = present, time.Time{}
 	y.probes.reset()
 	if y.rescan, y.changes = true, true; kept && len(r.in) > 0 {
 		y.due = r.now.Add(minSnapshotDelay)
@@ -89,10 +91,27 @@ func (r *relay) beginResync(kept, otherBroker, provoked bool) {
 // beginSnapshot is called when the relay subscribes.
 func (r *relay) beginSnapshot() {
 	y := &r.resync
-	y.seen, y.reading, y.lastSeen, y.hasData = map[uint64]uint8{}, true, r.now, r.remote.present
+	y.seen, y.reading, y.lastSeen = map[uint64]uint8{}, true, r.now
+	// The session may be present only because an interrupted connection has created it.
+	y.hasData = r.remote.present && !r.retained.resend
 	y.due, y.again, y.rescan = time.Time{}, false, true
 	if slices.Contains(slices.Collect(maps.Values(r.in.subscriptions())), 2) && !r.retained.inSnapshot {
 		r.retained.inSnapshot, r.saveNow = true, true
+	}
+}
+
+// endSnapshot is called when the snapshot is complete. If the remote broker may have lost its data,
+// the missing values no longer count as shown, so that no scan takes them for deleted.
+func (r *relay) endSnapshot() {
+	y, s := &r.resync, &r.retained
+	y.reading, s.inSnapshot, r.saveNow = false, false, r.saveNow || s.inSnapshot
+	if r.wakeAt(r.now); y.hasData {
+		return
+	}
+	for key, v := range s.values {
+		if _, seen := y.seen[key]; !seen {
+			s.values[key] = value{sum: v.sum}
+		}
 	}
 }
 
@@ -115,7 +134,7 @@ func (r *relay) noteSeen(name string, key uint64, repeated bool) {
 	if repeated || !r.remote.present || !r.setup.awaits(requestSubscribe) {
 		count = min(count, 254) + 1
 	}
-	y.seen[key], y.hasData = count, y.hasData || repeated
+	y.seen[key] = count
 	if _, known := r.retained.values[key]; !seen && (repeated || known) {
 		y.lastSeen = r.now
 	}
@@ -153,8 +172,7 @@ func (r *relay) continueResync() {
 		}
 	case y.reading:
 		if !r.setup.awaits(requestSubscribe) && (r.wasCalm(y.lastSeen.Add(snapshotGap)) || r.hasAnswered(y.lastSeen.Add(maxSnapshotGap))) {
-			y.reading, r.retained.inSnapshot, r.saveNow = false, false, r.saveNow || r.retained.inSnapshot
-			r.wakeAt(r.now)
+			r.endSnapshot()
 		}
 	case r.continueProbes() || len(y.copies) > 0:
 	case y.scan != nil || y.rescan || r.retained.resend:
@@ -178,7 +196,8 @@ func (r *relay) continueScan() {
 		if sc.resend && slices.ContainsFunc(slices.Concat(r.outbox.queued, r.outbox.flight), func(m *message) bool { return m.own }) {
 			return
 		}
-		s.resend, s.unsaved, y.otherBroker, y.scan = s.resend && !sc.resend, s.unsaved || sc.resend, false, nil
+		s.unsaved = s.unsaved || sc.resend || s.otherBroker
+		s.resend, s.otherBroker, y.scan = s.resend && !sc.resend, false, nil
 		return
 	}
 	var recs []store.Record
@@ -208,12 +227,12 @@ func (r *relay) examine(rec *store.Record, sc *scan) {
 	incoming := r.local.session.IsIncoming(rec)
 	// A value that was published here is missing for many reasons, such as permissions. It counts
 	// as deleted only if the remote broker has shown it before.
-	if !seen && comesIn && name == rec.Topic && rule.In && r.mayProbe() && (incoming || y.hasData && last == value{sum, true}) {
+	if !seen && comesIn && name == rec.Topic && rule.In && r.mayProbe() && (incoming || last == value{sum, true}) {
 		y.probes.waiting = append(y.probes.waiting, probe{name: strings.Clone(name), source: strings.Clone(source), sum: sum})
 		return
 	}
 	isEarlier := func(other Rule) bool { return other.Out && topic.Match(other.localFilter(), rec.Topic) }
-	if sc.resend && rule.Out && !incoming && (!seen || y.otherBroker && last.sum != sum) &&
+	if sc.resend && rule.Out && !incoming && (!seen || r.retained.otherBroker && last.sum != sum) &&
 		!slices.ContainsFunc(r.config.Rules[:sc.rule], isEarlier) {
 		y.copies = append(y.copies, strings.Clone(rec.Topic))
 	}

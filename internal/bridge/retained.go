@@ -58,6 +58,8 @@ type retainedState struct {
 	// The remote session may hold QoS 2 messages of a snapshot. It resends them after a restart of
 	// the relay, which must not take them for live messages.
 	inSnapshot bool
+	// The relay has moved to an independent broker, and has yet to send it the values from here.
+	otherBroker bool
 
 	busy map[string]int // the changes in the outbox or set aside
 	// The changes from an outage that were accepted before the remote broker had sent its own
@@ -219,12 +221,14 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 		equal := bytes.Equal(here.Payload, p.Payload)
 		repeated = equal || known && last.sum == sum && (last.shown || changedHere)
 		// The value of another broker is older than any that was published here in the meantime.
-		changedHere = changedHere || twoWay && r.resync.otherBroker && len(here.Payload) > 0 && !r.local.session.IsIncoming(here)
+		changedHere = changedHere || twoWay && s.otherBroker && len(here.Payload) > 0 && !r.local.session.IsIncoming(here)
 		if equal {
 			r.conflicts.forgetDisplaced(name)
 		}
 		if equal && last != (value{sum, true}) {
 			s.setValue(name, p.Payload, true)
+		} else if equal && !r.local.session.IsIncoming(here) {
+			r.resync.hasData = true
 		}
 	}
 	r.noteSeen(name, key, repeated)

@@ -26,6 +26,7 @@ const (
 	factRefused  = "refused"  // an entry of retainedState.refused
 	factPinned   = "pinned"   // a key of retainedState.pinned, and its value
 	factResend   = "resend"   // retainedState.resend
+	factMoved    = "moved"    // retainedState.otherBroker
 	factNew      = "new"      // retainedState.isNew
 	factSnapshot = "snapshot" // retainedState.inSnapshot
 	factStopped  = "stopped"  // retainedState.stoppedAt, after a clean stop
@@ -111,6 +112,9 @@ func (s *retainedState) addFacts(add addFact, final bool) {
 	if s.resend {
 		add(factResend, 0, 0, "")
 	}
+	if s.otherBroker {
+		add(factMoved, 0, 0, "")
+	}
 	if s.isNew {
 		add(factNew, 0, 0, "")
 	}
@@ -175,6 +179,8 @@ func (s *state) load(f fact) {
 		s.retained.stoppedAt = int64(f.a)
 	case f.kind == factSnapshot:
 		s.retained.inSnapshot = true
+	case f.kind == factMoved:
+		s.retained.otherBroker = true
 	case f.kind == factNew:
 		s.retained.isNew = true
 	case f.kind == factValues:

@@ -16,6 +16,7 @@ var storedFacts = []string{
 	"current 0 0 b:1883 edge",
 	"filter 2 11 b:1883 edgecmd/#",
 	"incoming 7 99 a:1883 edge",
+	"moved 0 0 ",
 	"new 0 0 ",
 	"outgoing 5 2 a:1883 edge",
 	"outgoing 6 3 b:1883 edge",

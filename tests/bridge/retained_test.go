@@ -28,6 +28,18 @@ func retainedOn(t *testing.T, addr, filter string) map[string]string {
 	return all
 }
 
+// awaitRetained waits until both brokers have the given values.
+func (e *edge) awaitRetained(step, remote string, want map[string]string) {
+	t := e.t
+	t.Helper()
+	testutil.Eventually(t, step, func() bool {
+		return maps.Equal(retainedOn(t, e.TCP, "r/#"), want) && maps.Equal(retainedOn(t, remote, "r/#"), want) &&
+			e.status().Lag == 0
+	}, e.describe, func() string {
+		return fmt.Sprintf("\nhere  %v\nthere %v\nwant  %v", retainedOn(t, e.TCP, "r/#"), retainedOn(t, remote, "r/#"), want)
+	})
+}
+
 // outage changes retained messages on both sides while the link is down.
 type outage struct {
 	ruleQoS, qos byte
@@ -53,21 +65,12 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
 				want["r/"+name] = payload
 			}
 		}
-		converge := func(step string) {
-			t.Helper()
-			testutil.Eventually(t, step, func() bool {
-				return maps.Equal(retainedOn(t, e.TCP, "r/#"), want) && maps.Equal(retainedOn(t, remote, "r/#"), want) &&
-					e.status().Lag == 0
-			}, e.describe, func() string {
-				return fmt.Sprintf("\nhere  %v\nthere %v\nwant  %v", retainedOn(t, e.TCP, "r/#"), retainedOn(t, remote, "r/#"), want)
-			})
-		}
 		for _, name := range []string{"kept", "setHere", "setThere", "clearedHere", "setBoth", "clearedHereSetThere"} {
 			set(here, "ours/"+name, "old")
 			set(there, "theirs/"+name, "old")
 		}
 		set(there, "theirs/clearedThere", "old")
-		converge("the values cross")
+		e.awaitRetained("the values cross", remote, want)
 
 		link.setDown(true)
 		e.awaitState("disconnected")
@@ -92,7 +95,7 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
 		var heard mqtttest.Inbox
 		testutil.Must(t, mqtttest.ConnectAsync(t, e.TCP, "listener", &heard).Subscribe(2, "r/#"))
 		link.setDown(false)
-		converge("both sides agree after the outage")
+		e.awaitRetained("both sides agree after the outage", remote, want)
 
 		// Only a new snapshot can bring this value, so the others have been compared too.
 		link.setDown(true)
@@ -100,7 +103,7 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
 		there.MustRetain(t, "r/zzz", "last", 0)
 		want["r/zzz"] = "last"
 		link.setDown(false)
-		converge("both sides agree after another outage")
+		e.awaitRetained("both sides agree after another outage", remote, want)
 		counts := map[string]int{}
 		for _, d := range heard.Deliveries() {
 			undone := d.Payload == "old" && strings.Contains(d.Topic, "Here")
@@ -117,4 +120,32 @@ func TestRetainedWithMosquitto(t *testing.T) {
 	outage{2, 2, "protocolVersion=5", true}.run(t, startMosquitto)
 	outage{0, 0, "", true}.run(t, startMosquitto)
 	outage{1, 1, "cleanSession=true", false}.run(t, startMosquitto)
+}
+
+// A value that a device publishes again does not prove that the others were cleared on purpose.
+func TestMosquittoLosesItsData(t *testing.T) {
+	t.Parallel()
+	remote := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: []string{"persistence false"}})
+	link := startBadLink(t, remote.TCP, 0)
+	e := startEdge(t, broker.Options{NoRace: true}, link.addr, "topics=r/# both 1")
+	want := map[string]string{}
+	set := func(addr, name string, qos byte) {
+		mqtttest.ConnectAsync(t, addr, "", new(mqtttest.Inbox), mqtttest.V311).MustRetain(t, name, "value", qos)
+		want[name] = "value"
+	}
+	set(e.TCP, "r/ours", 1)
+	e.awaitRetained("the value crosses", remote.TCP, want)
+
+	link.setDown(true)
+	e.awaitState("disconnected")
+	set(remote.TCP, "r/theirs", 0)
+	link.setDown(false)
+	e.awaitRetained("a snapshot shows both values", remote.TCP, want)
+
+	link.setDown(true)
+	remote.Stop()
+	remote.Start()
+	set(remote.TCP, "r/theirs", 1)
+	link.setDown(false)
+	e.awaitRetained("the lost value is sent again", remote.TCP, want)
 }

@@ -1,0 +1,142 @@
+package bridge_test
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// An outage changes the retained values here/1 to here/3, which were published here, and there/1
+// and there/2. It applies the expected result to want.
+type outage func(s *site, want map[string]string)
+
+func changeBothSides(s *site, want map[string]string) {
+	s.retain("here/1", 0, "new")
+	s.retain("there/1", 1, "")
+	s.a.do(func() {
+		s.a.retained["there/2"] = "new"
+		delete(s.a.retained, "here/2")
+	})
+	want["here/1"], want["there/2"] = "new", "new"
+	delete(want, "there/1")
+	delete(want, "here/2")
+}
+
+func loseRemoteData(s *site, want map[string]string) {
+	s.a.do(func() { s.a.present, s.a.retained = false, map[string]string{} })
+	delete(want, "there/1")
+	delete(want, "there/2")
+}
+
+// A device publishes its value again before the bridge is back.
+func loseRemoteDataAndRepublish(s *site, want map[string]string) {
+	loseRemoteData(s, want)
+	s.a.do(func() { s.a.retained["there/1"], want["there/1"] = "old", "old" })
+}
+
+// The link fails again at each packet of the recovery from an outage.
+func TestInterruptedResync(t *testing.T) {
+	t.Parallel()
+	for name, o := range map[string]outage{"changed": changeBothSides, "lost": loseRemoteData, "republished": loseRemoteDataAndRepublish} {
+		for _, setting := range []string{"cleanSession=false", "cleanSession=true"} {
+			for _, restart := range []bool{false, true} {
+				simulate(t, fmt.Sprint(name, " ", setting, " restart ", restart), func(_ *testing.T, s *site) {
+					settings := []string{"topics=# both 1", "notifications=false", "reconnectMin=1s", "reconnectMax=2s", setting}
+					s.a.retained, s.a.delay = map[string]string{}, 10*time.Millisecond
+					s.start(settings...)
+					for packet, interrupted := 1, true; interrupted; packet++ {
+						want := s.beginOutage()
+						o(s, want)
+						if interrupted = s.a.reconnectUntil(packet); restart {
+							s.start(settings...)
+						}
+						s.a.cut(false)
+						time.Sleep(20 * time.Second)
+						s.expectRetained(s.a, fmt.Sprint("after a cut at packet ", packet), want)
+					}
+				})
+			}
+		}
+	}
+}
+
+// The value that a broker got during an earlier failover does not replace a newer one.
+func TestInterruptedFailover(t *testing.T) {
+	t.Parallel()
+	for _, restart := range []bool{false, true} {
+		simulate(t, fmt.Sprint("restart ", restart), func(_ *testing.T, s *site) {
+			settings := []string{"address=a,b", "topics=# both 1", "notifications=false", "reconnectMin=1s", "reconnectMax=2s"}
+			s.a.retained, s.b.retained = map[string]string{}, map[string]string{}
+			s.start(settings...)
+			for packet, interrupted := 1, true; interrupted; packet++ {
+				s.a.cut(false)
+				s.awaitAddress("a")
+				s.b.cut(true)
+				value := fmt.Sprint(packet)
+				s.retain("t", 1, value)
+				s.retain("u", 1, value)
+				time.Sleep(5 * time.Second)
+				s.a.cut(true)
+				if interrupted = s.b.reconnectUntil(packet); restart {
+					s.start(settings...)
+				}
+				s.b.cut(false)
+				time.Sleep(20 * time.Second)
+				s.expectRetained(s.b, "after a cut at packet "+value, map[string]string{"t": value, "u": value})
+			}
+		})
+	}
+}
+
+// beginOutage cuts the link once the remote broker has shown the initial values, and returns them.
+func (s *site) beginOutage() map[string]string {
+	want := map[string]string{"here/1": "old", "here/2": "old", "here/3": "old"}
+	for name, value := range want {
+		s.retain(name, 1, value)
+	}
+	time.Sleep(5 * time.Second)
+	want["there/1"], want["there/2"] = "old", "old"
+	s.a.do(func() { s.a.retained["there/1"], s.a.retained["there/2"] = "old", "old" })
+	s.a.cut(false)
+	time.Sleep(10 * time.Second)
+	s.expectRetained(s.a, "before the outage", want)
+	s.a.cut(true)
+	s.within(time.Second, "the bridge is down", func() bool { return s.status().State == bridge.Disconnected })
+	return want
+}
+
+// reconnectUntil restores the link up to the given packet after CONNACK. It reports whether there
+// were that many.
+func (b *imitation) reconnectUntil(packet int) (interrupted bool) {
+	b.do(func() {
+		b.down, b.lose = false, func(kind mqtt.Type, _ bool) bool {
+			if kind > mqtt.CONNACK {
+				packet--
+			}
+			return packet == 0
+		}
+	})
+	time.Sleep(10 * time.Second)
+	b.cut(true)
+	return packet == 0
+}
+
+func (s *site) expectRetained(b *imitation, when string, want map[string]string) {
+	s.t.Helper()
+	here := map[string]string{}
+	recs, _, err := s.store.FindRetained("#", "", nil, 1<<20)
+	testutil.Must(s.t, err)
+	for i := range recs {
+		here[recs[i].Topic] = string(recs[i].Payload)
+	}
+	b.do(func() {
+		if !maps.Equal(here, want) || !maps.Equal(b.retained, want) {
+			s.t.Fatalf("%s:\nhere  %v\nthere %v\nwant  %v", when, here, b.retained, want)
+		}
+	})
+}
