@@ -17,7 +17,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
 )
 
-const connectTimeout = 20 * time.Second
+const (
+	connectTimeout = 20 * time.Second
+	// privateRetries is more than one, because a link that has just returned often fails again.
+	privateRetries = 3
+)
 
 var errNoConnack = errors.New("the remote broker closed the connection without a CONNACK")
 
@@ -85,24 +89,26 @@ func (d *dialer) negotiate(ctx context.Context, address int) (*remote, error) {
 
 // retryPrivate returns the connection to use after one with tryPrivate was closed and plain was
 // accepted with the terms t. Some brokers refuse that way, but the link may also have returned
-// between the two attempts. Now that it works, another attempt shows which it was.
+// between the two attempts. Now that it works, further attempts show which it was.
 func (d *dialer) retryPrivate(ctx context.Context, plain *remote, t terms, took time.Duration) *remote {
 	// Nothing keeps plain alive in the meantime.
-	ctx, cancel := context.WithTimeout(ctx, min(2*time.Second+2*took, plain.keepAlive))
+	ctx, cancel := context.WithTimeout(ctx, min(2*time.Second+privateRetries*took, plain.keepAlive))
 	defer cancel()
 	private := t
 	private.private = true
-	c, err := d.connect(ctx, plain.address, private)
-	if err != nil {
-		if errors.Is(err, errNoConnack) {
-			d.known[plain.address] = t
+	for range privateRetries {
+		c, err := d.connect(ctx, plain.address, private)
+		if err == nil {
+			_ = plain.nc.Close()
+			c.present = c.present && plain.present // plain may have created the session
+			d.known[c.address] = private
+			return c
+		} else if !errors.Is(err, errNoConnack) {
+			return plain
 		}
-		return plain
 	}
-	_ = plain.nc.Close()
-	c.present = c.present && plain.present // plain may have created the session
-	d.known[c.address] = private
-	return c
+	d.known[plain.address] = t
+	return plain
 }
 
 func (d *dialer) connect(ctx context.Context, address int, t terms) (*remote, error) {

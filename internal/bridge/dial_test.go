@@ -63,6 +63,20 @@ func TestSilentRefusalOfTryPrivate(t *testing.T) {
 	})
 }
 
+func TestLinkFailsAgainDuringNegotiation(t *testing.T) {
+	t.Parallel()
+	s := newScript(t)
+	edge := s.edge(".topics=t out 1")
+	s.accept(nil).close()
+	plain := s.accept(&mqtt.Connack{})
+	s.accept(nil).close()
+	private := s.accept(&mqtt.Connack{SessionPresent: true})
+	if _, _, open := plain.read(); open || !private.connect.Bridge {
+		t.Fatalf("the first connection is open: %v; the second began with %+v", open, private.connect)
+	}
+	edge.awaitState("connected")
+}
+
 // A broker that serves one connection at a time never answers the second attempt with tryPrivate.
 func TestUnansweredTryPrivate(t *testing.T) {
 	t.Parallel()

@@ -117,6 +117,19 @@ func TestSessionLostBeforeRelease(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.expectReceived(s.a, "0", "1")
 	})
+	simulate(t, "while the store is unavailable", func(_ *testing.T, s *site) {
+		s.start("topics=t out 2", "notifications=false")
+		s.a.do(func() { s.a.lose, s.a.present = losing(mqtt.PUBREL), false })
+		s.publish("t", 2, "0")
+		s.a.cut(true)
+		s.start("topics=t out 2", "notifications=false")
+		s.unreadable.Store(true)
+		s.a.cut(false)
+		time.Sleep(time.Minute)
+		s.unreadable.Store(false)
+		s.within(time.Minute, "the backlog is gone", func() bool { return s.status().Lag == 0 })
+		s.expectReceived(s.a, "0")
+	})
 }
 
 func TestEchoes(t *testing.T) {

@@ -38,6 +38,7 @@ type imitation struct {
 	echoDelay time.Duration // after the acknowledgment
 	noQoS2    bool          // it ignores a SUBSCRIBE for QoS 2
 	noFilters bool          // it refuses every subscription
+	forbidden string        // a filter on which it closes the connection
 	noPrivate bool          // it refuses a client that identifies itself as a bridge
 	closes    int           // how many of the next connections end before their CONNECT arrives
 	needsUser bool
@@ -195,6 +196,8 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 		var s mqtt.Subscribe
 		if _ = s.Decode(b.version, flags, body); b.noFilters {
 			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.UnspecifiedError}})
+		} else if string(s.Filters[0].Filter) == b.forbidden {
+			_ = b.nc.Close()
 		} else if s.Filters[0].QoS < 2 || !b.noQoS2 {
 			b.filters = append(b.filters, string(s.Filters[0].Filter))
 			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.ReasonCode(s.Filters[0].QoS)}})

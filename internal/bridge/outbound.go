@@ -127,7 +127,7 @@ func (r *relay) abandon(id uint16) {
 	}
 }
 
-// unload frees the memory of a message that is set aside.
+// unload frees the memory of a message that can be reloaded.
 func (r *relay) unload(m *message) {
 	r.local.release(m)
 	if m.length > server.CopiedPayload || m.own {
@@ -236,8 +236,7 @@ func (r *relay) sendMessage(m *message) mqtt.Type {
 	}
 	// Another session has the message. It may never get the PUBREL, and mosquitto and NATS publish
 	// a message only then, so this session gets a copy.
-	if m.stage != stagePublishing && r.reload(m) != nil {
-		r.complete(m)
+	if m.stage != stagePublishing && !r.prepareCopy(m) {
 		return 0
 	}
 	p, ok := r.encode(m)
@@ -262,6 +261,17 @@ func (r *relay) sendMessage(m *message) mqtt.Type {
 	r.await(m, [...]mqtt.Type{mqtt.PINGRESP, mqtt.PUBACK, mqtt.PUBREC}[p.QoS])
 	r.outbox.launch(m)
 	return m.awaits
+}
+
+// prepareCopy reports whether m can be sent to a second session now. Otherwise it disposes of m.
+func (r *relay) prepareCopy(m *message) bool {
+	err := r.reload(m)
+	if errors.Is(err, errSuperseded) || errors.Is(err, store.ErrExpired) {
+		r.complete(m)
+	} else if err != nil {
+		r.setAside(m, signalCode, fmt.Errorf("read the message from the store: %w", err))
+	}
+	return err == nil
 }
 
 // encode appends the PUBLISH for m to the output, or drops m.
@@ -406,6 +416,11 @@ func (r *relay) release(id uint16) {
 	if m == nil {
 		m = &message{Publish: mqtt.Publish{PacketID: id, QoS: 2}, unloaded: true}
 		o.add(m, r.now)
+		// The remote broker may not have published it yet, and would then show an older value.
+		if len(r.in) > 0 && r.reload(m) == nil && m.Retain {
+			r.beginChange(m)
+		}
+		r.unload(m)
 	}
 	if m.stage = stageReleased; sent != nil && m.awaits == 0 {
 		r.continueExchange(m)

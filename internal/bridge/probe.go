@@ -16,9 +16,11 @@ const (
 	maxProbes = 32 // subscriptions at a time
 	// probeTime is how long the remote broker gets to send a retained message.
 	probeTime = time.Second
-	// maxProbeFailures is the number of consecutive connections that may end during a probe. After
-	// that, the remote broker is assumed to forbid the subscriptions.
+	// maxProbeFailures is the number of consecutive connections that may end before a probe is
+	// granted. After that, the remote broker may be forbidding the subscriptions, so the pause
+	// between two attempts doubles from minProbePause to about an hour.
 	maxProbeFailures = 3
+	minProbePause    = 15 * time.Second
 )
 
 type probe struct {
@@ -29,15 +31,17 @@ type probe struct {
 type probes struct {
 	waiting  []probe // at most one page of retained messages
 	active   []probe
-	granted  time.Time // when the last SUBACK arrived
-	failures int
+	granted  time.Time // when the last attempt began, or its last SUBACK arrived
+	attempts int       // since one was granted
 }
 
-func (p *probes) reset() {
-	if len(p.active) > 0 {
-		p.failures++
+// pausedUntil returns the earliest time for another attempt.
+func (p *probes) pausedUntil() time.Time {
+	if p.attempts < maxProbeFailures {
+		return time.Time{}
 	}
-	p.waiting, p.active = nil, nil
+	const maxDoublings = 8
+	return p.granted.Add(minProbePause << min(p.attempts-maxProbeFailures, maxDoublings))
 }
 
 func (p *probes) awaits(source string) bool {
@@ -57,14 +61,17 @@ func (p *probes) cancel(name string) {
 func (r *relay) mayProbe() bool {
 	y := &r.resync
 	return y.seen != nil && len(y.seen) < maxValues && r.config.AttemptUnsubscribe && len(r.setup.refused) == 0 &&
-		r.sessions.hasOneBroker() && y.probes.failures < maxProbeFailures
+		r.sessions.hasOneBroker() && r.now.After(y.probes.pausedUntil())
 }
 
 // continueProbes reports whether any probes are unfinished.
 func (r *relay) continueProbes() bool {
 	p := &r.resync.probes
 	if len(p.active) > 0 {
-		if r.setup.awaits(requestProbe) || !r.wasCalm(p.granted.Add(probeTime)) && !r.hasAnswered(p.granted.Add(maxSnapshotGap)) {
+		if r.setup.awaits(requestProbe) {
+			return true
+		}
+		if p.attempts = 0; !r.wasCalm(p.granted.Add(probeTime)) && !r.hasAnswered(p.granted.Add(maxSnapshotGap)) {
 			return true
 		}
 		r.finishProbes()
@@ -74,6 +81,7 @@ func (r *relay) continueProbes() bool {
 	}
 	n := min(len(p.waiting), maxProbes)
 	p.active, p.waiting, p.granted = p.waiting[:n], p.waiting[n:], r.now
+	p.attempts++
 	for _, one := range p.active {
 		// Subscribing to the filter of a rule would replace its subscription.
 		if _, subscribed := r.sessions.current.filters[one.source]; !subscribed {
@@ -98,5 +106,5 @@ func (r *relay) finishProbes() {
 		}
 		r.withdrawValue(one.name)
 	}
-	p.active, p.failures = nil, 0
+	p.active = nil
 }

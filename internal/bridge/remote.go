@@ -84,6 +84,10 @@ func newRemote(nc net.Conn, socket *meter, t terms, limit int) *remote {
 	}
 }
 
+// hasResumed reports whether the remote broker has said that the session is present. MQTT 3.1 has
+// no such flag, so present is an assumption there.
+func (c *remote) hasResumed() bool { return c.present && c.version != mqtt.V31 }
+
 // offset returns the number of bytes that have been queued on this connection.
 func (c *remote) offset() int64 { return c.flushed + int64(len(c.out)) }
 

@@ -47,6 +47,7 @@ type resync struct {
 	// none.
 	seen     map[uint64]uint8
 	reading  bool
+	earlier  int // the interrupted snapshots that the remote session may still be sending
 	lastSeen time.Time
 	// The remote broker has not lost its retained messages: it has kept the session, or still shows
 	// a value that was published here. Other values prove nothing, because devices repeat them.
@@ -82,7 +83,10 @@ func (r *relay) beginResync(kept, otherBroker, provoked bool) {
 	}
 	s.isNew, s.unsaved = false, true
 	y.draining, y.due = present, time.Time{}
-	y.probes.reset()
+	y.probes.waiting, y.probes.active = nil, nil
+	if until := y.probes.pausedUntil(); until.After(r.now) {
+		r.setup.retryAt = until
+	}
 	if y.rescan, y.changes = true, true; kept && len(r.in) > 0 {
 		y.due = r.now.Add(minSnapshotDelay)
 	}
@@ -91,9 +95,12 @@ func (r *relay) beginResync(kept, otherBroker, provoked bool) {
 // beginSnapshot is called when the relay subscribes.
 func (r *relay) beginSnapshot() {
 	y := &r.resync
+	if y.earlier++; !y.reading || !y.draining {
+		y.earlier = 0
+	}
 	y.seen, y.reading, y.lastSeen = map[uint64]uint8{}, true, r.now
 	// The session may be present only because an interrupted connection has created it.
-	y.hasData = r.remote.present && !r.retained.resend
+	y.hasData = r.remote.hasResumed() && !r.retained.resend
 	y.due, y.again, y.rescan = time.Time{}, false, true
 	if slices.Contains(slices.Collect(maps.Values(r.in.subscriptions())), 2) && !r.retained.inSnapshot {
 		r.retained.inSnapshot, r.saveNow = true, true
@@ -115,11 +122,17 @@ func (r *relay) endSnapshot() {
 	}
 }
 
-// mayBeSnapshot reports whether the next retained message on a remote topic may be one that a
-// SUBSCRIBE has caused. Each subscription causes at most one.
-func (r *relay) mayBeSnapshot(source string, key uint64) bool {
-	y := &r.resync
-	return y.probes.awaits(source) || y.reading && int(y.seen[key]) < r.in.countRetaining(source)
+// mayBeSnapshot reports whether a retained message may be one that a SUBSCRIBE has caused. Each
+// subscription causes at most one, but at QoS 1 that one can arrive again after a reconnect.
+func (r *relay) mayBeSnapshot(p *mqtt.Publish, key uint64) bool {
+	y, source := &r.resync, string(p.Topic)
+	if y.probes.awaits(source) {
+		return true
+	} else if !y.reading {
+		return false
+	}
+	expected := r.in.countRetaining(source) * (1 + y.earlier)
+	return int(y.seen[key]) < expected || expected > 0 && p.Dup && p.QoS == 1
 }
 
 // noteSeen notes that the remote broker has sent a retained message.
@@ -144,8 +157,11 @@ func (r *relay) noteSeen(name string, key uint64, repeated bool) {
 // old value in a snapshot would look like a newer change.
 func (r *relay) waitsForSnapshot(m *message) bool {
 	y := &r.resync
-	if m.change == "" || !y.reading || !y.due.IsZero() || r.in.countRetaining(m.topic) == 0 {
+	if m.change == "" || !y.reading && y.due.IsZero() || r.in.countRetaining(m.topic) == 0 {
 		return false
+	}
+	if !y.due.IsZero() { // a stream of changes must not put the snapshot off forever
+		return len(r.outbox.flight) > 0 && r.isSnapshotDue()
 	}
 	limit := y.lastSeen.Add(maxSnapshotWait)
 	if !r.now.Before(limit) {
@@ -154,6 +170,20 @@ func (r *relay) waitsForSnapshot(m *message) bool {
 	}
 	r.wakeAt(limit)
 	return true
+}
+
+func (r *relay) isSnapshotDue() bool {
+	due := r.resync.due
+	return r.wasCalm(due) || r.now.Sub(due) >= maxSnapshotDelay
+}
+
+// hasUnreleasedChange reports whether the QoS 2 exchange of a two-way change is unfinished. A
+// snapshot has to wait for it, because mosquitto and NATS show the old value until they get PUBREL.
+func (r *relay) hasUnreleasedChange() bool {
+	isOpen := func(m *message) bool {
+		return m.change != "" && m.QoS == 2 && r.sessions.current.outgoing[m.PacketID] != 0 && r.in.countRetaining(m.topic) > 0
+	}
+	return slices.ContainsFunc(r.outbox.flight, isOpen) || slices.ContainsFunc(r.outbox.queued, isOpen)
 }
 
 // continueResync does the next step that is possible.
@@ -165,7 +195,7 @@ func (r *relay) continueResync() {
 	}
 	switch {
 	case !y.due.IsZero():
-		if r.wasCalm(y.due) || r.now.Sub(y.due) >= maxSnapshotDelay {
+		if r.isSnapshotDue() && !r.hasUnreleasedChange() {
 			y.draining = false
 			clear(r.retained.ahead)
 			r.subscribe()

@@ -11,18 +11,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// An outage changes the retained values here/1 to here/3, which were published here, and there/1
+// An outage changes the retained values here/1 to here/4, which were published here, and there/1
 // and there/2. It applies the expected result to want.
 type outage func(s *site, want map[string]string)
 
 func changeBothSides(s *site, want map[string]string) {
 	s.retain("here/1", 0, "new")
-	s.retain("there/1", 1, "")
+	s.retain("here/4", 2, "new")
+	s.retain("there/1", 2, "")
 	s.a.do(func() {
 		s.a.retained["there/2"] = "new"
 		delete(s.a.retained, "here/2")
 	})
-	want["here/1"], want["there/2"] = "new", "new"
+	want["here/1"], want["here/4"], want["there/2"] = "new", "new", "new"
 	delete(want, "there/1")
 	delete(want, "here/2")
 }
@@ -46,7 +47,9 @@ func TestInterruptedResync(t *testing.T) {
 		for _, setting := range []string{"cleanSession=false", "cleanSession=true"} {
 			for _, restart := range []bool{false, true} {
 				simulate(t, fmt.Sprint(name, " ", setting, " restart ", restart), func(_ *testing.T, s *site) {
-					settings := []string{"topics=# both 1", "notifications=false", "reconnectMin=1s", "reconnectMax=2s", setting}
+					settings := []string{
+						"topics=# both 2", "notifications=false", "reconnectMin=1s", "reconnectMax=2s", "localCleanSession=false", setting,
+					}
 					s.a.retained, s.a.delay = map[string]string{}, 10*time.Millisecond
 					s.start(settings...)
 					for packet, interrupted := 1, true; interrupted; packet++ {
@@ -93,9 +96,81 @@ func TestInterruptedFailover(t *testing.T) {
 	}
 }
 
+// MQTT 3.1 cannot tell a lost session from a kept one.
+func TestLostDataWithMQTT31(t *testing.T) {
+	simulate(t, "keeps the local values", func(t *testing.T, s *site) {
+		s.a.retained = map[string]string{}
+		s.start("topics=# both 1", "protocolVersion=3.1", "reconnectMin=1s", "reconnectMax=2s")
+		want := s.beginOutage()
+		loseRemoteData(s, want)
+		s.a.cut(false)
+		if time.Sleep(time.Minute); !maps.Equal(s.retained(), want) {
+			t.Errorf("got %v, want %v", s.retained(), want)
+		}
+	})
+}
+
+// A broker that closes the connection on a subscription to a single topic may stop doing so.
+func TestProbesResume(t *testing.T) {
+	simulate(t, "after ten minutes", func(t *testing.T, s *site) {
+		s.a.retained = map[string]string{"t": "old"}
+		s.start("topics=# in 1")
+		s.awaitAddress("a")
+		s.a.do(func() { s.a.retained, s.a.forbidden = map[string]string{}, "t" })
+		s.a.cut(false)
+		if time.Sleep(10 * time.Minute); s.status().Connects > 10 {
+			t.Errorf("%d connections", s.status().Connects)
+		}
+		s.a.do(func() { s.a.forbidden = "" })
+		time.Sleep(10 * time.Minute)
+		s.expectRetained(s.a, "in the end", nil)
+	})
+}
+
+// A snapshot between PUBLISH and PUBREL would bring the old value back.
+func TestChangeAroundSnapshot(t *testing.T) {
+	simulate(t, "QoS 2", func(_ *testing.T, s *site) {
+		s.a.retained, s.a.delay = map[string]string{}, 100*time.Millisecond
+		s.start("topics=t both 2", "reconnectMin=1s", "reconnectMax=1s")
+		for wait := time.Duration(0); wait < 4*time.Second; wait += 100 * time.Millisecond {
+			s.a.cut(false)
+			time.Sleep(wait)
+			s.retain("t", 2, wait.String())
+			time.Sleep(20 * time.Second)
+			s.expectHeard(wait.String())
+		}
+	})
+	simulate(t, "in a stream", func(_ *testing.T, s *site) {
+		s.a.retained, s.a.delay = map[string]string{}, 100*time.Millisecond
+		s.start("topics=+ both 2", "reconnectMin=1s", "reconnectMax=1s")
+		s.awaitAddress("a")
+		s.a.do(func() { s.a.retained["missed"] = "value" })
+		s.a.cut(false)
+		s.within(10*time.Second, "the snapshot comes", func() bool {
+			s.retain("t", 2, time.Now().String())
+			return s.retained()["missed"] != ""
+		})
+	})
+}
+
+func TestResentSnapshot(t *testing.T) {
+	simulate(t, "QoS 1", func(_ *testing.T, s *site) {
+		s.start("topics=t in 1")
+		value := &mqtt.Publish{Topic: []byte("t"), Payload: []byte("on"), QoS: 1, PacketID: 1, Retain: true}
+		for range 2 {
+			s.within(time.Minute, "the bridge connects", func() bool { return s.status().State == bridge.Connected })
+			s.a.do(func() { s.a.send(value) })
+			time.Sleep(100 * time.Millisecond)
+			s.a.cut(false)
+			value.Dup = true
+		}
+		s.expectHeard("on")
+	})
+}
+
 // beginOutage cuts the link once the remote broker has shown the initial values, and returns them.
 func (s *site) beginOutage() map[string]string {
-	want := map[string]string{"here/1": "old", "here/2": "old", "here/3": "old"}
+	want := map[string]string{"here/1": "old", "here/2": "old", "here/3": "old", "here/4": "old"}
 	for name, value := range want {
 		s.retain(name, 1, value)
 	}
@@ -126,14 +201,19 @@ func (b *imitation) reconnectUntil(packet int) (interrupted bool) {
 	return packet == 0
 }
 
-func (s *site) expectRetained(b *imitation, when string, want map[string]string) {
-	s.t.Helper()
+func (s *site) retained() map[string]string {
 	here := map[string]string{}
 	recs, _, err := s.store.FindRetained("#", "", nil, 1<<20)
 	testutil.Must(s.t, err)
 	for i := range recs {
 		here[recs[i].Topic] = string(recs[i].Payload)
 	}
+	return here
+}
+
+func (s *site) expectRetained(b *imitation, when string, want map[string]string) {
+	s.t.Helper()
+	here := s.retained()
 	b.do(func() {
 		if !maps.Equal(here, want) || !maps.Equal(b.retained, want) {
 			s.t.Fatalf("%s:\nhere  %v\nthere %v\nwant  %v", when, here, b.retained, want)

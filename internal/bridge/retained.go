@@ -199,7 +199,10 @@ func (r *relay) isChangedHere(name string) bool {
 	if unsent || s.changed[name] > changeReordered || s.ahead[xxhash.Sum64String(name)] {
 		return true
 	}
-	pending := func(m *message) bool { return m.change == name && m.Retain && m.stage == stagePublishing }
+	pending := func(m *message) bool {
+		// A QoS 2 message is published again if the session that has received it is gone.
+		return m.change == name && m.Retain && (m.stage == stagePublishing || !r.sessions.isAt(m.PacketID, exchangeReceived))
+	}
 	return s.busy[name] > 0 && (slices.ContainsFunc(r.outbox.queued, pending) || slices.ContainsFunc(r.outbox.flight, pending) ||
 		slices.ContainsFunc(r.aside.messages, pending))
 }
@@ -212,7 +215,7 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 	twoWay = twoWay && r.config.OutgoingRetain && r.remote.retain
 	changedHere := twoWay && r.isChangedHere(name)
 	last, known := s.values[key]
-	requested, repeated := len(p.Payload) > 0 && r.mayBeSnapshot(string(p.Topic), key), false
+	requested, repeated := len(p.Payload) > 0 && r.mayBeSnapshot(p, key), false
 	if requested {
 		here := &store.Record{}
 		if recs, _, _ := r.local.session.FindRetained(name, ""); len(recs) > 0 {
@@ -233,7 +236,7 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 	}
 	r.noteSeen(name, key, repeated)
 	// A session that was kept must not lose a live message, so a stale value is the lesser harm.
-	if repeated || requested && changedHere && !known && (p.QoS == 0 || !r.remote.present) {
+	if repeated || requested && changedHere && (!known && p.QoS == 0 || !r.remote.present) {
 		return false
 	}
 	if changedHere || s.busy[name] > 0 {

@@ -66,7 +66,7 @@ type setup struct {
 	isTidy   bool
 	echoable []string  // the filters through which the remote broker may return our own messages
 	refused  []string  // the filters that the remote broker refused
-	retryAt  time.Time // when to subscribe again because of those filters, or zero
+	retryAt  time.Time // when to subscribe again because of those filters or a probe, or zero
 }
 
 func (s *setup) awaits(kind requestKind) bool { return s.pending[kind] > 0 }
@@ -141,7 +141,7 @@ func (r *relay) resumeSession() {
 			m.echo = nil
 		}
 	}
-	kept := c.present && c.version != mqtt.V31 // MQTT 3.1 has no Session Present flag
+	kept := c.hasResumed() || c.present && r.hasUnreleasedChange()
 	for filter, qos := range wanted {
 		kept = kept && slices.ContainsFunc(r.sessions.all, func(other *remoteSession) bool {
 			had, found := other.filters[filter]

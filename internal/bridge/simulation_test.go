@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,15 +28,29 @@ import (
 // site runs the bridge up on the fake clock, with real sessions and a real store. Its addresses a
 // and b lead to imitations.
 type site struct {
-	t        *testing.T
-	a, b     *imitation
-	disk     vfs.FS
-	store    *local.Store
-	sessions *session.Manager
-	bridges  *bridge.Set
+	t          *testing.T
+	a, b       *imitation
+	disk       vfs.FS
+	store      *local.Store
+	unreadable atomic.Bool // reading a single message fails
+	sessions   *session.Manager
+	bridges    *bridge.Set
 
 	mu    sync.Mutex
 	heard []string // the payloads that a local subscriber would get
+}
+
+type faultyStore struct {
+	*local.Store
+	unreadable *atomic.Bool
+}
+
+// Get implements store.Log.
+func (f faultyStore) Get(at store.Position) (store.Record, error) {
+	if f.unreadable.Load() {
+		return store.Record{}, store.ErrUnavailable
+	}
+	return f.Store.Get(at)
 }
 
 func simulate(t *testing.T, name string, test func(*testing.T, *site)) {
@@ -80,7 +95,8 @@ func (s *site) start(settings ...string) {
 	routes := router.New()
 	routes.Add(&router.Subscription{Filter: "#", Target: s})
 	s.sessions, err = session.New(session.Options{
-		Store: s.store, Router: routes, Log: log, NoAuth: true, Capabilities: session.Capabilities{Retain: true, Will: true},
+		Store: faultyStore{s.store, &s.unreadable}, Router: routes, Log: log, NoAuth: true,
+		Capabilities: session.Capabilities{Retain: true, Will: true},
 	})
 	testutil.Must(s.t, err)
 	s.bridges = bridge.Start(s.t.Context(), bridge.Options{

@@ -30,7 +30,8 @@ const (
 	factNew      = "new"      // retainedState.isNew
 	factSnapshot = "snapshot" // retainedState.inSnapshot
 	factStopped  = "stopped"  // retainedState.stoppedAt, after a clean stop
-	factValues   = "values"   // pairs of hashes from retainedState.values, after a clean stop
+	factValues   = "values"   // pairs of hashes for the values that were shown, after a clean stop
+	factAccepted = "accepted" // likewise, for the other entries of retainedState.values
 )
 
 type fact struct {
@@ -127,14 +128,16 @@ func (s *retainedState) addFacts(add addFact, final bool) {
 	add(factStopped, uint64(s.stoppedAt), 0, "")
 	const perFact = 2048
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(s.values)), perFact) {
-		var b []byte
+		pairs := map[string][]byte{}
 		for _, key := range keys {
-			if v := s.values[key]; v.shown {
-				b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, key), v.sum)
+			v, kind := s.values[key], factAccepted
+			if v.shown {
+				kind = factValues
 			}
+			pairs[kind] = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(pairs[kind], key), v.sum)
 		}
-		if b != nil {
-			add(factValues, 0, 0, string(b))
+		for kind, b := range pairs {
+			add(kind, 0, 0, string(b))
 		}
 	}
 }
@@ -183,9 +186,9 @@ func (s *state) load(f fact) {
 		s.retained.otherBroker = true
 	case f.kind == factNew:
 		s.retained.isNew = true
-	case f.kind == factValues:
+	case f.kind == factValues || f.kind == factAccepted:
 		for b := []byte(f.text); len(b) >= 16; b = b[16:] {
-			s.retained.values[binary.BigEndian.Uint64(b)] = value{binary.BigEndian.Uint64(b[8:]), true}
+			s.retained.values[binary.BigEndian.Uint64(b)] = value{binary.BigEndian.Uint64(b[8:]), f.kind == factValues}
 		}
 	case remote == nil:
 	case f.kind == factCurrent:

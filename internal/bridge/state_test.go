@@ -11,6 +11,7 @@ import (
 
 // storedFacts is a sample of the stored format. Later releases have to keep reading it.
 var storedFacts = []string{
+	"accepted 0 0 \x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x05",
 	"aside 0 41 ",
 	"changed 0 0 cmd/a b",
 	"current 0 0 b:1883 edge",

@@ -16,13 +16,14 @@ import (
 type badLink struct {
 	addr string
 
-	mu     sync.Mutex
-	random *rand.Rand
-	period int // the average number of packets between two cuts, or 0 for no cuts
-	down   bool
-	cuts   int
-	open   []net.Conn
-	remote exchanges
+	mu      sync.Mutex
+	random  *rand.Rand
+	period  int // the average number of packets between two cuts, or 0 for no cuts
+	down    bool
+	cuts    int
+	maxCuts int // 0 means unlimited
+	open    []net.Conn
+	remote  exchanges
 }
 
 func startBadLink(t *testing.T, to string, period int) *badLink {
@@ -74,8 +75,10 @@ func (l *badLink) forward(from, to net.Conn, fromRemote bool) {
 func (l *badLink) passes() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.period > 0 && l.random.IntN(l.period) == 0 {
-		l.cuts++
+	if !l.down && l.period > 0 && l.random.IntN(l.period) == 0 {
+		if l.cuts++; l.cuts == l.maxCuts {
+			l.period = 0
+		}
 		return false
 	}
 	return !l.down
@@ -90,6 +93,12 @@ func (l *badLink) setDown(down bool) {
 		}
 		l.open = nil
 	}
+}
+
+func (l *badLink) cutAtRandom(period, maxCuts int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.period, l.maxCuts = period, maxCuts
 }
 
 // repair ends the random cuts, and returns their number.

@@ -45,6 +45,7 @@ type outage struct {
 	ruleQoS, qos byte
 	settings     string
 	restart      bool
+	period       int // of the random cuts after the outage, or 0
 }
 
 func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
@@ -86,14 +87,16 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
 		set(there, "theirs/clearedThere", "")
 		set(there, "newThere", "there")
 		set(here, "newHere", "here")
+		here.MustRetain(t, "stored", "x", 1) // QoS 0 messages are not acknowledged
+		there.MustRetain(t, "stored", "x", 1)
 		if o.restart {
-			here.MustRetain(t, "stored", "x", 1) // QoS 0 messages are not acknowledged
 			here.Close()
 			e.Stop()
 			e.Start()
 		}
 		var heard mqtttest.Inbox
 		testutil.Must(t, mqtttest.ConnectAsync(t, e.TCP, "listener", &heard).Subscribe(2, "r/#"))
+		link.cutAtRandom(o.period, 6)
 		link.setDown(false)
 		e.awaitRetained("both sides agree after the outage", remote, want)
 
@@ -107,8 +110,11 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
 		counts := map[string]int{}
 		for _, d := range heard.Deliveries() {
 			undone := d.Payload == "old" && strings.Contains(d.Topic, "Here")
-			if counts[d.Topic+" "+d.Payload]++; counts[d.Topic+" "+d.Payload] > 1 && o.qos == 2 || undone ||
-				d.Payload == "old" && counts[d.Topic+" old"] > 1 {
+			key, excused := d.Topic+" "+d.Payload, link.remote.countRepublished(d.Topic)
+			if counts[key]++; counts[key] > 1 && excused > 0 {
+				t.Logf("the remote broker sent %d messages on %s again after PUBREL", excused, d.Topic)
+			}
+			if undone || counts[key] > 1+excused && (o.qos == 2 || d.Payload == "old") {
 				t.Errorf("a local subscriber got %q on %s again", d.Payload, d.Topic)
 			}
 		}
@@ -117,9 +123,9 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
 
 func TestRetainedWithMosquitto(t *testing.T) {
 	t.Parallel()
-	outage{2, 2, "protocolVersion=5", true}.run(t, startMosquitto)
-	outage{0, 0, "", true}.run(t, startMosquitto)
-	outage{1, 1, "cleanSession=true", false}.run(t, startMosquitto)
+	outage{2, 2, "protocolVersion=5", true, 0}.run(t, startMosquitto)
+	outage{0, 0, "", true, 0}.run(t, startMosquitto)
+	outage{1, 1, "cleanSession=true", false, 0}.run(t, startMosquitto)
 }
 
 // A value that a device publishes again does not prove that the others were cleared on purpose.
