@@ -45,7 +45,11 @@ func (a *aside) hasRoom() bool { return len(a.messages) < maxAside }
 
 // suspects reports whether m is likely to fail like the messages before it.
 func (a *aside) suspects(m *message) bool {
-	return len(a.messages) > 0 && (a.run >= 2 || a.streaks[m.topic].count > 0)
+	if len(a.messages) == 0 {
+		return false
+	}
+	s := a.streaks[m.topic]
+	return a.run >= 2 || s.count > 0 && m.length >= s.smallest/2 // their size may have been the cause
 }
 
 // isHopeless reports whether m is not even worth an attempt.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -85,6 +86,17 @@ func (r *relay) noteReplacing(name string, key uint64, payload []byte) {
 	if c.forgetDisplaced(name); c.bytes+sizeOfCopy(m) <= maxDisplacedBytes {
 		c.displaced[m.Topic], c.bytes = m, c.bytes+sizeOfCopy(m)
 	}
+}
+
+// mayBeOutdated reports whether p may repeat a QoS 1 change that preceded the current value. If
+// that came with QoS 2, it is not going to be repeated. The caller leaves the decision to a
+// snapshot, so the result is false if a snapshot cannot show the change.
+func (r *relay) mayBeOutdated(p *mqtt.Publish, name string) bool {
+	if !p.Dup || p.QoS != 1 || r.in.countRetaining(string(p.Topic)) == 0 || len(p.Payload) == 0 && !r.findsDeletions() {
+		return false
+	}
+	current, err := r.findRetained(name)
+	return err == nil && current.QoS == 2 && r.local.session.IsIncoming(current)
 }
 
 // withdrawValue removes a retained message that the remote broker does not show. If the store

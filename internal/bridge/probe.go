@@ -60,8 +60,12 @@ func (p *probes) cancel(name string) {
 // mayProbe reports whether the absence of a message from the snapshot means anything.
 func (r *relay) mayProbe() bool {
 	y := &r.resync
-	return y.seen != nil && len(y.seen) < maxValues && r.config.AttemptUnsubscribe && len(r.setup.refused) == 0 &&
-		r.sessions.hasOneBroker() && r.now.After(y.probes.pausedUntil())
+	return y.seen != nil && len(y.seen) < maxValues && len(r.setup.refused) == 0 && r.findsDeletions() && r.now.After(y.probes.pausedUntil())
+}
+
+// findsDeletions reports whether the bridge probes at all.
+func (r *relay) findsDeletions() bool {
+	return r.config.AttemptUnsubscribe && r.sessions.hasOneBroker()
 }
 
 // continueProbes reports whether any probes are unfinished.

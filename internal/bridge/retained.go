@@ -239,6 +239,10 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 	if repeated || requested && changedHere && (!known && p.QoS == 0 || !r.remote.present) {
 		return false
 	}
+	if r.mayBeOutdated(p, name) {
+		p.Retain, r.resync.again = false, true
+		return true
+	}
 	if changedHere || s.busy[name] > 0 {
 		r.resync.again = true // the remote broker may have ordered the two changes differently
 	}
