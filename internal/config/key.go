@@ -69,7 +69,7 @@ func Keys() []Key {
 	var all []Key
 	for _, group := range [][]Key{
 		listenKeys(), quicKeys(), listenerKeys(), exporterKeys(), consoleKeys(), connectionKeys(), clientKeys(), quotaKeys(),
-		authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), eventKeys(), prefixKeys(), logKeys(),
+		authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), clusterKeys(), eventKeys(), prefixKeys(), logKeys(),
 		memoryKeys(), policyKeys(), processKeys(), metaKeys(), javaKeys(),
 	} {
 		all = append(all, group...)

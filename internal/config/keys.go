@@ -284,6 +284,12 @@ func rocketmqKeys() []Key {
 		key(ServiceConf, "replacedBrokers", "", replacements(), func(c *Config) *map[string]string { return &c.RocketMQ.ReplacedBrokers },
 			"RocketMQ brokers that were permanently removed, each paired with the broker that takes over its share of the "+
 				"sessions and retained messages, such as broker-b:broker-a. Use the same value on all nodes, and do not remove entries."),
+	}
+}
+
+// clusterKeys describe how the nodes use RocketMQ.
+func clusterKeys() []Key {
+	return []Key{
 		key(ServiceConf, "staticFirstTopics", "", firstTopics(), func(c *Config) *[]string { return &c.RocketMQ.StaticFirstTopics },
 			"First-level topics that the node creates in RocketMQ and consumes from startup, before it accepts clients. "+
 				"The list is optional, because other topics are consumed as soon as a client subscribes to them. "+
