@@ -114,7 +114,7 @@ func (r *relay) complete(m *message) {
 		r.forgetAside(m)
 	}
 	if m.QoS > 0 {
-		r.local.queue.noteCompleted()
+		r.local.queue.noteCompleted(1)
 	}
 	r.endChange(m)
 	r.local.release(m)

@@ -18,21 +18,21 @@ type queueLimit struct {
 	// The stored cursor can be several seconds old, so the store counts the messages that were
 	// completed since then too. history has their number for each of the last ticks.
 	recent  atomic.Int64
-	current int64
+	current atomic.Int64
 	history [8]int64
 }
 
-func (q *queueLimit) noteCompleted() {
+func (q *queueLimit) noteCompleted(n int64) {
 	if q.limit > 0 {
-		q.current++
-		q.recent.Add(1)
+		q.current.Add(n)
+		q.recent.Add(n)
 	}
 }
 
 func (q *queueLimit) tick() {
 	q.recent.Add(-q.history[0])
 	copy(q.history[:], q.history[1:])
-	q.history[len(q.history)-1], q.current = q.current, 0
+	q.history[len(q.history)-1] = q.current.Swap(0)
 }
 
 // QueueLimit implements session.TrustedConn.
@@ -48,6 +48,8 @@ func (l *local) QueueLimit() (limit, keep int) {
 func (l *local) ExceededQueueLimit(n int64, unread bool) {
 	if unread {
 		l.queue.lostUnread.Store(true)
+	} else {
+		l.queue.noteCompleted(n) // or the store would report them again
 	}
 	l.queue.excess.Add(n)
 	l.signal()

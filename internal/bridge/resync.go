@@ -189,7 +189,8 @@ func (r *relay) hasUnreleasedChange() bool {
 // continueResync does the next step that is possible.
 func (r *relay) continueResync() {
 	y := &r.resync
-	if y.draining && (len(r.in) == 0 || r.wasCalm(r.setup.began)) || !r.remote.present {
+	// A broker may answer the first pings while it is still loading the backlog.
+	if y.draining && (len(r.in) == 0 || r.wasCalm(r.setup.began.Add(snapshotGap))) || !r.remote.present {
 		y.draining = false
 		clear(r.retained.ahead)
 	}

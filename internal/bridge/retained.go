@@ -146,7 +146,7 @@ func (r *relay) noteAcceptedChange(m *message) {
 	if returns || s.changed[m.change] == changeReordered {
 		s.setValue(m.change, m.Payload, false)
 	}
-	if returns && r.resync.draining && len(s.ahead) < maxValues && (m.arrived.Before(r.setup.began) || r.isBehind()) {
+	if returns && r.resync.draining && len(s.ahead) < maxValues && (m.own || m.arrived.Before(r.setup.began) || r.isBehind()) {
 		s.ahead[xxhash.Sum64String(m.change)] = true
 	}
 	if returns {

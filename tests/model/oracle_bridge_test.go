@@ -73,20 +73,6 @@ func (o *oracle) mayHaveLostWrongly(first *delivery) bool {
 	})
 }
 
-// mayBeRestored reports whether the bridge may have stored the retained message of d again at its
-// store time, because a remote value from before its arrival there had replaced it at the site s.
-func (o *oracle) mayBeRestored(d *delivery, s *site) bool {
-	m := d.message
-	if !d.retained || s != o.sites[0] || m.from.site != s || !covers("c", m.topic) || d.stored > d.sent.to {
-		return false
-	}
-	return slices.ContainsFunc(o.messages, func(n *message) bool {
-		cameBetween := func(in *delivery) bool { return in.sent.overlaps(span{m.sent.from, d.stored}) }
-		return n.retain && n.topic == m.topic && n.from.site != s && n.sent.from <= o.crossedAt(m, n.from.site) &&
-			slices.ContainsFunc(o.witnessed(n, s), cameBetween)
-	})
-}
-
 // crossedAt returns when m was published on the other side of the bridge for the last time.
 func (o *oracle) crossedAt(m *message, s *site) instant {
 	if got := o.witnessed(m, s); len(got) > 0 && !o.mayResend(got[0]) {

@@ -81,7 +81,7 @@ func (o *oracle) checkProvenance(s *session) {
 		case d.names == "" && (ended && d.stored == never || replaced):
 		case m.from.site == site && d.names != want:
 			o.report("wrong publisher delivered", "%s received %v from %q", s.device.name, m, d.names)
-		case !imported && !o.mayBeRestored(d, site) && !m.publishedAt(site).widen(time.Second).overlaps(at(d.stored)):
+		case !imported && !m.publishedAt(site).widen(time.Second).overlaps(at(d.stored)):
 			o.report("wrong store time", "%s received %v with the time %v", s.device.name, m, d.stored)
 		}
 	}
