@@ -49,7 +49,7 @@ func (a *aside) suspects(m *message) bool {
 		return false
 	}
 	s := a.streaks[m.topic]
-	return a.run >= 2 || s.count > 0 && m.length >= s.smallest/2 // their size may have been the cause
+	return a.run >= 2 || s.count > 0 && m.length >= s.smallest/2 // their size may be the cause
 }
 
 // isHopeless reports whether m is not even worth an attempt.

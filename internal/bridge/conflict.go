@@ -28,6 +28,10 @@ type conflicts struct {
 	acceptedAt map[uint64]time.Time
 	confirmAt  time.Time // when to test whether the remote broker is calm, or zero
 
+	// The topics whose last change came in, by their hash, and whether it was a deletion. With
+	// maxValues entries, a random one is replaced.
+	cameIn map[uint64]bool
+
 	displaced map[string]*store.Message // the local values that such remote values have replaced
 	bytes     int
 }
@@ -70,6 +74,8 @@ func (r *relay) confirmChanges() {
 // noteReplacing is called before a remote value or deletion replaces a topic's retained message.
 func (r *relay) noteReplacing(name string, key uint64, payload []byte) {
 	c := &r.conflicts
+	makeRoom(c.cameIn, maxValues)
+	c.cameIn[key] = len(payload) == 0
 	unconfirmed := c.isUnconfirmed(key)
 	if r.resync.again = r.resync.again || unconfirmed; !unconfirmed || len(payload) == 0 {
 		c.forgetDisplaced(name)
@@ -88,6 +94,34 @@ func (r *relay) noteReplacing(name string, key uint64, payload []byte) {
 	}
 }
 
+// resolveCrossing clears the RETAIN flag of m if a remote change has replaced it here. That happens
+// if the two were stored at the same time, so that the relay had not seen m. The sides would
+// otherwise swap their values. It returns false while the store has yet to decide their order.
+func (r *relay) resolveCrossing(m *message) (resolved bool) {
+	if m.change == "" || !m.Retain || m.own {
+		return true
+	}
+	key := xxhash.Sum64String(m.change)
+	deleted, found := r.conflicts.cameIn[key]
+	if !found {
+		return true
+	}
+	for _, name := range r.inbox.retained {
+		if name == m.change {
+			return false
+		}
+	}
+	switch current, err := r.findRetained(m.change); {
+	case err != nil:
+		r.resync.again = true
+	case r.local.session.IsIncoming(current) || deleted && len(current.Payload) == 0 && m.length > 0:
+		m.Retain = false
+		return true
+	}
+	delete(r.conflicts.cameIn, key)
+	return true
+}
+
 // mayBeOutdated reports whether p may repeat a QoS 1 change that preceded the current value. If
 // that came with QoS 2, it is not going to be repeated. The caller leaves the decision to a
 // snapshot, so the result is false if a snapshot cannot show the change.
@@ -104,9 +138,9 @@ func (r *relay) mayBeOutdated(p *mqtt.Publish, name string) bool {
 func (r *relay) withdrawValue(name string) {
 	switch m := r.conflicts.displaced[name]; {
 	case m == nil && r.local.session.ClearRetained(name) == nil:
-		r.retained.setValue(name, nil, true)
+		r.retained.setValue(name, nil, basisShown)
 	case m != nil && r.local.session.RestoreRetained(m) == nil:
-		r.retained.setValue(name, m.Payload, false)
+		r.retained.setValue(name, m.Payload, basisAccepted)
 		r.conflicts.forgetDisplaced(name)
 	default:
 		r.resync.again = true

@@ -208,7 +208,7 @@ func (r *relay) stored(a *mqtt.Ack) {
 	failed := a.Code >= mqtt.UnspecifiedError
 	if name, found := in.retained[a.PacketID]; found && a.Type != mqtt.PUBCOMP {
 		if delete(in.retained, a.PacketID); failed {
-			r.retained.setValue(name, nil, false) // so that the value is news when it comes again
+			r.retained.setValue(name, nil, basisDoubtful) // so that it is news when it comes again
 		}
 	}
 	if (a.Type == mqtt.PUBCOMP || a.Type == mqtt.PUBREC && failed) && r.sessions.release(a.PacketID) {

@@ -187,7 +187,7 @@ func (r *relay) sendQueued() {
 			r.keepAside(removeAt(&o.queued, 0))
 			continue
 		}
-		if !r.maySend(m) {
+		if !r.resolveCrossing(m) || !r.maySend(m) {
 			break
 		}
 		r.active = r.now

@@ -60,7 +60,8 @@ func (p *probes) cancel(name string) {
 // mayProbe reports whether the absence of a message from the snapshot means anything.
 func (r *relay) mayProbe() bool {
 	y := &r.resync
-	return y.seen != nil && len(y.seen) < maxValues && len(r.setup.refused) == 0 && r.findsDeletions() && r.now.After(y.probes.pausedUntil())
+	return y.seen != nil && len(y.seen) < maxValues && len(r.setup.refused) == 0 &&
+		r.findsDeletions() && r.now.After(y.probes.pausedUntil())
 }
 
 // findsDeletions reports whether the bridge probes at all.

@@ -80,7 +80,7 @@ func newRelay(b *bridge, l *local) *relay {
 		bridge: b, state: loadState(facts), saved: map[string]bool{}, local: l,
 		inbox: inbox{ready: map[reply]bool{}, retained: map[uint16]string{}},
 		aside: aside{streaks: map[string]streak{}}, pacer: pacer{fixed: float64(b.config.MaxPublishRate)},
-		conflicts: conflicts{acceptedAt: map[uint64]time.Time{}, displaced: map[string]*store.Message{}},
+		conflicts: conflicts{acceptedAt: map[uint64]time.Time{}, cameIn: map[uint64]bool{}, displaced: map[string]*store.Message{}},
 		dialer:    dialer{config: b.config, maxPacket: b.opts.MaxPacket, dialTCP: b.opts.Dial, known: map[int]terms{}},
 		redial:    time.NewTimer(0), ping: time.NewTicker(b.config.KeepAlive), backoff: b.config.ReconnectMin,
 		alarm: time.NewTimer(0), now: time.Now(), progressAt: time.Now(),

@@ -116,8 +116,8 @@ func (r *relay) endSnapshot() {
 		return
 	}
 	for key, v := range s.values {
-		if _, seen := y.seen[key]; !seen {
-			s.values[key] = value{sum: v.sum}
+		if _, seen := y.seen[key]; !seen && v.basis == basisShown {
+			s.values[key] = value{v.sum, basisDoubtful}
 		}
 	}
 }
@@ -258,7 +258,7 @@ func (r *relay) examine(rec *store.Record, sc *scan) {
 	incoming := r.local.session.IsIncoming(rec)
 	// A value that was published here is missing for many reasons, such as permissions. It counts
 	// as deleted only if the remote broker has shown it before.
-	if !seen && comesIn && name == rec.Topic && rule.In && r.mayProbe() && (incoming || last == value{sum, true}) {
+	if !seen && comesIn && name == rec.Topic && rule.In && r.mayProbe() && (incoming || last == value{sum, basisShown}) {
 		y.probes.waiting = append(y.probes.waiting, probe{name: strings.Clone(name), source: strings.Clone(source), sum: sum})
 		return
 	}

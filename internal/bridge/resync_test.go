@@ -153,6 +153,30 @@ func TestChangeAroundSnapshot(t *testing.T) {
 	})
 }
 
+// A remote change comes in while a local one is being stored, so the bridge has not seen that yet.
+func TestSimultaneousChanges(t *testing.T) {
+	simulate(t, "set or cleared", func(_ *testing.T, s *site) {
+		s.commitDelay, s.a.retained, s.a.delay = 50*time.Millisecond, map[string]string{}, time.Millisecond
+		s.start("topics=+ both 1")
+		s.awaitAddress("a")
+		for qos := range byte(2) {
+			for _, c := range [][2]string{{"here", "there"}, {"", "there"}, {"here", ""}} {
+				s.retain("t", 1, "old")
+				time.Sleep(time.Minute)
+				s.publish("other", 1, "starts the delay")
+				s.retain("t", 1, c[0])
+				s.a.do(func() {
+					p := &mqtt.Publish{Topic: []byte("t"), Payload: []byte(c[1]), QoS: qos, PacketID: uint16(qos), Retain: true}
+					s.a.publish(p)
+					s.a.send(p)
+				})
+				time.Sleep(time.Minute)
+				s.expectRetained(s.a, fmt.Sprintf("after %q at QoS %d", c, qos), s.retained())
+			}
+		}
+	})
+}
+
 func TestResentSnapshot(t *testing.T) {
 	simulate(t, "QoS 1", func(_ *testing.T, s *site) {
 		s.start("topics=t in 1")

@@ -40,8 +40,17 @@ const (
 // value is the remote broker's retained message on a topic, as far as the relay knows.
 type value struct {
 	sum   uint64
-	shown bool // the remote broker has sent it, as opposed to acknowledging it
+	basis basis
 }
+
+// basis is how the relay knows a value. The values are stored.
+type basis byte
+
+const (
+	basisShown    basis = iota // the remote broker has sent it
+	basisAccepted              // the remote broker has acknowledged it
+	basisDoubtful              // it has lost to a local change, or is missing there
+)
 
 // retainedState compares the retained messages of the two brokers. Topics are local ones.
 type retainedState struct {
@@ -85,14 +94,14 @@ func (s *retainedState) markChanged(name string, how change) {
 	}
 }
 
-func (s *retainedState) setValue(name string, payload []byte, shown bool) {
+func (s *retainedState) setValue(name string, payload []byte, b basis) {
 	key := xxhash.Sum64String(name)
 	s.unsaved = s.unsaved || s.pinned[key]
 	delete(s.pinned, key)
 	if _, known := s.values[key]; len(payload) == 0 {
 		delete(s.values, key)
 	} else if known || len(s.values) < maxValues {
-		s.values[key] = value{sumOf(name, payload), shown}
+		s.values[key] = value{sumOf(name, payload), b}
 	}
 }
 
@@ -136,6 +145,12 @@ func (r *relay) noteAcceptedChange(m *message) {
 	if m.change == "" || !m.Retain {
 		return
 	}
+	// Older changes that are set aside will not be retained, so no remote value must lose to them.
+	for i := 0; i < len(r.aside.messages) && s.busy[m.change] > 1; i++ {
+		if old := r.aside.messages[i]; old.change == m.change && old.number < m.number && !old.own {
+			old.Retain = false
+		}
+	}
 	// The backlog may hold a newer value than the one that was missed, so that no copy is needed.
 	if s.changed[m.change] == changeMissed && !m.unloaded {
 		if current, err := r.findRetained(m.change); err == nil && bytes.Equal(current.Payload, m.Payload) {
@@ -144,7 +159,7 @@ func (r *relay) noteAcceptedChange(m *message) {
 	}
 	_, returns := r.in.translate(m.topic)
 	if returns || s.changed[m.change] == changeReordered {
-		s.setValue(m.change, m.Payload, false)
+		s.setValue(m.change, m.Payload, basisAccepted)
 	}
 	if returns && r.resync.draining && len(s.ahead) < maxValues && (m.own || m.arrived.Before(r.setup.began) || r.isBehind()) {
 		s.ahead[xxhash.Sum64String(m.change)] = true
@@ -183,7 +198,7 @@ func (r *relay) pinValue(source string, payload []byte) {
 	key := xxhash.Sum64String(name)
 	stored := s.pinned[key] && s.values[key].sum == sumOf(name, payload)
 	if _, twoWay := r.out.translate(name); mapped && !twoWay && len(payload) > 0 && !stored {
-		s.setValue(name, payload, true)
+		s.setValue(name, payload, basisShown)
 		makeRoom(s.pinned, maxPinned)
 		s.pinned[key], r.saveNow = true, true
 	}
@@ -222,14 +237,16 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 			here = &recs[0]
 		}
 		equal := bytes.Equal(here.Payload, p.Payload)
-		repeated = equal || known && last.sum == sum && (last.shown || changedHere)
+		// An accepted value can be replaced here by a change that the relay has yet to see.
+		settled := last.basis == basisShown || last.basis == basisAccepted && !r.local.session.IsIncoming(here)
+		repeated = equal || known && last.sum == sum && (settled || changedHere)
 		// The value of another broker is older than any that was published here in the meantime.
 		changedHere = changedHere || twoWay && s.otherBroker && len(here.Payload) > 0 && !r.local.session.IsIncoming(here)
 		if equal {
 			r.conflicts.forgetDisplaced(name)
 		}
-		if equal && last != (value{sum, true}) {
-			s.setValue(name, p.Payload, true)
+		if equal && last != (value{sum, basisShown}) {
+			s.setValue(name, p.Payload, basisShown)
 		} else if equal && !r.local.session.IsIncoming(here) {
 			r.resync.hasData = true
 		}
@@ -252,10 +269,14 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 		s.markChanged(name, changeMissed)
 		r.resync.changes = true
 	}
-	// A value that has lost to a local change is remembered too, because a snapshot may repeat it.
-	if p.Retain = !changedHere; p.Retain && twoWay {
+	if changedHere {
+		p.Retain = false
+		s.setValue(name, p.Payload, basisDoubtful) // a snapshot may repeat it
+		return true
+	}
+	if twoWay {
 		r.noteReplacing(name, key, p.Payload)
 	}
-	s.setValue(name, p.Payload, p.Retain)
+	s.setValue(name, p.Payload, basisShown)
 	return true
 }

@@ -28,13 +28,14 @@ import (
 // site runs the bridge up on the fake clock, with real sessions and a real store. Its addresses a
 // and b lead to imitations.
 type site struct {
-	t          *testing.T
-	a, b       *imitation
-	disk       vfs.FS
-	store      *local.Store
-	unreadable atomic.Bool // reading a single message fails
-	sessions   *session.Manager
-	bridges    *bridge.Set
+	t           *testing.T
+	a, b        *imitation
+	disk        vfs.FS
+	store       *local.Store
+	commitDelay time.Duration
+	unreadable  atomic.Bool // reading a single message fails
+	sessions    *session.Manager
+	bridges     *bridge.Set
 
 	mu    sync.Mutex
 	heard []string // the payloads that a local subscriber would get
@@ -89,7 +90,7 @@ func (s *site) start(settings ...string) {
 	log := slog.New(slog.NewTextHandler(s.t.Output(), nil))
 	var err error
 	s.store, err = local.Open(local.Options{
-		Dir: "data", FS: s.disk, DiskReserve: -1, RetentionTime: -1, Logger: slog.New(slog.DiscardHandler),
+		Dir: "data", FS: s.disk, DiskReserve: -1, RetentionTime: -1, CommitDelay: s.commitDelay, Logger: slog.New(slog.DiscardHandler),
 	})
 	testutil.Must(s.t, err)
 	routes := router.New()

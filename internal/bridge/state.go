@@ -30,8 +30,7 @@ const (
 	factNew      = "new"      // retainedState.isNew
 	factSnapshot = "snapshot" // retainedState.inSnapshot
 	factStopped  = "stopped"  // retainedState.stoppedAt, after a clean stop
-	factValues   = "values"   // pairs of hashes for the values that were shown, after a clean stop
-	factAccepted = "accepted" // likewise, for the other entries of retainedState.values
+	factValues   = "values"   // basis, pairs of hashes of topic and value; after a clean stop
 )
 
 type fact struct {
@@ -128,16 +127,13 @@ func (s *retainedState) addFacts(add addFact, final bool) {
 	add(factStopped, uint64(s.stoppedAt), 0, "")
 	const perFact = 2048
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(s.values)), perFact) {
-		pairs := map[string][]byte{}
+		pairs := map[basis][]byte{}
 		for _, key := range keys {
-			v, kind := s.values[key], factAccepted
-			if v.shown {
-				kind = factValues
-			}
-			pairs[kind] = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(pairs[kind], key), v.sum)
+			v := s.values[key]
+			pairs[v.basis] = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(pairs[v.basis], key), v.sum)
 		}
-		for kind, b := range pairs {
-			add(kind, 0, 0, string(b))
+		for how, b := range pairs {
+			add(factValues, uint64(how), 0, string(b))
 		}
 	}
 }
@@ -175,7 +171,7 @@ func (s *state) load(f fact) {
 	case f.kind == factRefused:
 		s.retained.refused[f.a] = true
 	case f.kind == factPinned:
-		s.retained.pinned[f.a], s.retained.values[f.a] = true, value{f.b, true}
+		s.retained.pinned[f.a], s.retained.values[f.a] = true, value{f.b, basisShown}
 	case f.kind == factResend:
 		s.retained.resend = true
 	case f.kind == factStopped:
@@ -186,9 +182,9 @@ func (s *state) load(f fact) {
 		s.retained.otherBroker = true
 	case f.kind == factNew:
 		s.retained.isNew = true
-	case f.kind == factValues || f.kind == factAccepted:
+	case f.kind == factValues:
 		for b := []byte(f.text); len(b) >= 16; b = b[16:] {
-			s.retained.values[binary.BigEndian.Uint64(b)] = value{binary.BigEndian.Uint64(b[8:]), f.kind == factValues}
+			s.retained.values[binary.BigEndian.Uint64(b)] = value{binary.BigEndian.Uint64(b[8:]), basis(min(f.a, uint64(basisDoubtful)))}
 		}
 	case remote == nil:
 	case f.kind == factCurrent:

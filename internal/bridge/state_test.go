@@ -11,7 +11,6 @@ import (
 
 // storedFacts is a sample of the stored format. Later releases have to keep reading it.
 var storedFacts = []string{
-	"accepted 0 0 \x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x05",
 	"aside 0 41 ",
 	"changed 0 0 cmd/a b",
 	"current 0 0 b:1883 edge",
@@ -28,6 +27,7 @@ var storedFacts = []string{
 	"session 1 0 b:1883 edge",
 	"stopped 946684800000 0 ",
 	"values 0 0 \x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x03",
+	"values 1 0 \x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x05",
 }
 
 func TestStoredFormat(t *testing.T) {
