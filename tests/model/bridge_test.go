@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -102,9 +103,10 @@ type link struct {
 	rate     int // bytes per second; 0 means unlimited
 	buffer   int // bytes that a sender can write before it notices that the link is slow
 
-	mu    sync.Mutex
-	fuse  fuse
-	dials []instant
+	mu      sync.Mutex
+	fuse    fuse
+	repairs atomic.Int64
+	dials   []instant
 }
 
 func startLink(w *world, to *broker) *link {
@@ -141,7 +143,7 @@ func (l *link) relay(from, to *socket) {
 		if err != nil {
 			return
 		}
-		passes := false
+		passes, repairs := false, l.repairs.Load()
 		l.mu.Lock()
 		survives := l.fuse.pass(func() { passes = true })
 		l.mu.Unlock()
@@ -152,7 +154,8 @@ func (l *link) relay(from, to *socket) {
 				_, err = io.CopyN(to, in, int64(min(left, chunk)))
 			}
 		}
-		if !survives {
+		// The link may have been repaired while a large packet was on its way.
+		if survives = survives || passes && l.repairs.Load() != repairs; !survives {
 			l.host.unplug()
 		}
 		if !survives || err != nil {
@@ -187,6 +190,7 @@ func (l *link) setFuse(f fuse) {
 }
 
 func (l *link) repair() {
+	l.repairs.Add(1)
 	l.setFuse(fuse{})
 	l.host.plugIn()
 }
