@@ -170,6 +170,9 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 		r.dropIncoming(DropUnmapped, source, "no topic rule maps the message to a valid topic")
 		return false
 	}
+	if p.Retain && p.QoS < 2 {
+		r.awaitQoS2Change(name)
+	}
 	if p.Retain && !r.reconcile(p, name) {
 		return false
 	}
@@ -186,6 +189,21 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 		r.counters.received.Add(1)
 	}
 	return true
+}
+
+// awaitQoS2Change waits until the incoming QoS 2 changes of a retained message are stored. On
+// RocketMQ that takes two writes, so a change with a lower QoS would overtake them.
+func (r *relay) awaitQoS2Change(name string) {
+	for id := range r.sessions.current.incoming {
+		for r.inbox.retained[id] == name {
+			select {
+			case <-r.local.wake:
+				r.takeLocal()
+			case <-r.local.closed:
+				return
+			}
+		}
+	}
 }
 
 // releaseIncoming passes a PUBREL to the session.

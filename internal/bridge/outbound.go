@@ -151,7 +151,7 @@ func (r *relay) reload(m *message) error {
 			return errSuperseded
 		}
 	}
-	if !m.Retain {
+	if !m.Retain && !m.own {
 		return nil
 	}
 	current, err := r.findRetained(string(m.Topic))
@@ -160,7 +160,7 @@ func (r *relay) reload(m *message) error {
 		return err
 	case !m.own:
 		m.Retain = r.isCurrent(m, current)
-	case r.local.session.IsIncoming(current) || r.retained.busy[m.change] > 1:
+	case !m.Retain || r.local.session.IsIncoming(current) || r.retained.busy[m.change] > 1:
 		return errSuperseded
 	default:
 		m.QoS = r.qosOfCopy(current)

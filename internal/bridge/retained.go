@@ -147,7 +147,7 @@ func (r *relay) noteAcceptedChange(m *message) {
 	}
 	// Older changes that are set aside will not be retained, so no remote value must lose to them.
 	for i := 0; i < len(r.aside.messages) && s.busy[m.change] > 1; i++ {
-		if old := r.aside.messages[i]; old.change == m.change && old.number < m.number && !old.own {
+		if old := r.aside.messages[i]; old.change == m.change && old.number < m.number && old != r.aside.trying {
 			old.Retain = false
 		}
 	}
