@@ -60,7 +60,7 @@ func (c *conflicts) forgetDisplaced(name string) {
 
 // confirmChanges forgets the accepted changes that no older remote value can follow anymore.
 func (r *relay) confirmChanges() {
-	for c := &r.conflicts; len(c.acceptedAt) > 0; c.confirmAt = (time.Time{}) {
+	for c := &r.conflicts; len(c.acceptedAt) > 0 && !r.resync.draining; c.confirmAt = (time.Time{}) {
 		if c.confirmAt.IsZero() {
 			c.confirmAt = r.now.Add(calmInterval)
 		}
