@@ -106,14 +106,14 @@ func TestBacklog(t *testing.T) {
 // The messages beyond the limit keep no space, so local publishes continue during an outage.
 func TestQueueLimitFreesSpace(t *testing.T) {
 	t.Parallel()
-	s := newScript(t)
-	edge := newBroker(t).start(s.settings(".topics=t out 1", ".maxQueuedMessages=5", "persistence=false", "maxMemoryStoreBytes=32MB")...)
+	down := script{addr: porttest.Addr(t)}
+	edge := newBroker(t).start(down.settings(".topics=t out 1", ".maxQueuedMessages=5", "persistence=false", "maxMemoryStoreBytes=32MB")...)
 	device, padding := edge.client("device"), strings.Repeat(" ", 100_000)
 	const count = 400
 	for i := range count {
 		device.Publish("t", strconv.Itoa(i)+padding, 1)
 	}
-	p := s.accept(&mqtt.Connack{})
+	p := newScriptAt(t, down.addr).accept(&mqtt.Connack{})
 	for i := range 5 {
 		p.ack(mqtt.PUBACK, p.expectPublish(strconv.Itoa(i)+padding).PacketID)
 	}

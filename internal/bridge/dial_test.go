@@ -64,17 +64,22 @@ func TestSilentRefusalOfTryPrivate(t *testing.T) {
 }
 
 func TestLinkFailsAgainDuringNegotiation(t *testing.T) {
-	t.Parallel()
-	s := newScript(t)
-	edge := s.edge(".topics=t out 1")
-	s.accept(nil).close()
-	plain := s.accept(&mqtt.Connack{})
-	s.accept(nil).close()
-	private := s.accept(&mqtt.Connack{SessionPresent: true})
-	if _, _, open := plain.read(); open || !private.connect.Bridge {
-		t.Fatalf("the first connection is open: %v; the second began with %+v", open, private.connect)
-	}
-	edge.awaitState("connected")
+	simulate(t, "after the attempt without tryPrivate", func(t *testing.T, s *site) {
+		s.a.closes = 1
+		s.a.lose = func(kind mqtt.Type, _ bool) bool {
+			if kind == mqtt.CONNACK && !s.a.private {
+				s.a.closes = 1
+			}
+			return false
+		}
+		s.start("topics=t out 1")
+		s.expectPrivate(true)
+		s.a.do(func() {
+			if s.a.attempts != 4 || s.a.open != 1 {
+				t.Errorf("%d of %d connections are open, want 1 of 4", s.a.open, s.a.attempts)
+			}
+		})
+	})
 }
 
 // A broker that serves one connection at a time never answers the second attempt with tryPrivate.

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -140,15 +141,18 @@ func (b *broker) subscriber(id, filter string) *mqtttest.Client {
 	return c
 }
 
-// script is a remote broker whose every packet the test decides.
+// script is a remote broker whose every packet the test decides. The bridge's timeouts run on the
+// real clock from the moment it connects, so a test does slow work before it starts the script.
 type script struct {
 	t        *testing.T
 	listener *net.TCPListener
 	addr     string
 }
 
-func newScript(t *testing.T) *script {
-	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+func newScript(t *testing.T) *script { return newScriptAt(t, "127.0.0.1:0") }
+
+func newScriptAt(t *testing.T, addr string) *script {
+	l, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(addr)))
 	testutil.Must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	return &script{t, l, l.Addr().String()}

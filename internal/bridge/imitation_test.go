@@ -59,6 +59,7 @@ type imitation struct {
 	filters  []string
 	private  bool // the client has identified itself as a bridge
 	attempts int
+	open     int // connections
 	connects int
 	resends  int // of an unacknowledged packet on the same connection
 	got      []string
@@ -98,6 +99,7 @@ func (b *imitation) dial(context.Context) (net.Conn, error) {
 	farLink, far := net.Pipe()
 	go carry(nearLink, farLink, b.rate, b.delay)
 	go carry(farLink, nearLink, b.rate, b.delay)
+	b.open++
 	go b.serve(far)
 	return near, nil
 }
@@ -136,6 +138,7 @@ func carry(from, to net.Conn, rate int, delay time.Duration) {
 }
 
 func (b *imitation) serve(nc net.Conn) {
+	defer b.do(func() { b.open-- })
 	defer nc.Close()
 	unanswered := map[uint16]bool{}
 	for in := bufio.NewReader(nc); ; {
