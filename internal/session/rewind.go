@@ -166,7 +166,7 @@ func (t *rewindTarget) moveSubscriptions(s *store.Session) (changes []store.Chan
 // resent [MQTT-4.4.0-1], except that a bridge or webhook gets its QoS 1 messages only in order.
 func (t *rewindTarget) settleInflight(s *store.Session) (changes []store.Change) {
 	s.Inflight = slices.DeleteFunc(s.Inflight, func(in store.Inflight) bool {
-		if in.Group != "" || in.Retained || t.overlooks(in.At) {
+		if in.Group != "" || in.Retained {
 			return false
 		}
 		if in.QoS == 2 && !in.Released && t.skips(in.At) {

@@ -116,13 +116,3 @@ func (t *rewindTarget) skips(p store.Position) bool {
 	offset, known := t.offsets[p.Queue]
 	return known && p.Offset < offset
 }
-
-// overlooks reports whether the message at p lies before the target's offset without being older.
-// The embedded store keeps a message in flight even below the offsets that a search can reach.
-func (t *rewindTarget) overlooks(p store.Position) bool {
-	if t.atEnd || !t.skips(p) {
-		return false
-	}
-	rec, err := t.log.Get(p)
-	return err == nil && rec.Order.Time >= t.since
-}

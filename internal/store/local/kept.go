@@ -69,6 +69,11 @@ func (s *Store) openKept() error {
 			return fmt.Errorf("delete stale kept messages: %w", err)
 		}
 	}
+	// Version 0.3 let the floor pass messages in flight, which hides them from a rewind.
+	lower := func(h *header, _ []byte) error { k.floor = h.offset; return kv.Stop }
+	if err := s.eachKept(0, k.floor, lower, s.skipDamaged); err != nil {
+		return fmt.Errorf("read the oldest kept message: %w", err)
+	}
 	s.kept.Store(&k)
 	s.newKeptTable().Discard()
 	return s.removeLeftoverCopies()

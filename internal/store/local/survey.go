@@ -31,7 +31,7 @@ type survey struct {
 	each     func(store.Backlog)
 	deadline time.Time // if it is set, the records that have not been read by then are ignored
 
-	lowest  int64   // the lowest offset at which any session or group will resume reading
+	lowest  int64   // the lowest offset that any session or group has in flight or has yet to read
 	largest ranking // the largest backlogs
 	// the readers that have reached their queue limit, and those that may have expired messages
 	overLimit, withExpired []*holder
@@ -214,6 +214,11 @@ func (v *survey) add(h *holder, events *store.Events) error {
 		}
 		for i := range h.claims {
 			h.claims[i].wants = wants
+		}
+	}
+	for _, at := range h.inflight {
+		if at.Offset >= 0 {
+			v.lowest = min(v.lowest, at.Offset)
 		}
 	}
 	if v.set.add(h); v.set.size <= maxPendingSetSize {
