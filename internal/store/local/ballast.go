@@ -20,7 +20,7 @@ import (
 const (
 	ballastPiece = 256 << 10
 	maxBallast   = 8 << 20
-	// With more free space than this, one piece is held, which is enough for a startup.
+	// With more free space than this, the ballast grows only as the store is used.
 	ballastFrom = 512 << 20
 )
 
@@ -82,13 +82,25 @@ func (b *ballast) grow() bool {
 	return true
 }
 
-// refillBallast adds the missing pieces, as long as that leaves the disk some free space.
-func (d *disk) refillBallast() {
-	b, want := &d.ballast, int64(ballastPiece)
+// ballastTarget returns the size that the ballast should have. One piece is enough for a startup.
+// The view must also be able to flush what it has accepted, however much space was free then, so
+// the ballast stays ahead of the first few megabytes that are written.
+func (d *disk) ballastTarget() int64 {
+	most := min(d.reserve/4, maxBallast)
 	if d.free.Load() < ballastFrom {
-		want = min(d.reserve/4, maxBallast)
+		return most
 	}
-	for b.fs != nil && d.isMeasured() && b.size()+ballastPiece <= want && d.spare()-b.size() > 4*ballastPiece && b.grow() {
+	return max(min(ballastPiece+2*d.askedEarlier.Load(), most), ballastPiece)
+}
+
+// lacksBallast reports whether a piece is missing that would leave the disk some free space.
+func (d *disk) lacksBallast() bool {
+	b := &d.ballast
+	return b.fs != nil && d.isMeasured() && b.size()+ballastPiece <= d.ballastTarget() && d.spare()-b.size() > 4*ballastPiece
+}
+
+func (d *disk) refillBallast() {
+	for d.lacksBallast() && d.ballast.grow() {
 		d.measure()
 	}
 }

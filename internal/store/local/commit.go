@@ -222,6 +222,9 @@ func (s *Store) makeVisible(b *batch) error {
 		return s.fail("update the view", err)
 	}
 	s.disk.viewApplied.Add(b.viewBytes)
+	if s.disk.lacksBallast() {
+		s.trimSoon()
+	}
 	s.recent.add(b)
 	s.next.Store(b.next())
 	s.topics.noteBatch(b)

@@ -32,7 +32,9 @@ type disk struct {
 	free    atomic.Int64 // unlimited until it has been measured
 	written int64        // bytes since the last measurement; guarded by freeMu
 	claimed atomic.Int64
-	asked   atomic.Int64 // see measureBefore
+
+	// The bytes that writers have asked for since measureBefore last measured, and until then.
+	asked, askedEarlier atomic.Int64
 
 	// The view stores a copy of some records. These are the total sizes of those that have been
 	// accepted, applied to the view, and flushed.
@@ -116,8 +118,12 @@ func (d *disk) measureLocked() {
 // measureBefore is called before a writer asks for n bytes. Another program can fill the disk at
 // any time, so the writes that are admitted on an old measurement have to fit into the ballast.
 func (d *disk) measureBefore(n int) {
-	if d.asked.Add(int64(n)) >= min(measureEvery, d.reserve/16) && d.isMeasured() {
-		d.asked.Store(0)
+	limit := min(measureEvery, d.reserve/16)
+	if d.ballast.fs != nil {
+		limit = min(limit, max(d.ballast.size(), ballastPiece)/4)
+	}
+	if d.asked.Add(int64(n)) >= limit && d.isMeasured() {
+		d.askedEarlier.Add(d.asked.Swap(0))
 		d.measure()
 	}
 }

@@ -378,6 +378,29 @@ func TestDrainingOnADiskWithNoFreeByte(t *testing.T) {
 	})
 }
 
+// Another program takes a large disk at once, while the view has yet to flush retained messages.
+func TestLargeDiskIsFilledAtOnce(t *testing.T) {
+	for _, n := range []int{0, 3, 30} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			onDevice(t, 1<<40, local.Options{}, func(d *device) {
+				retain := func(i int) error {
+					_, err := publish(d.Store, &store.Message{Topic: fmt.Sprint("r/", i), QoS: 1, Retain: true, Payload: noise()})
+					return err
+				}
+				for i := range n {
+					testutil.Must(d.T, retain(i))
+				}
+				d.fillByOthers()
+				d.untilFull(func(i int) error { return retain(n + i) })
+				d.pass(2 * time.Second)
+				d.disk.Limit(1 << 40)
+				d.pass(2 * time.Second)
+				d.send("t", 1)
+			})
+		})
+	}
+}
+
 // Publishers wait instead of being refused while a subscriber has yet to record its progress.
 func TestFastPublisherWaitsForProgress(t *testing.T) {
 	onDevice(t, 8<<20, local.Options{}, func(d *device) {
