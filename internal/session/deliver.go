@@ -214,12 +214,11 @@ func (out *sender) dropIfExpired(rec *store.Record) bool {
 }
 
 // sendStatusLocked sends the $SYS values that match a new subscription, as retained messages.
-func (out *sender) sendStatusLocked(s *subscription) {
+func (out *sender) sendStatusLocked(s *subscription, all []store.Record) {
 	if s.share != "" || !strings.HasPrefix(s.Filter, "$SYS") || s.retainHandling == retainNever ||
 		s.retainHandling == retainIfNew && s.replaces {
 		return
 	}
-	all := out.env.sys.All()
 	for i := range all {
 		rec := &all[i]
 		if !topic.Match(s.Filter, rec.Topic) {

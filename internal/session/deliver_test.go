@@ -251,7 +251,7 @@ func (cl *client) wantInOrder(topic string, n int) {
 	next := map[byte]int{1: 1, 2: 2}
 	open := 0 // QoS 2 messages that are waiting for PUBREL
 	for next[1] < n || next[2] < n || open > 0 {
-		var r received
+		var r *received
 		select {
 		case r = <-cl.got:
 		case <-time.After(testutil.Timeout):

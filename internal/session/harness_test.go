@@ -56,7 +56,8 @@ type broker struct {
 	reauthorizeInterval time.Duration
 	checkDeliveries     bool
 	showPublishersTo    []string
-	fullAbove           int // if not 0, a payload of this size makes the connection full
+	fullAbove           int             // if not 0, a payload of this size makes the connection full
+	onSend              func(mqtt.Type) // called for each packet to a client; may be nil
 	missed              func(client, filter string) []store.Position
 	unacked             func(client string) []store.Position
 	savePositions       func(client string, filters []string, cursor, open []store.Position)
@@ -185,8 +186,8 @@ type client struct {
 	b       *broker
 	c       *Client
 	version mqtt.Version
-	got     chan received
-	ahead   []received // packets that were set aside; they are read before those in the got channel
+	got     chan *received
+	ahead   []*received // packets that were set aside; they are read before those in the got channel
 	full    atomic.Bool
 	left    atomic.Bool // the client has closed its socket
 	closed  chan struct{}
@@ -219,8 +220,11 @@ func (cl *client) take(b []byte) {
 		cl.t.Errorf("the session sent an incomplete packet: % x (%v)", b, err)
 		return
 	}
+	if cl.b.onSend != nil {
+		cl.b.onSend(h.Type)
+	}
 	select {
-	case cl.got <- received{h, b[n:]}:
+	case cl.got <- &received{h, b[n:]}:
 	default:
 		cl.t.Error("the client's buffer is full because the test is not reading")
 	}
@@ -251,7 +255,7 @@ func (cl *client) Close() {
 
 // dial opens a connection without sending CONNECT.
 func (b *broker) dial(v mqtt.Version) *client {
-	cl := &client{t: b.t, b: b, version: v, got: make(chan received, 1<<16), closed: make(chan struct{}), unread: make(chan struct{})}
+	cl := &client{t: b.t, b: b, version: v, got: make(chan *received, 1<<16), closed: make(chan struct{}), unread: make(chan struct{})}
 	cl.c = b.m.Accept(cl, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:1"), Listener: "tcp"})
 	b.open.Go(func() {
 		<-cl.unread
@@ -296,7 +300,7 @@ func (cl *client) next(t mqtt.Type, p interface {
 }
 
 // packetOf returns the next packet of any type. t is only used in the timeout message.
-func (cl *client) packetOf(t mqtt.Type) (r received) {
+func (cl *client) packetOf(t mqtt.Type) (r *received) {
 	cl.t.Helper()
 	if len(cl.ahead) > 0 {
 		r, cl.ahead = cl.ahead[0], cl.ahead[1:]

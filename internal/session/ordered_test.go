@@ -78,7 +78,7 @@ func (c *crew) publishRounds(b *broker, rounds int, qos byte) {
 	pub.gone()
 }
 
-func (c *crew) process(cl *client, r received) {
+func (c *crew) process(cl *client, r *received) {
 	got := map[string]int{}
 	cl.takes(r, got)
 	for payload := range got {

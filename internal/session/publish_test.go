@@ -209,7 +209,7 @@ func TestPublishAckOrder(t *testing.T) {
 	}
 	next1, next2 := uint16(2), uint16(1)
 	for range n {
-		var r received
+		var r *received
 		select {
 		case r = <-cl.got:
 		case <-time.After(testutil.Timeout):

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // $SYS values are sent to new subscriptions as retained messages, and again when they change. They
@@ -41,4 +42,23 @@ func TestStatus(t *testing.T) {
 	if b.store.MayHaveRetained() {
 		t.Error("a $SYS value was stored as a retained message")
 	}
+}
+
+func TestStatusChangesRightAfterSuback(t *testing.T) {
+	const name = "$SYS/broker/uptime"
+	changes := make(chan []store.Record, 1)
+	b := newBroker(t, meta, func(b *broker) {
+		b.onSend = func(kind mqtt.Type) {
+			if kind == mqtt.SUBACK { // the second half of SetStatus waits for the client's lock
+				changes <- b.m.sys.Set(map[string]string{name: "new"})
+			}
+		}
+	})
+	b.m.SetStatus(map[string]string{name: "old"})
+	cl, _ := b.connect(mqtt.V5, "monitor")
+	cl.subscribe(name, 0)
+	b.m.opts.Router.Deliver(<-changes)
+	cl.wantRetained(name, "old", 0)
+	cl.wantPublish(name, "new", 0)
+	cl.nothing()
 }

@@ -234,6 +234,7 @@ func (w *suback) complete(i int, err error) {
 	if w.pending--; w.pending > 0 {
 		return
 	}
+	status := w.c.env.sys.All() // a value that is set after SUBACK arrives only as a live message
 	if w.c.mayAckLocked() {
 		w.c.sendPacketLocked(&w.Suback)
 	}
@@ -243,7 +244,7 @@ func (w *suback) complete(i int, err error) {
 	}
 	for i, s := range w.subs {
 		if w.Type == mqtt.SUBACK && s != nil && w.Codes[i] < mqtt.UnspecifiedError {
-			w.c.out.sendStatusLocked(s)
+			w.c.out.sendStatusLocked(s, status)
 		}
 	}
 	if w.marker != nil {
