@@ -48,8 +48,8 @@ func TestRetainedInEveryCombination(t *testing.T) {
 				for j, settings := range []string{
 					"", "protocolVersion=5", "cleanSession=true", "cleanSession=true localCleanSession=false", "protocolVersion=3.1",
 				} {
-					outage{qos[0], qos[1], settings, (i+j)%2 == 0, 0}.run(t, start)
-					outage{qos[0], qos[1], settings, (i+j)%2 == 1, 20}.run(t, start)
+					outage{qos[0], qos[1], settings, (i+j)%2 == 0, 0}.run(t, start, name == "mosquitto")
+					outage{qos[0], qos[1], settings, (i+j)%2 == 1, 20}.run(t, start, name == "mosquitto")
 				}
 			}
 		})

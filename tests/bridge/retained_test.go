@@ -48,7 +48,8 @@ type outage struct {
 	period       int // of the random cuts after the outage, or 0
 }
 
-func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
+// run tests one outage. mayRepublish excuses what the remote broker sends again after its PUBREL.
+func (o outage) run(t *testing.T, startRemote func(*testing.T) string, mayRepublish bool) {
 	t.Run(fmt.Sprintf("%+v", o), func(t *testing.T) {
 		t.Parallel()
 		remote := startRemote(t)
@@ -111,6 +112,9 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
 		for _, d := range heard.Deliveries() {
 			undone := d.Payload == "old" && strings.Contains(d.Topic, "Here")
 			key, excused := d.Topic+" "+d.Payload, link.remote.countRepublished(d.Topic)
+			if excused > 0 && !mayRepublish {
+				t.Errorf("the remote broker sent a message on %s again after PUBREL", d.Topic)
+			}
 			if counts[key]++; counts[key] > 1 && excused > 0 {
 				t.Logf("the remote broker sent %d messages on %s again after PUBREL", excused, d.Topic)
 			}
@@ -123,9 +127,9 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string) {
 
 func TestRetainedWithMosquitto(t *testing.T) {
 	t.Parallel()
-	outage{2, 2, "protocolVersion=5", true, 0}.run(t, startMosquitto)
-	outage{0, 0, "", true, 0}.run(t, startMosquitto)
-	outage{1, 1, "cleanSession=true", false, 0}.run(t, startMosquitto)
+	outage{2, 2, "protocolVersion=5", true, 0}.run(t, startMosquitto, true)
+	outage{0, 0, "", true, 0}.run(t, startMosquitto, true)
+	outage{1, 1, "cleanSession=true", false, 0}.run(t, startMosquitto, true)
 }
 
 // A value that a device publishes again does not prove that the others were cleared on purpose.
