@@ -38,7 +38,10 @@ func (o *oracle) mayResend(first *delivery) bool {
 	inDoubt := o.setup.number("rate")+o.remote.number("maxPacketSizeInByte") > 0 || o.bridgeDisturbed(first.sent.widen(2*timerSlack))
 	// A crash makes the bridge forget which retained values of a one-way rule it has delivered.
 	inDoubt = inDoubt || m.retain && covers("b", m.topic) && o.sites[0].outages.overlaps(since(first.sent.from))
-	return m.qos == 0 || m.qos == 1 && (m.copies > 1 || inDoubt) || o.bridge.has("cleanSession=true") || len(o.sites) > 2 && m.retain ||
+	// If the bridge has dropped a retained message, it sends the value at QoS 1 instead.
+	isCopy := m.retain && first.qos == 1 && m.from.site == o.sites[0] && o.bridge.number("maxQueuedMessages") > 0
+	return m.qos == 0 || (m.qos == 1 || isCopy) && (m.copies > 1 || inDoubt) ||
+		o.bridge.has("cleanSession=true") || len(o.sites) > 2 && m.retain ||
 		o.mayHaveLostWrongly(first) || o.mayOverruleDeletion(first) || o.mayBeRewound(m)
 }
 
@@ -96,7 +99,10 @@ func (o *oracle) bridgeMayDrop(m *message) bool {
 
 // witnessMayMiss reports whether the queue limit of the local witness can hide that m has come in.
 func (o *oracle) witnessMayMiss(m *message) bool {
-	return m.from.site != o.sites[0] && o.settings.number("maxQueuedMessages") > 0 && o.sites[0].outages.overlaps(since(m.sent.from))
+	local := o.sites[0]
+	isAway := func(d *device) bool { return d.name == witnessOf(local) && d.absences.overlaps(m.published) }
+	return m.from.site != local && o.settings.number("maxQueuedMessages") > 0 &&
+		(local.outages.overlaps(since(m.sent.from)) || slices.ContainsFunc(o.devices, isAway))
 }
 
 // losesFirstSync reports whether m looks like a stored value to a bridge that has just subscribed
