@@ -89,7 +89,10 @@ func (s *Store) makeRoom() (again bool, err error) {
 	}
 	lacks := e != inAdvance && s.disk.lacks(before.needed)
 	if lacks && !again && !before.exhausted && s.isUnconfirmed(found) {
-		return false, nil // the writers keep waiting until the next check
+		if before.forced { // the writes that wait for this attempt include the awaited progress
+			s.endRound(false, false, true, nil)
+		}
+		return false, nil // the publishers keep waiting until the next check
 	}
 	s.endRound(lacks && (!again || before.exhausted), again, before.forced, found)
 	return again, nil

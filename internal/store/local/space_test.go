@@ -422,6 +422,24 @@ func TestFastPublisherWaitsForProgress(t *testing.T) {
 	})
 }
 
+// While the store waits for progress, it must not hold up the writes that the progress depends on.
+func TestDeliveriesContinueWhileProgressIsAwaited(t *testing.T) {
+	onDevice(t, 64<<20, local.Options{}, func(d *device) {
+		subscribeOffline(d.T, d.Store, "online", "t")
+		testutil.Must(d.T, change(d.Store, &store.Change{Kind: store.Connect, Client: "online", Expiry: 100}))
+		d.pass(5 * time.Second)
+		d.send("t", 30)
+		d.fillByOthers()
+		d.pass(time.Second)
+		done := make(result, 1)
+		go d.Change(&store.Change{Kind: store.Send2, Client: "online", Inflight: []store.Inflight{{PacketID: 1, QoS: 2}}}, done, 0)
+		if synctest.Wait(); len(done) == 0 {
+			d.Error("the start of a QoS 2 delivery is waiting")
+		}
+		testutil.Must(d.T, <-done)
+	})
+}
+
 // The messages of an import have no session yet. They are kept, or the import is refused.
 func TestImportThatDoesNotFit(t *testing.T) {
 	for name, size := range map[string][2]int64{"disk": {8 << 20, 0}, "retentionBytes": {1 << 30, 4 << 20}} {
