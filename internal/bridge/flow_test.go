@@ -94,6 +94,27 @@ func TestSlowLink(t *testing.T) {
 	})
 }
 
+// Only the ping behind a large message gets a response, so the bridge has to wait for that.
+func TestSlowLinkAfterUnansweredMessage(t *testing.T) {
+	for name, qos := range map[string]byte{"retained at QoS 0": 0, "ignored at QoS 1": 1} {
+		simulate(t, name, func(t *testing.T, s *site) {
+			s.a.rate, s.a.down, s.a.decide = 10_000, true, refusePrefix("a", ignore)
+			s.start("topics=+ out 1", "keepAlive=5s")
+			for i := range 10 { // the copies of QoS 0 changes have no particular order
+				s.retain(fmt.Sprint("a", i), qos, "a")
+			}
+			s.retain("b", qos, strings.Repeat("b", 300_000))
+			s.a.cut(false)
+			s.within(2*time.Minute, "the large message arrives", func() bool {
+				if status := s.status(); strings.Contains(status.Err, "stopped responding") {
+					t.Fatalf("the link was taken for dead: %+v", status)
+				}
+				return s.a.distinct() > 0
+			})
+		})
+	}
+}
+
 // A proxy keeps accepting bytes after its other side has died.
 func TestDeadLink(t *testing.T) {
 	simulate(t, "with QoS 0 traffic", func(t *testing.T, s *site) {

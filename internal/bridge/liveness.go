@@ -68,19 +68,17 @@ func (l *liveness) observe(c *remote, awaited int64, now time.Time) (reading, wr
 // can explain.
 func (r *relay) checkLiveness() {
 	c := r.remote
-	awaited, first := c.offset(), r.outbox.firstAwaited()
+	// Only a ping is certain to get a response. A message may have QoS 0, or be ignored.
+	awaited := c.offset()
 	if len(c.pings) > 0 {
 		awaited = c.pings[0].end
 	}
-	if first != nil && first.end > c.arrived {
-		awaited = min(awaited, first.end)
-	}
-	awaited -= c.arrived
+	awaited = max(awaited-c.arrived, 0)
 	reading, writing := c.liveness.observe(c, awaited, r.now)
 	if reading {
 		r.active = r.now
 	}
-	if writing && first != nil && first.strikes == 0 {
+	if first := r.outbox.firstAwaited(); writing && first != nil && first.strikes == 0 {
 		r.noteProgress()
 	}
 	transfer := time.Duration(awaited/slowestLink) * time.Second << r.slowness

@@ -193,7 +193,7 @@ func (r *relay) sendQueued() {
 		r.active = r.now
 		needsPing = r.sendMessage(removeAt(&o.queued, 0)) == mqtt.PINGRESP || needsPing
 	}
-	if needsPing || c.offset()-c.asked >= pingBytes {
+	if needsPing || c.offset()-c.lastPing.end >= pingBytes {
 		r.sendPing()
 	}
 }
@@ -313,8 +313,7 @@ func (r *relay) releaseOwnID(m *message) {
 
 // await notes that the packet at the end of the output belongs to m, and needs a response.
 func (r *relay) await(m *message, response mqtt.Type) {
-	c := r.remote
-	m.awaits, m.end, m.sentAt, m.reached, c.asked = response, c.offset(), r.now, time.Time{}, c.offset()
+	m.awaits, m.end, m.sentAt, m.reached = response, r.remote.offset(), r.now, time.Time{}
 }
 
 // accept notes that the remote broker has taken m.

@@ -11,8 +11,8 @@ import (
 // of timeouts wherever it has to conclude something from the absence of a packet.
 
 const (
-	// pingBytes is the amount of output after which the relay asks for a response. It matters only
-	// for QoS 0 messages, which get none.
+	// pingBytes is the amount of output after which the relay sends a ping. It limits how long a
+	// dead link can pass for a slow one.
 	pingBytes = 64 << 10
 	// calmInterval is the pause between two attempts to find the remote broker calm.
 	calmInterval = 100 * time.Millisecond
@@ -32,7 +32,7 @@ func (r *relay) sendPing() {
 	if len(r.inbox.order) > 0 || r.inbox.refusal != nil {
 		p.activity = -1
 	}
-	c.pings, c.lastPing, c.asked = append(c.pings, p), p, p.end
+	c.pings, c.lastPing = append(c.pings, p), p
 }
 
 func (r *relay) handlePong() {

@@ -65,8 +65,7 @@ type remote struct {
 
 	// These are offsets in the output.
 	flushed      int64                   // the start of out
-	asked        int64                   // the end of the last packet that needs a response
-	arrived      int64                   // the end of the last packet that got one
+	arrived      int64                   // the end of the last packet that got a response
 	acknowledged [mqtt.PUBCOMP + 1]int64 // likewise, by the type of the acknowledgment
 
 	pings      []ping
