@@ -10,10 +10,9 @@ import (
 // embedded store deletes the others when it needs their space, and the session drops those that it
 // still finds.
 type queueLimit struct {
-	limit      int
-	applies    atomic.Bool
-	excess     atomic.Int64 // the messages that were dropped, and are not counted yet
-	lostUnread atomic.Bool  // some of them were never read, so their topics are unknown
+	limit   int
+	applies atomic.Bool
+	excess  atomic.Int64 // the messages that were dropped, and are not counted yet
 
 	// The stored cursor can be several seconds old, so the store counts the messages that were
 	// completed since then too. history has their number for each of the last ticks.
@@ -46,9 +45,7 @@ func (l *local) QueueLimit() (limit, keep int) {
 
 // ExceededQueueLimit implements session.TrustedConn.
 func (l *local) ExceededQueueLimit(n int64, unread bool) {
-	if unread {
-		l.queue.lostUnread.Store(true)
-	} else {
+	if !unread {
 		l.queue.noteCompleted(n) // or the store would report them again
 	}
 	l.queue.excess.Add(n)
@@ -76,7 +73,4 @@ func (r *relay) countExcess() {
 	}
 	r.counters.dropped[DropQueueLimit].Add(r.local.queue.excess.Swap(0))
 	r.logDrop("out", "", fmt.Sprintf("the backlog exceeds maxQueuedMessages, which is %d", r.config.MaxQueued))
-	if r.local.queue.lostUnread.Swap(false) && r.config.OutgoingRetain {
-		r.retained.resend, r.retained.unsaved = true, true
-	}
 }

@@ -3,6 +3,8 @@ package bridge_test
 import (
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -243,4 +245,34 @@ func (s *site) expectRetained(b *imitation, when string, want map[string]string)
 			s.t.Fatalf("%s:\nhere  %v\nthere %v\nwant  %v", when, here, b.retained, want)
 		}
 	})
+}
+
+// The store deletes changes that the bridge has not read. Only their topics are sent again.
+func TestStoreDeletesUnreadChanges(t *testing.T) {
+	for _, limit := range []string{"maxQueuedMessages=2", "maxQueuedMessages=0"} {
+		simulate(t, limit, func(t *testing.T, s *site) {
+			s.logBytes, s.a.retained = 3<<20, map[string]string{}
+			s.start("topics=+ out 2", "maxInflight=1", limit)
+			for _, name := range []string{"kept", "changed", "cleared"} {
+				s.retain(name, 2, name)
+			}
+			time.Sleep(time.Minute)
+			s.a.cut(true)
+			time.Sleep(time.Minute)
+			s.publish("t", 1, numbers(0, 10)...)
+			s.retain("changed", 2, "new")
+			s.retain("cleared", 2, "")
+			for range 8 {
+				s.publish("t", 1, strings.Repeat(" ", 1<<20))
+				time.Sleep(5 * time.Second)
+			}
+			s.a.cut(false)
+			time.Sleep(2 * time.Minute)
+			s.a.do(func() {
+				if !maps.Equal(s.a.retained, map[string]string{"kept": "kept", "changed": "new"}) || slices.Contains(s.a.got[1:], "kept") {
+					t.Errorf("the remote broker has %v after receiving %q", s.a.retained, s.a.got)
+				}
+			})
+		})
+	}
 }

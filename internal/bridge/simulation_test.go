@@ -33,6 +33,7 @@ type site struct {
 	disk        vfs.FS
 	store       *local.Store
 	commitDelay time.Duration
+	logBytes    int64       // the limit on the size of the log, or 0
 	unreadable  atomic.Bool // reading a single message fails
 	sessions    *session.Manager
 	bridges     *bridge.Set
@@ -91,6 +92,7 @@ func (s *site) start(settings ...string) {
 	var err error
 	s.store, err = local.Open(local.Options{
 		Dir: "data", FS: s.disk, DiskReserve: -1, RetentionTime: -1, CommitDelay: s.commitDelay, Logger: slog.New(slog.DiscardHandler),
+		RetentionBytes: s.logBytes,
 	})
 	testutil.Must(s.t, err)
 	routes := router.New()

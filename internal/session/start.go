@@ -45,7 +45,7 @@ func New(opts Options) (*Manager, error) {
 	opts.Store.Start(store.Events{
 		Records: opts.Router.Deliver, OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed,
 		RetainedLate: m.sendLateRetained, Readers: m.readers, Narrow: m.narrow,
-		NarrowGroup: m.narrowGroup, QueueLimits: m.queueLimits, Dropped: m.dropUnread,
+		NarrowGroup: m.narrowGroup, QueueLimits: m.queueLimits, Dropped: m.dropUnread, MissedRetained: m.missedRetainedOf,
 	})
 	m.stopped.Go(m.tick)
 	m.stopped.Go(m.publishDelayed)

@@ -96,6 +96,14 @@ func (m *Manager) queueLimits() func(*store.Session) int {
 	}
 }
 
+// missedRetainedOf is the store.Events.MissedRetained callback.
+func (m *Manager) missedRetainedOf(recipient string) func(string) {
+	if c := m.Client(recipient); c != nil && c.trusted {
+		return c.conn.(TrustedConn).MissedRetained
+	}
+	return nil
+}
+
 // dropUnread is the store.Events.Dropped callback.
 func (m *Manager) dropUnread(recipient string, n int64, cause store.DropCause) {
 	var why drop.Reason

@@ -28,14 +28,14 @@ const (
 // TrustedConn is the connection of a bridge to its session.
 type TrustedConn interface {
 	Conn
-	// MissedRetained reports that the session has dropped a message that changes the retained
-	// message of a topic. The rules for the methods of Conn apply.
+	// MissedRetained reports that the session or the store has dropped a message that changes the
+	// retained message of a topic. The rules for the methods of Conn apply.
 	MissedRetained(name string)
 	// QueueLimit returns the bridge's counterpart of Limits.QueuedMessages, and the number of
 	// messages after the stored cursor that the store has to keep now. 0 means no limit.
 	QueueLimit() (limit, keep int)
 	// ExceededQueueLimit reports that n messages were dropped because of that limit. unread means
-	// that the store has deleted them, so MissedRetained was not called.
+	// that the store has deleted them.
 	ExceededQueueLimit(n int64, unread bool)
 }
 

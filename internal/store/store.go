@@ -312,6 +312,10 @@ type Events struct {
 	// Dropped is called when the embedded store has deleted n messages that matched a session or
 	// group and had not reached it.
 	Dropped func(recipient string, n int64, cause DropCause)
+	// MissedRetained returns a function for a recipient, or nil. The embedded store calls it with
+	// the topic of each such message that has the RETAIN flag, before it deletes the message. The
+	// topic is valid only during the call.
+	MissedRetained func(recipient string) func(topic string)
 }
 
 // DropCause says why the embedded store has deleted a message that its recipient had not read.

@@ -39,10 +39,20 @@ func (o *oracle) mayResend(first *delivery) bool {
 	// A crash makes the bridge forget which retained values of a one-way rule it has delivered.
 	inDoubt = inDoubt || m.retain && covers("b", m.topic) && o.sites[0].outages.overlaps(since(first.sent.from))
 	// If the bridge has dropped a retained message, it sends the value at QoS 1 instead.
-	isCopy := m.retain && first.qos == 1 && m.from.site == o.sites[0] && o.bridge.number("maxQueuedMessages") > 0
+	isCopy := m.retain && first.qos == 1 && m.from.site == o.sites[0] && o.limitMayDrop(m)
 	return m.qos == 0 || (m.qos == 1 || isCopy) && (m.copies > 1 || inDoubt) ||
 		o.bridge.has("cleanSession=true") || len(o.sites) > 2 && m.retain ||
-		o.mayHaveLostWrongly(first) || o.mayOverruleDeletion(first) || o.mayBeRewound(m)
+		o.mayHaveLostWrongly(first) || o.mayOverruleDeletion(first) || o.mayBeRewound(m) || o.mayHaveReverted(m)
+}
+
+// mayHaveReverted reports whether a crash of the remote broker may have undone a QoS 0 change that
+// had replaced m on both sides.
+func (o *oracle) mayHaveReverted(m *message) bool {
+	remote := m.from.site
+	return m.retain && remote != o.sites[0] && slices.ContainsFunc(o.messages, func(n *message) bool {
+		return n.retain && n.qos == 0 && n.topic == m.topic && n.from.site == remote && n.sent.from >= m.sent.from &&
+			remote.outages.overlaps(span{n.sent.from, n.sent.to + time.Second})
+	})
 }
 
 // mayBeRewound reports whether a rewind of the bridge may have gone back to m.
@@ -90,11 +100,17 @@ func (o *oracle) bridgeKeepsOrder(m *message) bool {
 }
 
 // bridgeMayDrop reports whether docs/guides/bridges.md or a configured limit allows the loss of m.
-func (o *oracle) bridgeMayDrop(m *message) bool {
-	return m.qos == 0 || m.expiry > 0 || o.exceedsRemoteLimit(m) || o.isOverdueOnFullDisk(m, o.end) ||
-		m.from.site.rewindsOf(bridgeTarget).maySkip(m, o.end) ||
-		o.bridge.has("cleanSession=true") && (m.from.site != o.sites[0] || !o.bridge.has("localCleanSession=false")) ||
-		o.bridge.number("maxQueuedMessages") > 0 && m.from.site == o.sites[0] || o.settings.number("retentionBytes") > 0
+func (o *oracle) bridgeMayDrop(m *message) bool { return o.bridgeMayMiss(m) || o.limitMayDrop(m) }
+
+func (o *oracle) bridgeMayMiss(m *message) bool {
+	return m.qos == 0 || m.expiry > 0 || o.exceedsRemoteLimit(m) || m.from.site.rewindsOf(bridgeTarget).maySkip(m, o.end) ||
+		o.bridge.has("cleanSession=true") && (m.from.site != o.sites[0] || !o.bridge.has("localCleanSession=false"))
+}
+
+// limitMayDrop reports whether a limit on the backlog allows the loss of m.
+func (o *oracle) limitMayDrop(m *message) bool {
+	return o.isOverdueOnFullDisk(m, o.end) || o.settings.number("retentionBytes") > 0 ||
+		o.bridge.number("maxQueuedMessages") > 0 && m.from.site == o.sites[0]
 }
 
 // witnessMayMiss reports whether the queue limit of the local witness can hide that m has come in.
@@ -164,10 +180,10 @@ func (o *oracle) checkBridge() {
 }
 
 // checkConvergence requires that both sides end up with the same retained message, unless a change
-// may have been dropped or was made where no rule forwards it.
+// may have been missed or was made where no rule forwards it.
 func (o *oracle) checkConvergence(topic string) {
 	inDoubt := slices.ContainsFunc(o.messages, func(m *message) bool {
-		return m.topic == topic && m.retain && (len(o.destinations(m)) == 0 || o.bridgeMayDrop(m))
+		return m.topic == topic && m.retain && (len(o.destinations(m)) == 0 || o.bridgeMayMiss(m))
 	})
 	if here, there := o.sites[0].retained[topic], o.sites[1].retained[topic]; covers("abc", topic) && here != there && !inDoubt {
 		o.report("retained messages differ", "%s is %q here and %q on the remote broker", topic, here, there)

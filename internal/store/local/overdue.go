@@ -121,7 +121,7 @@ func (s *Store) dropPending(reason string, need, before int64, segs segments) (f
 		return nil
 	}, s.skipDamaged)
 	var lost []store.Backlog
-	found := &survey{end: end, each: func(b store.Backlog) { lost = append(lost, b) }}
+	found := &survey{end: end, deleting: true, each: func(b store.Backlog) { lost = append(lost, b) }}
 	var l *recordList
 	switch all := *s.segs.Load(); {
 	case err != nil || freed == 0 && (anyKept || len(segs) == 0):

@@ -20,6 +20,7 @@ type holder struct {
 	claims    []claim
 	inflight  []store.Position
 	connected bool
+	missed    func(topic string) // may be nil; see store.Events.MissedRetained
 
 	// The reader gets only the first limit of its unread messages, or all if limit is 0. QoS 2
 	// deliveries up to the offset started may have begun, so those messages do not count.
@@ -76,7 +77,7 @@ func (in *interest) add(c *claim) {
 		n = &in.kinds[0]
 	}
 	switch {
-	case c.holder.limit > 0:
+	case c.holder.limit > 0, c.holder.missed != nil:
 	case *n == maxChecked:
 		in.others = append(in.others, c)
 		return
@@ -107,6 +108,9 @@ func (in *interest) count(h *header, rec *store.Record) (pending bool) {
 		case c.wants == nil || c.wants(rec):
 			if pending = true; r.take(h) && limited && h.offset > r.started {
 				r.queued, r.limitAt = r.queued+1, h.offset
+			}
+			if r.missed != nil && h.flags&flagRetain != 0 {
+				r.missed(rec.Topic)
 			}
 		}
 	}

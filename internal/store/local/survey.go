@@ -30,6 +30,7 @@ type survey struct {
 	// each, if not nil, is called for every reader that has pending messages.
 	each     func(store.Backlog)
 	deadline time.Time // if it is set, the records that have not been read by then are ignored
+	deleting bool      // the pending messages are about to be deleted too
 
 	lowest  int64   // the lowest offset that any session or group has in flight or has yet to read
 	largest ranking // the largest backlogs
@@ -215,6 +216,9 @@ func (v *survey) add(h *holder, events *store.Events) error {
 		for i := range h.claims {
 			h.claims[i].wants = wants
 		}
+	}
+	if v.deleting {
+		h.missed = v.s.missedRetainedOf(h)
 	}
 	for _, at := range h.inflight {
 		if at.Offset >= 0 {

@@ -16,10 +16,10 @@ func (v *survey) countUnread(lists ...*recordList) (report func(), err error) {
 	excess, expired := newPendingSet(v.end), newPendingSet(v.end)
 	expired.selectsExpired = true
 	for _, h := range v.overLimit {
-		excess.add(h.unlimitedFrom(h.limitAt + 1))
+		excess.add(v.unlimitedFrom(h, h.limitAt+1))
 	}
 	for _, h := range v.withExpired {
-		expired.add(h.unlimitedFrom(0))
+		expired.add(v.unlimitedFrom(h, 0))
 	}
 	sets := map[store.DropCause]*pendingSet{store.DropBeyondLimit: excess, store.DropExpired: expired}
 	for _, set := range sets {
@@ -38,8 +38,8 @@ func (v *survey) countUnread(lists ...*recordList) (report func(), err error) {
 
 // unlimitedFrom returns a new holder without a queue limit, which claims the published messages of
 // h from an offset on.
-func (h *holder) unlimitedFrom(offset int64) *holder {
-	rest := &holder{Backlog: store.Backlog{Recipient: h.Recipient}}
+func (v *survey) unlimitedFrom(h *holder, offset int64) *holder {
+	rest := &holder{Backlog: store.Backlog{Recipient: h.Recipient}, missed: v.s.missedRetainedOf(h)}
 	for _, c := range h.claims {
 		if !carrier.IsTopic(c.filter) {
 			rest.claims = append(rest.claims, claim{holder: rest, filter: c.filter, from: max(c.from, offset), wants: c.wants})
@@ -62,6 +62,13 @@ func (v *survey) countUnmarked(set *pendingSet, lists []*recordList) error {
 		if err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+func (s *Store) missedRetainedOf(h *holder) func(string) {
+	if events := s.events.Load(); events != nil && events.MissedRetained != nil {
+		return events.MissedRetained(h.Recipient)
 	}
 	return nil
 }
