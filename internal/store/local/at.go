@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // maxTimeInversion is how far, in milliseconds, timestamps in the log may be out of order. A record
@@ -23,7 +24,7 @@ func (s *Store) At(_ store.Queue, ms int64) (int64, error) {
 		end, segs := s.next.Load(), *s.segs.Load()
 		i := sort.Search(len(segs), func(i int) bool { return segs[i].created > ms }) - 1
 		if i < 0 {
-			return s.kept.Load().floor, nil
+			return s.searchKept(segs[0].base, ms)
 		}
 		at, err := s.searchSegment(segs, i, end, ms)
 		if err != nil && errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0] {
@@ -51,6 +52,28 @@ func (s *Store) searchSegment(segs segments, i int, end, ms int64) (int64, error
 		case h.time < ms:
 			low = middle + 1
 		default:
+			high = middle
+		}
+	}
+	return low, nil
+}
+
+// searchKept returns the offset after the last kept message that is older than the given time, or
+// the floor if there is none.
+func (s *Store) searchKept(end, ms int64) (int64, error) {
+	low, high := s.kept.Load().floor, end
+	for low < high {
+		middle, older := low+(high-low)/2, false
+		err := s.eachKept(middle, high, func(h *header, _ []byte) error {
+			if older = h.time < ms; older {
+				low = h.offset + 1
+			}
+			return kv.Stop
+		}, s.skipDamaged)
+		if err != nil {
+			return low, err
+		}
+		if !older {
 			high = middle
 		}
 	}

@@ -174,8 +174,8 @@ func (s *Store) eachKept(from, end int64, f func(h *header, value []byte) error,
 	})
 }
 
-// skipDamaged logs a corrupt kept message and continues. It is used when deleting kept messages, so
-// that the corrupt ones are deleted along with the rest.
+// skipDamaged logs a corrupt kept message and continues. It is used in searches, and when deleting
+// kept messages, so that the corrupt ones are deleted along with the rest.
 func (s *Store) skipDamaged(offset int64) error {
 	s.limitedLog.Error("view is corrupt; failed to read a message kept from a deleted segment", "offset", offset)
 	return nil

@@ -35,3 +35,24 @@ func TestSearchFindsKeptMessageInFlight(t *testing.T) {
 		search()
 	})
 }
+
+func TestSearchSkipsOlderKeptMessages(t *testing.T) {
+	onDevice(t, 1<<30, local.Options{RetentionTime: time.Minute}, func(d *device) {
+		subscribeOffline(d.T, d.Store, "away", "t")
+		const count, interval = 7, 10 * time.Second
+		began := time.Now()
+		for i := range count {
+			d.send("t", 1)
+			d.send("unwanted", i%3)
+			d.pass(interval)
+		}
+		d.pass(5 * time.Minute)
+		for i := range count + 1 {
+			offset, err := d.At(0, began.Add(time.Duration(i)*interval).UnixMilli())
+			testutil.Must(d.T, err)
+			if got := len(readAll(d.T, d.Store, store.Position{Offset: offset}, "t")); got != count-i {
+				d.Errorf("read %d messages from the time of message %d, want %d", got, i, count-i)
+			}
+		}
+	})
+}
