@@ -42,7 +42,19 @@ func (o *oracle) mayResend(first *delivery) bool {
 	isCopy := m.retain && first.qos == 1 && m.from.site == o.sites[0] && o.limitMayDrop(m)
 	return m.qos == 0 || (m.qos == 1 || isCopy) && (m.copies > 1 || inDoubt) ||
 		o.bridge.has("cleanSession=true") || len(o.sites) > 2 && m.retain ||
-		o.mayHaveLostWrongly(first) || o.mayOverruleDeletion(first) || o.mayBeRewound(m) || o.mayHaveReverted(m)
+		o.mayHaveLostWrongly(first) || o.mayOverruleDeletion(first) || o.mayBeRewound(m) || o.mayHaveReverted(m) || o.mayPassBacklog(first)
+}
+
+// mayPassBacklog reports whether the bridge may have asked for the remote values on a slow link
+// before the backlog had ended. It waits for that for one minute after connecting.
+func (o *oracle) mayPassBacklog(first *delivery) bool {
+	m := first.message
+	if !m.retain || m.from.site == o.sites[0] || o.setup.number("rate") == 0 {
+		return false
+	}
+	got := o.witnessed(m, o.sites[0])
+	queued := span{m.sent.from, got[len(got)-1].sent.to}
+	return slices.ContainsFunc(o.bridgeDials, func(t instant) bool { return queued.overlaps(span{t + time.Minute, t + 2*time.Minute}) })
 }
 
 // mayHaveReverted reports whether a crash of the remote broker may have undone a QoS 0 change that
@@ -94,9 +106,9 @@ func (o *oracle) crossedAt(m *message, s *site) instant {
 	return never
 }
 
-// bridgeKeepsOrder excludes the cases in which a message is refused, rerouted or sent as retained.
+// bridgeKeepsOrder excludes the cases in which a message is refused, rerouted, rewound or retained.
 func (o *oracle) bridgeKeepsOrder(m *message) bool {
-	return len(o.sites) == 2 && !m.retain && len(o.sites[0].faults)+len(o.sites[1].faults)+len(o.crowded) == 0
+	return len(o.sites) == 2 && !m.retain && !o.mayBeRewound(m) && len(o.sites[0].faults)+len(o.sites[1].faults)+len(o.crowded) == 0
 }
 
 // bridgeMayDrop reports whether docs/guides/bridges.md or a configured limit allows the loss of m.
