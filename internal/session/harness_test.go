@@ -56,7 +56,7 @@ type broker struct {
 	reauthorizeInterval time.Duration
 	checkDeliveries     bool
 	showPublishersTo    []string
-	fullAbove           int             // if not 0, a payload of this size makes the connection full
+	fullAbove           int             // if not 0, a payload of this size fills the connection
 	onSend              func(mqtt.Type) // called for each packet to a client; may be nil
 	missed              func(client, filter string) []store.Position
 	unacked             func(client string) []store.Position
@@ -187,7 +187,7 @@ type client struct {
 	c       *Client
 	version mqtt.Version
 	got     chan *received
-	ahead   []*received // packets that were set aside; they are read before those in the got channel
+	ahead   []*received // packets that were set aside; they are read before those in got
 	full    atomic.Bool
 	left    atomic.Bool // the client has closed its socket
 	closed  chan struct{}
