@@ -92,13 +92,15 @@ func (s *Store) awaitRoomLocked(p priority, n, inView int) (*batch, error) {
 		if err != nil {
 			return nil, err
 		}
-		cost := int64(s.writing) + int64(b.size) + int64(n) + int64(inView)
+		queued := int64(s.writing) + int64(b.size) + int64(n)
+		cost := queued + int64(inView)
 		if p == ordinary {
 			cost += int64(inView) // for its compaction
 		}
 		if ok, err := s.hasRoomLocked(p, cost, since); err != nil {
 			return nil, err
 		} else if ok {
+			s.disk.queued.Store(queued)
 			if inView > 0 {
 				b.viewBytes += int64(inView)
 				s.disk.viewAccepted.Add(int64(inView))

@@ -39,7 +39,7 @@ func (s *Store) EndBatch() {
 		b.err = s.commitBatch(b)
 		s.finishBatch(b)
 		s.mu.Lock()
-		s.committing, s.writing = false, 0
+		s.endCommitLocked()
 	}
 	if s.hasWorkLocked() || s.closing {
 		s.work.Signal()
@@ -90,7 +90,7 @@ func (s *Store) commit() {
 			s.toFinish <- b
 		}
 		s.mu.Lock()
-		s.committing, s.writing = false, 0
+		s.endCommitLocked()
 		s.mu.Unlock()
 	}
 }
@@ -132,8 +132,13 @@ func (s *Store) awaitWork() (*batch, requests) {
 	return s.takeBatchLocked(), w
 }
 
+func (s *Store) endCommitLocked() {
+	s.committing, s.writing = false, 0
+	s.disk.queued.Store(int64(s.pending.size))
+}
+
 // takeBatchLocked replaces the pending batch with an empty one and returns it. The caller then has
-// exclusive use of the writer until it clears s.committing.
+// exclusive use of the writer until it calls endCommitLocked.
 func (s *Store) takeBatchLocked() *batch {
 	b := s.pending
 	s.writing, s.committing = b.size, true

@@ -32,6 +32,7 @@ type disk struct {
 	free    atomic.Int64 // unlimited until it has been measured
 	written int64        // bytes since the last measurement; guarded by freeMu
 	claimed atomic.Int64
+	queued  atomic.Int64 // the bytes that the log has admitted and not yet written
 
 	// The bytes that writers have asked for since measureBefore last measured, and until then.
 	asked, askedEarlier atomic.Int64
@@ -150,6 +151,9 @@ func (d *disk) unflushed() int64 { return d.viewAccepted.Load() - d.viewFlushed.
 
 func (d *disk) spare() int64 { return d.free.Load() - d.unflushed() - d.claimed.Load() }
 
+// spareForCopies also excludes the batches that are waiting, because their writes must not fail.
+func (d *disk) spareForCopies() int64 { return d.spare() - d.queued.Load() }
+
 // available lets a compaction use a quarter of the reserve, so a small view costs nothing extra.
 // The output of a running compaction is already missing from the free space.
 func (d *disk) available() int64 {
@@ -165,7 +169,7 @@ func (d *disk) lacks(n int64) bool { return d.available() < max(d.reserve, d.res
 // copy fits. The caller must then call release.
 func (d *disk) claim(n int64) bool {
 	d.measure()
-	if n > 0 && d.spare()-n < lastBytes {
+	if n > 0 && d.spareForCopies()-n < lastBytes {
 		return false
 	}
 	d.claimed.Add(n)
@@ -179,7 +183,7 @@ func (d *disk) release(n int64) {
 
 // claimForCompaction leaves some space for the writes that continue during the compaction.
 func (d *disk) claimForCompaction(n int64) bool {
-	if d.spare()-n < min(d.reserve/8, 1<<20) {
+	if d.spareForCopies()-n < min(d.reserve/8, 1<<20) {
 		return false
 	}
 	d.recordWrite(n)
@@ -194,7 +198,7 @@ func (d *disk) takeOptional(n int64) bool {
 	if d.measureLocked(); !d.isMeasured() {
 		return true
 	}
-	if d.available()-n <= d.reserve {
+	if d.available()-d.queued.Load()-n <= d.reserve {
 		return false
 	}
 	d.free.Add(-n)
