@@ -156,7 +156,8 @@ func (o *oracle) findCrowding() (crowded spans) {
 	for _, s := range needed {
 		total, until := 0, s.from
 		for i, m := range o.messages {
-			if needed[i].overlaps(at(s.from)) && !m.rejected {
+			canceledLater := m.delayed() && m.from.site.cancels.overlaps(since(s.from))
+			if needed[i].overlaps(at(s.from)) && (!m.rejected || canceledLater) {
 				total += m.size * max(m.copies, 1)
 			}
 		}
