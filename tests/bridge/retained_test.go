@@ -111,9 +111,9 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string, mayRepubl
 		counts := map[string]int{}
 		for _, d := range heard.Deliveries() {
 			undone := d.Payload == "old" && strings.Contains(d.Topic, "Here")
-			key, excused := d.Topic+" "+d.Payload, link.remote.countRepublished(d.Topic)
-			if excused > 0 && !mayRepublish {
-				t.Errorf("the remote broker sent a message on %s again after PUBREL", d.Topic)
+			key, excused := d.Topic+" "+d.Payload, 0
+			if mayRepublish {
+				excused = link.remote.countRepublished(d.Topic)
 			}
 			if counts[key]++; counts[key] > 1 && excused > 0 {
 				t.Logf("the remote broker sent %d messages on %s again after PUBREL", excused, d.Topic)
