@@ -30,6 +30,7 @@ type ballast struct {
 	dir    string
 	mu     sync.Mutex // held during file operations
 	pieces atomic.Int64
+	stuck  atomic.Bool // the last piece could not be written, so the next attempt can wait
 }
 
 func (b *ballast) size() int64 { return b.pieces.Load() * ballastPiece }
@@ -100,7 +101,11 @@ func (d *disk) lacksBallast() bool {
 }
 
 func (d *disk) refillBallast() {
-	for d.lacksBallast() && d.ballast.grow() {
+	for d.lacksBallast() {
+		grown := d.ballast.grow()
+		if d.ballast.stuck.Store(!grown); !grown {
+			return
+		}
 		d.measure()
 	}
 }

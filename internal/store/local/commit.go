@@ -227,7 +227,7 @@ func (s *Store) makeVisible(b *batch) error {
 		return s.fail("update the view", err)
 	}
 	s.disk.viewApplied.Add(b.viewBytes)
-	if s.disk.lacksBallast() {
+	if s.disk.lacksBallast() && !s.disk.ballast.stuck.Load() {
 		s.trimSoon()
 	}
 	s.recent.add(b)
