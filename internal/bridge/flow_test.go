@@ -107,7 +107,7 @@ func TestSlowLinkAfterUnansweredMessage(t *testing.T) {
 			s.a.cut(false)
 			s.within(2*time.Minute, "the large message arrives", func() bool {
 				if status := s.status(); strings.Contains(status.Err, "stopped responding") {
-					t.Fatalf("the link was taken for dead: %+v", status)
+					t.Fatalf("the link was declared dead: %+v", status)
 				}
 				return s.a.distinct() > 0
 			})
