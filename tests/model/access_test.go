@@ -33,7 +33,7 @@ type access struct {
 
 func newAccess(w *world) *access {
 	a := &access{w: w, source: w.setup.text("acl")}
-	l, _ := (&host{net: w.net}).listen("127.0.0.1:8000")
+	l, _ := w.net.NewHost().Listen("127.0.0.1:8000")
 	a.server = &http.Server{Handler: a}
 	go a.server.Serve(l) //nolint:errcheck // fails only when it is closed
 	return a

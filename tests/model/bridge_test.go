@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
 const (
@@ -98,7 +100,7 @@ func (w *world) auditBridge() {
 
 // A link relays the connections of the bridge to one remote broker.
 type link struct {
-	host     *host
+	host     *memnet.Host
 	listener net.Listener
 	rate     int // bytes per second; 0 means unlimited
 	buffer   int // bytes that a sender can write before it notices that the link is slow
@@ -110,8 +112,8 @@ type link struct {
 }
 
 func startLink(w *world, to *broker) *link {
-	l := &link{host: &host{net: w.net}, rate: w.setup.number("rate"), buffer: cmp.Or(w.setup.number("buffer"), socketBuffer)}
-	l.listener, _ = l.host.listen("127.0.0.1:0")
+	l := &link{host: w.net.NewHost(), rate: w.setup.number("rate"), buffer: cmp.Or(w.setup.number("buffer"), memnet.SocketBuffer)}
+	l.listener, _ = l.host.Listen("127.0.0.1:0")
 	go func() {
 		for {
 			accepted, err := l.listener.Accept()
@@ -121,8 +123,8 @@ func startLink(w *world, to *broker) *link {
 			l.mu.Lock()
 			l.dials = append(l.dials, w.now())
 			l.mu.Unlock()
-			if near, far := accepted.(*socket), l.host.connect(to.nodes[0].port); far == nil {
-				near.close()
+			if near, far := accepted.(*memnet.Socket), l.host.Connect(to.nodes[0].port); far == nil {
+				_ = near.Close()
 			} else {
 				go l.relay(near, far)
 				go l.relay(far, near)
@@ -133,10 +135,10 @@ func startLink(w *world, to *broker) *link {
 }
 
 // relay copies packets in one direction.
-func (l *link) relay(from, to *socket) {
-	defer to.close()
+func (l *link) relay(from, to *memnet.Socket) {
+	defer to.Close()
 	const chunk = 8 * kb
-	_ = from.update(func() { from.capacity = l.buffer })
+	from.SetCapacity(l.buffer)
 	for in := bufio.NewReader(from); ; {
 		first, _ := in.ReadByte() // the next read fails too
 		length, err := binary.ReadUvarint(in)
@@ -156,7 +158,7 @@ func (l *link) relay(from, to *socket) {
 		}
 		// The link may have been repaired while a large packet was on its way.
 		if survives = survives || passes && l.repairs.Load() != repairs; !survives {
-			l.host.unplug()
+			l.host.Unplug()
 		}
 		if !survives || err != nil {
 			return
@@ -177,7 +179,7 @@ func (w *world) breakLink(s step) {
 	}
 	w.linkFaults = append(w.linkFaults, since(w.now()))
 	if l := w.links[max(slices.Index(w.brokers, w.broker(s))-1, 0)]; s.number("packet") == 0 {
-		l.host.unplug()
+		l.host.Unplug()
 	} else {
 		l.setFuse(newFuse(s))
 	}
@@ -192,10 +194,10 @@ func (l *link) setFuse(f fuse) {
 func (l *link) repair() {
 	l.repairs.Add(1)
 	l.setFuse(fuse{})
-	l.host.plugIn()
+	l.host.PlugIn()
 }
 
 func (l *link) close() {
-	l.host.unplug()
+	l.host.Unplug()
 	_ = l.listener.Close()
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
 const willGrace = 3 * time.Second
@@ -41,7 +42,7 @@ type process struct {
 
 	restoreOrder func() // not nil while the node runs without orderedGroups
 
-	host   *host
+	host   *memnet.Host
 	config *config.Config
 	reload chan *config.Config
 	cancel context.CancelFunc
@@ -80,7 +81,7 @@ func (b *broker) close() {
 	b.repair()
 	for _, p := range b.nodes {
 		if p.cancel != nil {
-			p.host.plugIn()
+			p.host.PlugIn()
 			p.cancel()
 		}
 	}
@@ -117,8 +118,8 @@ func (b *broker) breakMemory(s step) {
 
 func (b *broker) breakRocketMQ() {
 	if b.clustered {
-		b.rocketmq.host.unplug()
-		b.repairs = append(b.repairs, b.beginOutage(), b.w.record(&b.unreachable), b.rocketmq.host.plugIn)
+		b.rocketmq.host.Unplug()
+		b.repairs = append(b.repairs, b.beginOutage(), b.w.record(&b.unreachable), b.rocketmq.host.PlugIn)
 	}
 }
 
@@ -158,12 +159,12 @@ func (p *process) start() {
 		log = slog.New(slog.NewTextHandler(p.w.trace, &slog.HandlerOptions{Level: slog.LevelWarn})).With("node", p.port)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p.config, p.cancel, p.host = cfg, cancel, &host{net: p.w.net}
+	p.config, p.cancel, p.host = cfg, cancel, p.w.net.NewHost()
 	p.exited, p.reload = make(chan struct{}), make(chan *config.Config, 1)
 	started := make(chan struct{})
 	endStartup := sync.OnceFunc(func() { close(started) })
 	control := node.Control{
-		Host:   node.Host{Listen: p.host.listen, Dial: p.host.dial, Disk: p.disk},
+		Host:   node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk},
 		Memory: func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
 		Reload: p.reload, Ready: func(*node.Node) { endStartup() },
 	}
@@ -180,7 +181,7 @@ func (p *process) start() {
 // stop shuts the node down, or cuts its power.
 func (p *process) stop(crash bool) {
 	if p.collectDrops(); crash {
-		p.host.unplug()
+		p.host.Unplug()
 		p.disk.Crash()
 	}
 	p.cancel()

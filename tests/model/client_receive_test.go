@@ -14,7 +14,7 @@ func (c *client) read() bool {
 		return false
 	}
 	had, eof := len(c.input), false
-	c.input, eof = c.socket.poll(c.input)
+	c.input, eof = c.socket.Poll(c.input)
 	progress := eof || len(c.input) > had
 	for c.conn != nil {
 		h, n, err := mqtt.ParseHeader(c.input)

@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
 // A client is a correct MQTT client that records what it does and sees. It has no goroutine,
@@ -27,7 +28,7 @@ type client struct {
 	conn     *connection // nil while offline
 	node     *process    // the one that it connected to last
 	disk     *crashfs.FS // of that node, at that time
-	socket   *socket
+	socket   *memnet.Socket
 	input    []byte
 	stalled  instant // since when the client has not been reading, or never
 	muted    bool    // it reads, but withholds its acknowledgments
@@ -65,7 +66,7 @@ func (c *client) send(p wire.Packet) {
 	if c.conn != nil && !c.fuse.pass(func() {
 		c.w.tracePacket(c, "sends", p)
 		c.endHandover(p)
-		c.socket.push(p.Append(nil, c.version))
+		c.socket.Push(p.Append(nil, c.version))
 	}) {
 		c.hangUp(lost)
 	}
@@ -76,11 +77,11 @@ func (c *client) send(p wire.Packet) {
 func (c *client) connect(s step) {
 	if old, socket := c.conn, c.socket; old != nil {
 		c.abandon(lost)
-		defer func() { socket.close(); old.ended.to = c.w.now() }()
+		defer func() { _ = socket.Close(); old.ended.to = c.w.now() }()
 	}
 	c.node = c.w.brokerOf(c.site).node(s)
 	c.disk = c.node.disk
-	if c.socket = c.w.host.connect(c.node.port); c.socket == nil {
+	if c.socket = c.w.host.Connect(c.node.port); c.socket == nil {
 		return
 	}
 	if s.has("clean") || c.expiry == 0 {
@@ -134,7 +135,7 @@ func (c *client) disconnect() {
 
 func (c *client) hangUp(how ending) {
 	if c.conn != nil {
-		c.socket.close()
+		_ = c.socket.Close()
 		c.abandon(how)
 	}
 }

@@ -16,17 +16,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
 var errNoTarget = errors.New("no such session, connection or ban")
 
 func (w *world) request(port uint16, method, path string, body []byte) (response []byte, err error) {
-	r, err := http.NewRequest(method, fmt.Sprint("http://", loopback(port), path), bytes.NewReader(body))
+	r, err := http.NewRequest(method, fmt.Sprint("http://", memnet.Loopback(port), path), bytes.NewReader(body))
 	w.must("build a request", err)
 	r.Header.Set("Content-Type", "application/json")
 	w.block(method+" "+path, func() {
 		var res *http.Response
-		transport := &http.Transport{DialContext: w.host.dial, DisableKeepAlives: true, DisableCompression: true}
+		transport := &http.Transport{DialContext: w.host.Dial, DisableKeepAlives: true, DisableCompression: true}
 		if res, err = transport.RoundTrip(r); err != nil {
 			return
 		}

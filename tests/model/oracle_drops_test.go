@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
 // reason is a set of the documented reasons for not delivering a message; see
@@ -74,7 +76,7 @@ func (o *oracle) mayBeCongested(s *session, during span) bool {
 			bytes += d.message.size
 		}
 	}
-	return bytes > socketBuffer*3/4 || s.device.absences.overlaps(span{during.from + 1, during.to})
+	return bytes > memnet.SocketBuffer*3/4 || s.device.absences.overlaps(span{during.from + 1, during.to})
 }
 
 // mayExceedQueue reports whether the session was resumed with m and a full queue of other messages.

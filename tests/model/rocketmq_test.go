@@ -10,20 +10,21 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
 // rocketMQ is testkit's in-memory cluster on the model's network.
 type rocketMQ struct {
 	testing.TB
-	host    *host
+	host    *memnet.Host
 	cluster *testkit.FakeCluster
 }
 
 // Listen implements remotingtest.Network.
-func (r *rocketMQ) Listen(_, addr string) (net.Listener, error) { return r.host.listen(addr) }
+func (r *rocketMQ) Listen(_, addr string) (net.Listener, error) { return r.host.Listen(addr) }
 
 func startRocketMQ(w *world) *rocketMQ {
-	r := &rocketMQ{TB: w.t, host: &host{net: w.net}}
+	r := &rocketMQ{TB: w.t, host: w.net.NewHost()}
 	r.cluster = testkit.StartFakeCluster(r, 2)
 	// The first-level topic c has no RocketMQ topic, so it uses the default one.
 	r.cluster.Topics = map[string]int{"a": 1, "b": 1, "MQTT_DEFAULT": 1, "MQTT_SYS_TOPIC": 1}

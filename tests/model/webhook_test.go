@@ -57,7 +57,7 @@ func (w *world) addWebhook(local *broker) {
 	if !w.hasWebhook() {
 		return
 	}
-	l, _ := (&host{net: w.net}).listen("127.0.0.1:8001")
+	l, _ := w.net.NewHost().Listen("127.0.0.1:8001")
 	go h.server.Serve(l) //nolint:errcheck // fails only when it is closed
 	local.settings = append(local.settings,
 		"webhook.all.url=http://127.0.0.1:8001/", "webhook.all.topics=#", "webhook.all.batchSize="+w.setup.text("webhook"))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -38,8 +39,8 @@ type world struct {
 	dir   string
 	busy  bool // the brokers may still be working on the previous step
 
-	net      *network
-	host     *host // of the clients and the operator
+	net      *memnet.Network
+	host     *memnet.Host // of the clients and the operator
 	brokers  []*broker
 	links    []*link
 	access   *access
@@ -98,9 +99,10 @@ func run(t *testing.T, s script, trace io.Writer) (found []finding) {
 // whose links carry rate bytes per second. The keys are the ones in
 // docs/reference/configuration.md.
 func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
-	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: &network{listeners: map[uint16]*listener{}}}
+	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: memnet.New()}
 	w.setup, w.settings = s.declaration("world"), s.declaration("broker")
-	w.host = &host{net: w.net, readable: make(chan struct{}, 1)}
+	w.host = w.net.NewHost()
+	w.host.Readable = make(chan struct{}, 1)
 	w.access = newAccess(w)
 	local := w.addBroker("local", w.setup, slices.Concat(w.settings.options(), w.access.settings(), w.provenanceSettings()))
 	w.addBridge(local, s)
@@ -160,7 +162,7 @@ func (w *world) start() {
 }
 
 func (w *world) close() {
-	w.host.unplug()
+	w.host.Unplug()
 	for _, b := range w.brokers {
 		b.close()
 	}
@@ -195,7 +197,7 @@ func (w *world) runUntil(timeout time.Duration, done func() bool) bool {
 			return false
 		}
 		select {
-		case <-w.host.readable:
+		case <-w.host.Readable:
 		case <-timer.C:
 		}
 	}
@@ -216,7 +218,7 @@ func (w *world) block(what string, f func()) {
 	go func() {
 		f()
 		close(done)
-		signal(w.host.readable)
+		signal(w.host.Readable)
 	}()
 	w.await(what, func() bool { return isClosed(done) })
 }
