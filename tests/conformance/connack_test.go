@@ -17,6 +17,7 @@ func connackTests() []test {
 		{"3.2.2-4 3.2.2-5", "3.1.4-2 3.2.2-6 3.2.2-7 4.13.2-1", badLogin},
 		{"", "3.2.2-8", connackCodes},
 		{"", "3.2.2-9 3.2.2-10", everyQoS},
+		{"", "3.2.2-9 3.2.2-10 3.2.2-12", limitedQoS},
 		{"", "3.2.2-13", willRetainRefused},
 		{"", "3.2.2-14", retainRefused},
 		{"", "3.2.2-15", packetTooLarge},

@@ -35,6 +35,7 @@ func connectTests() []test {
 		{"3.1.3-5", "3.1.3-5", clientIDs},
 		{"3.1.3-6", "3.1.3-6 3.1.3-7 3.2.2-16", clientIDAssigned},
 		{"3.1.3-7 3.1.3-8 3.1.3-9", "", clientIDRejected},
+		{"", "3.1.3-8", clientIDNotValid},
 		{"3.1.3-10", "3.1.3-11", willTopicIllFormed},
 		{"3.1.3-11", "3.1.3-12", userNameIllFormed},
 		{"3.1.4-1 3.2.2-6", "3.1.4-1", malformedConnect},

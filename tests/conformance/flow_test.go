@@ -14,6 +14,10 @@ func flowTests() []test {
 		{"", "3.3.4-10 4.9.0-3", otherPacketsNotBlocked},
 		{"", "3.4.2-1 3.5.2-1 3.6.2-1 3.7.2-1", acknowledgmentCodes},
 		{"", "3.4.2-2 3.5.2-2 3.6.2-2 3.7.2-2", acknowledgmentsFit},
+		{"", "3.4.2-3", pubackPropertiesFit},
+		{"", "3.5.2-3", pubrecPropertiesFit},
+		{"", "3.9.2-1", subackReasonFits},
+		{"", "3.9.2-2", subackPropertiesFit},
 	}
 }
 

@@ -19,6 +19,7 @@ func transportTests() []test {
 		{"6.0.0-2", "6.0.0-2", framesAndPackets},
 		{"6.0.0-4", "6.0.0-4", subProtocol},
 		{"7.1.1-1", "4.2.0-1", transports},
+		{"7.0.0-1", "", bridgeIsClient},
 	}
 }
 
