@@ -30,17 +30,7 @@ func TestUpgrade(t *testing.T) {
 	c.populate("upgrade", 4, 4)
 	c.publish(publishInterval, 1<<30)
 	c.awaitProgress("initially", 10)
-	restartAs := func(at int, program string, emptied bool) {
-		nodes[at].Stop()
-		c.awaitNodeEmpty(at)
-		if emptied {
-			testutil.Must(t, emptyDir(dirs[at]))
-		}
-		nodes[at].SetProgram(program)
-		nodes[at].Start()
-		c.moveHalfTo(at)
-		c.awaitProgress("after a restart", 10)
-	}
+	restartAs := func(at int, program string, emptied bool) { restartNodeAs(t, c, nodes, at, program, emptied) }
 
 	for at := range nodes {
 		restartAs(at, previous, false)
@@ -64,6 +54,49 @@ func TestUpgrade(t *testing.T) {
 	c.drain()
 	c.checkNoRefusals()
 	c.report()
+}
+
+// A cluster of version 0.4 is upgraded node by node under load, and then partly rolled back.
+// Sessions move and nodes are killed while the versions are mixed.
+func TestUpgradeFrom04(t *testing.T) {
+	const current = ""
+	previous := broker.Released(t, "51a2f37e")
+	o := nodeOptions(nil, nil, "drainTime=500ms")
+	o.Program, o.NoRace = previous, true
+	o.Namesrv = rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540}).Namesrv()
+	nodes := startNodes(t, 3, o)
+	dirs := []string{nodes[0].Dir(), nodes[1].Dir(), nodes[2].Dir()}
+	c := newWorkload(t, addresses(nodes))
+	c.populate("from04", 4, 4)
+	c.publish(publishInterval, 1<<30)
+	c.awaitProgress("initially", 10)
+
+	restartNodeAs(t, c, nodes, 0, current, false)
+	c.moveAround(10)
+	c.killInTurn(nodes, dirs, 3)
+	restartNodeAs(t, c, nodes, 1, current, true)
+	restartNodeAs(t, c, nodes, 2, current, false)
+
+	restartNodeAs(t, c, nodes, 0, previous, false)
+	restartNodeAs(t, c, nodes, 1, previous, true)
+	c.moveAround(10)
+	c.drain()
+	c.checkNoRefusals()
+	c.report()
+}
+
+// restartNodeAs restarts a node with another program, and optionally with an empty dataDir.
+func restartNodeAs(t *testing.T, c *workload, nodes []*broker.Broker, at int, program string, emptied bool) {
+	t.Helper()
+	nodes[at].Stop()
+	c.awaitNodeEmpty(at)
+	if emptied {
+		testutil.Must(t, emptyDir(nodes[at].Dir()))
+	}
+	nodes[at].SetProgram(program)
+	nodes[at].Start()
+	c.moveHalfTo(at)
+	c.awaitProgress("after a restart", 10)
 }
 
 // A cluster of version 0.2 stops under load, and this version takes over. One node is killed, and
