@@ -120,19 +120,18 @@ func (l *authenticators) passwordFile(path string, log *slog.Logger) (*auth.Pass
 	}
 	l.passwords[path] = f
 	running := false // at startup, the validation has reported the invalid lines
-	return f, l.files.Add(func() (func(), error) {
-		next, skipped, err := loadPasswords(path)
+	return f, watchText(l.files, path, maxPasswordFileSize, func(text []byte) error {
+		next, skipped := parsePasswords(path, text)
 		// The wrong file is more likely than the wish to disconnect every user.
 		if running && skipped != nil && next.Users() == 0 {
-			err = errors.New(skipped[0])
+			return errors.New(skipped[0])
 		}
-		return func() {
-			if f.Reload(next); running {
-				logSuspectLines(log, skipped)
-			}
-			running = true
-		}, err
-	}, func() []string { return []string{path} })
+		if f.Reload(next); running {
+			logSuspectLines(log, skipped)
+		}
+		running = true
+		return nil
+	})
 }
 
 func logSuspectLines(log *slog.Logger, lines []string) {

@@ -18,21 +18,26 @@ import (
 // about 150 bytes.
 const maxPasswordFileSize = 256 << 20
 
-// loadPasswords reads a password file. It skips invalid lines as mosquitto does, and describes them
-// with their file name and line number.
-func loadPasswords(path string) (p *auth.Passwords, skipped []string, err error) {
-	b, err := textfile.Read(path, maxPasswordFileSize)
+// readText reads a text file and converts it to UTF-8.
+func readText(path string, maxBytes int64) ([]byte, error) {
+	b, err := textfile.Read(path, maxBytes)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if b, err = textfile.Decode(b); err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	return b, nil
+}
+
+// parsePasswords parses a password file. It skips invalid lines as mosquitto does, and describes
+// them with their file name and line number.
+func parsePasswords(path string, b []byte) (p *auth.Passwords, skipped []string) {
 	p, invalid := auth.SalvagePasswords(b)
 	for _, at := range invalid {
 		skipped = append(skipped, fmt.Sprintf("%s:%d: %v", path, at.Line, at.Err))
 	}
-	return p, skipped, nil
+	return p, skipped
 }
 
 // loadJWTKeys reads the public keys in jwtKeyFile.
@@ -111,12 +116,9 @@ func loadACL(path string) (*acl.Rules, error) {
 	if path == "" {
 		return nil, nil
 	}
-	b, err := textfile.Read(path, maxACLFileSize)
+	b, err := readText(path, maxACLFileSize)
 	if err != nil {
 		return nil, err
-	}
-	if b, err = textfile.Decode(b); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return acl.Parse(filepath.Base(path), b)
 }

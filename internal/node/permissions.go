@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -33,11 +34,15 @@ func (n *Node) watchACLs(o *session.Options) error {
 // watchACL loads and watches the ACL file of some listeners. It uses o only until the session
 // manager exists.
 func (n *Node) watchACL(path string, o *session.Options, listeners ...string) error {
-	load := loader(func() (*acl.Rules, error) { return loadACL(path) }, func(rules *acl.Rules) {
+	return watchText(n.auth.files, path, maxACLFileSize, func(text []byte) error {
+		rules, err := acl.Parse(filepath.Base(path), text)
+		if err != nil {
+			return err
+		}
 		if n.sessions != nil {
 			n.sessions.SetRules(rules, listeners...)
 			logSuspectLines(n.log, rules.Warnings())
-			return
+			return nil
 		}
 		for _, name := range listeners {
 			if name == "" {
@@ -46,8 +51,8 @@ func (n *Node) watchACL(path string, o *session.Options, listeners ...string) er
 				o.Listeners[name].Rules = rules
 			}
 		}
+		return nil
 	})
-	return n.auth.files.Add(load, func() []string { return []string{path} })
 }
 
 // ExplainPermissions describes what a client may do with a topic or topic filter, and which rule

@@ -172,8 +172,17 @@ func watch[T any](w *filewatch.Watcher, path string, c *config.Config, load func
 // loader builds a filewatch.Load from two functions: one that reads a value and one that applies
 // it.
 func loader[T any](read func() (T, error), use func(T)) filewatch.Load {
-	return func() (apply func(), err error) {
+	return func() (apply func() error, err error) {
 		value, err := read()
-		return func() { use(value) }, err
+		return func() error { use(value); return nil }, err
 	}
+}
+
+// watchText is like watch for a text file that can be large. A change of the file during the slow
+// call of apply does not invalidate the text.
+func watchText(w *filewatch.Watcher, path string, maxBytes int64, apply func(text []byte) error) error {
+	return w.Add(func() (func() error, error) {
+		text, err := readText(path, maxBytes)
+		return func() error { return apply(text) }, err
+	}, func() []string { return []string{path} })
 }

@@ -38,10 +38,11 @@ func (v *validator) checkListeners() {
 }
 
 func (v *validator) checkPasswords(key, path string) {
-	passwords, skipped, err := loadPasswords(path)
+	text, err := readText(path, maxPasswordFileSize)
 	if !v.check(key, err) {
 		return
 	}
+	passwords, skipped := parsePasswords(path, text)
 	for _, line := range skipped {
 		v.warn(key, "%s; the line is ignored, and its user cannot connect", line)
 	}

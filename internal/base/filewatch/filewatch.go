@@ -1,9 +1,10 @@
 // Package filewatch reloads files that change, but never while they are being written. Applying a
 // half-written ACL or password file would drop messages and disconnect clients.
 //
-// A changed file must first stay the same for one Poll. It is then loaded:
+// A changed file is loaded:
 //
-//   - immediately, if it was renamed into place or its writer has closed it;
+//   - if it was renamed into place or its writer has closed it, once it has stayed the same for one
+//     Poll, or after MaxDelay if new versions keep arriving;
 //   - after QuietTime, if it is empty, or if it was changed in place and the writer cannot be
 //     observed (on systems other than Linux, or on a network file system);
 //   - after OpenTime, if a writer still has it open.
@@ -18,6 +19,9 @@ import (
 const (
 	// Interval is how often Poll should be called.
 	Interval = 300 * time.Millisecond
+	// MaxDelay is how long a series of complete versions can postpone a load. A script that enrolls
+	// devices for an hour must not keep a deleted user valid for that hour.
+	MaxDelay = time.Second
 	// QuietTime is how long a file must stay unchanged before it is loaded, if it is not known to
 	// be complete.
 	QuietTime = 3 * time.Second
@@ -39,8 +43,9 @@ const (
 )
 
 // Load reads files and returns a function that applies their contents. That function is not called
-// if a file changed while it was being read.
-type Load func() (apply func(), err error)
+// if a file changed while it was being read. Slow work, such as parsing a large file, therefore
+// belongs in apply, or a file that changes often would never be applied.
+type Load func() (apply func() error, err error)
 
 // Result is the outcome of reloading one set of files.
 type Result struct {
@@ -65,11 +70,15 @@ type set struct {
 }
 
 type file struct {
-	path    string
-	loaded  os.FileInfo // state when the set was last loaded; nil if the file was missing
-	seen    os.FileInfo // state at the last Poll
-	changed time.Time   // when a Poll last saw the state change
-	writer  writerState
+	path     string
+	loaded   os.FileInfo // the last state that was loaded and had settled; nil for a missing file
+	seen     os.FileInfo // state at the last Poll
+	replaced bool        // the last Poll found a new inode
+	changed  time.Time   // when a Poll last saw the state change
+	pending  bool        // the file has changed and must be loaded
+	due      time.Time   // MaxDelay after the first complete version that is pending, or zero
+	writer   writerState
+	events   int // the number of events that the notifier has received for the file
 }
 
 // New returns a Watcher with no files. The caller must call Close.
@@ -106,7 +115,7 @@ func (w *Watcher) loadNow(s *set) error {
 	w.events.watch(w.files())
 	apply, err := s.load()
 	if err == nil {
-		apply()
+		err = apply()
 	}
 	s.failed = err != nil && len(s.files) > 0
 	return err
@@ -123,15 +132,10 @@ func (w *Watcher) files() (all []*file) {
 // failure is reported once per change.
 func (w *Watcher) Poll(now time.Time) (results []Result) {
 	w.events.drain()
-	replaced := false
 	for _, s := range w.sets {
 		changed, complete := false, true
 		for _, f := range s.files {
-			if info := stat(f.path); !same(info, f.seen) {
-				replaced = replaced || !sameInode(info, f.seen)
-				f.seen, f.changed = info, now
-			}
-			if !same(f.seen, f.loaded) {
+			if f.observe(now); f.pending {
 				changed, complete = true, complete && f.isComplete(now)
 			}
 		}
@@ -139,38 +143,75 @@ func (w *Watcher) Poll(now time.Time) (results []Result) {
 		if !due || !complete {
 			continue
 		}
+		events := s.events()
 		apply, err := s.load()
-		if slices.ContainsFunc(s.files, func(f *file) bool { return !same(stat(f.path), f.seen) }) {
+		w.events.drain()
+		if s.events() != events || slices.ContainsFunc(s.files, func(f *file) bool { return !same(stat(f.path), f.seen) }) {
 			continue
 		}
 		for _, f := range s.files {
-			if f.loaded = f.seen; f.writer == closed {
-				f.writer = unknown
-			}
+			f.markLoaded(now)
 		}
 		if err == nil {
-			apply()
+			err = apply()
 		}
 		s.failed, s.retryAt = err != nil, now.Add(retryInterval)
 		if changed || err == nil {
 			results = append(results, Result{s.files[0].path, err})
 		}
 	}
-	if replaced {
-		w.events.watch(w.files())
+	if files := w.files(); slices.ContainsFunc(files, func(f *file) bool { return f.replaced }) {
+		w.events.watch(files)
 	}
 	return results
 }
+
+func (s *set) events() (n int) {
+	for _, f := range s.files {
+		n += f.events
+	}
+	return n
+}
+
+func (f *file) observe(now time.Time) {
+	info := stat(f.path)
+	if f.replaced = !sameInode(info, f.seen); !same(info, f.seen) {
+		f.seen, f.changed, f.pending = info, now, true
+	}
+	if f.pending && f.due.IsZero() && f.isFinished() {
+		f.due = now.Add(MaxDelay)
+	}
+}
+
+// isFinished reports whether the file was closed, or has just been renamed into place.
+func (f *file) isFinished() bool { return f.writer == closed || f.writer == unknown && f.replaced }
 
 func (f *file) isComplete(now time.Time) bool {
 	quiet := now.Sub(f.changed)
 	switch {
 	case f.writer == writing:
 		return quiet >= OpenTime
-	case f.seen != nil && f.seen.Size() > 0 && (f.writer == closed || !sameInode(f.seen, f.loaded)):
+	case f.seen == nil || f.seen.Size() == 0:
+		return quiet >= QuietTime
+	case f.isFinished():
+		return quiet > 0 || !now.Before(f.due)
+	case !sameInode(f.seen, f.loaded):
 		return quiet > 0
 	}
 	return quiet >= QuietTime
+}
+
+// markLoaded ends the file's wait. A file that has only just changed is loaded once more, because
+// timestamps are too coarse to reveal another change that follows immediately.
+func (f *file) markLoaded(now time.Time) {
+	if f.changed.Equal(now) {
+		f.due = now.Add(MaxDelay)
+		return
+	}
+	f.loaded, f.pending, f.due = f.seen, false, time.Time{}
+	if f.writer == closed {
+		f.writer = unknown
+	}
 }
 
 // stat returns the file's metadata, or nil if the file is missing. It follows symbolic links,

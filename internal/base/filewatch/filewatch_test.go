@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,19 +16,20 @@ import (
 // watched is a Watcher for a single file, with a simulated clock.
 type watched struct {
 	*Watcher
-	t          *testing.T
-	path       string
-	now        time.Time
-	applied    []string
-	duringLoad func()
-	unreadable bool
+	t           *testing.T
+	path        string
+	now         time.Time
+	applied     []string
+	duringLoad  func()
+	duringApply func()
+	unreadable  bool
 }
 
 func watch(t *testing.T) *watched {
 	w := &watched{Watcher: New(), t: t, path: filepath.Join(t.TempDir(), "acl"), now: time.Now()}
 	t.Cleanup(w.Close)
 	w.write(w.path, "old")
-	testutil.Must(t, w.Add(func() (func(), error) {
+	testutil.Must(t, w.Add(func() (func() error, error) {
 		b, err := os.ReadFile(w.path)
 		if string(b) == "broken" || w.unreadable {
 			err = errors.New("broken")
@@ -35,7 +37,13 @@ func watch(t *testing.T) *watched {
 		if w.duringLoad != nil {
 			w.duringLoad()
 		}
-		return func() { w.applied = append(w.applied, string(b)) }, err
+		return func() error {
+			w.applied = append(w.applied, string(b))
+			if w.duringApply != nil {
+				w.duringApply()
+			}
+			return nil
+		}, err
 	}, func() []string { return []string{w.path, ""} }))
 	w.applied = nil
 	return w
@@ -169,5 +177,64 @@ func TestFailedLoadIsRetried(t *testing.T) {
 		w.unreadable = false
 		w.expect(retryInterval+Interval, "newer")
 		w.expect(2 * retryInterval)
+	}
+}
+
+// A complete version takes effect although a newer one appears before every Poll, and another one
+// while it is being parsed.
+func TestConstantChangesDoNotPostponeLoads(t *testing.T) {
+	rename := func(w *watched, text string) {
+		w.write(w.path+".tmp", text)
+		testutil.Must(w.t, os.Link(w.path, w.path+text)) // keeps the inode from being reused
+		testutil.Must(w.t, os.Rename(w.path+".tmp", w.path))
+	}
+	writers := map[string]func(*watched, string){
+		"renamed":             rename,
+		"renamed, unobserved": func(w *watched, text string) { w.events.close(); rename(w, text) },
+	}
+	if runtime.GOOS == "linux" {
+		writers["in place"] = func(w *watched, text string) { w.write(w.path, text) }
+	}
+	for name, write := range writers {
+		t.Run(name, func(t *testing.T) {
+			w, text := watch(t), "new"
+			change := func() { text += "+"; write(w, text) }
+			w.duringApply = change
+			for range 3 {
+				start, oldest := w.now, text
+				for w.applied = nil; w.applied == nil; w.now = w.now.Add(Interval) {
+					if w.now.Sub(start) > MaxDelay+Interval {
+						t.Fatal("no version was applied")
+					}
+					change()
+					w.Poll(w.now)
+				}
+				if !strings.HasPrefix(w.applied[0], oldest+"+") {
+					t.Fatalf("applied %q, want a version after %q", w.applied, oldest)
+				}
+			}
+			w.applied, w.duringApply = nil, nil
+			w.expect(2*QuietTime, text)
+		})
+	}
+}
+
+func TestGrowingFileIsNotApplied(t *testing.T) {
+	for _, observed := range []bool{true, false} {
+		w := watch(t)
+		testutil.Must(t, os.Rename(w.path, w.path+".old"))
+		f, err := os.Create(w.path)
+		testutil.Must(t, err)
+		const writes = int(2 * OpenTime / Interval)
+		for range writes {
+			if !observed {
+				w.events.close()
+			}
+			_, err = f.WriteString("x")
+			testutil.Must(t, err)
+			w.expect(Interval)
+		}
+		testutil.Must(t, f.Close())
+		w.expect(whenClosed(), strings.Repeat("x", writes))
 	}
 }

@@ -86,6 +86,7 @@ func (n *notifier) apply(t target, mask uint32) {
 		}
 	}
 	for _, f := range n.targets[t] {
+		f.events++
 		switch {
 		case mask&(unix.IN_CLOSE_WRITE|unix.IN_MOVED_TO) != 0:
 			f.writer = closed
