@@ -12,6 +12,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/tools"
 )
 
@@ -79,8 +80,12 @@ func promptLikeMosquitto(in *os.File, out io.Writer) (string, error) {
 }
 
 // hashPlainText handles -U. Unlike mosquitto_passwd, it keeps the lines that are already hashed,
-// because hashing them again would lock their users out.
+// because hashing them again would lock their users out. It refuses other hashes, because anyone
+// who has seen such a hash could then use it as the password.
 func (p *passwdRun) hashPlainText(old []byte) (next []byte, err error) {
+	if old, err = textfile.Decode(old); err != nil {
+		return nil, fmt.Errorf("%s: %w", p.File, err)
+	}
 	number := 0
 	for line := range bytes.Lines(old) {
 		number++
@@ -92,6 +97,9 @@ func (p *passwdRun) hashPlainText(old []byte) (next []byte, err error) {
 			continue
 		case user == "" || password == "":
 			return nil, passwdFailure("Corrupt password file at line %d.", number)
+		case auth.LooksHashed(password):
+			return nil, passwdFailure("Line %d looks like an unsupported or damaged hash, so the file was not changed. "+
+				"Set that user's password with rocketmqtt passwd FILE USER, or delete the line.", number)
 		}
 		hash, err := p.hash(password)
 		if err != nil {

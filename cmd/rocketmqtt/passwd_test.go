@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // passwd runs the command with a password on standard input.
@@ -138,5 +139,30 @@ func TestUsageErrorsHideSecrets(t *testing.T) {
 		if code := execute(args, &out, &out); code != exitUsage || strings.Contains(out.String(), "3cret") {
 			t.Errorf("%q: %d: %s", args, code, &out)
 		}
+	}
+}
+
+// A hash must never become the password. The remedy in the error message works.
+func TestConvertRefusesOtherHashes(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "passwords")
+	const text = "new:$up3r$ecret\nold:$2b$10$a1B2c3D4e5a1B2c3D4e5a1B2c3D4e5a1B2c3D4e5a1B2c3D4e5xyz\n"
+	utf16 := "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"
+	for _, before := range []string{utf16, text} {
+		testutil.Must(t, os.WriteFile(file, []byte(before), 0o600))
+		code, out := passwd(t, "", "-U", file)
+		after, err := os.ReadFile(file)
+		if code != 1 || !strings.Contains(out, "Line 2") || strings.Contains(out, "a1B2") || string(after) != before {
+			t.Fatalf("exit status %d, %s\nfile: %q, %v", code, out, after, err)
+		}
+	}
+	for _, args := range [][]string{{file, "old"}, {"-U", file}} {
+		if code, out := passwd(t, "secret", args...); code != 0 {
+			t.Fatalf("%q: exit status %d, %s", args, code, out)
+		}
+	}
+	after, err := os.ReadFile(file)
+	testutil.Must(t, err)
+	if users, err := auth.ParsePasswords(after); err != nil || users.Users() != 2 {
+		t.Errorf("%v:\n%s", err, after)
 	}
 }

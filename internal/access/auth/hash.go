@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -120,11 +121,24 @@ func parseHash(s string) (*hash, error) {
 		return parseScram(s)
 	case strings.HasPrefix(s, "$6$"), strings.HasPrefix(s, "$7$"), strings.HasPrefix(s, "$argon2id$"):
 		return nil, errMalformed
-	case strings.HasPrefix(s, "$"), strings.HasPrefix(s, "PBKDF2$"):
+	case LooksHashed(s):
 		return nil, errors.New("unsupported hash format: set a new password with rocketmqtt passwd FILE USER")
 	}
 	return nil, errNotHashed
 }
+
+// hashShape matches the hashes that name their scheme. A hash may follow a colon, which can be part
+// of a user name, or the mark of a locked account.
+var hashShape = regexp.MustCompile(`(?i)(^|:)[\s!*"']*(` + strings.Join([]string{
+	`\$(\d[a-z]?|g?y|apr1|argon2\w*|scrypt|pbkdf2[\w-]*)\$`, // crypt(3) and PHC, even if truncated
+	`\$[\w,=-]+\$\S{22,}`, // other schemes in that notation
+	`(pbkdf2|[bs]crypt|argon2|scram-sha|sha\d+|md5)[\w:-]*\$\S*\$`, // go-auth, Django, PostgreSQL
+	`\{[\w-]*(sha|md5|crypt|pbkdf2|argon2)[\w.-]*\}\S`,             // LDAP, htpasswd, Spring
+}, "|") + `)`)
+
+// LooksHashed reports whether s has the shape of a password hash, which may be damaged or of an
+// unsupported kind. A bare digest does not count, because generated passwords look the same.
+func LooksHashed(s string) bool { return hashShape.MatchString(s) }
 
 func tooManyIterations(n int) error {
 	return fmt.Errorf("the hash uses %d iterations, but the maximum is %d", n, maxIterations)

@@ -278,3 +278,21 @@ func BenchmarkPassword(b *testing.B) {
 		}
 	})
 }
+
+func TestLooksHashed(t *testing.T) {
+	const sum = "a1B2c3D4e5a1B2c3D4e5a1B2c3D4e5"
+	for _, prefix := range []string{
+		"$2y$10$", "$1$salt$", "$5$rounds=5000$salt$", "$6$salt$", "$7$101$", "$y$j9T$salt$", "$apr1$salt$", "$P$B", "!$6$salt$",
+		"$argon2i$v=19$m=64,t=2,p=2$salt$", "$pbkdf2-sha256$29000$salt$", "PBKDF2$sha512$100000$salt$", "pbkdf2_sha256$1000$salt$",
+		"scrypt:32768:8:1$salt$", "bcrypt$$2b$12$", "SCRAM-SHA-1$4096:salt$", "{SHA}", "{SSHA512}", "{bcrypt}$2a$10$", "bb:cc:$2b$10$",
+	} {
+		if !LooksHashed(prefix + sum) {
+			t.Errorf("%s is taken for a password", prefix+sum)
+		}
+	}
+	for _, password := range []string{"$ecret", "pa$$word", "$up3r$ecret", "$$$", "a:b", "{secret}1", "md5$", sum, "$" + sum} {
+		if LooksHashed(password) {
+			t.Errorf("%s is taken for a hash", password)
+		}
+	}
+}
