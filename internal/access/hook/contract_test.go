@@ -171,6 +171,32 @@ func TestRequests(t *testing.T) {
 	}
 }
 
+func TestSharedSubscriptionRequests(t *testing.T) {
+	for _, tt := range []struct {
+		preset, query string
+		delivery      bool
+		want          string
+	}{
+		{preset: "", want: `"topic":"jobs"`},
+		{preset: EMQX4, want: "topic=jobs"},
+		{preset: EMQX5, want: `"topic":"jobs"`},
+		{preset: NanoMQ, want: "topic=%24share%2Fworkers%2Fjobs"},
+		{preset: VerneMQ, want: `"topic":"$share/workers/jobs"`},
+		{preset: GoAuth, want: `"topic":"$share/workers/jobs","acc":4`},
+		{preset: GoAuth, delivery: true, want: `"topic":"jobs","acc":1`},
+		{preset: GoAuth, query: "?group=${share_group}", want: `"topic":"jobs","acc":4`},
+	} {
+		s, o := newServer(t, reply{403, "", ""}), Options{Preset: tt.preset}
+		o.ACL.URL = s.url + tt.query
+		_, err := newPermissions(t, o).Authorize(t.Context(), &auth.AuthzRequest{
+			Client: connectAs("u", ""), Action: acl.Read, Delivery: tt.delivery, Topic: "jobs", Group: "workers",
+		})
+		if got := s.take(); len(got) != 1 || !strings.Contains(got[0], tt.want) {
+			t.Errorf("%+v: got %q, %v", tt, got, err)
+		}
+	}
+}
+
 // protocols lists the columns of the responses table.
 var protocols = []struct{ preset, answer string }{
 	{"", AnswerJSON},

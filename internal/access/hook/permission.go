@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
 // Permissions is an auth.Authorizer that asks an HTTP server what clients may do with topics.
@@ -22,6 +23,7 @@ type Permissions struct {
 	log                *throttle.Logger
 	publish, subscribe *endpoint
 	resource           *endpoint // nil unless the preset is RabbitMQ's
+	wholeFilter        bool      // ${topic} includes the $share prefix
 }
 
 // NewPermissions validates the options and returns a Permissions. It sends no request.
@@ -47,6 +49,8 @@ func NewPermissions(o Options) (*Permissions, error) {
 	if p.subscribe, err = forAction(preset.subscribe, "auth_on_subscribe"); err != nil {
 		return nil, err
 	}
+	// A server that gets the group in a field of its own expects the filter without it.
+	p.wholeFilter = passesSharePrefix(o.Preset) && !p.subscribe.uses("share_group")
 	if o.ResourceURL != "" {
 		spec := endpointSpec{"httpResourceUrl", o.ResourceURL, rabbitResource, o.ACL.Headers, append(aclNames(), "resource", "name")}
 		if p.resource, err = newEndpoint(&o, spec, preset.decode); err != nil {
@@ -83,6 +87,9 @@ func (p *Permissions) Authorize(ctx context.Context, question *auth.AuthzRequest
 	}
 	v["topic"], v["routing_key"] = question.Topic, toRoutingKey.Replace(question.Topic)
 	v["share_group"] = question.Group
+	if p.wholeFilter && question.Action == acl.Read && !question.Delivery {
+		v["topic"] = topic.JoinShare(question.Group, question.Topic)
+	}
 	v["qos"], v["retain"] = strconv.Itoa(int(question.QoS)), strconv.FormatBool(question.Retain)
 
 	a, err := p.ask(ctx, q)
@@ -91,14 +98,14 @@ func (p *Permissions) Authorize(ctx context.Context, question *auth.AuthzRequest
 	}
 	if a.Reason != nil {
 		p.log.Warn("treating the authorization server's response as a denial", "reason", a.Reason.Error(),
-			"client", question.Client.ClientID, "topic", question.Topic, "hint", auth.HintOf(a.Reason, "see docs/guides/hooks.md"))
+			"client", question.Client.ClientID, "topic", v["topic"], "hint", auth.HintOf(a.Reason, "see docs/guides/hooks.md"))
 	}
 	return auth.AuthzResult{Allowed: a.Decision == Allow, Abstained: a.Decision == Ignore, Until: a.Until}, err
 }
 
 // askResources asks about the exchange and the queue that RabbitMQ would use. It is called after
 // the server has allowed the topic, and the last argument is that answer.
-func (p *Permissions) askResources(ctx context.Context, q call, question *auth.AuthzRequest, topic Answer) (Answer, error) {
+func (p *Permissions) askResources(ctx context.Context, q call, question *auth.AuthzRequest, allowed Answer) (Answer, error) {
 	type access struct{ resource, name, permission string }
 	needed := []access{{"exchange", "amq.topic", q.values["permission"]}}
 	if question.Action == acl.Read {
@@ -112,9 +119,9 @@ func (p *Permissions) askResources(ctx context.Context, q call, question *auth.A
 		if err != nil || a.Decision != Allow {
 			return a, err
 		}
-		if a.Until.Before(topic.Until) {
-			topic.Until = a.Until
+		if a.Until.Before(allowed.Until) {
+			allowed.Until = a.Until
 		}
 	}
-	return topic, nil
+	return allowed, nil
 }

@@ -19,6 +19,10 @@ const (
 // Presets returns the names of the presets.
 func Presets() []string { return []string{EMQX4, EMQX5, GoAuth, RabbitMQ, VerneMQ, NanoMQ} }
 
+// passesSharePrefix reports whether a preset's broker asks about the whole filter of a shared
+// subscription, such as $share/workers/jobs/#.
+func passesSharePrefix(name string) bool { return name == GoAuth || name == VerneMQ || name == NanoMQ }
+
 // preset is the protocol of one broker: the default bodies of its requests, and how it reads a
 // response. contract_test.go lists each protocol in full.
 type preset struct {
