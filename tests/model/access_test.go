@@ -138,7 +138,11 @@ func (a *access) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case q.Action == "publish" || q.Acc == "2":
 		allowed = covers(g.write, q.Topic)
 	case q.Acc == "4": // go-auth is asked again for each topic
-		allowed = touches(g.read, q.Topic)
+		filter := q.Topic
+		if shared, ok := strings.CutPrefix(filter, "$share/"); ok {
+			_, filter, _ = strings.Cut(shared, "/")
+		}
+		allowed = touches(g.read, filter)
 	}
 	switch {
 	case fault != nil && fault.has("hang"):
