@@ -238,10 +238,11 @@ func (p *Producer) awaitEarlier(q *cluster.Queue, e *Item) (waited bool) {
 	return waited
 }
 
-// holds reports whether o has a message of the stream that was accepted before the given time.
-func (o *Outbox) holds(s stream, before time.Time) bool {
-	earlier := func(e *Item) bool { return e.stream() == s && e.Accepted.Before(before) }
-	inBatch := func(b *batch) bool { return b != nil && b.oldest.Before(before) && b.contains(earlier) }
+// holds reports whether o has a message of the stream that was accepted by the given time. Equal
+// times count, because a coarse clock gives a message and the switch after it the same time.
+func (o *Outbox) holds(s stream, by time.Time) bool {
+	earlier := func(e *Item) bool { return e.stream() == s && !e.Accepted.After(by) }
+	inBatch := func(b *batch) bool { return b != nil && !b.oldest.After(by) && b.contains(earlier) }
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for i := range o.announced {
