@@ -33,7 +33,7 @@ func New() *Network { return &Network{listeners: map[uint16]*listener{}} }
 // NewHost adds a host to the network.
 func (n *Network) NewHost() *Host { return &Host{net: n} }
 
-// A Host owns sockets, which are all reset when the host is unplugged.
+// Host owns sockets, which are all reset when the host is unplugged.
 type Host struct {
 	net       *Network
 	unplugged bool
@@ -138,7 +138,7 @@ func (l *listener) Close() error {
 	return nil
 }
 
-// A Socket is one end of a connection.
+// Socket is one end of a connection.
 type Socket struct {
 	host            *Host
 	peer            *Socket
