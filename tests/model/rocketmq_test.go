@@ -4,9 +4,7 @@ import (
 	"net"
 	"sort"
 	"strconv"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -29,7 +27,7 @@ func startRocketMQ(w *world) *rocketMQ {
 	// The first-level topic c has no RocketMQ topic, so it uses the default one.
 	r.cluster.Topics = map[string]int{"a": 1, "b": 1, "MQTT_DEFAULT": 1, "MQTT_SYS_TOPIC": 1}
 	for _, b := range r.cluster.Brokers {
-		b.Hook = (&longPolls{broker: b, parked: map[*remotingtest.Request]bool{}}).handle
+		b.Hook = searchByTime(b)
 	}
 	return r
 }
@@ -38,58 +36,21 @@ func (r *rocketMQ) settings() []string {
 	return []string{"NAMESRV_ADDR=" + r.cluster.NameServer.Addr(), "localAddress=127.0.0.1", "nodeTimeout=4s", "queueFailover=3s"}
 }
 
-// longPolls adds long polling and the search by time to a testkit.FakeBroker.
-type longPolls struct {
-	broker  *testkit.FakeBroker
-	serving sync.Map // the requests that are being passed on to the broker
-
-	mu     sync.Mutex
-	parked map[*remotingtest.Request]bool
-}
-
 const codeSearchByTime = 29
 
-func (l *longPolls) handle(r *remotingtest.Request) (handled bool) {
-	if _, ok := l.serving.LoadAndDelete(r); ok {
-		return false
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch r.Code {
-	case codeSearchByTime:
-		log := l.queue(r)
+// searchByTime returns a hook that adds the search by time to a broker.
+func searchByTime(b *testkit.FakeBroker) func(*remotingtest.Request) bool {
+	return func(r *remotingtest.Request) (handled bool) {
+		if r.Code != codeSearchByTime {
+			return false
+		}
+		b.Mu.Lock()
+		log := b.Log[r.Fields["topic"]+"/"+r.Fields["queueId"]]
+		b.Mu.Unlock()
 		offset := sort.Search(len(log), func(i int) bool { return log[i].At >= field(r, "timestamp") })
 		r.Reply(0, "", map[string]string{"offset": strconv.Itoa(offset)}, nil)
-	case testkit.CodePull:
-		l.parked[r] = true
-		time.AfterFunc(time.Duration(field(r, "suspendTimeoutMillis"))*time.Millisecond, func() {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			if l.parked[r] {
-				l.serveLocked(r)
-			}
-		})
-	default:
-		l.serveLocked(r)
+		return true
 	}
-	for pull := range l.parked {
-		if field(pull, "queueOffset") != int64(len(l.queue(pull))) {
-			l.serveLocked(pull)
-		}
-	}
-	return true
-}
-
-func (l *longPolls) serveLocked(r *remotingtest.Request) {
-	delete(l.parked, r)
-	l.serving.Store(r, true)
-	l.broker.Handle(r)
-}
-
-func (l *longPolls) queue(r *remotingtest.Request) []testkit.Sent {
-	l.broker.Mu.Lock()
-	defer l.broker.Mu.Unlock()
-	return l.broker.Log[r.Fields["topic"]+"/"+r.Fields["queueId"]]
 }
 
 func field(r *remotingtest.Request, name string) int64 {

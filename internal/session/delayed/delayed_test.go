@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -87,37 +88,38 @@ func TestRetainPropertiesAndExpiry(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	t.Parallel()
-	rules, err := acl.Parse("acl", []byte("topic readwrite t/#\ntopic readwrite $delayed/#\n"))
-	testutil.Must(t, err)
-	n := start(t, nil, func(o *session.Options) { o.Rules, o.DelayedLimits = rules, delayed.Limits{Messages: 2, Bytes: 100} })
-	pub := n.Connect("pub")
-	for _, rest := range []string{
-		"", "5", "5/", "/t", "x/t", "1.5/t", "5s/t", " 5/t", "42949670/t", "99999999999/t", "99999999999999999999/t",
-		"1/$delayed/1/t", "1/$SYS/a", "1/$share/g/t",
-	} {
-		expectRefusal(pub, "$delayed/"+rest, "", mqtt.TopicNameInvalid)
-	}
-	expectRefusal(pub, "$delayed/1/secret", "", mqtt.NotAuthorized)
-	expectRefusal(pub, "$delayed/1000/t", string(make([]byte, 100)), mqtt.QuotaExceeded)
-	pub.Publish("$delayed/42949669/t", "", 1)
-	pub.Publish("$delayed/1000/t", "", 2)
-	expectRefusal(pub, "$delayed/1000/t", "", mqtt.QuotaExceeded)
-	if got := n.Sessions.Stats().Rejected[session.RejectedDelayed].Load(); got != 2 {
-		t.Errorf("%d refusals were counted", got)
-	}
-	for name, want := range map[string]mqtt.ReasonCode{
-		"$delayed/x/t": mqtt.TopicNameInvalid, "$delayed/1/$SYS/a": mqtt.TopicNameInvalid, "$delayed/1/secret": mqtt.NotAuthorized,
-	} {
-		c := n.Dial()
-		c.MustSend(mqtttest.Hello("device", withWill(name)))
-		if got := mqtttest.Expect[mqtt.Connack](c).Code; got != want {
-			t.Errorf("a will on %s is answered with %v", name, got)
+	synctest.Test(t, func(t *testing.T) {
+		rules, err := acl.Parse("acl", []byte("topic readwrite t/#\ntopic readwrite $delayed/#\n"))
+		testutil.Must(t, err)
+		n := start(t, nil, func(o *session.Options) { o.Rules, o.DelayedLimits = rules, delayed.Limits{Messages: 2, Bytes: 100} })
+		pub := n.Connect("pub")
+		for _, rest := range []string{
+			"", "5", "5/", "/t", "x/t", "1.5/t", "5s/t", " 5/t", "42949670/t", "99999999999/t", "99999999999999999999/t",
+			"1/$delayed/1/t", "1/$SYS/a", "1/$share/g/t",
+		} {
+			expectRefusal(pub, "$delayed/"+rest, "", mqtt.TopicNameInvalid)
 		}
-	}
-	if codes := pub.TrySubscribe(1, "$queue/t/a", "$queue/secret"); !slices.Equal(codes, []mqtt.ReasonCode{1, mqtt.NotAuthorized}) {
-		t.Errorf("SUBSCRIBE is answered with %v", codes)
-	}
+		expectRefusal(pub, "$delayed/1/secret", "", mqtt.NotAuthorized)
+		expectRefusal(pub, "$delayed/1000/t", string(make([]byte, 100)), mqtt.QuotaExceeded)
+		pub.Publish("$delayed/42949669/t", "", 1)
+		pub.Publish("$delayed/1000/t", "", 2)
+		expectRefusal(pub, "$delayed/1000/t", "", mqtt.QuotaExceeded)
+		if got := n.Sessions.Stats().Rejected[session.RejectedDelayed].Load(); got != 2 {
+			t.Errorf("%d refusals were counted", got)
+		}
+		for name, want := range map[string]mqtt.ReasonCode{
+			"$delayed/x/t": mqtt.TopicNameInvalid, "$delayed/1/$SYS/a": mqtt.TopicNameInvalid, "$delayed/1/secret": mqtt.NotAuthorized,
+		} {
+			c := n.Dial()
+			c.MustSend(mqtttest.Hello("device", withWill(name)))
+			if got := mqtttest.Expect[mqtt.Connack](c).Code; got != want {
+				t.Errorf("a will on %s is answered with %v", name, got)
+			}
+		}
+		if codes := pub.TrySubscribe(1, "$queue/t/a", "$queue/secret"); !slices.Equal(codes, []mqtt.ReasonCode{1, mqtt.NotAuthorized}) {
+			t.Errorf("SUBSCRIBE is answered with %v", codes)
+		}
+	})
 }
 
 func withWill(name string) func(*mqtt.Connect) {
@@ -162,33 +164,34 @@ func TestQoS2IsStoredOnce(t *testing.T) {
 
 // A node can die after it has stored a message and before the publisher's session shows that.
 func TestQoS2AfterAnInterruptedAttempt(t *testing.T) {
-	t.Parallel()
-	n := start(t, newCluster(t))
-	sub, pub := n.subscriber("t/#", 1), n.Connect("pub")
-	p := pub.Message("$delayed/1000/t/a", "once", 2)
-	pub.PublishPacket(p)
-	pub.MustSend(&mqtt.Disconnect{})
-	n.AwaitEnd("pub")
-	// Put the session back into the state before the last step.
-	var key string
-	testutil.Must(t, n.opts.Store.EachDelayed(store.DelayedQuery{}, func(d *store.Delayed) bool {
-		key = d.Key
-		return true
-	}))
-	done := make(completion, 1)
-	n.opts.Store.Change(&store.Change{Kind: store.Receive, Client: "pub", Receipt: store.Receipt{
-		PacketID: p.PacketID, Key: key, Sum: ^xxhash.Sum64String("t/a\x00once"),
-	}}, done, 0)
-	testutil.Must(t, <-done)
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, newCluster(t))
+		sub, pub := n.subscriber("t/#", 1), n.Connect("pub")
+		p := pub.Message("$delayed/1000/t/a", "once", 2)
+		pub.PublishPacket(p)
+		pub.MustSend(&mqtt.Disconnect{})
+		n.AwaitEnd("pub")
+		// Put the session back into the state before the last step.
+		var key string
+		testutil.Must(t, n.opts.Store.EachDelayed(store.DelayedQuery{}, func(d *store.Delayed) bool {
+			key = d.Key
+			return true
+		}))
+		done := make(completion, 1)
+		n.opts.Store.Change(&store.Change{Kind: store.Receive, Client: "pub", Receipt: store.Receipt{
+			PacketID: p.PacketID, Key: key, Sum: ^xxhash.Sum64String("t/a\x00once"),
+		}}, done, 0)
+		testutil.Must(t, <-done)
 
-	n.advance(1001 * time.Second)
-	sub.ReceiveMessage("t/a", "once", 1)
-	testutil.Eventually(t, "the message is spent", func() bool { return n.stats().Published.Load() == 1 })
-	p.Dup = true
-	n.Connect("pub").PublishPacket(p)
-	n.advance(1001 * time.Second)
-	n.awaitPending(0)
-	n.expectNothing(sub, "t/a")
+		n.advance(1001 * time.Second)
+		sub.ReceiveMessage("t/a", "once", 1)
+		testutil.Eventually(t, "the message is spent", func() bool { return n.stats().Published.Load() == 1 })
+		p.Dup = true
+		n.Connect("pub").PublishPacket(p)
+		n.advance(1001 * time.Second)
+		n.awaitPending(0)
+		n.expectNothing(sub, "t/a")
+	})
 }
 
 type completion chan error
@@ -215,61 +218,64 @@ func (s failingStore) Append(m *store.Message, done store.Completion, token uint
 }
 
 func TestFailureHoldsOnlyItsTopic(t *testing.T) {
-	t.Parallel()
-	var fails atomic.Bool
-	fails.Store(true)
-	n := start(t, nil, func(o *session.Options) { o.Store = failingStore{o.Store, &fails, true} })
-	sub, pub := n.subscriber("t/#", 1), n.Connect("pub")
-	pub.Publish("$delayed/900/t/a", "first", 1)
-	n.Connect("another").Publish("$delayed/1000/t/a", "second", 1)
-	pub.Publish("$delayed/1000/t/b", "other", 1)
-	n.advance(1001 * time.Second)
-	sub.ReceiveMessage("t/b", "other", 1)
-	testutil.Eventually(t, "the failure is logged", func() bool { return n.countLogged("will retry") > 0 })
-	fails.Store(false)
-	sub.ReceiveMessage("t/a", "first", 1)
-	sub.ReceiveMessage("t/a", "second", 1)
+	synctest.Test(t, func(t *testing.T) {
+		var fails atomic.Bool
+		fails.Store(true)
+		n := start(t, nil, func(o *session.Options) { o.Store = failingStore{o.Store, &fails, true} })
+		sub, pub := n.subscriber("t/#", 1), n.Connect("pub")
+		pub.Publish("$delayed/900/t/a", "first", 1)
+		n.Connect("another").Publish("$delayed/1000/t/a", "second", 1)
+		pub.Publish("$delayed/1000/t/b", "other", 1)
+		n.advance(1001 * time.Second)
+		sub.ReceiveMessage("t/b", "other", 1)
+		testutil.Eventually(t, "the failure is logged", func() bool { return n.countLogged("will retry") > 0 })
+		fails.Store(false)
+		sub.ReceiveMessage("t/a", "first", 1)
+		sub.ReceiveMessage("t/a", "second", 1)
+	})
 }
 
 func TestStandaloneKeepsTheOrderAfterARefusal(t *testing.T) {
-	t.Parallel()
-	var fails atomic.Bool
-	fails.Store(true)
-	n := start(t, nil, func(o *session.Options) { o.Store = failingStore{o.Store, &fails, false} })
-	sub := n.subscriber("t/#", 1)
-	n.Connect("one").Publish("$delayed/900/t/a", "first", 1)
-	n.Connect("another").Publish("$delayed/1000/t/b", "second", 1)
-	n.advance(1001 * time.Second)
-	testutil.Eventually(t, "the failure is logged", func() bool { return n.countLogged("will retry") > 0 })
-	fails.Store(false)
-	n.advance(time.Second)
-	sub.ReceiveMessage("t/a", "first", 1)
-	sub.ReceiveMessage("t/b", "second", 1)
+	synctest.Test(t, func(t *testing.T) {
+		var fails atomic.Bool
+		fails.Store(true)
+		n := start(t, nil, func(o *session.Options) { o.Store = failingStore{o.Store, &fails, false} })
+		sub := n.subscriber("t/#", 1)
+		n.Connect("one").Publish("$delayed/900/t/a", "first", 1)
+		n.Connect("another").Publish("$delayed/1000/t/b", "second", 1)
+		n.advance(1001 * time.Second)
+		testutil.Eventually(t, "the failure is logged", func() bool { return n.countLogged("will retry") > 0 })
+		fails.Store(false)
+		n.advance(time.Second)
+		sub.ReceiveMessage("t/a", "first", 1)
+		sub.ReceiveMessage("t/b", "second", 1)
+	})
 }
 
 func TestOverdueMessagesOfManyPublishersKeepTheirOrder(t *testing.T) {
-	test := func(nodes ...*node) {
-		const count = 16
-		sub := nodes[0].subscriber("t/#", 1)
-		for i := count - 1; i >= 0; i-- {
-			pub := nodes[i%len(nodes)].Connect(fmt.Sprint("pub", i))
-			pub.PublishRetained(fmt.Sprintf("$delayed/%d/t/a", 1000+100*i), strconv.Itoa(i), byte(1+i%2))
+	synctest.Test(t, func(t *testing.T) {
+		test := func(nodes ...*node) {
+			const count = 16
+			sub := nodes[0].subscriber("t/#", 1)
+			for i := count - 1; i >= 0; i-- {
+				pub := nodes[i%len(nodes)].Connect(fmt.Sprint("pub", i))
+				pub.PublishRetained(fmt.Sprintf("$delayed/%d/t/a", 1000+100*i), strconv.Itoa(i), byte(1+i%2))
+			}
+			for _, n := range nodes {
+				n.awaitPending(count)
+			}
+			for _, n := range nodes {
+				n.advance(3000 * time.Second)
+			}
+			for i := range count {
+				sub.ReceiveMessage("t/a", strconv.Itoa(i), 1)
+			}
+			nodes[0].awaitPending(0)
 		}
-		for _, n := range nodes {
-			n.awaitPending(count)
-		}
-		for _, n := range nodes {
-			n.advance(3000 * time.Second)
-		}
-		for i := range count {
-			sub.ReceiveMessage("t/a", strconv.Itoa(i), 1)
-		}
-		nodes[0].awaitPending(0)
-	}
-	t.Parallel()
-	test(start(t, nil))
-	cluster := newCluster(t)
-	test(start(t, cluster), start(t, cluster))
+		test(start(t, nil))
+		cluster := newCluster(t)
+		test(start(t, cluster), start(t, cluster))
+	})
 }
 
 // idleOwnerStore assigns every partition to another node, which publishes nothing.
@@ -278,15 +284,16 @@ type idleOwnerStore struct{ store.Store }
 func (idleOwnerStore) OwnsPartition(int) bool { return false }
 
 func TestStalledPartitionIsTakenOver(t *testing.T) {
-	t.Parallel()
-	n := start(t, nil, func(o *session.Options) { o.Store = idleOwnerStore{o.Store} })
-	sub := n.subscriber("t/#", 1)
-	n.Connect("pub").Publish("$delayed/1/t/a", "late", 1)
-	testutil.Eventually(t, "the message is published", func() bool {
-		n.advance(100 * time.Millisecond)
-		return n.stats().Published.Load() == 1
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, nil, func(o *session.Options) { o.Store = idleOwnerStore{o.Store} })
+		sub := n.subscriber("t/#", 1)
+		n.Connect("pub").Publish("$delayed/1/t/a", "late", 1)
+		testutil.Eventually(t, "the message is published", func() bool {
+			n.advance(100 * time.Millisecond)
+			return n.stats().Published.Load() == 1
+		})
+		sub.ReceiveMessage("t/a", "late", 1)
 	})
-	sub.ReceiveMessage("t/a", "late", 1)
 }
 
 func TestListCancelAndBan(t *testing.T) {
@@ -362,54 +369,54 @@ func TestQueueIsASharedSubscription(t *testing.T) {
 
 // One node has the prefixes enabled, and the other does not.
 func TestNodesWithDifferentSettings(t *testing.T) {
-	t.Parallel()
-	cluster := newCluster(t)
-	on, off := start(t, cluster), start(t, cluster, func(o *session.Options) { o.QueuePrefix, o.DelayedPublish = false, false })
-	for _, order := range [][2]*node{{on, off}, {off, on}} {
-		c := order[0].Connect("mover")
-		c.Subscribe("$queue/t/a", 1)
-		c.MustSend(&mqtt.Disconnect{})
-		c = order[1].Connect("mover")
-		if codes := c.Unsubscribe("$queue/t/a", "$queue/t/a"); !slices.Equal(codes, []mqtt.ReasonCode{0, mqtt.NoSubscriptionExisted}) {
-			t.Errorf("UNSUBSCRIBE is answered with %v", codes)
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newCluster(t)
+		on, off := start(t, cluster), start(t, cluster, func(o *session.Options) { o.QueuePrefix, o.DelayedPublish = false, false })
+		for _, order := range [][2]*node{{on, off}, {off, on}} {
+			c := order[0].Connect("mover")
+			c.Subscribe("$queue/t/a", 1)
+			c.MustSend(&mqtt.Disconnect{})
+			c = order[1].Connect("mover")
+			if codes := c.Unsubscribe("$queue/t/a", "$queue/t/a"); !slices.Equal(codes, []mqtt.ReasonCode{0, mqtt.NoSubscriptionExisted}) {
+				t.Errorf("UNSUBSCRIBE is answered with %v", codes)
+			}
+			c.MustSend(&mqtt.Disconnect{})
 		}
-		c.MustSend(&mqtt.Disconnect{})
-	}
-	sub := off.subscriber("t/#", 1)
-	const count = 20
-	for i := range count {
-		on.Connect(fmt.Sprint("pub", i)).Publish("$delayed/1000/t/a", "due", 1)
-	}
-	on.advance(1001 * time.Second)
-	off.advance(1001 * time.Second)
-	for range count {
-		sub.ReceiveMessage("t/a", "due", 1)
-	}
-	off.awaitPending(0)
-	off.expectNothing(sub, "t/a")
+		sub := off.subscriber("t/#", 1)
+		const count = 20
+		for i := range count {
+			on.Connect(fmt.Sprint("pub", i)).Publish("$delayed/1000/t/a", "due", 1)
+		}
+		on.advance(1001 * time.Second)
+		off.advance(1001 * time.Second)
+		for range count {
+			sub.ReceiveMessage("t/a", "due", 1)
+		}
+		off.awaitPending(0)
+		off.expectNothing(sub, "t/a")
+	})
 }
 
 func TestDisabledPrefixesAreOrdinaryTopics(t *testing.T) {
-	t.Parallel()
-	n := start(t, nil, func(o *session.Options) { o.QueuePrefix, o.DelayedPublish = false, false })
-	sub := n.subscriber("$delayed/#", 1)
-	sub.Subscribe("$queue/a", 1)
-	sub.Subscribe("$queue/b", 1)
-	for _, name := range []string{"$delayed/1000/a", "$delayed/x", "$queue/a"} {
-		n.expectNothing(sub, name)
-	}
-	if q, d := n.countLogged("queuePrefix=true"), n.countLogged("delayedPublish=true"); q != 1 || d != 1 {
-		t.Errorf("the hints were logged %d and %d times", q, d)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, nil, func(o *session.Options) { o.QueuePrefix, o.DelayedPublish = false, false })
+		sub := n.subscriber("$delayed/#", 1)
+		sub.Subscribe("$queue/a", 1)
+		sub.Subscribe("$queue/b", 1)
+		for _, name := range []string{"$delayed/1000/a", "$delayed/x", "$queue/a"} {
+			n.expectNothing(sub, name)
+		}
+		if q, d := n.countLogged("queuePrefix=true"), n.countLogged("delayedPublish=true"); q != 1 || d != 1 {
+			t.Errorf("the hints were logged %d and %d times", q, d)
+		}
+	})
 }
 
 // A will is checked against the meaning that its topic has at CONNECT. If another node gave it the
 // other meaning, it could reach a topic that was never checked.
 func TestWillKeepsItsMeaning(t *testing.T) {
-	t.Parallel()
 	for enabled, want := range map[bool]string{false: "$delayed/0/t/a", true: "t/a"} {
-		t.Run(fmt.Sprint(enabled), func(t *testing.T) {
-			t.Parallel()
+		testutil.Simulate(t, fmt.Sprint(enabled), func(t *testing.T) {
 			cluster := newCluster(t)
 			accepts := start(t, cluster, func(o *session.Options) { o.DelayedPublish = enabled })
 			publishes := start(t, cluster, func(o *session.Options) { o.DelayedPublish = !enabled })
@@ -440,24 +447,25 @@ func (a tokenAuth) Authenticate(*auth.Request) (auth.Identity, auth.Result) {
 
 // Only the rule for the real topic decides whether a will outlasts the ACL file.
 func TestWillAndCredentialRules(t *testing.T) {
-	t.Parallel()
-	before, err := acl.Parse("acl", []byte("topic read t/#\ntopic write t/file\n"))
-	testutil.Must(t, err)
-	after, err := acl.Parse("acl", []byte("topic read t/#\n"))
-	testutil.Must(t, err)
-	n := start(t, nil, func(o *session.Options) {
-		o.Rules, o.Auth = before, tokenAuth{
-			{Allow: true, Actions: acl.Publish, Filter: "t/token"}, {Allow: true, Actions: acl.Publish, Filter: "$delayed/+/t/file"},
-		}
+	synctest.Test(t, func(t *testing.T) {
+		before, err := acl.Parse("acl", []byte("topic read t/#\ntopic write t/file\n"))
+		testutil.Must(t, err)
+		after, err := acl.Parse("acl", []byte("topic read t/#\n"))
+		testutil.Must(t, err)
+		n := start(t, nil, func(o *session.Options) {
+			o.Rules, o.Auth = before, tokenAuth{
+				{Allow: true, Actions: acl.Publish, Filter: "t/token"}, {Allow: true, Actions: acl.Publish, Filter: "$delayed/+/t/file"},
+			}
+		})
+		sub := n.subscriber("t/#", 1)
+		revoked := n.Connect("revoked", withWill("$delayed/0/t/file"))
+		n.Sessions.SetRules(after)
+		_ = revoked.Close()
+		n.AwaitEnd("revoked")
+		n.Connect("revoked") // waits for the earlier will
+		n.awaitPending(0)
+		n.expectNothing(sub, "t/token")
+		_ = n.Connect("granted", withWill("$delayed/0/t/token")).Close()
+		sub.ReceiveMessage("t/token", "gone", 1)
 	})
-	sub := n.subscriber("t/#", 1)
-	revoked := n.Connect("revoked", withWill("$delayed/0/t/file"))
-	n.Sessions.SetRules(after)
-	_ = revoked.Close()
-	n.AwaitEnd("revoked")
-	n.Connect("revoked") // waits for the earlier will
-	n.awaitPending(0)
-	n.expectNothing(sub, "t/token")
-	_ = n.Connect("granted", withWill("$delayed/0/t/token")).Close()
-	sub.ReceiveMessage("t/token", "gone", 1)
 }

@@ -55,6 +55,7 @@ func (n *node) advance(d time.Duration) { n.ahead.Add(int64(d)) }
 
 // start starts a node on the given cluster, or on the embedded store if the cluster is nil.
 func start(t *testing.T, cluster *testkit.FakeCluster, change ...func(*session.Options)) *node {
+	testutil.RequireFakeClock(t)
 	n := &node{t: t}
 	var shared *storekit.Store
 	if cluster != nil {
@@ -85,9 +86,8 @@ func newCluster(t *testing.T) *testkit.FakeCluster { return testkit.StartFakeClu
 
 // onBothStores runs a test on the embedded store, and on in-memory RocketMQ brokers.
 func onBothStores(t *testing.T, test func(*testing.T, *node), change ...func(*session.Options)) {
-	t.Parallel()
-	t.Run("embedded", func(t *testing.T) { t.Parallel(); test(t, start(t, nil, change...)) })
-	t.Run("rocketmq", func(t *testing.T) { t.Parallel(); test(t, start(t, newCluster(t), change...)) })
+	testutil.Simulate(t, "embedded", func(t *testing.T) { test(t, start(t, nil, change...)) })
+	testutil.Simulate(t, "rocketmq", func(t *testing.T) { test(t, start(t, newCluster(t), change...)) })
 }
 
 func (n *node) subscriber(filter string, qos byte) *mqtttest.Client {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -89,76 +90,82 @@ func (c *client) want(t *testing.T, payloads ...string) {
 // A new group can see a QoS 0 message through both catch-up and live delivery. It dispatches the
 // message once, whichever comes first.
 func TestSharedQoS0Once(t *testing.T) {
-	gs := newGroups(t)
-	sub := &client{id: "sub", room: 100}
-	g := gs.joinAll(sub)
-	for i, readFirst := range []bool{true, false} {
-		rec := store.Record{Position: store.Position{Offset: int64(1000 + i)}, Topic: "t", Payload: fmt.Append(nil, i)}
-		read := func() {
-			g.dispatchPage(&cursor.Page{
-				Records: []store.Record{rec}, From: []store.Position{{Offset: rec.Offset}},
-				Next: []store.Position{{Offset: rec.Offset + 1}},
-			})
-		}
-		if readFirst {
+	synctest.Test(t, func(t *testing.T) {
+		gs := newGroups(t)
+		sub := &client{id: "sub", room: 100}
+		g := gs.joinAll(sub)
+		for i, readFirst := range []bool{true, false} {
+			rec := store.Record{Position: store.Position{Offset: int64(1000 + i)}, Topic: "t", Payload: fmt.Append(nil, i)}
+			read := func() {
+				g.dispatchPage(&cursor.Page{
+					Records: []store.Record{rec}, From: []store.Position{{Offset: rec.Offset}},
+					Next: []store.Position{{Offset: rec.Offset + 1}},
+				})
+			}
+			if readFirst {
+				read()
+			}
+			g.Deliver(&rec, []*router.Subscription{&g.sub})
 			read()
+			sub.want(t, []string{"0", "1"}[:i+1]...)
 		}
-		g.Deliver(&rec, []*router.Subscription{&g.sub})
-		read()
-		sub.want(t, []string{"0", "1"}[:i+1]...)
-	}
+	})
 }
 
 // Messages are dispatched round-robin, skipping members that are full or may not read the topic. A
 // message that no member accepts is left for catch-up, and returned messages are queued for another
 // member.
 func TestMembersTakeTurns(t *testing.T) {
-	gs := newGroups(t)
-	a, b := &client{id: "a", room: 2}, &client{id: "b", room: 100}
-	g := gs.joinAll(a, b)
-	g.cursors = cursor.List{{Queue: 0, Live: true}}
-	deliver := func(offset int64, topic string) {
-		g.Deliver(&store.Record{Position: store.Position{Offset: offset}, Topic: topic, QoS: 1, Payload: fmt.Append(nil, offset)},
-			[]*router.Subscription{&g.sub})
-	}
-	for offset := range int64(6) {
-		deliver(offset, "t")
-	}
-	a.want(t, "1", "3")
-	b.want(t, "0", "2", "4", "5")
-	a.denied, b.denied = "t/secret", "t/secret"
-	deliver(6, "t/secret") // no member may read it, so it is skipped
-	if s := g.state(); s.Behind || s.Pending != 6 {
-		t.Errorf("%+v", s)
-	}
-	b.room = 0
-	deliver(7, "t")
-	deliver(8, "t")
-	if s := g.state(); !s.Behind || s.Pending != 6 || g.cursors[0].Next != 7 || gs.opts.Lagging.Load() != 1 {
-		t.Errorf("with all members full: %+v, cursor %+v", s, g.cursors[0])
-	}
-	g.Leave(a, true)
-	g.Requeue([]store.Position{{Offset: 1}, {Offset: 3}})
-	g.Acked(store.Position{Offset: 0})
-	if s := g.state(); !slices.Equal(s.Members, []string{"b"}) || s.Pending != 5 || !slices.Equal(g.returned,
-		[]store.Position{{Offset: 1}, {Offset: 3}}) {
-		t.Errorf("after a left: %+v, returned messages %v", s, g.returned)
-	}
-	g.Leave(b, true)
-	if gs.EndUnused([]*Group{g}); len(gs.States()) != 0 {
-		t.Errorf("remaining groups: %+v", gs.States())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		gs := newGroups(t)
+		a, b := &client{id: "a", room: 2}, &client{id: "b", room: 100}
+		g := gs.joinAll(a, b)
+		g.cursors = cursor.List{{Queue: 0, Live: true}}
+		deliver := func(offset int64, topic string) {
+			g.Deliver(&store.Record{Position: store.Position{Offset: offset}, Topic: topic, QoS: 1, Payload: fmt.Append(nil, offset)},
+				[]*router.Subscription{&g.sub})
+		}
+		for offset := range int64(6) {
+			deliver(offset, "t")
+		}
+		a.want(t, "1", "3")
+		b.want(t, "0", "2", "4", "5")
+		a.denied, b.denied = "t/secret", "t/secret"
+		deliver(6, "t/secret") // no member may read it, so it is skipped
+		if s := g.state(); s.Behind || s.Pending != 6 {
+			t.Errorf("%+v", s)
+		}
+		b.room = 0
+		deliver(7, "t")
+		deliver(8, "t")
+		if s := g.state(); !s.Behind || s.Pending != 6 || g.cursors[0].Next != 7 || gs.opts.Lagging.Load() != 1 {
+			t.Errorf("with all members full: %+v, cursor %+v", s, g.cursors[0])
+		}
+		g.Leave(a, true)
+		g.Requeue([]store.Position{{Offset: 1}, {Offset: 3}})
+		g.Acked(store.Position{Offset: 0})
+		if s := g.state(); !slices.Equal(s.Members, []string{"b"}) || s.Pending != 5 || !slices.Equal(g.returned,
+			[]store.Position{{Offset: 1}, {Offset: 3}}) {
+			t.Errorf("after a left: %+v, returned messages %v", s, g.returned)
+		}
+		g.Leave(b, true)
+		if gs.EndUnused([]*Group{g}); len(gs.States()) != 0 {
+			t.Errorf("remaining groups: %+v", gs.States())
+		}
+	})
 }
 
 // A group that stops within a page of several queues does not repeat a message of the other queues.
 func TestPartOfAMergedPage(t *testing.T) {
-	g := newGroups(t).joinAll(&client{id: "a", room: 1})
-	first, second := store.Position{Queue: 0, Offset: 5}, store.Position{Queue: 1, Offset: 8}
-	g.dispatchPage(&cursor.Page{
-		From:    []store.Position{first, second},
-		Records: []store.Record{{Position: first, Topic: "t", QoS: 2}, {Position: second, Topic: "t", QoS: 2}},
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroups(t).joinAll(&client{id: "a", room: 1})
+		first, second := store.Position{Queue: 0, Offset: 5}, store.Position{Queue: 1, Offset: 8}
+		g.dispatchPage(&cursor.Page{
+			From:    []store.Position{first, second},
+			Records: []store.Record{{Position: first, Topic: "t", QoS: 2}, {Position: second, Topic: "t", QoS: 2}},
+		})
+		if a, b := g.cursors.At(0).Next, g.cursors.At(1).Next; a != 6 || b != 8 {
+			t.Errorf("the group continues at %d and %d, want 6 and 8", a, b)
+		}
 	})
-	if a, b := g.cursors.At(0).Next, g.cursors.At(1).Next; a != 6 || b != 8 {
-		t.Errorf("the group continues at %d and %d, want 6 and 8", a, b)
-	}
 }

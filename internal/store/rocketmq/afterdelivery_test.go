@@ -3,6 +3,7 @@ package rocketmq
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -11,32 +12,33 @@ import (
 
 // AfterDelivery covers the messages of other nodes, and fails for as long as a broker is down.
 func TestAfterDelivery(t *testing.T) {
-	t.Parallel()
-	f := testkit.StartFakeCluster(t, 1, "t")
-	writer, reader := startStore(t, f, Options{}), startStore(t, f, Options{})
-	var delivered atomic.Int64
-	reader.Start(store.Events{Records: func(batch []store.Record) { delivered.Add(int64(len(batch))) }})
-	filters := []string{"t/#", "absent/#"}
-	for _, filter := range filters {
-		_, err := reader.Watch(filter)
-		testutil.Must(t, err)
-	}
-	succeeds := func() bool {
-		result := make(chan error, 1)
-		reader.AfterDelivery(filters, func(err error) { result <- err })
-		return testutil.Receive(t, result) == nil
-	}
-	done := testkit.NewResults(t)
-	for n := 1; n <= 5; n++ {
-		writer.publish("t/a", "x", done, uint64(n))
-		done.WaitAppended(n)
-		if testutil.Eventually(t, "AfterDelivery succeeds", succeeds); delivered.Load() != int64(n) {
-			t.Fatalf("the sink has %d of %d messages", delivered.Load(), n)
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 1, "t")
+		writer, reader := startStore(t, f, Options{}), startStore(t, f, Options{})
+		var delivered atomic.Int64
+		reader.Start(store.Events{Records: func(batch []store.Record) { delivered.Add(int64(len(batch))) }})
+		filters := []string{"t/#", "absent/#"}
+		for _, filter := range filters {
+			_, err := reader.Watch(filter)
+			testutil.Must(t, err)
 		}
-	}
-	if testkit.StopBroker(t, reader.client, f.Brokers[0]); succeeds() {
-		t.Error("AfterDelivery succeeded without the broker")
-	}
-	f.Brokers[0].Server.Restart()
-	testutil.Eventually(t, "AfterDelivery succeeds again", succeeds)
+		succeeds := func() bool {
+			result := make(chan error, 1)
+			reader.AfterDelivery(filters, func(err error) { result <- err })
+			return testutil.Receive(t, result) == nil
+		}
+		done := testkit.NewResults(t)
+		for n := 1; n <= 5; n++ {
+			writer.publish("t/a", "x", done, uint64(n))
+			done.WaitAppended(n)
+			if testutil.Eventually(t, "AfterDelivery succeeds", succeeds); delivered.Load() != int64(n) {
+				t.Fatalf("the sink has %d of %d messages", delivered.Load(), n)
+			}
+		}
+		if testkit.StopBroker(t, reader.client, f.Brokers[0]); succeeds() {
+			t.Error("AfterDelivery succeeded without the broker")
+		}
+		f.Brokers[0].Server.Restart()
+		testutil.Eventually(t, "AfterDelivery succeeds again", succeeds)
+	})
 }

@@ -19,8 +19,8 @@ import (
 // the originals are in the order in which they were published.
 func TestFaults(t *testing.T) {
 	for seed := range uint64(4) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runFaults(t, seed, java.Never) })
-		t.Run(fmt.Sprint("unbatched, seed ", seed), func(t *testing.T) { runFaults(t, seed, java.Always) })
+		testutil.Simulate(t, fmt.Sprint("seed ", seed), func(t *testing.T) { runFaults(t, seed, java.Never) })
+		testutil.Simulate(t, fmt.Sprint("unbatched, seed ", seed), func(t *testing.T) { runFaults(t, seed, java.Always) })
 	}
 }
 

@@ -90,6 +90,7 @@ func (q *scriptedQueue) resent(m testkit.Sent) testkit.Sent {
 }
 
 func (q *scriptedQueue) append(all ...testkit.Sent) {
+	defer q.broker.AnswerPulls()
 	q.broker.Mu.Lock()
 	defer q.broker.Mu.Unlock()
 	for _, m := range all {
@@ -149,7 +150,7 @@ func keysOf(recs []store.Record) (keys []string) {
 // resends, late originals, truncations, restarts and lost index files.
 func TestIndexEqualsScan(t *testing.T) {
 	for _, seed := range testutil.Seeds(t, 3, 60) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+		testutil.Simulate(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			q := newScriptedQueue(t)
 			var late []testkit.Sent
@@ -225,7 +226,7 @@ func TestTailerLooksBackOnDemand(t *testing.T) {
 		{"QoS 2 on a busy queue", 2, 2000, 0, 0},
 		{"QoS 1 on a busy queue", 1, 100, 1700, 1900},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		testutil.Simulate(t, c.name, func(t *testing.T) {
 			q := newScriptedQueue(t)
 			var lowest atomic.Int64
 			lowest.Store(1 << 30)

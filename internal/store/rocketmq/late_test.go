@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -34,102 +35,107 @@ func holdFirstSend(t *testing.T, b *testkit.FakeBroker) (await func() (execute f
 // A message does not move past an earlier one that its publisher has to resend, whether it was
 // published before or after the failover. The messages of other publishers move.
 func TestMessagesFailWithTheirPredecessor(t *testing.T) {
-	t.Parallel()
-	f := testkit.StartFakeCluster(t, 2, "t")
-	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Silent: true} }
-	s := startStore(t, f, Options{QueueFailover: 2 * time.Second})
-	topic := topicOn(t, s, "broker-a", 0)
-	own, other := testkit.NewResults(t), testkit.NewResults(t)
-	s.publishAs("c", topic, "0", own, 0)
-	s.publishAs("c", topic, "1", own, 1)
-	s.publishAs("d", topic, "other", other, 0)
-	s.producer.FailOver(s.cluster.BrokerNamed("broker-a"))
-	s.publishAs("c", topic, "2", own, 2)
-	other.WaitAppended(1)
-	for _, one := range own.Wait(3) {
-		if !errors.Is(one.Err, store.ErrUnavailable) {
-			t.Errorf("message %d completed with %v", one.Token, one.Err)
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 2, "t")
+		f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Silent: true} }
+		s := startStore(t, f, Options{QueueFailover: 2 * time.Second})
+		topic := topicOn(t, s, "broker-a", 0)
+		own, other := testkit.NewResults(t), testkit.NewResults(t)
+		s.publishAs("c", topic, "0", own, 0)
+		s.publishAs("c", topic, "1", own, 1)
+		s.publishAs("d", topic, "other", other, 0)
+		s.producer.FailOver(s.cluster.BrokerNamed("broker-a"))
+		s.publishAs("c", topic, "2", own, 2)
+		other.WaitAppended(1)
+		for _, one := range own.Wait(3) {
+			if !errors.Is(one.Err, store.ErrUnavailable) {
+				t.Errorf("message %d completed with %v", one.Token, one.Err)
+			}
 		}
-	}
-	if got := testkit.Payloads(f.Brokers[1].Appended()); got != "other" {
-		t.Errorf("the other broker has %q", got)
-	}
+		if got := testkit.Payloads(f.Brokers[1].Appended()); got != "other" {
+			t.Errorf("the other broker has %q", got)
+		}
 
-	testutil.Eventually(t, "nothing is pending", func() bool { return s.producer.PendingBytes() == 0 })
-	s.producer.FailOver(s.cluster.BrokerNamed("broker-a"))
-	s.publishAs("c", topic, "0", other, 1)
-	other.WaitAppended(2)
+		testutil.Eventually(t, "nothing is pending", func() bool { return s.producer.PendingBytes() == 0 })
+		s.producer.FailOver(s.cluster.BrokerNamed("broker-a"))
+		s.publishAs("c", topic, "0", other, 1)
+		other.WaitAppended(2)
+	})
 }
 
 // When a topic returns to its broker, new messages wait for the ones in the substitute queue.
 func TestFailbackKeepsOrder(t *testing.T) {
-	t.Parallel()
-	f := testkit.StartFakeCluster(t, 2, "t")
-	broken, awaitSend := breakable(f.Brokers[0]), holdFirstSend(t, f.Brokers[1])
-	var waits atomic.Int64
-	s := startStore(t, f, Options{BeforeWait: func() { waits.Add(1) }})
-	topic := topicOn(t, s, "broker-a", 0)
-	home, a := s.queue(t, topic), testkit.NewResults(t)
-	broken.Store(true)
-	s.producer.FailOver(home.Broker)
-	s.publishAs("c", topic, "0", a, 0)
-	execute := awaitSend()
-	broken.Store(false)
-	testutil.Eventually(t, "the topic is back", func() bool { return s.queue(t, topic) == home })
-	waits.Store(0)
-	go s.publishAs("c", topic, "1", a, 1)
-	testutil.Eventually(t, "the publisher waits or is done", func() bool { return waits.Load() > 2 || len(a.All()) > 0 })
-	execute()
-	testkit.InOrder(t, a.WaitAppended(2))
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 2, "t")
+		broken, awaitSend := breakable(f.Brokers[0]), holdFirstSend(t, f.Brokers[1])
+		var waits atomic.Int64
+		s := startStore(t, f, Options{BeforeWait: func() { waits.Add(1) }})
+		topic := topicOn(t, s, "broker-a", 0)
+		home, a := s.queue(t, topic), testkit.NewResults(t)
+		broken.Store(true)
+		s.producer.FailOver(home.Broker)
+		s.publishAs("c", topic, "0", a, 0)
+		execute := awaitSend()
+		broken.Store(false)
+		testutil.Eventually(t, "the topic is back", func() bool { return s.queue(t, topic) == home })
+		waits.Store(0)
+		go s.publishAs("c", topic, "1", a, 1)
+		testutil.Eventually(t, "the publisher waits or is done", func() bool { return waits.Load() > 2 || len(a.All()) > 0 })
+		execute()
+		testkit.InOrder(t, a.WaitAppended(2))
+	})
 }
 
 // The messages that a client has left behind on its old node do not replace its newer ones.
 func TestLateMessageOfOldConnectionIsNotRetained(t *testing.T) {
-	t.Parallel()
-	f := testkit.StartFakeCluster(t, 1, "t")
-	awaitSend := holdFirstSend(t, f.Brokers[0])
-	old, next := startStore(t, f, Options{Retained: &retain.Limits{}}), startStore(t, f, Options{Retained: &retain.Limits{}})
-	left, a := testkit.NewResults(t), testkit.NewResults(t)
-	old.publishAs("c", "t/a", "in-flight", left, 0)
-	old.publishAs("c", "t/a", "waiting", left, 1)
-	execute := awaitSend()
-	beginSession(t, next)
-	next.publishAs("c", "t/a", "new", a, 0)
-	a.WaitAppended(1)
-	f.System.SyncChanges(t, old, "other") // the old node has read the CONNECT
-	execute()
-	for _, one := range left.Wait(2) {
-		if one.Token == 1 && !errors.Is(one.Err, store.ErrTakenOver) {
-			t.Errorf("the waiting message completed with %v", one.Err)
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 1, "t")
+		awaitSend := holdFirstSend(t, f.Brokers[0])
+		old, next := startStore(t, f, Options{Retained: &retain.Limits{}}), startStore(t, f, Options{Retained: &retain.Limits{}})
+		left, a := testkit.NewResults(t), testkit.NewResults(t)
+		old.publishAs("c", "t/a", "in-flight", left, 0)
+		old.publishAs("c", "t/a", "waiting", left, 1)
+		execute := awaitSend()
+		time.Sleep(time.Millisecond) // only messages that are older than the takeover are stale
+		beginSession(t, next)
+		next.publishAs("c", "t/a", "new", a, 0)
+		a.WaitAppended(1)
+		f.System.SyncChanges(t, old, "other") // the old node has read the CONNECT
+		execute()
+		for _, one := range left.Wait(2) {
+			if one.Token == 1 && !errors.Is(one.Err, store.ErrTakenOver) {
+				t.Errorf("the waiting message completed with %v", one.Err)
+			}
 		}
-	}
-	if got := testkit.Payloads(f.Brokers[0].Appended()); got != "new in-flight" {
-		t.Errorf("the broker has %q", got)
-	}
-	if recs, _, err := old.FindRetained("t/a", "", nil, 1000); err != nil || len(recs) != 1 || string(recs[0].Payload) != "new" {
-		t.Errorf("retained %+v, error %v", recs, err)
-	}
+		if got := testkit.Payloads(f.Brokers[0].Appended()); got != "new in-flight" {
+			t.Errorf("the broker has %q", got)
+		}
+		if recs, _, err := old.FindRetained("t/a", "", nil, 1000); err != nil || len(recs) != 1 || string(recs[0].Payload) != "new" {
+			t.Errorf("retained %+v, error %v", recs, err)
+		}
+	})
 }
 
 func TestNeverFailOver(t *testing.T) {
-	t.Parallel()
-	f := testkit.StartFakeCluster(t, 2, "t")
-	broken := breakable(f.Brokers[0])
-	s := startStore(t, f, Options{NeverFailOver: true, QueueFailover: time.Second})
-	topic, a := topicOn(t, s, "broker-a", 0), testkit.NewResults(t)
-	home := s.queue(t, topic).Broker
-	broken.Store(true)
-	for i := range 2 {
-		s.publish(topic, "refused", a, uint64(i))
-		if err := a.Wait(i + 1)[i].Err; !errors.Is(err, store.ErrUnavailable) {
-			t.Errorf("message %d completed with %v", i, err)
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 2, "t")
+		broken := breakable(f.Brokers[0])
+		s := startStore(t, f, Options{NeverFailOver: true, QueueFailover: time.Second})
+		topic, a := topicOn(t, s, "broker-a", 0), testkit.NewResults(t)
+		home := s.queue(t, topic).Broker
+		broken.Store(true)
+		for i := range 2 {
+			s.publish(topic, "refused", a, uint64(i))
+			if err := a.Wait(i + 1)[i].Err; !errors.Is(err, store.ErrUnavailable) {
+				t.Errorf("message %d completed with %v", i, err)
+			}
 		}
-	}
-	broken.Store(false)
-	testutil.Eventually(t, "the broker recovers", func() bool { return !home.HasFailed() })
-	s.publish(topic, "stored", a, 2)
-	testutil.Must(t, a.Wait(3)[2].Err)
-	if moved := f.Brokers[1].Appended(); len(moved) > 0 {
-		t.Errorf("the other broker has %q", testkit.Payloads(moved))
-	}
+		broken.Store(false)
+		testutil.Eventually(t, "the broker recovers", func() bool { return !home.HasFailed() })
+		s.publish(topic, "stored", a, 2)
+		testutil.Must(t, a.Wait(3)[2].Err)
+		if moved := f.Brokers[1].Appended(); len(moved) > 0 {
+			t.Errorf("the other broker has %q", testkit.Payloads(moved))
+		}
+	})
 }

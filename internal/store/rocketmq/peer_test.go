@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -28,7 +29,7 @@ func openRoutingStore(t testing.TB, namesrv string, o Options) *Store {
 
 func newRoutingStore(t testing.TB, namesrv string, o Options) *Store {
 	t.Helper()
-	c, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
+	c, err := remoting.New(testkit.ClientOptions(t, namesrv))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 // Package remotingtest provides a peer that speaks RocketMQ's remoting protocol, for tests.
-// [Server] listens on a real TCP socket and passes every request to a handler, which may respond in
-// any way. [Broker] is a handler that implements a small in-memory name server and broker.
+// [Server] listens on a TCP port and passes every request to a handler, which may respond in any
+// way. [Broker] is a handler that implements a small in-memory name server and broker.
 //
 // The package has its own, deliberately simple codec, so that it does not share bugs with the
 // client under test.
@@ -11,6 +11,9 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Handler receives the requests of a connection in order, on the goroutine that reads the
@@ -18,7 +21,8 @@ import (
 // also write arbitrary bytes or close the connection.
 type Handler func(*Request)
 
-// Server is a test server that listens on 127.0.0.1 and passes every request to a [Handler].
+// Server is a test server that listens on 127.0.0.1 and passes every request to a [Handler]. On the
+// fake clock it listens on [memnet.Localhost], and otherwise on a real socket.
 type Server struct {
 	tb      testing.TB
 	addr    string
@@ -68,6 +72,8 @@ func (s *Server) Restart() {
 	listen := net.Listen
 	if n, ok := s.tb.(Network); ok {
 		listen = n.Listen
+	} else if testutil.OnFakeClock() {
+		listen = func(_, addr string) (net.Listener, error) { return memnet.Localhost(s.tb).Listen(addr) }
 	}
 	l, err := listen("tcp", s.addr)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -118,16 +119,18 @@ func TestClockOf(t *testing.T) {
 // If the name servers list no broker, the node logs the problem once, and logs again when a broker
 // registers.
 func TestNoBroker(t *testing.T) {
-	p := testkit.StartPeer(t)
-	out := &testkit.LogBuffer{}
-	s := newCluster(t, p.Server.Addr(), Options{Problems: NewProblems(slog.New(slog.NewTextHandler(out, nil)))})
-	s.noteNameServers(remoting.ClusterInfo{}, nil)
-	s.noteNameServers(remoting.ClusterInfo{}, nil)
-	if n := out.Count("no broker is registered"); n != 1 {
-		t.Errorf("%d lines:\n%s", n, out.String())
-	}
-	testutil.Must(t, s.FetchBrokers(context.Background()))
-	if !out.HasLine("a broker is registered") || len(s.opts.Problems.Lines()) != 0 {
-		t.Errorf("after a broker registered: %s", out.String())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		p := testkit.StartPeer(t)
+		out := &testkit.LogBuffer{}
+		s := newCluster(t, p.Server.Addr(), Options{Problems: NewProblems(slog.New(slog.NewTextHandler(out, nil)))})
+		s.noteNameServers(remoting.ClusterInfo{}, nil)
+		s.noteNameServers(remoting.ClusterInfo{}, nil)
+		if n := out.Count("no broker is registered"); n != 1 {
+			t.Errorf("%d lines:\n%s", n, out.String())
+		}
+		testutil.Must(t, s.FetchBrokers(context.Background()))
+		if !out.HasLine("a broker is registered") || len(s.opts.Problems.Lines()) != 0 {
+			t.Errorf("after a broker registered: %s", out.String())
+		}
+	})
 }

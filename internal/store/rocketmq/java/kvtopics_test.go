@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -17,64 +18,66 @@ import (
 // First-level topics are tailed for as long as the name servers list them. Unusable names are
 // ignored with a single warning, and nothing changes while the list cannot be read.
 func TestListedFirstTopics(t *testing.T) {
-	p := testkit.StartPeer(t)
-	p.ServeStoredMessages()
-	out := &testkit.LogBuffer{}
-	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
-	testutil.Must(t, err)
-	t.Cleanup(client.Close)
-	s, err := rocketmq.Open(rocketmq.Options{
-		Client: client, Logger: slog.New(slog.NewTextHandler(out, nil)), Dir: t.TempDir(), RouteInterval: time.Millisecond,
-		MaxFirstTopics: 3,
-		Java:           java.Settings{Dispatch: java.Never, Listed: func(f string) bool { return f != "MQTT_SYS_X" }},
-	})
-	testutil.Must(t, err)
-	t.Cleanup(func() { testutil.Must(t, s.Close()) })
-	const askKV = 101
-	read := func() {
-		t.Helper()
-		from := p.RequestCount[askKV].Load()
-		testutil.Eventually(t, "the list is read", func() bool { return p.RequestCount[askKV].Load() > from+2 })
-	}
-	list := func(value string) {
-		t.Helper()
-		if err := client.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", value); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		p := testkit.StartPeer(t)
+		p.ServeStoredMessages()
+		out := &testkit.LogBuffer{}
+		client, err := remoting.New(testkit.ClientOptions(t, p.Server.Addr()))
+		testutil.Must(t, err)
+		t.Cleanup(client.Close)
+		s, err := rocketmq.Open(rocketmq.Options{
+			Client: client, Logger: slog.New(slog.NewTextHandler(out, nil)), Dir: t.TempDir(), RouteInterval: time.Millisecond,
+			MaxFirstTopics: 3,
+			Java:           java.Settings{Dispatch: java.Never, Listed: func(f string) bool { return f != "MQTT_SYS_X" }},
+		})
+		testutil.Must(t, err)
+		t.Cleanup(func() { testutil.Must(t, s.Close()) })
+		const askKV = 101
+		read := func() {
+			t.Helper()
+			from := p.RequestCount[askKV].Load()
+			testutil.Eventually(t, "the list is read", func() bool { return p.RequestCount[askKV].Load() > from+2 })
+		}
+		list := func(value string) {
+			t.Helper()
+			if err := client.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", value); err != nil {
+				t.Fatal(err)
+			}
+			read()
+		}
+		want := func(step string, names ...string) {
+			t.Helper()
+			testutil.Eventually(t, step, func() bool { return slices.Equal(s.Java().Watched(), names) })
 		}
 		read()
-	}
-	want := func(step string, names ...string) {
-		t.Helper()
-		testutil.Eventually(t, step, func() bool { return slices.Equal(s.Java().Watched(), names) })
-	}
-	read()
-	want("no topic is tailed without a list")
-	list("a,b")
-	want("the listed topics are tailed", "a", "b")
-	if all := s.Java().TopicsOf("#"); !slices.Contains(all, "a") || !slices.Contains(all, "b") {
-		t.Errorf("# covers %v", all)
-	}
-	list("b, c,%bad,broker-a,MQTT_SYS_X,d/e,,b,x,y")
-	want("the changed list is applied", "b", "c", "x")
-	read()
-	if n := out.Count("ignoring some first-level topics"); n != 1 {
-		t.Errorf("%d warnings", n)
-	}
-	p.On(func(r *remotingtest.Request) bool {
-		if r.Code != askKV {
-			return false
+		want("no topic is tailed without a list")
+		list("a,b")
+		want("the listed topics are tailed", "a", "b")
+		if all := s.Java().TopicsOf("#"); !slices.Contains(all, "a") || !slices.Contains(all, "b") {
+			t.Errorf("# covers %v", all)
 		}
-		r.Reply(1, "name server not ready", nil, nil)
-		return true
+		list("b, c,%bad,broker-a,MQTT_SYS_X,d/e,,b,x,y")
+		want("the changed list is applied", "b", "c", "x")
+		read()
+		if n := out.Count("ignoring some first-level topics"); n != 1 {
+			t.Errorf("%d warnings", n)
+		}
+		p.On(func(r *remotingtest.Request) bool {
+			if r.Code != askKV {
+				return false
+			}
+			r.Reply(1, "name server not ready", nil, nil)
+			return true
+		})
+		read()
+		want("the previous list is kept after an error", "b", "c", "x")
+		if n := out.Count("failed to read the list"); n != 1 {
+			t.Errorf("%d warnings", n)
+		}
+		p.On(func(*remotingtest.Request) bool { return false })
+		if err := client.DeleteKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS"); err != nil {
+			t.Fatal(err)
+		}
+		want("no topic is tailed after the list is deleted")
 	})
-	read()
-	want("the previous list is kept after an error", "b", "c", "x")
-	if n := out.Count("failed to read the list"); n != 1 {
-		t.Errorf("%d warnings", n)
-	}
-	p.On(func(*remotingtest.Request) bool { return false })
-	if err := client.DeleteKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS"); err != nil {
-		t.Fatal(err)
-	}
-	want("no topic is tailed after the list is deleted")
 }

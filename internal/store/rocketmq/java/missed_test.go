@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
@@ -115,206 +116,225 @@ func missed(s *storekit.Store, client, filter string) map[uint32]int64 {
 // In each queue, the first missed message is that queue's first LMQ entry at or after the client's
 // offset.
 func TestMissed(t *testing.T) {
-	l := &lmqBroker{
-		min: 2,
-		entries: map[string][]lmqEntry{
-			"%LMQ%t1%a%": {
-				{}, {}, {"t1", 0, 5, ""}, {"t1", 2, 9, ""}, {"t1", 0, 6, ""}, {"t2", 1, 1, ""}, {"t1", 1, 3, ""}, {"t1", 2, 10, ""},
+	synctest.Test(t, func(t *testing.T) {
+		l := &lmqBroker{
+			min: 2,
+			entries: map[string][]lmqEntry{
+				"%LMQ%t1%a%": {
+					{}, {}, {"t1", 0, 5, ""}, {"t1", 2, 9, ""}, {"t1", 0, 6, ""}, {"t2", 1, 1, ""}, {"t1", 1, 3, ""}, {"t1", 2, 10, ""},
+				},
+				"%LMQ%%p2p%c%": {{}, {}, {"t1", 3, 4, ""}},
 			},
-			"%LMQ%%p2p%c%": {{}, {}, {"t1", 3, 4, ""}},
-		},
-	}
-	l.offsets = map[string]int64{
-		"%LMQ%c %LMQ%t1%a%": 4, "%LMQ%c %LMQ%%p2p%c%": 2,
-		"%LMQ%all %LMQ%t1%a%": 8, "%LMQ%expired %LMQ%t1%a%": 1, "%LMQ%restarted %LMQ%t1%a%": 99, "%LMQ%zero %LMQ%t1%a%": 0,
-		"%LMQ%initial %LMQ%t1%a%": math.MaxInt64, "%LMQ%gone %LMQ%t1%b%": 7,
-	}
-	s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
-	for _, c := range []struct {
-		client, filter string
-		want           map[uint32]int64
-	}{
-		{"c", "t1/a", map[uint32]int64{0: 6, 1: 3, 2: 10}},
-		{"c", "t1/a/", map[uint32]int64{0: 6, 1: 3, 2: 10}},
-		{"c", store.P2P, map[uint32]int64{3: 4}},
-		{"all", "t1/a", nil},
-		{"none", "t1/a", nil},
-		{"initial", "t1/a", nil},
-		{"gone", "t1/b", nil},
-		{"expired", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
-		{"restarted", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
-		{"zero", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
-	} {
-		if got := missed(s, c.client, c.filter); !maps.Equal(got, c.want) {
-			t.Errorf("%s %s: %v, want %v", c.client, c.filter, got, c.want)
 		}
-	}
+		l.offsets = map[string]int64{
+			"%LMQ%c %LMQ%t1%a%": 4, "%LMQ%c %LMQ%%p2p%c%": 2,
+			"%LMQ%all %LMQ%t1%a%": 8, "%LMQ%expired %LMQ%t1%a%": 1, "%LMQ%restarted %LMQ%t1%a%": 99, "%LMQ%zero %LMQ%t1%a%": 0,
+			"%LMQ%initial %LMQ%t1%a%": math.MaxInt64, "%LMQ%gone %LMQ%t1%b%": 7,
+		}
+		s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
+		for _, c := range []struct {
+			client, filter string
+			want           map[uint32]int64
+		}{
+			{"c", "t1/a", map[uint32]int64{0: 6, 1: 3, 2: 10}},
+			{"c", "t1/a/", map[uint32]int64{0: 6, 1: 3, 2: 10}},
+			{"c", store.P2P, map[uint32]int64{3: 4}},
+			{"all", "t1/a", nil},
+			{"none", "t1/a", nil},
+			{"initial", "t1/a", nil},
+			{"gone", "t1/b", nil},
+			{"expired", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
+			{"restarted", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
+			{"zero", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
+		} {
+			if got := missed(s, c.client, c.filter); !maps.Equal(got, c.want) {
+				t.Errorf("%s %s: %v, want %v", c.client, c.filter, got, c.want)
+			}
+		}
+	})
 }
 
 // Brokers of version 5.1 lose LMQ entries, so the client resumes at the store time of the last
 // entry that it received, whether or not the LMQ lists any later messages.
 func TestMissedEntriesThatWereLost(t *testing.T) {
-	for version, want := range map[string]map[uint32]int64{"V5_1_4": {0: 2, 1: 1, 2: 0, 3: 0}, "V5_4_0": {0: 4}} {
-		l := &lmqBroker{
-			entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{topic: "t1"}, {topic: "t1", offset: 1}, {topic: "t1", offset: 4}}},
-			offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": 2},
+	synctest.Test(t, func(t *testing.T) {
+		for version, want := range map[string]map[uint32]int64{"V5_1_4": {0: 2, 1: 1, 2: 0, 3: 0}, "V5_4_0": {0: 4}} {
+			l := &lmqBroker{
+				entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{topic: "t1"}, {topic: "t1", offset: 1}, {topic: "t1", offset: 4}}},
+				offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": 2},
+			}
+			f := testkit.StartFakeCluster(t, 1, "t1")
+			f.Version, f.Brokers[0].Hook = version, l.handle
+			for i := range int64(6) {
+				f.Brokers[0].Log["t1/0"] = append(f.Brokers[0].Log["t1/0"], testkit.Sent{At: 1000 + i})
+			}
+			f.Brokers[0].Log["t1/1"] = []testkit.Sent{{At: 999}, {At: 1002}}
+			s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}, StaticFirstTopics: []string{"t1"}})
+			if got := missed(s, "c", "t1/a"); !maps.Equal(got, want) {
+				t.Errorf("%s: %v, want %v", version, got, want)
+			}
 		}
-		f := testkit.StartFakeCluster(t, 1, "t1")
-		f.Version, f.Brokers[0].Hook = version, l.handle
-		for i := range int64(6) {
-			f.Brokers[0].Log["t1/0"] = append(f.Brokers[0].Log["t1/0"], testkit.Sent{At: 1000 + i})
-		}
-		f.Brokers[0].Log["t1/1"] = []testkit.Sent{{At: 999}, {At: 1002}}
-		s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}, StaticFirstTopics: []string{"t1"}})
-		if got := missed(s, "c", "t1/a"); !maps.Equal(got, want) {
-			t.Errorf("%s: %v, want %v", version, got, want)
-		}
-	}
+	})
 }
 
 // The number of LMQ entries read is bounded. Queues that do not appear among them are searched by
 // time.
 func TestMissedHasALimit(t *testing.T) {
-	many := make([]lmqEntry, 3*java.MaxMissedEntries) // All entries except the last are in queue 1.
-	for i := range many {
-		many[i] = lmqEntry{"t1", 1, i, ""}
-	}
-	many[len(many)-1] = lmqEntry{"t1", 3, 7, ""}
-	l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%#%": many}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%#%": 2}}
-	s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
-	// The fake broker returns offset 0 for every search by time.
-	if got, want := missed(s, "c", "t1/#"), map[uint32]int64{0: 0, 1: 2, 2: 0, 3: 0}; !maps.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.pulls != java.MaxMissedEntries/java.LMQPageSize {
-		t.Errorf("%d pulls, want %d", l.pulls, java.MaxMissedEntries/java.LMQPageSize)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		// All entries except the last are in queue 1.
+		many := make([]lmqEntry, 3*java.MaxMissedEntries)
+		for i := range many {
+			many[i] = lmqEntry{"t1", 1, i, ""}
+		}
+		many[len(many)-1] = lmqEntry{"t1", 3, 7, ""}
+		l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%#%": many}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%#%": 2}}
+		s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
+		// The fake broker returns offset 0 for every search by time.
+		if got, want := missed(s, "c", "t1/#"), map[uint32]int64{0: 0, 1: 2, 2: 0, 3: 0}; !maps.Equal(got, want) {
+			t.Errorf("%v, want %v", got, want)
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.pulls != java.MaxMissedEntries/java.LMQPageSize {
+			t.Errorf("%d pulls, want %d", l.pulls, java.MaxMissedEntries/java.LMQPageSize)
+		}
+	})
 }
 
 // If a broker reports a missing offset as 0, offset 0 is treated as missing, so that a new client
 // does not receive the backlog.
 func TestMissedZero(t *testing.T) {
-	for _, version := range []string{"V4_9_7", ""} {
-		l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{"t1", 0, 0, ""}}}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": 0}}
-		if got := missed(openWithLMQs(t, l, rocketmq.Options{}, version), "c", "t1/a"); len(got) > 0 {
-			t.Errorf("version %q: %v", version, got)
+	synctest.Test(t, func(t *testing.T) {
+		for _, version := range []string{"V4_9_7", ""} {
+			l := &lmqBroker{
+				entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{"t1", 0, 0, ""}}}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": 0},
+			}
+			if got := missed(openWithLMQs(t, l, rocketmq.Options{}, version), "c", "t1/a"); len(got) > 0 {
+				t.Errorf("version %q: %v", version, got)
+			}
 		}
-	}
+	})
 }
 
 // No request is sent for unsafe names, for filters that Java proxies do not accept, or with
 // lmqDispatch=never.
 func TestMissedSendsNoRequest(t *testing.T) {
-	l := &lmqBroker{}
-	s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
-	for _, c := range [][2]string{
-		{"c", "t1/a,b"},
-		{"c", "t1/\x01"},
-		{"c", "t1/" + strings.Repeat("x", 300)},
-		{"c", "#"},
-		{"c", "+/a"},
-		{"a,b", "t1/a"},
-		{"a\nb", "t1/a"},
-		{strings.Repeat("x", 300), "t1/a"},
-		{strings.Repeat("x", 246), store.P2P},
-	} {
-		if got := s.Java().FindMissed(c[0], c[1]); got != nil {
-			t.Errorf("%q: %v", c, got)
+	synctest.Test(t, func(t *testing.T) {
+		l := &lmqBroker{}
+		s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
+		for _, c := range [][2]string{
+			{"c", "t1/a,b"},
+			{"c", "t1/\x01"},
+			{"c", "t1/" + strings.Repeat("x", 300)},
+			{"c", "#"},
+			{"c", "+/a"},
+			{"a,b", "t1/a"},
+			{"a\nb", "t1/a"},
+			{strings.Repeat("x", 300), "t1/a"},
+			{strings.Repeat("x", 246), store.P2P},
+		} {
+			if got := s.Java().FindMissed(c[0], c[1]); got != nil {
+				t.Errorf("%q: %v", c, got)
+			}
 		}
-	}
-	never := openWithLMQs(t, l, rocketmq.Options{Java: java.Settings{Dispatch: java.Never}}, "V5_4_0")
-	never.Java().FindMissed("c", "t1/a")
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.asked) > 0 {
-		t.Errorf("unexpected offset requests %q", l.asked)
-	}
+		never := openWithLMQs(t, l, rocketmq.Options{Java: java.Settings{Dispatch: java.Never}}, "V5_4_0")
+		never.Java().FindMissed("c", "t1/a")
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if len(l.asked) > 0 {
+			t.Errorf("unexpected offset requests %q", l.asked)
+		}
+	})
 }
 
 // A broker whose request failed is not queried again for a while.
 func TestMissedBrokerDoesNotAnswer(t *testing.T) {
-	l := &lmqBroker{fails: true}
-	s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
-	for range 3 {
-		if got := s.Java().FindMissed("c", "t1/a"); got != nil {
-			t.Error(got)
+	synctest.Test(t, func(t *testing.T) {
+		l := &lmqBroker{fails: true}
+		s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
+		for range 3 {
+			if got := s.Java().FindMissed("c", "t1/a"); got != nil {
+				t.Error(got)
+			}
 		}
-	}
-	l.mu.Lock()
-	if len(l.asked) != 1 {
-		t.Errorf("the broker was queried %d times, want 1", len(l.asked))
-	}
-	l.mu.Unlock()
+		l.mu.Lock()
+		if len(l.asked) != 1 {
+			t.Errorf("the broker was queried %d times, want 1", len(l.asked))
+		}
+		l.mu.Unlock()
+	})
 }
 
 // Each broker is searched using its own offset and its own LMQ.
 func TestMissedOnEachBroker(t *testing.T) {
-	f := testkit.StartFakeCluster(t, 2, "t1")
-	f.Version = "V5_4_0"
-	for i, b := range f.Brokers {
-		l := &lmqBroker{
-			entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{"t1", 0, 10 + i, ""}, {"t1", 0, 20 + i, ""}}},
-			offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": int64(i)},
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 2, "t1")
+		f.Version = "V5_4_0"
+		for i, b := range f.Brokers {
+			l := &lmqBroker{
+				entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{"t1", 0, 10 + i, ""}, {"t1", 0, 20 + i, ""}}},
+				offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": int64(i)},
+			}
+			b.Hook = l.handle
 		}
-		b.Hook = l.handle
-	}
-	s := storekit.Open(t, f, rocketmq.Options{StaticFirstTopics: []string{"t1"}})
-	got := s.Java().FindMissed("c", "t1/a")
-	slices.SortFunc(got, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
-	want := []store.Position{
-		{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-a", ID: 0}.Key(), Offset: 10},
-		{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-b", ID: 0}.Key(), Offset: 21},
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
+		s := storekit.Open(t, f, rocketmq.Options{StaticFirstTopics: []string{"t1"}})
+		got := s.Java().FindMissed("c", "t1/a")
+		slices.SortFunc(got, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
+		want := []store.Position{
+			{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-a", ID: 0}.Key(), Offset: 10},
+			{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-b", ID: 0}.Key(), Offset: 21},
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%v, want %v", got, want)
+		}
+	})
 }
 
 // A client's unacknowledged messages are found in its retry LMQ, up to a limit. Get returns them,
 // but Read does not, so no other client receives them.
 func TestUnacknowledged(t *testing.T) {
-	var entries []lmqEntry
-	for i := range 2 + java.MaxRetries + 5 {
-		entries = append(entries, lmqEntry{"retry", uint32(i % 4), i / 4, ""})
-	}
-	l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%%retry%c%": entries}, offsets: map[string]int64{"%LMQ%c %LMQ%%retry%c%": 2}}
-	f := testkit.StartFakeCluster(t, 1, "t1", "retry")
-	f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
-	for q := range 4 { // Fill the queues of the retry topic.
-		entry := message.BatchEntry{
-			Body:       []byte(strconv.Itoa(q)),
-			Properties: []byte(codec.PropDispatch + "\x01%LMQ%%retry%c%\x02" + codec.PropTopic + "\x01t1/a\x02"),
+	synctest.Test(t, func(t *testing.T) {
+		var entries []lmqEntry
+		for i := range 2 + java.MaxRetries + 5 {
+			entries = append(entries, lmqEntry{"retry", uint32(i % 4), i / 4, ""})
 		}
-		f.Brokers[0].Log["retry/"+strconv.Itoa(q)] = []testkit.Sent{{Raw: entry}, {Raw: entry}}
-	}
-	if got := storekit.Open(t, f, rocketmq.Options{}).Java().FindUnacknowledged("c"); got != nil {
-		t.Errorf("without RetryTopic: %v", got)
-	}
-	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{RetryTopic: "retry"}})
-	if got := s.Java().FindUnacknowledged("other"); got != nil {
-		t.Errorf("another client: %v", got)
-	}
-	got := s.Java().FindUnacknowledged("c")
-	if len(got) != java.MaxRetries {
-		t.Fatalf("got %d positions, want %d", len(got), java.MaxRetries)
-	}
-	for i, p := range got {
-		n := i + 2
-		if want := (store.Position{
-			Queue: cluster.QueueName{Topic: "retry", Broker: "broker-a", ID: int32(n % 4)}.Key(), Offset: int64(n / 4),
-		}); p != want {
-			t.Fatalf("message %d is at %v, want %v", i, p, want)
+		l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%%retry%c%": entries}, offsets: map[string]int64{"%LMQ%c %LMQ%%retry%c%": 2}}
+		f := testkit.StartFakeCluster(t, 1, "t1", "retry")
+		f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
+		for q := range 4 { // Fill the queues of the retry topic.
+			entry := message.BatchEntry{
+				Body:       []byte(strconv.Itoa(q)),
+				Properties: []byte(codec.PropDispatch + "\x01%LMQ%%retry%c%\x02" + codec.PropTopic + "\x01t1/a\x02"),
+			}
+			f.Brokers[0].Log["retry/"+strconv.Itoa(q)] = []testkit.Sent{{Raw: entry}, {Raw: entry}}
 		}
-	}
-	rec, err := s.Get(got[0])
-	if err != nil || rec.Topic != "t1/a" || string(rec.Payload) != "2" {
-		t.Errorf("%+v, %v", rec, err)
-	}
-	recs, next, _, err := s.Read(store.Position{Queue: got[0].Queue},
-		&store.Query{Filters: []string{"retry/#", "#"}, Match: func(string) bool { return true }}, 1000)
-	if err != nil || len(recs) > 0 || next != 2 {
-		t.Errorf("Read: %v, %d, %v", recs, next, err)
-	}
+		if got := storekit.Open(t, f, rocketmq.Options{}).Java().FindUnacknowledged("c"); got != nil {
+			t.Errorf("without RetryTopic: %v", got)
+		}
+		s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{RetryTopic: "retry"}})
+		if got := s.Java().FindUnacknowledged("other"); got != nil {
+			t.Errorf("another client: %v", got)
+		}
+		got := s.Java().FindUnacknowledged("c")
+		if len(got) != java.MaxRetries {
+			t.Fatalf("got %d positions, want %d", len(got), java.MaxRetries)
+		}
+		for i, p := range got {
+			n := i + 2
+			if want := (store.Position{
+				Queue: cluster.QueueName{Topic: "retry", Broker: "broker-a", ID: int32(n % 4)}.Key(), Offset: int64(n / 4),
+			}); p != want {
+				t.Fatalf("message %d is at %v, want %v", i, p, want)
+			}
+		}
+		rec, err := s.Get(got[0])
+		if err != nil || rec.Topic != "t1/a" || string(rec.Payload) != "2" {
+			t.Errorf("%+v, %v", rec, err)
+		}
+		recs, next, _, err := s.Read(store.Position{Queue: got[0].Queue},
+			&store.Query{Filters: []string{"retry/#", "#"}, Match: func(string) bool { return true }}, 1000)
+		if err != nil || len(recs) > 0 || next != 2 {
+			t.Errorf("Read: %v, %d, %v", recs, next, err)
+		}
+	})
 }

@@ -29,7 +29,7 @@ func newLog(t *testing.T, p *testkit.Peer, o Options) *Log {
 func newLogWithHandler(t *testing.T, p *testkit.Peer, o Options, handler slog.Handler) *Log {
 	t.Helper()
 	p.AddTopic("log", 1)
-	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
+	client, err := remoting.New(testkit.ClientOptions(t, p.Server.Addr()))
 	testutil.Must(t, err)
 	o.IDs, err = message.NewIDs(netip.MustParseAddr("127.0.0.1"), 1)
 	testutil.Must(t, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -48,7 +49,7 @@ func openNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 
 func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 	t.Helper()
-	client, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
+	client, err := remoting.New(testkit.ClientOptions(t, namesrv))
 	testutil.Must(t, err)
 	ids, err := message.NewIDs(netip.MustParseAddr("127.0.0.1"), 1)
 	testutil.Must(t, err)

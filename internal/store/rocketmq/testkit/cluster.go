@@ -58,6 +58,8 @@ type FakeBroker struct {
 	Log      map[string][]Sent // stored messages, keyed by topic/queue
 	first    map[string]int    // offset of the oldest readable message, keyed like Log
 	lag      time.Duration     // how far the broker's clock is behind
+	parked   []parkedPull
+	held     string // the key in Log of a queue whose pulls are not answered
 }
 
 // Reply describes how a FakeBroker handles a send request.
@@ -96,7 +98,9 @@ func StartFakeCluster(t testing.TB, brokers int, topics ...string) *FakeCluster 
 // Connect returns a client for the cluster, which is closed when the test ends.
 func (f *FakeCluster) Connect(t testing.TB) *remoting.Client {
 	t.Helper()
-	client, err := remoting.New(remoting.Options{Namesrv: []string{f.NameServer.Addr()}, BackoffMax: 100 * time.Millisecond})
+	o := ClientOptions(t, f.NameServer.Addr())
+	o.BackoffMax = 100 * time.Millisecond
+	client, err := remoting.New(o)
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	return client
@@ -159,6 +163,7 @@ func (b *FakeBroker) Handle(r *remotingtest.Request) {
 	switch key := r.Fields["topic"] + "/" + r.Fields["queueId"]; r.Code {
 	case 310, 320:
 		b.send(r)
+		b.AnswerPulls()
 	case 38, 208: // GET_CONSUMER_LIST_BY_GROUP, GET_CONSUME_STATS
 		b.describeConsumers(r)
 	case 30: // GET_MAX_OFFSET
@@ -172,7 +177,7 @@ func (b *FakeBroker) Handle(r *remotingtest.Request) {
 		b.Mu.Unlock()
 		r.Reply(0, "", map[string]string{"offset": strconv.Itoa(first)}, nil)
 	case 11:
-		b.pull(r, key)
+		b.park(r, key)
 	case 351:
 		r.Reply(17, "no topic", nil, nil)
 	default:
@@ -262,6 +267,7 @@ func (b *FakeBroker) send(r *remotingtest.Request) {
 
 func (b *FakeBroker) pull(r *remotingtest.Request, key string) {
 	at, _ := strconv.Atoi(r.Fields["queueOffset"])
+	limit, _ := strconv.Atoi(r.Fields["maxMsgNums"])
 	b.Mu.Lock()
 	log, first := b.Log[key], b.first[key]
 	b.Mu.Unlock()
@@ -269,7 +275,7 @@ func (b *FakeBroker) pull(r *remotingtest.Request, key string) {
 	if at < first {
 		code, next = 21, first // PULL_OFFSET_MOVED
 	}
-	for i := at; first <= i && i < len(log); i++ {
+	for i := at; first <= i && i < min(len(log), at+limit); i++ {
 		code, next = 0, i+1
 		body = AppendStored(body, r.Fields["topic"], i, log[i].At, log[i].Raw)
 	}
@@ -316,6 +322,7 @@ func (m *Sent) Properties() map[string]string {
 // messages whose payloads are the given text, a space, and a number from 0 to n-1. Their store
 // times begin at the given time and are one millisecond apart.
 func (b *FakeBroker) TruncateQueue(end int, what string, n int, from int64) {
+	defer b.AnswerPulls()
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
 	log := b.Log["t/0"][:end:end]

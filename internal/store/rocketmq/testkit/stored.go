@@ -11,7 +11,8 @@ import (
 // milliseconds.
 func AppendStored(dst []byte, topic string, offset int, at int64, e message.BatchEntry) []byte {
 	be := binary.BigEndian
-	b := be.AppendUint32(nil, 0xDAA320A7)
+	b := be.AppendUint32(dst, 0) // the size, which is set below
+	b = be.AppendUint32(b, 0xDAA320A7)
 	b = be.AppendUint32(b, crc32.ChecksumIEEE(e.Body)&0x7fffffff)
 	b = append(b, make([]byte, 8)...) // queue ID, flag
 	b = be.AppendUint64(b, uint64(offset))
@@ -23,5 +24,6 @@ func AppendStored(dst []byte, topic string, offset int, at int64, e message.Batc
 	b = append(be.AppendUint32(b, uint32(len(e.Body))), e.Body...)
 	b = append(append(b, byte(len(topic))), topic...)
 	b = append(be.AppendUint16(b, uint16(len(e.Properties))), e.Properties...)
-	return append(be.AppendUint32(dst, uint32(len(b)+4)), b...)
+	be.PutUint32(b[len(dst):], uint32(len(b)-len(dst)))
+	return b
 }

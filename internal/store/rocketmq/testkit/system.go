@@ -2,7 +2,6 @@ package testkit
 
 import (
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -22,21 +21,17 @@ const (
 // except for any that a test has added to FakeCluster.Topics.
 type SystemBroker struct {
 	broker *FakeBroker
-
-	mu     sync.Mutex
-	held   bool
-	parked []parkedPull
-}
-
-// parkedPull is a pull that has not been answered yet.
-type parkedPull struct {
-	request *remotingtest.Request
-	expires time.Time
 }
 
 func startSystemBroker(t testing.TB, f *FakeCluster) *SystemBroker {
 	s := &SystemBroker{broker: &FakeBroker{Cluster: f, Name: "broker-system", Log: map[string][]Sent{}}}
-	s.broker.Server = remotingtest.Start(t, s.handle)
+	// Requests are served one at a time, so that store times increase with offsets.
+	var serving sync.Mutex
+	s.broker.Server = remotingtest.Start(t, func(r *remotingtest.Request) {
+		serving.Lock()
+		defer serving.Unlock()
+		s.broker.Handle(r)
+	})
 	return s
 }
 
@@ -44,8 +39,8 @@ func startSystemBroker(t testing.TB, f *FakeCluster) *SystemBroker {
 // called. Records are still stored, but no node reads them, so no change completes and no node
 // reads back its heartbeats.
 func (s *SystemBroker) HoldSessionLog() (release func()) {
-	s.setHeld(true)
-	return func() { s.setHeld(false) }
+	s.broker.hold(sessionTopic + "/0")
+	return func() { s.broker.hold("") }
 }
 
 // SessionLog returns all messages of the session log, including the trimmed ones.
@@ -67,46 +62,10 @@ func (s *SystemBroker) Backdate(d time.Duration) {
 
 // RestoreSessionLog replaces the session log with an earlier result of SessionLog.
 func (s *SystemBroker) RestoreSessionLog(messages []Sent) {
+	defer s.broker.AnswerPulls()
 	s.broker.Mu.Lock()
 	defer s.broker.Mu.Unlock()
 	s.broker.Log[sessionTopic+"/0"] = slices.Clone(messages)
-}
-
-func (s *SystemBroker) setHeld(held bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.held = held
-	s.answerPullsLocked()
-}
-
-// handle serves a request. Unlike the other brokers it supports long polls, because every node
-// tails the system topics all the time.
-func (s *SystemBroker) handle(r *remotingtest.Request) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if r.Code == CodePull {
-		ms, _ := strconv.Atoi(r.Fields["suspendTimeoutMillis"])
-		s.parked = append(s.parked, parkedPull{r, time.Now().Add(time.Duration(ms) * time.Millisecond)})
-	} else {
-		s.broker.Handle(r)
-	}
-	s.answerPullsLocked()
-}
-
-// answerPullsLocked answers the pulls that have messages or have expired. No timer is needed for
-// expiry, because this function runs whenever a node writes a heartbeat.
-func (s *SystemBroker) answerPullsLocked() {
-	var waiting []parkedPull
-	for _, p := range s.parked {
-		topic := p.request.Fields["topic"]
-		offset, _ := strconv.Atoi(p.request.Fields["queueOffset"])
-		if s.held && topic == sessionTopic || offset == len(s.messages(topic)) && time.Now().Before(p.expires) {
-			waiting = append(waiting, p)
-		} else {
-			s.broker.Handle(p.request)
-		}
-	}
-	s.parked = waiting
 }
 
 func (s *SystemBroker) messages(topic string) []Sent {

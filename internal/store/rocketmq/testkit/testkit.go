@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -19,6 +21,21 @@ func Logger() *slog.Logger {
 		return slog.Default()
 	}
 	return slog.New(slog.DiscardHandler)
+}
+
+// ClientOptions returns the options of a client that reaches the servers of the test. The test must
+// run on the fake clock, unless it is a benchmark or is built with the tag long, which allows real
+// brokers.
+func ClientOptions(t testing.TB, namesrv string) remoting.Options {
+	t.Helper()
+	if !testutil.Long {
+		testutil.RequireFakeClock(t)
+	}
+	o := remoting.Options{Namesrv: []string{namesrv}}
+	if testutil.OnFakeClock() {
+		o.Dial = memnet.Localhost(t).Dial
+	}
+	return o
 }
 
 // Allocates fails the test if f allocates more than limit times per call. It measures repeatedly,
