@@ -39,8 +39,7 @@ func TestDeliveriesAreChecked(t *testing.T) {
 		if strings.HasPrefix(w.name, "resent") {
 			continue
 		}
-		t.Run(w.name, func(t *testing.T) {
-			t.Parallel()
+		testutil.Simulate(t, w.name, func(t *testing.T) {
 			b := newBroker(t, meta, withP2P,
 				checkedBy(func(_ context.Context, q *auth.AuthzRequest) (bool, error) { return q.Topic == w.topics[0], nil }))
 			w.send(b, w.topics, func() {}).wantTopics(w.topics[0])
@@ -52,8 +51,7 @@ func TestDeliveriesAreChecked(t *testing.T) {
 // do not wait.
 func TestDeliveriesWaitForTheServer(t *testing.T) {
 	for qos := range byte(3) {
-		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
-			t.Parallel()
+		testutil.Simulate(t, fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			var up atomic.Bool
 			var failures atomic.Int64
 			b := newBroker(t, checkedBy(func(_ context.Context, q *auth.AuthzRequest) (bool, error) {

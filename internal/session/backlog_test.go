@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -42,57 +43,59 @@ func (b *broker) sleep(id, filter string, qos byte) {
 // Other clients are still served while resumed sessions occupy every goroutine of the backlog
 // queue.
 func TestLiveClientsDoNotWaitBehindCatchUp(t *testing.T) {
-	const devices = 200
-	release := make(chan struct{})
-	unblock := sync.OnceFunc(func() { close(release) })
-	b := newBroker(t, func(b *broker) { b.caps.Retain = true }, interceptReads(func(q *store.Query) error {
-		if len(q.Filters) == 1 && strings.HasPrefix(q.Filters[0], "cmd/") {
-			<-release
+	synctest.Test(t, func(t *testing.T) {
+		const devices = 200
+		release := make(chan struct{})
+		unblock := sync.OnceFunc(func() { close(release) })
+		b := newBroker(t, func(b *broker) { b.caps.Retain = true }, interceptReads(func(q *store.Query) error {
+			if len(q.Filters) == 1 && strings.HasPrefix(q.Filters[0], "cmd/") {
+				<-release
+			}
+			return nil
+		}))
+		defer unblock()
+		pub, _ := b.connect(mqtt.V5, "pub")
+		var returned []*client
+		for i := range devices {
+			b.sleep(fmt.Sprint("device", i), fmt.Sprint("cmd/", i), 1)
+			pub.send(fmt.Sprint("cmd/", i), "reboot", 1)
+			cl, _ := b.connect(mqtt.V5, fmt.Sprint("device", i), keep)
+			returned = append(returned, cl)
 		}
-		return nil
-	}))
-	defer unblock()
-	pub, _ := b.connect(mqtt.V5, "pub")
-	var returned []*client
-	for i := range devices {
-		b.sleep(fmt.Sprint("device", i), fmt.Sprint("cmd/", i), 1)
-		pub.send(fmt.Sprint("cmd/", i), "reboot", 1)
-		cl, _ := b.connect(mqtt.V5, fmt.Sprint("device", i), keep)
-		returned = append(returned, cl)
-	}
-	pub.publish("state", "retained", 1, 999, func(p *mqtt.Publish) { p.Retain = true })
-	pub.wantAck(mqtt.PUBACK, 999, mqtt.Success)
+		pub.publish("state", "retained", 1, 999, func(p *mqtt.Publish) { p.Retain = true })
+		pub.wantAck(mqtt.PUBACK, 999, mqtt.Success)
 
-	for _, filter := range []string{"live", "$share/g/live"} {
-		sub, _ := b.connect(mqtt.V5, "sub "+filter, keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
-		sub.subscribe("state", 1)
-		sub.accept(sub.wantPublish("state", "retained", 1))
-		sub.subscribe(filter, 2)
-		for i := range 3 { // exceed the window, so that the subscriber has to catch up
-			pub.send("live", fmt.Sprint(i), 2)
+		for _, filter := range []string{"live", "$share/g/live"} {
+			sub, _ := b.connect(mqtt.V5, "sub "+filter, keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+			sub.subscribe("state", 1)
+			sub.accept(sub.wantPublish("state", "retained", 1))
+			sub.subscribe(filter, 2)
+			for i := range 3 { // exceed the window, so that the subscriber has to catch up
+				pub.send("live", fmt.Sprint(i), 2)
+			}
+			for i := range 3 {
+				sub.accept(sub.wantPublish("live", fmt.Sprint(i), 2))
+			}
 		}
-		for i := range 3 {
-			sub.accept(sub.wantPublish("live", fmt.Sprint(i), 2))
-		}
-	}
-	last := returned[devices-1]
-	last.subscribe("state", 1)
-	last.wantPublish("state", "retained", 1)
+		last := returned[devices-1]
+		last.subscribe("state", 1)
+		last.wantPublish("state", "retained", 1)
 
-	unblock()
-	for i, cl := range returned {
-		cl.wantPublish(fmt.Sprint("cmd/", i), "reboot", 1)
-	}
+		unblock()
+		for i, cl := range returned {
+			cl.wantPublish(fmt.Sprint("cmd/", i), "reboot", 1)
+		}
+	})
 }
 
 // A session or shared subscription does not occupy a goroutine while it waits for the store to
-// index its backlog.
+// index its backlog. The test uses the real clock because of wantIdle.
 func TestReadersWaitForTheIndex(t *testing.T) {
 	for _, filter := range []string{"t", "$share/g/t"} {
 		t.Run(filter, func(t *testing.T) {
 			var waiting atomic.Pointer[store.Query]
 			var indexing atomic.Bool
-			b := newBroker(t, interceptReads(func(q *store.Query) error {
+			b := newBroker(t, onRealClock, interceptReads(func(q *store.Query) error {
 				if !indexing.Load() {
 					return nil
 				}
@@ -117,34 +120,36 @@ func TestReadersWaitForTheIndex(t *testing.T) {
 
 // Skipping messages on other topics does not write any Progress records.
 func TestSkippingWritesNoProgress(t *testing.T) {
-	var reads atomic.Int64
-	h, with := hooked()
-	b := newBroker(t, with, func(b *broker) {
-		inner := b.wrap
-		b.wrap = func(s store.Store) store.Store { return inner(&skipsSlowly{s, &reads, b}) }
-	})
-	b.sleep("sub", "mine", 1)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	for range 10 {
-		pub.send("others", "x", 1)
-	}
-	b.connect(mqtt.V5, "sub", keep)
-	progress := func() (n int) {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		for i := range h.log {
-			if c := &h.log[i]; c.Kind == store.Detach {
-				n = 0
-			} else if c.Kind == store.Progress && c.Client == "sub" {
-				n++
-			}
+	synctest.Test(t, func(t *testing.T) {
+		var reads atomic.Int64
+		h, with := hooked()
+		b := newBroker(t, with, func(b *broker) {
+			inner := b.wrap
+			b.wrap = func(s store.Store) store.Store { return inner(&skipsSlowly{s, &reads, b}) }
+		})
+		b.sleep("sub", "mine", 1)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		for range 10 {
+			pub.send("others", "x", 1)
 		}
-		return n
-	}
-	testutil.Eventually(t, "the session follows the checkpoint", func() bool { return progress() > 0 && b.m.Snapshot().Behind == 0 })
-	if n := progress(); n != 1 || reads.Load() < 10 {
-		t.Errorf("%d progress records for %d reads", n, reads.Load())
-	}
+		b.connect(mqtt.V5, "sub", keep)
+		progress := func() (n int) {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			for i := range h.log {
+				if c := &h.log[i]; c.Kind == store.Detach {
+					n = 0
+				} else if c.Kind == store.Progress && c.Client == "sub" {
+					n++
+				}
+			}
+			return n
+		}
+		testutil.Eventually(t, "the session follows the checkpoint", func() bool { return progress() > 0 && b.m.Snapshot().Behind == 0 })
+		if n := progress(); n != 1 || reads.Load() < 10 {
+			t.Errorf("%d progress records for %d reads", n, reads.Load())
+		}
+	})
 }
 
 // skipsSlowly is a store whose Read skips one offset in each progress interval.
@@ -169,7 +174,7 @@ func (s *skipsSlowly) Read(from store.Position, _ *store.Query, _ int) ([]store.
 func TestPayloadBudget(t *testing.T) {
 	const size = 100 << 10
 	for qos := byte(1); qos <= 2; qos++ {
-		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
+		testutil.Simulate(t, fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			b := newBroker(t, func(b *broker) { b.limits.CatchUpBytes, b.fullAbove = size*3/2, size })
 			pub, _ := b.connect(mqtt.V5, "pub")
 			for id, filter := range map[string]string{"slow0": "firmware/a", "slow1": "firmware/a", "other": "firmware/b", "small": "cmd"} {
@@ -187,7 +192,7 @@ func TestPayloadBudget(t *testing.T) {
 			slow0.wantPublish("firmware/a", imageA, qos)
 			slow1.wantPublish("firmware/a", imageA, qos)
 			other := resume("other")
-			testutil.Eventually(t, "the other image waits", func() bool { return b.m.Stats().BudgetWaits.Load() > 0 })
+			testutil.WhenIdle(t, "the other image waits", func() bool { return b.m.Stats().BudgetWaits.Load() > 0 })
 			resume("small").wantPublish("cmd", "reboot", qos)
 			other.nothing()
 			if used := b.m.CatchUpBytes(); used != size {

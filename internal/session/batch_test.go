@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -52,61 +53,65 @@ func numberedPublish(name string, qos byte, id uint16) *mqtt.Publish {
 
 // Refused messages, large ones and the Receive Maximum interrupt a batch but keep its order.
 func TestBatchKeepsOrder(t *testing.T) {
-	for seed := range uint64(8) {
-		rng, qos, version := rand.New(rand.NewPCG(seed, 0)), byte(1+seed%2), []mqtt.Version{mqtt.V311, mqtt.V5}[seed/2%2]
-		b := newBroker(t, func(b *broker) {
-			if b.rules = rulesOf(t, "topic readwrite t/#"); seed >= 4 {
-				batchingStore(b)
-			}
-			if version == mqtt.V311 {
-				b.limits.ReceiveMaximum = 7
-			}
-		})
-		sub, _ := b.connect(mqtt.V5, "sub")
-		sub.subscribe("t/#", 1)
-		pub, _ := b.connect(version, "pub", keep)
-		var packets []packet
-		for id := range uint16(2 * maxBatchPackets) {
-			p := numberedPublish("t/a", qos, id+1)
-			if n := rng.IntN(20); id > maxBatchPackets && n == 0 {
-				p.Topic = []byte("denied")
-			} else if n == 1 {
-				p.Payload = make([]byte, store.MaxLentPayload+1)
-			}
-			packets = append(packets, p)
-		}
-		pub.batch(packets...)
-		for _, sent := range packets {
-			p, code := sent.(*mqtt.Publish), mqtt.Success
-			if string(p.Topic) == "t/a" {
-				got := sub.wantPublish("t/a", string(p.Payload), 1)
-				if sub.accept(got); version == mqtt.V5 && !slices.Equal(got.CorrelationData, p.CorrelationData) {
-					t.Fatalf("seed %d: message %d has the correlation data %q", seed, p.PacketID, got.CorrelationData)
+	synctest.Test(t, func(t *testing.T) {
+		for seed := range uint64(8) {
+			rng, qos, version := rand.New(rand.NewPCG(seed, 0)), byte(1+seed%2), []mqtt.Version{mqtt.V311, mqtt.V5}[seed/2%2]
+			b := newBroker(t, func(b *broker) {
+				if b.rules = rulesOf(t, "topic readwrite t/#"); seed >= 4 {
+					batchingStore(b)
 				}
-			} else if version == mqtt.V5 {
-				code = mqtt.NotAuthorized
+				if version == mqtt.V311 {
+					b.limits.ReceiveMaximum = 7
+				}
+			})
+			sub, _ := b.connect(mqtt.V5, "sub")
+			sub.subscribe("t/#", 1)
+			pub, _ := b.connect(version, "pub", keep)
+			var packets []packet
+			for id := range uint16(2 * maxBatchPackets) {
+				p := numberedPublish("t/a", qos, id+1)
+				if n := rng.IntN(20); id > maxBatchPackets && n == 0 {
+					p.Topic = []byte("denied")
+				} else if n == 1 {
+					p.Payload = make([]byte, store.MaxLentPayload+1)
+				}
+				packets = append(packets, p)
 			}
-			pub.wantAck(mqtt.PUBACK+mqtt.Type(qos-1), p.PacketID, code)
+			pub.batch(packets...)
+			for _, sent := range packets {
+				p, code := sent.(*mqtt.Publish), mqtt.Success
+				if string(p.Topic) == "t/a" {
+					got := sub.wantPublish("t/a", string(p.Payload), 1)
+					if sub.accept(got); version == mqtt.V5 && !slices.Equal(got.CorrelationData, p.CorrelationData) {
+						t.Fatalf("seed %d: message %d has the correlation data %q", seed, p.PacketID, got.CorrelationData)
+					}
+				} else if version == mqtt.V5 {
+					code = mqtt.NotAuthorized
+				}
+				pub.wantAck(mqtt.PUBACK+mqtt.Type(qos-1), p.PacketID, code)
+			}
+			if n := b.m.Stats().In.Messages[qos].Load(); n != int64(len(packets)) {
+				t.Errorf("seed %d: counted %d of %d messages", seed, n, len(packets))
+			}
 		}
-		if n := b.m.Stats().In.Messages[qos].Load(); n != int64(len(packets)) {
-			t.Errorf("seed %d: counted %d of %d messages", seed, n, len(packets))
-		}
-	}
+	})
 }
 
 // A duplicate is recognized within a batch, and a protocol error spares the messages before it.
 func TestBatchWithDuplicateAndError(t *testing.T) {
-	b := newBroker(t, batchingStore)
-	sub, _ := b.connect(mqtt.V5, "sub")
-	sub.subscribe("t", 1)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.batch(numberedPublish("t", 2, 1), numberedPublish("t", 2, 2), numberedPublish("t", 2, 1), numberedPublish("t", 2, 3),
-		numberedPublish("#", 2, 4), numberedPublish("t", 2, 5))
-	other, _ := b.connect(mqtt.V5, "other")
-	other.send("t", "end", 2)
-	for _, want := range []string{"1", "2", "3", "end"} {
-		sub.wantPublish("t", want, 1)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, batchingStore)
+		sub, _ := b.connect(mqtt.V5, "sub")
+		sub.subscribe("t", 1)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.batch(numberedPublish("t", 2, 1), numberedPublish("t", 2, 2), numberedPublish("t", 2, 1), numberedPublish("t", 2, 3),
+			numberedPublish("#", 2, 4), numberedPublish("t", 2, 5))
+		other, _ := b.connect(mqtt.V5, "other")
+		other.send("t", "end", 2)
+		for _, want := range []string{"1", "2", "3", "end"} {
+			sub.wantPublish("t", want, 1)
+		}
+	})
 }
 
 // fullOnce refuses its second message.
@@ -125,13 +130,15 @@ func (s fullOnce) Append(m *store.Message, done store.Completion, token uint64) 
 
 // An MQTT 3 client repeats a refused message, so the rest of its batch must not be stored first.
 func TestBatchStopsAtRefusal(t *testing.T) {
-	var appends atomic.Int32
-	b := newBroker(t, func(b *broker) { b.wrap = func(s store.Store) store.Store { return fullOnce{s, &appends} } })
-	pub, _ := b.connect(mqtt.V311, "pub", keep)
-	pub.batch(numberedPublish("t", 1, 1), numberedPublish("t", 1, 2), numberedPublish("t", 1, 3))
-	if n := appends.Load(); n != 2 {
-		t.Errorf("%d messages reached the store, want 2", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var appends atomic.Int32
+		b := newBroker(t, func(b *broker) { b.wrap = func(s store.Store) store.Store { return fullOnce{s, &appends} } })
+		pub, _ := b.connect(mqtt.V311, "pub", keep)
+		pub.batch(numberedPublish("t", 1, 1), numberedPublish("t", 1, 2), numberedPublish("t", 1, 3))
+		if n := appends.Load(); n != 2 {
+			t.Errorf("%d messages reached the store, want 2", n)
+		}
+	})
 }
 
 // acker is a subscriber's connection that collects a PUBACK for each message.

@@ -2,6 +2,7 @@ package session
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -18,57 +19,61 @@ func asBridge(p *mqtt.Connect) {
 // A bridge does not receive its own messages, and the messages that it receives keep their RETAIN
 // flag, even after it resumes its session. Its state message is retained.
 func TestBridge(t *testing.T) {
-	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311} {
-		b := newBroker(t, func(b *broker) { b.caps = Capabilities{Retain: true, Will: true} })
-		bridge, _ := b.connect(v, "edge.cloud", asBridge)
-		other, _ := b.connect(mqtt.V311, "other")
-		other.subscribe("$SYS/#", 1)
-		bridge.subscribe("#", 1)
-		// No Local is not allowed on a shared subscription
-		if code := bridge.subscribe("$share/g/jobs", 1); code != 1 {
-			t.Errorf("shared subscription of a bridge: %v", code)
-		}
-		bridge.publish(bridgeState, "1", 1, 1, retain)
-		bridge.wantAck(mqtt.PUBACK, 1, mqtt.Success)
-		other.wantPublish(bridgeState, "1", 1)
-		for range 2 {
-			bridge.publish("up", "x", 1, 2, retain)
-			bridge.wantAck(mqtt.PUBACK, 2, mqtt.Success)
-			other.publish("down", "y", 1, 3, retain)
-			other.wantAck(mqtt.PUBACK, 3, mqtt.Success)
-			if p := bridge.wantPublish("down", "y", 1); !p.Retain {
-				t.Error("the bridge received a retained publish without RETAIN")
-			} else {
-				bridge.ack(mqtt.PUBACK, p.PacketID)
+	synctest.Test(t, func(t *testing.T) {
+		for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311} {
+			b := newBroker(t, func(b *broker) { b.caps = Capabilities{Retain: true, Will: true} })
+			bridge, _ := b.connect(v, "edge.cloud", asBridge)
+			other, _ := b.connect(mqtt.V311, "other")
+			other.subscribe("$SYS/#", 1)
+			bridge.subscribe("#", 1)
+			// No Local is not allowed on a shared subscription
+			if code := bridge.subscribe("$share/g/jobs", 1); code != 1 {
+				t.Errorf("shared subscription of a bridge: %v", code)
 			}
-			bridge.gone()
-			other.wantPublish(bridgeState, "0", 1)
-			bridge, _ = b.connect(v, "edge.cloud", asBridge)
+			bridge.publish(bridgeState, "1", 1, 1, retain)
+			bridge.wantAck(mqtt.PUBACK, 1, mqtt.Success)
+			other.wantPublish(bridgeState, "1", 1)
+			for range 2 {
+				bridge.publish("up", "x", 1, 2, retain)
+				bridge.wantAck(mqtt.PUBACK, 2, mqtt.Success)
+				other.publish("down", "y", 1, 3, retain)
+				other.wantAck(mqtt.PUBACK, 3, mqtt.Success)
+				if p := bridge.wantPublish("down", "y", 1); !p.Retain {
+					t.Error("the bridge received a retained publish without RETAIN")
+				} else {
+					bridge.ack(mqtt.PUBACK, p.PacketID)
+				}
+				bridge.gone()
+				other.wantPublish(bridgeState, "0", 1)
+				bridge, _ = b.connect(v, "edge.cloud", asBridge)
+			}
+			late, _ := b.connect(mqtt.V311, "late")
+			late.subscribe("$SYS/broker/connection/+/state", 1)
+			if p := late.wantPublish(bridgeState, "0", 1); !p.Retain {
+				t.Error("the bridge's state message is not retained")
+			}
 		}
-		late, _ := b.connect(mqtt.V311, "late")
-		late.subscribe("$SYS/broker/connection/+/state", 1)
-		if p := late.wantPublish(bridgeState, "0", 1); !p.Retain {
-			t.Error("the bridge's state message is not retained")
-		}
-	}
+	})
 }
 
 // Clients may not publish to any other $SYS topic, even one that resembles a bridge's state topic.
 func TestBridgeStateOnly(t *testing.T) {
-	b := newBroker(t, func(b *broker) { b.caps = Capabilities{Retain: true, Will: true} })
-	for _, name := range []string{
-		"$SYS/broker/connection//state", "$SYS/broker/connection/state", "$SYS/broker/connection/x",
-		"$SYS/broker/connection/x/state/y", "$SYS/broker/version", "$SYS",
-	} {
-		will := func(p *mqtt.Connect) {
-			asBridge(p)
-			p.Will.Topic = []byte(name)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, func(b *broker) { b.caps = Capabilities{Retain: true, Will: true} })
+		for _, name := range []string{
+			"$SYS/broker/connection//state", "$SYS/broker/connection/state", "$SYS/broker/connection/x",
+			"$SYS/broker/connection/x/state/y", "$SYS/broker/version", "$SYS",
+		} {
+			will := func(p *mqtt.Connect) {
+				asBridge(p)
+				p.Will.Topic = []byte(name)
+			}
+			if _, ack := b.tryConnect(mqtt.V5, "w", will, func(p *mqtt.Connect) { p.Bridge = false }); ack.Code != mqtt.TopicNameInvalid {
+				t.Errorf("will on %s: %v", name, ack.Code)
+			}
+			cl, _ := b.connect(mqtt.V5, "p")
+			cl.publish(name, "", 1, 1, retain)
+			cl.wantAck(mqtt.PUBACK, 1, mqtt.TopicNameInvalid)
 		}
-		if _, ack := b.tryConnect(mqtt.V5, "w", will, func(p *mqtt.Connect) { p.Bridge = false }); ack.Code != mqtt.TopicNameInvalid {
-			t.Errorf("will on %s: %v", name, ack.Code)
-		}
-		cl, _ := b.connect(mqtt.V5, "p")
-		cl.publish(name, "", 1, 1, retain)
-		cl.wantAck(mqtt.PUBACK, 1, mqtt.TopicNameInvalid)
-	}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -38,61 +39,66 @@ func (cl *client) join(filter string, qos byte, seen map[string]int) {
 // While members join and leave on different nodes, each message is acknowledged exactly once. Only
 // the unacknowledged messages of a departing member are redelivered.
 func TestClusterSharedOnce(t *testing.T) {
-	r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
-	c := newCluster(t, 3)
-	pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
-	// keeps the group alive while no member is connected
-	anchor, _ := c.nodes[0].connect(mqtt.V5, "anchor", keep)
-	anchor.subscribe("$share/g/jobs/#", 1)
-	seen, sent := map[string]int{}, 0
-	members := []*client{anchor}
-	for step := range 150 {
-		switch n := r.IntN(10); {
-		case n < 2 && len(members) < 8:
-			cl, _ := c.nodes[r.IntN(3)].connect(mqtt.V5, fmt.Sprint("m", step), func(p *mqtt.Connect) {
-				p.ReceiveMaximum = uint16(1 + r.IntN(20))
-				if r.IntN(2) == 0 {
-					keep(p)
-				}
-			})
-			cl.join("$share/g/jobs/#", 1, seen)
-			members = append(members, cl)
-		case n < 4 && len(members) > 0:
-			i := r.IntN(len(members))
-			members[i].gone()
-			members = append(members[:i], members[i+1:]...)
-		case n < 8:
-			for range r.IntN(30) {
-				pub.send(fmt.Sprint("jobs/", r.IntN(3)), fmt.Sprint(sent), 1)
-				sent++
+	synctest.Test(t, func(t *testing.T) {
+		r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
+		c := newCluster(t, 3)
+		pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
+		// keeps the group alive while no member is connected
+		anchor, _ := c.nodes[0].connect(mqtt.V5, "anchor", keep)
+		anchor.subscribe("$share/g/jobs/#", 1)
+		seen, sent := map[string]int{}, 0
+		members := []*client{anchor}
+		for step := range 150 {
+			if step%5 == 0 {
+				raceWithTick()
 			}
-		default:
+			switch n := r.IntN(10); {
+			case n < 2 && len(members) < 8:
+				cl, _ := c.nodes[r.IntN(3)].connect(mqtt.V5, fmt.Sprint("m", step), func(p *mqtt.Connect) {
+					p.ReceiveMaximum = uint16(1 + r.IntN(20))
+					if r.IntN(2) == 0 {
+						keep(p)
+					}
+				})
+				cl.join("$share/g/jobs/#", 1, seen)
+				members = append(members, cl)
+			case n < 4 && len(members) > 0:
+				i := r.IntN(len(members))
+				members[i].gone()
+				members = append(members[:i], members[i+1:]...)
+			case n < 8:
+				for range r.IntN(30) {
+					pub.send(fmt.Sprint("jobs/", r.IntN(3)), fmt.Sprint(sent), 1)
+					sent++
+				}
+			default:
+				for _, m := range members {
+					m.acknowledge(seen)
+				}
+			}
+		}
+		last, _ := c.nodes[1].connect(mqtt.V5, "last")
+		last.join("$share/g/jobs/#", 1, seen)
+		members = append(members, last)
+		testutil.Eventually(t, "every message is acknowledged", func() bool {
 			for _, m := range members {
 				m.acknowledge(seen)
 			}
+			return len(seen) >= sent
+		})
+		for payload, times := range seen {
+			if times != 1 {
+				t.Errorf("message %s was acknowledged %d times", payload, times)
+			}
 		}
-	}
-	last, _ := c.nodes[1].connect(mqtt.V5, "last")
-	last.join("$share/g/jobs/#", 1, seen)
-	members = append(members, last)
-	testutil.Eventually(t, "every message is acknowledged", func() bool {
-		for _, m := range members {
-			m.acknowledge(seen)
-		}
-		return len(seen) >= sent
 	})
-	for payload, times := range seen {
-		if times != 1 {
-			t.Errorf("message %s was acknowledged %d times", payload, times)
-		}
-	}
 }
 
 // When a node crashes, the messages that its members had not acknowledged go to other members. No
 // QoS 2 message is duplicated, and a QoS 2 delivery that has started stays with its session.
 func TestClusterSharedNodeCrash(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
-		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
+		testutil.Simulate(t, fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			c := newCluster(t, 2)
 			pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
 			stays, _ := c.nodes[0].connect(mqtt.V5, "stays", keep)
@@ -146,92 +152,99 @@ func TestClusterSharedNodeCrash(t *testing.T) {
 // No message is lost while nodes crash and members join, unsubscribe and disconnect without
 // acknowledging.
 func TestClusterSharedNoneLost(t *testing.T) {
-	r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
-	const processes, filter = 4, "$share/g/jobs/#"
-	c := newCluster(t, processes)
-	alive := processes
-	pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
-	anchor, _ := c.nodes[0].connect(mqtt.V5, "anchor", keep)
-	anchor.subscribe(filter, 1)
-	anchor.gone()
-	seen, sent := map[string]int{}, 0
-	var members []*client
-	for step := range 200 {
-		switch n := r.IntN(100); {
-		case n < 2 && alive > 2:
-			// kill the last nodes first, because the publisher is connected to the first node
-			alive--
-			c.nodes[alive].kill()
-			members = slices.DeleteFunc(members, func(m *client) bool { return m.b == c.nodes[alive].broker })
-		case n < 20 && len(members) < 8:
-			cl, _ := c.nodes[r.IntN(alive)].connect(mqtt.V5, fmt.Sprint("m", step),
-				func(p *mqtt.Connect) { p.ReceiveMaximum = uint16(1 + r.IntN(20)) })
-			cl.join(filter, 1, seen)
-			members = append(members, cl)
-		case n < 40 && len(members) > 0:
-			i := r.IntN(len(members))
-			if n < 30 {
-				members[i].packet(&mqtt.Unsubscribe{PacketID: 9, Filters: [][]byte{[]byte(filter)}})
+	synctest.Test(t, func(t *testing.T) {
+		r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
+		const processes, filter = 4, "$share/g/jobs/#"
+		c := newCluster(t, processes)
+		alive := processes
+		pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
+		anchor, _ := c.nodes[0].connect(mqtt.V5, "anchor", keep)
+		anchor.subscribe(filter, 1)
+		anchor.gone()
+		seen, sent := map[string]int{}, 0
+		var members []*client
+		for step := range 200 {
+			if step%5 == 0 {
+				raceWithTick()
 			}
-			members[i].gone()
-			members = slices.Delete(members, i, i+1)
-		case n < 80:
-			for range r.IntN(20) {
-				pub.send(fmt.Sprint("jobs/", r.IntN(3)), fmt.Sprint(sent), 1)
-				sent++
+			switch n := r.IntN(100); {
+			case n < 2 && alive > 2:
+				// kill the last nodes first, because the publisher is connected to the first node
+				alive--
+				c.nodes[alive].kill()
+				members = slices.DeleteFunc(members, func(m *client) bool { return m.b == c.nodes[alive].broker })
+			case n < 20 && len(members) < 8:
+				cl, _ := c.nodes[r.IntN(alive)].connect(mqtt.V5, fmt.Sprint("m", step),
+					func(p *mqtt.Connect) { p.ReceiveMaximum = uint16(1 + r.IntN(20)) })
+				cl.join(filter, 1, seen)
+				members = append(members, cl)
+			case n < 40 && len(members) > 0:
+				i := r.IntN(len(members))
+				if n < 30 {
+					members[i].packet(&mqtt.Unsubscribe{PacketID: 9, Filters: [][]byte{[]byte(filter)}})
+				}
+				members[i].gone()
+				members = slices.Delete(members, i, i+1)
+			case n < 80:
+				for range r.IntN(20) {
+					pub.send(fmt.Sprint("jobs/", r.IntN(3)), fmt.Sprint(sent), 1)
+					sent++
+				}
+			default:
+				for _, m := range members {
+					m.acknowledge(seen)
+				}
 			}
-		default:
+		}
+		last, _ := c.nodes[1].connect(mqtt.V5, "last")
+		last.join(filter, 1, seen)
+		members = append(members, last)
+		testutil.Eventually(t, "every message is acknowledged", func() bool {
 			for _, m := range members {
 				m.acknowledge(seen)
 			}
-		}
-	}
-	last, _ := c.nodes[1].connect(mqtt.V5, "last")
-	last.join(filter, 1, seen)
-	members = append(members, last)
-	testutil.Eventually(t, "every message is acknowledged", func() bool {
-		for _, m := range members {
-			m.acknowledge(seen)
-		}
-		return len(seen) >= sent
+			return len(seen) >= sent
+		})
 	})
 }
 
 // A node that was declared dead keeps dispatching until it reads its fence. It must not give those
 // messages back to the group afterwards, because another node has delivered them by then.
 func TestClusterSharedNodePaused(t *testing.T) {
-	const group, n = "$share/g/jobs/#", 64
-	c := newCluster(t, 2)
-	pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
-	stays, _ := c.nodes[0].connect(mqtt.V5, "stays", keep)
-	stays.subscribe(group, 2)
-	paused, _ := c.nodes[1].connect(mqtt.V5, "paused", keep)
-	paused.subscribe(group, 2)
-	shareOf := func(node int) *store.Share {
-		sh, err := c.nodes[node].Share(group, 0)
-		testutil.Must(t, err)
-		return sh
-	}
-	testutil.Eventually(t, "the second node holds units", func() bool { return shareOf(1).Mine != 0 })
-	seen := map[string]int{}
-	publish := func(from, to int) {
-		for i := from; i < to; i++ {
-			pub.send("jobs/x", fmt.Sprint(i), 2)
+	synctest.Test(t, func(t *testing.T) {
+		const group, n = "$share/g/jobs/#", 64
+		c := newCluster(t, 2)
+		pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
+		stays, _ := c.nodes[0].connect(mqtt.V5, "stays", keep)
+		stays.subscribe(group, 2)
+		paused, _ := c.nodes[1].connect(mqtt.V5, "paused", keep)
+		paused.subscribe(group, 2)
+		shareOf := func(node int) *store.Share {
+			sh, err := c.nodes[node].Share(group, 0)
+			testutil.Must(t, err)
+			return sh
 		}
-		testutil.Eventually(t, "the group has finished every message", func() bool {
-			stays.acknowledge(seen)
-			return len(seen) == to && len(shareOf(0).QoS2Started) == 0
-		})
-	}
+		testutil.Eventually(t, "the second node holds units", func() bool { return shareOf(1).Mine != 0 })
+		seen := map[string]int{}
+		publish := func(from, to int) {
+			for i := from; i < to; i++ {
+				pub.send("jobs/x", fmt.Sprint(i), 2)
+			}
+			testutil.Eventually(t, "the group has finished every message", func() bool {
+				stays.acknowledge(seen)
+				return len(seen) == to && len(shareOf(0).QoS2Started) == 0
+			})
+		}
 
-	c.nodes[1].setPaused(true)
-	publish(0, n)
-	c.nodes[1].setPaused(false)
-	testutil.Eventually(t, "the second node has left the group", func() bool { return len(c.nodes[1].m.groups.States()) == 0 })
-	publish(n, 2*n)
-	for payload, times := range seen {
-		if times != 1 {
-			t.Errorf("message %s arrived %d times", payload, times)
+		c.nodes[1].setPaused(true)
+		publish(0, n)
+		c.nodes[1].setPaused(false)
+		testutil.Eventually(t, "the second node has left the group", func() bool { return len(c.nodes[1].m.groups.States()) == 0 })
+		publish(n, 2*n)
+		for payload, times := range seen {
+			if times != 1 {
+				t.Errorf("message %s arrived %d times", payload, times)
+			}
 		}
-	}
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // cluster simulates several nodes. They share one embedded store for messages, and an in-memory
@@ -51,6 +52,7 @@ type process struct {
 
 func newCluster(t *testing.T, processes int) *cluster {
 	t.Helper()
+	testutil.RequireFakeClock(t)
 	c := &cluster{t: t}
 	c.more.L = &c.mu
 	st, err := local.Open(local.Options{Dir: "data", FS: vfs.NewMem(), DiskReserve: -1, RetentionTime: -1})
@@ -96,7 +98,7 @@ func (c *cluster) start() {
 	p.broker = &broker{t: c.t, clock: newClock(), auth: everybody{}}
 	p.m, err = New(Options{
 		Store: p, Router: router.New(), Auth: everybody{}, Log: slog.New(slog.DiscardHandler),
-		Limits:       Limits{ProgressInterval: 10 * time.Millisecond},
+		Limits:       Limits{ProgressInterval: tickInterval},
 		Capabilities: Capabilities{Will: true}, WillGrace: clusterGrace, OrderedGroups: c.ordered,
 	})
 	if err != nil {

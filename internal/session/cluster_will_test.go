@@ -3,9 +3,9 @@ package session
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // In a cluster, a will is published exactly once, by any node, and only if it is due.
@@ -55,7 +55,7 @@ func TestWillInACluster(t *testing.T) {
 				if !kept && c.delay > 0 {
 					continue
 				}
-				runOnFakeClock(t, fmt.Sprintf("%s, QoS %d, persistent %v", c.name, qos, kept), func(t *testing.T) {
+				testutil.Simulate(t, fmt.Sprintf("%s, QoS %d, persistent %v", c.name, qos, kept), func(t *testing.T) {
 					all := newCluster(t, 3)
 					watch := all.nodes[2].watch()
 					cl, _ := all.nodes[0].connect(mqtt.V5, "c", withWill(c.delay, func(w *mqtt.Will) { w.QoS = qos }),
@@ -104,7 +104,7 @@ func TestWillOfClientThatMoves(t *testing.T) {
 				a.open.Wait()
 			},
 		} {
-			runOnFakeClock(t, c.name+" "+when, func(t *testing.T) {
+			testutil.Simulate(t, c.name+" "+when, func(t *testing.T) {
 				all := newCluster(t, 3)
 				watch := all.nodes[2].watch()
 				begin := func(p *mqtt.Connect) {
@@ -126,10 +126,4 @@ func TestWillOfClientThatMoves(t *testing.T) {
 			})
 		}
 	}
-}
-
-// runOnFakeClock runs a subtest in which a slow machine cannot use up clusterGrace or get a live
-// node declared dead.
-func runOnFakeClock(t *testing.T, name string, test func(*testing.T)) {
-	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }

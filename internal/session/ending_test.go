@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Between the end of a connection and its Detach, the router still passes messages to the client,
@@ -19,7 +20,7 @@ func TestMessagesWhileEnding(t *testing.T) {
 		"EOF":        func(*client) {},
 	}
 	for name, end := range ways {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			b := newBroker(t)
 			sub, _ := b.connect(mqtt.V5, "sub", keep)
 			sub.subscribe("t", 1)
@@ -50,7 +51,7 @@ func TestMessagesWhileEnding(t *testing.T) {
 func TestUnsubscribeSharedUnacknowledged(t *testing.T) {
 	const shared = "$share/g/t"
 	for _, others := range []bool{true, false} {
-		t.Run(fmt.Sprintf("others %t", others), func(t *testing.T) {
+		testutil.Simulate(t, fmt.Sprintf("others %t", others), func(t *testing.T) {
 			b := newBroker(t)
 			pub, _ := b.connect(mqtt.V5, "pub")
 			sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -83,35 +84,37 @@ func TestUnsubscribeSharedUnacknowledged(t *testing.T) {
 
 // A connection that ends before CONNACK leaves the session unchanged.
 func TestEndBeforeConnack(t *testing.T) {
-	h, with := hooked()
-	b := newBroker(t, with)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t", 2)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	for i, qos := range []byte{1, 2, 1, 2} {
-		pub.send("t", string('0'+rune(i)), qos)
-	}
-	sent := map[string]*mqtt.Publish{}
-	for range 4 {
-		p := &mqtt.Publish{}
-		sub.next(mqtt.PUBLISH, p)
-		sent[string(p.Payload)] = p
-	}
-	sub.accept(sent["0"])
-	sub.accept(sent["1"])
-	sub.gone()
-
-	b.endBeforeConnack(h, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("sub"), SessionExpiry: 3600, ReceiveMaximum: 100})
-
-	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	for _, payload := range []string{"2", "3"} {
-		was := sent[payload]
-		again := sub.wantPublish("t", payload, was.QoS)
-		if !again.Dup || again.PacketID != was.PacketID {
-			t.Errorf("%+v", again)
+	synctest.Test(t, func(t *testing.T) {
+		h, with := hooked()
+		b := newBroker(t, with)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("t", 2)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		for i, qos := range []byte{1, 2, 1, 2} {
+			pub.send("t", string('0'+rune(i)), qos)
 		}
-	}
-	sub.nothing()
+		sent := map[string]*mqtt.Publish{}
+		for range 4 {
+			p := &mqtt.Publish{}
+			sub.next(mqtt.PUBLISH, p)
+			sent[string(p.Payload)] = p
+		}
+		sub.accept(sent["0"])
+		sub.accept(sent["1"])
+		sub.gone()
+
+		b.endBeforeConnack(h, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("sub"), SessionExpiry: 3600, ReceiveMaximum: 100})
+
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		for _, payload := range []string{"2", "3"} {
+			was := sent[payload]
+			again := sub.wantPublish("t", payload, was.QoS)
+			if !again.Dup || again.PacketID != was.PacketID {
+				t.Errorf("%+v", again)
+			}
+		}
+		sub.nothing()
+	})
 }
 
 // endBeforeConnack sends p, and ends the connection while its Connect change is being stored.
@@ -134,31 +137,34 @@ func (b *broker) endBeforeConnack(h *hooks, p *mqtt.Connect) {
 // A Send2 change reaches the session log before the Detach that relies on it, so the next
 // connection finds the delivery.
 func TestSend2PrecedesDetach(t *testing.T) {
-	h, with := hooked()
-	b := newBroker(t, with)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t", 2)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	came, release := h.hold(t, store.Send2, "sub")
-	pub.send("t", "once", 2)
-	wait(t, "the Send2 change", came)
-	sub.Close()
-	select {
-	case <-sub.c.whenGone():
-		t.Error("Detach was stored before Send2")
-	case <-time.After(quiet):
-	}
-	release()
-	sub.gone()
-	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	sub.accept(sub.wantPublish("t", "once", 2))
-	sub.nothing()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	at := func(kind store.ChangeKind) int {
-		return slices.IndexFunc(h.log, func(c store.Change) bool { return c.Kind == kind && c.Client == "sub" })
-	}
-	if begun, ended := at(store.Send2), at(store.Detach); begun > ended {
-		t.Errorf("Send2 is change %d, Detach %d", begun, ended)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h, with := hooked()
+		b := newBroker(t, with)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("t", 2)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		came, release := h.hold(t, store.Send2, "sub")
+		pub.send("t", "once", 2)
+		wait(t, "the Send2 change", came)
+		sub.Close()
+		synctest.Wait()
+		select {
+		case <-sub.c.whenGone():
+			t.Error("Detach was stored before Send2")
+		default:
+		}
+		release()
+		sub.gone()
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		sub.accept(sub.wantPublish("t", "once", 2))
+		sub.nothing()
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		at := func(kind store.ChangeKind) int {
+			return slices.IndexFunc(h.log, func(c store.Change) bool { return c.Kind == kind && c.Client == "sub" })
+		}
+		if begun, ended := at(store.Send2), at(store.Detach); begun > ended {
+			t.Errorf("Send2 is change %d, Detach %d", begun, ended)
+		}
+	})
 }

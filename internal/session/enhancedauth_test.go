@@ -2,6 +2,7 @@ package session
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/xdg-go/scram"
 
@@ -89,95 +90,99 @@ func (b *broker) scramConnect(user, password string, change ...func(*mqtt.Connec
 // A client can authenticate with SCRAM, and reauthenticate while connected. The will and session
 // settings in its CONNECT take effect.
 func TestScramLogin(t *testing.T) {
-	b := newBroker(t, meta, scramUsers(t))
-	watch, _ := b.scramConnect("bob", "s3cret", func(p *mqtt.Connect) { p.ClientID = []byte("watch") })
-	watch.subscribe("w/#", 0)
-	cl, ack := b.scramConnect("alice", "s3cret", keep,
-		withWill(0, func(w *mqtt.Will) { w.Topic, w.Payload = []byte("w/me"), []byte("will") }))
-	if ack.Code != mqtt.Success || cl.c.principal != "alice" || !cl.c.Connected() {
-		t.Fatalf("CONNACK %v, user %q", ack.Code, cl.c.principal)
-	}
-	for range 2 {
-		again := newConversation(t, "alice", "s3cret")
-		cl.sendAuthPacket(mqtt.ReAuthenticate, step(t, again, nil))
-		challenge := cl.wantAuth(mqtt.ContinueAuthentication)
-		cl.bytes([]byte{0xC0, 0}) // other packets are handled during the exchange
-		cl.next(mqtt.PINGRESP, &pingreq{})
-		cl.sendAuthPacket(mqtt.ContinueAuthentication, step(t, again, challenge))
-		if step(t, again, cl.wantAuth(mqtt.Success)); !again.Valid() {
-			t.Error("the server did not prove that it knows the password")
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta, scramUsers(t))
+		watch, _ := b.scramConnect("bob", "s3cret", func(p *mqtt.Connect) { p.ClientID = []byte("watch") })
+		watch.subscribe("w/#", 0)
+		cl, ack := b.scramConnect("alice", "s3cret", keep,
+			withWill(0, func(w *mqtt.Will) { w.Topic, w.Payload = []byte("w/me"), []byte("will") }))
+		if ack.Code != mqtt.Success || cl.c.principal != "alice" || !cl.c.Connected() {
+			t.Fatalf("CONNACK %v, user %q", ack.Code, cl.c.principal)
 		}
-	}
-	cl.gone()
-	watch.wantPublish("w/me", "will", 0)
-	if _, ack := b.scramConnect("alice", "s3cret", keep); !ack.SessionPresent {
-		t.Error("the session is gone")
-	}
+		for range 2 {
+			again := newConversation(t, "alice", "s3cret")
+			cl.sendAuthPacket(mqtt.ReAuthenticate, step(t, again, nil))
+			challenge := cl.wantAuth(mqtt.ContinueAuthentication)
+			cl.bytes([]byte{0xC0, 0}) // other packets are handled during the exchange
+			cl.next(mqtt.PINGRESP, &pingreq{})
+			cl.sendAuthPacket(mqtt.ContinueAuthentication, step(t, again, challenge))
+			if step(t, again, cl.wantAuth(mqtt.Success)); !again.Valid() {
+				t.Error("the server did not prove that it knows the password")
+			}
+		}
+		cl.gone()
+		watch.wantPublish("w/me", "will", 0)
+		if _, ack := b.scramConnect("alice", "s3cret", keep); !ack.SessionPresent {
+			t.Error("the session is gone")
+		}
+	})
 }
 
 // Every SCRAM failure closes the connection with the right reason code. Failed credentials are
 // logged with a hint.
 func TestScramRefused(t *testing.T) {
-	log := &lines{}
-	b := newBroker(t, scramUsers(t), logTo(log))
-	for _, tt := range []struct{ user, password, says string }{
-		{"alice", "S3cret", `reason="wrong user name or password" client=c`},
-		{"nobody", "s3cret", "claims=nobody"},
-		{"old", "s3cret", "create one with rocketmqtt passwd --scram FILE USER"},
-	} {
-		cl, ack := b.scramConnect(tt.user, tt.password)
-		if ack.Code != mqtt.NotAuthorized || ack.Reason != auth.BadCredentials.Reason() { // [MQTT-4.12.0-4]
-			t.Errorf("%s: CONNACK %v %s", tt.user, ack.Code, ack.Reason)
+	synctest.Test(t, func(t *testing.T) {
+		log := &lines{}
+		b := newBroker(t, scramUsers(t), logTo(log))
+		for _, tt := range []struct{ user, password, says string }{
+			{"alice", "S3cret", `reason="wrong user name or password" client=c`},
+			{"nobody", "s3cret", "claims=nobody"},
+			{"old", "s3cret", "create one with rocketmqtt passwd --scram FILE USER"},
+		} {
+			cl, ack := b.scramConnect(tt.user, tt.password)
+			if ack.Code != mqtt.NotAuthorized || ack.Reason != auth.BadCredentials.Reason() { // [MQTT-4.12.0-4]
+				t.Errorf("%s: CONNACK %v %s", tt.user, ack.Code, ack.Reason)
+			}
+			cl.wantClosed()
+			log.wantLine(t, `msg="client refused"`, tt.says)
 		}
-		cl.wantClosed()
-		log.wantLine(t, `msg="client refused"`, tt.says)
-	}
-	if _, ack := b.tryConnect(mqtt.V5, "c", func(p *mqtt.Connect) {
-		p.HasAuthMethod, p.AuthMethod = true, []byte("SCRAM-SHA-1")
-	}); ack.Code != mqtt.BadAuthMethod {
-		t.Errorf("unsupported method: %v", ack.Code)
-	}
-	other := func(cl *client) { cl.packet(&mqtt.Auth{Code: mqtt.ContinueAuthentication, Method: []byte("X")}) }
-	for name, tt := range map[string]struct {
-		send func(*client)
-		want mqtt.ReasonCode
-	}{
-		"wrong method":             {other, mqtt.BadAuthMethod},
-		"wrong reason code":        {func(cl *client) { cl.sendAuthPacket(mqtt.ReAuthenticate, nil) }, mqtt.ProtocolError},
-		"a packet other than AUTH": {func(cl *client) { cl.bytes([]byte{0xC0, 0}) }, mqtt.ProtocolError},
-	} {
-		cl := b.dial(mqtt.V5)
-		cl.packet(&mqtt.Connect{
-			Version: mqtt.V5, CleanStart: true, ClientID: []byte("c"), HasAuthMethod: true, AuthMethod: []byte(auth.ScramSHA256),
-			AuthData: step(t, newConversation(t, "alice", "s3cret"), nil),
-		})
-		cl.wantAuth(mqtt.ContinueAuthentication)
-		tt.send(cl)
-		ack := &mqtt.Connack{}
-		if cl.next(mqtt.CONNACK, ack); ack.Code != tt.want {
-			t.Errorf("%s before CONNACK: %v, want %v", name, ack.Code, tt.want)
+		if _, ack := b.tryConnect(mqtt.V5, "c", func(p *mqtt.Connect) {
+			p.HasAuthMethod, p.AuthMethod = true, []byte("SCRAM-SHA-1")
+		}); ack.Code != mqtt.BadAuthMethod {
+			t.Errorf("unsupported method: %v", ack.Code)
 		}
-		cl.wantClosed()
-	}
-	again := func(user, password string) func(*client) { // [MQTT-4.12.1-2]
-		return func(cl *client) {
-			talk := newConversation(t, user, password)
-			cl.sendAuthPacket(mqtt.ReAuthenticate, step(t, talk, nil))
-			cl.sendAuthPacket(mqtt.ContinueAuthentication, step(t, talk, cl.wantAuth(mqtt.ContinueAuthentication)))
+		other := func(cl *client) { cl.packet(&mqtt.Auth{Code: mqtt.ContinueAuthentication, Method: []byte("X")}) }
+		for name, tt := range map[string]struct {
+			send func(*client)
+			want mqtt.ReasonCode
+		}{
+			"wrong method":             {other, mqtt.BadAuthMethod},
+			"wrong reason code":        {func(cl *client) { cl.sendAuthPacket(mqtt.ReAuthenticate, nil) }, mqtt.ProtocolError},
+			"a packet other than AUTH": {func(cl *client) { cl.bytes([]byte{0xC0, 0}) }, mqtt.ProtocolError},
+		} {
+			cl := b.dial(mqtt.V5)
+			cl.packet(&mqtt.Connect{
+				Version: mqtt.V5, CleanStart: true, ClientID: []byte("c"), HasAuthMethod: true, AuthMethod: []byte(auth.ScramSHA256),
+				AuthData: step(t, newConversation(t, "alice", "s3cret"), nil),
+			})
+			cl.wantAuth(mqtt.ContinueAuthentication)
+			tt.send(cl)
+			ack := &mqtt.Connack{}
+			if cl.next(mqtt.CONNACK, ack); ack.Code != tt.want {
+				t.Errorf("%s before CONNACK: %v, want %v", name, ack.Code, tt.want)
+			}
+			cl.wantClosed()
 		}
-	}
-	for name, tt := range map[string]struct {
-		send func(*client)
-		want mqtt.ReasonCode
-	}{
-		"wrong method":      {other, mqtt.BadAuthMethod},
-		"wrong reason code": {func(cl *client) { cl.sendAuthPacket(mqtt.ContinueAuthentication, nil) }, mqtt.ProtocolError},
-		"wrong password":    {again("alice", "x"), mqtt.NotAuthorized},
-		"different user":    {again("bob", "s3cret"), mqtt.NotAuthorized},
-	} {
-		cl, _ := b.scramConnect("alice", "s3cret")
-		tt.send(cl)
-		t.Log(name)
-		cl.wantDisconnect(tt.want)
-	}
+		again := func(user, password string) func(*client) { // [MQTT-4.12.1-2]
+			return func(cl *client) {
+				talk := newConversation(t, user, password)
+				cl.sendAuthPacket(mqtt.ReAuthenticate, step(t, talk, nil))
+				cl.sendAuthPacket(mqtt.ContinueAuthentication, step(t, talk, cl.wantAuth(mqtt.ContinueAuthentication)))
+			}
+		}
+		for name, tt := range map[string]struct {
+			send func(*client)
+			want mqtt.ReasonCode
+		}{
+			"wrong method":      {other, mqtt.BadAuthMethod},
+			"wrong reason code": {func(cl *client) { cl.sendAuthPacket(mqtt.ContinueAuthentication, nil) }, mqtt.ProtocolError},
+			"wrong password":    {again("alice", "x"), mqtt.NotAuthorized},
+			"different user":    {again("bob", "s3cret"), mqtt.NotAuthorized},
+		} {
+			cl, _ := b.scramConnect("alice", "s3cret")
+			tt.send(cl)
+			t.Log(name)
+			cl.wantDisconnect(tt.want)
+		}
+	})
 }

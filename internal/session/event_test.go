@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -53,102 +54,111 @@ func (d *eventRecorder) want(t *testing.T, client string, want ...string) {
 // For each way that a connection can end, the event reports who ended it, the reason, and the
 // session expiry interval.
 func TestEventsReportCause(t *testing.T) {
-	d, record := recordEvents()
-	b := newBroker(t, record)
+	synctest.Test(t, func(t *testing.T) {
+		d, record := recordEvents()
+		b := newBroker(t, record)
 
-	lost, _ := b.connect(mqtt.V5, "lost", keep)
-	lost.gone()
-	again, _ := b.connect(mqtt.V5, "lost", keep)
-	again.packet(&mqtt.Disconnect{Code: mqtt.DisconnectWithWill, Reason: "battery", HasSessionExpiry: true})
-	again.gone()
-	d.want(t, "lost", "connected clean=false present=false expiry=3600", "disconnected by=0 code=0 test expiry=3600",
-		"connected clean=false present=true expiry=3600", "disconnected by=1 code=4 battery expiry=0")
+		lost, _ := b.connect(mqtt.V5, "lost", keep)
+		lost.gone()
+		again, _ := b.connect(mqtt.V5, "lost", keep)
+		again.packet(&mqtt.Disconnect{Code: mqtt.DisconnectWithWill, Reason: "battery", HasSessionExpiry: true})
+		again.gone()
+		d.want(t, "lost", "connected clean=false present=false expiry=3600", "disconnected by=0 code=0 test expiry=3600",
+			"connected clean=false present=true expiry=3600", "disconnected by=1 code=4 battery expiry=0")
 
-	old, _ := b.connect(mqtt.V311, "twice")
-	b.connect(mqtt.V311, "twice")
-	old.wantClosed()
-	bad, _ := b.connect(mqtt.V311, "bad")
-	bad.packet(&mqtt.Connect{Version: mqtt.V311, CleanStart: true, ClientID: []byte("bad")})
-	bad.gone()
-	silent, _ := b.connect(mqtt.V5, "silent")
-	silent.c.KeepAliveExpired()
-	silent.gone()
-	b.stop()
-	clean := "connected clean=true present=false expiry=0"
-	d.want(t, "twice", clean, "disconnected by=2 code=142 a new connection took over the client ID expiry=0",
-		clean, "disconnected by=2 code=139 the server is shutting down expiry=0")
-	d.want(t, "bad", clean, "disconnected by=2 code=130 the packet is not allowed from a connected client expiry=0")
-	d.want(t, "silent", clean, "disconnected by=2 code=141 keep-alive timeout expiry=0")
-	for _, e := range d.all {
-		if e.At != b.clock.now().UnixMilli() || e.Connected != e.At || e.Peer.Listener != "tcp" {
-			t.Errorf("%+v", e)
+		old, _ := b.connect(mqtt.V311, "twice")
+		b.connect(mqtt.V311, "twice")
+		old.wantClosed()
+		bad, _ := b.connect(mqtt.V311, "bad")
+		bad.packet(&mqtt.Connect{Version: mqtt.V311, CleanStart: true, ClientID: []byte("bad")})
+		bad.gone()
+		silent, _ := b.connect(mqtt.V5, "silent")
+		silent.c.KeepAliveExpired()
+		silent.gone()
+		b.stop()
+		clean := "connected clean=true present=false expiry=0"
+		d.want(t, "twice", clean, "disconnected by=2 code=142 a new connection took over the client ID expiry=0",
+			clean, "disconnected by=2 code=139 the server is shutting down expiry=0")
+		d.want(t, "bad", clean, "disconnected by=2 code=130 the packet is not allowed from a connected client expiry=0")
+		d.want(t, "silent", clean, "disconnected by=2 code=141 keep-alive timeout expiry=0")
+		for _, e := range d.all {
+			if e.At != b.clock.now().UnixMilli() || e.Connected != e.At || e.Peer.Listener != "tcp" {
+				t.Errorf("%+v", e)
+			}
 		}
-	}
+	})
 }
 
 // A refused client causes no events.
 func TestNoEventsOfRefusals(t *testing.T) {
-	d, record := recordEvents()
-	b := newBroker(t, record)
-	cl, ack := b.tryConnect(mqtt.V5, "no", func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("x") })
-	if ack.Code != mqtt.BadAuthMethod {
-		t.Fatalf("CONNACK %v", ack.Code)
-	}
-	cl.gone()
-	b.dial(mqtt.V5).gone()
-	if len(d.all) != 0 {
-		t.Errorf("unexpected events: %+v", d.all)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d, record := recordEvents()
+		b := newBroker(t, record)
+		cl, ack := b.tryConnect(mqtt.V5, "no", func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("x") })
+		if ack.Code != mqtt.BadAuthMethod {
+			t.Fatalf("CONNACK %v", ack.Code)
+		}
+		cl.gone()
+		b.dial(mqtt.V5).gone()
+		if len(d.all) != 0 {
+			t.Errorf("unexpected events: %+v", d.all)
+		}
+	})
 }
 
 // A client's connect and disconnect events alternate even during concurrent takeovers, so a
 // consumer always knows whether the client is connected.
 func TestEventsAlternate(t *testing.T) {
-	d, record := recordEvents()
-	b := newBroker(t, record)
-	var all sync.WaitGroup
-	for range 4 {
-		all.Go(func() {
-			for range 10 {
-				cl := b.dial(mqtt.V5)
-				cl.packet(&mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("one"), ReceiveMaximum: 1})
-			}
-		})
-	}
-	all.Wait()
-	b.stop()
-	got := d.all
-	if len(got) == 0 || len(got)%2 != 0 {
-		t.Fatalf("%d events", len(got))
-	}
-	for i, e := range got {
-		if want := []EventKind{Connected, Disconnected}[i%2]; e.Kind != want {
-			t.Fatalf("event %d is %d, want %d", i, e.Kind, want)
+	synctest.Test(t, func(t *testing.T) {
+		d, record := recordEvents()
+		b := newBroker(t, record)
+		raceWithTick()
+		var all sync.WaitGroup
+		for range 4 {
+			all.Go(func() {
+				for range 10 {
+					cl := b.dial(mqtt.V5)
+					cl.packet(&mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("one"), ReceiveMaximum: 1})
+				}
+			})
 		}
-	}
+		all.Wait()
+		b.stop()
+		got := d.all
+		if len(got) == 0 || len(got)%2 != 0 {
+			t.Fatalf("%d events", len(got))
+		}
+		for i, e := range got {
+			if want := []EventKind{Connected, Disconnected}[i%2]; e.Kind != want {
+				t.Fatalf("event %d is %d, want %d", i, e.Kind, want)
+			}
+		}
+	})
 }
 
 // Clients cannot publish to the events topic, either directly or with a will. A leading slash does
 // not bypass this, because it maps to the same RocketMQ topic.
 func TestReservedTopic(t *testing.T) {
-	b := newBroker(t, func(b *broker) { b.reserved, b.caps.Will = "events", true })
-	cl, _ := b.connect(mqtt.V5, "c")
-	for topic, want := range map[string]mqtt.ReasonCode{
-		"events": mqtt.TopicNameInvalid, "events/c": mqtt.TopicNameInvalid, "/events/c": mqtt.TopicNameInvalid,
-		"eventsx/c": mqtt.Success, "x/events": mqtt.Success, "//events": mqtt.Success,
-	} {
-		cl.publish(topic, "x", 1, 9)
-		ack := &mqtt.Ack{Type: mqtt.PUBACK}
-		cl.next(mqtt.PUBACK, ack)
-		if ack.Code != want && (want != mqtt.Success || ack.Code >= mqtt.UnspecifiedError) {
-			t.Errorf("publish to %s: %v, want %v", topic, ack.Code, want)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, func(b *broker) { b.reserved, b.caps.Will = "events", true })
+		cl, _ := b.connect(mqtt.V5, "c")
+		for topic, want := range map[string]mqtt.ReasonCode{
+			"events": mqtt.TopicNameInvalid, "events/c": mqtt.TopicNameInvalid, "/events/c": mqtt.TopicNameInvalid,
+			"eventsx/c": mqtt.Success, "x/events": mqtt.Success, "//events": mqtt.Success,
+		} {
+			cl.publish(topic, "x", 1, 9)
+			ack := &mqtt.Ack{Type: mqtt.PUBACK}
+			cl.next(mqtt.PUBACK, ack)
+			if ack.Code != want && (want != mqtt.Success || ack.Code >= mqtt.UnspecifiedError) {
+				t.Errorf("publish to %s: %v, want %v", topic, ack.Code, want)
+			}
 		}
-	}
-	if code := cl.subscribe("events/#", 1); code >= mqtt.UnspecifiedError {
-		t.Errorf("subscribe: %v", code)
-	}
-	_, ack := b.tryConnect(mqtt.V5, "will", func(p *mqtt.Connect) { p.HasWill, p.Will.Topic = true, []byte("events/c") })
-	if ack.Code != mqtt.TopicNameInvalid {
-		t.Errorf("will: %v", ack.Code)
-	}
+		if code := cl.subscribe("events/#", 1); code >= mqtt.UnspecifiedError {
+			t.Errorf("subscribe: %v", code)
+		}
+		_, ack := b.tryConnect(mqtt.V5, "will", func(p *mqtt.Connect) { p.HasWill, p.Will.Topic = true, []byte("events/c") })
+		if ack.Code != mqtt.TopicNameInvalid {
+			t.Errorf("will: %v", ack.Code)
+		}
+	})
 }

@@ -3,9 +3,11 @@ package session
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // topicIn returns a topic under fair/ that is stored in queue q.
@@ -23,7 +25,7 @@ func topicIn(q store.Queue) string {
 func TestNoQueueStarves(t *testing.T) {
 	for _, filter := range []string{"fair/#", "$share/g/fair/#"} {
 		for busy := range queues {
-			t.Run(fmt.Sprint(filter, " busy ", busy), func(t *testing.T) { testNoQueueStarves(t, filter, topicIn(busy)) })
+			testutil.Simulate(t, fmt.Sprint(filter, " busy ", busy), func(t *testing.T) { testNoQueueStarves(t, filter, topicIn(busy)) })
 		}
 	}
 }
@@ -58,23 +60,25 @@ func testNoQueueStarves(t *testing.T, filter, busy string) {
 // A client with a full window receives one more message for each acknowledgment, including through
 // a shared subscription.
 func TestEachAckFreesOneSlot(t *testing.T) {
-	for _, filter := range []string{"fair/#", "$share/g/fair/#"} {
-		b := newBroker(t)
-		const window, missed = 10, 40
-		held := func(p *mqtt.Connect) { p.ReceiveMaximum = window }
-		sub, _ := b.connect(mqtt.V5, "sub", keep, held)
-		sub.subscribe(filter, 1)
-		sub.gone()
-		pub, _ := b.connect(mqtt.V5, "pub")
-		for i := range missed {
-			pub.send(topicIn(0), fmt.Sprint(i), 1)
-		}
-		sub, _ = b.connect(mqtt.V5, "sub", keep, held)
-		for i := range missed {
-			p := sub.wantPublish(topicIn(0), fmt.Sprint(i), 1)
-			if i >= window-1 {
-				sub.ack(mqtt.PUBACK, p.PacketID)
+	synctest.Test(t, func(t *testing.T) {
+		for _, filter := range []string{"fair/#", "$share/g/fair/#"} {
+			b := newBroker(t)
+			const window, missed = 10, 40
+			held := func(p *mqtt.Connect) { p.ReceiveMaximum = window }
+			sub, _ := b.connect(mqtt.V5, "sub", keep, held)
+			sub.subscribe(filter, 1)
+			sub.gone()
+			pub, _ := b.connect(mqtt.V5, "pub")
+			for i := range missed {
+				pub.send(topicIn(0), fmt.Sprint(i), 1)
+			}
+			sub, _ = b.connect(mqtt.V5, "sub", keep, held)
+			for i := range missed {
+				p := sub.wantPublish(topicIn(0), fmt.Sprint(i), 1)
+				if i >= window-1 {
+					sub.ack(mqtt.PUBACK, p.PacketID)
+				}
 			}
 		}
-	}
+	})
 }

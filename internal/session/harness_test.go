@@ -24,8 +24,21 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// quiet is how long a test waits to confirm that nothing arrives.
-const quiet = 100 * time.Millisecond
+// quiet is how long a test waits to confirm that nothing arrives. Unlike synctest.Wait, it also
+// covers the packets that timers send.
+const quiet = 10 * tickInterval
+
+// tickInterval is the period of the housekeeping (Limits.ProgressInterval).
+const tickInterval = 10 * time.Millisecond
+
+// raceWithTick sleeps until the instant of the next housekeeping, which then runs concurrently with
+// the caller's next steps. Without it, no timer fires for as long as a test keeps the broker busy.
+// The broker must have started at a multiple of tickInterval, such as the beginning of the test.
+func raceWithTick() { testutil.WaitUntil(time.Now().Truncate(tickInterval).Add(tickInterval)) }
+
+// onRealClock lets a broker run outside synctest.Test. It is for tests in which a goroutine waits
+// for a mutex or may spin, both of which stop the fake clock. They must assert no duration.
+func onRealClock(b *broker) { b.realClock = true }
 
 // broker is a Manager on a real embedded store. Its clients call it directly, without a network.
 type broker struct {
@@ -43,6 +56,7 @@ type broker struct {
 	noGrace         bool          // local.Options.NoWillGrace
 	retains         bool          // use the store's default retention time
 	clock           *clock
+	realClock       bool   // see onRealClock
 	serverReference string // Options.ServerReference
 	auth            auth.Authenticator
 	event           func(*Event)
@@ -67,7 +81,8 @@ type broker struct {
 	open sync.WaitGroup // connections whose end has not been stored yet
 }
 
-// clock is a fake clock that advances only when a test moves it.
+// clock is the broker's time of day, which advances only when a test moves it. It is separate from
+// the clock of the timers, so that a test can skip days without running their housekeeping.
 type clock struct {
 	ms      atomic.Int64
 	started time.Time // see runningClock
@@ -79,7 +94,7 @@ func newClock() *clock {
 	return c
 }
 
-// runningClock makes the broker's clock advance in real time, for tests that wait for timers.
+// runningClock makes the broker's clock advance with the timers, for tests that wait for them.
 func runningClock(b *broker) { b.clock.started = time.Now() }
 
 func (c *clock) now() time.Time {
@@ -101,10 +116,13 @@ func (everybody) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 func newBroker(t testing.TB, change ...func(*broker)) *broker {
 	t.Helper()
 	b := &broker{
-		t: t, fs: vfs.NewCrashableMem(), clock: newClock(), auth: everybody{}, limits: Limits{ProgressInterval: 10 * time.Millisecond},
+		t: t, fs: vfs.NewCrashableMem(), clock: newClock(), auth: everybody{}, limits: Limits{ProgressInterval: tickInterval},
 	}
 	for _, f := range change {
 		f(b)
+	}
+	if !b.realClock {
+		testutil.RequireFakeClock(t)
 	}
 	b.start()
 	t.Cleanup(func() { b.stop() })
@@ -253,9 +271,15 @@ func (cl *client) Close() {
 	cl.once.Do(func() { close(cl.closed) })
 }
 
+// maxUnread is the number of packets that a client can leave unread. Every connection allocates a
+// buffer of this size, so a larger value slows down all tests.
+const maxUnread = 4096
+
 // dial opens a connection without sending CONNECT.
 func (b *broker) dial(v mqtt.Version) *client {
-	cl := &client{t: b.t, b: b, version: v, got: make(chan *received, 1<<16), closed: make(chan struct{}), unread: make(chan struct{})}
+	cl := &client{
+		t: b.t, b: b, version: v, got: make(chan *received, maxUnread), closed: make(chan struct{}), unread: make(chan struct{}),
+	}
 	cl.c = b.m.Accept(cl, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:1"), Listener: "tcp"})
 	b.open.Go(func() {
 		<-cl.unread

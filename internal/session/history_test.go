@@ -4,10 +4,12 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // subscribeFrom subscribes with the user property that requests past messages.
@@ -41,7 +43,7 @@ func TestSubscribeFromTime(t *testing.T) {
 	for when, want := range map[string][]string{
 		"beginning": all, "100h": all, "150m": all[1:], "90m": all[2:], "30m": nil, "2030-01-01T00:30:00Z": all[1:],
 	} {
-		t.Run(when, func(t *testing.T) {
+		testutil.Simulate(t, when, func(t *testing.T) {
 			b := newBroker(t)
 			pub, _ := b.connect(mqtt.V5, "pub")
 			for _, text := range all {
@@ -82,50 +84,56 @@ func (s interruptedSearch) At(q store.Queue, _ int64) (int64, error) {
 
 // There is no gap between past and live messages, even in a queue without past messages.
 func TestSubscribeFromTimeDuringPublish(t *testing.T) {
-	var pub *client
-	publish := sync.OnceFunc(func() {
-		pub.send("a/b", "meanwhile", 1)
-		pub.send("other", "acknowledged after the first one was routed", 1)
+	synctest.Test(t, func(t *testing.T) {
+		var pub *client
+		publish := sync.OnceFunc(func() {
+			pub.send("a/b", "meanwhile", 1)
+			pub.send("other", "acknowledged after the first one was routed", 1)
+		})
+		b := newBroker(t, func(b *broker) {
+			b.wrap = func(s store.Store) store.Store { return interruptedSearch{s, publish} }
+		})
+		pub, _ = b.connect(mqtt.V5, "pub")
+		sub, _ := b.connect(mqtt.V5, "sub")
+		sub.subscribeFrom("1s", "a/#", 1)
+		pub.send("a/b", "live", 1)
+		if got := sub.payloads(1); got[0] != "meanwhile" {
+			t.Errorf("got %q, want the message that was published during SUBSCRIBE", got)
+		}
 	})
-	b := newBroker(t, func(b *broker) {
-		b.wrap = func(s store.Store) store.Store { return interruptedSearch{s, publish} }
-	})
-	pub, _ = b.connect(mqtt.V5, "pub")
-	sub, _ := b.connect(mqtt.V5, "sub")
-	sub.subscribeFrom("1s", "a/#", 1)
-	pub.send("a/b", "live", 1)
-	if got := sub.payloads(1); got[0] != "meanwhile" {
-		t.Errorf("got %q, want the message that was published during SUBSCRIBE", got)
-	}
 }
 
 // Past messages are subject to the client's current permissions.
 func TestSubscribeFromTimeObeysPermissions(t *testing.T) {
-	b := newBroker(t, ruled(rulesOf(t, "user all", "topic #", "user some", "topic read a/mine")))
-	pub, _ := b.connect(mqtt.V5, "pub", as("all"))
-	for _, name := range []string{"a/other", "a/mine", "a/other"} {
-		pub.send(name, name, 1)
-	}
-	sub, _ := b.connect(mqtt.V5, "sub", as("some"))
-	sub.subscribeFrom("beginning", "#", 1)
-	if got := sub.payloads(1); got[0] != "a/mine" {
-		t.Errorf("got %q", got)
-	}
-	sub.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, ruled(rulesOf(t, "user all", "topic #", "user some", "topic read a/mine")))
+		pub, _ := b.connect(mqtt.V5, "pub", as("all"))
+		for _, name := range []string{"a/other", "a/mine", "a/other"} {
+			pub.send(name, name, 1)
+		}
+		sub, _ := b.connect(mqtt.V5, "sub", as("some"))
+		sub.subscribeFrom("beginning", "#", 1)
+		if got := sub.payloads(1); got[0] != "a/mine" {
+			t.Errorf("got %q", got)
+		}
+		sub.nothing()
+	})
 }
 
 // An invalid request for past messages is refused with a reason string that explains the
 // requirements.
 func TestSubscribeFromTimeRefused(t *testing.T) {
-	b := newBroker(t)
-	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.RequestProblem = true })
-	for _, c := range []struct {
-		when, filter string
-		qos          byte
-	}{{"yesterday", "a", 1}, {"-1h", "a", 1}, {"", "a", 1}, {"1h", "a", 0}, {"1h", "$share/g/a", 1}} {
-		if ack := sub.subscribeFrom(c.when, c.filter, c.qos); ack.Codes[0] != mqtt.ImplementationSpecific || ack.Reason != badHistory {
-			t.Errorf("%+v: %+v", c, ack)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t)
+		sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.RequestProblem = true })
+		for _, c := range []struct {
+			when, filter string
+			qos          byte
+		}{{"yesterday", "a", 1}, {"-1h", "a", 1}, {"", "a", 1}, {"1h", "a", 0}, {"1h", "$share/g/a", 1}} {
+			if ack := sub.subscribeFrom(c.when, c.filter, c.qos); ack.Codes[0] != mqtt.ImplementationSpecific || ack.Reason != badHistory {
+				t.Errorf("%+v: %+v", c, ack)
+			}
 		}
-	}
-	sub.subscribe("a", 1)
+		sub.subscribe("a", 1)
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -164,7 +165,7 @@ func (cl *client) collectRange(count map[string]int, topic string, from, to int)
 // catch-up.
 func TestMigrate(t *testing.T) {
 	for name, end := range ends {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			const topic = "t/a"
 			e, b := newJavaProxy(t)
 			b.publishRange(topic, 0, 10)
@@ -194,43 +195,45 @@ func TestMigrate(t *testing.T) {
 // Offsets are looked up only for the first subscription to a filter, and only in a new persistent
 // session.
 func TestMigrateOnce(t *testing.T) {
-	const topic = "t/a"
-	e, b := newJavaProxy(t)
-	for _, client := range []string{"clean", "me", "late"} {
-		for _, filter := range []string{"t/a", "t/b"} {
-			e.setOffset(b, client, filter, topic)
+	synctest.Test(t, func(t *testing.T) {
+		const topic = "t/a"
+		e, b := newJavaProxy(t)
+		for _, client := range []string{"clean", "me", "late"} {
+			for _, filter := range []string{"t/a", "t/b"} {
+				e.setOffset(b, client, filter, topic)
+			}
 		}
-	}
-	b.publishRange(topic, 0, 2)
-	clean, _ := b.connect(mqtt.V5, "clean")
-	clean.subscribe("t/a", 2)
-	clean.nothing()
-	me, _ := b.connect(mqtt.V5, "me", keep)
-	me.subscribe("$share/g/t/a", 2)
-	me.nothing()
-	me.gone()
-	b.clock.move(migrateWithin)
-	me, _ = b.connect(mqtt.V5, "me", keep)
-	me.subscribe("t/a", 2) // the session is too old to migrate
-	me.nothing()
+		b.publishRange(topic, 0, 2)
+		clean, _ := b.connect(mqtt.V5, "clean")
+		clean.subscribe("t/a", 2)
+		clean.nothing()
+		me, _ := b.connect(mqtt.V5, "me", keep)
+		me.subscribe("$share/g/t/a", 2)
+		me.nothing()
+		me.gone()
+		b.clock.move(migrateWithin)
+		me, _ = b.connect(mqtt.V5, "me", keep)
+		me.subscribe("t/a", 2) // the session is too old to migrate
+		me.nothing()
 
-	late, _ := b.connect(mqtt.V5, "late", keep) // this client disconnects before it subscribes
-	late.gone()
-	late, _ = b.connect(mqtt.V5, "late", keep)
-	late.subscribeMigrating("t/a", 2)
-	late.wantRange(topic, 0, 2)
-	late.subscribe("t/a", 2)
-	late.packet(&mqtt.Unsubscribe{PacketID: 3, Filters: [][]byte{[]byte("t/a")}})
-	late.next(mqtt.UNSUBACK, &mqtt.Suback{Type: mqtt.UNSUBACK})
-	late.subscribe("t/a", 2)
-	late.nothing()
-	late.gone()
-	late, _ = b.connect(mqtt.V5, "late", keep)
-	late.subscribe("t/b", 2)
-	late.nothing()
-	if want := []string{"late t/a"}; !slices.Equal(e.asked, want) {
-		t.Errorf("looked up %q, want %q", e.asked, want)
-	}
+		late, _ := b.connect(mqtt.V5, "late", keep) // this client disconnects before it subscribes
+		late.gone()
+		late, _ = b.connect(mqtt.V5, "late", keep)
+		late.subscribeMigrating("t/a", 2)
+		late.wantRange(topic, 0, 2)
+		late.subscribe("t/a", 2)
+		late.packet(&mqtt.Unsubscribe{PacketID: 3, Filters: [][]byte{[]byte("t/a")}})
+		late.next(mqtt.UNSUBACK, &mqtt.Suback{Type: mqtt.UNSUBACK})
+		late.subscribe("t/a", 2)
+		late.nothing()
+		late.gone()
+		late, _ = b.connect(mqtt.V5, "late", keep)
+		late.subscribe("t/b", 2)
+		late.nothing()
+		if want := []string{"late t/a"}; !slices.Equal(e.asked, want) {
+			t.Errorf("looked up %q, want %q", e.asked, want)
+		}
+	})
 }
 
 // Rewinding for a second filter neither repeats nor loses any of the first filter's messages, even
@@ -238,7 +241,7 @@ func TestMigrateOnce(t *testing.T) {
 // at later positions.
 func TestMigrateSecondFilter(t *testing.T) {
 	for name, end := range ends {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			topics := inOneQueue("t", 2)
 			one, two := topics[0], topics[1]
 			e, b := newJavaProxy(t)
@@ -277,100 +280,106 @@ func TestMigrateSecondFilter(t *testing.T) {
 
 // A rewind to a position before the checkpoint is durable before SUBACK is sent.
 func TestMigrateBelowCheckpoint(t *testing.T) {
-	topics := inOneQueue("t", 2)
-	one, two := topics[0], topics[1]
-	e, b := newJavaProxy(t)
-	e.setOffset(b, "me", two, two)
-	b.publishRange(two, 0, 10)
-	me, _ := b.connect(mqtt.V5, "me", keep)
-	me.subscribe(one, 1)
-	b.publishRange(one, 0, 1)
-	me.accept(me.wantPublish(one, one+" 0", 1))
-	testutil.Eventually(t, "the session follows the checkpoint", func() bool {
-		b.ticks(1)
-		s, err := b.m.opts.Store.Load("me")
-		return err == nil && s != nil && s.Follows
+	synctest.Test(t, func(t *testing.T) {
+		topics := inOneQueue("t", 2)
+		one, two := topics[0], topics[1]
+		e, b := newJavaProxy(t)
+		e.setOffset(b, "me", two, two)
+		b.publishRange(two, 0, 10)
+		me, _ := b.connect(mqtt.V5, "me", keep)
+		me.subscribe(one, 1)
+		b.publishRange(one, 0, 1)
+		me.accept(me.wantPublish(one, one+" 0", 1))
+		testutil.Eventually(t, "the session follows the checkpoint", func() bool {
+			b.ticks(1)
+			s, err := b.m.opts.Store.Load("me")
+			return err == nil && s != nil && s.Follows
+		})
+		me.full.Store(true) // block deliveries
+		me.subscribeMigrating(two, 2)
+		b.crash()
+		me, _ = b.connect(mqtt.V5, "me", keep)
+		me.wantRange(two, 0, 10)
+		me.nothing()
 	})
-	me.full.Store(true) // block deliveries
-	me.subscribeMigrating(two, 2)
-	b.crash()
-	me, _ = b.connect(mqtt.V5, "me", keep)
-	me.wantRange(two, 0, 10)
-	me.nothing()
 }
 
 // Missed p2p messages are delivered right after CONNECT.
 func TestMigrateP2P(t *testing.T) {
-	const topic = "t/p2p/me"
-	e, b := newJavaProxy(t, withP2P)
-	b.publishRange(topic, 0, 3)
-	e.setOffset(b, "me", store.P2P, topic)
-	b.publishRange(topic, 3, 9)
-	me, _ := b.connect(mqtt.V311, "me", keep)
-	me.wantRange(topic, 3, 9)
-	b.publishRange(topic, 9, 11)
-	me.wantRange(topic, 9, 11)
-	me.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		const topic = "t/p2p/me"
+		e, b := newJavaProxy(t, withP2P)
+		b.publishRange(topic, 0, 3)
+		e.setOffset(b, "me", store.P2P, topic)
+		b.publishRange(topic, 3, 9)
+		me, _ := b.connect(mqtt.V311, "me", keep)
+		me.wantRange(topic, 3, 9)
+		b.publishRange(topic, 9, 11)
+		me.wantRange(topic, 9, 11)
+		me.nothing()
+	})
 }
 
 // When the connection of a persistent session ends, SavePositions receives its cursor and
 // unacknowledged messages. It is not called for clean sessions.
 func TestSavePositions(t *testing.T) {
-	type saved struct {
-		client       string
-		filters      []string
-		cursor, open []store.Position
-	}
-	left := make(chan saved, 10)
-	b := newBroker(t, func(b *broker) {
-		b.savePositions = func(client string, filters []string, cursor, open []store.Position) {
-			left <- saved{client, slices.Sorted(slices.Values(filters)), cursor, open}
+	synctest.Test(t, func(t *testing.T) {
+		type saved struct {
+			client       string
+			filters      []string
+			cursor, open []store.Position
+		}
+		left := make(chan saved, 10)
+		b := newBroker(t, func(b *broker) {
+			b.savePositions = func(client string, filters []string, cursor, open []store.Position) {
+				left <- saved{client, slices.Sorted(slices.Values(filters)), cursor, open}
+			}
+		})
+		clean, _ := b.connect(mqtt.V5, "clean")
+		clean.subscribe("t/a", 1)
+		clean.gone()
+		me, _ := b.connect(mqtt.V5, "me", keep)
+		me.subscribe("t/a", 2)
+		me.subscribe("u/#", 2)
+		me.subscribe("$share/g/v", 1)
+		b.publishRange("t/a", 0, 4)
+		var open []uint16
+		for range 4 {
+			p := &mqtt.Publish{}
+			me.next(mqtt.PUBLISH, p)
+			switch string(p.Payload) {
+			case "t/a 0", "t/a 2":
+				open = append(open, p.PacketID)
+			case "t/a 1": // after PUBREC, the QoS 2 message counts as received
+				me.ack(mqtt.PUBREC, p.PacketID)
+				me.awaitPubrel(p.PacketID)
+			case "t/a 3":
+				open = append(open, p.PacketID)
+			}
+		}
+		me.gone()
+		got := <-left
+		for _, p := range got.open {
+			if !cursor.Below(p, got.cursor) {
+				t.Errorf("the unacknowledged position %v is not below the cursor %v", p, got.cursor)
+			}
+		}
+		if got.client != "me" || !slices.Equal(got.filters, []string{"t/a", "u/#"}) || len(got.open) != len(open) {
+			t.Errorf("got %+v, want %d unacknowledged positions", got, len(open))
+		}
+		select {
+		case more := <-left:
+			t.Errorf("%+v", more)
+		default:
 		}
 	})
-	clean, _ := b.connect(mqtt.V5, "clean")
-	clean.subscribe("t/a", 1)
-	clean.gone()
-	me, _ := b.connect(mqtt.V5, "me", keep)
-	me.subscribe("t/a", 2)
-	me.subscribe("u/#", 2)
-	me.subscribe("$share/g/v", 1)
-	b.publishRange("t/a", 0, 4)
-	var open []uint16
-	for range 4 {
-		p := &mqtt.Publish{}
-		me.next(mqtt.PUBLISH, p)
-		switch string(p.Payload) {
-		case "t/a 0", "t/a 2":
-			open = append(open, p.PacketID)
-		case "t/a 1": // after PUBREC, the QoS 2 message counts as received
-			me.ack(mqtt.PUBREC, p.PacketID)
-			me.awaitPubrel(p.PacketID)
-		case "t/a 3":
-			open = append(open, p.PacketID)
-		}
-	}
-	me.gone()
-	got := <-left
-	for _, p := range got.open {
-		if !cursor.Below(p, got.cursor) {
-			t.Errorf("the unacknowledged position %v is not below the cursor %v", p, got.cursor)
-		}
-	}
-	if got.client != "me" || !slices.Equal(got.filters, []string{"t/a", "u/#"}) || len(got.open) != len(open) {
-		t.Errorf("got %+v, want %d unacknowledged positions", got, len(open))
-	}
-	select {
-	case more := <-left:
-		t.Errorf("%+v", more)
-	default:
-	}
 }
 
 // Messages that the client did not acknowledge on the Java proxy are sent first, at QoS 1 with DUP,
 // and subject to the Receive Maximum. They stay pending across a disconnect, restart or crash.
 func TestMigrateUnacknowledged(t *testing.T) {
 	for name, end := range ends {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			const topic = "t/a"
 			e, b := newJavaProxy(t)
 			pub, _ := b.connect(mqtt.V5, "pub")
@@ -405,11 +414,13 @@ func TestMigrateUnacknowledged(t *testing.T) {
 
 // The migrated unacknowledged messages are durable before CONNACK.
 func TestMigrateUnacknowledgedIsDurable(t *testing.T) {
-	e, b := newJavaProxy(t)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	e.unacked = append(e.unacked, b.publishAndLocate(pub, "t/a", "x"))
-	b.connect(mqtt.V5, "me", keep)
-	b.crash()
-	me, _ := b.connect(mqtt.V5, "me", keep)
-	me.accept(me.wantPublish("t/a", "x", 1))
+	synctest.Test(t, func(t *testing.T) {
+		e, b := newJavaProxy(t)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		e.unacked = append(e.unacked, b.publishAndLocate(pub, "t/a", "x"))
+		b.connect(mqtt.V5, "me", keep)
+		b.crash()
+		me, _ := b.connect(mqtt.V5, "me", keep)
+		me.accept(me.wantPublish("t/a", "x", 1))
+	})
 }

@@ -2,9 +2,11 @@ package session
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // byPassword accepts any client with the password "right".
@@ -30,7 +32,7 @@ func TestConnectionsOfOneAddressAndUser(t *testing.T) {
 		"address": func(l *Limits) { l.Address.Connections = 2 },
 		"user":    func(l *Limits) { l.User.Connections = 2 },
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			b := newBroker(t, func(b *broker) { b.auth = byPassword{}; quota(&b.limits) })
 			login := withPassword("right")
 			b.connect(mqtt.V5, "a", login)
@@ -48,36 +50,40 @@ func TestConnectionsOfOneAddressAndUser(t *testing.T) {
 // After too many consecutive failures, the next attempt is refused even with the right password. An
 // earlier success resets the count.
 func TestFailedLogins(t *testing.T) {
-	b := newBroker(t, func(b *broker) { b.auth = byPassword{}; b.limits.FailedLogins = 3 })
-	fail := func(want mqtt.ReasonCode) {
-		t.Helper()
-		if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("wrong")); ack.Code != want {
-			t.Errorf("a wrong password got CONNACK %v, want %v", ack.Code, want)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, func(b *broker) { b.auth = byPassword{}; b.limits.FailedLogins = 3 })
+		fail := func(want mqtt.ReasonCode) {
+			t.Helper()
+			if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("wrong")); ack.Code != want {
+				t.Errorf("a wrong password got CONNACK %v, want %v", ack.Code, want)
+			}
 		}
-	}
-	for range 2 {
-		fail(mqtt.BadUserNameOrPassword)
-		fail(mqtt.BadUserNameOrPassword)
-		b.connect(mqtt.V5, "a", withPassword("right"))
-	}
-	for range 4 { // the fourth attempt is the first one that triggers the rate limit
-		fail(mqtt.BadUserNameOrPassword)
-	}
-	if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("right")); ack.Code != mqtt.ConnectionRateExceeded {
-		t.Errorf("the right password got CONNACK %v", ack.Code)
-	}
+		for range 2 {
+			fail(mqtt.BadUserNameOrPassword)
+			fail(mqtt.BadUserNameOrPassword)
+			b.connect(mqtt.V5, "a", withPassword("right"))
+		}
+		for range 4 { // the fourth attempt is the first one that triggers the rate limit
+			fail(mqtt.BadUserNameOrPassword)
+		}
+		if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("right")); ack.Code != mqtt.ConnectionRateExceeded {
+			t.Errorf("the right password got CONNACK %v", ack.Code)
+		}
+	})
 }
 
 // A client that exceeds the publish rate limit is throttled without losing messages.
 func TestPublishThrottling(t *testing.T) {
-	b := newBroker(t, runningClock, func(b *broker) { b.limits.PublishRate = 500 })
-	sub, _ := b.connect(mqtt.V5, "sub")
-	sub.subscribe("t", 0)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	for range 600 {
-		pub.publish("t", "x", 0, 0)
-	}
-	for range 600 {
-		sub.wantPublish("t", "x", 0)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, runningClock, func(b *broker) { b.limits.PublishRate = 500 })
+		sub, _ := b.connect(mqtt.V5, "sub")
+		sub.subscribe("t", 0)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		for range 600 {
+			pub.publish("t", "x", 0, 0)
+		}
+		for range 600 {
+			sub.wantPublish("t", "x", 0)
+		}
+	})
 }

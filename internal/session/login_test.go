@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
@@ -37,63 +38,70 @@ func (g granting) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 // A client is disconnected when its credentials expire or are revoked. Other clients are not
 // affected.
 func TestCredentialsExpireOrAreRevoked(t *testing.T) {
-	log, gone := &lines{}, new(atomic.Bool)
-	b := newBroker(t, logTo(log))
-	until := b.clock.now().Add(time.Hour)
-	b.m.opts.Auth = granting{until: until, gone: gone}
-	passing, _ := b.connect(mqtt.V5, "one", as("passing"))
-	guest, _ := b.connect(mqtt.V5, "two", as("guest"))
-	old, _ := b.connect(mqtt.V311, "three", as("guest"))
-	stays, _ := b.connect(mqtt.V5, "four", as("resident"))
+	synctest.Test(t, func(t *testing.T) {
+		log, gone := &lines{}, new(atomic.Bool)
+		b := newBroker(t, logTo(log))
+		until := b.clock.now().Add(time.Hour)
+		b.m.opts.Auth = granting{until: until, gone: gone}
+		passing, _ := b.connect(mqtt.V5, "one", as("passing"))
+		guest, _ := b.connect(mqtt.V5, "two", as("guest"))
+		old, _ := b.connect(mqtt.V311, "three", as("guest"))
+		stays, _ := b.connect(mqtt.V5, "four", as("resident"))
 
-	b.m.ExpireLogins(until)
-	b.m.RecheckLogins()
-	passing.bytes([]byte{0xC0, 0})
-	if r := <-passing.got; r.h.Type != mqtt.PINGRESP {
-		t.Fatalf("got %v before the expiry, want PINGRESP", r.h.Type)
-	}
-	b.m.ExpireLogins(until.Add(time.Second))
-	passing.wantDisconnect(mqtt.NotAuthorized)
-	log.wantLine(t, `msg="client disconnected by the server" reason="the credentials have expired"`, "client=one", "user=passing")
+		b.m.ExpireLogins(until)
+		b.m.RecheckLogins()
+		passing.bytes([]byte{0xC0, 0})
+		if r := <-passing.got; r.h.Type != mqtt.PINGRESP {
+			t.Fatalf("got %v before the expiry, want PINGRESP", r.h.Type)
+		}
+		b.m.ExpireLogins(until.Add(time.Second))
+		passing.wantDisconnect(mqtt.NotAuthorized)
+		log.wantLine(t, `msg="client disconnected by the server" reason="the credentials have expired"`, "client=one", "user=passing")
 
-	gone.Store(true)
-	b.m.RecheckLogins()
-	guest.wantDisconnect(mqtt.NotAuthorized)
-	old.wantClosed()
-	log.wantLine(t, `msg="client disconnected by the server" reason="the credentials are no longer valid"`, "client=two", "user=guest")
-	stays.bytes([]byte{0xC0, 0})
-	if r := <-stays.got; r.h.Type != mqtt.PINGRESP {
-		t.Errorf("another user got %v", r.h.Type)
-	}
-	m := b.m
-	b.stop()
-	if n := len(m.expiries.due); n != 0 {
-		t.Errorf("%d expiry times are still tracked", n)
-	}
+		gone.Store(true)
+		b.m.RecheckLogins()
+		guest.wantDisconnect(mqtt.NotAuthorized)
+		old.wantClosed()
+		log.wantLine(t, `msg="client disconnected by the server" reason="the credentials are no longer valid"`, "client=two", "user=guest")
+		stays.bytes([]byte{0xC0, 0})
+		if r := <-stays.got; r.h.Type != mqtt.PINGRESP {
+			t.Errorf("another user got %v", r.h.Type)
+		}
+		m := b.m
+		b.stop()
+		if n := len(m.expiries.due); n != 0 {
+			t.Errorf("%d expiry times are still tracked", n)
+		}
+	})
 }
 
 // A client is refused if its credentials are revoked between authentication and the start of its
 // session, so it cannot slip through during a file reload.
 func TestCredentialsRevokedDuringConnect(t *testing.T) {
-	gone := new(atomic.Bool)
-	b := newBroker(t)
-	b.m.opts.Auth = granting{gone: gone, early: func() { gone.Store(true); b.m.RecheckLogins() }}
-	if _, ack := b.tryConnect(mqtt.V5, "one", as("guest")); ack.Code != mqtt.NotAuthorized || ack.Reason != credentialsRevoked().Reason {
-		t.Errorf("CONNACK %v %q", ack.Code, ack.Reason)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		gone := new(atomic.Bool)
+		b := newBroker(t)
+		b.m.opts.Auth = granting{gone: gone, early: func() { gone.Store(true); b.m.RecheckLogins() }}
+		if _, ack := b.tryConnect(mqtt.V5, "one", as("guest")); ack.Code != mqtt.NotAuthorized ||
+			ack.Reason != credentialsRevoked().Reason {
+			t.Errorf("CONNACK %v %q", ack.Code, ack.Reason)
+		}
+	})
 }
 
 // A refusal has the reason code, reason and hint of the authentication result.
 func TestLoginRefusals(t *testing.T) {
-	for result, want := range map[auth.Result]mqtt.ReasonCode{
-		auth.NotKnown: mqtt.BadUserNameOrPassword, auth.WrongPassword: mqtt.BadUserNameOrPassword, auth.Busy: mqtt.ServerBusy,
-	} {
-		log := &lines{}
-		b := newBroker(t, logTo(log))
-		b.m.opts.Auth = refusing{result}
-		if _, ack := b.tryConnect(mqtt.V5, "a"); ack.Code != want || ack.Reason != result.Reason() {
-			t.Errorf("%v: CONNACK %v %q", result, ack.Code, ack.Reason)
+	synctest.Test(t, func(t *testing.T) {
+		for result, want := range map[auth.Result]mqtt.ReasonCode{
+			auth.NotKnown: mqtt.BadUserNameOrPassword, auth.WrongPassword: mqtt.BadUserNameOrPassword, auth.Busy: mqtt.ServerBusy,
+		} {
+			log := &lines{}
+			b := newBroker(t, logTo(log))
+			b.m.opts.Auth = refusing{result}
+			if _, ack := b.tryConnect(mqtt.V5, "a"); ack.Code != want || ack.Reason != result.Reason() {
+				t.Errorf("%v: CONNACK %v %q", result, ack.Code, ack.Reason)
+			}
+			log.wantLine(t, result.Reason(), result.Hint())
 		}
-		log.wantLine(t, result.Reason(), result.Hint())
-	}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
@@ -13,100 +14,110 @@ import (
 
 // A message waits for an older QoS 2 message on its topic, but messages on other topics do not.
 func TestOrderBehindUnsentQoS2(t *testing.T) {
-	h, with := hooked()
-	b := newBroker(t, with)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("+", 2)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	came, release := h.hold(t, store.Send2, "sub")
-	order := []byte{2, 1, 2, 1}
-	for i, qos := range order {
-		pub.send("t", fmt.Sprint(i), qos)
-	}
-	wait(t, "the first record", came)
-	pub.send("other", "passes", 1)
-	sub.wantPublish("other", "passes", 1)
-	pub.send("t", "last", 0)
-	release()
-	for i, qos := range order {
-		sub.wantPublish("t", fmt.Sprint(i), qos)
-	}
-	sub.wantPublish("t", "last", 0)
-	if n := b.m.heldQoS0.Load(); n != 0 {
-		t.Errorf("%d bytes are still held", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h, with := hooked()
+		b := newBroker(t, with)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("+", 2)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		came, release := h.hold(t, store.Send2, "sub")
+		order := []byte{2, 1, 2, 1}
+		for i, qos := range order {
+			pub.send("t", fmt.Sprint(i), qos)
+		}
+		wait(t, "the first record", came)
+		pub.send("other", "passes", 1)
+		sub.wantPublish("other", "passes", 1)
+		pub.send("t", "last", 0)
+		release()
+		for i, qos := range order {
+			sub.wantPublish("t", fmt.Sprint(i), qos)
+		}
+		sub.wantPublish("t", "last", 0)
+		if n := b.m.heldQoS0.Load(); n != 0 {
+			t.Errorf("%d bytes are still held", n)
+		}
+	})
 }
 
 // A lagging subscriber receives a retained QoS 0 message in order with its backlog.
 func TestOrderBehindBacklog(t *testing.T) {
-	b := newBroker(t, meta)
-	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
-	sub.subscribe("+", 1)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("other", "fills the window", 1)
-	first := sub.wantPublish("other", "fills the window", 1)
-	// Checkpoints also advance the end of the log, so the router may never reach it.
-	before := b.store.Next(0)
-	pub.send("t", "offline", 1, retainedBirth)
-	testutil.Eventually(t, "the will is routed", func() bool { return b.m.opts.Router.Done(queueOf("t")) > before })
-	pub.send("t", "online", 0, retainedBirth)
-	pub.send("t", "follows", 0)
-	pub.send("t", "offline again", 1, retainedBirth)
-	pub.send("other", "live", 0)
-	sub.wantPublish("other", "live", 0)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta)
+		sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+		sub.subscribe("+", 1)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("other", "fills the window", 1)
+		first := sub.wantPublish("other", "fills the window", 1)
+		// Checkpoints also advance the end of the log, so the router may never reach it.
+		before := b.store.Next(0)
+		pub.send("t", "offline", 1, retainedBirth)
+		testutil.WhenIdle(t, "the will is routed", func() bool { return b.m.opts.Router.Done(queueOf("t")) > before })
+		pub.send("t", "online", 0, retainedBirth)
+		pub.send("t", "follows", 0)
+		pub.send("t", "offline again", 1, retainedBirth)
+		pub.send("other", "live", 0)
+		sub.wantPublish("other", "live", 0)
 
-	sub.accept(first)
-	will := sub.wantPublish("t", "offline", 1)
-	sub.wantPublish("t", "online", 0)
-	sub.wantPublish("t", "follows", 0)
-	sub.accept(will)
-	sub.wantPublish("t", "offline again", 1)
+		sub.accept(first)
+		will := sub.wantPublish("t", "offline", 1)
+		sub.wantPublish("t", "online", 0)
+		sub.wantPublish("t", "follows", 0)
+		sub.accept(will)
+		sub.wantPublish("t", "offline again", 1)
+	})
 }
 
 // A session that subscribes again after resuming gets a retained QoS 0 message after its backlog.
 func TestRetainedComesAfterBacklog(t *testing.T) {
-	b := newBroker(t, meta)
-	narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
-	b.watch().gone()
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("w/c", "first", 1)
-	pub.send("w/c", "offline", 1, retainedBirth)
-	pub.send("w/c", "online", 0, retainedBirth)
-	watch, _ := b.connect(mqtt.V5, "watch", keep, narrow)
-	first := watch.wantPublish("w/c", "first", 1)
-	watch.subscribe("w/#", 2)
-	watch.accept(first)
-	watch.accept(watch.wantPublish("w/c", "offline", 1))
-	watch.wantPublish("w/c", "online", 0)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta)
+		narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
+		b.watch().gone()
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("w/c", "first", 1)
+		pub.send("w/c", "offline", 1, retainedBirth)
+		pub.send("w/c", "online", 0, retainedBirth)
+		watch, _ := b.connect(mqtt.V5, "watch", keep, narrow)
+		first := watch.wantPublish("w/c", "first", 1)
+		watch.subscribe("w/#", 2)
+		watch.accept(first)
+		watch.accept(watch.wantPublish("w/c", "offline", 1))
+		watch.wantPublish("w/c", "online", 0)
+	})
 }
 
 // The memory for messages that are held for a subscriber is bounded even if the subscriber never
 // catches up, and is freed when it disconnects.
 func TestHeldQoS0IsBounded(t *testing.T) {
-	b := newBroker(t, meta)
-	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
-	sub.subscribe("t", 1)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("t", "fills the window", 1)
-	pub.send("t", "waits", 1)
-	testutil.Eventually(t, "the subscriber lags", func() bool { return b.m.stats.Lagging.Load() == 1 })
-	for range 10 {
-		pub.send("t", string(make([]byte, maxHeldQoS0/8)), 0, retainedBirth)
-	}
-	if held, dropped := b.m.heldQoS0.Load(), b.m.stats.Dropped.Count(drop.Full); held > maxHeldQoS0 || dropped != 3 {
-		t.Errorf("%d bytes are held and %d messages dropped, want 3 dropped", held, dropped)
-	}
-	sub.gone()
-	if n := b.m.heldQoS0.Load(); n != 0 {
-		t.Errorf("%d bytes are still held", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta)
+		sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+		sub.subscribe("t", 1)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t", "fills the window", 1)
+		pub.send("t", "waits", 1)
+		testutil.WhenIdle(t, "the subscriber lags", func() bool { return b.m.stats.Lagging.Load() == 1 })
+		for range 10 {
+			pub.send("t", string(make([]byte, maxHeldQoS0/8)), 0, retainedBirth)
+		}
+		if held, dropped := b.m.heldQoS0.Load(), b.m.stats.Dropped.Count(drop.Full); held > maxHeldQoS0 || dropped != 3 {
+			t.Errorf("%d bytes are held and %d messages dropped, want 3 dropped", held, dropped)
+		}
+		sub.gone()
+		if n := b.m.heldQoS0.Load(); n != 0 {
+			t.Errorf("%d bytes are still held", n)
+		}
+	})
 }
 
 // QoS 2 messages are written when their records are durable, even if the connection is full by
 // then.
+//
+// The test uses the real clock, because the deliveries wait for the mutex changeMu.
 func TestUnsentQoS2IsBounded(t *testing.T) {
 	const count, size = 20, 300_000
-	b := newBroker(t)
+	b := newBroker(t, onRealClock)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
 	sub.subscribe("t", 2)
 	pub, _ := b.connect(mqtt.V5, "pub")

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -134,56 +135,61 @@ func (p *process) awaitMode(ordered bool, units int) {
 
 // Each topic is processed once and in order, while members come and go with messages in flight.
 func TestOrderedChurn(t *testing.T) {
-	t.Parallel()
-	c := newOrderedCluster(t, 3, 0)
-	for _, nodes := range [][]*broker{{newBroker(t, orderCrew)}, {c.nodes[0].broker, c.nodes[1].broker, c.nodes[2].broker}} {
-		r, w := rand.New(rand.NewPCG(testutil.Seed(t), 0)), newCrew(t)
-		ids := []string{"a", "b", "c", "d", "e"}
-		pub, _ := nodes[0].connect(mqtt.V5, "pub")
-		w.join(nodes[0], "a", 5)
-		for range testutil.Size(t, 150, 1000) {
-			switch id, n := ids[r.IntN(len(ids))], r.IntN(10); {
-			case w.members[id] == nil:
-				w.join(nodes[r.IntN(len(nodes))], id, 5+r.IntN(20))
-			case n < 2:
-				w.leave(id)
-			case n < 5:
-				for range r.IntN(10) {
-					w.publish(pub, r.IntN(store.ShareUnits), byte(1+r.IntN(5)/4))
+	synctest.Test(t, func(t *testing.T) {
+		c := newOrderedCluster(t, 3, 0)
+		for _, nodes := range [][]*broker{{newBroker(t, orderCrew)}, {c.nodes[0].broker, c.nodes[1].broker, c.nodes[2].broker}} {
+			r, w := rand.New(rand.NewPCG(testutil.Seed(t), 0)), newCrew(t)
+			ids := []string{"a", "b", "c", "d", "e"}
+			pub, _ := nodes[0].connect(mqtt.V5, "pub")
+			w.join(nodes[0], "a", 5)
+			for step := range testutil.Size(t, 150, 1000) {
+				if step%5 == 0 {
+					raceWithTick()
 				}
-			default:
-				for left := r.IntN(30); left > 0 && len(w.members[id].got) > 0; left-- {
-					w.process(w.members[id], <-w.members[id].got)
+				switch id, n := ids[r.IntN(len(ids))], r.IntN(10); {
+				case w.members[id] == nil:
+					w.join(nodes[r.IntN(len(nodes))], id, 5+r.IntN(20))
+				case n < 2:
+					w.leave(id)
+				case n < 5:
+					for range r.IntN(10) {
+						w.publish(pub, r.IntN(store.ShareUnits), byte(1+r.IntN(5)/4))
+					}
+				default:
+					for left := r.IntN(30); left > 0 && len(w.members[id].got) > 0; left-- {
+						w.process(w.members[id], <-w.members[id].got)
+					}
 				}
 			}
-		}
-		for _, id := range ids {
-			if w.members[id] == nil {
-				w.join(nodes[0], id, 20)
+			for _, id := range ids {
+				if w.members[id] == nil {
+					w.join(nodes[0], id, 20)
+				}
 			}
+			w.finish(store.ShareUnits)
+			w.wantNoRepeats()
 		}
-		w.finish(store.ShareUnits)
-		w.wantNoRepeats()
-	}
+	})
 }
 
 // A stalled member holds up only its own units, and does not collect more as others come and go.
 func TestOrderedStalledMember(t *testing.T) {
-	t.Parallel()
-	b, w := newBroker(t, orderCrew), newCrew(t)
-	w.join(b, "stalled", 20)
-	w.join(b, "healthy", 20)
-	w.publishRounds(b, 4, 1)
-	for range 3 {
+	synctest.Test(t, func(t *testing.T) {
+		b, w := newBroker(t, orderCrew), newCrew(t)
+		w.join(b, "stalled", 20)
+		w.join(b, "healthy", 20)
+		w.publishRounds(b, 4, 1)
+		for range 3 {
+			w.finish(8, "stalled")
+			w.join(b, "visitor", 20)
+			w.leave("visitor")
+			w.publishRounds(b, 1, 1)
+		}
 		w.finish(8, "stalled")
-		w.join(b, "visitor", 20)
-		w.leave("visitor")
-		w.publishRounds(b, 1, 1)
-	}
-	w.finish(8, "stalled")
-	w.leave("stalled")
-	w.finish(16)
-	w.wantNoRepeats()
+		w.leave("stalled")
+		w.finish(16)
+		w.wantNoRepeats()
+	})
 }
 
 // holdOneUnit lets the only member receive a QoS 2 message without answering it.
@@ -196,105 +202,110 @@ func (c *crew) holdOneUnit(b *broker) {
 
 // An unanswered QoS 2 delivery holds its unit until the session ends, even across a crash.
 func TestOrderedQoS2HoldsAcrossCrash(t *testing.T) {
-	t.Parallel()
-	b, w := newBroker(t, orderCrew), newCrew(t)
-	w.holdOneUnit(b)
-	b.crash()
-	clear(w.members)
-	w.join(b, "other", 20)
-	w.publishRounds(b, 2, 2)
-	w.finish(15)
-	b.connect(mqtt.V5, "holder") // a clean start drops the message [MQTT-4.8.2-5]
-	w.done[3]++
-	w.finish(16)
-	if w.wantNoRepeats(); w.seen["3 0"] != 0 {
-		t.Error("another member received the started QoS 2 message")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b, w := newBroker(t, orderCrew), newCrew(t)
+		w.holdOneUnit(b)
+		b.crash()
+		clear(w.members)
+		w.join(b, "other", 20)
+		w.publishRounds(b, 2, 2)
+		w.finish(15)
+		b.connect(mqtt.V5, "holder") // a clean start drops the message [MQTT-4.8.2-5]
+		w.done[3]++
+		w.finish(16)
+		if w.wantNoRepeats(); w.seen["3 0"] != 0 {
+			t.Error("another member received the started QoS 2 message")
+		}
+	})
 }
 
 // The hold ends when the session returns to another node, whether or not its own node is alive.
 func TestOrderedQoS2HoldsAcrossNodes(t *testing.T) {
-	t.Parallel()
-	for _, killed := range []bool{false, true} {
-		c, w := newOrderedCluster(t, 2, 0), newCrew(t)
-		if w.holdOneUnit(c.nodes[0].broker); killed {
-			c.nodes[0].kill()
-			clear(w.members)
-		} else {
-			w.leave("holder")
+	synctest.Test(t, func(t *testing.T) {
+		for _, killed := range []bool{false, true} {
+			c, w := newOrderedCluster(t, 2, 0), newCrew(t)
+			if w.holdOneUnit(c.nodes[0].broker); killed {
+				c.nodes[0].kill()
+				clear(w.members)
+			} else {
+				w.leave("holder")
+			}
+			b := c.nodes[1].broker
+			w.join(b, "other", 20)
+			w.publishRounds(b, 2, 1)
+			w.finish(15)
+			if w.done[3] != 0 {
+				t.Errorf("another member received %d messages of the held unit", w.done[3])
+			}
+			w.join(b, "holder", 20)
+			w.finish(16)
+			w.wantNoRepeats()
 		}
-		b := c.nodes[1].broker
-		w.join(b, "other", 20)
-		w.publishRounds(b, 2, 1)
-		w.finish(15)
-		if w.done[3] != 0 {
-			t.Errorf("another member received %d messages of the held unit", w.done[3])
-		}
-		w.join(b, "holder", 20)
-		w.finish(16)
-		w.wantNoRepeats()
-	}
+	})
 }
 
 // A group whose units have different backlogs changes its mode twice, and neither loses nor repeats
 // a message.
 func TestOrderedModeChangesAtRestart(t *testing.T) {
-	t.Parallel()
-	b, w := newBroker(t, orderCrew), newCrew(t)
-	w.join(b, "stalled", 2)
-	w.join(b, "healthy", 20)
-	w.publishRounds(b, 4, 1)
-	w.finish(8, "stalled")
-	w.anyOrder = true // a member of the ordinary group can get messages even before its SUBACK
-	for _, ordered := range [][]string{nil, {"crew"}, nil} {
-		b.ordered = ordered
-		b.restart()
-		clear(w.members)
-		w.join(b, "stalled", 1)
-	}
-	w.join(b, "healthy", 20)
-	w.publishRounds(b, 1, 1)
-	w.finish(16)
-	w.wantNoRepeats()
+	synctest.Test(t, func(t *testing.T) {
+		b, w := newBroker(t, orderCrew), newCrew(t)
+		w.join(b, "stalled", 2)
+		w.join(b, "healthy", 20)
+		w.publishRounds(b, 4, 1)
+		w.finish(8, "stalled")
+		w.anyOrder = true // a member of the ordinary group can get messages even before its SUBACK
+		for _, ordered := range [][]string{nil, {"crew"}, nil} {
+			b.ordered = ordered
+			b.restart()
+			clear(w.members)
+			w.join(b, "stalled", 1)
+		}
+		w.join(b, "healthy", 20)
+		w.publishRounds(b, 1, 1)
+		w.finish(16)
+		w.wantNoRepeats()
+	})
 }
 
 // A group is ordered on all nodes for as long as a node that lists it has a member.
 func TestOrderedNodesDisagree(t *testing.T) {
-	t.Parallel()
-	c, w := newOrderedCluster(t, 1, 1), newCrew(t)
-	listing, other := c.nodes[0], c.nodes[1]
-	w.anyOrder = true
-	w.join(other.broker, "a", 10)
-	w.publishRounds(other.broker, 2, 2)
-	w.join(listing.broker, "b", 10)
-	listing.awaitMode(true, 8)
-	other.awaitMode(true, 8)
-	w.finish(16)
+	synctest.Test(t, func(t *testing.T) {
+		c, w := newOrderedCluster(t, 1, 1), newCrew(t)
+		listing, other := c.nodes[0], c.nodes[1]
+		w.anyOrder = true
+		w.join(other.broker, "a", 10)
+		w.publishRounds(other.broker, 2, 2)
+		w.join(listing.broker, "b", 10)
+		listing.awaitMode(true, 8)
+		other.awaitMode(true, 8)
+		w.finish(16)
 
-	w.anyOrder = false
-	w.publishRounds(other.broker, 4, 1)
-	w.finish(8, "b")
+		w.anyOrder = false
+		w.publishRounds(other.broker, 4, 1)
+		w.finish(8, "b")
 
-	w.anyOrder = true
-	w.leave("b")
-	other.awaitMode(false, 16)
-	w.publishRounds(other.broker, 1, 1)
-	w.finish(16)
-	w.wantNoRepeats()
+		w.anyOrder = true
+		w.leave("b")
+		other.awaitMode(false, 16)
+		w.publishRounds(other.broker, 1, 1)
+		w.finish(16)
+		w.wantNoRepeats()
+	})
 }
 
 // The QoS 0 messages of a topic go to one member, once, and more than 16 members share 16 units.
 func TestOrderedQoS0(t *testing.T) {
-	t.Parallel()
-	b, w := newBroker(t, orderCrew), newCrew(t)
-	for i := range 18 {
-		w.join(b, fmt.Sprint("m", i), 20)
-	}
-	w.publishRounds(b, 3, 0)
-	busy := maps.Clone(w.members)
-	if maps.DeleteFunc(busy, func(_ string, cl *client) bool { return len(cl.got) != 3 }); len(busy) != 16 {
-		t.Errorf("%d members have the messages of one topic, want 16", len(busy))
-	}
-	w.finish(16)
-	w.wantNoRepeats()
+	synctest.Test(t, func(t *testing.T) {
+		b, w := newBroker(t, orderCrew), newCrew(t)
+		for i := range 18 {
+			w.join(b, fmt.Sprint("m", i), 20)
+		}
+		w.publishRounds(b, 3, 0)
+		busy := maps.Clone(w.members)
+		if maps.DeleteFunc(busy, func(_ string, cl *client) bool { return len(cl.got) != 3 }); len(busy) != 16 {
+			t.Errorf("%d members have the messages of one topic, want 16", len(busy))
+		}
+		w.finish(16)
+		w.wantNoRepeats()
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -96,41 +97,43 @@ func twoTopics(b *broker) [2]string {
 // the other queues. It receives the rest when the queue recovers, with DUP on those that were
 // already sent.
 func TestUnavailableQueue(t *testing.T) {
-	if queues == 1 {
-		return // the test needs several queues
-	}
-	o, with := withOutages()
-	b := newBroker(t, with)
-	topics := twoTopics(b)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t/+", 1)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send(topics[0], "unacknowledged", 1)
-	sub.wantPublish(topics[0], "unacknowledged", 1)
-	sub.gone()
-	for i := range 3 {
-		pub.send(topics[0], fmt.Sprint("away ", i), 1)
-		pub.send(topics[1], fmt.Sprint("there ", i), 1)
-	}
-	o.set(0, true)
-	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	for i := range 3 {
-		sub.accept(sub.wantPublish(topics[1], fmt.Sprint("there ", i), 1))
-	}
-	testutil.Eventually(t, "a read from the unavailable queue fails", o.hasFailed)
-	pub.send(topics[1], "live", 1)
-	sub.accept(sub.wantPublish(topics[1], "live", 1))
-	sub.nothing()
-	o.set(0, false)
-	if p := sub.wantPublish(topics[0], "unacknowledged", 1); !p.Dup {
-		t.Error("a resent message lacks DUP")
-	} else {
-		sub.accept(p)
-	}
-	for i := range 3 {
-		sub.accept(sub.wantPublish(topics[0], fmt.Sprint("away ", i), 1))
-	}
-	sub.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		if queues == 1 {
+			return // the test needs several queues
+		}
+		o, with := withOutages()
+		b := newBroker(t, with)
+		topics := twoTopics(b)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("t/+", 1)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send(topics[0], "unacknowledged", 1)
+		sub.wantPublish(topics[0], "unacknowledged", 1)
+		sub.gone()
+		for i := range 3 {
+			pub.send(topics[0], fmt.Sprint("away ", i), 1)
+			pub.send(topics[1], fmt.Sprint("there ", i), 1)
+		}
+		o.set(0, true)
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		for i := range 3 {
+			sub.accept(sub.wantPublish(topics[1], fmt.Sprint("there ", i), 1))
+		}
+		testutil.WhenIdle(t, "a read from the unavailable queue fails", o.hasFailed)
+		pub.send(topics[1], "live", 1)
+		sub.accept(sub.wantPublish(topics[1], "live", 1))
+		sub.nothing()
+		o.set(0, false)
+		if p := sub.wantPublish(topics[0], "unacknowledged", 1); !p.Dup {
+			t.Error("a resent message lacks DUP")
+		} else {
+			sub.accept(p)
+		}
+		for i := range 3 {
+			sub.accept(sub.wantPublish(topics[0], fmt.Sprint("away ", i), 1))
+		}
+		sub.nothing()
+	})
 }
 
 // If a queue recovers right after the first resend has failed, later messages do not overtake the
@@ -140,7 +143,7 @@ func TestOrderWhenQueueRecoversDuringResend(t *testing.T) {
 		filter string
 		qos    byte
 	}{{"t/+", 1}, {"t/+", 2}, {"$share/g/t/+", 2}} {
-		t.Run(fmt.Sprint(c.filter, " QoS ", c.qos), func(t *testing.T) {
+		testutil.Simulate(t, fmt.Sprint(c.filter, " QoS ", c.qos), func(t *testing.T) {
 			o, with := withOutages()
 			b := newBroker(t, with)
 			const topic = "t/0"
@@ -165,83 +168,89 @@ func TestOrderWhenQueueRecoversDuringResend(t *testing.T) {
 // Messages from two queues are resent in their original order, regardless of their offsets
 // [MQTT-4.6.0-1].
 func TestResendKeepsTheOrderAcrossQueues(t *testing.T) {
-	if queues == 1 {
-		return
-	}
-	for qos := byte(1); qos <= 2; qos++ {
-		o, with := withOutages()
-		b := newBroker(t, with)
-		topics := twoTopics(b)
-		sub, _ := b.connect(mqtt.V5, "sub", keep)
-		sub.subscribe("t/+", qos)
-		sub.gone()
-		pub, _ := b.connect(mqtt.V5, "pub")
-		pub.send(topics[0], "lower offset", qos)
-		pub.send(topics[1], "higher offset", qos)
-		o.set(0, true)
-		for range 2 {
-			sub, _ = b.connect(mqtt.V5, "sub", keep)
-			sub.wantPublish(topics[1], "higher offset", qos)
-			o.set(0, false)
-			sub.wantPublish(topics[0], "lower offset", qos)
-			sub.gone()
+	synctest.Test(t, func(t *testing.T) {
+		if queues == 1 {
+			return
 		}
-	}
+		for qos := byte(1); qos <= 2; qos++ {
+			o, with := withOutages()
+			b := newBroker(t, with)
+			topics := twoTopics(b)
+			sub, _ := b.connect(mqtt.V5, "sub", keep)
+			sub.subscribe("t/+", qos)
+			sub.gone()
+			pub, _ := b.connect(mqtt.V5, "pub")
+			pub.send(topics[0], "lower offset", qos)
+			pub.send(topics[1], "higher offset", qos)
+			o.set(0, true)
+			for range 2 {
+				sub, _ = b.connect(mqtt.V5, "sub", keep)
+				sub.wantPublish(topics[1], "higher offset", qos)
+				o.set(0, false)
+				sub.wantPublish(topics[0], "lower offset", qos)
+				sub.gone()
+			}
+		}
+	})
 }
 
 // An unavailable queue does not block the other queues of a shared subscription either.
 func TestUnavailableQueueShared(t *testing.T) {
-	if queues == 1 {
-		return
-	}
-	o, with := withOutages()
-	b := newBroker(t, with)
-	topics := twoTopics(b)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("$share/g/t/+", 1)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send(topics[0], "returned", 1)
-	sub.wantPublish(topics[0], "returned", 1)
-	sub.gone()
-	pub.send(topics[0], "away", 1)
-	pub.send(topics[1], "there", 1)
-	o.set(0, true)
-	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	sub.accept(sub.wantPublish(topics[1], "there", 1))
-	testutil.Eventually(t, "a read from the unavailable queue fails", o.hasFailed)
-	o.set(0, false)
-	sub.accept(sub.wantPublish(topics[0], "returned", 1))
-	sub.accept(sub.wantPublish(topics[0], "away", 1))
-	sub.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		if queues == 1 {
+			return
+		}
+		o, with := withOutages()
+		b := newBroker(t, with)
+		topics := twoTopics(b)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("$share/g/t/+", 1)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send(topics[0], "returned", 1)
+		sub.wantPublish(topics[0], "returned", 1)
+		sub.gone()
+		pub.send(topics[0], "away", 1)
+		pub.send(topics[1], "there", 1)
+		o.set(0, true)
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		sub.accept(sub.wantPublish(topics[1], "there", 1))
+		testutil.WhenIdle(t, "a read from the unavailable queue fails", o.hasFailed)
+		o.set(0, false)
+		sub.accept(sub.wantPublish(topics[0], "returned", 1))
+		sub.accept(sub.wantPublish(topics[0], "away", 1))
+		sub.nothing()
+	})
 }
 
 // UNSUBSCRIBE drops the cursors of queues that no other subscription covers, so a resumed session
 // does not read them.
 func TestUnsubscribedQueuesAreForgotten(t *testing.T) {
-	b := newBroker(t)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t/+", 1)
-	sub.subscribe("u", 1)
-	unsubscribe := func(id uint16, filter string) {
-		sub.packet(&mqtt.Unsubscribe{PacketID: id, Filters: [][]byte{[]byte(filter)}})
-		sub.next(mqtt.UNSUBACK, &mqtt.Suback{Type: mqtt.UNSUBACK})
-	}
-	earlier := func() int {
-		sub.c.mu.Lock()
-		defer sub.c.mu.Unlock()
-		return len(sub.c.out.cursors.List)
-	}
-	unsubscribe(10, "t/+")
-	if n := earlier(); n != int(queues) { // the filter "u" covers every queue
-		t.Errorf("%d cursors with one subscription left, want %d", n, queues)
-	}
-	unsubscribe(11, "u")
-	if n := earlier(); n != 0 {
-		t.Errorf("%d cursors without a subscription, want 0", n)
-	}
-	sub.gone()
-	s, err := b.store.Load("sub")
-	if err != nil || len(s.Cursor) != 0 {
-		t.Errorf("stored cursor %v, error %v; want an empty cursor", s.Cursor, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("t/+", 1)
+		sub.subscribe("u", 1)
+		unsubscribe := func(id uint16, filter string) {
+			sub.packet(&mqtt.Unsubscribe{PacketID: id, Filters: [][]byte{[]byte(filter)}})
+			sub.next(mqtt.UNSUBACK, &mqtt.Suback{Type: mqtt.UNSUBACK})
+		}
+		earlier := func() int {
+			sub.c.mu.Lock()
+			defer sub.c.mu.Unlock()
+			return len(sub.c.out.cursors.List)
+		}
+		unsubscribe(10, "t/+")
+		if n := earlier(); n != int(queues) { // the filter "u" covers every queue
+			t.Errorf("%d cursors with one subscription left, want %d", n, queues)
+		}
+		unsubscribe(11, "u")
+		if n := earlier(); n != 0 {
+			t.Errorf("%d cursors without a subscription, want 0", n)
+		}
+		sub.gone()
+		s, err := b.store.Load("sub")
+		if err != nil || len(s.Cursor) != 0 {
+			t.Errorf("stored cursor %v, error %v; want an empty cursor", s.Cursor, err)
+		}
+	})
 }

@@ -5,17 +5,19 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // When another node takes over a client, the client is disconnected and its exact progress is
 // stored. The next connection receives the pending messages and nothing else [MQTT-3.1.4-3].
 func TestTakenOver(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
-		t.Run(fmt.Sprint(v), func(t *testing.T) {
+		testutil.Simulate(t, fmt.Sprint(v), func(t *testing.T) {
 			s, b := shareStore(t)
 			sub, _ := b.connect(v, "sub", keep)
 			sub.subscribe("t", 2)
@@ -67,37 +69,39 @@ func TestTakenOver(t *testing.T) {
 // If the store rejects a Send2 change because another node owns the session, the delivery counts as
 // not started, and the next connection delivers the message.
 func TestTakenOverDuringSend2(t *testing.T) {
-	s, b := shareStore(t)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t", 2)
-	held := make(chan func(error), 1)
-	s.set(func() {
-		s.hold = func(c *store.Change, answer func(error)) bool {
-			if c.Kind != store.Send2 {
-				return false
+	synctest.Test(t, func(t *testing.T) {
+		s, b := shareStore(t)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("t", 2)
+		held := make(chan func(error), 1)
+		s.set(func() {
+			s.hold = func(c *store.Change, answer func(error)) bool {
+				if c.Kind != store.Send2 {
+					return false
+				}
+				held <- answer
+				return true
 			}
-			held <- answer
-			return true
+		})
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t", "begins", 2)
+		answer := <-held
+		s.takeOver("sub", true)
+		sub.wantDisconnect(mqtt.SessionTakenOver)
+		sub.Close()
+		select {
+		case <-sub.c.whenGone():
+			t.Error("Detach was stored before the result of Send2 was known")
+		case <-time.After(quiet):
 		}
+		answer(fmt.Errorf("injected by the test: %w", store.ErrTakenOver))
+		sub.gone()
+		s.set(func() { s.hold = nil })
+		s.release("sub")
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		sub.wantPublish("t", "begins", 2)
+		sub.nothing()
 	})
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("t", "begins", 2)
-	answer := <-held
-	s.takeOver("sub", true)
-	sub.wantDisconnect(mqtt.SessionTakenOver)
-	sub.Close()
-	select {
-	case <-sub.c.whenGone():
-		t.Error("Detach was stored before the result of Send2 was known")
-	case <-time.After(quiet):
-	}
-	answer(fmt.Errorf("injected by the test: %w", store.ErrTakenOver))
-	sub.gone()
-	s.set(func() { s.hold = nil })
-	s.release("sub")
-	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	sub.wantPublish("t", "begins", 2)
-	sub.nothing()
 }
 
 // If the store rejects an operation because another node owns the session, the operation is not
@@ -119,7 +123,7 @@ func TestTakenOverWithoutNotification(t *testing.T) {
 		},
 	} {
 		for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
-			t.Run(fmt.Sprint(name, " ", v), func(t *testing.T) {
+			testutil.Simulate(t, fmt.Sprint(name, " ", v), func(t *testing.T) {
 				s, b := shareStore(t)
 				cl, _ := b.connect(v, "c", keep)
 				cl.subscribe("t", 2)
@@ -146,54 +150,58 @@ func TestTakenOverWithoutNotification(t *testing.T) {
 
 // Ownership errors from the store are mapped to CONNACK reason codes.
 func TestConnectRefusedByOwner(t *testing.T) {
-	for err, want := range map[error]mqtt.ReasonCode{store.ErrPrincipal: mqtt.NotAuthorized, store.ErrTakenOver: mqtt.ServerBusy} {
-		s, b := shareStore(t)
-		s.set(func() { s.connect = func(*store.Change) error { return fmt.Errorf("injected by the test: %w", err) } })
-		cl, ack := b.tryConnect(mqtt.V5, "c", keep)
-		if ack.Code != want {
-			t.Errorf("%v: CONNACK %v, want %v", err, ack.Code, want)
+	synctest.Test(t, func(t *testing.T) {
+		for err, want := range map[error]mqtt.ReasonCode{store.ErrPrincipal: mqtt.NotAuthorized, store.ErrTakenOver: mqtt.ServerBusy} {
+			s, b := shareStore(t)
+			s.set(func() { s.connect = func(*store.Change) error { return fmt.Errorf("injected by the test: %w", err) } })
+			cl, ack := b.tryConnect(mqtt.V5, "c", keep)
+			if ack.Code != want {
+				t.Errorf("%v: CONNACK %v, want %v", err, ack.Code, want)
+			}
+			cl.wantClosed()
+			cl.gone()
+			s.set(func() { s.connect = nil })
+			if _, ack := b.connect(mqtt.V5, "c", keep); ack.SessionPresent {
+				t.Errorf("%v: the refused CONNECT created a session", err)
+			}
 		}
-		cl.wantClosed()
-		cl.gone()
-		s.set(func() { s.connect = nil })
-		if _, ack := b.connect(mqtt.V5, "c", keep); ack.SessionPresent {
-			t.Errorf("%v: the refused CONNECT created a session", err)
-		}
-	}
+	})
 }
 
 // A client that is taken over before CONNACK is refused, and its session is unchanged.
 func TestTakenOverBeforeConnack(t *testing.T) {
-	s, b := shareStore(t)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t", 1)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("t", "pending", 1)
-	sent := sub.wantPublish("t", "pending", 1)
-	sub.gone()
+	synctest.Test(t, func(t *testing.T) {
+		s, b := shareStore(t)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("t", 1)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t", "pending", 1)
+		sent := sub.wantPublish("t", "pending", 1)
+		sub.gone()
 
-	s.set(func() { s.between = func() { s.takeOver("sub", true) } })
-	sub, ack := b.tryConnect(mqtt.V5, "sub", keep)
-	if ack.Code != mqtt.ServerBusy {
-		t.Fatalf("CONNACK %v", ack.Code)
-	}
-	sub.wantClosed()
-	sub.nothing()
-	sub.gone()
+		s.set(func() { s.between = func() { s.takeOver("sub", true) } })
+		sub, ack := b.tryConnect(mqtt.V5, "sub", keep)
+		if ack.Code != mqtt.ServerBusy {
+			t.Fatalf("CONNACK %v", ack.Code)
+		}
+		sub.wantClosed()
+		sub.nothing()
+		sub.gone()
 
-	s.set(func() { s.between = nil })
-	s.release("sub")
-	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	if p := sub.wantPublish("t", "pending", 1); !p.Dup || p.PacketID != sent.PacketID {
-		t.Errorf("DUP %v, packet ID %d, want %d", p.Dup, p.PacketID, sent.PacketID)
-	}
+		s.set(func() { s.between = nil })
+		s.release("sub")
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		if p := sub.wantPublish("t", "pending", 1); !p.Dup || p.PacketID != sent.PacketID {
+			t.Errorf("DUP %v, packet ID %d, want %d", p.Dup, p.PacketID, sent.PacketID)
+		}
+	})
 }
 
 // If Watch fails for a stored session, the client is refused. The session keeps its in-flight
 // messages, received packet IDs, cursors, will and expiry.
 func TestWatchFails(t *testing.T) {
 	for name, end := range ends {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			s := &sharedStore{elsewhere: map[string]bool{}}
 			b := newBroker(t, meta, func(b *broker) {
 				b.wrap = func(under store.Store) store.Store {
@@ -301,7 +309,7 @@ func TestAnnounce(t *testing.T) {
 		{"with a will", nil, withWill(0), true, false, false},
 		{"kept", nil, keep, true, false, false},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		testutil.Simulate(t, c.name, func(t *testing.T) {
 			s, b := shareStore(t, meta)
 			if c.before != nil {
 				cl, _ := b.connect(mqtt.V5, "c", c.before)
@@ -325,92 +333,102 @@ func TestAnnounce(t *testing.T) {
 // A client for which only Store.Announce was called is also disconnected when another node takes it
 // over.
 func TestAnnouncedClientTakenOver(t *testing.T) {
-	s, b := shareStore(t)
-	cl, _ := b.connect(mqtt.V5, "c")
-	s.takeOver("c", true)
-	cl.wantDisconnect(mqtt.SessionTakenOver)
-	cl.gone()
-	if _, gone := s.calls(); !slices.Equal(gone, []string{"c"}) {
-		t.Errorf("gone: %v", gone)
-	}
-	s.takeOver("c", true) // a late notification for a disconnected client is harmless
+	synctest.Test(t, func(t *testing.T) {
+		s, b := shareStore(t)
+		cl, _ := b.connect(mqtt.V5, "c")
+		s.takeOver("c", true)
+		cl.wantDisconnect(mqtt.SessionTakenOver)
+		cl.gone()
+		if _, gone := s.calls(); !slices.Equal(gone, []string{"c"}) {
+			t.Errorf("gone: %v", gone)
+		}
+		s.takeOver("c", true) // a late notification for a disconnected client is harmless
+	})
 }
 
 // Session Present depends on the result of Store.Connect, not on the session that was loaded
 // earlier.
 func TestSessionPresentFollowsStoreConnect(t *testing.T) {
-	s, b := shareStore(t)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t", 1)
-	sub.gone()
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("t", "x", 1)
-	s.set(func() { s.load = func(*store.Session) *store.Session { return nil } })
-	sub, ack := b.connect(mqtt.V5, "sub", keep)
-	if !ack.SessionPresent {
-		t.Fatal("the session that the other node handed off is not present")
-	}
-	sub.accept(sub.wantPublish("t", "x", 1))
-	sub.gone()
+	synctest.Test(t, func(t *testing.T) {
+		s, b := shareStore(t)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("t", 1)
+		sub.gone()
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t", "x", 1)
+		s.set(func() { s.load = func(*store.Session) *store.Session { return nil } })
+		sub, ack := b.connect(mqtt.V5, "sub", keep)
+		if !ack.SessionPresent {
+			t.Fatal("the session that the other node handed off is not present")
+		}
+		sub.accept(sub.wantPublish("t", "x", 1))
+		sub.gone()
 
-	old := b.stored("sub")
-	w := waiter{make(chan error, 1)}
-	b.store.Change(&store.Change{Kind: store.Remove, Client: "sub"}, w, 0)
-	if err := <-w.err; err != nil {
-		t.Fatal(err)
-	}
-	s.set(func() { s.load = func(*store.Session) *store.Session { return old } })
-	if _, ack := b.connect(mqtt.V5, "sub", keep); ack.SessionPresent {
-		t.Error("a session that the other node deleted is present")
-	}
+		old := b.stored("sub")
+		w := waiter{make(chan error, 1)}
+		b.store.Change(&store.Change{Kind: store.Remove, Client: "sub"}, w, 0)
+		if err := <-w.err; err != nil {
+			t.Fatal(err)
+		}
+		s.set(func() { s.load = func(*store.Session) *store.Session { return old } })
+		if _, ack := b.connect(mqtt.V5, "sub", keep); ack.SessionPresent {
+			t.Error("a session that the other node deleted is present")
+		}
+	})
 }
 
 // A session with an expiry interval of 0 is not removed as expired while its client is still
 // connected to another node.
 func TestConnectedElsewhereIsNotExpired(t *testing.T) {
-	s, b := shareStore(t)
-	s.set(func() {
-		s.load = func(*store.Session) *store.Session {
-			return &store.Session{Client: "c", Connected: true, Will: &store.Will{Topic: "w"}}
+	synctest.Test(t, func(t *testing.T) {
+		s, b := shareStore(t)
+		s.set(func() {
+			s.load = func(*store.Session) *store.Session {
+				return &store.Session{Client: "c", Connected: true, Will: &store.Will{Topic: "w"}}
+			}
+		})
+		s.takeOver("c", false)
+		if _, ack := b.connect(mqtt.V5, "c", keep); ack.SessionPresent {
+			t.Error("present")
 		}
+		if ends := s.ended(); len(ends) > 0 {
+			t.Errorf("changes were written before this node owned the session: %+v", ends)
+		}
+		s.release("c")
 	})
-	s.takeOver("c", false)
-	if _, ack := b.connect(mqtt.V5, "c", keep); ack.SessionPresent {
-		t.Error("present")
-	}
-	if ends := s.ended(); len(ends) > 0 {
-		t.Errorf("changes were written before this node owned the session: %+v", ends)
-	}
-	s.release("c")
 }
 
 // The sweep logs no error for an expired session that another node has taken over.
 func TestSweepAfterTakeover(t *testing.T) {
-	s, b := shareStore(t, meta)
-	cl, _ := b.connect(mqtt.V5, "c", keep)
-	cl.gone()
-	s.takeOver("c", false)
-	s.set(func() { s.ends = nil })
-	b.clock.move(2 * time.Hour)
-	b.ticks(2)
+	synctest.Test(t, func(t *testing.T) {
+		s, b := shareStore(t, meta)
+		cl, _ := b.connect(mqtt.V5, "c", keep)
+		cl.gone()
+		s.takeOver("c", false)
+		s.set(func() { s.ends = nil })
+		b.clock.move(2 * time.Hour)
+		b.ticks(2)
+	})
 }
 
 // A will is not lost if its session expires while the client is reconnecting.
 func TestWillWhenSessionExpiresDuringConnect(t *testing.T) {
-	s, b := shareStore(t, meta)
-	watch := b.watch()
-	cl, _ := b.connect(mqtt.V5, "c", keep, withWill(3600))
-	cl.gone()
-	s.set(func() {
-		s.connect = func(*store.Change) error {
-			b.clock.move(time.Hour)
-			return nil
+	synctest.Test(t, func(t *testing.T) {
+		s, b := shareStore(t, meta)
+		watch := b.watch()
+		cl, _ := b.connect(mqtt.V5, "c", keep, withWill(3600))
+		cl.gone()
+		s.set(func() {
+			s.connect = func(*store.Change) error {
+				b.clock.move(time.Hour)
+				return nil
+			}
+		})
+		if _, ack := b.connect(mqtt.V5, "c", keep); ack.SessionPresent {
+			t.Error("the expired session was resumed")
 		}
+		watch.accept(watch.wantPublish("w/c", "gone", 1))
+		b.ticks(2)
+		watch.nothing()
 	})
-	if _, ack := b.connect(mqtt.V5, "c", keep); ack.SessionPresent {
-		t.Error("the expired session was resumed")
-	}
-	watch.accept(watch.wantPublish("w/c", "gone", 1))
-	b.ticks(2)
-	watch.nothing()
 }

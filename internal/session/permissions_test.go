@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
@@ -212,8 +213,7 @@ func TestDeliveriesNeedPermission(t *testing.T) {
 			if c.before == denied && strings.HasPrefix(w.name, "resent") {
 				continue // there would be no first delivery to repeat
 			}
-			t.Run(w.name+", "+c.name, func(t *testing.T) {
-				t.Parallel()
+			testutil.Simulate(t, w.name+", "+c.name, func(t *testing.T) {
 				b := newBroker(t, meta, withP2P, ruled(c.before))
 				cl := w.send(b, w.topics, func() { b.m.SetRules(c.after) })
 				if c.want {
@@ -229,143 +229,153 @@ func TestDeliveriesNeedPermission(t *testing.T) {
 // A held QoS 2 message is dropped if the client loses permission to read it. The other held
 // messages are still delivered.
 func TestPermissionRevokedWhileHeld(t *testing.T) {
-	ok := []string{"user me", "topic read ok/#"}
-	b := newBroker(t, ruled(rulesOf(t, append(ok, "topic read x/#")...)))
-	cl, _ := b.connect(mqtt.V311, "me", as("me"), keep)
-	cl.subscribe("+/1", 2)
-	pub, _ := b.connect(mqtt.V5, "pub", as("all"))
-	var first []*mqtt.Publish
-	for range mqtt3Window {
-		pub.send("ok/1", "first", 2)
-		first = append(first, cl.wantPublish("ok/1", "first", 2))
-	}
-	pub.send("x/1", "held", 2)
-	pub.send("ok/1", "held", 2)
-	testutil.Eventually(t, "two messages are held", func() bool {
-		cl.c.mu.Lock()
-		defer cl.c.mu.Unlock()
-		return len(cl.c.out.qos2.state.get().mqtt3.held) == 2
+	synctest.Test(t, func(t *testing.T) {
+		ok := []string{"user me", "topic read ok/#"}
+		b := newBroker(t, ruled(rulesOf(t, append(ok, "topic read x/#")...)))
+		cl, _ := b.connect(mqtt.V311, "me", as("me"), keep)
+		cl.subscribe("+/1", 2)
+		pub, _ := b.connect(mqtt.V5, "pub", as("all"))
+		var first []*mqtt.Publish
+		for range mqtt3Window {
+			pub.send("ok/1", "first", 2)
+			first = append(first, cl.wantPublish("ok/1", "first", 2))
+		}
+		pub.send("x/1", "held", 2)
+		pub.send("ok/1", "held", 2)
+		testutil.WhenIdle(t, "two messages are held", func() bool {
+			cl.c.mu.Lock()
+			defer cl.c.mu.Unlock()
+			return len(cl.c.out.qos2.state.get().mqtt3.held) == 2
+		})
+		b.m.SetRules(rulesOf(t, ok...))
+		for _, p := range first {
+			cl.ack(mqtt.PUBREC, p.PacketID)
+		}
+		cl.wantTopics("ok/1")
 	})
-	b.m.SetRules(rulesOf(t, ok...))
-	for _, p := range first {
-		cl.ack(mqtt.PUBREC, p.PacketID)
-	}
-	cl.wantTopics("ok/1")
 }
 
 // A shared subscription dispatches each message to a member that may read it. A message that no
 // member may read does not block the others.
 func TestSharedRespectsPermissions(t *testing.T) {
-	b := newBroker(t, ruled(rulesOf(t, "user one", "topic read a/#", "user two", "topic read b/#")))
-	one, _ := b.connect(mqtt.V5, "one", as("one"))
-	two, _ := b.connect(mqtt.V5, "two", as("two"))
-	one.subscribe("$share/g/+/+", 1)
-	two.subscribe("$share/g/+/+", 1)
-	pub, _ := b.connect(mqtt.V5, "pub", as("all"))
-	for _, name := range []string{"a/1", "a/2", "c/1", "b/1", "a/3", "b/2"} {
-		pub.send(name, "m", 1)
-	}
-	one.wantTopics("a/1", "a/2", "a/3")
-	two.wantTopics("b/1", "b/2")
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, ruled(rulesOf(t, "user one", "topic read a/#", "user two", "topic read b/#")))
+		one, _ := b.connect(mqtt.V5, "one", as("one"))
+		two, _ := b.connect(mqtt.V5, "two", as("two"))
+		one.subscribe("$share/g/+/+", 1)
+		two.subscribe("$share/g/+/+", 1)
+		pub, _ := b.connect(mqtt.V5, "pub", as("all"))
+		for _, name := range []string{"a/1", "a/2", "c/1", "b/1", "a/3", "b/2"} {
+			pub.send(name, "m", 1)
+		}
+		one.wantTopics("a/1", "a/2", "a/3")
+		two.wantTopics("b/1", "b/2")
 
-	// a message that only this member may read waits until the member leaves, and may block later
-	// messages
-	one.full.Store(true)
-	pub.send("a/4", "m", 1)
-	pub.send("b/3", "m", 1)
-	one.gone()
-	two.wantTopics("b/3")
+		// a message that only this member may read waits until the member leaves, and may block
+		// later messages
+		one.full.Store(true)
+		pub.send("a/4", "m", 1)
+		pub.send("b/3", "m", 1)
+		one.gone()
+		two.wantTopics("b/3")
+	})
 }
 
 // A publish without permission is dropped. An MQTT 5 client gets an error code. An MQTT 3 client
 // gets a normal acknowledgment, or is disconnected if CloseDenied is set.
 func TestPublishNeedsPermission(t *testing.T) {
-	rules := rulesOf(t, "user me", "topic write ok")
-	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
-		for _, kept := range []func(*mqtt.Connect){keep, func(*mqtt.Connect) {}} {
-			log := &lines{}
-			b := newBroker(t, ruled(rules), logTo(log))
-			watch, _ := b.connect(mqtt.V5, "watch", as("all"))
-			watch.subscribe("#", 2)
-			me, _ := b.connect(v, "me", as("me"), kept)
-			log.take()
-			me.publish("no", "0", 0, 0)
-			log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`,
-				"topic=no", `rule="no matching rule"`)
-			code := mqtt.Success
-			if v == mqtt.V5 {
-				code = mqtt.NotAuthorized
-			}
-			me.publish("no", "1", 1, 1)
-			me.wantAck(mqtt.PUBACK, 1, code)
-			me.publish("no", "2", 2, 2)
-			me.wantAck(mqtt.PUBREC, 2, code)
-			if v == mqtt.V311 {
-				me.publish("no", "2", 2, 2, func(p *mqtt.Publish) { p.Dup = true })
+	synctest.Test(t, func(t *testing.T) {
+		rules := rulesOf(t, "user me", "topic write ok")
+		for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
+			for _, kept := range []func(*mqtt.Connect){keep, func(*mqtt.Connect) {}} {
+				log := &lines{}
+				b := newBroker(t, ruled(rules), logTo(log))
+				watch, _ := b.connect(mqtt.V5, "watch", as("all"))
+				watch.subscribe("#", 2)
+				me, _ := b.connect(v, "me", as("me"), kept)
+				log.take()
+				me.publish("no", "0", 0, 0)
+				log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`,
+					"topic=no", `rule="no matching rule"`)
+				code := mqtt.Success
+				if v == mqtt.V5 {
+					code = mqtt.NotAuthorized
+				}
+				me.publish("no", "1", 1, 1)
+				me.wantAck(mqtt.PUBACK, 1, code)
+				me.publish("no", "2", 2, 2)
 				me.wantAck(mqtt.PUBREC, 2, code)
-				me.ack(mqtt.PUBREL, 2)
-				me.wantAck(mqtt.PUBCOMP, 2, mqtt.Success)
-			}
-			for qos := range byte(3) {
-				me.send("ok", fmt.Sprint(qos), qos)
-				watch.accept(watch.wantPublish("ok", fmt.Sprint(qos), qos))
-			}
-			watch.nothing()
-			b.m.SetRules(rulesOf(t, "user me", "topic deny ok", "topic no"))
-			me.send("no", "now", 1)
-			watch.accept(watch.wantPublish("no", "now", 1))
-			me.publish("ok", "now", 1, 1)
-			me.wantAck(mqtt.PUBACK, 1, code)
-			watch.nothing()
-			if n := b.m.stats.Rejected[RejectedDenied].Load(); n < 4 {
-				t.Errorf("%d publishes were counted as denied, want at least 4", n)
+				if v == mqtt.V311 {
+					me.publish("no", "2", 2, 2, func(p *mqtt.Publish) { p.Dup = true })
+					me.wantAck(mqtt.PUBREC, 2, code)
+					me.ack(mqtt.PUBREL, 2)
+					me.wantAck(mqtt.PUBCOMP, 2, mqtt.Success)
+				}
+				for qos := range byte(3) {
+					me.send("ok", fmt.Sprint(qos), qos)
+					watch.accept(watch.wantPublish("ok", fmt.Sprint(qos), qos))
+				}
+				watch.nothing()
+				b.m.SetRules(rulesOf(t, "user me", "topic deny ok", "topic no"))
+				me.send("no", "now", 1)
+				watch.accept(watch.wantPublish("no", "now", 1))
+				me.publish("ok", "now", 1, 1)
+				me.wantAck(mqtt.PUBACK, 1, code)
+				watch.nothing()
+				if n := b.m.stats.Rejected[RejectedDenied].Load(); n < 4 {
+					t.Errorf("%d publishes were counted as denied, want at least 4", n)
+				}
 			}
 		}
-	}
-	b := newBroker(t, ruled(rules), func(b *broker) { b.closeDenied = true })
-	me, _ := b.connect(mqtt.V311, "me", as("me"))
-	me.publish("no", "x", 1, 1)
-	me.wantClosed()
+		b := newBroker(t, ruled(rules), func(b *broker) { b.closeDenied = true })
+		me, _ := b.connect(mqtt.V311, "me", as("me"))
+		me.publish("no", "x", 1, 1)
+		me.wantClosed()
+	})
 }
 
 // The duplicate of a stored QoS 2 message is acknowledged as successful, even if the publisher has
 // lost permission in the meantime.
 func TestDuplicatePublishAfterRevocation(t *testing.T) {
-	b := newBroker(t, ruled(rulesOf(t, "user me", "topic a")))
-	me, _ := b.connect(mqtt.V5, "me", as("me"))
-	me.publish("a", "x", 2, 1)
-	me.wantAck(mqtt.PUBREC, 1, mqtt.Success)
-	b.m.SetRules(rulesOf(t))
-	me.publish("a", "x", 2, 1, func(p *mqtt.Publish) { p.Dup = true })
-	me.wantAck(mqtt.PUBREC, 1, mqtt.Success)
-	me.ack(mqtt.PUBREL, 1)
-	me.wantAck(mqtt.PUBCOMP, 1, mqtt.Success)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, ruled(rulesOf(t, "user me", "topic a")))
+		me, _ := b.connect(mqtt.V5, "me", as("me"))
+		me.publish("a", "x", 2, 1)
+		me.wantAck(mqtt.PUBREC, 1, mqtt.Success)
+		b.m.SetRules(rulesOf(t))
+		me.publish("a", "x", 2, 1, func(p *mqtt.Publish) { p.Dup = true })
+		me.wantAck(mqtt.PUBREC, 1, mqtt.Success)
+		me.ack(mqtt.PUBREL, 1)
+		me.wantAck(mqtt.PUBCOMP, 1, mqtt.Success)
+	})
 }
 
 // A subscription is refused if the client may not read any matching topic. If it may read all of
 // them, deliveries are not checked individually.
 func TestSubscribeNeedsPermission(t *testing.T) {
-	log := &lines{}
-	b := newBroker(t, logTo(log), ruled(rulesOf(t, "user me", "topic read a/#", "topic deny a/secret/#", "topic write w")))
-	for v, refused := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V311: mqtt.UnspecifiedError, mqtt.V5: mqtt.NotAuthorized} {
-		me, _ := b.connect(v, fmt.Sprint("me", v), as("me"))
-		log.take()
-		for filter, want := range map[string]mqtt.ReasonCode{
-			"a/b/#": 1, "#": 1, "w": refused, "b/#": refused, "a/secret/+": refused, "$share/g/b": refused, "$share/g/a/b": 1,
-		} {
-			if code := me.subscribe(filter, 1); code != want {
-				t.Errorf("%v, %s: %v, want %v", v, filter, code, want)
+	synctest.Test(t, func(t *testing.T) {
+		log := &lines{}
+		b := newBroker(t, logTo(log), ruled(rulesOf(t, "user me", "topic read a/#", "topic deny a/secret/#", "topic write w")))
+		for v, refused := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V311: mqtt.UnspecifiedError, mqtt.V5: mqtt.NotAuthorized} {
+			me, _ := b.connect(v, fmt.Sprint("me", v), as("me"))
+			log.take()
+			for filter, want := range map[string]mqtt.ReasonCode{
+				"a/b/#": 1, "#": 1, "w": refused, "b/#": refused, "a/secret/+": refused, "$share/g/b": refused, "$share/g/a/b": 1,
+			} {
+				if code := me.subscribe(filter, 1); code != want {
+					t.Errorf("%v, %s: %v, want %v", v, filter, code, want)
+				}
 			}
-		}
-		log.wantLine(t, `msg="subscription refused" reason="the client may not read any topic that matches this filter"`,
-			"user=me", "filter=a/secret/+", "rule=acl:3")
-		for filter, complete := range map[string]bool{"a/b/#": true, "#": false, "$share/g/a/b": true} {
-			if s := me.c.subscription(filter); (s.Only == nil) != complete {
-				t.Errorf("%s: per-message check is %v", filter, s.Only != nil)
+			log.wantLine(t, `msg="subscription refused" reason="the client may not read any topic that matches this filter"`,
+				"user=me", "filter=a/secret/+", "rule=acl:3")
+			for filter, complete := range map[string]bool{"a/b/#": true, "#": false, "$share/g/a/b": true} {
+				if s := me.c.subscription(filter); (s.Only == nil) != complete {
+					t.Errorf("%s: per-message check is %v", filter, s.Only != nil)
+				}
 			}
+			me.gone()
 		}
-		me.gone()
-	}
+	})
 }
 
 // A will needs permission both at CONNECT and when it is due, whether the rules change before or
@@ -373,19 +383,20 @@ func TestSubscribeNeedsPermission(t *testing.T) {
 func TestWillNeedsPermission(t *testing.T) {
 	allowed, denied := rulesOf(t, "user me", "topic write w/#"), rulesOf(t, "user me", "topic read w/#")
 	for v, code := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V311: mqtt.NotAuthorized, mqtt.V5: mqtt.NotAuthorized} {
-		b := newBroker(t, meta, ruled(denied))
-		old, _ := b.connect(v, "me", as("me"))
-		if _, ack := b.tryConnect(v, "me", as("me"), withWill(0)); ack.Code != code {
-			t.Errorf("%v: CONNACK %v", v, ack.Code)
-		}
-		old.bytes([]byte{0xC0, 0}) // the refused CONNECT did not take over the connection
-		old.next(mqtt.PINGRESP, &pingreq{})
+		testutil.Simulate(t, fmt.Sprint("CONNECT, version ", v), func(t *testing.T) {
+			b := newBroker(t, meta, ruled(denied))
+			old, _ := b.connect(v, "me", as("me"))
+			if _, ack := b.tryConnect(v, "me", as("me"), withWill(0)); ack.Code != code {
+				t.Errorf("%v: CONNACK %v", v, ack.Code)
+			}
+			old.bytes([]byte{0xC0, 0}) // the refused CONNECT did not take over the connection
+			old.next(mqtt.PINGRESP, &pingreq{})
+		})
 	}
 	for _, delay := range []uint32{0, 10} {
 		for qos := range byte(2) {
 			for _, after := range []*acl.Rules{allowed, denied, nil} {
-				t.Run(fmt.Sprintf("delay %d, QoS %d, denied %v", delay, qos, after == denied), func(t *testing.T) {
-					t.Parallel()
+				testutil.Simulate(t, fmt.Sprintf("delay %d, QoS %d, denied %v", delay, qos, after == denied), func(t *testing.T) {
 					b := newBroker(t, meta, ruled(allowed))
 					watch, _ := b.connect(mqtt.V5, "watch", as("all"))
 					watch.subscribe("w/#", 1)
@@ -424,7 +435,7 @@ func (e withOwnRules) Authenticate(r *auth.Request) (auth.Identity, auth.Result)
 // file, and still authorize the will when it is due.
 func TestRulesFromCredentials(t *testing.T) {
 	for name, rules := range map[string]*acl.Rules{"no file": nil, "file": rulesOf(t, "user me", "topic deny w/#")} {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			b := newBroker(t, meta, ruled(rules))
 			watch, _ := b.connect(mqtt.V5, "watch", as("all"))
 			watch.subscribe("#", 1)
@@ -444,40 +455,44 @@ func TestRulesFromCredentials(t *testing.T) {
 
 // In a cluster, the node that publishes a will checks its permission.
 func TestWillNeedsPermissionInACluster(t *testing.T) {
-	for _, delay := range []uint32{0, 1} {
-		all := newCluster(t, 2)
-		setRules := func(lines ...string) {
-			for _, p := range all.nodes {
-				p.m.SetRules(rulesOf(t, lines...))
+	synctest.Test(t, func(t *testing.T) {
+		for _, delay := range []uint32{0, 1} {
+			all := newCluster(t, 2)
+			setRules := func(lines ...string) {
+				for _, p := range all.nodes {
+					p.m.SetRules(rulesOf(t, lines...))
+				}
 			}
+			setRules("user me", "topic write w/#")
+			watch, _ := all.nodes[1].connect(mqtt.V5, "watch", as("all"))
+			watch.subscribe("w/#", 1)
+			for _, id := range []string{"first", "second"} {
+				me, _ := all.nodes[0].connect(mqtt.V5, id, as("me"), keep, withWill(delay))
+				if id == "second" {
+					setRules("user me")
+				}
+				me.gone()
+				if id == "first" {
+					watch.wantTopics("w/first")
+				}
+			}
+			testutil.Eventually(t, "no will is pending", func() bool {
+				list, _, err := all.nodes[1].PendingWills(time.Now().Add(time.Hour), "", 10)
+				return err == nil && len(list) == 0
+			})
+			watch.nothing()
 		}
-		setRules("user me", "topic write w/#")
-		watch, _ := all.nodes[1].connect(mqtt.V5, "watch", as("all"))
-		watch.subscribe("w/#", 1)
-		for _, id := range []string{"first", "second"} {
-			me, _ := all.nodes[0].connect(mqtt.V5, id, as("me"), keep, withWill(delay))
-			if id == "second" {
-				setRules("user me")
-			}
-			me.gone()
-			if id == "first" {
-				watch.wantTopics("w/first")
-			}
-		}
-		testutil.Eventually(t, "no will is pending", func() bool {
-			list, _, err := all.nodes[1].PendingWills(time.Now().Add(time.Hour), "", 10)
-			return err == nil && len(list) == 0
-		})
-		watch.nothing()
-	}
+	})
 }
 
 // Rules that change while a client is connecting apply to that client.
 func TestRulesChangeDuringConnect(t *testing.T) {
-	b := newBroker(t, ruled(rulesOf(t, "user me", "topic a")))
-	b.m.opts.Auth = granting{early: func() { go b.m.SetRules(rulesOf(t)) }}
-	me, _ := b.connect(mqtt.V5, "me", as("me"))
-	testutil.Eventually(t, "the client is denied", func() bool { return !me.c.authz.perms.Load().MayPublish("a").Allowed })
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, ruled(rulesOf(t, "user me", "topic a")))
+		b.m.opts.Auth = granting{early: func() { go b.m.SetRules(rulesOf(t)) }}
+		me, _ := b.connect(mqtt.V5, "me", as("me"))
+		testutil.Eventually(t, "the client is denied", func() bool { return !me.c.authz.perms.Load().MayPublish("a").Allowed })
+	})
 }
 
 var _ store.Store = (*process)(nil)

@@ -10,7 +10,8 @@ import (
 )
 
 // wantIdle fails the test unless the pool becomes idle and stays idle, which shows that no task is
-// busy-waiting.
+// busy-waiting. Its callers use the real clock, because such a task would stop the fake clock, and
+// the test would hang instead of failing.
 func (b *broker) wantIdle() {
 	b.t.Helper()
 	rest := 0
@@ -26,7 +27,7 @@ func (b *broker) wantIdle() {
 func TestPoolIsIdleWhileSessionsWait(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
-			b := newBroker(t)
+			b := newBroker(t, onRealClock)
 			sub, _ := b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 2 })
 			sub.subscribe("t", 2)
 			sub.subscribe("$share/g/t", 2)
@@ -49,7 +50,7 @@ func TestPoolIsIdleWhileSessionsWait(t *testing.T) {
 // A session also uses no CPU if it started to wait while its task was running.
 func TestPoolIsIdleAfterWaitStartsDuringRun(t *testing.T) {
 	h, with := hooked()
-	b := newBroker(t, with)
+	b := newBroker(t, onRealClock, with)
 	sub, _ := b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
 	sub.subscribe("t", 2)
 	came, release := h.hold(t, store.Send2, "sub")

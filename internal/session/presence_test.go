@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -22,8 +23,8 @@ func TestWillComesBeforeBirth(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
 		for i := range byte(18) {
 			willQoS, birthQoS, session := i%3, i/3%3, []func(*mqtt.Connect){keep, func(*mqtt.Connect) {}}[i/9]
-			t.Run(fmt.Sprintf("version %d, will QoS %d, birth QoS %d, clean %v", v, willQoS, birthQoS, i >= 9), func(t *testing.T) {
-				t.Parallel()
+			name := fmt.Sprintf("version %d, will QoS %d, birth QoS %d, clean %v", v, willQoS, birthQoS, i >= 9)
+			testutil.Simulate(t, name, func(t *testing.T) {
 				b := newBroker(t, meta)
 				watch := b.watch()
 				will := withWill(0, func(w *mqtt.Will) { w.QoS, w.Retain = willQoS, true })
@@ -49,7 +50,7 @@ func TestWillThatIsDueComesBeforeBirth(t *testing.T) {
 		"after the delay":                    func(b *broker, cl *client) { cl.gone(); b.clock.move(11 * time.Second) },
 		"after a crash with no grace period": func(b *broker, _ *client) { b.crash(); b.clock.move(11 * time.Second) },
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			b := newBroker(t, meta, func(b *broker) { b.noGrace, b.limits.ProgressInterval = true, time.Hour })
 			b.watch().gone()
 			cl, _ := b.connect(mqtt.V5, "c", keep, withWill(10))
@@ -81,34 +82,38 @@ func (s *willRefuser) Append(m *store.Message, done store.Completion, token uint
 // If the previous connection's will cannot be stored, the new CONNECT is refused, and the will in
 // that CONNECT is not published.
 func TestConnectIsRefusedWhileTheWillCannotBeStored(t *testing.T) {
-	s := new(willRefuser)
-	b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
-	watch := b.watch()
-	b.connect(mqtt.V5, "c", keep, withWill(0))
-	s.refusing.Store(true)
-	refused, ack := b.tryConnect(mqtt.V5, "c", keep, withWill(0, func(w *mqtt.Will) { w.Payload = []byte("refused") }))
-	if ack.Code != mqtt.ServerUnavailable {
-		t.Fatalf("CONNACK has %v", ack.Code)
-	}
-	refused.gone()
-	s.refusing.Store(false)
-	watch.accept(watch.wantPublish("w/c", "gone", 1))
-	b.ticks(2)
-	watch.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		s := new(willRefuser)
+		b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
+		watch := b.watch()
+		b.connect(mqtt.V5, "c", keep, withWill(0))
+		s.refusing.Store(true)
+		refused, ack := b.tryConnect(mqtt.V5, "c", keep, withWill(0, func(w *mqtt.Will) { w.Payload = []byte("refused") }))
+		if ack.Code != mqtt.ServerUnavailable {
+			t.Fatalf("CONNACK has %v", ack.Code)
+		}
+		refused.gone()
+		s.refusing.Store(false)
+		watch.accept(watch.wantPublish("w/c", "gone", 1))
+		b.ticks(2)
+		watch.nothing()
+	})
 }
 
 // A full disk does not lock a client out. Its previous will is dropped instead, and counted.
 func TestWillGivesWayOnAFullDisk(t *testing.T) {
-	s := &willRefuser{withdraws: true}
-	b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
-	watch := b.watch()
-	b.connect(mqtt.V5, "c", keep, withWill(0))
-	s.refusing.Store(true)
-	b.connect(mqtt.V5, "c", keep)
-	b.awaitDropped(drop.NoSpace, 1)
-	s.refusing.Store(false)
-	b.ticks(2)
-	watch.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		s := &willRefuser{withdraws: true}
+		b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
+		watch := b.watch()
+		b.connect(mqtt.V5, "c", keep, withWill(0))
+		s.refusing.Store(true)
+		b.connect(mqtt.V5, "c", keep)
+		b.awaitDropped(drop.NoSpace, 1)
+		s.refusing.Store(false)
+		b.ticks(2)
+		watch.nothing()
+	})
 }
 
 // A refused CONNECT does not affect the client's existing connection.
@@ -129,7 +134,7 @@ func TestRefusedConnectTakesNothingOver(t *testing.T) {
 			return cl
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			b := newBroker(t, func(b *broker) { b.limits = c.limits })
 			old, _ := b.connect(mqtt.V5, "c")
 			cl := c.prepare(b)
@@ -166,33 +171,35 @@ func (cl *client) wantConnack(code mqtt.ReasonCode) {
 // While the store is slow, CONNECTs wait in a bounded queue and the rest are refused. A client that
 // disconnects while waiting gets neither a session nor a will. Clean sessions are not delayed.
 func TestAdmission(t *testing.T) {
-	h, with := hooked()
-	b := newBroker(t, meta, with, func(b *broker) { b.limits.PendingConnects = 1 })
-	watch := b.watch()
-	came, release := h.hold(t, store.Connect, "slow")
-	slow := b.connectInBackground("slow")
-	wait(t, "the first CONNECT", came)
-	var waiting []*client
-	for i := range waitingPerSlot {
-		waiting = append(waiting, b.connectInBackground(fmt.Sprint("waiting", i)))
-	}
-	testutil.Eventually(t, "the admission queue is full", func() bool { return b.m.admission.Full() })
-	b.connectInBackground("too many").wantConnack(mqtt.ServerBusy)
-	b.connect(mqtt.V5, "clean")
+	synctest.Test(t, func(t *testing.T) {
+		h, with := hooked()
+		b := newBroker(t, meta, with, func(b *broker) { b.limits.PendingConnects = 1 })
+		watch := b.watch()
+		came, release := h.hold(t, store.Connect, "slow")
+		slow := b.connectInBackground("slow")
+		wait(t, "the first CONNECT", came)
+		var waiting []*client
+		for i := range waitingPerSlot {
+			waiting = append(waiting, b.connectInBackground(fmt.Sprint("waiting", i)))
+		}
+		testutil.WhenIdle(t, "the admission queue is full", func() bool { return b.m.admission.Full() })
+		b.connectInBackground("too many").wantConnack(mqtt.ServerBusy)
+		b.connect(mqtt.V5, "clean")
 
-	slow.left.Store(true)
-	waiting[0].left.Store(true)
-	release()
-	for _, cl := range []*client{slow, waiting[0]} {
-		cl.wantConnack(mqtt.ServerBusy)
-		cl.gone()
-	}
-	for _, cl := range waiting[1:] {
-		cl.wantConnack(mqtt.Success)
-	}
-	if s, err := b.store.Load("waiting0"); s != nil || err != nil {
-		t.Errorf("a client that gave up has the session %+v, %v", s, err)
-	}
-	b.ticks(2)
-	watch.nothing()
+		slow.left.Store(true)
+		waiting[0].left.Store(true)
+		release()
+		for _, cl := range []*client{slow, waiting[0]} {
+			cl.wantConnack(mqtt.ServerBusy)
+			cl.gone()
+		}
+		for _, cl := range waiting[1:] {
+			cl.wantConnack(mqtt.Success)
+		}
+		if s, err := b.store.Load("waiting0"); s != nil || err != nil {
+			t.Errorf("a client that gave up has the session %+v, %v", s, err)
+		}
+		b.ticks(2)
+		watch.nothing()
+	})
 }

@@ -3,6 +3,7 @@ package session
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -45,59 +46,65 @@ const (
 )
 
 func TestPublisherOfLiveMessages(t *testing.T) {
-	b := newBroker(t, showingToAnn)
-	ann, _ := b.connect(mqtt.V5, "ann", loggedInAs("ann"))
-	if ack := ann.askForPublishers("own"); fmt.Sprintf("%s", ack.User) != "[{rocketmqtt-publisher 1}]" {
-		t.Fatalf("SUBACK %+v", ack)
-	}
-	ann.askForPublishers("$share/g/shared")
-	ann.subscribe("plain", 1)
-	eve, _ := b.connect(mqtt.V5, "eve\n")
-	if ack := eve.askForPublishers("own"); ack.Codes[0] != mqtt.NotAuthorized || len(ack.User) > 0 {
-		t.Fatalf("SUBACK %+v", ack)
-	}
-	eve.subscribe("plain", 1)
-	pump, _ := b.connect(mqtt.V5, "pump", loggedInAs("bob"))
-	for qos := range byte(2) {
-		for name, want := range map[string]string{"own": fromPump, "shared": fromPump, "plain": withoutProvenance} {
-			pump.publish(name, "m", qos, uint16(len(name)), forging)
-			ann.wantUserProperties(name, qos, want)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, showingToAnn)
+		ann, _ := b.connect(mqtt.V5, "ann", loggedInAs("ann"))
+		if ack := ann.askForPublishers("own"); fmt.Sprintf("%s", ack.User) != "[{rocketmqtt-publisher 1}]" {
+			t.Fatalf("SUBACK %+v", ack)
 		}
-		if p := eve.wantPublish("plain", "m", qos); len(p.User) != 6 { // [MQTT-3.3.2-17]
-			t.Errorf("another client got %s", p.User)
+		ann.askForPublishers("$share/g/shared")
+		ann.subscribe("plain", 1)
+		eve, _ := b.connect(mqtt.V5, "eve\n")
+		if ack := eve.askForPublishers("own"); ack.Codes[0] != mqtt.NotAuthorized || len(ack.User) > 0 {
+			t.Fatalf("SUBACK %+v", ack)
 		}
-	}
-	eve.publish("own", "m", 0, 0, forging)
-	ann.wantUserProperties("own", 0, "[{rocketmqtt-client-base64 ZXZlCg==} {rocketmqtt-time 2030-01-01T00:00:00.000Z} {a x} {z x}]")
+		eve.subscribe("plain", 1)
+		pump, _ := b.connect(mqtt.V5, "pump", loggedInAs("bob"))
+		for qos := range byte(2) {
+			for name, want := range map[string]string{"own": fromPump, "shared": fromPump, "plain": withoutProvenance} {
+				pump.publish(name, "m", qos, uint16(len(name)), forging)
+				ann.wantUserProperties(name, qos, want)
+			}
+			if p := eve.wantPublish("plain", "m", qos); len(p.User) != 6 { // [MQTT-3.3.2-17]
+				t.Errorf("another client got %s", p.User)
+			}
+		}
+		eve.publish("own", "m", 0, 0, forging)
+		ann.wantUserProperties("own", 0, "[{rocketmqtt-client-base64 ZXZlCg==} {rocketmqtt-time 2030-01-01T00:00:00.000Z} {a x} {z x}]")
+	})
 }
 
 // The request lasts as long as the subscription, and the permission as long as the setting.
 func TestPublisherOfResentRetainedMessage(t *testing.T) {
-	b := newBroker(t, meta, showingToAnn)
-	pump, _ := b.connect(mqtt.V5, "pump", loggedInAs("bob"))
-	pump.publish("t", "m", 1, 1, retain, forging)
-	pump.wantAck(mqtt.PUBACK, 1, mqtt.Success)
-	b.clock.move(time.Minute)
-	ann, _ := b.connect(mqtt.V5, "ann", loggedInAs("ann"), keep)
-	ann.askForPublishers("t")
-	ann.wantUserProperties("t", 1, fromPump)
-	for _, want := range []string{fromPump, withoutProvenance} {
-		b.restart()
-		ann, _ = b.connect(mqtt.V5, "ann", loggedInAs("ann"), keep)
-		ann.wantUserProperties("t", 1, want)
-		b.showPublishersTo = nil
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta, showingToAnn)
+		pump, _ := b.connect(mqtt.V5, "pump", loggedInAs("bob"))
+		pump.publish("t", "m", 1, 1, retain, forging)
+		pump.wantAck(mqtt.PUBACK, 1, mqtt.Success)
+		b.clock.move(time.Minute)
+		ann, _ := b.connect(mqtt.V5, "ann", loggedInAs("ann"), keep)
+		ann.askForPublishers("t")
+		ann.wantUserProperties("t", 1, fromPump)
+		for _, want := range []string{fromPump, withoutProvenance} {
+			b.restart()
+			ann, _ = b.connect(mqtt.V5, "ann", loggedInAs("ann"), keep)
+			ann.wantUserProperties("t", 1, want)
+			b.showPublishersTo = nil
+		}
+	})
 }
 
 // The added properties count toward the Maximum Packet Size [MQTT-3.1.2-24].
 func TestPublisherCountsTowardPacketSize(t *testing.T) {
-	b := newBroker(t, showingToAnn)
-	ann, _ := b.connect(mqtt.V5, "ann", loggedInAs("ann"), func(p *mqtt.Connect) { p.MaximumPacketSize = 80 })
-	ann.askForPublishers("own")
-	ann.subscribe("plain", 0)
-	ann.publish("own", "m", 0, 0)
-	ann.publish("plain", "m", 0, 0)
-	ann.wantPublish("plain", "m", 0)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, showingToAnn)
+		ann, _ := b.connect(mqtt.V5, "ann", loggedInAs("ann"), func(p *mqtt.Connect) { p.MaximumPacketSize = 80 })
+		ann.askForPublishers("own")
+		ann.subscribe("plain", 0)
+		ann.publish("own", "m", 0, 0)
+		ann.publish("plain", "m", 0, 0)
+		ann.wantPublish("plain", "m", 0)
+	})
 }
 
 func BenchmarkAddPublisher(b *testing.B) {

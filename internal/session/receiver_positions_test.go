@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // asking adds the user property that requests message positions.
@@ -18,7 +19,6 @@ func asking(p *mqtt.Connect) {
 // published message. Other clients get none, and neither do clients that turn off Request Problem
 // Information.
 func TestMessagePositionInAck(t *testing.T) {
-	b := newBroker(t)
 	for name, c := range map[string]struct {
 		change func(*mqtt.Connect)
 		want   bool
@@ -29,8 +29,10 @@ func TestMessagePositionInAck(t *testing.T) {
 		"asks with 0":            {func(p *mqtt.Connect) { asking(p); p.User[0].Value = []byte("0") }, false},
 		"persistent session":     {func(p *mqtt.Connect) { asking(p); keep(p) }, true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
+			b := newBroker(t)
 			pub, _ := b.connect(mqtt.V5, "pub "+name, c.change)
+			pub.send("a", "takes the first offset", 1)
 			for qos, answer := range map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC} {
 				at := b.end("a")
 				pub.publish("a", name, qos, uint16(qos))

@@ -12,7 +12,7 @@ import (
 // PUBREL, the client would take it for a new message [MQTT-4.3.3-6].
 func TestNoResendAfterEarlyPubrec(t *testing.T) {
 	for _, completed := range []bool{false, true} {
-		t.Run(fmt.Sprint("completed=", completed), func(t *testing.T) {
+		testutil.Simulate(t, fmt.Sprint("completed=", completed), func(t *testing.T) {
 			o, with := withOutages()
 			b := newBroker(t, with)
 			sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -25,7 +25,7 @@ func TestNoResendAfterEarlyPubrec(t *testing.T) {
 
 			o.set(queueOf("t"), true) // delays the resend
 			sub, _ = b.connect(mqtt.V5, "sub", keep)
-			testutil.Eventually(t, "the resend fails", o.hasFailed)
+			testutil.WhenIdle(t, "the resend fails", o.hasFailed)
 			sub.ack(mqtt.PUBREC, id)
 			sub.wantAck(mqtt.PUBREL, id, mqtt.Success)
 			if completed {

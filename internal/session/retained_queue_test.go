@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -35,14 +36,16 @@ func (l *lateQueue) isHidden(q store.Queue) bool { return q == l.queue && !l.the
 // queue. The session receives the message once, through catch-up. If the queue has since
 // disappeared, the message arrives through the replay instead.
 func TestPendingReplayWithNewQueue(t *testing.T) {
-	if queues == 1 {
-		return // the only queue exists from the start
-	}
-	for _, gone := range []bool{false, true} {
-		for qos := byte(1); qos <= 2; qos++ {
-			retainedInNewQueue(t, qos, gone)
+	synctest.Test(t, func(t *testing.T) {
+		if queues == 1 {
+			return // the only queue exists from the start
 		}
-	}
+		for _, gone := range []bool{false, true} {
+			for qos := byte(1); qos <= 2; qos++ {
+				retainedInNewQueue(t, qos, gone)
+			}
+		}
+	})
 }
 
 func retainedInNewQueue(t *testing.T, qos byte, gone bool) {
@@ -89,54 +92,58 @@ func inQueueOf(other string) string {
 // retained before the SUBSCRIBE. That message lies ahead of the session's cursor, but catch-up does
 // not deliver it for any subscription.
 func TestPendingReplayOfLaggingSession(t *testing.T) {
-	b := newBroker(t, meta)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("a", 1)
-	sub.gone()
-	name := inQueueOf("a")
-	pub.send("a", "1", 1)
-	pub.send("a", "2", 1)
-	pub.send(name, "x", 1, retain)
-	sub, _ = b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
-	sub.wantPublish("a", "1", 1)
-	sub.subscribe(name, 1)
-	sub.gone()
-	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	sub.accept(sub.wantPublish("a", "1", 1))
-	sub.accept(sub.wantRetained(name, "x", 1))
-	sub.accept(sub.wantPublish("a", "2", 1))
-	sub.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("a", 1)
+		sub.gone()
+		name := inQueueOf("a")
+		pub.send("a", "1", 1)
+		pub.send("a", "2", 1)
+		pub.send(name, "x", 1, retain)
+		sub, _ = b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+		sub.wantPublish("a", "1", 1)
+		sub.subscribe(name, 1)
+		sub.gone()
+		sub, _ = b.connect(mqtt.V5, "sub", keep)
+		sub.accept(sub.wantPublish("a", "1", 1))
+		sub.accept(sub.wantRetained(name, "x", 1))
+		sub.accept(sub.wantPublish("a", "2", 1))
+		sub.nothing()
+	})
 }
 
 // A retained message that is published during the SUBSCRIBE of a lagging session is delivered once,
 // through catch-up.
 func TestRetainedDuringSubscribeOfLaggingSession(t *testing.T) {
-	h, with := hooked()
-	b := newBroker(t, meta, with)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("t", "old", 1, retain)
-	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
-	sub.subscribe("a", 1)
-	pub.send("a", "1", 1)
-	first := sub.wantPublish("a", "1", 1)
-	for range 5 { // at least as many messages as there are queues
-		pub.send("a", "2", 1)
-	}
-	h.mu.Lock()
-	h.afterWatch = func() { pub.send("t", "new", 1, retain) }
-	h.mu.Unlock()
-	sub.subscribe("t", 1)
-	sub.accept(first)
-	got := map[string]int{}
-	for range 6 {
-		p := &mqtt.Publish{}
-		sub.next(mqtt.PUBLISH, p)
-		got[string(p.Topic)+string(p.Payload)]++
-		sub.accept(p)
-	}
-	if got["tnew"] != 1 {
-		t.Errorf("%v", got)
-	}
-	sub.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		h, with := hooked()
+		b := newBroker(t, meta, with)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t", "old", 1, retain)
+		sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+		sub.subscribe("a", 1)
+		pub.send("a", "1", 1)
+		first := sub.wantPublish("a", "1", 1)
+		for range 5 { // at least as many messages as there are queues
+			pub.send("a", "2", 1)
+		}
+		h.mu.Lock()
+		h.afterWatch = func() { pub.send("t", "new", 1, retain) }
+		h.mu.Unlock()
+		sub.subscribe("t", 1)
+		sub.accept(first)
+		got := map[string]int{}
+		for range 6 {
+			p := &mqtt.Publish{}
+			sub.next(mqtt.PUBLISH, p)
+			got[string(p.Topic)+string(p.Payload)]++
+			sub.accept(p)
+		}
+		if got["tnew"] != 1 {
+			t.Errorf("%v", got)
+		}
+		sub.nothing()
+	})
 }

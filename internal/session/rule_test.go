@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -25,48 +26,50 @@ func knownUsers(b *broker) {
 }
 
 func TestEveryUseOfTheRuleAgrees(t *testing.T) {
-	b := newBroker(t, knownUsers, ruled(rulesOf(t, "pattern readwrite %u/#", "pattern deny +/secret")))
-	me, _ := b.connect(mqtt.V5, "me", as("me"), keep)
-	me.subscribe("#", 1, func(f *mqtt.SubscribeFilter) { f.NoLocal = true })
-	pub, _ := b.connect(mqtt.V5, "pub", as("all"))
-	names := []string{"me/secret", "you/1", "me/1"}
-	send := func() {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, knownUsers, ruled(rulesOf(t, "pattern readwrite %u/#", "pattern deny +/secret")))
+		me, _ := b.connect(mqtt.V5, "me", as("me"), keep)
+		me.subscribe("#", 1, func(f *mqtt.SubscribeFilter) { f.NoLocal = true })
+		pub, _ := b.connect(mqtt.V5, "pub", as("all"))
+		names := []string{"me/secret", "you/1", "me/1"}
+		send := func() {
+			for _, name := range names {
+				pub.send(name, "m", 1)
+			}
+		}
+		send()
+		me.wantTopics("me/1")
+		b.awaitDropped(drop.Denied, 2)
+		me.gone()
+		send()
+
+		s, err := b.m.opts.Store.Load("me")
+		testutil.Must(t, err)
+		filters, wants := b.m.narrow(s, &s.Subscriptions[0])
+		if !slices.Equal(filters, []string{"me/#"}) || wants(&store.Record{Topic: "me/1", Origin: xxhash.Sum64String("me")}) {
+			t.Errorf("retention keeps %q, or the client's own messages", filters)
+		}
 		for _, name := range names {
-			pub.send(name, "m", 1)
+			rec, want := &store.Record{Position: store.Position{Offset: 1000}, Topic: name, QoS: 1}, name == "me/1"
+			_, _, unsent := b.m.Stored(s).Unsent(rec)
+			_, _, ifUnknown := StoredWithoutNode(Options{})(s).Unsent(rec)
+			if imported := b.m.Stored(s).UnsentImported(rec); unsent != want || imported != want || wants(rec) != want || !ifUnknown {
+				t.Errorf("%s: backlog %v, imported %v, retention %v, without permissions %v", name, unsent, imported, wants(rec), ifUnknown)
+			}
 		}
-	}
-	send()
-	me.wantTopics("me/1")
-	b.awaitDropped(drop.Denied, 2)
-	me.gone()
-	send()
+		me, _ = b.connect(mqtt.V5, "me", as("me"), keep)
+		me.wantTopics("me/1")
+		b.awaitDropped(drop.Denied, 4)
 
-	s, err := b.m.opts.Store.Load("me")
-	testutil.Must(t, err)
-	filters, wants := b.m.narrow(s, &s.Subscriptions[0])
-	if !slices.Equal(filters, []string{"me/#"}) || wants(&store.Record{Topic: "me/1", Origin: xxhash.Sum64String("me")}) {
-		t.Errorf("retention keeps %q, or the client's own messages", filters)
-	}
-	for _, name := range names {
-		rec, want := &store.Record{Position: store.Position{Offset: 1000}, Topic: name, QoS: 1}, name == "me/1"
-		_, _, unsent := b.m.Stored(s).Unsent(rec)
-		_, _, ifUnknown := StoredWithoutNode(Options{})(s).Unsent(rec)
-		if imported := b.m.Stored(s).UnsentImported(rec); unsent != want || imported != want || wants(rec) != want || !ifUnknown {
-			t.Errorf("%s: backlog %v, imported %v, retention %v, without permissions %v", name, unsent, imported, wants(rec), ifUnknown)
-		}
-	}
-	me, _ = b.connect(mqtt.V5, "me", as("me"), keep)
-	me.wantTopics("me/1")
-	b.awaitDropped(drop.Denied, 4)
-
-	// a lagging client sees a message both live and in the log
-	me.full.Store(true)
-	send()
-	send()
-	me.gone()
-	me, _ = b.connect(mqtt.V5, "me", as("me"), keep)
-	me.wantTopics("me/1", "me/1")
-	b.awaitDropped(drop.Denied, 8)
+		// a lagging client sees a message both live and in the log
+		me.full.Store(true)
+		send()
+		send()
+		me.gone()
+		me, _ = b.connect(mqtt.V5, "me", as("me"), keep)
+		me.wantTopics("me/1", "me/1")
+		b.awaitDropped(drop.Denied, 8)
+	})
 }
 
 func TestPermissionsOfOfflineSessions(t *testing.T) {
@@ -114,21 +117,23 @@ func (a groupAuthorizer) Authorize(_ context.Context, q *auth.AuthzRequest) (aut
 }
 
 func TestServerDecidesAboutGroupsAndResends(t *testing.T) {
-	var revoked atomic.Bool
-	b := newBroker(t, authorizedBy(groupAuthorizer{&revoked}), func(b *broker) { b.checkDeliveries = true })
-	me, _ := b.connect(mqtt.V5, "me", keep)
-	got := []mqtt.ReasonCode{me.subscribe("t", 1), me.subscribe("$share/closed/t", 1), me.subscribe("$share/open/t", 1)}
-	if !slices.Equal(got, []mqtt.ReasonCode{1, mqtt.NotAuthorized, 1}) {
-		t.Fatalf("SUBACK %v", got)
-	}
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("t", "m", 1)
-	me.wantPublish("t", "m", 1)
-	me.wantPublish("t", "m", 1)
-	me.gone()
-	revoked.Store(true)
-	me, _ = b.connect(mqtt.V5, "me", keep)
-	b.awaitDropped(drop.DeniedByServer, 1)
-	b.awaitDropped(drop.NoReader, 1)
-	me.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		var revoked atomic.Bool
+		b := newBroker(t, authorizedBy(groupAuthorizer{&revoked}), func(b *broker) { b.checkDeliveries = true })
+		me, _ := b.connect(mqtt.V5, "me", keep)
+		got := []mqtt.ReasonCode{me.subscribe("t", 1), me.subscribe("$share/closed/t", 1), me.subscribe("$share/open/t", 1)}
+		if !slices.Equal(got, []mqtt.ReasonCode{1, mqtt.NotAuthorized, 1}) {
+			t.Fatalf("SUBACK %v", got)
+		}
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t", "m", 1)
+		me.wantPublish("t", "m", 1)
+		me.wantPublish("t", "m", 1)
+		me.gone()
+		revoked.Store(true)
+		me, _ = b.connect(mqtt.V5, "me", keep)
+		b.awaitDropped(drop.DeniedByServer, 1)
+		b.awaitDropped(drop.NoReader, 1)
+		me.nothing()
+	})
 }

@@ -3,6 +3,7 @@ package session
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -53,8 +54,7 @@ func TestWill(t *testing.T) {
 	} {
 		for qos := range byte(3) {
 			for _, kept := range []bool{false, true} {
-				t.Run(fmt.Sprintf("%s, QoS %d, persistent %v", c.name, qos, kept), func(t *testing.T) {
-					t.Parallel()
+				testutil.Simulate(t, fmt.Sprintf("%s, QoS %d, persistent %v", c.name, qos, kept), func(t *testing.T) {
 					b := newBroker(t, meta)
 					watch := b.watch()
 					cl, _ := b.connect(c.v, "c", withWill(0, func(w *mqtt.Will) { w.QoS = qos }), func(p *mqtt.Connect) {
@@ -98,8 +98,7 @@ func TestWillDelay(t *testing.T) {
 		for name, end := range map[string]func(*broker){
 			"": func(*broker) {}, ", restart": (*broker).restart, ", power loss": (*broker).crash,
 		} {
-			t.Run(c.name+name, func(t *testing.T) {
-				t.Parallel()
+			testutil.Simulate(t, c.name+name, func(t *testing.T) {
 				b := newBroker(t, meta)
 				watch := b.watch()
 				watch.gone()
@@ -137,7 +136,7 @@ func (b *broker) ticks(n int64) {
 // After a shutdown or a crash, the will of every client that was connected is published once.
 func TestWillAfterRestart(t *testing.T) {
 	for name, end := range ends {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			b := newBroker(t, meta)
 			watch := b.watch()
 			watch.gone()
@@ -188,28 +187,30 @@ func (s *slowWills) Append(m *store.Message, done store.Completion, token uint64
 // A shutdown does not wait for a store that is slow to append a will. The will is appended only
 // once, even if a sweep lists it too.
 func TestWillOfASlowStore(t *testing.T) {
-	slow := &slowWills{got: make(chan uint64, 9), answers: make(chan struct{})}
-	b := newBroker(t, meta, func(b *broker) { b.wrap = func(s store.Store) store.Store { slow.Store = s; return slow } })
-	b.connect(mqtt.V5, "c", withWill(0))
-	b.m.Disconnect(t.Context(), 0)
-	b.open.Wait()
-	if err := b.m.Close(t.Context()); err != nil {
-		t.Error(err)
-	}
-	b.m.wills.PublishDue(nil)
-	b.m.stopped.Wait()
-	if n := len(slow.got); n != 1 {
-		t.Errorf("the store received %d wills, want 1", n)
-	}
-	close(slow.answers)
-	testutil.Eventually(t, "the will is published", func() bool {
-		left, _, err := b.store.PendingWills(b.clock.now(), "", 1)
-		return err == nil && len(left) == 0
+	synctest.Test(t, func(t *testing.T) {
+		slow := &slowWills{got: make(chan uint64, 9), answers: make(chan struct{})}
+		b := newBroker(t, meta, func(b *broker) { b.wrap = func(s store.Store) store.Store { slow.Store = s; return slow } })
+		b.connect(mqtt.V5, "c", withWill(0))
+		b.m.Disconnect(t.Context(), 0)
+		b.open.Wait()
+		if err := b.m.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		b.m.wills.PublishDue(nil)
+		b.m.stopped.Wait()
+		if n := len(slow.got); n != 1 {
+			t.Errorf("the store received %d wills, want 1", n)
+		}
+		close(slow.answers)
+		testutil.Eventually(t, "the will is published", func() bool {
+			left, _, err := b.store.PendingWills(b.clock.now(), "", 1)
+			return err == nil && len(left) == 0
+		})
+		if err := b.store.Close(); err != nil {
+			t.Error(err)
+		}
+		b.m = nil
 	})
-	if err := b.store.Close(); err != nil {
-		t.Error(err)
-	}
-	b.m = nil
 }
 
 // takeWills expects exactly n wills, and counts them by topic in the given map.
@@ -230,7 +231,7 @@ func (b *broker) takeWills(watch *client, n int, got map[string]int) {
 // have passed.
 func TestWillGrace(t *testing.T) {
 	for name, end := range ends {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			b := newBroker(t, meta, func(b *broker) { b.grace = 10 * time.Second })
 			watch := b.watch()
 			watch.gone()
@@ -271,55 +272,59 @@ func TestWillGrace(t *testing.T) {
 
 // The grace period starts at startup, no matter how long the broker was down.
 func TestWillGraceAfterALongStop(t *testing.T) {
-	b := newBroker(t, meta, func(b *broker) { b.grace = 10 * time.Second })
-	watch := b.watch()
-	watch.gone()
-	for _, id := range []string{"back", "away"} {
-		b.connect(mqtt.V5, id, withWill(0))
-	}
-	b.stop()
-	b.clock.move(time.Hour / 2)
-	b.start()
-	watch, _ = b.connect(mqtt.V5, "watch", keep)
-	b.connect(mqtt.V5, "back")
-	got := map[string]int{}
-	b.takeWills(watch, 0, got)
-	b.clock.move(11 * time.Second)
-	b.takeWills(watch, 1, got)
-	if got["w/away"] != 1 {
-		t.Errorf("wills: %v", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta, func(b *broker) { b.grace = 10 * time.Second })
+		watch := b.watch()
+		watch.gone()
+		for _, id := range []string{"back", "away"} {
+			b.connect(mqtt.V5, id, withWill(0))
+		}
+		b.stop()
+		b.clock.move(time.Hour / 2)
+		b.start()
+		watch, _ = b.connect(mqtt.V5, "watch", keep)
+		b.connect(mqtt.V5, "back")
+		got := map[string]int{}
+		b.takeWills(watch, 0, got)
+		b.clock.move(11 * time.Second)
+		b.takeWills(watch, 1, got)
+		if got["w/away"] != 1 {
+			t.Errorf("wills: %v", got)
+		}
+	})
 }
 
 // While wills are disabled (enableMetaModule=false), a stored will is discarded when its client
 // reconnects or its session expires. The remaining wills are published once the feature is enabled
 // again.
 func TestWillsAreTurnedOffAndOn(t *testing.T) {
-	b := newBroker(t, meta)
-	watch := b.watch()
-	watch.gone()
-	for _, id := range []string{"resumes", "starts clean", "ends", "stays offline"} {
-		cl, _ := b.connect(mqtt.V5, id, keep, withWill(10), func(p *mqtt.Connect) {
-			if id == "ends" {
-				p.SessionExpiry = 60
-			}
-		})
-		cl.gone()
-	}
-	b.caps = Capabilities{}
-	b.restart()
-	b.clock.move(2 * time.Minute)
-	b.connect(mqtt.V5, "resumes", keep)
-	b.connect(mqtt.V5, "starts clean")
-	testutil.Eventually(t, "the session ends", func() bool { s, err := b.store.Load("ends"); return err == nil && s == nil })
-	b.caps = Capabilities{Will: true}
-	b.restart()
-	watch, _ = b.connect(mqtt.V5, "watch", keep)
-	got := map[string]int{}
-	b.takeWills(watch, 1, got)
-	if got["w/stays offline"] != 1 {
-		t.Errorf("wills: %v", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta)
+		watch := b.watch()
+		watch.gone()
+		for _, id := range []string{"resumes", "starts clean", "ends", "stays offline"} {
+			cl, _ := b.connect(mqtt.V5, id, keep, withWill(10), func(p *mqtt.Connect) {
+				if id == "ends" {
+					p.SessionExpiry = 60
+				}
+			})
+			cl.gone()
+		}
+		b.caps = Capabilities{}
+		b.restart()
+		b.clock.move(2 * time.Minute)
+		b.connect(mqtt.V5, "resumes", keep)
+		b.connect(mqtt.V5, "starts clean")
+		testutil.Eventually(t, "the session ends", func() bool { s, err := b.store.Load("ends"); return err == nil && s == nil })
+		b.caps = Capabilities{Will: true}
+		b.restart()
+		watch, _ = b.connect(mqtt.V5, "watch", keep)
+		got := map[string]int{}
+		b.takeWills(watch, 1, got)
+		if got["w/stays offline"] != 1 {
+			t.Errorf("wills: %v", got)
+		}
+	})
 }
 
 // A takeover that resumes the session cancels a delayed will. The will is published if it has no
@@ -330,8 +335,7 @@ func TestWillTakeover(t *testing.T) {
 		clean bool
 		want  bool
 	}{{10, false, false}, {10, true, true}, {0, false, true}, {0, true, true}} {
-		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			t.Parallel()
+		testutil.Simulate(t, fmt.Sprint(c), func(t *testing.T) {
 			b := newBroker(t, meta)
 			watch := b.watch()
 			cl, _ := b.connect(mqtt.V5, "c", keep, withWill(c.delay))
@@ -350,84 +354,92 @@ func TestWillTakeover(t *testing.T) {
 
 // A discarded will is not published by a later connection without a will, or by a refused CONNECT.
 func TestDiscardedWillIsNotPublished(t *testing.T) {
-	b := newBroker(t, meta)
-	watch := b.watch()
-	cl, _ := b.connect(mqtt.V5, "c", keep, withWill(0))
-	cl.packet(&mqtt.Disconnect{})
-	cl.gone()
-	cl, _ = b.connect(mqtt.V5, "c", keep)
-	cl.gone()
-	cl, _ = b.connect(mqtt.V5, "c", keep, withWill(100))
-	cl.gone()
-	if _, ack := b.tryConnect(mqtt.V5, "c", func(p *mqtt.Connect) { p.HasAuthMethod = true }); ack.Code != mqtt.BadAuthMethod {
-		t.Fatalf("CONNACK %v", ack.Code)
-	}
-	cl, _ = b.connect(mqtt.V5, "c", keep)
-	cl.gone()
-	b.clock.move(time.Hour)
-	b.ticks(2)
-	watch.nothing()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta)
+		watch := b.watch()
+		cl, _ := b.connect(mqtt.V5, "c", keep, withWill(0))
+		cl.packet(&mqtt.Disconnect{})
+		cl.gone()
+		cl, _ = b.connect(mqtt.V5, "c", keep)
+		cl.gone()
+		cl, _ = b.connect(mqtt.V5, "c", keep, withWill(100))
+		cl.gone()
+		if _, ack := b.tryConnect(mqtt.V5, "c", func(p *mqtt.Connect) { p.HasAuthMethod = true }); ack.Code != mqtt.BadAuthMethod {
+			t.Fatalf("CONNACK %v", ack.Code)
+		}
+		cl, _ = b.connect(mqtt.V5, "c", keep)
+		cl.gone()
+		b.clock.move(time.Hour)
+		b.ticks(2)
+		watch.nothing()
+	})
 }
 
 // A will can be retained and have properties. Its expiry interval starts when it is published.
 func TestWillMessage(t *testing.T) {
-	b := newBroker(t, meta)
-	watch := b.watch()
-	props := mqtt.Properties{ContentType: []byte("text/x"), User: []mqtt.UserProperty{{Key: []byte("k"), Value: []byte("v")}}}
-	cl, _ := b.connect(mqtt.V5, "c", withWill(0, func(w *mqtt.Will) {
-		w.Retain = true
-		w.HasMessageExpiry, w.MessageExpiry = true, 100
-		w.Forward = props.Append(nil)
-	}))
-	b.clock.move(time.Hour)
-	cl.gone()
-	watch.accept(watch.wantPublish("w/c", "gone", 1))
-	b.clock.move(40 * time.Second)
-	sub, _ := b.connect(mqtt.V5, "sub")
-	sub.subscribe("w/c", 1)
-	p := sub.wantRetained("w/c", "gone", 1)
-	if p.MessageExpiry != 60 || string(p.ContentType) != "text/x" || fmt.Sprint(p.User) != fmt.Sprint(props.User) {
-		t.Errorf("%+v", p)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta)
+		watch := b.watch()
+		props := mqtt.Properties{ContentType: []byte("text/x"), User: []mqtt.UserProperty{{Key: []byte("k"), Value: []byte("v")}}}
+		cl, _ := b.connect(mqtt.V5, "c", withWill(0, func(w *mqtt.Will) {
+			w.Retain = true
+			w.HasMessageExpiry, w.MessageExpiry = true, 100
+			w.Forward = props.Append(nil)
+		}))
+		b.clock.move(time.Hour)
+		cl.gone()
+		watch.accept(watch.wantPublish("w/c", "gone", 1))
+		b.clock.move(40 * time.Second)
+		sub, _ := b.connect(mqtt.V5, "sub")
+		sub.subscribe("w/c", 1)
+		p := sub.wantRetained("w/c", "gone", 1)
+		if p.MessageExpiry != 60 || string(p.ContentType) != "text/x" || fmt.Sprint(p.User) != fmt.Sprint(props.User) {
+			t.Errorf("%+v", p)
+		}
+	})
 }
 
 // A will cannot use a reserved topic.
 func TestWillReserved(t *testing.T) {
-	b := newBroker(t, meta)
-	for v, want := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V5: mqtt.TopicNameInvalid, mqtt.V311: mqtt.NotAuthorized} {
-		for _, name := range []string{"$SYS/x", "$share/g/x"} {
-			if _, ack := b.tryConnect(v, "c", withWill(0, func(w *mqtt.Will) { w.Topic = []byte(name) })); ack.Code != want {
-				t.Errorf("%s: %v", name, ack.Code)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta)
+		for v, want := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V5: mqtt.TopicNameInvalid, mqtt.V311: mqtt.NotAuthorized} {
+			for _, name := range []string{"$SYS/x", "$share/g/x"} {
+				if _, ack := b.tryConnect(v, "c", withWill(0, func(w *mqtt.Will) { w.Topic = []byte(name) })); ack.Code != want {
+					t.Errorf("%s: %v", name, ack.Code)
+				}
 			}
 		}
-	}
+	})
 }
 
 // The will of a CONNECT is never published if the store rejects the CONNECT or the connection ends
 // before CONNACK.
 func TestWillOfRefusedConnect(t *testing.T) {
-	h, with := hooked()
-	b := newBroker(t, meta, with)
-	watch := b.watch()
-	h.set(func(c *store.Change) error {
-		if c.Client == "c" && c.Kind == store.Connect {
-			return store.ErrFull
+	synctest.Test(t, func(t *testing.T) {
+		h, with := hooked()
+		b := newBroker(t, meta, with)
+		watch := b.watch()
+		h.set(func(c *store.Change) error {
+			if c.Client == "c" && c.Kind == store.Connect {
+				return store.ErrFull
+			}
+			return nil
+		})
+		cl, ack := b.tryConnect(mqtt.V5, "c", withWill(0))
+		if ack.Code != mqtt.QuotaExceeded {
+			t.Fatalf("CONNACK %v", ack.Code)
 		}
-		return nil
-	})
-	cl, ack := b.tryConnect(mqtt.V5, "c", withWill(0))
-	if ack.Code != mqtt.QuotaExceeded {
-		t.Fatalf("CONNACK %v", ack.Code)
-	}
-	cl.gone()
-	h.set(nil)
+		cl.gone()
+		h.set(nil)
 
-	p := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("c"), ReceiveMaximum: 100}
-	withWill(0)(p)
-	b.endBeforeConnack(h, p)
-	watch.nothing()
-	b.crash()
-	watch, _ = b.connect(mqtt.V5, "watch", keep)
-	b.ticks(2)
-	watch.nothing()
+		p := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("c"), ReceiveMaximum: 100}
+		withWill(0)(p)
+		b.endBeforeConnack(h, p)
+		watch.nothing()
+		b.crash()
+		watch, _ = b.connect(mqtt.V5, "watch", keep)
+		b.ticks(2)
+		watch.nothing()
+	})
 }

@@ -3,10 +3,10 @@ package trace
 import (
 	"context"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -60,41 +60,44 @@ func FuzzParseTraceParent(f *testing.F) {
 
 // A batch is sent again after a temporary failure, and only then.
 func TestRetries(t *testing.T) {
-	for _, c := range []struct {
-		status   int
-		body     string
-		requests int32
-		fails    bool
-	}{
-		{http.StatusServiceUnavailable, "", 2, false},
-		{http.StatusBadRequest, "", 1, true},
-		{http.StatusOK, `{"partialSuccess":{}}`, 1, false},
-		{http.StatusOK, `{"partialSuccess":{"rejectedSpans":"1"}}`, 1, true},
-	} {
-		var requests atomic.Int32
-		collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			if requests.Add(1) == 1 {
-				w.WriteHeader(c.status)
-				_, _ = w.Write([]byte(c.body))
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			status   int
+			body     string
+			requests int32
+			fails    bool
+		}{
+			{http.StatusServiceUnavailable, "", 2, false},
+			{http.StatusBadRequest, "", 1, true},
+			{http.StatusOK, `{"partialSuccess":{}}`, 1, false},
+			{http.StatusOK, `{"partialSuccess":{"rejectedSpans":"1"}}`, 1, true},
+		} {
+			var requests atomic.Int32
+			collector := startCollector(t, func(w http.ResponseWriter, _ *http.Request) {
+				if requests.Add(1) == 1 {
+					w.WriteHeader(c.status)
+					_, _ = w.Write([]byte(c.body))
+				}
+			})
+			err := newTestExporter(t, collector, nil).sendRetrying(t.Context(), []span{{}})
+			if (err != nil) != c.fails || requests.Load() != c.requests {
+				t.Errorf("%d %s: %d requests, error %v", c.status, c.body, requests.Load(), err)
 			}
-		}))
-		err := NewExporter(collector.URL, "node", inScope("a"), nil).sendRetrying(t.Context(), []span{{}})
-		if collector.Close(); (err != nil) != c.fails || requests.Load() != c.requests {
-			t.Errorf("%d %s: %d requests, error %v", c.status, c.body, requests.Load(), err)
 		}
-	}
+	})
 }
 
 // Steps that are still queued at shutdown are sent, or reported as lost.
 func TestFlushAtShutdown(t *testing.T) {
-	var outcomes atomic.Int32
-	collector := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { outcomes.Add(1) }))
-	defer collector.Close()
-	s := NewExporter(collector.URL, "node", inScope("a"), func(error) { outcomes.Add(1) })
-	s.Add(&Step{Kind: Dropped})
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if s.Run(ctx); outcomes.Load() == 0 {
-		t.Error("the span vanished")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var outcomes atomic.Int32
+		collector := startCollector(t, func(http.ResponseWriter, *http.Request) { outcomes.Add(1) })
+		s := newTestExporter(t, collector, func(error) { outcomes.Add(1) })
+		s.Add(&Step{Kind: Dropped})
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if s.Run(ctx); outcomes.Load() == 0 {
+			t.Error("the span vanished")
+		}
+	})
 }
