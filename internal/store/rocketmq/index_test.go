@@ -181,6 +181,7 @@ func TestIndexEqualsScan(t *testing.T) {
 			write()
 			q.open(func([]store.Record) {})
 			for range 25 {
+				time.Sleep(500 * time.Millisecond) // lets cached pulls expire during the test
 				switch rng.IntN(8) {
 				case 0:
 					q.broker.Server.Stop()
