@@ -83,7 +83,7 @@ func Archive(ctx context.Context, versions ...string) error {
 	errs := make([]error, len(versions))
 	var wg sync.WaitGroup
 	for i, v := range versions {
-		wg.Go(func() { errs[i] = makeArchivesLocked(v, archivesPath(libs[i], java)) })
+		wg.Go(func() { errs[i] = makeArchivesLocked(ctx, v, archivesPath(libs[i], java)) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)
@@ -91,7 +91,7 @@ func Archive(ctx context.Context, versions ...string) error {
 
 // makeArchivesLocked creates the archives in a temporary directory and renames it to dest once they
 // are complete.
-func makeArchivesLocked(version, dest string) error {
+func makeArchivesLocked(ctx context.Context, version, dest string) error {
 	if _, err := os.Stat(dest); err == nil || dest == "" {
 		return nil
 	}
@@ -106,7 +106,7 @@ func makeArchivesLocked(version, dest string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(tmp) }()
-	c, err := launch(Options{Version: version}, tmp)
+	c, err := launch(ctx, Options{Version: version}, tmp)
 	if err != nil {
 		return err
 	}

@@ -30,15 +30,18 @@ type Cluster struct {
 
 // Launch fetches the version if necessary, starts a cluster, and returns once all brokers have
 // registered with the name server. The caller must close the cluster.
-func Launch(o Options) (*Cluster, error) { return launch(o, "") }
+func Launch(o Options) (*Cluster, error) { return LaunchContext(context.Background(), o) }
+
+// LaunchContext is like Launch, but stops the servers and fails if ctx is canceled during startup.
+func LaunchContext(ctx context.Context, o Options) (*Cluster, error) { return launch(ctx, o, "") }
 
 // launch implements Launch. If the archive argument is not empty, it names the directory to which
 // the servers write their class archives.
-func launch(o Options, archive string) (*Cluster, error) {
+func launch(ctx context.Context, o Options, archive string) (*Cluster, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	lib, err := Fetch(context.Background(), o.Version)
+	lib, err := Fetch(ctx, o.Version)
 	if err != nil {
 		return nil, err
 	}
@@ -50,13 +53,13 @@ func launch(o Options, archive string) (*Cluster, error) {
 		return nil, errors.Join(err, os.Remove(dir))
 	}
 	c := &Cluster{opts: o, lib: lib, dir: dir, archive: archive}
-	if err := c.launch(); err != nil {
+	if err := c.launch(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-func (c *Cluster) launch() error {
+func (c *Cluster) launch(ctx context.Context) error {
 	if err := c.makeCertificates(); err != nil {
 		return err
 	}
@@ -64,7 +67,7 @@ func (c *Cluster) launch() error {
 		return err
 	}
 	c.configureNamesrv()
-	if err := c.namesrv.Start(); err != nil {
+	if err := c.namesrv.start(ctx); err != nil {
 		return err
 	}
 	for i := range c.opts.Brokers {
@@ -73,7 +76,7 @@ func (c *Cluster) launch() error {
 		}
 	}
 	c.joinGroups()
-	if err := c.each((*Broker).Start); err != nil || c.opts.Group == Masters {
+	if err := c.each(func(b *Broker) error { return b.start(ctx) }); err != nil || c.opts.Group == Masters {
 		return err
 	}
 	_, err := c.Master()

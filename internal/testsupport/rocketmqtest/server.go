@@ -2,6 +2,7 @@ package rocketmqtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -60,11 +61,13 @@ func (s *Server) output() string { return filepath.Join(s.dir, "stdout.log") }
 // Start restarts the server after Stop or Kill, and returns once it is serving and, for a broker,
 // registered with the name server. A server that is not ready within startTimeout is killed, and
 // the error includes the last lines of its logs.
-func (s *Server) Start() error {
+func (s *Server) Start() error { return s.start(context.Background()) }
+
+func (s *Server) start(ctx context.Context) error {
 	if s.current.Load() != nil {
 		return fmt.Errorf("start %s: already running", s.Name)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := s.launch(); err != nil {
 		return fmt.Errorf("start %s: %w", s.Name, err)
@@ -169,7 +172,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 		}
 		return s.ready(ctx)
 	})
-	if ctx.Err() != nil {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("not ready after %s", startTimeout)
 	}
 	return err

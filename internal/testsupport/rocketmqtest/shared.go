@@ -18,8 +18,8 @@ var process struct {
 }
 
 // Shared returns the cluster that tests share, which is one broker of version Default with stock
-// settings. Under "make test" it is the cluster of the whole test run (see Serve). Otherwise the
-// first call starts it, and Main stops it.
+// settings. Under "make test-all" it is the cluster of the whole test run (see Serve). Otherwise
+// the first call starts it, and Main stops it.
 //
 // Each call returns a new SystemTopicPrefix, so the nodes of one test do not see the sessions of
 // another test. Message topics are shared by all tests. A test must not modify the servers, except
