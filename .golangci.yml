@@ -3,7 +3,7 @@ version: "2"
 run:
   timeout: 10m
   tests: true
-  build-tags: [long, profile]
+  build-tags: [long, slow, profile]
 
 linters:
   default: none

@@ -1,5 +1,6 @@
-# Builds, tests and checks rocketmqtt. Every change must pass "make test". CONTRIBUTING.md describes
-# the other targets.
+# Builds, tests and checks rocketmqtt. CONTRIBUTING.md describes the targets.
+
+SHELL := bash
 
 GOLANGCI_VERSION := v2.15.0
 GOLANGCI         := .tools/golangci-lint-$(GOLANGCI_VERSION)
@@ -8,25 +9,37 @@ BENCH            ?= .
 SIMMINUTES       ?= 10
 TESTFLAGS        ?=
 AREA             ?=
+WITHOUT          ?=
+META             ?= on
+PORT             ?= 1884
 
-export TESTFLAGS
+export TESTFLAGS WITHOUT
 
-.PHONY: build test test-long check tools tools-long lint fuzz sim bench bench-fleet capacity microbench pgo dist dist-test clean
+.PHONY: build test test-all test-long cluster check tools tools-long lint fuzz sim bench bench-fleet capacity microbench pgo dist dist-test clean
 
 build: ## builds the static binary bin/rocketmqtt
 	packaging/compile bin/rocketmqtt
 
-test: ## runs unit tests, process tests and core tests on one RocketMQ cluster, in ten minutes
+# go vet is disabled because "make lint" runs it.
+test: ## runs the tests that need only Go, and prints the slowest ones
+	set -o pipefail; go test -vet=off -json $(TESTFLAGS) ./... | go run ./tests/report $(filter -v,$(TESTFLAGS))
+
+test-all: ## adds the race detector, mosquitto and a real RocketMQ, and installs what they need
 	@tests/run
 
 test-long: ## runs all other tests, or one area of them: make test-long AREA=cluster
 	@tests/run long $(AREA)
 
+# "go run" would not pass SIGTERM on to the program.
+cluster: ## runs RocketMQ and two nodes until Ctrl-C; META=off turns the meta module off
+	@go build -o tests/.bin/ ./tests/localcluster
+	@exec tests/.bin/localcluster -meta '$(META)' -port '$(PORT)'
+
 check: ## runs go vet and the unit tests without the race detector, for quick feedback
 	go vet -tags long ./...
 	go test . ./cmd/... ./internal/...
 
-tools: ## installs the missing dependencies of "make test"
+tools: ## installs the missing dependencies of "make test-all"
 	@tests/install
 
 tools-long: ## installs the missing dependencies of "make test-long"

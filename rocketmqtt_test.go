@@ -140,10 +140,9 @@ func TestFromAnotherModule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-v", ".")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v", ".")
 	cmd.Dir = dir
-	// same settings as a release build, to reuse the build cache
-	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off", "GOFLAGS=-trimpath", "CGO_ENABLED=0")
+	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off")
 	out, err := cmd.CombinedOutput()
 	if err != nil || strings.Count(string(out), "--- PASS: Example") != 3 {
 		t.Errorf("%v\n%s", err, out)

@@ -1,3 +1,5 @@
+//go:build !race
+
 // Package internal_test checks the rules that span packages: imports, style, and the log catalog.
 package internal_test
 

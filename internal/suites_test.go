@@ -1,9 +1,12 @@
+//go:build !race
+
 package internal_test
 
 import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -17,8 +20,8 @@ func readFile(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-// Every test in CONTRIBUTING.md's table of guarantees exists and is part of "make test".
-func TestGuaranteesAreInMakeTest(t *testing.T) {
+// Every test in CONTRIBUTING.md's table of guarantees exists and is part of "make test-all".
+func TestGuaranteesAreInMakeTestAll(t *testing.T) {
 	_, table, _ := strings.Cut(readFile(t, "CONTRIBUTING.md"), "| Guarantee |")
 	table, _, _ = strings.Cut(table, "\n\n")
 	cells := regexp.MustCompile("`([a-z0-9/]+)` (Test[\\w, ]+)").FindAllStringSubmatch(table, -1)
@@ -51,5 +54,22 @@ func TestWorkflowHasEveryArea(t *testing.T) {
 	want := "area: [" + strings.ReplaceAll(areas[1], " ", ", ") + "]"
 	if !strings.Contains(readFile(t, ".github", "workflows", "ci.yml"), want) {
 		t.Errorf("the workflow does not have %q", want)
+	}
+}
+
+// The workflow must not cancel .ci/run before one of its steps can time out and name itself.
+func TestWorkflowAllowsForEveryStep(t *testing.T) {
+	sum := func(pattern, text string, matches int) (minutes int) {
+		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, matches) {
+			n, err := strconv.Atoi(m[1])
+			testutil.Must(t, err)
+			minutes += n
+		}
+		return minutes
+	}
+	steps := sum(`step "[^"]+" (\d+)m `, readFile(t, ".ci", "run"), -1)
+	job := sum(`timeout-minutes: (\d+)`, readFile(t, ".github", "workflows", "ci.yml"), 1)
+	if steps == 0 || job <= steps {
+		t.Errorf("the steps may take %d minutes, and the job %d", steps, job)
 	}
 }

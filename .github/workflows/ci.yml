@@ -16,10 +16,10 @@ concurrency:
 
 jobs:
   check:
-    name: Lint, packages and make test
+    name: Lint, packages and tests
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 70
+    timeout-minutes: 100
     steps:
       - uses: actions/checkout@v4
         with:
@@ -33,7 +33,7 @@ jobs:
     name: make test-long AREA=${{ matrix.area }}
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 70
+    timeout-minutes: 300 # tests/run limits each package of an area to an hour
     strategy:
       fail-fast: false
       matrix:
@@ -42,5 +42,22 @@ jobs:
       ALLOW_UPGRADES: "1"
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade tests build the released commits
       - uses: ./.github/actions/setup
       - run: make test-long AREA=${{ matrix.area }}
+
+  fuzz:
+    name: make fuzz
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150 # a minute for each target, and the instrumented builds
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/setup
+      - run: make fuzz
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzz-inputs
+          path: internal/**/testdata/fuzz/

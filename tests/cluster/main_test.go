@@ -1,3 +1,5 @@
+//go:build rocketmq || long
+
 // Package cluster runs several nodes on one RocketMQ cluster, mostly with the meta module off. It
 // tests that a persistent session continues on whichever node its client connects to, despite
 // failures of nodes, of their connections to RocketMQ, and of RocketMQ brokers.

@@ -1,3 +1,5 @@
+//go:build rocketmq || long
+
 package cluster
 
 import (
@@ -78,7 +80,7 @@ func presenceAfterRollingRestart(t *testing.T, p *fleet.Presence, o broker.Optio
 }
 
 // The devices reconnect while RocketMQ is unresponsive, so their CONNECTs are refused but still
-// reach the session log later. Under "make test" other tests share the broker, so the test stalls a
+// reach the session log later. Other tests may share the broker, so the test stalls a
 // relay instead of pausing the broker.
 func presenceAfterPause(t *testing.T, p *fleet.Presence, o broker.Options) {
 	server := o.Cluster.Broker(0)

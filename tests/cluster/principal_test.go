@@ -1,3 +1,5 @@
+//go:build rocketmq || long
+
 package cluster
 
 import (

@@ -119,3 +119,11 @@ func (o *outcome) of(t *testing.T, run func()) {
 		t.Errorf("see %s", o.by)
 	}
 }
+
+// skippedOnRocketMQ returns the names of the tests that are not run on RocketMQ, with the reasons.
+func skippedOnRocketMQ() map[string]string {
+	return map[string]string{
+		"transientError": "It needs a full store, which only the embedded log can simulate. " +
+			"The tests in internal/store/rocketmq cover sends that RocketMQ refuses.",
+	}
+}

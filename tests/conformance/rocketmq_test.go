@@ -1,3 +1,5 @@
+//go:build rocketmq || long
+
 package conformance
 
 import (
@@ -23,14 +25,6 @@ func runOnRocketMQ(t *testing.T, c *rocketmqtest.Cluster, set ...string) {
 		noMeta:      on(broker.Options{AllowErrors: true}),
 		topicPrefix: "conf/",
 	})
-}
-
-// skippedOnRocketMQ returns the names of the tests that are not run on RocketMQ, with the reasons.
-func skippedOnRocketMQ() map[string]string {
-	return map[string]string{
-		"transientError": "It needs a full store, which only the embedded log can simulate. " +
-			"The tests in internal/store/rocketmq cover sends that RocketMQ refuses.",
-	}
 }
 
 // onRocketMQ returns the catalog without the skipped tests.

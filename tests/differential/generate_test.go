@@ -1,3 +1,5 @@
+//go:build mosquitto || long
+
 package differential
 
 import (

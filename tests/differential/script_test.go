@@ -1,3 +1,5 @@
+//go:build mosquitto || long
+
 // Package differential runs random, valid MQTT client scripts against both rocketmqtt and
 // mosquitto, and compares the packets that the clients receive.
 //

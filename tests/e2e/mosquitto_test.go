@@ -1,3 +1,5 @@
+//go:build mosquitto || long
+
 package e2e
 
 import (
@@ -245,4 +247,38 @@ func testMosquittoProperties(t *testing.T, start starter) {
 	}
 	mosquittoPub(t, b, "mqttv5", prefix(t), "", args...)
 	s.want("b:1 a:2 b:3|answers/here|tag 7|text/plain|1")
+}
+
+// Retained messages and wills work with mosquitto_pub and mosquitto_sub, and are refused when the
+// meta module is off.
+func TestMosquittoMeta(t *testing.T) {
+	on := broker.Start(t, broker.Options{})
+	off := broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, AllowErrors: true})
+	forMosquitto(t, func(t *testing.T, version string) {
+		topic := prefix(t)
+		mosquittoPub(t, on, version, topic+"/r", "", "-q", "1", "-r", "-m", "kept")
+		s := mosquittoSub(t, on, version, "%t %r %p", "-t", topic+"/#", "-q", "1")
+		s.want(topic + "/r 1 kept")
+		dying := mosquittoCommand(t.Context(), program(t, "mosquitto_sub"), on, version,
+			[]string{"-t", topic + "/nothing", "-E", "--will-topic", topic + "/w", "--will-payload", "gone", "--will-qos", "1"})
+		// mosquitto_sub exits with a DISCONNECT, so its will is discarded
+		if out, err := dying.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		mosquittoPub(t, on, version, topic+"/last", "", "-q", "1", "-m", "x")
+		s.want(topic + "/last 0 x")
+
+		for _, args := range [][]string{
+			{"-d", "-t", topic, "-q", "1", "-r", "-m", "x"},
+			{"-t", topic, "-q", "1", "-m", "x", "--will-topic", topic, "--will-payload", "gone"},
+		} {
+			cmd := mosquittoCommand(t.Context(), program(t, "mosquitto_pub"), off, version, args)
+			out, err := cmd.CombinedOutput()
+			// mosquitto_pub may clear RETAIN itself, because CONNACK has Retain Available 0
+			heeded := version == "mqttv5" && strings.Contains(string(out), ", r0, ")
+			if err == nil && !heeded {
+				t.Errorf("mosquitto_pub %q succeeded:\n%s", args, out)
+			}
+		}
+	})
 }

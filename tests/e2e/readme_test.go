@@ -3,73 +3,64 @@ package e2e
 import (
 	"bytes"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
+
+const repository = "../.."
 
 // The quick start commands in README.md work as written, and print the output that the README
 // shows. The test overrides the ports and the data directory through the environment.
 func TestReadme(t *testing.T) {
-	doc := readQuickStart(t)
-	root, err := broker.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	tcp, ws := porttest.Addr(t), porttest.Addr(t)
-	program := []string{broker.ReleaseEnv, "GOFLAGS=" + broker.ReleaseFlag}
+	doc := readExample(t, "serve")
 	// Warm the build cache, because compiling for go run can take minutes on a busy machine.
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, "./cmd/rocketmqtt")
-	build.Dir, build.Env = root, append(os.Environ(), program...)
+	build := exec.CommandContext(t.Context(), "go", "-C", repository, "run", "./cmd/rocketmqtt", "--version")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	_, tcpPort, _ := net.SplitHostPort(tcp)
-	_, wsPort, _ := net.SplitHostPort(ws)
-	env := slices.Concat(program, []string{
-		"ROCKETMQTT_MQTT_PORT=" + tcpPort, "ROCKETMQTT_MQTT_WS_PORT=" + wsPort, "ROCKETMQTT_EXPORTER_PORT=off",
+	env := []string{
+		"ROCKETMQTT_MQTT_PORT=" + porttest.Port(t), "ROCKETMQTT_MQTT_WS_PORT=" + porttest.Port(t), "ROCKETMQTT_EXPORTER_PORT=off",
 		"ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + t.TempDir(),
-	})
-	serve := startShell(t, doc.serve, root, env...)
+	}
+	serve := startShell(t, doc.serve, env...)
 	testutil.Eventually(t, "msg=ready from "+doc.serve, func() bool { return strings.Contains(serve.String(), "msg=ready") })
-	client := startShell(t, doc.client, root, env...)
+	client := startShell(t, doc.client, env...)
 	testutil.Eventually(t, fmt.Sprintf("%q printed", doc.printed), func() bool {
 		return strings.Contains(client.String(), doc.printed+"\n")
 	})
 }
 
-type quickStart struct{ serve, client, printed string }
+// example is a command that starts a broker, the pub and sub commands after it, and their output.
+type example struct{ serve, client, printed string }
 
-// readQuickStart extracts the commands and their expected output from README.md.
-func readQuickStart(t *testing.T) quickStart {
+func readExample(t *testing.T, marker string) example {
 	t.Helper()
-	root, err := broker.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	readme, err := os.ReadFile(filepath.Join(root, "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	shape := regexp.MustCompile(
-		"(?s)<!-- serve -->\n```sh\n([^`]+)\n```\n.*?```sh\n([^`]+ pub [^`]+ sub [^`]+)\n```\n+`([^`]+)` is printed")
-	m := shape.FindSubmatch(readme)
+	m := findIn(t, "README.md", codeBlock(marker)+"(?s).*?```sh\n([^`]+ pub [^`]+ sub [^`]+)\n```\n+`([^`]+)` is printed")
+	return example{m[0], m[1], m[2]}
+}
+
+// codeBlock returns the pattern of the code block after the comment <!-- marker -->.
+func codeBlock(marker string) string { return "<!-- " + marker + " -->\n```sh\n([^`]+)\n```\n" }
+
+// findIn returns the submatches of a pattern in a file of the repository.
+func findIn(t *testing.T, file, pattern string) []string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repository, file))
+	testutil.Must(t, err)
+	m := regexp.MustCompile(pattern).FindStringSubmatch(string(text))
 	if m == nil {
-		t.Fatalf("README.md has no serve command followed by pub and sub commands and their output: %s", shape)
+		t.Fatalf("%s does not match %q", file, pattern)
 	}
-	return quickStart{string(m[1]), string(m[2]), string(m[3])}
+	return m[1:]
 }
 
 // output collects the output of a command.
@@ -90,35 +81,49 @@ func (o *output) String() string {
 	return o.buf.String()
 }
 
-// startShell runs script in its own process group until the test ends.
-func startShell(t *testing.T, script, dir string, env ...string) *output {
+// shell is a script that runs in its own process group.
+type shell struct {
+	output
+	pid    int
+	exited chan struct{}
+}
+
+// startShell runs script in the root of the repository until the test ends.
+func startShell(t *testing.T, script string, env ...string) *shell {
 	t.Helper()
-	out := new(output)
+	s := &shell{exited: make(chan struct{})}
 	cmd := exec.Command("sh", "-c", script)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Dir, cmd.Env = repository, append(os.Environ(), env...)
+	cmd.Stdout, cmd.Stderr = s, s
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.WaitDelay = testutil.Timeout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	cmd.WaitDelay = 2 * testutil.Timeout
+	testutil.Must(t, cmd.Start())
+	s.pid = cmd.Process.Pid
+	go func() {
+		defer close(s.exited)
+		_ = cmd.Wait() // a signal ends the script
+	}()
 	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) // signal the shell's children too
-		gone := make(chan struct{})
-		go func() {
-			defer close(gone)
-			_ = cmd.Wait()
-		}()
-		select {
-		case <-gone:
-		case <-time.After(testutil.Timeout):
-			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-			<-gone
+		if s.signal(syscall.SIGTERM); !testutil.Within(testutil.Timeout, s.hasExited) {
+			s.signal(syscall.SIGKILL)
+			<-s.exited
 			t.Errorf("%q did not stop", script)
 		}
 		if t.Failed() {
-			t.Logf("output of %q:\n%s", script, out)
+			t.Logf("output of %q:\n%s", script, s)
 		}
 	})
-	return out
+	return s
+}
+
+// signal signals the shell and its children, as a terminal does.
+func (s *shell) signal(sig syscall.Signal) { _ = syscall.Kill(-s.pid, sig) }
+
+func (s *shell) hasExited() bool {
+	select {
+	case <-s.exited:
+		return true
+	default:
+		return false
+	}
 }

@@ -1,3 +1,5 @@
+//go:build slow || long
+
 // Package limits tests the resource limits of a broker process: memory, quotas, file descriptors,
 // and the effect of misbehaving clients on the broker and on other clients.
 //

@@ -35,10 +35,30 @@ var (
 	traced          = flag.Bool("packets", false, "make TestScripts print each step, packet and warning")
 )
 
-func TestModel(t *testing.T) {
-	seeds, began := testutil.Seeds(t, 150, 1000), time.Now()
-	reported := map[string]int{}
-	defer debug.SetGCPercent(debug.SetGCPercent(300)) // each run allocates much, and keeps nothing
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(300) // each run allocates much, and keeps nothing
+	m.Run()
+}
+
+// quickSeeds is the number of seeds in "make test".
+const quickSeeds = 20
+
+func TestModel(t *testing.T) { runSeeds(t, testutil.Seeds(t, quickSeeds, 1000)) }
+
+func TestQuickSeedsCoverBothStores(t *testing.T) {
+	clusters := 0
+	for i := range uint64(quickSeeds) {
+		if generate(1+i, nil, nil).declaration("world").number("nodes") > 0 {
+			clusters++
+		}
+	}
+	if clusters == 0 || clusters == quickSeeds {
+		t.Errorf("%d of %d seeds run on RocketMQ", clusters, quickSeeds)
+	}
+}
+
+func runSeeds(t *testing.T, seeds []uint64) {
+	began, reported := time.Now(), map[string]int{}
 	n := 0
 	for ; *duration == 0 && n < len(seeds) || time.Since(began) < *duration; n++ {
 		seed := seeds[0] + uint64(n)

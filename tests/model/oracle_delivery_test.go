@@ -37,7 +37,7 @@ func (s *subscription) mayGet(m *message) bool {
 	}
 	site := s.session.device.site
 	if site.unreachable.overlaps(span{s.requested.from - site.grace(), s.requested.to}) {
-		window.from -= time.Minute // see the README's limitations
+		window.from -= time.Minute // see docs/reference/guarantees.md
 	}
 	return s.covers(m) && (window.overlaps(m.publishedAt(site)) || s.rewinds().mayRepeat(m, site))
 }
@@ -234,7 +234,7 @@ func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
 	}
 }
 
-// checkGroupOnce allows the exception in the README's limitations: only persistent members keep a
+// checkGroupOnce allows the exception in the page of guarantees: only persistent members keep a
 // group's QoS 2 deliveries across the failure of a node.
 func (o *oracle) checkGroupOnce(name string, members []*subscription, got []*delivery) {
 	got = where(got, func(d *delivery) bool {

@@ -1,3 +1,5 @@
+//go:build mosquitto || long
+
 // Package mosquittoconf runs mosquitto and rocketmqtt on the same mosquitto.conf files, and checks
 // that the same clients are admitted, receive the same messages and certificates, and meet the same
 // limits.

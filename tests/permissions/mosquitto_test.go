@@ -1,3 +1,5 @@
+//go:build mosquitto || long
+
 // Package permissions compares the decisions of package acl with mosquitto's for the same ACL
 // files.
 package permissions

@@ -1,3 +1,5 @@
+//go:build rocketmq || long
+
 // Package rocketmq runs nodes on real RocketMQ servers, by default with the meta module (retained
 // messages and wills) disabled. It tests that a message published on one node reaches the
 // subscribers on all nodes, despite failures of brokers, name servers and nodes.

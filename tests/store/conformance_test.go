@@ -1,3 +1,5 @@
+//go:build rocketmq || long
+
 // Package store runs the store conformance suite (storetest) against a real RocketMQ cluster.
 package store
 

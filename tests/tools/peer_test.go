@@ -1,3 +1,5 @@
+//go:build mosquitto || long
+
 // Package tools compares pub, sub and passwd with mosquitto's tools, and runs them against each
 // kind of listener.
 package tools

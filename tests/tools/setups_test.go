@@ -1,3 +1,5 @@
+//go:build mosquitto || long
+
 // The peer presents a certificate with a negative serial number.
 //go:debug x509negativeserial=1
 

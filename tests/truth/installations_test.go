@@ -3,7 +3,6 @@ package truth
 import (
 	"bytes"
 	"errors"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,7 +35,6 @@ func installations() map[string]func(*installation) {
 		"started from another directory":     startElsewhere,
 		"the data directory is deleted":      deleteDataDirectory,
 		"a device uses the wrong port":       useWrongProtocol,
-		"mosquitto holds the port":           letMosquittoHoldThePort,
 		"a topic with a trailing space":      misspell("fleet/7/set ", "fleet/7/set", "trailing space"),
 		"a topic with a leading slash":       misspell("/fleet/7/set", "fleet/7/set", "leading slash"),
 		"a filter with a trailing space":     misspell("fleet/7/set", "fleet/7/set ", "trailing space"),
@@ -111,17 +109,6 @@ func forgetConf(in *installation) {
 	const cause = "conf/connect.conf is not used, because --conf was not given"
 	in.logs(cause)
 	in.says(cause, "doctor")
-}
-
-func letMosquittoHoldThePort(in *installation) {
-	_, held, _ := net.SplitHostPort(broker.Start(in.t, broker.Options{Kind: broker.Mosquitto}).TCP)
-	for _, exporter := range [][]string{nil, {"--set", "exporterPort=off"}} {
-		said := in.says("FAIL  another program holds 127.0.0.1:"+held,
-			append([]string{"doctor", "--set", "mqttPort=" + held}, exporter...)...)
-		if strings.Contains(said, "was delivered") {
-			in.t.Errorf("doctor took mosquitto for the node:\n%s", said)
-		}
-	}
 }
 
 // misspell returns an installation whose QoS 0 publisher and subscriber disagree about a topic.

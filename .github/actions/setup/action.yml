@@ -6,7 +6,8 @@ runs:
   steps:
     - uses: actions/setup-go@v5
       with:
-        go-version-file: go.mod
+        go-version: "1.26.x" # go.mod would select 1.26.0, without the later fixes
+        check-latest: true
         cache-dependency-path: "**/go.sum"
     - uses: actions/setup-java@v4
       with:

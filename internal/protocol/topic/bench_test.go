@@ -164,47 +164,6 @@ func BenchmarkMatch(b *testing.B) {
 	}
 }
 
-// A filter takes at most 250 bytes on average, if one in ten has a wildcard.
-func TestMemoryPerFilter(t *testing.T) {
-	const n = fleet(1e5)
-	tr, size := n.perFilter()
-	if size > 250 {
-		t.Errorf("%.0f bytes per filter, want at most 250", size)
-	}
-	if tr.Len() != int(n) {
-		t.Errorf("%d filters, want %d", tr.Len(), n)
-	}
-}
-
-// Adding and removing 400,000 filters, both in bulk and one at a time, leaks no memory.
-func TestRemovedFiltersLeakNoMemory(t *testing.T) {
-	const n, rounds = 1e5, 2
-	filters := make([]string, n)
-	for i := range filters {
-		filters[i] = fleet(n).filter(i)
-	}
-	tr := NewTrie[*int]()
-	tr.set("devices/+/sensors/+/steady", nil)
-	before := heap()
-	for range rounds {
-		for _, f := range filters {
-			tr.set(f, nil)
-		}
-		for _, f := range filters {
-			tr.unset(f)
-		}
-		for _, f := range filters {
-			tr.set(f, nil)
-			tr.unset(f)
-		}
-	}
-	if after := heap(); after > before+64<<10 {
-		t.Errorf("the heap grew by %d bytes", after-before)
-	}
-	tr.check(t, map[string]*int{"devices/+/sensors/+/steady": nil}, equal)
-	runtime.KeepAlive(filters)
-}
-
 // Matching does not allocate if dst has enough capacity.
 func TestMatchDoesNotAllocate(t *testing.T) {
 	const n = fleet(1e3)

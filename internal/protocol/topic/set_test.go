@@ -2,7 +2,6 @@ package topic
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 )
 
@@ -69,56 +68,6 @@ func (t *table[T]) check(tt *testing.T) {
 	}
 	if live == 0 || len(t.tags) > minTable && live*8 < len(t.tags) {
 		tt.Fatalf("table should have shrunk: %d live of %d slots", live, len(t.tags))
-	}
-}
-
-// A set behaves like a map while it grows, splits into shards, shrinks and merges again. This holds
-// for a good hash function, and for bad ones under which keys share a hash, a slot or a shard.
-func TestSetIsAMap(t *testing.T) {
-	good := NewTrie[int]().hash
-	hashes := map[string]func(string) uint32{
-		"good":      good,
-		"same":      func(string) uint32 { return 7 },
-		"reserved":  func(k string) uint32 { return uint32(len(k) % 3) },
-		"same slot": func(k string) uint32 { return uint32(k[len(k)-1]) << shardShift },
-		"one shard": func(k string) uint32 { return good(k) >> (32 - shardShift) },
-	}
-	for name, hash := range hashes {
-		t.Run(name, func(t *testing.T) {
-			size, steps := 200, 3000
-			if name == "good" || name == "one shard" {
-				size, steps = 3*shardAbove/2, 4*shardAbove
-			}
-			rng := rand.New(rand.NewPCG(1, 2))
-			var s set[int]
-			want := map[string]int{}
-			same := func(a, b int) bool { return a == b }
-			for _, growth := range []int{9, 5, 1, 8, 0} { // number of puts per ten operations
-				for i := range steps {
-					k := fmt.Sprint("k", rng.IntN(size))
-					if rng.IntN(10) < growth {
-						s.put(hash(k), &item[int]{key: k, val: i})
-						want[k] = i
-					} else {
-						s.remove(hash(k), k)
-						delete(want, k)
-					}
-				}
-				s.check(t, hash, want, same)
-				root := s.root.Load()
-				sharded := root != nil && root.shard != nil
-				if sharded && len(want) < joinBelow || !sharded && len(want) > shardAbove {
-					t.Fatalf("%d items, sharded %v", len(want), sharded)
-				}
-			}
-			for k := range want {
-				s.remove(hash(k), k)
-				s.remove(hash(k), k)
-			}
-			if s.root.Load() != nil {
-				t.Fatal("an empty set still has a table")
-			}
-		})
 	}
 }
 

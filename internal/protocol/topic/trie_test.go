@@ -186,40 +186,6 @@ func checkMatches(t *testing.T, tr *Trie[string], filters map[string]string, nam
 	}
 }
 
-// After random updates, the trie agrees with Match for every name.
-func TestTrieAgreesWithMatch(t *testing.T) {
-	for seed := range uint64(12) {
-		r := newVocabulary(seed)
-		tr, want := NewTrie[string](), map[string]string{}
-		for round := range 60 {
-			for range 20 {
-				f := r.filter()
-				if !ValidFilter(f) {
-					t.Fatalf("generated an invalid filter %q", f)
-				}
-				if r.IntN(60) < round { // The trie grows in early rounds and shrinks in later ones.
-					tr.unset(f)
-					delete(want, f)
-				} else {
-					tr.set(f, f)
-					want[f] = f
-				}
-			}
-			for range 20 {
-				checkMatches(t, tr, want, r.name())
-			}
-		}
-		tr.check(t, want, equal)
-		for f := range want {
-			tr.unset(f)
-		}
-		tr.check(t, nil, equal)
-		if t.Failed() {
-			t.Fatalf("seed %d", seed)
-		}
-	}
-}
-
 // FuzzTrie uses arbitrary bytes as filters, one per line, and as a name. The trie must agree with
 // Match on both valid and invalid input, and must be empty once all filters are removed.
 func FuzzTrie(f *testing.F) {

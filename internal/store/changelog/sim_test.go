@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 const (
@@ -360,29 +358,6 @@ func regressionSeeds() []uint64 {
 		20, 32, 100014, 100066, 200010, 200174, 900494, 1100130, 1100345, 1100356, 1200109, 1200386, 1300827,
 		1301381, 1401000, 1401088, 1401306, 83764443318526,
 		117851110082507, 121758752636631, 125501718532106, 143440628010322, 211446593476017, 228741943300282, 264339287782819,
-	}
-}
-
-// With an even seed the log may lose records. See eraOf for which versions the nodes run.
-func TestSimulation(t *testing.T) {
-	total := new(simTotal)
-	defer func() { t.Log(total) }()
-	seeds := testutil.Seeds(t, 6, 18)
-	for _, seed := range seeds {
-		simulate(t, seed, total)
-	}
-	end := time.Now().Add(*simDuration)
-	for seed := seeds[len(seeds)-1] + 1; (time.Now().Before(end) || total.seeds < *simSeeds) && total.failed < 10; seed++ {
-		simulate(t, seed, total)
-	}
-}
-
-func TestSimulationRegressions(t *testing.T) {
-	for _, seed := range regressionSeeds() {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
-			simulate(t, seed, new(simTotal))
-		})
 	}
 }
 

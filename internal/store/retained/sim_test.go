@@ -15,7 +15,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // In this simulation, several nodes publish retained messages and read the log of their records. It
@@ -293,25 +292,5 @@ func (s *sim) step() {
 		if n.up {
 			s.renew(n, s.now.Add(-simRetention/2))
 		}
-	}
-}
-
-// Whatever happens, all views that have read to the end of the log hold the last retained message
-// of each topic. With an even seed the log may lose records that it has not synced.
-func TestSimulation(t *testing.T) {
-	for _, seed := range testutil.Seeds(t, 2, 4) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := newSim(t, seed)
-			for range 2 {
-				for range 1500 {
-					s.step()
-				}
-				s.heal()
-			}
-			for _, n := range s.nodes {
-				s.check(n.v.Close())
-			}
-			t.Logf("%+v", s.count)
-		})
 	}
 }

@@ -18,18 +18,15 @@ var (
 	buildRace  = sync.OnceValues(func() (string, error) { return build(true) })
 )
 
-// ReleaseEnv and ReleaseFlag make go build compile the same way as the Makefile's release build.
-// Most tests need such a binary, and using identical settings lets them share Go's build cache.
-const (
-	ReleaseEnv  = "CGO_ENABLED=0"
-	ReleaseFlag = "-trimpath"
-)
-
-// raceFlagsEnv names the environment variable in which "make test" passes the output of
+// raceFlagsEnv names the environment variable in which tests/run passes the output of
 // tests/raceflags.
 const raceFlagsEnv = "RACEFLAGS"
 
-// Binary returns the path of a release build of rocketmqtt, for tests that start the process
+// BinaryEnv names the environment variable with the path of a binary to test, such as the release
+// build. By default, the tests build one as "go run" does, and so share its build cache.
+const BinaryEnv = "TESTBINARY"
+
+// Binary returns the path of rocketmqtt without the race detector, for tests that start the process
 // themselves.
 func Binary() (string, error) { return buildPlain() }
 
@@ -49,6 +46,12 @@ func build(race bool) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if err := dependOnSource(root); err != nil {
+		return "", err
+	}
+	if path := os.Getenv(BinaryEnv); path != "" && !race {
+		return path, nil
+	}
 	dir := filepath.Join(root, "tests", ".bin")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
@@ -62,19 +65,28 @@ func build(race bool) (string, error) {
 		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
 	out := filepath.Join(dir, "rocketmqtt")
-	cmd := exec.Command("go", "build", ReleaseFlag, "-pgo=packaging/cpu.pgo", "-o", out, "./cmd/rocketmqtt")
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "-o", out, "./cmd/rocketmqtt")
 	if race {
 		out += "-race"
 		flags := strings.Fields(cmp.Or(os.Getenv(raceFlagsEnv), "-race"))
 		cmd = exec.Command("go", slices.Concat([]string{"build"}, flags, []string{"-o", out, "./cmd/rocketmqtt"})...)
-	} else {
-		cmd.Env = append(os.Environ(), ReleaseEnv)
 	}
 	cmd.Dir = root
 	if msg, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the broker: %w\n%s", err, msg)
 	}
 	return out, nil
+}
+
+// dependOnSource invalidates the cached result of this test when the broker's source changes. The
+// go command does not know what a child process reads, but it does track the size and time of each
+// file in the directories that the test lists.
+func dependOnSource(root string) error {
+	_, err := os.Stat(filepath.Join(root, "go.mod"))
+	for _, dir := range []string{"cmd", "internal"} {
+		err = errors.Join(err, filepath.WalkDir(filepath.Join(root, dir), func(_ string, _ os.DirEntry, err error) error { return err }))
+	}
+	return err
 }
 
 // Root returns the root directory of the repository.

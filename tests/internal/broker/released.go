@@ -19,10 +19,10 @@ func Released(t testing.TB, commit string) string {
 	for _, args := range [][]string{
 		{"git", "-C", root, "archive", "-o", filepath.Join(dir, "source.tar"), commit},
 		{"tar", "-xf", "source.tar"},
-		{"go", "build", ReleaseFlag, "-buildvcs=false", "./cmd/rocketmqtt"},
+		{"go", "build", "-trimpath", "-buildvcs=false", "./cmd/rocketmqtt"},
 	} {
 		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), ReleaseEnv)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("build %s: %v: %v\n%s", commit, args, err, out)
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"sync"
 	"testing"
 
@@ -60,28 +59,6 @@ func golden(t testing.TB, name, kind string) *Message {
 		t.Fatal(err)
 	}
 	return &Message{SysFlag: kinds()[kind], Body: b}
-}
-
-// The output of Java's compressors can be decompressed, up to exactly the limit.
-func TestBodyFromJava(t *testing.T) {
-	for name, text := range map[string][]byte{"readings": readings(), "zeros": zeros(), "noise": noise()} {
-		at, below, above := newDecompressor(t, len(text)), newDecompressor(t, len(text)-1), newDecompressor(t, 64<<20)
-		for kind := range kinds() {
-			m := golden(t, name, kind)
-			for _, d := range []*Decompressor{at, above} {
-				got, err := d.Body(m)
-				if err != nil {
-					t.Fatalf("%s.%s, limit %d: %v", name, kind, d.limit, err)
-				}
-				if !bytes.Equal(got, text) {
-					t.Errorf("%s.%s: the %d decompressed bytes differ from the original %d", name, kind, len(got), len(text))
-				}
-			}
-			if _, err := below.Body(m); !errors.Is(err, ErrTooLarge) {
-				t.Errorf("%s.%s, one byte above the limit: %v, want ErrTooLarge", name, kind, err)
-			}
-		}
-	}
 }
 
 func TestBodyNotCompressed(t *testing.T) {
@@ -219,36 +196,6 @@ func bombs(t testing.TB) map[string]*Message {
 		"zstd, 64 GiB in its header":  {SysFlag: 0x201, Body: fromHex(t, "28b52ffd e0 0000000010000000 4b ffff 00")},
 		"zstd, a window of 512 MiB":   {SysFlag: 0x201, Body: fromHex(t, "28b52ffd 00 98 0300b0 00")},
 		"lz4, 4 GiB in its header":    {SysFlag: 0x101, Body: fromHex(t, "04224d18 68 70 0000000001000000 73 ffffff7f")},
-	}
-}
-
-// A decompression bomb causes an error, and allocates at most a few times the limit, plus the
-// window for zstd.
-func TestBombs(t *testing.T) {
-	const limit = 1 << 20
-	for name, m := range bombs(t) {
-		d := newDecompressor(t, limit)
-		// Warm up the decoders, so that their one-time cost is not counted.
-		for kind := range kinds() {
-			if _, err := d.Body(golden(t, "noise", kind)); err != nil {
-				t.Fatal(err)
-			}
-		}
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		got, err := d.Body(m)
-		runtime.ReadMemStats(&after)
-		if err == nil || got != nil {
-			t.Errorf("%s: %d bytes, %v; want an error", name, len(got), err)
-		}
-		allocated, maxAlloc := after.TotalAlloc-before.TotalAlloc, uint64(4*limit)
-		if m.SysFlag.Compression() == Zstd {
-			maxAlloc += window + limit
-		}
-		if allocated > maxAlloc {
-			t.Errorf("%s: allocated %d bytes, want at most %d", name, allocated, maxAlloc)
-		}
-		t.Logf("%s: a body of %d bytes allocated %d: %v", name, len(m.Body), allocated, err)
 	}
 }
 

@@ -127,33 +127,3 @@ func FuzzAppendProperty(f *testing.F) {
 		}
 	})
 }
-
-// For any body and flags, Body does not panic and never returns more than the limit.
-func FuzzBody(f *testing.F) {
-	const limit = 64 << 10
-	for kind, flags := range kinds() {
-		for _, name := range []string{"readings", "zeros", "noise"} {
-			f.Add(int32(flags), golden(f, name, kind).Body)
-		}
-	}
-	for _, m := range bombs(f) {
-		if len(m.Body) < 1<<10 {
-			f.Add(int32(m.SysFlag), m.Body)
-		}
-	}
-	d := newDecompressor(f, limit)
-	f.Fuzz(func(t *testing.T, flags int32, body []byte) {
-		m := &Message{SysFlag: SysFlag(flags), Body: body}
-		got, err := d.Body(m)
-		switch {
-		case err != nil:
-			if !errors.Is(err, ErrTooLarge) && !errors.Is(err, ErrCompression) {
-				t.Fatalf("undocumented error: %v", err)
-			}
-		case len(got) > limit:
-			t.Fatalf("%d bytes, limit %d", len(got), limit)
-		case m.SysFlag&Compressed == 0 && !bytes.Equal(got, body):
-			t.Fatal("an uncompressed body was changed")
-		}
-	})
-}

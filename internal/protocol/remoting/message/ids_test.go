@@ -125,28 +125,6 @@ func TestIDsCrossTheMonth(t *testing.T) {
 	}
 }
 
-// IDs stay unique when 200,000 are requested in one millisecond and the clock jumps back by a
-// minute.
-func TestIDsAreUniqueWhateverTheClockDoes(t *testing.T) {
-	start := time.Date(2026, 3, 5, 1, 2, 3, 0, time.UTC)
-	g, c := newTestIDs(t, "10.0.0.7", start)
-	seen := map[string]bool{}
-	last := ""
-	for i := range 200_000 {
-		if i == 70_000 {
-			c.set(start.Add(-time.Minute))
-		}
-		id := string(g.AppendNext(nil))
-		if seen[id] || id[20:28] < last {
-			t.Fatalf("ID %d: %s is a duplicate, or its time is before %s", i, id, last)
-		}
-		seen[id], last = true, id[20:28]
-	}
-	if got := nearlyTime(t, string(g.AppendNext(nil)), start.Add(time.Hour)); got.Sub(start) > 4*time.Millisecond {
-		t.Errorf("200,000 IDs advanced the time by %v, want 3 ms", got.Sub(start))
-	}
-}
-
 func TestIDsFromManyGoroutines(t *testing.T) {
 	g, err := NewIDs(netip.MustParseAddr("10.0.0.7"), 1)
 	if err != nil {

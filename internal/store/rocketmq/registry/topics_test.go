@@ -238,8 +238,10 @@ func TestStaticFirstTopics(t *testing.T) {
 			t.Errorf("a static topic goes to %s, although the limit does not apply to it", got)
 		}
 		for _, bad := range []nodeOptions{
-			{StaticFirstTopics: []string{"a/b"}}, {StaticFirstTopics: []string{"broker-a"}},
-			{DefaultTopic: "MQTT_SYS_X"}, {DefaultTopic: "ä"},
+			{StaticFirstTopics: []string{"a/b"}},
+			{StaticFirstTopics: []string{"broker-a"}},
+			{DefaultTopic: "MQTT_SYS_X"},
+			{DefaultTopic: "ä"},
 		} {
 			if err := newNode(t, p.Server.Addr(), bad).Open(t.Context()); !errors.Is(err, store.ErrTopic) {
 				t.Errorf("%+v: %v, want ErrTopic", bad, err)

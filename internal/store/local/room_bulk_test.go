@@ -1,0 +1,322 @@
+//go:build !race || bulk
+
+package local_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// Cameras publish retained pictures that add up to six times the disk size, and all are accepted,
+// at every QoS. A session that is offline throughout keeps its pending messages in order, both the
+// unread and the unacknowledged ones. The last picture of each camera stays retained.
+func TestUnneededMessagesAreDeletedToFreeSpace(t *testing.T) {
+	opts := smallDisk(crashfs.New(1))
+	s, err := local.Open(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { s.Close() }()
+	sent, err := publish(s, &store.Message{Topic: "pump", QoS: 1, Payload: []byte("sent")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	from := subscribeOffline(t, s, "away", "alarm")
+	detach := store.Change{
+		Kind: store.Detach, Client: "away", Expiry: 1 << 20, Cursor: []store.Position{from},
+		Inflight: []store.Inflight{{PacketID: 1, QoS: 1, At: sent}},
+	}
+	if err := change(s, &detach); err != nil {
+		t.Fatal(err)
+	}
+	var alarms []string
+	last := [3]string{}
+	picture := strings.Repeat("x", 100<<10)
+	for i := range 1500 {
+		camera := i % 3
+		last[camera] = fmt.Sprint(i, picture)
+		m := store.Message{Topic: fmt.Sprint("camera/", camera), QoS: byte(camera), Retain: true, Payload: []byte(last[camera])}
+		if err := s.RoomToRetain(&m); err != nil {
+			t.Fatalf("no room to retain picture %d: %v", i, err)
+		}
+		if _, err := publish(s, &m); err != nil {
+			t.Fatalf("picture %d: %v", i, err)
+		}
+		if i%50 == 0 {
+			alarms = append(alarms, fmt.Sprint("alarm ", i))
+			if _, err := publish(s, &store.Message{Topic: "alarm", QoS: 1, Payload: []byte(alarms[len(alarms)-1])}); err != nil {
+				t.Fatalf("alarm %d: %v", i, err)
+			}
+		}
+	}
+	check := func() {
+		t.Helper()
+		if got := readAll(t, s, from, "alarm"); !slices.Equal(got, alarms) {
+			t.Errorf("the session reads %q, want %q", got, alarms)
+		}
+		if rec, err := s.Get(sent); err != nil || string(rec.Payload) != "sent" {
+			t.Errorf("the in-flight message is %.20q, error %v", rec.Payload, err)
+		}
+		for camera, want := range last {
+			recs, _, err := s.FindRetained(fmt.Sprint("camera/", camera), "", nil, 1)
+			if err != nil || len(recs) != 1 || string(recs[0].Payload) != want {
+				t.Errorf("camera %d: %d messages, %v", camera, len(recs), err)
+			}
+		}
+	}
+	check()
+	if st := s.Stats(); st.Freed == 0 || st.Kept == 0 || st.Kept > int64(len(alarms)+1) || st.Full {
+		t.Errorf("%+v", st)
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if s, err = local.Open(opts); err != nil {
+		t.Fatal(err)
+	}
+	check()
+
+	// Once the session no longer needs them, the kept messages are deleted.
+	if err := change(s, &store.Change{Kind: store.Remove, Client: "away"}); err != nil {
+		t.Fatal(err)
+	}
+	for i := 0; s.Stats().Kept > 0; i++ {
+		if i == 1000 {
+			t.Fatalf("%+v", s.Stats())
+		}
+		if _, err := publish(s, &store.Message{Topic: "camera/1", QoS: 1, Retain: true, Payload: []byte(picture)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Messages are also kept for readers without a stored session: a slow client whose session ends
+// with its connection, and a shared subscription group of such clients.
+func TestConnectedReadersKeepTheirMessages(t *testing.T) {
+	s, err := local.Open(smallDisk(crashfs.New(1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	var mu sync.Mutex
+	var readers []store.Reader
+	s.Start(store.Events{Readers: func() []store.Reader { mu.Lock(); defer mu.Unlock(); return readers }})
+	pending, err := publish(s, &store.Message{Topic: "job", QoS: 1, Payload: []byte("dispatched")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	from := store.Position{Offset: s.Next(0)}
+	mu.Lock()
+	readers = []store.Reader{
+		{Client: "slow", Filters: []string{"news", store.P2P}, From: from}, {From: from, Pending: []store.Position{pending}},
+	}
+	mu.Unlock()
+	for i := range 600 {
+		name := "noise"
+		switch i {
+		case 10:
+			name = "news"
+		case 20:
+			name = "first/p2p/slow"
+		}
+		if _, err := publish(s, &store.Message{
+			Topic: name, QoS: 1, Payload: []byte(fmt.Sprint(i, strings.Repeat("x", 100<<10))),
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s.Stats().Freed == 0 {
+		t.Fatal("no segment was deleted, so the test proves nothing")
+	}
+	if got := readAll(t, s, from, "news"); len(got) != 1 || !strings.HasPrefix(got[0], "10x") {
+		t.Errorf("read %d news messages, want only message 10", len(got))
+	}
+	if got := readAll(t, s, from, "first/p2p/slow"); len(got) != 1 || !strings.HasPrefix(got[0], "20x") {
+		t.Errorf("read %d P2P messages, want only message 20", len(got))
+	}
+	if _, err := s.Get(pending); err != nil {
+		t.Error(err)
+	}
+}
+
+// Publishes are refused when the disk is full of pending messages, and accepted again once the
+// session has received them.
+func TestPendingMessagesAreNotDeleted(t *testing.T) {
+	s, err := local.Open(smallDisk(crashfs.New(1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	from := subscribeOffline(t, s, "away", "full")
+	taken := fill(t, s, 3, 50<<10)
+	if taken*50<<10 < 12<<20 {
+		t.Errorf("%d messages were accepted", taken)
+	}
+	if got := len(readAll(t, s, from, "full")); got != taken {
+		t.Errorf("%d messages were accepted, but %d were read", taken, got)
+	}
+	if st := s.Stats(); !st.Full || st.Freed != 0 {
+		t.Errorf("%+v", st)
+	}
+	done := store.Change{Kind: store.Detach, Client: "away", Expiry: 1 << 20, Cursor: []store.Position{{Offset: s.Next(0)}}}
+	if err := change(s, &done); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Eventually(t, "messages are accepted", func() bool {
+		_, err := publish(s, message(1))
+		if err != nil && !errors.Is(err, store.ErrFull) {
+			t.Fatal(err)
+		}
+		return err == nil
+	})
+}
+
+// The session loses no acknowledged message if the machine crashes while segments are being deleted
+// and their pending messages copied, even if it crashes again during recovery.
+func TestCrashWhileKeepingPendingMessages(t *testing.T) {
+	noise := strings.Repeat("x", 1500)
+	happened, freed := true, int64(0)
+	for n := int64(30); happened; n += 7 {
+		fs := crashfs.New(uint64(n))
+		opts := local.Options{
+			Dir: "data", FS: fs, DiskReserve: -1, SegmentSize: 4096, RetentionBytes: 12 << 10, RecentBytes: -1,
+			CheckInterval: time.Millisecond,
+		}
+		s, err := local.Open(opts)
+		if err != nil {
+			t.Fatal(err)
+		}
+		from := subscribeOffline(t, s, "away", "alarm")
+		fs.Set(crashfs.Fault{At: n})
+		var acked []string
+		run := func() {
+			for i := range 25 {
+				alarm := fmt.Sprint("alarm ", len(acked))
+				_, err := publish(s, &store.Message{Topic: "alarm", QoS: 1, Payload: []byte(alarm)})
+				if err == nil {
+					acked = append(acked, alarm)
+				}
+				_, err = publish(s, &store.Message{Topic: "noise", QoS: 1, Payload: []byte(fmt.Sprint(i, noise))})
+				if err != nil {
+					return
+				}
+			}
+		}
+		run()
+		testutil.Eventually(t, "a segment is deleted or the machine has crashed",
+			func() bool { return s.Stats().Freed > 0 || fs.Crashed() })
+		freed += s.Stats().Freed
+		s.Close() //nolint:errcheck,gosec // the machine may have crashed
+		happened = fs.Crashed()
+		fs = fs.Restart()
+		opts.FS = fs
+		if n%2 == 0 {
+			fs.Set(crashfs.Fault{At: 1 + n%40})
+			if s, err := local.Open(opts); err == nil {
+				s.Close() //nolint:errcheck,gosec // as above
+			}
+			fs = fs.Restart()
+			opts.FS = fs
+		}
+		if s, err = local.Open(opts); err != nil {
+			t.Fatalf("operation %d: %v", n, err)
+		}
+		check := func() {
+			t.Helper()
+			got := readAll(t, s, from, "alarm")
+			if len(got) == len(acked)+1 { // the last message was stored but not acknowledged
+				acked = append(acked, got[len(got)-1])
+			}
+			if !slices.Equal(got, acked) {
+				t.Fatalf("operation %d: the session reads %q, want %q", n, got, acked)
+			}
+		}
+		check()
+		run()
+		check()
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if freed == 0 {
+		t.Error("no segment was deleted, so the test proves nothing")
+	}
+}
+
+// The disk space of kept messages is reclaimed once the session has read them, without a restart.
+func TestSpaceOfKeptMessagesIsReclaimed(t *testing.T) {
+	s, err := local.Open(smallDisk(crashfs.New(1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	from := subscribeOffline(t, s, "away", "full")
+	random := rand.New(rand.NewPCG(1, 2))
+	payload := make([]byte, 50<<10)
+	taken := 0
+	for i := 0; ; i++ {
+		for j := range payload { // make the payload incompressible
+			payload[j] = byte(random.Uint32())
+		}
+		name := "noise"
+		if i%3 == 0 {
+			name = "full"
+		}
+		if _, err = publish(s, &store.Message{Topic: name, QoS: 1, Payload: payload}); err != nil {
+			break
+		}
+		if name == "full" {
+			taken++
+		}
+	}
+	if st := s.Stats(); !errors.Is(err, store.ErrFull) || !st.Full || st.KeptBytes < 1<<20 {
+		t.Fatalf("%v, %+v", err, st)
+	}
+	if got := len(readAll(t, s, from, "full")); got != taken {
+		t.Errorf("%d messages were accepted, but %d were read", taken, got)
+	}
+	done := store.Change{Kind: store.Detach, Client: "away", Expiry: 1 << 20, Cursor: []store.Position{{Offset: s.Next(0)}}}
+	if err := change(s, &done); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Eventually(t, "messages are accepted", func() bool {
+		_, err := publish(s, message(1))
+		return err == nil && s.Stats().Kept == 0
+	})
+}
+
+// The messages that a session will never get keep no disk space.
+func TestUnwantedMessagesAreNotPending(t *testing.T) {
+	s, err := local.Open(smallDisk(crashfs.New(1)))
+	testutil.Must(t, err)
+	defer s.Close()
+	const own = 7
+	s.Start(store.Events{Narrow: func(*store.Session, *store.Subscription) ([]string, func(*store.Record) bool) {
+		return []string{"mine"}, func(rec *store.Record) bool { return rec.Origin != own }
+	}})
+	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "device", Expiry: 3600})
+	testutil.Must(t, err)
+	s.Change(&store.Change{Kind: store.Subscribe, Client: "device", Subscription: store.Subscription{Filter: "#", QoS: 1}}, nil, 0)
+	wanted, err := publish(s, &store.Message{Topic: "mine", QoS: 1, Payload: []byte("wanted")})
+	testutil.Must(t, err)
+	for i := range 600 {
+		m := []store.Message{{Topic: "other"}, {Topic: "mine", Origin: own}}[i%2]
+		m.QoS, m.Payload = 1, make([]byte, 100<<10)
+		_, err := publish(s, &m)
+		testutil.Must(t, err)
+	}
+	if _, err := s.Get(wanted); err != nil || s.Stats().Freed == 0 {
+		t.Errorf("%d segments were deleted, and the wanted message gives %v", s.Stats().Freed, err)
+	}
+}

@@ -1,0 +1,202 @@
+//go:build !race || bulk
+
+package local_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// Unneeded messages are deleted even if they follow a backlog that takes up most of the store.
+func TestUnneededMessagesGoFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		disk int64
+		opts local.Options
+	}{
+		"disk":           {16 << 20, local.Options{}},
+		"overdue":        {16 << 20, local.Options{RetentionTime: time.Minute}},
+		"retentionBytes": {1 << 30, local.Options{RetentionBytes: 13 << 20, DiskReserve: 2 << 20}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onDevice(t, c.disk, c.opts, func(d *device) {
+				from := subscribeOffline(d.T, d.Store, "away", "alarm")
+				d.send("alarm", 115)
+				d.pass(2 * time.Minute)
+				d.send("noise", 200)
+				d.pass(5 * time.Second)
+				if st := d.Stats(); st.Lost > 0 || st.LogBytes+st.KeptBytes > 14<<20 {
+					d.Errorf("%+v", st)
+				}
+				d.crash()
+				if got := len(readAll(d.T, d.Store, from, "alarm")); got != 115 {
+					d.Errorf("%d of 115 messages are left", got)
+				}
+				// The space of the copies returns as the session reads them.
+				d.acknowledge("away", from.Offset+60)
+				d.send("alarm", 50)
+				d.pass(5 * time.Second)
+				if st := d.Stats(); st.Lost > 0 {
+					d.Errorf("%+v", st)
+				}
+			})
+		})
+	}
+}
+
+// A queue limit keeps the oldest messages of each session. The others are counted exactly once.
+func TestMessagesBeyondTheQueueLimitKeepNoSpace(t *testing.T) {
+	onDevice(t, 16<<20, local.Options{}, func(d *device) {
+		from := subscribeOffline(d.T, d.Store, "limited-1", "t")
+		d.send("t", 5)
+		subscribeOffline(d.T, d.Store, "limited-2", "+")
+		d.send("t", 395)
+		for i := range int64(5) {
+			if _, err := d.Get(store.Position{Offset: from.Offset + 3 + i}); err != nil {
+				d.Errorf("message %d: %v", i, err)
+			}
+		}
+		d.pass(2 * time.Minute)
+		left := int64(len(readAll(d.T, d.Store, from, "t")))
+		st := d.Stats()
+		if st.Kept != 15 || st.Lost != 0 || d.dropped["limited-1 limit"] != 400-left || d.dropped["limited-2 limit"] != 400-left {
+			d.Errorf("%d messages are left, %d kept and %d lost; dropped: %v", left, st.Kept, st.Lost, d.dropped)
+		}
+	})
+}
+
+// The view counts too. Whatever has filled it, the store keeps running, starts again, and accepts
+// messages once that data has been deleted.
+func TestViewDoesNotFillTheDisk(t *testing.T) {
+	retain := func(d *device, i int, payload []byte) error {
+		_, err := publish(d.Store, &store.Message{Topic: fmt.Sprint("t/", i*7919%1000), QoS: 1, Retain: true, Payload: payload})
+		return err
+	}
+	for name, c := range map[string]struct{ add, remove func(d *device, i int) error }{
+		"retained": {
+			func(d *device, i int) error { return retain(d, i, noise()) },
+			func(d *device, i int) error { return retain(d, i, nil) },
+		},
+		"delayed": {
+			func(d *device, i int) error {
+				done := make(result, 1)
+				d.Delay(&store.Delayed{Message: store.Message{Topic: "t", QoS: 1, Payload: noise()}, Due: int64(i * 7919 % 1000)}, done, 0)
+				return <-done
+			},
+			func(d *device, _ int) error {
+				var first *store.Delayed
+				testutil.Must(d.T, d.EachDelayed(store.DelayedQuery{}, func(m *store.Delayed) bool { first = m; return false }))
+				if _, err := publish(d.Store, first.Publication()); err != nil {
+					return err
+				}
+				return change(d.Store, &store.Change{Kind: store.Remove, Client: first.Key})
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onDevice(t, 16<<20, local.Options{}, func(d *device) {
+				n := d.untilFull(func(i int) error { return c.add(d, i) })
+				if p := health.Of(c.add(d, n), health.Problem{}); !strings.Contains(p.Text, name+" messages take") {
+					d.Errorf("the problem is %+v", p)
+				}
+				d.pass(2 * time.Second) // a running compaction borrows from the reserve
+				if st := d.Stats(); n < 60 || st.DiskFree < st.DiskReserve {
+					d.Errorf("%d messages were accepted; %+v", n, st)
+				}
+				d.crash()
+				for i := range n {
+					testutil.Must(d.T, c.remove(d, i))
+				}
+				d.pass(2 * time.Second)
+				subscribeOffline(d.T, d.Store, "away", "full")
+				d.send("full", 120)
+			})
+		})
+	}
+}
+
+// Recording QoS 2 deliveries takes several times the reserve, and the oldest messages stay pending
+// for another session throughout.
+func TestDrainingMayWriteMoreThanTheReserve(t *testing.T) {
+	onDevice(t, 8<<20, local.Options{}, func(d *device) {
+		from := subscribeOffline(d.T, d.Store, "away", "full")
+		client := strings.Repeat("c", 5000)
+		subscribeOffline(d.T, d.Store, client, "full")
+		n := d.untilFull(func(int) error {
+			_, err := publish(d.Store, &store.Message{Topic: "full", QoS: 2, Payload: noise()})
+			return err
+		})
+		for range 600 {
+			for _, kind := range []store.ChangeKind{store.Send2, store.Done2} {
+				c := store.Change{Kind: kind, Client: client, Inflight: []store.Inflight{{PacketID: 1, QoS: 2}}}
+				testutil.Must(d.T, change(d.Store, &c))
+			}
+		}
+		if got := len(readAll(d.T, d.Store, from, "full")); got != n {
+			d.Errorf("%d of %d messages are left", got, n)
+		}
+	})
+}
+
+// Wills take only a part of the reserve, so the subscriber that holds the backlog can always
+// return.
+func TestWillsLeaveRoomForDraining(t *testing.T) {
+	onDevice(t, 8<<20, local.Options{}, func(d *device) {
+		subscribeOffline(d.T, d.Store, "archiver", "#")
+		subscribeOffline(d.T, d.Store, "small", "status")
+		d.untilFull(func(int) error {
+			_, err := publish(d.Store, &store.Message{Topic: "full", QoS: 1, Payload: noise()})
+			return err
+		})
+		wills := d.untilFull(func(i int) error {
+			will := &store.Will{ID: uint64(i), Topic: "status", QoS: 1, Payload: noise()[:10<<10]}
+			testutil.Must(d.T, change(d.Store, &store.Change{Kind: store.Connect, Client: "small", Expiry: 100, Will: will}))
+			m := store.Message{Topic: "status", QoS: 1, Payload: will.Payload, Client: "small", Will: true, WillID: will.ID}
+			_, err := publish(d.Store, &m)
+			return err
+		})
+		if st := d.Stats(); wills < 20 || st.DiskFree < st.DiskReserve/3 {
+			d.Errorf("%d wills were published, and %d bytes are free", wills, st.DiskFree)
+		}
+		d.pass(2 * time.Second)
+		err := d.Accepting()
+		if text := health.Of(err, health.Problem{}).Text; !strings.Contains(text, `belong to "archiver" (`) || !strings.Contains(text, `, "small"`) {
+			d.Errorf("the problem is %q", text)
+		}
+		if strings.Contains(err.Error(), "archiver") {
+			d.Errorf("the public text names a client: %v", err)
+		}
+		_, err = d.Connect(&store.Change{Kind: store.Connect, Client: "archiver", Expiry: 100})
+		testutil.Must(d.T, err)
+		d.acknowledge("archiver", d.Next(0))
+		d.pass(2 * time.Second)
+		d.send("t", 1)
+	})
+}
+
+// Another program takes the last byte, again and again. The store starts, a subscriber reads its
+// backlog, and that makes room for new messages.
+func TestDrainingOnADiskWithNoFreeByte(t *testing.T) {
+	onDevice(t, 32<<20, local.Options{}, func(d *device) {
+		from := subscribeOffline(d.T, d.Store, "away", "t")
+		d.send("t", 100)
+		d.fillByOthers()
+		d.crash()
+		d.fillByOthers()
+		_, err := d.Connect(&store.Change{Kind: store.Connect, Client: "away", Expiry: 100})
+		testutil.Must(d.T, err)
+		if got := len(readAll(d.T, d.Store, from, "t")); got != 100 || d.Accepting() == nil {
+			d.Errorf("read %d of 100 messages; Accepting returns %v", got, d.Accepting())
+		}
+		d.fillByOthers()
+		d.acknowledge("away", d.Next(0))
+		d.pass(2 * time.Second)
+		d.send("t", 10)
+	})
+}
