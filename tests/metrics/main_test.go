@@ -1,3 +1,5 @@
+//go:build slow || long
+
 // Package metrics scrapes a broker process while clients use it, and checks each metric against
 // what the clients did.
 package metrics

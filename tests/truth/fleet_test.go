@@ -1,3 +1,5 @@
+//go:build slow || long
+
 // Package truth checks that what a node says about itself is true. TestFleet runs a scripted fleet
 // and compares every view of the node with the script, and TestInstallations checks that the cause
 // of each broken installation is named.
@@ -9,14 +11,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -80,29 +80,6 @@ func (c *recordedConn) Write(b []byte) (int, error) {
 	defer c.mu.Unlock()
 	c.in.Write(b[:n])
 	return n, err
-}
-
-func port(addr string) string { _, p, _ := net.SplitHostPort(addr); return p }
-
-func writeFile(t *testing.T, path, text string) string {
-	t.Helper()
-	testutil.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-	testutil.Must(t, os.WriteFile(path, []byte(text), 0o600))
-	return path
-}
-
-// passwords returns the text of a password file for the user alice, whose password is "open".
-func passwords(t *testing.T) string {
-	t.Helper()
-	hash, err := auth.HashPassword("open", 1)
-	testutil.Must(t, err)
-	return "alice:" + hash + "\n"
-}
-
-func login(password string) mqtttest.Option {
-	return func(p *mqtt.Connect) {
-		p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte("alice"), true, []byte(password)
-	}
 }
 
 // statusInterval is the interval of both $SYS and the watchdog, so the watchdog follows each

@@ -3,6 +3,7 @@ package truth
 import (
 	"bytes"
 	"errors"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
@@ -271,4 +273,27 @@ func TestNoLogFieldAppearsTwice(t *testing.T) {
 		}
 		return err
 	}))
+}
+
+func port(addr string) string { _, p, _ := net.SplitHostPort(addr); return p }
+
+func login(password string) mqtttest.Option {
+	return func(p *mqtt.Connect) {
+		p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte("alice"), true, []byte(password)
+	}
+}
+
+// passwords returns the text of a password file for the user alice, whose password is "open".
+func passwords(t *testing.T) string {
+	t.Helper()
+	hash, err := auth.HashPassword("open", 1)
+	testutil.Must(t, err)
+	return "alice:" + hash + "\n"
+}
+
+func writeFile(t *testing.T, path, text string) string {
+	t.Helper()
+	testutil.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	testutil.Must(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
 }
