@@ -87,11 +87,8 @@ func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
 	var b []byte
 	var err error
 	if c.Console.UsersFile != "" {
-		if b, err = textfile.Read(c.Console.UsersFile, config.MaxFileSize); err != nil {
+		if b, err = readText(c.Console.UsersFile, config.MaxFileSize); err != nil {
 			return nil, err
-		}
-		if b, err = textfile.Decode(b); err != nil {
-			return nil, fmt.Errorf("%s: %w", c.Console.UsersFile, err)
 		}
 	}
 	if c.Console.Password != "" {
