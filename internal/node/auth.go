@@ -120,7 +120,7 @@ func (l *authenticators) passwordFile(path string, log *slog.Logger) (*auth.Pass
 	}
 	l.passwords[path] = f
 	running := false // at startup, the validation has reported the invalid lines
-	return f, watchText(l.files, path, maxPasswordFileSize, func(text []byte) error {
+	return f, l.files.AddText(path, maxPasswordFileSize, func(text []byte) error {
 		next, skipped := parsePasswords(path, text)
 		// The wrong file is more likely than the wish to disconnect every user.
 		if running && skipped != nil && next.Users() == 0 {

@@ -34,7 +34,7 @@ func (n *Node) watchACLs(o *session.Options) error {
 // watchACL loads and watches the ACL file of some listeners. It uses o only until the session
 // manager exists.
 func (n *Node) watchACL(path string, o *session.Options, listeners ...string) error {
-	return watchText(n.auth.files, path, maxACLFileSize, func(text []byte) error {
+	return n.auth.files.AddText(path, maxACLFileSize, func(text []byte) error {
 		rules, err := acl.Parse(filepath.Base(path), text)
 		if err != nil {
 			return err

@@ -177,12 +177,3 @@ func loader[T any](read func() (T, error), use func(T)) filewatch.Load {
 		return func() error { use(value); return nil }, err
 	}
 }
-
-// watchText is like watch for a text file that can be large. A change of the file during the slow
-// call of apply does not invalidate the text.
-func watchText(w *filewatch.Watcher, path string, maxBytes int64, apply func(text []byte) error) error {
-	return w.Add(func() (func() error, error) {
-		text, err := readText(path, maxBytes)
-		return func() error { return apply(text) }, err
-	}, func() []string { return []string{path} })
-}

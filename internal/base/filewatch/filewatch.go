@@ -62,11 +62,26 @@ type Watcher struct {
 // set is a group of files that are loaded together, such as a certificate and its key.
 type set struct {
 	paths func() []string
-	load  Load
+	read  func() reading
 	files []*file
 
 	failed  bool // the last load failed
 	retryAt time.Time
+}
+
+// reading is the result of reading a set, before it is applied.
+type reading struct {
+	apply func() error
+	err   error
+	// confirm reports whether the result is valid although a file changed during the read.
+	confirm func() bool
+}
+
+func (r reading) finish() error {
+	if r.err != nil {
+		return r.err
+	}
+	return r.apply()
 }
 
 type file struct {
@@ -90,7 +105,13 @@ func (w *Watcher) Close() { w.events.close() }
 // Add loads a set of files now, and again whenever one of them changes. The paths function lists
 // the files, and ReloadAll calls it again. Empty paths are skipped.
 func (w *Watcher) Add(load Load, paths func() []string) error {
-	s := &set{paths: paths, load: load}
+	return w.add(&set{paths: paths, read: func() reading {
+		apply, err := load()
+		return reading{apply: apply, err: err, confirm: func() bool { return false }}
+	}})
+}
+
+func (w *Watcher) add(s *set) error {
 	w.sets = append(w.sets, s)
 	return w.loadNow(s)
 }
@@ -113,10 +134,7 @@ func (w *Watcher) loadNow(s *set) error {
 		s.files = append(s.files, &file{path: path, loaded: info, seen: info})
 	}
 	w.events.watch(w.files())
-	apply, err := s.load()
-	if err == nil {
-		err = apply()
-	}
+	err := s.read().finish()
 	s.failed = err != nil && len(s.files) > 0
 	return err
 }
@@ -144,17 +162,19 @@ func (w *Watcher) Poll(now time.Time) (results []Result) {
 			continue
 		}
 		events := s.events()
-		apply, err := s.load()
+		r := s.read()
 		w.events.drain()
-		if s.events() != events || slices.ContainsFunc(s.files, func(f *file) bool { return !same(stat(f.path), f.seen) }) {
+		disturbed := s.events() != events || slices.ContainsFunc(s.files, func(f *file) bool { return !same(stat(f.path), f.seen) })
+		if disturbed && !r.confirm() {
 			continue
 		}
 		for _, f := range s.files {
+			if disturbed {
+				f.changed = now
+			}
 			f.markLoaded(now)
 		}
-		if err == nil {
-			err = apply()
-		}
+		err := r.finish()
 		s.failed, s.retryAt = err != nil, now.Add(retryInterval)
 		if changed || err == nil {
 			results = append(results, Result{s.files[0].path, err})

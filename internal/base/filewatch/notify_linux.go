@@ -22,7 +22,9 @@ type target struct {
 	name  string
 }
 
-const eventMask = unix.IN_MODIFY | unix.IN_CLOSE_WRITE | unix.IN_CREATE | unix.IN_MOVED_TO
+// With IN_EXCL_UNLINK, a script that still writes to a replaced file does not make its replacement
+// look incomplete.
+const eventMask = unix.IN_MODIFY | unix.IN_CLOSE_WRITE | unix.IN_CREATE | unix.IN_MOVED_TO | unix.IN_EXCL_UNLINK
 
 // watch replaces the set of watched files. It watches each file's directory, to observe a new file
 // from the moment it is created. It also watches the file itself, because the directory gets no

@@ -26,14 +26,19 @@ func Read(path string, maxBytes int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // the file is only read
-	b, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
-	if err != nil {
+	// Unlike io.ReadAll, a Buffer copies nothing after it has reached the end of the file, so the
+	// result is as recent as possible. Package filewatch needs that for files that keep growing.
+	var b bytes.Buffer
+	if info, err := f.Stat(); err == nil {
+		b.Grow(int(min(info.Size(), maxBytes)) + bytes.MinRead)
+	}
+	if _, err := b.ReadFrom(io.LimitReader(f, maxBytes+1)); err != nil {
 		return nil, err
 	}
-	if int64(len(b)) > maxBytes {
+	if int64(b.Len()) > maxBytes {
 		return nil, fmt.Errorf("%s: file is larger than the limit of %d bytes", path, maxBytes)
 	}
-	return b, nil
+	return b.Bytes(), nil
 }
 
 // permissionHint returns a shell command that the operator can run to give this process read access
