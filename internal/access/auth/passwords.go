@@ -235,7 +235,8 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	}
 	users := f.current.Load()
 	u := users.users[r.Username]
-	if u != nil && r.HasPassword && f.isCached(u, r.Password) {
+	cached := func() bool { return u != nil && r.HasPassword && f.isCached(u, r.Password) }
+	if cached() {
 		return u.identity(), Allowed
 	}
 	against := u
@@ -247,12 +248,12 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 		if !f.hashing.Enter() {
 			return Identity{}, Busy
 		}
+		defer f.hashing.Leave()
 		if r.Gone != nil && r.Gone() {
-			f.hashing.Leave()
 			return Identity{}, Busy
 		}
-		right = against.hash.matches(r.Password)
-		f.hashing.Leave()
+		// A burst of logins by one user has queued before the first of them filled the cache.
+		right = cached() || against.hash.matches(r.Password)
 	}
 	switch {
 	case u == nil:

@@ -6,7 +6,10 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -295,4 +298,31 @@ func TestLooksHashed(t *testing.T) {
 			t.Errorf("%s is taken for a hash", password)
 		}
 	}
+}
+
+func TestBurstOfLoginsHashesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		users := mustParse(t, "ann:"+vectors()["pbkdf2"])
+		other := mustParse(t, "ann:"+strings.Replace(vectors()["pbkdf2"], "$101$", "$102$", 1))
+		f := NewPasswordFile(users)
+		f.hashing = throttle.NewSemaphore(1, 10, time.Minute)
+		f.hashing.Enter()
+		for i, password := range []string{"s3cret", "s3cret", "wrong", "s3cret"} {
+			go func() {
+				r := &Request{HasUsername: true, Username: "ann", HasPassword: true, Password: []byte(password)}
+				r.Gone = func() bool {
+					if i > 0 { // from now on, hashing the right password would fail
+						users.users["ann"].hash = other.users["ann"].hash
+					}
+					return false
+				}
+				if _, got := f.Authenticate(r); (got == Allowed) != (password == "s3cret") {
+					t.Errorf("login %d with %q: %v", i, password, got)
+				}
+			}()
+			synctest.Wait()
+		}
+		f.hashing.Leave()
+		synctest.Wait()
+	})
 }
