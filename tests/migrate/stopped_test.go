@@ -43,10 +43,12 @@ func TestImportBesideAnOldNode(t *testing.T) {
 	t.Parallel()
 	node := standalone(t, "localAddress=127.0.0.1", "enableMetaModule=true")
 	// The old version has no systemTopicPrefix, so it cannot use the shared cluster.
-	node.Namesrv = testkit.StartFakeCluster(t, 1, "t", "MQTT_DEFAULT").NameServer.Addr()
+	fake := testkit.StartFakeCluster(t, 1, "t", "MQTT_DEFAULT")
+	node.Namesrv = fake.NameServer.Addr()
 	legacy := node
 	legacy.Dir, legacy.Program = t.TempDir(), broker.Released(t, "04ad1fd")
 	old := broker.Start(t, legacy)
+	awaitHeartbeats(t, fake.System)
 	file := writeBacklogs(t, "t", 1, 3)
 	expectRefusal := func(state, text string) {
 		t.Helper()
@@ -60,7 +62,7 @@ func TestImportBesideAnOldNode(t *testing.T) {
 	current := broker.Start(t, node)
 	old.Start()
 	testutil.Eventually(t, "the old node is reported", func() bool { return strings.Contains(current.Log(), "unsupported old version") })
-	expectRefusal("running", "04ad1fd is running")
+	expectRefusal("running", "version 0.2 is running")
 
 	old.Stop()
 	testutil.Eventually(t, "the import succeeds", func() bool { return command(t, node, "import", file).Run() == nil })

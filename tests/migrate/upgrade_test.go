@@ -50,6 +50,7 @@ func TestSessionsOfReleases(t *testing.T) {
 
 			s.system.RestoreSessionLog(log)
 			running := s.start(program, copyDir(t, dir))
+			awaitHeartbeats(t, s.system)
 			s.expectRefusal(dir, "upgrade all nodes to 0.3", "stop all old nodes")
 			running.Kill()
 			log = s.system.SessionLog()
@@ -127,7 +128,7 @@ func (s *oldSite) writeSessions(programs []string, rewritten bool) string {
 		node.Stop()
 		node = s.start(program, dir)
 		testutil.Eventually(t, "the first snapshot", func() bool { return strings.Contains(node.Log(), "of another history") })
-		s.awaitHeartbeats()
+		awaitHeartbeats(t, s.system)
 	}
 	node.Stop()
 	first := len(s.system.SessionLog())
@@ -141,8 +142,8 @@ func (s *oldSite) writeSessions(programs []string, rewritten bool) string {
 			}
 			return n >= oldSessions
 		}, node.Log)
-		s.awaitHeartbeats()
 	}
+	awaitHeartbeats(t, s.system)
 	for i := range oldSessions / 2 {
 		s.connect(node, i, new(mqtttest.Inbox)).Disconnect()
 	}
@@ -154,10 +155,11 @@ func (s *oldSite) writeSessions(programs []string, rewritten bool) string {
 	return dir
 }
 
-// awaitHeartbeats waits until the node must have read what is in the session log now.
-func (s *oldSite) awaitHeartbeats() {
-	end := len(s.system.SessionLog())
-	testutil.Eventually(s.t, "the session log grows", func() bool { return len(s.system.SessionLog()) >= end+4 })
+// awaitHeartbeats waits until the node must have read what is in the session log now. Only its
+// heartbeats reveal a node's version, and it accepts clients before it has written the first one.
+func awaitHeartbeats(t *testing.T, system *testkit.SystemBroker) {
+	end := len(system.SessionLog())
+	testutil.Eventually(t, "the session log grows", func() bool { return len(system.SessionLog()) >= end+4 })
 }
 
 // recoverSessions starts a program on copies of a session log and a dataDir; see listSessions.
