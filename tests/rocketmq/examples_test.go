@@ -75,7 +75,7 @@ func java(t *testing.T, source string, args ...string) *exec.Cmd {
 // its UNIQ_KEY.
 func TestConsumers(t *testing.T) {
 	// A broker without its timer wheel refuses POP requests.
-	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, BrokerConf: map[string]string{"timerWheelEnable": "true"}})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, TimerWheel: true})
 	const topic = "consumed"
 	testutil.Must(t, mqtttest.ConnectAsync(t, node(t, c).TCP, topic, &mqtttest.Inbox{}).Publish(topic+"/7/temp", "21.5", 1))
 	out := mustRun(t, java(t, "testdata/Consumers.java", c.Namesrv(), c.Broker(0).Addr, topic, "21.5"))

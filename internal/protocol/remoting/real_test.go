@@ -28,7 +28,7 @@ func TestReal(t *testing.T) {
 		"4.9.7-ACL":     {Version: rocketmqtest.V497, ACL: acl},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o.DeletesTopics = true
+			o.TimerWheel = true
 			r := &realBroker{t: t, cluster: rocketmqtest.Start(t, o)}
 			r.options = Options{Namesrv: []string{r.cluster.Namesrv()}, TLS: r.cluster.ClientTLS()}
 			if o.ACL != nil {

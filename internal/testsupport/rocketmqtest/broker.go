@@ -86,7 +86,7 @@ func (b *Broker) configure() {
 //     rocketmqtt sends no timer messages.
 func (b *Broker) reduceIdleCPU() {
 	b.conf["transactionMetricFlushInterval"] = "250"
-	b.conf["timerWheelEnable"] = strconv.FormatBool(b.c.opts.DeletesTopics)
+	b.conf["timerWheelEnable"] = strconv.FormatBool(b.c.opts.TimerWheel)
 }
 
 // Start is like Server.Start, but first removes empty consume queue files. A broker that is killed

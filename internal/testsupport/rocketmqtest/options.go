@@ -24,8 +24,9 @@ type Options struct {
 	// BrokerConf holds additional settings for every broker.conf, such as enableLmq and
 	// enableMultiDispatch. Names, ports and paths are set by this package and cannot be overridden.
 	BrokerConf map[string]string
-	// DeletesTopics keeps the timer wheel on, because RocketMQ 5 cannot delete a topic without it.
-	DeletesTopics bool
+	// TimerWheel keeps the timer wheel and its topic. RocketMQ 5 needs it to delete a topic, and
+	// for POP consumers.
+	TimerWheel bool
 
 	// SyncFlush makes brokers acknowledge a send only after the message is on disk
 	// (flushDiskType=SYNC_FLUSH).

@@ -149,7 +149,7 @@ func TestNodesCreateTopicConcurrently(t *testing.T) {
 
 // If a topic that is in use is deleted, the next publish recreates it.
 func TestDeletedTopicIsRecreated(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{DeletesTopics: true})
+	c := rocketmqtest.Start(t, rocketmqtest.Options{TimerWheel: true})
 	s := openNode(t, c.Namesrv(), nodeOptions{QueueFailover: 2 * time.Second, RouteInterval: 100 * time.Millisecond})
 	selectedTopic(t, s, "deleted/a")
 	r := s.cluster.KnownTopic("deleted")
@@ -309,7 +309,7 @@ func TestAccessDenied(t *testing.T) {
 }
 
 func TestBrokerInternalTopicsAreReserved(t *testing.T) {
-	c := rocketmqtest.Shared(t)
+	c := rocketmqtest.Start(t, rocketmqtest.Options{TimerWheel: true})
 	s := openNode(t, c.Namesrv(), nodeOptions{})
 	all, err := s.client.TopicConfigs(t.Context(), c.Broker(0).Addr)
 	if err != nil {
