@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"reflect"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -47,6 +48,8 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	config.CreateHooks = nil                     // omit $schema from responses
 	config.RejectUnknownQueryParameters = true
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"basic": {Type: "http", Scheme: "basic"}}
+	// A client that was generated from the document of a 32-bit node must work with every node.
+	config.Components.Schemas.RegisterTypeAlias(reflect.TypeFor[int](), reflect.TypeFor[int64]())
 	mux := http.NewServeMux()
 	api := &API{
 		admin: a, history: history, mux: mux, log: log, bodies: semaphore.NewWeighted(bodyBudget),
