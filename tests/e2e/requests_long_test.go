@@ -1,11 +1,9 @@
 //go:build long
 
-package node
+package e2e
 
 import (
 	"fmt"
-	"net/http"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -16,17 +14,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// All requests begin at once, each on its own connection, and share one response topic.
+// All requests begin at once, each on its own connection, and share one response topic. The node
+// needs its own process, or the callers' goroutines would starve its first password check.
 func TestThousandsOfRequestsWait(t *testing.T) {
 	const requests, password = 5000, "a password"
-	mqttPort, port := porttest.Port(t), porttest.Port(t)
-	runStandalone(t, "mqttPort="+mqttPort, "consolePort="+port, "consoleAddress=127.0.0.1",
-		"consolePassword="+password, "memoryLimit=1500MB")
-	device := mqtttest.Connect(t, "127.0.0.1:"+mqttPort, mqtttest.Hello("device"))
+	console := porttest.Addr(t)
+	b := broker.Start(t, broker.Options{Set: []string{broker.ConsoleAt(console), "consolePassword=" + password, "memoryLimit=1500MB"}})
+	device := mqtttest.Connect(t, b.TCP, mqtttest.Hello("device"))
 	device.Subscribe("cmd", 1)
-	backend, err := apiclient.Remote("http://127.0.0.1:"+port, "", password)
+	backend, err := apiclient.Remote("http://"+console, "", password)
 	testutil.Must(t, err)
 	defer backend.Close()
 	backend.Timeout = 5 * time.Minute
@@ -49,14 +48,11 @@ func TestThousandsOfRequestsWait(t *testing.T) {
 		commands = append(commands, device.Receive())
 	}
 	waiting := time.Now()
-	if code := getOverviewAs(t, "127.0.0.1:"+port, "admin", password); code != http.StatusOK {
-		t.Errorf("the console responded with %d", code)
-	}
+	operator, err := apiclient.Remote("http://"+console, "", password)
+	testutil.Must(t, err)
+	defer operator.Close()
+	testutil.Must(t, operator.Get(t.Context(), "/overview", nil, new(map[string]any)))
 	t.Logf("all were waiting after %v, and the console then responded in %v", waiting.Sub(began), time.Since(waiting))
-	var used runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&used)
-	t.Logf("%d KiB per request, including the caller", (used.HeapAlloc+used.StackInuse)/requests>>10)
 	for _, command := range slices.Backward(commands) {
 		device.MustSend(&mqtt.Publish{Topic: command.ResponseTopic, CorrelationData: command.CorrelationData, Payload: command.Payload})
 	}
