@@ -172,8 +172,8 @@ func watch[T any](w *filewatch.Watcher, path string, c *config.Config, load func
 // loader builds a filewatch.Load from two functions: one that reads a value and one that applies
 // it.
 func loader[T any](read func() (T, error), use func(T)) filewatch.Load {
-	return func() (apply func() error, err error) {
+	return func() (apply func(), err error) {
 		value, err := read()
-		return func() error { use(value); return nil }, err
+		return func() { use(value) }, err
 	}
 }

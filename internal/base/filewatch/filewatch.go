@@ -43,9 +43,9 @@ const (
 )
 
 // Load reads files and returns a function that applies their contents. That function is not called
-// if a file changed while it was being read. Slow work, such as parsing a large file, therefore
-// belongs in apply, or a file that changes often would never be applied.
-type Load func() (apply func() error, err error)
+// if a file changed while it was being read. A large file that changes often therefore needs
+// AddText, or it would never be applied.
+type Load func() (apply func(), err error)
 
 // Result is the outcome of reloading one set of files.
 type Result struct {
@@ -107,7 +107,7 @@ func (w *Watcher) Close() { w.events.close() }
 func (w *Watcher) Add(load Load, paths func() []string) error {
 	return w.add(&set{paths: paths, read: func() reading {
 		apply, err := load()
-		return reading{apply: apply, err: err, confirm: func() bool { return false }}
+		return reading{apply: func() error { apply(); return nil }, err: err, confirm: func() bool { return false }}
 	}})
 }
 
@@ -169,7 +169,7 @@ func (w *Watcher) Poll(now time.Time) (results []Result) {
 			continue
 		}
 		for _, f := range s.files {
-			if disturbed {
+			if disturbed { // keeps the file pending, because it may have grown again
 				f.changed = now
 			}
 			f.markLoaded(now)

@@ -29,7 +29,7 @@ func watch(t *testing.T) *watched {
 	w := &watched{Watcher: New(), t: t, path: filepath.Join(t.TempDir(), "acl"), now: time.Now()}
 	t.Cleanup(w.Close)
 	w.write(w.path, "old")
-	testutil.Must(t, w.Add(func() (func() error, error) {
+	testutil.Must(t, w.Add(func() (func(), error) {
 		b, err := os.ReadFile(w.path)
 		if string(b) == "broken" || w.unreadable {
 			err = errors.New("broken")
@@ -37,12 +37,11 @@ func watch(t *testing.T) *watched {
 		if w.duringLoad != nil {
 			w.duringLoad()
 		}
-		return func() error {
+		return func() {
 			w.applied = append(w.applied, string(b))
 			if w.duringApply != nil {
 				w.duringApply()
 			}
-			return nil
 		}, err
 	}, func() []string { return []string{w.path, ""} }))
 	w.applied = nil
