@@ -83,8 +83,8 @@ func promptLikeMosquitto(in *os.File, out io.Writer) (string, error) {
 // because hashing them again would lock their users out. It refuses other hashes, because anyone
 // who has seen such a hash could then use it as the password.
 func (p *passwdRun) hashPlainText(old []byte) (next []byte, err error) {
-	if old, err = textfile.Decode(old); err != nil {
-		return nil, fmt.Errorf("%s: %w", p.File, err)
+	if old, err = textfile.Decode(p.File, old); err != nil {
+		return nil, err
 	}
 	number := 0
 	for line := range bytes.Lines(old) {

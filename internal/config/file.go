@@ -45,9 +45,7 @@ func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 			continue
 		}
 		if err == nil {
-			if b, err = textfile.Decode(b); err != nil {
-				err = fmt.Errorf("%s: %w", path, err)
-			}
+			b, err = textfile.Decode(path, b)
 		}
 		found++
 		if err != nil {

@@ -24,10 +24,7 @@ func readText(path string, maxBytes int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b, err = textfile.Decode(b); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return b, nil
+	return textfile.Decode(path, b)
 }
 
 // parsePasswords parses a password file. It skips invalid lines as mosquitto does, and describes

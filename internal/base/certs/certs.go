@@ -62,10 +62,7 @@ func readPEM(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s is in DER format, but PEM is required: convert it with openssl x509 -inform der "+
 			"(for a key, openssl pkey -inform der; for a .p12 or .pfx file, openssl pkcs12 -nodes)", path)
 	}
-	if b, err = textfile.Decode(b); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return b, nil
+	return textfile.Decode(path, b)
 }
 
 // readCertificates returns the valid certificates in a file. An empty file is not an error, because

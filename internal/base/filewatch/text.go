@@ -2,7 +2,6 @@ package filewatch
 
 import (
 	"bytes"
-	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/textfile"
 )
@@ -12,9 +11,9 @@ import (
 func (w *Watcher) AddText(path string, maxBytes int64, apply func(text []byte) error) error {
 	read := func() ([]byte, error) { return textfile.Read(path, maxBytes) }
 	return w.addAppendable(path, read, func(b []byte) error {
-		text, err := textfile.Decode(b)
+		text, err := textfile.Decode(path, b)
 		if err != nil {
-			return fmt.Errorf("%s: %w", path, err)
+			return err
 		}
 		return apply(text)
 	})

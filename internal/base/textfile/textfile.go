@@ -56,8 +56,17 @@ func permissionHint(path string) string {
 
 // Decode converts the contents of a text file to UTF-8 without a byte order mark. It recognizes
 // UTF-8, and also the UTF-16 that some Windows editors and shells produce. Other encodings cannot
-// be detected reliably, so such input is returned unchanged.
-func Decode(b []byte) ([]byte, error) {
+// be detected reliably, so such input is returned unchanged. The path only names the file in an
+// error.
+func Decode(path string, b []byte) ([]byte, error) {
+	text, err := toUTF8(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return text, nil
+}
+
+func toUTF8(b []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(b, []byte("\xef\xbb\xbf")):
 		return b[3:], nil

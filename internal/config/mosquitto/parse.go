@@ -86,8 +86,8 @@ func (t *translator) parseFile(path string, main bool) {
 		t.errs = append(t.errs, err)
 		return
 	}
-	if text, err = textfile.Decode(text); err != nil {
-		t.errs = append(t.errs, fmt.Errorf("%s: %w", path, err))
+	if text, err = textfile.Decode(path, text); err != nil {
+		t.errs = append(t.errs, err)
 		return
 	}
 	// limits the output for a file that is not a mosquitto.conf at all
