@@ -166,14 +166,23 @@ func (in *receiver) takesPublishesLocked() bool { return !in.ignoresPublishes &&
 
 // storeAll appends messages with consecutive tokens to the store.
 func (in *receiver) storeAll(messages []store.Message, done store.BatchCompletion, token uint64) {
-	for more := len(messages) > 0; more; {
-		n := in.storeSome(messages, done, token)
-		messages, token = messages[n:], token+uint64(n)
-		if more = len(messages) > 0; more && messages[0].QoS > 0 {
+	for len(messages) > 0 {
+		n, takes, overtakes := 1, true, false
+		if qos := messages[0].QoS; qos > 0 {
 			in.mu.Lock()
-			more = in.takesPublishesLocked()
+			overtakes = in.mayOvertakeLocked(qos, token)
+			takes = in.takesPublishesLocked()
 			in.mu.Unlock()
 		}
+		switch {
+		case !takes:
+			return
+		case overtakes:
+			done.Appended(token, store.Position{}, errBehindRefusal)
+		default:
+			n = in.storeSome(messages, done, token)
+		}
+		messages, token = messages[n:], token+uint64(n)
 	}
 }
 

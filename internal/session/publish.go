@@ -2,7 +2,6 @@ package session
 
 import (
 	"errors"
-	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -146,11 +145,7 @@ func (in *receiver) awaitQuotaLocked() error {
 		}
 	}
 	for in.freeQuotaLocked() <= 0 && !in.hasEnded() && !in.ignoresPublishes {
-		if in.space == nil {
-			in.space = sync.NewCond(&in.mu)
-		}
-		in.conn.Waits()
-		in.space.Wait()
+		in.awaitAnswerLocked()
 	}
 	return nil
 }
@@ -223,6 +218,7 @@ func (a appended1) Appended(token uint64, at store.Position, err error) {
 	a.in.mu.Lock()
 	defer a.in.mu.Unlock()
 	a.in.noteStoredLocked(&a.in.qos1, token, at, err)
+	a.in.noteResultLocked(&a.in.qos1, err)
 	if code := a.in.publishCode(err); !a.in.delayRefusalLocked(err) {
 		a.in.qos1.Complete(token, code)
 	}
@@ -248,6 +244,7 @@ func (a appended2) Appended(token uint64, at store.Position, err error) {
 	a.in.mu.Lock()
 	defer a.in.mu.Unlock()
 	a.in.noteStoredLocked(&a.in.qos2.edit().acks, token, at, err)
+	a.in.noteResultLocked(&a.in.qos2.edit().acks, err)
 	if code := a.in.publishCode(err); !a.in.delayRefusalLocked(err) {
 		a.in.qos2.edit().acks.Complete(token, code)
 	}
