@@ -76,7 +76,7 @@ func TestTooManyBytes(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	c.mu.Lock()
-	cn := c.peers[peerKey{addr, LinkSend}].conn
+	cn := c.peers[peerKey{addr: addr, link: LinkSend}].conn
 	c.mu.Unlock()
 	cn.mu.Lock()
 	queued := len(cn.out) + cn.writing

@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -38,12 +39,14 @@ type Client struct {
 	closed         bool
 	lastGeneration uint64 // number of connections created so far
 	peers          map[peerKey]*peer
-	pooled         int // connections in all pullPool.extra
+	proxyOf        map[string]int // the current path of each broker behind a proxy
+	pooled         int            // connections in all pullPool.extra
 }
 
 type peerKey struct {
-	addr string
-	link Link
+	addr  string
+	link  Link
+	proxy int // index in Options.Namesrv, if addr is behind a proxy
 }
 
 // peer is the state of one address and link pair that persists across connections.
@@ -62,7 +65,7 @@ func New(o Options) (*Client, error) {
 		return nil, err
 	}
 	o.Namesrv = dialable(o.Namesrv)
-	c := &Client{opts: o, peers: make(map[peerKey]*peer)}
+	c := &Client{opts: o, peers: make(map[peerKey]*peer), proxyOf: map[string]int{}}
 	if o.Credentials.AccessKey != "" {
 		c.signer = newSigner(o.Credentials)
 	}
@@ -113,7 +116,7 @@ func (c *Client) EndPulls(addr string) {
 func (c *Client) connected(addr string, link Link) *conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p := c.peers[peerKey{addr, link}]; p != nil {
+	if p := c.peers[c.keyLocked(addr, link)]; p != nil {
 		return p.conn
 	}
 	return nil
@@ -133,9 +136,11 @@ func (c *Client) submit(addr string, link Link, cmd *command, p *pending) (*conn
 		return nil, 0
 	}
 	for {
-		cn, err := c.conn(addr, link)
-		if err == nil {
-			if p.borrowed = nil; isPooled(peerKey{addr, link}) {
+		cn, key, err := c.conn(addr, link)
+		if err != nil {
+			c.leavePath(key)
+		} else {
+			if p.borrowed = nil; isPooled(key) {
 				if own, exclusive := c.borrow(cn); exclusive {
 					cn, p.borrowed = own, own
 				}
@@ -173,42 +178,43 @@ func (c *Client) prepare(cmd *command, addr string) error {
 }
 
 // conn returns the connection to an address, and starts one if there is none.
-func (c *Client) conn(addr string, link Link) (*conn, error) {
+func (c *Client) conn(addr string, link Link) (*conn, peerKey, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	key := c.keyLocked(addr, link)
 	if c.closed {
-		return nil, ErrClosed
+		return nil, key, ErrClosed
 	}
-	key := peerKey{addr, link}
 	p := c.peers[key]
 	switch {
 	case p == nil && len(c.peers) >= maxPeers:
-		return nil, fmt.Errorf("%w: %d addresses", ErrFull, len(c.peers))
+		return nil, key, fmt.Errorf("%w: %d addresses", ErrFull, len(c.peers))
 	case p == nil:
 		p = new(peer)
 		c.peers[key] = p
 	case p.conn != nil:
-		return p.conn, nil
+		return p.conn, key, nil
 	case time.Now().Before(p.retryAt):
-		return nil, fmt.Errorf("backing off after a failed connection attempt: %w", p.cause)
+		return nil, key, fmt.Errorf("backing off after a failed connection attempt: %w", p.cause)
 	}
 	c.lastGeneration++
 	p.conn = c.newConnLocked(key, c.lastGeneration)
 	if isPooled(key) {
 		p.idle = append(p.idle, p.conn)
 	}
-	return p.conn, nil
+	return p.conn, key, nil
 }
 
 // newConnLocked creates a connection and starts its goroutines.
 func (c *Client) newConnLocked(key peerKey, gen uint64) *conn {
 	ctx, cancel := context.WithCancel(context.Background())
 	cn := &conn{
-		addr: key.addr, link: key.link, gen: gen, opts: &c.opts, stats: &c.stats, client: c,
-		ctx: ctx, cancel: cancel,
+		peerKey: key, gen: gen, opts: &c.opts, stats: &c.stats, client: c,
+		ctx: ctx, cancel: cancel, createdAt: time.Now(),
 		wake: make(chan struct{}, 1), tick: make(chan struct{}, 1),
 		pending: make(map[int32]pending),
 	}
+	cn.heardAt.Store(int64(-time.Hour))
 	c.wg.Go(func() { cn.run(&c.wg) })
 	c.wg.Go(cn.watchDeadlines)
 	return cn
@@ -218,7 +224,7 @@ func (c *Client) newConnLocked(key peerKey, gen uint64) *conn {
 // a frame, the address can be redialed immediately. Otherwise, the client backs off exponentially.
 func (c *Client) forget(cn *conn, cause error) {
 	c.mu.Lock()
-	p := c.peers[peerKey{cn.addr, cn.link}]
+	p := c.peers[cn.peerKey]
 	others := c.leavePoolLocked(p, cn, cause)
 	if p.conn == cn {
 		c.disconnectLocked(p, cause)
@@ -233,7 +239,7 @@ func (c *Client) disconnectLocked(p *peer, cause error) {
 	cn := p.conn
 	p.conn, p.cause = nil, cause
 	c.stats.lost.Add(1)
-	if cn.lastFrameAt.Load() != 0 {
+	if cn.answered.Load() || errors.Is(cause, errPathLeft) {
 		p.failures, p.retryAt = 0, time.Time{}
 		return
 	}

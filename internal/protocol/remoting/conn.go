@@ -29,8 +29,7 @@ var errTooLarge = errors.New("request is too large")
 // Each queued byte has a position in the connection's outgoing stream. base is the position of
 // out[0], so all bytes below base have been handed to the socket.
 type conn struct {
-	addr   string
-	link   Link
+	peerKey
 	gen    uint64
 	opts   *Options
 	stats  *stats
@@ -41,7 +40,10 @@ type conn struct {
 	wake   chan struct{} // capacity 1; signals that there are frames to write
 	tick   chan struct{} // capacity 1; signals that conn.next has moved earlier
 
-	lastFrameAt atomic.Int64 // when the last frame arrived, in Unix nanoseconds; 0 if none has
+	createdAt time.Time
+	heardAt   atomic.Int64 // see lastHeard; relative to createdAt, to keep the monotonic clock
+	answered  atomic.Bool  // whether a frame has arrived
+	pingedAt  time.Time    // used only by watchDeadlines
 
 	mu      sync.Mutex
 	nc      net.Conn          // nil while dialing
@@ -78,8 +80,7 @@ func (c *conn) enqueue(req *command, p *pending) (opaque int32, err error) {
 	c.out = appendFrame(c.out, req, opaque)
 	p.start, p.size = c.base+uint64(before), len(c.out)-before
 	c.pending[opaque] = *p
-	if c.next.IsZero() || p.deadline.Before(c.next) {
-		c.next = p.deadline
+	if c.scheduleLocked(p.pingDue(p.queuedAt)) {
 		notify(c.tick)
 	}
 	if before == 0 {

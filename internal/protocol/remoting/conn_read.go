@@ -3,23 +3,22 @@ package remoting
 import (
 	"fmt"
 	"net"
-	"time"
 )
 
 // read reads responses and calls their callbacks until the connection is lost.
 func (c *conn) read(nc net.Conn) {
 	size := readBuffer
-	if isPooled(peerKey{c.addr, c.link}) {
+	if isPooled(c.peerKey) {
 		size = pooledReadBuffer
 	}
-	r := newFrameReader(nc, c.opts.MaxFrame, size)
+	r := newFrameReader(timedReader{nc, c}, c.opts.MaxFrame, size)
 	for {
 		h, body, err := r.next()
 		if err != nil {
 			c.fail(fmt.Errorf("read: %w", err))
 			return
 		}
-		c.lastFrameAt.Store(time.Now().UnixNano())
+		c.answered.Store(true)
 		if h.flag&flagResponse == 0 {
 			c.rejectRequest(&h)
 			continue
@@ -32,6 +31,10 @@ func (c *conn) read(nc net.Conn) {
 		case !ok:
 			c.stats.stray.Add(1) // a late, duplicate or unsolicited response
 		case err != nil:
+			// The proxy also gives up on a send while a healthy master waits for its slave.
+			if p.send == nil {
+				c.client.leavePath(c.peerKey)
+			}
 			p.fail(err)
 		default:
 			p.complete(c, &h, body)

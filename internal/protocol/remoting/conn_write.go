@@ -21,6 +21,9 @@ const (
 func (c *conn) run(readers *sync.WaitGroup) {
 	nc, err := c.dial()
 	if err != nil {
+		if c.cause() == nil { // otherwise the dial was canceled
+			c.client.leavePath(c.peerKey)
+		}
 		c.fail(err)
 		return
 	}
@@ -57,7 +60,7 @@ func (c *conn) dial() (net.Conn, error) {
 	}
 	addr := c.addr
 	if isBehindProxy(addr) {
-		addr = c.opts.Namesrv[c.client.namesrv.Load()]
+		addr = c.opts.Namesrv[c.proxy]
 	}
 	nc, err := dial(ctx, "tcp", addr)
 	if err != nil || c.opts.TLS == nil {

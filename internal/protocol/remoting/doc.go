@@ -20,7 +20,7 @@
 //
 // # Connections
 //
-// There are at most two connections per address (see [Link]), so that sends are never delayed by
+// There are two connections per address (see [Link]), so that sends are never delayed by
 // pull responses. A connection is created by the first request that needs it, and dials on its own
 // goroutine, so a nonblocking call never waits for a dial. Requests are encoded directly into the
 // connection's write buffer. One goroutine writes all accumulated requests with a single system

@@ -15,7 +15,10 @@ type pending struct {
 
 	borrowed *conn // the connection, if this request has it to itself; see pullPool
 
+	keepalive Keepalive
+
 	code     int32 // request code
+	isPing   bool
 	deadline time.Time
 	queuedAt time.Time // when the request was queued
 	start    uint64    // position of the request's frame in the connection's outgoing stream

@@ -32,7 +32,7 @@ func isPooled(key peerKey) bool { return key.link == LinkPull && isBehindProxy(k
 func (c *Client) borrow(first *conn) (cn *conn, exclusive bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key := peerKey{first.addr, first.link}
+	key := first.peerKey
 	p := c.peers[key]
 	switch {
 	case p.conn != first || c.closed: // the request will notice that the connection is lost
@@ -54,7 +54,7 @@ func (c *Client) borrow(first *conn) (cn *conn, exclusive bool) {
 // giveBack ends the exclusive use of a connection.
 func (c *Client) giveBack(cn *conn) {
 	c.mu.Lock()
-	p := c.peers[peerKey{cn.addr, cn.link}]
+	p := c.peers[cn.peerKey]
 	keep := cn == p.conn || len(p.idle) < maxIdlePulls && slices.Contains(p.extra, cn)
 	if keep {
 		p.idle = append(p.idle, cn)

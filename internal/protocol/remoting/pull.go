@@ -20,6 +20,7 @@ type PullRequest struct {
 	// arrives.
 	Suspend          time.Duration
 	SubscriptionExpr string // tag expression; defaults to "*"
+	Keepalive        Keepalive
 }
 
 // PullStatus is the status of a pull response.
@@ -100,7 +101,7 @@ func (r *PullResult) Outcome(offset int64) (o Outcome, next int64) {
 func (c *Client) Pull(addr string, r *PullRequest, deadline time.Time, done func(PullResult, error)) {
 	var cmd command
 	r.fill(&cmd)
-	c.submit(addr, LinkPull, &cmd, &pending{deadline: deadline, pull: done})
+	c.submit(addr, LinkPull, &cmd, &pending{deadline: deadline, keepalive: r.Keepalive, pull: done})
 }
 
 // PullSync is the blocking form of Pull. It uses the deadline of ctx, but waits no longer than

@@ -14,7 +14,7 @@ func newQueueOnlyConn(t *testing.T) (*conn, func(body string, deadline time.Dura
 	o := Options{}.withDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &conn{
-		addr: "peer", opts: &o, stats: new(stats), ctx: ctx, cancel: cancel,
+		peerKey: peerKey{addr: "peer"}, opts: &o, stats: new(stats), ctx: ctx, cancel: cancel,
 		client: &Client{peers: map[peerKey]*peer{{addr: "peer"}: {}}},
 		wake:   make(chan struct{}, 1), tick: make(chan struct{}, 1), pending: make(map[int32]pending),
 	}

@@ -22,6 +22,7 @@ type SendRequest struct {
 	Body       []byte // for a batch, the encoded messages
 	Batch      bool   // use SEND_BATCH_MESSAGE instead of SEND_MESSAGE_V2
 	BrokerName string // not sent if empty; ignored by brokers before 5.0
+	Keepalive  Keepalive
 }
 
 // DefaultGroup is the group for requests that do not specify one. It is not registered on any
@@ -57,7 +58,7 @@ type SendResult struct {
 func (c *Client) Send(addr string, r *SendRequest, deadline time.Time, done func(SendResult, error)) {
 	var cmd command
 	r.fill(&cmd)
-	c.submit(addr, LinkSend, &cmd, &pending{deadline: deadline, send: done})
+	c.submit(addr, LinkSend, &cmd, &pending{deadline: deadline, keepalive: r.Keepalive, send: done})
 }
 
 // SendSync is the blocking form of Send. It uses the deadline of ctx, but waits no longer than
