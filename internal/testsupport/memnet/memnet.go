@@ -31,13 +31,14 @@ type Network struct {
 func New() *Network { return &Network{listeners: map[uint16]*listener{}} }
 
 // NewHost adds a host to the network.
-func (n *Network) NewHost() *Host { return &Host{net: n} }
+func (n *Network) NewHost() *Host { return &Host{net: n, cut: map[uint16]bool{}} }
 
 // Host owns sockets, which are all reset when the host is unplugged.
 type Host struct {
 	net       *Network
 	unplugged bool
 	sockets   []*Socket
+	cut       map[uint16]bool // see Cut
 	// Readable is signaled when a socket has input or has been closed. It may be nil, and must be
 	// set before the host has a socket.
 	Readable chan struct{}
@@ -58,8 +59,16 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 }
 
 // Dial is like net.Dialer.DialContext, but does not resolve names.
-func (h *Host) Dial(_ context.Context, _, addr string) (net.Conn, error) {
-	if s := h.Connect(netip.MustParseAddrPort(addr).Port()); s != nil {
+func (h *Host) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	port := netip.MustParseAddrPort(addr).Port()
+	for h.isCutFrom(port) {
+		select {
+		case <-ctx.Done():
+			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ctx.Err()}
+		case <-time.After(time.Second): // TCP repeats its SYN
+		}
+	}
+	if s := h.Connect(port); s != nil {
 		return s, nil
 	}
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
@@ -74,7 +83,7 @@ func (h *Host) Connect(port uint16) *Socket {
 		return nil
 	}
 	changed := sync.NewCond(&h.net.mu)
-	near := &Socket{host: h, changed: changed, capacity: SocketBuffer}
+	near := &Socket{host: h, port: port, changed: changed, capacity: SocketBuffer}
 	far := &Socket{host: l.host, changed: changed, capacity: SocketBuffer, peer: near}
 	near.peer = far
 	h.sockets = append(h.sockets, near)
@@ -99,6 +108,35 @@ func (h *Host) PlugIn() {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	h.unplugged = false
+}
+
+// Cut silently drops all traffic between the host and the server at an address. The returned
+// function ends that, and resets the connections that it has affected.
+func (h *Host) Cut(addr string) (heal func()) {
+	port := netip.MustParseAddrPort(addr).Port()
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	var affected []*Socket
+	for _, s := range h.sockets {
+		if s.port == port {
+			s.dropping, s.peer.dropping, affected = true, true, append(affected, s)
+		}
+	}
+	h.cut[port] = true
+	return func() {
+		h.net.mu.Lock()
+		defer h.net.mu.Unlock()
+		delete(h.cut, port)
+		for _, s := range affected {
+			s.closeLocked()
+		}
+	}
+}
+
+func (h *Host) isCutFrom(port uint16) bool {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	return h.cut[port]
 }
 
 // Loopback returns the address of a port.
@@ -142,6 +180,8 @@ func (l *listener) Close() error {
 type Socket struct {
 	host            *Host
 	peer            *Socket
+	port            uint16     // that it has dialed, or 0 if it was accepted
+	dropping        bool       // its output is lost; see Host.Cut
 	changed         *sync.Cond // shared with the peer
 	input           bytes.Buffer
 	capacity        int // of input
@@ -177,6 +217,8 @@ func (s *Socket) Write(p []byte) (n int, err error) {
 		switch room := min(s.peer.capacity-s.peer.input.Len(), len(p)-n); {
 		case s.finished:
 			return n, syscall.EPIPE
+		case s.dropping:
+			return len(p), nil
 		case s.peer.closed: // as in TCP, only the next write fails
 			s.finished = true
 			return len(p), nil

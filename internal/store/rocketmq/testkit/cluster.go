@@ -59,6 +59,7 @@ type FakeBroker struct {
 	first    map[string]int    // offset of the oldest readable message, keyed like Log
 	lag      time.Duration     // how far the broker's clock is behind
 	parked   []parkedPull
+	faults   faults
 	held     string // the key in Log of a queue whose pulls are not answered
 }
 
@@ -66,9 +67,10 @@ type FakeBroker struct {
 type Reply struct {
 	Code   int32
 	Remark string
-	Append bool // store the messages, regardless of Code, Lost or Silent
-	Lost   bool // close the connection instead of responding
-	Silent bool // do not respond
+	Append bool          // store the messages, regardless of Code, Lost or Silent
+	Lost   bool          // close the connection instead of responding
+	Silent bool          // do not respond
+	Delay  time.Duration // of the response for stored messages
 }
 
 // Sent is one message of a send request.
@@ -123,6 +125,10 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 	}
 	var datas, list, table, names []string
 	for _, b := range brokers {
+		queues := b.servedQueues(r.Fields["topic"], queues)
+		if r.Code == CodeGetRoute && queues == 0 {
+			continue
+		}
 		b.Mu.Lock()
 		perm := 6
 		if b.ReadOnly {
@@ -141,7 +147,7 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 	case r.Code == 106:
 		r.Reply(0, "", nil, fmt.Appendf(nil, `{"brokerAddrTable":{%s},"clusterAddrTable":{"DefaultCluster":[%s]}}`,
 			strings.Join(table, ","), strings.Join(names, ",")))
-	case r.Code == 105 && queues > 0:
+	case r.Code == 105 && len(list) > 0:
 		r.Reply(0, "", nil, fmt.Appendf(nil, `{"brokerDatas":[%s],"queueDatas":[%s]}`, strings.Join(datas, ","), strings.Join(list, ",")))
 	case r.Code == 105:
 		r.Reply(17, "no route", nil, nil)
@@ -157,7 +163,7 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 // Handle serves the requests to the broker.
 func (b *FakeBroker) Handle(r *remotingtest.Request) {
 	r.Version = b.Cluster.versionOrdinal()
-	if b.Hook != nil && b.Hook(r) {
+	if b.Hook != nil && b.Hook(r) || b.handleAfterPromotion(r) {
 		return
 	}
 	switch key := r.Fields["topic"] + "/" + r.Fields["queueId"]; r.Code {
@@ -249,17 +255,21 @@ func (b *FakeBroker) send(r *remotingtest.Request) {
 	}
 	key := r.Fields["b"] + "/" + r.Fields["e"]
 	b.Mu.Lock()
+	rep = *cmp.Or(b.faults.everySend, &rep)
 	offset := len(b.Log[key])
 	if rep.Append {
 		b.Log[key] = append(b.Log[key], batch...)
 	}
 	b.Mu.Unlock()
+	stored := map[string]string{"msgId": "x", "queueId": r.Fields["e"], "queueOffset": strconv.Itoa(offset)}
 	switch {
 	case rep.Lost:
 		r.Conn.Close()
 	case rep.Silent:
+	case rep.Delay > 0:
+		time.AfterFunc(rep.Delay, func() { r.Reply(rep.Code, rep.Remark, stored, nil) })
 	case rep.Append:
-		r.Reply(rep.Code, rep.Remark, map[string]string{"msgId": "x", "queueId": r.Fields["e"], "queueOffset": strconv.Itoa(offset)}, nil)
+		r.Reply(rep.Code, rep.Remark, stored, nil)
 	default:
 		r.Reply(rep.Code, rep.Remark, nil, nil)
 	}
