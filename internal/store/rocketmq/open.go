@@ -49,6 +49,7 @@ func Open(o Options) (*Store, error) {
 	s.cluster.WarnAboutProxy()
 	s.cluster.CheckDurability(s.ctx)
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)
+	s.cluster.Tasks.Go(s.cluster.WatchStranded)
 	s.cluster.Tasks.Go(s.runMaintenance)
 	s.cluster.Tasks.Go(s.consumer.ResumeIndexing)
 	s.cluster.Tasks.Go(s.shareBansPeriodically)
@@ -69,10 +70,12 @@ func (s *Store) build() {
 		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait, ReplacedBrokers: o.ReplacedBrokers,
 		RegistryTopic: o.Prefix.Registry(), Group: o.Group,
 		QueuesOf: o.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
-		ClientTopics:  func() []string { return s.registry.PublishedTopics() },
-		MessageTopics: func() []string { return append(s.registry.TopicsOf("#"), s.consumer.Subscribed()...) },
-		NamesReserved: func(names map[string]struct{}) { s.registry.DisownTopics(names) },
-		Refreshed:     func() { s.registry.Refresh() },
+		ClientTopics:     func() []string { return s.registry.PublishedTopics() },
+		MessageTopics:    func() []string { return append(s.registry.TopicsOf("#"), s.consumer.Subscribed()...) },
+		RegisteredTopics: func() []string { return s.registry.TopicsOf("#") },
+		WriteProbe:       func(ctx context.Context, q *cluster.Queue) error { return s.registry.WriteProbe(ctx, q) },
+		NamesReserved:    func(names map[string]struct{}) { s.registry.DisownTopics(names) },
+		Refreshed:        func() { s.registry.Refresh() },
 	})
 	s.registry = registry.New(registry.Options{
 		Cluster: s.cluster, IDs: s.ids, Stats: &s.stats.registryStats, Clock: o.Clock, Prefix: o.Prefix,
@@ -235,7 +238,7 @@ func (s *Store) runMaintenance() {
 // QueueFailover for a message's original broker, another QueueFailover for the broker that the
 // message may move to, and a little more for the last request.
 func (s *Store) Close() error {
-	return s.CloseWithin(2*s.opts.QueueFailover + produce.RequestTimeout + sessions.LeaveTimeout)
+	return s.CloseWithin(2*s.opts.QueueFailover + cluster.QueryTimeout + sessions.LeaveTimeout)
 }
 
 // CloseWithin rejects new appends, waits for the pending ones, saves the read checkpoints, and

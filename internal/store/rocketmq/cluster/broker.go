@@ -8,9 +8,8 @@ import (
 )
 
 const (
-	probeInterval   = time.Second     // interval between probes of failed brokers
-	probeTimeout    = 2 * time.Second // timeout for the broker list while a broker is unresponsive
-	maxProbeBackoff = time.Minute     // longest delay before probing a broker that keeps failing
+	probeInterval = time.Second     // interval between probes of failed brokers
+	probeTimeout  = 2 * time.Second // timeout for the broker list while a broker is unresponsive
 )
 
 // Broker represents the master that is registered in RocketMQ under one broker name. Slaves receive
@@ -30,11 +29,13 @@ type Broker struct {
 	maxMessageSize atomic.Int32 // the setting of that name; 0 if unknown
 	probing        atomic.Bool  // whether probeUntilAnswered is running
 
-	mu           sync.Mutex
-	probeBackoff time.Duration // current delay before the failed broker is probed
-	nextProbe    time.Time     // time of the next probe
-	recoveredAt  time.Time     // time of the last recovery; zero if there was none
-	returnedAt   time.Time     // see ReturnedWithin
+	storeWait atomic.Int64 // see storeWaitOf
+	health    brokerHealth
+
+	mu         sync.Mutex
+	movedAt    time.Time // when the address of the master last changed
+	failedAt   time.Time // see MarkFailed
+	returnedAt time.Time // see ReturnedWithin
 }
 
 // Addr returns the master's address from the latest route that had a master, or "" if there has
@@ -60,13 +61,22 @@ func (c *Cluster) setMaster(b *Broker, addr string) {
 		b.master.Store(&addr)
 		c.setUp(b)
 		if old != "" {
+			b.mu.Lock()
+			b.movedAt = time.Now()
+			b.mu.Unlock()
 			c.Log.Info("broker address changed", "broker", b.Name, "address", addr, "before", old)
 			c.Tasks.Go(func() { c.Client.EndPulls(old) })
 		}
 	}
 }
 
-// HasFailed reports whether the producer gave up on the broker and no probe has succeeded since.
+func (b *Broker) changedMasterWithin(d time.Duration) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return time.Since(b.movedAt) < d
+}
+
+// HasFailed reports whether the producer gave up on the broker and no write has succeeded since.
 func (b *Broker) HasFailed() bool { return b.failed.Load() }
 
 // IsUnresponsive reports whether any request to the broker has gone unanswered since the node last
@@ -74,14 +84,16 @@ func (b *Broker) HasFailed() bool { return b.failed.Load() }
 func (b *Broker) IsUnresponsive() bool { return b.unresponsive.Load() }
 
 // MarkFailed records that a broker accepted no messages for QueueFailover. Until the broker
-// responds again, its topics use their queues on other brokers, if they have any. The caller must
+// accepts a write, its topics use their queues on other brokers, if they have any. The caller must
 // not hold a lock.
 func (c *Cluster) MarkFailed(b *Broker) {
-	if b.failed.Swap(true) {
+	b.mu.Lock()
+	b.failedAt = time.Now()
+	b.mu.Unlock()
+	if c.note(b, writes, errDown); b.failed.Swap(true) {
 		return
 	}
 	c.stats.BrokersFailed.Add(1)
-	b.setFailed(time.Now(), c.opts.QueueFailover)
 	if c.opts.NeverFailOver {
 		c.Log.Warn("broker is not accepting messages; refusing publishes to its topics", "broker", b.Name, "address", b.Addr(),
 			"hint", "check that it is running, has free disk space and is reachable; queueFailover=never keeps its topics there")
@@ -92,43 +104,17 @@ func (c *Cluster) MarkFailed(b *Broker) {
 	c.updateWritable(true)
 }
 
-// setFailed schedules the next probe. A broker with a full disk responds to probes but still
-// rejects messages, so the delay grows each time a broker fails again soon after recovering.
-// Otherwise its topics would flap between brokers.
-func (b *Broker) setFailed(now time.Time, failover time.Duration) {
+// mayRecover reports whether a failed broker works again. Its topics return a second later, which
+// gives the readers a head start.
+func (b *Broker) mayRecover() bool {
+	r := b.health.of(writes)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	switch {
-	case b.recoveredAt.IsZero() || now.Sub(b.recoveredAt) > 6*failover+b.probeBackoff:
-		b.probeBackoff = probeInterval
-	default:
-		b.probeBackoff = min(4*b.probeBackoff, maxProbeBackoff)
-	}
-	b.nextProbe = now.Add(b.probeBackoff)
+	return !b.IsDown() && !b.probing.Load() && (r.suspectedAt.IsZero() || r.probeErr == nil && r.succeededAt.After(b.failedAt)) &&
+		min(time.Since(b.failedAt), time.Since(b.returnedAt), time.Since(r.recoveredAt)) >= probeInterval
 }
 
-// ResetBackoff is called when the cause of a broker's failure has visibly ended. Its topics then
-// return to it after one more second, which gives the readers a head start.
-func (b *Broker) ResetBackoff() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.nextProbe = time.Now().Add(probeInterval)
-}
-
-func (b *Broker) isProbeDue(now time.Time) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return !now.Before(b.nextProbe)
-}
-
-func (b *Broker) setRecovered(now time.Time) {
-	b.mu.Lock()
-	b.recoveredAt = now
-	b.mu.Unlock()
-	b.failed.Store(false)
-}
-
-// watchBrokers probes failed brokers and updates the writable queues of topics that have lost a
+// watchBrokers ends failovers and updates the writable queues of topics that have lost a
 // broker. It runs once per second until the store closes.
 func (c *Cluster) watchBrokers() {
 	tick := time.NewTicker(probeInterval)
@@ -137,7 +123,7 @@ func (c *Cluster) watchBrokers() {
 		select {
 		case <-tick.C:
 			c.refreshMasters()
-			c.probeFailed(time.Now())
+			c.recoverFailed()
 			c.updateWritable(false)
 		case <-c.Context.Done():
 			return
@@ -145,22 +131,14 @@ func (c *Cluster) watchBrokers() {
 	}
 }
 
-// probeFailed probes, in parallel, all failed brokers whose backoff has elapsed.
-func (c *Cluster) probeFailed(now time.Time) {
-	var toProbe []*Broker
+func (c *Cluster) recoverFailed() {
 	for _, b := range c.allBrokers() {
-		if b.HasFailed() && !b.IsDown() && b.isProbeDue(now) {
-			toProbe = append(toProbe, b)
+		if b.HasFailed() && b.mayRecover() {
+			b.failed.Store(false)
+			c.Log.Info("broker recovered; publishing to it again", "broker", b.Name, "address", b.Addr())
+			c.updateWritable(true)
 		}
 	}
-	ForEachParallel(toProbe, func(b *Broker) {
-		if !c.answers(b.Addr()) {
-			return
-		}
-		b.setRecovered(time.Now())
-		c.Log.Info("broker recovered; publishing to it again", "broker", b.Name, "address", b.Addr())
-		c.updateWritable(true)
-	})
 }
 
 // ForEachParallel calls f for each element of list with bounded concurrency, and waits for all

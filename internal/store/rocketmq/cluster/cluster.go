@@ -84,6 +84,10 @@ type Options struct {
 	ClientTopics func() []string
 	// MessageTopics returns all RocketMQ topics that may hold messages for clients.
 	MessageTopics func() []string
+	// RegisteredTopics is like MessageTopics, but omits the names that clients have only asked for.
+	RegisteredTopics func() []string
+	// WriteProbe writes a record without meaning to a queue of the registry, through Write.
+	WriteProbe func(context.Context, *Queue) error
 	// RouteChanged is called, with no lock held, when a topic gains queues or exists again.
 	RouteChanged func(topic string)
 	// NamesReserved receives the broker and cluster names, which client topics must not use.

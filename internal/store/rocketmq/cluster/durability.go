@@ -83,6 +83,7 @@ func (c *Cluster) CheckDurability(ctx context.Context) {
 			c.warnAboutRetention(b.Name, conf)
 			size, _ := strconv.ParseUint(conf["maxMessageSize"], 10, 31) // 0 if it is missing
 			b.maxMessageSize.Store(int32(size))
+			b.storeWait.Store(int64(storeWaitOf(conf)))
 		}
 		if k.setting == dledger5 && before != k {
 			c.Log.Warn("DLedger brokers on RocketMQ 5 can lose messages after a crash", "broker", b.Name, "hint", dledger5Hint)
@@ -209,7 +210,7 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 func (c *Cluster) Accepting() error {
 	masters := c.Masters()
 	for _, b := range masters {
-		if !b.HasFailed() && !c.opts.Problems.has(diskFull, b.Addr()) {
+		if c.acceptsWrites(b) {
 			return nil
 		}
 	}

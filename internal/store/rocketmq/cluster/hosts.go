@@ -14,6 +14,7 @@ import (
 type host struct {
 	broker    *Broker
 	queues    []*Queue // every queue that any route has listed, indexed by ID
+	readable  int32    // number of read queues in the last route that listed the broker
 	usable    int      // queues with an ID below this are both readable and writable
 	writePerm bool     // whether the last route that listed the broker had PermWrite
 	// When the routes stopped listing the broker or its master; zero while they list both.
@@ -85,7 +86,7 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 		more, e := c.addQueuesLocked(t, h, max(d.ReadQueues, d.WriteQueues))
 		changed = changed || more
 		err = cmp.Or(err, e)
-		h.writePerm = d.Perm&remoting.PermWrite != 0
+		h.writePerm, h.readable = d.Perm&remoting.PermWrite != 0, d.ReadQueues
 		h.usable = max(0, min(int(d.ReadQueues), int(d.WriteQueues), len(h.queues)))
 		if addr, ok := r.Master(d.Broker); ok {
 			c.setMaster(h.broker, addr)

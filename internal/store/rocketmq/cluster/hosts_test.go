@@ -174,25 +174,6 @@ func TestRouteWithoutMaster(t *testing.T) {
 	}
 }
 
-// The probe backoff grows, up to a limit, each time a broker fails again soon after recovering.
-func TestProbeBackoff(t *testing.T) {
-	b := &Broker{Name: "a"}
-	now := time.Now()
-	for _, want := range []time.Duration{1, 4, 16, 60, 60} {
-		b.setFailed(now, 10*time.Second)
-		if got := b.nextProbe.Sub(now); got != want*time.Second {
-			t.Errorf("probed after %v, want %v s", got, int(want))
-		}
-		now = b.nextProbe
-		b.setRecovered(now)
-		now = now.Add(10 * time.Second)
-	}
-	now = now.Add(time.Hour)
-	if b.setFailed(now, 10*time.Second); b.nextProbe.Sub(now) != time.Second {
-		t.Errorf("after an hour of stability, probed after %v, want 1 s", b.nextProbe.Sub(now))
-	}
-}
-
 // With queueFailover=never, a node that starts during an outage leaves the absent broker its share
 // of the MQTT topics, unless the broker was replaced or turns out not to have the topic.
 func TestAbsentBrokerKeepsItsTopics(t *testing.T) {

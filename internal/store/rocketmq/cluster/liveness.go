@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,6 +66,7 @@ func (c *Cluster) probeUntilAnswered(b *Broker) {
 		case addr == b.Addr() && !b.down.Swap(true):
 			// A long poll on a dead connection would otherwise outlast the outage by up to 30 s.
 			c.Client.EndPulls(addr)
+			c.Verify(b)
 		}
 		b.unresponsive.Store(true) // keep looking for a new master
 	}
@@ -89,7 +91,6 @@ func (c *Cluster) setUp(b *Broker) {
 	b.returnedAt = time.Now()
 	b.mu.Unlock()
 	b.down.Store(false)
-	b.ResetBackoff()
 	c.refreshSoon()
 }
 
@@ -99,7 +100,7 @@ func (c *Cluster) setUp(b *Broker) {
 func (c *Cluster) Outages(failing map[*Broker]error) (all []nodehealth.Problem) {
 	for _, b := range c.allBrokers() {
 		what := "is not responding"
-		switch err := failing[b]; {
+		switch err := cmp.Or(failing[b], b.health.of(writes).probeErr, b.health.of(reads).probeErr); {
 		case c.opts.Problems.has(brokerUnreachable, b.Addr()): // that problem names the broker
 			continue
 		case b.IsDown() || err != nil && IsUnreachable(err):

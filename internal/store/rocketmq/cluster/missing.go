@@ -11,7 +11,7 @@ import (
 )
 
 // A broker can have a topic's messages without having the topic. Slaves replicate the commit log
-// immediately but the topic list only every 10 s, so a slave that is promoted in between never
+// immediately but the topic list only every 60 s, so a slave that is promoted in between never
 // receives the newest topics. It answers every send and pull for such a topic with
 // CodeTopicNotExist until the topic is created again, at which point the messages become readable.
 
@@ -58,9 +58,9 @@ func (c *Cluster) RestoreIfMissing(q *Queue, err error) {
 }
 
 // RestoreTopic recreates q's topic on its broker with the previous number of queues. If the routes
-// no longer list the broker, the topic was deleted on purpose, and it is recreated only for a
-// publish, which the last argument indicates. System topics are always recreated, even on a new,
-// empty broker that has taken the name of a lost one.
+// no longer list the broker, the topic may have been deleted on purpose. It is then recreated only
+// for a publish, which the last argument indicates, and otherwise left to WatchStranded. System
+// topics are always recreated, even on a new, empty broker that has taken the name of a lost one.
 func (c *Cluster) RestoreTopic(ctx context.Context, q *Queue, publish bool) error {
 	t, err := c.FetchTopic(ctx, q.Name.Topic)
 	if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {

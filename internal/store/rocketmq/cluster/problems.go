@@ -55,6 +55,8 @@ const (
 	noBroker
 	brokerUnreachable
 	diskFull
+	lessDurable
+	messagesStranded
 	clockSkewed
 	permissionMissing
 	accountRejected
@@ -102,6 +104,19 @@ func (c cause) info() causeInfo {
 			text: "a broker is rejecting messages because its disk is full", resolved: "the broker is accepting messages again",
 			ttl:  5 * time.Second,
 			hint: "free up space on the broker's store disk, or lower its fileReservedTime",
+		}
+	case lessDurable:
+		return causeInfo{
+			name: "RocketMQLessDurable", ttl: MaxWriteTimeout,
+			text:     "a broker is not flushing or replicating messages in time",
+			resolved: "the broker is flushing and replicating in time again",
+			hint:     "check its disk, and that its slave is running; until then, a write can take its slaveTimeout or syncFlushTimeout",
+		}
+	case messagesStranded:
+		return causeInfo{
+			name: "RocketMQMessagesStranded", ttl: 3 * strandedRetry,
+			text: "a broker has messages in queues that it does not serve", resolved: "the broker is serving all of its queues again",
+			hint: "create the topic that the log names on that broker, with mqadmin updateTopic and this number of queues",
 		}
 	case clockSkewed:
 		return causeInfo{

@@ -35,6 +35,9 @@ const (
 	// Extra time for a long poll, because the broker checks for expired polls only every 5 s
 	// (PullRequestHoldService).
 	longPollSlack = 15 * time.Second
+	// How long a connection with long polls may be silent. Behind a load balancer, it can hang
+	// while the connection for writes works.
+	maxPollSilence = 6 * time.Second
 )
 
 // PullResponse is the result of a pull, or its error.
@@ -62,10 +65,14 @@ func (c *Cluster) Pull(q *Queue, offset int64, limit int32, hold time.Duration, 
 	r := remoting.PullRequest{
 		Group: c.Group(), Topic: q.Name.Topic, QueueID: q.Name.ID, Offset: offset, MaxMsgs: limit, MaxBytes: maxPullBytes, Suspend: hold,
 	}
+	if hold > 0 {
+		r.Keepalive = remoting.Keepalive{Topic: c.opts.ProbeTopic, Silence: maxPollSilence}
+	}
 	c.Client.Pull(addr, &r, time.Now().Add(pullTimeoutFor(hold)), func(res remoting.PullResult, err error) {
 		if err == nil && res.Status == remoting.Found {
 			c.noteGap(q, renumber(&res, offset))
 		}
+		c.note(q.Broker, reads, err)
 		answered(res, err)
 	})
 }

@@ -129,11 +129,6 @@ func (w *Writer) clearFailureLocked() {
 
 // send sends a batch of records as one message. If that fails, it retries after the given delay.
 func (w *Writer) send(batch []Record, wait time.Duration) {
-	addr, err := w.q.Broker.LiveAddr()
-	if err != nil {
-		w.handleFailure(batch, wait, err)
-		return
-	}
 	props, err := message.AppendProperty(nil, codec.PropUniqKey, w.log.opts.IDs.AppendNext(nil))
 	if err == nil {
 		props, err = message.AppendProperty(props, "TAGS", tag)
@@ -154,9 +149,9 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 		body = appendRecord(body, batch[i].Data)
 	}
 	now := time.Now()
-	w.log.cluster.Client.Send(addr, &remoting.SendRequest{
+	w.log.cluster.Write(w.q.Broker, &remoting.SendRequest{
 		Topic: w.q.Name.Topic, QueueID: w.q.Name.ID, BrokerName: w.q.Name.Broker, Born: now, Properties: string(props), Body: body,
-	}, now.Add(produce.RequestTimeout), func(res remoting.SendResult, err error) {
+	}, func(res remoting.SendResult, err error) {
 		if err == nil {
 			w.handleSuccess(batch, res.QueueOffset)
 		} else if outcome, _ := cluster.OutcomeOf(err); outcome == remoting.TooLarge {
@@ -194,9 +189,6 @@ func (w *Writer) refuseTooLarge(r Record) {
 // handleSuccess completes a batch that was stored at the given broker offset.
 func (w *Writer) handleSuccess(batch []Record, offset int64) {
 	w.mu.Lock()
-	if w.writeErr != nil && !cluster.IsBusy(w.writeErr) {
-		w.q.Broker.ResetBackoff()
-	}
 	w.clearFailureLocked()
 	w.written = offset + 1
 	next := w.endBatchLocked()
@@ -214,7 +206,6 @@ func (w *Writer) handleSuccess(batch []Record, offset int64) {
 func (w *Writer) handleFailure(batch []Record, wait time.Duration, err error) {
 	l := w.log
 	l.cluster.RestoreIfMissing(w.q.Queue, err)
-	l.cluster.NoteFailure(w.q.Broker, err)
 	now := time.Duration(0)
 	if l.opts.Elapsed != nil {
 		now = l.opts.Elapsed()

@@ -144,14 +144,6 @@ func (o *Outbox) wakeWaitersLocked() {
 	}
 }
 
-// A request times out at the deadline of its first message, but its timeout is clamped between
-// minRequestTimeout and RequestTimeout. Without the lower bound, messages that waited for a slow
-// batch would time out immediately, and it would be unknown whether they were stored.
-const (
-	RequestTimeout    = 3 * time.Second
-	minRequestTimeout = time.Second
-)
-
 // send passes b, which must be the in-flight batch, to the client. It does not block.
 func (o *Outbox) send(b *batch) {
 	p := o.producer
@@ -168,7 +160,7 @@ func (o *Outbox) send(b *batch) {
 	}
 	addr, err := o.Log.Broker.LiveAddr()
 	if err != nil {
-		o.sendAgain(b, err)
+		o.handleResponse(b, remoting.SendResult{}, err)
 		return
 	}
 	if b.firstSentAt == 0 {
@@ -183,13 +175,13 @@ func (o *Outbox) send(b *batch) {
 		p.stats.Resent.Add(1)
 	}
 	b.req = remoting.SendRequest{Topic: o.Log.Name.Topic, QueueID: o.Log.Name.ID, Born: p.opts.Clock(), Body: b.buf[b.from:], Batch: true}
-	p.cluster.Client.Send(addr, &b.req, time.Now().Add(o.requestTimeout(&b.items[0])), b.onResponse)
+	p.cluster.Client.Send(addr, &b.req, o.prepare(&b.req, &b.items[0]), b.onResponse)
 }
 
-// requestTimeout returns the timeout of a request whose first message is e.
-func (o *Outbox) requestTimeout(e *Item) time.Duration {
-	floor := min(minRequestTimeout, o.producer.opts.QueueFailover/4)
-	return min(RequestTimeout, max(e.Deadline-o.producer.Elapsed(), floor))
+// prepare completes a request whose first message is e, and returns its deadline. The request
+// outlives e's own deadline if the broker is responsive, because it has probably stored e.
+func (o *Outbox) prepare(r *remoting.SendRequest, e *Item) time.Time {
+	return o.producer.cluster.PrepareWrite(o.Log.Broker, r, e.Deadline-o.producer.Elapsed())
 }
 
 // appended completes a batch that the broker has stored. It sends the next batch before it reports

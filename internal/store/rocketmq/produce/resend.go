@@ -58,6 +58,7 @@ func IsPermanent(err error) bool {
 // handleResponse is called when a request completes. It runs on a goroutine of the remoting client,
 // or on the goroutine of Append if the client rejects the request immediately.
 func (o *Outbox) handleResponse(b *batch, res remoting.SendResult, err error) {
+	o.producer.cluster.NoteWrite(o.Log.Broker, res.Status, err)
 	if err == nil {
 		o.appended(b, &res)
 		return
@@ -140,7 +141,6 @@ func (o *Outbox) sendAgain(b *batch, err error) {
 	delay := min(lower<<min(b.tries, 8), upper)
 	b.tries++
 	b.err = err
-	o.producer.cluster.NoteFailure(o.Log.Broker, err)
 	left := b.items[0].Deadline - o.producer.Elapsed()
 	o.mu.Lock()
 	o.requested = false // From here on, the messages may move to another outbox.
@@ -167,7 +167,7 @@ func (o *Outbox) resumeBatch(b *batch) {
 	o.mu.Unlock()
 	switch br := o.Log.Broker; {
 	case finished:
-	case expired && !br.HasFailed() && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused):
+	case expired && !br.HasFailed() && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused) && p.cluster.HasStoppedWriting(br):
 		p.FailOver(br)
 	case br.HasFailed() || !o.Log.IsWritable():
 		p.moveMessages(o)
@@ -290,19 +290,10 @@ func isAppended(err error) bool { return errors.Is(err, errNotDurable) }
 // checkStatus counts and logs a send status other than SEND_OK. It returns an error if the n
 // messages must fail because of it.
 func (o *Outbox) checkStatus(n int, res *remoting.SendResult) error {
-	var what string
-	switch res.Status {
-	case remoting.SendOK:
+	if res.Status == remoting.SendOK {
 		return nil
-	case remoting.FlushDiskTimeout:
-		what = "FLUSH_DISK_TIMEOUT: the broker's disk is slow"
-	case remoting.SlaveNotAvailable:
-		what = "SLAVE_NOT_AVAILABLE: the broker has no slave that is in sync"
-	case remoting.FlushSlaveTimeout:
-		what = "FLUSH_SLAVE_TIMEOUT: the broker's slave is slow"
-	default:
-		what = fmt.Sprintf("status %d", res.Status)
 	}
+	what := cluster.DescribeStatus(res.Status)
 	o.producer.stats.NotOK.Add(int64(n))
 	o.producer.cluster.Log.Warn("RocketMQ stored messages with weaker durability than configured",
 		"topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "status", what,

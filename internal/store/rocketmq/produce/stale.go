@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
 // A message can wait in an outbox for many seconds. It becomes stale, and is refused instead of
@@ -53,7 +54,9 @@ type cutoffs struct {
 }
 
 // maxPendingTime is how long a message can stay in outboxes, including one move.
-func (p *Producer) maxPendingTime() time.Duration { return 2 * (p.opts.QueueFailover + RequestTimeout) }
+func (p *Producer) maxPendingTime() time.Duration {
+	return 2 * (p.opts.QueueFailover + cluster.MaxWriteTimeout)
+}
 
 func (p *Producer) setCutoff(s stream, before time.Time) {
 	c, now := &p.cutoffs, p.Elapsed()

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
@@ -117,13 +116,14 @@ func (w *unbatched) send(i int) {
 		Topic: w.o.Log.Name.Topic, QueueID: w.o.Log.Name.ID, Born: p.opts.Clock(), Flag: one.Flag,
 		Properties: string(one.Properties), Body: one.Body,
 	}
-	p.cluster.Client.Send(w.addr, &r, time.Now().Add(w.o.requestTimeout(&w.b.items[i])),
+	p.cluster.Client.Send(w.addr, &r, w.o.prepare(&r, &w.b.items[i]),
 		func(res remoting.SendResult, err error) { w.handleResponse(i, res, err) })
 }
 
 // handleResponse is called when a request completes. It runs on a goroutine of the remoting client,
 // or on the goroutine of sendReady if the client rejects the request immediately.
 func (w *unbatched) handleResponse(i int, res remoting.SendResult, err error) {
+	w.o.producer.cluster.NoteWrite(w.o.Log.Broker, res.Status, err)
 	if err != nil && w.list[i].lmqRetries < 2 {
 		if outcome, answered := cluster.OutcomeOf(err); answered && outcome == remoting.LMQQuotaExceeded {
 			w.o.producer.cluster.Tasks.Go(func() { w.resendToExistingLMQs(i) })

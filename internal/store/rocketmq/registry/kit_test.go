@@ -70,6 +70,7 @@ func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 		},
 		RouteChanged: func(string) {}, ClientTopics: func() []string { return nil },
 		NamesReserved: func(names map[string]struct{}) { n.DisownTopics(names) }, Refreshed: func() { n.Refresh() },
+		WriteProbe: func(ctx context.Context, q *cluster.Queue) error { return n.WriteProbe(ctx, q) },
 	})
 	n.Registry = New(Options{
 		Cluster: c, IDs: ids, Stats: &n.stats.Stats, Clock: time.Now, Prefix: DefaultPrefix,

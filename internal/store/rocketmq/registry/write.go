@@ -26,8 +26,6 @@ import (
 const (
 	firstLevelTag = "MQTT_SYS"
 
-	sendTimeout = 3 * time.Second // timeout for writing a note to one broker
-
 	// How long writes are suspended after access control denies a write.
 	writeSuspension = 10 * time.Minute
 )
@@ -166,10 +164,14 @@ func (r *Registry) WriteNote(ctx context.Context, q *cluster.Queue, tag string, 
 	return err
 }
 
+// WriteProbe implements cluster.Options.WriteProbe. It writes the layout of no topic, which every
+// version ignores without counting it as malformed.
+func (r *Registry) WriteProbe(ctx context.Context, q *cluster.Queue) error {
+	return r.WriteNote(ctx, q, layoutTag, []byte(`{"probe":true}`))
+}
+
 // writeTo is like WriteNote, but also returns where and when the note was stored.
 func (r *Registry) writeTo(ctx context.Context, q *cluster.Queue, tag string, body []byte) (entry, error) {
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
 	now := time.Now()
 	props, err := message.AppendProperty(nil, "UNIQ_KEY", r.opts.IDs.AppendNext(nil))
 	if err == nil {
@@ -178,7 +180,7 @@ func (r *Registry) writeTo(ctx context.Context, q *cluster.Queue, tag string, bo
 	if err != nil {
 		return entry{}, err
 	}
-	_, err = r.cluster.Client.SendSync(ctx, q.Broker.Addr(), &remoting.SendRequest{
+	err = r.cluster.WriteSync(ctx, q.Broker, &remoting.SendRequest{
 		Topic: r.topic, QueueID: q.Name.ID, BrokerName: q.Name.Broker, Born: now, Properties: string(props), Body: body,
 	})
 	if err != nil {

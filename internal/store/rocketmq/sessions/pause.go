@@ -18,7 +18,7 @@ import (
 // such a broker. The node cannot tell whether other nodes can reach that broker, and if none can,
 // no session stored there can have been taken over.
 
-// how long to wait for an unresponsive session log queue; longer than produce.RequestTimeout
+// how long to wait for an unresponsive session log queue; longer than a write takes to fail
 const pauseTimeout = 5 * time.Second
 
 // Pulse returns the pause gate. Before callers act on behalf of a client, they must wait for the

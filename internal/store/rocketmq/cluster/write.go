@@ -1,0 +1,94 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+)
+
+const (
+	// maxSilence is how long a broker may say nothing while a write is waiting for it.
+	maxSilence = 3 * time.Second
+	// defaultStoreWait is the longest that a master with default settings holds a write while it
+	// waits for its disk (syncFlushTimeout) or its slave (slaveTimeout).
+	defaultStoreWait = 5 * time.Second
+	// storeWaitSlack is the time for everything else that a write involves.
+	storeWaitSlack = time.Second
+	// MaxWriteTimeout limits the timeout of a write, whatever the broker's settings are.
+	MaxWriteTimeout = 16 * time.Second
+)
+
+// storeWaitOf returns how long a master with the given settings may hold a write, or 0 if unknown.
+func storeWaitOf(conf map[string]string) time.Duration {
+	disk, _ := strconv.ParseUint(conf["syncFlushTimeout"], 10, 31)
+	slave, _ := strconv.ParseUint(conf["slaveTimeout"], 10, 31)
+	return time.Duration(max(disk, slave)) * time.Millisecond
+}
+
+// PrepareWrite completes a request to b, and returns its deadline, which allows for the time that
+// the broker may wait for its disk or its slave. If the broker falls silent, the request already
+// fails after the given time, clamped to between one and three seconds.
+func (c *Cluster) PrepareWrite(b *Broker, r *remoting.SendRequest, silence time.Duration) (deadline time.Time) {
+	r.Keepalive = remoting.Keepalive{Topic: c.opts.ProbeTopic, Silence: min(max(silence, time.Second), maxSilence)}
+	return time.Now().Add(min(max(time.Duration(b.storeWait.Load()), defaultStoreWait)+storeWaitSlack, MaxWriteTimeout))
+}
+
+// Write sends r to b, and passes the result to NoteWrite and then to done. It does not block. The
+// outboxes use PrepareWrite and NoteWrite directly, to avoid an allocation.
+func (c *Cluster) Write(b *Broker, r *remoting.SendRequest, done func(remoting.SendResult, error)) {
+	noted := func(res remoting.SendResult, err error) {
+		c.NoteWrite(b, res.Status, err)
+		done(res, err)
+	}
+	if addr, err := b.LiveAddr(); err != nil {
+		noted(remoting.SendResult{}, err)
+	} else {
+		c.Client.Send(addr, r, c.PrepareWrite(b, r, maxSilence), noted)
+	}
+}
+
+// WriteSync is the blocking form of Write. If ctx ends first, the outcome is unknown.
+func (c *Cluster) WriteSync(ctx context.Context, b *Broker, r *remoting.SendRequest) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	result := make(chan error, 1)
+	c.Write(b, r, func(_ remoting.SendResult, err error) { result <- err })
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", remoting.ErrUnknown, ctx.Err())
+	}
+}
+
+// NoteWrite must be called with the result of each write to b. It does not block.
+func (c *Cluster) NoteWrite(b *Broker, status remoting.SendStatus, err error) {
+	if err != nil {
+		c.NoteFailure(b, err)
+		// A client can provoke the other outcomes, and they say nothing about the broker.
+		if o, _ := OutcomeOf(err); o != remoting.Unexplained && o != remoting.MaybeAppended && o != remoting.Unavailable {
+			return
+		}
+	} else if status != remoting.SendOK {
+		c.opts.Problems.report(lessDurable, b.Name, "", "broker", b.Name, "status", DescribeStatus(status))
+	}
+	c.note(b, writes, err)
+}
+
+// DescribeStatus explains a status other than SEND_OK.
+func DescribeStatus(status remoting.SendStatus) string {
+	switch status {
+	case remoting.FlushDiskTimeout:
+		return "FLUSH_DISK_TIMEOUT: the broker's disk is slow"
+	case remoting.SlaveNotAvailable:
+		return "SLAVE_NOT_AVAILABLE: the broker has no slave that is in sync"
+	case remoting.FlushSlaveTimeout:
+		return "FLUSH_SLAVE_TIMEOUT: the broker's slave is slow"
+	default:
+		return fmt.Sprintf("status %d", status)
+	}
+}

@@ -1,0 +1,156 @@
+package rocketmq
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// startProbedCluster starts two brokers that have the registry, and can therefore be probed.
+func startProbedCluster(t *testing.T) *testkit.FakeCluster {
+	f := testkit.StartFakeCluster(t, 2, "t")
+	f.Topics["MQTT_SYS_TOPIC"] = 1
+	return f
+}
+
+func publishAndWait(t *testing.T, s store.Log, topic string) testkit.Result {
+	t.Helper()
+	done := testkit.NewResults(t)
+	s.Append(&store.Message{Topic: topic, Payload: []byte("payload"), QoS: 1}, done, 0)
+	return done.Wait(1)[0]
+}
+
+func hasProblem(p *cluster.Problems, text string) bool {
+	return strings.Contains(strings.Join(p.Lines(), "\n"), text)
+}
+
+func TestMasterWithoutItsSlave(t *testing.T) {
+	for _, o := range []Options{{}, {QueueFailover: time.Second}, {RequireSendOK: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := startProbedCluster(t)
+			s := startStore(t, f, o)
+			topic, b := topicOn(t, s, "broker-b", 0), f.Brokers[1]
+			b.LoseSlave(5 * time.Second)
+			if err := publishAndWait(t, s, topic).Err; (err != nil) != o.RequireSendOK {
+				t.Errorf("with RequireSendOK=%t, the publish returned %v", o.RequireSendOK, err)
+			}
+			if n := strings.Count(testkit.Payloads(b.Appended()), "payload"); n != 1 || s.stats.BrokersFailed.Load() != 0 {
+				t.Errorf("the message was stored %d times, and %d brokers failed", n, s.stats.BrokersFailed.Load())
+			}
+			if !hasProblem(s.opts.Problems, "FLUSH_SLAVE_TIMEOUT") {
+				t.Errorf("the problems are %q", s.opts.Problems.Lines())
+			}
+			b.Repair()
+			testutil.Eventually(t, "the problem ends", func() bool { return len(s.opts.Problems.Lines()) == 0 })
+		})
+	}
+}
+
+// The long timeout of a write applies only while the broker answers other requests.
+func TestSilentBrokerIsNoticedEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startProbedCluster(t)
+		s := startStore(t, f, Options{})
+		q := s.queue(t, topicOn(t, s, "broker-b", 0))
+		defer memnet.Localhost(t).Cut(q.Broker.Addr())()
+		began := time.Now()
+		err := s.cluster.WriteSync(t.Context(), q.Broker, &remoting.SendRequest{Topic: "t"})
+		if took := time.Since(began); err == nil || took > 3*time.Second {
+			t.Errorf("the write returned %v after %v on the fake clock", err, took)
+		}
+	})
+}
+
+func TestFullBrokerRecoversOnlyByAWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startProbedCluster(t)
+		s := startStore(t, f, Options{QueueFailover: 2 * time.Second})
+		topic := topicOn(t, s, "broker-b", 0)
+		home := s.queue(t, topic)
+		f.Brokers[1].FillDisk()
+		testutil.Must(t, publishAndWait(t, s, topic).Err)
+		time.Sleep(20 * time.Second)
+		if s.queue(t, topic) == home || !hasProblem(s.opts.Problems, "broker-b") {
+			t.Errorf("the full broker has recovered; the problems are %q", s.opts.Problems.Lines())
+		}
+		f.Brokers[1].Repair()
+		testutil.Eventually(t, "the topic returns without traffic", func() bool { return s.queue(t, topic) == home })
+		if n := s.stats.NotRegistered.Load(); n != 0 {
+			t.Errorf("%d probes were counted as malformed notes", n)
+		}
+	})
+}
+
+func TestErrorOfATopicDoesNotFailItsBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startProbedCluster(t)
+		f.Brokers[1].Hook = func(r *remotingtest.Request) bool {
+			if r.Fields["b"] == "t" {
+				r.Reply(remoting.CodeSystemError, "UNKNOWN_ERROR", nil, nil)
+			}
+			return r.Fields["b"] == "t"
+		}
+		s := startStore(t, f, Options{})
+		err := publishAndWait(t, s, topicOn(t, s, "broker-b", 0)).Err
+		if failed := s.stats.BrokersFailed.Load(); err == nil || failed != 0 || len(s.opts.Problems.Lines()) > 0 {
+			t.Errorf("the publish returned %v, %d brokers failed, and the problems are %q", err, failed, s.opts.Problems.Lines())
+		}
+	})
+}
+
+func TestPromotionStrandsNoMessage(t *testing.T) {
+	for name, c := range map[string]struct {
+		queues                   int // that the slave knows
+		restart, deleted, denied bool
+	}{
+		"new topic": {}, "new queues": {queues: 1}, "new node": {restart: true}, "deleted": {deleted: true}, "denied": {denied: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := startProbedCluster(t)
+				b := f.Brokers[1]
+				b.Hook = func(r *remotingtest.Request) bool {
+					denied := c.denied && r.Code == testkit.CodeCreateTopic
+					if denied {
+						r.Reply(remoting.CodeNoPermission, "not allowed", nil, nil)
+					}
+					return denied
+				}
+				s := startStore(t, f, Options{})
+				var q *cluster.Queue
+				for i := 0; q == nil || q.Name != (cluster.QueueName{Topic: "t", Broker: b.Name, ID: 3}); i++ {
+					if q = s.queue(t, fmt.Sprint("t/", i)).Queue; !c.deleted {
+						testutil.Must(t, publishAndWait(t, s, fmt.Sprint("t/", i)).Err)
+					}
+				}
+				if c.restart {
+					testutil.Must(t, s.Close())
+				}
+				if b.Promote(t, c.queues); c.restart {
+					s = startStore(t, f, Options{})
+				}
+				time.Sleep(8 * time.Second)
+				conf, _ := s.client.TopicConfig(t.Context(), b.Server.Addr(), "t")
+				if restored := conf.ReadQueues >= 4; restored == (c.deleted || c.denied) {
+					t.Fatalf("the broker serves %d queues", conf.ReadQueues)
+				} else if restored {
+					_, err := s.Get(store.Position{Queue: q.Key})
+					testutil.Must(t, err)
+				}
+				if hasProblem(s.opts.Problems, "does not serve") != c.denied {
+					t.Errorf("the problems are %q", s.opts.Problems.Lines())
+				}
+			})
+		})
+	}
+}
