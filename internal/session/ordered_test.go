@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -291,6 +292,75 @@ func TestOrderedNodesDisagree(t *testing.T) {
 		w.finish(16)
 		w.wantNoRepeats()
 	})
+}
+
+// A group changes its mode with QoS 1 and 2 messages in flight and a backlog. Their member stays,
+// or disconnects before or after the change. Its QoS 1 messages then go to another member, and its
+// QoS 2 messages wait for its session [MQTT-4.8.2-4].
+func TestOrderedModeChangesInFlight(t *testing.T) {
+	for _, ordered := range []bool{true, false} {
+		for _, leaves := range []string{"never", "before", "after"} {
+			t.Run(fmt.Sprintf("ordered=%v,leaves=%s", ordered, leaves), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { changeModeInFlight(t, ordered, leaves) })
+			})
+		}
+	}
+}
+
+func changeModeInFlight(t *testing.T, toOrdered bool, leaves string) {
+	c, w := newOrderedCluster(t, 1, 1), newCrew(t)
+	listing, other := c.nodes[0], c.nodes[1]
+	w.anyOrder = true
+	w.join(other.broker, "slow", 4)
+	if toOrdered {
+		other.awaitMode(false, 16)
+	} else {
+		w.join(listing.broker, "listing", 1)
+		other.awaitMode(true, 8)
+	}
+	// The first four messages fill the window, two of each QoS. Each is in a different unit.
+	sh, err := other.Share(crewFilter, 0)
+	testutil.Must(t, err)
+	pub, _ := other.connect(mqtt.V5, "first")
+	for u, sent := 0, 0; sent < 4; u++ {
+		if sh.Mine.Has(u) {
+			w.publish(pub, u, byte(1+sent%2))
+			sent++
+		}
+	}
+	testutil.Eventually(t, "the window is full", func() bool { return len(w.members["slow"].got) == 4 })
+	w.join(other.broker, "spare", 1) // keeps the group on this node
+	w.publishRounds(other.broker, 1, 1)
+
+	if leaves == "before" {
+		w.leave("slow")
+	}
+	if toOrdered {
+		w.join(listing.broker, "listing", 1)
+	} else {
+		w.leave("listing")
+	}
+	state := func() share.State { return other.m.groups.States()[0] }
+	testutil.Eventually(t, "the mode has changed", func() bool { return state().Ordered == toOrdered })
+	if leaves == "after" {
+		w.leave("slow")
+	}
+	settle := func(units, pending int) {
+		testutil.Eventually(t, fmt.Sprint(pending, " messages are pending"), func() bool {
+			w.finish(units) // also answers PUBREL, and receives any duplicates
+			return state().Pending == pending && !state().Behind
+		})
+	}
+	if leaves != "never" {
+		held := 0
+		if toOrdered && leaves == "after" { // only an ordered group waits for the session
+			held = 2
+		}
+		settle(14, held)
+		w.join(other.broker, "slow", 4)
+	}
+	settle(16, 0)
+	w.wantNoRepeats()
 }
 
 // The QoS 0 messages of a topic go to one member, once, and more than 16 members share 16 units.
