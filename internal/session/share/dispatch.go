@@ -44,7 +44,7 @@ func (g *Group) offerLocked(rec *store.Record) Answer {
 		return Full
 	}
 	if g.order != nil {
-		return g.offerInOrderLocked(rec)
+		return g.order.offerInOrderLocked(rec)
 	}
 	declined, result := 0, Denied
 	for range g.members {
@@ -70,7 +70,7 @@ func (g *Group) offerLocked(rec *store.Record) Answer {
 // isAvailableLocked reports whether the queue of a message is believed to be readable.
 func (g *Group) isAvailableLocked(at store.Position) bool {
 	if g.order != nil {
-		return !g.isDownLocked(at.Queue)
+		return !g.order.isDownLocked(at.Queue)
 	}
 	p := g.cursors.Find(at.Queue)
 	return p == nil || !p.Unavailable

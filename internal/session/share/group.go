@@ -59,7 +59,7 @@ type Group struct {
 	part     part
 	declined declined
 	relay    relay
-	order    *ordered           // replaces cursors if the group is ordered, and is nil otherwise
+	order    *byTopic           // replaces cursors if the group is ordered, and is nil otherwise
 	byTopic  *store.UnitCursors // the stored cursors of a group that is or was ordered
 }
 
@@ -98,7 +98,7 @@ func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 		return
 	}
 	if g.order != nil {
-		g.deliverInOrderLocked(rec)
+		g.order.deliverInOrderLocked(rec)
 		return
 	}
 	if rec.QoS == 0 {
@@ -176,12 +176,12 @@ func (g *Group) runTask() (again bool) {
 	g.mu.Lock()
 	o := g.order
 	if o != nil {
-		g.wakeLanesLocked(o)
+		o.wakeLanesLocked()
 	}
 	g.mu.Unlock()
 	g.answerOffers()
 	if o != nil {
-		return g.runInOrder(o)
+		return o.runInOrder()
 	}
 	if !g.dispatchReturned() {
 		return false
@@ -354,7 +354,7 @@ func (g *Group) noteReadFailure(from store.Position, err error) (again bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.order != nil {
-		g.markDownLocked(from.Queue)
+		g.order.markDownLocked(from.Queue)
 		return true
 	}
 	g.cursorLocked(from.Queue).Unavailable = true
@@ -385,7 +385,7 @@ func (g *Group) finishLocked(p store.Position) {
 	delete(g.outstanding, p)
 	g.dirty = true
 	if o := g.order; o != nil {
-		if f, found := g.endFlightLocked(p); found && f.qos1 == nil && len(o.finished) < maxFinished {
+		if f, found := g.order.endFlightLocked(p); found && f.qos1 == nil && len(o.finished) < maxFinished {
 			o.finished = append(o.finished, p)
 		}
 	}
@@ -404,7 +404,7 @@ func (g *Group) Requeue(messages []store.Position) {
 
 func (g *Group) requeueLocked(messages []store.Position) {
 	if g.order != nil {
-		messages = g.requeueInOrderLocked(messages)
+		messages = g.order.requeueInOrderLocked(messages)
 	}
 	for _, at := range messages {
 		if _, mine := g.outstanding[at]; !mine && g.groups.clustered { // see checkEpochLocked

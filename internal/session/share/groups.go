@@ -8,7 +8,7 @@
 //
 // A group uses its members through the Member interface, which package session implements. In a
 // cluster, each node dispatches a part of the group's messages; see part.go. An ordered group
-// gives all messages of a topic to one member at a time; see ordered.go.
+// gives all messages of a topic to one member at a time; see bytopic.go.
 package share
 
 import (
@@ -141,7 +141,9 @@ func (g *Group) join(m Member, through *router.Subscription) {
 	}
 	g.members = slices.DeleteFunc(g.members, func(o member) bool { return o.Member == m })
 	g.members = append(g.members, member{m, through})
-	g.balanceLocked()
+	if g.order != nil {
+		g.order.balanceLocked()
+	}
 	g.declined.lineup.Add(1)
 	g.dirty = true
 	if g.groups.clustered {
@@ -155,7 +157,7 @@ func (g *Group) join(m Member, through *router.Subscription) {
 	}
 	for _, q := range queues {
 		if g.order != nil {
-			g.addQueueLocked(q)
+			g.order.addQueueLocked(q)
 		} else {
 			g.cursorLocked(q)
 		}
@@ -183,7 +185,7 @@ func (g *Group) Leave(m Member, permanently bool) {
 		g.Reconsider()
 	}
 	if g.order != nil {
-		g.balanceLocked()
+		g.order.balanceLocked()
 		g.schedule()
 	}
 	if permanently {

@@ -155,7 +155,7 @@ func (g *Group) applyShareLocked(sh *store.Share, queues []store.Queue) {
 	g.applyModeLocked()
 	taken := sh.Mine &^ p.units &^ g.releasedUnitsLocked()
 	if g.order != nil {
-		g.applyLanesLocked(taken, queues)
+		g.order.applyLanesLocked(taken, queues)
 		return
 	}
 	if taken != 0 {
@@ -341,7 +341,7 @@ func (g *Group) newReportLocked() *store.ShareReport {
 		}
 	}
 	if g.order != nil {
-		g.reportLanesLocked(r)
+		g.order.reportLanesLocked(r)
 	}
 	p.units &^= r.Give
 	for at := range g.outstanding {
@@ -376,7 +376,9 @@ func (r reported) Appended(_ uint64, _ store.Position, err error) {
 	p := &g.part
 	p.reporting = false
 	if err == nil {
-		g.confirmClaimsLocked(p.report)
+		if g.order != nil {
+			g.order.confirmClaimsLocked(p.report)
+		}
 		p.reportedMembers, p.report = p.report.Members, nil
 		p.reports++
 	}

@@ -65,24 +65,7 @@ func (g *Group) beginGenerationLocked(sh *store.Share) {
 		return
 	}
 	g.since = sh.Since
-	g.moveLanesLocked((*store.UnitCursors)(&sh.At).Lowest())
-}
-
-// moveLanesLocked moves the lanes of an ordered group. Each continues when its deliveries have
-// ended, so that a topic is never with two members.
-func (g *Group) moveLanesLocked(to []store.Position) {
-	o := g.order
-	for _, l := range o.each {
-		if l.cursors, l.stuck, l.inherited = cursorsAt(to), false, false; l.inflight > 0 {
-			l.owner = nil
-		}
-	}
-	queues := slices.Collect(maps.Keys(o.queues))
-	clear(o.queues)
-	for _, q := range queues {
-		g.skipQoS0Locked(q, g.opts.Store.Next(q))
-		g.addQueueLocked(q)
-	}
+	g.order.moveLanesLocked((*store.UnitCursors)(&sh.At).Lowest())
 }
 
 func cursorsAt(positions []store.Position) (all cursor.List) {
@@ -137,7 +120,7 @@ func (g *Group) moveToLocked(to []store.Position) {
 	if g.returned = slices.DeleteFunc(g.returned, skip); g.order == nil {
 		g.cursors = cursorsAt(to)
 	} else {
-		g.moveLanesLocked(to)
+		g.order.moveLanesLocked(to)
 		for _, l := range g.order.each {
 			l.redo = slices.DeleteFunc(l.redo, func(r redelivery) bool { return skip(r.at) })
 		}

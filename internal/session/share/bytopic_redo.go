@@ -40,10 +40,10 @@ type claims struct {
 }
 
 // requeueInOrderLocked gives messages back to their lanes, and returns those that have none.
-func (g *Group) requeueInOrderLocked(messages []store.Position) (rest []store.Position) {
+func (d *byTopic) requeueInOrderLocked(messages []store.Position) (rest []store.Position) {
 	for _, at := range messages {
-		if f, found := g.endFlightLocked(at); found && slices.Contains(g.order.lanes[:], f.lane) {
-			g.addRedoLocked(f.lane, redelivery{at, f.order})
+		if f, found := d.endFlightLocked(at); found && slices.Contains(d.lanes[:], f.lane) {
+			d.addRedoLocked(f.lane, redelivery{at, f.order})
 		} else {
 			rest = append(rest, at)
 		}
@@ -51,62 +51,61 @@ func (g *Group) requeueInOrderLocked(messages []store.Position) (rest []store.Po
 	return rest
 }
 
-func (g *Group) addRedoLocked(l *lane, r redelivery) {
+func (d *byTopic) addRedoLocked(l *lane, r redelivery) {
 	if i, found := slices.BinarySearchFunc(l.redo, r, redelivery.compare); !found || l.redo[i].at != r.at {
 		l.redo = slices.Insert(l.redo, i, r)
 	}
 	l.redoDue, l.stuck = true, false
-	l.cursors.Freeze(g.opts.Router.Done)
+	l.cursors.Freeze(d.g.opts.Router.Done)
 }
 
 // listUnclaimedLocked selects the messages of the current assignment that sortReturned has to read.
-func (g *Group) listUnclaimedLocked() {
-	o := g.order
-	known := o.foreign
-	o.unclaimed, o.foreign = nil, map[store.Position]int{}
-	for _, at := range g.part.share.Redo {
-		if u, found := known[at]; found && o.lanes[u] == nil {
-			o.foreign[at] = u
-		} else if !o.claimed[at] && g.part.units != 0 {
-			o.unclaimed = append(o.unclaimed, at)
+func (d *byTopic) listUnclaimedLocked() {
+	known := d.foreign
+	d.unclaimed, d.foreign = nil, map[store.Position]int{}
+	for _, at := range d.g.part.share.Redo {
+		if u, found := known[at]; found && d.lanes[u] == nil {
+			d.foreign[at] = u
+		} else if !d.claimed[at] && d.g.part.units != 0 {
+			d.unclaimed = append(d.unclaimed, at)
 		}
 	}
-	slices.SortFunc(o.unclaimed, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(d.unclaimed, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
 }
 
 // sortReturned finds the lanes of the messages that are known only by their positions. Those in
 // unavailable queues remain. Only the task calls it.
-func (g *Group) sortReturned(o *ordered) {
-	g.readEach(o, &g.returned, func(at store.Position, rec *store.Record) {
-		if _, pending := g.outstanding[at]; !pending { // a session has finished it
+func (d *byTopic) sortReturned() {
+	d.readEach(&d.g.returned, func(at store.Position, rec *store.Record) {
+		if _, pending := d.g.outstanding[at]; !pending { // a session has finished it
 			return
 		}
 		if rec == nil {
-			g.dropDeletedLocked(at)
-		} else if l := o.lanes[store.TopicUnitOf(rec.Topic)]; l != nil {
-			g.returnToLaneLocked(l, rec)
+			d.dropDeletedLocked(at)
+		} else if l := d.lanes[store.TopicUnitOf(rec.Topic)]; l != nil {
+			d.returnToLaneLocked(l, rec)
 		} else {
-			o.handBack, g.dirty = append(o.handBack, at), true
+			d.handBack, d.g.dirty = append(d.handBack, at), true
 		}
 	})
-	g.readEach(o, &o.unclaimed, g.claimLocked)
+	d.readEach(&d.unclaimed, d.claimLocked)
 }
 
 // readEach removes the messages of available queues from a list that Group.mu guards, and calls
 // handleLocked for each. rec is nil if the message has been deleted.
-func (g *Group) readEach(o *ordered, list *[]store.Position, handleLocked func(at store.Position, rec *store.Record)) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for g.order == o {
-		i := slices.IndexFunc(*list, g.isAvailableLocked)
+func (d *byTopic) readEach(list *[]store.Position, handleLocked func(at store.Position, rec *store.Record)) {
+	d.g.mu.Lock()
+	defer d.g.mu.Unlock()
+	for d.isCurrentLocked() {
+		i := slices.IndexFunc(*list, d.g.isAvailableLocked)
 		if i < 0 {
 			return
 		}
 		at := (*list)[i]
-		g.mu.Unlock()
-		rec, ok := g.fetch(at)
-		g.mu.Lock()
-		if i = slices.Index(*list, at); ok && i >= 0 && g.order == o {
+		d.g.mu.Unlock()
+		rec, ok := d.fetch(at)
+		d.g.mu.Lock()
+		if i = slices.Index(*list, at); ok && i >= 0 && d.isCurrentLocked() {
 			*list = removeNearFront(*list, i)
 			handleLocked(at, rec)
 		}
@@ -115,19 +114,17 @@ func (g *Group) readEach(o *ordered, list *[]store.Position, handleLocked func(a
 
 // fetch reads a message. rec is nil if it has been deleted. If ok is false, its queue has been
 // marked as unavailable.
-func (g *Group) fetch(at store.Position) (rec *store.Record, ok bool) {
-	found, err := g.opts.Store.Get(at)
+func (d *byTopic) fetch(at store.Position) (rec *store.Record, ok bool) {
+	found, err := d.g.opts.Store.Get(at)
 	switch {
 	case err == nil:
 		return &found, true
 	case errors.Is(err, store.ErrExpired):
 		return nil, true
-	case !g.noteReadFailure(at, err): // the store is closed, so there is no retry
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		if g.order != nil {
-			g.order.down = append(g.order.down, at.Queue)
-		}
+	case !d.g.noteReadFailure(at, err): // the store is closed, so there is no retry
+		d.g.mu.Lock()
+		defer d.g.mu.Unlock()
+		d.down = append(d.down, at.Queue)
 	}
 	return nil, false
 }
@@ -139,75 +136,75 @@ func removeNearFront[E any](list []E, i int) []E {
 }
 
 // claimLocked takes over a message of store.Share.Redo if it belongs to a lane of this node.
-func (g *Group) claimLocked(at store.Position, rec *store.Record) {
-	o, u := g.order, store.UnitOf(at) // this only decides which node counts a deleted message
+func (d *byTopic) claimLocked(at store.Position, rec *store.Record) {
+	u := store.UnitOf(at) // this only decides which node counts a deleted message
 	if rec != nil {
 		u = store.TopicUnitOf(rec.Topic)
 	}
-	switch _, has := g.outstanding[at]; {
-	case o.lanes[u] == nil:
-		o.foreign[at] = u
+	switch _, has := d.g.outstanding[at]; {
+	case d.lanes[u] == nil:
+		d.foreign[at] = u
 		return
 	case has:
 	case rec == nil:
-		g.dropDeletedLocked(at)
+		d.dropDeletedLocked(at)
 	default:
-		g.outstanding[at] = struct{}{}
-		g.returnToLaneLocked(o.lanes[u], rec)
+		d.g.outstanding[at] = struct{}{}
+		d.returnToLaneLocked(d.lanes[u], rec)
 	}
-	o.claimed[at], g.dirty = true, true
+	d.claimed[at], d.g.dirty = true, true
 }
 
 // confirmClaimsLocked forgets the claims of a report that the store has accepted.
-func (g *Group) confirmClaimsLocked(r *store.ShareReport) {
-	if g.order != nil && r.Ordered != nil {
+func (d *byTopic) confirmClaimsLocked(r *store.ShareReport) {
+	if r.Ordered != nil {
 		for _, at := range r.Ordered.Claimed {
-			delete(g.order.claimed, at)
+			delete(d.claimed, at)
 		}
 	}
 }
 
-func (g *Group) returnToLaneLocked(l *lane, rec *store.Record) {
-	if _, begun := g.qos2Started[rec.Position]; begun {
-		g.holdStartedLocked(l, rec.Position)
+func (d *byTopic) returnToLaneLocked(l *lane, rec *store.Record) {
+	if _, begun := d.g.qos2Started[rec.Position]; begun {
+		d.holdStartedLocked(l, rec.Position)
 	} else {
-		g.addRedoLocked(l, redelivery{rec.Position, rec.Order})
+		d.addRedoLocked(l, redelivery{rec.Position, rec.Order})
 	}
 }
 
-func (g *Group) dropDeletedLocked(at store.Position) {
-	if _, begun := g.qos2Started[at]; !begun { // otherwise its session counts it
-		g.opts.Dropped.DropUnread(g.name, at, 1, drop.Deleted)
+func (d *byTopic) dropDeletedLocked(at store.Position) {
+	if _, begun := d.g.qos2Started[at]; !begun { // otherwise its session counts it
+		d.g.opts.Dropped.DropUnread(d.g.name, at, 1, drop.Deleted)
 	}
-	delete(g.outstanding, at)
-	g.dirty = true
+	delete(d.g.outstanding, at)
+	d.g.dirty = true
 }
 
 // redeliver sends the returned messages of each lane, as far as its member has room. Only the task
 // calls it.
-func (g *Group) redeliver(o *ordered) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	isAvailable := func(r redelivery) bool { return g.isAvailableLocked(r.at) }
-	for u, l := range o.each {
-		isReady := func() bool { return g.order == o && o.lanes[u] == l && l.redoDue && l.isOpen() && !l.stuck }
+func (d *byTopic) redeliver() {
+	d.g.mu.Lock()
+	defer d.g.mu.Unlock()
+	isAvailable := func(r redelivery) bool { return d.g.isAvailableLocked(r.at) }
+	for u, l := range d.each {
+		isReady := func() bool { return d.isCurrentLocked() && d.lanes[u] == l && l.redoDue && l.isOpen() && !l.stuck }
 		for isReady() {
 			i := slices.IndexFunc(l.redo, isAvailable)
 			if l.redoDue = i >= 0; i < 0 {
 				break
 			}
-			g.waiting.Store(true)
+			d.g.waiting.Store(true)
 			if free, _ := l.owner.Room(); free == 0 {
 				break
 			}
 			at := l.redo[i].at
-			g.mu.Unlock()
-			rec, ok := g.fetch(at)
-			g.mu.Lock()
+			d.g.mu.Unlock()
+			rec, ok := d.fetch(at)
+			d.g.mu.Lock()
 			// An older message may have been returned during the read.
 			if ok && isReady() && l.redo[i].at == at {
-				if l.stuck = !g.redeliverLocked(l, at, rec); !l.stuck {
-					l.redo, g.dirty = removeNearFront(l.redo, i), true
+				if l.stuck = !d.redeliverLocked(l, at, rec); !l.stuck {
+					l.redo, d.g.dirty = removeNearFront(l.redo, i), true
 				}
 			}
 		}
@@ -215,15 +212,15 @@ func (g *Group) redeliver(o *ordered) {
 }
 
 // redeliverLocked handles a lane's oldest returned message. It returns false if it has to wait.
-func (g *Group) redeliverLocked(l *lane, at store.Position, rec *store.Record) bool {
-	switch _, begun := g.qos2Started[at]; {
+func (d *byTopic) redeliverLocked(l *lane, at store.Position, rec *store.Record) bool {
+	switch _, begun := d.g.qos2Started[at]; {
 	case rec == nil:
-		g.dropDeletedLocked(at)
+		d.dropDeletedLocked(at)
 	case begun:
-		g.holdStartedLocked(l, at)
+		d.holdStartedLocked(l, at)
 	default:
-		if delete(g.outstanding, at); !g.dispatchLocked(rec) {
-			g.outstanding[at] = struct{}{}
+		if delete(d.g.outstanding, at); !d.g.dispatchLocked(rec) {
+			d.g.outstanding[at] = struct{}{}
 			return false
 		}
 	}

@@ -44,79 +44,78 @@ type pagePlan struct {
 }
 
 // runInOrder is the part of Group.runTask for an ordered group.
-func (g *Group) runInOrder(o *ordered) (again bool) {
-	g.sortReturned(o)
-	g.checkHolds(o)
-	g.redeliver(o)
+func (d *byTopic) runInOrder() (again bool) {
+	d.sortReturned()
+	d.checkHolds()
+	d.redeliver()
 
-	g.mu.Lock()
-	plan := g.planPageLocked(o)
-	g.mu.Unlock()
+	d.g.mu.Lock()
+	plan := d.planPageLocked()
+	d.g.mu.Unlock()
 	if plan == nil {
 		return false
 	}
-	pg, at, err := cursor.ReadPage(g.opts.Store, plan.from, &o.query, min(plan.room, cursor.PageBytes/o.recordSize+1)*o.recordSize)
+	pg, at, err := cursor.ReadPage(d.g.opts.Store, plan.from, &d.query, min(plan.room, cursor.PageBytes/d.recordSize+1)*d.recordSize)
 	if errors.Is(err, store.ErrPending) {
 		return true
 	}
-	g.mu.Lock()
-	o.indexing = slices.DeleteFunc(o.indexing, func(q store.Queue) bool { return cursor.List(plan.from).Find(q) != nil })
-	if pg != nil && g.order == o {
-		g.countMissedLocked(pg)
-		g.dispatchToLanesLocked(plan, pg)
+	d.g.mu.Lock()
+	d.indexing = slices.DeleteFunc(d.indexing, func(q store.Queue) bool { return cursor.List(plan.from).Find(q) != nil })
+	if pg != nil && d.isCurrentLocked() {
+		d.countMissedLocked(pg)
+		d.dispatchToLanesLocked(plan, pg)
 	}
-	g.mu.Unlock()
-	return err == nil || g.noteReadFailure(at, err)
+	d.g.mu.Unlock()
+	return err == nil || d.g.noteReadFailure(at, err)
 }
 
 // wakeLanesLocked lets the lanes try again if the reason for their wait may have ended. Queues
 // become available only here, so that the task handles their returned messages before it reads on.
-func (g *Group) wakeLanesLocked(o *ordered) {
-	resumed := g.resumed.Swap(false)
-	for _, l := range o.each {
+func (d *byTopic) wakeLanesLocked() {
+	resumed := d.g.resumed.Swap(false)
+	for _, l := range d.each {
 		l.stuck = l.stuck && !resumed
-		if o.retryDue {
+		if d.retryDue {
 			l.redoDue = len(l.redo) > 0
-			l.cursors.Freeze(g.opts.Router.Done)
+			l.cursors.Freeze(d.g.opts.Router.Done)
 		}
 	}
-	if o.retryDue {
-		o.down, o.retryDue = nil, false
+	if d.retryDue {
+		d.down, d.retryDue = nil, false
 	}
 }
 
 // markDownLocked makes all lanes wait for a queue that could not be read.
-func (g *Group) markDownLocked(q store.Queue) {
-	o := g.order
-	if o.down = append(o.down, q); len(o.down) == 1 && !g.ended {
+func (d *byTopic) markDownLocked(q store.Queue) {
+	if d.down = append(d.down, q); len(d.down) == 1 && !d.g.ended {
 		time.AfterFunc(cursor.RetryAfter, func() {
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			o.retryDue = true
-			g.schedule()
+			d.g.mu.Lock()
+			defer d.g.mu.Unlock()
+			d.retryDue = true
+			d.g.schedule()
 		})
 	}
 }
 
 // isDownLocked reports whether q is unavailable, or would overtake a queue that is.
-func (g *Group) isDownLocked(q store.Queue) bool {
-	return slices.ContainsFunc(g.order.down, func(down store.Queue) bool {
-		return down == q || slices.Contains(g.opts.Store.Spread(down), q)
+func (d *byTopic) isDownLocked(q store.Queue) bool {
+	return slices.ContainsFunc(d.down, func(down store.Queue) bool {
+		return down == q || slices.Contains(d.g.opts.Store.Spread(down), q)
 	})
 }
 
 // addQueueLocked gives every lane a cursor in q. A newly discovered queue is read from the time
 // when the group was created.
-func (g *Group) addQueueLocked(q store.Queue) {
-	if g.order.queues[q] {
+func (d *byTopic) addQueueLocked(q store.Queue) {
+	if d.queues[q] {
 		return
 	}
-	g.order.queues[q] = true
-	for _, l := range g.order.each {
+	d.queues[q] = true
+	for _, l := range d.each {
 		if l.cursors.Find(q) == nil {
-			l.cursors = append(l.cursors, cursor.Cursor{Queue: q, Since: g.since})
-			l.cursors.FallBack(g.opts.Store.Spread(q), g.opts.Router.Done)
-			g.schedule()
+			l.cursors = append(l.cursors, cursor.Cursor{Queue: q, Since: d.g.since})
+			l.cursors.FallBack(d.g.opts.Store.Spread(q), d.g.opts.Router.Done)
+			d.g.schedule()
 		}
 	}
 }
@@ -126,45 +125,45 @@ func (l *lane) wantsPage() bool { return l.isOpen() && !l.redoDue && !l.stuck }
 
 // planPageLocked plans a page for the next member that is behind and has room. It returns nil if
 // there is none.
-func (g *Group) planPageLocked(o *ordered) *pagePlan {
-	if g.order != o || g.ended {
+func (d *byTopic) planPageLocked() *pagePlan {
+	if !d.isCurrentLocked() || d.g.ended {
 		return nil
 	}
-	for range o.lanes {
-		o.turn = (o.turn + 1) % len(o.lanes)
-		l := o.lanes[o.turn]
+	for range d.lanes {
+		d.turn = (d.turn + 1) % len(d.lanes)
+		l := d.lanes[d.turn]
 		if l == nil || !l.wantsPage() {
 			continue
 		}
-		q, behind := g.nextQueueLocked(l)
+		q, behind := d.nextQueueLocked(l)
 		if !behind {
 			continue
 		}
-		g.waiting.Store(true) // set first, because the member may gain room at any time
+		d.g.waiting.Store(true) // set first, because the member may gain room at any time
 		s := l.owner
-		if free, window := s.Room(); free > 0 && s.pause.Ready(free, window, func() { g.endSeatPause(s) }) {
+		if free, window := s.Room(); free > 0 && s.pause.Ready(free, window, func() { d.endSeatPause(s) }) {
 			l.lastRead = q
-			plan := &pagePlan{seat: s, from: g.pageStartLocked(s, q), room: free}
-			g.addLanesLocked(plan)
+			plan := &pagePlan{seat: s, from: d.pageStartLocked(s, q), room: free}
+			d.addLanesLocked(plan)
 			return plan
 		}
 	}
 	return nil
 }
 
-func (g *Group) endSeatPause(s *seat) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (d *byTopic) endSeatPause(s *seat) {
+	d.g.mu.Lock()
+	defer d.g.mu.Unlock()
 	s.pause.End()
-	g.schedule()
+	d.g.schedule()
 }
 
 // nextQueueLocked picks a readable queue in which the lane is behind, round-robin.
-func (g *Group) nextQueueLocked(l *lane) (q store.Queue, found bool) {
+func (d *byTopic) nextQueueLocked(l *lane) (q store.Queue, found bool) {
 	first := 1 + slices.IndexFunc(l.cursors, func(c cursor.Cursor) bool { return c.Queue == l.lastRead })
 	for i := range l.cursors {
 		c := &l.cursors[(first+i)%len(l.cursors)]
-		if !c.Live && !slices.Contains(g.order.indexing, c.Queue) && !g.isDownLocked(c.Queue) {
+		if !c.Live && !slices.Contains(d.indexing, c.Queue) && !d.isDownLocked(c.Queue) {
 			return c.Queue, true
 		}
 	}
@@ -173,23 +172,23 @@ func (g *Group) nextQueueLocked(l *lane) (q store.Queue, found bool) {
 
 // pageStartLocked returns the lowest cursors of a member's lanes that are behind in q, for q and
 // the queues that have to be read together with it.
-func (g *Group) pageStartLocked(s *seat, q store.Queue) (from cursor.List) {
+func (d *byTopic) pageStartLocked(s *seat, q store.Queue) (from cursor.List) {
 	queues := []store.Queue{q}
-	for _, other := range g.opts.Store.Spread(q) {
-		if other != q && !g.isDownLocked(other) {
-			g.addQueueLocked(other)
+	for _, other := range d.g.opts.Store.Spread(q) {
+		if other != q && !d.isDownLocked(other) {
+			d.addQueueLocked(other)
 			queues = append(queues, other)
 		}
 	}
-	for _, l := range g.order.each {
+	for _, l := range d.each {
 		if l.owner == s && l.wantsPage() && !l.cursors.Find(q).Live {
-			l.cursors.FallBack(queues, g.opts.Router.Done)
+			l.cursors.FallBack(queues, d.g.opts.Router.Done)
 			for _, q := range queues {
 				from = keepLowest(from, *l.cursors.Find(q))
 			}
 		}
 	}
-	g.order.indexing = append(g.order.indexing, queues...)
+	d.indexing = append(d.indexing, queues...)
 	return from
 }
 
@@ -205,10 +204,10 @@ func keepLowest(list cursor.List, c cursor.Cursor) cursor.List {
 }
 
 // addLanesLocked chooses the lanes that a page serves.
-func (g *Group) addLanesLocked(plan *pagePlan) {
-	o, seats := g.order, []*seat{plan.seat}
-	o.reading = 0
-	for u, l := range o.each {
+func (d *byTopic) addLanesLocked(plan *pagePlan) {
+	seats := []*seat{plan.seat}
+	d.reading = 0
+	for u, l := range d.each {
 		if !l.wantsPage() || slices.ContainsFunc(plan.from, func(from cursor.Cursor) bool {
 			c := l.cursors.Find(from.Queue)
 			return c.Live || l.owner != plan.seat && (c.Since != from.Since || c.Next < from.Next || c.Next > from.Next+maxLead)
@@ -222,18 +221,18 @@ func (g *Group) addLanesLocked(plan *pagePlan) {
 			}
 			seats, plan.room = append(seats, l.owner), plan.room+free
 		}
-		plan.lanes[u], o.reading = l, o.reading.With(u)
+		plan.lanes[u], d.reading = l, d.reading.With(u)
 	}
 }
 
 // dispatchToLanesLocked dispatches a page. A lane stops at the first message that has to wait, and
 // the others continue.
-func (g *Group) dispatchToLanesLocked(plan *pagePlan, pg *cursor.Page) {
-	o, size := g.order, 0
-	g.dirty = true
-	g.waiting.Store(true)
+func (d *byTopic) dispatchToLanesLocked(plan *pagePlan, pg *cursor.Page) {
+	size := 0
+	d.g.dirty = true
+	d.g.waiting.Store(true)
 	for u, l := range &plan.lanes {
-		if l != nil && (l != o.lanes[u] || l.redoDue || !l.beginPage(pg)) {
+		if l != nil && (l != d.lanes[u] || l.redoDue || !l.beginPage(pg)) {
 			plan.lanes[u] = nil
 		}
 	}
@@ -247,14 +246,14 @@ func (g *Group) dispatchToLanesLocked(plan *pagePlan, pg *cursor.Page) {
 		}
 		switch c := l.cursors.Find(rec.Queue); {
 		case rec.Offset < c.Next:
-		case g.advanceLocked(l, rec):
+		case d.advanceLocked(l, rec):
 			c.Next = rec.Offset + 1
 		default:
 			c.Next, l.stuck, plan.lanes[u] = rec.Offset, l.isOpen(), nil
 		}
 	}
 	if size > 0 {
-		o.recordSize = size / len(pg.Records)
+		d.recordSize = size / len(pg.Records)
 	}
 	for _, l := range &plan.lanes {
 		if l == nil {
@@ -265,7 +264,7 @@ func (g *Group) dispatchToLanesLocked(plan *pagePlan, pg *cursor.Page) {
 			c.Next = max(c.Next, at.Offset)
 		}
 		// With a count of 0, the queues of a page only ever switch to live delivery together.
-		l.cursors.Join(pg, g.opts.Store.Next, new(int))
+		l.cursors.Join(pg, d.g.opts.Store.Next, new(int))
 	}
 }
 
@@ -284,11 +283,11 @@ func (l *lane) beginPage(pg *cursor.Page) (covered bool) {
 }
 
 // countMissedLocked counts expired offsets once, although every lane passes them.
-func (g *Group) countMissedLocked(pg *cursor.Page) {
+func (d *byTopic) countMissedLocked(pg *cursor.Page) {
 	from := slices.MinFunc(pg.From, func(a, b store.Position) int { return cmp.Compare(a.Queue, b.Queue) })
 	end := from.Offset + pg.Missed
-	if from.Offset = max(from.Offset, g.order.missed[from.Queue]); from.Offset < end {
-		g.order.missed[from.Queue] = end
-		g.noteMissed(from, end-from.Offset)
+	if from.Offset = max(from.Offset, d.missed[from.Queue]); from.Offset < end {
+		d.missed[from.Queue] = end
+		d.g.noteMissed(from, end-from.Offset)
 	}
 }

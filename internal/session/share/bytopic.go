@@ -15,11 +15,13 @@ import (
 // lanes, and their backlog stays in the log. Three rules keep a topic in order:
 //
 //   - A lane moves to another member or node only while none of its messages is in flight.
-//   - A lane sends the messages that were returned to it before any others (ordered_redo.go).
-//   - A lane sends nothing while a QoS 2 delivery waits for its session (ordered_hold.go).
+//   - A lane sends the messages that were returned to it before any others (bytopic_redo.go).
+//   - A lane sends nothing while a QoS 2 delivery waits for its session (bytopic_hold.go).
 
-// ordered is the state of an ordered group on this node. Group.mu guards it.
-type ordered struct {
+// byTopic is the state of an ordered group on this node. Group.mu guards it.
+type byTopic struct {
+	g *Group
+
 	lanes [store.ShareUnits]*lane // nil for the units that this node does not hold
 	// loose accounts for the deliveries outside these lanes: those from before the group became
 	// ordered, and those that other nodes have relayed.
@@ -68,9 +70,13 @@ type flight struct {
 // isOpen reports whether the lane has a member that may receive its next message.
 func (l *lane) isOpen() bool { return l.owner != nil && l.owner == l.target && l.held == 0 }
 
+// isCurrentLocked reports whether the group still uses d. The task has to check this whenever it
+// takes the lock, because any goroutine may find that the node was declared dead.
+func (d *byTopic) isCurrentLocked() bool { return d.g.order == d }
+
 // each iterates over the lanes and their unit numbers.
-func (o *ordered) each(yield func(int, *lane) bool) {
-	for u, l := range &o.lanes {
+func (d *byTopic) each(yield func(int, *lane) bool) {
+	for u, l := range &d.lanes {
 		if l != nil && !yield(u, l) {
 			return
 		}
@@ -78,20 +84,16 @@ func (o *ordered) each(yield func(int, *lane) bool) {
 }
 
 // balanceLocked spreads the lanes evenly over the members, and moves as few as possible.
-func (g *Group) balanceLocked() {
-	o := g.order
-	if o == nil {
-		return
-	}
+func (d *byTopic) balanceLocked() {
 	// Start from the owners, and count the lanes that they have yet to release. Otherwise a stalled
 	// member would collect more lanes each time that others join and leave.
-	load, leaving := g.seatMembersLocked(), map[*seat]int{}
+	load, leaving := d.seatMembersLocked(), map[*seat]int{}
 	var kept []*lane
-	for u, l := range o.each {
+	for u, l := range d.each {
 		if _, present := load[l.owner]; !present {
 			l.owner = nil
 		}
-		if l.target = nil; len(o.seats) > 0 && !g.part.share.Give.Has(u) {
+		if l.target = nil; len(d.seats) > 0 && !d.g.part.share.Give.Has(u) {
 			l.target, kept = l.owner, append(kept, l)
 			load[l.owner]++
 		} else if l.inflight > 0 {
@@ -100,7 +102,7 @@ func (g *Group) balanceLocked() {
 	}
 	load[nil] = 4 * store.ShareUnits // so that the lanes without a member are assigned first
 	for len(kept) > 0 {
-		to := slices.MinFunc(o.seats, func(a, b *seat) int { return load[a] + leaving[a] - load[b] - leaving[b] })
+		to := slices.MinFunc(d.seats, func(a, b *seat) int { return load[a] + leaving[a] - load[b] - leaving[b] })
 		l := slices.MaxFunc(kept, func(a, b *lane) int { return load[a.target] - load[b.target] })
 		if load[l.target] <= load[to]+leaving[to]+1 {
 			break
@@ -114,90 +116,89 @@ func (g *Group) balanceLocked() {
 			l.owner = l.target
 		}
 	}
-	g.resumed.Store(true)
+	d.g.resumed.Store(true)
 }
 
 // seatMembersLocked updates the seats from the members, and returns a zero count for each seat.
-func (g *Group) seatMembersLocked() map[*seat]int {
-	o := g.order
-	unseated, seats := make(map[Member]member, len(g.members)), make(map[*seat]int, len(g.members))
-	for _, m := range g.members {
+func (d *byTopic) seatMembersLocked() map[*seat]int {
+	unseated, seats := make(map[Member]member, len(d.g.members)), make(map[*seat]int, len(d.g.members))
+	for _, m := range d.g.members {
 		unseated[m.Member] = m
 	}
-	o.seats = slices.DeleteFunc(o.seats, func(s *seat) bool { return unseated[s.Member].Member == nil })
-	for _, s := range o.seats {
+	d.seats = slices.DeleteFunc(d.seats, func(s *seat) bool { return unseated[s.Member].Member == nil })
+	for _, s := range d.seats {
 		s.member, seats[s] = unseated[s.Member], 0
 		delete(unseated, s.Member)
 	}
-	for _, m := range g.members {
+	for _, m := range d.g.members {
 		if _, isNew := unseated[m.Member]; isNew {
 			s := &seat{member: m}
-			o.seats, seats[s] = append(o.seats, s), 0
+			d.seats, seats[s] = append(d.seats, s), 0
 		}
 	}
 	return seats
 }
 
 // deliverInOrderLocked is the live delivery of an ordered group.
-func (g *Group) deliverInOrderLocked(rec *store.Record) {
-	l := g.order.lanes[store.TopicUnitOf(rec.Topic)]
+func (d *byTopic) deliverInOrderLocked(rec *store.Record) {
+	l := d.lanes[store.TopicUnitOf(rec.Topic)]
 	if rec.Offset < 0 { // it is not in the log, so it cannot wait
-		if !g.dispatchLocked(rec) && len(g.members) > 0 {
-			g.opts.Dropped.Drop(g.name, rec, drop.Full)
+		if !d.g.dispatchLocked(rec) && len(d.g.members) > 0 {
+			d.g.opts.Dropped.Drop(d.g.name, rec, drop.Full)
 		}
 		return
 	}
-	g.dirty = true // the cursors of the other lanes pass the message too
-	if g.addQueueLocked(rec.Queue); l == nil {
+	d.g.dirty = true // the cursors of the other lanes pass the message too
+	if d.addQueueLocked(rec.Queue); l == nil {
 		return
 	}
 	switch c := l.cursors.Find(rec.Queue); {
 	case !c.Live || rec.Offset < c.Next:
-	case g.advanceLocked(l, rec):
+	case d.advanceLocked(l, rec):
 		c.Next = rec.Offset + 1
 	default:
 		c.Live, c.Next = false, rec.Offset
-		l.cursors.FallBack(g.opts.Store.Spread(rec.Queue), g.opts.Router.Done)
-		g.opts.Lagging.Add(1)
-		g.schedule()
+		l.cursors.FallBack(d.g.opts.Store.Spread(rec.Queue), d.g.opts.Router.Done)
+		d.g.opts.Lagging.Add(1)
+		d.g.schedule()
 	}
 }
 
 // advanceLocked handles the message at a lane's cursor. It returns false if it has to wait.
-func (g *Group) advanceLocked(l *lane, rec *store.Record) bool {
-	switch _, begun := g.qos2Started[rec.Position]; {
-	case !g.sub.Wants(rec.Position) || cursor.Below(rec.Position, g.part.share.At[store.UnitOf(rec.Position)]):
-	case rec.QoS == 0 && (!l.inherited && rec.Offset < g.pastQoS0[rec.Queue] || cursor.Below(rec.Position, l.pastQoS0)):
+func (d *byTopic) advanceLocked(l *lane, rec *store.Record) bool {
+	switch _, begun := d.g.qos2Started[rec.Position]; {
+	case !d.g.sub.Wants(rec.Position) || cursor.Below(rec.Position, d.g.part.share.At[store.UnitOf(rec.Position)]):
+	case rec.QoS == 0 && (!l.inherited && rec.Offset < d.g.pastQoS0[rec.Queue] || cursor.Below(rec.Position, l.pastQoS0)):
 	case begun:
-		g.holdStartedLocked(l, rec.Position)
+		d.holdStartedLocked(l, rec.Position)
 	default:
-		return l.isOpen() && !l.redoDue && g.dispatchLocked(rec)
+		return l.isOpen() && !l.redoDue && d.g.dispatchLocked(rec)
 	}
 	return true
 }
 
 // offerInOrderLocked offers rec to the owner of its lane. If the owner declines it, it goes to the
 // oldest member that does not, so that the topic stays with one member.
-func (g *Group) offerInOrderLocked(rec *store.Record) Answer {
-	o, result := g.order, Full
-	l := o.lanes[store.TopicUnitOf(rec.Topic)]
+func (d *byTopic) offerInOrderLocked(rec *store.Record) Answer {
+	result := Full
+	l := d.lanes[store.TopicUnitOf(rec.Topic)]
 	if l == nil {
-		l = &o.loose
+		l = &d.loose
 	}
 	first := l.owner
 	if first == nil {
 		first = l.target
 	}
 	if first != nil {
-		if result = g.offerToLocked(first, l, rec); result != Denied && result != TooLarge {
+		if result = d.offerToLocked(first, l, rec); result != Denied && result != TooLarge {
 			return result
 		}
 	}
-	for _, s := range o.seats {
+	for _, s := range d.seats {
 		if s == first {
 			continue
 		}
-		answer := g.offerToLocked(s, l, rec)
+		answer := d.offerToLocked(s, l, rec)
 		if answer != Denied && answer != TooLarge {
 			return answer
 		}
@@ -206,7 +207,7 @@ func (g *Group) offerInOrderLocked(rec *store.Record) Answer {
 	return result
 }
 
-func (g *Group) offerToLocked(s *seat, l *lane, rec *store.Record) Answer {
+func (d *byTopic) offerToLocked(s *seat, l *lane, rec *store.Record) Answer {
 	qos1 := &l.qos1[xxhash.Sum64String(rec.Topic)%uint64(len(l.qos1))]
 	qos := min(rec.QoS, s.through.QoS)
 	// If the member left, a QoS 2 message would stay with its session, and could arrive there
@@ -214,7 +215,7 @@ func (g *Group) offerToLocked(s *seat, l *lane, rec *store.Record) Answer {
 	if qos == 2 && *qos1 > 0 {
 		return Full
 	}
-	answer := s.Offer(rec, s.through, g.name)
+	answer := s.Offer(rec, s.through, d.g.name)
 	if answer != Pending {
 		return answer
 	}
@@ -223,38 +224,37 @@ func (g *Group) offerToLocked(s *seat, l *lane, rec *store.Record) Answer {
 		f.qos1 = qos1
 		*qos1++
 	}
-	g.startFlightLocked(rec.Position, f)
+	d.startFlightLocked(rec.Position, f)
 	return Pending
 }
 
-func (g *Group) startFlightLocked(at store.Position, f flight) {
+func (d *byTopic) startFlightLocked(at store.Position, f flight) {
 	f.lane.inflight++
-	g.endFlightLocked(at) // a message can be dispatched twice if the session log has lost records
-	g.order.flights[at], g.outstanding[at] = f, struct{}{}
+	d.endFlightLocked(at) // a message can be dispatched twice if the session log has lost records
+	d.flights[at], d.g.outstanding[at] = f, struct{}{}
 }
 
 // endFlightLocked ends a delivery, and lets its lane move if it was the last one.
-func (g *Group) endFlightLocked(at store.Position) (f flight, found bool) {
-	o := g.order
-	if f, found = o.flights[at]; !found {
+func (d *byTopic) endFlightLocked(at store.Position) (f flight, found bool) {
+	if f, found = d.flights[at]; !found {
 		return f, false
 	}
-	delete(o.flights, at)
+	delete(d.flights, at)
 	l := f.lane
 	if f.qos1 != nil {
 		if *f.qos1--; *f.qos1 == 0 {
-			g.Resume()
+			d.g.Resume()
 		}
 	}
-	if _, held := o.held[at]; held {
-		delete(o.held, at)
+	if _, held := d.held[at]; held {
+		delete(d.held, at)
 		l.held--
-		g.schedule()
+		d.g.schedule()
 	}
 	if l.inflight--; l.inflight == 0 && (l.owner != l.target || l.target == nil) {
 		l.owner, l.stuck = l.target, false
-		g.balanceLocked()
-		g.scheduleSync()
+		d.balanceLocked()
+		d.g.scheduleSync()
 	}
 	return f, true
 }

@@ -14,7 +14,7 @@ import (
 
 // beginOrderLocked makes the group ordered. It has no lanes yet.
 func (g *Group) beginOrderLocked() {
-	o := &ordered{flights: map[store.Position]flight{}}
+	o := &byTopic{g: g, flights: map[store.Position]flight{}}
 	o.queues, o.missed, o.recordSize = map[store.Queue]bool{}, map[store.Queue]int64{}, cursor.PageSize(1)
 	o.claimed, o.held = map[store.Position]bool{}, map[store.Position]string{}
 	o.query.Filters, o.query.Ready = g.query.Filters, g.storeIsReady
@@ -28,13 +28,13 @@ func (g *Group) beginOrderLocked() {
 		delete(inFlight, m.rec.Position)
 	}
 	for at := range inFlight {
-		g.startFlightLocked(at, flight{lane: &o.loose})
+		g.order.startFlightLocked(at, flight{lane: &o.loose})
 	}
 }
 
 // endOrderLocked makes the group an ordinary one.
 func (g *Group) endOrderLocked() {
-	g.closeLanesLocked(store.AllUnits)
+	g.order.closeLanesLocked(store.AllUnits)
 	for at := range g.order.held {
 		delete(g.outstanding, at)
 	}
@@ -51,48 +51,46 @@ func (g *Group) applyConfiguredOrder() {
 	defer g.mu.Unlock()
 	start := g.cursors
 	g.beginOrderLocked()
-	g.openLanesLocked(store.AllUnits, start, nil)
+	g.order.openLanesLocked(store.AllUnits, start, nil)
 }
 
 // openLanesLocked adds lanes that begin at start, or at their own stored cursors if those are
 // further.
-func (g *Group) openLanesLocked(units store.Units, start cursor.List, queues []store.Queue) {
-	o := g.order
-	all := o.queues
+func (d *byTopic) openLanesLocked(units store.Units, start cursor.List, queues []store.Queue) {
+	all := d.queues
 	for _, q := range queues {
 		all[q] = true
 	}
-	for u := range o.lanes {
+	for u := range d.lanes {
 		if !units.Has(u) {
 			continue
 		}
 		l := &lane{cursors: slices.Clone(start)}
-		for _, at := range g.byTopic.Of(u) {
+		for _, at := range d.g.byTopic.Of(u) {
 			c := l.cursors.At(at.Queue)
 			c.Live, c.Next = false, max(c.Next, at.Offset)
 		}
 		for _, c := range l.cursors {
 			all[c.Queue] = true
 		}
-		o.lanes[u] = l
+		d.lanes[u] = l
 	}
-	o.queues = map[store.Queue]bool{}
+	d.queues = map[store.Queue]bool{}
 	for q := range all {
-		g.addQueueLocked(q)
+		d.addQueueLocked(q)
 	}
 }
 
 // closeLanesLocked removes lanes. The next report returns their pending messages.
-func (g *Group) closeLanesLocked(units store.Units) {
-	o := g.order
-	for u, l := range o.each {
+func (d *byTopic) closeLanesLocked(units store.Units) {
+	for u, l := range d.each {
 		if !units.Has(u) {
 			continue
 		}
 		for _, r := range l.redo {
-			o.handBack, g.dirty = append(o.handBack, r.at), true
+			d.handBack, d.g.dirty = append(d.handBack, r.at), true
 		}
-		o.lanes[u] = nil
+		d.lanes[u] = nil
 	}
 }
 
@@ -122,30 +120,30 @@ func (g *Group) applyModeLocked() {
 
 // applyLanesLocked opens and closes lanes according to the current assignment. taken holds the
 // units that this node has just acquired.
-func (g *Group) applyLanesLocked(taken store.Units, queues []store.Queue) {
-	p, o := &g.part, g.order
-	g.closeLanesLocked(^p.units)
+func (d *byTopic) applyLanesLocked(taken store.Units, queues []store.Queue) {
+	p := &d.g.part
+	d.closeLanesLocked(^p.units)
 	if taken != 0 {
 		var start cursor.List
 		for _, at := range (*store.UnitCursors)(&p.share.At).Lowest() {
 			start = append(start, cursor.Cursor{Queue: at.Queue, Next: at.Offset})
 		}
-		g.openLanesLocked(taken, start, queues)
-		p.units, g.dirty = p.units|taken, true
+		d.openLanesLocked(taken, start, queues)
+		p.units, d.g.dirty = p.units|taken, true
 	}
-	for u, l := range o.each {
+	for u, l := range d.each {
 		if taken.Has(u) {
-			l.inherited = g.hasRemoteMembersLocked()
+			l.inherited = d.g.hasRemoteMembersLocked()
 		}
-		if (taken & o.orphaned).Has(u) {
-			for q := range o.queues {
-				l.pastQoS0 = append(l.pastQoS0, store.Position{Queue: q, Offset: g.opts.Store.Next(q)})
+		if (taken & d.orphaned).Has(u) {
+			for q := range d.queues {
+				l.pastQoS0 = append(l.pastQoS0, store.Position{Queue: q, Offset: d.g.opts.Store.Next(q)})
 			}
 		}
 	}
-	o.orphaned = p.share.Order.Orphaned
-	g.listUnclaimedLocked()
-	g.balanceLocked()
+	d.orphaned = p.share.Order.Orphaned
+	d.listUnclaimedLocked()
+	d.balanceLocked()
 }
 
 func (g *Group) hasRemoteMembersLocked() bool {
@@ -167,29 +165,27 @@ func (g *Group) releasableLocked() store.Units {
 }
 
 // takeOrderedProgressLocked returns the progress of the lanes.
-func (g *Group) takeOrderedProgressLocked() *store.OrderedProgress {
-	o := g.order
-	p := &store.OrderedProgress{Claimed: slices.Collect(maps.Keys(o.claimed)), Finished: o.finished}
-	o.finished = nil
-	for u, l := range o.each {
-		p.ByTopic[u] = l.cursors.Positions(g.opts.Router.Done)
+func (d *byTopic) takeOrderedProgressLocked() *store.OrderedProgress {
+	p := &store.OrderedProgress{Claimed: slices.Collect(maps.Keys(d.claimed)), Finished: d.finished}
+	d.finished = nil
+	for u, l := range d.each {
+		p.ByTopic[u] = l.cursors.Positions(d.g.opts.Router.Done)
 	}
 	return p
 }
 
 // reportLanesLocked adds the lanes to a new report, and closes those that the report releases.
-func (g *Group) reportLanesLocked(r *store.ShareReport) {
-	o := g.order
+func (d *byTopic) reportLanesLocked(r *store.ShareReport) {
 	// Seen would claim the returned messages by their offsets.
-	r.Ordered, r.Seen = g.takeOrderedProgressLocked(), 0
-	if start := (*store.UnitCursors)(&g.part.share.At).Lowest(); len(start) > 0 {
+	r.Ordered, r.Seen = d.takeOrderedProgressLocked(), 0
+	if start := (*store.UnitCursors)(&d.g.part.share.At).Lowest(); len(start) > 0 {
 		r.Start = start
 	}
-	g.closeLanesLocked(r.Give)
-	for _, at := range o.handBack {
-		delete(g.outstanding, at)
+	d.closeLanesLocked(r.Give)
+	for _, at := range d.handBack {
+		delete(d.g.outstanding, at)
 	}
-	r.Returned, o.handBack = append(r.Returned, o.handBack...), nil
+	r.Returned, d.handBack = append(r.Returned, d.handBack...), nil
 }
 
 // addLaneProgressLocked adds the cursors by topic to a standalone node's GroupProgress change. A
@@ -197,7 +193,7 @@ func (g *Group) reportLanesLocked(r *store.ShareReport) {
 func (g *Group) addLaneProgressLocked(ch *store.Change) {
 	switch {
 	case g.order != nil:
-		ch.Ordered = g.takeOrderedProgressLocked()
+		ch.Ordered = g.order.takeOrderedProgressLocked()
 		ch.Cursor = ch.Ordered.ByTopic.Lowest()
 	case g.byTopic.IsAheadOf(ch.Cursor):
 		ch.Ordered = &store.OrderedProgress{ByTopic: *g.byTopic}
@@ -227,4 +223,20 @@ func (g *Group) slowestCursorsLocked() (slowest cursor.List) {
 		}
 	}
 	return slowest
+}
+
+// moveLanesLocked moves the lanes of an ordered group. Each continues when its deliveries have
+// ended, so that a topic is never with two members.
+func (d *byTopic) moveLanesLocked(to []store.Position) {
+	for _, l := range d.each {
+		if l.cursors, l.stuck, l.inherited = cursorsAt(to), false, false; l.inflight > 0 {
+			l.owner = nil
+		}
+	}
+	queues := slices.Collect(maps.Keys(d.queues))
+	clear(d.queues)
+	for _, q := range queues {
+		d.g.skipQoS0Locked(q, d.g.opts.Store.Next(q))
+		d.addQueueLocked(q)
+	}
 }

@@ -38,75 +38,75 @@ func (gs *Groups) Detach(name, client string, at store.Position) {
 	}
 }
 
-func (o *ordered) hold(at store.Position, client string) {
-	if _, held := o.held[at]; !held {
-		o.flights[at].lane.held++
+func (d *byTopic) hold(at store.Position, client string) {
+	if _, held := d.held[at]; !held {
+		d.flights[at].lane.held++
 	}
-	o.held[at] = client
+	d.held[at] = client
 }
 
 // holdStartedLocked holds a lane for a delivery that started on another node or before a restart.
-func (g *Group) holdStartedLocked(l *lane, at store.Position) {
-	g.startFlightLocked(at, flight{lane: l})
-	g.order.hold(at, "")
-	g.order.checkDue = true
-	g.schedule()
+func (d *byTopic) holdStartedLocked(l *lane, at store.Position) {
+	d.startFlightLocked(at, flight{lane: l})
+	d.hold(at, "")
+	d.checkDue = true
+	d.g.schedule()
 }
 
 // checkHolds ends the holds whose sessions no longer wait. Only the task calls it.
-func (g *Group) checkHolds(o *ordered) {
-	g.mu.Lock()
+func (d *byTopic) checkHolds() {
+	d.g.mu.Lock()
 	var held map[store.Position]string
-	if o.checkDue {
-		held, o.checkDue = maps.Clone(o.held), false
+	if d.checkDue {
+		held, d.checkDue = maps.Clone(d.held), false
 	}
-	g.mu.Unlock()
+	d.g.mu.Unlock()
 	if len(held) == 0 {
 		return
 	}
-	waiting, err := g.findUnreceived(slices.Collect(maps.Values(held)))
+	waiting, err := d.findUnreceived(slices.Collect(maps.Values(held)))
 	if err != nil {
 		if !errors.Is(err, store.ErrClosed) {
-			g.opts.Log.Warn("failed to look up the members of a shared subscription; will retry", "group", g.name, "err", err)
+			d.g.opts.Log.Warn("failed to look up the members of a shared subscription; will retry", "group", d.g.name, "err", err)
 		}
 		return
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	d.g.mu.Lock()
+	defer d.g.mu.Unlock()
 	var awaited string
 	for at := range held {
-		if _, still := o.held[at]; !still || g.order != o {
+		if _, still := d.held[at]; !still || !d.isCurrentLocked() {
 			continue
 		}
 		if client := waiting[at]; client != "" {
-			o.held[at], awaited = client, client
+			d.held[at], awaited = client, client
 		} else {
-			g.finishLocked(at)
+			d.g.finishLocked(at)
 		}
 	}
 	if awaited != "" {
-		g.opts.Log.Warn("an ordered group waits for a member to finish a QoS 2 delivery", "group", g.name, "client", awaited,
+		d.g.opts.Log.Warn("an ordered group waits for a member to finish a QoS 2 delivery", "group", d.g.name, "client", awaited,
 			"hint", "connect that client, or delete its session")
 	}
 }
 
 // findUnreceived returns the group's QoS 2 deliveries to the given clients that await PUBREC. An
 // empty client ID stands for all stored members.
-func (g *Group) findUnreceived(clients []string) (map[store.Position]string, error) {
+func (d *byTopic) findUnreceived(clients []string) (map[store.Position]string, error) {
 	if slices.Contains(clients, "") {
-		groups, err := g.opts.Store.Groups()
+		groups, err := d.g.opts.Store.Groups()
 		if err != nil {
 			return nil, err
 		}
 		clients = slices.DeleteFunc(clients, func(id string) bool { return id == "" })
-		if i := slices.IndexFunc(groups, func(stored store.Group) bool { return stored.Filter == g.name }); i >= 0 {
+		if i := slices.IndexFunc(groups, func(stored store.Group) bool { return stored.Filter == d.g.name }); i >= 0 {
 			clients = append(clients, groups[i].Members...)
 		}
 	}
 	slices.Sort(clients)
 	waiting := map[store.Position]string{}
 	for _, id := range slices.Compact(clients) {
-		s, err := g.opts.Store.Load(id)
+		s, err := d.g.opts.Store.Load(id)
 		if err != nil {
 			return nil, err
 		}
@@ -114,7 +114,7 @@ func (g *Group) findUnreceived(clients []string) (map[store.Position]string, err
 			continue
 		}
 		for _, in := range s.Inflight {
-			if in.Group == g.name && in.QoS == 2 && !in.Released {
+			if in.Group == d.g.name && in.QoS == 2 && !in.Released {
 				waiting[in.At] = id
 			}
 		}
