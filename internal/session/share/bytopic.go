@@ -5,6 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -18,7 +19,7 @@ import (
 //   - A lane sends the messages that were returned to it before any others (bytopic_redo.go).
 //   - A lane sends nothing while a QoS 2 delivery waits for its session (bytopic_hold.go).
 
-// byTopic is the state of an ordered group on this node. Group.mu guards it.
+// byTopic is the dispatcher of an ordered group.
 type byTopic struct {
 	g *Group
 
@@ -70,9 +71,27 @@ type flight struct {
 // isOpen reports whether the lane has a member that may receive its next message.
 func (l *lane) isOpen() bool { return l.owner != nil && l.owner == l.target && l.held == 0 }
 
+// newByTopic returns a dispatcher with a lane for each unit that the node holds. The caller must
+// hold g.mu.
+func newByTopic(g *Group, from progress) *byTopic {
+	d := &byTopic{g: g, flights: map[store.Position]flight{}}
+	d.queues, d.missed, d.recordSize = map[store.Queue]bool{}, map[store.Queue]int64{}, cursor.PageSize(1)
+	d.claimed, d.held = map[store.Position]bool{}, map[store.Position]string{}
+	filter := g.sub.Filter
+	d.query.Filters, d.query.Ready = []string{filter}, d.storeIsReady
+	d.query.Match = func(name string) bool { return d.reading.Has(store.TopicUnitOf(name)) && topic.Match(filter, name) }
+	for _, at := range from.inFlight {
+		d.startFlightLocked(at, flight{lane: &d.loose})
+	}
+	d.openLanesLocked(g.part.units, from, nil)
+	return d
+}
+
+func (*byTopic) isOrdered() bool { return true }
+
 // isCurrentLocked reports whether the group still uses d. The task has to check this whenever it
 // takes the lock, because any goroutine may find that the node was declared dead.
-func (d *byTopic) isCurrentLocked() bool { return d.g.order == d }
+func (d *byTopic) isCurrentLocked() bool { return d.g.dispatcher == d }
 
 // each iterates over the lanes and their unit numbers.
 func (d *byTopic) each(yield func(int, *lane) bool) {
@@ -81,6 +100,18 @@ func (d *byTopic) each(yield func(int, *lane) bool) {
 			return
 		}
 	}
+}
+
+func (d *byTopic) joinedLocked(queues []store.Queue) {
+	d.balanceLocked()
+	for _, q := range queues {
+		d.addQueueLocked(q)
+	}
+}
+
+func (d *byTopic) leftLocked() {
+	d.balanceLocked()
+	d.g.schedule()
 }
 
 // balanceLocked spreads the lanes evenly over the members, and moves as few as possible.
@@ -139,8 +170,7 @@ func (d *byTopic) seatMembersLocked() map[*seat]int {
 	return seats
 }
 
-// deliverInOrderLocked is the live delivery of an ordered group.
-func (d *byTopic) deliverInOrderLocked(rec *store.Record) {
+func (d *byTopic) deliverLocked(rec *store.Record) {
 	l := d.lanes[store.TopicUnitOf(rec.Topic)]
 	if rec.Offset < 0 { // it is not in the log, so it cannot wait
 		if !d.g.dispatchLocked(rec) && len(d.g.members) > 0 {
@@ -177,9 +207,9 @@ func (d *byTopic) advanceLocked(l *lane, rec *store.Record) bool {
 	return true
 }
 
-// offerInOrderLocked offers rec to the owner of its lane. If the owner declines it, it goes to the
+// offerLocked offers rec to the owner of its lane. If the owner declines it, it goes to the
 // oldest member that does not, so that the topic stays with one member.
-func (d *byTopic) offerInOrderLocked(rec *store.Record) Answer {
+func (d *byTopic) offerLocked(rec *store.Record) Answer {
 	result := Full
 	l := d.lanes[store.TopicUnitOf(rec.Topic)]
 	if l == nil {
@@ -232,6 +262,12 @@ func (d *byTopic) startFlightLocked(at store.Position, f flight) {
 	f.lane.inflight++
 	d.endFlightLocked(at) // a message can be dispatched twice if the session log has lost records
 	d.flights[at], d.g.outstanding[at] = f, struct{}{}
+}
+
+func (d *byTopic) ackLocked(at store.Position) {
+	if f, found := d.endFlightLocked(at); found && f.qos1 == nil && len(d.finished) < maxFinished {
+		d.finished = append(d.finished, at)
+	}
 }
 
 // endFlightLocked ends a delivery, and lets its lane move if it was the last one.

@@ -22,19 +22,9 @@ type holds struct {
 	finished []store.Position // since the progress was last stored
 }
 
-// Detach notes that a client has disconnected with a QoS 2 delivery that it has not answered, and
-// that its session keeps the delivery.
-func (gs *Groups) Detach(name, client string, at store.Position) {
-	g := gs.find(name)
-	if g == nil {
-		return
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.order == nil {
-		g.finishLocked(at)
-	} else if _, found := g.order.flights[at]; found {
-		g.order.hold(at, client)
+func (d *byTopic) detachLocked(at store.Position, client string) {
+	if _, found := d.flights[at]; found {
+		d.hold(at, client)
 	}
 }
 
@@ -51,6 +41,13 @@ func (d *byTopic) holdStartedLocked(l *lane, at store.Position) {
 	d.hold(at, "")
 	d.checkDue = true
 	d.g.schedule()
+}
+
+func (d *byTopic) tickLocked() {
+	if len(d.held) > 0 {
+		d.checkDue = true
+		d.g.schedule()
+	}
 }
 
 // checkHolds ends the holds whose sessions no longer wait. Only the task calls it.

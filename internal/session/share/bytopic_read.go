@@ -43,8 +43,7 @@ type pagePlan struct {
 	room  int
 }
 
-// runInOrder is the part of Group.runTask for an ordered group.
-func (d *byTopic) runInOrder() (again bool) {
+func (d *byTopic) catchUp() (again bool) {
 	d.sortReturned()
 	d.checkHolds()
 	d.redeliver()
@@ -69,9 +68,23 @@ func (d *byTopic) runInOrder() (again bool) {
 	return err == nil || d.g.noteReadFailure(at, err)
 }
 
-// wakeLanesLocked lets the lanes try again if the reason for their wait may have ended. Queues
+// storeIsReady is the store.Query.Ready callback.
+func (d *byTopic) storeIsReady() {
+	d.g.mu.Lock()
+	defer d.g.mu.Unlock()
+	d.indexing = nil
+	d.g.schedule()
+}
+
+func (d *byTopic) freezeLocked() {
+	for _, l := range d.each {
+		l.cursors.Freeze(d.g.opts.Router.Done)
+	}
+}
+
+// wakeLocked lets the lanes try again if the reason for their wait may have ended. Queues
 // become available only here, so that the task handles their returned messages before it reads on.
-func (d *byTopic) wakeLanesLocked() {
+func (d *byTopic) wakeLocked() {
 	resumed := d.g.resumed.Swap(false)
 	for _, l := range d.each {
 		l.stuck = l.stuck && !resumed
@@ -85,8 +98,8 @@ func (d *byTopic) wakeLanesLocked() {
 	}
 }
 
-// markDownLocked makes all lanes wait for a queue that could not be read.
-func (d *byTopic) markDownLocked(q store.Queue) {
+// markUnavailableLocked makes all lanes wait for a queue that could not be read.
+func (d *byTopic) markUnavailableLocked(q store.Queue) {
 	if d.down = append(d.down, q); len(d.down) == 1 && !d.g.ended {
 		time.AfterFunc(cursor.RetryAfter, func() {
 			d.g.mu.Lock()
@@ -96,6 +109,8 @@ func (d *byTopic) markDownLocked(q store.Queue) {
 		})
 	}
 }
+
+func (d *byTopic) isAvailableLocked(at store.Position) bool { return !d.isDownLocked(at.Queue) }
 
 // isDownLocked reports whether q is unavailable, or would overtake a queue that is.
 func (d *byTopic) isDownLocked(q store.Queue) bool {

@@ -39,8 +39,8 @@ type claims struct {
 	handBack  []store.Position        // outstanding messages for lanes of other nodes
 }
 
-// requeueInOrderLocked gives messages back to their lanes, and returns those that have none.
-func (d *byTopic) requeueInOrderLocked(messages []store.Position) (rest []store.Position) {
+// requeueLocked gives messages back to their lanes, and returns those that have none.
+func (d *byTopic) requeueLocked(messages []store.Position) (rest []store.Position) {
 	for _, at := range messages {
 		if f, found := d.endFlightLocked(at); found && slices.Contains(d.lanes[:], f.lane) {
 			d.addRedoLocked(f.lane, redelivery{at, f.order})
@@ -49,6 +49,17 @@ func (d *byTopic) requeueInOrderLocked(messages []store.Position) (rest []store.
 		}
 	}
 	return rest
+}
+
+// adoptLocked also requeues the messages, because m may never receive them, and a later member then
+// has to start with them.
+func (d *byTopic) adoptLocked(m Member) bool {
+	if d.g.hasRemoteMembersLocked() {
+		return false
+	}
+	adopted := m.Adopt(d.g.name)
+	d.g.requeueLocked(adopted)
+	return len(adopted) > 0
 }
 
 func (d *byTopic) addRedoLocked(l *lane, r redelivery) {
@@ -70,7 +81,7 @@ func (d *byTopic) listUnclaimedLocked() {
 			d.unclaimed = append(d.unclaimed, at)
 		}
 	}
-	slices.SortFunc(d.unclaimed, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
+	sortByOffset(d.unclaimed)
 }
 
 // sortReturned finds the lanes of the messages that are known only by their positions. Those in
@@ -97,7 +108,7 @@ func (d *byTopic) readEach(list *[]store.Position, handleLocked func(at store.Po
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
 	for d.isCurrentLocked() {
-		i := slices.IndexFunc(*list, d.g.isAvailableLocked)
+		i := slices.IndexFunc(*list, d.isAvailableLocked)
 		if i < 0 {
 			return
 		}
@@ -129,12 +140,6 @@ func (d *byTopic) fetch(at store.Position) (rec *store.Record, ok bool) {
 	return nil, false
 }
 
-// removeNearFront is like slices.Delete for one element, but its cost is proportional to i.
-func removeNearFront[E any](list []E, i int) []E {
-	copy(list[1:], list[:i])
-	return list[1:]
-}
-
 // claimLocked takes over a message of store.Share.Redo if it belongs to a lane of this node.
 func (d *byTopic) claimLocked(at store.Position, rec *store.Record) {
 	u := store.UnitOf(at) // this only decides which node counts a deleted message
@@ -155,8 +160,8 @@ func (d *byTopic) claimLocked(at store.Position, rec *store.Record) {
 	d.claimed[at], d.g.dirty = true, true
 }
 
-// confirmClaimsLocked forgets the claims of a report that the store has accepted.
-func (d *byTopic) confirmClaimsLocked(r *store.ShareReport) {
+// confirmReportLocked forgets the claims of a report that the store has accepted.
+func (d *byTopic) confirmReportLocked(r *store.ShareReport) {
 	if r.Ordered != nil {
 		for _, at := range r.Ordered.Claimed {
 			delete(d.claimed, at)
@@ -185,7 +190,7 @@ func (d *byTopic) dropDeletedLocked(at store.Position) {
 func (d *byTopic) redeliver() {
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
-	isAvailable := func(r redelivery) bool { return d.g.isAvailableLocked(r.at) }
+	isAvailable := func(r redelivery) bool { return d.isAvailableLocked(r.at) }
 	for u, l := range d.each {
 		isReady := func() bool { return d.isCurrentLocked() && d.lanes[u] == l && l.redoDue && l.isOpen() && !l.stuck }
 		for isReady() {

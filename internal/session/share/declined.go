@@ -167,8 +167,8 @@ func (g *Group) retryDeclinedLocked(lineup uint64) {
 	g.removeSettledLocked()
 	if len(again) > 0 {
 		g.returned = append(again, g.returned...)
-		g.freezeLocked() // live messages would overtake them
-		g.scheduleSync() // without members, they go back to the other nodes
+		g.dispatcher.freezeLocked() // live messages would overtake them
+		g.scheduleSync()            // without members, they go back to the other nodes
 	}
 }
 

@@ -1,24 +1,16 @@
 package share
 
 import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// dispatchOrWaitLocked is like dispatchLocked. If no member accepts rec, it also marks the group as
-// waiting, so that the next member to gain room schedules the group's task.
-func (g *Group) dispatchOrWaitLocked(rec *store.Record) bool {
-	if g.dispatchLocked(rec) {
-		return true
-	}
-	g.waiting.Store(true)
-	// retry, because a member may have gained room before g.waiting was set
-	if !g.dispatchLocked(rec) {
-		return false
-	}
-	g.waiting.Store(false)
-	return true
-}
+// This file holds the steps that both dispatchers use.
 
 // dispatchLocked gives rec to a member, or sets it aside if all of them decline it. It returns
 // false if the message has to wait.
@@ -37,41 +29,56 @@ func (g *Group) dispatchLocked(rec *store.Record) bool {
 	}
 }
 
-// offerLocked offers rec to the members round-robin. It returns Denied or TooLarge only if there
-// are members, and all of them decline.
+// offerLocked offers rec to the members, unless it may belong to another node by now.
 func (g *Group) offerLocked(rec *store.Record) Answer {
 	if g.part.suspended && rec.QoS > 0 {
 		return Full
 	}
-	if g.order != nil {
-		return g.order.offerInOrderLocked(rec)
-	}
-	declined, result := 0, Denied
-	for range g.members {
-		g.turn = (g.turn + 1) % len(g.members)
-		to := g.members[g.turn]
-		switch answer := to.Offer(rec, to.through, g.name); answer {
-		case Pending:
-			g.outstanding[rec.Position] = struct{}{}
-			return Pending
-		case Sent:
-			return Sent
-		case Denied, TooLarge:
-			declined, result = declined+1, max(result, answer)
-		case Full:
-		}
-	}
-	if declined == 0 || declined < len(g.members) {
-		return Full
-	}
-	return result
+	return g.dispatcher.offerLocked(rec)
 }
 
-// isAvailableLocked reports whether the queue of a message is believed to be readable.
-func (g *Group) isAvailableLocked(at store.Position) bool {
-	if g.order != nil {
-		return !g.order.isDownLocked(at.Queue)
+// skipQoS0Locked marks the QoS 0 messages below the given offset as handled.
+func (g *Group) skipQoS0Locked(q store.Queue, next int64) {
+	if g.pastQoS0 == nil {
+		g.pastQoS0 = map[store.Queue]int64{}
 	}
-	p := g.cursors.Find(at.Queue)
-	return p == nil || !p.Unavailable
+	g.pastQoS0[q] = max(g.pastQoS0[q], next)
+}
+
+func (g *Group) noteMissed(from store.Position, offsets int64) {
+	g.opts.Dropped.DropUnread(g.name, from, offsets, drop.Deleted)
+	g.opts.Log.Warn("messages expired from the log before the shared subscription read them", "group", g.name,
+		"offsets", offsets, "hint", cursor.MissedHint)
+}
+
+// noteReadFailure handles a failed read from the store. The queue is retried later and does not
+// block the others. It reports whether the task should run again immediately.
+func (g *Group) noteReadFailure(from store.Position, err error) (again bool) {
+	if errors.Is(err, store.ErrClosed) {
+		return false
+	}
+	if !errors.Is(err, store.ErrUnavailable) {
+		g.opts.Log.Error("failed to read for a shared subscription; will retry", "group", g.name, "offset", from.Offset, "err", err)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.dispatcher.markUnavailableLocked(from.Queue)
+	return true
+}
+
+func cursorsAt(positions []store.Position) (all cursor.List) {
+	for _, at := range positions {
+		all = append(all, cursor.Cursor{Queue: at.Queue, Next: at.Offset})
+	}
+	return all
+}
+
+// removeNearFront is like slices.Delete for one element, but its cost is proportional to i.
+func removeNearFront[E any](list []E, i int) []E {
+	copy(list[1:], list[:i])
+	return list[1:]
+}
+
+func sortByOffset(list []store.Position) {
+	slices.SortFunc(list, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
 }

@@ -80,6 +80,8 @@ func (gs *Groups) joinAll(members ...*client) (g *Group) {
 	return g
 }
 
+func roundRobinOf(g *Group) *roundRobin { return g.dispatcher.(*roundRobin) }
+
 func (c *client) want(t *testing.T, payloads ...string) {
 	t.Helper()
 	if !slices.Equal(c.got, payloads) {
@@ -97,7 +99,7 @@ func TestSharedQoS0Once(t *testing.T) {
 		for i, readFirst := range []bool{true, false} {
 			rec := store.Record{Position: store.Position{Offset: int64(1000 + i)}, Topic: "t", Payload: fmt.Append(nil, i)}
 			read := func() {
-				g.dispatchPage(&cursor.Page{
+				roundRobinOf(g).dispatchPage(&cursor.Page{
 					Records: []store.Record{rec}, From: []store.Position{{Offset: rec.Offset}},
 					Next: []store.Position{{Offset: rec.Offset + 1}},
 				})
@@ -120,7 +122,7 @@ func TestMembersTakeTurns(t *testing.T) {
 		gs := newGroups(t)
 		a, b := &client{id: "a", room: 2}, &client{id: "b", room: 100}
 		g := gs.joinAll(a, b)
-		g.cursors = cursor.List{{Queue: 0, Live: true}}
+		roundRobinOf(g).cursors = cursor.List{{Queue: 0, Live: true}}
 		deliver := func(offset int64, topic string) {
 			g.Deliver(&store.Record{Position: store.Position{Offset: offset}, Topic: topic, QoS: 1, Payload: fmt.Append(nil, offset)},
 				[]*router.Subscription{&g.sub})
@@ -138,8 +140,8 @@ func TestMembersTakeTurns(t *testing.T) {
 		b.room = 0
 		deliver(7, "t")
 		deliver(8, "t")
-		if s := g.state(); !s.Behind || s.Pending != 6 || g.cursors[0].Next != 7 || gs.opts.Lagging.Load() != 1 {
-			t.Errorf("with all members full: %+v, cursor %+v", s, g.cursors[0])
+		if s := g.state(); !s.Behind || s.Pending != 6 || roundRobinOf(g).cursors[0].Next != 7 || gs.opts.Lagging.Load() != 1 {
+			t.Errorf("with all members full: %+v, cursor %+v", s, roundRobinOf(g).cursors[0])
 		}
 		g.Leave(a, true)
 		g.Requeue([]store.Position{{Offset: 1}, {Offset: 3}})
@@ -160,11 +162,11 @@ func TestPartOfAMergedPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroups(t).joinAll(&client{id: "a", room: 1})
 		first, second := store.Position{Queue: 0, Offset: 5}, store.Position{Queue: 1, Offset: 8}
-		g.dispatchPage(&cursor.Page{
+		roundRobinOf(g).dispatchPage(&cursor.Page{
 			From:    []store.Position{first, second},
 			Records: []store.Record{{Position: first, Topic: "t", QoS: 2}, {Position: second, Topic: "t", QoS: 2}},
 		})
-		if a, b := g.cursors.At(0).Next, g.cursors.At(1).Next; a != 6 || b != 8 {
+		if a, b := roundRobinOf(g).cursors.At(0).Next, roundRobinOf(g).cursors.At(1).Next; a != 6 || b != 8 {
 			t.Errorf("the group continues at %d and %d, want 6 and 8", a, b)
 		}
 	})

@@ -7,8 +7,12 @@
 // the group sends that message to w2.
 //
 // A group uses its members through the Member interface, which package session implements. In a
-// cluster, each node dispatches a part of the group's messages; see part.go. An ordered group
-// gives all messages of a topic to one member at a time; see bytopic.go.
+// cluster, each node dispatches a part of the group's messages; see part.go.
+//
+// A Group keeps the members, the lock, the unacknowledged messages and the reports to other nodes.
+// Its dispatcher owns the cursors, and chooses the member for each message. An ordinary group, as
+// in the example, uses roundRobin. An ordered group uses byTopic, which gives all messages of a
+// topic to one member at a time. mode.go chooses between the two.
 package share
 
 import (
@@ -116,7 +120,9 @@ func (gs *Groups) Join(m Member, name string, through *router.Subscription, sinc
 	if g == nil {
 		g = gs.newGroup(name, through.Filter, through.Start)
 		g.since = since
-		g.applyConfiguredOrder()
+		var from progress
+		from.cursors.AddLive(g.sub.Start)
+		g.start(from)
 		gs.byName[name] = g
 		gs.opts.Router.Add(&g.sub)
 	}
@@ -141,12 +147,10 @@ func (g *Group) join(m Member, through *router.Subscription) {
 	}
 	g.members = slices.DeleteFunc(g.members, func(o member) bool { return o.Member == m })
 	g.members = append(g.members, member{m, through})
-	if g.order != nil {
-		g.order.balanceLocked()
-	}
 	g.declined.lineup.Add(1)
 	g.dirty = true
 	if g.groups.clustered {
+		g.dispatcher.joinedLocked(nil) // the cursors are set when the node acquires units
 		return
 	}
 	if m.IsPersistent() {
@@ -155,13 +159,7 @@ func (g *Group) join(m Member, through *router.Subscription) {
 		}
 		g.stored[m.ID()] = struct{}{}
 	}
-	for _, q := range queues {
-		if g.order != nil {
-			g.order.addQueueLocked(q)
-		} else {
-			g.cursorLocked(q)
-		}
-	}
+	g.dispatcher.joinedLocked(queues)
 }
 
 // Leave permanently removes m from the named group. Deliveries that are in flight are still
@@ -181,13 +179,10 @@ func (g *Group) Leave(m Member, permanently bool) {
 	g.mu.Lock()
 	g.members = slices.DeleteFunc(g.members, func(o member) bool { return o.Member == m })
 	if len(g.members) == 0 { // the filter is no longer watched, so the next member has to catch up
-		g.freezeLocked()
+		g.dispatcher.freezeLocked()
 		g.Reconsider()
 	}
-	if g.order != nil {
-		g.order.balanceLocked()
-		g.schedule()
-	}
+	g.dispatcher.leftLocked()
 	if permanently {
 		delete(g.stored, m.ID())
 	}
@@ -239,19 +234,17 @@ func (gs *Groups) Adopt(m Member, name string) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !gs.clustered || len(g.members) > 0 || g.order != nil && g.hasRemoteMembersLocked() {
-		return false
+	return gs.clustered && len(g.members) == 0 && g.dispatcher.adoptLocked(m)
+}
+
+// Detach notes that a client has disconnected with a QoS 2 delivery that it has not answered, and
+// that its session keeps the delivery.
+func (gs *Groups) Detach(name, client string, at store.Position) {
+	if g := gs.find(name); g != nil {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.dispatcher.detachLocked(at, client)
 	}
-	g.dirty = true
-	adopted := m.Adopt(name)
-	if g.order != nil { // m may never receive them, so a later member has to start with them
-		g.requeueLocked(adopted)
-		return len(adopted) > 0
-	}
-	for _, at := range adopted {
-		delete(g.outstanding, at)
-	}
-	return len(adopted) > 0
 }
 
 // Forget removes a deleted session from its groups. The QoS 2 deliveries that it had started are
@@ -291,10 +284,7 @@ func (gs *Groups) Save() {
 	for _, g := range gs.list() {
 		g.mu.Lock()
 		g.reviewSoonLocked()
-		if o := g.order; o != nil && len(o.held) > 0 {
-			o.checkDue = true
-			g.schedule()
-		}
+		g.dispatcher.tickLocked()
 		g.mu.Unlock()
 		if gs.clustered {
 			g.saveReport()

@@ -1,7 +1,6 @@
 package share
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -28,9 +26,7 @@ type part struct {
 	epoch     uint64 // the store.Shares.ShareEpoch in which the units and messages were acquired
 	suspended bool   // the epoch may have ended, so QoS 1 and 2 messages wait
 	units     store.Units
-	// for each unit, its cursors that are ahead of the group's cursors, or nil if there are none
-	ahead   [store.ShareUnits][]store.Position
-	changed atomic.Bool // the assignment has to be read again with store.Shares.Share
+	changed   atomic.Bool // the assignment has to be read again with store.Shares.Share
 
 	share           store.Share        // the last assignment read; Version is 0 if there is none
 	report          *store.ShareReport // the report that the store has not accepted yet, or nil
@@ -42,16 +38,6 @@ type part struct {
 
 // joinTimeout is how long a SUBSCRIBE waits for its membership to become visible to other nodes.
 const joinTimeout = 5 * time.Second
-
-// isMineLocked reports whether this node is responsible for dispatching rec.
-func (g *Group) isMineLocked(rec *store.Record) bool {
-	p := rec.Position
-	if p.Offset < 0 {
-		return true
-	}
-	u := store.UnitOf(p)
-	return g.part.units.Has(u) && !cursor.Below(p, g.part.ahead[u]) && !g.byTopic.CoversTopic(rec)
-}
 
 // checkEpochLocked forgets the node's units and unacknowledged messages if the node was declared
 // dead. Other nodes may have delivered those messages long ago, so dispatching or returning them
@@ -70,13 +56,14 @@ func (g *Group) checkEpochLocked() {
 	p.epoch = epoch
 	p.forgetAssignment()
 	clear(g.outstanding)
-	g.returned, g.order = nil, nil
+	g.returned = nil
+	g.resetModeLocked()
 	g.declined.list, g.declined.bytes, g.relay = nil, 0, relay{}
 	g.declined.lineup.Add(1)
 }
 
 func (p *part) forgetAssignment() {
-	p.units, p.ahead, p.share, p.reportedMembers = 0, [store.ShareUnits][]store.Position{}, store.Share{}, 0
+	p.units, p.share, p.reportedMembers = 0, store.Share{}, 0
 }
 
 // Changed is the store.Events.GroupChanged callback. It makes the group reread its assignment.
@@ -142,7 +129,7 @@ func (g *Group) applyShareLocked(sh *store.Share, queues []store.Queue) {
 		return
 	}
 	if sh.Generation != p.share.Generation {
-		g.beginGenerationLocked(sh)
+		g.dispatcher.beginGenerationLocked(sh)
 	}
 	p.share, p.reportedMembers = *sh, sh.Members
 	// units can be missing if the session log has lost records
@@ -153,18 +140,11 @@ func (g *Group) applyShareLocked(sh *store.Share, queues []store.Queue) {
 		g.qos2Started[at] = struct{}{}
 	}
 	g.applyModeLocked()
-	taken := sh.Mine &^ p.units &^ g.releasedUnitsLocked()
-	if g.order != nil {
-		g.order.applyLanesLocked(taken, queues)
-		return
-	}
-	if taken != 0 {
-		g.takeUnitsLocked(taken, queues)
-	}
-	for _, at := range sh.Redo {
-		g.redispatchLocked(at)
-	}
-	slices.SortFunc(g.returned, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
+	g.dispatcher.takeUnitsLocked(sh.Mine&^p.units&^g.releasedUnitsLocked(), queues)
+}
+
+func (g *Group) hasRemoteMembersLocked() bool {
+	return slices.ContainsFunc(g.part.share.Peers, func(p store.SharePeer) bool { return p.Members > 0 })
 }
 
 // releasedUnitsLocked returns the units that the pending report releases.
@@ -187,108 +167,16 @@ func (g *Group) redispatchLocked(at store.Position) {
 	}
 }
 
-// takeUnitsLocked starts dispatching newly acquired units from their stored positions. If this
-// moves one of the group's cursors back, the previous position is kept in part.ahead for the units
-// that the node already held.
-func (g *Group) takeUnitsLocked(units store.Units, queues []store.Queue) {
-	p := &g.part
-	if p.units == 0 { // the cursors belong to units that this node no longer holds
-		g.cursors = nil
-	}
-	for u := range store.ShareUnits {
-		if !units.Has(u) {
-			continue
-		}
-		p.ahead[u] = slices.Clone(p.share.At[u])
-		for _, at := range p.share.At[u] {
-			if !slices.Contains(queues, at.Queue) {
-				queues = append(queues, at.Queue)
-			}
-		}
-	}
-	for _, q := range queues {
-		g.rewindCursorLocked(q, units)
-	}
-	p.units |= units
-	g.dirty = true
-	g.schedule()
-}
-
-// rewindCursorLocked moves the cursor for q back to the lowest position of the newly acquired
-// units.
-func (g *Group) rewindCursorLocked(q store.Queue, units store.Units) {
-	to, known := g.firstOffsetLocked(q, units)
-	pl := g.cursors.Find(q)
-	switch {
-	// no message in this queue has been processed yet
-	case pl == nil && (g.part.units != 0 || !known):
-		g.cursors = append(g.cursors, cursor.Cursor{Queue: q, Since: g.since})
-	case pl == nil:
-		g.cursors = append(g.cursors, cursor.Cursor{Queue: q, Next: to})
-	case pl.Since != 0:
-	default:
-		is := pl.Next
-		if pl.Live {
-			is = max(is, g.opts.Router.Done(q))
-		}
-		if known && to >= is {
-			return
-		}
-		g.putAheadLocked(store.Position{Queue: q, Offset: is})
-		*pl = cursor.Cursor{Queue: q, Next: to}
-		if !known {
-			*pl = cursor.Cursor{Queue: q, Since: g.since}
-		}
-	}
-}
-
-// firstOffsetLocked returns the lowest stored offset in q among the given units. known is false if
-// one of the units has no offset in q, which means that it starts at the group's creation time.
-func (g *Group) firstOffsetLocked(q store.Queue, units store.Units) (offset int64, known bool) {
-	known = true
-	found := false
-	for u := range store.ShareUnits {
-		if !units.Has(u) {
-			continue
-		}
-		i := slices.IndexFunc(g.part.share.At[u], func(p store.Position) bool { return p.Queue == q })
-		if i < 0 {
-			known = false
-			continue
-		}
-		if at := g.part.share.At[u][i].Offset; !found || at < offset {
-			offset, found = at, true
-		}
-	}
-	return offset, known
-}
-
-// putAheadLocked records that the units this node holds have been processed up to the given
-// position.
-func (g *Group) putAheadLocked(at store.Position) {
-	for u := range store.ShareUnits {
-		if !g.part.units.Has(u) {
-			continue
-		}
-		v := &g.part.ahead[u]
-		if i := slices.IndexFunc(*v, func(p store.Position) bool { return p.Queue == at.Queue }); i < 0 {
-			*v = append(*v, at)
-		} else {
-			(*v)[i].Offset = max((*v)[i].Offset, at.Offset)
-		}
-	}
-}
-
 // isReportDueLocked reports whether the other nodes need a report immediately.
 func (g *Group) isReportDueLocked() bool {
 	sh := &g.part.share
-	return len(g.members) > 0 && (sh.Members == 0 || (sh.Give&g.releasableLocked()|sh.Take) != 0) || g.isLeavingLocked()
+	return len(g.members) > 0 && (sh.Members == 0 || (sh.Give&g.dispatcher.releasableLocked()|sh.Take) != 0) || g.isLeavingLocked()
 }
 
 // isLeavingLocked reports whether the node is still leaving the group. That is the case if its last
 // member has left, but it has yet to report this or to release its units or messages.
 func (g *Group) isLeavingLocked() bool {
-	return len(g.members) == 0 && (g.part.share.Members > 0 || g.releasableLocked() != 0 || len(g.returned) > 0)
+	return len(g.members) == 0 && (g.part.share.Members > 0 || g.dispatcher.releasableLocked() != 0 || len(g.returned) > 0)
 }
 
 // isUnusedLocked reports whether the group has no state left on this node.
@@ -321,49 +209,23 @@ func (g *Group) newReportLocked() *store.ShareReport {
 	p := &g.part
 	r := &store.ShareReport{
 		Filter: g.name, Epoch: p.epoch, Start: g.founded, Since: g.since, Generation: p.share.Generation, Seen: p.share.Version,
-		Members: len(g.members), Units: p.units, Cursor: g.cursors.Positions(g.opts.Router.Done),
-		Give: p.share.Give & g.releasableLocked(), Take: p.share.Take, Relay: g.takeRelayLocked(), WantsOrder: g.wantsOrder,
+		Members: len(g.members), Units: p.units, Give: p.share.Give & g.dispatcher.releasableLocked(), Take: p.share.Take,
+		Relay: g.takeRelayLocked(), WantsOrder: g.wantsOrder,
 	}
 	if r.Members == 0 {
-		r.Give, r.Take = g.releasableLocked(), 0
+		r.Give, r.Take = g.dispatcher.releasableLocked(), 0
 		r.Returned, g.returned = g.returned, nil
 		for _, at := range r.Returned {
 			delete(g.outstanding, at)
 		}
 	}
-	// if the session log has lost the group, it is recreated at the current cursor
-	if len(r.Cursor) > 0 {
-		r.Start = r.Cursor
-	}
-	for u := range store.ShareUnits {
-		if v := g.trimAheadLocked(u, r.Cursor); v != nil {
-			r.Ahead = append(r.Ahead, store.ShareAhead{Unit: u, At: v})
-		}
-	}
-	if g.order != nil {
-		g.order.reportLanesLocked(r)
-	}
+	g.dispatcher.fillReportLocked(r)
 	p.units &^= r.Give
 	for at := range g.outstanding {
 		r.Outstanding = append(r.Outstanding, at)
 	}
 	g.dirty = false
 	return r
-}
-
-// trimAheadLocked removes the cursors of unit u that are no longer ahead of the group's cursors,
-// which are passed in next. If this node no longer holds the unit, it removes all of the unit's
-// cursors. It returns a copy of the remaining ones.
-func (g *Group) trimAheadLocked(u int, next []store.Position) []store.Position {
-	v := &g.part.ahead[u]
-	*v = slices.DeleteFunc(*v, func(p store.Position) bool {
-		return !g.part.units.Has(u) || cursor.Has(next, p.Queue) && !slices.ContainsFunc(next,
-			func(c store.Position) bool { return c.Queue == p.Queue && c.Offset < p.Offset })
-	})
-	if len(*v) == 0 {
-		*v = nil
-	}
-	return slices.Clone(*v)
 }
 
 // reported is the store.Completion for writing a report.
@@ -376,9 +238,7 @@ func (r reported) Appended(_ uint64, _ store.Position, err error) {
 	p := &g.part
 	p.reporting = false
 	if err == nil {
-		if g.order != nil {
-			g.order.confirmClaimsLocked(p.report)
-		}
+		g.dispatcher.confirmReportLocked(p.report)
 		p.reportedMembers, p.report = p.report.Members, nil
 		p.reports++
 	}

@@ -147,7 +147,7 @@ func (g *Group) hashMembersLocked() (hashes []uint64) {
 func (g *Group) answerOffers() {
 	for {
 		g.mu.Lock()
-		i := slices.IndexFunc(g.relay.inbox, func(o store.ShareOffer) bool { return g.isAvailableLocked(o.At) })
+		i := slices.IndexFunc(g.relay.inbox, func(o store.ShareOffer) bool { return g.dispatcher.isAvailableLocked(o.At) })
 		if i < 0 {
 			g.mu.Unlock()
 			return

@@ -34,7 +34,7 @@ func (gs *Groups) Rewind(ctx context.Context, r *store.GroupRewind) (found bool,
 }
 
 // rewindInCluster has the store replace the group's generation. Each node then finds the new
-// cursors in its assignment; see beginGenerationLocked.
+// cursors in its assignment; see dispatcher.beginGenerationLocked.
 func (gs *Groups) rewindInCluster(ctx context.Context, r *store.GroupRewind) (found bool, err error) {
 	const poll = 20 * time.Millisecond
 	for ; ; found = true {
@@ -55,24 +55,6 @@ func (gs *Groups) rewindInCluster(ctx context.Context, r *store.GroupRewind) (fo
 			return true, ctx.Err()
 		}
 	}
-}
-
-// beginGenerationLocked makes this node's units start again at their stored cursors, because the
-// group was rewound or created anew.
-func (g *Group) beginGenerationLocked(sh *store.Share) {
-	if g.order == nil || !sh.Order.Active {
-		g.part.units = 0
-		return
-	}
-	g.since = sh.Since
-	g.order.moveLanesLocked((*store.UnitCursors)(&sh.At).Lowest())
-}
-
-func cursorsAt(positions []store.Position) (all cursor.List) {
-	for _, at := range positions {
-		all = append(all, cursor.Cursor{Queue: at.Queue, Next: at.Offset})
-	}
-	return all
 }
 
 // rewindRequest is a rewind on a standalone node.
@@ -109,7 +91,7 @@ func (r *rewindRequest) Appended(_ uint64, _ store.Position, err error) {
 }
 
 func (g *Group) moveToLocked(to []store.Position) {
-	g.sub.Start, g.byTopic, g.dirty = nil, nil, true
+	g.sub.Start, g.dirty = nil, true
 	skip := func(at store.Position) bool {
 		skipped := cursor.Below(at, to)
 		if skipped {
@@ -117,14 +99,8 @@ func (g *Group) moveToLocked(to []store.Position) {
 		}
 		return skipped
 	}
-	if g.returned = slices.DeleteFunc(g.returned, skip); g.order == nil {
-		g.cursors = cursorsAt(to)
-	} else {
-		g.order.moveLanesLocked(to)
-		for _, l := range g.order.each {
-			l.redo = slices.DeleteFunc(l.redo, func(r redelivery) bool { return skip(r.at) })
-		}
-	}
+	g.returned = slices.DeleteFunc(g.returned, skip)
+	g.dispatcher.rewindLocked(to, skip)
 	for _, m := range g.declined.list {
 		if cursor.Below(m.rec.Position, to) {
 			g.settleLocked(m)

@@ -39,11 +39,11 @@ func (gs *Groups) Members(name string) []string {
 func (g *Group) state() State {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := State{Name: g.name, Pending: len(g.outstanding), Ordered: g.order != nil}
+	s := State{Name: g.name, Pending: len(g.outstanding), Ordered: g.dispatcher.isOrdered()}
 	for _, m := range g.members {
 		s.Members = append(s.Members, m.ID())
 	}
-	s.Behind, s.Lag = g.slowestCursorsLocked().Lag(g.opts.Store.Next)
+	s.Behind, s.Lag = g.dispatcher.slowestCursorsLocked().Lag(g.opts.Store.Next)
 	return s
 }
 
@@ -55,7 +55,7 @@ func (gs *Groups) VisitConnected(visit func(cursor.List)) (count int) {
 	for _, g := range groups {
 		g.mu.Lock()
 		if len(g.members) > 0 {
-			visit(g.slowestCursorsLocked())
+			visit(g.dispatcher.slowestCursorsLocked())
 		}
 		g.mu.Unlock()
 	}
@@ -74,7 +74,7 @@ func (g *Group) appendReaders(all []store.Reader) []store.Reader {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	pending := slices.Collect(maps.Keys(g.outstanding))
-	for _, c := range g.slowestCursorsLocked() {
+	for _, c := range g.dispatcher.slowestCursorsLocked() {
 		r := store.Reader{Group: g.name, Pending: pending}
 		if !c.Live {
 			r.Filters = []string{g.sub.Filter}
