@@ -43,6 +43,22 @@ func (cs *logCursors) add(q store.Queue) *cursor.Cursor {
 	return &cs.List[len(cs.List)-1]
 }
 
+// addFor adds the cursors of the new subscription s. It leaves out the queues that another one
+// covers, because messages below the start of s may still be on their way to that subscription.
+func (cs *logCursors) addFor(s *subscription, all []*subscription) {
+	start := slices.DeleteFunc(slices.Clone(s.Start), func(p store.Position) bool {
+		c := cs.Find(p.Queue)
+		return c != nil && (c.Next > 0 || !c.Live)
+	})
+	for i := 0; i < len(all) && len(start) > 0; i++ {
+		if other := all[i]; other != s && other.share == "" {
+			covered := cs.env.opts.Store.Queues(other.Filter)
+			start = slices.DeleteFunc(start, func(p store.Position) bool { return slices.Contains(covered, p.Queue) })
+		}
+	}
+	cs.AddLive(start)
+}
+
 // addForLive adds a cursor for the first live delivery from q. p2p is delivery.p2p.
 func (cs *logCursors) addForLive(q store.Queue, p2p bool) *cursor.Cursor {
 	if p2p && !slices.Contains(cs.env.opts.Store.Queues(store.P2P), q) {

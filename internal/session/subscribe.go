@@ -154,7 +154,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) *mqtt.
 		return nil
 	}
 	c.rewindLocked(s)
-	c.out.cursors.AddLive(start)
+	c.out.cursors.addFor(s, c.subs.all)
 	c.retained.requestReplayLocked(s, s)
 	if n := c.subs.countFiltersLocked(); n == 2 {
 		c.subs.setMany(true) // the first subscription needs the flag too
