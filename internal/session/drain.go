@@ -36,6 +36,20 @@ func (m *Manager) Disconnect(ctx context.Context, over time.Duration) {
 	m.disconnectBatch(ctx, left)
 }
 
+// setImpaired is the store.Events.Impaired callback. The clients are treated as in a shutdown, so
+// their wills wait for Options.WillGrace.
+func (m *Manager) setImpaired(impaired bool) {
+	var clients []*Client
+	m.mu.Lock()
+	if m.impaired = impaired; impaired {
+		clients = m.allClientsLocked()
+	}
+	m.mu.Unlock()
+	for _, c := range clients {
+		c.end(mqtt.ServerShuttingDown, nodeImpaired)
+	}
+}
+
 // beginShutdown makes the Manager refuse new clients, and returns the existing ones.
 func (m *Manager) beginShutdown() []*Client {
 	m.mu.Lock()

@@ -34,8 +34,9 @@ type Manager struct {
 	// pool.Pool.mu and the lock of the connection's output queue are leaves.
 	mu sync.Mutex
 	// by client ID, from before CONNACK until the end of the connection is stored
-	clients map[string]*Client
-	closing bool
+	clients  map[string]*Client
+	closing  bool
+	impaired bool // see store.Events.Impaired
 
 	ticked   atomic.Int64 // counts the ticks, for tests
 	recorded []*Client    // reused by checkpoint

@@ -150,7 +150,12 @@ func (m *Manager) expiresAt(expiry uint32) int64 {
 
 // ownerChanged is the store.Events.OwnerChanged callback. It disconnects a client that another node
 // has taken over [MQTT-3.1.4-3], and does not block.
-func (m *Manager) ownerChanged(client string) {
+func (m *Manager) ownerChanged(client string) { m.loseClient(client, takenElsewhere) }
+
+// orphaned is the store.Events.Orphaned callback.
+func (m *Manager) orphaned(client string) { m.loseClient(client, declaredDead) }
+
+func (m *Manager) loseClient(client, reason string) {
 	m.mu.Lock()
 	c := m.clients[client]
 	m.mu.Unlock()
@@ -159,10 +164,9 @@ func (m *Manager) ownerChanged(client string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.isLive() {
-		c.takeOverLocked(takenElsewhere)
+	if !c.isLive() {
+		c.refuseLocked(mqtt.ServerBusy, reason)
+	} else if c.takeOverLocked(reason); reason == takenElsewhere {
 		m.noteTakeover(c, "another server")
-	} else {
-		c.refuseLocked(mqtt.ServerBusy, takenElsewhere)
 	}
 }

@@ -92,7 +92,7 @@ func severity(e *mqtt.Error) slog.Level {
 	switch e.Reason {
 	case noWills, storeFailed:
 		return slog.LevelError
-	case shuttingDown:
+	case shuttingDown, nodeImpaired:
 		return slog.LevelInfo
 	}
 	return slog.LevelWarn
@@ -114,6 +114,8 @@ const (
 	otherUsersID          = "the client ID is in use by another user"
 	connectedAgain        = "a new connection took over the client ID"
 	takenElsewhere        = "the client connected to another node"
+	declaredDead          = "the other nodes declared this node dead"
+	nodeImpaired          = "this node has lost part of RocketMQ; connect to another one"
 	noWills               = "will messages are disabled"
 	noRetained            = "retained messages are disabled"
 	storeFailed           = "the store is not available"

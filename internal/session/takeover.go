@@ -52,14 +52,16 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 	for {
 		m.mu.Lock()
 		old := m.clients[c.id]
-		closing := m.closing
-		if old == nil && !closing {
+		closing, impaired := m.closing, m.impaired
+		if old == nil && !closing && !impaired {
 			m.clients[c.id] = c
 		}
 		m.mu.Unlock()
 		switch {
 		case closing:
 			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: shuttingDown}
+		case impaired:
+			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: nodeImpaired}
 		case old == nil:
 			return nil
 		case old.holding() >= holdsOwnership && old.principal != c.principal:

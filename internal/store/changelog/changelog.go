@@ -40,6 +40,13 @@ type Options struct {
 	// Taken is called when this node has lost a client ID. The callee must close the connection and
 	// then submit a Detach or Remove change.
 	Taken func(client string)
+	// Orphaned is called instead of Taken if this node has lost the ID by being fenced [Taken].
+	Orphaned func(client string)
+	// Status, if set, returns bytes for this node's next heartbeat. The other nodes pass them to
+	// PeerStatus, with a sequence number that increases across all queues. The bytes are not part
+	// of the state. Both are called with a lock held, and must not call the Changelog.
+	Status     func() []byte
+	PeerStatus func(process, seq uint64, status []byte)
 	// Superseded, if set, is called when another node has accepted a connection of a client or is
 	// publishing its will, whether or not this node owned the client ID.
 	Superseded func(client string)
@@ -70,6 +77,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Taken == nil {
 		o.Taken = func(string) {}
+	}
+	if o.Orphaned == nil {
+		o.Orphaned = o.Taken
 	}
 	if o.Failed == nil {
 		o.Failed = func(error) {}

@@ -196,6 +196,9 @@ func (qu *queue) appendHeartbeatLocked(now time.Time, e *effects) {
 	s := &qu.snapshots
 	a := announcement{synced: s.status == synced, latest: s.latest.begin, phase: qu.announcedPhaseLocked()}
 	r.body = a.append(binary.AppendVarint(view.AppendPositions(nil, b.sentPositions), rules))
+	if qu.opts.Status != nil {
+		r.body = view.AppendBytes(r.body, qu.opts.Status())
+	}
 	b.seq = r.seq
 	qu.writer.lastHeartbeats.set(qu.number, r.append(nil), now)
 	e.appends = append(e.appends, pendingAppend{qu.number, r.append(nil)})
@@ -223,6 +226,21 @@ func (qu *queue) appendFence(node uint64, last int64, e *effects) {
 	r := qu.writer.newRecord(qu.number, kindFence, last)
 	r.key = nodeKey(node)
 	e.appends = append(e.appends, pendingAppend{qu.number, r.append(nil)})
+}
+
+// OwnFence returns a record with which this node gives up everything that it holds in queue q.
+// Unlike after Leave, the node continues under a new ID.
+func (w *writer) OwnFence(q int) []byte {
+	r := w.newRecord(q, kindFence, none)
+	r.key = nodeKey(r.node)
+	return r.append(nil)
+}
+
+// LastFence returns a number that changes whenever this node reads its own fence.
+func (w *writer) LastFence() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.seqAfterFence
 }
 
 // Leave makes this node fence itself during a graceful shutdown, after its clients have

@@ -231,7 +231,7 @@ func (w *writer) onAccepted(ch *chain, rec *readRecord, e *effects) {
 		if ch.role == roleConnecting {
 			ch.request.noteRival(&rec.outcome)
 		}
-		w.loseOwnership(ch, e)
+		w.loseOwnership(ch, w.opts.Taken, e)
 	case r.kind == kindState && ch.inFlight == nil:
 		w.reconcile(ch, e)
 	}
@@ -239,8 +239,8 @@ func (w *writer) onAccepted(ch *chain, rec *readRecord, e *effects) {
 }
 
 // loseOwnership is called when this node loses a client ID or fails to get it, because another node
-// has requested it or this node was fenced.
-func (w *writer) loseOwnership(ch *chain, e *effects) {
+// has requested it or this node was fenced. notify is Options.Taken or Options.Orphaned.
+func (w *writer) loseOwnership(ch *chain, notify func(client string), e *effects) {
 	switch ch.role {
 	case roleWaiting:
 		w.yieldConnect(ch, e)
@@ -248,7 +248,7 @@ func (w *writer) loseOwnership(ch *chain, e *effects) {
 		w.stats.Taken.Add(1)
 		w.discardForHandoff(ch, e)
 		ch.role = roleHandingOff
-		e.call(func() { w.opts.Taken(ch.key) })
+		e.call(func() { notify(ch.key) })
 	// the record that was in flight has been invalidated without being read back
 	case roleHandingOff:
 		w.discardForHandoff(ch, e)
@@ -279,7 +279,7 @@ func (w *writer) reconcile(ch *chain, e *effects) {
 	case ch.role == roleWaiting && handedOff:
 		w.completeConnect(ch, e)
 	case ch.role == roleOwner && !mine:
-		w.loseOwnership(ch, e)
+		w.loseOwnership(ch, w.opts.Taken, e)
 	case ch.role == roleOwner && !handedOff: // the final or take record was lost
 		w.send(ch, kindTake, nil, nil, e)
 	case ch.role == roleHandingOff:

@@ -3,6 +3,7 @@ package changelog
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -201,7 +202,7 @@ func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 	}
 	qu.noteNodeLocked(rec)
 	if rec.kind == kindHeartbeat {
-		qu.checkVersionLocked(rec, qu.snapshots.noteHeartbeat(&rec.record, rec.mine, x.now).supported)
+		qu.noteHeartbeatLocked(rec, x.now)
 	}
 	if rec.kind == kindHeartbeat || rec.kind == kindFence {
 		qu.hasOlderPeers.Store(anyPeerBefore(qu.peers, rules))
@@ -216,6 +217,14 @@ func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 	qu.watch.noteSharesLocked(rec.shares, x.now)
 	rec.body = nil // the body aliases the caller's entry
 	return nil
+}
+
+func (qu *queue) noteHeartbeatLocked(rec *readRecord, now time.Time) {
+	a, status := qu.snapshots.noteHeartbeat(&rec.record, rec.mine, now)
+	qu.checkVersionLocked(rec, a.supported)
+	if len(status) > 0 && qu.serving && rec.accepted && !rec.mine && qu.opts.PeerStatus != nil {
+		qu.opts.PeerStatus(processOf(&rec.record), rec.seq, status)
+	}
 }
 
 // skipUnreadable counts and logs a record that is skipped in whole or in part, because it is

@@ -108,7 +108,7 @@ func (w *writer) onFenced(q int, left bool, e *effects) {
 		if ch.role == roleWaiting {
 			w.yieldConnect(ch, e)
 		} else {
-			w.loseOwnership(ch, e)
+			w.loseOwnership(ch, w.opts.Orphaned, e)
 		}
 		w.advance(ch, e)
 	}

@@ -192,7 +192,7 @@ func (w *writer) reopenChainsLocked(q int, e *effects) error {
 		w.resumeInFlight(ch, e)
 		if h.last != none && h.versionTime() > known.versionTime() && (ch.role == roleOutsider || ch.role == roleConnecting) {
 			// another node may have served the client while the chain was not being updated
-			w.loseOwnership(ch, e)
+			w.loseOwnership(ch, w.opts.Taken, e)
 		}
 		w.findLostLocked(ch)
 	}

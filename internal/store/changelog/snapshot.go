@@ -168,20 +168,20 @@ func (a *announcement) append(b []byte) []byte {
 }
 
 // noteHeartbeat records and returns a heartbeat's announcement. It also uses rejected heartbeats,
-// because an unsynced node cannot validate them.
-func (s *snapshots) noteHeartbeat(r *record, mine bool, now time.Time) announcement {
+// because an unsynced node cannot validate them. status is from Options.Status, and aliases r.
+func (s *snapshots) noteHeartbeat(r *record, mine bool, now time.Time) (a announcement, status []byte) {
 	d := newDecoder(r.body)
 	d.Positions()
 	version, isSynced, theirPhase, latest := d.Int(), d.Uint() == 1, phase(min(d.Uint(), uint64(finalized))), d.Int()
-	a := announcement{supported: version >= snapshotRules && d.Err == nil, latest: none, origin: r.baseTime, readAt: now}
+	a = announcement{supported: version >= snapshotRules && d.Err == nil, latest: none, origin: r.baseTime, readAt: now}
 	if a.supported {
 		a.synced, a.phase, a.latest = isSynced, theirPhase, latest
 	}
-	s.phase = s.phase.after(&a)
+	s.phase, status = s.phase.after(&a), d.Bytes()
 	switch {
 	case mine:
 		s.heartbeatsAlone++
-		return a
+		return a, status
 	case a.synced:
 		s.heartbeatsAlone = 0
 	// the writer had read its previous heartbeat back, so it has read past the latest snapshot
@@ -192,7 +192,7 @@ func (s *snapshots) noteHeartbeat(r *record, mine bool, now time.Time) announcem
 		clear(s.others) // live nodes are added again within one heartbeat interval
 	}
 	s.others[r.node] = a
-	return a
+	return a, status
 }
 
 const maxAnnouncements = 1024

@@ -69,7 +69,7 @@ func (qu *queue) seekLocked(entries []Entry, next int64) {
 		switch err := r.parse(entries[i].Data); {
 		case err != nil:
 		case r.kind == kindHeartbeat:
-			a := s.noteHeartbeat(&r, false, qu.opts.Now())
+			a, _ := s.noteHeartbeat(&r, false, qu.opts.Now())
 			s.conclusive = s.conclusive || a.synced || !a.supported
 			if a.synced {
 				s.found = max(s.found, a.latest)

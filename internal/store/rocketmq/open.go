@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
@@ -132,6 +133,9 @@ func (s *Store) renewOthers(due bool) {
 func (s *Store) Accepting() error {
 	if !s.Pulse().Alive() {
 		return produce.ErrPaused
+	}
+	if p := s.Impairment(); p != nil {
+		return &health.Error{Problem: *p}
 	}
 	return s.cluster.Accepting()
 }

@@ -9,7 +9,7 @@ import (
 // Start sets the store's callbacks; see store.Store. It ignores e.Readers, because brokers delete
 // messages by age regardless of who still needs them.
 func (s *Store) Start(e store.Events) {
-	s.Keeper.Start(store.Events{OwnerChanged: e.OwnerChanged, GroupChanged: e.GroupChanged})
+	s.Keeper.Start(e)
 	s.SetRetainedLate(e.RetainedLate)
 	if e.Records != nil {
 		s.consumer.SetSink(e.Records)

@@ -44,6 +44,9 @@ type Host struct {
 	Readable chan struct{}
 }
 
+// Neighbor adds a host to the network of h.
+func (h *Host) Neighbor() *Host { return h.net.NewHost() }
+
 // Listen listens on an IP address and port. Port 0 selects a new port.
 func (h *Host) Listen(addr string) (net.Listener, error) {
 	h.net.mu.Lock()

@@ -50,6 +50,7 @@ type cutoffs struct {
 	used    atomic.Bool // lets outboxes skip the lock
 	mu      sync.RWMutex
 	before  [2]map[stream]time.Time // the second map is the older generation
+	all     time.Time               // applies to every stream
 	rotated time.Duration           // when the newer generation began; see Producer.Elapsed
 }
 
@@ -76,7 +77,7 @@ func (c *cutoffs) covers(s stream, accepted time.Time) bool {
 	}
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return accepted.Before(c.before[0][s]) || accepted.Before(c.before[1][s])
+	return accepted.Before(c.all) || accepted.Before(c.before[0][s]) || accepted.Before(c.before[1][s])
 }
 
 // Supersede makes the pending messages of a publisher stale, because another node now acts for it.
@@ -84,6 +85,15 @@ func (p *Producer) Supersede(origin uint64) {
 	if p.PendingBytes() > 0 {
 		p.setCutoff(stream{origin: origin}, time.Now())
 	}
+}
+
+// SupersedeAll is like Supersede, for every publisher.
+func (p *Producer) SupersedeAll() {
+	c := &p.cutoffs
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.all = time.Now()
+	c.used.Store(true)
 }
 
 // cutAfter makes the messages stale that follow the given ones and are accepted before a time.

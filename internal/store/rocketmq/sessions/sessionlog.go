@@ -33,6 +33,8 @@ type sessionLog struct {
 	events   atomic.Pointer[store.Events]
 	caughtUp atomic.Bool // whether a queue has caught up since renewOld last ran
 
+	impairment impairment
+
 	dir     string     // directory of the view
 	anchor  *kv.Anchor // detects the removal of dir
 	failing sync.Once
@@ -67,10 +69,12 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 		Unwritable: l.warnUnwritable, TooLarge: l.refuseRecord,
 	}, names)
 	l.queues, l.windows = from.Queues, make([]connectWindow, len(names))
+	l.impairment.reach = newReach(k.opts.Timers.FenceAfter)
 	l.Changelog, err = changelog.Open(changelog.Options{
 		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Superseded: k.supersede, Shared: l.notifyShared, Failed: l.fail,
 		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers, Finalize: k.opts.FinalizeUpgrade,
 		ViewBytes: k.opts.ViewBytes, MaxPending: k.opts.MaxPendingBytes,
+		Orphaned: l.notifyOrphaned, Status: l.impairment.ownStatus, PeerStatus: l.impairment.notePeerStatus,
 	})
 	if err != nil {
 		return nil, err
@@ -79,6 +83,7 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	from.Read(ctx, l)
 	k.cluster.Tasks.Go(l.runTimers)
 	k.cluster.Tasks.Go(l.repeatHeartbeats)
+	k.cluster.Tasks.Go(l.watchReach)
 	// The node must detect any pause that is long enough for the other nodes to have fenced it.
 	k.pulse = pulse.New(k.opts.Timers.FenceAfter/2, k.opts.Monotonic)
 	k.cluster.Tasks.Go(l.runPulse)
@@ -111,7 +116,9 @@ func (l *sessionLog) Begin(n int) error {
 // Append implements changelog.Log. The backlog is bounded by changelog.Options.MaxPending plus a
 // few records per client.
 func (l *sessionLog) Append(n int, record []byte) {
-	l.queues[n].Writer.Append(nodelog.Record{Data: record})
+	if !l.impairment.silent.Load() {
+		l.queues[n].Writer.Append(nodelog.Record{Data: record})
+	}
 }
 
 func (l *sessionLog) refuseRecord(n int, record []byte) {
@@ -122,6 +129,9 @@ func (l *sessionLog) refuseRecord(n int, record []byte) {
 
 // Unavailable implements changelog.Log.
 func (l *sessionLog) Unavailable(n int) error {
+	if l.impairment.problem.Load() != nil {
+		return errImpaired
+	}
 	return cmp.Or(l.queues[n].Reader.CatchUpErr(), l.queues[n].Writer.Outage())
 }
 
@@ -246,6 +256,14 @@ func (l *sessionLog) leave(timeout time.Duration) error {
 func (l *sessionLog) notifyTaken(client string) {
 	if e := l.events.Load(); e != nil && e.OwnerChanged != nil {
 		e.OwnerChanged(client)
+	}
+}
+
+func (l *sessionLog) notifyOrphaned(client string) {
+	if e := l.events.Load(); e != nil && e.Orphaned != nil {
+		e.Orphaned(client)
+	} else {
+		l.notifyTaken(client)
 	}
 }
 

@@ -54,6 +54,7 @@ type willSend struct {
 
 	switched     time.Time     // cluster.Queue.LastSwitch when the outbox was chosen
 	pausedBefore time.Duration // total time for which this process had been paused before the claim
+	lastFence    uint64        // changelog.Changelog.LastFence before the claim
 }
 
 // willKey returns the UNIQ_KEY of a will message, which is the same on every node.
@@ -115,7 +116,7 @@ func (w *willSend) claimWill(m *store.Message) error {
 	if err := w.encode(m); err != nil {
 		return err
 	}
-	w.deadline, w.pausedBefore = w.k.producer.Deadline(), w.k.pulse.Stopped()
+	w.deadline, w.pausedBefore, w.lastFence = w.k.producer.Deadline(), w.k.pulse.Stopped(), log.LastFence()
 	log.ClaimWill(w.client, w.id, before, w.claim, w)
 	return nil
 }
@@ -205,10 +206,10 @@ func (w *willSend) put() {
 // moved.
 func (w *willSend) MoveTo(*produce.Outbox, *produce.Item, []byte) bool { return false }
 
-// MaybeSentElsewhere implements produce.Sender. If this process was paused after it claimed the
-// will, other nodes may have declared it dead and sent the will themselves.
+// MaybeSentElsewhere implements produce.Sender. If this process was paused or fenced after it
+// claimed the will, other nodes may have sent the will themselves.
 func (w *willSend) MaybeSentElsewhere() (after codec.ResentAfter, maybeSent bool) {
-	if w.pausedBefore == w.k.pulse.Stopped() {
+	if w.pausedBefore == w.k.pulse.Stopped() && w.lastFence == w.k.sessionLog.LastFence() {
 		return after, false
 	}
 	return codec.ResentAfter{Offset: w.outbox.Log.Offsets.Broker(w.claim.At.Offset), Since: w.claim.Since}, true
