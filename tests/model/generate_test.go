@@ -122,7 +122,11 @@ func (g *generator) limitBridge() {
 // their own, so that the other steps of a seed stay the same.
 func (g *generator) decorate(seed uint64, with, without []string) {
 	g.Rand = rand.New(rand.NewPCG(seed, 0xdec0))
-	for _, f := range []feature{{"provenance", 30, 0, (*generator).addProvenance}, {"markers", 30, 0, (*generator).addMarkers}} {
+	for _, f := range []feature{
+		{"provenance", 30, 0, (*generator).addProvenance},
+		{"markers", 30, 0, (*generator).addMarkers},
+		{"half-failures", 50, 0, (*generator).addHalfFailures},
+	} {
 		if (g.chance(f.percent) || slices.Contains(with, f.name)) && !slices.Contains(without, f.name) {
 			f.steps(g)
 		}

@@ -14,18 +14,25 @@ import (
 // rocketMQ is testkit's in-memory cluster on the model's network.
 type rocketMQ struct {
 	testing.TB
-	host    *memnet.Host
-	cluster *testkit.FakeCluster
+	host     *memnet.Host
+	cluster  *testkit.FakeCluster
+	failover string
 }
 
 // Listen implements remotingtest.Network.
 func (r *rocketMQ) Listen(_, addr string) (net.Listener, error) { return r.host.Listen(addr) }
 
 func startRocketMQ(w *world) *rocketMQ {
-	r := &rocketMQ{TB: w.t, host: w.net.NewHost()}
+	r := &rocketMQ{TB: w.t, host: w.net.NewHost(), failover: "3s"}
 	r.cluster = testkit.StartFakeCluster(r, 2)
 	// The first-level topic c has no RocketMQ topic, so it uses the default one.
 	r.cluster.Topics = map[string]int{"a": 1, "b": 1, "MQTT_DEFAULT": 1, "MQTT_SYS_TOPIC": 1}
+	if w.setup.has("spread") {
+		r.cluster.Topics["MQTT_SYS_SESSION"], r.cluster.Topics["MQTT_SYS_RETAINED"] = 1, 1
+	}
+	if w.setup.has("pinned") {
+		r.failover = "never"
+	}
 	for _, b := range r.cluster.Brokers {
 		b.Hook = searchByTime(b)
 	}
@@ -33,7 +40,9 @@ func startRocketMQ(w *world) *rocketMQ {
 }
 
 func (r *rocketMQ) settings() []string {
-	return []string{"NAMESRV_ADDR=" + r.cluster.NameServer.Addr(), "localAddress=127.0.0.1", "nodeTimeout=4s", "queueFailover=3s"}
+	return []string{
+		"NAMESRV_ADDR=" + r.cluster.NameServer.Addr(), "localAddress=127.0.0.1", "nodeTimeout=4s", "queueFailover=" + r.failover,
+	}
 }
 
 const codeSearchByTime = 29

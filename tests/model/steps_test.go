@@ -21,9 +21,13 @@ import (
 //	break-http [hang]                     make the authorization server fail
 //	break-memory [percent=N]              use that much of the heap
 //	break-rocketmq                        make RocketMQ unreachable
+//	break-slave [broker=N] [for=SECONDS]  make a RocketMQ broker answer each write that late
+//	break-writes [broker=N]               make it refuse all writes
+//	break-path [broker=N] [avoided]       drop all packets between it and one node
 //	break-link [packet=N] [before]        cut the link of the bridge
 //	break-webhook [hang] [reject]         make the webhook's server fail
-//	repair                                end the previous six faults
+//	repair                                end fill and the faults that begin with break
+//	promote [broker=N]                    replace a RocketMQ broker with a slave that lacks topics
 //
 // The options site=N and node=N select the target. MESSAGE stands for [topic=TOPIC] [qos=N]
 // [retain] [clear] [size=SIZE] [expiry=SECONDS] [delay=SECONDS].
@@ -52,6 +56,8 @@ func (w *world) perform(s step) {
 		b.breakMemory(s)
 	case "break-rocketmq":
 		b.breakRocketMQ()
+	case "break-slave", "break-writes", "break-path", "promote":
+		b.breakBroker(s)
 	case "break-link":
 		w.breakLink(s)
 	case "break-webhook":

@@ -89,14 +89,15 @@ func run(t *testing.T, s script, trace io.Writer) (found []finding) {
 // newWorld applies the declarations of a script:
 //
 //	world [nodes=N] [acl=file|http|go-auth] [disk=SIZE] [remotes=N] [rate=SIZE] [buffer=SIZE]
-//	      [webhook=BATCHSIZE] [events]
+//	      [webhook=BATCHSIZE] [events] [spread] [pinned]
 //	broker KEY=VALUE...
 //	remote KEY=VALUE...
 //	bridge KEY=VALUE...
 //	client NAME [version=3|4|5] [expiry=SECONDS] [window=N] [maxPacket=SIZE] [noLocal] [site=N]
 //
-// With nodes, the broker runs on RocketMQ. With remotes, it has a bridge with that many addresses,
-// whose links carry rate bytes per second. The keys are the ones in
+// With nodes, the broker runs on RocketMQ. spread then puts the system logs on the brokers that
+// have the messages, and pinned sets queueFailover=never. With remotes, the broker has a bridge
+// with that many addresses, whose links carry rate bytes per second. The keys are the ones in
 // docs/reference/configuration.md.
 func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: memnet.New()}

@@ -1,0 +1,63 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+)
+
+// addHalfFailures inserts faults of single RocketMQ brokers into a script. It uses
+// queueFailover=never, so that the order of messages has no exception.
+func (g *generator) addHalfFailures() {
+	if !g.enabled["rocketmq"] {
+		return
+	}
+	steps, broken := g.script, false
+	g.script = nil
+	for _, s := range steps {
+		if s.verb() == "world" {
+			s = append(slices.Clip(s), "spread", "pinned")
+		}
+		if g.script = append(g.script, s); s.declares() || !g.chance(10) {
+			continue
+		}
+		if broken = !broken; broken {
+			g.add(g.pick("break-slave", "break-writes", "break-path", "break-path node=1", "promote"), g.maybe(50, "broker=1"))
+		} else {
+			g.add("repair")
+		}
+		g.add("wait", g.maybe(60, "for=", 2, 7, 12))
+	}
+}
+
+// breakBroker performs the steps that concern one RocketMQ broker.
+func (b *broker) breakBroker(s step) {
+	if !b.clustered {
+		return
+	}
+	switch target := b.rocketmq.broker(s); s.verb() {
+	case "break-slave":
+		target.LoseSlave(cmp.Or(s.seconds("for"), 3*time.Second))
+		b.repairs = append(b.repairs, b.w.record(&b.faults), target.Repair)
+	case "break-writes":
+		target.FillDisk()
+		b.repairs = append(b.repairs, b.beginOutage(), target.Repair)
+	case "break-path":
+		b.repairs = append(b.repairs, b.node(s).host.Cut(target.Server.Addr()))
+		// If no client insists on that node, the fault excuses nothing after the grace period.
+		if end := b.w.record(&b.faults, &b.outages, &b.unreachable); s.has("avoided") {
+			end()
+		} else {
+			b.repairs = append(b.repairs, end)
+		}
+	case "promote":
+		defer b.w.record(&b.faults, &b.outages, &b.unreachable)()
+		target.Promote(b.rocketmq, 0)
+	}
+}
+
+func (r *rocketMQ) broker(s step) *testkit.FakeBroker {
+	return r.cluster.Brokers[s.number("broker")%len(r.cluster.Brokers)]
+}
