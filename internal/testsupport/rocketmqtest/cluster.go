@@ -19,6 +19,7 @@ type Cluster struct {
 	tls     *certificates
 	namesrv *Server
 	brokers []*Broker
+	proxies int // number of proxies that have been created
 	// directory where the servers write class archives on exit; if "", they use the existing
 	// archives
 	archive string

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"maps"
 	"strconv"
 	"testing"
 )
@@ -41,12 +42,24 @@ func StartHosted(t testing.TB) *Hosted {
 	must(t, h.CreateAccount(h.Account, map[string][]string{
 		"Topic:" + HostedNamespace + "%*": {"Pub", "Sub", "Get"}, "Group:" + HostedNamespace + "%*": {"Sub"},
 	}))
-	var err error
-	h.Proxy, err = h.newProxy(t.Context())
-	must(t, err)
-	t.Cleanup(h.Proxy.close)
-	must(t, h.Proxy.Start())
+	const providers = "org.apache.rocketmq.proxy.auth."
+	h.Proxy = h.StartProxy(t, map[string]string{
+		"authenticationEnabled": "true", "authenticationMetadataProvider": providers + "ProxyAuthenticationMetadataProvider",
+		"authorizationEnabled": "true", "authorizationMetadataProvider": providers + "ProxyAuthorizationMetadataProvider",
+	})
 	return h
+}
+
+// StartProxy starts a proxy with additional settings, and stops it when the test ends. The proxy
+// requires TLS if the cluster supports it.
+func (c *Cluster) StartProxy(t testing.TB, conf map[string]string) *Server {
+	t.Helper()
+	s, err := c.newProxy(t.Context())
+	must(t, err)
+	t.Cleanup(s.close)
+	maps.Copy(s.conf, conf)
+	must(t, s.Start())
+	return s
 }
 
 func must(t testing.TB, err error) {
@@ -61,11 +74,11 @@ func (c *Cluster) newProxy(ctx context.Context) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := c.newServer(proxyName, "org.apache.rocketmq.proxy.ProxyStartup", "-Xms128m", "-Xmx512m")
+	c.proxies++
+	s, err := c.newServer(proxyName+strconv.Itoa(c.proxies), "org.apache.rocketmq.proxy.ProxyStartup", "-Xms128m", "-Xmx512m")
 	if err != nil {
 		return nil, err
 	}
-	const providers = "org.apache.rocketmq.proxy.auth."
 	s.lib, s.confFlag, s.booted = lib, "-pc", "startup successfully"
 	s.encodeConf = func(conf map[string]string) []byte {
 		text, _ := json.Marshal(conf) // strings can always be encoded
@@ -74,11 +87,11 @@ func (c *Cluster) newProxy(ctx context.Context) (*Server, error) {
 	s.conf = map[string]string{
 		"namesrvAddr": c.Namesrv(), "remotingAccessAddr": c.opts.host(),
 		"remotingListenPort": strconv.Itoa(s.ports.listen()), "grpcServerPort": strconv.Itoa(s.ports.listen() + 1),
-		"tlsTestModeEnable": "false", "tlsCertPath": c.tls.cert, "tlsKeyPath": c.tls.key,
-		"authenticationEnabled": "true", "authenticationMetadataProvider": providers + "ProxyAuthenticationMetadataProvider",
-		"authorizationEnabled": "true", "authorizationMetadataProvider": providers + "ProxyAuthorizationMetadataProvider",
 	}
-	s.props["tls.server.mode"] = TLSEnforcing.mode()
+	if c.tls != nil {
+		maps.Copy(s.conf, map[string]string{"tlsTestModeEnable": "false", "tlsCertPath": c.tls.cert, "tlsKeyPath": c.tls.key})
+		s.props["tls.server.mode"] = TLSEnforcing.mode()
+	}
 	s.ready = func(ctx context.Context) (bool, error) { return isListening(ctx, s.Addr), nil }
 	return s, nil
 }
