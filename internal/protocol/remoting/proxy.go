@@ -79,6 +79,10 @@ func (c *Client) translateProxyError(addr string, h *header) error {
 			h.code = CodeNoPermission
 		}
 	}
+	// MQClientException and MQBrokerException repeat the code at the start of their messages.
+	if strings.HasPrefix(h.remark, "CODE: ") {
+		h.remark = strings.TrimPrefix(h.remark, fmt.Sprintf("CODE: %d  DESC: ", h.code))
+	}
 	for _, e := range &forwardingErrors {
 		if h.code == e.code && strings.HasPrefix(h.remark, e.remark) && isBehindProxy(addr) {
 			cause := fmt.Errorf("the proxy reports: %s", h.remark)

@@ -82,6 +82,7 @@ func TestProxyCannotReachTheBroker(t *testing.T) {
 		{1, "send request to </10.0.0.1:10911> failed", ErrUnknown, true},
 		{1, "wait response on the channel </10.0.0.1:10911> timeout, 3000(ms)", ErrUnknown, false},
 		{17, "No topic route info in name server for the topic: broker-a", ErrNotSent, true},
+		{17, "CODE: 17  DESC: No topic route info in name server for the topic: broker-a\nFor more information", ErrNotSent, true},
 		{3, " request type 310 not supported", ErrNotSent, true},
 		{13, "TopicMessageType validate failed, the expected type is UNSPECIFIED, but actual type is NORMAL", ErrNotSent, false},
 	} {
