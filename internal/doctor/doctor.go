@@ -84,6 +84,7 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 		found = append(found, cluster.ExamineProxy(ctx, client, node.RocketMQResources(&cfg))...)
 	} else if !slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken }) {
 		found = append(found, cluster.ExamineRetention(ctx, client, config.NegativeIfNever(cfg.Sessions.MaxExpiry))...)
+		found = append(found, cluster.ExamineGroup(ctx, client, node.RocketMQResources(&cfg))...)
 	}
 	for i, f := range found {
 		if before, why, silent := strings.Cut(f.Text, " does not answer: "); silent {

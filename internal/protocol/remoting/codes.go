@@ -41,6 +41,7 @@ const (
 	CodeNoPermission      int32 = 16
 	CodeTopicNotExist     int32 = 17
 	CodeQueryNotFound     int32 = 22
+	CodeNoSubscription    int32 = 24 // for this client, caused only by rejectPullConsumerEnable
 	CodeGroupNotExist     int32 = 26
 	CodeInvalidParameter  int32 = 29 // the queue ID is out of range for the topic
 	CodeFlowControl       int32 = 215

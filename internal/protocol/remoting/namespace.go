@@ -5,6 +5,9 @@ import "strings"
 // systemGroupPrefix starts the names of RocketMQ's own consumer groups, which have no namespace.
 const systemGroupPrefix = "CID_RMQ_SYS_"
 
+// IsSystemGroup reports whether brokers treat a consumer group as one of their own.
+func IsSystemGroup(name string) bool { return strings.HasPrefix(name, systemGroupPrefix) }
+
 // Namespace returns Options.Namespace.
 func (c *Client) Namespace() string { return c.opts.Namespace }
 
@@ -18,7 +21,7 @@ func (c *Client) FullName(name string) string {
 
 // FullGroupName is FullName for a group.
 func (c *Client) FullGroupName(name string) string {
-	if strings.HasPrefix(name, systemGroupPrefix) {
+	if IsSystemGroup(name) {
 		return name
 	}
 	return c.FullName(name)

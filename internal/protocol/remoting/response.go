@@ -16,6 +16,9 @@ func (e *ResponseError) Error() string {
 	if d, ok := e.Denied(); ok && d.Permission != "" {
 		text += fmt.Sprintf(" (the account lacks the %s permission)", d.Permission)
 	}
+	if e.Code == CodeNoSubscription {
+		text += " (set rejectPullConsumerEnable=false on the broker, or remove rocketmqGroup)"
+	}
 	return text
 }
 

@@ -108,7 +108,7 @@ func examineSettings(ctx context.Context, client *remoting.Client, name, addr st
 	if err != nil {
 		return nil // With access control enabled, only administrators may read the settings.
 	}
-	return examineDurability(name, parseDurability(conf))
+	return append(examineDurability(name, parseDurability(conf)), examineWaits(name, conf)...)
 }
 
 // examineDurability returns a finding if the broker can lose acknowledged messages.

@@ -12,7 +12,8 @@ import (
 )
 
 const proxyHint = "check yourself that flushDiskType is SYNC_FLUSH if messages must survive a power loss, " +
-	"that fileReservedTime is at least 72 hours and maxSessionExpiry, and that the clocks are synchronized"
+	"that fileReservedTime is at least 72 hours and maxSessionExpiry, that slaveTimeout is about 500 if masters wait for slaves, " +
+	"and that the clocks are synchronized"
 
 // listBrokers fetches the broker list. A proxy has none, so the route of the registry stands in for
 // it, because that topic is on every broker.
@@ -111,6 +112,8 @@ func examinePulls(ctx context.Context, client *remoting.Client, topicOn map[stri
 			f.Text = "broker " + addr + ": responds"
 		case refused != nil && refused.Code == remoting.CodeGroupNotExist:
 			*f = Finding{LevelError, "group " + name + " has to be created", create}
+		case refused != nil && refused.Code == remoting.CodeNoSubscription:
+			*f = pullsRejected(addr, name)
 		default:
 			*f = Finding{LevelError, fmt.Sprintf("broker %s cannot be read: %v", addr, err), "check the broker and the account's rights"}
 		}
