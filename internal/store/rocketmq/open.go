@@ -115,7 +115,7 @@ func (s *Store) build() {
 	})
 	s.Keeper = sessions.New(sessions.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats,
-		Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic,
+		Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic, RequireSendOK: o.RequireSendOK,
 		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
 		Timers: o.Timers, FinalizeUpgrade: o.FinalizeUpgrade, ViewBytes: o.Memory.SessionView, MaxPendingBytes: o.Memory.PendingChanges,
 	})

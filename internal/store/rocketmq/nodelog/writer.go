@@ -30,6 +30,8 @@ type Writer struct {
 	log *Log
 	q   *Queue
 
+	status sendStatus
+
 	mu           sync.Mutex
 	waiting      []Record // records for the next messages
 	inFlight     bool     // whether a message is in flight or waiting to be resent
@@ -148,10 +150,12 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 	for i := range batch {
 		body = appendRecord(body, batch[i].Data)
 	}
+	w.status.begin()
 	now := time.Now()
 	w.log.cluster.Write(w.q.Broker, &remoting.SendRequest{
 		Topic: w.q.Name.Topic, QueueID: w.q.Name.ID, BrokerName: w.q.Name.Broker, Born: now, Properties: string(props), Body: body,
 	}, func(res remoting.SendResult, err error) {
+		w.status.end(res.Status, err)
 		if err == nil {
 			w.handleSuccess(batch, res.QueueOffset)
 		} else if outcome, _ := cluster.OutcomeOf(err); outcome == remoting.TooLarge {

@@ -190,7 +190,7 @@ func (o *Outbox) appended(b *batch, res *remoting.SendResult) {
 	n := int64(len(b.items))
 	o.producer.stats.Appended.Add(n)
 	o.window.noteAcked(o.Log.Queue, res.QueueOffset+n, n)
-	err := o.checkStatus(len(b.items), res)
+	err := o.producer.CheckStatus(o.Log.Name, len(b.items), res.Status)
 	o.mu.Lock()
 	o.acked = res.QueueOffset + n
 	o.limit = min(o.limit*2, MaxBatchMessages)

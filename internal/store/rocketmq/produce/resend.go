@@ -287,19 +287,19 @@ var errNotDurable = errors.New("stored, but not as durably as requireSendOk=true
 // isAppended reports whether a message that failed with err is nevertheless in the queue.
 func isAppended(err error) bool { return errors.Is(err, errNotDurable) }
 
-// checkStatus counts and logs a send status other than SEND_OK. It returns an error if the n
+// CheckStatus counts and logs a send status other than SEND_OK. It returns an error if the n
 // messages must fail because of it.
-func (o *Outbox) checkStatus(n int, res *remoting.SendResult) error {
-	if res.Status == remoting.SendOK {
+func (p *Producer) CheckStatus(q cluster.QueueName, n int, status remoting.SendStatus) error {
+	if status == remoting.SendOK {
 		return nil
 	}
-	what := cluster.DescribeStatus(res.Status)
-	o.producer.stats.NotOK.Add(int64(n))
-	o.producer.cluster.Log.Warn("RocketMQ stored messages with weaker durability than configured",
-		"topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "status", what,
-		"refused", o.producer.opts.RequireSendOK)
-	if !o.producer.opts.RequireSendOK {
+	what := cluster.DescribeStatus(status)
+	p.stats.NotOK.Add(int64(n))
+	p.cluster.Log.Warn("RocketMQ stored messages with weaker durability than configured",
+		"topic", q.Topic, "broker", q.Broker, "status", what,
+		"refused", p.opts.RequireSendOK)
+	if !p.opts.RequireSendOK {
 		return nil
 	}
-	return fmt.Errorf("topic %s on broker %s: %w: %s", o.Log.Name.Topic, o.Log.Name.Broker, errNotDurable, what)
+	return fmt.Errorf("topic %s on broker %s: %w: %s", q.Topic, q.Broker, errNotDurable, what)
 }

@@ -132,7 +132,7 @@ func (w *unbatched) handleResponse(i int, res remoting.SendResult, err error) {
 	}
 	var notDurable error
 	if err == nil {
-		notDurable = w.o.checkStatus(1, &res)
+		notDurable = w.o.producer.CheckStatus(w.o.Log.Name, 1, res.Status)
 	}
 	w.mu.Lock()
 	one := &w.list[i]

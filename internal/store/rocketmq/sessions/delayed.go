@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
@@ -33,7 +34,7 @@ func (k *Keeper) Delay(d *store.Delayed, done store.Completion, token uint64) {
 	case err != nil:
 		notify(err)
 	case d.Message.Client == "":
-		k.sessionLog.Change(view.DelayedChange(key, d), then(notify), 0)
+		k.sessionLog.Change(view.DelayedChange(key, d), k.onceDurable(key, notify), 0)
 	case d.Message.Will:
 		k.delayWill(cloneDelayed(d), notify)
 	default:
@@ -65,9 +66,10 @@ func (k *Keeper) delayQoS2(key string, d *store.Delayed, notify func(error)) {
 	log, m := k.sessionLog, &d.Message
 	// The complement keeps an undelayed message with the same content from matching the receipt.
 	receipt := store.Receipt{PacketID: m.PacketID, Key: key, Sum: ^sumOf(m)}
-	confirm := onSuccess(notify, func() {
+	// A message that is stored but not durable keeps its receipt, so that a resend finds it.
+	confirm := k.onceDurable(key, onSuccess(notify, func() {
 		log.Change(&store.Change{Kind: store.Receipted, Client: m.Client, PacketID: m.PacketID}, then(notify), 0)
-	})
+	}))
 	switch pending, received, err := log.IncomingState(m.Client, m.PacketID); {
 	// An earlier connection's attempt has ended since this connection loaded the session.
 	case err != nil || received:
@@ -123,6 +125,27 @@ func (k *Keeper) putDelayedOnce(key string, d *store.Delayed, done then) {
 		return
 	}
 	k.sessionLog.Change(view.DelayedChange(key, d), done, 0)
+}
+
+// onceDurable returns the completion for the record of a delayed message. It counts and logs a send
+// status other than SEND_OK. With RequireSendOK, it also makes done wait for that status.
+func (k *Keeper) onceDurable(key string, done then) then {
+	return onSuccess(done, func() {
+		q := k.sessionLog.queues[changelog.QueueOf(key, len(k.sessionLog.queues))]
+		q.Writer.AwaitStatus(func(status remoting.SendStatus, err error) {
+			if err != nil {
+				err = fmt.Errorf("%w: broker %s did not confirm the delayed message: %w", store.ErrUnavailable, q.Name.Broker, err)
+			} else {
+				err = k.producer.CheckStatus(q.Name, 1, status)
+			}
+			if k.opts.RequireSendOK {
+				k.cluster.Tasks.Go(func() { done(err) })
+			}
+		})
+		if !k.opts.RequireSendOK {
+			done(nil)
+		}
+	})
 }
 
 // then adapts a function to store.Completion.

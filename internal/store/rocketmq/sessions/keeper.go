@@ -60,6 +60,7 @@ type Options struct {
 	Timers          changelog.Timers // all values must be set
 	FinalizeUpgrade bool             // see changelog.Options.Finalize
 	QueueFailover   time.Duration    // see rocketmq.Options
+	RequireSendOK   bool             // see rocketmq.Options
 	MaxMessageBytes int              // maximum payload size
 	ViewBytes       int64            // see changelog.Options
 	MaxPendingBytes int64            // see changelog.Options.MaxPending
