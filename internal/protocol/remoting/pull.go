@@ -30,7 +30,7 @@ type PullStatus int32
 const (
 	Found        PullStatus = 0
 	NoNewMessage PullStatus = 19 // Offset is the end of the queue, or the queue does not exist
-	// The broker cannot read at Offset, or its filter matched nothing. Continue at NextOffset.
+	// The broker cannot read at Offset, or its filter matched nothing. See PullResult.Outcome.
 	NoMatched     PullStatus = 20
 	OffsetIllegal PullStatus = 21 // Offset is below MinOffset or above MaxOffset
 )
@@ -38,6 +38,7 @@ const (
 // PullResult is the response to a pull.
 type PullResult struct {
 	Status PullStatus
+	Remark string // the name of the store's GetMessageStatus; may be empty
 	// NextOffset is where the broker suggests continuing. After OffsetIllegal it is only a guess,
 	// and is not safe to use.
 	NextOffset    int64
@@ -77,6 +78,10 @@ const (
 //     NoNewMessage. NextOffset then equals the requested offset.
 //   - OffsetIllegal for an offset within the queue means that the group's offset was reset
 //     (OFFSET_RESET, since 5.0). Such resets do not apply to this client.
+//   - If a read from tiered storage fails, the status is NoMatched or NoNewMessage although the
+//     offset is within the queue.
+//
+// The pull must not have had a SubscriptionExpr.
 func (r *PullResult) Outcome(offset int64) (o Outcome, next int64) {
 	next = min(r.NextOffset, r.MaxOffset)
 	switch {
@@ -86,9 +91,10 @@ func (r *PullResult) Outcome(offset int64) (o Outcome, next int64) {
 		return Truncated, offset
 	case offset < r.MinOffset:
 		return Missing, r.MinOffset
-	case r.Status != OffsetIllegal && next > offset:
+	// Without a filter, messages that "did not match" exist but could not be read.
+	case r.Status != OffsetIllegal && r.Remark != "NO_MATCHED_MESSAGE" && next > offset:
 		return Missing, next
-	case r.Status == NoNewMessage:
+	case r.Status == NoNewMessage && offset == r.MaxOffset:
 		return CaughtUp, offset
 	}
 	return Unclear, offset
@@ -156,7 +162,7 @@ func pullResult(c *conn, h *header, body []byte) (PullResult, error) {
 	default:
 		return PullResult{}, &ResponseError{Code: h.code, Remark: h.remark, Addr: c.addr}
 	}
-	r := PullResult{Status: PullStatus(h.code), Body: body, Generation: c.gen}
+	r := PullResult{Status: PullStatus(h.code), Remark: h.remark, Body: body, Generation: c.gen}
 	for _, f := range []struct {
 		name string
 		to   *int64

@@ -27,14 +27,15 @@ func TestOutcome(t *testing.T) {
 		{"OFFSET_OVERFLOW_BADLY from a slave", NoMatched, 25, 25, 10, 20, Truncated, 25},
 		{"OFFSET_FOUND_NULL", NoNewMessage, 12, 16, 10, 20, Missing, 16},
 		{"OFFSET_FOUND_NULL, the next file does not exist yet", NoNewMessage, 12, 300_000, 10, 20, Missing, 20},
-		{"OFFSET_FOUND_NULL from a slave", NoNewMessage, 12, 12, 10, 20, CaughtUp, 12},
+		{"OFFSET_FOUND_NULL from a slave or tiered storage", NoNewMessage, 12, 12, 10, 20, Unclear, 12},
+		{"NO_MATCHED_MESSAGE", NoMatched, 12, 16, 10, 20, Unclear, 12},
 		{"MESSAGE_WAS_REMOVING", NoMatched, 12, 16, 10, 20, Missing, 16},
 		{"RocksDB fails", NoMatched, 12, 12, 10, 20, Unclear, 12},
 		{"OFFSET_RESET", OffsetIllegal, 12, 18, 10, 20, Unclear, 12},
 		{"NO_MESSAGE_IN_QUEUE", NoNewMessage, 0, 0, 0, 0, CaughtUp, 0},
 		{"NO_MATCHED_LOGIC_QUEUE", OffsetIllegal, 12, 0, 0, 0, Truncated, 12},
 	} {
-		r := PullResult{Status: c.code, NextOffset: c.next, MinOffset: c.minimum, MaxOffset: c.limit}
+		r := PullResult{Status: c.code, Remark: c.status, NextOffset: c.next, MinOffset: c.minimum, MaxOffset: c.limit}
 		if got, nextOffset := r.Outcome(c.offset); got != c.want || nextOffset != c.goOn {
 			t.Errorf("%s: outcome %d, next offset %d; want %d, %d", c.status, got, nextOffset, c.want, c.goOn)
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -69,12 +70,27 @@ func (c *Cluster) Pull(q *Queue, offset int64, limit int32, hold time.Duration, 
 		r.Keepalive = remoting.Keepalive{Topic: c.opts.ProbeTopic, Silence: maxPollSilence}
 	}
 	c.Client.Pull(addr, &r, time.Now().Add(pullTimeoutFor(hold)), func(res remoting.PullResult, err error) {
-		if err == nil && res.Status == remoting.Found {
+		switch {
+		case err != nil:
+		case res.Status == remoting.Found:
 			c.noteGap(q, renumber(&res, offset))
+		case hold == 0: // A long poll is simply repeated.
+			err = checkReadable(addr, offset, &res)
 		}
 		c.note(q.Broker, reads, err)
 		answered(res, err)
 	})
+}
+
+// checkReadable returns an error if the broker has a message at offset but did not return it, as
+// happens when its tiered storage fails. A reader could mistake that response for the end of the
+// queue. The error wraps a ResponseError, because the broker itself is reachable.
+func checkReadable(addr string, offset int64, res *remoting.PullResult) error {
+	if outcome, _ := res.Outcome(offset); outcome != remoting.Unclear || offset >= res.MaxOffset {
+		return nil
+	}
+	return fmt.Errorf("offset %d cannot be read now; check the broker's disk and its tiered storage: %w", offset,
+		&remoting.ResponseError{Code: int32(res.Status), Remark: res.Remark, Addr: addr})
 }
 
 // pullTimeoutFor returns the timeout of a pull that the broker may hold for the given time.
