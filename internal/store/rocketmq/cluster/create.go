@@ -40,7 +40,7 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 			err = fmt.Errorf("the name servers do not yet list all of the brokers %v for topic %q", created, t.Name)
 		case err == nil:
 			err = fmt.Errorf("no broker accepts messages for topic %q: its queues are read-only or their masters are unavailable", t.Name)
-		case errors.Is(err, errStaticTopic):
+		case errors.Is(err, ErrRefused):
 		case errors.Is(err, remoting.ErrTopicNotExist) && created == nil:
 			var e error
 			if created, e = c.createTopic(ctx, t.Name, c.opts.QueuesOf(t.Name)); e != nil {

@@ -34,14 +34,15 @@ type Topic struct {
 	writable atomic.Pointer[[]*Queue]      // see Writable
 	switched atomic.Pointer[time.Time]     // see Queue.LastSwitch
 
-	// A semaphore that is held while fetching the route. It guards lastFetch, lastErr and
-	// warnedStatic.
+	// A semaphore that is held while fetching the route. It guards lastFetch, lastErr, warnedStatic
+	// and isOrdinary.
 	fetchLock      chan struct{}
 	fetchesStarted atomic.Int64 // number of route fetches started
 	lastFetch      int64        // sequence number of the last completed fetch
 	// Result of the last fetch: nil, remoting.ErrTopicNotExist or a name server error.
 	lastErr      error
 	warnedStatic bool         // whether the warning about a static topic has been logged
+	isOrdinary   bool         // whether a probe has shown that the topic is not static
 	lastFetchAt  atomic.Int64 // start time of the last fetch, in Unix nanoseconds
 
 	otherWriters atomic.Bool // see Queue.HasOtherWriters
