@@ -34,6 +34,25 @@ func (c *Cluster) CheckMaster(ctx context.Context, q *Queue, addr string) error 
 	return fmt.Errorf("%w: the master of broker %s is now at %s, not at %s", store.ErrUnavailable, q.Broker.Name, master, addr)
 }
 
+// ConfirmEnd is called after a broker has responded that q ends at the broker offset end, although
+// it had once reached the offset expected. Behind a proxy, it returns an error unless the master
+// agrees that the queue is too short.
+//
+// CheckMaster is not enough there. A route lists an acting slave as the master, and the proxy may
+// send any two requests to different replicas. One response therefore has to show both the end and
+// the role: only a master rejects an offset as illegal, whereas a slave asks for a retry.
+func (c *Cluster) ConfirmEnd(ctx context.Context, q *Queue, end, expected int64) error {
+	if !c.Client.IsProxied() || end >= expected {
+		return nil
+	}
+	res, err := c.AwaitPull(ctx, q, c.StartPull(q, expected, 1, 0))
+	if err != nil || res.Status == remoting.OffsetIllegal && res.MaxOffset < expected {
+		return err
+	}
+	return fmt.Errorf("%w: the proxy has read from a slave of broker %s that does not have all messages",
+		store.ErrUnavailable, q.Broker.Name)
+}
+
 // checkUniqueAddr returns an error if another broker is also registered at addr. This happens when
 // a pod is assigned the address of a broker that the name servers still list.
 func (c *Cluster) checkUniqueAddr(q *Queue, addr string, info remoting.ClusterInfo) error {

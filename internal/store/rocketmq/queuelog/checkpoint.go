@@ -204,6 +204,9 @@ func (l *Logs) CompareCheckpoint(ctx context.Context, q *Log, cp *Checkpoint) (C
 	if err := l.cluster.CheckMaster(ctx, q.Queue, addr); err != nil {
 		return c, err
 	}
+	if err := l.cluster.ConfirmEnd(ctx, q.Queue, c.End, cp.Offset); err != nil {
+		return c, err
+	}
 	truncatedAt, err := l.findByTime(ctx, q, cp.Time, l.cluster.AwaitPull)
 	c.Truncated = min(truncatedAt, cp.Offset)
 	return c, err
@@ -261,6 +264,9 @@ func (l *Logs) CheckBeyondEnd(ctx context.Context, q *Log, at int64) error {
 		return err
 	}
 	if err := l.cluster.CheckMaster(ctx, q.Queue, addr); err != nil {
+		return err
+	}
+	if err := l.cluster.ConfirmEnd(ctx, q.Queue, c.End, q.Offsets.Broker(at)); err != nil {
 		return err
 	}
 	return l.truncateLocked(ctx, q, c.End, at)

@@ -284,6 +284,8 @@ func (b *FakeBroker) pull(r *remotingtest.Request, key string) {
 	code, next, body := int32(19), at, []byte(nil)
 	if at < first {
 		code, next = 21, first // PULL_OFFSET_MOVED
+	} else if at > len(log) {
+		code, next = 21, len(log)
 	}
 	for i := at; first <= i && i < min(len(log), at+limit); i++ {
 		code, next = 0, i+1
