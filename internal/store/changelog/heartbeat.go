@@ -212,7 +212,7 @@ func (qu *queue) fenceSilentNodesLocked(now time.Time, e *effects) {
 	}
 	for _, node := range slices.Sorted(maps.Keys(qu.peers)) {
 		p := qu.peers[node]
-		if p.fenced || node == qu.writer.nodeID(qu.number) || now.Sub(p.lastSeen) < qu.opts.FenceAfter ||
+		if p.fenced || node == qu.writer.nodeID(qu.number) || now.Sub(p.lastSeen) < qu.timeoutOfLocked(p) ||
 			now.Sub(p.lastFenceAttempt) < qu.opts.FenceAfter {
 			continue
 		}

@@ -38,6 +38,7 @@ type queue struct {
 	peers      map[uint64]*peer
 	lostPeers  map[uint64]*peer // the node table from before the queue lost records
 	heartbeats heartbeats
+	grace      outageGrace
 	snapshots  snapshots
 	admission  admission
 

@@ -161,6 +161,7 @@ func (l *sessionLog) runTimers() {
 				l.fail(err)
 			}
 		case <-tick.C:
+			l.allowForProxySkew()
 			l.Tick()
 		case <-flush.C:
 			if err := l.Flush(); err != nil {
