@@ -67,8 +67,16 @@ var forwardingErrors = [...]struct {
 	{CodeTopicNotExist, "No topic route info in name server", ErrNotSent, true},
 	// If the broker has no master, the proxy sends the request to a name server.
 	{CodeNotSupported, "", ErrNotSent, true},
-	// The proxy could not fetch the topic's type from a broker.
-	{CodeMessageIllegal, "TopicMessageType validate failed, the expected type is UNSPECIFIED", ErrNotSent, false},
+}
+
+const typeUnspecified = "TopicMessageType validate failed, the expected type is UNSPECIFIED"
+
+// IsTypeUnspecified reports whether a proxy has refused a send because it knows no message type for
+// the topic. Either the topic has the type UNSPECIFIED, or the proxy could not fetch the type from
+// a random broker. The response does not say which, so the send is worth retrying.
+func IsTypeUnspecified(err error) bool {
+	e, ok := errors.AsType[*ResponseError](err)
+	return ok && e.Code == CodeMessageIllegal && strings.HasPrefix(e.Remark, typeUnspecified)
 }
 
 // translateProxyError handles an error response from a proxy. If it returns nil, h is the response

@@ -84,7 +84,6 @@ func TestProxyCannotReachTheBroker(t *testing.T) {
 		{17, "No topic route info in name server for the topic: broker-a", ErrNotSent, true},
 		{17, "CODE: 17  DESC: No topic route info in name server for the topic: broker-a\nFor more information", ErrNotSent, true},
 		{3, " request type 310 not supported", ErrNotSent, true},
-		{13, "TopicMessageType validate failed, the expected type is UNSPECIFIED, but actual type is NORMAL", ErrNotSent, false},
 	} {
 		c, requests := startProxy(t, Options{})
 		startPull(c)

@@ -58,6 +58,7 @@ var sendErrors = [...]struct {
 	{CodeSystemError, "broker unable to service, until ", Unavailable},
 	// CommitLog: no file to append to
 	{CodeSystemError, "create mapped file failed", Unavailable},
+	{CodeMessageIllegal, typeUnspecified, Unavailable}, // see IsTypeUnspecified
 
 	// IN_SYNC_REPLICAS_NOT_ENOUGH exists since 5.0. CommitLog returns it before appending, but
 	// DLedgerCommitLog returns it afterward (WAIT_QUORUM_ACK_TIMEOUT).

@@ -3,6 +3,7 @@ package rocketmq
 import (
 	"errors"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -177,5 +178,32 @@ func TestLateProxyGetsNoNodeFenced(t *testing.T) {
 				t.Errorf("outage of %v, skew of %v: fenced is %t", c.outage, c.skew, fenced)
 			}
 		}
+	})
+}
+
+func TestUnspecifiedTopicTypeFailsNoBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 1, "t", "MQTT_DEFAULT")
+		p := f.StartProxy(t)
+		s := openBehind(t, p)
+		p.On(func(r *remotingtest.Request) bool {
+			if r.Fields["b"] == "t" {
+				r.Reply(13, "TopicMessageType validate failed, the expected type is UNSPECIFIED, but actual type is NORMAL", nil, nil)
+			}
+			return r.Fields["b"] == "t"
+		})
+		results := testkit.NewResults(t)
+		s.Append(&store.Message{Topic: "t/x", QoS: 1}, results, 0)
+		if err := results.Wait(1)[0].Err; !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "message.type=NORMAL") {
+			t.Errorf("the publish ended with %v", err)
+		}
+		if s.Stats().BrokersFailed.Load() != 0 {
+			t.Error("the broker was marked as failed")
+		}
+		// The proxy gives the same response while it cannot look the type up.
+		s.Append(&store.Message{Topic: "t/x", QoS: 1}, results, 1)
+		time.Sleep(2 * time.Second)
+		p.On(nil)
+		testutil.Must(t, results.Wait(2)[1].Err)
 	})
 }

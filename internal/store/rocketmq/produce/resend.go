@@ -271,6 +271,8 @@ func (o *Outbox) unavailableError(err error) error {
 	advice := "check that the broker is running and reachable from this host"
 	switch outcome, answered := cluster.OutcomeOf(err); {
 	case !answered:
+	case remoting.IsTypeUnspecified(err):
+		what, advice = "got no messages from the proxy", "check that it is running, and that the topic has message.type=NORMAL"
 	case outcome == remoting.Busy:
 		what, advice = "was too busy", "add capacity to it, or reduce the publish rate"
 	default:
