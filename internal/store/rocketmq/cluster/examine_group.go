@@ -26,7 +26,8 @@ func ExamineGroup(ctx context.Context, client *remoting.Client, need Resources) 
 		}
 		if conf["coldDataFlowControlEnable"] == "true" {
 			found = append(found, Finding{
-				LevelWarning, fmt.Sprintf("broker %s has coldDataFlowControlEnable=true: group %s reads old messages slowly", name, need.Group),
+				LevelWarning,
+				fmt.Sprintf("broker %s has coldDataFlowControlEnable=true: group %s reads old messages slowly", name, need.Group),
 				"remove rocketmqGroup, because the default group is exempt, or raise cgColdReadThreshold on the broker",
 			})
 		}

@@ -31,16 +31,17 @@ func TestExamineDurability(t *testing.T) {
 func TestExamineWaits(t *testing.T) {
 	const v5 = "slaveTimeout=3000 syncFlushTimeout=5000 inSyncReplicas=1 brokerRole=SYNC_MASTER "
 	for settings, want := range map[string]string{
-		v5 + "flushDiskType=SYNC_FLUSH":                                  "",
-		v5 + "inSyncReplicas=2":                                          "set slaveTimeout=500",
-		v5 + "inSyncReplicas=2 slaveTimeout=500":                         "",
-		v5 + "inSyncReplicas=2 brokerRole=ASYNC_MASTER":                  "",
-		v5 + "inSyncReplicas=2 enableDLegerCommitLog=true":               "",
-		v5 + "inSyncReplicas=2 flushDiskType=SYNC_FLUSH":                 "set slaveTimeout=500, set syncFlushTimeout=500",
-		v5 + "enableControllerMode=true":                                 "",
-		v5 + "enableControllerMode=true allAckInSyncStateSet=true":       "set slaveTimeout=500",
-		"brokerRole=SYNC_MASTER syncFlushTimeout=5000 slaveTimeout=3000": "set slaveTimeout=500",     // 4.9.7
-		"brokerRole=SYNC_MASTER syncFlushTimeout=5000":                   "set syncFlushTimeout=500", // 4.9.0
+		v5 + "flushDiskType=SYNC_FLUSH":                            "",
+		v5 + "inSyncReplicas=2":                                    "set slaveTimeout=500",
+		v5 + "inSyncReplicas=2 slaveTimeout=500":                   "",
+		v5 + "inSyncReplicas=2 brokerRole=ASYNC_MASTER":            "",
+		v5 + "inSyncReplicas=2 enableDLegerCommitLog=true":         "",
+		v5 + "inSyncReplicas=2 flushDiskType=SYNC_FLUSH":           "set slaveTimeout=500, set syncFlushTimeout=500",
+		v5 + "enableControllerMode=true":                           "",
+		v5 + "enableControllerMode=true allAckInSyncStateSet=true": "set slaveTimeout=500",
+		// 4.9.7 and 4.9.0
+		"brokerRole=SYNC_MASTER syncFlushTimeout=5000 slaveTimeout=3000": "set slaveTimeout=500",
+		"brokerRole=SYNC_MASTER syncFlushTimeout=5000":                   "set syncFlushTimeout=500",
 	} {
 		conf := map[string]string{}
 		for setting := range strings.FieldsSeq(settings) {

@@ -25,7 +25,7 @@ func examineWaits(name string, conf map[string]string) (found []Finding) {
 		if wait := time.Duration(ms) * time.Millisecond; wait > maxBrokerWait {
 			found = append(found, Finding{
 				LevelWarning, fmt.Sprintf("broker %s has %s=%d: each write can take %v while %s", name, key, ms, wait, when),
-				fmt.Sprintf("set %s=500; after that time, a message is acknowledged without being %s, unless requireSendOk=true", key, lacking),
+				fmt.Sprintf("set %s=500; a slower write is acknowledged without being %s, unless requireSendOk=true", key, lacking),
 			})
 		}
 	}

@@ -22,7 +22,7 @@ func TestDelayedMessageWithoutSlave(t *testing.T) {
 			f := testkit.StartFakeCluster(t, 1, "t", "MQTT_SYS_SESSION")
 			var status atomic.Int32
 			b := f.Brokers[0]
-			// Like a master that waits for its slave, the broker serves a record before it responds.
+			// Like a master that waits for its slave, it serves a record before it responds.
 			b.Hook = func(r *remotingtest.Request) bool {
 				code := status.Load()
 				if r.Code != testkit.CodeSend || code == 0 {
@@ -35,11 +35,11 @@ func TestDelayedMessageWithoutSlave(t *testing.T) {
 			}
 			s := storekit.Open(t, f, rocketmq.Options{RequireSendOK: strict})
 			beginSession(t, s)
-			sequence := uint64(0)
+			sequence, due := uint64(0), time.Now().Add(time.Hour).UnixMilli()
 			delay := func(m store.Message) error {
 				sequence++
 				results := testkit.NewResults(t)
-				s.Delay(&store.Delayed{Message: m, Publisher: "c", Due: time.Now().Add(time.Hour).UnixMilli(), Sequence: sequence}, results, 0)
+				s.Delay(&store.Delayed{Message: m, Publisher: "c", Due: due, Sequence: sequence}, results, 0)
 				return results.Wait(1)[0].Err
 			}
 			qos2 := store.Message{Topic: "t/a", QoS: 2, Client: "c", PacketID: 7}
