@@ -181,6 +181,30 @@ func TestLateProxyGetsNoNodeFenced(t *testing.T) {
 	})
 }
 
+// With a second broker, the nodes can compare their health while one proxy is late.
+func TestLateProxyImpairsNoNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := testkit.StartFakeCluster(t, 2, "MQTT_DEFAULT")
+		early, late := f.StartProxy(t), f.StartProxy(t)
+		openBehind(t, early)
+		s := openBehind(t, late)
+		s.Start(store.Events{Impaired: func(bool) {}})
+		absent := func(r *remotingtest.Request) bool {
+			return (r.Fields["bname"] == "broker-b" || r.Fields["n"] == "broker-b") && testkit.BrokersAbsent(r)
+		}
+		early.On(absent)
+		late.On(absent)
+		defer late.On(nil)
+		time.Sleep(3 * time.Second)
+		early.On(nil)
+		time.Sleep(20 * time.Second)
+		if s.Impairment() != nil {
+			t.Error("the node left before its proxy had refreshed its routes")
+		}
+		testutil.Eventually(t, "the node leaves, because its proxy never recovers", func() bool { return s.Impairment() != nil })
+	})
+}
+
 func TestUnspecifiedTopicTypeFailsNoBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := testkit.StartFakeCluster(t, 1, "t", "MQTT_DEFAULT")

@@ -66,13 +66,14 @@ type peerReach struct {
 }
 
 type brokerReach struct {
-	usableSince time.Time // since when it has been registered and not failing
+	usableSince time.Time // since when it has been registered and not failing, plus any skew
 	doubtedAt   time.Time // since when other nodes have listed it as failing; zero if none does
 }
 
 // reach decides whether this node alone is impaired. It has no clock, lock or I/O.
 type reach struct {
 	timeout time.Duration // nodeTimeout
+	skew    time.Duration // how much later other nodes may find a broker; see proxySkew
 	peers   map[uint64]peerReach
 	usable  map[uint64]brokerReach
 
@@ -109,6 +110,9 @@ func (r *reach) step(brokers []cluster.Health, now time.Time) (doubted []*cluste
 		b, known := before[id]
 		if !known {
 			b.usableSince = now
+			if before != nil { // The broker has returned or is new.
+				b.usableSince = now.Add(r.skew)
+			}
 		}
 		if !r.anyPeer(func(p peerReach) bool { return slices.Contains(p.failing, id) }) {
 			b.doubtedAt = time.Time{}

@@ -70,6 +70,7 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	}, names)
 	l.queues, l.windows = from.Queues, make([]connectWindow, len(names))
 	l.impairment.reach = newReach(k.opts.Timers.FenceAfter)
+	l.impairment.reach.skew = k.skew()
 	l.Changelog, err = changelog.Open(changelog.Options{
 		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Superseded: k.supersede, Shared: l.notifyShared, Failed: l.fail,
 		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers, Finalize: k.opts.FinalizeUpgrade,

@@ -7,14 +7,23 @@ import "time"
 // and accounts that it could not look up without a route.
 const proxySkew = 40 * time.Second
 
+// skew returns proxySkew, or 0 without a proxy.
+func (k *Keeper) skew() time.Duration {
+	if k.cluster.Client.IsProxied() {
+		return proxySkew
+	}
+	return 0
+}
+
 // allowForProxySkew keeps this node from fencing a node whose proxy is merely late.
 func (l *sessionLog) allowForProxySkew() {
-	if !l.k.cluster.Client.IsProxied() {
+	skew := l.k.skew()
+	if skew == 0 {
 		return
 	}
 	for n, q := range l.queues {
 		if q.Reader.IsFailing() || q.Writer.Outage() != nil {
-			l.NoteOutage(n, proxySkew)
+			l.NoteOutage(n, skew)
 		}
 	}
 }
