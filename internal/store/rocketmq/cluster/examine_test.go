@@ -36,7 +36,7 @@ func TestExamineWaits(t *testing.T) {
 		v5 + "inSyncReplicas=2 slaveTimeout=500":                   "",
 		v5 + "inSyncReplicas=2 brokerRole=ASYNC_MASTER":            "",
 		v5 + "inSyncReplicas=2 enableDLegerCommitLog=true":         "",
-		v5 + "inSyncReplicas=2 flushDiskType=SYNC_FLUSH":           "set slaveTimeout=500, set syncFlushTimeout=500",
+		v5 + "inSyncReplicas=2 flushDiskType=SYNC_FLUSH":           "set slaveTimeout=500",
 		v5 + "enableControllerMode=true":                           "",
 		v5 + "enableControllerMode=true allAckInSyncStateSet=true": "set slaveTimeout=500",
 		// 4.9.7 and 4.9.0

@@ -10,34 +10,25 @@ import (
 // 2 publish needs several writes in a row, and each of them can wait for this long.
 const maxBrokerWait = time.Second
 
-// examineWaits returns a finding for each timeout that lets a lost slave or a slow disk delay all
-// writes to a replicated broker.
+// examineWaits returns a finding if a lost slave would delay all writes to a broker for long.
 //
 // Other settings only limit how long the delays continue. A controller removes a slave from the
 // in-sync set after haMaxTimeSlaveNotCatchup. enableAutoInSyncReplicas works only together with
 // enableSlaveActingMaster, and only after the master has noticed the loss.
-func examineWaits(name string, conf map[string]string) (found []Finding) {
-	if !mayWaitForSlave(conf) {
+func examineWaits(name string, conf map[string]string) []Finding {
+	key := "slaveTimeout"
+	if conf[key] == "" { // Early 4.9 releases use one timeout for the disk and the slave.
+		key = "syncFlushTimeout"
+	}
+	ms, _ := strconv.Atoi(conf[key])
+	wait := time.Duration(ms) * time.Millisecond
+	if wait <= maxBrokerWait || !mayWaitForSlave(conf) {
 		return nil
 	}
-	check := func(key, when, lacking string) {
-		ms, _ := strconv.Atoi(conf[key])
-		if wait := time.Duration(ms) * time.Millisecond; wait > maxBrokerWait {
-			found = append(found, Finding{
-				LevelWarning, fmt.Sprintf("broker %s has %s=%d: each write can take %v while %s", name, key, ms, wait, when),
-				fmt.Sprintf("set %s=500; a slower write is acknowledged without being %s, unless requireSendOk=true", key, lacking),
-			})
-		}
-	}
-	if conf["slaveTimeout"] == "" { // Early 4.9 releases use one timeout for both waits.
-		check("syncFlushTimeout", "a slave is lost", "replicated")
-		return found
-	}
-	check("slaveTimeout", "a slave is lost", "replicated")
-	if conf["flushDiskType"] == "SYNC_FLUSH" {
-		check("syncFlushTimeout", "its disk is slow", "flushed")
-	}
-	return found
+	return []Finding{{
+		LevelWarning, fmt.Sprintf("broker %s has %s=%d: each write can take %v while a slave is lost", name, key, ms, wait),
+		"set " + key + "=500; a slower write is acknowledged without being replicated, unless requireSendOk=true",
+	}}
 }
 
 // mayWaitForSlave differs from waitsForSlave in that it includes a master that stops waiting once
