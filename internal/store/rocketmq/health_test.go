@@ -30,7 +30,7 @@ func publishAndWait(t *testing.T, s store.Log, topic string) testkit.Result {
 	return done.Wait(1)[0]
 }
 
-func hasProblem(p *cluster.Problems, text string) bool {
+func reports(p *cluster.Problems, text string) bool {
 	return strings.Contains(strings.Join(p.Lines(), "\n"), text)
 }
 
@@ -47,7 +47,7 @@ func TestMasterWithoutItsSlave(t *testing.T) {
 			if n := strings.Count(testkit.Payloads(b.Appended()), "payload"); n != 1 || s.stats.BrokersFailed.Load() != 0 {
 				t.Errorf("the message was stored %d times, and %d brokers failed", n, s.stats.BrokersFailed.Load())
 			}
-			if !hasProblem(s.opts.Problems, "FLUSH_SLAVE_TIMEOUT") {
+			if !reports(s.opts.Problems, "FLUSH_SLAVE_TIMEOUT") {
 				t.Errorf("the problems are %q", s.opts.Problems.Lines())
 			}
 			b.Repair()
@@ -80,7 +80,7 @@ func TestFullBrokerRecoversOnlyByAWrite(t *testing.T) {
 		f.Brokers[1].FillDisk()
 		testutil.Must(t, publishAndWait(t, s, topic).Err)
 		time.Sleep(20 * time.Second)
-		if s.queue(t, topic) == home || !hasProblem(s.opts.Problems, "broker-b") {
+		if s.queue(t, topic) == home || !reports(s.opts.Problems, "broker-b") {
 			t.Errorf("the full broker has recovered; the problems are %q", s.opts.Problems.Lines())
 		}
 		f.Brokers[1].Repair()
@@ -147,7 +147,7 @@ func TestPromotionStrandsNoMessage(t *testing.T) {
 					_, err := s.Get(store.Position{Queue: q.Key})
 					testutil.Must(t, err)
 				}
-				if hasProblem(s.opts.Problems, "does not serve") != c.denied {
+				if reports(s.opts.Problems, "does not serve") != c.denied {
 					t.Errorf("the problems are %q", s.opts.Problems.Lines())
 				}
 			})

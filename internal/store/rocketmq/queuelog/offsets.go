@@ -2,7 +2,6 @@ package queuelog
 
 import (
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -30,7 +29,7 @@ type Offsets struct {
 
 	sends atomic.Uint64 // generation of the send connection at that time; 0 if there was none
 
-	mu sync.Mutex
+	mu slowLock
 	// The highest unknown epoch that a position has referred to, and since when; guarded by mu.
 	awaited      int64
 	awaitedSince time.Time
