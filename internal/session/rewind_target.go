@@ -71,7 +71,7 @@ func (t *rewindTarget) locateFilter(ctx context.Context, filter string, query *s
 		return err
 	}
 	t.log.Unwatch(filter)
-	if slices.ContainsFunc(queues, func(q store.Queue) bool { return !cursor.Has(ends, q) }) {
+	if slices.ContainsFunc(queues, func(q store.Queue) bool { return !cursor.Has(ends, q) && !t.isGone(q) }) {
 		return fmt.Errorf("%w: a queue of %q does not respond", store.ErrUnavailable, filter)
 	}
 	var positions []store.Position
@@ -87,6 +87,17 @@ func (t *rewindTarget) locateFilter(ctx context.Context, filter string, query *s
 	}
 	t.byFilter[filter] = positions
 	return nil
+}
+
+// isGone reports whether a queue that cannot be watched has no messages to rewind to. That is the
+// case if its broker no longer has the topic, which may never change.
+func (t *rewindTarget) isGone(q store.Queue) bool {
+	first, err := t.log.At(q, 1)
+	if err != nil {
+		return false
+	}
+	_, err = t.log.Get(store.Position{Queue: q, Offset: first})
+	return errors.Is(err, store.ErrExpired)
 }
 
 // search returns the offset of the first message in a queue that is not older than the target.
