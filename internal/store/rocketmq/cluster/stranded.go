@@ -17,7 +17,7 @@ import (
 
 const (
 	maxStrandedChecks = 32               // topics that are checked per broker and second
-	strandedRetry     = 10 * time.Second // delay after a check has failed
+	strandedRetry     = 10 * time.Second // delay after a broker has refused
 	// strandedTTL is how long a check stays valid on the same connection. A proxy can change to a
 	// new master without any sign.
 	strandedTTL = 10 * time.Minute
@@ -37,9 +37,9 @@ type strandedCheck struct {
 // WatchStranded makes stranded messages readable, until the store closes. It sends no request while
 // every broker serves every topic.
 func (c *Cluster) WatchStranded() {
-	checks := map[missingTopic]strandedCheck{}
+	checks := map[missingTopic]*strandedCheck{}
 	for Pause(c.Context, time.Second); c.Context.Err() == nil; Pause(c.Context, time.Second) {
-		maps.DeleteFunc(checks, func(_ missingTopic, k strandedCheck) bool { return time.Now().After(k.expires) })
+		maps.DeleteFunc(checks, func(_ missingTopic, k *strandedCheck) bool { return time.Now().After(k.expires) })
 		topics := c.opts.RegisteredTopics()
 		for _, b := range c.Masters() {
 			c.checkStranded(b, topics, checks)
@@ -47,29 +47,27 @@ func (c *Cluster) WatchStranded() {
 	}
 }
 
-func (c *Cluster) checkStranded(b *Broker, topics []string, checks map[missingTopic]strandedCheck) {
-	left := maxStrandedChecks
+func (c *Cluster) checkStranded(b *Broker, topics []string, checks map[missingTopic]*strandedCheck) {
+	var due []missingTopic
 	for _, topic := range topics {
 		m := missingTopic{topic, b}
 		p, suspect := c.placementOf(m)
-		if !suspect {
+		switch last := checks[m]; {
+		case !suspect:
 			delete(checks, m)
 			c.opts.Problems.resolve(messagesStranded, topic+" "+b.Name)
-			continue
-		}
-		if last, checked := checks[m]; checked && last.placement == p || left == 0 || b.IsDown() {
-			continue
-		}
-		left--
-		switch err := c.restoreStranded(m); {
-		case err == nil:
-			checks[m] = strandedCheck{p, time.Now().Add(strandedTTL)}
-		case IsUnreachable(err):
-			return
-		default:
-			checks[m] = strandedCheck{p, time.Now().Add(strandedRetry)}
+		case (last == nil || last.placement != p) && len(due) < maxStrandedChecks:
+			due, checks[m] = append(due, m), &strandedCheck{placement: p}
 		}
 	}
+	ForEachParallel(due, func(m missingTopic) {
+		switch err := c.restoreStranded(m); {
+		case err == nil:
+			checks[m].expires = time.Now().Add(strandedTTL)
+		case IsDenied(err):
+			checks[m].expires = time.Now().Add(strandedRetry)
+		}
+	})
 }
 
 // placementOf reports whether a broker may have queues of a topic that the route omits. Without a
@@ -97,6 +95,9 @@ func (c *Cluster) placementOf(m missingTopic) (p placement, suspect bool) {
 
 // restoreStranded makes a broker serve all queues of a topic in which it has messages.
 func (c *Cluster) restoreStranded(m missingTopic) error {
+	if _, err := m.broker.LiveAddr(); err != nil {
+		return err
+	}
 	if err := c.refreshTopic(c.Context, m.topic); err != nil {
 		return err
 	}
@@ -145,7 +146,7 @@ func (c *Cluster) countStranded(ctx context.Context, m missingTopic, p placement
 			return 0, err
 		}
 		if has {
-			queues, searched = max(usual, id+1), max(searched, id+searchedQueues)
+			queues, searched = max(usual, id+1), max(searched, id+1+usual) // there may be more
 		}
 	}
 	return queues, nil
