@@ -38,6 +38,16 @@ type incomingQoS2 struct {
 	resumed map[uint16]bool
 }
 
+// resumeLocked adds an incoming QoS 2 message that an earlier connection has stored.
+func (in *receiver) resumeLocked(id uint16) {
+	q := in.qos2.edit()
+	q.received.Set(id, inflight.Stored)
+	if q.resumed == nil {
+		q.resumed = map[uint16]bool{}
+	}
+	q.resumed[id] = true
+}
+
 // forget releases the packet ID of an incoming QoS 2 message.
 func (in *receiver) forget(id uint16) {
 	q := in.qos2.edit()
@@ -74,7 +84,8 @@ func (in *receiver) wake() {
 // pubrel handles PUBREL. For a persistent session, the release of the packet ID is made durable
 // before PUBCOMP is sent.
 func (in *receiver) pubrel(id uint16) error {
-	durably, err := in.release(id)
+	receipts, ok := in.env.opts.Store.(store.Receipts)
+	durably, err := in.release(id, ok && receipts.HasOpenReceipt(in.id, id))
 	if err != nil || !durably {
 		return err
 	}
@@ -84,9 +95,13 @@ func (in *receiver) pubrel(id uint16) error {
 
 // release answers a PUBREL immediately if it can. Otherwise it may set durably, which means that
 // the caller has to record the release in the store before PUBCOMP is sent.
-func (in *receiver) release(id uint16) (durably bool, err error) {
+func (in *receiver) release(id uint16, hasOpenReceipt bool) (durably bool, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	// The client's previous node sent PUBREC, but lost the session before it could record that.
+	if hasOpenReceipt && in.qos2.edit().received.Get(id) == nil {
+		in.resumeLocked(id)
+	}
 	receipt := in.qos2.edit().received.Get(id)
 	switch {
 	case receipt == nil:

@@ -2,7 +2,6 @@ package session
 
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
@@ -52,12 +51,7 @@ func (c *Client) watchSubscriptions(old *store.Session) error {
 func (c *Client) resumeSessionLocked(old *store.Session) {
 	c.out.resumeLocked(old)
 	for _, id := range old.Received {
-		q := c.in.qos2.edit()
-		q.received.Set(id, inflight.Stored)
-		if q.resumed == nil {
-			q.resumed = map[uint16]bool{}
-		}
-		q.resumed[id] = true
+		c.in.resumeLocked(id)
 	}
 	for _, s := range c.subs.all {
 		if s.share == "" {

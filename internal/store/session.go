@@ -198,6 +198,13 @@ type Receipt struct {
 	Since int64    // earliest possible time of storage, in Unix milliseconds
 }
 
+// Receipts is implemented by the stores that use receipts.
+type Receipts interface {
+	// HasOpenReceipt reports whether a client of this node has a receipt without a result, whose
+	// message is not being sent. A PUBREL for it needs a Release change. It does not block.
+	HasOpenReceipt(client string, packetID uint16) bool
+}
+
 // Inflight is a message that was sent to a client and is not yet fully acknowledged.
 type Inflight struct {
 	PacketID uint16

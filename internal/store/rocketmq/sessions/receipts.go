@@ -116,11 +116,22 @@ func (rs *receipts) noteLoading(client string) {
 	}
 }
 
+// HasOpenReceipt implements store.Receipts.
+func (k *Keeper) HasOpenReceipt(client string, id uint16) bool {
+	rs := &k.receipts
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.clients[client][id]
+	return r != nil && !r.inFlight && !r.stored
+}
+
+var _ store.Receipts = (*Keeper)(nil)
+
 // noteRelease records that a client has released a packet ID with PUBREL.
 func (rs *receipts) noteRelease(client string, id uint16) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if r := rs.clients[client][id]; r != nil && r.stored {
+	if r := rs.clients[client][id]; r != nil && (r.stored || !r.inFlight) {
 		rs.removeLocked(r)
 	}
 }
