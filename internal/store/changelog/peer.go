@@ -36,10 +36,12 @@ type peer struct {
 //	5	second bases
 //	6	snapshots, which do not affect validation
 //	7	ordered groups; the node also never serves a guessed state
+//	8	queues that move to another broker, which does not affect validation
 const (
-	rules         = 7
+	rules         = 8
 	snapshotRules = 6
 	orderRules    = 7
+	moveRules     = 8
 )
 
 // maxHeartbeatLag is how long a node may keep itself alive by repeating a heartbeat that it has not

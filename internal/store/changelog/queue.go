@@ -42,6 +42,8 @@ type queue struct {
 	snapshots  snapshots
 	admission  admission
 
+	requiredSnapshot int64 // see RequireSnapshot
+
 	sessions int64
 }
 

@@ -205,7 +205,7 @@ func (qu *queue) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 		qu.noteHeartbeatLocked(rec, x.now)
 	}
 	if rec.kind == kindHeartbeat || rec.kind == kindFence {
-		qu.hasOlderPeers.Store(anyPeerBefore(qu.peers, rules))
+		qu.hasOlderPeers.Store(anyPeerBefore(qu.peers, orderRules))
 	}
 	if rec.forked && qu.serving {
 		qu.stats.Forks.Add(1)

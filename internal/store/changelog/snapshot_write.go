@@ -90,6 +90,9 @@ func (qu *queue) awaitsSyncedNodeLocked() bool {
 // too many records follow the latest snapshot, or if the latest snapshot will be trimmed soon.
 func (qu *queue) isSnapshotDueLocked() bool {
 	s := &qu.snapshots
+	if max(s.latest.begin, 0) < qu.requiredSnapshot {
+		return true
+	}
 	oldest := qu.firstTime
 	if s.latest.begin != none {
 		oldest = s.latest.time

@@ -115,7 +115,7 @@ func (c *Changelog) HasLegacyNodes() bool {
 	return false
 }
 
-// HasOlderNodes reports whether a node of an earlier release may be alive. It does not block.
+// HasOlderNodes reports whether a node of version 0.3 or earlier may be alive. It does not block.
 func (c *Changelog) HasOlderNodes() bool {
 	for q := range c.queues {
 		if c.queues[q].hasOlderPeers.Load() {

@@ -19,17 +19,7 @@ type RenewOptions struct {
 // messages. It sets only their Data and Annotation. The after argument is "" on the first call, and
 // the returned next value on later calls. next is "" at the end.
 func (v *View) Renew(after string, opts *RenewOptions) (recs []view.Entry, next string, err error) {
-	done, err := v.keeper.Use()
-	if err != nil {
-		return nil, "", err
-	}
-	defer done()
 	now := v.opts.Now()
-	from := []byte{keyRetained}
-	if after != "" {
-		from = []byte(after)
-	}
-	kind := from[0]
 	want := func(e *entry) bool {
 		d := &opts.Queues[v.QueueOf(e.rec.Topic)]
 		switch {
@@ -40,6 +30,23 @@ func (v *View) Renew(after string, opts *RenewOptions) (recs []view.Entry, next 
 		}
 		return !v.isExpired(e, now) && (e.stored < d.Dropped || opts.Chosen(e.rec.Topic))
 	}
+	recs, next, err = v.selectRecords(after, want)
+	v.stats.Renewed.Add(int64(len(recs)))
+	return recs, next, err
+}
+
+// selectRecords returns one batch of the wanted entries, as rewritten records.
+func (v *View) selectRecords(after string, want func(*entry) bool) (recs []view.Entry, next string, err error) {
+	done, err := v.keeper.Use()
+	if err != nil {
+		return nil, "", err
+	}
+	defer done()
+	from := []byte{keyRetained}
+	if after != "" {
+		from = []byte(after)
+	}
+	kind := from[0]
 	batch, at, err := scanEntries(v.db, from, kind, maxScanSteps, want)
 	for _, e := range batch {
 		rec := slices.Clone(e.raw)
@@ -50,7 +57,6 @@ func (v *View) Renew(after string, opts *RenewOptions) (recs []view.Entry, next 
 		}
 		recs = append(recs, view.Entry{Data: rec, Annotation: annotation})
 	}
-	v.stats.Renewed.Add(int64(len(recs)))
 	switch {
 	case at != nil:
 		next = string(at)

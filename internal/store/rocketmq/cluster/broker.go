@@ -22,6 +22,7 @@ type Broker struct {
 	master atomic.Pointer[string] // host:port of the master; nil until a master is known
 	// whether the latest broker list includes this broker's master
 	Listed         atomic.Bool
+	retired        atomic.Bool  // see IsRetired
 	everListed     atomic.Bool  // whether any broker list has included this broker's master
 	failed         atomic.Bool  // see HasFailed
 	unresponsive   atomic.Bool  // see IsUnresponsive

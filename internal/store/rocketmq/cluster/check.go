@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -50,7 +51,7 @@ type health struct {
 func (c *Cluster) WatchProblems() {
 	k := checker{cluster: c, health: map[*Broker]*health{}, checked: map[string]time.Time{}}
 	for wait := 250 * time.Millisecond; c.Context.Err() == nil; wait = min(2*wait, checkInterval) {
-		masters := c.Masters()
+		masters := slices.DeleteFunc(c.Masters(), (*Broker).IsRetired)
 		addrs := map[string]bool{}
 		for _, b := range masters {
 			addr := b.Addr()

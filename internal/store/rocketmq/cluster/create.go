@@ -96,7 +96,7 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 	if err := c.FetchBrokers(ctx); err != nil {
 		return nil, err
 	}
-	masters := c.Masters()
+	masters := slices.DeleteFunc(c.Masters(), (*Broker).IsRetired)
 	if c.listDenied.Load() {
 		return nil, fmt.Errorf("%w: cannot create topic %q: the broker list is not accessible", ErrRefused, topic)
 	}
@@ -166,7 +166,7 @@ func (c *Cluster) CreateTopicOn(ctx context.Context, b *Broker, topic string, qu
 // respond, and those that used to be registered but currently are not.
 func (c *Cluster) noteLacking(topic string, brokers []*Broker) {
 	for _, b := range c.allBrokers() {
-		if !b.Listed.Load() {
+		if !b.Listed.Load() && !b.IsRetired() {
 			brokers = append(brokers, b)
 		}
 	}

@@ -210,7 +210,7 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 func (c *Cluster) Accepting() error {
 	masters := c.Masters()
 	for _, b := range masters {
-		if c.acceptsWrites(b) {
+		if c.acceptsWrites(b) && !b.IsRetired() {
 			return nil
 		}
 	}

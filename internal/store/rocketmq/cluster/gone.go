@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -12,7 +13,7 @@ import (
 
 // Sessions, groups, receipts and will claims store positions, and wait while the queue of a
 // position is unavailable. That wait has to end if the queue will never return. A queue is gone if
-// the operator has declared its broker as replaced, or if no route lists the queue and its broker
+// the operator has retired or replaced its broker, or if no route lists the queue and its broker
 // confirms that it has no messages for it. A broker that does not answer proves nothing.
 
 const (
@@ -24,6 +25,9 @@ const (
 type goneChecks struct {
 	mu  sync.Mutex
 	all map[store.Queue]*goneCheck
+
+	guesses    map[store.Queue]guessedBroker // see brokerOf
+	anyRetired atomic.Bool                   // whether any broker was ever retired
 }
 
 // goneCheck is the last result for one queue. goneChecks.mu guards it.
@@ -39,6 +43,9 @@ type goneCheck struct {
 func (c *Cluster) IsGone(key store.Queue, err error) bool {
 	if !errors.Is(err, store.ErrUnavailable) {
 		return false
+	}
+	if c.RetiredBrokerOf(key) != nil {
+		return true
 	}
 	g := &c.gone
 	g.mu.Lock()
@@ -98,4 +105,6 @@ func (c *Cluster) confirmGone(name QueueName) bool {
 	return err == nil && end <= max(first, 0)
 }
 
-func (c *Cluster) isReplaced(b *Broker) bool { return c.opts.ReplacedBrokers[b.Name] != "" }
+func (c *Cluster) isReplaced(b *Broker) bool {
+	return c.opts.ReplacedBrokers[b.Name] != "" || b.IsRetired()
+}

@@ -38,7 +38,7 @@ const (
 // not move to other brokers.
 func (h *host) rank(now time.Time, grace time.Duration) hostRank {
 	switch {
-	case !h.writePerm:
+	case !h.writePerm, h.broker.HasLeft():
 		return rankClosed
 	case h.pinned && (!h.broker.Listed.Load() || h.broker.IsDown() || h.broker.ReturnedWithin(grace)):
 		return rankHealthy

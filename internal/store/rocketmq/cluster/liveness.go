@@ -101,6 +101,8 @@ func (c *Cluster) Outages(failing map[*Broker]error) (all []nodehealth.Problem) 
 	for _, b := range c.allBrokers() {
 		what := "is not responding"
 		switch err := cmp.Or(failing[b], b.health.of(writes).probeErr, b.health.of(reads).probeErr); {
+		case b.IsRetired() && failing[b] == nil:
+			continue
 		case c.opts.Problems.has(brokerUnreachable, b.Addr()): // that problem names the broker
 			continue
 		case b.IsDown() || err != nil && IsUnreachable(err):

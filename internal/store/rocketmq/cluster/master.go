@@ -73,7 +73,7 @@ func (c *Cluster) checkUniqueAddr(q *Queue, addr string, info remoting.ClusterIn
 func (c *Cluster) refreshMasters() {
 	unresponsive := false
 	for _, b := range c.allBrokers() {
-		unresponsive = b.unresponsive.Swap(false) || unresponsive
+		unresponsive = b.unresponsive.Swap(false) && !b.HasLeft() || unresponsive
 	}
 	if !unresponsive {
 		return

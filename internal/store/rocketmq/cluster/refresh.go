@@ -172,7 +172,7 @@ func (c *Cluster) noteListed(b *Broker, listed bool) {
 		c.refreshSoon()
 	case listed && c.KnowsBrokers(): // this node started before the broker had registered
 		c.refreshSoon()
-	case !listed:
+	case !listed && !b.IsRetired():
 		c.Log.Warn("broker is no longer registered; its messages are delayed until it returns", "broker", b.Name,
 			"hint", "if it is gone permanently, see replacedBrokers")
 	}

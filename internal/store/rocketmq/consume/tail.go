@@ -90,7 +90,9 @@ func (c *Consumer) Queues(filter string) []store.Queue {
 	for _, topic := range c.registry.TopicsOf(filter) {
 		if r := c.cluster.KnownTopic(topic); r != nil {
 			for _, q := range r.Queues() {
-				all = append(all, q.Key)
+				if !q.Broker.HasLeft() {
+					all = append(all, q.Key)
+				}
 			}
 		}
 	}
@@ -115,6 +117,9 @@ func (c *Consumer) At(key store.Queue, ms int64) (int64, error) {
 
 // noteUnavailable logs, once per outage, that pulls from q's broker are failing.
 func (t *tail) noteUnavailable(c *Consumer, q *cluster.Queue, err error) {
+	if q.Broker.IsRetired() {
+		return
+	}
 	if _, known := t.outage.LoadOrStore(q.Name.Broker, struct{}{}); !known {
 		c.cluster.Log.Warn("broker is not responding; its messages are delayed until it recovers",
 			"broker", q.Name.Broker, "topic", q.Name.Topic, "err", err)

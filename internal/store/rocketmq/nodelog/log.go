@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
@@ -18,6 +19,7 @@ import (
 type Log struct {
 	opts    Options
 	cluster *cluster.Cluster
+	topic   string // the topic of the original queues
 	view    View
 	outages outages
 	Queues  []*Queue // indexed by Queue.Number
@@ -25,10 +27,13 @@ type Log struct {
 
 // Queue is one queue of a Log.
 type Queue struct {
-	*queuelog.Log
 	Number int // index of the queue within the Log, from 0
 	Reader *Reader
 	Writer *Writer
+
+	log     *Log
+	chain   atomic.Pointer[chain]
+	chainMu sync.Mutex // held while chain is replaced
 }
 
 // Options configures a Log. All fields except TooLarge, Elapsed and ProgressInterval are required.
@@ -85,18 +90,16 @@ type View interface {
 // New returns a Log that consists of the given queues. Its Writers are ready to use, and Read
 // starts its Readers.
 func New(o Options, names []cluster.QueueName) *Log {
-	l := &Log{opts: o, cluster: o.Cluster}
+	l := &Log{opts: o, cluster: o.Cluster, topic: names[0].Topic}
 	for n, name := range names {
-		name = o.Registry.Locate(name)
-		cq := l.cluster.FindQueue(name.Key())
-		if cq == nil { // No route lists the queue, because its broker is unavailable.
-			cq = l.cluster.NewQueue(name, l.cluster.BrokerNamed(name.Broker), nil)
-		}
-		q := &Queue{Log: o.Logs.LogOf(cq), Number: n}
-		q.Reader = &Reader{log: l, q: q, ready: make(chan struct{}), catchUpErr: errCatchingUp}
-		q.Writer = &Writer{log: l, q: q, bodyLimit: maxBody}
+		q, first := &Queue{Number: n, log: l}, &segment{Log: l.logOf(name)}
+		q.chain.Store(newChain([]*segment{first}, nil))
+		q.Reader = &Reader{log: l, q: q, ready: make(chan struct{}), moved: make(chan struct{}, 1), catchUpErr: errCatchingUp}
+		q.Writer = &Writer{log: l, queue: q, q: first, bodyLimit: maxBody}
 		l.Queues = append(l.Queues, q)
 	}
+	o.Registry.WatchMoves(l.topic, l.followMoves)
+	l.followMoves()
 	return l
 }
 

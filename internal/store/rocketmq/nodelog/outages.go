@@ -1,7 +1,6 @@
 package nodelog
 
 import (
-	"cmp"
 	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -47,8 +46,11 @@ func (o *outages) end(q *cluster.Queue, writing bool) {
 // AddOutages adds the brokers on which the log cannot be written, or could not be read to its end.
 func (l *Log) AddOutages(failing map[*cluster.Broker]error) {
 	for _, q := range l.Queues {
-		if err := cmp.Or(q.Writer.Outage(), q.Reader.outageErr()); err != nil {
-			failing[q.Broker] = err
+		if b, err := q.Reader.outage(); err != nil {
+			failing[b] = err
+		}
+		if err := q.Writer.Outage(); err != nil {
+			failing[q.Current().Broker] = err
 		}
 	}
 }

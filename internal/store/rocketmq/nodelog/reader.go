@@ -1,6 +1,7 @@
 package nodelog
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,22 +27,25 @@ type Reader struct {
 	log       *Log
 	q         *Queue
 	ready     chan struct{} // closed when the reader first catches up
+	moved     chan struct{} // see wake
 	remaining atomic.Int64  // messages left to read up to the last known end
 
 	mu         sync.Mutex
-	catchUpErr error // why the reader has not caught up; nil once it has
-	readErr    error // error of the last read attempt; nil if it succeeded
+	catchUpErr error    // why the reader has not caught up; nil once it has
+	readErr    error    // error of the last read attempt; nil if it succeeded
+	segment    *segment // contains the checkpoint; the reader itself needs mu only to change it
 
 	pull       queuelog.Puller
-	checkpoint queuelog.Checkpoint
-	// end of the queue as a broker offset, as of the last call to compare
+	chain      *chain              // as of the start of the current step
+	checkpoint queuelog.Checkpoint // like end, it has an offset of the view
+	// end of the queue, as of the last call to compare
 	end          int64
-	endFetchedAt time.Time     // when end was fetched
-	round        time.Duration // duration of the previous catch-up round; 0 if there was none
-	compared     bool          // whether checkpoint has been compared with the queue
-	caughtUp     bool          // whether View.Begin has been called since reading last restarted
-	generation   uint64        // connection generation as of the last call to compare
-	down         bool          // whether the current outage has been recorded
+	endFetchedAt time.Time      // when end was fetched
+	round        time.Duration  // duration of the previous catch-up round; 0 if there was none
+	compared     bool           // whether checkpoint has been compared with the queue
+	caughtUp     bool           // whether View.Begin has been called since reading last restarted
+	generation   uint64         // connection generation; 0 before the first pull of a segment
+	down         *cluster.Queue // the queue whose outage has been recorded, or nil
 }
 
 // wait blocks until the reader has caught up, or until its broker has been unavailable for
@@ -70,12 +74,26 @@ func (r *Reader) wait(ctx context.Context) {
 // outageErr returns the broker error that keeps the reader from catching up, or nil if there is
 // none.
 func (r *Reader) outageErr() error {
+	_, err := r.outage()
+	return err
+}
+
+// outage is like outageErr, but also returns the broker.
+func (r *Reader) outage() (*cluster.Broker, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if errors.Is(r.catchUpErr, errCatchingUp) {
-		return nil
+	if r.catchUpErr == nil || errors.Is(r.catchUpErr, errCatchingUp) {
+		return nil, nil
 	}
-	return r.catchUpErr
+	return r.failingQueue().Broker, r.catchUpErr
+}
+
+// failingQueue returns the RocketMQ queue that a failed read is waiting for.
+func (r *Reader) failingQueue() *cluster.Queue {
+	if c := r.q.chain.Load(); c.isObsolete(r.segment) {
+		return c.last().Queue
+	}
+	return r.segment.Queue
 }
 
 // CatchUpErr returns the reason why the reader has not caught up with the queue, or nil if it has.
@@ -111,17 +129,18 @@ func (r *Reader) setReadErr(err error) {
 // run reads the queue until the store closes.
 func (r *Reader) run() {
 	ctx := r.log.cluster.Context
-	r.pull = queuelog.Puller{L: r.log.opts.Logs, Q: r.q.Log}
+	r.pull.L = r.log.opts.Logs
 	for ctx.Err() == nil {
+		wasCompared := r.compared
 		err := r.step(ctx)
 		if failed := new(viewError); errors.As(err, &failed) {
 			r.log.opts.Fail(failed.err)
 			return
 		}
 		if err == nil {
-			if r.down {
-				r.down = false
-				r.log.outages.end(r.q.Queue, false)
+			if r.down != nil {
+				r.log.outages.end(r.down, false)
+				r.down = nil
 			}
 			continue
 		}
@@ -129,12 +148,16 @@ func (r *Reader) run() {
 		if ctx.Err() != nil {
 			return
 		}
-		r.setReadErr(err)
-		if !r.down && r.log.outages.noteOutage(r.q.Queue, false) {
-			r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name,
-				"topic", r.q.Name.Topic, "broker", r.q.Name.Broker, "err", err, "hint", r.log.opts.Impact+" until it responds")
+		if wasCompared && r.q.chain.Load().isObsolete(r.segment) {
+			continue // The reader can do without that broker.
 		}
-		r.down = true
+		r.setReadErr(err)
+		if r.down == nil {
+			if r.down = r.failingQueue(); r.log.outages.noteOutage(r.down, false) {
+				r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name,
+					"topic", r.down.Name.Topic, "broker", r.down.Name.Broker, "err", err, "hint", r.log.opts.Impact+" until it responds")
+			}
+		}
 		if !r.caughtUp {
 			r.setCatchUpErr(err)
 		}
@@ -149,7 +172,7 @@ func (e *viewError) Error() string { return e.err.Error() }
 
 // step processes one pull response.
 func (r *Reader) step(ctx context.Context) error {
-	if !r.compared {
+	if r.adoptChain(); !r.compared {
 		if err := r.compare(ctx); err != nil {
 			return err
 		}
@@ -182,21 +205,24 @@ func (r *Reader) step(ctx context.Context) error {
 		return err
 	}
 	outcome, next := res.Outcome(r.pull.Next)
-	if res.Generation != r.generation || outcome == remoting.Truncated {
+	r.generation = cmp.Or(r.generation, res.Generation)
+	seal := r.chain.sealOf(r.segment)
+	next, end := r.chain.offsetOf(r.segment, next), r.chain.offsetOf(r.segment, res.MaxOffset)
+	if res.Generation != r.generation || outcome == remoting.Truncated || seal != nil && res.MaxOffset <= seal.Offset {
 		r.compared = false // The broker may now be serving a different log.
 		return nil
 	}
 	switch {
 	case outcome == remoting.Messages:
-		return r.handleMessages(&res)
+		return r.handleMessages(ctx, &res)
 	case outcome == remoting.Missing && r.pull.Next < res.MinOffset:
 		if err := r.rebuild(next, true); err != nil {
 			return err
 		}
-		return r.seek(res.MaxOffset)
+		return r.seek(end)
 	case outcome == remoting.Missing:
-		r.pull.Jump(next)
 		r.checkpoint = queuelog.Checkpoint{Offset: next}
+		r.jump()
 		return r.apply(nil)
 	case !r.caughtUp:
 		// There are no more messages, despite the end offset that the broker reported.
@@ -221,56 +247,37 @@ func (r *Reader) needsAnotherRound() bool {
 	return true
 }
 
-// compare checks that the queue still contains what was read from it, and fetches its end offset.
-// It runs when reading starts and after every reconnect. A truncated queue is read again from its
-// beginning.
-func (r *Reader) compare(ctx context.Context) error {
-	known := r.loadCheckpoint()
-	c, err := r.log.opts.Logs.CompareCheckpoint(ctx, r.q.Log, &r.checkpoint)
-	if err != nil {
-		return err
+// wake ends the long poll, because a broker that has missed or lost the seal would not answer it.
+func (r *Reader) wake() {
+	select {
+	case r.moved <- struct{}{}:
+	default:
 	}
-	r.end, r.endFetchedAt, r.generation = c.End, time.Now(), c.Generation
-	switch {
-	case c.Truncated >= 0:
-		r.log.opts.Truncated(r.q.Queue, r.checkpoint.Offset-c.Truncated)
-		if err := r.rebuild(c.First, false); err != nil {
-			return err
-		}
-	case r.checkpoint.Offset < c.First:
-		if err := r.rebuild(c.First, true); err != nil {
-			return err
-		}
-	// The checkpoint cannot be verified if it identifies no message, or if its message has been
-	// deleted and later messages exist. Read the queue again from its beginning. Any records that
-	// are in the view but not in the queue are then rewritten.
-	case !known, r.checkpoint.Offset == c.First && 0 < c.First && c.First < c.End:
-		if err := r.rebuild(c.First, false); err != nil {
-			return err
-		}
-	}
-	if err := r.seek(c.End); err != nil {
-		return err
-	}
-	r.pull.Jump(r.checkpoint.Offset)
-	r.compared = true
-	// Clear the error now, because the next response arrives only when something is written.
-	r.setReadErr(nil)
-	return nil
 }
 
-// loadCheckpoint sets r.checkpoint to the view's progress. It reports whether the checkpoint
-// identifies the last message read, without which a truncation cannot be detected.
-func (r *Reader) loadCheckpoint() (known bool) {
-	next, note := r.log.view.Next(r.q.Number)
-	r.checkpoint = queuelog.Checkpoint{}
-	if err := json.Unmarshal(note, &r.checkpoint); err != nil || r.checkpoint.Offset != next || r.checkpoint.Time == 0 {
-		r.checkpoint = queuelog.Checkpoint{Offset: next}
+// adoptChain switches to the queue's latest chain.
+func (r *Reader) adoptChain() {
+	c := r.q.chain.Load()
+	// A reader that is catching up needs the new end, and one beyond the seal has to start over.
+	if r.compared && c.last() != r.chain.last() && (!r.caughtUp || c.at(r.checkpoint.Offset) != r.segment) {
+		r.compared = false
 	}
-	return r.checkpoint.Time != 0 || next == 0
+	r.chain = c
 }
 
-// rebuild restarts reading at the given broker offset, which is the beginning of the queue; see
+// jump makes the next pull start at the checkpoint.
+func (r *Reader) jump() {
+	if s := r.chain.at(r.checkpoint.Offset); s != r.segment {
+		r.pull.Discard()
+		r.pull, r.generation = queuelog.Puller{L: r.log.opts.Logs, Q: s.Log, Overdue: r.moved}, 0
+		r.mu.Lock()
+		r.segment = s
+		r.mu.Unlock()
+	}
+	r.pull.Jump(r.checkpoint.Offset - r.segment.base)
+}
+
+// rebuild restarts reading at the given offset, which is the beginning of the queue; see
 // View.Rebuild.
 func (r *Reader) rebuild(from int64, gap bool) error {
 	r.restartAt(from)
@@ -306,52 +313,82 @@ func (r *Reader) restartAt(offset int64) {
 	r.caughtUp = false
 	r.setCatchUpErr(errCatchingUp)
 	r.checkpoint = queuelog.Checkpoint{Offset: offset}
-	r.pull.Jump(offset)
+	r.jump()
 }
 
-// handleMessages passes the records in a pull response to the view.
-func (r *Reader) handleMessages(res *remoting.PullResult) error {
-	q := r.q
+// handleMessages passes the records in a pull response to the view, up to the segment's seal.
+func (r *Reader) handleMessages(ctx context.Context, res *remoting.PullResult) error {
+	s, move := r.segment, r.chain.sealOf(r.segment)
 	var entries []view.Entry
-	n, next := int64(0), r.checkpoint
+	var found *seal
+	n, next := int64(0), queuelog.Checkpoint{Offset: r.pull.Next}
 	err := cluster.EachMessage(res.Body, func(m *message.Message) error {
-		n++
-		if m.QueueOffset < next.Offset {
+		if n++; m.QueueOffset < next.Offset {
 			return nil
 		}
 		next = queuelog.CheckpointAfter(m)
-		first := len(entries)
-		valid := m.CheckCRC() == nil && eachRecord(m.Body, func(record []byte) {
-			entries = append(entries, view.Entry{Offset: m.QueueOffset, Time: m.StoreTimestamp, Data: record})
-		})
-		annotate(entries[first:], m.Properties)
-		if !valid {
-			// The view counts an entry without data as unreadable.
-			entries = append(entries, view.Entry{Offset: m.QueueOffset, Time: m.StoreTimestamp})
-			r.log.cluster.Log.Error("skipping a corrupt message in a system log; its records are lost", "log", r.log.opts.Name,
-				"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "offset", m.QueueOffset)
+		if found = s.sealIn(m); move == nil && found != nil || move != nil && m.QueueOffset >= move.Offset {
+			return cluster.ErrStop
 		}
+		entries = r.appendEntries(entries, m)
 		return nil
 	})
-	if err != nil {
+	switch {
+	case err == nil:
+		if next.Offset == r.pull.Next { // The response contained no usable message.
+			next = queuelog.Checkpoint{Offset: max(res.NextOffset, next.Offset)}
+		}
+		res.NextOffset = next.Offset
+		r.pull.Advance(res, n)
+		s.noteUnsealed(next.Offset)
+		r.q.Writer.settle()
+	case !errors.Is(err, cluster.ErrStop):
 		return err
+	case move == nil:
+		r.jump()
+		err := r.q.findSeal(ctx, r.chain, found.After, next.Offset)
+		if r.adoptChain(); err != nil || !r.compared || r.chain.sealOf(s) == nil {
+			return err
+		}
+		return r.handleMessages(ctx, res) // The end of the segment is known now.
+	case next.Offset == move.Offset+1 && next.Key != move.Key: // The broker has lost the seal.
+		r.compared = false
+		return nil
 	}
-	if next.Offset == r.checkpoint.Offset { // The response contained no usable message.
-		next = queuelog.Checkpoint{Offset: max(res.NextOffset, next.Offset)}
+	next.Offset = r.chain.offsetOf(s, next.Offset)
+	if r.checkpoint = next; r.chain.at(next.Offset) != s {
+		r.jump()
 	}
-	res.NextOffset = next.Offset
-	r.checkpoint = next
-	r.pull.Advance(res, n)
 	return r.apply(entries)
+}
+
+// appendEntries appends the records of a message of the current segment.
+func (r *Reader) appendEntries(entries []view.Entry, m *message.Message) []view.Entry {
+	if hasTag(m, skipTag) || hasTag(m, sealTag) {
+		return entries
+	}
+	s, first := r.segment, len(entries)
+	offset, at := s.base+m.QueueOffset, max(m.StoreTimestamp, s.minTime)
+	valid := m.CheckCRC() == nil && eachRecord(m.Body, func(record []byte) {
+		entries = append(entries, view.Entry{Offset: offset, Time: at, Data: record})
+	})
+	annotate(entries[first:], m.Properties)
+	if !valid {
+		// The view counts an entry without data as unreadable.
+		entries = append(entries, view.Entry{Offset: offset, Time: at})
+		r.log.cluster.Log.Error("skipping a corrupt message in a system log; its records are lost", "log", r.log.opts.Name,
+			"topic", s.Name.Topic, "broker", s.Name.Broker, "queue", s.Name.ID, "offset", m.QueueOffset)
+	}
+	return entries
 }
 
 // apply passes the entries that were read up to r.checkpoint to the view.
 func (r *Reader) apply(entries []view.Entry) error {
-	note, err := json.Marshal(r.checkpoint)
+	stored, err := json.Marshal(note{r.checkpoint, r.segment.key})
 	if err != nil {
 		return err
 	}
-	if err := r.log.view.Read(r.q.Number, entries, r.checkpoint.Offset, note); err != nil {
+	if err := r.log.view.Read(r.q.Number, entries, r.checkpoint.Offset, stored); err != nil {
 		return &viewError{err}
 	}
 	r.syncWithView()

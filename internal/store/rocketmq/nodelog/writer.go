@@ -8,10 +8,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 )
 
@@ -27,8 +25,10 @@ const (
 // records may be stored twice. The Writer does not bound its backlog; callers of Append must do
 // that.
 type Writer struct {
-	log *Log
-	q   *Queue
+	log   *Log
+	queue *Queue
+	// q is the segment of the message in flight. Only send changes it, with mu held.
+	q *segment
 
 	status sendStatus
 
@@ -38,9 +38,13 @@ type Writer struct {
 	bodyLimit    int      // maxBody, or less once a message was too large
 	closed       bool
 	idle         chan struct{} // if not nil, closed when there is nothing left to write
-	written      int64         // broker offset just after the last message that this node wrote
+	written      int64         // see Written
 	writeErr     error         // error of the last write attempt; nil if it succeeded
 	failingSince time.Duration // when writes began to fail, on the clock of Options.Elapsed
+
+	stored   []*storedBatch // see confirm.go
+	settling bool           // whether a goroutine is completing stored batches
+	watching bool           // whether watchStored is running
 }
 
 // Record is a record to be written to a Log.
@@ -61,7 +65,7 @@ func (r *Record) finish(err error) {
 
 // Append queues a record for writing. It does not block.
 func (w *Writer) Append(r Record) {
-	if len(r.Data) > w.q.Broker.MaxMessageBytes() {
+	if len(r.Data) > w.queue.Current().Broker.MaxMessageBytes() {
 		w.refuseTooLarge(r)
 		return
 	}
@@ -82,7 +86,10 @@ func (w *Writer) Append(r Record) {
 // takeBatchLocked removes and returns the records for the message to send now, or nil if there is
 // nothing to send.
 func (w *Writer) takeBatchLocked() []Record {
-	if w.inFlight || len(w.waiting) == 0 {
+	if w.inFlight {
+		return nil
+	}
+	if w.requeueIgnoredLocked(); len(w.waiting) == 0 {
 		return nil
 	}
 	n, size, annotations := 0, 0, 0
@@ -131,10 +138,13 @@ func (w *Writer) clearFailureLocked() {
 
 // send sends a batch of records as one message. If that fails, it retries after the given delay.
 func (w *Writer) send(batch []Record, wait time.Duration) {
-	props, err := message.AppendProperty(nil, codec.PropUniqKey, w.log.opts.IDs.AppendNext(nil))
-	if err == nil {
-		props, err = message.AppendProperty(props, "TAGS", tag)
+	if last := w.queue.chain.Load().last(); last != w.q {
+		w.mu.Lock()
+		w.clearFailureLocked()
+		w.q = last
+		w.mu.Unlock()
 	}
+	props, err := w.log.properties(tag)
 	if err == nil {
 		props, err = appendAnnotations(props, batch)
 	}
@@ -184,25 +194,24 @@ func (w *Writer) handleTooLarge(batch []Record, size int) {
 }
 
 func (w *Writer) refuseTooLarge(r Record) {
-	r.finish(fmt.Errorf("a record of %d bytes exceeds maxMessageSize on broker %s: %w", len(r.Data), w.q.Name.Broker, store.ErrTooLarge))
+	r.finish(fmt.Errorf("a record of %d bytes exceeds maxMessageSize on broker %s: %w",
+		len(r.Data), w.queue.Current().Name.Broker, store.ErrTooLarge))
 	if tooLarge := w.log.opts.TooLarge; tooLarge != nil {
-		w.log.cluster.Tasks.Go(func() { tooLarge(w.q.Number, r.Data) })
+		w.log.cluster.Tasks.Go(func() { tooLarge(w.queue.Number, r.Data) })
 	}
 }
 
-// handleSuccess completes a batch that was stored at the given broker offset.
+// handleSuccess handles a batch that was stored at the given broker offset.
 func (w *Writer) handleSuccess(batch []Record, offset int64) {
 	w.mu.Lock()
 	w.clearFailureLocked()
-	w.written = offset + 1
+	w.stored = append(w.stored, &storedBatch{records: batch, segment: w.q, offset: offset})
 	next := w.endBatchLocked()
 	w.mu.Unlock()
 	if next != nil {
 		w.send(next, cluster.MinBackoff)
 	}
-	for i := range batch {
-		batch[i].finish(nil)
-	}
+	w.settle()
 }
 
 // handleFailure resends the records of a failed message after the given delay, except for those
@@ -298,7 +307,7 @@ func (w *Writer) Outage() error {
 	return nil
 }
 
-// Written returns the broker offset just after the last message that this node wrote. That message
+// Written returns the view's offset just after the last message that this node wrote. That message
 // may become readable slightly after the broker has acknowledged it.
 func (w *Writer) Written() int64 {
 	w.mu.Lock()

@@ -201,7 +201,7 @@ func (l *Logs) writeTruncation(ctx context.Context, notes *cluster.Queue, e *tru
 func (l *Logs) RenewNotes(ctx context.Context) {
 	for _, e := range l.truncations.toRenew(l.registry.IsOld) {
 		q := l.cluster.FindQueue(e.Queue)
-		if q == nil {
+		if q == nil || q.Broker.IsRetired() {
 			continue // This node does not use the queue.
 		}
 		notes := l.registry.QueueOn(q.Broker)

@@ -40,6 +40,7 @@ type layout struct {
 	Topic   string   `json:"topic"`
 	Queues  []string `json:"queues"` // each in the form broker/ID
 	Settled bool     `json:"settled,omitempty"`
+	history
 }
 
 // add appends a queue to the layout.
@@ -96,9 +97,10 @@ func (r *Registry) LayoutOf(ctx context.Context, topic string) ([]cluster.QueueN
 	if err != nil {
 		return nil, err
 	}
+	r.adopt(l)
 	r.layouts = slices.DeleteFunc(r.layouts, func(known layout) bool { return known.Topic == topic })
 	r.layouts = append(r.layouts, *l)
-	return names, r.createReplacementTopics(ctx, names)
+	return names, r.createReplacementTopics(ctx, r.neededQueues(names))
 }
 
 // readLayout returns the layout of a topic, or nil if it has none. Unless it finds a settled
@@ -143,7 +145,7 @@ func (r *Registry) readLayoutFrom(ctx context.Context, q *cluster.Queue, topic s
 	if err != nil {
 		return nil, err
 	}
-	err = r.scan(ctx, q, from, end, func(m *message.Message) error {
+	err = r.Scan(ctx, q, from, end, func(m *message.Message) error {
 		l := layoutIn(m)
 		if l == nil || l.Topic != topic {
 			return nil
@@ -176,6 +178,7 @@ func parseLayout(body []byte) *layout {
 	if err := json.Unmarshal(body, l); err != nil {
 		return nil
 	}
+	l.Queues = slices.DeleteFunc(l.Queues, func(name string) bool { return name == upgradeMarker })
 	return l
 }
 
@@ -230,15 +233,19 @@ func (r *Registry) writeLayout(ctx context.Context, l *layout, minBrokers int) e
 	return nil
 }
 
-// writeLayoutTo writes l to the registry on one broker.
+// writeLayoutTo writes l, with its latest history, to the registry on one broker.
 func (r *Registry) writeLayoutTo(ctx context.Context, q *cluster.Queue, l *layout) error {
-	body, err := json.Marshal(l)
+	latest := *l
+	if latest.history = r.stateOf(l.Topic).history; !latest.isEmpty() {
+		latest.Queues = append(slices.Clone(l.Queues), upgradeMarker)
+	}
+	body, err := json.Marshal(latest)
 	if err != nil {
 		return err
 	}
 	written, err := r.writeTo(ctx, q, layoutTag, body)
 	if err == nil {
-		r.notes.recordLayout(q, l.Topic, written.at)
+		r.notes.recordLayout(q, &latest, written.at)
 	}
 	return err
 }
@@ -251,7 +258,7 @@ func (r *Registry) renewLayouts(ctx context.Context) {
 	}
 	for _, l := range r.layouts {
 		for _, q := range registry.Queues() {
-			if at := r.notes.layoutAt(q, l.Topic); at > 0 && !r.IsOld(q.Key, at) {
+			if at := r.notes.layoutAt(q, l.Topic); q.Broker.IsRetired() || at > 0 && !r.IsOld(q.Key, at) {
 				continue
 			}
 			if err := r.writeLayoutTo(ctx, q, &l); err != nil {
@@ -277,24 +284,27 @@ func (n *notes) layoutAt(q *cluster.Queue, topic string) int64 {
 	return n.layouts[layoutKey{q.Key, topic}]
 }
 
-// readLayout is the handler for notes tagged with layoutTag.
-func (n *notes) readLayout(one Note) bool {
+// handleLayout is the handler for notes tagged with layoutTag.
+func (r *Registry) handleLayout(one Note) bool {
 	l := parseLayout(one.Body)
 	if l != nil && l.Settled {
-		n.recordLayout(one.queue, l.Topic, one.StoredAt)
+		r.adopt(l)
+		r.notes.recordLayout(one.queue, l, one.StoredAt)
 	}
 	return l != nil
 }
 
-func (n *notes) recordLayout(q *cluster.Queue, topic string, at int64) {
+// recordLayout records that q holds l, unless l lacks a part of the history.
+func (n *notes) recordLayout(q *cluster.Queue, l *layout, at int64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	key := layoutKey{q.Key, topic}
-	n.layouts[key] = max(n.layouts[key], at)
+	if key := (layoutKey{q.Key, l.Topic}); l.equal(n.logs[l.Topic].history) {
+		n.layouts[key] = max(n.layouts[key], at)
+	}
 }
 
-// scan calls f for each message of a registry queue with an offset in [from, to).
-func (r *Registry) scan(ctx context.Context, q *cluster.Queue, from, to int64, f func(*message.Message) error) error {
+// Scan calls f for each message of a system topic's queue with an offset in [from, to).
+func (r *Registry) Scan(ctx context.Context, q *cluster.Queue, from, to int64, f func(*message.Message) error) error {
 	for from < to {
 		res, err := r.cluster.AwaitPull(ctx, q, r.cluster.StartPull(q, from, cluster.MaxPullMessages, 0))
 		if err != nil {

@@ -82,7 +82,7 @@ func (r *Registry) IsRegistered(ctx context.Context, f string) bool {
 		return true
 	}
 	for _, q := range t.Queues() {
-		if err := r.ReadNotes(ctx, q); err != nil {
+		if err := r.ReadNotes(ctx, q); err != nil && !q.Broker.IsRetired() {
 			return true
 		}
 	}
@@ -147,7 +147,7 @@ func (r *noteReader) run() {
 			r.registry.findRegistered(f)
 		}
 		if err != nil && r.registry.cluster.Context.Err() == nil {
-			if !r.down {
+			if !r.down && !r.q.Broker.IsRetired() {
 				r.registry.logReadFailure(err)
 			}
 			cluster.Pause(r.registry.cluster.Context, readRetryDelay)

@@ -37,7 +37,7 @@ type Registry struct {
 	warnedFull atomic.Bool
 
 	mu sync.Mutex // held while replacing firstTopics or a shard of refused
-	// Layouts returned by LayoutOf; used while opening the store, and then only by Renew.
+	// Layouts returned by LayoutOf; constant once the store is open.
 	layouts []layout
 }
 
@@ -92,6 +92,7 @@ func New(o Options) *Registry {
 	}
 	t.firstTopics.Store(&topics)
 	t.notes.init()
+	t.OnNote(layoutTag, t.handleLayout)
 	t.renewal.init()
 	return t
 }

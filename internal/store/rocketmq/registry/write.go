@@ -47,6 +47,10 @@ type notes struct {
 	read map[*cluster.Broker]bool
 	// Store time of the newest layout for each key, in Unix milliseconds.
 	layouts map[layoutKey]int64
+	logs    map[string]logState // by topic
+
+	hasHistory  chan struct{} // see HasHistory
+	historyOnce sync.Once
 }
 
 // Note is a record that a node has written to the registry.
@@ -76,7 +80,7 @@ func (n *notes) init() {
 	n.handlers = map[string]func(Note) bool{}
 	n.read = map[*cluster.Broker]bool{}
 	n.layouts = map[layoutKey]int64{}
-	n.handlers[layoutTag] = n.readLayout
+	n.logs, n.hasHistory = map[string]logState{}, make(chan struct{})
 }
 
 // entry records where and when a first-level topic was registered.
@@ -193,6 +197,7 @@ func (r *Registry) writeTo(ctx context.Context, q *cluster.Queue, tag string, bo
 // renewFirstTopics re-registers first-level topics whose notes are old, were lost, or could not be
 // written because of access control. It skips those whose RocketMQ topic no longer exists.
 func (r *Registry) renewFirstTopics(ctx context.Context) {
+	r.forgetRetiredNotes()
 	for f, known := range *r.firstTopics.Load() {
 		if ctx.Err() != nil || r.isWriteSuspended() {
 			return

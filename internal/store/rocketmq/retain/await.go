@@ -29,15 +29,5 @@ func (l *Messages) AwaitRetained() error {
 
 // awaitEnd waits until the view has reached the current end of q.
 func (l *Messages) awaitEnd(ctx context.Context, q *queue) error {
-	end, err := q.QueryEnd(func() (int64, error) {
-		addr, err := q.MasterAddr()
-		if err != nil {
-			return 0, err
-		}
-		return l.cluster.Client.MaxOffset(ctx, addr, q.Name.Topic, q.Name.ID)
-	})
-	if err != nil {
-		return err
-	}
-	return l.view.Wait(ctx, q.Number, max(end, q.Writer.Written()))
+	return q.AwaitEnd(ctx, func(ctx context.Context, end int64) error { return l.view.Wait(ctx, q.Number, end) })
 }

@@ -1,6 +1,7 @@
 package retain
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -99,7 +100,7 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 		return nil, err
 	}
 	c := o.Cluster
-	if _, err := c.FetchTopic(ctx, o.Topic); err != nil {
+	if err := o.Registry.FetchLogTopic(ctx, o.Topic); err != nil {
 		return nil, err
 	}
 	l := &Messages{
@@ -190,7 +191,7 @@ func (l *Messages) RenewRetained() {
 	}
 	due := retained.RenewOptions{Chosen: l.opts.Chosen}
 	for _, q := range l.queues {
-		due.Queues = append(due.Queues, l.registry.RenewalCutoff(q.Broker))
+		due.Queues = append(due.Queues, l.registry.RenewalCutoff(q.Current().Broker))
 	}
 	for after := ""; l.ctx.Err() == nil; {
 		recs, next, err := l.view.Renew(after, &due)
@@ -200,28 +201,29 @@ func (l *Messages) RenewRetained() {
 			}
 			return
 		}
-		l.rewrite(recs)
+		if l.rewrite(recs) != nil {
+			l.registry.RenewLater()
+		}
 		if after = next; next == "" {
 			return
 		}
 	}
 }
 
-// rewrite writes records again, and returns when each has been written or has failed. Failures are
-// retried by a later renewal.
-func (l *Messages) rewrite(recs []view.Entry) {
+// rewrite writes records again, and returns when each has been written or has failed.
+func (l *Messages) rewrite(recs []view.Entry) error {
 	var written sync.WaitGroup
-	for _, rec := range recs {
+	errs := make([]error, len(recs))
+	for i, rec := range recs {
 		written.Add(1)
 		q := l.queues[l.view.QueueOf(retained.TopicOf(rec.Data))]
 		q.Writer.Append(nodelog.Record{Data: rec.Data, Annotation: rec.Annotation, Deadline: l.producer.Deadline(), Done: func(err error) {
-			if err != nil {
-				l.registry.RenewLater()
-			}
+			errs[i] = err
 			written.Done()
 		}})
 	}
 	written.Wait()
+	return cmp.Or(errs...)
 }
 
 // FindRetained returns the retained messages that match filter; see store.Store. The result
@@ -273,8 +275,9 @@ func (l *Messages) waitFor(ctx context.Context, q *queue) {
 	}
 	if err := l.awaitEnd(ctx, q); err != nil && l.ctx.Err() == nil {
 		l.opts.Stats.RetainedUnread.Add(1)
+		name := q.Current().Name
 		l.log.Warn("broker is not responding; a new subscription may get stale retained messages",
-			"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "err", err)
+			"topic", name.Topic, "broker", name.Broker, "queue", name.ID, "err", err)
 	}
 }
 

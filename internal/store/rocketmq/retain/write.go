@@ -30,7 +30,7 @@ func (l *Messages) warnUnwritable(q *cluster.Queue, err error) {
 // checkWritable returns an error if writes to this queue have been failing for at least the given
 // timeout. New retained messages whose records belong in this queue should then be rejected.
 func (q *queue) checkWritable(now, timeout time.Duration) error {
-	if _, err := q.MasterAddr(); err != nil && q.Broker.HasFailed() {
+	if _, err := q.Current().MasterAddr(); err != nil && q.Current().Broker.HasFailed() {
 		return fmt.Errorf("cannot store retained messages: %w", err)
 	}
 	since, err := q.Writer.Failure()
@@ -62,7 +62,8 @@ func (l *Messages) Admit(m *store.Message, firstAttempt int64) (produce.Recorder
 		return nil, err
 	}
 	r := &pendingRecord{l: l, q: q, size: int64(retained.SizeOf(m))}
-	if limit := min(l.opts.MaxMessageBytes+codec.MaxProperties+produce.ResendOverhead, q.Broker.MaxMessageBytes()); r.size > int64(limit) {
+	limit := min(l.opts.MaxMessageBytes+codec.MaxProperties+produce.ResendOverhead, q.Current().Broker.MaxMessageBytes())
+	if r.size > int64(limit) {
 		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w",
 			m.Topic, r.size, limit, store.ErrTooLarge)
 	}

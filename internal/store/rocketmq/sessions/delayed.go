@@ -134,9 +134,10 @@ func (k *Keeper) onceDurable(key string, done then) then {
 		q := k.sessionLog.queues[changelog.QueueOf(key, len(k.sessionLog.queues))]
 		q.Writer.AwaitStatus(func(status remoting.SendStatus, err error) {
 			if err != nil {
-				err = fmt.Errorf("%w: broker %s did not confirm the delayed message: %w", store.ErrUnavailable, q.Name.Broker, err)
+				err = fmt.Errorf("%w: broker %s did not confirm the delayed message: %w",
+					store.ErrUnavailable, q.Current().Name.Broker, err)
 			} else {
-				err = k.producer.CheckStatus(q.Name, 1, status)
+				err = k.producer.CheckStatus(q.Current().Name, 1, status)
 			}
 			if k.opts.RequireSendOK {
 				k.cluster.Tasks.Go(func() { done(err) })

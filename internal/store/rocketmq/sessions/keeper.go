@@ -130,8 +130,8 @@ func (k *Keeper) SessionLog() *changelog.Changelog { return k.sessionLog.Changel
 // BusyQueue returns a session log queue on the given broker, or nil if there is none.
 func (k *Keeper) BusyQueue(b *cluster.Broker) *cluster.Queue {
 	for _, q := range k.sessionLog.queues {
-		if q.Broker == b {
-			return q.Queue
+		if at := q.Current(); at.Broker == b {
+			return at
 		}
 	}
 	return nil

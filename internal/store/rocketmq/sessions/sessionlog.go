@@ -59,8 +59,7 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Fetching the topic also makes the cluster keep its route up to date.
-	if _, err := k.cluster.FetchTopic(ctx, k.opts.Topic); err != nil {
+	if err := k.registry.FetchLogTopic(ctx, k.opts.Topic); err != nil {
 		return nil, err
 	}
 	l := &sessionLog{k: k, names: names, dir: filepath.Join(k.opts.Dir, nodelog.ViewDir("sessions", names)), failed: make(chan struct{})}
@@ -198,7 +197,7 @@ func (l *sessionLog) renewOld(expiring bool) {
 	}
 	cutoffs := make([]view.RefreshCutoff, len(l.queues))
 	for n, q := range l.queues {
-		cutoffs[n] = l.k.registry.RenewalCutoff(q.Broker)
+		cutoffs[n] = l.k.registry.RenewalCutoff(q.Current().Broker)
 	}
 	l.SetRetention(cutoffs)
 }
