@@ -1,6 +1,7 @@
 package rocketmq
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -24,6 +25,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 )
 
@@ -41,12 +43,14 @@ func Open(o Options) (*Store, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.build()
 	s.readBans()
+	s.retirer = s.newRetirer()
 	s.cluster.Tasks.Go(s.cluster.WatchProblems)
 	if err := s.awaitRocketMQ(o.Context); err != nil {
 		s.stop()
 		return nil, errors.Join(err, s.Keeper.Close(), s.CloseRetained())
 	}
-	o.Problems.Include(s.outages)
+	s.retirer.Start(retire.Views{SystemLogs: s.nodeLogs, Sessions: s.SessionLog(), Retained: s.Messages})
+	o.Problems.Include(func() []health.Problem { return append(s.outages(), s.retirer.Problems()...) })
 	s.cluster.WarnAboutProxy()
 	s.cluster.CheckDurability(s.ctx)
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)
@@ -70,7 +74,8 @@ func (s *Store) build() {
 		NeverFailOver: o.NeverFailOver, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
 		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait, ReplacedBrokers: o.ReplacedBrokers,
 		RegistryTopic: o.Prefix.Registry(), Group: o.Group,
-		QueuesOf: o.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
+		QueuesOf:         func(topic string) int32 { return cmp.Or(s.registry.QueuesOfSuccessor(topic), o.queuesOf(topic)) },
+		RouteChanged:     func(topic string) { s.consumer.RouteChanged(topic) },
 		ClientTopics:     func() []string { return s.registry.PublishedTopics() },
 		MessageTopics:    func() []string { return append(s.registry.TopicsOf("#"), s.consumer.Subscribed()...) },
 		RegisteredTopics: func() []string { return s.registry.TopicsOf("#") },
@@ -220,16 +225,18 @@ func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 // topic index.
 const trimInterval = time.Minute
 
-// runMaintenance performs the consumer's periodic cleanup until the store closes.
+// runMaintenance performs the periodic cleanup and checks until the store closes.
 func (s *Store) runMaintenance() {
 	t := time.NewTicker(time.Second)
 	defer t.Stop()
 	trim := time.NewTicker(trimInterval)
 	defer trim.Stop()
+	logDrained := s.retirer.ProblemLogger()
 	for {
 		select {
 		case <-t.C:
 			s.consumer.Tidy()
+			logDrained()
 		case <-trim.C:
 			s.consumer.TrimIndex()
 		case <-s.ctx.Done():

@@ -6,10 +6,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Start sets the store's callbacks; see store.Store. It ignores e.Readers, because brokers delete
-// messages by age regardless of who still needs them.
+// Start sets the store's callbacks; see store.Store. Only a retirement uses e.Readers, because
+// brokers delete messages by age regardless of who still needs them.
 func (s *Store) Start(e store.Events) {
 	s.Keeper.Start(e)
+	s.retirer.SetEvents(e)
 	s.SetRetainedLate(e.RetainedLate)
 	if e.Records != nil {
 		s.consumer.SetSink(e.Records)
@@ -50,12 +51,16 @@ func (s *Store) Unwatch(filter string) { s.consumer.Unwatch(filter) }
 
 // Read returns the records that match the query q, starting at the given position; see store.Store.
 func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
+	retired := s.cluster.RetiredBrokerOf(from.Queue)
+	if retired != nil && retired.HasLeft() { // It held no pending message, so nothing is missed.
+		return nil, max(from.Offset, s.Next(from.Queue)), 0, nil
+	}
 	recs, next, missed, err = s.consumer.Read(from, q, maxBytes)
 	if !s.cluster.IsGone(from.Queue, err) {
 		return recs, next, missed, err
 	}
 	next = max(from.Offset, s.Next(from.Queue))
-	if known := s.logs.KnownLog(from.Queue); known != nil {
+	if known := s.logs.KnownLog(from.Queue); known != nil && retired == nil {
 		missed = known.Offsets.Broker(next) - known.Offsets.Broker(from.Offset)
 	}
 	return nil, next, missed, nil

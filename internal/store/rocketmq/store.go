@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 )
 
@@ -36,6 +37,7 @@ type Store struct {
 	java     *java.Proxies     // coexistence with Java proxies
 	logs     *queuelog.Logs    // reads queues and maps their offsets
 	nodeLogs []*nodelog.Log    // the system logs; constant once the store is open
+	retirer  *retire.Retirer   // takes brokers out of service
 	losses   losses            // data losses that have been logged
 	barriers barriers          // the callers of AfterDelivery
 
