@@ -144,6 +144,8 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 	n.expect("messages request nobody hello --wait 1s --json", 1, `"mayHaveArrived":false`)
 	n.expect("messages receipt nobody log-0-0", 1, "unknown: the log has no such message")
 	n.expect("explain silent/topic", 1, "CAUSE nothing was published")
+	n.expect("retire broker-b --to broker-c", 2, "rolled back to version 0.4")
+	n.expect("retire broker-b --to broker-c -y", 1, "does not run on RocketMQ")
 	n.expect("bridges discard cloud fleet/# -y", 1, `this node has no bridge "cloud"`)
 	var nodes []struct{ Name string }
 	testutil.Must(t, json.Unmarshal([]byte(n.expect("nodes --json", 0, "name")), &nodes))

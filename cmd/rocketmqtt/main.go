@@ -54,6 +54,7 @@ type commands struct {
 	Rewind   onNode[ctl.Rewind]   `cmd:"" group:"manage" help:"Move a session, group, bridge or webhook to a point in time."`
 	Nodes    onNode[ctl.Nodes]    `cmd:"" group:"manage" help:"List the nodes of the cluster."`
 	Storage  onNode[ctl.Storage]  `cmd:"" group:"manage" help:"Show the message store and its queues."`
+	Retire   onNode[ctl.Retire]   `cmd:"" group:"manage" help:"Take a RocketMQ broker out of service without an outage."`
 	Settings onNode[ctl.Settings] `cmd:"" group:"manage" help:"List the settings that a node is running with."`
 
 	Pub   toolCommand  `cmd:"" group:"client" help:"Publish messages, like mosquitto_pub."`

@@ -33,7 +33,7 @@ func TestCompletionInBash(t *testing.T) {
 		for COMP_LINE; do COMP_POINT=${#COMP_LINE}; $function; echo "${COMPREPLY[*]} |"; done`
 	got := runShell(t, "bash", "-c", script, "bash",
 		"rocketmqtt ret", "rocketmqtt bans ", "rocketmqtt clients --console http://a:b@c:1 --state=o", "rocketmqtt sub --cafile ")
-	if want := "retained | list add delete | online offline | -o default |"; got != want {
+	if want := "retained retire | list add delete | online offline | -o default |"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -103,7 +103,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.otherNodes
 		o.PeerID = n.rocketmq.SessionLog().Self
 		o.CaughtUpAt = n.rocketmq.SessionLog().CaughtUpWith
-		o.ShareBans = n.rocketmq.ShareBans
+		o.ShareBans, o.Retire = n.rocketmq.ShareBans, n.retireBroker
 	}
 	o.Transfer = n.newTransfer(n.sessions.SharedGroups())
 	// Waiting requests are connections, so they use the half of the heap that has no other share.

@@ -49,6 +49,8 @@ type Options struct {
 	// standalone node.
 	ShareBans func(context.Context) error
 
+	// Retire advances the retirement of a RocketMQ broker. It is nil on a standalone node.
+	Retire func(context.Context, *Retire) (Retirement, error)
 	// RequestBytes limits the memory of the requests that wait for a reply.
 	RequestBytes int64
 	// CaughtUpAt returns the time up to which this node knows all changes of a client's session. It

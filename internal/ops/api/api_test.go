@@ -68,6 +68,9 @@ func serve(t *testing.T, accounts *operator.Accounts) *service {
 		o.Bridges = func() []admin.Bridge {
 			return []admin.Bridge{{Name: "up", State: "stalled", Topics: []string{"t out 1"}}}
 		}
+		o.Retire = func(context.Context, *admin.Retire) (admin.Retirement, error) {
+			return admin.Retirement{State: "waiting", Waiting: []admin.Waiter{{Kind: "session", Name: "dev-4"}}}, nil
+		}
 		o.DiscardSetAside = func(context.Context, string, string) (int, bool) { return 1, true }
 	}})}
 	log := slog.New(slog.NewTextHandler(&s.log, nil))
@@ -179,6 +182,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 	}
 	body := map[string]string{
 		"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,
+		"POST /retire":            `{"broker":"b"}`,
 		"POST /rewind":            `{"kind":"group","name":"$share/g/b","to":"1h"}`,
 		"POST /client/disconnect": `{"id":"dev-3"}`, "POST /follow": `{"filter":"a/#","minutes":5}`,
 		"POST /publish": `{"topic":"a/b","payload":"b24=","encoding":"base64","qos":0,"userProperties":{"k":"v"}}`,

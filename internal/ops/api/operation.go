@@ -116,6 +116,11 @@ func ownFailures() map[string]causes {
 			http.StatusGatewayTimeout:        "No reply arrived in time, and the command has expired. See mayHaveArrived.",
 		},
 		"GET /receipt": {invalid: "The position is invalid.", unavailable: storeDown},
+		"POST /retire": {
+			invalid: "The node does not run on RocketMQ.", notFound: "The name servers list no such broker.",
+			conflict:    "An old node is running, this node keeps no retained messages, or the target is missing or unsuitable.",
+			unavailable: "A broker or a node did not answer.",
+		},
 		"POST /rewind": {
 			invalid: "The time is malformed or in the future.", notFound: "There is no such persistent session, group, bridge or webhook.",
 			conflict:    "The session has no subscription to move, its will is about to be published, or its client keeps reconnecting.",

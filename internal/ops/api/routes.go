@@ -65,6 +65,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.banRoutes()
 	api.bridgeRoutes()
 	api.rewindRoutes()
+	api.retireRoutes()
 	api.delayedRoutes()
 	api.transferRoutes()
 	api.explainRoutes()
@@ -99,7 +100,7 @@ func route[I, O any](api *API, right operator.Right, method, path, summary strin
 	op.MaxBodyBytes = maxBody + 1 // huma rejects a body whose size is exactly the limit
 	op.Middlewares = append(op.Middlewares, api.limitBody)
 	mayPurge := method == http.MethodPost && path == "/bans"
-	if method == http.MethodDelete || mayPurge {
+	if method == http.MethodDelete || mayPurge || path == "/retire" {
 		op.Middlewares = append(op.Middlewares, allowSlowAction)
 	}
 	register(api, op, f)
