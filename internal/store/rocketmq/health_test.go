@@ -56,6 +56,25 @@ func TestMasterWithoutItsSlave(t *testing.T) {
 	}
 }
 
+func TestSessionLogDoesNotWaitForALostSlave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startProbedCluster(t)
+		f.Topics["MQTT_SYS_SESSION"] = 1
+		s := startStore(t, f, Options{})
+		for _, b := range f.Brokers {
+			b.LoseSlave(5 * time.Second)
+		}
+		began := time.Now()
+		for i := range 10 {
+			_, err := s.Connect(&store.Change{Kind: store.Connect, Client: fmt.Sprint("c", i), Expiry: 60})
+			testutil.Must(t, err)
+		}
+		if time.Since(began) >= 5*time.Second {
+			t.Error("a CONNECT waited for the broker's response")
+		}
+	})
+}
+
 // The long timeout of a write applies only while the broker answers other requests.
 func TestSilentBrokerIsNoticedEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

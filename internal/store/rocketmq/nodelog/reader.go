@@ -330,6 +330,7 @@ func (r *Reader) handleMessages(ctx context.Context, res *remoting.PullResult) e
 		if found = s.sealIn(m); move == nil && found != nil || move != nil && m.QueueOffset >= move.Offset {
 			return cluster.ErrStop
 		}
+		r.q.Writer.noteRead(next.Key, m.QueueOffset)
 		entries = r.appendEntries(entries, m)
 		return nil
 	})

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 )
 
@@ -30,7 +33,7 @@ type Writer struct {
 	// q is the segment of the message in flight. Only send changes it, with mu held.
 	q *segment
 
-	status sendStatus
+	latest atomic.Pointer[request]
 
 	mu           sync.Mutex
 	waiting      []Record // records for the next messages
@@ -160,12 +163,15 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 	for i := range batch {
 		body = appendRecord(body, batch[i].Data)
 	}
-	w.status.begin()
-	now := time.Now()
+	key, _ := message.Property(props, codec.PropUniqKey)
+	r := newRequest(batch, key)
+	w.latest.Store(r)
 	w.log.cluster.Write(w.q.Broker, &remoting.SendRequest{
-		Topic: w.q.Name.Topic, QueueID: w.q.Name.ID, BrokerName: w.q.Name.Broker, Born: now, Properties: string(props), Body: body,
+		Topic: w.q.Name.Topic, QueueID: w.q.Name.ID, BrokerName: w.q.Name.Broker, Born: r.sentAt, Properties: string(props), Body: body,
 	}, func(res remoting.SendResult, err error) {
-		w.status.end(res.Status, err)
+		if r.noteAnswer(res.Status, err); r.take() == nil {
+			return
+		}
 		if err == nil {
 			w.handleSuccess(batch, res.QueueOffset)
 		} else if outcome, _ := cluster.OutcomeOf(err); outcome == remoting.TooLarge {
