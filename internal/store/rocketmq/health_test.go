@@ -83,7 +83,7 @@ func TestSilentBrokerIsNoticedEarly(t *testing.T) {
 		q := s.queue(t, topicOn(t, s, "broker-b", 0))
 		defer memnet.Localhost(t).Cut(q.Broker.Addr())()
 		began := time.Now()
-		err := s.cluster.WriteSync(t.Context(), q.Broker, &remoting.SendRequest{Topic: "t"})
+		_, err := s.cluster.WriteSync(t.Context(), q.Broker, &remoting.SendRequest{Topic: "t"})
 		if took := time.Since(began); err == nil || took > 3*time.Second {
 			t.Errorf("the write returned %v after %v on the fake clock", err, took)
 		}

@@ -37,6 +37,8 @@ func (b *Broker) ReturnedWithin(d time.Duration) bool {
 func (b *Broker) LiveAddr() (string, error) {
 	addr := b.Addr()
 	switch {
+	case b.HasLeft(): // Its address may belong to another broker by now.
+		return "", errRetired
 	case addr == "":
 		return "", errNoMaster
 	case b.IsDown():
@@ -60,7 +62,7 @@ func (c *Cluster) probeUntilAnswered(b *Broker) {
 	defer b.probing.Store(false)
 	for Pause(c.Context, RetryDelay); c.Context.Err() == nil; Pause(c.Context, RetryDelay) {
 		switch addr := b.Addr(); {
-		case c.answers(addr):
+		case !b.HasLeft() && c.answers(addr):
 			c.setUp(b)
 			return
 		case addr == b.Addr() && !b.down.Swap(true):

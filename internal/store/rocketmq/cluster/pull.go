@@ -59,9 +59,6 @@ func (c *Cluster) StartPull(q *Queue, offset int64, limit int32, hold time.Durat
 // goroutine and must not block.
 func (c *Cluster) Pull(q *Queue, offset int64, limit int32, hold time.Duration, answered func(remoting.PullResult, error)) {
 	addr, err := q.Broker.LiveAddr()
-	if q.Broker.HasLeft() { // Its address may belong to another broker by now.
-		err = errRetired
-	}
 	if err != nil {
 		answered(remoting.PullResult{}, err)
 		return

@@ -50,18 +50,23 @@ func (c *Cluster) Write(b *Broker, r *remoting.SendRequest, done func(remoting.S
 	}
 }
 
-// WriteSync is the blocking form of Write. If ctx ends first, the outcome is unknown.
-func (c *Cluster) WriteSync(ctx context.Context, b *Broker, r *remoting.SendRequest) error {
+// WriteSync is the blocking form of Write, and returns the message's broker offset. If ctx ends
+// first, the outcome is unknown.
+func (c *Cluster) WriteSync(ctx context.Context, b *Broker, r *remoting.SendRequest) (int64, error) {
 	if err := ctx.Err(); err != nil {
-		return err
+		return 0, err
 	}
+	var offset int64
 	result := make(chan error, 1)
-	c.Write(b, r, func(_ remoting.SendResult, err error) { result <- err })
+	c.Write(b, r, func(res remoting.SendResult, err error) {
+		offset = res.QueueOffset
+		result <- err
+	})
 	select {
 	case err := <-result:
-		return err
+		return offset, err
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", remoting.ErrUnknown, ctx.Err())
+		return 0, fmt.Errorf("%w: %w", remoting.ErrUnknown, ctx.Err())
 	}
 }
 

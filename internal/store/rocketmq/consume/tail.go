@@ -117,7 +117,7 @@ func (c *Consumer) At(key store.Queue, ms int64) (int64, error) {
 
 // noteUnavailable logs, once per outage, that pulls from q's broker are failing.
 func (t *tail) noteUnavailable(c *Consumer, q *cluster.Queue, err error) {
-	if q.Broker.IsRetired() {
+	if q.Broker.IsRetired() || cluster.IsMissing(err) { // Package cluster reports a missing topic.
 		return
 	}
 	if _, known := t.outage.LoadOrStore(q.Name.Broker, struct{}{}); !known {

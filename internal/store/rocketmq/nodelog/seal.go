@@ -77,21 +77,17 @@ func (q *Queue) addMoves(moves []registry.Move) {
 
 // sendTagged writes one message past the Writer, and returns its broker offset.
 func (l *Log) sendTagged(ctx context.Context, to cluster.QueueName, tag string, body []byte) (int64, error) {
-	addr, err := l.cluster.BrokerNamed(to.Broker).LiveAddr()
-	var props []byte
+	var offset int64
+	props, err := l.properties(tag)
 	if err == nil {
-		props, err = l.properties(tag)
-	}
-	var res remoting.SendResult
-	if err == nil {
-		res, err = l.cluster.Client.SendSync(ctx, addr, &remoting.SendRequest{
+		offset, err = l.cluster.WriteSync(ctx, l.cluster.BrokerNamed(to.Broker), &remoting.SendRequest{
 			Topic: to.Topic, QueueID: to.ID, BrokerName: to.Broker, Born: time.Now(), Properties: string(props), Body: body,
 		})
 	}
 	if err != nil {
 		return 0, fmt.Errorf("write to topic %s on broker %s: %w", to.Topic, to.Broker, err)
 	}
-	return res.QueueOffset, nil
+	return offset, nil
 }
 
 func (l *Log) properties(tag string) ([]byte, error) {

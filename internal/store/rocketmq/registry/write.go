@@ -184,7 +184,7 @@ func (r *Registry) writeTo(ctx context.Context, q *cluster.Queue, tag string, bo
 	if err != nil {
 		return entry{}, err
 	}
-	err = r.cluster.WriteSync(ctx, q.Broker, &remoting.SendRequest{
+	_, err = r.cluster.WriteSync(ctx, q.Broker, &remoting.SendRequest{
 		Topic: r.topic, QueueID: q.Name.ID, BrokerName: q.Name.Broker, Born: now, Properties: string(props), Body: body,
 	})
 	if err != nil {
