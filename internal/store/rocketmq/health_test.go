@@ -173,3 +173,19 @@ func TestPromotionStrandsNoMessage(t *testing.T) {
 		})
 	}
 }
+
+func TestFirstPublishWaitsForATopicInCreation(t *testing.T) {
+	for delay, queues := range map[time.Duration]int{time.Second: 8, time.Hour: 4} {
+		synctest.Test(t, func(t *testing.T) {
+			f := startProbedCluster(t)
+			f.Brokers[1].Promote(t, 0)
+			s := startStore(t, f, Options{})
+			late := s.cluster.BrokerNamed("broker-b")
+			defer time.AfterFunc(delay, func() { _ = s.cluster.CreateTopicOn(t.Context(), late, "t", 4) }).Stop()
+			testutil.Must(t, publishAndWait(t, s, "t/a").Err)
+			if got := len(s.cluster.KnownTopic("t").Writable()); got != queues {
+				t.Errorf("with the second broker %v late, the publish chose among %d queues, want %d", delay, got, queues)
+			}
+		})
+	}
+}

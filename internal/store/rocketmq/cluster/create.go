@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -34,6 +35,8 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 	for {
 		err := c.UpdateTopic(ctx, t)
 		switch {
+		case err == nil && created == nil && c.mayBeInCreation(t):
+			err = fmt.Errorf("topic %q is not on all brokers yet", t.Name)
 		case err == nil && len(t.Writable()) > 0 && (time.Now().After(routeDeadline) || t.isOnAll(created)):
 			return nil
 		case err == nil && len(t.Writable()) > 0:
@@ -84,6 +87,19 @@ func (t *Topic) isOnAll(brokers []string) bool {
 		}
 	}
 	return true
+}
+
+// mayBeInCreation reports whether another node or mqadmin may still be creating t on the remaining
+// brokers. With the partial route, this node would choose other queues than the other nodes until
+// its next refresh, and a publisher that moves between them would lose its order.
+func (c *Cluster) mayBeInCreation(t *Topic) bool {
+	masters := c.Masters()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !topic.Reserved(t.Name) && time.Since(t.foundAt) < min(createTimeout, c.opts.QueueFailover/4) &&
+		slices.ContainsFunc(masters, func(b *Broker) bool {
+			return !b.IsDown() && !b.IsRetired() && !slices.ContainsFunc(t.hosts, func(h *host) bool { return h.broker == b })
+		})
 }
 
 // createTopic creates a topic on every broker that has a master and lacks the topic. It never

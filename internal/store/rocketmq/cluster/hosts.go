@@ -105,6 +105,7 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 	t.present = len(r.Queues) > 0
 	t.publishQueuesLocked(now, c.opts.QueueFailover)
 	if first && len(t.hosts) > 0 {
+		t.foundAt = now
 		c.addExisting(t)
 	}
 	return changed, err

@@ -51,8 +51,9 @@ type Topic struct {
 	CreateLock chan struct{}
 
 	mu      sync.Mutex
-	hosts   []*host // sorted by broker name
-	present bool    // whether the last fetch found the topic
+	hosts   []*host   // sorted by broker name
+	present bool      // whether the last fetch found the topic
+	foundAt time.Time // when a route first listed it
 
 	users  int  // number of HoldTopic references; guarded by Cluster.mu
 	wanted bool // whether a caller is waiting for the topic to exist; guarded by Cluster.mu
