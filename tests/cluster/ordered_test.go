@@ -167,6 +167,7 @@ func (b *backEnd) joinEight(nodes []*broker.Broker) (members []*backEndMember) {
 	for i := range 8 {
 		members = append(members, b.join(nodes[i%len(nodes)], i))
 	}
+	var previous [orderedDevices]*backEndMember
 	testutil.Eventually(b.t, "all members have their share", func() bool {
 		b.publish(1, nil)
 		b.await(nil)
@@ -176,7 +177,10 @@ func (b *backEnd) joinEight(nodes []*broker.Broker) (members []*backEndMember) {
 		for _, m := range &b.last {
 			served[m]++
 		}
-		return b.group != "ordered" || !slices.ContainsFunc(members, func(m *backEndMember) bool { return served[m] < 90 })
+		// If a unit moved during this round, some of its devices still show their former member.
+		settled := previous == b.last
+		previous = b.last
+		return b.group != "ordered" || settled && !slices.ContainsFunc(members, func(m *backEndMember) bool { return served[m] < 90 })
 	})
 	return members
 }
