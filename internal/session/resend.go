@@ -95,9 +95,10 @@ func (r *resender) shrinkLocked() {
 // orderForResend sorts in-flight messages for resending. PUBRELs come first, in the order of their
 // PUBRECs, followed by the PUBLISH packets of each QoS in their original order [MQTT-4.6.0-1]
 // [MQTT-4.6.0-4]. The store preserves both orders. Offsets are used only to interleave QoS 1 with
-// QoS 2, because offsets in different queues do not show which message is older.
+// QoS 2 within each queue, because offsets in different queues do not show which message is older.
 func orderForResend(stored []store.Inflight) []store.Inflight {
 	var all, qos1, qos2 []store.Inflight
+	offsets2 := map[store.Queue][]int64{} // of the messages in qos2
 	for _, in := range stored {
 		switch {
 		case in.Released:
@@ -106,13 +107,15 @@ func orderForResend(stored []store.Inflight) []store.Inflight {
 			qos1 = append(qos1, in)
 		default:
 			qos2 = append(qos2, in)
+			offsets2[in.At.Queue] = append(offsets2[in.At.Queue], in.At.Offset)
 		}
 	}
 	for len(qos1) > 0 && len(qos2) > 0 {
-		if qos1[0].At.Offset <= qos2[0].At.Offset {
+		if rivals := offsets2[qos1[0].At.Queue]; len(rivals) == 0 || qos1[0].At.Offset <= rivals[0] {
 			all, qos1 = append(all, qos1[0]), qos1[1:]
 		} else {
-			all, qos2 = append(all, qos2[0]), qos2[1:]
+			q := qos2[0].At.Queue
+			all, qos2, offsets2[q] = append(all, qos2[0]), qos2[1:], offsets2[q][1:]
 		}
 	}
 	return slices.Concat(all, qos1, qos2)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -34,5 +35,17 @@ func TestNoResendAfterEarlyPubrec(t *testing.T) {
 			o.set(queueOf("t"), false)
 			sub.wantPublish("t", "second", 2)
 		})
+	}
+}
+
+// A QoS 2 will must stay before the QoS 1 "online" on its topic, whatever other queues hold.
+func TestResendInterleavesWithinEachQueue(t *testing.T) {
+	other := store.Inflight{PacketID: 1, QoS: 2, At: store.Position{Queue: 1, Offset: 900}}
+	will := store.Inflight{PacketID: 2, QoS: 2, At: store.Position{Queue: 2, Offset: 5}}
+	online := store.Inflight{PacketID: 3, QoS: 1, At: store.Position{Queue: 2, Offset: 6}}
+	for i, in := range orderForResend([]store.Inflight{online, other, will}) {
+		if int(in.PacketID) != i+1 {
+			t.Errorf("resend %d has the packet ID %d", i+1, in.PacketID)
+		}
 	}
 }
