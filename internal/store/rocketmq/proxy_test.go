@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// The responses in this file are those of RocketMQ 5.4.0.
+// The responses in this file match RocketMQ 5.4.0.
 
 func openBehind(t *testing.T, p *testkit.FakeProxy) *Store {
 	t.Helper()

@@ -97,12 +97,8 @@ func (c *Cluster) confirmGone(name QueueName) bool {
 	if c.FetchBrokers(ctx) != nil || !b.Listed.Load() && !c.listDenied.Load() || b.Addr() != addr {
 		return false
 	}
-	first, err := c.Client.MinOffset(ctx, addr, name.Topic, name.ID)
-	if err != nil {
-		return false
-	}
-	end, err := c.Client.MaxOffset(ctx, addr, name.Topic, name.ID)
-	return err == nil && end <= max(first, 0)
+	has, err := c.hasMessages(ctx, addr, name.Topic, name.ID)
+	return err == nil && !has
 }
 
 func (c *Cluster) isReplaced(b *Broker) bool {

@@ -130,7 +130,7 @@ func (c *Cluster) probeUntilSuccess(b *Broker, kind requestKind, after time.Time
 	}
 }
 
-// probe reads or writes the registry on b. Its result is noted like that of any other request.
+// probe reads or writes the registry on b. Its result counts toward the health of b.
 func (c *Cluster) probe(b *Broker, kind requestKind) error {
 	if _, err := b.LiveAddr(); err != nil {
 		c.note(b, kind, err)

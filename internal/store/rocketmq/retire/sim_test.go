@@ -25,7 +25,7 @@ func simFaults() []simFault {
 		{"peer crashes", func(w *world, nodes []*node) { w.restart(nodes[1:2], true) }},
 		{"all crash", func(w *world, nodes []*node) { w.restart(nodes, true) }},
 		{"all lose their disks", func(w *world, nodes []*node) { w.restart(nodes, false) }},
-		{"peer is cut off", func(_ *world, nodes []*node) { nodes[2].host.Unplug() }},
+		{"peer is disconnected", func(_ *world, nodes []*node) { nodes[2].host.Unplug() }},
 		{"second command", func(w *world, nodes []*node) { _, _ = nodes[1].Retire(w.t.Context(), "b", "a") }},
 		{"seals are lost", func(w *world, _ []*node) { w.brokers["b"].loseSeals() }},
 		{"seals are lost while a peer is down", func(w *world, nodes []*node) {
