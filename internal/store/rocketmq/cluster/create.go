@@ -98,7 +98,7 @@ func (c *Cluster) mayBeInCreation(t *Topic) bool {
 	defer t.mu.Unlock()
 	return !topic.Reserved(t.Name) && time.Since(t.foundAt) < min(createTimeout, c.opts.QueueFailover/4) &&
 		slices.ContainsFunc(masters, func(b *Broker) bool {
-			return !b.IsDown() && !b.IsRetired() && !slices.ContainsFunc(t.hosts, func(h *host) bool { return h.broker == b })
+			return !b.IsDown() && !b.IsRetired() && t.hostOnLocked(b) == nil
 		})
 }
 

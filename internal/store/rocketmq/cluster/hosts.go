@@ -122,7 +122,7 @@ func (c *Cluster) withAbsentBrokersLocked(t *Topic, queues []remoting.QueueData)
 	}
 	for _, b := range c.allBrokers() {
 		absent := b.Addr() == "" || b.everListed.Load() && !b.Listed.Load()
-		if absent && !c.isReplaced(b) && !slices.ContainsFunc(t.hosts, func(h *host) bool { return h.broker == b }) &&
+		if absent && !c.isReplaced(b) && t.hostOnLocked(b) == nil &&
 			!slices.ContainsFunc(queues, func(d remoting.QueueData) bool { return d.Broker == b.Name }) {
 			assumed := queues[0]
 			assumed.Broker = b.Name
@@ -130,6 +130,16 @@ func (c *Cluster) withAbsentBrokersLocked(t *Topic, queues []remoting.QueueData)
 		}
 	}
 	return queues
+}
+
+// hostOnLocked returns the topic's host for a broker, or nil if it has none.
+func (t *Topic) hostOnLocked(b *Broker) *host {
+	for _, h := range t.hosts {
+		if h.broker == b {
+			return h
+		}
+	}
+	return nil
 }
 
 // findHostLocked returns the topic's host for a broker, creating it if necessary. It keeps t.hosts
@@ -179,10 +189,8 @@ func (c *Cluster) registerQueue(q *Queue) (other *Queue, ok bool) {
 func (t *Topic) DroppedAt(b *Broker) time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, h := range t.hosts {
-		if h.broker == b {
-			return h.droppedAt
-		}
+	if h := t.hostOnLocked(b); h != nil {
+		return h.droppedAt
 	}
 	return time.Time{}
 }

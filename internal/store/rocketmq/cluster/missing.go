@@ -82,10 +82,8 @@ func (c *Cluster) RestoreTopic(ctx context.Context, q *Queue, publish bool) erro
 func (t *Topic) queuesOn(b *Broker) (queues int32, named bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, h := range t.hosts {
-		if h.broker == b {
-			return int32(len(h.queues)), h.droppedAt.IsZero()
-		}
+	if h := t.hostOnLocked(b); h != nil {
+		return int32(len(h.queues)), h.droppedAt.IsZero()
 	}
 	return 0, false
 }

@@ -84,10 +84,8 @@ func (t *Topic) RouteTo(b *Broker) (queues []*Queue, writable bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, h := range t.hosts {
-		if h.broker == b && h.droppedAt.IsZero() {
-			return slices.Clone(h.queues), h.writePerm
-		}
+	if h := t.hostOnLocked(b); h != nil && h.droppedAt.IsZero() {
+		return slices.Clone(h.queues), h.writePerm
 	}
 	return nil, false
 }

@@ -80,17 +80,15 @@ func (c *Cluster) placementOf(m missingTopic) (p placement, suspect bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, h := range t.hosts {
-		if h.broker != m.broker {
-			continue
-		}
-		if p.known = int32(len(h.queues)); !h.droppedAt.IsZero() {
-			return p, true
-		}
-		p.listed = h.readable
-		return p, p.listed < p.known && m.broker.changedMasterWithin(strandedTTL)
+	h := t.hostOnLocked(m.broker)
+	if h == nil {
+		return p, true
 	}
-	return p, true
+	if p.known = int32(len(h.queues)); !h.droppedAt.IsZero() {
+		return p, true
+	}
+	p.listed = h.readable
+	return p, p.listed < p.known && m.broker.changedMasterWithin(strandedTTL)
 }
 
 // restoreStranded makes a broker serve all queues of a topic in which it has messages.
