@@ -2,13 +2,8 @@ package rocketmq
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"sync"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
@@ -58,23 +53,14 @@ func (s *Store) shareBansPeriodically() {
 // writes to every broker, so that a node that starts during an outage still finds the bans. It
 // succeeds if at least one broker stores them.
 func (s *Store) ShareBans(ctx context.Context) error {
-	var queues []*cluster.Queue
 	var due int64
-	for _, b := range s.cluster.Masters() {
-		if q := s.registry.QueueOn(b); q != nil {
-			queues, due = append(queues, q), max(due, s.registry.RenewalCutoff(b).Before)
-		}
+	for _, q := range s.registry.LiveQueues() {
+		due = max(due, s.registry.RenewalCutoff(q.Broker).Before)
 	}
 	for _, note := range s.opts.Bans.Unshared(due) {
-		now, errs := s.opts.Clock().UnixMilli(), make([]error, len(queues))
-		var writes sync.WaitGroup
-		for i, q := range queues {
-			writes.Go(func() { errs[i] = s.registry.WriteNote(ctx, q, banTag, note) })
-		}
-		writes.Wait()
-		if !slices.Contains(errs, nil) {
-			return errors.Join(fmt.Errorf("no broker accepts writes to %s: %w", s.registry.Topic(), store.ErrUnavailable),
-				errors.Join(errs...))
+		now := s.opts.Clock().UnixMilli()
+		if err := s.registry.Broadcast(ctx, banTag, note); err != nil {
+			return err
 		}
 		s.opts.Bans.Merge(note, now)
 	}

@@ -333,3 +333,12 @@ func ResentAfterOf(m *message.Message) (ResentAfter, bool) {
 	value, _ := message.Property(m.Properties, PropResentAfter)
 	return ParseResentAfter(value)
 }
+
+// SystemProperties returns the properties of a new message in a system topic.
+func SystemProperties(ids *message.IDs, tag string) ([]byte, error) {
+	props, err := message.AppendProperty(nil, PropUniqKey, ids.AppendNext(nil))
+	if err != nil {
+		return nil, err
+	}
+	return message.AppendProperty(props, propTags, tag)
+}

@@ -78,7 +78,7 @@ func (q *Queue) addMoves(moves []registry.Move) {
 // sendTagged writes one message past the Writer, and returns its broker offset.
 func (l *Log) sendTagged(ctx context.Context, to cluster.QueueName, tag string, body []byte) (int64, error) {
 	var offset int64
-	props, err := l.properties(tag)
+	props, err := codec.SystemProperties(l.opts.IDs, tag)
 	if err == nil {
 		offset, err = l.cluster.WriteSync(ctx, l.cluster.BrokerNamed(to.Broker), &remoting.SendRequest{
 			Topic: to.Topic, QueueID: to.ID, BrokerName: to.Broker, Born: time.Now(), Properties: string(props), Body: body,
@@ -88,12 +88,4 @@ func (l *Log) sendTagged(ctx context.Context, to cluster.QueueName, tag string, 
 		return 0, fmt.Errorf("write to topic %s on broker %s: %w", to.Topic, to.Broker, err)
 	}
 	return offset, nil
-}
-
-func (l *Log) properties(tag string) ([]byte, error) {
-	props, err := message.AppendProperty(nil, codec.PropUniqKey, l.opts.IDs.AppendNext(nil))
-	if err != nil {
-		return nil, err
-	}
-	return message.AppendProperty(props, "TAGS", tag)
 }

@@ -147,7 +147,7 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 		w.q = last
 		w.mu.Unlock()
 	}
-	props, err := w.log.properties(tag)
+	props, err := codec.SystemProperties(w.log.opts.IDs, tag)
 	if err == nil {
 		props, err = appendAnnotations(props, batch)
 	}

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
 // The registry is a system topic (see Prefix) with one queue on each broker. A node registers a
@@ -168,6 +168,21 @@ func (r *Registry) WriteNote(ctx context.Context, q *cluster.Queue, tag string, 
 	return err
 }
 
+// Broadcast writes a note to every registered broker, and succeeds if one of them stores it.
+func (r *Registry) Broadcast(ctx context.Context, tag string, body []byte) error {
+	queues := r.LiveQueues()
+	errs := make([]error, len(queues))
+	var writes sync.WaitGroup
+	for i, q := range queues {
+		writes.Go(func() { errs[i] = r.WriteNote(ctx, q, tag, body) })
+	}
+	writes.Wait()
+	if slices.Contains(errs, nil) {
+		return nil
+	}
+	return errors.Join(fmt.Errorf("no broker accepts writes to %s: %w", r.topic, store.ErrUnavailable), errors.Join(errs...))
+}
+
 // WriteProbe implements cluster.Options.WriteProbe. It writes the layout of no topic, which every
 // version ignores without counting it as malformed.
 func (r *Registry) WriteProbe(ctx context.Context, q *cluster.Queue) error {
@@ -177,10 +192,7 @@ func (r *Registry) WriteProbe(ctx context.Context, q *cluster.Queue) error {
 // writeTo is like WriteNote, but also returns where and when the note was stored.
 func (r *Registry) writeTo(ctx context.Context, q *cluster.Queue, tag string, body []byte) (entry, error) {
 	now := time.Now()
-	props, err := message.AppendProperty(nil, "UNIQ_KEY", r.opts.IDs.AppendNext(nil))
-	if err == nil {
-		props, err = message.AppendProperty(props, "TAGS", tag)
-	}
+	props, err := codec.SystemProperties(r.opts.IDs, tag)
 	if err != nil {
 		return entry{}, err
 	}

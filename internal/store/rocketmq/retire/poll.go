@@ -3,7 +3,6 @@ package retire
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -89,20 +88,12 @@ func (r *Retirer) askAll(ctx context.Context, q question) ([]Waiter, error) {
 	return waiters[:min(len(waiters), MaxWaiters)], nil
 }
 
-// broadcast writes a note to every broker, and succeeds if one of them stores it.
 func (r *Retirer) broadcast(ctx context.Context, tag string, note any) error {
 	body, err := json.Marshal(note)
 	if err != nil {
 		return err
 	}
-	var errs []error
-	for _, q := range r.Registry.LiveQueues() {
-		errs = append(errs, r.Registry.WriteNote(ctx, q, tag, body))
-	}
-	if slices.Contains(errs, nil) {
-		return nil
-	}
-	return errors.Join(errs...)
+	return r.Registry.Broadcast(ctx, tag, body)
 }
 
 func (r *Retirer) handleQuestion(n registry.Note) bool {
