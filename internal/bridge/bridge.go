@@ -255,8 +255,8 @@ func awaitNextAttach(ctx context.Context) bool {
 }
 
 func (o *Options) runsElsewhere(name string) bool {
-	s, err := o.Store.Load(session.BridgePrefix + name)
-	return err == nil && s != nil && s.ConnectedElsewhere && s.Principal == session.BridgePrincipal
+	s, err := o.Store.Load(store.ConsumerPrefix + name)
+	return err == nil && s != nil && s.ConnectedElsewhere && s.Principal == store.ConsumerPrincipal
 }
 
 // standBy reports whether another node owns the bridge's session, and records that state.
@@ -313,7 +313,7 @@ func (s *Set) expireOrphans(ctx context.Context) {
 				s.opts.Log.Warn("failed to expire the session of a removed bridge; will retry", "bridge", name, "err", err)
 			case changed:
 				s.opts.Log.Warn("no node runs a bridge anymore; its backlog will expire", "bridge", name, "after", orphanExpiry,
-					"hint", "configure the bridge again, or delete the session "+session.BridgePrefix+name+" to free the space now")
+					"hint", "configure the bridge again, or delete the session "+store.ConsumerPrefix+name+" to free the space now")
 			}
 		}
 		before = found
@@ -334,11 +334,11 @@ func (s *Set) expireOrphans(ctx context.Context) {
 func (s *Set) findOrphans() (names []string) {
 	const maxBridges = 1000
 	// after an error, the next search tries again
-	found, _, _ := s.opts.Store.Clients(&store.ClientQuery{Prefix: session.BridgePrefix, Limit: maxBridges})
+	found, _, _ := s.opts.Store.Clients(&store.ClientQuery{Prefix: store.ConsumerPrefix, Limit: maxBridges})
 	for _, c := range found {
-		name := strings.TrimPrefix(c.Client, session.BridgePrefix)
+		name := strings.TrimPrefix(c.Client, store.ConsumerPrefix)
 		known := s.find(name) != nil || strings.HasPrefix(name, programPrefix)
-		if !known && c.Principal == session.BridgePrincipal && !c.ConnectedElsewhere && c.ExpiresAt == 0 {
+		if !known && c.Principal == store.ConsumerPrincipal && !c.ConnectedElsewhere && c.ExpiresAt == 0 {
 			names = append(names, name)
 		}
 	}

@@ -75,7 +75,7 @@ type dialResult struct {
 }
 
 func newRelay(b *bridge, l *local) *relay {
-	facts := l.session.Facts()
+	facts := l.session.Before.Facts()
 	r := &relay{
 		bridge: b, state: loadState(facts), saved: map[string]bool{}, local: l,
 		inbox: inbox{ready: map[reply]bool{}, retained: map[uint16]string{}},

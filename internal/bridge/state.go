@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -63,7 +62,7 @@ type state struct {
 func (s *state) facts(final bool) map[string]bool {
 	all := map[string]bool{}
 	add := func(kind string, a, b uint64, text string) {
-		if f := (fact{kind, a, b, text}).String(); len(f) <= session.MaxFact {
+		if f := (fact{kind, a, b, text}).String(); len(f) <= store.MaxFact {
 			all[f] = true
 		}
 	}

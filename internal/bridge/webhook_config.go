@@ -10,10 +10,9 @@ import (
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
-)
 
-// WebhookPrefix starts the Config.Name of a webhook. The names of other bridges have no slash.
-const WebhookPrefix = "webhook/"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
 
 // Webhook holds the settings of a bridge that posts its messages to an HTTP server.
 type Webhook struct {
@@ -35,7 +34,7 @@ func (w *Webhook) Config(name string) (*Config, error) {
 	// the session's progress, so it must stay small.
 	const minWindow, maxWindow = 256, 2048
 	return &Config{
-		Name: WebhookPrefix + name, Webhook: w, MaxInflight: min(max(2*webhookLanes*w.BatchSize, minWindow), maxWindow),
+		Name: store.WebhookPrefix + name, Webhook: w, MaxInflight: min(max(2*webhookLanes*w.BatchSize, minWindow), maxWindow),
 		Addresses: []Address{{Scheme: u.Scheme, HostPort: u.Host, Path: u.EscapedPath()}},
 	}, nil
 }

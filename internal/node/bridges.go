@@ -10,7 +10,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -55,7 +54,7 @@ func (n *Node) describeBridges() (all []admin.Bridge) {
 	for _, s := range n.bridges.Status() {
 		b := admin.Bridge{
 			Name: s.Name, State: string(s.State), Since: s.Since, Error: s.Err, Address: s.Address,
-			ClientID: s.ClientID, Session: session.BridgePrefix + s.Name, Topics: s.Topics,
+			ClientID: s.ClientID, Session: store.ConsumerPrefix + s.Name, Topics: s.Topics,
 			Lag: s.Lag, Lagging: s.Lagging, Connects: s.Connects, Sent: s.Sent, Received: s.Received,
 			Webhook: s.Webhook, Rate: s.Rate, SetAside: s.SetAside,
 		}

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -29,7 +28,7 @@ func TestSessionsOfTheProgram(t *testing.T) {
 	testutil.Receive(t, got)
 	cancel()
 	testutil.Eventually(t, "only the named session is left, and it expires", func() bool {
-		found, _, err := s.store.Clients(&store.ClientQuery{Prefix: session.BridgePrefix, Limit: 10})
+		found, _, err := s.store.Clients(&store.ClientQuery{Prefix: store.ConsumerPrefix, Limit: 10})
 		return err == nil && len(found) == 1 && found[0].Client == "$bridge/go/named" && found[0].ExpiresAt != 0
 	})
 }

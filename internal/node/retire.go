@@ -5,9 +5,8 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 )
 
@@ -42,15 +41,14 @@ func explainRetireError(err error) error {
 
 func describeWaiter(w retire.Waiter) admin.Waiter {
 	out := admin.Waiter{Kind: "session", Name: w.Name, Reason: w.Has}
-	name, isBridge := strings.CutPrefix(w.Name, session.BridgePrefix)
-	switch name, isWebhook := strings.CutPrefix(name, bridge.WebhookPrefix); {
+	switch kind, name := store.KindOf(w.Name), strings.TrimPrefix(w.Name, store.ConsumerPrefix); {
 	case w.Group:
 		out.Kind = "group"
 	case w.Name == "":
 		out.Kind = "delayed"
-	case isBridge && isWebhook:
-		out.Kind, out.Name = "webhook", name
-	case isBridge:
+	case kind == store.KindWebhook:
+		out.Kind, out.Name = "webhook", strings.TrimPrefix(name, store.WebhookPrefix)
+	case kind.IsConsumer():
 		out.Kind, out.Name = "bridge", name
 	}
 	return out

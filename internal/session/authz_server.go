@@ -12,7 +12,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // The authorization server (Options.Authorizer) is asked about everything that the rules allow,
@@ -209,8 +208,8 @@ func (az *authorizer) authorizeStored(old *store.Session) *mqtt.Error {
 	}
 	var asked []auth.AuthzRequest
 	if old != nil {
-		for i := range old.Subscriptions {
-			if s := subscriptionOf(&old.Subscriptions[i]); !s.p2p() && !carrier.IsTopic(s.Filter) {
+		for sub := range old.Filters() {
+			if s := subscriptionOf(sub); !s.p2p() {
 				asked = append(asked, az.requestFor(s))
 			}
 		}

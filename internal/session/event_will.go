@@ -7,7 +7,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,7 +17,7 @@ import (
 // therefore stores that event in advance, as the will of a hidden session, and removes the session
 // when it ends. After a crash, the event is published like any other will: once, by any node.
 //
-// The ID of the hidden session consists of store.HiddenPrefix, a hash of the client ID, the process
+// The ID of the hidden session consists of store.EventPrefix, a hash of the client ID, the process
 // and a number. Nodes thus never compete for it, and the client's next connection finds it by its
 // prefix, to publish it before its own connect event.
 
@@ -84,7 +83,7 @@ func (c *Client) storeEventWill() (connectedAt int64) {
 		return 0
 	}
 	m, sum := c.m, sha256.Sum256([]byte(c.id))
-	prefix := store.HiddenPrefix + base64.RawURLEncoding.EncodeToString(sum[:12])
+	prefix := store.EventPrefix + base64.RawURLEncoding.EncodeToString(sum[:12])
 	c.publishLostEvents(prefix)
 	// Version 0.3 would list the session, and could publish the event after the next connect event.
 	if m.opts.HasOlderNodes != nil && m.opts.HasOlderNodes() {
@@ -123,7 +122,7 @@ func (c *Client) storeEventWill() (connectedAt int64) {
 func (c *Client) publishLostEvents(prefix string) {
 	const maxLost, poll = 8, 10 * time.Millisecond
 	m := c.m
-	found, _, _ := m.opts.Directory.Clients(&store.ClientQuery{Prefix: prefix, Limit: maxLost, Hidden: true})
+	found, _, _ := m.opts.Directory.Clients(&store.ClientQuery{Prefix: prefix, Limit: maxLost})
 	deadline := time.Now().Add(max(eventHandoff-m.opts.Now().Sub(c.opened), eventTimeout))
 	for _, earlier := range found {
 		var own bool
@@ -202,7 +201,7 @@ func (m *Manager) awaitEventWills(ctx context.Context) {
 
 // appendWill is the will.Options.Append callback.
 func (m *Manager) appendWill(msg *store.Message, delay bool) error {
-	if strings.HasPrefix(msg.Client, store.HiddenPrefix) && !msg.Withdrawn {
+	if store.KindOf(msg.Client) == store.KindEvent && !msg.Withdrawn {
 		if msg.Publisher = (store.Publisher{}); m.opts.EventWills != nil {
 			m.opts.EventWills.Complete(msg)
 		}

@@ -19,7 +19,7 @@ const importedPageBytes = 16 << 10
 // The session's cursor in the backlog's queue moves along with From. Progress, resends and QoS 2
 // are therefore stored in the same way as for other messages.
 type importedBacklog struct {
-	carrier.Backlog
+	store.Imported
 	out      *sender
 	query    *store.Query
 	page     []store.Record // carriers that have been read but not sent
@@ -28,7 +28,7 @@ type importedBacklog struct {
 
 // newImportedBacklog returns the imported backlog of a resumed session, or nil if it has none.
 func newImportedBacklog(out *sender, old *store.Session) *importedBacklog {
-	b, ok := carrier.BacklogOf(old)
+	b, ok := old.Imported()
 	if !ok {
 		return nil
 	}
@@ -38,7 +38,7 @@ func newImportedBacklog(out *sender, old *store.Session) *importedBacklog {
 		defer out.mu.Unlock()
 		out.schedule()
 	}
-	return &importedBacklog{Backlog: b, out: out, query: query, pageEnds: b.From}
+	return &importedBacklog{Imported: b, out: out, query: query, pageEnds: b.From}
 }
 
 // hasImportedLocked reports whether imported messages are waiting to be sent.

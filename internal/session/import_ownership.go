@@ -58,9 +58,9 @@ func (c *Client) loadOrAdopt() (*store.Session, error) {
 // mayAdopt reports whether the client may take over an imported session from its nominal owner.
 // Without authentication, no client has a principal, whatever user name the other broker recorded.
 func (c *Client) mayAdopt(s *store.Session) bool {
-	if s.Principal == c.principal || s.Principal == carrier.Importing || s.ConnectedElsewhere || c.m.isExpired(s) {
+	if s.Principal == c.principal || s.Principal == store.Importing || s.ConnectedElsewhere || c.m.isExpired(s) {
 		return false
 	}
-	_, imported := carrier.BacklogOf(s)
-	return s.Principal == carrier.AnyUser || imported && c.m.opts.NoAuth
+	_, imported := s.Imported()
+	return s.Principal == store.AnyUser || imported && c.m.opts.NoAuth
 }

@@ -3,12 +3,11 @@ package session
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // Missed describes the messages that a stored session will read from the log when its client
 // returns, so that operators can see them without resuming the session. The caller reads an
-// imported backlog itself (carrier.BacklogOf), but Missed keeps its queue watched.
+// imported backlog itself (store.Session.Imported), but Missed keeps its queue watched.
 type Missed struct {
 	*Stored
 	store   store.Log
@@ -20,17 +19,18 @@ type Missed struct {
 // must call Close.
 func (m *Manager) Missed(s *store.Session) (*Missed, error) {
 	p := &Missed{store: m.opts.Store, Stored: m.Stored(s)}
-	for i := range s.Subscriptions {
-		sub := subscriptionOf(&s.Subscriptions[i])
+	if imported, ok := s.Imported(); ok {
+		if err := p.watch(imported.Topic); err != nil {
+			return nil, err
+		}
+	}
+	for _, sub := range p.subs.all {
 		if sub.share != "" {
 			continue
 		}
-		if _, err := p.store.Watch(sub.Filter); err != nil {
+		if err := p.watch(sub.Filter); err != nil {
 			p.Close()
 			return nil, err
-		}
-		if p.watched = append(p.watched, sub.Filter); carrier.IsTopic(sub.Filter) {
-			continue
 		}
 		p.cursors.Resume(sub.Start, sub.since, p.store.Queues(sub.Filter))
 	}
@@ -42,6 +42,14 @@ func (m *Manager) Missed(s *store.Session) (*Missed, error) {
 		p.cursors = nil // QoS 0 subscriptions have no backlog
 	}
 	return p, nil
+}
+
+func (p *Missed) watch(filter string) error {
+	_, err := p.store.Watch(filter)
+	if err == nil {
+		p.watched = append(p.watched, filter)
+	}
+	return err
 }
 
 // Close releases the queues that p reads.

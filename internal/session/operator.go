@@ -32,7 +32,7 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 		return found, err
 	case old.ConnectedElsewhere:
 		return true, store.ErrTakenOver
-	case found && old.Principal == BridgePrincipal:
+	case found && old.Principal == store.ConsumerPrincipal:
 		return true, m.discardBridgeBacklog(old.Client)
 	}
 	return true, m.remove(old)

@@ -65,7 +65,7 @@ type Options struct {
 	// session that belongs to a user.
 	NoAuth bool
 	// NoBridges means that no bridge is configured on this node. Clients may then use IDs that
-	// begin with BridgePrefix, unless a bridge has a session with that ID.
+	// begin with store.ConsumerPrefix, unless a bridge has a session with that ID.
 	NoBridges bool
 	// TokenInUsername means that clients may send a token as their user name, so the user names
 	// that they send are never logged.

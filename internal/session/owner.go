@@ -5,7 +5,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // Each client ID has a single owner. Within a node, Manager.claim decides which connection is the
@@ -56,7 +55,7 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 // user's session while authentication is on.
 func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 	owner := []any{"owner", old.Principal}
-	if old.ConnectedElsewhere || c.principal == "" && !c.m.opts.NoAuth && old.Principal != carrier.Importing {
+	if old.ConnectedElsewhere || c.principal == "" && !c.m.opts.NoAuth && old.Principal != store.Importing {
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: owner}
 	}
 	if err := c.deleteOtherUsersSession(old); err != nil {

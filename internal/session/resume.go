@@ -4,7 +4,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // watchSubscriptions loads the subscriptions of a stored session and calls Store.Watch for their
@@ -13,11 +12,8 @@ import (
 func (c *Client) watchSubscriptions(old *store.Session) error {
 	var subs subscriptionSet
 	var queuedBelow []store.Position
-	for i := range old.Subscriptions {
-		s := subscriptionOf(&old.Subscriptions[i])
-		if carrier.IsTopic(s.Filter) { // see importedBacklog
-			continue
-		}
+	for sub := range old.Filters() {
+		s := subscriptionOf(sub)
 		if s.p2p() && !c.receivesP2P() {
 			c.endP2P()
 			continue

@@ -11,7 +11,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/will"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // The errors of a rewind, in addition to ErrRewindTime and the store's errors.
@@ -76,7 +75,7 @@ func (m *Manager) loadForRewind(id string) (*store.Session, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case s == nil || s.Expiry == 0 || m.isExpired(s) || s.Principal == carrier.Importing || store.IsDelayedKey(id):
+	case s == nil || s.Expiry == 0 || m.isExpired(s) || s.Principal == store.Importing || s.Kind().IsHidden():
 		return nil, ErrNoRecipient
 	case len(filtersToRewind(s)) == 0:
 		return nil, ErrNoBacklog
@@ -88,12 +87,12 @@ func (m *Manager) loadForRewind(id string) (*store.Session, error) {
 
 // filtersToRewind lists the subscriptions whose messages wait in the log for this session.
 func filtersToRewind(s *store.Session) (filters []string) {
-	for i := range s.Subscriptions {
-		if sub := subscriptionOf(&s.Subscriptions[i]); sub.share == "" && sub.QoS > 0 && !carrier.IsTopic(sub.Filter) {
+	for stored := range s.Filters() {
+		if sub := subscriptionOf(stored); sub.share == "" && sub.QoS > 0 {
 			filters = append(filters, sub.Filter)
 		}
 	}
-	if imported, ok := carrier.BacklogOf(s); ok {
+	if imported, ok := s.Imported(); ok {
 		filters = append(filters, imported.Topic)
 	}
 	return filters
@@ -152,11 +151,14 @@ func (t *rewindTarget) moveSubscriptions(s *store.Session) (changes []store.Chan
 	replace := func(old, with []store.Position) []store.Position {
 		return append(slices.DeleteFunc(slices.Clone(old), func(p store.Position) bool { return cursor.Has(with, p.Queue) }), with...)
 	}
-	for _, sub := range s.Subscriptions {
-		to, moves := t.byFilter[sub.Filter]
-		if s.Cursor = replace(s.Cursor, to); moves && !carrier.IsTopic(sub.Filter) {
+	if imported, ok := s.Imported(); ok {
+		s.Cursor = replace(s.Cursor, t.byFilter[imported.Topic])
+	}
+	for sub := range s.Filters() {
+		if to, moves := t.byFilter[sub.Filter]; moves {
+			s.Cursor = replace(s.Cursor, to)
 			sub.Start, sub.Since = replace(sub.Start, to), t.since
-			changes = append(changes, store.Change{Kind: store.Subscribe, Client: s.Client, Subscription: sub})
+			changes = append(changes, store.Change{Kind: store.Subscribe, Client: s.Client, Subscription: *sub})
 		}
 	}
 	return changes
@@ -173,7 +175,7 @@ func (t *rewindTarget) settleInflight(s *store.Session) (changes []store.Change)
 			// Without a PUBREL, the client might keep the packet ID [MQTT-4.3.3-10].
 			changes = append(changes, store.Change{Kind: store.Pubrec, Client: s.Client, Inflight: []store.Inflight{in}})
 		}
-		return t.skips(in.At) || s.Principal == BridgePrincipal
+		return t.skips(in.At) || s.Principal == store.ConsumerPrincipal
 	})
 	return changes
 }

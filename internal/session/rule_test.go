@@ -15,7 +15,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -85,8 +84,8 @@ func TestPermissionsOfOfflineSessions(t *testing.T) {
 		"two files":                {"me", &auth.Certificate{}, rulesOf(t, "pattern read b"), "ab"},
 		"credentials with rules":   {"me", everybody{}, rulesOf(t), "abc"},
 		"no listener":              {"", &auth.Certificate{}, rulesOf(t), "abc"},
-		"bridge":                   {BridgePrincipal, &auth.Anonymous{}, nil, "abc"},
-		"imported":                 {carrier.AnyUser, &auth.Anonymous{}, nil, "abc"},
+		"bridge":                   {store.ConsumerPrincipal, &auth.Anonymous{}, nil, "abc"},
+		"imported":                 {store.AnyUser, &auth.Anonymous{}, nil, "abc"},
 	} {
 		m := new(Manager)
 		m.opts = Options{

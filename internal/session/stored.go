@@ -8,7 +8,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // Stored decides which messages a stored session will get when its client returns. It applies the
@@ -37,10 +36,8 @@ func StoredWithoutNode(o Options) func(*store.Session) *Stored {
 func newStored(s *store.Session, anyOf []*acl.Permissions) *Stored {
 	p := &Stored{Session: s, origin: xxhash.Sum64String(s.Client), anyOf: anyOf, inflight: map[store.Position]bool{}}
 	p.sent2 = s.ValidSent2()
-	for i := range s.Subscriptions {
-		if sub := &s.Subscriptions[i]; !carrier.IsTopic(sub.Filter) {
-			p.subs.put(storedSubscription(s.Client, sub, anyOf))
-		}
+	for sub := range s.Filters() {
+		p.subs.put(storedSubscription(s.Client, sub, anyOf))
 	}
 	p.subs.indexLocked(s.Client)
 	for _, in := range s.Inflight {
@@ -56,7 +53,7 @@ func newStored(s *store.Session, anyOf []*acl.Permissions) *Stored {
 // if they are unrestricted or unknown. The authorization server can only restrict them further.
 func (e *env) possiblePermissions(s *store.Session) (anyOf []*acl.Permissions) {
 	// A bridge is trusted, and the user of these imported sessions is not known yet.
-	if s.Principal == BridgePrincipal || s.Principal == carrier.AnyUser || s.Principal == carrier.Importing {
+	if s.Principal == store.ConsumerPrincipal || s.Principal == store.AnyUser || s.Principal == store.Importing {
 		return nil
 	}
 	for listener, chain := range e.opts.Chains {
@@ -84,7 +81,7 @@ func (e *env) knowsPermissions(s *store.Session) bool {
 		if withRules {
 			return false
 		}
-		if admits || s.Principal == carrier.AnyUser {
+		if admits || s.Principal == store.AnyUser {
 			possible[e.policies.of(listener).rules.Load()] = true
 		}
 	}

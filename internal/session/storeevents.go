@@ -85,11 +85,11 @@ func (m *Manager) queueLimits() func(*store.Session) int {
 	connected := maps.Clone(m.clients)
 	m.mu.Unlock()
 	return func(s *store.Session) int {
-		if c := connected[s.Client]; c != nil && s.Principal == BridgePrincipal {
+		if c := connected[s.Client]; c != nil && s.Principal == store.ConsumerPrincipal {
 			return c.bridgeQueueLimit()
 		}
 		limit := m.opts.Limits.QueuedMessages
-		if limit <= 0 || connected[s.Client] != nil || s.Principal == BridgePrincipal || !m.knowsPermissions(s) {
+		if limit <= 0 || connected[s.Client] != nil || s.Principal == store.ConsumerPrincipal || !m.knowsPermissions(s) {
 			return 0
 		}
 		return limit

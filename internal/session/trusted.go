@@ -18,12 +18,6 @@ import (
 // The local end of an outgoing bridge is a persistent MQTT 5 session that runs inside this process.
 // The operator configured it, so it is trusted: authentication, permissions, bans, quotas and the
 // limit on session expiry do not apply to it.
-const (
-	// BridgePrefix starts the client ID of every such session. See checkReservedID.
-	BridgePrefix = "$bridge/"
-	// BridgePrincipal is the user that owns these sessions.
-	BridgePrincipal = "$bridge"
-)
 
 // TrustedConn is the connection of a bridge to its session.
 type TrustedConn interface {
@@ -52,10 +46,10 @@ type Trusted struct {
 // node has it. window is the number of QoS 1 and 2 messages that conn accepts at a time, and expiry
 // is the Session Expiry Interval.
 func (m *Manager) Attach(conn TrustedConn, name string, window int, expiry uint32) (*Trusted, error) {
-	c := newClient(m, conn, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:0"), Listener: BridgePrincipal})
+	c := newClient(m, conn, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:0"), Listener: store.ConsumerPrincipal})
 	c.trusted, c.version, c.wantsReasons = true, mqtt.V5, true
 	c.out.window.setLimit(window)
-	c.id, c.principal = BridgePrefix+name, BridgePrincipal
+	c.id, c.principal = store.ConsumerPrefix+name, store.ConsumerPrincipal
 	c.origin = xxhash.Sum64String(c.id)
 	old, err := c.beginTrusted(expiry)
 	if err != nil {
@@ -140,8 +134,8 @@ func (c *Client) beginTrusted(expiry uint32) (*store.Session, error) {
 // bridges protects only the sessions of bridges that run elsewhere or were removed, and refuses a
 // user who could create such a session. stored may be nil.
 func (c *Client) checkReservedID(stored *store.Session) *mqtt.Error {
-	reserved := !c.m.opts.NoBridges || c.principal == BridgePrincipal || stored != nil && stored.Principal == BridgePrincipal
-	if reserved && strings.HasPrefix(c.id, BridgePrefix) {
+	reserved := !c.m.opts.NoBridges || c.principal == store.ConsumerPrincipal || stored != nil && stored.Principal == store.ConsumerPrincipal
+	if reserved && strings.HasPrefix(c.id, store.ConsumerPrefix) {
 		return &mqtt.Error{Code: mqtt.ClientIDNotValid, Reason: "the client ID is reserved for outgoing bridges"}
 	}
 	return nil
@@ -244,7 +238,7 @@ func (t *Trusted) PublishState(name, payload string) *mqtt.Error {
 // ExpireBridge makes the session of a bridge that no node is running expire after the given time.
 // It reports whether it changed the session. Attach cancels the expiry.
 func (m *Manager) ExpireBridge(name string, after time.Duration) (changed bool, err error) {
-	m.withOfflineSession(BridgePrefix+name, func(old *store.Session) {
+	m.withOfflineSession(store.ConsumerPrefix+name, func(old *store.Session) {
 		if old.ConnectedElsewhere || old.Expiry != neverExpires {
 			return
 		}
@@ -254,7 +248,7 @@ func (m *Manager) ExpireBridge(name string, after time.Duration) (changed bool, 
 			return
 		}
 		// another node has just deleted the session
-		ch := &store.Change{Kind: store.Remove, Client: BridgePrefix + name}
+		ch := &store.Change{Kind: store.Remove, Client: store.ConsumerPrefix + name}
 		if old != nil {
 			old.Expiry, old.ExpiresAt = expiry, 0
 			ch = m.restoringDetach(old)

@@ -2,33 +2,9 @@ package session
 
 import (
 	"cmp"
-	"encoding/base64"
-	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
-
-// A bridge stores what it knows about the remote broker as a set of short strings, called facts.
-// Each fact is a pseudo subscription of its session, so it is as durable as the session and moves
-// between nodes with it. The filter has the first level of imported backlogs, which every release
-// that has bridges neither routes, lists nor exports.
-const factPrefix = carrier.FirstLevel + "/bridge/"
-
-// MaxFact is the length of the longest fact, in bytes.
-const MaxFact = 48_000
-
-// Facts returns the facts that were stored before Attach.
-func (t *Trusted) Facts() (facts []string) {
-	for i := range t.Before.Subscriptions {
-		if text, ok := strings.CutPrefix(t.Before.Subscriptions[i].Filter, factPrefix); ok {
-			if fact, err := base64.RawURLEncoding.DecodeString(text); err == nil {
-				facts = append(facts, string(fact))
-			}
-		}
-	}
-	return facts
-}
 
 // SaveFacts adds some facts and then removes others, and waits until the changes are durable. After
 // an error or a crash, any of them may have been made.
@@ -36,7 +12,7 @@ func (t *Trusted) SaveFacts(add, remove []string) error {
 	changes := make([]store.Change, 0, len(add)+len(remove))
 	for i, facts := range [][]string{add, remove} {
 		for _, fact := range facts {
-			sub := store.Subscription{Filter: factPrefix + base64.RawURLEncoding.EncodeToString([]byte(fact))}
+			sub := store.Fact(fact)
 			changes = append(changes, store.Change{
 				Kind: [...]store.ChangeKind{store.Subscribe, store.Unsubscribe}[i], Client: t.id, Subscription: sub,
 			})
@@ -61,14 +37,14 @@ func (e *env) changeAll(changes []store.Change) (first error) {
 // its side of the unfinished QoS 2 exchanges, and would mistake new messages for duplicates if
 // their packet IDs were forgotten. The exchanges therefore stay, but without their messages.
 func (m *Manager) discardBridgeBacklog(id string) error {
-	old, err := m.opts.Store.Connect(&store.Change{Kind: store.Connect, Client: id, Principal: BridgePrincipal, Expiry: neverExpires})
+	old, err := m.opts.Store.Connect(&store.Change{Kind: store.Connect, Client: id, Principal: store.ConsumerPrincipal, Expiry: neverExpires})
 	if err != nil {
 		return err
 	}
 	old = cmp.Or(old, new(store.Session))
 	var changes []store.Change
 	for _, sub := range old.Subscriptions {
-		if !strings.HasPrefix(sub.Filter, factPrefix) {
+		if sub.Kind() != store.KindFact {
 			changes = append(changes, store.Change{Kind: store.Unsubscribe, Client: id, Subscription: sub})
 		}
 	}

@@ -104,12 +104,10 @@ func (d *Delayed) Size() int64 {
 	return int64(n)
 }
 
-// A key consists of DelayedMarker, the lane (1 byte), the due time (8), the sequence number (8),
-// the size (4) and a salt (2), all big endian. The keys of a lane thus sort by due time.
-const (
-	DelayedMarker    = 0xFF // never occurs in UTF-8, so no client can use a key as its ID
-	DelayedKeyLength = 24
-)
+// DelayedKeyLength is the length of a key. It consists of DelayedMarker, the lane (1 byte), the due
+// time (8), the sequence number (8), the size (4) and a salt (2), all big endian. The keys of a
+// lane thus sort by due time.
+const DelayedKeyLength = 24
 
 // NewKey returns a key for d. The salt lets a store choose among keys with different hashes.
 func (d *Delayed) NewKey(salt uint16) string {
@@ -118,11 +116,6 @@ func (d *Delayed) NewKey(salt uint16) string {
 	b = binary.BigEndian.AppendUint64(b, d.Sequence)
 	b = binary.BigEndian.AppendUint32(b, uint32(d.Size()))
 	return string(binary.BigEndian.AppendUint16(b, salt))
-}
-
-// IsDelayedKey reports whether the client ID of a session is the key of a delayed message.
-func IsDelayedKey[T string | []byte](key T) bool {
-	return len(key) == DelayedKeyLength && key[0] == DelayedMarker && key[1] < DelayedLanes
 }
 
 // DelayedSequence returns the sequence number in a key that satisfies IsDelayedKey.

@@ -10,11 +10,8 @@ type Directory interface {
 	Clients(q *ClientQuery) (found []ClientInfo, next string, err error)
 }
 
-// HiddenPrefix starts the IDs of sessions that belong to no client. A client ID cannot contain
-// U+0000 [MQTT-1.5.4-2].
-const HiddenPrefix = "\x00event/"
-
-// ClientQuery selects the clients that Directory.Clients returns.
+// ClientQuery selects the clients that Directory.Clients returns. Hidden sessions are left out,
+// unless Prefix has KindEvent. A clustered store then also lists those that have only a will left.
 type ClientQuery struct {
 	After    string    // list only IDs that sort after this one; empty for the first page
 	Prefix   string    // list only IDs with this prefix
@@ -22,9 +19,6 @@ type ClientQuery struct {
 	Deadline time.Time // time after which the page may be cut short; zero for no deadline
 	// WithFilters asks for ClientInfo.Filters.
 	WithFilters bool
-	// Hidden allows IDs that begin with HiddenPrefix, which Prefix must then do too. It also lists
-	// those of which only a pending will is left, if the store is clustered.
-	Hidden bool
 }
 
 // ClientInfo summarizes a stored client.

@@ -60,7 +60,7 @@ func (a *Admin) Backlog(id string, limit int) (*Backlog, error) {
 		store:   a.opts.Store, clock: a.storeClock(), limit: min(max(limit, 0), MaxPageSize),
 	}
 	c.note(c.addInflight(ctx, missed))
-	if imported, ok := carrier.BacklogOf(stored); ok {
+	if imported, ok := stored.Imported(); ok {
 		c.note(c.addImported(ctx, missed, imported))
 	}
 	for i := range missed.Queues() {
@@ -74,7 +74,7 @@ func (a *Admin) Backlog(id string, limit int) (*Backlog, error) {
 }
 
 func (a *Admin) backlogNotes(s *store.Session, unsent int) (notes []string) {
-	if slices.ContainsFunc(s.Subscriptions, func(sub store.Subscription) bool { return unshared(sub.Filter) != sub.Filter }) {
+	if slices.ContainsFunc(subscriptionsOf(s), func(sub store.Subscription) bool { return unshared(sub.Filter) != sub.Filter }) {
 		notes = append(notes, "Unsent messages of shared subscriptions are not counted, because any member of the group may get them.")
 	}
 	if limit, _ := strconv.Atoi(a.setting("maxQueuedMessages")); limit > 0 && unsent > limit {
@@ -131,7 +131,7 @@ func (c *backlogCount) addInflight(ctx context.Context, missed *session.Missed) 
 
 // addImported adds the messages that were pending when the session was imported. They have no time,
 // so they sort first, which is also when they are sent.
-func (c *backlogCount) addImported(ctx context.Context, missed *session.Missed, b carrier.Backlog) error {
+func (c *backlogCount) addImported(ctx context.Context, missed *session.Missed, b store.Imported) error {
 	r := newLogReader(c.store, b.Query())
 	defer r.query.Cancel()
 	for b.From < b.To && c.wantsMore(c.Count) {

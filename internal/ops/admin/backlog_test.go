@@ -75,7 +75,7 @@ func TestBacklog(t *testing.T) {
 // An imported backlog is shown under its real topics, and not as a subscription.
 func TestImportedBacklog(t *testing.T) {
 	n, w := admintest.Start(t, admintest.Options{}), &written{t: t}
-	b := carrier.Backlog{Topic: carrier.Topic("run", 1), From: n.Store.Next(0)}
+	b := store.Imported{Topic: carrier.Topic("run", 1), From: n.Store.Next(0)}
 	w.Add(2)
 	for _, name := range []string{"a/1", "a/2"} {
 		n.Store.Append(carrier.Wrap(b.Topic, carrier.Delivery{QoS: 1}, &store.Message{Topic: name, Payload: []byte("old")}), w, 0)
@@ -86,7 +86,7 @@ func TestImportedBacklog(t *testing.T) {
 	testutil.Eventually(t, "the message has been delivered", func() bool { return n.Admin.Topic("a/0") != nil })
 	b.To = n.Store.Next(0)
 	for _, c := range []store.Change{
-		{Kind: store.Connect, Principal: carrier.AnyUser, Expiry: 3600},
+		{Kind: store.Connect, Principal: store.AnyUser, Expiry: 3600},
 		{Kind: store.Subscribe, Subscription: b.Subscription()},
 		{Kind: store.Subscribe, Subscription: store.Subscription{Filter: "a/#", QoS: 1, Start: []store.Position{{Offset: b.To}}}},
 		{Kind: store.Detach, Expiry: 3600},

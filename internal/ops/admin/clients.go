@@ -10,7 +10,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // ClientEntry is one client in a ClientPage.
@@ -285,16 +284,17 @@ func storedEntry(k *store.ClientInfo) ClientEntry {
 
 // userOf returns the user of a stored session. An imported session may have a placeholder instead.
 func userOf(principal string) string {
-	if principal == carrier.AnyUser || principal == carrier.Importing {
+	if principal == store.AnyUser || principal == store.Importing {
 		return ""
 	}
 	return principal
 }
 
-// subscriptionsOf returns the subscriptions of a stored session, without the one that only marks
-// its imported backlog.
-func subscriptionsOf(s *store.Session) []store.Subscription {
-	return slices.DeleteFunc(slices.Clone(s.Subscriptions), func(sub store.Subscription) bool { return carrier.IsTopic(sub.Filter) })
+func subscriptionsOf(s *store.Session) (all []store.Subscription) {
+	for sub := range s.Filters() {
+		all = append(all, *sub)
+	}
+	return all
 }
 
 // PeerName returns the name under which operators see another node.

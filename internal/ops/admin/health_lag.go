@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 const (
@@ -43,7 +44,7 @@ type lagging struct {
 func sampleClient(c *session.Client, at time.Time) (s lagSample, behind bool) {
 	st, connected := c.State()
 	// Bridges report their own problems.
-	behind = connected && st.Behind && st.Postponed >= minPostponed && st.Principal != session.BridgePrincipal
+	behind = connected && st.Behind && st.Postponed >= minPostponed && st.Principal != store.ConsumerPrincipal
 	return lagSample{at, st.Lag, st.Sent, st.Acknowledged, st.Postponed}, behind
 }
 

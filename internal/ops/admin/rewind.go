@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -35,9 +34,9 @@ func (a *Admin) Rewind(ctx context.Context, r *Rewind) (Rewound, error) {
 	case "group":
 		move = a.opts.Sessions.RewindGroup
 	case "bridge":
-		name = session.BridgePrefix + name
+		name = store.ConsumerPrefix + name
 	case "webhook":
-		name = session.BridgePrefix + bridge.WebhookPrefix + strings.TrimPrefix(name, bridge.WebhookPrefix)
+		name = store.ConsumerPrefix + store.WebhookPrefix + strings.TrimPrefix(name, store.WebhookPrefix)
 	default:
 		return Rewound{}, &Error{Kind: Invalid, Title: "unknown kind of recipient", Hint: "use session, group, bridge or webhook"}
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -38,7 +37,7 @@ func namesOf(topics []*Topic) (names []string) {
 
 func TestImportedBacklogsAreNotTopics(t *testing.T) {
 	tree := newTree(MinBytes)
-	publish(tree, carrier.FirstLevel+"/1/2", "$aws/things")
+	publish(tree, store.ReservedLevel+"/1/2", "$aws/things")
 	if n := tree.Stats().Topics; n != 1 {
 		t.Errorf("the tree has %d topics, want only $aws/things", n)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // exporter is one run of Export.
@@ -77,13 +76,13 @@ func (e *exporter) writeSession(s *store.Session) error {
 	switch {
 	case s.Expiry == 0 || hasPassed(out.Expires):
 		return nil
-	case s.Principal == carrier.Importing:
+	case s.Principal == store.Importing:
 		return e.w.LeaveOut(aSession, s.Client, "its import has not finished")
-	case s.Principal == carrier.AnyUser:
+	case s.Principal == store.AnyUser:
 		out.User, out.AnyUser = "", true
 	}
-	for i := range s.Subscriptions {
-		if sub := &s.Subscriptions[i]; sub.Filter != store.P2P && !carrier.IsTopic(sub.Filter) {
+	for sub := range s.Filters() {
+		if sub.Filter != store.P2P {
 			out.Subscriptions = append(out.Subscriptions, exportfile.Subscription{
 				Filter: sub.Filter, QoS: sub.QoS, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
 				RetainHandling: sub.RetainHandling, ID: sub.ID, RetainedPending: sub.Replay, WithPublisher: sub.WithPublisher,

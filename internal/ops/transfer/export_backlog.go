@@ -12,11 +12,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
-// isOrdinary reports whether the session reads the subscription's messages with its own cursors.
-func isOrdinary(sub *store.Subscription) bool {
-	return !strings.HasPrefix(sub.Filter, "$share/") && !carrier.IsTopic(sub.Filter)
-}
-
 // writeBacklog writes the pending messages of a session, in the order in which it would send them.
 func (e *exporter) writeBacklog(r *session.Stored) error {
 	if err := e.writeInflight(r); err != nil {
@@ -27,9 +22,8 @@ func (e *exporter) writeBacklog(r *session.Stored) error {
 	}
 	s := scan{owner: r.Client, query: r.Query()}
 	defer s.unwatch(e.Store)
-	for i := range r.Subscriptions {
-		sub := &r.Subscriptions[i]
-		if !isOrdinary(sub) || sub.QoS == 0 {
+	for sub := range r.Filters() {
+		if strings.HasPrefix(sub.Filter, "$share/") || sub.QoS == 0 {
 			continue
 		}
 		if err := s.watch(e.Store, sub.Filter); err != nil {
@@ -102,7 +96,7 @@ func inResendOrder(stored []store.Inflight) (all []store.Inflight) {
 
 // writeImported writes the messages that an earlier import left for the session.
 func (e *exporter) writeImported(r *session.Stored) error {
-	b, ok := carrier.BacklogOf(r.Session)
+	b, ok := r.Imported()
 	if !ok || b.From >= b.To {
 		return nil
 	}

@@ -309,7 +309,7 @@ func (im *importer) reportProgress() {
 // newBacklog returns an empty backlog with its own carrier topic.
 func (im *importer) newBacklog(owner string) *backlog {
 	im.backlogs++
-	return &backlog{Backlog: carrier.Backlog{Topic: carrier.Topic(im.run, im.backlogs)}, owner: owner}
+	return &backlog{Imported: store.Imported{Topic: carrier.Topic(im.run, im.backlogs)}, owner: owner}
 }
 
 // TempFile returns an empty file in dir that disappears when it is closed or the process ends.

@@ -41,7 +41,7 @@ type backlog struct {
 
 	appending sync.WaitGroup
 	mu        sync.Mutex // guards the following fields until appending is done
-	carrier.Backlog
+	store.Imported
 	stored int64 // carriers that the store has accepted
 	// listed holds the in-flight messages of a session, or all messages of a group. The QoS is 0 if
 	// the carrier was not stored.

@@ -11,10 +11,8 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 const reasonInUse = "the client ID is already in use on this broker"
@@ -32,7 +30,7 @@ func (im *importer) beginSession(s *exportfile.Session) error {
 		im.leaveOut(aSession, s.Client, reasonExpired)
 	case im.isInUse(old):
 		im.leaveOut(aSession, s.Client, reasonInUse)
-	case isBridge(s) && s.User != session.BridgePrincipal:
+	case isBridge(s) && s.User != store.ConsumerPrincipal:
 		im.leaveOut(aSession, s.Client, "its client ID is reserved for outgoing bridges")
 	default:
 		im.current = im.newBacklog(s.Client)
@@ -43,11 +41,11 @@ func (im *importer) beginSession(s *exportfile.Session) error {
 
 // isBridge reports whether s is the session of an outgoing bridge, whose owner and expiry are
 // fixed.
-func isBridge(s *exportfile.Session) bool { return strings.HasPrefix(s.Client, session.BridgePrefix) }
+func isBridge(s *exportfile.Session) bool { return store.KindOf(s.Client).IsConsumer() }
 
 // isInUse reports whether a stored session, which may be nil, must not be replaced.
 func (im *importer) isInUse(s *store.Session) bool {
-	return s != nil && s.Principal != carrier.Importing && (s.ExpiresAt == 0 || s.ExpiresAt > im.Now().UnixMilli() || s.Will != nil)
+	return s != nil && s.Principal != store.Importing && (s.ExpiresAt == 0 || s.ExpiresAt > im.Now().UnixMilli() || s.Will != nil)
 }
 
 // importSession writes a session once its carriers are durable.
@@ -103,7 +101,7 @@ func (im *importer) admit() bool {
 
 // sessionWriter writes one session with the same changes that a connected client would cause.
 //
-// The session belongs to the principal carrier.Importing until the last change. A client that
+// The session belongs to the principal store.Importing until the last change. A client that
 // connects after an interruption therefore never resumes half a session, and a repeated import
 // knows that it may replace the session. The store's check of the principal also keeps an import
 // from taking over a client that has just connected to another node.
@@ -130,7 +128,7 @@ func (w *sessionWriter) create() error {
 		return store.ErrPrincipal
 	}
 	_, err = w.Store.Connect(&store.Change{
-		Kind: store.Connect, Client: w.backlog.owner, Principal: carrier.Importing, Expiry: w.expiry, Clean: true,
+		Kind: store.Connect, Client: w.backlog.owner, Principal: store.Importing, Expiry: w.expiry, Clean: true,
 	})
 	if err == nil && old != nil {
 		w.Groups.Forget(old)
@@ -158,7 +156,7 @@ func (w *sessionWriter) fill() error {
 	}
 	owner := b.session.User
 	if (b.session.AnyUser || w.AnyUser) && !isBridge(b.session) {
-		owner = carrier.AnyUser
+		owner = store.AnyUser
 	}
 	w.change(store.Change{Kind: store.Connect, Principal: owner, Expiry: w.expiry})
 	w.change(store.Change{

@@ -15,7 +15,6 @@ import (
 	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // ID identifies a message that has asked for receipts. A position would not do, because a restored
@@ -91,7 +90,7 @@ func keyOf(id ID, client string) key {
 
 // topic uses the first level of carriers, to which clients can neither publish nor subscribe, even
 // on a node of version 0.3.
-func (k key) topic() string { return fmt.Sprintf("%s/receipt/%x", carrier.FirstLevel, k[:]) }
+func (k key) topic() string { return fmt.Sprintf("%s%x", store.ReceiptPrefix, k[:]) }
 
 // Topic returns the topic of a client's receipts for a message.
 func Topic(id ID, client string) string { return keyOf(id, client).topic() }

@@ -259,8 +259,8 @@ func (gs *Groups) Forget(old *store.Session) {
 		}
 	}
 	var groups []*Group
-	for i := range old.Subscriptions {
-		if g := gs.find(old.Subscriptions[i].Filter); g != nil {
+	for sub := range old.Filters() {
+		if g := gs.find(sub.Filter); g != nil {
 			groups = append(groups, g)
 		}
 	}

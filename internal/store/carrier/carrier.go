@@ -2,7 +2,7 @@
 //
 // A session is a cursor into a shared log, so an imported message that is appended under its own
 // topic would reach every matching subscription. Instead, it is wrapped in a carrier: an ordinary
-// QoS 1 message under the first-level topic [FirstLevel], which clients can neither publish nor
+// QoS 1 message under [store.ReservedLevel], which clients can neither publish nor
 // subscribe to.
 //
 // The carriers of one session share a topic, which puts them into one queue, in order. A large
@@ -19,71 +19,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-const (
-	// FirstLevel is the first level of every carrier's topic. It begins with $, so a leading
-	// wildcard does not match it [MQTT-4.7.2-1].
-	FirstLevel = "$mqtt-import"
-	// tag lets RocketMQ applications that consume the default topic filter carriers out.
-	tag = "MQTT_IMPORT"
-)
-
-// Placeholder principals. They begin with a control character, which a password file or a token
-// cannot have in a user name.
-const (
-	// AnyUser owns an imported session whose user is unknown, until a client resumes it.
-	AnyUser = "\x7f(any user)"
-	// Importing owns a session until it has been imported completely.
-	Importing = "\x7f(importing)"
-)
+// tag lets RocketMQ applications that consume the default topic filter carriers out.
+const tag = "MQTT_IMPORT"
 
 // Topic returns the topic of the nth backlog of an import. run identifies the import, and must be a
 // valid topic level.
-func Topic(run string, n int) string { return FirstLevel + "/" + run + "/" + strconv.Itoa(n) }
+func Topic(run string, n int) string { return store.ReservedLevel + "/" + run + "/" + strconv.Itoa(n) }
 
 // BodiesOf returns the topic of the shared messages that the carriers on a topic may refer to.
 func BodiesOf(name string) string { return name[:strings.LastIndexByte(name, '/')] + "/bodies" }
-
-// IsTopic reports whether a topic or filter belongs to carriers.
-func IsTopic(name string) bool { return strings.HasPrefix(name, FirstLevel+"/") }
-
-// Backlog is the range of one queue that holds the carriers of a session.
-type Backlog struct {
-	Topic    string
-	Queue    store.Queue
-	From, To int64 // To is exclusive
-}
-
-// Subscription returns the pseudo subscription that stores b in its session. Start holds both ends
-// of the range.
-func (b Backlog) Subscription() store.Subscription {
-	return store.Subscription{
-		Filter: b.Topic, QoS: 1, Start: []store.Position{{Queue: b.Queue, Offset: b.From}, {Queue: b.Queue, Offset: b.To}},
-	}
-}
-
-// BacklogOf returns the part of a session's imported backlog that has not been sent yet. ok is
-// false unless the session was imported and still has its pseudo subscription.
-func BacklogOf(s *store.Session) (b Backlog, ok bool) {
-	for i := range s.Subscriptions {
-		sub := &s.Subscriptions[i]
-		if !IsTopic(sub.Filter) || len(sub.Start) != 2 {
-			continue
-		}
-		b = Backlog{Topic: sub.Filter, Queue: sub.Start[0].Queue, From: sub.Start[0].Offset, To: sub.Start[1].Offset}
-		for _, at := range s.Cursor {
-			if at.Queue == b.Queue {
-				b.From = max(b.From, at.Offset)
-			}
-		}
-		return b, true
-	}
-	return b, false
-}
-
-// Query returns a query for the carriers of b.
-func (b Backlog) Query() *store.Query {
-	return &store.Query{Filters: []string{b.Topic}, Match: func(name string) bool { return name == b.Topic }}
-}
 
 // A carrier's payload is a version byte and a flags byte. With flagRefers, the queue and offset of
 // another carrier follow. Otherwise the topic and the MQTT 5 properties follow, each with a length,
@@ -199,7 +143,7 @@ func cutField(b []byte) (field, rest []byte) {
 
 // Get is like store.Log.Get, but unwraps the record if it is a carrier.
 func Get(log Getter, at store.Position) (rec store.Record, imported bool, err error) {
-	if rec, err = log.Get(at); err != nil || !IsTopic(rec.Topic) {
+	if rec, err = log.Get(at); err != nil || !store.IsReservedTopic(rec.Topic) {
 		return rec, false, err
 	}
 	rec, err = Unwrap(log, &rec)

@@ -25,7 +25,7 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 		self[q] = c.nodeID(q)
 	}
 	// keys that start with a zero byte are groups (shareName) or hidden sessions
-	first := headKey(cmp.Or(q.Prefix, "\x01"))
+	first := headKey(q.FirstID())
 	if q.After >= q.Prefix && q.After != "" {
 		first = append(headKey(q.After), 0)
 	}
@@ -50,7 +50,8 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 		if err := c.describeClient(&k, q.WithFilters); err != nil {
 			return err
 		}
-		if k.Persistent || h.owner != 0 || q.Hidden { // skip keys that only hold a pending will
+		// skip the clients that have only a pending will left
+		if k.Persistent || h.owner != 0 || store.KindOf(last) == store.KindEvent {
 			found = append(found, k)
 		}
 		return nil

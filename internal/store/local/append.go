@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -44,7 +43,7 @@ func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion
 	for ; n < len(messages); n++ {
 		m := &messages[n]
 		bound := recordSize(m)
-		if bound > min(maxSlabRecord, s.opts.MaxRecord) || m.Will || m.QoS == 0 && m.Retain || carrier.IsTopic(m.Topic) {
+		if bound > min(maxSlabRecord, s.opts.MaxRecord) || m.Will || m.QoS == 0 && m.Retain || store.IsReservedTopic(m.Topic) {
 			break
 		}
 		size, inView = size+int(bound), inView+sizeInView(m, int(bound))

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // runningImport stands in for the sessions of an import, which are stored only after their
@@ -19,7 +18,7 @@ type runningImport struct {
 // returns store.ErrFull if any of them have been deleted. Imports must not overlap.
 func (s *Store) BeginImport() (end func() error) {
 	im := &runningImport{reader: store.Reader{
-		Client: carrier.Importing, Filters: []string{carrier.FirstLevel + "/#"}, From: store.Position{Offset: s.tail.Load()},
+		Client: store.Importing, Filters: []string{store.ReservedLevel + "/#"}, From: store.Position{Offset: s.tail.Load()},
 	}}
 	s.importing.Store(im)
 	return func() error {
@@ -34,7 +33,7 @@ func (s *Store) BeginImport() (end func() error) {
 // import would otherwise displace its own first messages.
 func (s *Store) checkImportSize(m *store.Message) error {
 	im, limit := s.importing.Load(), s.opts.RetentionBytes
-	if im != nil && limit > 0 && carrier.IsTopic(m.Topic) && im.bytes.Add(recordSize(m)) > limit-limit/8 {
+	if im != nil && limit > 0 && store.IsReservedTopic(m.Topic) && im.bytes.Add(recordSize(m)) > limit-limit/8 {
 		return fmt.Errorf("%w: the pending messages of the import do not fit within retentionBytes=%d", store.ErrFull, limit)
 	}
 	return nil

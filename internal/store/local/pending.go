@@ -7,7 +7,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
@@ -97,7 +96,7 @@ func (in *interest) count(h *header, rec *store.Record) (pending bool) {
 	if pending = in.begun > 0; pending {
 		in.messages, in.totalBytes = in.messages+1, in.totalBytes+h.size()
 	}
-	limited, anyAtLimit := !carrier.IsTopic(rec.Topic), false
+	limited, anyAtLimit := !store.IsReservedTopic(rec.Topic), false
 	for _, c := range in.checked {
 		if c.from > h.offset {
 			break

@@ -180,16 +180,16 @@ func (v *survey) subscribe(h *holder, from int64, wants func(*store.Record) bool
 func (v *survey) describeSession(h *holder, sess *store.Session, events *store.Events) {
 	cursor := offsetIn(sess.Cursor, 0)
 	h.connected, h.started = h.connected || sess.Connected, offsetIn(sess.ValidSent2(), -1)
-	for i := range sess.Subscriptions {
-		sub := &sess.Subscriptions[i]
+	if imported, ok := sess.Imported(); ok {
+		v.subscribe(h, imported.From, nil, imported.Topic)
+		if imported.To > 0 { // its carriers may refer to any earlier body
+			h.claims = append(h.claims, claim{holder: h, filter: carrier.BodiesOf(imported.Topic)})
+		}
+	}
+	for sub := range sess.Filters() {
 		from := max(cursor, offsetIn(sub.Start, 0))
 		switch _, _, shared, _ := topic.ParseShare(sub.Filter); {
-		case shared, sub.QoS == 0 && carrier.IsTopic(sub.Filter): // a bridge's state
-		case carrier.IsTopic(sub.Filter):
-			v.subscribe(h, from, nil, sub.Filter)
-			if offsetIn(sub.Start, 0) > 0 { // its carriers may refer to any earlier body
-				h.claims = append(h.claims, claim{holder: h, filter: carrier.BodiesOf(sub.Filter)})
-			}
+		case shared:
 		case sub.QoS == 0 || from >= v.end: // QoS 0 is only delivered live, so it has no backlog.
 			v.subscribe(h, from, nil)
 		case events.Narrow == nil:

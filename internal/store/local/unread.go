@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // A reader counts a message as dropped when it finds that the message has expired or exceeds its
@@ -41,7 +40,7 @@ func (v *survey) countUnread(lists ...*recordList) (report func(), err error) {
 func (v *survey) unlimitedFrom(h *holder, offset int64) *holder {
 	rest := &holder{Backlog: store.Backlog{Recipient: h.Recipient}, missed: v.s.missedRetainedOf(h)}
 	for _, c := range h.claims {
-		if !carrier.IsTopic(c.filter) {
+		if !store.IsReservedTopic(c.filter) {
 			rest.claims = append(rest.claims, claim{holder: rest, filter: c.filter, from: max(c.from, offset), wants: c.wants})
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // A record in the retained message log needs the position of a stored message. That message is a
 // carrier, so neither subscribers nor the consumers of m's RocketMQ topic receive it.
 func (s *Store) SetRetained(m *store.Message, done store.Completion, token uint64) {
-	wrapped := carrier.Wrap(carrier.FirstLevel+"/retained", carrier.Delivery{QoS: m.QoS, Retain: true}, m)
+	wrapped := carrier.Wrap(store.ReservedLevel+"/retained", carrier.Delivery{QoS: m.QoS, Retain: true}, m)
 	record, err := s.Admit(m, 0)
 	if err != nil {
 		s.producer.Refuse(wrapped, done, token, err)

@@ -69,10 +69,7 @@ func (m *clientMerge) readPage() (found []store.ClientInfo, next string, err err
 
 // findHeads finds the first client ID of each length that has the prefix and follows the cursor.
 func (m *clientMerge) findHeads() {
-	from := max(m.q.Prefix, m.q.After)
-	if !m.q.Hidden {
-		from = max(from, "\x01") // after store.HiddenPrefix
-	}
+	from := max(m.q.FirstID(), m.q.After)
 	for length := max(len(m.q.Prefix), 1); length <= math.MaxUint16; {
 		m.seek(append([]byte{keySession, byte(length >> 8), byte(length)}, from[:min(len(from), length)]...))
 		if name := m.current(); len(name) == length && string(name) <= m.q.After {
@@ -132,7 +129,7 @@ func (m *clientMerge) readSession(client string) (info store.ClientInfo, exists 
 				info.ExpiresAt = h.ExpiresAt
 			}
 		case rest[0] == partFilter && m.q.WithFilters:
-			info.Filters = append(info.Filters, string(rest[1:]))
+			info.Filters = appendFilter(info.Filters, rest[1:])
 		}
 	}
 	return info, exists, m.it.Error()
@@ -153,10 +150,18 @@ func HeadOf(r pebble.Reader, client string) (*Head, error) {
 func FiltersOf(r pebble.Reader, client string) (filters []string, err error) {
 	prefix := sessionKey(client, partFilter)
 	err = kv.Each(r, prefix, func(key, _ []byte) error {
-		filters = append(filters, string(key[len(prefix):]))
+		filters = appendFilter(filters, key[len(prefix):])
 		return nil
 	})
 	return filters, err
+}
+
+// appendFilter leaves out pseudo subscriptions.
+func appendFilter(filters []string, filter []byte) []string {
+	if sub := (store.Subscription{Filter: string(filter)}); sub.Kind() == store.KindFilter {
+		return append(filters, sub.Filter)
+	}
+	return filters
 }
 
 // idHeap implements heap.Interface for client IDs.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Options modify a conversion.
@@ -110,7 +110,7 @@ func (c *converter) writeSessions() error {
 	for _, cl := range c.clients {
 		switch bridge := c.bridgeOf(cl.id); {
 		case bridge != "":
-			cl.clientChunk = clientChunk{id: session.BridgePrefix + bridge, user: session.BridgePrincipal, expiry: exportfile.NeverExpires}
+			cl.clientChunk = clientChunk{id: store.ConsumerPrefix + bridge, user: store.ConsumerPrincipal, expiry: exportfile.NeverExpires}
 		case cl.id == "" || !exportfile.ValidString(cl.id):
 			_ = c.w.LeaveOut("session", cl.id, "its client ID is invalid")
 			continue

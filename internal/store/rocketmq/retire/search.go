@@ -166,7 +166,7 @@ func (s *search) needsMessage(at store.Position) bool {
 		return false
 	}
 	s.fail(err)
-	return s.holds[at.Queue] != nil || carrier.IsTopic(rec.Topic) && s.holds[carrier.ContentAt(&rec).Queue] != nil
+	return s.holds[at.Queue] != nil || store.IsReservedTopic(rec.Topic) && s.holds[carrier.ContentAt(&rec).Queue] != nil
 }
 
 // holdsAttempt reports whether the broker has stored the message of a receipt. Without the broker,

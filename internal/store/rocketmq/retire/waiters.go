@@ -93,12 +93,11 @@ func (s *search) checkSession(session *store.Session) string {
 			return reasonInFlight
 		}
 	}
-	if b, ok := carrier.BacklogOf(session); ok && b.From < b.To && (s.holds[b.Queue] != nil || s.hasBodies) {
+	if b, ok := session.Imported(); ok && b.From < b.To && (s.holds[b.Queue] != nil || s.hasBodies) {
 		return reasonImported
 	}
-	for i := range session.Subscriptions {
-		sub := &session.Subscriptions[i]
-		if sub.QoS > 0 && !strings.HasPrefix(sub.Filter, "$share/") && !carrier.IsTopic(sub.Filter) && s.hasBacklog(session, sub) {
+	for sub := range session.Filters() {
+		if sub.QoS > 0 && !strings.HasPrefix(sub.Filter, "$share/") && s.hasBacklog(session, sub) {
 			return reasonUnread
 		}
 	}
