@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -63,7 +63,7 @@ func (b *Broker) Subscribe(ctx context.Context, filter, durable string, handle f
 	case !durableNames.MatchString(durable):
 		err = fmt.Errorf("invalid durable name %.200q", durable)
 	default:
-		err = b.node.Subscribe(ctx, bridge.Subscription{
+		err = b.node.Subscribe(ctx, consumer.Subscription{
 			Filter: filter, Name: durable, Handle: func(ctx context.Context, m *store.Record) error {
 				return handle(ctx, Message{Topic: m.Topic, Payload: bytes.Clone(m.Payload), QoS: m.QoS, Retain: m.Retain})
 			},

@@ -27,6 +27,7 @@ func layers() [][]string {
 		{"internal/store", "internal/access"},
 		{"internal/session"},
 		{"internal/server"},
+		{"internal/consumer"},
 		{"internal/bridge"},
 		{"internal/ops", "internal/config"},
 		{"internal/node"},

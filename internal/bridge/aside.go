@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -49,13 +51,13 @@ func (a *aside) suspects(m *message) bool {
 		return false
 	}
 	s := a.streaks[m.topic]
-	return a.run >= 2 || s.count > 0 && m.length >= s.smallest/2 // their size may be the cause
+	return a.run >= 2 || s.count > 0 && m.Length >= s.smallest/2 // their size may be the cause
 }
 
 // isHopeless reports whether m is not even worth an attempt.
 func (a *aside) isHopeless(m *message) bool {
 	s := a.streaks[m.topic]
-	return s.count >= maxStreak && m.length >= s.smallest && a.hasRoom() && !m.isDisposable() && m != a.trying
+	return s.count >= maxStreak && m.Length >= s.smallest && a.hasRoom() && !m.isDisposable() && m != a.trying
 }
 
 // setAside moves a queued message aside after it has failed.
@@ -66,13 +68,13 @@ func (r *relay) setAside(m *message, how signal, err error) {
 	m.reason = err.Error()
 	first := m != a.trying
 	if first {
-		r.log.Warn("bridge set a message aside", "bridge", r.config.Name, "topic", string(m.Topic), "reason", m.reason,
+		r.Log.Warn("bridge set a message aside", "bridge", r.config.Name, "topic", m.Topic, "reason", m.reason,
 			"hint", "it is retried slowly; see rocketmqtt bridges")
 		s, known := a.streaks[m.topic]
 		if !known {
-			s.smallest = m.length
+			s.smallest = m.Length
 		}
-		a.streaks[m.topic] = streak{s.count + 1, min(s.smallest, m.length)}
+		a.streaks[m.topic] = streak{s.count + 1, min(s.smallest, m.Length)}
 		a.run++
 		r.keepAside(m)
 	} else {
@@ -101,7 +103,7 @@ func (r *relay) setAside(m *message, how signal, err error) {
 // may only have met a temporary fault, and would otherwise wait minutes for each one before it.
 func (a *aside) chooseAfter(failed *message) int {
 	for i := a.next + 1; i < len(a.messages); i++ {
-		if m := a.messages[i]; !m.retried && (m.topic != failed.topic || m.length < failed.length/2) {
+		if m := a.messages[i]; !m.retried && (m.topic != failed.topic || m.Length < failed.Length/2) {
 			return i
 		}
 	}
@@ -114,7 +116,7 @@ func (r *relay) keepAside(m *message) {
 	r.echoes.cancel(m)
 	r.aside.messages = append(r.aside.messages, m)
 	if !m.own {
-		m.at = r.local.session.Position(m.PacketID)
+		m.at = r.Session.Position(m.PacketID)
 		r.asideAt[m.at], r.sessions.changed = true, true
 	}
 	r.unload(m)
@@ -126,7 +128,7 @@ func (r *relay) restoreAside(m *message) bool {
 	if len(r.asideAt) == 0 || !m.Dup {
 		return false
 	}
-	if restored, found := r.asideAt[r.local.session.Position(m.PacketID)]; !found || restored {
+	if restored, found := r.asideAt[r.Session.Position(m.PacketID)]; !found || restored {
 		return false
 	}
 	m.reason = "it was set aside before a restart"
@@ -148,10 +150,14 @@ func (r *relay) retryAside() {
 		case errors.Is(err, errSuperseded):
 			r.complete(m)
 		case errors.Is(err, store.ErrExpired):
-			r.dropOutgoing(m, DropExpired, "the store deleted the message while it was set aside")
+			r.dropOutgoing(m, consumer.DropExpired, "the store deleted the message while it was set aside")
+		case errors.Is(err, session.ErrNoMemory):
+			a.due = r.now.Add(session.LoadInterval)
 		case err != nil:
+			r.repay(m)
 			a.due = r.now.Add(codeRetryInterval)
 		default:
+			r.repay(m) // an earlier message may be put back before it
 			a.trying = m
 			r.outbox.queued = slices.Insert(r.outbox.queued, 0, m)
 		}
@@ -202,11 +208,11 @@ func (r *relay) forgetAside(m *message) {
 // filter matches all. A message that is in flight is left to its attempt.
 func (r *relay) discardAside(filter string) (count int) {
 	for _, m := range slices.Clone(r.aside.messages) {
-		if filter != "" && !topic.Match(filter, string(m.Topic)) || slices.Contains(r.outbox.flight, m) || m == r.setbacks.refused {
+		if filter != "" && !topic.Match(filter, m.Topic) || slices.Contains(r.outbox.flight, m) || m == r.setbacks.refused {
 			continue
 		}
 		r.outbox.unqueue(m)
-		r.dropOutgoing(m, DropRefused, "an operator discarded the message, which was set aside")
+		r.dropOutgoing(m, consumer.DropRefused, "an operator discarded the message, which was set aside")
 		count++
 	}
 	return count
@@ -215,10 +221,10 @@ func (r *relay) discardAside(filter string) (count int) {
 // noteAside adjusts the session's window and the status to the messages that are set aside.
 func (r *relay) noteAside() {
 	all := r.aside.messages
-	r.local.session.SetWindow(r.config.window() + len(all))
-	var oldest []AsideMessage
+	r.Session.SetWindow(r.config.window() + len(all))
+	var oldest []consumer.AsideMessage
 	for _, m := range all[:min(len(all), maxListedAside)] {
-		oldest = append(oldest, AsideMessage{Topic: string(m.Topic), Size: m.length, Since: m.asideSince, Reason: shorten(m.reason)})
+		oldest = append(oldest, consumer.AsideMessage{Topic: m.Topic, Size: m.Length, Since: m.asideSince, Reason: consumer.Shorten(m.reason)})
 	}
-	r.update(func(c *condition) { c.setAside, c.oldestAside = len(all), oldest })
+	r.Update(func(c *consumer.Condition) { c.SetAside, c.OldestAside = len(all), oldest })
 }

@@ -3,6 +3,7 @@ package bridge
 import (
 	"cmp"
 	"errors"
+	"math"
 	"net"
 	"net/netip"
 	"net/url"
@@ -10,8 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // Config holds the settings of one bridge. Each field is documented by the key that sets it.
@@ -22,8 +25,6 @@ type Config struct {
 	BindAddr   string
 	TLS        TLS
 	Rules      []Rule
-	// Webhook is nil for a bridge to a broker. A webhook has only Name, Addresses and MaxInflight.
-	Webhook *Webhook
 
 	Version            mqtt.Version
 	ClientID           string
@@ -51,12 +52,19 @@ type Config struct {
 	ReconnectMin, ReconnectMax time.Duration
 }
 
-// MaxConnections returns the number of sockets that the bridge can have open.
-func (c *Config) MaxConnections() int {
-	if c.Webhook != nil {
-		return webhookLanes
+// Describe implements consumer.Spec.
+func (c *Config) Describe() consumer.Description {
+	out, _ := routesOf(c.Rules)
+	d := consumer.Description{ClientID: c.ClientID, Sockets: 2, FirstState: consumer.Connecting, ConsumerOptions: session.ConsumerOptions{
+		Name: c.Name, Filters: out.subscriptions(), Replay: true, Window: c.window(), MaxQueued: c.MaxQueued, Expiry: math.MaxUint32,
+	}}
+	if len(c.Addresses) > 0 { // an invalid configuration may have none
+		d.Address = c.Addresses[0].String()
 	}
-	return 2
+	for i := range c.Rules {
+		d.Topics = append(d.Topics, c.Rules[i].String())
+	}
+	return d
 }
 
 // window returns the number of QoS 1 and 2 messages that the relay takes from its session.

@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -48,7 +49,7 @@ func (c *conflicts) isUnconfirmed(key uint64) bool {
 }
 
 func sizeOfCopy(m *store.Message) int {
-	return len(m.Topic) + len(m.Payload) + len(m.Forward) + messageOverhead
+	return len(m.Topic) + len(m.Payload) + len(m.Forward) + session.DeliveryOverhead
 }
 
 func (c *conflicts) forgetDisplaced(name string) {
@@ -82,7 +83,7 @@ func (r *relay) noteReplacing(name string, key uint64, payload []byte) {
 		return
 	}
 	rec, err := r.findRetained(name)
-	if err != nil || len(rec.Payload) == 0 || r.local.session.IsIncoming(rec) {
+	if err != nil || len(rec.Payload) == 0 || r.Session.IsIncoming(rec) {
 		return
 	}
 	m := &store.Message{
@@ -114,7 +115,7 @@ func (r *relay) resolveCrossing(m *message) (resolved bool) {
 	switch current, err := r.findRetained(m.change); {
 	case err != nil:
 		r.resync.again = true
-	case r.local.session.IsIncoming(current) || deleted && len(current.Payload) == 0 && m.length > 0:
+	case r.Session.IsIncoming(current) || deleted && len(current.Payload) == 0 && m.Length > 0:
 		m.Retain = false
 		return true
 	}
@@ -130,16 +131,16 @@ func (r *relay) mayBeOutdated(p *mqtt.Publish, name string) bool {
 		return false
 	}
 	current, err := r.findRetained(name)
-	return err == nil && current.QoS == 2 && r.local.session.IsIncoming(current)
+	return err == nil && current.QoS == 2 && r.Session.IsIncoming(current)
 }
 
 // withdrawValue removes a retained message that the remote broker does not show. If the store
 // fails, the next snapshot leads here again.
 func (r *relay) withdrawValue(name string) {
 	switch m := r.conflicts.displaced[name]; {
-	case m == nil && r.local.session.ClearRetained(name) == nil:
+	case m == nil && r.Session.ClearRetained(name) == nil:
 		r.retained.setValue(name, nil, basisShown)
-	case m != nil && r.local.session.RestoreRetained(m) == nil:
+	case m != nil && r.Session.RestoreRetained(m) == nil:
 		r.retained.setValue(name, m.Payload, basisAccepted)
 		r.conflicts.forgetDisplaced(name)
 	default:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -20,11 +21,11 @@ var (
 // dial starts to connect. While there is a connection, it tries only the first address.
 func (r *relay) dial(ctx context.Context) {
 	switch {
-	case r.dialed != nil || r.successor != nil || r.draining || r.phase == Idle || r.phase == Stopped:
+	case r.dialed != nil || r.successor != nil || r.draining || r.phase == consumer.Idle || r.phase == consumer.Stopped:
 		return
-	case r.opts.Isolated != nil:
+	case r.Options.Isolated != nil:
 		// Another node may have taken over, and the two would disconnect each other.
-		if err := r.opts.Isolated(); err != nil {
+		if err := r.Options.Isolated(); err != nil {
 			r.finishDial(dialResult{err: err})
 			return
 		}
@@ -32,7 +33,7 @@ func (r *relay) dial(ctx context.Context) {
 	first, count := 0, len(r.config.Addresses)
 	if r.remote != nil {
 		count = 1
-	} else if r.config.RoundRobin && r.counters.connects.Load() > 0 {
+	} else if r.config.RoundRobin && r.Counters.Connects.Load() > 0 {
 		first = r.address + 1
 	}
 	dialed := make(chan dialResult, 1)
@@ -50,7 +51,7 @@ func (r *relay) finishDial(result dialResult) {
 		r.successor, r.successorSince = result.remote, r.now
 	case r.remote != nil:
 		r.redial.Reset(primaryInterval)
-	case r.phase != Idle:
+	case r.phase != consumer.Idle:
 		r.provoked = false
 		r.retry(result.err, false)
 	}
@@ -80,10 +81,10 @@ func (r *relay) adopt(c *remote) {
 	}
 	r.remote, r.address = c, c.address
 	r.ping.Reset(c.keepAlive)
-	r.counters.connects.Add(1)
+	r.Counters.Connects.Add(1)
 	// the first address answered just after the other connection ended
-	if r.phase == Idle || r.phase == Stopped {
-		r.enter(Connecting, nil)
+	if r.phase == consumer.Idle || r.phase == consumer.Stopped {
+		r.enter(consumer.Connecting, nil)
 	}
 	if c.address != 0 && !r.config.RoundRobin {
 		r.redial.Reset(primaryInterval)
@@ -126,16 +127,16 @@ func (r *relay) retry(err error, quick bool) {
 		return
 	}
 	if r.config.StartType == StartOnce {
-		r.enter(Stopped, err)
+		r.enter(consumer.Stopped, err)
 	} else {
-		r.enter(Disconnected, err)
+		r.enter(consumer.Disconnected, err)
 	}
 	r.dropUnkept()
 	if d, helps := r.pause(); quick && helps {
 		r.redial.Reset(d)
 		return
 	}
-	r.local.queue.applies.Store(true)
+	r.Session.Queue.Apply(true)
 	low := r.config.ReconnectMin
 	r.backoff = min(low+rand.N(3*r.backoff-low), r.config.ReconnectMax)
 	r.redial.Reset(r.backoff)

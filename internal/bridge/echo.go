@@ -53,8 +53,10 @@ type echoes struct {
 	streak int
 }
 
-func sumOf(name string, payload []byte) uint64 {
-	return (31*xxhash.Sum64String(name) + xxhash.Sum64(payload)) | 1 // 0 means unknown
+func sumOf(name string, payload []byte) uint64 { return combineSums(name, xxhash.Sum64(payload)) }
+
+func combineSums(name string, payload uint64) uint64 {
+	return (31*xxhash.Sum64String(name) + payload) | 1 // 0 means unknown
 }
 
 func (e *echoes) full() bool { return len(e.expected) >= maxEchoes }
@@ -131,7 +133,7 @@ func (r *relay) isEcho(name string, payload []byte) bool {
 func (r *relay) setEchoBehavior(b echoBehavior) {
 	if s := r.sessions.current; s.echoes != b {
 		if s.echoes, r.sessions.changed = b, true; b == echoAlways {
-			r.log.Info("the remote broker returns a bridge's messages; ignoring them", "bridge", r.config.Name)
+			r.Log.Info("the remote broker returns a bridge's messages; ignoring them", "bridge", r.config.Name)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
@@ -136,13 +136,13 @@ func TestStalled(t *testing.T) {
 			s.publish("t", 1, numbers(0, 30)...)
 			time.Sleep(time.Minute)
 			for range 300 {
-				if time.Sleep(time.Second); s.status().State == bridge.Connected || len(s.status().Problems) == 0 {
+				if time.Sleep(time.Second); s.status().State == consumer.Connected || len(s.status().Problems) == 0 {
 					t.Fatalf("the bridge looks healthy: %+v", s.status())
 				}
 			}
 			s.a.do(func() { s.a.decide = nil })
 			s.within(6*time.Minute, "the bridge recovers", func() bool {
-				return s.a.distinct() == 30 && s.status().State == bridge.Connected && s.status().Lag == 0
+				return s.a.distinct() == 30 && s.status().State == consumer.Connected && s.status().Lag == 0
 			})
 		})
 	}
@@ -178,7 +178,7 @@ func TestSetAside(t *testing.T) {
 				s.within(2*time.Minute, "they stay aside", func() bool { return s.a.distinct() == 11 && s.status().SetAside == 3 })
 				s.a.do(func() { s.a.decide = nil })
 				s.within(6*time.Minute, "they arrive", func() bool { return s.a.distinct() == 14 && s.status().Lag == 0 })
-				if status := s.status(); len(s.a.received()) != 14 || status.Dropped[bridge.DropRefused] != 0 || status.SetAside != 0 {
+				if status := s.status(); len(s.a.received()) != 14 || status.Dropped[consumer.DropRefused] != 0 || status.SetAside != 0 {
 					t.Errorf("the remote broker got %q; %+v", s.a.received(), status)
 				}
 			})
@@ -206,7 +206,7 @@ func TestDiscardSetAside(t *testing.T) {
 		}
 		s.a.do(func() { s.a.decide = nil })
 		s.within(6*time.Minute, "the other one arrives", func() bool { return s.status().Lag == 0 })
-		if s.expectReceived(s.a, append(numbers(100, 300), "bad")...); s.status().Dropped[bridge.DropRefused] != 200 {
+		if s.expectReceived(s.a, append(numbers(100, 300), "bad")...); s.status().Dropped[consumer.DropRefused] != 200 {
 			t.Errorf("got %+v", s.status())
 		}
 	})
@@ -291,7 +291,7 @@ func TestQueueLimit(t *testing.T) {
 			s.publish("t", 1, numbers(400, 800)...)
 			s.within(time.Minute, "the backlog is gone", func() bool { return s.status().Lag == 0 })
 			s.expectReceived(s.a, slices.Concat(numbers(0, limit), numbers(400, 800))...)
-			if n := s.status().Dropped[bridge.DropQueueLimit]; n != int64(400-limit) {
+			if n := s.status().Dropped[consumer.DropQueueLimit]; n != int64(400-limit) {
 				t.Errorf("%d drops were counted", n)
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -148,9 +149,9 @@ func (r *relay) receiveOnce(key reply, p *mqtt.Publish, truncated bool) {
 
 // releaseLocally makes the session forget packet IDs. If that fails, it ends the relay.
 func (r *relay) releaseLocally(ids ...uint16) bool {
-	err := r.local.session.Release(ids)
+	err := r.Session.Release(ids)
 	if err != nil {
-		r.local.fail(err)
+		r.Session.Stop(err)
 	}
 	return err == nil
 }
@@ -161,13 +162,13 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	name, mapped := r.in.translate(source)
 	switch {
 	case truncated:
-		r.dropIncoming(DropTooLarge, source, "the packet exceeds maxPacketSizeInByte")
+		r.dropIncoming(consumer.DropTooLarge, source, "the packet exceeds maxPacketSizeInByte")
 		return false
 	case r.isEcho(source, p.Payload):
-		r.counters.echoes.Add(1)
+		r.Counters.Echoes.Add(1)
 		return false
 	case !mapped:
-		r.dropIncoming(DropUnmapped, source, "no topic rule maps the message to a valid topic")
+		r.dropIncoming(consumer.DropUnmapped, source, "no topic rule maps the message to a valid topic")
 		return false
 	}
 	if p.Retain && p.QoS < 2 {
@@ -176,17 +177,17 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	if p.Retain && !r.reconcile(p, name) {
 		return false
 	}
-	if fault := r.local.session.Admit(p, name); fault != nil {
-		r.dropIncoming(DropRefused, source, fault.Reason)
+	if fault := r.Session.Admit(p, name); fault != nil {
+		r.dropIncoming(consumer.DropRefused, source, fault.Reason)
 		return false
 	}
 	if p.Retain && p.QoS > 0 {
 		r.inbox.retained[p.PacketID] = name
 	}
 	p.Topic, p.SubscriptionIDs = []byte(name), p.SubscriptionIDs[:0]
-	r.local.submit(p)
+	r.Session.Submit(p)
 	if p.QoS == 0 {
-		r.counters.received.Add(1)
+		r.Counters.Received.Add(1)
 	}
 	return true
 }
@@ -197,9 +198,9 @@ func (r *relay) awaitQoS2Change(name string) {
 	for id := range r.sessions.current.incoming {
 		for r.inbox.retained[id] == name {
 			select {
-			case <-r.local.wake:
+			case <-r.Session.Ready():
 				r.takeLocal()
-			case <-r.local.closed:
+			case <-r.Session.Ended():
 				return
 			}
 		}
@@ -214,7 +215,7 @@ func (r *relay) releaseIncoming(id uint16) {
 	}
 	local := r.sessions.current.incoming[id].local
 	if r.inbox.add(key, !local); local {
-		r.local.submit(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
+		r.Session.Submit(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 	} else if r.sessions.release(id) {
 		r.saveNow = true
 	}
@@ -235,24 +236,24 @@ func (r *relay) stored(a *mqtt.Ack) {
 	switch {
 	case a.Type == mqtt.PUBCOMP:
 	case !failed:
-		r.counters.received.Add(1)
+		r.Counters.Received.Add(1)
 	case a.Code == mqtt.TopicNameInvalid:
-		r.dropIncoming(DropRefused, "", "the store cannot hold the message because of its topic or size")
+		r.dropIncoming(consumer.DropRefused, "", "the store cannot hold the message because of its topic or size")
 	default:
 		if in.refusal == nil && r.remote != nil && r.setup.step != stepSettling {
 			// The connection stays open for a while, because sending the backlog may free up space.
 			in.refusal, in.refusedAt = &client.Refusal{What: "failed to store an incoming message", Code: a.Code}, r.now
-			r.update(func(c *condition) { c.blocked = true })
+			r.Update(func(c *consumer.Condition) { c.Blocked = true })
 		}
 	}
 	in.ready[reply{a.Type, a.PacketID}] = true
 }
 
 // dropIncoming counts and logs a message from the remote broker that is not published.
-func (r *relay) dropIncoming(kind Drop, name, reason string) {
-	r.counters.dropped[kind].Add(1)
-	r.local.session.DropIncoming(name)
-	r.logDrop("in", name, reason)
+func (r *relay) dropIncoming(kind consumer.Drop, name, reason string) {
+	r.Counters.Dropped[kind].Add(1)
+	r.Session.DropIncoming(name)
+	r.LogDrop("in", name, reason)
 }
 
 // flushReplies sends the acknowledgments that are ready. It discards those that belong to an

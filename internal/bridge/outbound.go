@@ -1,23 +1,23 @@
 package bridge
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // enqueue accepts a message from the session.
 func (r *relay) enqueue(m *message) {
 	var mapped bool
-	m.topic, mapped = r.out.translate(string(m.Topic))
+	m.topic, mapped = r.out.translate(m.Topic)
 	m.arrived = r.now
 	if m.QoS == 2 && !m.Dup { // the session may have given up an earlier message with this ID
 		r.abandon(m.PacketID)
@@ -25,17 +25,17 @@ func (r *relay) enqueue(m *message) {
 	// After a crash, the session repeats changes that the remote broker had accepted. They must not
 	// replace a value that has come in since then, or a later QoS 2 change, which is not repeated.
 	if m.Retain && m.Dup {
-		current, err := r.findRetained(string(m.Topic))
+		current, err := r.findRetained(m.Topic)
 		m.Retain = err != nil || r.isCurrent(m, current)
 	}
 	if m.Retain && mapped {
 		r.beginChange(m)
 	}
 	switch {
-	case m.malformed || !mapped:
-		r.dropOutgoing(m, DropUnmapped, "no topic rule maps the message to a valid topic")
-	case r.remote == nil && r.phase != Connecting && !r.keepsOffline(m),
-		r.config.LocalCleanSession && m.QoS > 0 && !m.hasBegun() && !r.retained.isNew && r.local.session.PredatesAttach(m.PacketID):
+	case !mapped:
+		r.dropOutgoing(m, consumer.DropUnmapped, "no topic rule maps the message to a valid topic")
+	case r.remote == nil && r.phase != consumer.Connecting && !r.keepsOffline(m),
+		r.config.LocalCleanSession && m.QoS > 0 && !m.hasBegun() && !r.retained.isNew && r.Session.PredatesAttach(m.PacketID):
 		r.dropOffline(m)
 	case !r.restoreAside(m):
 		r.outbox.add(m, r.now)
@@ -44,7 +44,7 @@ func (r *relay) enqueue(m *message) {
 
 // isCurrent reports whether m has the value of its topic's retained message, which was set here.
 func (r *relay) isCurrent(m *message, retained *store.Record) bool {
-	return bytes.Equal(retained.Payload, m.Payload) && !r.local.session.IsIncoming(retained)
+	return sumOf(m.Topic, retained.Payload) == m.sum() && !r.Session.IsIncoming(retained)
 }
 
 // hasBegun reports whether a QoS 2 exchange may have started, in which case it must be completed.
@@ -52,7 +52,7 @@ func (m *message) hasBegun() bool { return m.QoS == 2 && (m.Dup || m.stage != st
 
 // keepsOffline reports whether a message waits for the next connection.
 func (r *relay) keepsOffline(m *message) bool {
-	return r.phase == Idle || m.own || m.hasBegun() || !m.asideSince.IsZero() || m.QoS > 0 && !r.config.LocalCleanSession
+	return r.phase == consumer.Idle || m.own || m.hasBegun() || !m.asideSince.IsZero() || m.QoS > 0 && !r.config.LocalCleanSession
 }
 
 // dropUnkept drops the queued messages that do not wait for the next connection.
@@ -66,30 +66,23 @@ func (r *relay) dropUnkept() {
 	})
 }
 
-// countOutgoing records that m is not forwarded, for this bridge's metrics and in the node's
-// ledger.
-func (r *relay) countOutgoing(m *message, kind Drop) {
-	r.counters.dropped[kind].Add(1)
-	p := m.Publish
-	if m.own {
-		p.PacketID = 0
-	}
-	r.local.session.Drop(&p, [dropReasons]drop.Reason{
-		DropOffline: drop.BridgeOffline, DropExpired: drop.BridgeExpired, DropTooLarge: drop.BridgeTooLarge,
-		DropRefused: drop.BridgeRefused, DropUnmapped: drop.BridgeUnmapped,
-	}[kind])
+// countOutgoing records that m is not forwarded.
+func (r *relay) countOutgoing(m *message, kind consumer.Drop) {
+	rec := m.Record
+	rec.Retain = false // the caller decides whether its change has to be sent again
+	r.CountDrop(&rec, kind)
 }
 
 func (r *relay) dropOffline(m *message) {
 	r.retained.markChanged(m.change, changeMissed)
-	r.countOutgoing(m, DropOffline)
+	r.countOutgoing(m, consumer.DropOffline)
 	r.complete(m)
 }
 
-func (r *relay) dropOutgoing(m *message, kind Drop, reason string) {
+func (r *relay) dropOutgoing(m *message, kind consumer.Drop, reason string) {
 	r.noteRefusedChange(m)
 	r.countOutgoing(m, kind)
-	r.logDrop("out", string(m.Topic), reason)
+	r.LogDrop("out", m.Topic, reason)
 	r.complete(m)
 }
 
@@ -98,11 +91,11 @@ func (r *relay) complete(m *message) {
 	switch {
 	case m.own:
 	case m.stage != stagePublishing:
-		r.local.submit(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: m.PacketID})
+		r.Session.Submit(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: m.PacketID})
 	case m.QoS == 2: // a PUBREC with an error ends the exchange in one step [MQTT-4.3.3-4]
-		r.local.submit(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: m.PacketID, Code: mqtt.ImplementationSpecific})
+		r.Session.Submit(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: m.PacketID, Code: mqtt.ImplementationSpecific})
 	case m.QoS == 1:
-		r.local.submit(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID})
+		r.Session.Ack(&m.Delivery)
 	}
 	if m.QoS == 2 {
 		r.abandon(m.PacketID)
@@ -114,10 +107,10 @@ func (r *relay) complete(m *message) {
 		r.forgetAside(m)
 	}
 	if m.QoS > 0 {
-		r.local.queue.noteCompleted(1)
+		r.Session.Queue.NoteCompleted(1)
 	}
 	r.endChange(m)
-	r.local.release(m)
+	r.free(m)
 	m.recycle()
 }
 
@@ -127,11 +120,43 @@ func (r *relay) abandon(id uint16) {
 	}
 }
 
+// free stops counting the memory of a message.
+func (r *relay) free(m *message) {
+	r.outbox.copyBytes, m.size = r.outbox.copyBytes-m.size, 0
+	r.Session.Free(&m.Delivery)
+}
+
 // unload frees the memory of a message that can be reloaded.
 func (r *relay) unload(m *message) {
-	r.local.release(m)
-	if m.length > server.CopiedPayload || m.own {
-		m.Payload, m.unloaded = nil, true
+	if m.Length > server.CopiedPayload || m.own {
+		r.Session.Unload(&m.Delivery)
+	}
+	r.free(m)
+}
+
+// loadNext reports whether the next message is in memory. It disposes of one that has been deleted.
+func (r *relay) loadNext(m *message) bool {
+	if !m.Unloaded || m.stage != stagePublishing {
+		return true
+	}
+	switch err := r.Session.Load(&m.Delivery); {
+	case errors.Is(err, store.ErrExpired):
+		r.outbox.unqueue(m)
+		r.dropOutgoing(m, consumer.DropExpired, "the store deleted the message before it was sent")
+		r.wakeAt(r.now)
+	case errors.Is(err, session.ErrNoMemory):
+		r.wakeAt(r.now.Add(session.LoadInterval))
+	case err == nil:
+		return true
+	}
+	return false // the next tick tries again
+}
+
+// repay unloads a large message that is no longer in flight. Other consumers may be waiting for its
+// memory, and so may an earlier message.
+func (r *relay) repay(m *message) {
+	if m.IsBorrowed() && !m.isDisposable() {
+		r.Session.Unload(&m.Delivery)
 	}
 }
 
@@ -140,31 +165,29 @@ var errSuperseded = errors.New("the retained message has been replaced")
 // reload prepares a message that is sent out of order. It must not replace a newer retained
 // message.
 func (r *relay) reload(m *message) error {
-	if m.unloaded && !m.own {
-		rec, err := r.local.session.Reload(m.PacketID)
-		if err != nil {
+	if m.Unloaded && !m.own {
+		if err := r.Session.Load(&m.Delivery); err != nil {
 			return err
 		}
-		m.fill(&rec, r.now)
-		m.Retain = rec.Retain
-		if m.topic, _ = r.out.translate(rec.Topic); m.topic == "" {
+		m.Retain = m.Record.Retain
+		if m.topic, _ = r.out.translate(m.Topic); m.topic == "" {
 			return errSuperseded
 		}
 	}
 	if !m.Retain && !m.own {
 		return nil
 	}
-	current, err := r.findRetained(string(m.Topic))
+	current, err := r.findRetained(m.Topic)
 	switch {
 	case err != nil:
 		return err
 	case !m.own:
 		m.Retain = r.isCurrent(m, current)
-	case !m.Retain || r.local.session.IsIncoming(current) || r.retained.busy[m.change] > 1:
+	case !m.Retain || r.Session.IsIncoming(current) || r.retained.busy[m.change] > 1:
 		return errSuperseded
 	default:
 		m.QoS = r.qosOfCopy(current)
-		m.fill(current, r.now)
+		r.Session.Fill(&m.Delivery, current)
 	}
 	return nil
 }
@@ -175,19 +198,19 @@ func (r *relay) sendQueued() {
 	if s.refused != nil || s.overdue {
 		return
 	}
-	if r.now.Before(s.pausedUntil) {
-		r.wakeAt(s.pausedUntil)
-		return
-	}
 	needsPing := false
 	for r.retryAside(); len(o.queued) > 0 && len(c.out) < batchBytes && !r.echoes.full(); r.retryAside() {
+		if r.now.Before(s.pausedUntil) {
+			r.wakeAt(s.pausedUntil)
+			break
+		}
 		m := o.queued[0]
 		if len(r.aside.messages) > 0 && r.aside.isHopeless(m) {
 			m.reason = "the previous messages to its topic have failed"
 			r.keepAside(removeAt(&o.queued, 0))
 			continue
 		}
-		if !r.resolveCrossing(m) || !r.maySend(m) {
+		if !r.resolveCrossing(m) || !r.maySend(m) || !r.loadNext(m) {
 			break
 		}
 		r.active = r.now
@@ -268,6 +291,9 @@ func (r *relay) prepareCopy(m *message) bool {
 	err := r.reload(m)
 	if errors.Is(err, errSuperseded) || errors.Is(err, store.ErrExpired) {
 		r.complete(m)
+	} else if errors.Is(err, session.ErrNoMemory) {
+		r.outbox.putBack(m)
+		r.setbacks.pausedUntil = r.now.Add(session.LoadInterval)
 	} else if err != nil {
 		r.setAside(m, signalCode, fmt.Errorf("read the message from the store: %w", err))
 	}
@@ -275,32 +301,32 @@ func (r *relay) prepareCopy(m *message) bool {
 }
 
 // encode appends the PUBLISH for m to the output, or drops m.
-func (r *relay) encode(m *message) (p mqtt.Publish, ok bool) {
+func (r *relay) encode(m *message) (p mqtt.Outgoing, ok bool) {
 	c := r.remote
-	if p = m.Publish; p.HasMessageExpiry { // [MQTT-3.3.2-6]
-		waited := uint32(r.now.Sub(m.arrived) / time.Second)
-		if waited > p.MessageExpiry && !m.hasBegun() { // [MQTT-3.3.2-5] [MQTT-4.3.3-7]
-			r.retained.markChanged(m.change, changeMissed) // it has still replaced an older value
-			r.countOutgoing(m, DropExpired)
-			r.complete(m)
-			return p, false
-		}
-		p.MessageExpiry = max(p.MessageExpiry-min(waited, p.MessageExpiry), 1)
+	if m.IsExpired(r.now) && !m.hasBegun() { // [MQTT-4.3.3-7]
+		r.retained.markChanged(m.change, changeMissed) // it has still replaced an older value
+		r.countOutgoing(m, consumer.DropExpired)
+		r.complete(m)
+		return p, false
 	}
-	p.Topic, p.QoS, p.Retain = []byte(m.topic), min(p.QoS, c.maxQoS), p.Retain && c.retain
-	p.Dup = p.Dup && p.QoS > 0 && !m.own // [MQTT-3.3.1-2]
+	p = mqtt.Outgoing{
+		Version: c.version, Topic: m.topic, PayloadLen: len(m.Payload), Forward: m.Forward, PacketID: m.PacketID,
+		QoS: min(m.QoS, c.maxQoS), Retain: m.Retain && c.retain,
+	}
+	if p.HasMessageExpiry = !m.Deadline.IsZero(); p.HasMessageExpiry { // [MQTT-3.3.2-6]
+		p.MessageExpiry = uint32(max((m.Deadline.Sub(r.now)+time.Second-time.Millisecond)/time.Second, 1))
+	}
+	p.Dup = m.Dup && p.QoS > 0 && !m.own // [MQTT-3.3.1-2]
 	if m.own && p.QoS > 0 {
 		m.PacketID = r.newRequest(requestMessage, m.topic)
 		p.PacketID = m.PacketID
 	}
-	start := len(c.out)
-	c.out = p.Append(c.out, c.version)
-	if size := len(c.out) - start; size > c.maxPacket { // [MQTT-3.2.2-15]
-		c.out = c.out[:start]
+	if p.Size() > c.maxPacket { // [MQTT-3.2.2-15]
 		r.releaseOwnID(m)
-		r.dropOutgoing(m, DropTooLarge, fmt.Sprintf("the packet exceeds the limit of %d bytes", c.maxPacket))
+		r.dropOutgoing(m, consumer.DropTooLarge, fmt.Sprintf("the packet exceeds the limit of %d bytes", c.maxPacket))
 		return p, false
 	}
+	c.out = append(p.AppendHeader(c.out), m.Payload...)
 	return p, true
 }
 
@@ -319,7 +345,7 @@ func (r *relay) await(m *message, response mqtt.Type) {
 // accept notes that the remote broker has taken m.
 func (r *relay) accept(m *message) {
 	if m.stage == stagePublishing {
-		r.counters.sent.Add(1)
+		r.Counters.Sent.Add(1)
 	}
 	r.pacer.accepted(m.sentAt)
 	if m.sentQoS < 2 {
@@ -396,7 +422,7 @@ func (r *relay) continueExchange(m *message) {
 	switch m.stage {
 	case stagePublishing:
 		m.stage = stageReceived
-		r.local.submit(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: m.PacketID})
+		r.Session.Submit(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: m.PacketID})
 	case stageReleased:
 		r.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: m.PacketID})
 		r.await(m, mqtt.PUBCOMP)
@@ -413,7 +439,7 @@ func (r *relay) release(id uint16) {
 		m = cmp.Or(firstOf(o.queued, matches), firstOf(r.aside.messages, matches))
 	}
 	if m == nil {
-		m = &message{Publish: mqtt.Publish{PacketID: id, QoS: 2}, unloaded: true}
+		m = &message{Delivery: session.Delivery{PacketID: id, Unloaded: true}, QoS: 2}
 		o.add(m, r.now)
 		// The remote broker may not have published it yet, and would then show an older value.
 		if len(r.in) > 0 && r.reload(m) == nil && m.Retain {
@@ -437,10 +463,13 @@ func (r *relay) requeue(keep *message) {
 			o.queued = append(o.queued, m)
 			continue
 		}
-		r.counters.sent.Add(1)
+		r.Counters.Sent.Add(1)
 		r.echoes.accepted(m, r.now)
 		r.retained.markChanged(m.change, changeMissed)
 		r.complete(m)
+	}
+	for _, m := range o.queued {
+		r.repay(m)
 	}
 	slices.SortFunc(o.queued, func(a, b *message) int { return cmp.Compare(a.number, b.number) })
 }

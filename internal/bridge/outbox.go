@@ -7,19 +7,18 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/server"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // message is an outgoing message between its delivery by the session and its acknowledgment.
 type message struct {
-	mqtt.Publish        // as the session delivered it; Dup is set once it has been sent
-	buffer       []byte // the memory that Publish refers to, except for a large payload
-	size         int    // what it counts toward maxHeldBytes
-	length       int    // of the payload, also while that is unloaded
-	malformed    bool
-	unloaded     bool // the content has to be read from the store again
-	own          bool // a copy of a retained message that the relay has made (resync.go)
+	// The flags and the packet ID are those for the remote broker. Dup is set once it was sent.
+	session.Delivery
+	QoS    byte
+	Retain bool
+	size   int  // what a copy counts toward outbox.copyBytes
+	own    bool // a copy of a retained message that the relay has made (resync.go)
 
 	number  uint64 // counts the messages in the order of their delivery
 	arrived time.Time
@@ -55,36 +54,17 @@ const (
 
 var messages = sync.Pool{New: func() any { return new(message) }}
 
-func newMessage(header, payload []byte) *message {
+func newMessage(d *session.Delivery) *message {
 	m := messages.Get().(*message)
-	m.buffer = append(m.buffer[:0], header...)
-	if len(payload) <= server.CopiedPayload { // the store reuses the memory of a small payload
-		m.buffer = append(m.buffer, payload...)
-		payload = m.buffer[len(header):]
-	} else {
-		m.size = len(payload)
-	}
-	h, n, err := mqtt.ParseHeader(header)
-	if err == nil {
-		err = m.Decode(mqtt.V5, h.Flags, m.buffer[n:len(header)])
-	}
-	m.Payload, m.length, m.size, m.malformed = payload, len(payload), m.size+cap(m.buffer)+messageOverhead, err != nil
+	m.Delivery, m.QoS, m.Retain = *d, d.DeliveryQoS, d.DeliveryRetain
 	return m
 }
 
-// fill sets the content of m from the store.
-func (m *message) fill(rec *store.Record, now time.Time) {
-	m.Topic, m.Payload, m.Forward, m.length, m.unloaded = []byte(rec.Topic), rec.Payload, rec.Forward, len(rec.Payload), false
-	if m.HasMessageExpiry = rec.Expires != 0; m.HasMessageExpiry {
-		m.MessageExpiry = uint32(max(rec.Expires-m.arrived.UnixMilli()+999, 0) / 1000)
-		if rec.Expires < now.UnixMilli() {
-			m.MessageExpiry = 0
-		}
-	}
-}
+// sum returns sumOf the local topic and the payload, also while that is unloaded.
+func (m *message) sum() uint64 { return combineSums(m.Topic, m.Sum()) }
 
 func (m *message) recycle() {
-	*m = message{buffer: m.buffer}
+	*m = message{}
 	messages.Put(m)
 }
 
@@ -97,12 +77,13 @@ func (m *message) isAwaited() bool { return m.awaits != 0 }
 func (m *message) isDisposable() bool { return m.QoS == 0 && !m.own }
 
 // outbox holds the outgoing messages that are in memory. The session's send window limits their
-// number at QoS 1 and 2, and maxHeldBytes limits their size.
+// number at QoS 1 and 2, and its share of memory limits their size.
 type outbox struct {
-	queued   []*message // not sent on the current connection, oldest first
-	flight   []*message // sent and not fully acknowledged, in the order of sending
-	inFlight [3]int     // the messages in flight by sentQoS
-	last     uint64     // the number of the newest message
+	queued    []*message // not sent on the current connection, oldest first
+	flight    []*message // sent and not fully acknowledged, in the order of sending
+	inFlight  [3]int     // the messages in flight by sentQoS
+	last      uint64     // the number of the newest message
+	copyBytes int        // the memory of the messages that the relay has made itself
 }
 
 func (o *outbox) len() int { return len(o.queued) + len(o.flight) }
@@ -151,6 +132,9 @@ func firstOf(list []*message, ok func(*message) bool) *message {
 
 func (o *outbox) firstUnaccepted() *message { return firstOf(o.flight, (*message).isUnaccepted) }
 func (o *outbox) firstAwaited() *message    { return firstOf(o.flight, (*message).isAwaited) }
+
+// hasBorrowed reports whether a queued message holds memory that other consumers may need.
+func (o *outbox) hasBorrowed() bool { return slices.ContainsFunc(o.queued, (*message).IsBorrowed) }
 
 func (o *outbox) countUnaccepted() (n int) {
 	for _, m := range o.flight {

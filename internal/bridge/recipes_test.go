@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -59,7 +59,7 @@ func TestRecipes(t *testing.T) {
 			s.a.do(func() { s.a.send(message("sites/7/data/t", "0", 1, 1)) })
 			time.Sleep(time.Second)
 			status := s.status()
-			got := int64(len(s.a.received())) + status.Dropped[bridge.DropTooLarge]
+			got := int64(len(s.a.received())) + status.Dropped[consumer.DropTooLarge]
 			if got < 501 || status.Connects != 1 || status.Received != 1 {
 				t.Errorf("%d messages were forwarded; %+v", got, status)
 			}

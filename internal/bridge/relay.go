@@ -3,11 +3,15 @@ package bridge
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -17,6 +21,11 @@ const (
 	primaryInterval = 5 * time.Second
 	// drainTimeout is how long a shutdown waits for the acknowledgments of messages in flight.
 	drainTimeout = time.Second
+	// stallTime is how long a backlog may make no progress. It leaves time for a tick before a
+	// minute has passed.
+	stallTime = 55 * time.Second
+	// maxListedAside limits consumer.Status.OldestAside.
+	maxListedAside = 20
 	// maxUnwritten is the amount of output above which the relay stops reading. Only a remote
 	// broker that sends without reading reaches it, because messages are not added above
 	// batchBytes.
@@ -25,13 +34,16 @@ const (
 
 // relay forwards messages for as long as this node owns the bridge's session.
 type relay struct {
-	*bridge
+	*consumer.Attachment
+	config  *Config
+	out, in routes
+
 	*state
 	saved   map[string]bool // the stored facts; false if a failed write has left that in doubt
 	saveNow bool            // the state has to be saved before more is written to the remote broker
 
-	local    *local
-	packets  []localPacket
+	isNew    bool // the session had no subscriptions
+	taken    []session.Delivery
 	outbox   outbox
 	inbox    inbox
 	aside    aside
@@ -47,8 +59,8 @@ type relay struct {
 	successor      *remote
 	successorSince time.Time
 	setup          setup
-	address        int   // the address of the current or last connection
-	phase          State // never Stalled or Standby
+	address        int            // the address of the current or last connection
+	phase          consumer.State // never Stalled or Standby
 	draining       bool
 	provoked       bool // the last connection ended because the relay tested a limit
 	slowness       int  // how often the time for a large transfer has been doubled
@@ -74,32 +86,43 @@ type dialResult struct {
 	err    error
 }
 
-func newRelay(b *bridge, l *local) *relay {
-	facts := l.session.Before.Facts()
+// Serve implements consumer.Spec.
+func (c *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
+	r := newRelay(c, a)
+	err := r.run(ctx)
+	a.Session.Close(err)
+	r.workers.Wait()
+	return err
+}
+
+func newRelay(c *Config, a *consumer.Attachment) *relay {
+	facts := a.Session.Before.Facts()
 	r := &relay{
-		bridge: b, state: loadState(facts), saved: map[string]bool{}, local: l,
+		Attachment: a, config: c, state: loadState(facts), saved: map[string]bool{},
 		inbox: inbox{ready: map[reply]bool{}, retained: map[uint16]string{}},
-		aside: aside{streaks: map[string]streak{}}, pacer: pacer{fixed: float64(b.config.MaxPublishRate)},
+		aside: aside{streaks: map[string]streak{}}, pacer: pacer{fixed: float64(c.MaxPublishRate)},
 		conflicts: conflicts{acceptedAt: map[uint64]time.Time{}, cameIn: map[uint64]bool{}, displaced: map[string]*store.Message{}},
-		dialer:    dialer{config: b.config, maxPacket: b.opts.MaxPacket, dialTCP: b.opts.Dial, known: map[int]terms{}},
-		redial:    time.NewTimer(0), ping: time.NewTicker(b.config.KeepAlive), backoff: b.config.ReconnectMin,
+		dialer:    dialer{config: c, maxPacket: a.Options.MaxPacket, dialTCP: a.Options.Dial, known: map[int]terms{}},
+		redial:    time.NewTimer(0), ping: time.NewTicker(c.KeepAlive), backoff: c.ReconnectMin,
 		alarm: time.NewTimer(0), now: time.Now(), progressAt: time.Now(),
 	}
+	r.out, r.in = routesOf(c.Rules)
+	r.isNew = len(slices.Collect(a.Session.Before.Filters())) == 0
 	for _, f := range facts {
 		r.saved[f] = true
 	}
-	r.state.adopt(&l.session.Before, r.sessionAddress(0))
-	r.retained.isNew = r.retained.isNew || l.isNew && len(r.out) > 0
+	r.state.adopt(&a.Session.Before, r.sessionAddress(0))
+	r.retained.isNew = r.retained.isNew || r.isNew && len(r.out) > 0
 	if r.retained.inSnapshot {
 		r.resync.seen, r.resync.reading = map[uint64]uint8{}, true
 	}
-	r.enter(Connecting, nil)
+	r.enter(consumer.Connecting, nil)
 	return r
 }
 
 // start does the part of the initialization that may block.
 func (r *relay) start() {
-	if since := r.local.session.Before.Cursor; !r.local.isNew && r.config.OutgoingRetain {
+	if since := r.Session.Before.Cursor; !r.isNew && r.config.OutgoingRetain {
 		if len(r.saved) == 0 { // an earlier release did not record what it dropped
 			since = nil
 		}
@@ -124,7 +147,7 @@ func (r *relay) run(ctx context.Context) error {
 		r.advance()
 		batches, writes, out := r.remoteChannels()
 		select {
-		case <-r.local.wake:
+		case <-r.Session.Ready():
 			r.now = time.Now()
 			r.takeLocal()
 		case b := <-batches:
@@ -144,14 +167,14 @@ func (r *relay) run(ctx context.Context) error {
 			r.alarmAt = time.Time{}
 		case <-tick.C:
 			r.tick()
-		case request := <-r.discards:
-			request.count <- r.discardAside(request.filter)
+		case request := <-r.Discards:
+			request.Count <- r.discardAside(request.Filter)
 		case <-stopping:
 			r.draining, stopping, deadline = true, nil, time.After(drainTimeout)
 		case <-deadline:
 			return ctx.Err()
-		case <-r.local.closed:
-			return r.local.err()
+		case <-r.Session.Ended():
+			return r.Session.Err()
 		}
 	}
 	return ctx.Err()
@@ -164,7 +187,7 @@ func (r *relay) remoteChannels() (batches <-chan batch, writes chan<- []byte, ou
 	if c == nil {
 		return nil, nil, nil
 	}
-	if r.setup.step != stepSettling && len(c.out) < maxUnwritten+r.opts.MaxPacket {
+	if r.setup.step != stepSettling && len(c.out) < maxUnwritten+r.Options.MaxPacket {
 		batches = c.batches
 	}
 	if len(c.out) > 0 {
@@ -177,8 +200,8 @@ func (r *relay) remoteChannels() (batches <-chan batch, writes chan<- []byte, ou
 func (r *relay) advance() {
 	r.now = time.Now()
 	r.flushReplies()
-	if r.phase == Idle && (r.outbox.len() >= min(r.config.Threshold, r.config.window()) || r.local.Full()) {
-		r.enter(Connecting, nil)
+	if r.phase == consumer.Idle && (r.outbox.len() >= min(r.config.Threshold, r.config.window()) || r.Session.IsFull() || r.outbox.hasBorrowed()) {
+		r.enter(consumer.Connecting, nil)
 		r.redial.Reset(0)
 	}
 	if r.successor != nil && !r.draining {
@@ -201,7 +224,7 @@ func (r *relay) advance() {
 	if r.saveNow {
 		r.save(false)
 	}
-	r.counters.held.Store(int64(r.countHeld()))
+	r.Counters.Held.Store(int64(r.countHeld()))
 }
 
 func (r *relay) isReady() bool {
@@ -231,27 +254,29 @@ func (r *relay) drained() bool {
 }
 
 func (r *relay) takeLocal() {
-	var missed map[string]bool
-	r.packets, missed = r.local.take(r.packets)
-	r.countExcess()
-	for name := range missed {
+	r.taken = r.Session.Take(r.taken)
+	if n := r.Session.Queue.TakeExcess(); n > 0 {
+		r.Counters.Dropped[consumer.DropQueueLimit].Add(n)
+		r.LogDrop("out", "", fmt.Sprintf("the backlog exceeds maxQueuedMessages, which is %d", r.config.MaxQueued))
+	}
+	for name := range r.Session.TakeMissed() {
 		r.retained.markChanged(name, changeMissed)
 	}
-	for i := range r.packets {
-		switch p := &r.packets[i]; {
-		case p.message != nil:
-			r.enqueue(p.message)
-		case p.ack.Type == mqtt.PUBREL:
-			r.release(p.ack.PacketID)
+	for i := range r.taken {
+		switch d := &r.taken[i]; d.Reply {
+		case 0:
+			r.enqueue(newMessage(d))
+		case mqtt.PUBREL:
+			r.release(d.PacketID)
 		default:
-			r.stored(&p.ack)
+			r.stored(&mqtt.Ack{Type: d.Reply, PacketID: d.PacketID, Code: d.Code})
 		}
 	}
 }
 
 // isBehind reports whether the session has messages in the log that it has not delivered.
 func (r *relay) isBehind() bool {
-	s, _ := r.local.session.State()
+	s, _ := r.Session.State()
 	return s.Behind
 }
 
@@ -268,7 +293,6 @@ func (r *relay) tick() {
 		r.saveNow = true
 	}
 	r.pacer.tick()
-	r.local.queue.tick()
 	r.setbacks.slowestAck -= r.setbacks.slowestAck / 64
 	r.resync.changes = true
 	if due := r.setup.retryAt; !due.IsZero() && r.now.After(due) {
@@ -286,7 +310,7 @@ func (r *relay) tick() {
 		r.lose(r.inbox.refusal, false) // the remote broker resends only on a new connection
 	case r.config.StartType == StartLazy && quiet >= r.config.IdleTimeout && r.outbox.len() == 0:
 		r.disconnect()
-		r.enter(Idle, nil)
+		r.enter(consumer.Idle, nil)
 	default:
 		r.repeatNotification()
 	}
@@ -294,20 +318,21 @@ func (r *relay) tick() {
 
 // checkProgress updates the status.
 func (r *relay) checkProgress() {
-	if r.phase == Idle || r.lag() == 0 || r.countHeld() == 0 && !r.isBehind() {
+	if r.phase == consumer.Idle || r.Lag() == 0 || r.countHeld() == 0 && !r.isBehind() {
 		r.progressAt = r.now
 	}
 	r.stalled = r.now.Sub(r.progressAt) >= stallTime
-	r.update(func(c *condition) { c.stalled, c.rate = r.stalled, int(r.pacer.currentRate()) })
-	if lagging := r.noteLag(r.now, r.outbox.oldest()); r.phase == Connected {
-		r.limitQueue(lagging || r.stalled)
+	r.Update(func(c *consumer.Condition) { c.Stalled, c.Rate = r.stalled, int(r.pacer.currentRate()) })
+	if lagging := r.Tick(r.now, r.outbox.oldest()); r.phase == consumer.Connected {
+		r.Session.Queue.Apply(lagging || r.stalled)
+		r.Session.LimitQueue(false)
 	}
 }
 
 func (r *relay) noteProgress() {
 	if r.progressAt = r.now; r.stalled {
 		r.stalled = false
-		r.update(func(c *condition) { c.stalled = false })
+		r.Update(func(c *consumer.Condition) { c.Stalled = false })
 	}
 }
 
@@ -320,7 +345,7 @@ func (r *relay) stop() {
 	if r.successor != nil {
 		_ = r.successor.nc.Close()
 	}
-	if r.draining && r.phase == Connected {
+	if r.draining && r.phase == consumer.Connected {
 		r.notifyLocal("0")
 	}
 	if r.dialed != nil {
@@ -329,31 +354,31 @@ func (r *relay) stop() {
 		}
 	}
 	r.retained.stoppedAt = time.Now().UnixMilli()
-	r.local.session.StopDeliveries()
+	r.Session.Stop(errors.New("the bridge has stopped"))
 	r.takeLocal()
 	for _, m := range r.outbox.queued {
 		if m.isDisposable() {
 			r.retained.markChanged(m.change, changeMissed)
-			r.countOutgoing(m, DropOffline)
+			r.countOutgoing(m, consumer.DropOffline)
 		}
 	}
 	r.save(true)
-	r.counters.held.Store(0)
-	r.update(func(c *condition) { c.stalled, c.rate, c.setAside, c.oldestAside = false, 0, 0, nil })
+	r.Update(func(c *consumer.Condition) { c.Stalled, c.Rate, c.SetAside, c.OldestAside = false, 0, 0, nil })
 }
 
 // enter changes the state, and tells the local subscribers if the bridge went up or down.
-func (r *relay) enter(next State, err error) {
+func (r *relay) enter(next consumer.State, err error) {
 	was := r.phase
 	r.phase = next
-	r.setState(next, r.config.Addresses[r.address], err)
-	if next == Idle {
-		r.local.queue.applies.Store(true)
+	r.SetState(next, r.config.Addresses[r.address].String(), err)
+	if next == consumer.Idle {
+		r.Session.Queue.Apply(true)
 	}
-	if next == Connected && was != Connected {
-		r.endOutage()
+	if next == consumer.Connected && was != consumer.Connected {
+		r.Session.LimitQueue(true) // for the messages that were queued during the outage
+		r.Session.Queue.Apply(false)
 		r.notifyLocal("1")
-	} else if next != Connected && was == Connected {
+	} else if next != consumer.Connected && was == consumer.Connected {
 		r.notifyLocal("0")
 	}
 }
@@ -362,7 +387,7 @@ func (r *relay) notifyLocal(state string) {
 	if r.config.Notifications == NotifyNone {
 		return
 	}
-	if fault := r.local.session.PublishState(r.config.NotificationTopic, state); fault != nil {
-		r.log.Warn("failed to publish the state of a bridge", "bridge", r.config.Name, "topic", r.config.NotificationTopic, "err", fault)
+	if fault := r.Session.PublishState(r.config.NotificationTopic, state); fault != nil {
+		r.Log.Warn("failed to publish the state of a bridge", "bridge", r.config.Name, "topic", r.config.NotificationTopic, "err", fault)
 	}
 }

@@ -94,7 +94,11 @@ func (c *remote) offset() int64 { return c.flushed + int64(len(c.out)) }
 func (c *remote) send(p wire.Packet) { c.out = p.Append(c.out, c.version) }
 
 // swap starts a new buffer after the writer has taken out.
-func (c *remote) swap() { c.flushed, c.out, c.spare = c.offset(), c.spare[:0], c.out }
+func (c *remote) swap() {
+	if c.flushed, c.out, c.spare = c.offset(), c.spare[:0], c.out; cap(c.spare) > 4*batchBytes {
+		c.spare = nil // a large message must not stay in memory
+	}
+}
 
 // readLoop passes incoming packets to the relay until the connection ends.
 func (c *remote) readLoop() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -235,7 +236,7 @@ func (r *relay) continueScan() {
 	rule, next := &r.config.Rules[sc.rule], ""
 	if rule.Out && sc.resend || rule.In && r.mayProbe() && !strings.HasPrefix(rule.remoteFilter(), "$share/") {
 		var err error
-		if recs, next, err = r.local.session.FindRetained(rule.localFilter(), sc.after); err != nil {
+		if recs, next, err = r.Session.FindRetained(rule.localFilter(), sc.after); err != nil {
 			return // the next tick tries again
 		}
 	}
@@ -255,7 +256,7 @@ func (r *relay) examine(rec *store.Record, sc *scan) {
 	last, sum := r.retained.values[key], sumOf(rec.Topic, rec.Payload)
 	source := rule.RemotePrefix + strings.TrimPrefix(rec.Topic, rule.LocalPrefix)
 	name, comesIn := r.in.translate(source)
-	incoming := r.local.session.IsIncoming(rec)
+	incoming := r.Session.IsIncoming(rec)
 	// A value that was published here is missing for many reasons, such as permissions. It counts
 	// as deleted only if the remote broker has shown it before.
 	if !seen && comesIn && name == rec.Topic && rule.In && r.mayProbe() && (incoming || last == value{sum, basisShown}) {
@@ -280,7 +281,7 @@ func (r *relay) sendCopies() {
 			}
 		}
 	}
-	for len(y.copies) > 0 && r.local.copyBytes < maxHeldBytes/4 {
+	for len(y.copies) > 0 && r.outbox.copyBytes < r.Session.Share()/4 {
 		name := y.copies[0]
 		if y.copies = y.copies[1:]; r.sendCopy(name) {
 			y.changes = true
@@ -293,7 +294,7 @@ func (r *relay) sendCopies() {
 // topic has to be examined again later, because an older change is still on its way.
 func (r *relay) sendCopy(name string) (done bool) {
 	s := &r.retained
-	unsent := r.local.session.HasUnsentRetained(name)
+	unsent := r.Session.HasUnsentRetained(name)
 	rec, err := r.findRetained(name)
 	if r.takeLocal(); err != nil {
 		s.markChanged(name, changeMissed)
@@ -304,7 +305,7 @@ func (r *relay) sendCopy(name string) (done bool) {
 	source, mapped := r.out.translate(name)
 	state, sum := s.changed[name], sumOf(name, rec.Payload)
 	last, known := s.values[xxhash.Sum64String(name)]
-	if !mapped || !r.remote.retain || r.local.session.IsIncoming(rec) || s.refused[sum] ||
+	if !mapped || !r.remote.retain || r.Session.IsIncoming(rec) || s.refused[sum] ||
 		state == changeReordered && known && last.sum == sum {
 		delete(s.changed, name)
 		s.unsaved = s.unsaved || state != 0
@@ -313,10 +314,11 @@ func (r *relay) sendCopy(name string) (done bool) {
 	if state != 0 {
 		s.changed[name] = changeSent
 	}
-	m := &message{Publish: mqtt.Publish{QoS: r.qosOfCopy(rec), Retain: true}, own: true, topic: source}
+	m := &message{QoS: r.qosOfCopy(rec), Retain: true, own: true, topic: source}
 	r.outbox.add(m, r.now)
-	m.fill(rec, r.now)
-	r.local.holdCopy(m)
+	r.Session.Fill(&m.Delivery, rec)
+	m.size = m.Length + session.DeliveryOverhead
+	r.outbox.copyBytes += m.size
 	r.beginChange(m)
 	return true
 }
@@ -336,15 +338,15 @@ func (r *relay) findUnseenChanges(since []store.Position) {
 			source, _ := r.out.translate(rec.Topic)
 			unseen = stopped > 0 && rec.Order.Time >= stopped || stopped == 0 && r.in.countRetaining(source) == 0
 		}
-		if unseen && min(rec.QoS, r.out.qosOf(rec.Topic)) == 0 && !r.local.session.IsIncoming(rec) {
+		if unseen && min(rec.QoS, r.out.qosOf(rec.Topic)) == 0 && !r.Session.IsIncoming(rec) {
 			r.retained.markChanged(strings.Clone(rec.Topic), changeMissed)
 		}
 	}
 	filters := slices.Collect(maps.Keys(r.out.subscriptions()))
-	r.local.session.EachUnseenDeletion(filters, mark)
+	r.Session.EachUnseenDeletion(filters, mark)
 	for _, filter := range filters {
 		for after := ""; ; {
-			recs, next, err := r.local.session.FindRetained(filter, after)
+			recs, next, err := r.Session.FindRetained(filter, after)
 			r.retained.resend = r.retained.resend || err != nil
 			for i := range recs {
 				mark(&recs[i])

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -184,7 +184,7 @@ func TestResentSnapshot(t *testing.T) {
 		s.start("topics=t in 1")
 		value := &mqtt.Publish{Topic: []byte("t"), Payload: []byte("on"), QoS: 1, PacketID: 1, Retain: true}
 		for range 2 {
-			s.within(time.Minute, "the bridge connects", func() bool { return s.status().State == bridge.Connected })
+			s.within(time.Minute, "the bridge connects", func() bool { return s.status().State == consumer.Connected })
 			s.a.do(func() { s.a.send(value) })
 			time.Sleep(100 * time.Millisecond)
 			s.a.cut(false)
@@ -207,7 +207,7 @@ func (s *site) beginOutage() map[string]string {
 	time.Sleep(10 * time.Second)
 	s.expectRetained(s.a, "before the outage", want)
 	s.a.cut(true)
-	s.within(time.Second, "the bridge is down", func() bool { return s.status().State == bridge.Disconnected })
+	s.within(time.Second, "the bridge is down", func() bool { return s.status().State == consumer.Disconnected })
 	return want
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -18,7 +19,7 @@ import (
 const (
 	// maxChanged limits retainedState.changed. At the limit, all retained messages are sent again,
 	// and further deletions are lost.
-	maxChanged = 10_000
+	maxChanged = session.MaxMissed
 	// maxValues limits the maps with an entry per topic. A topic without an entry is compared with
 	// the local retained message.
 	maxValues = 100_000
@@ -107,7 +108,7 @@ func (s *retainedState) setValue(name string, payload []byte, b basis) {
 
 // findRetained returns the retained message of a topic, or the message that deletes it.
 func (r *relay) findRetained(name string) (*store.Record, error) {
-	rec, err := r.local.session.Retained(name)
+	rec, err := r.Session.Retained(name)
 	if rec == nil {
 		rec = &store.Record{Topic: name, QoS: 1, Retain: true}
 	}
@@ -119,7 +120,7 @@ func (r *relay) beginChange(m *message) {
 	if !r.config.OutgoingRetain {
 		return
 	}
-	m.change = string(m.Topic)
+	m.change = m.Topic
 	r.retained.busy[m.change]++
 	if m.isDisposable() && r.isBehind() {
 		r.retained.markChanged(m.change, changeReordered)
@@ -152,7 +153,7 @@ func (r *relay) noteAcceptedChange(m *message) {
 		}
 	}
 	// The backlog may hold a newer value than the one that was missed, so that no copy is needed.
-	if s.changed[m.change] == changeMissed && !m.unloaded {
+	if s.changed[m.change] == changeMissed && !m.Unloaded {
 		if current, err := r.findRetained(m.change); err == nil && bytes.Equal(current.Payload, m.Payload) {
 			s.changed[m.change] = changeReordered
 		}
@@ -174,11 +175,8 @@ func (r *relay) noteRefusedChange(m *message) {
 	if m.change == "" {
 		return
 	}
-	if m.unloaded && r.reload(m) != nil {
-		return
-	}
 	makeRoom(s.refused, maxRefused)
-	s.refused[sumOf(m.change, m.Payload)], s.unsaved = true, true
+	s.refused[m.sum()], s.unsaved = true, true
 }
 
 func makeRoom(set map[uint64]bool, limit int) {
@@ -209,7 +207,7 @@ func (r *relay) pinValue(source string, payload []byte) {
 func (r *relay) isChangedHere(name string) bool {
 	s := &r.retained
 	// The session is asked first, because a message moves from there to the outbox.
-	unsent := r.local.session.HasUnsentRetained(name)
+	unsent := r.Session.HasUnsentRetained(name)
 	r.takeLocal()
 	if unsent || s.changed[name] > changeReordered || s.ahead[xxhash.Sum64String(name)] {
 		return true
@@ -233,21 +231,21 @@ func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
 	requested, repeated := len(p.Payload) > 0 && r.mayBeSnapshot(p, key), false
 	if requested {
 		here := &store.Record{}
-		if recs, _, _ := r.local.session.FindRetained(name, ""); len(recs) > 0 {
+		if recs, _, _ := r.Session.FindRetained(name, ""); len(recs) > 0 {
 			here = &recs[0]
 		}
 		equal := bytes.Equal(here.Payload, p.Payload)
 		// An accepted value can be replaced here by a change that the relay has yet to see.
-		settled := last.basis == basisShown || last.basis == basisAccepted && !r.local.session.IsIncoming(here)
+		settled := last.basis == basisShown || last.basis == basisAccepted && !r.Session.IsIncoming(here)
 		repeated = equal || known && last.sum == sum && (settled || changedHere)
 		// The value of another broker is older than any that was published here in the meantime.
-		changedHere = changedHere || twoWay && s.otherBroker && len(here.Payload) > 0 && !r.local.session.IsIncoming(here)
+		changedHere = changedHere || twoWay && s.otherBroker && len(here.Payload) > 0 && !r.Session.IsIncoming(here)
 		if equal {
 			r.conflicts.forgetDisplaced(name)
 		}
 		if equal && last != (value{sum, basisShown}) {
 			s.setValue(name, p.Payload, basisShown)
-		} else if equal && !r.local.session.IsIncoming(here) {
+		} else if equal && !r.Session.IsIncoming(here) {
 			r.resync.hasData = true
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -83,10 +84,11 @@ func (r *relay) handleRefusal(m *message, a *mqtt.Ack) {
 	}
 	r.echoes.cancel(m)
 	if isPermanent(a.Code) || a.Code == mqtt.NotAuthorized {
-		r.dropOutgoing(m, DropRefused, err.Error())
+		r.dropOutgoing(m, consumer.DropRefused, err.Error())
 		return
 	}
 	m.Dup = false
+	r.repay(m)
 	r.outbox.putBack(m)
 	if r.setbacks.refused == nil {
 		r.setbacks.refused, r.setbacks.refusal = m, err
@@ -172,7 +174,7 @@ func (r *relay) noteSetback(m *message, how signal, alone bool, err error) {
 	case m == nil:
 	case alone && isPermanent(refusal.Code):
 		r.outbox.unqueue(m)
-		r.dropOutgoing(m, DropRefused, err.Error())
+		r.dropOutgoing(m, consumer.DropRefused, err.Error())
 	case !m.asideSince.IsZero():
 		r.setAside(m, how, err)
 		s.fruitless = 0
@@ -196,7 +198,7 @@ func (r *relay) slowDown(m *message, how signal) {
 		r.pacer.limited(m.sentAt)
 	}
 	if rate := r.pacer.currentRate(); was == 0 && rate > 0 {
-		r.log.Info("bridge is slowing down for the remote broker", "bridge", r.config.Name, "messagesPerSecond", int(rate))
+		r.Log.Info("bridge is slowing down for the remote broker", "bridge", r.config.Name, "messagesPerSecond", int(rate))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
@@ -98,7 +99,7 @@ func (r *relay) continueSetup() {
 		return
 	}
 	s.step, s.isTidy = stepReady, true
-	r.enter(Connected, nil)
+	r.enter(consumer.Connected, nil)
 }
 
 // sessionAddress identifies the session at one of the configured addresses.
@@ -295,10 +296,10 @@ func (r *relay) handleSuback(a *mqtt.Suback) {
 			// The cause may be temporary. The interval doubles, because each attempt is a snapshot.
 			const maxInterval = 15 * time.Minute
 			s.refused, s.retryAt = append(s.refused, q.subject), r.now.Add(min(r.now.Sub(s.began), maxInterval))
-			r.log.Warn("the remote broker refused a subscription of a bridge", "bridge", r.config.Name, "filter", q.subject,
+			r.Log.Warn("the remote broker refused a subscription of a bridge", "bridge", r.config.Name, "filter", q.subject,
 				"code", a.Codes[0].String())
 		}
-		r.update(func(c *condition) { c.refused = s.refused })
+		r.Update(func(c *consumer.Condition) { c.Refused = s.refused })
 	}
 	r.sessions.changed = true
 }
@@ -316,7 +317,7 @@ func (r *relay) handleRequestAck(a *mqtt.Ack) bool {
 		delete(current.outgoing, a.PacketID)
 		r.saveNow = true // before the ID is used again
 	case kind == requestNotify && a.Code >= mqtt.UnspecifiedError:
-		r.log.Warn("failed to publish the state of a bridge", "bridge", r.config.Name, "topic", q.subject, "err", a.Code.String())
+		r.Log.Warn("failed to publish the state of a bridge", "bridge", r.config.Name, "topic", q.subject, "err", a.Code.String())
 	}
 	return requested
 }

@@ -16,8 +16,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -36,7 +36,7 @@ type site struct {
 	logBytes    int64       // the limit on the size of the log, or 0
 	unreadable  atomic.Bool // reading a single message fails
 	sessions    *session.Manager
-	bridges     *bridge.Set
+	bridges     *consumer.Set
 
 	mu    sync.Mutex
 	heard []string // the payloads that a local subscriber would get
@@ -72,7 +72,7 @@ func simulate(t *testing.T, name string, test func(*testing.T, *site)) {
 }
 
 // configure returns the bridges. A setting without a dot in its key belongs to the bridge up.
-func (s *site) configure(settings ...string) []*bridge.Config {
+func (s *site) configure(settings ...string) []consumer.Spec {
 	set := []string{"bridge.up.address=a", "bridge.up.clientId=edge"}
 	for _, one := range settings {
 		if !strings.HasPrefix(one, "bridge.") {
@@ -82,7 +82,7 @@ func (s *site) configure(settings ...string) []*bridge.Config {
 	}
 	cfg, _, err := config.Load(config.Options{Set: set})
 	testutil.Must(s.t, err)
-	return cfg.AllBridges()
+	return cfg.Consumers()
 }
 
 // start starts or restarts the site.
@@ -102,12 +102,12 @@ func (s *site) start(settings ...string) {
 		Capabilities: session.Capabilities{Retain: true, Will: true},
 	})
 	testutil.Must(s.t, err)
-	s.bridges = bridge.Start(s.t.Context(), bridge.Options{
-		Bridges: s.configure(settings...), Sessions: s.sessions, Store: s.store, MaxPacket: 8 << 20, Log: log,
+	s.bridges = consumer.Start(s.t.Context(), consumer.Options{
+		Sessions: s.sessions, Store: s.store, MaxPacket: 8 << 20, Log: log,
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return map[string]*imitation{"a:1883": s.a, "b:1883": s.b}[addr].dial(ctx)
 		},
-	})
+	}, s.configure(settings...))
 	synctest.Wait()
 }
 
@@ -156,7 +156,7 @@ func numbers(from, to int) (all []string) {
 	return all
 }
 
-func (s *site) status() bridge.Status { return s.bridges.Status()[0] }
+func (s *site) status() consumer.Status { return s.bridges.Status()[0] }
 
 // within lets time pass until ok is true, and returns how long that took.
 func (s *site) within(limit time.Duration, what string, ok func() bool) time.Duration {
@@ -175,7 +175,7 @@ func (s *site) within(limit time.Duration, what string, ok func() bool) time.Dur
 func (s *site) awaitAddress(address string) {
 	s.t.Helper()
 	s.within(time.Minute, "the bridge uses "+address, func() bool {
-		return s.status().State == bridge.Connected && s.status().Address == address+":1883"
+		return s.status().State == consumer.Connected && s.status().Address == address+":1883"
 	})
 	time.Sleep(3 * time.Second)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The state of a relay is stored as a set of facts (session.Trusted.SaveFacts), so that a change
+// The state of a relay is stored as a set of facts (session.Consumer.SaveFacts), so that a change
 // writes only what is new. A fact has the form "kind a b text", where a and b are numbers. A kind
 // that is unknown is ignored.
 const (
@@ -247,7 +247,7 @@ func (r *relay) save(final bool) {
 			remove = append(remove, f)
 		}
 	}
-	err := r.local.session.SaveFacts(add, remove)
+	err := r.Session.SaveFacts(add, remove)
 	r.sessions.changed, r.retained.unsaved, r.saveNow = err != nil, false, false
 	if err == nil {
 		r.saved = facts
@@ -256,7 +256,7 @@ func (r *relay) save(final bool) {
 	for _, f := range slices.Concat(add, remove) { // each of them may or may not be stored
 		r.saved[f] = false
 	}
-	if r.local.session.Connected() {
-		r.log.Warn("failed to store the state of a bridge; will retry", "bridge", r.config.Name, "err", err)
+	if r.Session.Connected() {
+		r.Log.Warn("failed to store the state of a bridge; will retry", "bridge", r.config.Name, "err", err)
 	}
 }

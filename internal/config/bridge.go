@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -189,15 +190,13 @@ func bridgeAddresses() kind[[]bridge.Address] {
 	}
 }
 
-// AllBridges returns the settings of the bridges and then of the webhooks, each sorted by name.
-func (c *Config) AllBridges() (all []*bridge.Config) {
+// Consumers returns the settings of the bridges and then of the webhooks, each sorted by name.
+func (c *Config) Consumers() (all []consumer.Spec) {
 	for _, name := range slices.Sorted(maps.Keys(c.Bridges)) {
 		all = append(all, &c.Bridges[name].Config)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Webhooks)) {
-		if w := c.Webhooks[name].config; w != nil { // nil in an invalid configuration
-			all = append(all, w)
-		}
+		all = append(all, &c.Webhooks[name].Config)
 	}
 	return all
 }

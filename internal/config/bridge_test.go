@@ -23,7 +23,7 @@ func TestBridgeDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := c.AllBridges()[0]
+	b := c.Consumers()[0].(*bridge.Config)
 	if b.Addresses[0].URL() != "mqtts://cloud:1883" || !b.LocalCleanSession || b.ReconnectMax != time.Minute ||
 		!strings.HasSuffix(b.ClientID, "-up") || b.NotificationTopic != "$SYS/broker/connection/"+b.ClientID+"/state" {
 		t.Errorf("got %+v", b)

@@ -5,18 +5,17 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer/webhook"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
 // Webhook holds the settings of one webhook.
 type Webhook struct {
-	bridge.Webhook
+	webhook.Config
 
-	// completeWebhooks parses secret and headers, and sets config.
+	// completeWebhooks parses secret and headers.
 	secret  string
 	headers []string
-	config  *bridge.Config
 }
 
 func webhookSection() section {
@@ -54,17 +53,18 @@ func webhookFields(s instance[Webhook]) []Key {
 func (l *loader) completeWebhooks() {
 	for _, name := range slices.Sorted(maps.Keys(l.config.Webhooks)) {
 		w, prefix := l.config.Webhooks[name], "webhook."+name+"."
+		w.Name = name
 		var err error
 		if len(w.Filters) == 0 {
 			l.fail("%stopics is missing: set it to filters such as sensors/#", prefix)
 		}
-		if w.Keys, err = bridge.ParseSecrets(w.secret); err != nil {
+		if w.Keys, err = webhook.ParseSecrets(w.secret); err != nil {
 			l.fail("%s: %v", l.withSource(prefix+"secret"), err)
 		}
-		if w.Header, err = bridge.ParseHeaders(w.headers); err != nil {
+		if w.Header, err = webhook.ParseHeaders(w.headers); err != nil {
 			l.fail("%s: %v", l.withSource(prefix+"headers"), err)
 		}
-		if w.config, err = w.Config(name); err != nil {
+		if _, err = w.Address(); err != nil {
 			l.fail("%s: %v", l.withSource(prefix+"url"), err)
 		}
 	}

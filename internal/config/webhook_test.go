@@ -17,7 +17,7 @@ func TestWebhookSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b := c.AllBridges()[0]; b.Name != "webhook/app" || len(b.Webhook.Filters) != 2 || len(b.Webhook.Keys) != 1 {
+	if b := c.Webhooks["app"]; b.Describe().Name != "webhook/app" || len(b.Filters) != 2 || len(b.Keys) != 1 {
 		t.Errorf("got %+v with %+v", b, b.Webhook)
 	}
 	if strings.Contains(fmt.Sprint(report.Values), "hush") {

@@ -11,7 +11,8 @@ func examineBridges(cfg *config.Config, values map[string]float64) (found []Find
 	if values == nil {
 		return nil
 	}
-	for _, b := range cfg.AllBridges() {
+	for _, spec := range cfg.Consumers() {
+		b := spec.Describe()
 		series := func(name string) string { return fmt.Sprintf("rocketmqtt_bridge_%s{bridge=%q}", name, b.Name) }
 		lag, known := values[series("lag_records")]
 		f, state := Finding{}, "connected"

@@ -2,13 +2,14 @@ package node
 
 import (
 	"context"
-	"math"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -16,14 +17,18 @@ import (
 // startBridges must run before the listeners accept clients, so that a new bridge misses no
 // message.
 func (n *Node) startBridges(ctx context.Context) {
-	o := bridge.Options{
-		Bridges: n.cfg.AllBridges(), Sessions: n.sessions, Store: n.store, MaxPacket: n.cfg.Connections.MaxPacket, Log: n.log,
+	o := consumer.Options{
+		Sessions: n.sessions, Store: n.store, MaxPacket: n.cfg.Connections.MaxPacket, Log: n.log,
 		Dial: n.control.Host.Dial,
 	}
 	if n.store.Clustered() {
 		o.Isolated = n.store.Accepting
 	}
-	n.bridges = bridge.Start(ctx, o)
+	n.program = &programPublisher{slots: make(chan struct{}, maxPublishing), stopped: make(chan struct{})}
+	const timeout = 30 * time.Second // counting what a changed filter skips may take longer
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	n.consumers = consumer.Start(ctx, o, n.cfg.Consumers())
 }
 
 // reloadBridges applies the bridges of next, and returns the names of those that have changed.
@@ -31,27 +36,15 @@ func (n *Node) reloadBridges(next *config.Config) string {
 	const timeout = 5 * time.Second // a bridge that has no session by then keeps trying
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return strings.Join(n.bridges.Reload(ctx, next.AllBridges()), ",")
-}
-
-// Publish publishes a message of the program that embeds the node.
-func (n *Node) Publish(ctx context.Context, m *store.Message) error { return n.bridges.Publish(ctx, m) }
-
-// Subscribe starts a subscription of the program that embeds the node.
-func (n *Node) Subscribe(ctx context.Context, s bridge.Subscription) error {
-	s.Expiry = math.MaxUint32
-	if longest := config.NegativeIfNever(n.cfg.Sessions.MaxExpiry); longest >= 0 {
-		s.Expiry = uint32(min(longest/time.Second, math.MaxUint32))
-	}
-	return n.bridges.Subscribe(ctx, s)
+	return strings.Join(n.consumers.Reload(ctx, next.Consumers()), ",")
 }
 
 func (n *Node) discardSetAside(ctx context.Context, name, filter string) (count int, running bool) {
-	return n.bridges.Discard(ctx, name, filter)
+	return n.consumers.Discard(ctx, name, filter)
 }
 
 func (n *Node) describeBridges() (all []admin.Bridge) {
-	for _, s := range n.bridges.Status() {
+	for _, s := range n.consumers.Status() {
 		b := admin.Bridge{
 			Name: s.Name, State: string(s.State), Since: s.Since, Error: s.Err, Address: s.Address,
 			ClientID: s.ClientID, Session: store.ConsumerPrefix + s.Name, Topics: s.Topics,
@@ -69,20 +62,17 @@ func (n *Node) describeBridges() (all []admin.Bridge) {
 	return all
 }
 
-func (n *Node) bridgeProblems() (all []health.Problem) {
+func (n *Node) bridgeProblems() []health.Problem {
 	if !n.started.Load() {
 		return nil
 	}
-	for _, s := range n.bridges.Status() {
-		all = append(all, s.Problems...)
-	}
-	return all
+	return n.consumers.Problems()
 }
 
 // checkBridges loads the TLS files of the bridges.
 func (v *validator) checkBridges() {
-	for _, b := range v.cfg.AllBridges() {
-		_, err := b.TLS.Load("")
-		v.check("bridge."+b.Name+".address", err)
+	for _, name := range slices.Sorted(maps.Keys(v.cfg.Bridges)) {
+		_, err := v.cfg.Bridges[name].TLS.Load("")
+		v.check("bridge."+name+".address", err)
 	}
 }

@@ -27,8 +27,8 @@ func reservedFiles(c *config.Config, shares descriptors.Shares) int {
 	const singleFiles = 24
 	const httpSockets = 4 // two addresses, each with a connection that waits for a place
 	n := singleFiles
-	for _, b := range c.AllBridges() {
-		n += b.MaxConnections()
+	for _, b := range c.Consumers() {
+		n += b.Describe().Sockets
 	}
 	const apiSocket = true
 	for _, on := range []bool{apiSocket, c.Metrics.Port != config.Off, c.Console.Port != config.Off} {

@@ -35,7 +35,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	scheduler, _ := n.sessions.Delays()
 	s := metrics.Sources{
 		Server: n.server.Stats(), Sessions: n.sessions.Stats(), Clients: n.sessions.Snapshot(), Logins: n.auth.chain.Stats(),
-		Delayed: scheduler.Stats(), TopicTree: n.console.topics.Stats(), Bridges: n.bridges.Status(),
+		Delayed: scheduler.Stats(), TopicTree: n.console.topics.Stats(), Bridges: n.consumers.Status(),
 		StoredSessions: n.store.CountSessions(), Filters: int64(n.router.Filters()), Bans: int64(n.bans.Count()),
 		CatchUpBytes: n.sessions.CatchUpBytes(), MemoryPressure: int64(n.pressure.Level()), Failed: n.store.Err() != nil,
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -54,7 +54,8 @@ type Node struct {
 	tracing    *tracing
 	router     *router.Router
 	sessions   *session.Manager
-	bridges    *bridge.Set
+	consumers  *consumer.Set
+	program    *programPublisher
 	server     *server.Server
 	// same as the field server, but safe for the store to read, because the store starts earlier
 	serving  atomic.Pointer[server.Server]
@@ -216,6 +217,7 @@ func (n *Node) sessionOptions() session.Options {
 			FailedLogins:    c.Quotas.FailedLogins,
 			QueuedMessages:  c.Quotas.QueuedMessages,
 			CatchUpBytes:    c.Store.MaxCatchUpBytes,
+			ConsumerBytes:   c.MemoryBudget().Consumers,
 			HeldQoS0Bytes:   c.MemoryBudget().HeldQoS0,
 			Readers:         readers(c),
 			PendingConnects: c.Quotas.PendingConnects,

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -20,7 +20,7 @@ func TestSessionsOfTheProgram(t *testing.T) {
 			got <- name
 			return nil
 		}
-		testutil.Must(t, s.Subscribe(ctx, bridge.Subscription{Filter: "t/" + name, Name: name, Handle: handle}))
+		testutil.Must(t, s.Subscribe(ctx, consumer.Subscription{Filter: "t/" + name, Name: name, Handle: handle}))
 	}
 	_, err := s.sessions.EndSession(ctx, "$bridge/go/named")
 	testutil.Must(t, err)

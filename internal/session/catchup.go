@@ -217,15 +217,16 @@ func (b *backlog) readsQueuedLocked() bool {
 // countQueuedLocked counts rec if it arrived while the client was offline, and reports whether it
 // is within Limits.QueuedMessages.
 func (b *backlog) countQueuedLocked(rec *store.Record) bool {
-	limit := b.env.opts.Limits.QueuedMessages
-	if b.trusted {
-		limit, _ = b.conn.(TrustedConn).QueueLimit()
+	limit, own := b.env.opts.Limits.QueuedMessages, b.consumer()
+	if own != nil {
+		limit = own.Queue.limit
 	}
 	if limit <= 0 || !cursor.Below(rec.Position, b.queuedBelow) || b.out.isExpired(rec) {
 		return true
 	}
-	if b.queued++; b.trusted && b.queued > limit {
-		b.conn.(TrustedConn).ExceededQueueLimit(1, false)
+	if b.queued++; own != nil && b.queued > limit {
+		own.Queue.NoteCompleted(1) // or the store would report it again
+		own.noteExcess(1)
 	} else if b.queued == limit+1 {
 		b.report(msgNotSent, &mqtt.Error{
 			Reason:    "too many messages were queued while the client was offline",

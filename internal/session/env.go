@@ -168,3 +168,15 @@ func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 
 // ruleSource returns the location of the rule that made the decision, for log messages.
 func ruleSource(d acl.Decision) string { return cmp.Or(d.Source, "no matching rule") }
+
+// changeAll appends the changes to the session log, and waits for all of them.
+func (e *env) changeAll(changes []store.Change) (first error) {
+	w := waiter{make(chan error, len(changes))}
+	for i := range changes {
+		e.opts.Store.Change(&changes[i], w, 0)
+	}
+	for range changes {
+		first = cmp.Or(first, <-w.err)
+	}
+	return first
+}

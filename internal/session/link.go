@@ -28,7 +28,7 @@ type link struct {
 	version         mqtt.Version
 	slot            limit.Slot
 	wantsReasons    bool   // Request Problem Information: the client accepts reason strings
-	trusted         bool   // the local end of an outgoing bridge; see trusted.go
+	trusted         bool   // the session of a Consumer
 	clientMaxPacket uint32 // the client's Maximum Packet Size, or 0 for no limit
 	// when CONNECT was accepted, in Unix milliseconds, or 0; written with mu held
 	connectedAt int64

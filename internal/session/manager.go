@@ -19,6 +19,7 @@ type Manager struct {
 	expiries       expiries
 	expired        atomic.Int64 // see ExpiredSessions
 	rechecks       rechecks
+	consumers      consumers
 	eventWills     *eventWills
 	reauthorizeNow chan struct{} // see ReauthorizeNow
 

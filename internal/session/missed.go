@@ -1,6 +1,9 @@
 package session
 
 import (
+	"cmp"
+	"context"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -12,13 +15,18 @@ type Missed struct {
 	*Stored
 	store   store.Log
 	watched []string
+	ends    []store.Position // of the watched queues
 	cursors cursor.List
 }
 
 // Missed returns the missed messages of a stored session. It may block on the network. The caller
 // must call Close.
 func (m *Manager) Missed(s *store.Session) (*Missed, error) {
-	p := &Missed{store: m.opts.Store, Stored: m.Stored(s)}
+	return newMissed(m.opts.Store, m.Stored(s))
+}
+
+func newMissed(log store.Log, s *Stored) (*Missed, error) {
+	p := &Missed{store: log, Stored: s}
 	if imported, ok := s.Imported(); ok {
 		if err := p.watch(imported.Topic); err != nil {
 			return nil, err
@@ -45,9 +53,9 @@ func (m *Manager) Missed(s *store.Session) (*Missed, error) {
 }
 
 func (p *Missed) watch(filter string) error {
-	_, err := p.store.Watch(filter)
+	ends, err := p.store.Watch(filter)
 	if err == nil {
-		p.watched = append(p.watched, filter)
+		p.watched, p.ends = append(p.watched, filter), append(p.ends, ends...)
 	}
 	return err
 }
@@ -65,3 +73,25 @@ func (p *Missed) Queues() int { return len(p.cursors) }
 // Start returns the position at which the session resumes reading its i-th queue. It may block on
 // the network.
 func (p *Missed) Start(i int) (store.Position, error) { return cursor.Locate(p.store, p.cursors[i]) }
+
+// count returns the number of missed messages below ends that satisfy ok. It skips the rest of a
+// queue that cannot be read, and then returns an error with the count.
+func (p *Missed) count(ctx context.Context, ends []store.Position, ok func(*store.Record) bool) (n int64, failure error) {
+	query := p.Query()
+	for i := range p.cursors {
+		at, err := p.Start(i)
+		for more := true; more && err == nil && cursor.Below(at, ends); err = cmp.Or(err, ctx.Err()) {
+			var recs []store.Record
+			var next int64
+			recs, next, _, err = p.store.Read(at, query, cursor.PageBytes)
+			for j := range recs {
+				if _, _, unsent := p.Unsent(&recs[j]); unsent && cursor.Below(recs[j].Position, ends) && ok(&recs[j]) {
+					n++
+				}
+			}
+			more, at.Offset = next > at.Offset, next
+		}
+		failure = cmp.Or(failure, err)
+	}
+	return n, failure
+}

@@ -19,7 +19,7 @@ func (c *Client) Disconnect() { c.end(mqtt.AdministrativeAction, byOperator) }
 
 // EndSession disconnects a client if it is connected to this node, and deletes its session. found
 // is false if there was neither a connection nor a session. It returns store.ErrTakenOver if the
-// client is connected to another node.
+// client is connected to another node. A consumer of this node loses only its backlog.
 func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err error) {
 	own, found, err := m.evict(ctx, id)
 	if err != nil {
@@ -32,8 +32,8 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 		return found, err
 	case old.ConnectedElsewhere:
 		return true, store.ErrTakenOver
-	case found && old.Principal == store.ConsumerPrincipal:
-		return true, m.discardBridgeBacklog(old.Client)
+	case old.Kind().IsConsumer() && m.consumers.has(id):
+		return true, m.discardBacklog(old)
 	}
 	return true, m.remove(old)
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"log/slog"
 	"math"
 	"time"
@@ -171,6 +172,7 @@ type Limits struct {
 	// total bytes of large payloads that were read from the log and are waiting for slow clients
 	// [128 MiB]
 	CatchUpBytes    int64
+	ConsumerBytes   int64 // the messages that all consumers hold; see consumer_memory.go
 	HeldQoS0Bytes   int64 // all QoS 0 messages that wait for older ones [64 MiB]
 	Readers         int   // sessions that read from the log concurrently [depends on the cores]
 	PendingConnects int   // CONNECTs that use the store concurrently [1024]
@@ -196,6 +198,7 @@ func (l Limits) withDefaults() Limits {
 		l.TopicAliases = 32
 	}
 	def(&l.Subscriptions, 10_000)
+	l.ConsumerBytes = cmp.Or(l.ConsumerBytes, 256<<20)
 	if l.CatchUpBytes <= 0 {
 		l.CatchUpBytes = 128 << 20
 	}

@@ -122,13 +122,13 @@ func (c *Client) restoreSession(old *store.Session) {
 }
 
 // restoringDetach returns the Detach change that restores a session to the given earlier state.
-func (m *Manager) restoringDetach(old *store.Session) *store.Change {
+func (e *env) restoringDetach(old *store.Session) *store.Change {
 	ch := &store.Change{
 		Kind: store.Detach, Client: old.Client, Expiry: old.Expiry, ExpiresAt: old.ExpiresAt, WillAt: old.WillAt,
 		Stops: old.Stopped, Cursor: old.Cursor, SentUpTo: old.SentUpTo,
 	}
 	if old.ExpiresAt == 0 {
-		ch.ExpiresAt = m.expiresAt(old.Expiry)
+		ch.ExpiresAt = e.expiresAt(old.Expiry)
 	}
 	for _, in := range old.Inflight {
 		if in.QoS == 1 { // QoS 2 deliveries have their own changes
@@ -140,11 +140,11 @@ func (m *Manager) restoringDetach(old *store.Session) *store.Change {
 
 // expiresAt returns when a session expires if its connection ends now, in Unix milliseconds, or 0
 // if it never expires.
-func (m *Manager) expiresAt(expiry uint32) int64 {
+func (e *env) expiresAt(expiry uint32) int64 {
 	if expiry == neverExpires {
 		return 0
 	}
-	return m.opts.Now().Add(time.Duration(expiry) * time.Second).UnixMilli()
+	return e.opts.Now().Add(time.Duration(expiry) * time.Second).UnixMilli()
 }
 
 // ownerChanged is the store.Events.OwnerChanged callback. It disconnects a client that another node

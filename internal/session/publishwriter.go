@@ -54,7 +54,9 @@ func (w *publishWriter) write(rec *store.Record, d *delivery, id uint16) {
 	if batch == nil {
 		w.env.stats.Out.publish(d.qos, 1, len(rec.Payload))
 	}
-	if !w.trusted || !w.sendRecord(rec, id) {
+	if c := w.consumer(); c != nil {
+		c.inbox.deliver(rec, d, id)
+	} else {
 		w.sendPacket(rec, d, id, batch)
 	}
 	w.count++
@@ -90,7 +92,7 @@ func (w *publishWriter) header(rec *store.Record, d *delivery, id uint16) mqtt.O
 		SubscriptionIDs: d.ids,
 		PayloadLen:      len(rec.Payload),
 	}
-	if rec.ShownAs != nil && !w.trusted { // the rules of a bridge need the real topic
+	if rec.ShownAs != nil {
 		o.Topic = *rec.ShownAs
 	}
 	if rec.Expires != 0 { // the remaining time, rounded up to seconds [MQTT-3.3.2-6]

@@ -70,8 +70,8 @@ func (l *link) report(msg string, e *mqtt.Error) {
 // drop records that the client does not get a message that matched it.
 func (l *link) drop(rec *store.Record, why drop.Reason) {
 	l.env.stats.Dropped.Drop(l.id, rec, why)
-	if l.trusted && rec.Retain {
-		l.conn.(TrustedConn).MissedRetained(rec.Topic)
+	if c := l.consumer(); c != nil && rec.Retain {
+		c.inbox.noteMissed(rec.Topic)
 	}
 }
 

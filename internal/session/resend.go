@@ -251,7 +251,8 @@ func (r *resender) redeliveryLocked(rec *store.Record, e *inflight.Entry, import
 		d.withPublisher = r.out.subs.asksForPublisherLocked(r.out.id, rec.Topic)
 	}
 	d.qos, d.dup = e.QoS, true
-	d.retain = d.retain || e.Retained
+	// A consumer's subscription may have been replaced by one that starts after the message.
+	d.retain = d.retain || e.Retained || r.out.trusted && rec.Retain
 	return d
 }
 

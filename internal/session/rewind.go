@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -126,7 +127,7 @@ func (m *Manager) takeAndRewind(ctx context.Context, id string, t *rewindTarget)
 	// The subscriptions may have changed since the search. Voiding Sent2 is the only step that a
 	// full disk refuses, so it precedes the others.
 	if err = t.locate(ctx, filtersToRewind(s)); err == nil {
-		err = m.changeAll(t.voidSent2(s))
+		err = m.changeAll(append(voidSent2From(s, slices.Concat(slices.Collect(maps.Values(t.byFilter))...)), markStale(s)...))
 	}
 	var changes []store.Change
 	if err == nil {
@@ -135,11 +136,12 @@ func (m *Manager) takeAndRewind(ctx context.Context, id string, t *rewindTarget)
 	return cmp.Or(err, m.changeAll(append(changes, *m.restoringDetach(s))))
 }
 
-// voidSent2 returns the changes that let the session get its QoS 2 messages again.
-func (t *rewindTarget) voidSent2(s *store.Session) (changes []store.Change) {
+// voidSent2From returns the changes that let the session get its QoS 2 messages again, if it reads
+// from the given positions.
+func voidSent2From(s *store.Session, from []store.Position) (changes []store.Change) {
 	for _, at := range s.ValidSent2() {
-		if offset, known := t.offsets[at.Queue]; known && offset <= at.Offset {
-			changes = append(changes, store.Change{Kind: store.Subscribe, Client: s.Client, Subscription: store.VoidSent2(at)})
+		if cursor.Has(from, at.Queue) && !cursor.Below(at, from) {
+			changes = append(changes, subscribing(s.Client, store.VoidSent2(at)))
 		}
 	}
 	return changes
@@ -158,7 +160,7 @@ func (t *rewindTarget) moveSubscriptions(s *store.Session) (changes []store.Chan
 		if to, moves := t.byFilter[sub.Filter]; moves {
 			s.Cursor = replace(s.Cursor, to)
 			sub.Start, sub.Since = replace(sub.Start, to), t.since
-			changes = append(changes, store.Change{Kind: store.Subscribe, Client: s.Client, Subscription: *sub})
+			changes = append(changes, subscribing(s.Client, *sub))
 		}
 	}
 	return changes
@@ -175,7 +177,7 @@ func (t *rewindTarget) settleInflight(s *store.Session) (changes []store.Change)
 			// Without a PUBREL, the client might keep the packet ID [MQTT-4.3.3-10].
 			changes = append(changes, store.Change{Kind: store.Pubrec, Client: s.Client, Inflight: []store.Inflight{in}})
 		}
-		return t.skips(in.At) || s.Principal == store.ConsumerPrincipal
+		return t.skips(in.At) || s.Kind().IsConsumer()
 	})
 	return changes
 }

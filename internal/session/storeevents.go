@@ -25,7 +25,7 @@ func (c *Client) appendReaders(all []store.Reader) []store.Reader {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The stored session of a bridge covers its backlog, and is subject to its queue limit.
-	if c.hasEnded() || c.out.cursors.Live() || c.bridgeQueueLimit() > 0 {
+	if c.hasEnded() || c.out.cursors.Live() || c.consumer().countKept() > 0 {
 		return all
 	}
 	readers := []store.Reader{{}} // the first is for the subscriptions without a condition
@@ -85,11 +85,11 @@ func (m *Manager) queueLimits() func(*store.Session) int {
 	connected := maps.Clone(m.clients)
 	m.mu.Unlock()
 	return func(s *store.Session) int {
-		if c := connected[s.Client]; c != nil && s.Principal == store.ConsumerPrincipal {
-			return c.bridgeQueueLimit()
+		if c := connected[s.Client]; c != nil && s.Kind().IsConsumer() {
+			return c.consumer().countKept()
 		}
 		limit := m.opts.Limits.QueuedMessages
-		if limit <= 0 || connected[s.Client] != nil || s.Principal == store.ConsumerPrincipal || !m.knowsPermissions(s) {
+		if limit <= 0 || connected[s.Client] != nil || s.Kind().IsConsumer() || !m.knowsPermissions(s) {
 			return 0
 		}
 		return limit
@@ -99,7 +99,7 @@ func (m *Manager) queueLimits() func(*store.Session) int {
 // missedRetainedOf is the store.Events.MissedRetained callback.
 func (m *Manager) missedRetainedOf(recipient string) func(string) {
 	if c := m.Client(recipient); c != nil && c.trusted {
-		return c.conn.(TrustedConn).MissedRetained
+		return c.consumer().inbox.noteMissed
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (m *Manager) dropUnread(recipient string, n int64, cause store.DropCause) {
 	case store.DropBeyondLimit:
 		why = drop.QueueLimit
 		if c := m.Client(recipient); c != nil && c.trusted {
-			c.conn.(TrustedConn).ExceededQueueLimit(n, true)
+			c.consumer().noteExcess(n)
 		}
 	}
 	m.stats.Dropped.DropUnread(recipient, noPosition, n, why)

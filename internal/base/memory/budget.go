@@ -19,6 +19,7 @@ type Budget struct {
 
 	Output    int64 // packets that wait to be written to clients
 	CatchUp   int64 // large payloads that were read from the log for slow clients
+	Consumers int64 // messages that bridges, webhooks and Go subscriptions hold
 	Input     int64 // packets that have not arrived completely
 	Packet    int64 // one such packet, which also has to be copied to the log and read back
 	ReadAhead int64 // packets of throttled clients
@@ -64,7 +65,7 @@ func Divide(limit int64) Budget {
 
 		Output: share(20, 1, 256), CatchUp: share(20, 1, 128), Input: share(12, 2, 256), Packet: share(5, 1, 256),
 		ReadAhead: share(64, 1, 64), HeldQoS0: share(64, 1, 64), Events: share(64, 1, 16),
-		TopicTree: share(32, 4, 160), Index: share(32, 1, 5),
+		TopicTree: share(32, 4, 160), Index: share(32, 1, 5), Consumers: share(10, 3, 256),
 		Workers: int(min(heap/(192<<10), 1<<15)), Readers: int(min(heap/(8*mib), 1<<10)), QUIC: int(heap / (192 << 10)),
 
 		Recent: share(32, 1, 16), View: share(16, 3, 12), MemoryStore: share(3, 8, 256),

@@ -87,7 +87,7 @@ type Options struct {
 	PeerID func() uint64
 	// Bridges lists the outgoing bridges. It may be nil.
 	Bridges func() []Bridge
-	// DiscardSetAside is bridge.Set.Discard. It may be nil if Bridges is nil.
+	// DiscardSetAside is consumer.Set.Discard. It may be nil if Bridges is nil.
 	DiscardSetAside func(ctx context.Context, bridge, filter string) (count int, running bool)
 }
 

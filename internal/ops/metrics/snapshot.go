@@ -6,7 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
@@ -29,7 +29,7 @@ type Sources struct {
 	Permissions *hook.Stats // nil without an authorization server
 	Delayed     *delayed.Stats
 	TopicTree   topictree.Stats
-	Bridges     []bridge.Status
+	Bridges     []consumer.Status
 	Events      *events.Stats // nil if client events are disabled
 	Store       *local.Stats  // nil with store=rocketmq
 	RocketMQ    *RocketMQ     // nil with store=embedded

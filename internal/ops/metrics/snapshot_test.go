@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -25,7 +25,7 @@ var notMetrics = []string{
 // numberedSources returns sources in which every number is distinct and every boolean is true. It
 // also returns the fields that have each value.
 func numberedSources() (s Sources, fields map[int64][]string) {
-	s.Bridges, fields = []bridge.Status{{Name: "NAME", State: bridge.Connected}}, map[int64][]string{1: {".Bridges.State"}}
+	s.Bridges, fields = []consumer.Status{{Name: "NAME", State: consumer.Connected}}, map[int64][]string{1: {".Bridges.State"}}
 	assignUnique(reflect.ValueOf(&s).Elem(), "", new(int64(1)), func(path string, n int64) { fields[n] = append(fields[n], path) })
 	return s, fields
 }

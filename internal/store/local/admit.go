@@ -166,7 +166,8 @@ func (s *Store) priorityOfChange(c *store.Change) priority {
 		}
 		return favored
 	case store.Subscribe: // most clients subscribe again after each CONNECT
-		if filter == store.P2P || s.mayExist(func() (bool, error) { return view.HasSubscription(s.view.db, c.Client, filter) }) {
+		if filter == store.P2P || s.mayExist(func() (bool, error) { return view.HasSubscription(s.view.db, c.Client, filter) }) ||
+			s.editsConsumer(c) {
 			return draining
 		}
 		// A subscription that waited for space would hold up the checkpoint that frees it.
@@ -177,6 +178,19 @@ func (s *Store) priorityOfChange(c *store.Change) priority {
 	default:
 		return concluding
 	}
+}
+
+// editsConsumer reports whether a Subscribe change is part of an operator's change to a consumer,
+// which may be the only reader that can empty the disk.
+func (s *Store) editsConsumer(c *store.Change) bool {
+	if sub := &c.Subscription; !store.KindOf(c.Client).IsConsumer() ||
+		sub.Kind() == store.KindFact && sub.Filter != store.Fact(store.StaleFact).Filter {
+		return false
+	}
+	return s.mayExist(func() (bool, error) {
+		head, err := view.HeadOf(s.view.db, c.Client)
+		return head != nil && head.Principal == store.ConsumerPrincipal, err
+	})
 }
 
 // mayExist returns the result of a lookup in the view, or true if the disk has enough space.

@@ -1,11 +1,15 @@
-package bridge
+package consumer
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // State is what a bridge is doing on this node.
@@ -32,7 +36,7 @@ const (
 	DropTooLarge               // the receiving side's packet size limit
 	DropRefused                // the receiving side refuses the message permanently
 	DropUnmapped               // no topic rule applies
-	DropQueueLimit             // Config.MaxQueued
+	DropQueueLimit             // session.QueueLimit
 	dropReasons
 )
 
@@ -41,11 +45,6 @@ const (
 	// records behind, for lagTime.
 	lagTime = time.Minute
 	minLag  = 1000
-	// stallTime is how long a backlog may make no progress. It leaves time for a tick before a
-	// minute has passed.
-	stallTime = 55 * time.Second
-	// maxListedAside limits Status.OldestAside.
-	maxListedAside = 20
 	// dropProblemTime is how long a dropped message is reported as a problem.
 	dropProblemTime = time.Hour
 )
@@ -86,75 +85,112 @@ type AsideMessage struct {
 // Down reports whether the bridge should be connected on this node but has failed to.
 func (s *Status) Down() bool { return s.State == Disconnected || s.State == Stopped }
 
-type counters struct {
-	connects, sent, received, echoes, held atomic.Int64
-	dropped                                [dropReasons]atomic.Int64
+// Counters are the counters of a consumer, which outlast a reload.
+type Counters struct {
+	Connects, Sent, Received, Echoes atomic.Int64
+	Held                             atomic.Int64 // the messages in memory
+	Dropped                          [dropReasons]atomic.Int64
 }
 
-// condition is the part of the status that bridge.mu guards.
-type condition struct {
+// Monitor collects the status of a consumer, whether or not this node is running it.
+type Monitor struct {
+	Counters *Counters
+	Log      *throttle.Logger
+
+	about     Description
+	attached  atomic.Pointer[Attachment] // nil unless this node owns the session
+	mu        sync.Mutex
+	condition Condition
+}
+
+// Condition is the part of the status that Monitor.mu guards. A bridge sets the exported fields.
+type Condition struct {
+	Stalled     bool
+	Rate        int
+	SetAside    int
+	OldestAside []AsideMessage
+	Refused     []string // filters
+	Blocked     bool     // the store refuses incoming messages
+
 	state       State
 	since       time.Time
 	address     string
 	err         string
 	behindSince time.Time
 	lagging     bool
-	stalled     bool
-	rate        int
-	setAside    int
-	oldestAside []AsideMessage
-	refused     []string // filters
-	blocked     bool     // the store refuses incoming messages
 	lastDrop    string
 	droppedAt   time.Time
+	rejections  int // in a row; 0 below maxRejections
 }
 
-// setState records and logs a change of state. err is the cause of Disconnected and Stopped.
-func (b *bridge) setState(state State, address Address, err error) {
+// SetState records and logs a change of state. err is the cause of Disconnected and Stopped.
+func (m *Monitor) SetState(state State, address string, err error) {
 	text := ""
 	if err != nil {
-		text = shorten(err.Error())
+		text = Shorten(err.Error())
 	}
-	b.mu.Lock()
-	c := &b.condition
-	changed, repeated := c.state != state, c.state == state && c.err == text && c.address == address.String()
+	m.mu.Lock()
+	c := &m.condition
+	changed, repeated := c.state != state, c.state == state && c.err == text && c.address == address
 	if changed {
 		c.since, c.behindSince = time.Now(), time.Time{}
 	}
-	c.state, c.address, c.err, c.lagging, c.blocked = state, address.String(), text, false, false
-	b.mu.Unlock()
+	c.state, c.address, c.err, c.lagging, c.Blocked = state, address, text, false, false
+	m.mu.Unlock()
 	switch {
+	case m.about.kind() == store.KindProgram: // it has no status, so the log is the only place
+		if err != nil {
+			m.Log.Warn("a subscription of the program has failed; retrying", "subscription", m.about.Name, "err", err)
+		}
 	case repeated || state == Connecting:
 	case err != nil:
-		b.log.Warn("bridge is down", "bridge", b.config.Name, "state", string(state), "err", text)
+		m.Log.Warn("bridge is down", "bridge", m.about.Name, "state", string(state), "err", text)
 	default:
-		b.log.Info("bridge changed state", "bridge", b.config.Name, "state", string(state), "address", address.String())
+		m.Log.Info("bridge changed state", "bridge", m.about.Name, "state", string(state), "address", address)
 	}
 }
 
-func shorten(s string) string { return fmt.Sprintf("%.500s", s) }
+// Shorten limits a text that may come from the remote side.
+func Shorten(s string) string { return fmt.Sprintf("%.500s", s) }
 
-// logDrop reports a message that is lost although both sides are reachable.
-func (b *bridge) logDrop(direction, topic, reason string) {
-	b.log.Warn("bridge dropped a message", "bridge", b.config.Name, "direction", direction, "topic", topic, "reason", reason)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.condition.lastDrop, b.condition.droppedAt = shorten(reason), time.Now()
+// LogDrop reports a message that is lost although both sides are reachable.
+func (m *Monitor) LogDrop(direction, topic, reason string) {
+	m.Log.Warn("bridge dropped a message", "bridge", m.about.Name, "direction", direction, "topic", topic, "reason", reason)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.condition.lastDrop, m.condition.droppedAt = Shorten(reason), time.Now()
 }
 
-func (b *bridge) update(change func(*condition)) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	change(&b.condition)
+// CountDrop records that a message is not passed on, for the consumer's metrics and in the node's
+// ledger.
+func (a *Attachment) CountDrop(rec *store.Record, why Drop) {
+	a.Counters.Dropped[why].Add(1)
+	a.Session.Drop(rec, [dropReasons]drop.Reason{
+		DropOffline: drop.BridgeOffline, DropExpired: drop.BridgeExpired, DropTooLarge: drop.BridgeTooLarge,
+		DropRefused: drop.BridgeRefused, DropUnmapped: drop.BridgeUnmapped, DropQueueLimit: drop.QueueLimit,
+	}[why])
+}
+
+func (m *Monitor) isStuck() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.condition.state == Disconnected || m.condition.state == Connected && m.condition.Stalled
+}
+
+// Update changes the condition.
+func (m *Monitor) Update(change func(*Condition)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	change(&m.condition)
 }
 
 // noteLag decides whether the bridge is lagging. oldest is when its oldest message in memory
 // arrived, or the zero time.
-func (b *bridge) noteLag(now, oldest time.Time) (lagging bool) {
-	lag := b.lag()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	c := &b.condition
+func (m *Monitor) noteLag(now, oldest time.Time) (lagging bool) {
+	lag := m.Lag()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c := &m.condition
 	if lag < minLag || c.behindSince.IsZero() {
 		c.behindSince = now
 	}
@@ -163,42 +199,38 @@ func (b *bridge) noteLag(now, oldest time.Time) (lagging bool) {
 	return c.lagging
 }
 
-func (b *bridge) lag() int64 {
-	lag := b.counters.held.Load()
-	if l := b.attached.Load(); l != nil {
-		s, _ := l.session.State()
+// Lag returns Status.Lag.
+func (m *Monitor) Lag() int64 {
+	lag := m.Counters.Held.Load()
+	if a := m.attached.Load(); a != nil {
+		s, _ := a.Session.State()
 		lag += s.Lag
 	}
 	return lag
 }
 
-func (b *bridge) status() Status {
-	b.mu.Lock()
-	c := b.condition
-	b.mu.Unlock()
-	n := b.counters
+func (m *Monitor) status() Status {
+	m.mu.Lock()
+	c := m.condition
+	m.mu.Unlock()
+	n := m.Counters
 	s := Status{
-		Name: b.config.Name, ClientID: b.config.ClientID, State: c.state, Since: c.since, Address: c.address, Err: c.err,
-		Lag: b.lag(), Lagging: c.lagging, Rate: c.rate, SetAside: c.setAside, OldestAside: c.oldestAside,
-		Connects: n.connects.Load(), Sent: n.sent.Load(), Received: n.received.Load(), Echoes: n.echoes.Load(),
+		Name: m.about.Name, ClientID: m.about.ClientID, State: c.state, Since: c.since, Address: c.address, Err: c.err,
+		Topics: m.about.Topics, Webhook: m.about.kind() == store.KindWebhook,
+		Lag: m.Lag(), Lagging: c.lagging, Rate: c.Rate, SetAside: c.SetAside, OldestAside: c.OldestAside,
+		Connects: n.Connects.Load(), Sent: n.Sent.Load(), Received: n.Received.Load(), Echoes: n.Echoes.Load(),
 	}
-	if c.stalled && c.state == Connected {
+	if c.Stalled && c.state == Connected {
 		s.State, s.Lagging = Stalled, true
 	}
-	for i := range b.config.Rules {
-		s.Topics = append(s.Topics, b.config.Rules[i].String())
-	}
-	if w := b.config.Webhook; w != nil {
-		s.Topics, s.Webhook = w.Filters, true
-	}
 	for kind := range dropReasons {
-		s.Dropped[kind] = n.dropped[kind].Load()
+		s.Dropped[kind] = n.Dropped[kind].Load()
 	}
 	s.Problems = c.problems(&s)
 	return s
 }
 
-func (c *condition) problems(s *Status) (all []health.Problem) {
+func (c *Condition) problems(s *Status) (all []health.Problem) {
 	add := func(name, text, hint string) {
 		all = append(all, health.Problem{Name: name, Text: "bridge " + s.Name + " " + text, Hint: hint, Link: "/bridges"})
 	}
@@ -220,16 +252,20 @@ func (c *condition) problems(s *Status) (all []health.Problem) {
 		add("BridgeLagging", fmt.Sprintf("is behind by up to %d messages", s.Lag),
 			"this is normal after an outage; if the lag keeps growing, raise the bridge's maxInflight or forward fewer topics")
 	}
+	if c.rejections > 0 {
+		add("WebhookRejectsMessages", fmt.Sprintf("has dropped %d rejected messages in a row, and now drops one per retry", c.rejections),
+			"the cause is probably not in the messages; check the server's secret, clock and log")
+	}
 	if s.SetAside > 0 {
 		first := s.OldestAside[0]
 		add("BridgeMessagesSetAside",
 			fmt.Sprintf("has set messages aside (%d), the first on %.200q: %s", s.SetAside, first.Topic, first.Reason),
 			"they are retried slowly; fix the cause on the remote broker, or run rocketmqtt bridges discard "+s.Name)
 	}
-	if c.state == Connected && len(c.refused) > 0 {
-		add("BridgeSubscriptionRefused", fmt.Sprintf("may not subscribe to %q", c.refused), "check its permissions on the remote broker")
+	if c.state == Connected && len(c.Refused) > 0 {
+		add("BridgeSubscriptionRefused", fmt.Sprintf("may not subscribe to %q", c.Refused), "check its permissions on the remote broker")
 	}
-	if c.blocked {
+	if c.Blocked {
 		add("BridgeBlocked", "cannot store incoming messages", "fix the store; the remote broker keeps QoS 1 and 2 messages meanwhile")
 	}
 	if c.lastDrop != "" && time.Since(c.droppedAt) < dropProblemTime {

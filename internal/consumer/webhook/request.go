@@ -1,4 +1,4 @@
-package bridge
+package webhook
 
 import (
 	"bytes"
@@ -13,6 +13,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
 )
 
 // The headers of the Standard Webhooks specification.
@@ -30,22 +33,36 @@ const (
 	maxResponse = 64 << 10
 )
 
-// response is the result of one request.
-type response struct {
-	err        error // nil for a 2xx status
-	rejected   bool  // the status blames the content of the request
-	retryAfter time.Duration
+// poster is the consumer.Sink of a webhook.
+type poster struct {
+	*Config
+	transport *http.Transport
+	// requests lasts until the pump has stopped waiting, because an aborted request is repeated.
+	requests context.Context
 }
 
-// send makes one request. It uses the transport directly, so it does not follow redirects, which
+// Serve implements consumer.Spec.
+func (w *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
+	t := httpclient.NewTransport(lanes)
+	defer t.CloseIdleConnections()
+	t.MaxConnsPerHost, t.MaxResponseHeaderBytes, t.DisableCompression = lanes, maxResponse, true
+	if a.Options.Dial != nil {
+		t.DialContext = a.Options.Dial
+	}
+	requests, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
+	return a.Pump(ctx, &poster{w, t, requests}, consumer.PumpOptions{Lanes: lanes, BatchSize: w.BatchSize, DropRejected: w.DropRejected})
+}
+
+// Deliver makes one request. It uses the transport directly, so it does not follow redirects, which
 // would take the messages and the secret headers to a server that the operator did not name.
-func (w *Webhook) send(ctx context.Context, transport http.RoundTripper, posts []*post) response {
-	ctx, cancel := context.WithTimeoutCause(ctx, postTimeout, fmt.Errorf("no response within %v", postTimeout))
+func (w *poster) Deliver(_ context.Context, posts []*consumer.Message) error {
+	ctx, cancel := context.WithTimeoutCause(w.requests, postTimeout, fmt.Errorf("no response within %v", postTimeout))
 	defer cancel()
 	id, body := encodePosts(posts, w.BatchSize > 1)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, w.URL, bytes.NewReader(body))
 	if err != nil {
-		return response{err: err}
+		return err
 	}
 	timestamp := strconv.FormatInt(time.Now().Unix(), 10)
 	req.Header = http.Header{
@@ -59,24 +76,25 @@ func (w *Webhook) send(ctx context.Context, transport http.RoundTripper, posts [
 	if len(w.Keys) > 0 {
 		req.Header.Set(headerSignature, w.sign(id, timestamp, body))
 	}
-	res, err := transport.RoundTrip(req)
+	res, err := w.transport.RoundTrip(req)
 	if err != nil {
-		return response{err: err}
+		return err
 	}
 	defer res.Body.Close()                             //nolint:errcheck // only the status matters
 	_, _ = io.CopyN(io.Discard, res.Body, maxResponse) // so that the connection can be reused
 	code := res.StatusCode
 	if code/100 == 2 {
-		return response{}
+		return nil
 	}
-	return response{
-		err:        fmt.Errorf("the server responded with %d %s", code, http.StatusText(code)),
-		rejected:   code == http.StatusBadRequest || code == http.StatusRequestEntityTooLarge || code == http.StatusUnprocessableEntity,
-		retryAfter: parseRetryAfter(res.Header.Get("Retry-After")),
+	return &consumer.Failure{
+		Err:        fmt.Errorf("the server responded with %d %s", code, http.StatusText(code)),
+		Rejected:   code == http.StatusBadRequest || code == http.StatusRequestEntityTooLarge || code == http.StatusUnprocessableEntity,
+		TooLarge:   code == http.StatusRequestEntityTooLarge,
+		RetryAfter: parseRetryAfter(res.Header.Get("Retry-After")),
 	}
 }
 
-func (w *Webhook) sign(id, timestamp string, body []byte) string {
+func (w *Config) sign(id, timestamp string, body []byte) string {
 	signatures := make([]string, len(w.Keys))
 	for i, key := range w.Keys {
 		mac := hmac.New(sha256.New, key)

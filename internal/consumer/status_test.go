@@ -1,4 +1,4 @@
-package bridge
+package consumer
 
 import (
 	"testing"
@@ -17,13 +17,13 @@ func TestLagging(t *testing.T) {
 		"unacknowledged":  {1, start, true},
 		"without backlog": {0, time.Time{}, false},
 	} {
-		b := &bridge{config: &Config{Name: "up"}, counters: new(counters), condition: condition{state: Connected, since: start}}
-		b.counters.held.Store(c.lag)
-		if b.noteLag(start, c.oldest); b.status().Lagging {
+		m := &Monitor{Counters: new(Counters), condition: Condition{state: Connected, since: start}}
+		m.Counters.Held.Store(c.lag)
+		if m.noteLag(start, c.oldest); m.status().Lagging {
 			t.Errorf("%s: lagging from the start", name)
 		}
-		b.noteLag(start.Add(lagTime), c.oldest)
-		if s := b.status(); s.Lagging != c.want || c.want != (len(s.Problems) == 1 && s.Problems[0].Name == "BridgeLagging") {
+		m.noteLag(start.Add(lagTime), c.oldest)
+		if s := m.status(); s.Lagging != c.want || c.want != (len(s.Problems) == 1 && s.Problems[0].Name == "BridgeLagging") {
 			t.Errorf("%s: got %+v", name, s)
 		}
 	}

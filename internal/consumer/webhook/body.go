@@ -1,4 +1,4 @@
-package bridge
+package webhook
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
@@ -52,10 +53,10 @@ const idBytes = 16
 
 // encodePosts returns the ID and the body of a request. Unless asArray is set, there must be
 // exactly one message.
-func encodePosts(posts []*post, asArray bool) (id string, body []byte) {
+func encodePosts(posts []*consumer.Message, asArray bool) (id string, body []byte) {
 	all, ids := make([]postBody, len(posts)), sha256.New()
 	for i, p := range posts {
-		all[i] = p.body()
+		all[i] = bodyOf(p)
 		ids.Write([]byte(all[i].ID))
 	}
 	// Marshal cannot fail for these types.
@@ -69,9 +70,9 @@ func encodePosts(posts []*post, asArray bool) (id string, body []byte) {
 
 // identify returns an ID that is the same on every node and after a restart. The position is not
 // enough, because a store that was replaced or restored uses the same offsets again.
-func (p *post) identify() string {
-	if p.id != "" {
-		return p.id
+func identify(p *consumer.Message) string {
+	if p.ID != "" {
+		return p.ID
 	}
 	// The embedded log has the single queue 0, so the store time takes its place. On RocketMQ that
 	// time is not stable, because the retained copy of a message has its own.
@@ -86,14 +87,14 @@ func (p *post) identify() string {
 		b = binary.BigEndian.AppendUint64(b, part)
 	}
 	sum := sha256.Sum256(b)
-	p.id = hex.EncodeToString(sum[:idBytes])
-	return p.id
+	p.ID = hex.EncodeToString(sum[:idBytes])
+	return p.ID
 }
 
-func (p *post) body() postBody {
+func bodyOf(p *consumer.Message) postBody {
 	b := postBody{
-		ID: p.identify(), Event: "message.publish", ClientID: p.Publisher.Client, Username: p.Publisher.User,
-		Topic: p.Topic, QoS: p.QoS, Timestamp: p.storedAt, ReceivedAt: p.storedAt, Properties: propertiesOf(p.Forward),
+		ID: identify(p), Event: "message.publish", ClientID: p.Publisher.Client, Username: p.Publisher.User,
+		Topic: p.Topic, QoS: p.QoS, Timestamp: p.StoredAt, ReceivedAt: p.StoredAt, Properties: propertiesOf(p.Forward),
 	}
 	b.Flags.Retain = p.Retain
 	if utf8.Valid(p.Payload) {

@@ -1,9 +1,11 @@
-package bridge
+// Package webhook is the consumer that posts its messages to an HTTP server.
+package webhook
 
 import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -11,11 +13,17 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Webhook holds the settings of a bridge that posts its messages to an HTTP server.
-type Webhook struct {
+// lanes is the number of requests that a webhook can have in flight.
+const lanes = 16
+
+// Config holds the settings of a webhook.
+type Config struct {
+	Name         string
 	URL          string
 	Filters      []string
 	Keys         [][]byte // each signs every request
@@ -24,19 +32,29 @@ type Webhook struct {
 	DropRejected bool
 }
 
-// Config returns the bridge that runs the webhook.
-func (w *Webhook) Config(name string) (*Config, error) {
+// Address returns the URL without its query, which may contain a secret, or why it is invalid.
+func (w *Config) Address() (string, error) {
 	u, err := url.Parse(w.URL)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil {
-		return nil, errors.New("want an http or https URL without a user; credentials belong in the headers")
+		return "", errors.New("want an http or https URL without a user; credentials belong in the headers")
 	}
+	return u.Scheme + "://" + u.Host + u.EscapedPath(), nil
+}
+
+// Describe implements consumer.Spec.
+func (w *Config) Describe() consumer.Description {
 	// The window lets each lane fill its next batch while a request is in flight. It is stored with
 	// the session's progress, so it must stay small.
 	const minWindow, maxWindow = 256, 2048
-	return &Config{
-		Name: store.WebhookPrefix + name, Webhook: w, MaxInflight: min(max(2*webhookLanes*w.BatchSize, minWindow), maxWindow),
-		Addresses: []Address{{Scheme: u.Scheme, HostPort: u.Host, Path: u.EscapedPath()}},
-	}, nil
+	o := session.ConsumerOptions{
+		Name: store.WebhookPrefix + w.Name, Filters: map[string]byte{}, Expiry: math.MaxUint32,
+		Window: min(max(2*lanes*w.BatchSize, minWindow), maxWindow),
+	}
+	for _, filter := range w.Filters {
+		o.Filters[filter] = 1
+	}
+	address, _ := w.Address() // already validated
+	return consumer.Description{ConsumerOptions: o, Topics: w.Filters, Address: address, Sockets: lanes, FirstState: consumer.Idle}
 }
 
 // ParseSecrets returns the keys of comma-separated Standard Webhooks secrets.

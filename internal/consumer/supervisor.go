@@ -1,0 +1,137 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+const (
+	// attachInterval is the average time between two attempts to get a consumer's session.
+	attachInterval = time.Second
+	// reattachDelay applies instead if a session that was working has ended. It is short because
+	// QoS 0 messages do not wait, but lets the operator's command that ended the session take it.
+	reattachDelay = 10 * time.Millisecond
+)
+
+// Attachment is a consumer's session for as long as this node has it.
+type Attachment struct {
+	*Monitor
+	Session  *session.Consumer
+	Options  *Options
+	Discards chan DiscardRequest
+}
+
+// DiscardRequest is a call of Set.Discard. The consumer must send the result to Count.
+type DiscardRequest struct {
+	Filter string
+	Count  chan int
+}
+
+// Tick does the periodic work, and reports whether the consumer is lagging. oldest is when its
+// oldest message in memory arrived, or the zero time.
+func (a *Attachment) Tick(now, oldest time.Time) (lagging bool) {
+	a.Session.Tick()
+	if a.isStuck() && a.Session.IsOverdrawn() { // the others free their memory by themselves
+		a.Session.Stop(errors.New("memory is short, so its messages wait in the log"))
+	}
+	return a.noteLag(now, oldest)
+}
+
+// supervisor runs one consumer whenever this node can get its session.
+type supervisor struct {
+	*Monitor
+	spec     Spec
+	opts     *Options
+	running  context.Context
+	cancel   context.CancelFunc
+	withdraw func()
+	tried    chan struct{} // closed after the first attempt to attach
+	firstErr error         // of that attempt
+	stopped  chan struct{}
+}
+
+// newSupervisor returns a supervisor whose run method must be called.
+func (s *Set) newSupervisor(ctx context.Context, spec Spec, n *Counters) *supervisor {
+	m := &Monitor{about: spec.Describe(), Counters: n, Log: throttle.New(s.opts.Log, 10*time.Second, time.Now)}
+	m.condition = Condition{state: Connecting, since: time.Now(), address: m.about.Address}
+	sv := &supervisor{
+		Monitor: m, spec: spec, opts: &s.opts, withdraw: s.opts.Sessions.Declare(m.about.Name),
+		tried: make(chan struct{}), stopped: make(chan struct{}),
+	}
+	sv.running, sv.cancel = context.WithCancel(ctx)
+	return sv
+}
+
+// run returns once the supervisor has been canceled. It calls wait after the first attempt.
+func (sv *supervisor) run(wait func()) {
+	defer close(sv.stopped)
+	defer sv.withdraw()
+	a, err := sv.attach()
+	sv.firstErr = err
+	close(sv.tried)
+	for wait(); ; a, _ = sv.attach() {
+		// The jitter makes it unlikely that two nodes try at once. If they do, the later one takes
+		// the session over, and the other then stays on standby.
+		delay := attachInterval/2 + rand.N(attachInterval)
+		if began := time.Now(); a != nil {
+			if sv.serve(a); time.Since(began) >= attachInterval {
+				delay = reattachDelay
+			}
+		}
+		select {
+		case <-sv.running.Done():
+			return
+		case <-time.After(delay):
+		}
+	}
+}
+
+func (sv *supervisor) serve(a *Attachment) {
+	err := sv.spec.Serve(sv.running, a)
+	sv.attached.Store(nil)
+	a.Session.Close(err)
+	sv.Counters.Held.Store(0)
+	if sv.running.Err() == nil && !sv.standBy() {
+		sv.SetState(Disconnected, sv.about.Address, err)
+	}
+}
+
+// standBy reports whether another node owns the session, and records that state.
+func (sv *supervisor) standBy() bool {
+	s, err := sv.opts.Store.Load(store.ConsumerPrefix + sv.about.Name)
+	if err != nil || s == nil || !s.ConnectedElsewhere || !s.Kind().IsConsumer() {
+		return false
+	}
+	sv.SetState(Standby, sv.about.Address, nil)
+	return true
+}
+
+// attach returns nil and no error while another node has the session.
+func (sv *supervisor) attach() (*Attachment, error) {
+	if err := sv.running.Err(); err != nil || sv.standBy() {
+		return nil, err
+	}
+	c, err := sv.opts.Sessions.Attach(sv.running, sv.about.ConsumerOptions)
+	if err != nil {
+		if canceled := sv.running.Err(); canceled != nil || sv.standBy() {
+			return nil, canceled
+		}
+		sv.SetState(Disconnected, sv.about.Address, fmt.Errorf("open the local session: %w", err))
+		return nil, err
+	}
+	if c.Skipped > 0 {
+		sv.Counters.Dropped[DropUnmapped].Add(c.Skipped)
+		sv.LogDrop("out", "", fmt.Sprintf("its changed topics no longer match %d pending messages", c.Skipped))
+	}
+	a := &Attachment{Monitor: sv.Monitor, Session: c, Options: sv.opts, Discards: make(chan DiscardRequest)}
+	sv.attached.Store(a)
+	sv.SetState(sv.about.FirstState, sv.about.Address, nil)
+	return a, nil
+}
