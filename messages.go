@@ -49,9 +49,9 @@ var durableNames = regexp.MustCompile(`^[A-Za-z0-9._-]{0,128}$`)
 //
 // If durable is not empty, the broker keeps the subscription under that name for maxSessionExpiry,
 // even across restarts. The next call with the same name and filter continues with the first QoS 1
-// or 2 message that was not acknowledged. Another filter replaces the old one and its backlog. In a
-// cluster, one of the nodes that use a name gets the messages, and the others stand by. A name
-// consists of up to 128 letters, digits, dots, underscores and hyphens.
+// or 2 message that was not acknowledged. Another filter keeps the pending messages that it
+// matches. In a cluster, one of the nodes that use a name gets the messages, and the others stand
+// by. A name consists of up to 128 letters, digits, dots, underscores and hyphens.
 func (b *Broker) Subscribe(ctx context.Context, filter, durable string, handle func(context.Context, Message) error) (err error) {
 	switch {
 	case handle == nil:

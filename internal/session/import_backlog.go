@@ -33,6 +33,11 @@ func newImportedBacklog(out *sender, old *store.Session) *importedBacklog {
 		return nil
 	}
 	query := b.Query()
+	if out.trusted { // its own messages may lie between the carriers; see AddImported
+		own := out.subs.indexLocked(out.id)
+		query.Filters = append(query.Filters, own.filters()...)
+		query.Match = func(name string) bool { return name == b.Topic || own.matches(name) }
+	}
 	query.Ready = func() {
 		out.mu.Lock()
 		defer out.mu.Unlock()
@@ -99,6 +104,9 @@ func (b *importedBacklog) readPage() bool {
 
 // sendNext sends the first message of b.page, and reports whether the task can continue.
 func (b *importedBacklog) sendNext() bool {
+	if b.page[0].Topic != b.Topic {
+		return b.sendOwn()
+	}
 	var rec store.Record
 	var err error
 	skip := carrier.WasSent(&b.page[0])
@@ -116,6 +124,21 @@ func (b *importedBacklog) sendNext() bool {
 	if b.out.hasEnded() || !skip && !b.deliverLocked(&rec) {
 		b.out.awaitRoomLocked()
 		return false
+	}
+	b.page = b.page[1:]
+	b.advanceLocked()
+	return true
+}
+
+// sendOwn is sendNext for a published message, which catch-up would miss if the cursor passes it.
+func (b *importedBacklog) sendOwn() bool {
+	b.out.mu.Lock()
+	defer b.out.mu.Unlock()
+	if b.out.hasEnded() {
+		return false
+	}
+	if p := b.out.cursors.Find(b.Queue); p != nil && p.Next == b.From {
+		b.out.consumer().backlog.deliverMissed(&b.page[0], readAllowed)
 	}
 	b.page = b.page[1:]
 	b.advanceLocked()

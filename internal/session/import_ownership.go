@@ -1,14 +1,24 @@
 package session
 
 import (
+	"context"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
 // Reserve keeps clients from connecting to this node with the given ID until release is called, so
-// that an import can write the session. It returns nil if the ID is in use on this node.
+// that an import can write the session. It returns nil if the ID is in use on this node, unless a
+// consumer has it, which is then detached.
 func (m *Manager) Reserve(id string) (release func()) {
+	if m.consumers.has(id) {
+		ctx, cancel := context.WithTimeout(context.Background(), m.opts.Limits.TakeoverTimeout)
+		defer cancel()
+		if own, _, err := m.evict(ctx, id); err == nil {
+			return func() { m.forget(own) }
+		}
+	}
 	c := newPlaceholder(m, id)
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -150,20 +150,21 @@ func voidSent2From(s *store.Session, from []store.Position) (changes []store.Cha
 // moveSubscriptions moves s.Cursor, and returns the changes that make the subscriptions start at
 // the target.
 func (t *rewindTarget) moveSubscriptions(s *store.Session) (changes []store.Change) {
-	replace := func(old, with []store.Position) []store.Position {
-		return append(slices.DeleteFunc(slices.Clone(old), func(p store.Position) bool { return cursor.Has(with, p.Queue) }), with...)
-	}
 	if imported, ok := s.Imported(); ok {
-		s.Cursor = replace(s.Cursor, t.byFilter[imported.Topic])
+		s.Cursor = replacePositions(s.Cursor, t.byFilter[imported.Topic]...)
 	}
 	for sub := range s.Filters() {
 		if to, moves := t.byFilter[sub.Filter]; moves {
-			s.Cursor = replace(s.Cursor, to)
-			sub.Start, sub.Since = replace(sub.Start, to), t.since
+			s.Cursor = replacePositions(s.Cursor, to...)
+			sub.Start, sub.Since = replacePositions(sub.Start, to...), t.since
 			changes = append(changes, subscribing(s.Client, *sub))
 		}
 	}
 	return changes
+}
+
+func replacePositions(old []store.Position, with ...store.Position) []store.Position {
+	return append(slices.DeleteFunc(slices.Clone(old), func(p store.Position) bool { return cursor.Has(with, p.Queue) }), with...)
 }
 
 // settleInflight ends the unacknowledged deliveries that the rewind skips. The others are still

@@ -110,6 +110,8 @@ func (m *Manager) dropUnread(recipient string, n int64, cause store.DropCause) {
 	switch cause {
 	case store.DropNoSpace:
 		why = drop.NoSpace
+	case store.DropRemoved:
+		why = drop.BridgeRemoved
 	case store.DropExpired:
 		why = drop.Expired
 	case store.DropBeyondLimit:

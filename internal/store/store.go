@@ -331,6 +331,7 @@ const (
 	DropNoSpace     DropCause = iota // the message was pending
 	DropBeyondLimit                  // it exceeded the recipient's queue limit
 	DropExpired                      // its Message Expiry Interval had passed
+	DropRemoved                      // it was published after Session.RemovedAt
 )
 
 // Store stores messages and sessions. Code that needs only one part should depend on the smaller

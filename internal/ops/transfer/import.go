@@ -135,6 +135,9 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 		end := im.BeginImport()
 		defer func() { err = errors.Join(err, end()) }()
 	}
+	if im.Imported != nil {
+		defer im.Imported(ctx)
+	}
 	if err := im.readAll(ctx, r); err != nil {
 		if errors.Is(err, store.ErrTopic) {
 			err = fmt.Errorf("imported messages are stored in defaultTopic: %w", err)

@@ -36,6 +36,7 @@ func (im *importer) define(m *exportfile.Message, at exportfile.Extent) {
 type backlog struct {
 	owner   string              // a client ID or a group's filter
 	session *exportfile.Session // nil for a group
+	extends bool                // the session exists; see extendConsumer
 	ends    []store.Position    // where the queues ended before the first carrier was appended
 	added   int                 // carriers passed to the store
 
@@ -54,8 +55,10 @@ type backlog struct {
 func (im *importer) addPending(p *exportfile.Pending) error {
 	b := im.current
 	switch {
-	case b == nil:
+	case b == nil, b.extends && p.Released:
 		return nil
+	case b.extends:
+		p.PacketID = 0
 	case p.Released:
 		b.list(store.Inflight{PacketID: p.PacketID, QoS: 2, Released: true})
 		return nil

@@ -28,13 +28,13 @@ func (im *importer) beginSession(s *exportfile.Session) error {
 		return err
 	case hasPassed(s.Expires):
 		im.leaveOut(aSession, s.Client, reasonExpired)
-	case im.isInUse(old):
+	case im.isInUse(old) && !old.Kind().IsConsumer():
 		im.leaveOut(aSession, s.Client, reasonInUse)
 	case isBridge(s) && s.User != store.ConsumerPrincipal:
 		im.leaveOut(aSession, s.Client, "its client ID is reserved for outgoing bridges")
 	default:
 		im.current = im.newBacklog(s.Client)
-		im.current.session = s
+		im.current.session, im.current.extends = s, im.isInUse(old)
 	}
 	return nil
 }
@@ -52,6 +52,9 @@ func (im *importer) isInUse(s *store.Session) bool {
 func (im *importer) importSession(b *backlog) error {
 	if err := b.wait(); err != nil {
 		return err
+	}
+	if b.extends {
+		return im.extendConsumer(b)
 	}
 	if slices.ContainsFunc(b.session.Subscriptions,
 		func(s exportfile.Subscription) bool { return strings.HasPrefix(s.Filter, "$share/") }) {

@@ -4,6 +4,7 @@
 package transfer
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 	"time"
@@ -37,6 +38,8 @@ type Options struct {
 	Groups  *share.Groups
 	// Reserve is session.Manager.Reserve, or nil if no clients can connect to this process.
 	Reserve func(client string) (release func())
+	// Imported, if set, is called after each import.
+	Imported func(context.Context)
 	// Stored is session.Manager.Stored. If it is nil, every session may read every topic.
 	Stored func(*store.Session) *session.Stored
 	// Now is the clock by which the store expires data.

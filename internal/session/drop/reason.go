@@ -26,6 +26,7 @@ const (
 	BridgeRefused
 	BridgeUnmapped
 	BridgeIncoming
+	BridgeRemoved
 	// Reasons is the number of reasons.
 	Reasons
 )
@@ -64,6 +65,10 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 	BridgeRefused:  {"", "the remote broker refused the message", "check the bridge's permissions on the remote broker"},
 	BridgeUnmapped: {"", "no topic rule maps the message to a valid topic", "check the bridge's topic rules"},
 	BridgeIncoming: {"", "this broker cannot accept the message from the remote broker", "see the reason in the log"},
+	BridgeRemoved: {
+		"removed bridge", "the bridge or webhook is no longer configured, and the store needed the space",
+		"configure it again, or delete its session",
+	},
 }
 
 // String describes the reason to an operator.

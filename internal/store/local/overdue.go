@@ -85,6 +85,9 @@ func (s *Store) shrink() error {
 		}
 		excess := s.size() - limit // messages that arrive from now on may be unneeded
 		freed, found, err := s.deleteUnneeded(excess, lastResort)
+		if err == nil && !freed && excess > found.unconfirmed {
+			freed, err = s.dropRemoved(found, lastResort)
+		}
 		if err != nil {
 			return err
 		}
@@ -108,7 +111,7 @@ func (s *Store) shrink() error {
 // are either up to need bytes of kept messages from before the given time or, if there are no kept
 // messages, the first of the given segments.
 func (s *Store) dropPending(reason string, need, before int64, segs segments) (freed int64, err error) {
-	if events := s.events.Load(); s.opts.AwaitStart && (events == nil || events.Dropped == nil) {
+	if !s.canReportDrops() {
 		return 0, nil
 	}
 	k, end, anyKept := *s.kept.Load(), int64(0), false

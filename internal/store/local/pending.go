@@ -25,6 +25,7 @@ type holder struct {
 	// deliveries up to the offset started may have begun, so those messages do not count.
 	limit, started  int64
 	queued, limitAt int64 // the messages that count toward the limit, and the last offset
+	until           int64 // if it is set, messages that were published after this time are not pending
 
 	first, last int64 // the offsets of the first and the last message found, or 0
 }
@@ -76,7 +77,7 @@ func (in *interest) add(c *claim) {
 		n = &in.kinds[0]
 	}
 	switch {
-	case c.holder.limit > 0, c.holder.missed != nil:
+	case c.holder.limit > 0, c.holder.missed != nil, c.holder.until != 0:
 	case *n == maxChecked:
 		in.others = append(in.others, c)
 		return
@@ -104,6 +105,7 @@ func (in *interest) count(h *header, rec *store.Record) (pending bool) {
 		switch r := c.holder; {
 		case limited && r.isAtLimit():
 			anyAtLimit = true
+		case limited && r.until != 0 && h.time > r.until:
 		case c.wants == nil || c.wants(rec):
 			if pending = true; r.take(h) && limited && h.offset > r.started {
 				r.queued, r.limitAt = r.queued+1, h.offset

@@ -12,10 +12,11 @@ import (
 //  1. It deletes the messages that are not pending. The oldest segments go first, and their pending
 //     messages are copied to the view (kept.go), so that the log stays contiguous.
 //  2. It compacts the view, which drops deleted retained messages, delayed messages and sessions.
-//  3. If publishes would otherwise be refused, it deletes the pending messages that are older than
+//  3. It deletes what removed bridges and webhooks have collected (removed.go).
+//  4. If publishes would otherwise be refused, it deletes the pending messages that are older than
 //     RetentionTime (overdue.go).
 //
-// Publishers wait in the meantime, and are refused only if all three steps free nothing.
+// Publishers wait in the meantime, and are refused only if all four steps free nothing.
 
 // effort says how much copying is acceptable in order to free space. It is the largest ratio of
 // the size of the data that is processed to the space that is freed.
@@ -110,7 +111,10 @@ func (s *Store) freeSpace(need int64, e effort, exhausted bool) (freed bool, fou
 	if freed, found, err = s.deleteUnneeded(need, e); freed || err != nil {
 		return freed, nil, err
 	}
-	if freed, err = s.compactView(); freed || err != nil || e == inAdvance || !exhausted && s.isUnconfirmed(found) {
+	if freed, err = s.compactView(); freed || err != nil || !exhausted && s.isUnconfirmed(found) {
+		return freed, found, err
+	}
+	if freed, err = s.dropRemoved(found, e); freed || err != nil || e == inAdvance {
 		return freed, found, err
 	}
 	freed, err = s.dropOverdue(need)

@@ -28,14 +28,16 @@ type survey struct {
 	kept, segments []*recordList // in the order of their offsets
 	end            int64         // the offset after the last list
 	// each, if not nil, is called for every reader that has pending messages.
-	each     func(store.Backlog)
-	deadline time.Time // if it is set, the records that have not been read by then are ignored
-	deleting bool      // the pending messages are about to be deleted too
+	each         func(store.Backlog)
+	deadline     time.Time // if it is set, the records that have not been read by then are ignored
+	deleting     bool      // the pending messages are about to be deleted too
+	omitsRemoved bool      // see dropRemoved
 
 	lowest  int64   // the lowest offset that any session or group has in flight or has yet to read
 	largest ranking // the largest backlogs
 	// the readers that have reached their queue limit, and those that may have expired messages
 	overLimit, withExpired []*holder
+	removed                []*holder // the consumers that are no longer configured
 	// unconfirmed is an upper bound on the size of the messages that may already have been
 	// acknowledged, without that being recorded.
 	unconfirmed int64
@@ -51,8 +53,12 @@ type survey struct {
 const maxPendingSetSize = 100_000
 
 // surveySegments surveys the oldest segments, and optionally the kept messages before them.
-func (s *Store) surveySegments(segs segments, withKept bool) (found *survey, err error) {
-	found = &survey{end: s.kept.Load().first, largest: ranking{limit: namedHolders}}
+func (s *Store) surveySegments(segs segments, withKept bool) (*survey, error) {
+	return s.surveyWith(new(survey), segs, withKept)
+}
+
+func (s *Store) surveyWith(found *survey, segs segments, withKept bool) (_ *survey, err error) {
+	found.end, found.largest = s.kept.Load().first, ranking{limit: namedHolders}
 	if withKept {
 		if found.kept, err = s.keptLists(); err != nil {
 			return nil, err
@@ -180,6 +186,11 @@ func (v *survey) subscribe(h *holder, from int64, wants func(*store.Record) bool
 func (v *survey) describeSession(h *holder, sess *store.Session, events *store.Events) {
 	cursor := offsetIn(sess.Cursor, 0)
 	h.connected, h.started = h.connected || sess.Connected, offsetIn(sess.ValidSent2(), -1)
+	if at := sess.RemovedAt(); at != 0 {
+		if v.removed = append(v.removed, h); v.omitsRemoved {
+			h.until = at
+		}
+	}
 	if imported, ok := sess.Imported(); ok {
 		v.subscribe(h, imported.From, nil, imported.Topic)
 		if imported.To > 0 { // its carriers may refer to any earlier body

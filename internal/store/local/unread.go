@@ -21,6 +21,12 @@ func (v *survey) countUnread(lists ...*recordList) (report func(), err error) {
 		expired.add(v.unlimitedFrom(h, 0))
 	}
 	sets := map[store.DropCause]*pendingSet{store.DropBeyondLimit: excess, store.DropExpired: expired}
+	if v.omitsRemoved {
+		sets[store.DropRemoved] = newPendingSet(v.end)
+		for _, h := range v.removed {
+			sets[store.DropRemoved].add(v.unlimitedFrom(h, 0))
+		}
+	}
 	for _, set := range sets {
 		if err := v.countUnmarked(set, lists); err != nil {
 			return nil, fmt.Errorf("%w: %w", errPendingScan, err)

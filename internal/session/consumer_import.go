@@ -1,0 +1,71 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// ErrBacklogPending means that a consumer cannot take an imported backlog yet.
+var ErrBacklogPending = errors.New("it has to deliver its current backlog first; then repeat the import")
+
+// AddImported adds an imported backlog to the stored session of a consumer, which keeps its own
+// pending messages. The caller must hold the client ID; see Manager.Reserve.
+func AddImported(ctx context.Context, st store.Store, now func() time.Time, before *store.Session, b store.Imported) error {
+	e := &env{opts: Options{Store: st, Now: now}}
+	return e.editDetached(before, func(s *store.Session) ([]store.Change, error) {
+		changes := markStale(s)
+		if earlier, ok := s.Imported(); ok {
+			isOpen := func(in store.Inflight) bool {
+				return !in.Released && in.At.Queue == earlier.Queue && in.At.Offset < earlier.To
+			}
+			if earlier.From < earlier.To || slices.ContainsFunc(s.Inflight, isOpen) {
+				return nil, ErrBacklogPending
+			}
+			changes = append(changes, unsubscribing(s.Client, earlier.Topic))
+		}
+		next, err := findNextUnsent(ctx, st, s, b)
+		if err != nil {
+			return nil, err
+		}
+		// The consumer may have read past the carriers, and must not get those messages again.
+		for sub := range s.Filters() {
+			if !cursor.Below(next, sub.Start) {
+				sub.Start = replacePositions(sub.Start, next)
+				changes = append(changes, subscribing(s.Client, *sub))
+			}
+		}
+		b.From = min(b.From, next.Offset)
+		from := store.Position{Queue: b.Queue, Offset: b.From}
+		s.Cursor = replacePositions(s.Cursor, from)
+		progress := store.Change{Kind: store.Progress, Client: s.Client, Cursor: s.Cursor, Inflight: e.restoringDetach(s).Inflight}
+		changes = append(changes, voidSent2From(s, []store.Position{from})...)
+		return append(changes, progress, subscribing(s.Client, b.Subscription())), nil
+	})
+}
+
+// findNextUnsent returns the position from which s needs its own messages in the queue of b.
+func findNextUnsent(ctx context.Context, st store.Store, s *store.Session, b store.Imported) (store.Position, error) {
+	end := store.Position{Queue: b.Queue, Offset: b.To}
+	missed, err := newMissed(st, newStored(s, nil))
+	if err != nil {
+		return end, err
+	}
+	defer missed.Close()
+	own := missed.cursors.Find(b.Queue)
+	if own == nil {
+		return end, nil
+	}
+	// A node of version 0.4 may get the session, and would skip its messages between the carriers.
+	if st.Clustered() {
+		if n, err := missed.count(ctx, []store.Position{end}, func(*store.Record) bool { return true }); n > 0 || err != nil {
+			return end, cmp.Or(err, ErrBacklogPending)
+		}
+	}
+	return cursor.Locate(st, *own)
+}
