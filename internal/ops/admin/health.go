@@ -111,7 +111,6 @@ var dropCauses = []dropCause{
 		"raise maxRetainedTopicNum or maxRetainedBytes",
 	},
 	{metric("messages_dropped_total", "deleted"), "deleted while pending for a session", drop.NoSpace.Remedy()},
-	{metric("messages_dropped_total", "removed"), "that a removed bridge or webhook had collected", drop.BridgeRemoved.Remedy()},
 	{
 		metric("rocketmq_dropped_qos0_messages_total"),
 		"with QoS 0 that RocketMQ did not accept", "run rocketmqtt doctor to check RocketMQ",
