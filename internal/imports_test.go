@@ -91,7 +91,7 @@ func importersOf() map[string][]string {
 		"github.com/gobwas/ws":             {"internal/server"},
 		"github.com/pires/go-proxyproto":   {"internal/protocol/listen", "internal/server"},
 		"github.com/cockroachdb/pebble/v2": {"internal/store", "internal/node", "internal/ops/admin/admintest"},
-		"github.com/cespare/xxhash/v2":     {"internal/store", "internal/session", "internal/bridge", "internal/ops/transfer"},
+		"github.com/cespare/xxhash/v2":     {"internal/store", "internal/session", "internal/consumer", "internal/bridge", "internal/ops/transfer"},
 		"golang.org/x/sys/unix": {
 			"internal/base/filewatch", "internal/base/memory", "internal/bridge", "internal/server",
 		},
@@ -104,7 +104,7 @@ func importersOf() map[string][]string {
 		// gomponents renders and escapes HTML without reflection, and has no dependencies.
 		"maragu.dev/gomponents": {"internal/ops/console"},
 		// net/http validates headers only when it sends them, which is too late for a setting.
-		"golang.org/x/net/http/httpguts": {"internal/bridge"},
+		"golang.org/x/net/http/httpguts": {"internal/consumer"},
 		// Argon2id is not in the standard library.
 		"golang.org/x/crypto": {"internal/access/auth"},
 		// SCRAM messages are easy to parse incorrectly.

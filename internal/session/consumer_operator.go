@@ -57,7 +57,8 @@ func markStale(s *store.Session) []store.Change {
 // editDetached takes over a stored session, stores the changes that edit returns, and leaves the
 // session with the progress and expiry that edit has set. The caller must hold the client ID.
 func (e *env) editDetached(before *store.Session, edit func(*store.Session) ([]store.Change, error)) error {
-	s, err := e.opts.Store.Connect(&store.Change{Kind: store.Connect, Client: before.Client, Principal: before.Principal, Expiry: before.Expiry})
+	connect := store.Change{Kind: store.Connect, Client: before.Client, Principal: before.Principal, Expiry: before.Expiry}
+	s, err := e.opts.Store.Connect(&connect)
 	if err != nil {
 		return err
 	}

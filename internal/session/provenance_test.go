@@ -118,19 +118,12 @@ func BenchmarkAddPublisher(b *testing.B) {
 	}
 }
 
-type timedConn struct {
-	TrustedConn
-	stored time.Time
-}
-
-func (c *timedConn) SendRecord(_ *store.Record, _ uint16, _, stored time.Time) { c.stored = stored }
-
 // A gateway without a battery has its clock set after startup, and the store's clock does not jump.
 func TestRecordTimeFollowsTheSystemClock(t *testing.T) {
-	now, wall, conn := time.Unix(1000, 0), time.Unix(90_000, 0), new(timedConn)
-	l := &link{conn: conn, env: &env{opts: Options{Now: func() time.Time { return now }, Wall: func() time.Time { return wall }}}}
-	l.sendRecord(&store.Record{Order: store.Order{Time: now.Add(-time.Minute).UnixMilli()}}, 1)
-	if want := wall.Add(-time.Minute); !conn.stored.Equal(want) {
-		t.Errorf("the message was stored at %v, want %v", conn.stored, want)
+	now, wall, c, d := time.Unix(1000, 0), time.Unix(90_000, 0), &Consumer{Client: new(Client)}, new(Delivery)
+	c.id, c.env = "$bridge/webhook/app", &env{opts: Options{Now: func() time.Time { return now }, Wall: func() time.Time { return wall }}}
+	c.Fill(d, &store.Record{Order: store.Order{Time: now.Add(-time.Minute).UnixMilli()}})
+	if want := wall.Add(-time.Minute).UnixMilli(); d.StoredAt != want {
+		t.Errorf("the message was stored at %v, want %v", d.StoredAt, want)
 	}
 }

@@ -110,7 +110,7 @@ func (s *shard) prefetch(b *buffer, items []uint16) {
 // apply adds the messages that a combiner has collected for one topic.
 func (s *shard) apply(b *buffer, it *item) {
 	tag, name := tagOf(it.hash), b.name(it)
-	if name[0] == '$' && store.IsReservedTopic(string(name)) { // an imported backlog was never published
+	if name[0] == '$' && store.IsReservedTopic(string(name)) { // it was never published
 		return
 	}
 	e, slot := s.find(tag, name)

@@ -25,7 +25,7 @@ type holder struct {
 	// deliveries up to the offset started may have begun, so those messages do not count.
 	limit, started  int64
 	queued, limitAt int64 // the messages that count toward the limit, and the last offset
-	until           int64 // if it is set, messages that were published after this time are not pending
+	until           int64 // if set, messages published after this time are not pending
 
 	first, last int64 // the offsets of the first and the last message found, or 0
 }
