@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,19 +27,48 @@ type CommandStats struct {
 
 type sendWatch struct {
 	client string
-	sent   atomic.Bool
+	// sent covers the client itself, and the subscribers that are known to forward messages.
+	sent, sentToOthers atomic.Bool
 }
 
 // Now returns the time by which messages expire.
 func (m *Manager) Now() time.Time { return m.opts.Now() }
 
-// WatchSends finds out whether this node sends an expiring message to a client, or to anyone if
-// client is empty. origin comes from receipt.NewOrigin. If mayHaveSent is false after the message
-// has expired, it stays false. The caller must call stop.
+// WatchSends finds out whether this node sends an expiring message on a path that may lead to a
+// client, or to anyone if client is empty. origin comes from receipt.NewOrigin. If mayHaveSent is
+// false after the message has expired, the client never gets it. The caller must call stop.
+//
+// Any subscriber may be a gateway. Only a client that has the same session here from start to end
+// is assumed not to be behind one.
 func (m *Manager) WatchSends(origin uint64, client string) (mayHaveSent func() bool, stop func()) {
-	w := &sendWatch{client: client}
+	w, hasKeptSession := &sendWatch{client: client}, m.watchSession(client)
 	m.commands.watches.Store(origin, w)
-	return w.sent.Load, func() { m.commands.watches.Delete(origin) }
+	mayHaveSent = func() bool { return w.sent.Load() || w.sentToOthers.Load() && !hasKeptSession() }
+	return mayHaveSent, func() { m.commands.watches.Delete(origin) }
+}
+
+// watchSession returns a function that reports whether it is certain that a client has had one and
+// the same session since this call.
+func (m *Manager) watchSession(client string) (hasKept func() bool) {
+	if c := m.Client(client); c != nil {
+		return c.isLive
+	}
+	created, existed := m.findCreationTime(client)
+	return func() bool {
+		latest, exists := m.findCreationTime(client)
+		return existed && exists && latest == created
+	}
+}
+
+func (m *Manager) findCreationTime(client string) (created int64, found bool) {
+	if client == "" {
+		return 0, false
+	}
+	s, err := m.opts.Store.Load(client)
+	if err != nil || s == nil || m.isExpired(s) {
+		return 0, false
+	}
+	return s.Created, true
 }
 
 // FlushReceipts waits until this node has stored the receipts for the acknowledgments that it has
@@ -49,11 +79,18 @@ func (m *Manager) FlushReceipts(ctx context.Context) { m.commands.receipts.Flush
 // out then either sees the note, or can rely on that check to stop the message.
 func (out *sender) noteSending(rec *store.Record) {
 	if found, ok := out.env.commands.watches.Load(rec.Origin); ok && !out.isExpired(rec) {
-		// behind a bridge, any client may receive it
-		if w := found.(*sendWatch); w.client == "" || w.client == out.id || out.trusted {
+		if w := found.(*sendWatch); w.client == "" || w.client == out.id || out.isForwarderLocked() {
 			w.sent.Store(true)
+		} else {
+			w.sentToOthers.Store(true)
 		}
 	}
+}
+
+// isForwarderLocked reports whether the subscriber is a consumer or looks like a bridge. MQTT 5 has
+// no flag for bridges, but it has two subscription options for them, which the MQTT 3 flag implies.
+func (out *sender) isForwarderLocked() bool {
+	return out.trusted || slices.ContainsFunc(out.subs.all, func(s *subscription) bool { return s.NoLocal || s.RetainAsPublished })
 }
 
 // expectReceiptLocked makes the acknowledgment of a packet ID write a receipt, if rec asks for one.

@@ -47,7 +47,7 @@ type Reply struct {
 
 // Outcome describes the command of a request that got no reply.
 type Outcome struct {
-	MayHaveArrived *bool  `json:"mayHaveArrived,omitempty" doc:"Set if POST /request got no reply. False only if it is certain that the command has not been sent and never will be."`
+	MayHaveArrived *bool  `json:"mayHaveArrived,omitempty" doc:"Set if POST /request got no reply. False only if it is certain that the command has not been sent and never will be. If the request names a client that has a session here, this assumes that no other client passes commands on to it."`
 	Position       string `json:"position,omitempty" doc:"The position of that command, if it is known to be stored."`
 }
 
@@ -60,6 +60,7 @@ type call struct {
 	offline     *store.Session // in a cluster, the session of Client if it was offline at first
 
 	position atomic.Pointer[string]
+	ignored  atomic.Pointer[string] // the first client other than Client that has replied
 	failed   chan error
 	replied  chan *store.Record // receives nil if there was no memory for the reply
 	start    []store.Position   // replies begin here
@@ -201,50 +202,4 @@ func (c *call) describeReply(rec *store.Record) (*Reply, error) {
 		r.Payload, r.Encoding = base64.StdEncoding.EncodeToString(rec.Payload), "base64"
 	}
 	return r, nil
-}
-
-func (a *Admin) explainTimeout(ctx context.Context, c *call) *Error {
-	const title = "no reply arrived in time"
-	// true, unless the clock was set back
-	expired := a.opts.Sessions.Now().UnixMilli() > c.command.Expires
-	if expired && !c.mayHaveSent() && (!a.isClustered() || a.hasStayedOffline(ctx, c.offline)) {
-		return c.fail(false, &Error{
-			Kind: Timeout, Title: title, Detail: "the command was not sent, and has expired",
-			Hint: "it is safe to repeat the request; rocketmqtt explain TOPIC shows who would receive it",
-		})
-	}
-	return c.fail(true, &Error{Kind: Timeout, Title: title, Detail: "the command may have arrived", Hint: retryHint})
-}
-
-// loadOffline returns a client's session if it is offline, and if the end of a later connection
-// would change its ExpiresAt.
-func (a *Admin) loadOffline(client string) *store.Session {
-	s, err := a.opts.Store.Load(client)
-	if err != nil || s == nil || s.Connected || s.UncleanDisconnect || s.ExpiresAt == 0 {
-		return nil
-	}
-	return &store.Session{Client: s.Client, Expiry: s.Expiry, ExpiresAt: s.ExpiresAt}
-}
-
-// hasStayedOffline reports whether it is certain that a session from loadOffline has not connected
-// to any node until now. A node writes to the session log before it serves a session, so it is
-// enough to read that log to its end.
-func (a *Admin) hasStayedOffline(ctx context.Context, was *store.Session) bool {
-	const (
-		maxSkew = 500 * time.Millisecond // the command expires that much later on a slow clock
-		maxWait = 4 * time.Second
-		step    = 100 * time.Millisecond
-	)
-	if was == nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxWait)
-	defer cancel()
-	for until := time.Now().Add(maxSkew); a.opts.CaughtUpAt(was.Client).Before(until); {
-		if !sleep(ctx, step) {
-			return false
-		}
-	}
-	is := a.loadOffline(was.Client)
-	return is != nil && is.Expiry == was.Expiry && is.ExpiresAt == was.ExpiresAt && is.ExpiresAt > time.Now().UnixMilli()
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"strings"
 	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -121,6 +122,10 @@ func (t *responseTopic) Deliver(rec *store.Record, _ []*router.Subscription) {
 // exceed the limit, so that a reply of any size can get through.
 func (t *responseTopic) offerLocked(c *call, rec *store.Record) {
 	if c.Client != "" && store.NewPublisher(c.Client, "").Client != rec.Publisher.Client {
+		// A bridge replies under its own ID, but any client can claim to be a bridge.
+		if c.ignored.Load() == nil {
+			c.ignored.Store(new(strings.Clone(rec.Publisher.Client)))
+		}
 		return
 	}
 	if t.forgetLocked(c); t.bytes > t.limit {

@@ -26,7 +26,7 @@ type command struct {
 		Timeout        float64           `json:"timeout,omitempty" minimum:"0.01" maximum:"300" default:"10" doc:"How many seconds to wait for the reply. The command then expires."`
 		ResponseTopic  string            `json:"responseTopic,omitempty" doc:"The topic of the reply. The default is topic followed by /response. The reply must repeat the command's correlation data, unless this topic contains {id}. In that case, a random ID replaces the first {id} in both topics and in a text payload."`
 		AnyReply       bool              `json:"anyReply,omitempty" doc:"Take the next message on responseTopic as the reply, even without correlation data. Requires the operator role."`
-		Client         string            `json:"client,omitempty" doc:"The client ID of the device. If it is set, only this client's reply counts, and mayHaveArrived is about this client."`
+		Client         string            `json:"client,omitempty" doc:"The client ID of the device. If it is set, only this client's reply counts, so omit it for a device behind a bridge. If the client has a session here, mayHaveArrived ignores the other subscribers, except for those that are known to forward messages."`
 		Receipt        bool              `json:"receipt,omitempty" doc:"Record which clients acknowledge the command, for GET /receipt."`
 		ContentType    string            `json:"contentType,omitempty" doc:"The MQTT 5 content type, such as application/json."`
 		UserProperties map[string]string `json:"userProperties,omitempty" doc:"The MQTT 5 user properties, as names and values."`

@@ -140,6 +140,64 @@ func TestWaitingRequestsHaveTheirOwnLimit(t *testing.T) {
 	}
 }
 
+func TestCommandMayArriveThroughAnotherSubscriber(t *testing.T) {
+	s := serve(t, nil)
+	leave := func(id string) {
+		s.node.Connect(id).Disconnect()
+		s.node.AwaitEnd(id)
+	}
+	stay := func(id string) { s.node.Connect(id) }
+	remove := func(id string) {
+		s.node.Connect(id, func(p *mqtt.Connect) { p.CleanStart, p.SessionExpiry = true, 0 }).Disconnect()
+	}
+	var checks []func()
+	for name, tt := range map[string]struct {
+		before, during func(id string) // what the named device does
+		subscriber     string
+		want           bool
+	}{
+		"nobody":     {subscriber: "none"},
+		"no-session": {want: true},
+		"group":      {subscriber: "shared", want: true},
+		"offline":    {before: leave},
+		"online":     {before: stay},
+		"resumed":    {before: leave, during: leave},
+		"appears":    {during: leave, want: true},
+		"vanishes":   {before: leave, during: remove, want: true},
+		"taken-over": {before: stay, during: stay, want: true},
+		"bridge-3":   {before: leave, subscriber: "flag", want: true},
+		"bridge-5":   {before: leave, subscriber: "option", want: true},
+		"answered":   {before: leave, subscriber: "replies", want: true},
+	} {
+		other := s.node.Connect("other-"+name, func(p *mqtt.Connect) {
+			if tt.subscriber == "flag" {
+				p.Version, p.Bridge = mqtt.V311, true
+			}
+		})
+		prefix := map[string]string{"none": "elsewhere/", "shared": "$share/g/"}[tt.subscriber]
+		other.Subscribe(prefix+name, 1, func(p *mqtt.Subscribe) { p.Filters[0].RetainAsPublished = tt.subscriber == "option" })
+		if tt.before != nil {
+			tt.before(name)
+		}
+		result := s.startRequest(t.Context(), "", fmt.Sprintf(`{"topic":%q,"client":%[1]q,"timeout":2}`, name))
+		if tt.subscriber != "none" {
+			if command := other.Receive(); tt.subscriber == "replies" {
+				reply(other, command, "done")
+			}
+		}
+		if tt.during != nil {
+			tt.during(name)
+		}
+		checks = append(checks, func() {
+			t.Log(name)
+			s.expectOutcome(result, http.StatusGatewayTimeout, tt.want)
+		})
+	}
+	for _, check := range checks {
+		check()
+	}
+}
+
 func TestShutdownEndsRequests(t *testing.T) {
 	s := serve(t, nil)
 	device := s.node.Connect("device")

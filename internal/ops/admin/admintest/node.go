@@ -142,11 +142,16 @@ func (n *Node) Pipe() (net.Conn, error) { return n.server.Dial() }
 // Dial returns a client that has not sent CONNECT yet.
 func (n *Node) Dial() *mqtttest.Client {
 	n.t.Helper()
+	return n.dial(mqtt.V5)
+}
+
+func (n *Node) dial(v mqtt.Version) *mqtttest.Client {
+	n.t.Helper()
 	nc, err := n.server.Dial()
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	c := mqtttest.New(n.t, nc, mqtt.V5)
+	c := mqtttest.New(n.t, nc, v)
 	c.Lenient = true
 	return c
 }
@@ -155,11 +160,11 @@ func (n *Node) Dial() *mqtttest.Client {
 // CONNECT.
 func (n *Node) Connect(id string, change ...func(*mqtt.Connect)) *mqtttest.Client {
 	n.t.Helper()
-	c := n.Dial()
 	hello := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), ReceiveMaximum: 100, SessionExpiry: 3600, RequestProblem: true}
 	for _, f := range change {
 		f(hello)
 	}
+	c := n.dial(hello.Version)
 	c.Handshake(hello)
 	return c
 }
