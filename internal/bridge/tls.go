@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"crypto/tls"
-	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 )
@@ -44,9 +43,4 @@ func (t *TLS) files() *certs.Files {
 }
 
 // explain adds advice to the error of a connection attempt, if TLS is its cause.
-func (t *TLS) explain(err error) error {
-	if advice := t.files().Advice(err); advice != "" {
-		return fmt.Errorf("%w (%s)", err, advice)
-	}
-	return err
-}
+func (t *TLS) explain(err error) error { return t.files().Explain(err) }

@@ -11,6 +11,8 @@ import (
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -102,6 +104,28 @@ func TestWebhookRequest(t *testing.T) {
 	}
 	if s := b.awaitState("connected"); s.Name != "webhook/app" || s.Sent != 1 || !strings.HasSuffix(s.Address, "/in") {
 		t.Errorf("got %+v", s)
+	}
+}
+
+func TestWebhookPostsRawPayload(t *testing.T) {
+	t.Parallel()
+	r := newReceiver(t)
+	c := newBroker(t).start(r.settings("format=raw", "headers=Content-Type: text/plain; charset=utf-8")...).client("device")
+	for _, payload := range []string{"\xFF\x00", "", strings.Repeat("<", 900_000)} {
+		c.Publish("a/1", payload, 1)
+		req := testutil.Receive(t, r.requests)
+		req.status <- http.StatusOK
+		if h := req.header; string(req.body) != payload || h.Get("Content-Type") != "text/plain; charset=utf-8" ||
+			h.Get("Content-Length") == "" {
+			t.Errorf("got %.20q with %v", req.body, h)
+		}
+	}
+}
+
+func TestWebhookChecksItsTLSFiles(t *testing.T) {
+	_, _, err := node.LoadConfig(config.Options{Set: newReceiver(t).settings("caFile=" + t.TempDir() + "/missing.pem")})
+	if err == nil || !strings.Contains(err.Error(), "webhook.app.caFile (--set)") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -95,7 +95,8 @@ func urls() kind[string] {
 			base := redact.URL(s)
 			return s, hook.CheckURL(base)
 		},
-		format: func(s string) string { return s },
+		suspect: suspectURL,
+		format:  func(s string) string { return s },
 	}
 }
 

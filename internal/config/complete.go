@@ -30,7 +30,7 @@ func (l *loader) complete(confDir string) {
 	l.completeHookConnections()
 	l.completeProcess(confDir)
 	l.completeBridges(confDir)
-	l.completeWebhooks()
+	l.completeWebhooks(confDir)
 	l.checkSizes()
 }
 

@@ -12,7 +12,7 @@ import (
 // hookKeys returns the keys of the HTTP servers that authenticate and authorize clients.
 func hookKeys() []Key {
 	answers := oneOf(hook.AnswerJSON, hook.AnswerStatus, hook.AnswerText)
-	headers := list(";", "name: value pairs separated by semicolons", func(string) error { return nil })
+	headers := headerLists()
 	timeouts, lifetimes := durations(100*time.Millisecond, 10*time.Minute, false), durations(0, 24*time.Hour, false)
 	const (
 		headersDoc = "Additional request headers, such as Authorization: Bearer a-secret. They may contain placeholders."

@@ -37,9 +37,10 @@ type Key struct {
 	FreeText       bool                // the value may be any text, including quotes
 	Reloadable     bool                // a change takes effect on SIGHUP, without a restart
 
-	field string // last part of the name if the key belongs to a section
-	set   func(*Config, string) error
-	get   func(*Config) string
+	field   string // last part of the name if the key belongs to a section
+	set     func(*Config, string) error
+	get     func(*Config) string
+	suspect func(*Config) string // see kind.suspect; may be nil
 }
 
 // value returns the key's effective value in c, with secrets masked.
@@ -133,6 +134,9 @@ func key[T any](file, name, def string, t kind[T], field func(*Config) *T, doc s
 			return nil
 		},
 		get: func(c *Config) string { return t.format(*field(c)) },
+	}
+	if t.suspect != nil {
+		k.suspect = func(c *Config) string { return t.suspect(*field(c)) }
 	}
 	for _, o := range opts {
 		o(&k)

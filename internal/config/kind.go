@@ -22,6 +22,9 @@ type kind[T any] struct {
 	parse    func(string) (T, error)
 	format   func(T) string
 	freeText bool // every value is accepted
+	// suspect, if set, says why a valid value is probably a mistake, or returns "". The text is
+	// printed after the key's name.
+	suspect func(T) string
 }
 
 // returned by parsers; the user sees kind.allowed instead

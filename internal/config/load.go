@@ -278,6 +278,10 @@ func (l *loader) apply() {
 		}
 		if err := k.set(l.config, value); err != nil {
 			l.fail("%s: %s=%s: %w", s.from, k.Name, quoteValue(k, value), err)
+		} else if k.suspect != nil {
+			if why := k.suspect(l.config); why != "" {
+				l.warn("%s: %s %s", s.from, k.Name, why)
+			}
 		}
 	}
 }

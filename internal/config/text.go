@@ -28,6 +28,8 @@ func keepBackslashes(b []byte) []byte {
 	})
 }
 
+const endsInComment = "ends in what looks like a comment, which is part of the value: put comments on their own line"
+
 // likelyMistake returns a warning if a free-text value contains something that its author probably
 // did not mean literally. Otherwise it returns "".
 func likelyMistake(value string) string {
@@ -37,7 +39,7 @@ func likelyMistake(value string) string {
 	case quoted:
 		return "is enclosed in quotes, which are part of the value: remove them"
 	case trailingComment.MatchString(value):
-		return "ends in what looks like a comment, which is part of the value: put comments on their own line"
+		return endsInComment
 	}
 	return ""
 }

@@ -21,6 +21,9 @@ const (
 	callBytes = 32 << 10
 )
 
+// MaxCalls returns how many concurrent calls a consumer with the given share of memory may make.
+func MaxCalls(share int) int { return max(share/callBytes, 1) }
+
 // pump passes the messages of a session to a Sink. It acknowledges a message only after the sink
 // has, so the session resends everything else after a crash.
 //
@@ -140,7 +143,7 @@ func (p *pump) take() {
 // startCalls starts a call in each lane that is ready. It returns the time until the next retry, or
 // 0 if there is none.
 func (p *pump) startCalls(ctx context.Context) (next time.Duration) {
-	now, first, maxCalls := time.Now(), p.nextLane, max(p.Session.Share()/callBytes, 1)
+	now, first, maxCalls := time.Now(), p.nextLane, MaxCalls(p.Session.Share())
 	for i := first; i < first+len(p.lanes) && p.calls < maxCalls; i++ {
 		l := &p.lanes[i%len(p.lanes)]
 		if l.inFlight || len(l.queue) == 0 {

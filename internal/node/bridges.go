@@ -2,11 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
@@ -69,10 +71,19 @@ func (n *Node) bridgeProblems() []health.Problem {
 	return n.consumers.Problems()
 }
 
-// checkBridges loads the TLS files of the bridges.
+// checkBridges loads the TLS files of the bridges and webhooks.
 func (v *validator) checkBridges() {
 	for _, name := range slices.Sorted(maps.Keys(v.cfg.Bridges)) {
 		_, err := v.cfg.Bridges[name].TLS.Load("")
 		v.check("bridge."+name+".address", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(v.cfg.Webhooks)) {
+		w := v.cfg.Webhooks[name]
+		if w.CertFile != "" && w.KeyFile == "" { // config.Load reports that
+			continue
+		}
+		if e, ok := errors.AsType[*certs.Error](w.TLSFiles().CheckClient()); ok {
+			v.check("webhook."+name+"."+e.Name, e.Err)
+		}
 	}
 }

@@ -28,11 +28,7 @@ func (t *TLS) Load() (*tls.Config, error) {
 	if t.CertFile == "" {
 		return c, nil
 	}
-	// The certificate is read for each connection, so that renewing it needs no restart.
-	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		pair, err := files.KeyPair()
-		return &pair, err
-	}
+	files.PresentLatest(c)
 	_, err = files.KeyPair()
 	return c, err
 }

@@ -3,8 +3,17 @@ package certs
 import (
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"strings"
 )
+
+// Explain adds the Advice for an error to it, if there is any.
+func (f *Files) Explain(err error) error {
+	if advice := f.Advice(err); advice != "" {
+		return fmt.Errorf("%w (%s)", err, advice)
+	}
+	return err
+}
 
 // Advice says how to fix the failed TLS handshake of a client that uses these files. It returns ""
 // if err has no known cause.

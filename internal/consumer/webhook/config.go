@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -28,8 +29,19 @@ type Config struct {
 	Filters      []string
 	Keys         [][]byte // each signs every request
 	Header       http.Header
-	BatchSize    int // above 1, every body is an array
+	Format       string
+	BatchSize    int // above 1, every body is an array, or lines in FormatRaw
 	DropRejected bool
+
+	CAFile, CertFile, KeyFile string
+}
+
+// TLSFiles returns the files for an https URL, under the names of their keys.
+func (w *Config) TLSFiles() *certs.Files {
+	return &certs.Files{
+		CAFile: certs.Source{Name: "caFile", Path: w.CAFile},
+		Cert:   certs.Source{Name: "certFile", Path: w.CertFile}, Key: certs.Source{Name: "keyFile", Path: w.KeyFile},
+	}
 }
 
 // Address returns the URL without its query, which may contain a secret, or why it is invalid.

@@ -1,21 +1,15 @@
 package webhook
 
 import (
-	"bytes"
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/base64"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
 )
 
 // The headers of the Standard Webhooks specification.
@@ -36,22 +30,19 @@ const (
 // poster is the consumer.Sink of a webhook.
 type poster struct {
 	*Config
-	transport *http.Transport
+	connections connections
+	share       func() int // session.Consumer.Share
 	// requests lasts until the pump has stopped waiting, because an aborted request is repeated.
 	requests context.Context
 }
 
 // Serve implements consumer.Spec.
 func (w *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
-	t := httpclient.NewTransport(lanes)
-	defer t.CloseIdleConnections()
-	t.MaxConnsPerHost, t.MaxResponseHeaderBytes, t.DisableCompression = lanes, maxResponse, true
-	if a.Options.Dial != nil {
-		t.DialContext = a.Options.Dial
-	}
 	requests, abort := context.WithCancel(context.WithoutCancel(ctx))
+	p := &poster{Config: w, connections: connections{config: w, dial: a.Options.Dial}, share: a.Session.Share, requests: requests}
+	defer p.connections.closeIdle()
 	defer abort()
-	return a.Pump(ctx, &poster{w, t, requests}, consumer.PumpOptions{Lanes: lanes, BatchSize: w.BatchSize, DropRejected: w.DropRejected})
+	return a.Pump(ctx, p, consumer.PumpOptions{Lanes: lanes, BatchSize: w.BatchSize, DropRejected: w.DropRejected})
 }
 
 // Deliver makes one request. It uses the transport directly, so it does not follow redirects, which
@@ -59,24 +50,14 @@ func (w *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
 func (w *poster) Deliver(_ context.Context, posts []*consumer.Message) error {
 	ctx, cancel := context.WithTimeoutCause(w.requests, postTimeout, fmt.Errorf("no response within %v", postTimeout))
 	defer cancel()
-	id, body := encodePosts(posts, w.BatchSize > 1)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, w.URL, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, w.URL, http.NoBody)
 	if err != nil {
 		return err
 	}
-	timestamp := strconv.FormatInt(time.Now().Unix(), 10)
-	req.Header = http.Header{
-		"Content-Type": {"application/json"}, "User-Agent": {"rocketmqtt"}, headerID: {id}, headerTimestamp: {timestamp},
-		// This is not sent. It makes the transport retry if the server has just closed an idle
-		// connection, which is no reason to report the webhook as down.
-		"Idempotency-Key": nil,
-	}
-	maps.Copy(req.Header, w.Header)
-	req.Host = w.Header.Get("Host")
-	if len(w.Keys) > 0 {
-		req.Header.Set(headerSignature, w.sign(id, timestamp, body))
-	}
-	res, err := w.transport.RoundTrip(req)
+	share := w.share()
+	content := w.fill(req, posts, max(share/lanes, chunkBytes))
+	defer content.close()
+	res, err := w.connections.roundTrip(req, min(consumer.MaxCalls(share), lanes))
 	if err != nil {
 		return err
 	}
@@ -94,15 +75,26 @@ func (w *poster) Deliver(_ context.Context, posts []*consumer.Message) error {
 	}
 }
 
-func (w *Config) sign(id, timestamp string, body []byte) string {
-	signatures := make([]string, len(w.Keys))
-	for i, key := range w.Keys {
-		mac := hmac.New(sha256.New, key)
-		mac.Write([]byte(id + "." + timestamp + "."))
-		mac.Write(body)
-		signatures[i] = "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
+// fill sets the headers and the body of a request. See newBody for maxKept and the result.
+func (w *Config) fill(req *http.Request, posts []*consumer.Message, maxKept int) *body {
+	id, timestamp := w.identifyRequest(posts), strconv.FormatInt(time.Now().Unix(), 10)
+	signatures := newSigner(w.Keys, id, timestamp)
+	b := newBody(w, posts, maxKept, signatures)
+	req.ContentLength, req.GetBody = b.length, b.open
+	req.Body, _ = b.open() // never fails
+	req.Header = http.Header{
+		"User-Agent": {"rocketmqtt"}, headerID: {id}, headerTimestamp: {timestamp},
+		// This is not sent. It makes the transport retry if the server has just closed an idle
+		// connection, which is no reason to report the webhook as down.
+		"Idempotency-Key": nil,
 	}
-	return strings.Join(signatures, " ")
+	w.describeBody(req.Header, posts[0])
+	maps.Copy(req.Header, w.Header)
+	req.Host = w.Header.Get("Host")
+	if len(w.Keys) > 0 {
+		req.Header.Set(headerSignature, signatures.header())
+	}
+	return b
 }
 
 // parseRetryAfter accepts seconds or a date, and returns 0 for anything else.
