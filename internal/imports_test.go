@@ -91,7 +91,9 @@ func importersOf() map[string][]string {
 		"github.com/gobwas/ws":             {"internal/server"},
 		"github.com/pires/go-proxyproto":   {"internal/protocol/listen", "internal/server"},
 		"github.com/cockroachdb/pebble/v2": {"internal/store", "internal/node", "internal/ops/admin/admintest"},
-		"github.com/cespare/xxhash/v2":     {"internal/store", "internal/session", "internal/consumer", "internal/bridge", "internal/ops/transfer"},
+		"github.com/cespare/xxhash/v2": {
+			"internal/store", "internal/session", "internal/consumer", "internal/bridge", "internal/ops/transfer",
+		},
 		"golang.org/x/sys/unix": {
 			"internal/base/filewatch", "internal/base/memory", "internal/bridge", "internal/server",
 		},

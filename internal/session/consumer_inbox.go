@@ -33,9 +33,10 @@ type Delivery struct {
 	Reply mqtt.Type // PUBACK, PUBREC, PUBREL or PUBCOMP
 	Code  mqtt.ReasonCode
 
-	sum  uint64 // of the payload, while it is unloaded
-	cost int    // what the message counts toward the consumer's share
-	loan *loan  // covers the payload if it is large
+	sum     uint64 // of the payload, while it is unloaded
+	content int    // Length, plus the size of the properties
+	cost    int    // what the message counts toward the consumer's share
+	loan    *loan  // covers the payload if it is large
 }
 
 // Sum returns the xxhash of the payload, also while it is unloaded.
@@ -96,6 +97,7 @@ func (in *consumerInbox) deliver(rec *store.Record, how *delivery, id uint16) {
 // Fill sets the content of d from a record, whose times refer to the store's clock.
 func (c *Consumer) Fill(d *Delivery, rec *store.Record) {
 	d.Record, d.Length, d.Unloaded, d.Deadline = *rec, len(rec.Payload), false, time.Time{}
+	d.content = d.Length + len(rec.Forward)
 	if store.KindOf(c.id) == store.KindWebhook { // the others save the cost of reading the clocks
 		d.StoredAt = c.env.toWall(cmp.Or(rec.Order.Time, c.env.now())).UnixMilli()
 	}

@@ -47,18 +47,16 @@ func (c *Consumer) IsOverdrawn() bool {
 // keep makes d independent of the store's buffers, and sets its cost. It returns false if there is
 // no memory for a QoS 0 message. A replayed retained message may no longer be in the log.
 func (c *Consumer) keep(d *Delivery, share int, replayed bool) bool {
-	payload := d.Payload
-	d.cost = len(d.Topic) + len(d.Forward) + d.Publisher.Size() + DeliveryOverhead
+	d.cost = len(d.Topic) + d.Publisher.Size() + DeliveryOverhead
 	switch {
-	case d.Length <= share/2 || replayed:
-		d.Record, d.cost = d.Clone(), d.cost+d.Length
+	case d.content <= share/2 || replayed:
+		d.Record, d.cost = d.Clone(), d.cost+d.content
 	case d.DeliveryQoS > 0:
 		d.unload()
 		d.cost += share / 4 // so that the session does not read a whole window of them in vain
 	default:
-		d.Payload = nil
-		d.Record = d.Clone()
-		d.Payload, d.loan = payload, c.m.consumers.large.lendLive(c, payload)
+		d.Record = d.Keep()
+		d.loan = c.m.consumers.large.lendLive(c, d)
 		return d.loan != nil
 	}
 	return true
@@ -83,8 +81,8 @@ func (c *Consumer) Load(d *Delivery) error {
 	if at.Offset < 0 {
 		return store.ErrExpired
 	}
-	if d.Length > c.Share()/2 {
-		if d.loan = c.m.consumers.large.lend(c, d.Length); d.loan == nil {
+	if d.content > c.Share()/2 {
+		if d.loan = c.m.consumers.large.lend(c, d.content); d.loan == nil {
 			return ErrNoMemory
 		}
 	}
@@ -159,10 +157,14 @@ func (p *largePayloads) grantLocked(l *loan) *loan {
 	return l
 }
 
-func (p *largePayloads) lendLive(c *Consumer, payload []byte) *loan {
+func (p *largePayloads) lendLive(c *Consumer, d *Delivery) *loan {
+	content := d.Payload
+	if len(content) == 0 {
+		content = d.Forward
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.grantLocked(&loan{c, len(payload), &payload[0]})
+	return p.grantLocked(&loan{c, d.content, &content[0]})
 }
 
 // lend serves the consumers in turn. One that stops asking, because its connection has failed for
