@@ -119,10 +119,7 @@ func (c *Client) Run(in pool.TaskQueue) (next pool.TaskQueue) {
 	c.mu.Lock()
 	c.out.releasePayloadsLocked()
 	c.member.resumeGroupsLocked() // the payload budget may have scheduled the task
-	own, resends := pool.Live, c.out.resend.countQueuedLocked() > 0 || c.out.hasImportedLocked()
-	if c.backlog.returning {
-		own = pool.Backlog
-	}
+	own, resends := c.taskQueue(c.backlog.returning), c.out.resend.countQueuedLocked() > 0 || c.out.hasImportedLocked()
 	c.mu.Unlock()
 	wrongQueue := in == pool.Live && own == pool.Backlog
 	switch {

@@ -68,7 +68,18 @@ type linkOwner interface {
 }
 
 // schedule makes the client's background task run at least once more.
-func (l *link) schedule() { l.env.work.Schedule(l.owner) }
+func (l *link) schedule() { l.env.work.ScheduleIn(l.taskQueue(false), l.owner) }
+
+// taskQueue returns where the task runs. returning means that it catches up after being offline.
+func (l *link) taskQueue(returning bool) pool.TaskQueue {
+	switch {
+	case l.trusted:
+		return pool.Consumers
+	case returning:
+		return pool.Backlog
+	}
+	return pool.Live
+}
 
 // stopLocked stops deliveries and moves the connection to the given phase, which must be
 // phaseDraining or phaseEnded. If the connection is already in one of those two phases, it stays

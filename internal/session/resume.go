@@ -2,7 +2,6 @@ package session
 
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -62,7 +61,7 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 			c.routeTo(s)
 		}
 	}
-	c.m.work.ScheduleIn(pool.Backlog, c)
+	c.m.work.ScheduleIn(c.taskQueue(true), c)
 }
 
 // rejoinGroups makes the client a connected member of the groups that its resumed session

@@ -20,7 +20,7 @@ import (
 // Twenty bridges and webhooks are down while small messages and the largest ones arrive, and then
 // all recover at once.
 func TestConsumersThatAreDown(t *testing.T) {
-	const limit, each, largest, large, small = 64 << 20, 10, 4<<20 - 100, 4, 300
+	const limit, each, largest, large, small = 64 << 20, 10, 1<<20 - 100, 16, 300
 	var up atomic.Bool
 	var posted atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -33,19 +33,21 @@ func TestConsumersThatAreDown(t *testing.T) {
 		}
 	}))
 	t.Cleanup(server.Close)
-	remote := start(t, "maxPacketSizeInByte=4194304")
+	remote := start(t)
 	archive := mqtttest.ConnectAsync(t, remote.TCP, "archive", new(mqtttest.Inbox), mqtttest.Persistent)
 	testutil.Must(t, archive.Subscribe(1, "data/last"))
 	archive.Disconnect()
 	remote.Stop()
-	set := []string{"memoryLimit=64MB", "maxPacketSizeInByte=4194304"}
+	set := []string{"memoryLimit=64MB"}
 	for i := range each {
 		hook, link := fmt.Sprint("webhook.w", i), fmt.Sprint("bridge.b", i)
 		set = append(set, hook+".url="+server.URL, hook+".topics=data/#", link+".address="+remote.TCP, link+".topics=data/# out 1")
 	}
 	b := start(t, set...)
 	check := func(when string) {
-		checkServing(t, b)
+		if checkServing(t, b); strings.Contains(b.Log(), "refusing new connections") {
+			t.Errorf("%s: clients were locked out", when)
+		}
 		peak, err := b.PeakRSS()
 		if t.Logf("%s: at most %d MiB", when, peak>>20); err != nil || peak > limit {
 			t.Errorf("the limit is %d MiB (%v)", limit>>20, err)

@@ -28,6 +28,9 @@ const (
 	// so at once, and other work should not wait behind them.
 	Backlog
 
+	// Consumers is for all the work of bridges, webhooks and Go subscriptions. They start together
+	// and often read the same large messages, so it has fewer goroutines where memory is scarce.
+	Consumers
 	// None means that a task has nothing more to do.
 	None
 )
@@ -57,11 +60,13 @@ type Pool struct {
 // there are more goroutines than CPU cores.
 func sizes(most int) [None]int {
 	procs := cores.Count()
-	return [None]int{Live: min(max(4, 2*procs), most), Backlog: min(max(16, 4*procs), most)}
+	return [None]int{
+		Live: min(max(4, 2*procs), most), Backlog: min(max(16, 4*procs), most), Consumers: min(max(4, procs), max(most/4, 1)),
+	}
 }
 
 // Size returns the number of goroutines that New starts.
-func Size(most int) int { return sizes(most)[Live] + sizes(most)[Backlog] }
+func Size(most int) int { return sizes(most)[Live] + sizes(most)[Backlog] + sizes(most)[Consumers] }
 
 // New returns a Pool and starts its goroutines, at most the given number for each queue.
 func New(most int) *Pool {
@@ -151,7 +156,7 @@ func (p *Pool) Close() {
 func (p *Pool) Idle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.queues[Live].tasks)+len(p.queues[Backlog].tasks) == 0 && p.running == 0
+	return len(p.queues[Live].tasks)+len(p.queues[Backlog].tasks)+len(p.queues[Consumers].tasks) == 0 && p.running == 0
 }
 
 // Func wraps the given function in a task, and returns a function that schedules the task in the
