@@ -36,8 +36,10 @@ func (o *oracle) mayResend(first *delivery) bool {
 	m := first.message
 	// The acknowledgment may wait behind a large message, or be lost.
 	inDoubt := o.setup.number("rate")+o.remote.number("maxPacketSizeInByte") > 0 || o.bridgeDisturbed(first.sent.widen(2*timerSlack))
-	// A crash makes the bridge forget which retained values of a one-way rule it has delivered.
-	inDoubt = inDoubt || m.retain && covers("b", m.topic) && o.sites[0].outages.overlaps(since(first.sent.from))
+	// A restart can make the bridge forget which retained values it has delivered.
+	if m.retain && m.from.site != o.sites[0] && o.sites[0].outages.overlaps(since(first.sent.from)) {
+		return true
+	}
 	// If the bridge has dropped a retained message, it sends the value at QoS 1 instead.
 	isCopy := m.retain && first.qos == 1 && m.from.site == o.sites[0] && o.limitMayDrop(m)
 	return m.qos == 0 || (m.qos == 1 || isCopy) && (m.copies > 1 || inDoubt) ||
