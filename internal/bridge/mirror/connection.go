@@ -1,0 +1,110 @@
+package mirror
+
+import (
+	"maps"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// Session is what a CONNACK says about the remote session.
+type Session byte
+
+// The answers.
+const (
+	NewSession   Session = iota
+	MaybeResumed         // MQTT 3.1 does not say
+	Resumed
+)
+
+// Connect starts a connection.
+func (m *Mirror) Connect(s Session) { m.session, m.phase = s, Draining }
+
+// Distrust adds a reason to compare every topic. Connect must follow.
+func (m *Mirror) Distrust(d Doubt) {
+	if m.addDoubt(d); d&Moved != 0 && !m.Doubts(Stale) {
+		clear(m.topics)
+	}
+	m.updateAll(func(r record) record {
+		// After a lost session, the snapshot decides about the values that were shown.
+		if r.basis == Accepted || r.basis == Shown && d != Lost {
+			r.basis = Assumed
+		}
+		return r
+	})
+}
+
+func (m *Mirror) addDoubt(d Doubt) {
+	d |= m.doubt
+	m.doubt, m.resolving, m.Unsaved = d, 0, m.Unsaved || d != m.doubt
+}
+
+// Resync asks for another snapshot.
+func (m *Mirror) Resync() {
+	if m.next = Draining; m.phase == Steady {
+		m.phase = Draining
+	}
+}
+
+// Retry notes that an action has failed, so that the current scan resolves no doubt.
+func (m *Mirror) Retry() {
+	m.resolving = 0
+	m.Resync()
+}
+
+// Subscribe notes that the bridge asks for a snapshot. drained means that it has waited for the
+// remote backlog, which may otherwise hold the rest of an interrupted snapshot.
+func (m *Mirror) Subscribe(drained bool) {
+	drained = drained || m.session == NewSession
+	if m.snapshots++; drained {
+		m.snapshots = 1
+	}
+	m.phase, m.next, m.seen, m.overflows = Snapshot, Comparing, 0, 0
+	// The session may be present only because an interrupted connection has created it.
+	m.hasData = m.session == Resumed && m.doubt == 0
+	m.updateAll(func(r record) record {
+		if r.seen, r.copies = false, 0; r.stage == ahead && drained {
+			r.stage = settled
+		}
+		return r
+	})
+}
+
+// EndSnapshot notes that the snapshot is complete. If the remote broker may have lost its data, the
+// missing values no longer count as shown, so that they are not taken for deleted.
+func (m *Mirror) EndSnapshot() {
+	m.phase, m.snapshots = Comparing, 0
+	m.updateAll(func(r record) record {
+		if !m.hasData && !r.seen && r.basis == Shown {
+			r.basis = Assumed
+		}
+		return r
+	})
+}
+
+// BeginScan notes that the caller starts to pass every local value to Compare. A scan continues
+// after a reconnect, so that it ends even on a bad link. Another one then follows.
+func (m *Mirror) BeginScan() {
+	if m.resolving = m.doubt; m.next == Comparing {
+		m.next = Steady
+	}
+}
+
+// EndScan notes that the scan is complete, and that its probes and copies have been answered.
+func (m *Mirror) EndScan() {
+	m.Unsaved = m.Unsaved || m.resolving != 0
+	if m.phase, m.doubt, m.resolving = m.next, m.doubt&^m.resolving, 0; m.doubt != 0 {
+		return
+	}
+	needed := map[uint64]bool{}
+	for name := range m.needs {
+		needed[xxhash.Sum64String(name)] = true
+	}
+	maps.DeleteFunc(m.topics, func(key uint64, r record) bool { return r.outOnly && !needed[key] })
+}
+
+// Calm notes that the remote broker had no messages queued for the bridge at the given time.
+func (m *Mirror) Calm(at time.Time) { m.calmAt = at.UnixNano() }
+
+// AwaitsCalm reports whether a change has been accepted since then.
+func (m *Mirror) AwaitsCalm() bool { return m.isUnconfirmed(record{acceptedAt: m.acceptedAt}) }

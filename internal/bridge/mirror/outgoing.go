@@ -1,0 +1,121 @@
+package mirror
+
+import (
+	"iter"
+	"maps"
+	"strings"
+	"time"
+)
+
+// Mark notes that the current value of a topic has to be sent. It ignores an empty name.
+func (m *Mirror) Mark(name string, n Need) {
+	switch was := m.needs[name]; {
+	case name == "" || was >= n:
+	case was != 0 || len(m.needs) < m.Limits.Needs:
+		m.needs[strings.Clone(name)], m.Unsaved = n, true
+	case n == Missed:
+		m.settle(name)
+		m.addDoubt(Lost)
+		m.Resync()
+	}
+}
+
+// Need returns the reason to send the current value of a topic, or 0.
+func (m *Mirror) Need(name string) Need { return m.needs[name] }
+
+// Needs yields the topics that have a Need, in random order. They have to be passed to Compare.
+func (m *Mirror) Needs() iter.Seq[string] { return maps.Keys(m.needs) }
+
+func (m *Mirror) forgetNeed(name string) {
+	m.Unsaved = m.Unsaved || m.needs[name] != 0
+	delete(m.needs, name)
+}
+
+// settle notes that a local change has followed the last remote one.
+func (m *Mirror) settle(name string) {
+	if r := m.get(name); r.stage >= cameIn {
+		r.stage = settled
+		m.put(name, r)
+	}
+}
+
+// Repeat reports whether a change that is sent again or out of order keeps its RETAIN flag. It must
+// not replace a later one. replayed means that an operator has put it into the backlog, so the
+// remote value may be newer too, and only a comparison can tell.
+func (m *Mirror) Repeat(t Topic, sum uint64, here Local, replayed bool) (retain bool) {
+	current := sum == here.Sum && !here.Incoming
+	if current && replayed && t.TwoWay {
+		m.Mark(t.Name, Unsure)
+		return false
+	}
+	return current
+}
+
+// MayCross reports whether a change has to be passed to Cross before it is sent.
+func (m *Mirror) MayCross(name string) bool { return m.get(name).stage >= cameIn }
+
+// Cross reports whether a change keeps its RETAIN flag. It does not if a remote change has replaced
+// it here before the bridge saw it, because the two sides would swap their values.
+func (m *Mirror) Cross(name string, sum uint64, here Local) (retain bool) {
+	if here.Incoming || m.get(name).stage == cleared && here.Sum == 0 && sum != 0 {
+		return false
+	}
+	m.settle(name)
+	return true
+}
+
+// Change is an outgoing message with the RETAIN flag.
+type Change struct {
+	Sum     uint64 // as in Local
+	IsCopy  bool
+	Resent  bool // at QoS 2, so it may have taken effect on an earlier connection
+	Current bool // it has the local value; only used if the topic has a Need
+	Ahead   bool // it is from an outage, and the remote session is still sending its own backlog
+}
+
+// Accept notes that the remote broker has acknowledged a change.
+func (m *Mirror) Accept(t Topic, c Change, now time.Time) {
+	r, need := m.get(t.Name), m.needs[t.Name]
+	if c.Current && c.IsCopy {
+		m.forgetNeed(t.Name)
+	} else if c.Current && need == Missed { // an older change in the backlog may still follow it
+		m.needs[strings.Clone(t.Name)], m.Unsaved = Unsure, true
+	}
+	switch {
+	case t.TwoWay:
+		if r.basis == Overruled && c.Resent { // the remote change may have been the later one
+			if m.Resync(); r.sum == 0 && c.Sum != 0 {
+				m.Mark(t.Name, Missed) // see order
+			}
+		}
+		if c.Ahead {
+			r.stage = ahead
+		} else if r.stage != ahead || !m.isUnconfirmed(r) {
+			r.stage = settled
+		}
+		r.acceptedAt, m.acceptedAt = now.UnixNano(), now.UnixNano()
+	case t.In: // the record describes the other remote topic
+		return
+	case need == 0 && m.doubt == 0 && r.basis == unknown:
+		return
+	}
+	r.sum, r.basis, r.outOnly = c.Sum, Accepted, !t.TwoWay
+	m.put(t.Name, r)
+}
+
+// Refuse notes that a change has been dropped for good.
+func (m *Mirror) Refuse(name string, c Change) {
+	if c.Sum == 0 {
+		if c.Current {
+			m.forgetNeed(name)
+		}
+		return
+	}
+	for sum := range m.refused {
+		if len(m.refused) < maxRefused {
+			break
+		}
+		delete(m.refused, sum)
+	}
+	m.refused[c.Sum], m.Unsaved = true, true
+}
