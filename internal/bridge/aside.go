@@ -12,9 +12,6 @@ import (
 )
 
 const (
-	// maxAside limits the messages that are set aside. At the limit, a failing message blocks the
-	// bridge, which then reports that it has stalled.
-	maxAside = 1000
 	// maxStreak is the number of consecutive failures on a topic after which its further messages
 	// are set aside without an attempt, unless they are smaller.
 	maxStreak = 8
@@ -29,6 +26,8 @@ const (
 // They stay unacknowledged in the session, whose window grows by their number, so the store keeps
 // them. One at a time is tried again.
 type aside struct {
+	// At the limit, a failing message blocks the bridge, which then reports that it has stalled.
+	limit    int
 	messages []*message        // oldest first; includes trying
 	streaks  map[string]streak // by topic
 	run      int               // the messages that were set aside since one was accepted
@@ -43,7 +42,7 @@ type aside struct {
 // streak describes the messages of a topic that have failed since one was accepted.
 type streak struct{ count, smallest int }
 
-func (a *aside) hasRoom() bool { return len(a.messages) < maxAside }
+func (a *aside) hasRoom() bool { return len(a.messages) < a.limit }
 
 // suspects reports whether m is likely to fail like the messages before it.
 func (a *aside) suspects(m *message) bool {
@@ -194,7 +193,7 @@ func (r *relay) forgetAside(m *message) {
 		delete(a.streaks, m.topic)
 	}
 	if len(a.messages) == 0 {
-		*a = aside{streaks: a.streaks}
+		*a = aside{limit: a.limit, streaks: a.streaks}
 	}
 	if !m.own {
 		delete(r.asideAt, m.at)
@@ -224,7 +223,9 @@ func (r *relay) noteAside() {
 	r.Session.SetWindow(r.config.window() + len(all))
 	var oldest []consumer.AsideMessage
 	for _, m := range all[:min(len(all), maxListedAside)] {
-		oldest = append(oldest, consumer.AsideMessage{Topic: m.Topic, Size: m.Length, Since: m.asideSince, Reason: consumer.Shorten(m.reason)})
+		oldest = append(oldest, consumer.AsideMessage{
+			Topic: m.Topic, Size: m.Length, Since: m.asideSince, Reason: consumer.Shorten(m.reason),
+		})
 	}
 	r.Update(func(c *consumer.Condition) { c.SetAside, c.OldestAside = len(all), oldest })
 }

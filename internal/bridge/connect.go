@@ -155,4 +155,5 @@ func (r *relay) disconnect() {
 	r.remote, r.inbox.refusal, r.setbacks.refused, r.setbacks.overdue = nil, nil, nil, false
 	r.workers.Go(c.close)
 	r.requeue(nil)
+	r.suspendScan()
 }

@@ -21,8 +21,6 @@ const (
 )
 
 const (
-	// maxEchoes limits the expected echoes. At the limit, outgoing messages wait.
-	maxEchoes = 50_000
 	// echoDelay is how long an echo may follow the acknowledgment of its message, unless the remote
 	// broker has other messages queued. For the first message, the limit is firstEchoDelay without
 	// No Local, and one round trip with it.
@@ -46,6 +44,7 @@ type echo struct {
 
 // echoes tracks the messages that may come back. Each cancels at most one incoming message.
 type echoes struct {
+	limit    int     // of expected; at the limit, outgoing messages wait
 	expected []*echo // in the order of sending
 	bySum    map[uint64]struct{ first, last *echo }
 	lastSeen time.Time
@@ -59,7 +58,13 @@ func combineSums(name string, payload uint64) uint64 {
 	return (31*xxhash.Sum64String(name) + payload) | 1 // 0 means unknown
 }
 
-func (e *echoes) full() bool { return len(e.expected) >= maxEchoes }
+func (e *echoes) full() bool { return len(e.expected) >= e.limit }
+
+// waitsForEchoes reports whether messages have to wait. The oldest echo may belong to a message
+// that has to be sent again, and would then never make room.
+func (r *relay) waitsForEchoes() bool {
+	return r.echoes.full() && (len(r.outbox.flight) > 0 || !r.echoes.expected[0].accepted.IsZero())
+}
 
 func (e *echoes) expect(name string, payload []byte) *echo {
 	x := &echo{sum: sumOf(name, payload)}
@@ -155,7 +160,7 @@ func (r *relay) isEchoOverdue(x *echo) bool {
 	case x.accepted.IsZero():
 		return false
 	case behavior == echoNever:
-		return r.now.Sub(since) >= echoDelay
+		return r.now.Sub(since) >= echoDelay || r.echoes.full() // the limit must not cap the rate
 	case r.now.Sub(latest(since, r.echoes.lastSeen)) >= maxEchoDelay:
 		return true
 	case behavior == echoAlways:

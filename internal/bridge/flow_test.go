@@ -117,6 +117,12 @@ func TestSlowLinkAfterUnansweredMessage(t *testing.T) {
 
 // A proxy keeps accepting bytes after its other side has died.
 func TestDeadLink(t *testing.T) {
+	simulate(t, "pings after a large message are no progress", func(_ *testing.T, s *site) {
+		s.start("topics=t out 1")
+		s.a.do(func() { s.a.lose = losing(mqtt.PUBLISH) })
+		s.publish("t", 1, strings.Repeat(" ", 20<<10))
+		s.within(3*time.Minute, "the bridge reconnects", func() bool { return s.status().Connects > 1 })
+	})
 	simulate(t, "with QoS 0 traffic", func(t *testing.T, s *site) {
 		s.start("topics=t out 1", "keepAlive=5s")
 		s.a.do(func() { s.a.lose = func(mqtt.Type, bool) bool { return true } })

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -57,7 +58,8 @@ type imitation struct {
 	present  bool
 	held     map[uint16]*mqtt.Publish
 	filters  []string
-	private  bool // the client has identified itself as a bridge
+	requests []string // each SUBSCRIBE as +filter and its QoS, and each UNSUBSCRIBE as -filter
+	private  bool     // the client has identified itself as a bridge
 	attempts int
 	open     int // connections
 	connects int
@@ -202,11 +204,15 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 		} else if string(s.Filters[0].Filter) == b.forbidden {
 			_ = b.nc.Close()
 		} else if s.Filters[0].QoS < 2 || !b.noQoS2 {
+			b.requests = append(b.requests, fmt.Sprintf("+%s %d", s.Filters[0].Filter, s.Filters[0].QoS))
 			b.filters = append(b.filters, string(s.Filters[0].Filter))
 			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.ReasonCode(s.Filters[0].QoS)}})
 			b.sendRetained(string(s.Filters[0].Filter))
 		}
 	case mqtt.UNSUBSCRIBE:
+		var u mqtt.Unsubscribe
+		_ = u.Decode(b.version, flags, body)
+		b.requests = append(b.requests, "-"+string(u.Filters[0]))
 		b.send(&mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: binary.BigEndian.Uint16(body), Codes: []mqtt.ReasonCode{0}})
 	case mqtt.PUBLISH:
 		p := new(mqtt.Publish)

@@ -129,11 +129,7 @@ func (r *relay) receive(key reply, p *mqtt.Publish, truncated bool) bool {
 
 // receiveOnce is receive for a QoS 2 message, which may be a duplicate.
 func (r *relay) receiveOnce(key reply, p *mqtt.Publish, truncated bool) {
-	s, source := r.sessions.current, string(p.Topic)
-	sum := sumOf(source, p.Payload)
-	if p.Retain {
-		defer r.pinValue(source, p.Payload)
-	}
+	s, sum := r.sessions.current, sumOf(string(p.Topic), p.Payload)
 	if r.sessions.isDuplicate(key.id, sum, p.Dup) {
 		r.inbox.add(key, true)
 		return
@@ -174,10 +170,15 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	if p.Retain && p.QoS < 2 {
 		r.awaitQoS2Change(name)
 	}
-	if p.Retain && !r.reconcile(p, name) {
+	if p.Retain && !r.receiveChange(p, name) {
 		return false
 	}
-	if fault := r.Session.Admit(p, name); fault != nil {
+	retains := p.Retain
+	fault := r.Session.Admit(p, name)
+	if retains && (fault != nil || !p.Retain) {
+		r.noteUnretained(name)
+	}
+	if fault != nil {
 		r.dropIncoming(consumer.DropRefused, source, fault.Reason)
 		return false
 	}
@@ -227,7 +228,7 @@ func (r *relay) stored(a *mqtt.Ack) {
 	failed := a.Code >= mqtt.UnspecifiedError
 	if name, found := in.retained[a.PacketID]; found && a.Type != mqtt.PUBCOMP {
 		if delete(in.retained, a.PacketID); failed {
-			r.retained.setValue(name, nil, basisDoubtful) // so that it is news when it comes again
+			r.mirror.Forget(name)
 		}
 	}
 	if (a.Type == mqtt.PUBCOMP || a.Type == mqtt.PUBREC && failed) && r.sessions.release(a.PacketID) {

@@ -49,10 +49,10 @@ type liveness struct {
 // broker before it has a reason to respond. It reports whether large transfers are making progress.
 func (l *liveness) observe(c *remote, awaited int64, now time.Time) (reading, writing bool) {
 	read, delivered := c.meter.read.Load(), c.meter.written.Load()-int64(countUnsent(c.meter.Conn))
+	const maxControlBytes = 128 // more than a PINGREQ or PINGRESP in TLS and WebSocket
 	// A proxy whose other side is dead may accept any amount, so only the awaited bytes count. The
 	// margin covers TLS and WebSocket headers.
-	writing = delivered > l.delivered && awaited >= minTransfer && l.moved < awaited+awaited/8
-	const maxControlBytes = 128 // more than a PINGRESP in TLS and WebSocket
+	writing = delivered-l.delivered > maxControlBytes && awaited >= minTransfer && l.moved < awaited+awaited/8
 	reading = read-l.read > maxControlBytes
 	l.moved += delivered - l.delivered
 	if read > l.read || c.blocked.Load() {

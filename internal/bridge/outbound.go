@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -22,29 +22,18 @@ func (r *relay) enqueue(m *message) {
 	if m.QoS == 2 && !m.Dup { // the session may have given up an earlier message with this ID
 		r.abandon(m.PacketID)
 	}
-	// After a crash, the session repeats changes that the remote broker had accepted. They must not
-	// replace a value that has come in since then, or a later QoS 2 change, which is not repeated.
-	if m.Retain && m.Dup {
-		current, err := r.findRetained(m.Topic)
-		m.Retain = err != nil || r.isCurrent(m, current)
-	}
-	if m.Retain && mapped {
+	if m.Retain = m.Retain && mapped && r.keepsRetain(m); m.Retain {
 		r.beginChange(m)
 	}
 	switch {
 	case !mapped:
 		r.dropOutgoing(m, consumer.DropUnmapped, "no topic rule maps the message to a valid topic")
 	case r.remote == nil && r.phase != consumer.Connecting && !r.keepsOffline(m),
-		r.config.LocalCleanSession && m.QoS > 0 && !m.hasBegun() && !r.retained.isNew && r.Session.PredatesAttach(m.PacketID):
+		r.config.LocalCleanSession && m.QoS > 0 && !m.hasBegun() && r.Session.PredatesAttach(m.PacketID):
 		r.dropOffline(m)
 	case !r.restoreAside(m):
 		r.outbox.add(m, r.now)
 	}
-}
-
-// isCurrent reports whether m has the value of its topic's retained message, which was set here.
-func (r *relay) isCurrent(m *message, retained *store.Record) bool {
-	return sumOf(m.Topic, retained.Payload) == m.sum() && !r.Session.IsIncoming(retained)
 }
 
 // hasBegun reports whether a QoS 2 exchange may have started, in which case it must be completed.
@@ -66,6 +55,17 @@ func (r *relay) dropUnkept() {
 	})
 }
 
+// dropBorrowed drops the large QoS 0 messages of a bridge that has stalled. They cannot be
+// unloaded, and would keep all other consumers from getting such messages.
+func (r *relay) dropBorrowed() {
+	for _, m := range slices.Clone(r.outbox.queued) {
+		if m.IsBorrowed() && m.isDisposable() {
+			r.outbox.unqueue(m)
+			r.dropOffline(m)
+		}
+	}
+}
+
 // countOutgoing records that m is not forwarded.
 func (r *relay) countOutgoing(m *message, kind consumer.Drop) {
 	rec := m.Record
@@ -74,13 +74,17 @@ func (r *relay) countOutgoing(m *message, kind consumer.Drop) {
 }
 
 func (r *relay) dropOffline(m *message) {
-	r.retained.markChanged(m.change, changeMissed)
+	r.mirror.Mark(m.change, mirror.Missed)
 	r.countOutgoing(m, consumer.DropOffline)
 	r.complete(m)
 }
 
 func (r *relay) dropOutgoing(m *message, kind consumer.Drop, reason string) {
-	r.noteRefusedChange(m)
+	if kind == consumer.DropExpired { // the retained message outlives its record in the log
+		r.mirror.Mark(m.change, mirror.Missed)
+	} else if m.change != "" {
+		r.mirror.Refuse(m.change, r.changeOf(m))
+	}
 	r.countOutgoing(m, kind)
 	r.LogDrop("out", m.Topic, reason)
 	r.complete(m)
@@ -128,35 +132,52 @@ func (r *relay) free(m *message) {
 
 // unload frees the memory of a message that can be reloaded.
 func (r *relay) unload(m *message) {
-	if m.Length > server.CopiedPayload || m.own {
-		r.Session.Unload(&m.Delivery)
-	}
+	r.Session.Unload(&m.Delivery)
 	r.free(m)
 }
 
-// loadNext reports whether the next message is in memory. It disposes of one that has been deleted.
+// loadNext reports whether the next message is in memory. It disposes of one that has been deleted,
+// and of a copy that has been replaced.
 func (r *relay) loadNext(m *message) bool {
-	if !m.Unloaded || m.stage != stagePublishing {
-		return true
+	var err error
+	switch {
+	case m.own && (m.Unloaded || !m.Retain):
+		err = r.reloadCopy(m)
+	case m.Unloaded && m.stage == stagePublishing:
+		err = r.Session.Load(&m.Delivery)
 	}
-	switch err := r.Session.Load(&m.Delivery); {
+	switch {
+	case err == nil:
+		return true
+	case errors.Is(err, errSuperseded):
+		r.outbox.unqueue(m)
+		r.complete(m)
+		r.wakeAt(r.now)
 	case errors.Is(err, store.ErrExpired):
 		r.outbox.unqueue(m)
 		r.dropOutgoing(m, consumer.DropExpired, "the store deleted the message before it was sent")
 		r.wakeAt(r.now)
 	case errors.Is(err, session.ErrNoMemory):
 		r.wakeAt(r.now.Add(session.LoadInterval))
-	case err == nil:
-		return true
 	}
 	return false // the next tick tries again
 }
 
-// repay unloads a large message that is no longer in flight. Other consumers may be waiting for its
-// memory, and so may an earlier message.
+// repay unloads a copy or a large message that is no longer in flight. Other consumers may be
+// waiting for its memory, and so may an earlier message.
 func (r *relay) repay(m *message) {
-	if m.IsBorrowed() && !m.isDisposable() {
+	if m.own || m.IsBorrowed() && !m.isDisposable() {
 		r.Session.Unload(&m.Delivery)
+	}
+}
+
+// repayWritten unloads the large messages that have left the output buffer, because a dead link
+// takes minutes to be noticed.
+func (r *relay) repayWritten() {
+	for _, m := range r.outbox.flight {
+		if m.IsBorrowed() && m.end <= r.remote.meter.written.Load() {
+			r.repay(m)
+		}
 	}
 }
 
@@ -165,30 +186,47 @@ var errSuperseded = errors.New("the retained message has been replaced")
 // reload prepares a message that is sent out of order. It must not replace a newer retained
 // message.
 func (r *relay) reload(m *message) error {
-	if m.Unloaded && !m.own {
-		if err := r.Session.Load(&m.Delivery); err != nil {
-			return err
-		}
-		m.Retain = m.Record.Retain
-		if m.topic, _ = r.out.translate(m.Topic); m.topic == "" {
+	if m.own {
+		return r.reloadCopy(m)
+	}
+	if err := r.Session.Load(&m.Delivery); err != nil {
+		return err
+	}
+	if m.topic == "" { // only its packet ID has survived a restart
+		var mapped bool
+		if m.topic, mapped = r.out.translate(m.Topic); !mapped {
+			m.topic = ""
 			return errSuperseded
 		}
+		m.Retain = m.Record.Retain
 	}
-	if !m.Retain && !m.own {
+	if !m.Retain {
 		return nil
+	}
+	current, err := r.findRetained(m.Topic)
+	if err == nil {
+		m.Retain = r.mirror.Repeat(mirror.Topic{Name: m.Topic}, m.value(), r.describe(current), false)
+	}
+	return err
+}
+
+// reloadCopy reads the value of a copy again, unless it has been replaced.
+func (r *relay) reloadCopy(m *message) error {
+	if err := r.Session.Borrow(&m.Delivery); err != nil {
+		return err
 	}
 	current, err := r.findRetained(m.Topic)
 	switch {
 	case err != nil:
+		r.repay(m)
 		return err
-	case !m.own:
-		m.Retain = r.isCurrent(m, current)
-	case !m.Retain || r.Session.IsIncoming(current) || r.retained.busy[m.change] > 1:
+	case !m.Retain || r.Session.IsIncoming(current) || r.outbox.changes[m.change] > 1:
 		return errSuperseded
-	default:
-		m.QoS = r.qosOfCopy(current)
-		r.Session.Fill(&m.Delivery, current)
+	case valueOf(m.Topic, current.Payload) != m.value(): // that change may be in the backlog
+		r.mirror.Mark(m.change, mirror.Unsure)
+		return errSuperseded
 	}
+	r.fillCopy(m, current)
 	return nil
 }
 
@@ -199,7 +237,7 @@ func (r *relay) sendQueued() {
 		return
 	}
 	needsPing := false
-	for r.retryAside(); len(o.queued) > 0 && len(c.out) < batchBytes && !r.echoes.full(); r.retryAside() {
+	for r.retryAside(); len(o.queued) > 0 && len(c.out) < batchBytes && !r.waitsForEchoes(); r.retryAside() {
 		if r.now.Before(s.pausedUntil) {
 			r.wakeAt(s.pausedUntil)
 			break
@@ -232,7 +270,7 @@ func (r *relay) maySend(m *message) bool {
 	if first := o.firstUnaccepted(); first != nil && (r.isSentAlone(first) || r.isSentAlone(m)) || r.waitsForSnapshot(m) {
 		return false
 	}
-	if w := r.setbacks.window; w > 0 && m.QoS > 0 && o.countUnaccepted() >= w {
+	if w := r.setbacks.window; w > 0 && m.QoS > 0 && o.countUnaccepted() >= w || r.waitsForSweep(m) {
 		return false
 	}
 	// With a full window of QoS 2 messages, mosquitto discards QoS 1 messages too.
@@ -289,12 +327,13 @@ func (r *relay) sendMessage(m *message) mqtt.Type {
 // prepareCopy reports whether m can be sent to a second session now. Otherwise it disposes of m.
 func (r *relay) prepareCopy(m *message) bool {
 	err := r.reload(m)
-	if errors.Is(err, errSuperseded) || errors.Is(err, store.ErrExpired) {
+	switch {
+	case errors.Is(err, errSuperseded) || errors.Is(err, store.ErrExpired):
 		r.complete(m)
-	} else if errors.Is(err, session.ErrNoMemory) {
+	case errors.Is(err, session.ErrNoMemory):
 		r.outbox.putBack(m)
 		r.setbacks.pausedUntil = r.now.Add(session.LoadInterval)
-	} else if err != nil {
+	case err != nil:
 		r.setAside(m, signalCode, fmt.Errorf("read the message from the store: %w", err))
 	}
 	return err == nil
@@ -304,7 +343,7 @@ func (r *relay) prepareCopy(m *message) bool {
 func (r *relay) encode(m *message) (p mqtt.Outgoing, ok bool) {
 	c := r.remote
 	if m.IsExpired(r.now) && !m.hasBegun() { // [MQTT-4.3.3-7]
-		r.retained.markChanged(m.change, changeMissed) // it has still replaced an older value
+		r.mirror.Mark(m.change, mirror.Missed) // it has still replaced an older value
 		r.countOutgoing(m, consumer.DropExpired)
 		r.complete(m)
 		return p, false
@@ -351,7 +390,7 @@ func (r *relay) accept(m *message) {
 	if m.sentQoS < 2 {
 		r.echoes.accepted(m, r.now)
 	}
-	r.noteAcceptedChange(m)
+	r.acceptChange(m)
 	if m.QoS > 0 || m.change != "" { // nothing is known about other messages
 		r.setbacks.fruitless = 0
 		if w := &r.setbacks.window; *w > 0 {
@@ -465,7 +504,7 @@ func (r *relay) requeue(keep *message) {
 		}
 		r.Counters.Sent.Add(1)
 		r.echoes.accepted(m, r.now)
-		r.retained.markChanged(m.change, changeMissed)
+		r.mirror.Mark(m.change, mirror.Missed)
 		r.complete(m)
 	}
 	for _, m := range o.queued {

@@ -18,7 +18,7 @@ type message struct {
 	QoS    byte
 	Retain bool
 	size   int  // what a copy counts toward outbox.copyBytes
-	own    bool // a copy of a retained message that the relay has made (resync.go)
+	own    bool // a copy of a retained message that the relay has made (compare.go)
 
 	number  uint64 // counts the messages in the order of their delivery
 	arrived time.Time
@@ -60,8 +60,13 @@ func newMessage(d *session.Delivery) *message {
 	return m
 }
 
-// sum returns sumOf the local topic and the payload, also while that is unloaded.
-func (m *message) sum() uint64 { return combineSums(m.Topic, m.Sum()) }
+// value returns valueOf the local topic and the payload, also while that is unloaded.
+func (m *message) value() uint64 {
+	if m.Length == 0 {
+		return 0
+	}
+	return combineSums(m.Topic, m.Sum())
+}
 
 func (m *message) recycle() {
 	*m = message{}
@@ -84,6 +89,8 @@ type outbox struct {
 	inFlight  [3]int     // the messages in flight by sentQoS
 	last      uint64     // the number of the newest message
 	copyBytes int        // the memory of the messages that the relay has made itself
+	// counts the messages by their change, including those that are set aside
+	changes map[string]int
 }
 
 func (o *outbox) len() int { return len(o.queued) + len(o.flight) }

@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -25,11 +24,10 @@ const (
 
 type probe struct {
 	name, source string // the local and the remote topic
-	sum          uint64 // of the local value, or 0 once the remote broker has answered
+	answered     bool
 }
 
 type probes struct {
-	waiting  []probe // at most one page of retained messages
 	active   []probe
 	granted  time.Time // when the last attempt began, or its last SUBACK arrived
 	attempts int       // since one was granted
@@ -44,24 +42,19 @@ func (p *probes) pausedUntil() time.Time {
 	return p.granted.Add(minProbePause << min(p.attempts-maxProbeFailures, maxDoublings))
 }
 
-func (p *probes) awaits(source string) bool {
-	return slices.ContainsFunc(p.active, func(one probe) bool { return one.source == source && one.sum != 0 })
-}
-
-// cancel keeps the retained message of a topic.
-func (p *probes) cancel(name string) {
+// answer ends the probe of a remote topic, and reports whether there was one.
+func (p *probes) answer(source string) (found bool) {
 	for i := range p.active {
-		if p.active[i].name == name {
-			p.active[i].sum = 0
+		if one := &p.active[i]; one.source == source && !one.answered {
+			one.answered, found = true, true
 		}
 	}
+	return found
 }
 
-// mayProbe reports whether the absence of a message from the snapshot means anything.
+// mayProbe reports whether the absence of a message from the snapshot can be checked now.
 func (r *relay) mayProbe() bool {
-	y := &r.resync
-	return y.seen != nil && len(y.seen) < maxValues && len(r.setup.refused) == 0 &&
-		r.findsDeletions() && r.now.After(y.probes.pausedUntil())
+	return len(r.setup.refused) == 0 && r.findsDeletions() && r.now.After(r.resync.probes.pausedUntil())
 }
 
 // findsDeletions reports whether the bridge probes at all.
@@ -69,23 +62,20 @@ func (r *relay) findsDeletions() bool {
 	return r.config.AttemptUnsubscribe && r.sessions.hasOneBroker()
 }
 
-// continueProbes reports whether any probes are unfinished.
-func (r *relay) continueProbes() bool {
+// awaitsProbes reports whether any probes are unfinished.
+func (r *relay) awaitsProbes() bool {
 	p := &r.resync.probes
-	if len(p.active) > 0 {
-		if r.setup.awaits(requestProbe) {
-			return true
+	if len(p.active) > 0 && !r.setup.awaits(requestProbe) {
+		if p.attempts = 0; r.wasCalm(p.granted.Add(probeTime)) || r.hasAnswered(p.granted.Add(maxSnapshotGap)) {
+			r.finishProbes()
 		}
-		if p.attempts = 0; !r.wasCalm(p.granted.Add(probeTime)) && !r.hasAnswered(p.granted.Add(maxSnapshotGap)) {
-			return true
-		}
-		r.finishProbes()
 	}
-	if len(p.waiting) == 0 {
-		return false
-	}
-	n := min(len(p.waiting), maxProbes)
-	p.active, p.waiting, p.granted = p.waiting[:n], p.waiting[n:], r.now
+	return len(p.active) > 0
+}
+
+func (r *relay) sendProbes() {
+	p := &r.resync.probes
+	p.granted = r.now
 	p.attempts++
 	for _, one := range p.active {
 		// Subscribing to the filter of a rule would replace its subscription.
@@ -96,7 +86,6 @@ func (r *relay) continueProbes() bool {
 		}
 	}
 	r.wakeAt(r.now.Add(probeTime))
-	return true
 }
 
 func (r *relay) finishProbes() {
@@ -105,11 +94,15 @@ func (r *relay) finishProbes() {
 		if _, keep := wanted[one.source]; !keep {
 			r.unsubscribe(one.source)
 		}
-		rec, err := r.findRetained(one.name)
-		if err != nil || sumOf(one.name, rec.Payload) != one.sum || r.isChangedHere(one.name) {
+		if one.answered {
 			continue
 		}
-		r.withdrawValue(one.name)
+		t, _ := r.topicOf(one.name)
+		if rec, here, err := r.inspect(t); err != nil {
+			r.mirror.Retry()
+		} else {
+			r.execute(r.mirror.Absent(t, here), rec)
+		}
 	}
 	p.active = nil
 }

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 const (
@@ -41,8 +41,9 @@ type relay struct {
 	*state
 	saved   map[string]bool // the stored facts; false if a failed write has left that in doubt
 	saveNow bool            // the state has to be saved before more is written to the remote broker
+	// the stored facts include the remote values, which a connection makes obsolete
+	savedOffline bool
 
-	isNew    bool // the session had no subscriptions
 	taken    []session.Delivery
 	outbox   outbox
 	inbox    inbox
@@ -51,8 +52,6 @@ type relay struct {
 	pacer    pacer
 	echoes   echoes
 	resync   resync
-
-	conflicts conflicts
 
 	remote *remote // nil while disconnected
 	// a connection to the first address, which replaces remote once nothing is in flight
@@ -101,32 +100,26 @@ func newRelay(c *Config, a *consumer.Attachment) *relay {
 		Attachment: a, config: c, state: loadState(facts), saved: map[string]bool{},
 		inbox: inbox{ready: map[reply]bool{}, retained: map[uint16]string{}},
 		aside: aside{streaks: map[string]streak{}}, pacer: pacer{fixed: float64(c.MaxPublishRate)},
-		conflicts: conflicts{acceptedAt: map[uint64]time.Time{}, cameIn: map[uint64]bool{}, displaced: map[string]*store.Message{}},
-		dialer:    dialer{config: c, maxPacket: a.Options.MaxPacket, dialTCP: a.Options.Dial, known: map[int]terms{}},
-		redial:    time.NewTimer(0), ping: time.NewTicker(c.KeepAlive), backoff: c.ReconnectMin,
+		outbox: outbox{changes: map[string]int{}},
+		dialer: dialer{config: c, maxPacket: a.Options.MaxPacket, dialTCP: a.Options.Dial, known: map[int]terms{}},
+		redial: time.NewTimer(0), ping: time.NewTicker(c.KeepAlive), backoff: c.ReconnectMin,
 		alarm: time.NewTimer(0), now: time.Now(), progressAt: time.Now(),
 	}
 	r.out, r.in = routesOf(c.Rules)
-	r.isNew = len(slices.Collect(a.Session.Before.Filters())) == 0
 	for _, f := range facts {
 		r.saved[f] = true
 	}
-	r.state.adopt(&a.Session.Before, r.sessionAddress(0))
-	r.retained.isNew = r.retained.isNew || r.isNew && len(r.out) > 0
-	if r.retained.inSnapshot {
-		r.resync.seen, r.resync.reading = map[uint64]uint8{}, true
-	}
+	r.scaleLimits()
 	r.enter(consumer.Connecting, nil)
 	return r
 }
 
 // start does the part of the initialization that may block.
 func (r *relay) start() {
-	if since := r.Session.Before.Cursor; !r.isNew && r.config.OutgoingRetain {
-		if len(r.saved) == 0 { // an earlier release did not record what it dropped
-			since = nil
-		}
-		r.findUnseenChanges(since)
+	if r.config.OutgoingRetain && r.mirror.Doubts(mirror.Stale) {
+		r.findStaleChanges()
+	} else if r.config.OutgoingRetain {
+		r.findUnseenChanges()
 	}
 	r.save(false)
 	r.notifyLocal("0")
@@ -134,6 +127,9 @@ func (r *relay) start() {
 
 // run forwards messages until ctx is done or the session ends. It returns the reason.
 func (r *relay) run(ctx context.Context) error {
+	if !r.reviewState() {
+		return r.Session.Err()
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	tick := time.NewTicker(tickInterval)
 	defer func() {
@@ -200,7 +196,8 @@ func (r *relay) remoteChannels() (batches <-chan batch, writes chan<- []byte, ou
 func (r *relay) advance() {
 	r.now = time.Now()
 	r.flushReplies()
-	if r.phase == consumer.Idle && (r.outbox.len() >= min(r.config.Threshold, r.config.window()) || r.Session.IsFull() || r.outbox.hasBorrowed()) {
+	if r.phase == consumer.Idle &&
+		(r.outbox.len() >= min(r.config.Threshold, r.config.window()) || r.Session.IsFull() || r.outbox.hasBorrowed()) {
 		r.enter(consumer.Connecting, nil)
 		r.redial.Reset(0)
 	}
@@ -214,9 +211,10 @@ func (r *relay) advance() {
 		r.checkSetbacks()
 	}
 	if r.isReady() {
+		r.continueSweep()
 		r.releaseAbandoned(false)
 		r.expireEchoes()
-		r.confirmChanges()
+		r.endObsoleteFilters()
 		r.continueResync()
 		r.sendQueued()
 		r.checkSetbacks() // starts the timer for what was just sent
@@ -260,7 +258,7 @@ func (r *relay) takeLocal() {
 		r.LogDrop("out", "", fmt.Sprintf("the backlog exceeds maxQueuedMessages, which is %d", r.config.MaxQueued))
 	}
 	for name := range r.Session.TakeMissed() {
-		r.retained.markChanged(name, changeMissed)
+		r.mirror.Mark(name, r.needOfBacklog())
 	}
 	for i := range r.taken {
 		switch d := &r.taken[i]; d.Reply {
@@ -289,16 +287,21 @@ func (r *relay) send(p wire.Packet) {
 
 func (r *relay) tick() {
 	r.now = time.Now()
-	if r.sessions.changed || r.retained.unsaved {
+	r.scaleLimits()
+	// A backup from an outage needs the remote values to tell which side has changed a topic.
+	wentOffline := r.remote == nil && !r.savedOffline && len(r.in) > 0 && len(r.out) > 0
+	if r.sessions.changed || r.mirror.Unsaved || wentOffline {
 		r.saveNow = true
 	}
 	r.pacer.tick()
 	r.setbacks.slowestAck -= r.setbacks.slowestAck / 64
-	r.resync.changes = true
+	r.resync.checkNeeds = true
 	if due := r.setup.retryAt; !due.IsZero() && r.now.After(due) {
-		r.resync.again, r.setup.retryAt = true, time.Time{}
+		r.setup.retryAt = time.Time{}
+		r.mirror.Resync()
 	}
 	if r.remote != nil {
+		r.repayWritten()
 		r.checkLiveness()
 	}
 	r.checkProgress()
@@ -321,7 +324,9 @@ func (r *relay) checkProgress() {
 	if r.phase == consumer.Idle || r.Lag() == 0 || r.countHeld() == 0 && !r.isBehind() {
 		r.progressAt = r.now
 	}
-	r.stalled = r.now.Sub(r.progressAt) >= stallTime
+	if r.stalled = r.now.Sub(r.progressAt) >= stallTime; r.stalled {
+		r.dropBorrowed()
+	}
 	r.Update(func(c *consumer.Condition) { c.Stalled, c.Rate = r.stalled, int(r.pacer.currentRate()) })
 	if lagging := r.Tick(r.now, r.outbox.oldest()); r.phase == consumer.Connected {
 		r.Session.Queue.Apply(lagging || r.stalled)
@@ -353,12 +358,15 @@ func (r *relay) stop() {
 			_ = result.remote.nc.Close()
 		}
 	}
-	r.retained.stoppedAt = time.Now().UnixMilli()
+	r.stoppedAt = time.Now().UnixMilli()
 	r.Session.Stop(errors.New("the bridge has stopped"))
 	r.takeLocal()
-	for _, m := range r.outbox.queued {
+	for _, m := range slices.Concat(r.outbox.queued, r.aside.messages) {
+		// An operator may have ended the session in order to rewind or discard its backlog.
+		if m.isDisposable() || !r.draining && m.Retain && !m.own && m.stage == stagePublishing {
+			r.mirror.Mark(m.change, mirror.Missed)
+		}
 		if m.isDisposable() {
-			r.retained.markChanged(m.change, changeMissed)
 			r.countOutgoing(m, consumer.DropOffline)
 		}
 	}

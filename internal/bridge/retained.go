@@ -1,109 +1,47 @@
 package bridge
 
 import (
-	"bytes"
 	"slices"
+	"strings"
 
-	"github.com/cespare/xxhash/v2"
-
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Both brokers end up with the same retained messages because the remote broker decides their
-// order. A local change that it has not accepted yet will replace whatever it has, so until then
-// its values are not retained here. Otherwise its value is the newer one. resync.go recovers the
-// changes that neither session has queued.
+// This file turns the messages with the RETAIN flag into events for the mirror.
 
-const (
-	// maxChanged limits retainedState.changed. At the limit, all retained messages are sent again,
-	// and further deletions are lost.
-	maxChanged = session.MaxMissed
-	// maxValues limits the maps with an entry per topic. A topic without an entry is compared with
-	// the local retained message.
-	maxValues = 100_000
-	// maxRefused limits retainedState.refused. At the limit, a random entry is replaced.
-	maxRefused = 1000
-	// maxPinned limits retainedState.pinned in the same way.
-	maxPinned = 1000
-)
-
-// change is the state of a topic whose retained message has to be sent.
-type change byte
-
-const (
-	changeSent      change = iota + 1 // a copy is in the outbox
-	changeReordered                   // it was sent, but an older one in the backlog may follow it
-	changeMissed                      // it was dropped, or may have been lost
-)
-
-// value is the remote broker's retained message on a topic, as far as the relay knows.
-type value struct {
-	sum   uint64
-	basis basis
-}
-
-// basis is how the relay knows a value. The values are stored.
-type basis byte
-
-const (
-	basisShown    basis = iota // the remote broker has sent it
-	basisAccepted              // the remote broker has acknowledged it
-	basisDoubtful              // it has lost to a local change, or is missing there
-)
-
-// retainedState compares the retained messages of the two brokers. Topics are local ones.
-type retainedState struct {
-	changed map[string]change
-	values  map[uint64]value // by the hash of the topic; only for topics that come in
-	refused map[uint64]bool  // the sums of the values that were dropped, and are not sent again
-	// The keys of the values that are stored at once. They came with QoS 2 on a one-way topic,
-	// where the local retained message may change and so cannot show that they were delivered.
-	pinned    map[uint64]bool
-	resend    bool // the remote broker may lack any retained message
-	isNew     bool // the session is new, so it delivers all retained messages by itself
-	unsaved   bool
-	stoppedAt int64 // when the last relay stopped, in Unix milliseconds, or 0 after a crash
-	// The remote session may hold QoS 2 messages of a snapshot. It resends them after a restart of
-	// the relay, which must not take them for live messages.
-	inSnapshot bool
-	// The relay has moved to an independent broker, and has yet to send it the values from here.
-	otherBroker bool
-
-	busy map[string]int // the changes in the outbox or set aside
-	// The changes from an outage that were accepted before the remote broker had sent its own
-	// backlog, by the hash of the topic.
-	ahead map[uint64]bool
-}
-
-func newRetainedState() retainedState {
-	return retainedState{
-		changed: map[string]change{}, values: map[uint64]value{}, refused: map[uint64]bool{},
-		busy: map[string]int{}, ahead: map[uint64]bool{}, pinned: map[uint64]bool{},
+// topicOf describes a local topic. source is the remote topic that it comes in from, if any.
+func (r *relay) topicOf(name string) (t mirror.Topic, source string) {
+	source, out := r.out.translate(name)
+	t = mirror.Topic{Name: name, Out: out && r.config.OutgoingRetain && (r.remote == nil || r.remote.retain)}
+	comesIn := func() bool {
+		local, mapped := r.in.translate(source)
+		return mapped && local == name
 	}
+	t.TwoWay = t.Out && comesIn()
+	t.In = t.TwoWay
+	for i := 0; i < len(r.in) && !t.In; i++ {
+		source = r.in[i].from + strings.TrimPrefix(name, r.in[i].to)
+		t.In = comesIn()
+	}
+	if t.In {
+		t.Filters = r.in.countRetaining(source)
+	}
+	return t, source
 }
 
-// markChanged notes that the retained message of a topic has to be sent. It ignores an empty name.
-func (s *retainedState) markChanged(name string, how change) {
-	switch was, known := s.changed[name]; {
-	case name == "":
-	case known || len(s.changed) < maxChanged:
-		s.changed[name], s.unsaved = max(was, how), s.unsaved || !known
-	case how == changeMissed:
-		s.resend, s.unsaved = true, s.unsaved || !s.resend
+// valueOf returns the mirror's sum for a payload.
+func valueOf(name string, payload []byte) uint64 {
+	if len(payload) == 0 {
+		return 0
 	}
+	return sumOf(name, payload)
 }
 
-func (s *retainedState) setValue(name string, payload []byte, b basis) {
-	key := xxhash.Sum64String(name)
-	s.unsaved = s.unsaved || s.pinned[key]
-	delete(s.pinned, key)
-	if _, known := s.values[key]; len(payload) == 0 {
-		delete(s.values, key)
-	} else if known || len(s.values) < maxValues {
-		s.values[key] = value{sumOf(name, payload), b}
-	}
+func (r *relay) describe(rec *store.Record) mirror.Local {
+	return mirror.Local{Sum: valueOf(rec.Topic, rec.Payload), Incoming: r.Session.IsIncoming(rec), QoS2: rec.QoS == 2}
 }
 
 // findRetained returns the retained message of a topic, or the message that deletes it.
@@ -115,166 +53,159 @@ func (r *relay) findRetained(name string) (*store.Record, error) {
 	return rec, err
 }
 
-// beginChange starts to track an outgoing message with the RETAIN flag.
+// findChanges returns the Pending and Busy of mirror.Local.
+func (r *relay) findChanges(t mirror.Topic) (pending, busy bool) {
+	if !t.Out {
+		return false, false
+	}
+	var from []store.Position
+	if t.TwoWay {
+		from = r.replayEnds
+	}
+	// The session is asked first, because a message moves from there to the outbox.
+	unsent := r.Session.HasUnsentRetained(t.Name, from)
+	r.takeLocal()
+	isPending := func(m *message) bool {
+		// A QoS 2 message is published again if the session that has received it is gone.
+		return m.change == t.Name && m.Retain && (!m.own || m.Dup) &&
+			(m.stage == stagePublishing || !r.sessions.isAt(m.PacketID, exchangeReceived))
+	}
+	busy = r.outbox.changes[t.Name] > 0
+	return unsent || busy && (slices.ContainsFunc(r.outbox.queued, isPending) || slices.ContainsFunc(r.outbox.flight, isPending) ||
+		slices.ContainsFunc(r.aside.messages, isPending)), busy
+}
+
+// receiveChange handles an incoming message, whose local topic is name. It may clear the RETAIN
+// flag, and returns false if the message is to be ignored.
+func (r *relay) receiveChange(p *mqtt.Publish, name string) (deliver bool) {
+	t, source := r.topicOf(name)
+	if source != string(p.Topic) { // several remote topics lead here
+		t.TwoWay, t.Filters = false, r.in.countRetaining(string(p.Topic))
+	}
+	in := mirror.Message{
+		Sum: valueOf(name, p.Payload), QoS0: p.QoS == 0, Probed: r.resync.probes.answer(string(p.Topic)),
+		Resent: p.Dup && p.QoS == 1 && t.Filters > 0 && (len(p.Payload) > 0 || r.findsDeletions()),
+		Early:  r.setup.awaits(requestSubscribe),
+	}
+	var here mirror.Local
+	if in.Resent {
+		rec, _ := r.findRetained(name) // after an error, the message counts as news
+		here = r.describe(rec)
+	} else if r.mirror.NeedsValue(in) { // this lookup needs no request to RocketMQ
+		if recs, _, _ := r.Session.FindRetained(name, ""); len(recs) > 0 {
+			here = r.describe(&recs[0])
+		}
+	}
+	if t.TwoWay {
+		here.Pending, here.Busy = r.findChanges(t)
+	}
+	seen, need := r.mirror.Seen(), r.mirror.Need(name)
+	action := r.mirror.Receive(t, in, here)
+	if r.mirror.Phase() == mirror.Snapshot && r.mirror.Seen() > seen {
+		r.resync.lastSeen = r.now
+	}
+	if action == mirror.Displace {
+		r.keepDisplaced(name)
+	}
+	r.resync.checkNeeds = r.resync.checkNeeds || r.mirror.Need(name) > need
+	p.Retain = action != mirror.Deliver
+	return action != mirror.Ignore
+}
+
+// noteUnretained is called if this broker cannot retain an incoming value. The older value that it
+// keeps must not pass for a later change.
+func (r *relay) noteUnretained(name string) {
+	if rec, err := r.findRetained(name); err != nil || len(rec.Payload) > 0 {
+		r.mirror.Forget(name)
+	}
+}
+
+// keepsRetain reports whether a message that the session has just delivered is a change.
+func (r *relay) keepsRetain(m *message) bool {
+	replayed := m.QoS > 0 && len(r.replayEnds) > 0 && cursor.Below(r.Session.Position(m.PacketID), r.replayEnds)
+	if !m.Dup && !replayed {
+		return true
+	}
+	t, _ := r.topicOf(m.Topic)
+	current, err := r.findRetained(m.Topic)
+	if err != nil {
+		r.mirror.Mark(m.Topic, mirror.Unsure)
+		return !replayed
+	}
+	return r.mirror.Repeat(t, m.value(), r.describe(current), replayed)
+}
+
+// needOfBacklog returns the need for a change in the backlog of which only the topic is known.
+// During a replay, it may be an old message.
+func (r *relay) needOfBacklog() mirror.Need {
+	if len(r.replayEnds) > 0 && r.mirror.Doubts(mirror.Stale) {
+		return mirror.Unsure
+	}
+	return mirror.Missed
+}
+
+// beginChange starts to track an outgoing message.
 func (r *relay) beginChange(m *message) {
 	if !r.config.OutgoingRetain {
 		return
 	}
 	m.change = m.Topic
-	r.retained.busy[m.change]++
-	if m.isDisposable() && r.isBehind() {
-		r.retained.markChanged(m.change, changeReordered)
+	r.outbox.changes[m.change]++
+	if m.isDisposable() && r.isBehind() { // an older change in the backlog may follow it
+		r.mirror.Mark(m.change, mirror.Unsure)
 	}
 }
 
 func (r *relay) endChange(m *message) {
-	s := &r.retained
 	if m.change == "" {
 		return
 	}
-	if s.busy[m.change]--; s.busy[m.change] == 0 {
-		delete(s.busy, m.change)
-	}
-	if m.own && s.changed[m.change] == changeSent {
-		delete(s.changed, m.change)
-		s.unsaved = true
+	if r.outbox.changes[m.change]--; r.outbox.changes[m.change] == 0 {
+		delete(r.outbox.changes, m.change)
 	}
 }
 
-func (r *relay) noteAcceptedChange(m *message) {
-	s := &r.retained
+// resolveCrossing clears the RETAIN flag of m if a remote change has replaced it here. It returns
+// false while the store has yet to decide their order.
+func (r *relay) resolveCrossing(m *message) (resolved bool) {
+	if m.change == "" || !m.Retain || !r.mirror.MayCross(m.change) {
+		return true
+	}
+	for _, name := range r.inbox.retained {
+		if name == m.change {
+			return false
+		}
+	}
+	if current, err := r.findRetained(m.change); err != nil {
+		r.mirror.Resync()
+	} else {
+		m.Retain = r.mirror.Cross(m.change, m.value(), r.describe(current))
+	}
+	return true
+}
+
+func (r *relay) changeOf(m *message) mirror.Change {
+	c := mirror.Change{Sum: m.value(), IsCopy: m.own, Resent: m.resent && m.sentQoS == 2}
+	if r.mirror.Need(m.change) != 0 {
+		current, err := r.findRetained(m.change)
+		c.Current = err == nil && valueOf(m.change, current.Payload) == c.Sum
+	}
+	return c
+}
+
+func (r *relay) acceptChange(m *message) {
 	if m.change == "" || !m.Retain {
 		return
 	}
 	// Older changes that are set aside will not be retained, so no remote value must lose to them.
-	for i := 0; i < len(r.aside.messages) && s.busy[m.change] > 1; i++ {
+	for i := 0; i < len(r.aside.messages) && r.outbox.changes[m.change] > 1; i++ {
 		if old := r.aside.messages[i]; old.change == m.change && old.number < m.number && old != r.aside.trying {
 			old.Retain = false
 		}
 	}
-	// The backlog may hold a newer value than the one that was missed, so that no copy is needed.
-	if s.changed[m.change] == changeMissed && !m.Unloaded {
-		if current, err := r.findRetained(m.change); err == nil && bytes.Equal(current.Payload, m.Payload) {
-			s.changed[m.change] = changeReordered
-		}
-	}
-	_, returns := r.in.translate(m.topic)
-	if returns || s.changed[m.change] == changeReordered {
-		s.setValue(m.change, m.Payload, basisAccepted)
-	}
-	if returns && r.resync.draining && len(s.ahead) < maxValues && (m.own || m.arrived.Before(r.setup.began) || r.isBehind()) {
-		s.ahead[xxhash.Sum64String(m.change)] = true
-	}
-	if returns {
-		r.conflicts.noteAccepted(m.change, r.now)
-	}
-}
-
-func (r *relay) noteRefusedChange(m *message) {
-	s := &r.retained
-	if m.change == "" {
-		return
-	}
-	makeRoom(s.refused, maxRefused)
-	s.refused[m.sum()], s.unsaved = true, true
-}
-
-func makeRoom(set map[uint64]bool, limit int) {
-	for key := range set {
-		if len(set) < limit {
-			return
-		}
-		delete(set, key)
-	}
-}
-
-// pinValue stores the value of an incoming QoS 2 message before the message is acknowledged, so
-// that a snapshot does not deliver it again after a crash.
-func (r *relay) pinValue(source string, payload []byte) {
-	s := &r.retained
-	name, mapped := r.in.translate(source)
-	key := xxhash.Sum64String(name)
-	stored := s.pinned[key] && s.values[key].sum == sumOf(name, payload)
-	if _, twoWay := r.out.translate(name); mapped && !twoWay && len(payload) > 0 && !stored {
-		s.setValue(name, payload, basisShown)
-		makeRoom(s.pinned, maxPinned)
-		s.pinned[key], r.saveNow = true, true
-	}
-}
-
-// isChangedHere reports whether a local change of a retained message has yet to take effect on the
-// remote broker.
-func (r *relay) isChangedHere(name string) bool {
-	s := &r.retained
-	// The session is asked first, because a message moves from there to the outbox.
-	unsent := r.Session.HasUnsentRetained(name)
-	r.takeLocal()
-	if unsent || s.changed[name] > changeReordered || s.ahead[xxhash.Sum64String(name)] {
-		return true
-	}
-	pending := func(m *message) bool {
-		// A QoS 2 message is published again if the session that has received it is gone.
-		return m.change == name && m.Retain && (m.stage == stagePublishing || !r.sessions.isAt(m.PacketID, exchangeReceived))
-	}
-	return s.busy[name] > 0 && (slices.ContainsFunc(r.outbox.queued, pending) || slices.ContainsFunc(r.outbox.flight, pending) ||
-		slices.ContainsFunc(r.aside.messages, pending))
-}
-
-// reconcile decides about an incoming message with the RETAIN flag, whose local topic is name. It
-// clears the flag if a local change wins, and returns false for a value that is not news.
-func (r *relay) reconcile(p *mqtt.Publish, name string) (deliver bool) {
-	s, key, sum := &r.retained, xxhash.Sum64String(name), sumOf(name, p.Payload)
-	_, twoWay := r.out.translate(name)
-	twoWay = twoWay && r.config.OutgoingRetain && r.remote.retain
-	changedHere := twoWay && r.isChangedHere(name)
-	last, known := s.values[key]
-	requested, repeated := len(p.Payload) > 0 && r.mayBeSnapshot(p, key), false
-	if requested {
-		here := &store.Record{}
-		if recs, _, _ := r.Session.FindRetained(name, ""); len(recs) > 0 {
-			here = &recs[0]
-		}
-		equal := bytes.Equal(here.Payload, p.Payload)
-		// An accepted value can be replaced here by a change that the relay has yet to see.
-		settled := last.basis == basisShown || last.basis == basisAccepted && !r.Session.IsIncoming(here)
-		repeated = equal || known && last.sum == sum && (settled || changedHere)
-		// The value of another broker is older than any that was published here in the meantime.
-		changedHere = changedHere || twoWay && s.otherBroker && len(here.Payload) > 0 && !r.Session.IsIncoming(here)
-		if equal {
-			r.conflicts.forgetDisplaced(name)
-		}
-		if equal && last != (value{sum, basisShown}) {
-			s.setValue(name, p.Payload, basisShown)
-		} else if equal && !r.Session.IsIncoming(here) {
-			r.resync.hasData = true
-		}
-	}
-	r.noteSeen(name, key, repeated)
-	// A session that was kept must not lose a live message, so a stale value is the lesser harm.
-	if repeated || requested && changedHere && (!known && p.QoS == 0 || !r.remote.present) {
-		return false
-	}
-	if r.mayBeOutdated(p, name) {
-		p.Retain, r.resync.again = false, true
-		return true
-	}
-	if changedHere || s.busy[name] > 0 {
-		r.resync.again = true // the remote broker may have ordered the two changes differently
-	}
-	// No snapshot can show whether a deletion preceded an accepted change, because No Local hides
-	// the bridge's own value. Sending the value again makes both sides agree either way.
-	if changedHere && len(p.Payload) == 0 && s.ahead[key] && known {
-		s.markChanged(name, changeMissed)
-		r.resync.changes = true
-	}
-	if changedHere {
-		p.Retain = false
-		s.setValue(name, p.Payload, basisDoubtful) // a snapshot may repeat it
-		return true
-	}
-	if twoWay {
-		r.noteReplacing(name, key, p.Payload)
-	}
-	s.setValue(name, p.Payload, basisShown)
-	return true
+	t, _ := r.topicOf(m.change)
+	c := r.changeOf(m)
+	c.Ahead = t.TwoWay && r.resync.inBacklog && (m.own || m.arrived.Before(r.setup.began) || r.isBehind())
+	r.mirror.Accept(t, c, r.now)
+	r.resync.displaced.take(m.change)
 }

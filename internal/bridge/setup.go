@@ -3,9 +3,7 @@ package bridge
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
@@ -62,10 +60,12 @@ type setup struct {
 	pending       [requestKinds]int  // their number, except for requestMessage
 	lastID        uint16
 	notifications int
+	sweep         sweep
 	mustRelease   bool // the current session has exchanges that were abandoned
 	// an earlier connection to this address has removed what other addresses or rules left behind
 	isTidy   bool
 	echoable []string  // the filters through which the remote broker may return our own messages
+	obsolete []string  // the filters of earlier rules, until their backlog has come in
 	refused  []string  // the filters that the remote broker refused
 	retryAt  time.Time // when to subscribe again because of those filters or a probe, or zero
 }
@@ -135,34 +135,20 @@ func (r *relay) leaveSession() bool {
 func (r *relay) resumeSession() {
 	c, s, last := r.remote, &r.setup, r.sessions.current
 	otherBroker := r.sessions.use(r.sessionAddress(r.address), c.present, len(r.config.Addresses))
-	current, wanted := r.sessions.current, r.in.subscriptions()
+	current := r.sessions.current
 	if !c.present || otherBroker {
-		r.echoes = echoes{}
+		r.echoes = echoes{limit: r.echoes.limit}
 		for _, m := range slices.Concat(r.outbox.queued, r.aside.messages) {
 			m.echo = nil
 		}
 	}
-	kept := c.hasResumed() || c.present && r.hasUnreleasedChange()
-	for filter, qos := range wanted {
-		kept = kept && slices.ContainsFunc(r.sessions.all, func(other *remoteSession) bool {
-			had, found := other.filters[filter]
-			return found && had == qos && other.group == current.group
-		})
-		if !strings.HasPrefix(filter, "$share/") {
-			s.echoable = append(s.echoable, filter)
-		}
-	}
-	r.beginResync(kept, otherBroker, r.provoked)
-	r.saveNow = r.saveNow || current != last || !c.present
+	r.beginResync(otherBroker)
+	r.beginSweep(last == nil)
+	r.saveNow = r.saveNow || current != last || !c.present || r.savedOffline
 	r.notifyRemote()
 	s.mustRelease = true
 	r.releaseAbandoned(!s.isTidy)
-	if !kept && len(wanted) > 0 {
-		r.subscribe()
-	}
-	if c.present && r.config.AttemptUnsubscribe {
-		r.unsubscribeUnwanted(wanted)
-	}
+	r.resumeFilters()
 }
 
 func (r *relay) notifyRemote() {
@@ -188,41 +174,6 @@ func (r *relay) repeatNotification() {
 			return
 		}
 	}
-}
-
-// subscribe subscribes to the remote topics. Each filter has its own packet, because some brokers
-// limit the filters per packet.
-func (r *relay) subscribe() {
-	c, wanted := r.remote, r.in.subscriptions()
-	r.setup.refused = nil
-	for _, filter := range slices.Sorted(maps.Keys(wanted)) {
-		f := mqtt.SubscribeFilter{Filter: []byte(filter), QoS: min(wanted[filter], c.maxQoS)}
-		if c.version == mqtt.V5 {
-			f.NoLocal, f.RetainAsPublished = !strings.HasPrefix(filter, "$share/"), true // [MQTT-3.8.3-4]
-		}
-		c.send(&mqtt.Subscribe{PacketID: r.newRequest(requestSubscribe, filter), Filters: []mqtt.SubscribeFilter{f}})
-	}
-	r.beginSnapshot()
-}
-
-// unsubscribeUnwanted removes the subscriptions of earlier rules and of unfinished probes.
-func (r *relay) unsubscribeUnwanted(wanted map[string]byte) {
-	filters := slices.Collect(maps.Keys(r.sessions.current.filters))
-	for i := range r.config.Rules {
-		if !r.setup.isTidy { // the rule may have had the direction in before
-			filters = append(filters, r.config.Rules[i].remoteFilter())
-		}
-	}
-	slices.Sort(filters)
-	for _, filter := range slices.Compact(filters) {
-		if _, keep := wanted[filter]; !keep {
-			r.unsubscribe(filter)
-		}
-	}
-}
-
-func (r *relay) unsubscribe(filter string) {
-	r.send(&mqtt.Unsubscribe{PacketID: r.newRequest(requestUnsubscribe, filter), Filters: [][]byte{[]byte(filter)}})
 }
 
 // releaseAbandoned sends PUBREL for the exchanges whose messages are gone.
@@ -287,8 +238,7 @@ func (r *relay) handleSuback(a *mqtt.Suback) {
 		delete(current.filters, q.subject)
 	case q.kind == requestProbe:
 		if r.resync.probes.granted = r.now; refused {
-			name, _ := r.in.translate(q.subject)
-			r.resync.probes.cancel(name)
+			r.resync.probes.answer(q.subject)
 		}
 	default:
 		current.filters[q.subject], r.resync.lastSeen = r.in.subscriptions()[q.subject], r.now
@@ -311,7 +261,9 @@ func (r *relay) handleRequestAck(a *mqtt.Ack) bool {
 		kind = requestRelease
 	}
 	q, requested := r.setup.finish(a.PacketID, kind)
-	switch current := r.sessions.current; {
+	switch current, w := r.sessions.current, &r.setup.sweep; {
+	case !requested && kind == requestRelease && w.active && !r.isSwept(a.PacketID):
+		w.awaited, w.lastSign = w.awaited-1, r.now
 	case !requested:
 	case kind == requestRelease && current.outgoing[a.PacketID] == exchangeAbandoned:
 		delete(current.outgoing, a.PacketID)

@@ -34,6 +34,8 @@ type site struct {
 	store       *local.Store
 	commitDelay time.Duration
 	logBytes    int64       // the limit on the size of the log, or 0
+	memory      int64       // session.Limits.ConsumerBytes
+	restored    bool        // the next start is the first after a restore
 	unreadable  atomic.Bool // reading a single message fails
 	sessions    *session.Manager
 	bridges     *consumer.Set
@@ -99,9 +101,12 @@ func (s *site) start(settings ...string) {
 	routes.Add(&router.Subscription{Filter: "#", Target: s})
 	s.sessions, err = session.New(session.Options{
 		Store: faultyStore{s.store, &s.unreadable}, Router: routes, Log: log, NoAuth: true,
-		Capabilities: session.Capabilities{Retain: true, Will: true},
+		Capabilities: session.Capabilities{Retain: true, Will: true}, Limits: session.Limits{ConsumerBytes: s.memory},
 	})
-	testutil.Must(s.t, err)
+	if testutil.Must(s.t, err); s.restored {
+		s.restored = false
+		testutil.Must(s.t, s.sessions.MarkBridge(s.t.Context(), "$bridge/up", store.RolledBackFact))
+	}
 	s.bridges = consumer.Start(s.t.Context(), consumer.Options{
 		Sessions: s.sessions, Store: s.store, MaxPacket: 8 << 20, Log: log,
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {

@@ -3,11 +3,12 @@ package bridge
 import (
 	"encoding/binary"
 	"fmt"
-	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -21,15 +22,20 @@ const (
 	factIncoming = "incoming" // packet ID, receipt.sum, address
 	factFilter   = "filter"   // QoS, length of the address, address and filter
 	factAside    = "aside"    // queue and offset of a message that is set aside
-	factChanged  = "changed"  // a topic in retainedState.changed
-	factRefused  = "refused"  // an entry of retainedState.refused
-	factPinned   = "pinned"   // a key of retainedState.pinned, and its value
-	factResend   = "resend"   // retainedState.resend
-	factMoved    = "moved"    // retainedState.otherBroker
-	factNew      = "new"      // retainedState.isNew
-	factSnapshot = "snapshot" // retainedState.inSnapshot
-	factStopped  = "stopped"  // retainedState.stoppedAt, after a clean stop
-	factValues   = "values"   // basis, pairs of hashes of topic and value; after a clean stop
+	factUnswept  = "unswept"  // an entry of state.unswept
+	factReplay   = "replay"   // queue and offset of an entry of state.replayEnds
+	factRules    = "rules"    // Config.fingerprint
+	factStale    = "stale"    // store.StaleFact or store.RolledBackFact
+	factStopped  = "stopped"  // state.stoppedAt, after a clean stop
+
+	factChanged = "changed" // a topic with mirror.Missed
+	factUnsure  = "unsure"  // a topic with mirror.Unsure
+	factRefused = "refused" // the sum of a value
+	factResend  = "resend"  // mirror.Lost
+	factMoved   = "moved"   // mirror.Moved
+	factCompare = "compare" // mirror.Stale
+	factValues  = "values"  // basis counted from mirror.Shown, pairs of hashes of topic and value
+	factPinned  = "pinned"  // one such pair; only version 0.4 writes it
 )
 
 type fact struct {
@@ -53,13 +59,20 @@ func parseFact(s string) (f fact, ok bool) {
 // state is the part of a relay that outlives the process.
 type state struct {
 	sessions remoteSessions
-	retained retainedState
+	mirror   *mirror.Mirror
 	// the messages that are set aside; false until the session has delivered them again
 	asideAt map[store.Position]bool
+	// By configured address, how many packet IDs have yet to be released (sweep.go).
+	unswept map[string]int
+	// The messages below these positions may be in the backlog because an operator put them there.
+	replayEnds []store.Position
+	stoppedAt  int64 // when the last relay stopped, in Unix milliseconds, or 0 after a crash
+	// The facts that reviewState goes by. They stay as they are until its conclusions are stored.
+	marks []string
 }
 
-// facts encodes the state. final adds the facts that are too expensive to keep up to date.
-func (s *state) facts(final bool) map[string]bool {
+// facts encodes the state. final means that the relay has stopped.
+func (s *state) facts(offline, final bool) map[string]bool {
 	all := map[string]bool{}
 	add := func(kind string, a, b uint64, text string) {
 		if f := (fact{kind, a, b, text}).String(); len(f) <= store.MaxFact {
@@ -72,7 +85,19 @@ func (s *state) facts(final bool) map[string]bool {
 	for at := range s.asideAt {
 		add(factAside, uint64(at.Queue), uint64(at.Offset), "")
 	}
-	s.retained.addFacts(add, final)
+	for address, id := range s.unswept {
+		add(factUnswept, uint64(id), 0, address)
+	}
+	for _, end := range s.replayEnds {
+		add(factReplay, uint64(end.Queue), uint64(end.Offset), "")
+	}
+	for _, mark := range s.marks {
+		all[mark] = true
+	}
+	if final {
+		add(factStopped, uint64(s.stoppedAt), 0, "")
+	}
+	addMirrorFacts(add, s.mirror.Save(offline))
 	return all
 }
 
@@ -98,48 +123,62 @@ func (s *remoteSession) addFacts(add addFact, current bool) {
 	}
 }
 
-func (s *retainedState) addFacts(add addFact, final bool) {
-	for name := range s.changed {
-		add(factChanged, 0, 0, name)
+func addMirrorFacts(add addFact, s mirror.Saved) {
+	for name, need := range s.Needs {
+		add([...]string{mirror.Unsure: factUnsure, mirror.Missed: factChanged}[need], 0, 0, name)
 	}
-	for sum := range s.refused {
+	for _, sum := range s.Refused {
 		add(factRefused, sum, 0, "")
 	}
-	for key := range s.pinned {
-		add(factPinned, key, s.values[key].sum, "")
-	}
-	if s.resend {
-		add(factResend, 0, 0, "")
-	}
-	if s.otherBroker {
-		add(factMoved, 0, 0, "")
-	}
-	if s.isNew {
-		add(factNew, 0, 0, "")
-	}
-	if s.inSnapshot {
-		add(factSnapshot, 0, 0, "")
-	}
-	if !final {
-		return
-	}
-	add(factStopped, uint64(s.stoppedAt), 0, "")
-	const perFact = 2048
-	for keys := range slices.Chunk(slices.Sorted(maps.Keys(s.values)), perFact) {
-		pairs := map[basis][]byte{}
-		for _, key := range keys {
-			v := s.values[key]
-			pairs[v.basis] = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(pairs[v.basis], key), v.sum)
+	for doubt, kind := range map[mirror.Doubt]string{mirror.Lost: factResend, mirror.Moved: factMoved, mirror.Stale: factCompare} {
+		if s.Doubt&doubt != 0 {
+			add(kind, 0, 0, "")
 		}
-		for how, b := range pairs {
-			add(factValues, uint64(how), 0, string(b))
+	}
+	const perFact = 2048
+	for values := range slices.Chunk(s.Values, perFact) {
+		pairs := map[mirror.Basis][]byte{}
+		for _, v := range values {
+			pairs[v.Basis] = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(pairs[v.Basis], v.Key), v.Sum)
+		}
+		for basis, b := range pairs {
+			add(factValues, uint64(basis-mirror.Shown), 0, string(b))
 		}
 	}
 }
 
+func loadMirror(facts []fact, how mirror.Start) *mirror.Mirror {
+	s := mirror.Saved{Needs: map[string]mirror.Need{}}
+	for _, f := range facts {
+		switch f.kind {
+		case factChanged:
+			s.Needs[f.text] = mirror.Missed
+		case factUnsure:
+			s.Needs[f.text] = max(s.Needs[f.text], mirror.Unsure)
+		case factRefused:
+			s.Refused = append(s.Refused, f.a)
+		case factResend:
+			s.Doubt |= mirror.Lost
+		case factMoved:
+			s.Doubt |= mirror.Lost | mirror.Moved
+		case factCompare:
+			s.Doubt |= mirror.Stale
+		case factPinned:
+			s.Values = append(s.Values, mirror.Value{Key: f.a, Sum: f.b, Basis: mirror.Shown})
+		case factValues:
+			basis := mirror.Shown + mirror.Basis(min(f.a, uint64(mirror.Assumed-mirror.Shown)))
+			for b := []byte(f.text); len(b) >= 16; b = b[16:] {
+				key, sum := binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
+				s.Values = append(s.Values, mirror.Value{Key: key, Sum: sum, Basis: basis})
+			}
+		}
+	}
+	return mirror.Load(s, how)
+}
+
 // loadState decodes facts. A crash may have left both the old and the new version of a fact.
 func loadState(facts []string) *state {
-	s := &state{retained: newRetainedState(), asideAt: map[store.Position]bool{}}
+	s := &state{unswept: map[string]int{}, asideAt: map[store.Position]bool{}}
 	var all []fact
 	for _, text := range facts {
 		f, ok := parseFact(text)
@@ -154,6 +193,13 @@ func loadState(facts []string) *state {
 	for _, f := range all {
 		s.load(f)
 	}
+	how := mirror.Stopped
+	if slices.Contains(s.marks, store.RolledBackFact) {
+		how = mirror.RolledBack
+	} else if s.stoppedAt == 0 {
+		how = mirror.Crashed
+	}
+	s.mirror = loadMirror(all, how)
 	return s
 }
 
@@ -165,26 +211,14 @@ func (s *state) load(f fact) {
 	switch remote := s.sessions.find(address); {
 	case f.kind == factAside:
 		s.asideAt[store.Position{Queue: store.Queue(f.a), Offset: int64(f.b)}] = false
-	case f.kind == factChanged:
-		s.retained.changed[f.text] = changeMissed
-	case f.kind == factRefused:
-		s.retained.refused[f.a] = true
-	case f.kind == factPinned:
-		s.retained.pinned[f.a], s.retained.values[f.a] = true, value{f.b, basisShown}
-	case f.kind == factResend:
-		s.retained.resend = true
+	case f.kind == factUnswept:
+		s.unswept[f.text] = max(s.unswept[f.text], int(min(f.a, math.MaxUint16)))
+	case f.kind == factReplay:
+		s.replayEnds = append(s.replayEnds, store.Position{Queue: store.Queue(f.a), Offset: int64(f.b)})
+	case f.kind == factRules || f.kind == factStale:
+		s.marks = append(s.marks, f.String())
 	case f.kind == factStopped:
-		s.retained.stoppedAt = int64(f.a)
-	case f.kind == factSnapshot:
-		s.retained.inSnapshot = true
-	case f.kind == factMoved:
-		s.retained.otherBroker = true
-	case f.kind == factNew:
-		s.retained.isNew = true
-	case f.kind == factValues:
-		for b := []byte(f.text); len(b) >= 16; b = b[16:] {
-			s.retained.values[binary.BigEndian.Uint64(b)] = value{binary.BigEndian.Uint64(b[8:]), basis(min(f.a, uint64(basisDoubtful)))}
-		}
+		s.stoppedAt = int64(f.a)
 	case remote == nil:
 	case f.kind == factCurrent:
 		s.sessions.current = remote
@@ -235,7 +269,8 @@ func (s *state) adopt(local *store.Session, firstAddress string) {
 // save stores the changes of the state, and waits until they are durable. If the store fails, the
 // relay continues with the state in memory, because forwarding may be what frees the disk.
 func (r *relay) save(final bool) {
-	facts := r.facts(final)
+	r.savedOffline = r.remote == nil
+	facts := r.facts(r.savedOffline, final)
 	var add, remove []string
 	for f := range facts {
 		if !r.saved[f] {
@@ -248,9 +283,13 @@ func (r *relay) save(final bool) {
 		}
 	}
 	err := r.Session.SaveFacts(add, remove)
-	r.sessions.changed, r.retained.unsaved, r.saveNow = err != nil, false, false
+	r.sessions.changed, r.mirror.Unsaved, r.saveNow = err != nil, false, false
 	if err == nil {
 		r.saved = facts
+		if marks := []string{r.config.fingerprint()}; !slices.Equal(r.marks, marks) {
+			r.marks = marks
+			r.save(final)
+		}
 		return
 	}
 	for _, f := range slices.Concat(add, remove) { // each of them may or may not be stored

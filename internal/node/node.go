@@ -143,6 +143,9 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if n.sessions, err = session.New(options); err != nil {
 		return fmt.Errorf("load sessions: %w", err)
 	}
+	if err := n.finishRestore(ctx); err != nil {
+		return err
+	}
 	if n.server, err = server.New(n.serverOptions()); err != nil {
 		return err
 	}

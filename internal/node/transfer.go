@@ -35,7 +35,7 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 	}
 	if n.sessions != nil {
 		o.Reserve, o.Stored = n.sessions.Reserve, n.sessions.Stored
-		o.Imported = func(ctx context.Context) { n.consumers.ReviewRemoved(ctx) }
+		o.Imported = n.finishImport
 	} else {
 		o.Stored = session.StoredWithoutNode(n.loadPermissions())
 	}

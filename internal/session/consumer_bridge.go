@@ -32,11 +32,16 @@ func (c *Consumer) TakeMissed() (names map[string]bool) {
 }
 
 // Admit prepares p, whose topic is name, for Submit. It clears the RETAIN flag if retained messages
-// are disabled, and returns an error if no client may publish p.
+// are disabled or, at QoS 0, do not fit. It returns an error if no client may publish p.
 func (c *Consumer) Admit(p *mqtt.Publish, name string) *mqtt.Error {
 	p.Retain = p.Retain && c.m.opts.Capabilities.Retain
 	if policy := &c.m.opts.Policy; policy.exceedsPayload(p.Payload) {
 		return policy.payloadTooLarge(mqtt.PacketTooLarge, name, p.Payload)
+	}
+	if p.Retain && p.QoS == 0 { // no acknowledgment would report it
+		p.Retain = c.env.applyRetainQuota(&store.Message{
+			Topic: name, Payload: p.Payload, Forward: p.Forward, Retain: true, Origin: c.origin,
+		}) == nil
 	}
 	name, malformed := c.m.checkDelayed(name)
 	if malformed != nil {
@@ -71,6 +76,19 @@ func (c *Consumer) Position(id uint16) store.Position {
 
 // PredatesAttach reports whether an unacknowledged message was published before Attach.
 func (c *Consumer) PredatesAttach(id uint16) bool { return cursor.Below(c.Position(id), c.ends) }
+
+// BacklogEnds returns, per queue, where the messages end that were pending at Attach.
+func (c *Consumer) BacklogEnds() (ends []store.Position) {
+	for _, end := range c.ends {
+		if !cursor.Has(ends, end.Queue) {
+			ends = append(ends, end)
+		}
+	}
+	if b, ok := c.Before.Imported(); ok && !cursor.Has(ends, b.Queue) {
+		ends = append(ends, store.Position{Queue: b.Queue, Offset: b.To})
+	}
+	return ends
+}
 
 // Release forgets the packet IDs of incoming QoS 2 messages as PUBREL does, but waits until that
 // is durable, and sends no PUBCOMP. No packet with one of these IDs may be awaiting its response.

@@ -122,7 +122,7 @@ func (m *Manager) ExpireConsumer(ctx context.Context, name string, after time.Du
 	}
 	err = m.editDetached(old, func(s *store.Session) ([]store.Change, error) {
 		s.Expiry, s.ExpiresAt = uint32(after/time.Second), 0
-		return markStale(s), nil // the store may delete changes of retained messages from now on
+		return markRolledBack(s), nil // the store may delete its messages, and it may be renamed
 	})
 	return err == nil, err
 }

@@ -2,19 +2,35 @@ package session
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
 
-// FindRetained returns a page of retained messages; see store.Retained.
+// FindRetained returns a page of retained messages; see store.Retained. The first page includes
+// the node's $SYS values.
 func (c *Consumer) FindRetained(filter, after string) (recs []store.Record, next string, err error) {
-	if !c.m.opts.Capabilities.Retain || !c.m.opts.Store.MayHaveRetained() {
+	if !c.m.opts.Capabilities.Retain {
 		return nil, "", nil
 	}
-	return c.m.opts.Store.FindRetained(filter, after, nil, cursor.PageBytes)
+	if c.m.opts.Store.MayHaveRetained() {
+		recs, next, err = c.m.opts.Store.FindRetained(filter, after, nil, min(cursor.PageBytes, c.Share()))
+	}
+	if after == "" {
+		recs = append(recs, c.findStatus(filter)...)
+	}
+	return recs, next, err
+}
+
+func (c *Consumer) findStatus(filter string) []store.Record {
+	if !strings.HasPrefix(filter, "$SYS") {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(c.env.sys.All()), func(rec store.Record) bool { return !topic.Match(filter, rec.Topic) })
 }
 
 // Retained returns the retained message of a topic, or nil if it has none. The result reflects
@@ -22,6 +38,9 @@ func (c *Consumer) FindRetained(filter, after string) (recs []store.Record, next
 func (c *Consumer) Retained(name string) (*store.Record, error) {
 	if !c.m.opts.Capabilities.Retain {
 		return nil, nil
+	}
+	if recs := c.findStatus(name); len(recs) > 0 {
+		return &recs[0], nil
 	}
 	// a QoS 0 message is delivered before it appears among the retained messages
 	end, err := c.m.opts.Store.Watch(name)
@@ -34,6 +53,16 @@ func (c *Consumer) Retained(name string) (*store.Record, error) {
 		return nil, err
 	}
 	return &recs[0], c.m.opts.Store.AddPublishers(recs)
+}
+
+// Borrow is the part of Load that gets the memory, for a retained message that the caller reads.
+func (c *Consumer) Borrow(d *Delivery) error {
+	if d.loan == nil && d.Length > c.Share()/2 {
+		if d.loan = c.m.consumers.large.lend(c, d.Length); d.loan == nil {
+			return ErrNoMemory
+		}
+	}
+	return nil
 }
 
 // IsIncoming reports whether a message came in over this bridge.
@@ -82,23 +111,43 @@ func (c *Consumer) EachUnseenDeletion(filters []string, visit func(*store.Record
 	}
 }
 
+// EachImportedChange calls visit for the messages with the RETAIN flag in the imported backlog,
+// which HasUnsentRetained does not search. It stops if the store fails.
+func (c *Consumer) EachImportedChange(visit func(*store.Record)) {
+	log := c.m.opts.Store
+	b, found := c.Before.Imported()
+	if !found {
+		return
+	}
+	if _, err := log.Watch(b.Topic); err != nil {
+		return
+	}
+	defer log.Unwatch(b.Topic)
+	for b.From < b.To {
+		recs, next, _, err := log.Read(store.Position{Queue: b.Queue, Offset: b.From}, b.Query(), cursor.PageBytes)
+		if err != nil || next <= b.From {
+			return
+		}
+		for i := range recs {
+			if rec, err := carrier.Unwrap(log, &recs[i]); err == nil && rec.Retain {
+				visit(&rec)
+			}
+		}
+		b.From = next
+	}
+}
+
 // HasUnsentRetained reports whether the session has yet to send a message that sets or deletes the
-// retained message of a topic. It may read the log.
-func (c *Consumer) HasUnsentRetained(name string) bool {
+// retained message of a topic. It ignores the messages below from, and may read the log.
+func (c *Consumer) HasUnsentRetained(name string, from []store.Position) bool {
 	c.mu.Lock()
-	replaying := len(c.retained.replays) > 0
 	behind := slices.DeleteFunc(slices.Clone(c.out.cursors.List), func(p cursor.Cursor) bool { return p.Live })
 	waiting := c.out.resend.queuedMessagesLocked()
 	c.mu.Unlock()
-	if replaying {
-		if rec, _ := c.Retained(name); rec != nil && !c.IsIncoming(rec) {
-			return true
-		}
-	}
 	// The messages in waiting are below the cursors, so the search has to begin at the first one.
 	isUnsent := func(rec store.Record) bool {
 		p := behind.Find(rec.Queue)
-		return rec.Retain && rec.QoS > 0 && !c.IsIncoming(&rec) &&
+		return rec.Retain && rec.QoS > 0 && !c.IsIncoming(&rec) && !cursor.Below(rec.Position, from) &&
 			(p != nil && (p.Since != 0 || rec.Offset >= p.Next) || slices.Contains(waiting, rec.Position))
 	}
 	query := &store.Query{Filters: []string{name}, Match: func(other string) bool { return other == name }}

@@ -207,6 +207,10 @@ const MaxFact = 48_000
 // longer describe the remote broker. Version 0.4 deletes it, like any fact that it does not know.
 const StaleFact = "stale 0 0 "
 
+// RolledBackFact says that the remote session may have been used since the facts were
+// stored, by the source of a backup or an export, or by the bridge under another name.
+const RolledBackFact = "stale 1 0 "
+
 // Fact returns the pseudo subscription that stores a fact, which is a short string about a bridge's
 // remote broker. It is as durable as the session, and moves between nodes with it.
 func Fact(text string) Subscription {

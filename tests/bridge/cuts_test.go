@@ -35,9 +35,18 @@ func (c crossing) name() string {
 func (c crossing) run(t *testing.T, remote string) (republished int) {
 	t.Run(fmt.Sprintf("%s %s QoS %d", c.version, c.direction, c.qos), func(t *testing.T) {
 		link := startBadLink(t, remote, c.period)
+		// A new MQTT 3.1 bridge releases all packet IDs, which would take hundreds of connections.
+		sweeps := c.version == "3.1" && c.qos == 2 && c.direction != "in"
+		if sweeps {
+			link.repair()
+		}
 		e := startEdge(t, broker.Options{NoRace: true, Set: []string{"flushDiskType=ASYNC_FLUSH"}}, link.addr, "clientId="+c.name(),
 			"protocolVersion="+c.version, "reconnectMin=10ms", fmt.Sprintf("topics=%s/# %s %d", c.name(), c.direction, c.qos))
 		testutil.Eventually(t, "the bridge has subscribed", func() bool { return e.status().State == "connected" }, e.describe)
+		if sweeps {
+			testutil.Eventually(t, "the packet IDs are released", link.remote.swept.Load, e.describe)
+			link.cutAtRandom(c.period, 0)
+		}
 		var flows []*flow
 		if c.direction != "in" {
 			flows = append(flows, c.startFlow(t, "out", e.TCP, remote))

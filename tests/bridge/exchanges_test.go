@@ -4,7 +4,9 @@ package bridge_test
 
 import (
 	"encoding/binary"
+	"math"
 	"sync"
+	"sync/atomic"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -15,6 +17,7 @@ import (
 type exchanges struct {
 	mu          sync.Mutex
 	byID        map[uint16]exchange
+	swept       atomic.Bool    // the bridge has released the highest packet ID
 	republished map[string]int // by topic
 }
 
@@ -37,6 +40,8 @@ func (e *exchanges) observe(first byte, body []byte, fromRemote bool) {
 			e.republished[string(body[2:end])]++
 		}
 		e.byID[id] = exchange{publish: string(body)}
+	case kind == mqtt.PUBCOMP && fromRemote && binary.BigEndian.Uint16(body) == math.MaxUint16:
+		e.swept.Store(true)
 	case kind == mqtt.PUBREL && fromRemote, kind == mqtt.PUBCOMP && !fromRemote:
 		id := binary.BigEndian.Uint16(body)
 		e.byID[id] = exchange{publish: e.byID[id].publish, released: true, completed: !fromRemote}

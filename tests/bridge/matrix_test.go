@@ -5,6 +5,7 @@ package bridge_test
 import (
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -33,6 +34,31 @@ func TestCutsInEveryCombination(t *testing.T) {
 					}
 				}
 			}
+		})
+	}
+}
+
+// A broker without a disk forgets the exchanges that a cut has left open, and reuses their IDs.
+func TestForgottenExchanges(t *testing.T) {
+	for name, start := range map[string]func(*testing.T) string{
+		"mosquitto": startMosquitto, "NATS": func(t *testing.T) string { return startNATS(t).addr },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			remote, c := start(t), crossing{qos: 2}
+			link := startBadLink(t, remote, 0)
+			e := startEdge(t, broker.Options{NoRace: true, Set: []string{"persistence=false"}}, link.addr,
+				"clientId=edge", "reconnectMin=1m", "reconnectMax=1m", "topics="+c.name()+"/# out 2")
+			e.awaitState("connected")
+			link.cutAtRandom(40, 1)
+			c.startFlow(t, "before", e.TCP, remote).publish(t, 0, 200)
+			e.awaitState("disconnected")
+			e.Stop()
+			e.Start()
+			f := c.startFlow(t, "after", e.TCP, remote)
+			f.publish(t, 0, 200)
+			f.await(t, 200, e.describe)
+			testutil.Eventually(t, "all packet IDs are released", link.remote.swept.Load, e.describe)
 		})
 	}
 }

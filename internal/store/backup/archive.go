@@ -57,6 +57,8 @@ const (
 	stagingDir = "restore.tmp" // receives the files of an archive until it is verified
 	// exists while the directory has a mix of old and new files
 	incompleteMark = "restore.incomplete"
+	// exists from a restore until a broker has started with the directory
+	restoredMark = "restore.done"
 	// followed by a time; holds the files that a restore replaced
 	replacedPrefix = "replaced-"
 )

@@ -119,6 +119,25 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
+func TestAfterRestore(t *testing.T) {
+	_, _, archive := sample(t)
+	first, dir := t.TempDir(), t.TempDir()
+	_, err := restore(archive, first, false)
+	var marked bytes.Buffer
+	testutil.Must(t, errors.Join(err, WriteStopped(&marked, first, "test")))
+	_, err = restore(marked.Bytes(), dir, false)
+	testutil.Must(t, err)
+	calls := 0
+	for _, result := range []error{io.EOF, nil, nil} {
+		if err := AfterRestore(dir, func() error { calls++; return result }); !errors.Is(err, result) {
+			t.Errorf("got %v, want %v", err, result)
+		}
+	}
+	if calls != 2 {
+		t.Errorf("%d calls, want one that fails and one that succeeds", calls)
+	}
+}
+
 func TestRestoreOverExistingFiles(t *testing.T) {
 	s, dir, archive := sample(t)
 	if _, err := restore(archive, dir, true); !errors.Is(err, ErrInUse) {

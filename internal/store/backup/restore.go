@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -119,6 +120,10 @@ func (r *Reader) unpack(staging string) error {
 	if err := r.each(func(name string, content io.Reader) error { return createFile(root, name, content) }); err != nil {
 		return err
 	}
+	// The archive has the mark already if it was made right after another restore.
+	if err := createFile(root, restoredMark, strings.NewReader("")); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
 	return filepath.WalkDir(staging, func(path string, d fs.DirEntry, err error) error {
 		if err == nil {
 			err = inheritOwner(path)
@@ -184,6 +189,19 @@ func CheckComplete(dir string) error {
 		return fmt.Errorf("a restore into %s has not finished; if it was interrupted, run rocketmqtt restore --force again", dir)
 	}
 	return nil
+}
+
+// AfterRestore calls apply if dir has been restored since apply last succeeded. A crash can cause a
+// second call.
+func AfterRestore(dir string, apply func() error) error {
+	mark := filepath.Join(dir, restoredMark)
+	if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := apply(); err != nil {
+		return err
+	}
+	return errors.Join(os.Remove(mark), kv.SyncDir(vfs.Default, dir))
 }
 
 // CheckSpace returns an error if the file system of dir is known to have less than n bytes free.

@@ -1,0 +1,97 @@
+package bridge
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// A broker may drop the queued messages of a subscription that ends, or whose QoS is lowered. After
+// an edit, the relay therefore adds the new filters at once, and leaves the old ones as they are
+// until the remote session has sent its backlog.
+
+// resumeFilters sends the SUBSCRIBE and UNSUBSCRIBE packets that start a connection.
+func (r *relay) resumeFilters() {
+	c, s, current, wanted := r.remote, &r.setup, r.sessions.current, r.in.subscriptions()
+	missing, isStale := map[string]byte{}, r.mirror.Doubts(mirror.Stale)
+	for filter, qos := range wanted {
+		if !slices.ContainsFunc(r.sessions.all, func(other *remoteSession) bool {
+			had, found := other.filters[filter]
+			return found && had >= qos && other.group == current.group
+		}) {
+			missing[filter] = max(qos, 1) // it may exist after all, and have a backlog
+		}
+		if !strings.HasPrefix(filter, "$share/") {
+			s.echoable = append(s.echoable, filter)
+		}
+	}
+	switch {
+	case isStale && (c.hasResumed() || c.present && len(current.filters) > 0):
+		for filter := range missing { // so that another edit finds it, even after a crash
+			if _, found := current.filters[filter]; !found {
+				current.filters[filter], r.saveNow = 0, true
+			}
+		}
+		r.subscribe(missing, false)
+	case len(missing) > 0 || !c.present || !c.hasResumed() && !r.hasUnreleasedChange():
+		r.requestSnapshot(false)
+	}
+	if !c.present || !r.config.AttemptUnsubscribe {
+		return
+	}
+	filters := slices.Collect(maps.Keys(current.filters))
+	for i := range r.config.Rules {
+		if !s.isTidy { // the rule may have had the direction in before
+			filters = append(filters, r.config.Rules[i].remoteFilter())
+		}
+	}
+	slices.Sort(filters)
+	for _, filter := range slices.Compact(filters) {
+		_, keep := wanted[filter]
+		switch qos, known := current.filters[filter]; {
+		case keep:
+		case qos > 0 || known && isStale:
+			s.obsolete = append(s.obsolete, filter)
+		default: // it has no backlog, like the filter of an unfinished probe
+			r.unsubscribe(filter)
+		}
+	}
+}
+
+// endObsoleteFilters ends the subscriptions of earlier rules, once the new ones are granted and the
+// backlog has come in.
+func (r *relay) endObsoleteFilters() {
+	s := &r.setup
+	if len(s.obsolete) == 0 || len(s.refused) > 0 || s.awaits(requestSubscribe) || r.inbox.refusal != nil ||
+		!r.hasDrained(s.began.Add(minSnapshotDelay)) {
+		return
+	}
+	for _, filter := range s.obsolete {
+		r.unsubscribe(filter)
+	}
+	s.obsolete = nil
+}
+
+// subscribe sends one packet per filter, because some brokers limit the filters per packet. Only
+// MQTT 5 can decline the retained messages.
+func (r *relay) subscribe(filters map[string]byte, withRetained bool) {
+	const sendNoRetained = 2
+	c := r.remote
+	for _, filter := range slices.Sorted(maps.Keys(filters)) {
+		f := mqtt.SubscribeFilter{Filter: []byte(filter), QoS: min(filters[filter], c.maxQoS)}
+		if c.version == mqtt.V5 {
+			f.NoLocal, f.RetainAsPublished = !strings.HasPrefix(filter, "$share/"), true // [MQTT-3.8.3-4]
+			if !withRetained {
+				f.RetainHandling = sendNoRetained
+			}
+		}
+		c.send(&mqtt.Subscribe{PacketID: r.newRequest(requestSubscribe, filter), Filters: []mqtt.SubscribeFilter{f}})
+	}
+}
+
+func (r *relay) unsubscribe(filter string) {
+	r.send(&mqtt.Unsubscribe{PacketID: r.newRequest(requestUnsubscribe, filter), Filters: [][]byte{[]byte(filter)}})
+}

@@ -1,0 +1,138 @@
+package bridge
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// This file finds out what has happened to a bridge while no relay was running.
+
+// fingerprint returns the fact that identifies the settings that decide which value belongs where.
+func (c *Config) fingerprint() string {
+	text := fmt.Sprintln(c.ClientID, c.OutgoingRetain)
+	for i := range c.Rules {
+		text += c.Rules[i].String() + "\n"
+	}
+	for _, a := range c.Addresses {
+		text += a.HostPort + "\n"
+	}
+	return fact{kind: factRules, a: xxhash.Sum64String(text)}.String()
+}
+
+// reviewState marks the state as stale if an operator has intervened. It returns false if the
+// session has failed.
+func (r *relay) reviewState() bool {
+	before := &r.Session.Before
+	rolledBack := slices.Contains(r.marks, store.RolledBackFact)
+	backlogChanged := slices.Contains(r.marks, store.StaleFact)
+	// The bridge is new, renamed or imported, or its broker keeps nothing on disk.
+	isBlank := len(r.sessions.all) == 0 && !slices.ContainsFunc(r.marks, isFingerprint)
+	if backlogChanged || isBlank || r.wasEdited() {
+		r.mirror.Distrust(mirror.Lost | mirror.Stale)
+	} else if rolledBack { // the remote broker has missed nothing, and may have newer values
+		r.mirror.Distrust(mirror.Stale)
+	}
+	r.state.adopt(before, r.sessionAddress(0))
+	r.replayEnds = slices.DeleteFunc(r.replayEnds, func(end store.Position) bool {
+		end.Offset--
+		return len(before.Inflight) == 0 && cursor.Below(end, before.Cursor)
+	})
+	if (backlogChanged || rolledBack) && !isBlank { // a bridge that has never run has sent nothing
+		r.replayEnds = r.Session.BacklogEnds()
+	}
+	// A rewind, a discard and an edit keep the record of the open exchanges intact.
+	if rolledBack || isBlank {
+		return r.distrustPacketIDs()
+	}
+	return true
+}
+
+func isFingerprint(text string) bool {
+	f, _ := parseFact(text)
+	return f.kind == factRules
+}
+
+func (r *relay) wasEdited() bool {
+	if slices.ContainsFunc(r.marks, isFingerprint) {
+		return slices.ContainsFunc(r.marks, func(mark string) bool { return isFingerprint(mark) && mark != r.config.fingerprint() })
+	}
+	// Version 0.4 stored no fingerprint, but the subscriptions show most edits.
+	out := map[string]byte{}
+	for sub := range r.Session.Before.Filters() {
+		out[sub.Filter] = sub.QoS
+	}
+	last := r.sessions.current
+	return !maps.Equal(out, r.out.subscriptions()) || last != nil && !maps.Equal(last.filters, r.in.subscriptions())
+}
+
+// distrustPacketIDs makes sure that neither side takes a new QoS 2 message for a duplicate. The
+// messages in flight may arrive twice instead.
+func (r *relay) distrustPacketIDs() bool {
+	clear(r.unswept)
+	for i := range r.config.Addresses {
+		r.unswept[r.sessionAddress(i)] = math.MaxUint16
+	}
+	for _, s := range r.sessions.all {
+		clear(s.incoming)
+	}
+	return r.releaseLocally(r.Session.Before.Received...)
+}
+
+func (r *relay) isUnqueued(rec *store.Record) bool { return min(rec.QoS, r.out.qosOf(rec.Topic)) == 0 }
+
+// findStaleChanges marks the changes that a comparison of the values would undo.
+func (r *relay) findStaleChanges() {
+	r.Session.EachUnseenDeletion(slices.Collect(maps.Keys(r.out.subscriptions())), func(rec *store.Record) {
+		if !r.Session.IsIncoming(rec) && (r.isUnqueued(rec) || cursor.Below(rec.Position, r.replayEnds)) {
+			r.mirror.Mark(rec.Topic, mirror.Unsure)
+		}
+	})
+	if len(r.in) > 0 {
+		r.Session.EachImportedChange(func(rec *store.Record) {
+			if t, _ := r.topicOf(rec.Topic); t.TwoWay {
+				r.mirror.Mark(rec.Topic, r.needOfBacklog())
+			}
+		})
+	}
+}
+
+// findUnseenChanges marks the QoS 0 changes that were made while no node ran the bridge, or just
+// before a crash.
+func (r *relay) findUnseenChanges() {
+	filters, since := slices.Collect(maps.Keys(r.out.subscriptions())), r.Session.Before.Cursor
+	mark := func(rec *store.Record) {
+		unseen := !cursor.Below(rec.Position, since) && !cursor.Below(rec.Position, r.replayEnds)
+		// The embedded store gives a QoS 0 message no offset. After a crash, it is sent again only
+		// if that cannot undo a change on the remote broker.
+		if since != nil && rec.Offset < 0 {
+			source, _ := r.out.translate(rec.Topic)
+			unseen = r.stoppedAt > 0 && rec.Order.Time >= r.stoppedAt || r.stoppedAt == 0 && r.in.countRetaining(source) == 0
+		}
+		if unseen && r.isUnqueued(rec) && !r.Session.IsIncoming(rec) {
+			r.mirror.Mark(rec.Topic, mirror.Missed)
+		}
+	}
+	r.Session.EachUnseenDeletion(filters, mark)
+	for _, filter := range filters {
+		for after := ""; ; {
+			recs, next, err := r.Session.FindRetained(filter, after)
+			if err != nil {
+				r.mirror.Distrust(mirror.Lost)
+			}
+			for i := range recs {
+				mark(&recs[i])
+			}
+			if after = next; next == "" {
+				break
+			}
+		}
+	}
+}
