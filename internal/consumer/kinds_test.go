@@ -21,7 +21,9 @@ func TestDisguisedRecords(t *testing.T) {
 		s.store.Delay(&store.Delayed{Due: time.Now().Add(time.Hour).UnixMilli(), Message: store.Message{Topic: "a", QoS: 1}}, nil, 0)
 		listed := []string{"$bridge/go/app", "$bridge/up", app, "device"}
 		subs := []store.Subscription{
-			{Filter: "a", QoS: 1}, store.Fact("known"), store.VoidSent2(store.Position{}),
+			{Filter: "a", QoS: 1},
+			store.Fact("known"),
+			store.VoidSent2(store.Position{}),
 			store.Imported{Topic: carrier.Topic("run", 1)}.Subscription(),
 		}
 		for _, id := range slices.Concat(hidden, listed) {

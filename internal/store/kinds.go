@@ -30,8 +30,10 @@ const (
 const (
 	// ConsumerPrefix precedes the name of a bridge, a webhook or a subscription of the program.
 	ConsumerPrefix = "$bridge/"
-	// WebhookPrefix and ProgramPrefix start such names. The name of a bridge has no slash.
-	WebhookPrefix, ProgramPrefix = "webhook/", "go/"
+	// WebhookPrefix starts the name of a webhook. The name of a bridge has no slash.
+	WebhookPrefix = "webhook/"
+	// ProgramPrefix starts the name of a subscription of the program.
+	ProgramPrefix = "go/"
 	// EventPrefix is safe because a client ID cannot contain U+0000 [MQTT-1.5.4-2].
 	EventPrefix = "\x00event/"
 	// DelayedMarker is the first byte of a delayed message's key. It never occurs in UTF-8.
