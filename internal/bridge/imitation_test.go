@@ -181,6 +181,9 @@ func (b *imitation) connect(nc net.Conn, flags byte, body []byte) {
 		b.closes, _ = max(b.closes-1, 0), nc.Close()
 		return
 	}
+	if b.nc != nil { // all client IDs share one session [MQTT-3.1.4-3]
+		_ = b.nc.Close()
+	}
 	if b.nc, b.lost = nc, false; b.isLost(mqtt.CONNECT, true) {
 		return
 	}

@@ -267,3 +267,37 @@ func TestStatusValuesAreForwarded(t *testing.T) {
 	edge.reload <- edge.configure(".address="+cloud.addr, `.topics=$SYS/broker/version out 0 "" site/`)
 	cloud.subscriber("sub", "site/#").Receive()
 }
+
+// rocketmqtt hides the bridge's own values from its snapshots.
+func TestRestoreRecallsOwnValues(t *testing.T) {
+	t.Parallel()
+	for _, version := range []string{"3.1.1", "5"} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			hub := newBroker(t).start()
+			there, settings := hub.subscriber("sub", "t/#"), []string{".address=" + hub.addr, ".topics=t/# both 1", ".protocolVersion=" + version}
+			edge := newBroker(t)
+			set := func(name, value string) {
+				edge.awaitState("connected")
+				edge.client("device").PublishPacket(&mqtt.Publish{Topic: []byte(name), Payload: []byte(value), QoS: 1, PacketID: 1, Retain: true})
+				there.ReceiveMessage(name, value, 1)
+			}
+			edge.start(settings...)
+			set("t/limit", "old")
+			edge.stop()
+			var archive bytes.Buffer
+			testutil.Must(t, backup.WriteStopped(&archive, edge.dir, "test"))
+			edge.start(settings...)
+			set("t/limit", "new")
+			edge.stop()
+			r, err := backup.NewReader(&archive)
+			testutil.Must(t, err)
+			_, err = r.Restore(edge.dir, true)
+			testutil.Must(t, err)
+			edge.start(settings...)
+			testutil.Eventually(t, "the value is back", func() bool { return strings.Contains(edge.get("/retained?filter=t/limit"), `"new"`) },
+				func() string { return edge.get("/retained?filter=t/limit") })
+			set("t/end", "nothing was sent again")
+		})
+	}
+}

@@ -51,6 +51,7 @@ type relay struct {
 	setbacks setbacks
 	pacer    pacer
 	echoes   echoes
+	recall   recall
 	resync   resync
 
 	remote *remote // nil while disconnected
@@ -149,6 +150,8 @@ func (r *relay) run(ctx context.Context) error {
 		case b := <-batches:
 			r.now = time.Now()
 			r.handleBatch(b)
+		case p := <-r.recalledValues(ctx):
+			r.handleRecalled(p)
 		case writes <- out:
 			r.remote.swap()
 		case <-r.redial.C:

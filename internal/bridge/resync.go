@@ -88,11 +88,11 @@ func (r *relay) continueResync() {
 	}
 }
 
-// mayAwaitValues reports whether the rest of a snapshot may be queued behind a long backlog. A
-// stale bridge would take those values for missing, and replace them with older ones.
+// mayAwaitValues reports whether remote values may still be hidden, or queued behind a long
+// backlog. A stale bridge would take them for missing, and replace them with older ones.
 func (r *relay) mayAwaitValues() bool {
-	return r.mirror.Doubts(mirror.Stale) && r.remote.present && len(r.in) > 0 && r.now.Sub(r.setup.began) < maxStaleWait &&
-		!r.wasCalm(r.resync.lastSeen)
+	return r.awaitsRecall() || r.mirror.Doubts(mirror.Stale) && r.remote.present && len(r.in) > 0 &&
+		r.now.Sub(r.setup.began) < maxStaleWait && !r.wasCalm(r.resync.lastSeen)
 }
 
 // hasDrained reports whether the wait for the remote backlog, which began at the given time, is

@@ -37,8 +37,9 @@ func (r *relay) reviewState() bool {
 	isBlank := len(r.sessions.all) == 0 && !slices.ContainsFunc(r.marks, isFingerprint)
 	if backlogChanged || isBlank || r.wasEdited() {
 		r.mirror.Distrust(mirror.Lost | mirror.Stale)
-	} else if rolledBack { // the remote broker has missed nothing, and may have newer values
-		r.mirror.Distrust(mirror.Stale)
+	}
+	if rolledBack && !backlogChanged { // the remote broker may have newer values
+		r.mirror.Distrust(mirror.Stale | mirror.Restored)
 	}
 	r.state.adopt(before, r.sessionAddress(0))
 	r.replayEnds = slices.DeleteFunc(r.replayEnds, func(end store.Position) bool {

@@ -34,6 +34,7 @@ const (
 	factResend  = "resend"  // mirror.Lost
 	factMoved   = "moved"   // mirror.Moved
 	factCompare = "compare" // mirror.Stale
+	factRecall  = "recall"  // mirror.Restored
 	factValues  = "values"  // basis counted from mirror.Shown, pairs of hashes of topic and value
 	factPinned  = "pinned"  // one such pair; only version 0.4 writes it
 )
@@ -130,7 +131,9 @@ func addMirrorFacts(add addFact, s mirror.Saved) {
 	for _, sum := range s.Refused {
 		add(factRefused, sum, 0, "")
 	}
-	for doubt, kind := range map[mirror.Doubt]string{mirror.Lost: factResend, mirror.Moved: factMoved, mirror.Stale: factCompare} {
+	for doubt, kind := range map[mirror.Doubt]string{
+		mirror.Lost: factResend, mirror.Moved: factMoved, mirror.Stale: factCompare, mirror.Restored: factRecall,
+	} {
 		if s.Doubt&doubt != 0 {
 			add(kind, 0, 0, "")
 		}
@@ -163,6 +166,8 @@ func loadMirror(facts []fact, how mirror.Start) *mirror.Mirror {
 			s.Doubt |= mirror.Lost | mirror.Moved
 		case factCompare:
 			s.Doubt |= mirror.Stale
+		case factRecall:
+			s.Doubt |= mirror.Stale | mirror.Restored
 		case factPinned:
 			s.Values = append(s.Values, mirror.Value{Key: f.a, Sum: f.b, Basis: mirror.Shown})
 		case factValues:

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -53,62 +52,6 @@ func (c *Consumer) Retained(name string) (*store.Record, error) {
 		return nil, err
 	}
 	return &recs[0], c.m.opts.Store.AddPublishers(recs)
-}
-
-// Borrow is the part of Load that gets the memory, for a retained message that the caller reads.
-func (c *Consumer) Borrow(d *Delivery) error {
-	if d.loan == nil && d.Length > c.Share()/2 {
-		if d.loan = c.m.consumers.large.lend(c, d.Length); d.loan == nil {
-			return ErrNoMemory
-		}
-	}
-	return nil
-}
-
-// IsIncoming reports whether a message came in over this bridge.
-func (c *Consumer) IsIncoming(rec *store.Record) bool { return rec.Origin == c.origin }
-
-// ClearRetained deletes a retained message on behalf of the remote broker.
-func (c *Consumer) ClearRetained(name string) *mqtt.Error {
-	_, fault := c.m.Publish(&store.Message{
-		Topic: name, QoS: 1, Retain: true, Origin: c.origin, Publisher: store.NewPublisher(c.id, c.principal),
-	})
-	return fault
-}
-
-// RestoreRetained makes a message that has been delivered before the retained message again.
-func (c *Consumer) RestoreRetained(m *store.Message) error {
-	w := waiter{make(chan error, 1)}
-	c.m.opts.Store.SetRetained(m, w, 0)
-	return <-w.err
-}
-
-// EachUnseenDeletion calls visit for the deletions of retained messages that the session had not
-// reached before Attach. It reads only the start and the end of a large backlog, and skips the
-// queues that are unavailable.
-func (c *Consumer) EachUnseenDeletion(filters []string, visit func(*store.Record)) {
-	const maxPages, lastOffsets = 64, 1000
-	query := &store.Query{Filters: filters, Match: func(name string) bool {
-		return slices.ContainsFunc(filters, func(filter string) bool { return topic.Match(filter, name) })
-	}}
-	for _, at := range c.Before.Cursor {
-		i := slices.IndexFunc(c.ends, func(end store.Position) bool { return end.Queue == at.Queue })
-		for page := 0; i >= 0 && at.Offset < c.ends[i].Offset && page < 2*maxPages; page++ {
-			if page == maxPages {
-				at.Offset = max(at.Offset, c.ends[i].Offset-lastOffsets)
-			}
-			recs, next, _, err := c.m.opts.Store.Read(at, query, cursor.PageBytes)
-			if err != nil {
-				break
-			}
-			for j := range recs {
-				if recs[j].Retain && len(recs[j].Payload) == 0 {
-					visit(&recs[j])
-				}
-			}
-			at.Offset = next
-		}
-	}
 }
 
 // EachImportedChange calls visit for the messages with the RETAIN flag in the imported backlog,

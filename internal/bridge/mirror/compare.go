@@ -81,3 +81,18 @@ func (m *Mirror) Adopted(name string) {
 	m.Forget(name)
 	m.Mark(name, Unsure)
 }
+
+// Recall notes a remote value that was read without No Local, after the snapshot. It reports
+// whether the caller has to store it as one that was published here.
+func (m *Mirror) Recall(t Topic, sum uint64, here Local) (store bool) {
+	r := m.get(t.Name)
+	changedSince := here.Pending || here.Busy || m.needs[t.Name] == Missed || r.acceptedAt != 0 || r.stage >= cameIn
+	changedBefore := r.sum == sum && here.Sum != sum && !here.Incoming
+	if !t.TwoWay || r.seen || changedSince || changedBefore {
+		return false
+	}
+	r.sum, r.basis = sum, Accepted
+	m.put(t.Name, r)
+	m.forgetNeed(t.Name)
+	return here.Sum != sum || here.Incoming
+}

@@ -62,11 +62,12 @@ const (
 // Doubt is a set of reasons to compare every topic. It lasts until a whole scan has done so.
 type Doubt byte
 
-// The reasons. Moved always comes with Lost.
+// The reasons. Moved always comes with Lost, and Restored with Stale.
 const (
-	Lost  Doubt = 1 << iota // the remote broker may lack any value
-	Moved                   // it is another broker, so its values are older than those from here
-	Stale                   // an operator has intervened, so a missing value was not deleted
+	Lost     Doubt = 1 << iota // the remote broker may lack any value
+	Moved                      // it is another broker, so its values are older than those from here
+	Stale                      // an operator has intervened, so a missing value was not deleted
+	Restored                   // it may hide values from here that are newer than the backup
 )
 
 // Need is a reason to send the current value of one topic.
