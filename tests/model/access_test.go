@@ -88,6 +88,7 @@ func (a *access) replaceFile(name, content string) {
 // notices a change on the server by itself.
 func (a *access) deny(d *device, s step) {
 	if a.source == "" || d.site != a.w.sites[0] {
+		a.w.skip("the client has no permissions to change")
 		return
 	}
 	except := func(denied string) string {
@@ -102,10 +103,7 @@ func (a *access) deny(d *device, s step) {
 	}
 	a.writeACL()
 	for _, p := range a.w.brokers[0].nodes {
-		select {
-		case p.reload <- p.config:
-		default: // a reload is already pending
-		}
+		p.signalReload()
 	}
 }
 

@@ -18,14 +18,17 @@ import (
 )
 
 const (
-	bridgeRules      = "a/# out 2; b/# in 2; c/# both 2"
 	bridgeStateTopic = "a/bridge/state"
 	bridgeKeepAlive  = 5 * time.Second
+	bridgeRecovery   = 8 * bridgeKeepAlive
 )
+
+// bridgeRules are the rules before any edit, one for each of the levels.
+var bridgeRules = rules{{"a/#", "out", 2}, {"b/#", "in", 2}, {"c/#", "both", 2}}
 
 // addBridge adds the remote brokers, and a bridge to them. Each site gets a witness: a client that
 // receives everything, and so shows what has crossed the bridge.
-func (w *world) addBridge(local *broker, s script) {
+func (w *world) addBridge(s script) {
 	w.bridge, w.remote = s.declaration("bridge"), s.declaration("remote")
 	var addresses []string
 	for i := range w.setup.number("remotes") {
@@ -36,12 +39,11 @@ func (w *world) addBridge(local *broker, s script) {
 	if addresses == nil {
 		return
 	}
-	for _, option := range append([]string{
-		"address=" + strings.Join(addresses, ","), "topics=" + bridgeRules, "clientId=bridge", "username=bridge", "password=" + password,
+	w.noteSettings(w.bridge)
+	w.addPlan(bridgeKind, "up", bridgeRules, append([]string{
+		"address=" + strings.Join(addresses, ","), "clientId=bridge", "username=bridge", "password=" + password,
 		fmt.Sprint("keepAlive=", bridgeKeepAlive), "reconnectMin=200ms", "reconnectMax=1s",
-	}, w.bridge.options()...) {
-		local.settings = append(local.settings, "bridge.up."+option)
-	}
+	}, w.bridge.options()...)...)
 	for i, site := range w.sites {
 		w.addClient(stepf("client %s expiry=86400 site=%d", witnessOf(site), i))
 	}
@@ -50,10 +52,15 @@ func (w *world) addBridge(local *broker, s script) {
 func witnessOf(s *site) string { return "witness-" + s.name }
 
 func (w *world) connectWitnesses() {
+	isGranted := func(sub *subscription) bool { return sub.certain.from != never }
 	for _, site := range w.sites {
-		if c := w.client(witnessOf(site)); c != nil && c.online() && c.session.subscriptions == nil {
+		if c := w.client(witnessOf(site)); c != nil && c.online() && !slices.ContainsFunc(c.session.subscriptions, isGranted) {
+			session := c.session
 			c.subscribe(stepf("subscribe qos=2"))
 			w.sleep(pause)
+			if site == w.sites[0] && slices.ContainsFunc(session.subscriptions, isGranted) {
+				w.unwitnessed.end(w.now())
+			}
 		}
 	}
 }
@@ -71,11 +78,12 @@ func (w *world) bridgeDrainTime() (d time.Duration) {
 	if slices.ContainsFunc(w.messages, w.exceedsRemoteLimit) && slices.ContainsFunc(w.sites[1:], wasFilled) {
 		d += 5 * time.Minute
 	}
-	return d + 8*bridgeKeepAlive
+	return d + bridgeRecovery
 }
 
 // auditBridge records the bridge's connections, and the retained messages on both sides.
 func (w *world) auditBridge() {
+	w.bridgeDrain = w.bridgeDrainTime()
 	for _, l := range w.links {
 		l.mu.Lock()
 		w.bridgeDials = append(w.bridgeDials, l.dials...)
@@ -85,15 +93,16 @@ func (w *world) auditBridge() {
 		return
 	}
 	for _, b := range w.brokers {
-		body, err := b.nodes[0].api("GET", "/retained", nil)
+		body, err := b.nodes[0].api("GET", "/retained?limit=200", nil)
 		w.must("list the retained messages", err)
 		var page struct {
-			Messages []struct{ Topic, Payload string }
+			Messages []struct{ Topic, Payload, Encoding string }
 		}
 		w.must("decode the retained messages", json.Unmarshal(body, &page))
 		b.retained = map[string]string{}
 		for _, m := range page.Messages {
-			b.retained[m.Topic] = m.Payload[:min(len(m.Payload), 2*idDigits)] // may be hex
+			payload := decodePayload(m.Payload, m.Encoding)
+			b.retained[m.Topic] = string(payload[:min(len(payload), idDigits)])
 		}
 	}
 }
@@ -175,6 +184,7 @@ func (l *link) transferTime(bytes int) time.Duration {
 
 func (w *world) breakLink(s step) {
 	if len(w.links) == 0 {
+		w.skip("there is no bridge")
 		return
 	}
 	w.linkFaults = append(w.linkFaults, since(w.now()))
@@ -182,6 +192,20 @@ func (w *world) breakLink(s step) {
 		l.host.Unplug()
 	} else {
 		l.setFuse(newFuse(s))
+	}
+}
+
+// suspendLinks cuts the links until resume is called. A link that had a fault stays cut.
+func (w *world) suspendLinks() (resume func()) {
+	for _, l := range w.links {
+		l.host.Unplug()
+	}
+	return func() {
+		for _, l := range w.links {
+			if !w.linkFaults.overlaps(at(never)) {
+				l.host.PlugIn()
+			}
+		}
 	}
 }
 

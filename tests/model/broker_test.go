@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
@@ -25,6 +26,8 @@ type broker struct {
 	*site
 	w        *world
 	settings []string
+	operator *device  // the publisher of messages that are sent through the API
+	archive  *archive // the latest backup, or nil
 	diskSize int64
 	nodes    []*process
 	rocketmq *rocketMQ    // nil if the broker is standalone
@@ -48,13 +51,19 @@ type process struct {
 	cancel context.CancelFunc
 	exited chan struct{}
 	err    error // valid once exited is closed
+
+	running   atomic.Pointer[node.Node]
+	reloading atomic.Int64 // the reloads that have not finished
+	handler   handler
+	counters  counters
 }
 
 func (w *world) addBroker(name string, setup step, settings []string) *broker {
 	b := &broker{
-		site: &site{name: name, clustered: setup.number("nodes") > 0, drops: map[reason]int{}},
+		site: &site{name: name, clustered: setup.number("nodes") > 0, dropped: map[string]int{}},
 		w:    w, settings: settings, diskSize: int64(cmp.Or(setup.number("disk"), 1024*mb)),
 	}
+	b.operator = &device{name: "operator", site: b.site, version: mqtt.V5, grants: fullAccess()}
 	w.brokers, w.sites = append(w.brokers, b), append(w.sites, b.site)
 	for i := range max(setup.number("nodes"), 1) {
 		b.nodes = append(b.nodes, &process{broker: b, port: uint16(1000*len(w.brokers) + 10*i)})
@@ -65,6 +74,10 @@ func (w *world) addBroker(name string, setup step, settings []string) *broker {
 func (w *world) broker(s step) *broker    { return w.brokers[s.number("site")%len(w.brokers)] }
 func (w *world) brokerOf(s *site) *broker { return w.brokers[slices.Index(w.sites, s)] }
 func (b *broker) node(s step) *process    { return b.nodes[s.number("node")%len(b.nodes)] }
+
+func (b *broker) clients() []*client {
+	return where(b.w.clients, func(c *client) bool { return c.site == b.site })
+}
 
 // start starts all nodes on an empty store.
 func (b *broker) start() {
@@ -120,6 +133,8 @@ func (b *broker) breakRocketMQ() {
 	if b.clustered {
 		b.rocketmq.host.Unplug()
 		b.repairs = append(b.repairs, b.beginOutage(), b.w.record(&b.unreachable), b.rocketmq.host.PlugIn)
+	} else {
+		b.w.skip("the broker is standalone")
 	}
 }
 
@@ -128,6 +143,7 @@ func (b *broker) repair() {
 		f()
 	}
 	b.repairs = nil
+	b.w.noteRepair(b)
 }
 
 func (p *process) replaceDisk() {
@@ -138,15 +154,17 @@ func (p *process) replaceDisk() {
 	p.disk.Limit(p.diskSize)
 }
 
-func (p *process) start() {
+func (p *process) loadConfig() *config.Config {
 	set := append([]string{
 		"bindAddress=127.0.0.1", fmt.Sprint("mqttPort=", p.port), "mqttWsPort=off",
 		"consoleAddress=127.0.0.1", fmt.Sprint("consolePort=", p.port+1),
 		"exporterAddress=127.0.0.1", fmt.Sprint("exporterPort=", p.port+2),
 		"memoryLimit=8GB", "delayedPublish=true", "segmentSize=1MB", "maxPacketSizeInByte=512KB", fmt.Sprint("willGrace=", willGrace),
 	}, p.settings...)
+	if p.site == p.w.sites[0] {
+		set = append(set, p.w.consumerSettings()...)
+	}
 	if p.clustered {
-		p.repair() // startup waits for RocketMQ
 		set = append(set, p.rocketmq.settings()...)
 	}
 	if p.restoreOrder != nil {
@@ -154,6 +172,16 @@ func (p *process) start() {
 	}
 	cfg, _, err := node.LoadConfig(config.Options{DataDir: p.dataDir, Set: set})
 	p.w.must("load the configuration", err)
+	return cfg
+}
+
+func (p *process) start() {
+	if p.clustered {
+		p.repair() // startup waits for RocketMQ
+	}
+	cfg := p.loadConfig()
+	p.counters = counters{readAt: p.w.now()}
+	p.reloading.Store(1) // startup also ends with a call of Ready
 	log := slog.New(slog.DiscardHandler)
 	if p.w.trace != nil {
 		log = slog.New(slog.NewTextHandler(p.w.trace, &slog.HandlerOptions{Level: slog.LevelWarn})).With("node", p.port)
@@ -166,7 +194,12 @@ func (p *process) start() {
 	control := node.Control{
 		Host:   node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk},
 		Memory: func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
-		Reload: p.reload, Ready: func(*node.Node) { endStartup() },
+		Reload: p.reload, Ready: func(n *node.Node) {
+			p.running.Store(n)
+			p.reloading.Add(-1)
+			signal(p.w.host.Readable)
+			endStartup()
+		},
 	}
 	go func() {
 		p.err = node.Run(ctx, cfg, log, control)
@@ -176,6 +209,7 @@ func (p *process) start() {
 	if p.w.block("startup", func() { <-started }); isClosed(p.exited) {
 		p.w.must("start", p.err)
 	}
+	p.runHandler()
 }
 
 // stop shuts the node down, or cuts its power.
@@ -186,6 +220,7 @@ func (p *process) stop(crash bool) {
 	}
 	p.cancel()
 	p.w.block("shutdown", func() { <-p.exited })
+	p.stopHandler()
 	if p.reprieve(); p.lostPower() {
 		p.disk = p.disk.Restart()
 	} else if len(p.repairs) == 0 {
@@ -209,6 +244,8 @@ func (p *process) doom(s step) {
 	if p.doomed == nil && !p.clustered {
 		p.doomed = p.beginOutage()
 		p.disk.Set(crashfs.Fault{At: int64(max(s.number("operation"), 1))})
+	} else {
+		p.w.skip("the node has no log, or is already doomed")
 	}
 }
 

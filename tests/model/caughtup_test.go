@@ -36,6 +36,7 @@ func (g *generator) addMarkers() {
 // askForMarker does nothing while the client is offline or is still waiting for a marker.
 func (c *client) askForMarker() {
 	if c.conn == nil || c.conn.pendingMarker() != nil {
+		c.w.skip("the client is offline or waiting")
 		return
 	}
 	c.conn.markers = append(c.conn.markers, &marker{waited: since(c.w.now()), subscriptions: slices.Clone(c.conn.session.subscriptions)})
@@ -81,6 +82,6 @@ func (o *oracle) checkMarkers(s *session) {
 // awaits reports whether a delivery was certainly due when the marker was requested.
 func (k *marker) awaits(d *delivery) bool {
 	m := d.message
-	return m.accepted && m.from.site == d.session.device.site && m.published.to < k.waited.from &&
+	return m.accepted && !m.recurs && m.from.site == d.session.device.site && m.published.to < k.waited.from &&
 		!slices.ContainsFunc(d.routes, func(sub *subscription) bool { return sub.shared() || !slices.Contains(k.subscriptions, sub) })
 }

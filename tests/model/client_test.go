@@ -160,9 +160,6 @@ func (c *client) giveUpSession() {
 }
 
 func (c *client) stall(s step) {
-	if c.conn == nil {
-		return
-	}
 	if c.absences = append(c.absences, since(c.w.now())); s.has("reading") {
 		c.stalled = min(c.stalled, c.w.now())
 	} else {
@@ -197,7 +194,9 @@ func (c *client) findRequest(id uint16) int {
 }
 
 func (c *client) publish(s step) {
-	c.online()
+	if !c.online() {
+		c.w.skip("the client cannot connect")
+	}
 	for i := 0; i < max(s.number("count"), 1) && c.conn != nil; i++ {
 		r := &request{message: c.w.newMessage(c.device, s)}
 		if r.message.via = c.conn; r.message.qos > 0 {
@@ -234,6 +233,7 @@ func filterOf(s step) (name, filter string) {
 
 func (c *client) subscribe(s step) {
 	if !c.online() {
+		c.w.skip("the client cannot connect")
 		return
 	}
 	now := c.w.now()
@@ -263,6 +263,7 @@ func (c *client) subscribe(s step) {
 
 func (c *client) unsubscribe(s step) {
 	if !c.online() {
+		c.w.skip("the client cannot connect")
 		return
 	}
 	name, _ := filterOf(s)

@@ -53,7 +53,7 @@ type inquiry struct {
 func (g *generator) addCommands(seed uint64, with, without []string) {
 	own := *g
 	own.Rand, own.script = rand.New(rand.NewPCG(seed, 'c')), nil
-	if !own.chance(15) && !slices.Contains(with, "commands") || slices.Contains(without, "commands") {
+	if own.enable([]feature{{name: "commands", percent: 15}}, with, without); !g.enabled["commands"] {
 		return
 	}
 	for _, s := range g.script {
@@ -62,7 +62,8 @@ func (g *generator) addCommands(seed uint64, with, without []string) {
 		}
 		switch node, topic := own.with("rocketmq", 50, "node=1"), own.oneOf(own.topics); own.IntN(5) {
 		case 0:
-			own.add("request", own.client(), node, topic, own.maybe(50, "named"), own.maybe(30, "silent"), "expiry="+own.pick(1, 3))
+			own.add("request", own.client(), node, topic, own.maybe(50, "named"), own.maybe(30, "silent"), "expiry="+own.pick(1, 3),
+				own.with("bridge", 40, "site=1"))
 		case 1, 2:
 			own.add("inject", "receipt", topic, "qos="+own.pick(1, 2), own.maybe(30, "expiry=", 1, 5),
 				own.with("retained", 20, "retain"), own.with("large", 30, "size=5KB"))
@@ -76,19 +77,16 @@ func (g *generator) addCommands(seed uint64, with, without []string) {
 // track keeps the position in the response to a publish, if the message has asked for receipts.
 func (w *world) track(m *message, response []byte) {
 	var done struct{ Position string }
-	if m.receipt && json.Unmarshal(response, &done) == nil && done.Position != "" {
+	if m.receipt && m.from.site == w.sites[0] && json.Unmarshal(response, &done) == nil && done.Position != "" {
 		m.position, w.tracked = done.Position, append(w.tracked, m)
 	}
 }
 
 // request sends a command, which c answers if it gets it in time.
 func (c *client) request(s step) {
-	w, b := c.w, c.w.brokers[0]
-	if c.site != b.site {
-		return
-	}
+	w, b := c.w, c.w.broker(s)
 	defer b.finishOverdueAction()
-	m := w.newMessage(w.operator, stepf("request topic=%s qos=1 expiry=%d", s.text("topic"), max(s.number("expiry"), 1)))
+	m := w.newMessage(b.operator, stepf("request topic=%s qos=1 expiry=%d", s.text("topic"), max(s.number("expiry"), 1)))
 	m.copies, m.receipt = 1, true
 	r := &call{span: since(w.now()), command: m, device: c.device, named: s.has("named"), silent: s.has("silent")}
 	w.calls = append(w.calls, r)
@@ -97,7 +95,7 @@ func (c *client) request(s step) {
 		m.topic, m.payload(), responseTopicOf(m), wholeSeconds(m.expiry), map[bool]string{true: c.name}[r.named]))
 	r.to = w.now()
 	_ = json.Unmarshal(response, &r.response) // there may be no response
-	if w.track(m, response); err == nil || m.position != "" {
+	if w.track(m, response); err == nil || r.response.Position != "" {
 		m.answered = w.now()
 	}
 	got := "error"
@@ -148,7 +146,8 @@ func (c *client) endHandover(p wire.Packet) {
 // ask finds out whether c has acknowledged the latest messages with receipts.
 func (c *client) ask(s step) {
 	w, state := c.w, ""
-	if c.site != w.sites[0] {
+	if c.site != w.sites[0] || len(w.tracked) == 0 {
+		w.skip("the client's broker has no message with receipts")
 		return
 	}
 	for _, m := range w.tracked[max(len(w.tracked)-3, 0):] {

@@ -66,11 +66,13 @@ var features = []feature{
 }
 
 func generate(seed uint64, with, without []string) script {
+	return runGenerator(seed, with, without).script
+}
+
+func runGenerator(seed uint64, with, without []string) *generator {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), enabled: map[string]bool{}}
 	on := g.enabled
-	for _, f := range features {
-		on[f.name] = (g.chance(f.percent) || slices.Contains(with, f.name)) && !slices.Contains(without, f.name)
-	}
+	g.enable(features, with, without)
 	// Some features need others, exclude others, or matter most in combination.
 	on["http"] = on["http"] && on["acl"]
 	on["retention"] = on["retention"] || on["disk"] && g.chance(25)
@@ -81,20 +83,14 @@ func generate(seed uint64, with, without []string) script {
 	g.chooseVocabulary()
 	g.declareBroker()
 	g.declareClients()
-	var urn []func(*generator)
-	for _, f := range features {
-		if on[f.name] {
-			urn = append(urn, slices.Repeat([]func(*generator){f.steps}, f.weight*(1+g.IntN(2)))...)
-		}
-	}
+	urn := g.fillUrn(features)
 	steps := 20 + g.IntN(100)
 	if floods {
 		steps /= 3 // a flood costs as much as a hundred other steps
 	}
 	for range steps {
 		if urn[g.IntN(len(urn))](g); on["races"] && g.chance(40) {
-			last := &g.script[len(g.script)-1]
-			*last = append(*last, "&")
+			g.raceWithNext()
 		}
 	}
 	if on["epilogue"] { // stale state often does harm only when the next process reuses its IDs
@@ -106,7 +102,30 @@ func generate(seed uint64, with, without []string) script {
 	g.script = orderGroups(g.script, seed, with, without)
 	g.addConsumers(seed, with, without)
 	g.decorate(seed, with, without)
-	return g.script
+	g.addOperator(seed, with, without)
+	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
+	return g
+}
+
+func (g *generator) enable(some []feature, with, without []string) {
+	for _, f := range some {
+		g.enabled[f.name] = (g.chance(f.percent) || slices.Contains(with, f.name)) && !slices.Contains(without, f.name)
+	}
+}
+
+// fillUrn returns the steps of the enabled features, repeated according to their weights.
+func (g *generator) fillUrn(some []feature) (urn []func(*generator)) {
+	for _, f := range some {
+		if g.enabled[f.name] {
+			urn = append(urn, slices.Repeat([]func(*generator){f.steps}, f.weight*(1+g.IntN(2)))...)
+		}
+	}
+	return urn
+}
+
+func (g *generator) raceWithNext() {
+	last := &g.script[len(g.script)-1]
+	*last = append(*last, "&")
 }
 
 // limitBridge may bound the backlog of the bridge.
@@ -127,7 +146,7 @@ func (g *generator) decorate(seed uint64, with, without []string) {
 		{"markers", 30, 0, (*generator).addMarkers},
 		{"half-failures", 50, 0, (*generator).addHalfFailures},
 	} {
-		if (g.chance(f.percent) || slices.Contains(with, f.name)) && !slices.Contains(without, f.name) {
+		if g.enable([]feature{f}, with, without); g.enabled[f.name] {
 			f.steps(g)
 		}
 	}
@@ -276,7 +295,7 @@ func (g *generator) fault(words ...string) {
 		if s.verb() == "repair" {
 			break
 		}
-		if s.verb() == "fill" || strings.HasPrefix(s.verb(), "break-") {
+		if s.beginsFault() {
 			g.add("wait", g.maybe(50, "for=", 2, 12))
 			g.add("repair")
 			g.add("wait", g.maybe(50, "for=", 2, 7))

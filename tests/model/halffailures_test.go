@@ -12,6 +12,7 @@ import (
 // queueFailover=never, so that the order of messages has no exception.
 func (g *generator) addHalfFailures() {
 	if !g.enabled["rocketmq"] {
+		g.enabled["half-failures"] = false
 		return
 	}
 	steps, broken := g.script, false
@@ -35,6 +36,7 @@ func (g *generator) addHalfFailures() {
 // breakBroker performs the steps that concern one RocketMQ broker.
 func (b *broker) breakBroker(s step) {
 	if !b.clustered {
+		b.w.skip("the broker is standalone")
 		return
 	}
 	switch target := b.rocketmq.broker(s); s.verb() {

@@ -21,10 +21,21 @@ type history struct {
 	messages    []*message // indexed by message.id
 	linkFaults  spans
 	bridgeDials []instant
+	repaired    instant // the script had ended
 	drained     instant // the faults had ended, and all clients had had time to catch up
 	end         instant
 
+	values     []*setting
+	consumers  []*consumer
+	unreported []*consumer // they had been removed, but no problem said so
+
+	bridgeResets spans         // the operator restarted the bridge, or replaced its state
+	bridgeDrain  time.Duration // how long the bridge may need to forward all messages
+	unwitnessed  spans         // a move may have lost the local witness's backlog or session
+
 	webhookFaults spans
+	webhookResets spans      // the operator restarted the webhook or the handler
+	rejections    []*posting // the messages that dropRejected applies to
 	postings      []*posting
 	events        []clientEvent // without the duplicates that the webhook adds
 }
@@ -39,12 +50,14 @@ type site struct {
 	unreachable spans // no node could reach RocketMQ
 	fills       spans // another program had filled its disk
 	migrations  spans
+	restores    spans
+	rollbacks   spans // from an older backup to its restore
 	unordered   spans // a node ran without orderedGroups
 	cancels     spans // the operator canceled all delayed messages
 	rewinds     rewinds
 
-	drops        map[reason]int // the broker's counters, summed over all of its processes
-	dropsPartial bool           // a process died before its counters could be read
+	dropped   map[string]int // the broker's counters, summed over all of its processes
+	uncounted spans          // from the last reading of some counters until they vanished
 
 	retained map[string]string // the start of each topic's value, at the end of a run with a bridge
 	listed   []listed          // the retained messages and the newest messages at the end of a run
@@ -152,6 +165,8 @@ type message struct {
 	copies   int         // the number of transmissions
 	answered instant
 	code     mqtt.ReasonCode
+
+	beforeImport bool // it was published on a new broker, which did not have the sessions yet
 
 	receipt     bool
 	position    string

@@ -29,9 +29,11 @@ var (
 
 	duration        = flag.Duration("for", 0, "run consecutive seeds for this long")
 	maxFindings     = flag.Int("findings", 0, "keep searching, and report this many scripts for each kind of finding")
+	onlyKind        = flag.String("kind", "", "report only the findings whose kind contains this text")
 	shrinkTime      = flag.Duration("shrink", 2*time.Minute, "the time limit for shrinking a script")
 	compareCounters = flag.Bool("counters", true, "check the counters of dropped messages")
 	scripts         = flag.String("scripts", "testdata/*.txt", "the files that TestScripts runs")
+	shrinkScripts   = flag.Bool("minimize", false, "make TestScripts shrink a script that fails")
 	traced          = flag.Bool("packets", false, "make TestScripts print each step, packet and warning")
 )
 
@@ -64,7 +66,7 @@ func runSeeds(t *testing.T, seeds []uint64) {
 		seed := seeds[0] + uint64(n)
 		s := generate(seed, strings.Split(*with, ","), strings.Split(*without, ","))
 		for _, f := range run(t, s, nil) {
-			if reported[f.kind]++; reported[f.kind] > max(*maxFindings, 1) {
+			if reported[f.kind]++; reported[f.kind] > max(*maxFindings, 1) || !strings.Contains(f.kind, *onlyKind) {
 				continue
 			}
 			t.Errorf("%s=%d, after %v: %s", testutil.SeedEnv, seed, time.Since(began).Round(time.Millisecond), f.kind)
@@ -109,7 +111,10 @@ func TestScripts(t *testing.T) {
 				trace = os.Stdout
 			}
 			for _, f := range run(t, parseScript(string(text)), trace) {
-				t.Errorf("%s: %s", f.kind, f.detail)
+				if t.Errorf("%s: %s", f.kind, f.detail); *shrinkScripts && strings.Contains(f.kind, *onlyKind) {
+					short, f := shrinkFinding(t, parseScript(string(text)), f)
+					t.Logf("\n# %s: %s\n%v", f.kind, f.detail, short)
+				}
 			}
 		})
 	}

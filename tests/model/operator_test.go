@@ -8,14 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strconv"
-	"strings"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
@@ -72,7 +66,8 @@ func (c *client) deleteSession() {
 }
 
 func (c *client) ban(s step) {
-	if c.site.disturbed(at(c.w.now())) { // the outcome would be unknown
+	if c.banIsUncertain() {
+		c.w.skip("the outcome would be unknown")
 		return
 	}
 	p := purge{since(c.w.now()), never}
@@ -97,15 +92,21 @@ func (d *device) endPurges(t instant) {
 }
 
 func (c *client) unban() {
-	if c.bans.overlaps(at(never)) && !c.site.disturbed(at(c.w.now())) &&
-		c.node.manage("DELETE", "/bans?kind=client&value="+c.name, "") {
+	if !c.bans.overlaps(at(never)) || c.banIsUncertain() {
+		c.w.skip("there is no ban, or the outcome would be unknown")
+	} else if c.node.manage("DELETE", "/bans?kind=client&value="+c.name, "") {
 		c.endBans(c.w.now())
 	}
 }
 
-func (b *broker) inject(s step) {
+// banIsUncertain reports whether a change of the bans might be lost, or reach only some nodes.
+func (c *client) banIsUncertain() bool {
+	return c.node.doomed != nil || c.site.clustered && c.site.disturbed(at(c.w.now()))
+}
+
+func (b *broker) inject(s step) *message {
 	defer b.finishOverdueAction()
-	m := b.w.newMessage(b.w.operator, s)
+	m := b.w.newMessage(b.operator, s)
 	m.receipt = s.has("receipt") && m.qos > 0 && !m.delayed()
 	body, err := json.Marshal(map[string]any{
 		"topic": m.address(), "payload": m.payload(), "encoding": "base64", "qos": m.qos, "retain": m.retain,
@@ -117,6 +118,7 @@ func (b *broker) inject(s step) {
 		b.w.track(m, response)
 		m.answered = b.w.now()
 	}
+	return m
 }
 
 func (b *broker) cancelDelayed() {
@@ -144,10 +146,7 @@ func (b *broker) listMessages() {
 		}
 		b.w.must("decode the messages", json.Unmarshal(body, &page))
 		for _, m := range page.Messages {
-			payload := []byte(m.Payload)
-			if m.Encoding == "hex" {
-				payload, _ = hex.DecodeString(m.Payload)
-			}
+			payload := decodePayload(m.Payload, m.Encoding)
 			if len(payload) < idDigits || payload[0] == '{' { // a deletion, bridge state or event
 				continue
 			}
@@ -158,113 +157,10 @@ func (b *broker) listMessages() {
 	}
 }
 
-// prepareMove ends the faults, as an operator would before moving a broker.
-func (b *broker) prepareMove() {
-	b.w.repair()
-	b.reprieve()
-	if b.w.supervise(); b.disturbed(at(b.w.now())) {
-		b.w.sleep(b.grace())
+func decodePayload(text, encoding string) []byte {
+	if encoding != "hex" {
+		return []byte(text)
 	}
-}
-
-// restore moves the broker with a backup. The clients see nothing that happens after the backup
-// has begun, so to them it must look like a crash.
-func (b *broker) restore() {
-	if b.clustered || len(b.w.links) > 0 { // a remote broker would notice the rollback
-		return
-	}
-	b.prepareMove()
-	defer b.beginOutage()()
-	w, p := b.w, b.nodes[0]
-	for _, c := range w.clients {
-		if c.conn != nil {
-			c.abandon(closed)
-		}
-	}
-	archive, err := b.nodes[0].api("GET", "/backup", nil)
-	w.must("back up", err)
-	p.stop(true)
-	p.replaceDisk()
-	r, err := backup.NewReader(bytes.NewReader(archive))
-	w.must("read the backup", err)
-	_, err = r.Restore(p.dataDir, false)
-	w.must("restore", err)
-	w.must("copy the restored files", copyDurably(p.disk, p.dataDir))
-	w.sleep(pause)
-	p.start()
-}
-
-// copyDurably copies a directory from the real disk.
-func copyDurably(to vfs.FS, dir string) error {
-	_, err := vfs.Clone(vfs.Default, to, dir, dir, vfs.CloneSync)
-	for err == nil && dir != filepath.Dir(dir) {
-		var parent vfs.File
-		dir = filepath.Dir(dir)
-		if parent, err = to.OpenDir(dir); err == nil {
-			err = errors.Join(parent.Sync(), parent.Close())
-		}
-	}
-	return err
-}
-
-// migrate moves the broker with an export, after its clients have lost their connections.
-func (b *broker) migrate() {
-	if len(b.w.links) > 0 || b.w.hasWebhook() { // they would keep forwarding after the export
-		return
-	}
-	b.prepareMove()
-	w := b.w
-	defer w.record(&b.faults, &b.outages, &b.migrations)()
-	for _, c := range w.clients {
-		c.hangUp(lost)
-		c.endBans(w.now()) // an export has no bans
-	}
-	w.sleep(pause)
-	file, err := b.nodes[0].api("GET", "/export", nil)
-	w.must("export", err)
-	w.tracef("%.3000s", file)
-	for _, p := range b.nodes {
-		p.stop(false)
-	}
-	p := b.nodes[0]
-	oldDir, oldDisk := p.dataDir, p.disk
-	b.start()
-	report, err := p.api("POST", "/import", file)
-	// An export that does not fit must be refused. The operator then returns to the old machine.
-	if room := w.room(); room > 0 && len(file) > room/3 && strings.Contains(fmt.Sprint(err, string(report)), "the store is full") {
-		p.stop(false)
-		p.dataDir, p.disk = oldDir, oldDisk
-		w.must("lift the bans", os.RemoveAll(filepath.Join(oldDir, "bans.jsonl")))
-		p.start()
-		return
-	}
-	if w.must("import", err); !bytes.Contains(report, []byte(`"done":true`)) {
-		w.abort("failed to import", "%s", report)
-	}
-}
-
-// collectDrops adds the counters of a process that is about to end to the history.
-func (p *process) collectDrops() {
-	if p.w.busy { // waiting for the metrics would end the race
-		p.dropsPartial = true
-		return
-	}
-	page, err := p.w.request(p.port+2, "GET", "/metrics", nil)
-	if p.lostPower() {
-		p.dropsPartial = true
-		return
-	}
-	if isClosed(p.exited) {
-		p.w.abort("broker exited", "%v", p.err)
-	}
-	p.w.must("read the metrics", err)
-	for line := range strings.Lines(string(page)) {
-		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if why, ok := reasonOf(series); ok && value != "0" {
-			p.w.tracef("%s %s", series, value)
-			n, err := strconv.Atoi(value)
-			p.w.must("parse a counter", err)
-			p.drops[why] += n
-		}
-	}
+	payload, _ := hex.DecodeString(text) // the callers check the result
+	return payload
 }

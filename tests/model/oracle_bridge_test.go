@@ -1,20 +1,122 @@
 package model
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
 
-// destinations returns the sites to one of which bridgeRules must forward m. The bridge ends up on
-// its first address, so it need not fetch messages from the second.
+// destinations returns the sites on the other side of the bridge.
 func (o *oracle) destinations(m *message) []*site {
-	switch from := slices.Index(o.sites, m.from.site); {
-	case from == 0 && covers("ac", m.topic):
+	if m.from.site == o.sites[0] {
 		return o.sites[1:]
-	case from == 1 && covers("bc", m.topic):
-		return o.sites[:1]
 	}
-	return nil
+	return o.sites[:1]
+}
+
+func (o *oracle) directionOf(m *message) string {
+	if m.from.site == o.sites[0] {
+		return "out"
+	}
+	return "in"
+}
+
+// bridgeRevisions returns the rules that the bridge has run with under either name, in order.
+func (o *oracle) bridgeRevisions() (all []*revision) {
+	for _, c := range o.consumersOf(bridgeKind) {
+		all = append(all, where(c.revisions, func(r *revision) bool { return r.rules != nil && r.done.at != never })...)
+	}
+	slices.SortStableFunc(all, func(a, b *revision) int { return cmp.Compare(a.serial, b.serial) })
+	return all
+}
+
+// hadRule reports whether some rule has ever forwarded a topic in a direction.
+func (o *oracle) hadRule(topic, direction string) bool {
+	return slices.ContainsFunc(o.bridgeRevisions(), func(r *revision) bool { return r.rules.qos(topic, direction) != unmatched })
+}
+
+func (o *oracle) isTwoWay(topic string) bool {
+	return o.hadRule(topic, "in") && o.hadRule(topic, "out")
+}
+
+// carriers returns the names under which the bridge may have collected m.
+func (o *oracle) carriers(m *message) []*consumer {
+	return where(o.consumersOf(bridgeKind), func(c *consumer) bool { return o.mayCollect(c, m) })
+}
+
+// crossing returns when m may have been waiting for the bridge, or for its acknowledgment.
+func (o *oracle) crossing(m *message) span {
+	s := span{m.published.from, o.caughtUp(bridgeKind, m.published.to)}
+	for _, c := range o.consumersOf(bridgeKind) {
+		if _, qos := o.ruleQoS(c, m, m.published.to); qos != unmatched && m.from.site == o.sites[0] {
+			if end := o.pendingFor(c, m).to; end < never || !c.isRemoved() {
+				s.to = max(s.to, end)
+			} else {
+				s.to = max(s.to, c.removals[len(c.removals)-1].from)
+			}
+		}
+	}
+	return s
+}
+
+// lowestRuleQoS returns the lowest QoS that the bridge's rules may have had for m, between its
+// publication and t. The remote broker learns of an edit only once the bridge has connected.
+func (o *oracle) lowestRuleQoS(m *message, t instant) int {
+	qos := 2
+	for _, r := range slices.Backward(o.bridgeRevisions()) {
+		if r.began > t {
+			continue
+		}
+		if qos = min(qos, r.rules.qos(m.topic, o.directionOf(m))); o.caughtUp(bridgeKind, r.done.at) < m.published.from {
+			break
+		}
+	}
+	return qos
+}
+
+// crossingQoS returns the lowest QoS at which m may have crossed, or unmatched.
+func (o *oracle) crossingQoS(m *message) int {
+	return min(int(m.qos), o.lowestRuleQoS(m, o.crossing(m).to))
+}
+
+// mustCross reports whether the bridge has to forward m. It ends up on its first address, so it
+// need not fetch messages from the second.
+func (o *oracle) mustCross(m *message) bool {
+	if m.from.site == o.sites[0] {
+		return slices.ContainsFunc(o.consumersOf(bridgeKind), func(c *consumer) bool { return o.dutyOf(c, m) == mustDeliver })
+	}
+	crossing := o.crossing(m)
+	return m.from.site == o.sites[1] && m.accepted && m.qos > 0 && o.lowestRuleQoS(m, m.published.to) > 0 &&
+		o.crossingQoS(m) != unmatched && !m.mayHaveExpired(crossing.to) &&
+		(!o.bridge.has("cleanSession=true") || !o.stalls[bridgeKind].overlaps(crossing))
+}
+
+// mayExceedBridgeQueue reports whether m was pending behind a full queue while the bridge was down
+// or lagging.
+func (o *oracle) mayExceedBridgeQueue(c *consumer, m *message, pending span) bool {
+	limit, stalls := o.queueLimit(bridgeKind, pending), slices.Concat(o.stalls[bridgeKind], c.removals)
+	if limit == 0 || !stalls.overlaps(pending) && pending.to-pending.from < time.Minute {
+		return false
+	}
+	queued := 0
+	for _, n := range o.messages {
+		if n.qos > 0 && !n.rejected && n.published.from <= pending.to && o.mayCollect(c, n) &&
+			(o.pendingFor(c, n).to+checkpointDelay >= pending.from || o.bridgeResets.overlaps(span{n.sent.from, pending.to})) {
+			if queued += max(n.copies, 1); queued > limit {
+				return true
+			}
+		}
+	}
+	return o.bridge.text("notificationTopic") != "" // the notifications are queued too
+}
+
+// mayReturn reports whether the bridge may bring m back to the broker that it came from. To a new
+// name, the messages that came in under the old one are local messages.
+func (o *oracle) mayReturn(m *message) bool {
+	if len(o.sites) == 1 || len(o.bridgeResets) == 0 || !o.isTwoWay(m.topic) {
+		return false
+	}
+	return m.retain && o.mayBeStale(since(m.sent.from)) || m.from.site != o.sites[0] && len(o.carriers(m)) > 1
 }
 
 // witnessed returns the deliveries of m to the witness of a site.
@@ -28,7 +130,8 @@ func (o *oracle) witnessed(m *message, s *site) (got []*delivery) {
 }
 
 func (o *oracle) bridgeDisturbed(during span) bool {
-	return o.linkFaults.overlaps(during) || slices.ContainsFunc(o.sites, func(s *site) bool { return o.impaired(s, during) })
+	return o.linkFaults.overlaps(during) || o.bridgeResets.overlaps(during) ||
+		slices.ContainsFunc(o.sites, func(s *site) bool { return o.impaired(s, during) })
 }
 
 // mayResend reports whether docs/guides/bridges.md allows the bridge to forward a message again.
@@ -36,67 +139,28 @@ func (o *oracle) mayResend(first *delivery) bool {
 	m := first.message
 	// The acknowledgment may wait behind a large message, or be lost.
 	inDoubt := o.setup.number("rate")+o.remote.number("maxPacketSizeInByte") > 0 || o.bridgeDisturbed(first.sent.widen(2*timerSlack))
-	// A restart can make the bridge forget which retained values it has delivered.
-	if m.retain && m.from.site != o.sites[0] && o.sites[0].outages.overlaps(since(first.sent.from)) {
+	qos := o.crossingQoS(m)
+	return qos <= 0 || qos == 1 && (m.copies > 1 || inDoubt) || o.bridge.has("cleanSession=true") ||
+		o.operatorMayRepeat(m) || o.mayRepeatValue(first)
+}
+
+// operatorMayRepeat reports whether an operator's action may have made the bridge repeat m.
+func (o *oracle) operatorMayRepeat(m *message) bool {
+	local, crossing := o.sites[0], o.crossing(m)
+	unrecorded := span{crossing.from, crossing.to + checkpointDelay}
+	if m.recurs || slices.Concat(local.rollbacks, local.restores, local.migrations).overlaps(unrecorded) {
 		return true
 	}
-	// If the bridge has dropped a retained message, it sends the value at QoS 1 instead.
-	isCopy := m.retain && first.qos == 1 && m.from.site == o.sites[0] && o.limitMayDrop(m)
-	return m.qos == 0 || (m.qos == 1 || isCopy) && (m.copies > 1 || inDoubt) ||
-		o.bridge.has("cleanSession=true") || len(o.sites) > 2 && m.retain ||
-		o.mayHaveLostWrongly(first) || o.mayOverruleDeletion(first) || o.mayBeRewound(m) || o.mayHaveReverted(m) || o.mayPassBacklog(first)
-}
-
-// mayPassBacklog reports whether the bridge may have asked for the remote values on a slow link
-// before the backlog had ended. It waits for that for one minute after connecting.
-func (o *oracle) mayPassBacklog(first *delivery) bool {
-	m := first.message
-	if !m.retain || m.from.site == o.sites[0] || o.setup.number("rate") == 0 {
-		return false
-	}
-	got := o.witnessed(m, o.sites[0])
-	queued := span{m.sent.from, got[len(got)-1].sent.to}
-	return slices.ContainsFunc(o.bridgeDials, func(t instant) bool { return queued.overlaps(span{t + time.Minute, t + 2*time.Minute}) })
-}
-
-// mayHaveReverted reports whether a crash of the remote broker may have undone a QoS 0 change that
-// had replaced m on both sides.
-func (o *oracle) mayHaveReverted(m *message) bool {
-	remote := m.from.site
-	return m.retain && remote != o.sites[0] && slices.ContainsFunc(o.messages, func(n *message) bool {
-		return n.retain && n.qos == 0 && n.topic == m.topic && n.from.site == remote && n.sent.from >= m.sent.from &&
-			remote.outages.overlaps(span{n.sent.from, n.sent.to + time.Second})
-	})
-}
-
-// mayBeRewound reports whether a rewind of the bridge may have gone back to m.
-func (o *oracle) mayBeRewound(m *message) bool {
-	return m.from.site.rewindsOf(bridgeTarget).mayRepeat(m, m.from.site)
-}
-
-// mayOverruleDeletion reports whether a local value from an outage may have crossed the bridge
-// before a deletion in the remote broker's backlog came in.
-func (o *oracle) mayOverruleDeletion(first *delivery) bool {
-	m := first.message
-	return m.retain && m.from.site == o.sites[0] && covers("c", m.topic) && o.bridgeDisturbed(span{m.sent.from, first.sent.to}) &&
-		slices.ContainsFunc(o.messages, func(n *message) bool {
-			// Only a slow link makes the backlog last long enough for a later deletion to join it.
-			inBacklog := n.sent.from <= first.sent.to+timerSlack || o.setup.number("rate") > 0
-			return n.retain && n.size == 0 && n.topic == m.topic && n.from.site != m.from.site && inBacklog
+	// The old and the new filter overlap, and a new name lacks the packet IDs.
+	if m.from.site != local {
+		return slices.ContainsFunc(o.bridgeRevisions()[1:], func(r *revision) bool {
+			return crossing.overlaps(span{r.began, o.caughtUp(bridgeKind, r.done.at)})
 		})
-}
-
-// mayHaveLostWrongly reports whether a remote value may have come in while the bridge was waiting
-// for the acknowledgment of a local change that the remote broker had stored earlier.
-func (o *oracle) mayHaveLostWrongly(first *delivery) bool {
-	m := first.message
-	return m.retain && m.from.site != o.sites[0] && covers("c", m.topic) && slices.ContainsFunc(o.messages, func(n *message) bool {
-		crossed := n.published
-		if got := o.witnessed(n, m.from.site); len(got) > 0 {
-			crossed = got[0].sent
-		}
-		return n.retain && n.topic == m.topic && n.from.site == o.sites[0] && crossed.from <= m.published.to &&
-			o.bridgeDisturbed(crossed.widen(timerSlack))
+	}
+	carriers := o.carriers(m)
+	return len(carriers) > 1 || slices.ContainsFunc(carriers, func(c *consumer) bool {
+		// The other name ends the exchanges that this one has left open.
+		return local.rewindsOf(c.String()).mayRepeat(m, local) || c.removals.overlaps(crossing)
 	})
 }
 
@@ -108,39 +172,24 @@ func (o *oracle) crossedAt(m *message, s *site) instant {
 	return never
 }
 
-// bridgeKeepsOrder excludes the cases in which a message is refused, rerouted, rewound or retained.
-func (o *oracle) bridgeKeepsOrder(m *message) bool {
-	return len(o.sites) == 2 && !m.retain && !o.mayBeRewound(m) && len(o.sites[0].faults)+len(o.sites[1].faults)+len(o.crowded) == 0
+// bridgeKeepsOrder excludes a delivery whose message may have been refused, rerouted or retained,
+// or may be a duplicate whose original the subscriber has missed.
+func (o *oracle) bridgeKeepsOrder(d *delivery) bool {
+	m, to := d.message, d.session.device.site
+	onItsWay := span{m.sent.from, d.sent.to}
+	if m.retain || len(o.sites) > 2 && o.stalls[bridgeKind].overlaps(onItsWay) || o.impaired(to, onItsWay) {
+		return false
+	}
+	got := o.witnessed(m, to)
+	return !o.operatorMayRepeat(m) && (len(got) == 1 || len(got) > 1 && got[0] == d) && (m.qos == 0 || o.mustCross(m))
 }
 
-// bridgeMayDrop reports whether docs/guides/bridges.md or a configured limit allows the loss of m.
-func (o *oracle) bridgeMayDrop(m *message) bool { return o.bridgeMayMiss(m) || o.limitMayDrop(m) }
-
-func (o *oracle) bridgeMayMiss(m *message) bool {
-	return m.qos == 0 || m.expiry > 0 || o.exceedsRemoteLimit(m) || m.from.site.rewindsOf(bridgeTarget).maySkip(m, o.end) ||
-		o.bridge.has("cleanSession=true") && (m.from.site != o.sites[0] || !o.bridge.has("localCleanSession=false"))
-}
-
-// limitMayDrop reports whether a limit on the backlog allows the loss of m.
-func (o *oracle) limitMayDrop(m *message) bool {
-	return o.isOverdueOnFullDisk(m, o.end) || o.settings.number("retentionBytes") > 0 ||
-		o.bridge.number("maxQueuedMessages") > 0 && m.from.site == o.sites[0]
-}
-
-// witnessMayMiss reports whether the queue limit of the local witness can hide that m has come in.
+// witnessMayMiss reports whether a remote message may have come in without reaching the witness.
 func (o *oracle) witnessMayMiss(m *message) bool {
-	local := o.sites[0]
-	isAway := func(d *device) bool { return d.name == witnessOf(local) && d.absences.overlaps(m.published) }
-	return m.from.site != local && o.settings.number("maxQueuedMessages") > 0 &&
-		(local.outages.overlaps(since(m.sent.from)) || slices.ContainsFunc(o.devices, isAway))
-}
-
-// losesFirstSync reports whether m looks like a stored value to a bridge that has just subscribed
-// for the first time, and conflicts with a local change.
-func (o *oracle) losesFirstSync(m *message) bool {
-	isEarlyChange := func(n *message) bool { return n.retain && n.topic == m.topic && n.sent.from < 500*time.Millisecond }
-	return m.from.site != o.sites[0] && covers("c", m.topic) && isEarlyChange(m) &&
-		slices.ContainsFunc(o.messages, func(n *message) bool { return n.from.site == o.sites[0] && isEarlyChange(n) })
+	crossing := o.crossing(m)
+	isAway := func(d *device) bool { return d.name == witnessOf(o.sites[0]) && d.absences.overlaps(crossing) }
+	return o.unwitnessed.overlaps(crossing) ||
+		slices.ContainsFunc(o.devices, isAway) && (o.queueLimit("broker", crossing) > 0 || o.retentionMayDelete(m, crossing))
 }
 
 func (h *history) exceedsRemoteLimit(m *message) bool {
@@ -156,6 +205,7 @@ func (o *oracle) checkBridgeDials() {
 	for _, t := range o.bridgeDials {
 		switch {
 		case t == 0 || o.bridgeDisturbed(span{t - 2*bridgeKeepAlive, t}):
+		case o.mayRecall(t):
 		case !slices.ContainsFunc(o.messages, o.exceedsRemoteLimit):
 			o.report("bridge reconnected without cause", "at %v", t)
 		case t > o.drained-bridgeKeepAlive:
@@ -170,36 +220,51 @@ func (o *oracle) checkBridge() {
 	if len(o.sites) == 1 {
 		return
 	}
+	arrived := map[*message]bool{}
 	for _, m := range o.messages {
-		arrivals, to := 0, o.destinations(m)
-		for _, s := range to {
-			got := o.witnessed(m, s)
-			if arrivals += len(got); len(got) > 1 && m.qos == 2 && !o.mayResend(got[0]) {
-				o.report("QoS 2 forwarded twice", "%v reached %s at %v and %v", m, s.name, got[0].sent.to, got[1].sent.to)
-			}
-			if len(got) > 1 && !o.mayBeRewound(m) && o.replaced(m, s, got[len(got)-1].sent.from) {
-				o.report("replaced retained message forwarded again", "%v reached %s at %v", m, s.name, got[len(got)-1].sent.to)
+		for _, s := range o.destinations(m) {
+			if got := o.witnessed(m, s); len(got) > 0 {
+				arrived[m] = true
+				o.checkCrossings(m, s, got)
 			}
 		}
-		if len(to) > 0 && arrivals == 0 && m.accepted && m.size > 0 && !o.bridgeMayDrop(m) && !o.witnessMayMiss(m) && !o.losesFirstSync(m) {
-			o.report("message not forwarded", "%v", m)
+		if m.from.site != o.sites[0] && !arrived[m] && m.size > 0 && o.mustCross(m) && !o.witnessMayMiss(m) && !o.losesFirstSync(m) {
+			o.report("message not fetched", "%v", m)
 		}
 	}
+	for _, c := range o.consumersOf(bridgeKind) {
+		o.checkDuties(c, "message not forwarded", func(m *message) bool { return arrived[m] })
+		o.checkBridgeRewinds(c)
+	}
 	o.checkBridgeDials()
-	for _, s := range o.sites {
-		for topic := range s.retained {
-			o.checkConvergence(topic)
-		}
+	o.checkMirror()
+}
+
+// checkCrossings checks the deliveries of m to the witness on the other side.
+func (o *oracle) checkCrossings(m *message, s *site, got []*delivery) {
+	if !o.hadRule(m.topic, o.directionOf(m)) || m.from.site == o.sites[0] && o.carriers(m) == nil {
+		o.report("forwarded without a rule", "%v reached %s at %v", m, s.name, got[0].sent.to)
+	}
+	if got = where(got, func(d *delivery) bool { return !d.retained }); len(got) < 2 {
+		return
+	}
+	if m.qos == 2 && !o.mayResend(got[0]) {
+		o.report("QoS 2 forwarded twice", "%v reached %s at %v and %v", m, s.name, got[0].sent.to, got[1].sent.to)
+	}
+	if last := got[len(got)-1]; o.replaced(m, s, last.sent.from) {
+		o.report("replaced retained message forwarded again", "%v reached %s at %v", m, s.name, last.sent.to)
 	}
 }
 
-// checkConvergence requires that both sides end up with the same retained message, unless a change
-// may have been missed or was made where no rule forwards it.
-func (o *oracle) checkConvergence(topic string) {
-	inDoubt := slices.ContainsFunc(o.messages, func(m *message) bool {
-		return m.topic == topic && m.retain && (len(o.destinations(m)) == 0 || o.bridgeMayMiss(m))
-	})
-	if here, there := o.sites[0].retained[topic], o.sites[1].retained[topic]; covers("abc", topic) && here != there && !inDoubt {
-		o.report("retained messages differ", "%s is %q here and %q on the remote broker", topic, here, there)
+// checkBridgeRewinds requires that a rewind repeats the messages that had already crossed. To the
+// remote broker, one that was still in flight can be a duplicate.
+func (o *oracle) checkBridgeRewinds(c *consumer) {
+	for _, m := range where(o.messages, func(m *message) bool { return m.from.site == o.sites[0] }) {
+		r := o.mustRepeatFor(c, m)
+		if r != nil && o.crossing(m).to < r.from && !slices.ContainsFunc(o.sites[1:], func(s *site) bool {
+			return slices.ContainsFunc(o.witnessed(m, s), func(d *delivery) bool { return d.sent.to >= r.from })
+		}) {
+			o.report("rewound message not repeated", "%v did not forward %v after %v", c, m, r.from)
+		}
 	}
 }

@@ -27,6 +27,11 @@ func (s *subscription) covers(m *message) bool {
 	return matches(s.filter, m.topic) && (s.shared() || m.from != s.session.device || !m.from.noLocal)
 }
 
+// mayCover allows for a copy that has the bridge as its publisher.
+func (s *subscription) mayCover(m *message) bool {
+	return s.covers(m) || m.recurs && matches(s.filter, m.topic)
+}
+
 // mayGet reports whether s can explain a delivery of m other than as a retained message.
 func (s *subscription) mayGet(m *message) bool {
 	window := s.possible
@@ -39,15 +44,17 @@ func (s *subscription) mayGet(m *message) bool {
 	if site.unreachable.overlaps(span{s.requested.from - site.grace(), s.requested.to}) {
 		window.from -= time.Minute // see docs/reference/guarantees.md
 	}
-	return s.covers(m) && (window.overlaps(m.publishedAt(site)) || s.rewinds().mayRepeat(m, site))
+	return s.mayCover(m) && (window.overlaps(m.publishedAt(site)) || s.rewinds().mayRepeat(m, site))
 }
 
-func (s *subscription) mayGetRetained(m *message) bool { return m.retain && !s.shared() && s.covers(m) }
+func (s *subscription) mayGetRetained(m *message) bool {
+	return m.retain && !s.shared() && s.mayCover(m)
+}
 
 // mustGet reports whether s was certainly entitled to m when m was published or replayed.
 func (o *oracle) mustGet(s *subscription, m *message) bool {
 	site := s.session.device.site
-	if !m.accepted || m.size == 0 || m.from.site != site || !s.covers(m) {
+	if !m.accepted || m.beforeImport || m.size == 0 || m.from.site != site || !s.covers(m) {
 		return false
 	}
 	return s.certain.from < m.published.from ||
@@ -76,17 +83,20 @@ func (o *oracle) checkDeliveries(s *session) {
 			o.report("rejected message delivered", "%s received %v at %v", name, m, d.sent.to)
 		case d.sent.to+time.Millisecond < m.published.from:
 			o.report("delivered early", "%s received %v at %v", name, m, d.sent.to)
-		case len(d.routes) == 0 || d.qos > m.qos:
+		case len(d.routes) == 0 || d.qos > o.maxQoS(m, d.sent.to):
 			o.report("delivered without subscription", "%s received %v at %v", name, m, d.sent.to)
 		case !o.mayRead(d.routes[0], m, d.sent).ever:
 			o.report("delivered without permission", "%s received %v at %v", name, m, d.sent.to)
-		case m.expiry > 0 && !d.dup && d.qos < 2 && m.from.site == site && d.sent.from > m.arrived.to+m.expiry+time.Second:
+		case m.expiry > 0 && !d.dup && d.qos < 2 && m.from.site == site && !m.recurs && d.sent.from > m.arrived.to+m.expiry+time.Second:
 			o.report("expired message delivered", "%s received %v at %v", name, m, d.sent.to) // [MQTT-3.3.2-5]
 		}
 	}
 	seen := map[*message]int{}
 	for _, d := range s.deliveries {
 		if d.qos != 2 || d.repeat || d.retained || d.message.from.site != site || slices.ContainsFunc(d.routes, (*subscription).shared) {
+			continue
+		}
+		if d.message.recurs || d.mayForget(o.end) {
 			continue
 		}
 		replays := where(s.subscriptions, func(sub *subscription) bool { return sub.replay > 0 && sub.mayGet(d.message) })
@@ -117,14 +127,15 @@ func (o *oracle) checkOrder(s *session) {
 		m := d.message
 		again := seen[m]
 		seen[m] = true
-		if again || d.retained || m.from.site != s.device.site && !o.bridgeKeepsOrder(m) ||
+		if again || d.retained || m.recurs || m.from.site != s.device.site && m.retain ||
 			slices.ContainsFunc(d.routes, func(sub *subscription) bool {
 				return sub.shared() || sub.replay > 0 || sub.rewinds().mayRepeat(m, s.device.site)
 			}) {
 			continue
 		}
 		for _, earlier := range firsts {
-			if earlier.qos == d.qos && m.precedes(earlier.message) && !o.mayBeReread(d, earlier) {
+			if earlier.qos == d.qos && m.precedes(earlier.message) && !o.mayBeReread(d, earlier) &&
+				(m.from.site == s.device.site || o.bridgeKeepsOrder(d)) {
 				o.report(orderKind(m), "%s received %v after %v", s.device.name, m, earlier.message)
 			}
 		}
@@ -164,7 +175,7 @@ func (o *oracle) checkCompleteness(s *session) {
 			switch {
 			case sub.rewinds().maySkip(m, pending.to):
 			case reasons != 0 && len(s.deliveriesOf(m)) == 0:
-				o.noteMiss(miss{m, s, reasons})
+				o.noteMiss(miss{m, s, reasons, pending.to})
 			case reasons != 0:
 			case len(got) == 0 && qos == 0:
 				o.report("QoS 0 message lost", "%s kept up, but never received %v", d.name, m)
@@ -185,7 +196,7 @@ func (o *oracle) checkGroups(site *site) {
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		o.checkOrderedGroup(site, name, groups[name])
 		for _, m := range o.messages {
-			if m.from.site == site && m.qos > 0 && m.size > 0 && groups[name][0].covers(m) {
+			if m.from.site == site && m.qos > 0 && m.size > 0 && !m.beforeImport && groups[name][0].covers(m) {
 				o.checkGroup(name, groups[name], m)
 			}
 		}
@@ -226,9 +237,9 @@ func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
 	case members[0].rewinds().maySkip(m, o.end):
 	case len(got) > 0 || !m.accepted || m.published.to+m.from.site.grace() > o.end || exists.afterGap(m.published.from, 0) < o.end:
 	case hasReader.afterGap(m.published.from, 0) < o.end:
-		o.noteMiss(miss{m, name, ofAny})
+		o.noteMiss(miss{m, name, ofAny, o.end})
 	case ofAssignee != 0:
-		o.noteMiss(miss{m, name, ofAssignee})
+		o.noteMiss(miss{m, name, ofAssignee, o.end})
 	default:
 		o.report("group message lost", "no member of %s received %v", name, m)
 	}
@@ -238,7 +249,8 @@ func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
 // group's QoS 2 deliveries across the failure of a node.
 func (o *oracle) checkGroupOnce(name string, members []*subscription, got []*delivery) {
 	got = where(got, func(d *delivery) bool {
-		return d.qos == 2 && !slices.ContainsFunc(d.routes, func(sub *subscription) bool { return sub.name != name })
+		return d.qos == 2 && !d.message.recurs && !d.mayForget(o.end) &&
+			!slices.ContainsFunc(d.routes, func(sub *subscription) bool { return sub.name != name })
 	})
 	slices.SortFunc(got, func(a, b *delivery) int { return cmp.Compare(a.sent.from, b.sent.from) })
 	for i := 1; i < len(got); i++ {

@@ -31,14 +31,14 @@ func (r reason) String() string {
 	return strings.Join(where(reasonLabels, func(label string) bool { return r&(1<<slices.Index(reasonLabels, label)) != 0 }), " or ")
 }
 
-// reasonOf returns the reason that a series of the metrics counts.
-func reasonOf(series string) (_ reason, ok bool) {
+// counted returns the sum of a site's counters for a set of reasons.
+func (s *site) counted(set reason) (n int) {
 	for i, label := range reasonLabels {
-		if series == `rocketmqtt_messages_dropped_total{reason="`+label+`"}` {
-			return 1 << i, true
+		if set&(1<<i) != 0 {
+			n += s.dropped[`rocketmqtt_messages_dropped_total{reason="`+label+`"}`]
 		}
 	}
-	return 0, false
+	return n
 }
 
 // reasonsToDrop returns the reasons that may have applied while m was pending for sub.
@@ -56,16 +56,8 @@ func (o *oracle) reasonsToDrop(sub *subscription, m *message, pending span) (r r
 	add(sharedGone, qos == 2 && sub.shared() && sub.session != d.sessions[len(d.sessions)-1])
 	add(denied, !o.mayRead(sub, m, pending).always)
 	add(noReader, sub.shared() && r&denied != 0)
-	add(deleted, o.crowded.overlaps(pending) && o.settings.text("retentionBytes")+o.settings.text("retentionTime") != "")
-	add(deleted, d.site == o.sites[0] && o.isOverdueOnFullDisk(m, pending.to))
+	add(deleted, d.site == o.sites[0] && o.retentionMayDelete(m, pending))
 	return r
-}
-
-// isOverdueOnFullDisk reports whether m was older than retentionTime at some time before t at which
-// another program had filled the disk.
-func (o *oracle) isOverdueOnFullDisk(m *message, t instant) bool {
-	keep, err := time.ParseDuration(o.settings.text("retentionTime"))
-	return err == nil && m.sent.from+keep <= t && o.sites[0].fills.overlaps(span{m.sent.from + keep, t})
 }
 
 // mayBeCongested reports whether the session was sent more than fits into its socket.
@@ -81,7 +73,7 @@ func (o *oracle) mayBeCongested(s *session, during span) bool {
 
 // mayExceedQueue reports whether the session was resumed with m and a full queue of other messages.
 func (o *oracle) mayExceedQueue(s *session, m *message, pending span) bool {
-	limit := o.settings.number("maxQueuedMessages")
+	limit := o.queueLimit("broker", pending)
 	return limit > 0 && slices.ContainsFunc(s.device.connections, func(c *connection) bool {
 		if c.resumes != s || !c.opened.overlaps(pending) {
 			return false
@@ -105,7 +97,8 @@ func (s *session) hadFinished(m *message, t instant) bool {
 		return false
 	}
 	last := got[len(got)-1].sent.to
-	return last < t && !s.device.site.outages.overlaps(span{last, min(t, s.device.deadline(last)+checkpointDelay)})
+	return last < t && !got[len(got)-1].mayForget(t) &&
+		!s.device.site.outages.overlaps(span{last, min(t, s.device.deadline(last)+checkpointDelay)})
 }
 
 // checkpointDelay is how long one session may delay the recording of all others' progress.
@@ -116,6 +109,7 @@ type miss struct {
 	message   *message
 	recipient any // a session, or the name of a group
 	reasons   reason
+	until     instant // it had been dropped by then
 }
 
 func (o *oracle) noteMiss(m miss) {
@@ -140,15 +134,10 @@ func (o *oracle) checkCounters(s *site) {
 		// A shutdown ends sessions, and retention continues, after the counters have been read.
 		unseen := (m.reasons&(sharedGone|noReader|deleted) != 0 || m.reasons&expired != 0 && o.hasRetention(s)) &&
 			s.outages.overlaps(since(m.message.sent.from))
-		return m.message.from.site == s && !unseen && !leftOut && !s.dropsPartial
+		return m.message.from.site == s && !unseen && !leftOut && !s.uncounted.overlaps(span{m.message.sent.from, m.until})
 	})
 	for set := reason(1); set <= allReasons; set++ {
-		counted := 0
-		for why, n := range s.drops {
-			if set&why != 0 {
-				counted += n
-			}
-		}
+		counted := s.counted(set)
 		if only := where(misses, func(m miss) bool { return m.reasons&^set == 0 }); counted < len(only) {
 			o.report("drop not counted", "%d counted as %v, but %d dropped, such as %v", counted, set, len(only), only[0].message)
 		}
@@ -166,6 +155,11 @@ func (o *oracle) maxDrops(s *site, why reason) (n int) {
 			if !m.rejected && (sub.mayGet(m) || sub.mayGetRetained(m)) && o.reasonsToDrop(sub, m, span{m.published.from, o.end})&why != 0 {
 				n += max(m.copies, 1)
 			}
+		}
+	}
+	for _, m := range o.messages {
+		if why == expired && m.expiry > 0 || why == full && m.qos == 0 {
+			n += max(m.copies, 1) * len(where(o.consumers, func(c *consumer) bool { return o.mayCollect(c, m) }))
 		}
 	}
 	return n * (1 + len(s.outages) + 2*len(s.rewinds))

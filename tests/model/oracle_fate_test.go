@@ -1,7 +1,6 @@
 package model
 
 import (
-	"cmp"
 	"slices"
 	"time"
 )
@@ -10,6 +9,7 @@ import (
 // clients cannot know, and the broker may do either.
 type fate struct {
 	accepted, rejected bool
+	recurs             bool // a restore or the bridge may publish it again on its own broker
 	arrived            span // when the broker took it from its publisher
 	published          span // when it was matched against the subscriptions
 }
@@ -18,6 +18,7 @@ type fate struct {
 const timerSlack = 1100 * time.Millisecond
 
 func (o *oracle) decideFates() {
+	o.stalls = o.findStalls()
 	for _, m := range o.messages {
 		if m.willOf != nil {
 			m.fate = o.fateOfWill(m)
@@ -25,6 +26,8 @@ func (o *oracle) decideFates() {
 			m.fate = o.fateOfDelayed(m)
 		}
 		o.applyPurges(m)
+		o.applyRollbacks(m)
+		m.recurs = m.recurs || o.mayReturn(m)
 	}
 }
 
@@ -35,6 +38,10 @@ func (o *oracle) fateOfPublish(m *message) (f fate) {
 	inDoubt := site.clustered && (refused || m.copies > 1) && site.disturbed(f.arrived)
 	if m.answered == never || inDoubt {
 		f.arrived.to = o.settled(site, m.sent.to)
+	}
+	// The API does not wait for RocketMQ to store a QoS 0 message.
+	if m.qos == 0 && site.clustered && m.answered != never {
+		f.arrived.to = o.settled(site, m.answered)
 	}
 	f.published = f.arrived
 	f.accepted = m.answered != never && !refused
@@ -107,7 +114,7 @@ func (m *message) mayHaveExpired(t instant) bool { return m.expiry > 0 && t >= m
 
 // publishedAt returns when m may have been published at a site, which may be across the bridge.
 func (m *message) publishedAt(s *site) span {
-	if s != m.from.site {
+	if s != m.from.site || m.recurs {
 		return since(m.published.from)
 	}
 	return span{m.published.from, m.published.to + s.lag()}
@@ -116,7 +123,7 @@ func (m *message) publishedAt(s *site) span {
 // precedes reports whether the broker promises to publish every copy of m before n.
 func (m *message) precedes(n *message) bool {
 	switch {
-	case m.topic != n.topic || m.qos != n.qos || m.from.site != n.from.site:
+	case m.topic != n.topic || m.qos != n.qos || m.from.site != n.from.site || n.beforeImport || m.published.to == never:
 		return false
 	case m.delayed() && n.delayed() && m.due().to < n.due().from:
 		return true
@@ -130,69 +137,4 @@ func (m *message) precedes(n *message) bool {
 	}
 	return m.arrived.to < n.arrived.from || m.via == n.via && m.via != nil && m.copies == 1 ||
 		m.qos == 2 && m.accepted && !m.from.site.disturbed(m.arrived)
-}
-
-// room returns how many bytes the local store may hold, or at most 0 if there is no limit.
-func (h *history) room() int {
-	disk := h.setup.number("disk")
-	room := disk - cmp.Or(h.settings.number("diskReserve"), disk/8)
-	if limit := h.settings.number("retentionBytes"); limit > 0 && (disk == 0 || limit < room) {
-		return limit
-	}
-	return room
-}
-
-// findCrowding returns when the messages that someone still needed took up so much of the store
-// that the broker may refuse publishes or, with retentionBytes, delete pending messages.
-func (o *oracle) findCrowding() (crowded spans) {
-	room := o.room()
-	if room <= 0 {
-		return nil
-	}
-	needed := make([]span, len(o.messages))
-	for i, m := range o.messages {
-		needed[i] = span{m.sent.from, o.neededUntil(m)}
-	}
-	for _, s := range needed {
-		total, until := 0, s.from
-		for i, m := range o.messages {
-			canceledLater := m.delayed() && m.from.site.cancels.overlaps(since(s.from))
-			if needed[i].overlaps(at(s.from)) && (!m.rejected || canceledLater) {
-				total += m.size * max(m.copies, 1)
-			}
-		}
-		if total <= room/3 { // leaves room for copies, partly used segments and metadata
-			continue
-		}
-		for i, m := range o.messages {
-			if needed[i].overlaps(at(s.from)) && m.size > kb {
-				until = max(until, needed[i].to)
-			}
-		}
-		crowded = append(crowded, span{s.from, min(until+2*o.sites[0].grace(), o.drained-1)})
-	}
-	return crowded
-}
-
-// neededUntil returns the last time at which the local broker may have had to keep m.
-func (o *oracle) neededUntil(m *message) instant {
-	local, until := o.sites[0], m.published.to
-	if o.webhookFaults.overlaps(span{m.sent.from - webhookRecovery, until + local.grace()}) || local.rewinds.mayRepeat(m, local) {
-		return never
-	}
-	for _, sub := range o.subscriptionsAt(local) {
-		// A group keeps its backlog whatever the QoS of its members is.
-		if sub.qos == 0 && !sub.shared() || !sub.mayGet(m) ||
-			o.setup.text("acl") == "file" && !o.mayRead(sub, m, since(m.sent.from)).ever {
-			continue
-		}
-		if sub.shared() || m.from.site != local {
-			return never
-		}
-		until = max(until, min(sub.session.device.deadline(m.published.to), sub.possible.to))
-	}
-	if len(o.destinations(m)) > 0 && o.bridge.number("maxQueuedMessages") == 0 && o.bridgeDisturbed(span{0, until + local.grace()}) {
-		return never
-	}
-	return until
 }

@@ -13,7 +13,9 @@ func (o *oracle) checkRetained(sub *subscription) {
 		}
 	}
 	pending := span{sub.requested.from, d.deadline(sub.certain.from)}
-	if sub.replay > 0 || pending.to >= min(sub.certain.to, o.end) {
+	// Imported values go only to later subscriptions.
+	beforeImport := slices.ContainsFunc(d.site.migrations, func(s span) bool { return sub.requested.overlaps(span{s.from, s.to - 1}) })
+	if sub.replay > 0 || beforeImport || pending.to >= min(sub.certain.to, o.end) {
 		return
 	}
 	interrupted := d.absences.overlaps(span{pending.from + 1, pending.to}) || d.site.disturbed(pending)
@@ -45,7 +47,7 @@ func (m *message) isRetainedBy(s *site, t instant) bool {
 
 // replaced reports whether a later retained message had certainly replaced m before t.
 func (o *oracle) replaced(m *message, s *site, t instant) bool {
-	if !m.retain {
+	if !m.retain || m.recurs {
 		return false
 	}
 	published := m.published.to

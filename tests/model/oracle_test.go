@@ -14,7 +14,8 @@ import (
 type oracle struct {
 	*history
 	found   []finding
-	crowded spans // the messages that were still needed may have filled the store
+	crowded spans            // the messages that were still needed may have filled the store
+	stalls  map[string]spans // by kind of consumer
 	missing []miss
 }
 
@@ -50,7 +51,7 @@ func check(h *history) []finding {
 	}
 	o.checkCommands()
 	o.checkBridge()
-	o.checkWebhook()
+	o.checkWebhooks()
 	return o.found
 }
 
@@ -84,7 +85,7 @@ func (s *site) disturbed(during span) bool {
 
 // impaired is like disturbed, but includes a store that is rightly full.
 func (o *oracle) impaired(s *site, during span) bool {
-	return s.disturbed(during) || o.crowded.overlaps(during)
+	return s.disturbed(during) || s == o.sites[0] && o.crowded.overlaps(during)
 }
 
 // settled returns when the broker must have finished work that was due at t.
@@ -169,11 +170,24 @@ func (o *oracle) checkConnections(d *device) {
 			if c.ending == closed && !banned && !stalled && !d.kicks.overlaps(c.ended.widen(d.site.lag())) && !o.impaired(d.site, c.ended) {
 				o.report("disconnected without cause", "%s at %v", d.name, c.ended.to)
 			}
-		case c.ending != closed || banned || d.site.disturbed(c.opened):
+		case c.ending != closed || banned || d.site.mayRefuse(c):
 		case c.will == nil || o.mayWrite(c.will, c.opened).always:
 			o.report("connection refused without cause", "%s at %v", d.name, c.opened.from)
 		}
 	}
+}
+
+// mayRefuse reports whether a fault allows a broker to refuse a CONNECT. A full disk does so only
+// if the broker would have to store a new session or a will.
+func (s *site) mayRefuse(c *connection) bool {
+	faults := slices.Clone(s.faults)
+	if c.resumes != nil && c.resumes.expiry > time.Hour && c.will == nil {
+		for _, fill := range s.fills {
+			i := slices.Index(faults, fill)
+			faults = slices.Delete(faults, i, i+1)
+		}
+	}
+	return faults.extend(s.grace()).overlaps(c.opened)
 }
 
 func (o *oracle) checkBans(d *device, c *connection) {
@@ -218,7 +232,7 @@ func (o *oracle) checkPublishers(s *site) {
 		if client == "operator" {
 			client, user = "", ""
 		}
-		if l.message.from.site == s && (l.client != client || l.user != user) {
+		if l.message.from.site == s && !l.message.recurs && (l.client != client || l.user != user) {
 			o.report("wrong publisher", "%v is listed with the client %q and the user %q", l.message, l.client, l.user)
 		}
 	}
@@ -230,7 +244,8 @@ func (o *oracle) checkAnswer(m *message) {
 		return
 	}
 	switch during := m.arrived; {
-	case o.impaired(m.from.site, during):
+	case m.from.site.disturbed(during):
+	case o.impaired(m.from.site, during) && (m.code == mqtt.QuotaExceeded || m.via == nil || m.from.version != mqtt.V5):
 	case isFailure(m.code) && o.mayWrite(m, during).always:
 		o.report("publish refused without cause", "%v: %v", m, m.code)
 	case m.answered == never && (m.via == nil || m.from.deadline(m.sent.to) < min(m.via.ended.from, o.end)):

@@ -5,73 +5,109 @@ import (
 	"time"
 )
 
-// checkWebhook follows docs/guides/webhooks.md.
-func (o *oracle) checkWebhook() {
-	if !o.hasWebhook() {
-		return
-	}
+// checkWebhooks follows docs/guides/webhooks.md, and "Subscriptions" in docs/guides/go.md.
+func (o *oracle) checkWebhooks() {
 	local := o.sites[0]
-	rewinds := local.rewindsOf(webhookTarget)
-	postings := where(o.postings, func(p *posting) bool { return p.message.from.site == local })
-	first, byID := map[*message]*posting{}, map[string]*message{}
-	for i, p := range postings {
-		m := p.message
-		o.checkPosting(p)
-		if other := byID[p.ID]; other != nil && other != m {
-			o.report("webhook ID reused", "%v and %v", other, m)
-		}
-		// A restored broker publishes wills and delayed messages again.
-		if earlier := first[m]; earlier != nil && earlier.ID != p.ID && m.qos == 2 && m.willOf == nil && !m.delayed() {
-			o.report("webhook ID changed", "%v at %v", m, p.at)
-		}
-		if rewinds.exclude(m, p.at) && m.qos > 0 {
-			o.report("skipped message delivered", "the webhook received %v at %v", m, p.at)
-		}
-		if byID[p.ID] = m; first[m] != nil {
-			continue
-		}
-		first[m] = p
-		if !rewinds.maySkip(m, p.at) && slices.ContainsFunc(postings[:i], func(q *posting) bool { return m.precedes(q.message) }) {
-			o.report("webhook out of order", "%v came late, at %v", m, p.at)
+	for _, c := range slices.Concat(o.consumersOf(webhookKind), o.consumersOf(handlerKind)) {
+		postings := where(o.postings, func(p *posting) bool { return p.consumer == c.String() && p.message.from.site == local })
+		if o.checkPostings(c, postings); c.kind == webhookKind {
+			o.checkIDs(postings)
+			o.checkRejections(c, postings)
 		}
 	}
-	for _, m := range o.messages {
-		if m.from.site != local || !m.accepted || m.qos == 0 || m.size == 0 || m.expiry > 0 || m.published.to+local.grace() > o.end ||
-			o.isOverdueOnFullDisk(m, o.end) ||
-			len(o.crowded) > 0 && o.settings.text("retentionBytes")+o.settings.text("retentionTime") != "" {
-			continue
-		}
-		if first[m] == nil && !rewinds.maySkip(m, o.end) {
-			o.report("message not posted", "%v", m)
-		}
-		if r := o.mustRepeat(rewinds, m); r != nil &&
-			!slices.ContainsFunc(postings, func(p *posting) bool { return p.message == m && p.at >= r.from }) {
-			o.report("rewound message not repeated", "the webhook did not receive %v after %v", m, r.from)
-		}
-	}
-	// Events are dropped while the store refuses them.
-	if len(rewinds)+len(local.unreachable)+len(local.fills) == 0 && o.setup.has("events") {
-		for _, d := range where(o.devices, func(d *device) bool { return d.site == local }) {
-			o.checkEvents(d)
+	if hooks := o.consumersOf(webhookKind); hooks != nil && o.setup.has("events") {
+		// Events are dropped while the store refuses them, and a move loses the waiting ones.
+		gaps := slices.Concat(local.unreachable, local.fills, local.migrations, local.rollbacks, hooks[0].removals)
+		if len(gaps)+len(local.rewindsOf(hooks[0].String())) == 0 {
+			for _, d := range where(o.devices, func(d *device) bool { return d.site == local }) {
+				o.checkEvents(d)
+			}
 		}
 	}
 }
 
-func (o *oracle) checkPosting(p *posting) {
+func (o *oracle) checkPostings(c *consumer, postings []*posting) {
+	rewinds, last := o.sites[0].rewindsOf(c.String()), map[*message]instant{}
+	isStoredValue := func(m *message) bool { return m.retain && c.kind == handlerKind }
+	for i, p := range postings {
+		m := p.message
+		o.checkPosting(c, p)
+		if rewinds.exclude(m, p.at) && m.qos > 0 && !isStoredValue(m) {
+			o.report("skipped message delivered", "%v received %v at %v", c, m, p.at)
+		}
+		passed := func(q *posting) bool { return m.precedes(q.message) && !isStoredValue(q.message) && !q.message.recurs }
+		// A message that was rightly left out can still come with a rewind or after a crash.
+		if last[m] == 0 && slices.ContainsFunc(postings[:i], passed) && (o.dutyOf(c, m) == mustDeliver || m.qos == 0 && !m.retain) {
+			o.report("webhook out of order", "%v received %v late, at %v", c, m, p.at)
+		}
+		last[m] = p.at
+	}
+	o.checkDuties(c, "message not posted", func(m *message) bool { return last[m] > 0 })
+	for _, m := range where(o.messages, func(m *message) bool { return m.from.site == o.sites[0] }) {
+		if r := o.mustRepeatFor(c, m); r != nil && last[m] < r.from {
+			o.report("rewound message not repeated", "%v did not receive %v after %v", c, m, r.from)
+		}
+	}
+}
+
+func (o *oracle) checkIDs(postings []*posting) {
+	previous, byID := map[*message]*posting{}, map[string]*message{}
+	for _, p := range postings {
+		m := p.message
+		if other := byID[p.ID]; other != nil && other != m {
+			o.report("webhook ID reused", "%v and %v", other, m)
+		}
+		// A restore publishes wills and delayed messages again, and an import stores copies.
+		if q := previous[m]; q != nil && q.ID != p.ID && m.qos == 2 && m.willOf == nil && !m.delayed() && !m.recurs &&
+			!m.from.site.migrations.overlaps(span{m.sent.from, p.at}) {
+			o.report("webhook ID changed", "%v at %v", m, p.at)
+		}
+		previous[m], byID[p.ID] = p, m
+	}
+}
+
+// checkRejections requires that a server that rejects everything slows the dropping down.
+func (o *oracle) checkRejections(c *consumer, postings []*posting) {
+	const burst, minRetry = 10 + 16, 125 * time.Millisecond // with those in flight, and jitter
+	for _, fault := range o.webhookFaults {
+		dropped, last := map[*message]bool{}, fault.from
+		for _, p := range o.rejections {
+			if p.consumer == c.String() && fault.overlaps(at(p.at)) && p.message.from.site == o.sites[0] &&
+				!slices.ContainsFunc(postings, func(q *posting) bool { return q.message == p.message }) {
+				dropped[p.message], last = true, p.at
+			}
+		}
+		starts := 1 + len(where(slices.Concat(o.webhookResets, o.sites[0].outages), fault.overlaps))
+		if len(dropped) > starts*burst+int((last-fault.from)/minRetry) {
+			o.report("rejected messages dropped too fast", "%v dropped %d between %v and %v", c, len(dropped), fault.from, last)
+		}
+	}
+}
+
+func (o *oracle) checkPosting(c *consumer, p *posting) {
 	m, publisher := p.message, p.message.from.name
 	if publisher == "operator" {
 		publisher = ""
 	}
+	storedBy := min(p.at, m.published.to)
+	if m.from.site.migrations.overlaps(span{m.sent.from, p.at}) {
+		storedBy = p.at
+	}
 	switch {
 	case m.rejected:
-		o.report("rejected message delivered", "the webhook received %v at %v", m, p.at)
+		o.report("rejected message delivered", "%v received %v at %v", c, m, p.at)
+	case !o.mayCollect(c, m):
+		o.report("posted without a filter", "%v received %v at %v", c, m, p.at)
+	case m.recurs: // the copy may come from the bridge
+	// On RocketMQ, the retained message for a new filter may lack its publisher.
+	case m.retain && c.kind == handlerKind && m.from.site.clustered && p.ClientID == "":
 	case p.ClientID != publisher || p.Username != publisher:
 		o.report("wrong publisher", "%v was posted with the client %q and the user %q", m, p.ClientID, p.Username)
 	// The start of the store's clock and each timestamp are both truncated to milliseconds.
-	case p.stored+2*time.Millisecond < m.sent.from || p.stored > min(p.at, m.published.to)+time.Millisecond:
+	case c.kind == webhookKind && (p.stored+2*time.Millisecond < m.sent.from || p.stored > storedBy+time.Millisecond):
 		o.report("wrong store time", "%v was posted at %v with the time %v", m, p.at, p.stored)
 	case m.expiry > 0 && m.willOf == nil && p.at > m.arrived.to+m.expiry+time.Second:
-		o.report("expired message delivered", "the webhook received %v at %v", m, p.at)
+		o.report("expired message delivered", "%v received %v at %v", c, m, p.at)
 	}
 }
 

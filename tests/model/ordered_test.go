@@ -96,7 +96,8 @@ func (g *orderedGroup) isOrdered(d *delivery) bool {
 			return false
 		}
 	}
-	return d.qos > 0 && exists.afterGap(pending.from, 0) > pending.to &&
+	return d.qos > 0 && !d.message.recurs && !g.site.rollbacks.overlaps(pending) &&
+		exists.afterGap(pending.from, 0) > pending.to &&
 		!g.members[0].rewinds().mayRepeat(d.message, g.site) &&
 		!g.site.unordered.overlaps(span{pending.from - g.site.grace(), pending.to}) &&
 		(d.qos < 2 || !failed || slices.ContainsFunc(d.routes, func(sub *subscription) bool { return sub.certain.to > d.sent.to }))
@@ -105,7 +106,8 @@ func (g *orderedGroup) isOrdered(d *delivery) bool {
 // overtook reports whether a newer message arrived before any delivery of an older one.
 func (g *orderedGroup) overtook(newer, older *delivery) bool {
 	m, n := older.message, newer.message
-	if !m.precedes(n) && (!m.accepted || m.from.site != g.site || n.from.site != g.site || m.published.to >= n.published.from) {
+	if n.beforeImport ||
+		!m.precedes(n) && (!m.accepted || m.from.site != g.site || n.from.site != g.site || m.published.to >= n.published.from) {
 		return false
 	}
 	return !slices.ContainsFunc(g.got[m], func(d *delivery) bool {

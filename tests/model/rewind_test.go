@@ -9,14 +9,14 @@ import (
 
 // The rules in this file follow "Rewinding" in docs/operate/operations.md.
 
-const webhookTarget, bridgeTarget = "webhook all", "bridge up"
-
 // A rewind is an operator's request to move a recipient.
 type rewind struct {
 	span
 	target    string // the kind and the name
 	time      span   // contains the time that the recipient was moved to
+	returned  moment
 	confirmed bool
+	discards  bool // the operator deleted the session of a consumer instead
 }
 
 type rewinds []*rewind
@@ -25,7 +25,7 @@ func (g *generator) rewind() {
 	target := g.client()
 	if filter := g.oneOf(g.filters); strings.Contains(filter, "group=") && g.chance(70) {
 		target = filter
-	} else if other := g.pick("webhook", "webhook", "bridge", ""); g.enabled[other] {
+	} else if other := g.pick("webhook", "webhook", "bridge", "handler"); g.enabled[other] {
 		target = other
 	}
 	g.add("rewind", target, "by="+g.pick(0, 1, 5, 3600, 3600), g.with("rocketmq", 50, "node=1"))
@@ -35,17 +35,22 @@ func (w *world) rewind(s step) {
 	b, c := w.brokers[0], w.client(s.client())
 	group, _ := filterOf(s)
 	r := &rewind{span: since(w.now()), target: "group " + group}
+	p := w.plans[s.client()]
 	switch {
 	case c != nil:
 		b, r.target = w.brokerOf(c.site), "session "+c.name
 		defer w.record(&c.kicks)()
-	case s.has("webhook"):
-		r.target = webhookTarget
-	case s.has("bridge"):
-		r.target = bridgeTarget
-		defer w.record(&w.linkFaults)()
+	case p != nil:
+		r.target = p.String()
+		defer w.beginReset(p)()
+	case s.text("group") == "":
+		w.skip("there is no such recipient")
+		return
 	}
 	kind, name, _ := strings.Cut(r.target, " ")
+	if kind == handlerKind {
+		kind, name = "session", "$bridge/"+p.label()
+	}
 	body := fmt.Sprintf(`{"kind":%q,"name":%q,"to":"%ds"}`, kind, name, s.number("by"))
 	if w.room() > 0 { // a full store may refuse it
 		_, err := b.node(s).api("POST", "/rewind", []byte(body))
@@ -53,9 +58,13 @@ func (w *world) rewind(s step) {
 	} else {
 		r.confirmed = b.node(s).manage("POST", "/rewind", body)
 	}
+	b.finishRewind(r, s.seconds("by"))
+}
+
+func (b *broker) finishRewind(r *rewind, by time.Duration) {
 	b.finishOverdueAction()
-	r.to = w.now()
-	r.time = r.shift(-s.seconds("by")).widen(2 * time.Millisecond)
+	r.to, r.returned = b.w.now(), b.w.moment()
+	r.time = r.shift(-by).widen(2 * time.Millisecond)
 	b.rewinds = append(b.rewinds, r)
 }
 
@@ -74,7 +83,9 @@ func (s *subscription) rewinds() rewinds {
 
 // maySkip reports whether a rewind that began by t may have skipped m.
 func (all rewinds) maySkip(m *message, t instant) bool {
-	return slices.ContainsFunc(all, func(r *rewind) bool { return r.from <= t && m.published.from <= r.time.to })
+	return slices.ContainsFunc(all, func(r *rewind) bool {
+		return r.from <= t && m.published.from <= r.time.to && (!r.confirmed || !r.returned.precedes(m))
+	})
 }
 
 // mayRepeat reports whether a rewind at a site may have gone back to m.
@@ -82,15 +93,21 @@ func (all rewinds) mayRepeat(m *message, s *site) bool {
 	return slices.ContainsFunc(all, func(r *rewind) bool {
 		// An import stores messages again.
 		covered := span{r.time.from, r.to + s.lag()}
-		return covered.overlaps(m.publishedAt(s)) || s.migrations.overlaps(covered)
+		return !r.discards && (covered.overlaps(m.publishedAt(s)) || m.mayBeImported(s, covered))
 	})
+}
+
+// mayBeImported reports whether a site moved with an export at some time after m was sent.
+func (m *message) mayBeImported(s *site, during span) bool {
+	return m.sent.from <= during.to && s.migrations.overlaps(span{max(m.sent.from, during.from), during.to})
 }
 
 // exclude reports whether the last rewind before t has certainly skipped m.
 func (all rewinds) exclude(m *message, t instant) bool {
 	for _, r := range slices.Backward(all) {
 		if site := m.from.site; r.from <= t {
-			return r.confirmed && r.to+site.lag() < t && m.accepted && m.publishedAt(site).to < r.time.from && len(site.migrations) == 0
+			return r.confirmed && r.to+site.lag() < t && m.accepted && m.publishedAt(site).to < r.time.from &&
+				!m.mayBeImported(site, span{r.time.from, r.to})
 		}
 	}
 	return false
@@ -98,12 +115,26 @@ func (all rewinds) exclude(m *message, t instant) bool {
 
 // mustRepeat returns the last rewind if it has certainly gone back to m, and otherwise nil.
 func (o *oracle) mustRepeat(all rewinds, m *message) *rewind {
-	if site := m.from.site; len(all) > 0 && m.accepted && m.qos > 0 && m.size > 0 && !o.hasRetention(site) && len(site.migrations) == 0 {
-		if r := all[len(all)-1]; r.confirmed && (span{r.time.to, r.from}).surrounds(m.published) {
+	if site := m.from.site; len(all) > 0 && m.accepted && m.qos > 0 && m.size > 0 && !o.hasRetention(site) {
+		if r := all[len(all)-1]; r.confirmed && (span{r.time.to, r.from}).surrounds(m.published) &&
+			!m.mayBeImported(site, span{0, r.from}) { // an export has only the pending messages
 			return r
 		}
 	}
 	return nil
+}
+
+// mustRepeatFor is like mustRepeat, for a consumer.
+func (o *oracle) mustRepeatFor(c *consumer, m *message) *rewind {
+	r := o.mustRepeat(o.sites[0].rewindsOf(c.String()), m)
+	if r == nil || c.isRemoved() {
+		return nil
+	}
+	pending := span{r.from, o.caughtUp(c.kind, r.to, c.removals...)}
+	if qos, _ := o.ruleQoS(c, m, pending.to); qos <= 0 || o.mayDiscard(c, m, pending) {
+		return nil
+	}
+	return r
 }
 
 // checkRewinds checks that a subscription's rewinds have skipped and repeated the right messages.

@@ -51,3 +51,32 @@ func (all spans) afterGap(t instant, d time.Duration) instant {
 		t = all[i].to + 1
 	}
 }
+
+// extend returns a copy in which each span lasts longer.
+func (all spans) extend(d time.Duration) (longer spans) {
+	for _, s := range all {
+		longer = append(longer, span{s.from, s.to + d})
+	}
+	return longer
+}
+
+func (all spans) intersect(others spans) (common spans) {
+	for _, s := range all {
+		for _, other := range where(others, s.overlaps) {
+			common = append(common, span{max(s.from, other.from), min(s.to, other.to)})
+		}
+	}
+	return common
+}
+
+// gapBefore returns the end of the last interval of length d that ends at or before t and is
+// outside the set.
+func (all spans) gapBefore(t instant, d time.Duration) instant {
+	for {
+		i := slices.IndexFunc(all, span{t - d, t}.overlaps)
+		if i < 0 {
+			return t
+		}
+		t = all[i].from - 1
+	}
+}

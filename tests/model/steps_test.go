@@ -12,11 +12,17 @@ import (
 //	crash [for=SECONDS] [wipe]            lose power; on RocketMQ, wipe also loses dataDir
 //	restart toggleOrder                   also for crash: remove or restore the node's orderedGroups
 //	doom operation=N                      lose power at the Nth disk operation from now
-//	restore                               take a backup, and restore it on a new machine
-//	migrate                               export, and import into an empty broker
+//	backup
+//	restore [older]                       restore a new or the previous backup on a new machine
+//	migrate                               export, import into an empty broker, add the consumers
+//	migrate running [for=SECONDS]         start the consumers first, and give them a MESSAGE
+//	set [KIND] KEY=VALUE... [HOW]         change settings of the broker or of a consumer
+//	edit KIND [filter=FILTER,...] [HOW]   for the bridge, also [direction=in|out|both] [qos=N]
+//	rename|remove|add KIND [HOW]          a second rename brings the first name back
+//	discard KIND [former]                 delete the session of its current or other name
 //	inject MESSAGE [receipt]              publish through the API
 //	cancel                                cancel all delayed messages
-//	rewind TARGET [by=SECONDS]            a client, webhook, bridge, or group=NAME [filter=FILTER]
+//	rewind TARGET [by=SECONDS]            a client, a KIND, or group=NAME [filter=FILTER]
 //	fill [free=SIZE]                      let another program fill the disk
 //	break-http [hang]                     make the authorization server fail
 //	break-memory [percent=N]              use that much of the heap
@@ -25,14 +31,23 @@ import (
 //	break-writes [broker=N]               make it refuse all writes
 //	break-path [broker=N] [avoided]       drop all packets between it and one node
 //	break-link [packet=N] [before]        cut the link of the bridge
-//	break-webhook [hang] [reject]         make the webhook's server fail
+//	break-webhook [hang] [reject]         make the webhook's server and the handler fail
 //	repair                                end fill and the faults that begin with break
 //	promote [broker=N]                    replace a RocketMQ broker with a slave that lacks topics
 //
 // The options site=N and node=N select the target. MESSAGE stands for [topic=TOPIC] [qos=N]
-// [retain] [clear] [size=SIZE] [expiry=SECONDS] [delay=SECONDS].
+// [retain] [clear] [size=SIZE] [expiry=SECONDS] [delay=SECONDS]. KIND is bridge, webhook or
+// handler. HOW is restart or crash, and the default is a reload.
 func (w *world) perform(s step) {
 	w.tracef("--- %v", s)
+	w.observe(s, w.dispatch)
+	if w.busy = s.has("&"); !w.busy {
+		w.sleep(pause)
+		w.supervise()
+	}
+}
+
+func (w *world) dispatch(s step) {
 	switch b := w.broker(s); s.verb() {
 	case "wait":
 		w.sleep(s.seconds("for"))
@@ -41,9 +56,15 @@ func (w *world) perform(s step) {
 	case "doom":
 		b.node(s).doom(s)
 	case "restore":
-		b.restore()
+		b.restore(s)
+	case "backup":
+		b.backUp()
+	case "set":
+		w.set(s)
+	case "edit", "rename", "remove", "add", "discard":
+		w.manageConsumer(s)
 	case "migrate":
-		b.migrate()
+		b.migrate(s)
 	case "inject":
 		b.inject(s)
 	case "cancel":
@@ -69,11 +90,9 @@ func (w *world) perform(s step) {
 	default:
 		if c := w.client(s.client()); c != nil {
 			c.perform(s)
+		} else {
+			w.skip("there is no such client")
 		}
-	}
-	if w.busy = s.has("&"); !w.busy {
-		w.sleep(pause)
-		w.supervise()
 	}
 }
 
@@ -86,12 +105,16 @@ func (w *world) perform(s step) {
 //	publish MESSAGE [count=N] [paced]
 //	subscribe [filter=FILTER] [group=NAME] [qos=N] [replay=SECONDS]
 //	unsubscribe [filter=FILTER] [group=NAME]
-//	request [topic=TOPIC] [expiry=SECONDS] [named] [silent] [want=reply|true|false]
+//	request [topic=TOPIC] [expiry=SECONDS] [site=N] [named] [silent] [want=reply|true|false]
 //	ask [want=STATE]                      get its receipts for the latest messages
 //	catch-up                              subscribe to $SYS/caught-up, if connected
 //	deny [read=LEVELS] [write=LEVELS]     allow everything except these first-level topics
 //	kick, delete, ban [purge], unban      the operator's actions
 func (c *client) perform(s step) {
+	if c.conn == nil && slices.Contains([]string{"disconnect", "vanish", "stall", "resume"}, s.verb()) {
+		c.w.skip("the client is offline")
+		return
+	}
 	switch s.verb() {
 	case "connect":
 		c.connect(s)
@@ -139,18 +162,22 @@ func (w *world) client(name string) *client {
 	return nil
 }
 
-// supervise restarts the nodes that have lost power.
 func (w *world) supervise() {
 	for _, b := range w.brokers {
-		for _, p := range b.nodes {
-			if p.lostPower() {
-				p.restart(step{"crash"})
-			} else if isClosed(p.exited) {
-				w.abort("broker exited", "%v", p.err)
-			}
-		}
+		b.supervise()
 	}
 	w.connectWitnesses()
+}
+
+// supervise restarts the nodes that have lost power.
+func (b *broker) supervise() {
+	for _, p := range b.nodes {
+		if p.runHandler(); p.lostPower() {
+			p.restart(step{"crash"})
+		} else if isClosed(p.exited) {
+			b.w.abort("broker exited", "%v", p.err)
+		}
+	}
 }
 
 func (w *world) repair() {
@@ -171,6 +198,7 @@ func auditorOf(s *site) string { return "auditor-" + s.name }
 // oracle then expects all pending messages, and full service.
 func (w *world) drain() {
 	w.tracef("--- the faults end")
+	w.repaired = w.now()
 	w.repair()
 	for _, b := range w.brokers {
 		b.reprieve()
@@ -182,9 +210,13 @@ func (w *world) drain() {
 	}
 	grace := w.sites[0].grace()
 	w.sleep(grace + pause)
+	w.restoreConsumers()
 	w.webhook.awaitRecovery()
+	w.supervise()
 	for _, c := range w.clients {
-		c.unban()
+		if c.bans.overlaps(at(never)) {
+			c.unban()
+		}
 	}
 	// A full store disconnects MQTT 3 publishers until the subscribers have read their backlog.
 	serve := func(waits ...time.Duration) {
@@ -192,6 +224,7 @@ func (w *world) drain() {
 			for _, c := range w.clients {
 				c.online()
 			}
+			w.supervise()
 			w.sleep(wait + pause)
 		}
 	}

@@ -39,14 +39,16 @@ type world struct {
 	dir   string
 	busy  bool // the brokers may still be working on the previous step
 
-	net      *memnet.Network
-	host     *memnet.Host // of the clients and the operator
-	brokers  []*broker
-	links    []*link
-	access   *access
-	webhook  *webhook
-	clients  []*client
-	operator *device // the publisher of messages that are sent through the API
+	net     *memnet.Network
+	host    *memnet.Host // of the clients and the operator
+	brokers []*broker
+	links   []*link
+	access  *access
+	webhook *webhook
+	clients []*client
+	plans   map[string]*plan // by kind
+	revised int              // the number of revisions that have been applied
+	coverage
 }
 
 // A finding is a violated guarantee.
@@ -56,7 +58,13 @@ type finding struct {
 }
 
 // run runs a script on a fake clock, and checks its history.
-func run(t *testing.T, s script, trace io.Writer) (found []finding) {
+func run(t *testing.T, s script, trace io.Writer) []finding {
+	found, _ := runAndList(t, s, trace)
+	return found
+}
+
+// runAndList also returns the steps that were not skipped.
+func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran []performance) {
 	dir, err := os.MkdirTemp("", "rocketmqtt-model-")
 	testutil.Must(t, err)
 	// If the broker panics or hangs, this file is left behind.
@@ -74,22 +82,24 @@ func run(t *testing.T, s script, trace io.Writer) (found []finding) {
 			w.close()
 		}()
 		w.start()
-		for _, st := range s {
+		for i, st := range s {
 			if !st.declares() {
+				w.readCountersBefore(s[i:])
 				w.perform(st)
 			}
 		}
+		ran = w.performed
 		w.drain()
 		found = check(&w.history)
 	})
 	testutil.Must(t, os.RemoveAll(dir))
-	return found
+	return found, ran
 }
 
 // newWorld applies the declarations of a script:
 //
 //	world [nodes=N] [acl=file|http|go-auth] [disk=SIZE] [remotes=N] [rate=SIZE] [buffer=SIZE]
-//	      [webhook=BATCHSIZE] [events] [spread] [pinned]
+//	      [webhook=BATCHSIZE] [dropRejected] [events] [handler] [spread] [pinned]
 //	broker KEY=VALUE...
 //	remote KEY=VALUE...
 //	bridge KEY=VALUE...
@@ -100,15 +110,15 @@ func run(t *testing.T, s script, trace io.Writer) (found []finding) {
 // with that many addresses, whose links carry rate bytes per second. The keys are the ones in
 // docs/reference/configuration.md.
 func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
-	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: memnet.New()}
+	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: memnet.New(), plans: map[string]*plan{}}
 	w.setup, w.settings = s.declaration("world"), s.declaration("broker")
 	w.host = w.net.NewHost()
 	w.host.Readable = make(chan struct{}, 1)
 	w.access = newAccess(w)
 	local := w.addBroker("local", w.setup, slices.Concat(w.settings.options(), w.access.settings(), w.provenanceSettings()))
-	w.addBridge(local, s)
+	w.noteSettings(w.settings)
+	w.addBridge(s)
 	w.addWebhook(local)
-	w.operator = &device{name: "operator", site: local.site, version: mqtt.V5, grants: fullAccess()}
 	for _, st := range s {
 		if st.verb() == "client" && st.client() != "" {
 			w.addClient(st)

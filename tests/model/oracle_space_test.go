@@ -1,0 +1,126 @@
+package model
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// The rules in this file follow "Disk space" in docs/operate/operations.md.
+
+// room returns how many bytes the local store may hold, or at most 0 if there is no limit.
+func (h *history) room() int {
+	disk := h.setup.number("disk")
+	room := disk - cmp.Or(h.settings.number("diskReserve"), disk/8)
+	if limit := h.settings.number("retentionBytes"); limit > 0 && (disk == 0 || limit < room) {
+		return limit
+	}
+	return room
+}
+
+// usableRoom leaves space for partly used segments, for the copies that reclaiming them takes, and
+// for metadata.
+func (h *history) usableRoom() int { return max(h.room()/3, h.room()*3/4-2*mb) }
+
+// footprint returns the space that m may take. Retained and delayed messages are also in a database
+// that counts twice.
+func (m *message) footprint() int {
+	if m.retain || m.delayed() {
+		return 3 * m.size * max(m.copies, 1)
+	}
+	return m.size * max(m.copies, 1)
+}
+
+// findCrowding returns when the messages that someone still needed took up so much of the store
+// that the broker may refuse publishes or, with retentionBytes, delete pending messages.
+func (o *oracle) findCrowding() (crowded spans) {
+	if o.room() <= 0 {
+		return nil
+	}
+	changes := map[instant]int{}
+	for _, m := range o.messages {
+		if canceled := m.delayed() && m.from.site.cancels.overlaps(since(m.sent.from)); !m.rejected || canceled {
+			changes[m.sent.from] += m.footprint()
+			changes[max(o.neededUntil(m), m.sent.from)+1] -= m.footprint()
+		}
+	}
+	total, times := 0, slices.Sorted(maps.Keys(changes))
+	for i, t := range times {
+		if total += changes[t]; total <= o.usableRoom() || t >= o.drained {
+			continue
+		}
+		if !crowded.overlaps(at(t)) {
+			crowded = append(crowded, at(t))
+		}
+		crowded[len(crowded)-1].to = min(times[i+1]+2*o.sites[0].grace(), o.drained-1)
+	}
+	if o.abandonedBytes() > o.usableRoom() {
+		crowded = append(crowded, since(o.repaired))
+	}
+	return crowded
+}
+
+// neededUntil returns the last time at which the local broker may have had to keep m.
+func (o *oracle) neededUntil(m *message) instant {
+	local, until := o.sites[0], m.published.to
+	if local.rewinds.mayRepeat(m, local) || local.rollbacks.overlaps(since(m.sent.from)) {
+		return never
+	}
+	for _, sub := range o.subscriptionsAt(local) {
+		// A group keeps its backlog whatever the QoS of its members is.
+		if sub.qos == 0 && !sub.shared() || !sub.mayGet(m) ||
+			o.setup.text("acl") == "file" && !o.mayRead(sub, m, since(m.sent.from)).ever {
+			continue
+		}
+		if sub.shared() || m.from.site != local {
+			return never
+		}
+		until = max(until, min(sub.session.device.deadline(m.published.to), sub.possible.to))
+	}
+	for _, c := range o.consumers {
+		if o.mayCollect(c, m) && !o.mustYield(c, m) {
+			until = max(until, o.pendingFor(c, m).to)
+		}
+	}
+	return until
+}
+
+// mustYield reports whether the broker has to delete m from the backlog of c instead of refusing a
+// publish.
+func (o *oracle) mustYield(c *consumer, m *message) bool {
+	if c.kind == bridgeKind && o.bridge.number("maxQueuedMessages") > 0 && len(o.bridgeResets) == 0 {
+		return true
+	}
+	// The backlog counts again once the consumer is back, and so does an imported one.
+	return c.kind != handlerKind && !m.mayBeImported(o.sites[0], since(0)) && slices.ContainsFunc(c.removals, func(removal span) bool {
+		return removal.from+o.sites[0].grace() < m.published.from && removal.to >= o.repaired
+	})
+}
+
+// mayBeFull reports whether the disk of some site may have been full.
+func (o *oracle) mayBeFull(during span) bool {
+	return o.crowded.overlaps(during) ||
+		slices.ContainsFunc(o.sites, func(s *site) bool { return s.fills.extend(s.grace()).overlaps(during) })
+}
+
+// abandonedBytes returns the size of the backlogs that still wait for a former name at the end.
+func (o *oracle) abandonedBytes() (n int) {
+	for _, m := range o.messages {
+		if !m.rejected && slices.ContainsFunc(o.consumers, func(c *consumer) bool {
+			return c.isRemoved() && o.mayCollect(c, m) && !o.mustYield(c, m) && o.pendingFor(c, m).to >= never
+		}) {
+			n += m.footprint()
+		}
+	}
+	return n
+}
+
+// retentionMayDelete reports whether the local broker may have deleted m although it was pending:
+// to stay within retentionBytes, or because m was older than retentionTime on a full disk.
+func (o *oracle) retentionMayDelete(m *message, pending span) bool {
+	keep, err := time.ParseDuration(o.settings.text("retentionTime"))
+	overdue := span{m.sent.from + keep, pending.to}
+	return o.settings.number("retentionBytes") > 0 && o.crowded.overlaps(pending) ||
+		err == nil && overdue.from <= overdue.to && (o.sites[0].fills.overlaps(overdue) || o.crowded.overlaps(overdue))
+}

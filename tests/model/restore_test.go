@@ -1,0 +1,185 @@
+package model
+
+import (
+	"bytes"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
+)
+
+// The steps and rules in this file follow "Restore" in docs/operate/backup.md.
+
+// An archive is a backup, with what the model knew when it was taken.
+type archive struct {
+	data           []byte
+	taken          instant
+	idle           map[*session]bool // the sessions without unanswered requests
+	banned, purged map[*client]bool
+	revisions      map[*consumer][]*revision
+}
+
+func (b *broker) backUp() {
+	if b.clustered {
+		b.w.skip("a node on RocketMQ has no backup")
+		return
+	}
+	w := b.w
+	a := &archive{
+		taken: w.now(), idle: map[*session]bool{}, banned: map[*client]bool{}, purged: map[*client]bool{},
+		revisions: map[*consumer][]*revision{},
+	}
+	for _, c := range b.clients() {
+		a.idle[c.session], a.banned[c], a.purged[c] = len(c.requests) == 0, c.bans.overlaps(at(never)), c.mayPurge(at(never))
+	}
+	for _, c := range w.consumers {
+		a.revisions[c] = c.revisions
+	}
+	a.data, b.archive = b.download("/backup"), a
+}
+
+// restore moves the broker to a new machine. Unless the backup is an older one, the clients see
+// nothing that happens after it has begun, so to them it must look like a crash.
+func (b *broker) restore(s step) {
+	w, p, older := b.w, b.nodes[0], s.has("older")
+	if b.clustered || older && b.archive == nil {
+		w.skip("there is no backup")
+		return
+	}
+	b.prepareMove()
+	defer w.record(&b.faults, &b.outages, &w.bridgeResets, &b.restores)()
+	reconnect := w.suspendLinks()
+	for _, c := range b.clients() {
+		if c.conn != nil {
+			c.abandon(closed)
+		}
+	}
+	if !older {
+		b.backUp()
+	}
+	p.stop(true)
+	p.replaceDisk()
+	r, err := backup.NewReader(bytes.NewReader(b.archive.data))
+	w.must("read the backup", err)
+	_, err = r.Restore(p.dataDir, false)
+	w.must("restore", err)
+	w.must("copy the restored files", copyDurably(p.disk, p.dataDir))
+	if older {
+		b.rollBack(b.archive)
+		for _, plan := range w.plans {
+			defer w.beginChange(plan)()
+		}
+	}
+	w.sleep(pause)
+	reconnect()
+	p.start()
+}
+
+// rollBack records that the broker has forgotten everything since a backup.
+func (b *broker) rollBack(a *archive) {
+	lost := span{a.taken, b.w.now()}
+	b.rollbacks = append(b.rollbacks, lost)
+	for _, r := range b.rewinds {
+		r.confirmed = r.confirmed && !r.overlaps(lost)
+	}
+	for c, revisions := range a.revisions {
+		for _, r := range slices.Backward(revisions) {
+			if c.revise(r.rules, lost.to); r.done.at < lost.from && !b.disturbed(at(r.done.at)) {
+				break
+			}
+		}
+	}
+	for _, c := range b.clients() {
+		c.rollBack(a, lost)
+	}
+}
+
+// rollBack makes the client start a clean session, unless the restored one still fits its own.
+func (c *client) rollBack(a *archive, lost span) {
+	hasChanged := func(sub *subscription) bool { return sub.requested.overlaps(lost) || at(sub.certain.to).overlaps(lost) }
+	if s := c.session; s == nil || !a.idle[s] || s.expiry < time.Hour || slices.ContainsFunc(s.subscriptions, hasChanged) {
+		if c.giveUpSession(); c.name == witnessOf(c.site) {
+			c.w.unwitnessed = append(c.w.unwitnessed, since(lost.to))
+		}
+	}
+	c.requests, c.received = nil, map[uint16]string{}
+	for i, p := range c.purges {
+		if p.overlaps(lost) {
+			c.purges[i].confirmed = never
+		}
+	}
+	if c.endBans(lost.to); a.banned[c] {
+		c.bans = append(c.bans, since(lost.to))
+	}
+	if a.purged[c] {
+		c.purges = append(c.purges, purge{since(lost.to), never})
+	}
+}
+
+// applyRollbacks decides the fate of a message that was published after a backup that was restored.
+// A will or a delayed message that was waiting in the backup is published again.
+func (o *oracle) applyRollbacks(m *message) {
+	for _, lost := range m.from.site.rollbacks {
+		if !lost.overlaps(span{m.sent.from, m.published.to}) {
+			continue
+		}
+		waited := (m.willOf != nil || m.delayed()) && m.sent.from <= lost.from
+		if m.delayed() && m.accepted && m.arrived.to < lost.from && lost.to < m.published.from {
+			continue
+		}
+		if m.accepted = false; waited {
+			m.rejected, m.recurs, m.published = false, true, since(min(m.published.from, lost.to))
+		}
+	}
+}
+
+// mayForget reports whether a restore by t may have undone the acknowledgment of a delivery.
+func (d *delivery) mayForget(t instant) bool {
+	device := d.session.device
+	return slices.ContainsFunc(device.site.rollbacks, func(lost span) bool {
+		return lost.to <= t && lost.overlaps(span{d.sent.from, device.deadline(d.sent.to) + checkpointDelay})
+	})
+}
+
+// copyDurably copies a directory from the real disk.
+func copyDurably(to vfs.FS, dir string) error {
+	_, err := vfs.Clone(vfs.Default, to, dir, dir, vfs.CloneSync)
+	for err == nil && dir != filepath.Dir(dir) {
+		var parent vfs.File
+		dir = filepath.Dir(dir)
+		if parent, err = to.OpenDir(dir); err == nil {
+			err = errors.Join(parent.Sync(), parent.Close())
+		}
+	}
+	return err
+}
+
+// maxQoS returns the highest QoS that m can have at t. A restored bridge does not learn the QoS of
+// the values that it reads back, and publishes them at QoS 1.
+func (o *oracle) maxQoS(m *message, t instant) byte {
+	if m.retain && m.recurs && o.sites[0].restores.overlaps(span{0, t}) {
+		return max(m.qos, 1)
+	}
+	return m.qos
+}
+
+// mayRecall reports whether a restored bridge may have connected at t to read back its values.
+func (o *oracle) mayRecall(t instant) bool {
+	return slices.ContainsFunc(o.sites[0].restores, func(s span) bool { return s.to <= t && t <= o.caughtUp(bridgeKind, s.to) })
+}
+
+// mayMissRecall reports whether the operator may have replaced a restored bridge before it had read
+// m back. Neither an export nor a new name knows of the restore.
+func (o *oracle) mayMissRecall(m *message) bool {
+	names, local := o.consumersOf(bridgeKind), o.sites[0]
+	return slices.ContainsFunc(where(local.rollbacks, m.published.overlaps), func(lost span) bool {
+		recalling := span{lost.to, o.caughtUp(bridgeKind, lost.to)}
+		renaming := span{lost.from, recalling.to}
+		return local.migrations.overlaps(recalling) || o.lowestRuleQoS(m, recalling.to) == unmatched ||
+			names[0].removals.overlaps(renaming) && names[1].removals.overlaps(renaming)
+	})
+}
