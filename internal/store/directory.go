@@ -11,7 +11,7 @@ type Directory interface {
 }
 
 // ClientQuery selects the clients that Directory.Clients returns. Hidden sessions are left out,
-// unless Prefix has KindEvent. A clustered store then also lists those that have only a will left.
+// unless Prefix has KindEvent. That query has one page, and also lists those with only a will left.
 type ClientQuery struct {
 	After    string    // list only IDs that sort after this one; empty for the first page
 	Prefix   string    // list only IDs with this prefix
