@@ -27,6 +27,7 @@ type delivery struct {
 	unsent   bool // counted in orderingState.unsentQoS2
 
 	withPublisher bool // a matching subscription asks for the publisher; see provenance.go
+	forbiddenQoS  byte // the highest QoS among the subscriptions that may not read the message
 }
 
 // pendingDelivery is a delivery that cannot be sent yet, such as a QoS 2 delivery whose Send2

@@ -29,13 +29,12 @@ const (
 // would have had. sent lists the messages that a subscription has already received.
 func (d *delivery) apply(rec *store.Record, subs []*router.Subscription, origin uint64, sent []earlyRetained) (result selection) {
 	d.p2p = true
-	var forbiddenQoS byte
 	for _, s := range subs {
 		switch qos := min(s.QoS, rec.QoS); { // [MQTT-3.8.4-8]
 		case s.Ended || !s.Wants(rec.Position) || s.NoLocal && rec.Origin == origin: // [MQTT-3.8.3-3]
 		case rec.Retain && slices.Contains(sent, earlyRetained{s, rec.Position}):
 		case !s.MayRead(rec.Topic):
-			result, forbiddenQoS = max(result, forbidden), max(forbiddenQoS, qos)
+			result, d.forbiddenQoS = max(result, forbidden), max(d.forbiddenQoS, qos)
 		default:
 			result, d.qos = selected, max(d.qos, qos)
 			d.p2p = d.p2p && s.Filter == store.P2P
@@ -47,7 +46,7 @@ func (d *delivery) apply(rec *store.Record, subs []*router.Subscription, origin 
 		}
 	}
 	if result == forbidden {
-		d.qos = forbiddenQoS
+		d.qos = d.forbiddenQoS
 	}
 	return result
 }
