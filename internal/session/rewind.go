@@ -170,6 +170,7 @@ func replacePositions(old []store.Position, with ...store.Position) []store.Posi
 // settleInflight ends the unacknowledged deliveries that the rewind skips. The others are still
 // resent [MQTT-4.4.0-1], except that a bridge or webhook gets its QoS 1 messages only in order.
 func (t *rewindTarget) settleInflight(s *store.Session) (changes []store.Change) {
+	imported, _ := s.Imported()
 	s.Inflight = slices.DeleteFunc(s.Inflight, func(in store.Inflight) bool {
 		if in.Group != "" || in.Retained {
 			return false
@@ -178,7 +179,9 @@ func (t *rewindTarget) settleInflight(s *store.Session) (changes []store.Change)
 			// Without a PUBREL, the client might keep the packet ID [MQTT-4.3.3-10].
 			changes = append(changes, store.Change{Kind: store.Pubrec, Client: s.Client, Inflight: []store.Inflight{in}})
 		}
-		return t.skips(in.At) || s.Kind().IsConsumer()
+		// A message that was imported as in flight is not read again; see carrier.WasSent.
+		isReread := in.At.Queue != imported.Queue || in.At.Offset >= imported.To
+		return t.skips(in.At) || s.Kind().IsConsumer() && isReread
 	})
 	return changes
 }
