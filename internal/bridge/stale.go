@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"math"
@@ -99,10 +100,20 @@ func (r *relay) findStaleChanges() {
 	if len(r.in) > 0 {
 		r.Session.EachImportedChange(func(rec *store.Record) {
 			if t, _ := r.topicOf(rec.Topic); t.TwoWay {
-				r.mirror.Mark(rec.Topic, r.needOfBacklog())
+				r.mirror.Mark(rec.Topic, r.needOfImported(rec))
 			}
 		})
 	}
+}
+
+// needOfImported returns the need for a change in an imported backlog. An export holds only
+// unacknowledged messages, so the change is no replay, although the import has set store.StaleFact.
+func (r *relay) needOfImported(change *store.Record) mirror.Need {
+	current, err := r.findRetained(change.Topic)
+	if err == nil && bytes.Equal(current.Payload, change.Payload) && slices.Contains(r.marks, store.StaleFact) {
+		return mirror.Missed
+	}
+	return r.needOfBacklog()
 }
 
 // findUnseenChanges marks the QoS 0 changes that were made while no node ran the bridge, or just
