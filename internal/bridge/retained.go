@@ -205,7 +205,8 @@ func (r *relay) acceptChange(m *message) {
 	}
 	t, _ := r.topicOf(m.change)
 	c := r.changeOf(m)
-	c.Ahead = t.TwoWay && r.resync.inBacklog && (m.own || m.arrived.Before(r.setup.began) || r.isBehind())
+	// After a refusal, incoming messages wait for the next connection, as they do in an outage.
+	c.Ahead = t.TwoWay && (r.inbox.refusal != nil || r.resync.inBacklog && (m.own || m.arrived.Before(r.setup.began) || r.isBehind()))
 	r.mirror.Accept(t, c, r.now)
 	r.resync.displaced.take(m.change)
 }
