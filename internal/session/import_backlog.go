@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
@@ -173,6 +174,10 @@ func (b *importedBacklog) deliverLocked(rec *store.Record) bool {
 func (out *sender) importedDeliveryLocked(rec *store.Record) delivery {
 	// The subscriptions start after the carrier, so only a record without an offset matches them.
 	matching, _ := out.mergeMatchingLocked(&store.Record{Position: store.Position{Offset: -1}, Topic: rec.Topic})
+	// An export does not say which group a message in flight came through.
+	for _, s := range out.subs.indexLocked(out.id).shared {
+		matching.withPublisher = matching.withPublisher || s.WithPublisher && topic.Match(s.Filter, rec.Topic)
+	}
 	return delivery{qos: rec.QoS, retain: rec.Retain, ids: matching.ids, withPublisher: matching.withPublisher}
 }
 
