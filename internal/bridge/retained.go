@@ -63,14 +63,14 @@ func (r *relay) findChanges(t mirror.Topic) (pending, busy bool) {
 		from = r.replayEnds
 	}
 	// The session is asked first, because a message moves from there to the outbox.
-	unsent := r.Session.HasUnsentRetained(t.Name, from)
+	unsent, held := r.Session.HasUnsentRetained(t.Name, from), r.Session.HoldsQoS0(t.Name)
 	r.takeLocal()
 	isPending := func(m *message) bool {
 		// A QoS 2 message is published again if the session that has received it is gone.
 		return m.change == t.Name && m.Retain && (!m.own || m.Dup) &&
 			(m.stage == stagePublishing || !r.sessions.isAt(m.PacketID, exchangeReceived))
 	}
-	busy = r.outbox.changes[t.Name] > 0
+	busy = held || r.outbox.changes[t.Name] > 0
 	return unsent || busy && (slices.ContainsFunc(r.outbox.queued, isPending) || slices.ContainsFunc(r.outbox.flight, isPending) ||
 		slices.ContainsFunc(r.aside.messages, isPending)), busy
 }

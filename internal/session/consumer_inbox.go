@@ -113,7 +113,8 @@ func (in *consumerInbox) signal() {
 	}
 }
 
-// noteMissed notes that a message that changes the retained message of a topic has been dropped.
+// noteMissed notes that a message that changes the retained message of a topic has been dropped,
+// or is at risk of that.
 func (in *consumerInbox) noteMissed(name string) {
 	if store.KindOf(in.owner.id) != store.KindBridge { // only a bridge mirrors retained messages
 		return

@@ -80,6 +80,13 @@ func (c *Consumer) EachImportedChange(visit func(*store.Record)) {
 	}
 }
 
+// HoldsQoS0 reports whether a QoS 0 message of a topic is waiting in memory behind the backlog.
+func (c *Consumer) HoldsQoS0(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.out.order.state.get().backlogTopics[name] > 0
+}
+
 // HasUnsentRetained reports whether the session has yet to send a message that sets or deletes the
 // retained message of a topic. It ignores the messages below from, and may read the log.
 func (c *Consumer) HasUnsentRetained(name string, from []store.Position) bool {

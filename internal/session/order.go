@@ -180,6 +180,10 @@ func (o *ordering) holdLiveLocked(rec *store.Record, d *delivery, subs []*router
 	}
 	if o.holdForBacklogLocked(rec, d, after) {
 		o.out.retained.noteOvertakenLocked(rec)
+		// It may wait in memory for a whole outage, and a restart must not lose the change.
+		if c := o.out.consumer(); c != nil && rec.Retain {
+			c.inbox.noteMissed(rec.Topic)
+		}
 		return true
 	}
 	if follows { // drop it rather than let it overtake a held QoS 0 message [MQTT-4.6.0-5]
