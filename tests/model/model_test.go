@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 }
 
 // quickSeeds is the number of seeds in "make test".
-const quickSeeds = 20
+const quickSeeds = 10
 
 func TestModel(t *testing.T) { runSeeds(t, testutil.Seeds(t, quickSeeds, 1000)) }
 
