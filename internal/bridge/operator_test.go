@@ -275,11 +275,13 @@ func TestRestoreRecallsOwnValues(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			hub := newBroker(t).start()
-			there, settings := hub.subscriber("sub", "t/#"), []string{".address=" + hub.addr, ".topics=t/# both 1", ".protocolVersion=" + version}
+			there := hub.subscriber("sub", "t/#")
+			settings := []string{".address=" + hub.addr, ".topics=t/# both 1", ".protocolVersion=" + version}
 			edge := newBroker(t)
 			set := func(name, value string) {
 				edge.awaitState("connected")
-				edge.client("device").PublishPacket(&mqtt.Publish{Topic: []byte(name), Payload: []byte(value), QoS: 1, PacketID: 1, Retain: true})
+				p := &mqtt.Publish{Topic: []byte(name), Payload: []byte(value), QoS: 1, PacketID: 1, Retain: true}
+				edge.client("device").PublishPacket(p)
 				there.ReceiveMessage(name, value, 1)
 			}
 			edge.start(settings...)
