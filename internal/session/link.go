@@ -264,6 +264,7 @@ var reasonOf = map[mqtt.ReasonCode]string{
 	mqtt.NotAuthorized:    mayNotPublish,
 
 	mqtt.ImplementationSpecific: authorizerUnavailable,
+	mqtt.PacketIDNotFound:       "the packet ID is not in flight",
 }
 
 // hasGivenUp reports whether the client closed the connection while it was waiting for CONNACK.
