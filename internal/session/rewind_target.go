@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -71,7 +70,7 @@ func (t *rewindTarget) locateFilter(ctx context.Context, filter string, query *s
 		return err
 	}
 	t.log.Unwatch(filter)
-	if slices.ContainsFunc(queues, func(q store.Queue) bool { return !cursor.Has(ends, q) && !t.isGone(q) }) {
+	if cursor.AnyUnavailable(t.log, queues, ends) {
 		return fmt.Errorf("%w: a queue of %q does not respond", store.ErrUnavailable, filter)
 	}
 	var positions []store.Position
@@ -87,17 +86,6 @@ func (t *rewindTarget) locateFilter(ctx context.Context, filter string, query *s
 	}
 	t.byFilter[filter] = positions
 	return nil
-}
-
-// isGone reports whether a queue that cannot be watched has no messages to rewind to. That is the
-// case if its broker no longer has the topic, which may never change.
-func (t *rewindTarget) isGone(q store.Queue) bool {
-	first, err := t.log.At(q, 1)
-	if err != nil {
-		return false
-	}
-	_, err = t.log.Get(store.Position{Queue: q, Offset: first})
-	return errors.Is(err, store.ErrExpired)
 }
 
 // search returns the offset of the first message in a queue that is not older than the target.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -162,7 +161,7 @@ func (a *Admin) searchReceipts(ctx context.Context, client string, p position) (
 		return receipt.None, err
 	}
 	defer a.opts.Store.Unwatch(name)
-	if slices.ContainsFunc(a.opts.Store.Queues(name), func(q store.Queue) bool { return !cursor.Has(ends, q) }) {
+	if cursor.AnyUnavailable(a.opts.Store, a.opts.Store.Queues(name), ends) {
 		err = store.ErrUnavailable
 	}
 	r := newLogReader(a.opts.Store, &store.Query{Filters: []string{name}, Match: func(topic string) bool { return topic == name }})

@@ -37,10 +37,8 @@ func (s *scan) watch(log store.Log, filter string) error {
 	for _, end := range ends {
 		s.ends[end.Queue] = end.Offset
 	}
-	for _, q := range log.Queues(filter) {
-		if !cursor.Has(ends, q) {
-			return fmt.Errorf("a broker with messages for %.200q is not responding: %w", filter, store.ErrUnavailable)
-		}
+	if cursor.AnyUnavailable(log, log.Queues(filter), ends) {
+		return fmt.Errorf("a broker with messages for %.200q is not responding: %w", filter, store.ErrUnavailable)
 	}
 	return nil
 }

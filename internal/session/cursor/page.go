@@ -1,6 +1,7 @@
 package cursor
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -51,6 +52,22 @@ func Locate(log store.Log, c Cursor) (store.Position, error) {
 	var err error
 	at.Offset, err = log.At(c.Queue, c.Since-store.ClockSkew)
 	return at, err
+}
+
+// AnyUnavailable reports whether a queue that may have messages is missing from ends, the result of
+// a watch. A queue whose broker no longer has the topic does not count, because that may never
+// change. AnyUnavailable may block on the store.
+func AnyUnavailable(log store.Log, queues []store.Queue, ends []store.Position) bool {
+	return slices.ContainsFunc(queues, func(q store.Queue) bool { return !Has(ends, q) && !isGone(log, q) })
+}
+
+func isGone(log store.Log, q store.Queue) bool {
+	first, err := log.At(q, 1)
+	if err != nil {
+		return false
+	}
+	_, err = log.Get(store.Position{Queue: q, Offset: first})
+	return errors.Is(err, store.ErrExpired)
 }
 
 // ReadPage reads the records that match q, starting at the given cursors, up to roughly the given
