@@ -6,9 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 )
@@ -104,69 +101,6 @@ func (c *Consumer) Borrow(d *Delivery) error {
 		}
 	}
 	return nil
-}
-
-// IsIncoming reports whether a message came in over this bridge.
-func (c *Consumer) IsIncoming(rec *store.Record) bool { return rec.Origin == c.origin }
-
-// ClearRetained deletes a retained message on behalf of the remote broker.
-func (c *Consumer) ClearRetained(name string) *mqtt.Error {
-	_, fault := c.m.Publish(&store.Message{
-		Topic: name, QoS: 1, Retain: true, Origin: c.origin, Publisher: store.NewPublisher(c.id, c.principal),
-	})
-	return fault
-}
-
-// RecoverRetained delivers a value that the remote broker has from here, without sending it back.
-// It then retains the value as one that was published here.
-func (c *Consumer) RecoverRetained(p *mqtt.Publish, name string) error {
-	m := store.Message{
-		Topic: name, Payload: p.Payload, Forward: p.Forward, QoS: 1, Retain: true, Publisher: store.NewPublisher(c.id, c.principal),
-	}
-	if p.HasMessageExpiry {
-		m.Expires = c.m.now() + 1000*int64(p.MessageExpiry)
-	}
-	incoming := m
-	incoming.Origin = c.origin
-	if _, fault := c.m.Publish(&incoming); fault != nil {
-		return fault
-	}
-	return c.RestoreRetained(&m)
-}
-
-// RestoreRetained makes a message that has been delivered before the retained message again.
-func (c *Consumer) RestoreRetained(m *store.Message) error {
-	w := waiter{make(chan error, 1)}
-	c.m.opts.Store.SetRetained(m, w, 0)
-	return <-w.err
-}
-
-// EachUnseenDeletion calls visit for the deletions of retained messages that the session had not
-// reached before Attach. It reads only the start and the end of a large backlog, and skips the
-// queues that are unavailable.
-func (c *Consumer) EachUnseenDeletion(filters []string, visit func(*store.Record)) {
-	const maxPages, lastOffsets = 64, 1000
-	query := &store.Query{Filters: filters, Match: func(name string) bool {
-		return slices.ContainsFunc(filters, func(filter string) bool { return topic.Match(filter, name) })
-	}}
-	for _, at := range c.Before.Cursor {
-		i := slices.IndexFunc(c.ends, func(end store.Position) bool { return end.Queue == at.Queue })
-		for page := 0; i >= 0 && at.Offset < c.ends[i].Offset && page < 2*maxPages; page++ {
-			if page == maxPages {
-				at.Offset = max(at.Offset, c.ends[i].Offset-lastOffsets)
-			}
-			recs, next, _, err := c.m.opts.Store.Read(at, query, cursor.PageBytes)
-			if err != nil {
-				break
-			}
-			for j := range recs {
-				if recs[j].Retain && len(recs[j].Payload) == 0 {
-					visit(&recs[j])
-				}
-			}
-			at.Offset = next
-		}
-	}
 }
 
 // Unload frees the payload of an unacknowledged QoS 1 or 2 message.

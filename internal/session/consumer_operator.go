@@ -46,14 +46,6 @@ func (cs *consumers) has(id string) bool {
 	return cs.ids[id] > 0
 }
 
-// markStale returns the change, if any, that tells a bridge to distrust its other facts.
-func markStale(s *store.Session) []store.Change {
-	if s.Kind() != store.KindBridge {
-		return nil
-	}
-	return []store.Change{subscribing(s.Client, store.Fact(store.StaleFact))}
-}
-
 // editDetached takes over a stored session, stores the changes that edit returns, and leaves the
 // session with the progress and expiry that edit has set. The caller must hold the client ID.
 func (e *env) editDetached(before *store.Session, edit func(*store.Session) ([]store.Change, error)) error {
