@@ -37,7 +37,7 @@ func (r *relay) dial(ctx context.Context) {
 		first = r.address + 1
 	}
 	dialed := make(chan dialResult, 1)
-	r.dialed = dialed
+	r.dialed, r.dialer.maySweep = dialed, len(r.unswept) > 0 && r.sendsQoS2()
 	r.workers.Go(func() {
 		c, err := r.dialer.dial(ctx, first, count)
 		dialed <- dialResult{c, err}

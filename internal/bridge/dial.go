@@ -33,6 +33,8 @@ type dialer struct {
 	maxPacket int
 	dialTCP   dialFunc      // may be nil
 	known     map[int]terms // by address, the terms that the broker accepted last
+	// maySweep declines reason strings, which make the answers to a sweep eight times as large.
+	maySweep bool
 }
 
 // dial tries count addresses in turn, starting with the one at index first.
@@ -176,7 +178,7 @@ func (d *dialer) connectPacket(t terms) *mqtt.Connect {
 	c := d.config
 	p := &mqtt.Connect{
 		Version: t.version, Bridge: t.private && t.version != mqtt.V5, CleanStart: c.CleanSession,
-		KeepAlive: uint16(c.KeepAlive / time.Second), ClientID: []byte(c.ClientID), RequestProblem: true,
+		KeepAlive: uint16(c.KeepAlive / time.Second), ClientID: []byte(c.ClientID), RequestProblem: !d.maySweep,
 		HasUsername: c.Username != "", Username: []byte(c.Username), HasPassword: c.Password != "", Password: []byte(c.Password),
 		ReceiveMaximum: uint16(c.MaxInflight),
 	}

@@ -40,12 +40,15 @@ func (r *relay) beginSweep(isFirst bool) {
 		clear(r.unswept)
 	case !r.remote.present:
 		delete(r.unswept, address)
-	case r.remote.maxQoS < 2:
-	case slices.ContainsFunc(r.out, func(one route) bool { return one.qos == 2 }),
-		slices.ContainsFunc(r.outbox.queued, func(m *message) bool { return m.QoS == 2 }):
+	case r.remote.maxQoS == 2 && r.sendsQoS2():
 		r.setup.sweep.active = true
 		r.Log.Info("bridge is releasing the packet IDs of its remote session", "bridge", r.config.Name)
 	}
+}
+
+func (r *relay) sendsQoS2() bool {
+	return slices.ContainsFunc(r.out, func(one route) bool { return one.qos == 2 }) ||
+		slices.ContainsFunc(r.outbox.queued, func(m *message) bool { return m.QoS == 2 })
 }
 
 // isSwept reports whether the sweep has passed a packet ID.
