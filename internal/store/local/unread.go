@@ -9,8 +9,8 @@ import (
 // A reader counts a message as dropped when it finds that the message has expired or exceeds its
 // queue limit. If the store deletes such a message first, the store has to count it instead.
 
-// countUnread counts the unmarked records of some lists for the readers that have not reached them.
-// It returns a function to call once they have been deleted.
+// countUnread counts the records of some lists that are about to be deleted, for the readers that
+// have not reached them. It returns a function to call once they have been deleted.
 func (v *survey) countUnread(lists ...*recordList) (report func(), err error) {
 	excess, expired := newPendingSet(v.end), newPendingSet(v.end)
 	expired.selectsExpired = true
@@ -28,7 +28,7 @@ func (v *survey) countUnread(lists ...*recordList) (report func(), err error) {
 		}
 	}
 	for _, set := range sets {
-		if err := v.countUnmarked(set, lists); err != nil {
+		if err := v.countDeleted(set, lists); err != nil {
 			return nil, fmt.Errorf("%w: %w", errPendingScan, err)
 		}
 	}
@@ -53,13 +53,13 @@ func (v *survey) unlimitedFrom(h *holder, offset int64) *holder {
 	return rest
 }
 
-func (v *survey) countUnmarked(set *pendingSet, lists []*recordList) error {
+func (v *survey) countDeleted(set *pendingSet, lists []*recordList) error {
 	if set.size == 0 {
 		return nil
 	}
 	for _, l := range lists {
 		err := l.each(set.candidates(v.s.topics.log, l), func(i int, h *header, body []byte) error {
-			if !l.marked(i) {
+			if v.deleting || !l.marked(i) {
 				set.count(h, body, v.now)
 			}
 			return nil
