@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/duration"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -82,14 +83,19 @@ func (c *Client) findHistory(s *subscription, start []store.Position) ([]store.P
 	if s.history == nil || c.subscription(s.name()) != nil {
 		return start, nil
 	}
-	earlier := make([]store.Position, len(start))
-	errs := make([]error, len(start))
+	// A queue that is unavailable has no start. Leaving it out would silently shorten the replay.
+	earlier := slices.Clone(start)
+	for _, q := range c.m.opts.Store.Queues(s.Filter) {
+		if !cursor.Has(start, q) {
+			earlier = append(earlier, store.Position{Queue: q})
+		}
+	}
+	errs := make([]error, len(earlier))
 	var readers sync.WaitGroup
-	for first := range min(historyReaders, len(start)) {
+	for first := range min(historyReaders, len(earlier)) {
 		readers.Go(func() {
-			for i := first; i < len(start); i += historyReaders {
-				earlier[i].Queue = start[i].Queue
-				earlier[i].Offset, errs[i] = c.m.opts.Store.At(start[i].Queue, *s.history)
+			for i := first; i < len(earlier); i += historyReaders {
+				earlier[i].Offset, errs[i] = c.m.opts.Store.At(earlier[i].Queue, *s.history)
 			}
 		})
 	}
