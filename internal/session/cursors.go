@@ -31,11 +31,21 @@ func (cs *logCursors) resume(subs []*subscription, stored []store.Position) {
 	}
 	for _, at := range stored {
 		p := cs.At(at.Queue)
-		p.Live, p.Next, p.Since = false, at.Offset, 0
+		p.Live, p.Next, p.Since, p.Resumed = false, at.Offset, 0, at.Offset
 	}
 }
 
 func (cs *logCursors) isResumed() bool { return cs.offlineSince != 0 }
+
+// hadPassed reports whether an earlier connection of the session was already beyond a live message.
+// A node starts early in a queue that was unavailable when it began to watch it.
+func (cs *logCursors) hadPassed(at store.Position) bool {
+	if at.Offset < 0 || !cs.isResumed() {
+		return false
+	}
+	p := cs.Find(at.Queue)
+	return p != nil && at.Offset < min(p.Resumed, p.Next)
+}
 
 // add adds a cursor for a newly discovered queue.
 func (cs *logCursors) add(q store.Queue) *cursor.Cursor {

@@ -70,6 +70,7 @@ func (out *sender) deliverLocked(rec *store.Record, subs []*router.Subscription)
 		out.denyLiveLocked(rec, d.qos)
 	case d.qos > 0:
 		out.deliverLive(rec, &d)
+	case out.cursors.hadPassed(rec.Position): // QoS 0 means at most once
 	case !out.order.holdLiveLocked(rec, &d, subs):
 		out.sendQoS0(rec, &d)
 	}

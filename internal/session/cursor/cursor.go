@@ -30,6 +30,8 @@ type Cursor struct {
 	Next int64 // all records below this offset have been processed
 	// if not 0, Next is unknown and has to be looked up from this timestamp (store.Log.At)
 	Since int64
+	// Resumed is the stored offset from which a session was resumed, or 0.
+	Resumed int64
 }
 
 // IsBlocked reports whether the queue cannot be read right now. A timer or a callback unblocks it.
