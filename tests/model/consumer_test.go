@@ -236,4 +236,8 @@ func (w *world) restoreConsumers() {
 			w.perform(step{"add", kind})
 		}
 	}
+	// The former name of a handler fills a small disk, like a client that never returns.
+	if p := w.plans[handlerKind]; p != nil && p.other.latest().rules != nil && w.room() > 0 {
+		w.perform(step{"discard", handlerKind, "former"})
+	}
 }
