@@ -59,7 +59,8 @@ func IsRefused(err error, code mqtt.ReasonCode) bool {
 // IsClosed reports whether err means that the connection was closed, as opposed to a read timeout
 // or a malformed packet.
 func IsClosed(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed) ||
+		errors.Is(err, io.ErrClosedPipe) // from setting a deadline on a pipe that the broker closed
 }
 
 // Open connects to addr and completes the handshake. The caller closes the connection.
