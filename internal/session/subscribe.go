@@ -150,17 +150,17 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) *mqtt.
 	s.Start = start
 	c.authz.limitToReadableLocked(s)
 	c.subs.put(s)
+	if n := c.subs.countFiltersLocked(); n == 2 {
+		c.subs.setMany(true) // the first subscription needs the flag too
+	} else {
+		s.SetMany(n > 1)
+	}
 	if s.share != "" {
 		return nil
 	}
 	c.rewindLocked(s)
 	c.out.cursors.addFor(s, c.subs.all)
 	c.retained.requestReplayLocked(s, s)
-	if n := c.subs.countFiltersLocked(); n == 2 {
-		c.subs.setMany(true) // the first subscription needs the flag too
-	} else {
-		s.SetMany(n > 1)
-	}
 	c.m.opts.Router.Add(&s.Subscription)
 	return nil
 }
