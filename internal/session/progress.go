@@ -26,7 +26,9 @@ type progressRecorder struct {
 
 // notePubackLocked notes the end of a QoS 1 delivery. recorded is inflight.Entry.Recorded.
 func (pr *progressRecorder) notePubackLocked(recorded bool) {
-	pr.due, pr.stale = true, pr.stale || recorded
+	// A consumer does not wait for the checkpoint, which any slow client can delay. What a bridge
+	// repeats after a crash can undo a later change of a retained message.
+	pr.due, pr.stale = true, pr.stale || recorded || pr.out.trusted
 }
 
 // noteReadLocked notes that the session has read messages from the log.
