@@ -250,6 +250,14 @@ func (r *relay) stored(a *mqtt.Ack) {
 	in.ready[reply{a.Type, a.PacketID}] = true
 }
 
+// isTimeToRetryIncoming reports whether to end a connection on which the store has refused a
+// message. On a slow link, the backlog that fills the disk first needs time to move.
+func (r *relay) isTimeToRetryIncoming() bool {
+	in := &r.inbox
+	return in.refusal != nil && r.now.Sub(in.refusedAt) >= r.config.ReconnectMax &&
+		(len(r.outbox.flight) == 0 || r.remote.lastAck.After(in.refusedAt))
+}
+
 // dropIncoming counts and logs a message from the remote broker that is not published.
 func (r *relay) dropIncoming(kind consumer.Drop, name, reason string) {
 	r.Counters.Dropped[kind].Add(1)

@@ -312,7 +312,7 @@ func (r *relay) tick() {
 	case r.remote == nil:
 	case r.setup.step != stepReady && quiet > setupTimeout:
 		r.lose(errors.New("timed out setting up the connection"), false)
-	case r.inbox.refusal != nil && r.now.Sub(r.inbox.refusedAt) >= r.config.ReconnectMax:
+	case r.isTimeToRetryIncoming():
 		r.lose(r.inbox.refusal, false) // the remote broker resends only on a new connection
 	case r.config.StartType == StartLazy && quiet >= r.config.IdleTimeout && r.outbox.len() == 0:
 		r.disconnect()

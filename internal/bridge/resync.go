@@ -143,7 +143,8 @@ func (r *relay) waitsForSnapshot(m *message) bool {
 		return len(r.outbox.flight) > 0 && !y.due.IsZero() && r.hasDrained(y.due)
 	}
 	limit := y.lastSeen.Add(maxSnapshotWait)
-	if !r.now.Before(limit) {
+	// After a refusal, the snapshot cannot end, and only sending the backlog may free up space.
+	if !r.now.Before(limit) || r.inbox.refusal != nil {
 		r.mirror.Resync()
 		return false
 	}
