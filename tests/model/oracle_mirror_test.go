@@ -27,7 +27,7 @@ func (o *oracle) checkMirror() {
 			continue
 		}
 		here, there := o.sites[0].retained[topic], o.sites[1].retained[topic]
-		if here == "" && o.mayStayCleared(last) {
+		if here == "" && o.mayStayCleared(last) || o.mayBeHalfStored(last, there) {
 			continue
 		}
 		if here != there {
@@ -61,9 +61,20 @@ func (o *oracle) mayStayCleared(last []*message) bool {
 		slices.ContainsFunc(last, func(m *message) bool { return m.from.site == o.sites[0] && o.crossingQoS(m) == 0 })
 }
 
+// mayBeHalfStored reports whether the remote value is from a publish that failed here between its
+// two writes to RocketMQ. Its publisher has to repeat it; see docs/guides/rocketmq.md.
+func (o *oracle) mayBeHalfStored(last []*message, there string) bool {
+	local := o.sites[0]
+	return local.clustered && slices.ContainsFunc(last, func(m *message) bool {
+		return m.from.site == local && !m.accepted && local.outages.overlaps(m.sent) && there == m.retainedValue()
+	})
+}
+
+func (m *message) retainedValue() string { return string(m.payload()[:min(m.size, idDigits)]) }
+
 // mayLeave reports whether a topic can end up with a value, although m was its last change.
 func (o *oracle) mayLeave(m *message, value string) bool {
-	return value == string(m.payload()[:min(m.size, idDigits)]) || !m.accepted || m.mayHaveExpired(o.end) || o.mayBePurged(m, o.end) ||
+	return value == m.retainedValue() || !m.accepted || m.mayHaveExpired(o.end) || o.mayBePurged(m, o.end) ||
 		// While a rule had only the other direction, the other side's value was the valid one.
 		o.crossingQoS(m) == unmatched ||
 		m.from.site == o.sites[0] && o.isTwoWay(m.topic) && o.mayBeRenamed(o.crossing(m)) ||
