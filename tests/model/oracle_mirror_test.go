@@ -107,6 +107,8 @@ func (o *oracle) mayNotMirror(m *message) bool {
 		return true
 	case m.expiry > 0 && (m.mayHaveExpired(crossing.to) || !o.mustCross(m)):
 		return true // the previous value stays
+	case m.mayHaveExpired(o.end) && !o.bridge.has("protocolVersion=5"):
+		return true // MQTT 3 does not carry the expiry interval, so the copy stays
 	case atMostOnce && m.from.site.outages.overlaps(span{m.published.from, m.published.to + 2*timerSlack}):
 		return true
 	case atMostOnce && o.mayBeFull(crossing): // a full disk does not retain a QoS 0 message
