@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
+	"maps"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
@@ -108,6 +110,12 @@ func (r *relay) handlePublish(f *frame) error {
 		return nil
 	}
 	r.remote.activity++
+	// A full disk accepts a deletion, which would overtake a refused value and not be repeated.
+	if p.QoS == 2 && p.Retain && len(p.Payload) == 0 {
+		if name, mapped := r.in.translate(string(p.Topic)); mapped {
+			r.awaitChanges(name, maps.Keys(r.inbox.retained))
+		}
+	}
 	switch _, repeated := r.inbox.ready[key]; {
 	case repeated || r.draining || r.inbox.refusal != nil:
 		// it stays unacknowledged, so the remote broker keeps it
@@ -167,8 +175,9 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 		r.dropIncoming(consumer.DropUnmapped, source, "no topic rule maps the message to a valid topic")
 		return false
 	}
+	// On RocketMQ, a QoS 2 change takes two writes, so one with a lower QoS would overtake it.
 	if p.Retain && p.QoS < 2 {
-		r.awaitQoS2Change(name)
+		r.awaitChanges(name, maps.Keys(r.sessions.current.incoming))
 	}
 	if p.Retain && !r.receiveChange(p, name) {
 		return false
@@ -193,10 +202,10 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	return true
 }
 
-// awaitQoS2Change waits until the incoming QoS 2 changes of a retained message are stored. On
-// RocketMQ that takes two writes, so a change with a lower QoS would overtake them.
-func (r *relay) awaitQoS2Change(name string) {
-	for id := range r.sessions.current.incoming {
+// awaitChanges waits until the store has answered those of the given incoming packets that change
+// the retained message of a topic.
+func (r *relay) awaitChanges(name string, ids iter.Seq[uint16]) {
+	for id := range ids {
 		for r.inbox.retained[id] == name {
 			select {
 			case <-r.Session.Ready():
