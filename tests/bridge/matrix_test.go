@@ -48,11 +48,11 @@ func TestForgottenExchanges(t *testing.T) {
 			remote, c := start(t), crossing{qos: 2}
 			link := startBadLink(t, remote, 0)
 			e := startEdge(t, broker.Options{NoRace: true, Set: []string{"persistence=false"}}, link.addr,
-				"clientId=edge", "reconnectMin=1m", "reconnectMax=1m", "topics="+c.name()+"/# out 2")
+				"clientId=edge", "startType=once", "topics="+c.name()+"/# out 2")
 			e.awaitState("connected")
 			link.cutAtRandom(40, 1)
 			c.startFlow(t, "before", e.TCP, remote).publish(t, 0, 200)
-			e.awaitState("disconnected")
+			e.awaitState("stopped")
 			e.Stop()
 			e.Start()
 			f := c.startFlow(t, "after", e.TCP, remote)
