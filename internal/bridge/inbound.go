@@ -202,8 +202,8 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	return true
 }
 
-// awaitChanges waits until the store has answered those of the given incoming packets that change
-// the retained message of a topic.
+// awaitChanges waits until the store has accepted or refused each of the given incoming packets
+// that changes the retained message of a topic.
 func (r *relay) awaitChanges(name string, ids iter.Seq[uint16]) {
 	for id := range ids {
 		for r.inbox.retained[id] == name {
