@@ -82,6 +82,7 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 		rec := b.allocate(int(f.h.size()))
 		f.write(rec, &messages[i], s.salt)
 		b.add(rec, nil, 0)
+		s.retainedOrder.add(&messages[i], f.h.offset, s.delivered.Load())
 	}
 	it := &b.items[first-b.first]
 	it.done, it.token, it.count = done, token, len(messages)
@@ -113,6 +114,9 @@ func (s *Store) checkSize(m *store.Message) error {
 // can find the message.
 func (s *Store) prepareQoS0(m *store.Message, p priority) error {
 	if err := s.checkSize(m); err != nil || !m.Retain {
+		return err
+	}
+	if err := s.awaitRetained(m.Topic); err != nil {
 		return err
 	}
 	return s.write(m, p, nil, 0)
@@ -147,6 +151,7 @@ func (s *Store) put(f *messageLayout, m *store.Message, p priority, done store.C
 	rec := b.allocate(n)
 	f.write(rec, m, s.salt)
 	b.add(rec, done, token)
+	s.retainedOrder.add(m, f.h.offset, s.delivered.Load())
 	s.noteAppendLocked()
 	s.mu.Unlock()
 	return nil
