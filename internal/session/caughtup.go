@@ -144,7 +144,7 @@ func (m *marker) findEndsLocked() (ends []store.Position) {
 		for _, q := range log.Queues(s.Filter) {
 			// A queue that was discovered after the session was resumed may hold a backlog too.
 			if !known[q] && cursors.isResumed() && cursors.Find(q) == nil {
-				cursors.add(q)
+				cursors.add(q, m.out.subs.all)
 				m.out.schedule()
 			}
 			known[q] = true

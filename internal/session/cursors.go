@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
@@ -12,8 +13,8 @@ import (
 type logCursors struct {
 	cursor.List
 	env *env
-	// offlineSince is the time, in Unix milliseconds, from which a resumed session reads a newly
-	// discovered queue. It is 0 for a new session, which starts such a queue with live delivery.
+	// offlineSince is when the oldest subscription of a resumed session was made, in Unix
+	// milliseconds. It is 0 for a new session.
 	offlineSince int64
 }
 
@@ -47,9 +48,17 @@ func (cs *logCursors) hadPassed(at store.Position) bool {
 	return p != nil && at.Offset < min(p.Resumed, p.Next)
 }
 
-// add adds a cursor for a newly discovered queue.
-func (cs *logCursors) add(q store.Queue) *cursor.Cursor {
-	cs.List = append(cs.List, cursor.Cursor{Queue: q, Live: !cs.isResumed(), Since: cs.offlineSince})
+// add adds a cursor for a newly discovered queue. A new session starts it with live delivery. A
+// resumed one catches up from the oldest subscription that covers it.
+func (cs *logCursors) add(q store.Queue, subs []*subscription) *cursor.Cursor {
+	var since int64
+	for i := 0; i < len(subs) && cs.isResumed(); i++ {
+		s := subs[i]
+		if s.share == "" && (since == 0 || s.since < since) && slices.Contains(cs.env.opts.Store.Queues(s.Filter), q) {
+			since = s.since
+		}
+	}
+	cs.List = append(cs.List, cursor.Cursor{Queue: q, Live: !cs.isResumed(), Since: cmp.Or(since, cs.offlineSince)})
 	return &cs.List[len(cs.List)-1]
 }
 
@@ -70,12 +79,12 @@ func (cs *logCursors) addFor(s *subscription, all []*subscription) {
 }
 
 // addForLive adds a cursor for the first live delivery from q. p2p is delivery.p2p.
-func (cs *logCursors) addForLive(q store.Queue, p2p bool) *cursor.Cursor {
+func (cs *logCursors) addForLive(q store.Queue, p2p bool, subs []*subscription) *cursor.Cursor {
 	if p2p && !slices.Contains(cs.env.opts.Store.Queues(store.P2P), q) {
 		// the node consumes q only for other clients, so older messages are not for this session
 		return cs.At(q)
 	}
-	return cs.add(q)
+	return cs.add(q, subs)
 }
 
 func (cs *logCursors) remove(queues []store.Queue) {

@@ -138,7 +138,7 @@ func (out *sender) writeQoS0Locked(rec *store.Record, d *delivery) {
 func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	p := out.cursors.Find(rec.Queue)
 	if p == nil {
-		if p = out.cursors.addForLive(rec.Queue, d.p2p); !p.Live {
+		if p = out.cursors.addForLive(rec.Queue, d.p2p, out.subs.all); !p.Live {
 			out.schedule()
 		}
 	}

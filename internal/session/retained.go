@@ -151,7 +151,7 @@ func (rd *retainedDelivery) unresolvedCursor(s *subscription, rec *store.Record)
 		if !slices.Contains(rd.env.opts.Store.Queues(s.Filter), rec.Queue) {
 			return cursor.Cursor{}, false
 		}
-		at = rd.out.cursors.add(rec.Queue)
+		at = rd.out.cursors.add(rec.Queue, rd.out.subs.all)
 	}
 	return *at, at.Since != 0 && !at.Unavailable
 }
