@@ -222,7 +222,7 @@ func (p *process) stop(crash bool) {
 	p.w.block("shutdown", func() { <-p.exited })
 	p.stopHandler()
 	if p.reprieve(); p.lostPower() {
-		p.disk = p.disk.Restart()
+		p.disk, p.crashes = p.disk.Restart(), append(p.crashes, at(p.w.now()))
 	} else if len(p.repairs) == 0 {
 		p.w.must("shut down", p.err)
 	}

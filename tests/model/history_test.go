@@ -49,6 +49,7 @@ type site struct {
 	outages     spans // a node was down, or could not reach RocketMQ
 	unreachable spans // no node could reach RocketMQ
 	fills       spans // another program had filled its disk
+	crashes     spans // a node was found to have lost power
 	migrations  spans
 	restores    spans
 	rollbacks   spans // from an older backup to its restore

@@ -27,7 +27,7 @@ func (o *oracle) checkMirror() {
 			continue
 		}
 		here, there := o.sites[0].retained[topic], o.sites[1].retained[topic]
-		if here == "" && o.mayStayCleared(last) || o.mayBeHalfStored(last, there) {
+		if here == "" && o.mayStayCleared(last) || o.mayBeHalfStored(last, there) || o.mayOutliveOriginal(last, here, there) {
 			continue
 		}
 		if here != there {
@@ -54,11 +54,23 @@ func (o *oracle) supersedes(n, m *message) bool {
 	})
 }
 
-// mayStayCleared reports whether a remote deletion conflicts with a local value at QoS 0. No
-// acknowledgment shows their order, and No Local keeps the bridge from getting its value back.
+// mayStayCleared reports whether a remote deletion conflicts with a local value in an order that
+// the bridge cannot know. No Local then keeps it from getting its value back.
 func (o *oracle) mayStayCleared(last []*message) bool {
-	return slices.ContainsFunc(last, func(m *message) bool { return m.from.site != o.sites[0] && m.size == 0 }) &&
-		slices.ContainsFunc(last, func(m *message) bool { return m.from.site == o.sites[0] && o.crossingQoS(m) == 0 })
+	local := o.sites[0]
+	for _, deletion := range where(last, func(m *message) bool { return m.from.site != local && m.size == 0 }) {
+		for _, value := range where(last, func(m *message) bool { return m.from.site == local }) {
+			if o.crossingQoS(value) == 0 { // there is no acknowledgment
+				return true
+			}
+			// The acknowledgment went to an earlier process than the deletion did.
+			if got := o.witnessed(value, o.sites[1]); len(got) > 0 && deletion.published.from <= got[0].sent.to &&
+				local.outages.overlaps(span{got[0].sent.from, o.crossing(deletion).to}) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // mayBeHalfStored reports whether the remote value is from a publish that failed here between its
@@ -70,6 +82,18 @@ func (o *oracle) mayBeHalfStored(last []*message, there string) bool {
 	})
 }
 
+// mayOutliveOriginal reports whether a value has expired only where it was published. MQTT 3 does
+// not carry the expiry interval.
+func (o *oracle) mayOutliveOriginal(last []*message, here, there string) bool {
+	return !o.bridge.has("protocolVersion=5") && slices.ContainsFunc(last, func(m *message) bool {
+		original, copied := here, there
+		if m.from.site != o.sites[0] {
+			original, copied = there, here
+		}
+		return m.mayHaveExpired(o.end) && original == "" && copied == m.retainedValue()
+	})
+}
+
 func (m *message) retainedValue() string { return string(m.payload()[:min(m.size, idDigits)]) }
 
 // mayLeave reports whether a topic can end up with a value, although m was its last change.
@@ -77,7 +101,7 @@ func (o *oracle) mayLeave(m *message, value string) bool {
 	return value == m.retainedValue() || !m.accepted || m.mayHaveExpired(o.end) || o.mayBePurged(m, o.end) ||
 		// While a rule had only the other direction, the other side's value was the valid one.
 		o.crossingQoS(m) == unmatched ||
-		m.from.site == o.sites[0] && o.isTwoWay(m.topic) && o.mayBeRenamed(o.crossing(m)) ||
+		m.from.site == o.sites[0] && o.isTwoWay(m.topic) && (o.mayBeRenamed(o.crossing(m)) || value != "" && o.mayLoseAfterRemoval(m)) ||
 		// Only the backlog shows that a value is new, or that a missing value was deleted.
 		!o.mustCross(m) && (m.size == 0 || m.from.site == o.sites[0]) && o.bridgeResets.overlaps(since(m.sent.from)) ||
 		m.size == 0 && o.sites[0].rollbacks.overlaps(o.crossing(m).widen(checkpointDelay))
@@ -96,6 +120,23 @@ func (o *oracle) mayBeRenamed(during span) bool {
 	return false
 }
 
+// mayLoseAfterRemoval reports whether m was in the backlog of a removed bridge that had lost its
+// memory of the remote values. Another name may have sent that backlog, so the remote value wins.
+func (o *oracle) mayLoseAfterRemoval(m *message) bool {
+	local := o.sites[0]
+	return slices.ContainsFunc(o.carriers(m), func(c *consumer) bool {
+		return slices.ContainsFunc(c.removals, func(removed span) bool {
+			crashed := slices.ContainsFunc(local.crashes, func(crash span) bool {
+				return crash.from <= removed.from+timerSlack && removed.from <= o.caughtUp(bridgeKind, crash.to)
+			})
+			restored := slices.ContainsFunc(local.restores, func(s span) bool {
+				return removed.overlaps(span{s.from, o.caughtUp(bridgeKind, s.to)})
+			})
+			return removed.overlaps(o.crossing(m)) && (crashed || restored)
+		})
+	})
+}
+
 // mayNotMirror reports whether the brokers may differ if m was the last change of its topic.
 func (o *oracle) mayNotMirror(m *message) bool {
 	local, crossing, revisions := o.sites[0], o.crossing(m), o.bridgeRevisions()
@@ -107,8 +148,6 @@ func (o *oracle) mayNotMirror(m *message) bool {
 		return true
 	case m.expiry > 0 && (m.mayHaveExpired(crossing.to) || !o.mustCross(m)):
 		return true // the previous value stays
-	case m.mayHaveExpired(o.end) && !o.bridge.has("protocolVersion=5"):
-		return true // MQTT 3 does not carry the expiry interval, so the copy stays
 	case atMostOnce && m.from.site.outages.overlaps(span{m.published.from, m.published.to + 2*timerSlack}):
 		return true
 	case atMostOnce && o.mayBeFull(crossing): // a full disk does not retain a QoS 0 message
