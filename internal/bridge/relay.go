@@ -88,17 +88,22 @@ type dialResult struct {
 
 // Serve implements consumer.Spec.
 func (c *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
-	r := newRelay(c, a)
-	err := r.run(ctx)
+	marks, err := findOtherNames(a.Options.Store, &a.Session.Before)
+	if err != nil {
+		a.Session.Close(err)
+		return err
+	}
+	r := newRelay(c, a, marks)
+	err = r.run(ctx)
 	a.Session.Close(err)
 	r.workers.Wait()
 	return err
 }
 
-func newRelay(c *Config, a *consumer.Attachment) *relay {
+func newRelay(c *Config, a *consumer.Attachment, marks []string) *relay {
 	facts := a.Session.Before.Facts()
 	r := &relay{
-		Attachment: a, config: c, state: loadState(facts), saved: map[string]bool{},
+		Attachment: a, config: c, state: loadState(slices.Concat(facts, marks)), saved: map[string]bool{},
 		inbox: inbox{ready: map[reply]bool{}, retained: map[uint16]string{}},
 		aside: aside{streaks: map[string]streak{}}, pacer: pacer{fixed: float64(c.MaxPublishRate)},
 		outbox: outbox{changes: map[string]int{}},

@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
+	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -26,6 +27,36 @@ func (c *Config) fingerprint() string {
 		text += a.HostPort + "\n"
 	}
 	return fact{kind: factRules, a: xxhash.Sum64String(text)}.String()
+}
+
+// findOtherNames returns the facts that a removal adds, if a bridge with another name may have used
+// one of the remote sessions since this one stopped. A cluster takes minutes to notice a removal.
+func findOtherNames(st consumer.Store, before *store.Session) (marks []string, err error) {
+	const maxConsumers = 1000
+	if !st.Clustered() {
+		return nil, nil
+	}
+	own := loadState(before.Facts())
+	isShared := func(s *remoteSession) bool { return own.sessions.find(s.address) != nil }
+	found, _, err := st.Clients(&store.ClientQuery{Prefix: store.ConsumerPrefix, Limit: maxConsumers})
+	for _, c := range found {
+		// If the other name is expiring, then this one was missing long enough to be marked.
+		if c.Client == before.Client || c.ExpiresAt != 0 || store.KindOf(c.Client) != store.KindBridge {
+			continue
+		}
+		s, err := st.Load(c.Client)
+		if err != nil {
+			return nil, err
+		} else if s == nil {
+			continue
+		}
+		other := loadState(s.Facts())
+		ranLater := other.stoppedAt == 0 || other.stoppedAt > max(own.stoppedAt, before.Created)
+		if ranLater && slices.ContainsFunc(other.sessions.all, isShared) {
+			return []string{store.StaleFact, store.RolledBackFact}, nil
+		}
+	}
+	return nil, err
 }
 
 // reviewState marks the state as stale if an operator has intervened. It returns false if the
