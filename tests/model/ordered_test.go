@@ -96,6 +96,10 @@ func (g *orderedGroup) isOrdered(d *delivery) bool {
 			return false
 		}
 	}
+	// An export lists a QoS 2 delivery that has started under its session, without the group.
+	if d.qos == 2 && d.dup && g.site.migrations.overlaps(pending) {
+		return false
+	}
 	return d.qos > 0 && !d.message.recurs && !g.site.rollbacks.overlaps(pending) &&
 		exists.afterGap(pending.from, 0) > pending.to &&
 		!g.members[0].rewinds().mayRepeat(d.message, g.site) &&
