@@ -5,7 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
 // barrierPause is the pause between two rounds of a topic, multiplied by the number of topics with
@@ -32,6 +34,10 @@ type barrier struct {
 func (s *Store) AfterDelivery(filters []string, done func(error)) {
 	topics := map[string]bool{s.opts.Prefix.Retained(): true}
 	for _, filter := range filters {
+		if _, all := codec.FirstLevelOfFilter(filter); all && filter != store.P2P && s.registry.IsBehind() {
+			done(store.ErrUnavailable)
+			return
+		}
 		for _, topic := range s.registry.TopicsOf(filter) {
 			topics[topic] = true
 		}

@@ -108,6 +108,7 @@ type noteReader struct {
 	next      int64
 	down      bool   // whether the current broker outage has been logged
 	rereading bool   // whether the queue is being reread from the beginning
+	behind    bool   // whether it counts toward IsBehind
 	conn      uint64 // connection generation of the last response; 0 before the first
 }
 
@@ -139,13 +140,14 @@ func (r *noteReader) readAll(ctx context.Context) (added []string, err error) {
 func (r *noteReader) run() {
 	for r.registry.cluster.Context.Err() == nil {
 		hold := cluster.LongPollTimeout
-		if r.rereading {
+		if r.rereading || r.behind {
 			hold = 0
 		}
 		added, err := r.step(r.registry.cluster.Context, hold)
 		for _, f := range added {
 			r.registry.findRegistered(f)
 		}
+		r.noteResult(err)
 		if err != nil && r.registry.cluster.Context.Err() == nil {
 			if !r.down && !r.q.Broker.IsRetired() {
 				r.registry.logReadFailure(err)
@@ -155,6 +157,23 @@ func (r *noteReader) run() {
 		r.down = err != nil
 	}
 }
+
+// noteResult updates IsBehind after a pull. An error that may last forever does not count.
+func (r *noteReader) noteResult(err error) {
+	behind := r.rereading
+	if err != nil {
+		behind = r.q.Broker.Listed.Load() && !r.q.Broker.IsRetired() && !cluster.IsForbidden(err) && !cluster.IsMissing(err)
+	}
+	if behind && !r.behind {
+		r.registry.notes.behind.Add(1)
+	} else if r.behind && !behind {
+		r.registry.notes.behind.Add(-1)
+	}
+	r.behind = behind
+}
+
+// IsBehind reports whether this node may have missed new first-level topics because of an outage.
+func (r *Registry) IsBehind() bool { return r.notes.behind.Load() > 0 }
 
 // restart rereads the queue from the beginning, because the broker may have lost or replaced its
 // contents. This node then rewrites any notes that it does not find.

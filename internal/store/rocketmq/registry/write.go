@@ -34,7 +34,8 @@ const (
 type notes struct {
 	// End of the write suspension after an access denial, in Unix milliseconds.
 	suspendedUntil   atomic.Int64
-	warnedReadDenied atomic.Bool // whether the denial of read access has been logged
+	warnedReadDenied atomic.Bool  // whether the denial of read access has been logged
+	behind           atomic.Int32 // the number of readers that have yet to recover from an outage
 	// Queues that have a running reader; used while opening the store, and then only by Refresh.
 	tailed map[store.Queue]struct{}
 	// Readers that are not started yet; used while opening the store, and then only by Refresh.
