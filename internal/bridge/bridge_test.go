@@ -56,14 +56,15 @@ func TestProperties(t *testing.T) {
 	edge.awaitState("connected")
 	for _, way := range [][2]*broker{{edge, cloud}, {cloud, edge}} {
 		sub, pub := way[1].subscriber("sub", "t"), way[0].client("pub")
-		p := pub.Message("t", "x", 1)
+		payload := way[0].addr // the same payload in both directions would look like an echo
+		p := pub.Message("t", payload, 1)
 		p.ContentType, p.ResponseTopic, p.CorrelationData = []byte("text/plain"), []byte("reply"), []byte{0, 1}
 		p.User, p.HasMessageExpiry, p.MessageExpiry = []mqtt.UserProperty{{Key: []byte("k"), Value: []byte("v")}}, true, 3600
 		pub.PublishPacket(p)
 		want := mqtt.Properties{
 			ContentType: p.ContentType, ResponseTopic: p.ResponseTopic, CorrelationData: p.CorrelationData, User: p.User,
 		}
-		if got := sub.ReceiveMessage("t", "x", 1); string(got.Forward) != string(want.Append(nil)) || got.MessageExpiry == 0 {
+		if got := sub.ReceiveMessage("t", payload, 1); string(got.Forward) != string(want.Append(nil)) || got.MessageExpiry == 0 {
 			t.Errorf("the message arrived as %+v", got)
 		}
 	}
