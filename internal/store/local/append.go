@@ -82,7 +82,7 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 		rec := b.allocate(int(f.h.size()))
 		f.write(rec, &messages[i], s.salt)
 		b.add(rec, nil, 0)
-		s.retainedOrder.add(&messages[i], f.h.offset, s.delivered.Load())
+		s.noteOrderLocked(&messages[i], f.h.offset)
 	}
 	it := &b.items[first-b.first]
 	it.done, it.token, it.count = done, token, len(messages)
@@ -151,7 +151,7 @@ func (s *Store) put(f *messageLayout, m *store.Message, p priority, done store.C
 	rec := b.allocate(n)
 	f.write(rec, m, s.salt)
 	b.add(rec, done, token)
-	s.retainedOrder.add(m, f.h.offset, s.delivered.Load())
+	s.noteOrderLocked(m, f.h.offset)
 	s.noteAppendLocked()
 	s.mu.Unlock()
 	return nil

@@ -1,8 +1,6 @@
 package local
 
 import (
-	"maps"
-
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -18,19 +16,26 @@ type retainedOrder struct {
 	sweepAt int
 }
 
-// add notes that m has been given an offset. The sink has had all records below delivered.
-func (o *retainedOrder) add(m *store.Message, offset, delivered int64) {
-	if !m.Retain || m.QoS == 0 {
-		return
+// noteOrderLocked notes that m has been given an offset. It is small enough to be inlined.
+func (s *Store) noteOrderLocked(m *store.Message, offset int64) {
+	if m.Retain && m.QoS > 0 {
+		s.addRetainedEndLocked(m.Topic, offset+1)
 	}
+}
+
+func (s *Store) addRetainedEndLocked(name string, end int64) {
+	o := &s.retainedOrder
 	if len(o.ends) >= o.sweepAt {
 		// A new map gives back the memory of a burst.
-		left := map[uint64]int64{}
-		maps.DeleteFunc(o.ends, func(_ uint64, end int64) bool { return end <= delivered })
-		maps.Copy(left, o.ends)
+		left, delivered := map[uint64]int64{}, s.delivered.Load()
+		for key, other := range o.ends {
+			if other > delivered {
+				left[key] = other
+			}
+		}
 		o.ends, o.sweepAt = left, 2*len(left)+1024
 	}
-	o.ends[xxhash.Sum64String(m.Topic)] = offset + 1
+	o.ends[xxhash.Sum64String(name)] = end
 }
 
 // awaitRetained waits until the sink has had the retained QoS 1 and 2 messages of a topic.
