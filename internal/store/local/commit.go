@@ -162,6 +162,7 @@ func (s *Store) failOnWriteError(err error) {
 // commitBatch writes b to the log and, unless Options.NoSync is set, syncs it. Any error fails the
 // store.
 func (s *Store) commitBatch(b *batch) error {
+	defer s.latency.end(s.latency.begin(committing))
 	if err := s.failure.get(); err != nil {
 		return err
 	}
@@ -223,6 +224,7 @@ func (s *Store) finishBatch(b *batch) {
 
 // makeVisible makes a committed batch visible to Load and Read.
 func (s *Store) makeVisible(b *batch) error {
+	defer s.latency.end(s.latency.begin(updatingView))
 	if err := s.view.applyBatch(b, b.segment != s.visibleSegment); err != nil {
 		return s.fail("update the view", err)
 	}

@@ -96,6 +96,7 @@ type Store struct {
 	stats  counters
 
 	snapshots snapshots
+	latency   latency
 
 	changeBufs sync.Pool // *[]byte
 
@@ -144,6 +145,7 @@ func Open(o Options) (*Store, error) {
 	s.clock.init(&s.opts)
 	s.stats = newCounters()
 	s.writer.syncs = s.stats.syncs
+	s.writer.latency, s.latency.epoch = &s.latency, time.Now()
 	if err := s.open(); err != nil {
 		return nil, fmt.Errorf("open store in %s: %w", o.Dir, err)
 	}
@@ -195,6 +197,7 @@ func (s *Store) open() (err error) {
 	s.tasks.Go(func() { s.watchFiles(anchors) })
 	s.tasks.Go(s.commit)
 	s.tasks.Go(s.finish)
+	s.tasks.Go(s.logSlowDisk)
 	s.tasks.Go(s.housekeep)
 	if err = s.beginRun(); err == nil && lossy {
 		err = s.removeEmptySessions()

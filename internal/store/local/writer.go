@@ -20,6 +20,7 @@ type writer struct {
 	end      int64        // offset after the last record written
 	filled   int64        // the file holds records or zeros at least up to this position
 	syncs    *histogram
+	latency  *latency
 }
 
 // A small batch preallocates space by writing zeros after its records, which later batches
@@ -89,6 +90,7 @@ func (w *writer) syncAndUnlock(end int64) error {
 	if w.syncErr != nil || w.durable.Load() == end {
 		return w.syncErr
 	}
+	defer w.latency.end(w.latency.begin(syncing))
 	began := time.Now()
 	if err := w.file.SyncData(); err != nil {
 		w.syncErr = fmt.Errorf("sync %s: %w", w.segment.path, err)
@@ -162,6 +164,7 @@ func (s *Store) isOld() bool {
 // rollNow starts a new segment without waiting for an append to trigger it. It notifies the
 // finisher with an empty batch.
 func (s *Store) rollNow() error {
+	defer s.latency.end(s.latency.begin(committing))
 	if s.failure.get() != nil || s.writer.segment.size.Load() <= segmentHeader {
 		return nil
 	}
