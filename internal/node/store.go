@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
@@ -84,6 +85,7 @@ func (n *Node) openStore(ctx context.Context) error {
 			return err
 		}
 		n.store = n.embedded
+		n.bans.SetBudgets(n.embedded.Writer(space.Concluding), n.embedded.Writer(space.Favored))
 		return nil
 	}
 	if len(n.cfg.RocketMQ.StaticFirstTopics) == 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
@@ -40,15 +41,17 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 		o.Stored = session.StoredWithoutNode(n.loadPermissions())
 	}
 	if n.rocketmq == nil {
-		o.Store, o.Now, o.TakeSpace, o.BeginImport = n.embedded, n.embedded.Now, n.embedded.TakeSpace, n.embedded.BeginImport
+		o.Store, o.Now, o.BeginImport = n.embedded, n.embedded.Now, n.embedded.BeginImport
 	} else {
 		o.Store, o.Cluster, o.Now = n.rocketmq, n.rocketmq.SessionLog(), time.Now
 	}
 	switch {
 	case !c.Store.Persistence: // the journals would outlive the store
-		o.Dir, o.NoJournal, o.TakeSpace = ScratchDir(c), true, nil
+		o.Dir, o.NoJournal = ScratchDir(c), true
 	case n.rocketmq != nil: // dataDir may also hold a standalone store, with its own journals
 		o.Dir += "-rocketmq"
+	default:
+		o.WriteCopy, o.WriteJournal = n.embedded.Writer(space.Ordinary), n.embedded.Writer(space.Concluding)
 	}
 	return transfer.New(o)
 }

@@ -87,13 +87,14 @@ func (j *journal) append(bans []*Ban, sync bool) error {
 }
 
 // compact replaces the file if most of its lines are no longer needed.
-func (j *journal) compact(bans []*Ban) error {
+func (j *journal) compact(bans []*Ban, budget Budget) error {
 	const slack = 100
 	if j.lines <= 2*len(bans)+slack {
 		return nil
 	}
 	next := &journal{path: j.path + ".new"}
-	if err := errors.Join(next.append(bans, true), next.close(), j.close()); err != nil {
+	err := budget(lineSize*int64(len(bans)), func() error { return next.append(bans, true) })
+	if err := errors.Join(err, next.close(), j.close()); err != nil {
 		return err
 	}
 	if err := os.Rename(next.path, j.path); err != nil {

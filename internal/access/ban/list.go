@@ -18,8 +18,9 @@ type List struct {
 
 	// write serializes changes and guards the journal. It is held during I/O, so Check never takes
 	// it.
-	write   sync.Mutex
-	journal *journal
+	write             sync.Mutex
+	journal           *journal
+	operator, routine Budget
 
 	mu       sync.RWMutex
 	entries  map[Key]*entry
@@ -36,7 +37,7 @@ type entry struct {
 func Open(path string, now func() time.Time) (*List, error) {
 	l := &List{
 		now: now, changed: make(chan struct{}, 1), purges: make(chan struct{}, 1),
-		entries: map[Key]*entry{}, networks: map[netip.Prefix]*entry{},
+		entries: map[Key]*entry{}, networks: map[netip.Prefix]*entry{}, operator: unlimited, routine: unlimited,
 	}
 	var err error
 	l.journal, err = openJournal(path, func(b *Ban) {
@@ -49,6 +50,18 @@ func Open(path string, now func() time.Time) (*List, error) {
 	}
 	return l, nil
 }
+
+// Budget runs a write of about the given size if the disk has room. It may repeat a failed one.
+type Budget func(bytes int64, write func() error) error
+
+func unlimited(_ int64, write func() error) error { return write() }
+
+// lineSize is the approximate size of a line of the journal.
+const lineSize = 256
+
+// SetBudgets limits the disk space for an operator's changes, and for all other writes. It must be
+// called before the list is used.
+func (l *List) SetBudgets(operator, routine Budget) { l.operator, l.routine = operator, routine }
 
 // Close closes the journal.
 func (l *List) Close() error {
@@ -138,7 +151,11 @@ func (l *List) change(b *Ban, limit int, sync bool) error {
 		return ErrFull
 	}
 	b.supersede(old, l.now().UnixMilli())
-	if err := l.journal.append([]*Ban{b}, sync); err != nil {
+	budget := l.routine
+	if sync {
+		budget = l.operator
+	}
+	if err := budget(lineSize, func() error { return l.journal.append([]*Ban{b}, sync) }); err != nil {
 		return err
 	}
 	l.put(&entry{Ban: *b})
@@ -200,7 +217,7 @@ func (l *List) Sweep() error {
 		l.mu.Unlock()
 	}
 	l.size.Store(int64(len(kept)))
-	return l.journal.compact(kept)
+	return l.journal.compact(kept, l.routine)
 }
 
 // Count returns the number of bans in effect.

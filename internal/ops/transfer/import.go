@@ -76,7 +76,7 @@ func (t *Transfer) ImportFrom(ctx context.Context, in io.Reader, o ImportOptions
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // the contents are no longer needed
-	spool := &spoolWriter{file: f, takeSpace: t.opts.TakeSpace}
+	spool := &spoolWriter{file: f, budget: t.opts.WriteCopy}
 	if _, err := Verify(io.TeeReader(in, spool)); err != nil {
 		return nil, cmp.Or(spool.err, err)
 	}
@@ -85,19 +85,14 @@ func (t *Transfer) ImportFrom(ctx context.Context, in io.Reader, o ImportOptions
 
 // spoolWriter writes a temporary file within the store's disk budget.
 type spoolWriter struct {
-	file      io.Writer
-	takeSpace func(bytes int64) error // may be nil
-	err       error                   // so that a failed write is not reported as a bad export
+	file   io.Writer
+	budget Budget
+	err    error // so that a failed write is not reported as a bad export
 }
 
 // Write implements io.Writer.
 func (w *spoolWriter) Write(p []byte) (n int, err error) {
-	if w.takeSpace != nil {
-		err = w.takeSpace(int64(len(p)))
-	}
-	if err == nil {
-		n, err = w.file.Write(p)
-	}
+	n, err = w.budget.write(w.file, p)
 	if err != nil {
 		w.err = fmt.Errorf("store a copy of the file: %w", err)
 	}
@@ -130,6 +125,7 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 	} else if im.journal, err = openJournal(im.Dir, r.Header.ID, o.Again); err != nil {
 		return nil, err
 	}
+	im.journal.budget = im.WriteJournal
 	defer func() { err = errors.Join(err, im.journal.close()) }()
 	if im.BeginImport != nil {
 		end := im.BeginImport()

@@ -19,8 +19,9 @@ import (
 // retained message may have been deleted. Importing them again would repeat their messages. The
 // journal needs no sync, because an item that it lacks is still skipped while it is in the store.
 type journal struct {
-	file *os.File // nil if nothing is recorded
-	done []uint64 // the items of earlier imports, sorted
+	file   *os.File // nil if nothing is recorded
+	done   []uint64 // the items of earlier imports, sorted
+	budget Budget
 }
 
 const journalEntrySize = 8
@@ -68,7 +69,7 @@ func (j *journal) add(what, name string) error {
 	if j.file == nil {
 		return nil
 	}
-	_, err := j.file.Write(binary.BigEndian.AppendUint64(nil, journalKey(what, name)))
+	_, err := j.budget.write(j.file, binary.BigEndian.AppendUint64(nil, journalKey(what, name)))
 	return err
 }
 

@@ -5,6 +5,7 @@ package transfer
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"sync"
 	"time"
@@ -48,9 +49,10 @@ type Options struct {
 	Dir string
 	// NoJournal turns the journals off. It is for a store that is not persistent.
 	NoJournal bool
-	// TakeSpace and BeginImport are the methods of local.Store. TakeSpace is nil unless Dir is on
-	// that store's disk, and BeginImport is nil on RocketMQ.
-	TakeSpace   func(bytes int64) error
+	// The budgets for the copy of an uploaded file and for the journal. They are nil unless Dir is
+	// on the disk of the embedded store.
+	WriteCopy, WriteJournal Budget
+	// BeginImport is the method of local.Store, or nil.
 	BeginImport func() (end func() error)
 
 	Retain           bool // retained messages are enabled
@@ -137,4 +139,19 @@ func await(write func(done store.Completion)) (at store.Position, err error) {
 	}))
 	<-finished
 	return at, err
+}
+
+// Budget runs a write of the given size if the disk has room for it. It may repeat a failed one.
+type Budget func(bytes int64, write func() error) error
+
+func (b Budget) write(w io.Writer, p []byte) (done int, err error) {
+	if b == nil {
+		return w.Write(p)
+	}
+	err = b(int64(len(p)), func() error {
+		n, err := w.Write(p[done:])
+		done += n
+		return err
+	})
+	return done, err
 }

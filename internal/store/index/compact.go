@@ -21,8 +21,6 @@ const (
 	maxRunBytes = 4 << 30
 )
 
-var errNoRoom = errors.New("the disk is nearly full")
-
 // flushLocked starts writing the active memtable to a run. No other flush may be running.
 func (x *Index) flushLocked() {
 	m, id := x.active, runID{x.nextNumber, x.nextNumber}
@@ -57,10 +55,15 @@ func (x *Index) flush(m *memtable, id runID) {
 
 // writeRun merges inputs into a new file. size is an approximate upper bound on the size of that
 // file.
-func (x *Index) writeRun(id runID, level uint64, inputs []*input, size int64) (_ *run, err error) {
-	if x.opts.Reserve != nil && !x.opts.Reserve(size) {
-		return nil, errNoRoom
+func (x *Index) writeRun(id runID, level uint64, inputs []*input, size int64) (r *run, err error) {
+	if x.opts.Write == nil {
+		return x.createRun(id, level, inputs)
 	}
+	err = x.opts.Write(size, func() error { r, err = x.createRun(id, level, inputs); return err })
+	return r, err
+}
+
+func (x *Index) createRun(id runID, level uint64, inputs []*input) (_ *run, err error) {
 	r := &run{id: id, footer: footer{hasher: x.hasher, nonce: rand.Uint64(), level: level}}
 	r.spans = joinSpans(r, inputs)
 	if r.file, err = x.opts.FS.OpenReadWrite(x.path(id), "rocketmqtt-index"); err != nil {
@@ -87,7 +90,7 @@ func (x *Index) writeRun(id runID, level uint64, inputs []*input, size int64) (_
 }
 
 func (x *Index) reportWriteError(err error) {
-	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, errNoRoom) {
+	if err != nil && !errors.Is(err, store.ErrClosed) && !errors.Is(err, store.ErrFull) {
 		x.opts.Logger.Warn("failed to write the topic index", "dir", x.opts.Dir, "err", err,
 			"hint", "no message is lost, but returning sessions catch up more slowly")
 	}

@@ -34,9 +34,9 @@ type Options struct {
 	// Fill reads the first part of a gap, at least one offset, and passes it to Add. It may instead
 	// call Expire if that part has expired. Calls for the same queue never overlap.
 	Fill func(q store.Queue, gap Range) error
-	// Reserve reports whether there is space for a file of the given size. If Reserve is nil, space
-	// is assumed to be available.
-	Reserve func(bytes int64) bool
+	// Write, if not nil, runs the write of a file of the given size within a budget of disk space.
+	// It returns store.ErrFull if the file does not fit.
+	Write func(bytes int64, write func() error) error
 }
 
 // MaxFiles is the number of files that an Index may have open: its runs, and those being written.

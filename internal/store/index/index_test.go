@@ -126,7 +126,7 @@ func TestTrimDeletesFiles(t *testing.T) {
 }
 
 func TestFullDiskLosesNothing(t *testing.T) {
-	f := newFixture(t, Options{MemtableRecords: 1000, Reserve: func(int64) bool { return false }})
+	f := newFixture(t, Options{MemtableRecords: 1000, Write: func(int64, func() error) error { return store.ErrFull }})
 	f.publish(0, fleetTopics(5000, 100)...)
 	f.check(0, 0, "+/+/7/#")
 	if files := f.runFiles(); len(files) > 0 {

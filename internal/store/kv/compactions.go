@@ -29,8 +29,8 @@ const compactionCategory = "pebble-compaction"
 //
 // It implements pebble.CompactionScheduler, and runs one compaction at a time.
 type Compactions struct {
-	// Claim reports whether a compaction may write n more bytes. It must be set before Open.
-	Claim func(n int64) bool
+	// Write runs a write of n bytes of output, or returns ErrNoRoom. It must be set before Open.
+	Write func(n int64, write func() error) error
 
 	failed   func() error // OpenOptions.Failed
 	written  atomic.Int64
@@ -177,13 +177,11 @@ type compactionFile struct {
 
 // Write implements vfs.File.
 func (f compactionFile) Write(p []byte) (int, error) {
-	fits := f.compactions.Claim(int64(len(p)))
-	err := f.fs.do(func() (err error) {
-		if fits {
-			_, err = f.File.Write(p)
-		}
-		if IsNoSpace(err) {
-			fits, err = false, nil
+	fits := true
+	err := f.fs.do(func() error {
+		err := f.compactions.Write(int64(len(p)), func() error { _, err := f.File.Write(p); return tableError(err) })
+		if fits = !errors.Is(err, ErrNoRoom); !fits {
+			return nil
 		}
 		return err
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -25,11 +26,11 @@ func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 func (s *Store) appendMessage(m *store.Message, done store.Completion, token uint64) {
 	var err error
 	if m.QoS == 0 {
-		if err = s.prepareQoS0(m, s.priorityOfMessage(m)); err == nil {
+		if err = s.prepareQoS0(m, s.classOfMessage(m)); err == nil {
 			err = s.deliverDirect([]store.Message{*m})
 		}
 	} else if err = cmp.Or(s.checkSize(m), s.checkImportSize(m)); err == nil {
-		err = s.write(m, s.priorityOfMessage(m), done, token)
+		err = s.write(m, s.classOfMessage(m), done, token)
 	}
 	if err != nil || m.QoS == 0 {
 		completeUnwritten(done, token, err)
@@ -55,7 +56,7 @@ func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion
 			done.AppendedBatch(token, store.Position{Offset: -1}, n)
 			return n
 		}
-	case !s.disk.lacks(int64(size+2*inView)) && s.putBatch(messages[:n], size, inView, done, token) == nil:
+	case !s.ledger.Usage().Lacks(int64(size+2*inView)) && s.putBatch(messages[:n], size, inView, done, token) == nil:
 		return n
 	}
 	s.Append(&messages[0], done, token)
@@ -67,11 +68,11 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 	if inView > 0 {
 		s.sawRetained.Store(true)
 	}
-	s.disk.measureBefore(size + inView)
+	s.ledger.Expect(int64(size + inView))
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b, err := s.awaitRoomLocked(ordinary, size, inView)
+	b, err := s.awaitRoomLocked(space.Ordinary, size, inView)
 	if err != nil {
 		return err
 	}
@@ -112,14 +113,14 @@ func (s *Store) checkSize(m *store.Message) error {
 // prepareQoS0 checks the size of a QoS 0 message before its delivery. A retained message is also
 // written to the log, solely to update the view, so that clients that subscribe after the delivery
 // can find the message.
-func (s *Store) prepareQoS0(m *store.Message, p priority) error {
+func (s *Store) prepareQoS0(m *store.Message, class space.Class) error {
 	if err := s.checkSize(m); err != nil || !m.Retain {
 		return err
 	}
 	if err := s.awaitRetained(m.Topic); err != nil {
 		return err
 	}
-	return s.write(m, p, nil, 0)
+	return s.write(m, class, nil, 0)
 }
 
 // recordSize returns an upper bound on the encoded size of m.
@@ -129,20 +130,20 @@ func recordSize(m *store.Message) int64 {
 }
 
 // write encodes m and adds it to the log.
-func (s *Store) write(m *store.Message, p priority, done store.Completion, token uint64) error {
+func (s *Store) write(m *store.Message, class space.Class, done store.Completion, token uint64) error {
 	if m.Retain {
 		s.sawRetained.Store(true)
 	}
 	f := layOutMessage(m)
-	return s.put(&f, m, p, done, token)
+	return s.put(&f, m, class, done, token)
 }
 
 // put adds a message to the pending batch. It blocks until the batch and the disk have room.
-func (s *Store) put(f *messageLayout, m *store.Message, p priority, done store.Completion, token uint64) error {
+func (s *Store) put(f *messageLayout, m *store.Message, class space.Class, done store.Completion, token uint64) error {
 	n, now := int(f.h.size()), s.now()
-	s.disk.measureBefore(n + sizeInView(m, n))
+	s.ledger.Expect(int64(n + sizeInView(m, n)))
 	s.mu.Lock()
-	b, err := s.awaitRoomLocked(p, n, sizeInView(m, n))
+	b, err := s.awaitRoomLocked(class, n, sizeInView(m, n))
 	if err != nil {
 		s.mu.Unlock()
 		return err
@@ -159,12 +160,12 @@ func (s *Store) put(f *messageLayout, m *store.Message, p priority, done store.C
 
 // Change implements store.Sessions.
 func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
-	if s.change(c, s.priorityOfChange(c), done, token); isUrgent(c.Kind) {
+	if s.change(c, s.classOfChange(c), done, token); isUrgent(c.Kind) {
 		s.hurry()
 	}
 }
 
-func (s *Store) change(c *store.Change, p priority, done store.Completion, token uint64) {
+func (s *Store) change(c *store.Change, class space.Class, done store.Completion, token uint64) {
 	if err := view.Validate(c); err != nil {
 		// An invalid change must not reach the log, because every later replay would fail on it.
 		completeUnwritten(done, token, fmt.Errorf("change of kind %d: %w", c.Kind, err))
@@ -176,7 +177,7 @@ func (s *Store) change(c *store.Change, p priority, done store.Completion, token
 		completeUnwritten(done, token, fmt.Errorf("change of %d bytes exceeds the limit of %d: %w",
 			len(body), s.opts.MaxRecord, store.ErrTooLarge))
 	} else if c.Kind != store.Checkpoint || done != nil || !s.deferCheckpoint(body) {
-		if err := s.putBody(kindChange, body, p, done, token); err != nil {
+		if err := s.putBody(kindChange, body, class, done, token); err != nil {
 			completeUnwritten(done, token, err)
 		}
 	}
@@ -187,12 +188,12 @@ func (s *Store) change(c *store.Change, p priority, done store.Completion, token
 }
 
 // putBody adds a record other than a message to the pending batch.
-func (s *Store) putBody(kind byte, body []byte, p priority, done store.Completion, token uint64) error {
+func (s *Store) putBody(kind byte, body []byte, class space.Class, done store.Completion, token uint64) error {
 	h := s.headerFor(kind, body)
-	s.disk.measureBefore(2 * len(body))
+	s.ledger.Expect(int64(2 * len(body)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b, err := s.awaitRoomLocked(p, recordHeader+len(body), recordHeader+len(body))
+	b, err := s.awaitRoomLocked(class, recordHeader+len(body), recordHeader+len(body))
 	if err != nil {
 		return err
 	}
@@ -225,16 +226,10 @@ func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 			return b, nil
 		}
 		s.waits.Add(1)
-		s.waitForRoomLocked()
+		s.opts.BeforeWait()
+		s.hurryLocked()
+		s.room.Wait()
 	}
-}
-
-// waitForRoomLocked blocks until the pending batch has been taken for writing or disk space has
-// been freed.
-func (s *Store) waitForRoomLocked() {
-	s.opts.BeforeWait()
-	s.hurryLocked()
-	s.room.Wait()
 }
 
 // assignOffsetsLocked allocates offsets for the next n records of b, and returns the first.

@@ -64,12 +64,12 @@ func (s *Store) searchKept(end, ms int64) (int64, error) {
 	low, high := s.kept.Load().floor, end
 	for low < high {
 		middle, older := low+(high-low)/2, false
-		err := s.eachKept(middle, high, func(h *header, _ []byte) error {
+		err := s.kept.each(middle, high, func(h *header, _ []byte) error {
 			if older = h.time < ms; older {
 				low = h.offset + 1
 			}
 			return kv.Stop
-		}, s.skipDamaged)
+		}, s.kept.skipDamaged)
 		if err != nil {
 			return low, err
 		}

@@ -37,12 +37,12 @@ func (s *Store) Backlogs(limit int, deadline time.Time) (largest []store.Backlog
 		for {
 			end, segs := s.next.Load(), *s.segs.Load()
 			v := &survey{end: end, largest: ranking{limit: limit}, deadline: deadline}
-			v.kept = []*recordList{s.keptList(index.Range{To: segs[0].base})}
+			v.kept = []*recordList{s.kept.list(index.Range{To: segs[0].base})}
 			for i := 0; i < len(segs) && segs[i].base < end; i++ {
 				v.segments = append(v.segments, s.segmentList(segs, i, end))
 			}
 			// The scan fails if retention removes one of the segments.
-			if err := s.run(v); err == nil || (*s.segs.Load())[0] == segs[0] {
+			if err := s.surveyor.run(v); err == nil || (*s.segs.Load())[0] == segs[0] {
 				largest, complete = v.largest.top(limit), !v.isLate()
 				return err
 			}

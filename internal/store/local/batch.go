@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 const (
@@ -30,6 +31,7 @@ type batch struct {
 	urgent bool              // the batch does not wait for Options.CommitDelay
 	// viewBytes is roughly how much the records add to the view.
 	viewBytes int64
+	reserved  space.Reservation
 
 	hasPublisher bool // a record needs a segment of version 3
 

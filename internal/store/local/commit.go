@@ -39,7 +39,7 @@ func (s *Store) EndBatch() {
 		b.err = s.commitBatch(b)
 		s.finishBatch(b)
 		s.mu.Lock()
-		s.endCommitLocked()
+		s.committing = false
 	}
 	if s.hasWorkLocked() || s.closing {
 		s.work.Signal()
@@ -90,7 +90,7 @@ func (s *Store) commit() {
 			s.toFinish <- b
 		}
 		s.mu.Lock()
-		s.endCommitLocked()
+		s.committing = false
 		s.mu.Unlock()
 	}
 }
@@ -132,16 +132,11 @@ func (s *Store) awaitWork() (*batch, requests) {
 	return s.takeBatchLocked(), w
 }
 
-func (s *Store) endCommitLocked() {
-	s.committing, s.writing = false, 0
-	s.disk.queued.Store(int64(s.pending.size))
-}
-
 // takeBatchLocked replaces the pending batch with an empty one and returns it. The caller then has
-// exclusive use of the writer until it calls endCommitLocked.
+// exclusive use of the writer until it clears Store.committing.
 func (s *Store) takeBatchLocked() *batch {
 	b := s.pending
-	s.writing, s.committing = b.size, true
+	s.committing = true
 	s.unfinished.Add(1)
 	select {
 	case s.pending = <-s.free:
@@ -171,15 +166,15 @@ func (s *Store) commitBatch(b *batch) error {
 			return s.fail("start a new segment", err)
 		}
 	}
-	fillLimit := s.opts.SegmentSize
-	if s.disk.spare() < lastBytes+4*zerosAhead {
+	fillLimit := s.ledger.Sizes().Segment
+	if !s.ledger.Usage().MayPreallocate(zerosAhead) {
 		fillLimit = 0
 	}
 	if err := s.writer.write(b, s.salt, !s.opts.NoSync, fillLimit); err != nil {
 		return s.fail("write the log", err)
 	}
 	s.stats.written.Add(int64(b.size))
-	if s.disk.recordWrite(int64(b.size)) && s.bytesToFree(0) > 0 {
+	if s.ledger.Commit(b.reserved) && s.reclaimer.shortage(0) > 0 {
 		s.trimSoon()
 	}
 	if s.writer.unsynced > maxUnsynced {
@@ -193,7 +188,7 @@ func (s *Store) needsRoll(b *batch) bool {
 	// The new segment makes older releases refuse the log before they misread a record. The old
 	// segment is never empty, because it has the start record of this run.
 	upgrades := b.hasPublisher && s.writer.segment.version < segmentVersion
-	return size > segmentHeader && (size+int64(b.size) > s.opts.SegmentSize || s.isOld() || upgrades)
+	return size > segmentHeader && (size+int64(b.size) > s.ledger.Sizes().Segment || s.isOld() || upgrades)
 }
 
 // finish is the finisher goroutine.
@@ -228,15 +223,12 @@ func (s *Store) makeVisible(b *batch) error {
 	if err := s.view.applyBatch(b, b.segment != s.visibleSegment); err != nil {
 		return s.fail("update the view", err)
 	}
-	s.disk.viewApplied.Add(b.viewBytes)
-	if s.disk.lacksBallast() && !s.disk.ballast.stuck.Load() {
-		s.trimSoon()
-	}
+	s.view.appliedBytes.Add(b.viewBytes)
 	s.recent.add(b)
 	s.next.Store(b.next())
 	s.topics.noteBatch(b)
 	s.onVisible.wakeWaiters()
-	if b.segment != s.visibleSegment {
+	if b.segment != s.visibleSegment || s.view.unflushedBytes() > s.ledger.Sizes().MaxUnflushed() {
 		s.visibleSegment = b.segment
 		s.flushSoon()
 	}

@@ -23,7 +23,7 @@ func (s *Store) deferCheckpoint(body []byte) (deferred bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// On a full disk, the checkpoint may be what frees space.
-	if s.opts.CheckpointDelay == 0 || len(s.pending.items) > 0 || s.refuse != nil || s.disk.lacks(0) {
+	if s.opts.CheckpointDelay == 0 || len(s.pending.items) > 0 || s.refuse != nil || s.ledger.Usage().Lacks(0) {
 		return false
 	}
 	if s.checkpoint.body == nil {

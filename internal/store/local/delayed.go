@@ -3,6 +3,7 @@ package local
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -23,11 +24,11 @@ func (s *Store) Delay(d *store.Delayed, done store.Completion, token uint64) {
 		completeUnwritten(done, token, err)
 		return
 	}
-	p := ordinary
+	class := space.Ordinary
 	if m.Will {
-		p = favored
+		class = space.Favored
 	}
-	s.change(view.DelayedChange(key, d), p, withoutPosition{done}, token)
+	s.change(view.DelayedChange(key, d), class, withoutPosition{done}, token)
 	if m.Will {
 		s.hurry()
 	}

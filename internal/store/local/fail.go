@@ -61,6 +61,7 @@ func (s *Store) fail(what string, cause error) error {
 	s.room.Broadcast()
 	s.work.Signal()
 	s.mu.Unlock()
+	s.ledger.Close()
 	return err
 }
 

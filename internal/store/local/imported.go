@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 // runningImport stands in for the sessions of an import, which are stored only after their
@@ -20,9 +21,9 @@ func (s *Store) BeginImport() (end func() error) {
 	im := &runningImport{reader: store.Reader{
 		Client: store.Importing, Filters: []string{store.ReservedLevel + "/#"}, From: store.Position{Offset: s.tail.Load()},
 	}}
-	s.importing.Store(im)
+	s.surveyor.importing.Store(im)
 	return func() error {
-		if s.importing.Store(nil); im.lost.Load() > 0 {
+		if s.surveyor.importing.Store(nil); im.lost.Load() > 0 {
 			return fmt.Errorf("%w: %d imported messages were deleted to stay within retentionBytes", store.ErrFull, im.lost.Load())
 		}
 		return nil
@@ -32,7 +33,7 @@ func (s *Store) BeginImport() (end func() error) {
 // checkImportSize refuses a carrier for which Options.RetentionBytes has no room, because the
 // import would otherwise displace its own first messages.
 func (s *Store) checkImportSize(m *store.Message) error {
-	im, limit := s.importing.Load(), s.opts.RetentionBytes
+	im, limit := s.surveyor.importing.Load(), s.opts.RetentionBytes
 	if im != nil && limit > 0 && store.IsReservedTopic(m.Topic) && im.bytes.Add(recordSize(m)) > limit-limit/8 {
 		return fmt.Errorf("%w: the pending messages of the import do not fit within retentionBytes=%d", store.ErrFull, limit)
 	}
@@ -47,7 +48,7 @@ func (s *Store) SetRetained(m *store.Message, done store.Completion, token uint6
 		s.sawRetained.Store(true)
 		f := layOutMessage(m)
 		f.h.kind = kindRetained
-		err = s.put(&f, m, ordinary, done, token)
+		err = s.put(&f, m, space.Ordinary, done, token)
 		s.hurry()
 	}
 	if err != nil {

@@ -4,9 +4,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -25,7 +29,7 @@ import (
 // either copies at or above the start of the log, which Open removes, or a count that is too high,
 // which the next pruneKept corrects.
 //
-// Only the goroutine that removes segments writes kept messages.
+// Only the reclaimer writes kept messages.
 
 // keptState summarizes the messages that were copied to the view from deleted segments. It is
 // stored in the view.
@@ -49,12 +53,22 @@ func (k *keptState) decode(b []byte) error {
 	return d.Err
 }
 
+// keptMessages gives access to the kept messages and to their current keptState.
+type keptMessages struct {
+	atomic.Pointer[keptState]
+	mu   sync.RWMutex // see kv.NewTable
+	view *sessionView
+	salt uint32
+	log  *throttle.Logger
+}
+
 func keptKey(offset int64) []byte { return view.NumberKey(keyKept, offset, "") }
 
 // openKept loads the state of the kept messages. It discards all kept messages if an older broker
 // version has deleted segments since the state was written, because such a version does not keep
 // their pending messages.
 func (s *Store) openKept() error {
+	s.kept.view, s.kept.salt, s.kept.log = s.view, s.salt, s.limitedLog
 	if err := s.removeDroppedSegments(); err != nil {
 		return err
 	}
@@ -71,35 +85,26 @@ func (s *Store) openKept() error {
 	}
 	// Version 0.3 let the floor pass messages in flight, which hides them from a rewind.
 	lower := func(h *header, _ []byte) error { k.floor = h.offset; return kv.Stop }
-	if err := s.eachKept(0, k.floor, lower, s.skipDamaged); err != nil {
+	if err := s.kept.each(0, k.floor, lower, s.kept.skipDamaged); err != nil {
 		return fmt.Errorf("read the oldest kept message: %w", err)
 	}
 	s.kept.Store(&k)
-	s.newKeptTable().Discard()
-	return s.removeLeftoverCopies()
+	s.kept.newTable().Discard()
+	return s.kept.removeFrom(first)
 }
 
-// removeLeftoverCopies removes the copies from a segment whose deletion was interrupted.
-func (s *Store) removeLeftoverCopies() error {
-	from, end, found := keptKey((*s.segs.Load())[0].base), []byte{keyKept + 1}, false
-	err := kv.Range(s.view.db, from, end, func(_, _ []byte) error { found = true; return kv.Stop })
+// removeFrom removes the copies from a segment whose deletion was interrupted. first is the start
+// of the log.
+func (m *keptMessages) removeFrom(first int64) error {
+	from, end, found := keptKey(first), []byte{keyKept + 1}, false
+	err := kv.Range(m.view.db, from, end, func(_, _ []byte) error { found = true; return kv.Stop })
 	if err != nil || !found {
 		return err
 	}
-	return s.newKeptTable().Replace(from, end)
+	return m.newTable().Replace(from, end)
 }
 
-func (s *Store) newKeptTable() *kv.Table { return kv.NewTable(s.view.db, s.view.opts, &s.keptMu) }
-
-// keptTableSize is the size at which a table of kept messages ends. Replacing a table takes that
-// much space in addition, and a table keeps its space until all of its messages are gone.
-func (s *Store) keptTableSize() int64 {
-	size := min(s.opts.SegmentSize/2, 16<<20)
-	if s.disk.reserve > 0 {
-		size = min(size, s.disk.reserve/8)
-	}
-	return size
-}
+func (m *keptMessages) newTable() *kv.Table { return kv.NewTable(m.view.db, m.view.opts, &m.mu) }
 
 // removeDroppedSegments finishes deletions that a crash interrupted. It removes the segments that
 // lie below the start of the log as recorded in the view.
@@ -115,58 +120,19 @@ func (s *Store) removeDroppedSegments() error {
 	return nil
 }
 
-// keepMarked makes the marked records of consecutive lists the only kept messages in their range of
-// offsets. It may return kv.ErrNoRoom, after doing that for a part of the range.
-func (s *Store) keepMarked(lists ...*recordList) error {
-	var size int64
-	for _, l := range lists {
-		size += l.bytes
-	}
-	if !s.disk.claim(size) {
-		return kv.ErrNoRoom
-	}
-	defer s.disk.release(size)
-	table, from := s.newKeptTable(), lists[0].offsets.From
-	defer table.Discard()
-	var value []byte
-	for _, l := range lists {
-		if l.count == 0 {
-			continue
-		}
-		err := l.each(l.markedRanges(), func(i int, h *header, body []byte) error {
-			if !l.marked(i) {
-				return nil
-			}
-			if table.Size >= s.keptTableSize() {
-				if err := table.Replace(keptKey(from), keptKey(h.offset)); err != nil {
-					return err
-				}
-				from = h.offset
-			}
-			value = append(append(value[:0], zeroBlock[:recordHeader]...), body...)
-			h.put(value, s.salt)
-			return table.Set(keptKey(h.offset), value)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return table.Replace(keptKey(from), keptKey(lists[len(lists)-1].offsets.To))
-}
-
-// eachKept calls f for each kept record with an offset in [from, end), until f returns an error.
-// kv.Stop ends the iteration without an error. For a record with a bad checksum, eachKept calls the
+// each calls f for each kept record with an offset in [from, end), until f returns an error.
+// kv.Stop ends the iteration without an error. For a record with a bad checksum, each calls the
 // damaged callback instead of f.
-func (s *Store) eachKept(from, end int64, f func(h *header, value []byte) error, damaged func(offset int64) error) error {
-	s.keptMu.RLock()
-	it, err := s.view.db.NewIter(&pebble.IterOptions{LowerBound: keptKey(from), UpperBound: keptKey(end)})
-	s.keptMu.RUnlock()
+func (m *keptMessages) each(from, end int64, f func(h *header, value []byte) error, damaged func(offset int64) error) error {
+	m.mu.RLock()
+	it, err := m.view.db.NewIter(&pebble.IterOptions{LowerBound: keptKey(from), UpperBound: keptKey(end)})
+	m.mu.RUnlock()
 	if err != nil {
 		return err
 	}
 	return kv.Scan(it, func(key, value []byte) error {
-		h, ok := parseHeader(value, s.salt)
-		if !ok || !h.bodyOK(value[recordHeader:], s.salt) {
+		h, ok := parseHeader(value, m.salt)
+		if !ok || !h.bodyOK(value[recordHeader:], m.salt) {
 			at, _ := view.SplitNumber(key)
 			return damaged(at)
 		}
@@ -176,8 +142,8 @@ func (s *Store) eachKept(from, end int64, f func(h *header, value []byte) error,
 
 // skipDamaged logs a corrupt kept message and continues. It is used in searches, and when deleting
 // kept messages, so that the corrupt ones are deleted along with the rest.
-func (s *Store) skipDamaged(offset int64) error {
-	s.limitedLog.Error("view is corrupt; failed to read a message kept from a deleted segment", "offset", offset)
+func (m *keptMessages) skipDamaged(offset int64) error {
+	m.log.Error("view is corrupt; failed to read a message kept from a deleted segment", "offset", offset)
 	return nil
 }
 
@@ -196,7 +162,7 @@ func (s *Store) readKept(from, base int64, q *store.Query, maxBytes int) ([]stor
 func (r *reader) readKept(part index.Range) (next int64, err error) {
 	next = part.From
 	stopped := false
-	err = r.s.eachKept(part.From, part.To, func(h *header, value []byte) error {
+	err = r.s.kept.each(part.From, part.To, func(h *header, value []byte) error {
 		next = h.offset
 		if stopped = r.budget <= 0 || !r.fits(len(value)); stopped {
 			return kv.Stop
@@ -226,8 +192,8 @@ func (r *reader) readKept(part index.Range) (next int64, err error) {
 
 // getKept returns the kept message at offset, and whether it exists.
 func (s *Store) getKept(offset int64) (rec store.Record, found bool, err error) {
-	s.keptMu.RLock()
-	defer s.keptMu.RUnlock()
+	s.kept.mu.RLock()
+	defer s.kept.mu.RUnlock()
 	return s.recordAt(keptKey(offset))
 }
 
@@ -243,4 +209,42 @@ func (s *Store) recordAt(key []byte) (rec store.Record, found bool, err error) {
 	defer done.Close() //nolint:errcheck // cannot fail
 	rec, err = s.storedRecord(value)
 	return rec, err == nil, err
+}
+
+// list returns the list of the kept messages in a range of offsets.
+func (m *keptMessages) list(offsets index.Range) *recordList {
+	l := &recordList{offsets: offsets, isKept: true}
+	l.each = func(_ []index.Range, visit visitor) error {
+		l.size, l.records = 0, 0
+		return m.each(offsets.From, offsets.To, func(h *header, value []byte) error {
+			l.size, l.records = l.size+h.size(), l.records+1
+			return visit(int(l.records-1), h, value[recordHeader:])
+		}, m.skipDamaged)
+	}
+	return l
+}
+
+// lists returns all kept messages, in one list for each table.
+func (m *keptMessages) lists() (lists []*recordList, err error) {
+	k := m.Load()
+	if k.count == 0 {
+		return nil, nil
+	}
+	levels, err := m.view.db.SSTables()
+	if err != nil {
+		return nil, fmt.Errorf("list the tables of the view: %w", err)
+	}
+	edges := []int64{0, k.first}
+	for _, table := range slices.Concat(levels...) {
+		if key := table.Smallest.UserKey; len(key) == len(keptKey(0)) && key[0] == keyKept {
+			offset, _ := view.SplitNumber(key)
+			edges = append(edges, min(offset, k.first))
+		}
+	}
+	slices.Sort(edges)
+	edges = slices.Compact(edges)
+	for i := range len(edges) - 1 {
+		lists = append(lists, m.list(index.Range{From: edges[i], To: edges[i+1]}))
+	}
+	return lists, nil
 }

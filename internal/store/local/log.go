@@ -24,14 +24,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 // Store is the embedded store. All methods may be called concurrently.
@@ -45,9 +47,8 @@ type Store struct {
 
 	mu            sync.Mutex // guards the following fields, up to and including closing
 	work          sync.Cond  // the committer waits here for work
-	room          sync.Cond  // publishers wait here for room in the batch or on the disk
+	room          sync.Cond  // publishers wait here for room in the batch
 	pending       *batch
-	writing       int // size in bytes of the batch that is being written
 	checkpoint    deferredCheckpoint
 	commitTimer   *time.Timer // nil until a batch waits for Options.CommitDelay
 	requested     requests
@@ -76,13 +77,13 @@ type Store struct {
 	delivered   atomic.Int64 // the sink has returned for every message below this offset
 	onDelivered notifier     // notified when delivered advances
 
-	kept          atomic.Pointer[keptState]    // only the trim goroutine replaces it
-	keptMu        sync.RWMutex                 // see kv.NewTable
-	events        atomic.Pointer[store.Events] // nil before Start
-	space         spaceState                   // guarded by mu
-	trimmer       trimmer
-	importing     atomic.Pointer[runningImport] // nil unless an import is running
-	segmentAnchor atomic.Pointer[kv.Anchor]     // detects the deletion of the last segment
+	ledger        *space.Ledger
+	plainFS       vfs.FS // unlike opts.FS, it never draws on the ballast
+	compactions   kv.Compactions
+	kept          keptMessages
+	surveyor      surveyor
+	reclaimer     *reclaimer
+	segmentAnchor atomic.Pointer[kv.Anchor] // detects the deletion of the last segment
 
 	sawRetained atomic.Bool // a retained message was published during this run
 
@@ -91,7 +92,6 @@ type Store struct {
 	large  largeBodies
 	topics topicIndexes
 	view   *sessionView
-	disk   disk
 	clock  clock
 	stats  counters
 
@@ -127,7 +127,6 @@ func Open(o Options) (*Store, error) {
 	if err := kv.MakeDir(o.FS, o.FS.PathJoin(o.Dir, LogDir)); err != nil {
 		return nil, fmt.Errorf("open store in %s: %w", o.Dir, err)
 	}
-	o.fitToDisk()
 	s := &Store{
 		opts: o, log: o.Logger, logDir: o.FS.PathJoin(o.Dir, LogDir),
 		pending: new(batch), toFinish: make(chan *batch, 2), free: make(chan *batch, 3),
@@ -135,13 +134,10 @@ func Open(o Options) (*Store, error) {
 		stop:  make(chan struct{}), flushes: make(chan struct{}, 1), trims: make(chan struct{}, 1),
 	}
 	s.limitedLog = throttle.New(s.log, time.Second, time.Now)
-	s.space.recheckAt = math.MinInt64 // no write waits for space until the trim goroutine runs
-	s.space.favoredFloor = unlimited
 	s.work.L, s.room.L = &s.mu, &s.mu
 	s.failure.done = make(chan struct{})
 	s.changeBufs.New = func() any { return new([]byte) }
 	s.recent.limit, s.recent.pressure = o.RecentBytes, o.Pressure
-	s.disk.init(&s.opts)
 	s.clock.init(&s.opts)
 	s.stats = newCounters()
 	s.writer.syncs = s.stats.syncs
@@ -167,15 +163,7 @@ func (s *Store) open() (err error) {
 	if err = fs.RemoveAll(s.path(snapshotDir)); err != nil { // left by a crash
 		return err
 	}
-	if _, inMemory := fs.(*memoryFS); !inMemory && s.disk.reserve > 0 {
-		s.disk.ballast.open(fs, s.path(ballastDir))
-		s.opts.FS = ballastFS{fs, &s.disk.ballast}
-	}
-	s.disk.measure()
-	// The node has other small files to write.
-	if s.disk.free.Load()-s.disk.ballast.size() < lastBytes {
-		s.disk.ballast.shed()
-	}
+	s.openLedger()
 	lossy, err := s.recover()
 	if err != nil {
 		return err
@@ -184,8 +172,8 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.delivered.Store(s.next.Load())
-	s.settled()
-	s.trimmer.compacted.live = max(s.liveInView(), int64(s.view.db.Metrics().DiskSpaceUsage())-s.kept.Load().bytes)
+	s.surveyor.view, s.surveyor.topics, s.surveyor.now = s.view, &s.topics, s.now
+	s.reclaimer = newReclaimer(s)
 	if err := s.openIndexes(); err != nil {
 		s.topics.close()
 		s.topics.log, s.topics.kept = nil, nil
@@ -203,13 +191,14 @@ func (s *Store) open() (err error) {
 		err = s.removeEmptySessions()
 	}
 	for again := true; again && err == nil; { // detect a full disk before the first append
-		again, err = s.makeRoom()
+		again, err = s.reclaimer.makeRoom()
 	}
 	if err != nil {
 		s.stopTasks()
 		return err
 	}
 	s.tasks.Go(s.trim)
+	s.tasks.Go(func() { s.ledger.Maintain(s.stop, s.opts.CheckInterval) })
 	s.tasks.Go(s.keepIndexed)
 	return nil
 }
@@ -218,7 +207,7 @@ func (s *Store) open() (err error) {
 func (s *Store) beginRun() error {
 	s.opened = s.tail.Load()
 	w := waiter{done: make(chan error, 1)}
-	if err := s.putBody(kindStart, nil, concluding, &w, 0); err != nil {
+	if err := s.putBody(kindStart, nil, space.Concluding, &w, 0); err != nil {
 		return err
 	}
 	s.hurry()
@@ -237,7 +226,7 @@ func (s *Store) Start(e store.Events) {
 	if e.Records != nil {
 		s.sink.Store(&e.Records)
 	}
-	s.events.Store(&e)
+	s.surveyor.events.Store(&e)
 }
 
 // Next implements store.Log. The embedded log has a single queue, 0.
@@ -282,6 +271,7 @@ func (s *Store) stopTasks() {
 	s.room.Broadcast()
 	s.work.Signal()
 	s.mu.Unlock()
+	s.ledger.Close()
 	close(s.stop)
 	s.tasks.Wait()
 	s.topics.close()

@@ -3,7 +3,7 @@ package local
 import "github.com/cockroachdb/pebble/v2/vfs"
 
 // memoryFS is a file system in memory that reports a fixed size. The store therefore limits its
-// memory in the same way as it keeps a disk from filling up (disk.go).
+// memory in the same way as it keeps a disk from filling up (package space).
 type memoryFS struct {
 	vfs.FS
 	size uint64

@@ -7,6 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 // A message that is pending for a session outlives RetentionTime. A segment is called overdue when
@@ -27,13 +28,13 @@ const (
 const maxExpiredAtOnce = 64
 
 // overdue lists the oldest segments whose records are all older than RetentionTime.
-func (s *Store) overdue() segments {
-	if s.opts.RetentionTime <= 0 {
+func (r *reclaimer) overdue() segments {
+	if r.opts.RetentionTime <= 0 {
 		return nil
 	}
-	segs, all, n := s.droppable(), *s.segs.Load(), 0
+	segs, all, n := r.log.droppable(), r.log.allSegments(), 0
 	// The creation time of a segment is an upper bound on the record times in the previous one.
-	for n < len(segs) && s.now()-all[n+1].created > s.opts.RetentionTime.Milliseconds() {
+	for n < len(segs) && r.log.now()-all[n+1].created > r.opts.RetentionTime.Milliseconds() {
 		n++
 	}
 	return segs[:n]
@@ -42,23 +43,23 @@ func (s *Store) overdue() segments {
 // expireSegments deletes overdue segments and keeps their pending messages. Finding the pending
 // messages requires a scan of all sessions, so expireSegments leaves enough time between scans to
 // use at most 5% of a core.
-func (s *Store) expireSegments() error {
-	segs := s.overdue()
+func (r *reclaimer) expireSegments() error {
+	segs := r.overdue()
 	began := time.Now()
-	if len(segs) == 0 || began.Before(s.trimmer.nextExpiry) {
+	if len(segs) == 0 || began.Before(r.nextExpiry) {
 		return nil
 	}
-	found, err := s.surveySegments(segs[:min(len(segs), maxExpiredAtOnce)], false)
-	s.trimmer.nextExpiry = after(began, 20)
+	found, err := r.surveySegments(segs[:min(len(segs), maxExpiredAtOnce)], false)
+	r.nextExpiry = after(began, 20)
 	if err != nil {
 		return err
 	}
 	for _, l := range found.segments {
-		if l.bytes > 0 && s.disk.reserve > 0 && s.kept.Load().bytes+l.bytes > s.disk.reserve/2 {
-			s.trimmer.nextExpiry = after(began, 100)
+		if l.bytes > 0 && !r.ledger.Sizes().MayKeepEarly(r.kept.Load().bytes+l.bytes) {
+			r.nextExpiry = after(began, 100)
 			return nil
 		}
-		if err := s.dropOldest(found, l, true); err != nil {
+		if err := r.dropOldest(found, l, true); err != nil {
 			return err
 		}
 	}
@@ -67,26 +68,26 @@ func (s *Store) expireSegments() error {
 
 // dropOverdue deletes pending messages that are older than RetentionTime, in order to free the
 // requested number of bytes. It reports whether it freed any.
-func (s *Store) dropOverdue(need int64) (bool, error) {
-	if s.opts.RetentionTime <= 0 {
+func (r *reclaimer) dropOverdue(need int64) (bool, error) {
+	if r.opts.RetentionTime <= 0 {
 		return false, nil
 	}
-	freed, err := s.dropPending(reasonDiskFull, need, s.now()-s.opts.RetentionTime.Milliseconds(), s.overdue())
+	freed, err := r.dropPending(reasonDiskFull, need, r.log.now()-r.opts.RetentionTime.Milliseconds(), r.overdue())
 	return freed > 0, err
 }
 
 // shrink deletes messages while the store is larger than RetentionBytes. Pending messages are
 // deleted, oldest first, only after a survey of the whole store has found nothing else.
-func (s *Store) shrink() error {
-	for limit := s.opts.RetentionBytes; limit > 0 && s.size() > limit; {
+func (r *reclaimer) shrink() error {
+	for limit := r.opts.RetentionBytes; limit > 0 && r.size() > limit; {
 		began := time.Now()
-		if began.Before(s.trimmer.nextShrink) {
+		if began.Before(r.nextShrink) {
 			return nil
 		}
-		excess := s.size() - limit // messages that arrive from now on may be unneeded
-		freed, found, err := s.deleteUnneeded(excess, lastResort)
+		excess := r.size() - limit // messages that arrive from now on may be unneeded
+		freed, found, err := r.deleteUnneeded(excess, space.LastResort)
 		if err == nil && !freed && excess > found.unconfirmed {
-			freed, err = s.dropRemoved(found, lastResort)
+			freed, err = r.dropRemoved(found, space.LastResort)
 		}
 		if err != nil {
 			return err
@@ -94,9 +95,9 @@ func (s *Store) shrink() error {
 		if freed {
 			continue
 		}
-		s.trimmer.nextShrink = after(began, 4)
+		r.nextShrink = after(began, 4)
 		for excess -= found.unconfirmed; excess > 0; {
-			n, err := s.dropPending(reasonSizeLimit, excess, math.MaxInt64, s.droppable())
+			n, err := r.dropPending(reasonSizeLimit, excess, math.MaxInt64, r.log.droppable())
 			if err != nil || n == 0 {
 				return err
 			}
@@ -110,60 +111,60 @@ func (s *Store) shrink() error {
 // dropPending deletes the oldest messages, although they are pending, and returns their size. These
 // are either up to need bytes of kept messages from before the given time or, if there are no kept
 // messages, the first of the given segments.
-func (s *Store) dropPending(reason string, need, before int64, segs segments) (freed int64, err error) {
-	if !s.canReportDrops() {
+func (r *reclaimer) dropPending(reason string, need, before int64, segs segments) (freed int64, err error) {
+	if !r.canReportDrops() {
 		return 0, nil
 	}
-	k, end, anyKept := *s.kept.Load(), int64(0), false
-	err = s.eachKept(0, k.first, func(h *header, _ []byte) error {
+	k, end, anyKept := *r.kept.Load(), int64(0), false
+	err = r.kept.each(0, k.first, func(h *header, _ []byte) error {
 		if anyKept = true; freed >= need || h.time >= before {
 			return kv.Stop
 		}
 		end, freed = h.offset+1, freed+h.size()
 		k.count--
 		return nil
-	}, s.skipDamaged)
+	}, r.kept.skipDamaged)
 	var lost []store.Backlog
 	found := &survey{end: end, deleting: true, each: func(b store.Backlog) { lost = append(lost, b) }}
 	var l *recordList
-	switch all := *s.segs.Load(); {
+	switch all := r.log.allSegments(); {
 	case err != nil || freed == 0 && (anyKept || len(segs) == 0):
 		return 0, err
 	case anyKept:
-		l = s.keptList(index.Range{To: end})
+		l = r.kept.list(index.Range{To: end})
 		found.kept, k.floor, k.bytes = []*recordList{l}, max(k.floor, end), k.bytes-freed
 	default:
-		l = s.segmentList(all, 0, 0)
+		l = r.log.segmentList(all, 0, 0)
 		found.segments, found.end, freed = []*recordList{l}, all[1].base, l.size
 	}
-	if err := s.run(found); err != nil {
+	if err := r.surveyor.run(found); err != nil {
 		return 0, err
 	}
 	// The loss is reported first, so that a crash cannot hide it.
 	if l.count > 0 {
-		s.limitedLog.Warn("pending messages were deleted", "messages", l.count, "total", s.stats.lost.Add(l.count), "reason", reason)
+		r.limitedLog.Warn("pending messages were deleted", "messages", l.count, "total", r.stats.lost.Add(l.count), "reason", reason)
 	}
 	for _, b := range lost {
-		s.reportDropped(b, store.DropNoSpace)
+		r.surveyor.reportDropped(b, store.DropNoSpace)
 	}
 	if !anyKept {
-		return freed, s.dropOldest(found, l, l.count == 0)
+		return freed, r.dropOldest(found, l, l.count == 0)
 	}
-	return freed, s.dropKept(found, &k)
+	return freed, r.dropKept(found, &k)
 }
 
 // dropKept deletes the kept messages of a survey. k is the state afterwards.
-func (s *Store) dropKept(found *survey, k *keptState) error {
+func (r *reclaimer) dropKept(found *survey, k *keptState) error {
 	report, err := found.countUnread(found.kept...)
 	if err != nil {
 		return err
 	}
 	// Publish the new state first, so that a reader that finds a message missing already knows that
 	// it has expired.
-	s.kept.Store(k)
-	if err := s.newKeptTable().Replace(keptKey(0), keptKey(found.end)); err != nil {
+	r.kept.Store(k)
+	if err := r.kept.newTable().Replace(keptKey(0), keptKey(found.end)); err != nil {
 		return err
 	}
 	report()
-	return s.putKept(k)
+	return r.putKept(k)
 }

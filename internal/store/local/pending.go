@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 // This file matches records against the readers of a survey (survey.go).
@@ -302,6 +303,8 @@ type recordList struct {
 	count int64    // number of marked records
 	bytes int64    // total size of the marked records
 }
+
+func (l *recordList) extent() space.Extent { return space.Extent{Size: l.size, Pending: l.bytes} }
 
 func (l *recordList) marked(i int) bool { return i/64 < len(l.marks) && l.marks[i/64]&(1<<(i%64)) != 0 }
 

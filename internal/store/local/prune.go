@@ -2,78 +2,38 @@ package local
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
-// This file deletes the kept messages (kept.go) that are no longer pending.
-
-// keptList returns the list of the kept messages in a range of offsets.
-func (s *Store) keptList(offsets index.Range) *recordList {
-	l := &recordList{offsets: offsets, isKept: true}
-	l.each = func(_ []index.Range, visit visitor) error {
-		l.size, l.records = 0, 0
-		return s.eachKept(offsets.From, offsets.To, func(h *header, value []byte) error {
-			l.size, l.records = l.size+h.size(), l.records+1
-			return visit(int(l.records-1), h, value[recordHeader:])
-		}, s.skipDamaged)
-	}
-	return l
-}
-
-// keptLists returns all kept messages, in one list for each table.
-func (s *Store) keptLists() (lists []*recordList, err error) {
-	k := s.kept.Load()
-	if k.count == 0 {
-		return nil, nil
-	}
-	levels, err := s.view.db.SSTables()
-	if err != nil {
-		return nil, fmt.Errorf("list the tables of the view: %w", err)
-	}
-	edges := []int64{0, k.first}
-	for _, table := range slices.Concat(levels...) {
-		if key := table.Smallest.UserKey; len(key) == len(keptKey(0)) && key[0] == keyKept {
-			offset, _ := view.SplitNumber(key)
-			edges = append(edges, min(offset, k.first))
-		}
-	}
-	slices.Sort(edges)
-	edges = slices.Compact(edges)
-	for i := range len(edges) - 1 {
-		lists = append(lists, s.keptList(index.Range{From: edges[i], To: edges[i+1]}))
-	}
-	return lists, nil
-}
+// This file writes the kept messages (kept.go), and deletes those that are no longer pending.
 
 // pruneKept deletes kept messages that are no longer pending, and reports whether it found any.
-func (s *Store) pruneKept(e effort) (freed bool, err error) {
-	if s.kept.Load().count == 0 {
+func (r *reclaimer) pruneKept(e space.Effort) (freed bool, err error) {
+	if r.kept.Load().count == 0 {
 		return false, nil
 	}
 	began := time.Now()
 	defer func() {
-		s.trimmer.nextPrune, s.trimmer.nextRoutinePrune = after(began, 10), after(began, 100).Add(time.Minute)
+		r.nextPrune, r.nextRoutinePrune = after(began, 10), after(began, 100).Add(time.Minute)
 	}()
-	found, err := s.surveySegments(nil, true)
+	found, err := r.surveySegments(nil, true)
 	if err != nil {
 		return false, err
 	}
-	return s.rewriteKept(found, e)
+	return r.rewriteKept(found, e)
 }
 
 // rewriteKept replaces the tables in which a survey has found enough messages that are not pending,
 // and reports whether there were any. It also merges small tables.
-func (s *Store) rewriteKept(found *survey, e effort) (freed bool, err error) {
+func (r *reclaimer) rewriteKept(found *survey, e space.Effort) (freed bool, err error) {
 	if len(found.kept) == 0 {
 		return false, nil
 	}
-	before := *s.kept.Load()
+	before := *r.kept.Load()
 	k := keptState{first: before.first, floor: max(before.floor, min(found.lowest, before.first))}
 	for _, l := range found.kept {
 		if l.records == 0 { // the survey has not read it if there are no readers
@@ -84,14 +44,14 @@ func (s *Store) rewriteKept(found *survey, e effort) (freed bool, err error) {
 		k.count, k.bytes = k.count+l.records, k.bytes+l.size
 	}
 	for rest := found.kept; len(rest) > 0 && err == nil; {
-		n, worthwhile := s.nextRewrite(rest, e)
+		n, worthwhile := r.nextRewrite(rest, e)
 		if worthwhile {
-			err = s.rewriteTables(found, rest[:n], &k)
+			err = r.rewriteTables(found, rest[:n], &k)
 		}
 		rest = rest[n:]
 	}
 	if k.count != before.count {
-		if err := s.putKept(&k); err != nil {
+		if err := r.putKept(&k); err != nil {
 			return false, err
 		}
 	}
@@ -99,12 +59,12 @@ func (s *Store) rewriteKept(found *survey, e effort) (freed bool, err error) {
 }
 
 // nextRewrite returns how many of the first tables belong together, and whether to rewrite them.
-func (s *Store) nextRewrite(tables []*recordList, e effort) (n int, worthwhile bool) {
+func (r *reclaimer) nextRewrite(tables []*recordList, e space.Effort) (n int, worthwhile bool) {
 	const minMerged = 8
 	var size int64
-	for limit := s.keptTableSize(); n < len(tables) && size < limit; n++ {
+	for limit := r.ledger.Sizes().KeptTable(); n < len(tables) && size < limit; n++ {
 		l := tables[n]
-		wasteful := l.size-l.bytes > l.size/int64(e)
+		wasteful := e.IsWorthwhile(l.extent())
 		// Tables without pending messages are removed by themselves, because that needs no room.
 		if !wasteful && l.size > limit/4 || size == 0 && worthwhile && l.bytes > 0 {
 			break
@@ -115,7 +75,7 @@ func (s *Store) nextRewrite(tables []*recordList, e effort) (n int, worthwhile b
 }
 
 // rewriteTables removes the unmarked messages from some tables, and subtracts them from k.
-func (s *Store) rewriteTables(found *survey, tables []*recordList, k *keptState) error {
+func (r *reclaimer) rewriteTables(found *survey, tables []*recordList, k *keptState) error {
 	report, err := found.countUnread(tables...)
 	if err != nil {
 		return err
@@ -124,7 +84,7 @@ func (s *Store) rewriteTables(found *survey, tables []*recordList, k *keptState)
 	for _, l := range tables {
 		after.count, after.bytes = after.count-(l.records-l.count), after.bytes-(l.size-l.bytes)
 	}
-	if err := s.keepMarked(tables...); err != nil {
+	if err := r.keepMarked(tables...); err != nil {
 		return err
 	}
 	*k = after
@@ -133,13 +93,54 @@ func (s *Store) rewriteTables(found *survey, tables []*recordList, k *keptState)
 }
 
 // putKept makes k the state of the kept messages.
-func (s *Store) putKept(k *keptState) error {
-	s.kept.Store(k)
-	if err := s.view.db.Set([]byte{keyKeptState}, k.encode(), pebble.NoSync); err != nil {
+func (r *reclaimer) putKept(k *keptState) error {
+	r.kept.Store(k)
+	if err := r.view.db.Set([]byte{keyKeptState}, k.encode(), pebble.NoSync); err != nil {
 		return fmt.Errorf("write to the view: %w", err)
 	}
-	defer s.noteFreed()
-	s.view.flushMu.Lock()
-	defer s.view.flushMu.Unlock()
-	return s.view.flushAll()
+	defer r.noteFreed()
+	r.view.flushMu.Lock()
+	defer r.view.flushMu.Unlock()
+	return r.view.flushAll()
+}
+
+// keepMarked makes the marked records of consecutive lists the only kept messages in their range of
+// offsets. It may return kv.ErrNoRoom, after doing that for a part of the range.
+func (r *reclaimer) keepMarked(lists ...*recordList) error {
+	var size int64
+	for _, l := range lists {
+		size += l.bytes
+	}
+	r.ledger.Measure()
+	defer r.ledger.Measure()
+	return r.ledger.Write(space.Copy, size, func() error { return r.copyMarked(lists) })
+}
+
+func (r *reclaimer) copyMarked(lists []*recordList) error {
+	table, from := r.kept.newTable(), lists[0].offsets.From
+	defer table.Discard()
+	var value []byte
+	for _, l := range lists {
+		if l.count == 0 {
+			continue
+		}
+		err := l.each(l.markedRanges(), func(i int, h *header, body []byte) error {
+			if !l.marked(i) {
+				return nil
+			}
+			if table.Size >= r.ledger.Sizes().KeptTable() {
+				if err := table.Replace(keptKey(from), keptKey(h.offset)); err != nil {
+					return err
+				}
+				from = h.offset
+			}
+			value = append(append(value[:0], zeroBlock[:recordHeader]...), body...)
+			h.put(value, r.kept.salt)
+			return table.Set(keptKey(h.offset), value)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return table.Replace(keptKey(from), keptKey(lists[len(lists)-1].offsets.To))
 }

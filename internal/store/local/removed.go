@@ -1,6 +1,10 @@
 package local
 
-import "math"
+import (
+	"math"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
+)
 
 // A bridge or webhook that is missing from the configuration keeps collecting messages, in case
 // that was a mistake. Nobody was promised those messages, so they give way to publishers and to all
@@ -9,22 +13,22 @@ import "math"
 // dropRemoved deletes what the removed consumers have collected, and reports whether that freed any
 // space. last is a survey of the whole store. It deletes all of it, because each attempt needs two
 // such surveys.
-func (s *Store) dropRemoved(last *survey, e effort) (freed bool, err error) {
-	if len(last.removed) == 0 || !s.canReportDrops() {
+func (r *reclaimer) dropRemoved(last *survey, e space.Effort) (freed bool, err error) {
+	if len(last.removed) == 0 || !r.canReportDrops() {
 		return false, nil
 	}
-	found, err := s.surveyWith(&survey{omitsRemoved: true}, s.droppable(), true)
+	found, err := r.surveyWith(&survey{omitsRemoved: true}, r.log.droppable(), true)
 	if err != nil {
 		return false, err
 	}
-	if freed, err = s.rewriteKept(found, e); err != nil {
+	if freed, err = r.rewriteKept(found, e); err != nil {
 		return freed, err
 	}
-	n, _ := s.plan(found.segments, math.MaxInt64, e)
-	return freed || n > 0, s.dropSegments(found, n)
+	n, _ := r.pick(found.segments, math.MaxInt64, e)
+	return freed || n > 0, r.dropSegments(found, n)
 }
 
-func (s *Store) canReportDrops() bool {
-	events := s.events.Load()
-	return !s.opts.AwaitStart || events != nil && events.Dropped != nil
+func (r *reclaimer) canReportDrops() bool {
+	events := r.surveyor.events.Load()
+	return !r.opts.AwaitStart || events != nil && events.Dropped != nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -152,7 +153,7 @@ func (s *Store) sweepRetained(from string) (next string) {
 	}
 	for _, rec := range expired {
 		body := view.AppendString(binary.AppendVarint(nil, rec.Offset), rec.Topic)
-		if err := s.putBody(kindRetainedExpired, body, concluding, nil, 0); err != nil {
+		if err := s.putBody(kindRetainedExpired, body, space.Concluding, nil, 0); err != nil {
 			return ""
 		}
 	}

@@ -1,27 +1,26 @@
 package local
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// trim is the goroutine that deletes old segments: by age, by log size, and when the disk is nearly
-// full (room.go). No other goroutine removes segments while it runs.
+// This file is the log's side of retention. The reclaimer (reclaimer.go) decides what to delete.
+
+// trim is the goroutine that runs the reclaimer. No other goroutine removes segments.
 func (s *Store) trim() {
 	check := time.NewTicker(s.opts.CheckInterval)
 	defer check.Stop()
 	for {
 		if s.failure.get() == nil {
-			if err := s.applyRetention(); err != nil {
+			if err := s.reclaimer.run(); err != nil {
 				s.fail("apply retention", err) //nolint:errcheck // fail records the error
+			}
+			if s.opts.RetentionTime > 0 {
+				s.request(requestRollIfOld)
 			}
 		}
 		select {
@@ -41,29 +40,31 @@ func (s *Store) trimSoon() {
 	}
 }
 
-// applyRetention deletes data that exceeds the age or size limits. It never deletes the last
-// segment.
-func (s *Store) applyRetention() error {
-	s.settled()
-	if s.opts.RetentionTime > 0 {
-		if err := s.tolerate(s.expireSegments()); err != nil {
-			return err
+func (s *Store) allSegments() segments { return *s.segs.Load() }
+
+// sealLastSegment closes the last segment, starts a new one, and waits until the closed segment can
+// be deleted. It returns false if the last segment is too small to be worth deleting, or if the
+// store stops.
+func (s *Store) sealLastSegment() bool {
+	segs := *s.segs.Load()
+	last := segs[len(segs)-1]
+	if last.size.Load() <= segmentHeader+s.ledger.Usage().MinSealed() {
+		return false
+	}
+	s.request(requestRoll)
+	for {
+		more := s.onDelivered.next()
+		if now := s.droppable(); len(now) > 0 && now[len(now)-1].base >= last.base {
+			return true
 		}
-		s.request(requestRollIfOld)
-	}
-	if err := s.tolerate(s.shrink()); err != nil {
-		return err
-	}
-	if !time.Now().Before(s.trimmer.nextRoutinePrune) {
-		if _, err := s.pruneKept(inAdvance); s.tolerate(err) != nil {
-			return err
+		select {
+		case <-more:
+		case <-s.failure.done:
+			return false
+		case <-s.stop:
+			return false
 		}
 	}
-	again, err := s.makeRoom()
-	if again {
-		s.trimSoon()
-	}
-	return err
 }
 
 // droppable lists the segments whose messages have all been passed to the sink, oldest first,
@@ -75,33 +76,6 @@ func (s *Store) droppable() segments {
 		n++
 	}
 	return segs[:n]
-}
-
-// size returns the disk space used by messages: the segments, plus the messages kept from deleted
-// segments.
-func (s *Store) size() int64 {
-	total := s.kept.Load().bytes
-	for _, seg := range *s.segs.Load() {
-		total += seg.size.Load()
-	}
-	return total
-}
-
-// errPendingScan means that the pending messages could not be determined. Nothing is deleted in
-// that case, and the store keeps running.
-var errPendingScan = errors.New("failed to determine which messages are pending")
-
-// tolerate returns nil for the errors that only keep space from being freed, which are
-// errPendingScan and kv.ErrNoRoom. It returns any other error unchanged, and that error then fails
-// the store.
-func (s *Store) tolerate(err error) error {
-	switch {
-	case errors.Is(err, errPendingScan):
-		s.limitedLog.Error("failed to free space; keeping old messages", "err", err)
-	case !errors.Is(err, kv.ErrNoRoom):
-		return err
-	}
-	return nil
 }
 
 // segmentList returns the list of the records in segment i. end is the end of the log, and matters
@@ -147,53 +121,6 @@ func (s *Store) eachRecord(segs segments, end int64, ranges []index.Range, visit
 			}
 			at++
 		}
-	}
-	return nil
-}
-
-// dropOldest deletes the oldest segment, whose records a survey has marked in l. If keep is true,
-// the pending ones are copied to the view first. Otherwise there must be no kept messages.
-//
-// The view is flushed before the file is removed, because the view then holds the only copy of the
-// session state from that segment.
-func (s *Store) dropOldest(found *survey, l *recordList, keep bool) error {
-	segs := *s.segs.Load()
-	old, first, overdue := segs[0], segs[1].base, len(s.overdue()) > 0
-	report, err := found.countUnread(l)
-	if err != nil {
-		return err
-	}
-	k := keptState{first: first, floor: first}
-	if before := s.kept.Load(); keep {
-		k.floor, k.count, k.bytes = max(before.floor, min(found.lowest, first)), before.count+l.count, before.bytes+l.bytes
-	}
-	if keep && l.count > 0 {
-		if err := s.keepMarked(l); err != nil {
-			return fmt.Errorf("copy the pending messages of %s to the view: %w", old.path, cmp.Or(s.removeLeftoverCopies(), err))
-		}
-	}
-	if err := s.advanceLogStart(old, &k); err != nil {
-		return err
-	}
-	s.noteFreed()
-	report()
-	// Sync after every removal. Otherwise a crash could bring back an older segment without its
-	// successors.
-	if err := kv.SyncDir(s.opts.FS, s.logDir); err != nil {
-		return err
-	}
-	s.stats.dropped.Add(1)
-	s.stats.droppedBytes.Add(old.size.Load())
-	if !keep || overdue {
-		s.limitedLog.Info("deleted the oldest segment", "segment", old.path, "from_offset", old.base,
-			"to_offset", first, "kept_messages", k.count)
-	} else {
-		s.stats.freed.Add(1)
-		s.limitedLog.Info("freed space by deleting old messages that no session needs", "segment", old.path,
-			"bytes", l.size-l.bytes, "kept_messages", l.count, "kept_bytes", l.bytes, "free", s.disk.free.Load())
-	}
-	if err := s.view.db.DeleteRange([]byte{keyMarks}, view.NumberKey(keyMarks, first>>blockShift, ""), pebble.NoSync); err != nil {
-		return fmt.Errorf("delete the positions of %s: %w", old.path, err)
 	}
 	return nil
 }

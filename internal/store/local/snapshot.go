@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 // A snapshot of a running store is a Pebble checkpoint of the view, which consists of hard links,
@@ -87,10 +89,7 @@ func (all *snapshots) begin(snap *Snapshot) error {
 	if err := s.view.flush(); err != nil { // a checkpoint holds only flushed data
 		return err
 	}
-	if err := s.makeSnapshotDir(); err != nil {
-		return err
-	}
-	if err := s.view.db.Checkpoint(snap.viewDir); err != nil {
+	if err := s.checkpointView(snap.viewDir); err != nil {
 		return fmt.Errorf("take a checkpoint of the view: %w", err)
 	}
 	// The log is measured after the checkpoint, so that it has every record that the view reflects.
@@ -98,21 +97,22 @@ func (all *snapshots) begin(snap *Snapshot) error {
 	return s.failure.get()
 }
 
-// makeSnapshotDir creates an empty snapshotDir. On a file system without hard links, a checkpoint
-// is a copy, so it also makes sure that the copy fits.
-func (s *Store) makeSnapshotDir() error {
+// checkpointView empties snapshotDir, and takes a checkpoint in it. On a file system without hard
+// links, a checkpoint is a copy, which needs space.
+func (s *Store) checkpointView(to string) error {
 	fsys, dir := s.opts.FS, s.path(snapshotDir)
 	if err := errors.Join(fsys.RemoveAll(dir), fsys.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
 	probe := fsys.PathJoin(dir, "probe")
 	if fsys.Link(s.path(LockFile), probe) == nil {
-		return fsys.Remove(probe)
+		return cmp.Or(fsys.Remove(probe), s.view.db.Checkpoint(to))
 	}
-	if !s.disk.takeOptional(int64(s.view.db.Metrics().DiskSpaceUsage())) {
+	err := s.ledger.Write(space.Optional, int64(s.view.db.Metrics().DiskSpaceUsage()), func() error { return s.view.db.Checkpoint(to) })
+	if errors.Is(err, kv.ErrNoRoom) {
 		return ErrSnapshotSpace
 	}
-	return nil
+	return err
 }
 
 func (snap *Snapshot) addSegments(list segments) {
@@ -311,32 +311,4 @@ func (snap *Snapshot) heldBytes() int64 {
 		}
 	}
 	return held
-}
-
-// measureShortage returns how many bytes retention must free so that n bytes can be written. The
-// space that a snapshot holds counts as free, so a backup never costs any stored messages. In
-// exchange, the snapshot is canceled as soon as publishers have to wait for that space.
-func (s *Store) measureShortage(n int64) (int64, error) {
-	if err := s.view.measure(); err != nil || s.bytesToFree(n) <= 0 {
-		return 0, err
-	}
-	kv.AwaitRemovals(s.view.db)
-	s.disk.measure()
-	// The view often takes less space than was promised to it.
-	if unflushed := s.disk.viewApplied.Load() - s.disk.viewFlushed.Load(); unflushed > min(s.disk.reserve, s.disk.spare())/16 {
-		if err := s.view.flush(); err != nil {
-			return 0, err
-		}
-	}
-	need, snap := s.bytesToFree(n), s.snapshots.current.Load()
-	if snap == nil || need <= 0 {
-		return need, nil
-	}
-	held := snap.heldBytes()
-	if held == 0 || !s.disk.lacks(n) {
-		return need - held, nil
-	}
-	snap.end(ErrSnapshotSpace)
-	s.disk.measure()
-	return s.bytesToFree(n), nil
 }

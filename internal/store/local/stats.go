@@ -54,14 +54,14 @@ func (s *Store) Stats() Stats {
 		First: segs[0].base, Next: s.next.Load(), Segments: len(segs), Oldest: time.UnixMilli(segs[0].created + s.clock.ahead.Load()),
 		Dropped: s.stats.dropped.Load(), DroppedBytes: s.stats.droppedBytes.Load(),
 		Lost: s.stats.lost.Load(), Freed: s.stats.freed.Load(), Kept: s.kept.Load().count, KeptBytes: s.kept.Load().bytes,
-		DiskReserve:    max(s.disk.reserve, 0),
+		DiskReserve:    max(s.ledger.Sizes().Reserve, 0),
 		IndexBytes:     s.topics.log.Bytes() + s.topics.kept.Bytes(),
 		IndexEvictions: s.topics.stats.Evictions.Load(), IndexBackfilled: s.topics.stats.Backfilled.Load(),
-		Full: s.isFull(), Failed: s.failure.get() != nil,
+		Full: s.ledger.IsFull(), Failed: s.failure.get() != nil,
 		Retained: s.view.retained.Load(), RetainedBytes: s.view.retainedBytes.Load(),
 	}
-	if s.disk.isMeasured() {
-		st.DiskFree = max(s.disk.free.Load(), 0)
+	if u := s.ledger.Usage(); u.IsMeasured() {
+		st.DiskFree = max(u.Free, 0)
 	}
 	for _, seg := range segs {
 		st.LogBytes += seg.size.Load()
@@ -73,8 +73,8 @@ func (s *Store) Stats() Stats {
 func (s *Store) Accepting() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.refuse == nil && s.isFullLocked() {
-		return s.fullErrorLocked()
+	if s.refuse == nil && s.ledger.IsFull() {
+		return s.reclaimer.fullError()
 	}
 	return s.refuse
 }

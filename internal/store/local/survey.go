@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -42,7 +43,7 @@ type survey struct {
 	// acknowledged, without that being recorded.
 	unconfirmed int64
 
-	s      *Store
+	s      *surveyor
 	now    int64
 	set    *pendingSet
 	newest int64 // the highest offset at which the backlog of a connected reader begins
@@ -52,53 +53,17 @@ type survey struct {
 // collected, the records are scanned and collection starts over.
 const maxPendingSetSize = 100_000
 
-// surveySegments surveys the oldest segments, and optionally the kept messages before them.
-func (s *Store) surveySegments(segs segments, withKept bool) (*survey, error) {
-	return s.surveyWith(new(survey), segs, withKept)
-}
-
-func (s *Store) surveyWith(found *survey, segs segments, withKept bool) (_ *survey, err error) {
-	found.end, found.largest = s.kept.Load().first, ranking{limit: namedHolders}
-	if withKept {
-		if found.kept, err = s.keptLists(); err != nil {
-			return nil, err
-		}
-	}
-	all := *s.segs.Load()
-	for i := range segs {
-		found.segments, found.end = append(found.segments, s.segmentList(all, i, 0)), all[i+1].base
-	}
-	if err := s.run(found); err != nil {
-		return nil, err
-	}
-	if since := s.settled(); found.newest >= max(since.offset, 1) {
-		found.unconfirmed = s.stats.written.Load() - since.written
-	}
-	return found, nil
-}
-
-// logGrowth is a sample of the end of the log.
-type logGrowth struct {
-	at              time.Time
-	offset, written int64
-}
-
-// settled samples the log, and returns the latest sample since which connected clients have had
-// time to record their progress.
-func (s *Store) settled() logGrowth {
-	settleTime := 1200*time.Millisecond + s.opts.CheckpointDelay + s.opts.CommitDelay
-	t, now := &s.trimmer, logGrowth{time.Now(), s.next.Load(), s.stats.written.Load()}
-	if n := len(t.recent); n == 0 || now.at.Sub(t.recent[n-1].at) > settleTime/8 {
-		t.recent = append(t.recent, now)
-	}
-	for len(t.recent) > 1 && now.at.Sub(t.recent[1].at) >= settleTime {
-		t.recent = t.recent[1:]
-	}
-	return t.recent[0]
+// surveyor holds the sources from which a survey learns about the readers and their messages.
+type surveyor struct {
+	view      *sessionView
+	topics    *topicIndexes
+	now       func() int64
+	events    atomic.Pointer[store.Events]  // nil before Start
+	importing atomic.Pointer[runningImport] // nil unless an import is running
 }
 
 // run marks the pending records in the lists of v, and fills in its results.
-func (s *Store) run(v *survey) error {
+func (s *surveyor) run(v *survey) error {
 	v.s, v.now, v.lowest, v.set = s, s.now(), math.MaxInt64, newPendingSet(v.end)
 	if err := v.addAll(cmp.Or(s.events.Load(), &store.Events{})); err != nil {
 		return fmt.Errorf("%w: %w", errPendingScan, err)

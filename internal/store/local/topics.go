@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 // The topic index is built in the background, mostly from the cache of recent records. The write
@@ -50,9 +51,9 @@ func (s *Store) openIndexes() (err error) {
 	x := &s.topics
 	x.wake = make(chan struct{}, 1)
 	o := index.Options{
-		FS: s.disk.fs, Dir: s.opts.FS.PathJoin(s.opts.Dir, "index"), Logger: s.limitedLog, Stats: &x.stats,
+		FS: s.plainFS, Dir: s.opts.FS.PathJoin(s.opts.Dir, "index"), Logger: s.limitedLog, Stats: &x.stats,
 		MemtableBytes: s.opts.IndexMemoryBytes,
-		MaxBytes:      s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Reserve: s.disk.takeOptional,
+		MaxBytes:      s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Write: s.Writer(space.Optional),
 	}
 	kept := o
 	kept.Dir, kept.Fill = o.Dir+"-kept", s.fillKeptIndex
@@ -220,7 +221,7 @@ func indexRecord(h *header, body []byte) index.Record {
 // the start of the log, so a range that has been indexed stays complete.
 func (s *Store) fillKeptIndex(_ store.Queue, gap index.Range) error {
 	var records []index.Record
-	err := s.eachKept(gap.From, gap.To, func(h *header, value []byte) error {
+	err := s.kept.each(gap.From, gap.To, func(h *header, value []byte) error {
 		if len(records) == fillRecords {
 			gap.To = h.offset
 			return kv.Stop

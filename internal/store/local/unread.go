@@ -71,7 +71,7 @@ func (v *survey) countDeleted(set *pendingSet, lists []*recordList) error {
 	return nil
 }
 
-func (s *Store) missedRetainedOf(h *holder) func(string) {
+func (s *surveyor) missedRetainedOf(h *holder) func(string) {
 	if events := s.events.Load(); events != nil && events.MissedRetained != nil {
 		return events.MissedRetained(h.Recipient)
 	}
@@ -79,7 +79,7 @@ func (s *Store) missedRetainedOf(h *holder) func(string) {
 }
 
 // reportDropped reports that messages of a recipient have been deleted.
-func (s *Store) reportDropped(b store.Backlog, cause store.DropCause) {
+func (s *surveyor) reportDropped(b store.Backlog, cause store.DropCause) {
 	if im := s.importing.Load(); im != nil && b.Recipient == im.reader.Client {
 		im.lost.Add(b.Messages)
 	} else if events := s.events.Load(); events != nil && events.Dropped != nil {

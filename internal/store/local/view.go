@@ -35,7 +35,11 @@ type sessionView struct {
 	// flushed is state.next as of the last flush. A replay never has to apply records below it. It
 	// is guarded by flushMu.
 	flushed int64
+	// The total sizes of the copies of records that have been applied to the view, and flushed.
+	appliedBytes, flushedBytes atomic.Int64
 }
+
+func (v *sessionView) unflushedBytes() int64 { return v.appliedBytes.Load() - v.flushedBytes.Load() }
 
 // viewState records how far the view reflects the log. It is written with every update of the view.
 type viewState struct {
@@ -71,7 +75,7 @@ func openView(s *Store) (*sessionView, error) {
 	v := &sessionView{s: s}
 	dir := s.path(ViewDir)
 	v.opts = &kv.OpenOptions{
-		Bulk: keyKept, Compactions: &s.disk.compactions,
+		Bulk: keyKept, Compactions: &s.compactions,
 		Dir: dir, FS: s.opts.FS, Locked: true, Checkpoints: s.path(snapshotDir), Files: ViewFiles,
 		// Pebble charges its two memtables to the cache, which leaves a third for blocks.
 		CacheBytes: s.opts.ViewBytes, MemTableBytes: uint64(s.opts.ViewBytes / 3),
@@ -151,7 +155,7 @@ func (v *sessionView) applyBatch(b *batch, forceWrite bool) error {
 func (v *sessionView) flush() error {
 	v.flushMu.Lock()
 	defer v.flushMu.Unlock()
-	if v.written.Load() <= v.flushed && v.s.disk.viewApplied.Load() == v.s.disk.viewFlushed.Load() {
+	if v.written.Load() <= v.flushed && v.unflushedBytes() == 0 {
 		return nil
 	}
 	return v.flushAll()
@@ -190,7 +194,7 @@ func (v *sessionView) markLogDurable() error {
 
 // flushAll flushes the view unconditionally. The caller must hold flushMu.
 func (v *sessionView) flushAll() error {
-	applied, next := v.s.disk.viewApplied.Load(), v.written.Load()
+	applied, next := v.appliedBytes.Load(), v.written.Load()
 	done, err := v.db.AsyncFlush()
 	if err != nil {
 		return fmt.Errorf("flush the view: %w", err)
@@ -201,20 +205,19 @@ func (v *sessionView) flushAll() error {
 		return err
 	}
 	v.flushed = next
-	defer v.s.disk.viewFlushed.Store(applied)
+	defer v.s.ledger.Flushed(applied - v.flushedBytes.Swap(applied))
 	return v.measure()
 }
 
 // measure updates the free disk space, and the size of the part of the view that Pebble compacts.
 func (v *sessionView) measure() error {
-	d := &v.s.disk
-	if d.measure(); !d.isMeasured() {
+	if !v.s.ledger.Measure().IsMeasured() {
 		return nil
 	}
 	size, err := v.db.EstimateDiskUsage([]byte{0}, []byte{keyKept - 1, 0xFF})
 	if err != nil {
 		return fmt.Errorf("measure the view: %w", err)
 	}
-	d.viewSize.Store(int64(size))
+	v.s.ledger.SetViewSize(int64(size))
 	return nil
 }

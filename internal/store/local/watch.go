@@ -36,5 +36,5 @@ func (s *Store) watchFiles(anchors []*kv.Anchor) {
 }
 
 func (s *Store) anchorSegment(seg *segment) {
-	s.segmentAnchor.Store(kv.NewAnchor(s.disk.fs, seg.path))
+	s.segmentAnchor.Store(kv.NewAnchor(s.plainFS, seg.path))
 }

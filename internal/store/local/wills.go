@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -47,7 +48,7 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 	// dead client.
 	msg.Client, msg.Will = "", false
 	if !m.Withdrawn {
-		err = s.prepareQoS0(&msg, favored)
+		err = s.prepareQoS0(&msg, space.Favored)
 	}
 	if err == nil {
 		err = s.changeSync(&store.Change{Kind: store.WillDone, Client: m.Client, Will: &store.Will{ID: m.WillID}})

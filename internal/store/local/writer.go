@@ -2,11 +2,14 @@ package local
 
 import (
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // writer appends to the last segment. Only the goroutine that has set Store.committing may use it.
@@ -56,6 +59,10 @@ func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
 	for _, chunk := range b.chunks {
 		n, err := w.file.WriteAt(chunk, pos)
 		if err != nil {
+			// Recovery needs the space, and would discard the incomplete batch anyway.
+			if kv.IsNoSpace(err) && w.file.Fd() != vfs.InvalidFd {
+				_ = os.Truncate(w.segment.path, b.at)
+			}
 			return fmt.Errorf("write %d bytes at byte %d of %s: %w", len(chunk), pos, w.segment.path, err)
 		}
 		pos += int64(n)

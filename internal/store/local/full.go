@@ -1,0 +1,83 @@
+package local
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// namedHolders is the number of backlogs that the report of a full disk names.
+const namedHolders = 3
+
+// fullError is the error for a write that does not fit. Its text omits the cause, which may name
+// clients, because /readyz shows it to anyone.
+type fullError struct {
+	text    string
+	problem *health.Error
+}
+
+func (e *fullError) Error() string { return e.text }
+
+// Unwrap returns the problem for operators.
+func (e *fullError) Unwrap() error { return e.problem }
+
+// fullError returns the error for a write that the ledger has refused. Any goroutine may call it.
+func (r *reclaimer) fullError() error {
+	if err := r.refusal.Load(); err != nil {
+		return err
+	}
+	u, where := r.ledger.Usage(), "on the disk of "+r.opts.Dir
+	if quota := r.ledger.Quota(); quota > 0 {
+		where = fmt.Sprintf("in %s, which seems to have a quota of %d bytes,", r.opts.Dir, quota)
+	}
+	text := fmt.Sprintf("the disk is full: %d bytes are free %s and %d are kept in reserve", max(u.Available(), 0), where, u.Reserve)
+	cause, hint := r.explainFull()
+	problem := health.Problem{Name: "StoreFull", Link: "/storage", Text: text + "; " + cause, Hint: hint}
+	err := &fullError{text + "; free space or lower the retention", &health.Error{Err: store.ErrFull, Problem: problem}}
+	r.refusal.Store(err)
+	return err
+}
+
+// explainFull says what takes up the space, and what the operator can do.
+func (r *reclaimer) explainFull() (cause, hint string) {
+	var parts []string
+	for _, b := range *r.holders.Load() {
+		parts = append(parts, fmt.Sprintf("%.100q (%d bytes in %d messages)", b.Recipient, b.Bytes, b.Messages))
+	}
+	_, delayed := r.log.CountDelayed()
+	retained, backlog := r.view.retainedBytes.Load(), int64(0)
+	if len(parts) > 0 {
+		backlog = r.size()
+		cause = "the largest backlogs belong to " + strings.Join(parts, ", ")
+	}
+	enlarge, removeOthers := "free disk space", "remove other files from the disk"
+	if r.ledger.Quota() > 0 {
+		enlarge, removeOthers = "raise the quota", "raise the quota"
+	}
+	switch largest := max(backlog, delayed, retained); {
+	case r.ledger.Sizes().IsNegligible(largest):
+		return "the store itself holds little", removeOthers + ", or lower diskReserve"
+	case largest == backlog:
+		return cause, "let the subscribers read their backlog, delete their sessions (see rocketmqtt sessions list), or " + enlarge
+	case largest == delayed:
+		return fmt.Sprintf("delayed messages take %d bytes", delayed), "cancel delayed messages, or " + enlarge
+	}
+	return fmt.Sprintf("retained messages take %d bytes", retained), "delete retained messages, or " + enlarge
+}
+
+// logDiskLevel logs when the store starts to refuse messages, and when it accepts them again.
+func (r *reclaimer) logDiskLevel() {
+	full, u := r.ledger.IsFull(), r.ledger.Usage()
+	switch {
+	case full == r.loggedFull:
+	case full:
+		cause, hint := r.explainFull()
+		r.opts.Logger.Warn("the disk is nearly full; refusing publishes",
+			"free", u.Free, "reserve", u.Reserve, "log_bytes", r.size(), "dir", r.opts.Dir, "why", cause, "hint", hint)
+	default:
+		r.opts.Logger.Info("disk space is available again; accepting publishes", "free", u.Free)
+	}
+	r.loggedFull = full
+}

@@ -1,0 +1,203 @@
+package space
+
+import (
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+)
+
+// The reserve binds only the store, so another program can still fill the disk to the last byte.
+// The store could then neither start nor record that a client has read its backlog. It therefore
+// holds part of the reserve in files without meaningful content, and removes one whenever an
+// admitted write finds the disk full. The pieces are small, because the other program may take what
+// is left of each.
+const (
+	ballastPiece = 256 << 10
+	maxBallast   = 8 << 20
+	// With more free space than this, the ballast grows only as the store is used.
+	ballastFrom = 512 << 20
+)
+
+// ballast holds the pieces, which are numbered from 0.
+type ballast struct {
+	fs     vfs.FS // nil if the store has no ballast
+	dir    string
+	busy   chan struct{} // a semaphore, which is held while the files change
+	wake   chan struct{}
+	pieces atomic.Int64
+	// releases counts the files that have been removed. A write that found the disk full before the
+	// latest removal can simply be repeated.
+	releases atomic.Int64
+}
+
+// open finds the pieces of an earlier run.
+func (b *ballast) open(fsys vfs.FS, dir string) {
+	b.fs, b.dir, b.busy, b.wake = fsys, dir, make(chan struct{}, 1), make(chan struct{}, 1)
+	for {
+		info, err := fsys.Stat(b.path(b.pieces.Load()))
+		if err != nil || info.Size() != ballastPiece {
+			return
+		}
+		b.pieces.Add(1)
+	}
+}
+
+func (b *ballast) exists() bool { return b.fs != nil }
+
+func (b *ballast) size() int64 { return b.pieces.Load() * ballastPiece }
+
+func (b *ballast) path(piece int64) string { return b.fs.PathJoin(b.dir, strconv.FormatInt(piece, 10)) }
+
+func (b *ballast) lock()   { b.busy <- struct{}{} }
+func (b *ballast) unlock() { <-b.busy }
+
+func (b *ballast) wakeMaintainer() {
+	select {
+	case b.wake <- struct{}{}:
+	default:
+	}
+}
+
+// shedLocked removes one piece, and reports whether there was one.
+func (b *ballast) shedLocked() bool {
+	if b.pieces.Load() == 0 {
+		return false
+	}
+	b.removeLocked(b.path(b.pieces.Add(-1)))
+	return true
+}
+
+func (b *ballast) removeLocked(path string) {
+	_ = b.fs.Remove(path) // the next write shows whether it helped
+	b.releases.Add(1)
+}
+
+var errStopped = errors.New("the store is closing")
+
+// fillLocked creates a file of at least n bytes, and returns how many it has written.
+func (b *ballast) fillLocked(path string, n int64, stop <-chan struct{}) (written int64, err error) {
+	if err := kv.MakeDir(b.fs, b.dir); err != nil {
+		return 0, err
+	}
+	f, err := b.fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	// This spares flash memory the writes that cannot fit. Success proves nothing, because some
+	// file systems ignore the call.
+	if err := f.Preallocate(0, n); kv.IsNoSpace(err) {
+		return 0, err
+	}
+	// A file system that compresses data would not store zeros.
+	content, random := make([]byte, ballastPiece), rand.NewChaCha8([32]byte{byte(b.pieces.Load())})
+	for ; written < n; written += ballastPiece {
+		select {
+		case <-stop:
+			return written, errStopped
+		default:
+		}
+		_, _ = random.Read(content) // never fails
+		if _, err := f.Write(content); err != nil {
+			return written, err
+		}
+	}
+	return written, f.Sync()
+}
+
+// ballastTarget returns the size that the ballast should have. One piece is enough for a startup.
+// The view must also be able to flush what it has accepted, however much space was free then, so
+// the ballast stays ahead of the first few megabytes that are written.
+func (l *Ledger) ballastTarget(u Usage) int64 {
+	if u.Free < ballastFrom {
+		return u.fullBallast()
+	}
+	return min(ballastPiece+2*l.expectedEarlier.Load(), u.fullBallast())
+}
+
+// lacksBallast reports whether a piece is missing that would leave the disk some free space.
+func (l *Ledger) lacksBallast() bool {
+	u := l.Usage()
+	return u.IsMeasured() && u.Ballast+ballastPiece <= l.ballastTarget(u) && u.Spare()-u.Ballast > 4*ballastPiece
+}
+
+// growBallast adds one piece. That needs no reservation, because the ballast counts as free.
+func (l *Ledger) growBallast(stop <-chan struct{}) error {
+	b := &l.ballast
+	b.lock()
+	defer b.unlock()
+	defer l.Measure()
+	path := b.path(b.pieces.Load())
+	if _, err := b.fillLocked(path, ballastPiece, stop); err != nil {
+		if b.removeLocked(path); kv.IsNoSpace(err) {
+			l.noteFullLocked(ballastPiece)
+		}
+		return err
+	}
+	b.pieces.Add(1)
+	return kv.SyncDir(b.fs, b.dir)
+}
+
+// Maintain writes the ballast and watches a quota until stop is closed. It needs a goroutine of its
+// own, so that neither startup nor the reclaimer waits for those writes.
+func (l *Ledger) Maintain(stop <-chan struct{}, interval time.Duration) {
+	if !l.ballast.exists() {
+		return
+	}
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	var probed time.Time
+	for {
+		probed = l.probeQuota(probed, stop)
+		wake := l.ballast.wake
+		for wake != nil && l.lacksBallast() {
+			if l.growBallast(stop) != nil {
+				wake = nil // or every write would repeat the error
+			}
+		}
+		select {
+		case <-stop:
+			return
+		case <-tick.C:
+		case <-wake:
+		}
+	}
+}
+
+// try runs a write of n bytes, and learns from it if it finds the disk full. It reports whether
+// space has been released since, which it does itself if mayShed is true.
+func (l *Ledger) try(n int64, mayShed bool, write func() error) (again bool, err error) {
+	b := &l.ballast
+	releases := b.releases.Load()
+	if err = write(); err == nil || !kv.IsNoSpace(err) || !b.exists() {
+		return false, err
+	}
+	b.lock()
+	defer b.unlock()
+	if b.releases.Load() == releases {
+		l.noteFullLocked(n)
+		if mayShed {
+			b.shedLocked()
+		}
+		l.saveQuotaLocked()
+		l.Measure()
+		l.opts.Reclaim()
+	}
+	return b.releases.Load() != releases, err
+}
+
+// insist repeats a write for as long as it finds the disk full and there is ballast to remove. A
+// write that fails for that reason has no effect beyond the bytes that it reports.
+func (l *Ledger) insist(n int64, write func() error) error {
+	for {
+		if again, err := l.try(n, true, write); !again {
+			return err
+		}
+	}
+}

@@ -1,0 +1,117 @@
+package space
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+)
+
+// A write can find the disk full although the file system reports free space: at a quota, or when
+// it has run out of inodes or metadata blocks. The ledger then takes the current size of the data
+// directory as its quota, and treats that like the size of the disk. Only a write can show that the
+// quota has been raised, so a probe tries to exceed it.
+const (
+	// The quota is stored in the name of an empty file. Otherwise, messages would run into it again
+	// after each restart, and use up the ballast piece by piece.
+	quotaPrefix = "quota-"
+	probeName   = "probe"
+
+	probeMargin       = 2 << 20
+	probeInterval     = 30 * time.Second
+	fullProbeInterval = time.Second
+	probeRate         = 1 << 20 // bytes per second, on average
+)
+
+// Quota returns the size at which the directory was found to be full although the file system
+// reported free space, or 0.
+func (l *Ledger) Quota() int64 { return l.quota.Load() }
+
+func (l *Ledger) used() int64 { return l.opts.Used() + l.ballast.size() }
+
+// noteFullLocked is called when a write of n bytes has found the disk full. The caller must hold
+// the lock of the ballast, as for the other functions in this file.
+func (l *Ledger) noteFullLocked(n int64) {
+	if l.reportedFree() > n+ballastPiece {
+		l.setQuotaLocked(max(l.used(), 1))
+	}
+}
+
+func (l *Ledger) setQuotaLocked(quota int64) {
+	size := l.diskSize
+	if quota > 0 {
+		size = min(size, quota)
+	}
+	sizes := l.opts.fit(size, l.opts.RetentionBytes)
+	l.sizes.Store(&sizes)
+	l.quota.Store(quota)
+	// The ballast of a large disk would leave no room for messages within a very small quota.
+	for quota > 0 && l.ballast.size() > max(quota/2, sizes.fullBallast()) {
+		l.ballast.shedLocked()
+	}
+}
+
+// loadQuotaLocked also removes a probe that a crash has interrupted.
+func (l *Ledger) loadQuotaLocked() {
+	b := &l.ballast
+	names, _ := b.fs.List(b.dir) // a quota that is missed here is found again
+	for _, name := range names {
+		digits, isQuota := strings.CutPrefix(name, quotaPrefix)
+		if quota, err := strconv.ParseInt(digits, 10, 64); isQuota && err == nil && quota > 0 && l.savedQuota == 0 {
+			l.savedQuota = quota
+		} else if isQuota || name == probeName {
+			b.removeLocked(b.fs.PathJoin(b.dir, name))
+		}
+	}
+}
+
+// saveQuotaLocked ignores errors, because probeQuota calls it again.
+func (l *Ledger) saveQuotaLocked() {
+	b, quota := &l.ballast, l.Quota()
+	if quota == l.savedQuota {
+		return
+	}
+	path := func(quota int64) string { return b.fs.PathJoin(b.dir, quotaPrefix+strconv.FormatInt(quota, 10)) }
+	if quota > 0 {
+		f, err := b.fs.Create(path(quota), vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return
+		}
+		_ = f.Close()
+	}
+	_ = b.fs.Remove(path(l.savedQuota))
+	_ = kv.SyncDir(b.fs, b.dir)
+	l.savedQuota = quota
+}
+
+// probeQuota forgets the quota if a file fits that exceeds it. It takes and returns the time from
+// which the interval between probes counts.
+func (l *Ledger) probeQuota(last time.Time, stop <-chan struct{}) time.Time {
+	if l.Quota() == 0 {
+		return last
+	}
+	b := &l.ballast
+	b.lock()
+	defer b.unlock()
+	defer l.saveQuotaLocked()
+	u, interval := l.Usage(), probeInterval
+	if u.Lacks(0) {
+		interval = fullProbeInterval
+	}
+	n := u.Free + max(u.fullBallast()-u.Ballast, 0) - u.Ballast + probeMargin
+	// Far from the quota, it does not matter, and the probe would have to be large.
+	if time.Since(last) < interval || u.Available() > 2*u.Reserve+probeMargin || l.reportedFree() < n+u.Reserve {
+		return last
+	}
+	path := b.fs.PathJoin(b.dir, probeName)
+	written, err := b.fillLocked(path, n, stop)
+	if b.removeLocked(path); err != nil {
+		return time.Now().Add(time.Duration(written/probeRate) * time.Second)
+	}
+	l.setQuotaLocked(0)
+	l.NoteFreed()
+	return time.Time{}
+}
