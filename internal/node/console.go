@@ -88,7 +88,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 	o := admin.Options{
 		Node: nodeName(n.cfg.Cluster.LocalAddress), Started: c.started, Sessions: n.sessions, Store: n.store,
 		Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
-		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans, Log: n.log,
+		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.checkAccepting, Bans: n.bans, Log: n.log,
 		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
 		Backup: n.backupWriter(),
 	}

@@ -49,8 +49,18 @@ func (n *Node) publicProblems() []health.Problem {
 		for _, line := range n.server.Warnings() {
 			all = append(all, health.ParseLine("OpenFileLimitLow", line))
 		}
+		if p := n.slowDisk(); p != nil && !p.Critical { // checkReadiness reports the critical one
+			all = append(all, *p)
+		}
 	}
 	return all
+}
+
+func (n *Node) slowDisk() *health.Problem {
+	if n.embedded == nil {
+		return nil
+	}
+	return n.embedded.SlowDisk()
 }
 
 // warnings returns the lines that follow "ok" in the response of /readyz.

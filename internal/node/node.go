@@ -23,6 +23,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -232,6 +233,7 @@ func (n *Node) sessionOptions() session.Options {
 		o.EventWills, o.Directory = n.events, n.store
 	}
 	if n.embedded != nil {
+		o.DiskSpeed = n.embedded.DiskSpeed
 		o.Now, o.Wall = n.embedded.Now, time.Now
 	}
 	if n.rocketmq != nil {
@@ -269,6 +271,7 @@ func (n *Node) serverOptions() server.Options {
 		Log:            n.log,
 		MaxConn:        c.Connections.Max,
 		ConnectTimeout: c.Connections.ConnectTimeout,
+		ExplainWait:    func(e *mqtt.Error) *mqtt.Error { return n.sessions.ExplainWait(e) },
 		HighWater:      c.Connections.HighWater,
 		LowWater:       c.Connections.LowWater,
 		Pulse:          gate,

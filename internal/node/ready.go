@@ -64,10 +64,18 @@ func (n *Node) checkReadiness() error {
 	if err := cmp.Or(n.late.ready(), n.server.Ready()); err != nil {
 		return &health.Error{Err: err, Problem: health.Problem{Name: "NotAcceptingClients", Text: err.Error(), Link: "/clients"}}
 	}
-	if err := n.store.Accepting(); err != nil {
+	if err := n.checkAccepting(); err != nil {
 		return fmt.Errorf("not accepting messages: %w", err)
 	}
 	return nil
+}
+
+// checkAccepting returns why a message would not be stored now, or nil.
+func (n *Node) checkAccepting() error {
+	if p := n.slowDisk(); p != nil && p.Critical {
+		return &health.Error{Problem: *p}
+	}
+	return n.store.Accepting()
 }
 
 const nameServerTimeout = 2 * time.Second

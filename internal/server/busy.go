@@ -44,6 +44,9 @@ func (c *conn) refuseWaitingConnect() {
 		c.Send(busyConnack(input[n:][:h.Length]))
 	}
 	e := &mqtt.Error{Reason: "too many clients are connecting at once", LogFields: []any{"waited", c.s.opts.ConnectTimeout / 2}}
+	if explain := c.s.opts.ExplainWait; explain != nil {
+		e = explain(e)
+	}
 	c.s.stats.refused.Add(1)
 	c.l.logRefusal(c.sock.peer(), e)
 	c.closeAfterFlush(e.Reason)

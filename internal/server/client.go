@@ -65,3 +65,16 @@ type Client interface {
 	// may block.
 	Closed(reason string)
 }
+
+// StoreWaiter is implemented by a Client that may have to wait for the store. A timeout during such
+// a wait is not the client's fault.
+type StoreWaiter interface {
+	// ConnectExpired is called at the connect timeout. If it returns true, the Client answers the
+	// CONNECT itself, and the call is repeated every second until it has.
+	ConnectExpired() (handled bool)
+	// AwaitsDisk reports whether the keep-alive timeout starts again instead of expiring. It must
+	// not block.
+	AwaitsDisk() bool
+}
+
+var _ StoreWaiter = (*session.Client)(nil)

@@ -107,8 +107,7 @@ func (c *conn) checkDeadlines(now uint32) {
 		return
 	}
 	if k := c.keepAlive.Load(); k != 0 && idle > int32(k) {
-		c.keepAlive.Store(0)
-		c.keepAliveExpired()
+		c.keepAliveExpired(active)
 	} else if idle == t.quiet {
 		c.callback(c.client.Quiet)
 	}
@@ -132,6 +131,9 @@ func (c *conn) callback(f func()) {
 // connectExpired handles the connect timeout. It closes the connection unless a CONNECT has been
 // accepted in the meantime, which the reader may not have noticed yet.
 func (c *conn) connectExpired() {
+	if c.closeAt.Load() != 0 { // the client has been refused, and CloseTimeout applies
+		return
+	}
 	if !c.opened.Load() {
 		c.s.stats.timeouts.Add(1)
 		c.disconnect(&mqtt.Error{
@@ -144,6 +146,11 @@ func (c *conn) connectExpired() {
 			c.startKeepAlive()
 			return
 		}
+		// A CONNECT in its lane gets a response when the lane's own timeout expires.
+		if w, ok := c.client.(StoreWaiter); c.parked.Load() == uint32(connecting) || ok && w.ConnectExpired() {
+			c.connectBy.Store(c.s.now() + c.s.ticks(time.Second))
+			return
+		}
 		c.s.stats.timeouts.Add(1)
 		c.disconnect(&mqtt.Error{
 			Reason: "no CONNECT was accepted in time", LogFields: []any{"waited", c.s.opts.ConnectTimeout, "key", "connectTimeout"},
@@ -151,9 +158,14 @@ func (c *conn) connectExpired() {
 	})
 }
 
-func (c *conn) keepAliveExpired() {
-	c.s.stats.timeouts.Add(1)
+func (c *conn) keepAliveExpired(lastPacketAt uint32) {
 	c.callback(func() {
+		if w, ok := c.client.(StoreWaiter); ok && w.AwaitsDisk() {
+			c.lastPacketAt.CompareAndSwap(lastPacketAt, c.s.now())
+			return
+		}
+		c.keepAlive.Store(0)
+		c.s.stats.timeouts.Add(1)
 		c.client.KeepAliveExpired()
 		c.closeAfterFlush("keep-alive expired")
 	})

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // When a whole fleet connects at the same time, passing all of its CONNECTs to the store would make
@@ -26,26 +27,32 @@ const (
 func needsStore(p *mqtt.Connect) bool { return !p.CleanStart || p.SessionExpiry != 0 || p.HasWill }
 
 func (m *Manager) tooManyConnects() *mqtt.Error {
-	return &mqtt.Error{
+	return m.ExplainWait(&mqtt.Error{
 		Code: mqtt.ServerBusy, Reason: "too many clients are connecting at once",
 		LogFields: []any{"limit", m.opts.Limits.PendingConnects, "key", "maxPendingConnects"},
-	}
+	})
 }
 
 // beginAdmitted waits for admission if necessary, and then calls beginSession.
 func (c *Client) beginAdmitted(p *mqtt.Connect) *mqtt.Error {
+	c.mu.Lock()
+	c.connackState = connackPending
+	c.mu.Unlock()
 	if needsStore(p) {
+		if c.m.diskSpeed() == store.DiskStalled {
+			return c.m.storeTimedOut()
+		}
 		if !c.m.admission.Enter() {
 			return c.m.tooManyConnects()
 		}
 		defer c.m.admission.Leave()
 	}
 	if c.hasGivenUp() {
-		return gaveUp()
+		return c.m.gaveUp()
 	}
 	return c.beginSession(p)
 }
 
-func gaveUp() *mqtt.Error {
-	return &mqtt.Error{Code: mqtt.ServerBusy, Reason: "the client closed the connection before CONNACK"}
+func (m *Manager) gaveUp() *mqtt.Error {
+	return m.ExplainWait(&mqtt.Error{Code: mqtt.ServerBusy, Reason: "the client closed the connection before CONNACK"})
 }

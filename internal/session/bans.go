@@ -56,6 +56,9 @@ func (e *env) purgesWill(client, principal string, w *store.Will) bool {
 }
 
 func (c *Client) countFlapping() {
+	if c.m.IsDiskSlow() {
+		return
+	}
 	switch banned, err := c.m.opts.Flapping.Connected(c.id); {
 	case err != nil:
 		c.m.log.Warn("failed to ban a flapping client", "client", c.id, "err", err)

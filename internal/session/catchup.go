@@ -191,7 +191,7 @@ func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 func (b *backlog) deliverMissed(rec *store.Record, read readState) {
 	switch d, result := b.out.mergeMatchingLocked(rec); {
 	// The client was offline, so its QoS 0 subscription has neither sent nor counted the message.
-	case d.qos == 0 && waitsInLog(rec.Position, d.forbiddenQoS, b.out.qos2.resumedLocked()) && rec.Order.Time <= b.opened.UnixMilli():
+	case d.qos == 0 && waitsInLog(rec.Position, d.forbiddenQoS, b.out.qos2.resumedLocked()) && rec.Order.Time <= b.opened:
 		b.drop(rec, drop.Denied)
 	case result == unwanted || !waitsInLog(rec.Position, d.qos, b.out.qos2.resumedLocked()):
 	case result == forbidden:

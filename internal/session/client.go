@@ -42,7 +42,7 @@ type Client struct {
 func newClient(m *Manager, conn Conn, peer Peer) *Client {
 	c := &Client{m: m}
 	l := &c.link
-	l.env, l.owner, l.conn, l.peer, l.opened = &m.env, c, conn, peer, m.opts.Now()
+	l.env, l.owner, l.conn, l.peer, l.opened = &m.env, c, conn, peer, m.now()
 	c.authz.link, c.authz.subs, c.authz.policy = l, &c.subs, m.policies.of(peer.Listener)
 	c.login.link, c.login.authz = l, &c.authz
 	c.in.link, c.in.authz = l, &c.authz

@@ -58,8 +58,12 @@ func (c *Client) finishConnect(p *mqtt.Connect, fault *mqtt.Error) bool {
 		fault = c.beginAdmitted(p)
 	}
 	if fault != nil {
-		c.report(msgRefused, fault)
-		c.refuse(fault.Code, fault.Reason)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.connackState != connackTimedOut {
+			c.report(msgRefused, fault)
+		}
+		c.refuseLocked(fault.Code, fault.Reason)
 		return false
 	}
 	return c.isLive()
@@ -233,7 +237,7 @@ func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
 	// client has given up waiting. The new connection's will then announces that the client is
 	// gone, which would otherwise go unreported.
 	if !will.MayCancel(early) && c.hasGivenUp() {
-		return gaveUp()
+		return c.m.gaveUp()
 	}
 	return nil
 }

@@ -22,6 +22,8 @@ type Event struct {
 
 	Ending Ending // Disconnected only
 
+	SlowDisk bool // see Manager.IsDiskSlow
+
 	// Stored, if not nil, must be closed once the event has been stored or dropped. See
 	// Options.AwaitEvents.
 	Stored chan struct{}

@@ -123,7 +123,7 @@ func (c *Client) publishLostEvents(prefix string) {
 	const maxLost, poll = 8, 10 * time.Millisecond
 	m := c.m
 	found, _, _ := m.opts.Directory.Clients(&store.ClientQuery{Prefix: prefix, Limit: maxLost})
-	deadline := time.Now().Add(max(eventHandoff-m.opts.Now().Sub(c.opened), eventTimeout))
+	deadline := time.Now().Add(max(eventHandoff-c.age(), eventTimeout))
 	for _, earlier := range found {
 		var own bool
 		if m.eventWills.update(func() { _, own = m.eventWills.holders[earlier.Client] }); own {

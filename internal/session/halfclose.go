@@ -24,8 +24,18 @@ func (c *Client) beginLastAcksLocked() bool {
 	c.stopLocked(phaseEnded)
 	c.sendsLastAcks = true
 	c.conn.StopReading()
-	time.AfterFunc(lastAcksTimeout, c.conn.Close)
+	time.AfterFunc(lastAcksTimeout, c.lastAcksExpired)
 	return true
+}
+
+func (c *Client) lastAcksExpired() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.sendsLastAcks && c.m.extendsTimeouts() {
+		time.AfterFunc(lastAcksTimeout, c.lastAcksExpired)
+		return
+	}
+	c.conn.Close()
 }
 
 // mayAckLocked reports whether acknowledgments are still sent.

@@ -20,7 +20,7 @@ type link struct {
 	owner  linkOwner
 	conn   Conn
 	peer   Peer
-	opened time.Time // when the connection was accepted
+	opened int64 // store time at which the connection was accepted
 
 	// These fields are set while CONNECT is handled and are constant afterwards.
 	id, principal   string
@@ -47,6 +47,7 @@ type link struct {
 	sendsLastAcks bool
 	// A publish was refused, and the connection is about to be closed. See receiver_full.go.
 	ignoresPublishes bool
+	connackState     connackState
 	otherAcks        uint16       // SUBACK, UNSUBACK and PUBCOMP packets that wait for the store
 	scratch          []byte       // buffer for encoding packets
 	output           *outputBatch // nil outside a run of packets; see batch_output.go
@@ -206,7 +207,12 @@ func (l *link) refuseLocked(code mqtt.ReasonCode, reason string) {
 	if l.hasEnded() {
 		return
 	}
-	l.stopLocked(phaseEnded)
+	if l.stopLocked(phaseEnded); l.connackState != connackTimedOut {
+		l.sendRefusalLocked(code, reason)
+	}
+}
+
+func (l *link) sendRefusalLocked(code mqtt.ReasonCode, reason string) {
 	l.env.stats.Refused[refusal(code)].Add(1)
 	if l.version != 0 { // a client that sent no recognizable CONNECT gets no CONNACK
 		a := &mqtt.Connack{Code: code}
@@ -270,8 +276,10 @@ var reasonOf = map[mqtt.ReasonCode]string{
 // hasGivenUp reports whether the client closed the connection while it was waiting for CONNACK.
 // Only the reader goroutine calls it.
 func (l *link) hasGivenUp() bool {
-	return l.env.opts.Now().Sub(l.opened) > slowConnect && l.conn.Gone()
+	return l.age() > slowConnect && l.conn.Gone()
 }
+
+func (l *link) age() time.Duration { return time.Duration(l.env.now()-l.opened) * time.Millisecond }
 
 // slowConnect is how long a CONNECT must have waited before a closed socket is taken to mean that
 // the client gave up. Before that, the client may have only half-closed the socket and may still be

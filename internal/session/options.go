@@ -76,6 +76,9 @@ type Options struct {
 	// Wall is the clock for the timestamps of events. It defaults to Now.
 	Wall func() time.Time
 
+	// DiskSpeed is nil unless the store is on a local disk. See slowstore.go.
+	DiskSpeed func() store.DiskSpeed
+
 	// CheckDeliveries makes the Manager ask Authorizer about each topic that a client receives. See
 	// authz_deliveries.go.
 	CheckDeliveries bool

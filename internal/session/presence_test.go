@@ -152,7 +152,7 @@ func TestRefusedConnectTakesNothingOver(t *testing.T) {
 // that closing the socket counts as the client giving up. See slowConnect.
 func (b *broker) connectInBackground(id string) *client {
 	cl := b.dial(mqtt.V5)
-	cl.c.opened = cl.c.opened.Add(-2 * slowConnect)
+	cl.c.opened -= (2 * slowConnect).Milliseconds()
 	p := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), ReceiveMaximum: 1}
 	keep(p)
 	withWill(0)(p)

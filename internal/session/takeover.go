@@ -9,7 +9,7 @@ import (
 // noteTakeover records a takeover of the client ID of c, and logs a warning if takeovers repeat.
 // other identifies the other connection.
 func (m *Manager) noteTakeover(c *Client, other any) {
-	if m.takeovers.Record(c.id, m.opts.Now()) {
+	if !m.IsDiskSlow() && m.takeovers.Record(c.id, m.opts.Now()) {
 		m.log.Warn("duplicate client ID", "client", c.id, "address", c.peer.Addr, "other", other,
 			"hint", "give each device its own client ID")
 	}
@@ -82,10 +82,14 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		case <-old.whenGone():
 		case <-again:
 		case <-deadline.C:
-			return &mqtt.Error{
+			if m.extendsTimeouts() {
+				deadline.Reset(time.Second)
+				continue
+			}
+			return m.ExplainWait(&mqtt.Error{
 				Code: mqtt.ServerBusy, Reason: "timed out waiting for the client's previous connection to end",
 				LogFields: []any{"other", old.peer.Addr},
-			}
+			})
 		}
 	}
 }

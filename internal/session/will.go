@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -72,10 +73,14 @@ func (c *Client) publishEarlierWills() *mqtt.Error {
 		return nil
 	}
 	if err := c.m.wills.Await(c.id); err != nil {
-		return &mqtt.Error{
+		fault := &mqtt.Error{
 			Code: mqtt.ServerUnavailable, Reason: "the will of the client's previous connection could not be stored",
 			LogFields: []any{"err", err},
 		}
+		if errors.Is(err, will.ErrTimeout) {
+			return c.m.ExplainWait(fault)
+		}
+		return fault
 	}
 	return nil
 }

@@ -154,6 +154,9 @@ func (e *explainer) checkDelayedTopic() bool {
 func (e *explainer) checkStore() bool {
 	err := e.a.opts.Accepting()
 	if err == nil {
+		if e.a.opts.Sessions.IsDiskSlow() {
+			e.unknown("the broker's disk is slow, so recent messages may still be waiting for it")
+		}
 		return true
 	}
 	p := health.Of(err, Problem{Hint: "run rocketmqtt doctor to find the cause"})

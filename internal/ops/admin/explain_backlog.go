@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // observeTime is how long Explain watches a client that has no recorded samples.
@@ -23,6 +24,8 @@ func (e *explainer) checkBacklog() bool {
 	case c == nil:
 		e.unknown("only the node that the client is connected to knows whether it keeps up; run the check on that node")
 		return true
+	case (c.Behind || c.Unacknowledged >= c.Window) && !c.Full && e.a.opts.Sessions.IsDiskSlow():
+		return e.stop("messages are waiting for the client, and the broker's slow disk may be the reason", store.SlowDiskHint)
 	case c.Unacknowledged >= c.Window:
 		return e.explainFullWindow(c)
 	case c.Full:

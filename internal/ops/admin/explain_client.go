@@ -21,7 +21,7 @@ func (e *explainer) checkTakeovers() bool {
 			taken = append(taken, ev)
 		}
 	}
-	if len(taken) < takeoverThreshold {
+	if len(taken) < takeoverThreshold || e.a.opts.Sessions.IsDiskSlow() {
 		return true
 	}
 	from := taken[0].Address

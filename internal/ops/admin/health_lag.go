@@ -69,6 +69,9 @@ func (h *History) RecordLag(m *session.Manager, at time.Time) {
 			current[reader{c, c.ID()}] = s
 		}
 	}
+	if m.IsDiskSlow() { // catch-up and QoS 2 deliveries wait for the disk
+		clear(current)
+	}
 	readers := make([]reader, 0, len(current))
 	for r := range current {
 		readers = append(readers, r)

@@ -61,8 +61,10 @@ func NewHistory() *History {
 
 // OnEvent is the callback for session.Options.Event. It does not block.
 func (h *History) OnEvent(e *session.Event) {
-	h.events.connection(e, h.churn.observe(e))
-	h.flapping.observe(e)
+	h.events.connection(e, !e.SlowDisk && h.churn.observe(e))
+	if !e.SlowDisk { // clients reconnect when they get no response
+		h.flapping.observe(e)
+	}
 	if e.Kind == session.Connected {
 		h.refusals.accepted(e)
 	}

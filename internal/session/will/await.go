@@ -20,7 +20,8 @@ const (
 	maxWillPoll = 100 * time.Millisecond
 )
 
-var errWillTimeout = errors.New("timed out waiting for the store")
+// ErrTimeout means that Await has given up.
+var ErrTimeout = errors.New("timed out waiting for the store")
 
 // Await publishes the wills of the client's earlier connections that are due, and waits until none
 // remain.
@@ -60,7 +61,10 @@ func (p *Publisher) Await(client string) error {
 			}
 		case <-again:
 		case <-timeout:
-			return errWillTimeout
+			if p.opts.KeepWaiting == nil || !p.opts.KeepWaiting() {
+				return ErrTimeout
+			}
+			timeout = nil
 		case <-p.opts.Stop:
 			return ErrStopping
 		}

@@ -20,6 +20,8 @@ type Options struct {
 	Grace time.Duration
 	// Stop is closed when the node no longer waits for the store.
 	Stop <-chan struct{}
+	// KeepWaiting, if not nil, reports whether Await continues after its timeout.
+	KeepWaiting func() bool
 	// Allowed reports whether the client may still publish its will.
 	Allowed func(client, principal string, w *store.Will) bool
 	// ApplyRetainQuota clears the RETAIN flag of a message that cannot be retained, and returns the

@@ -86,7 +86,7 @@ func TestRefusedWillsAreRetried(t *testing.T) {
 func TestAwaitEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, s := newFlakyPublisher(1, time.Minute)
-		if err := p.Await("0"); !errors.Is(err, errWillTimeout) {
+		if err := p.Await("0"); !errors.Is(err, ErrTimeout) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 		p.Wait()
