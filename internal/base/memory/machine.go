@@ -27,7 +27,7 @@ func defaultLimit(root fs.FS, physical int64) (limit int64, source string) {
 	return min(limit, math.MaxInt) / mib * mib, source
 }
 
-// cgroupLimit returns the lowest limit of the process's cgroup and its visible ancestors, or
+// cgroupLimit returns the lowest limit of the process's cgroup and its ancestors, or
 // math.MaxInt64. See cgroups(7) and proc_pid_mountinfo(5) for the formats.
 func cgroupLimit(root fs.FS) int64 {
 	lowest := int64(math.MaxInt64)
@@ -41,21 +41,33 @@ func cgroupLimit(root fs.FS) int64 {
 		// Above memory.high, the kernel throttles the process until it is of no use.
 		kind, files := "cgroup2", []string{"memory.max", "memory.high"}
 		if hasMemory(fields[1]) {
-			kind, files = "cgroup", []string{"memory.limit_in_bytes"}
+			kind, files = "cgroup", []string{"memory.limit_in_bytes", "memory.stat"}
 		} else if fields[1] != "" {
 			continue
 		}
-		for _, dir := range cgroupDirs(string(mounts), kind, fields[2]) {
+		for _, dir := range cgroupDirs(root, string(mounts), kind, fields[2]) {
 			for _, name := range files {
-				text, _ := fs.ReadFile(root, strings.TrimPrefix(path.Join(dir, name), "/"))
-				// "max" means no limit, and so does a number close to the maximum in version 1.
-				if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && n > 0 && n < 1<<60 {
-					lowest = min(lowest, n)
-				}
+				lowest = min(lowest, readLimit(root, path.Join(dir, name)))
 			}
 		}
 	}
 	return lowest
+}
+
+// readLimit returns the limit in a file, or math.MaxInt64.
+func readLimit(root fs.FS, file string) int64 {
+	content, _ := fs.ReadFile(root, file)
+	text := string(content)
+	// This value includes the ancestors that a container cannot see, such as its task on ECS.
+	// Version 2 has no equivalent.
+	if _, rest, found := strings.Cut(text, "hierarchical_memory_limit "); found {
+		text, _, _ = strings.Cut(rest, "\n")
+	}
+	// "max" means no limit, and so does a number close to the maximum in version 1.
+	if n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err == nil && n > 0 && n < 1<<60 {
+		return n
+	}
+	return math.MaxInt64
 }
 
 func hasMemory(controllers string) bool {
@@ -63,7 +75,7 @@ func hasMemory(controllers string) bool {
 }
 
 // cgroupDirs returns the directories of a cgroup and its ancestors in the mounts of a kind.
-func cgroupDirs(mounts, kind, group string) (dirs []string) {
+func cgroupDirs(root fs.FS, mounts, kind, group string) (dirs []string) {
 	unescape := strings.NewReplacer(`\040`, " ", `\134`, `\`).Replace
 	for line := range strings.Lines(mounts) {
 		before, after, _ := strings.Cut(line, " - ")
@@ -71,12 +83,11 @@ func cgroupDirs(mounts, kind, group string) (dirs []string) {
 		if len(mount) < 5 || len(system) < 3 || system[0] != kind || kind == "cgroup" && !hasMemory(system[2]) {
 			continue
 		}
-		// A container often has only its own part of the hierarchy mounted.
-		below, inside := strings.CutPrefix(group+"/", strings.TrimSuffix(unescape(mount[3]), "/")+"/")
+		dir := path.Join(".", unescape(mount[4]))
+		below, inside := locateCgroup(root, dir, unescape(mount[3]), group)
 		if !inside {
 			continue
 		}
-		dir := unescape(mount[4])
 		dirs = append(dirs, dir)
 		for name := range strings.FieldsFuncSeq(below, func(r rune) bool { return r == '/' }) {
 			dir = path.Join(dir, name)
@@ -84,4 +95,26 @@ func cgroupDirs(mounts, kind, group string) (dirs []string) {
 		}
 	}
 	return dirs
+}
+
+// locateCgroup returns the path of a cgroup below dir, where the cgroup named mounted is mounted. A
+// container often has only its own part of the hierarchy mounted.
+func locateCgroup(root fs.FS, dir, mounted, group string) (below string, inside bool) {
+	if below, inside = strings.CutPrefix(group+"/", strings.TrimSuffix(mounted, "/")+"/"); inside {
+		return below, !strings.HasPrefix(below, "../")
+	}
+	if strings.ReplaceAll(mounted, "/..", "") != "" {
+		return "", false
+	}
+	// The mount comes from outside the cgroup namespace, which hides the names in between. For
+	// example, "/../.." is two levels above the namespace. See cgroup_namespaces(7).
+	candidates, _ := fs.Glob(root, path.Join(dir, strings.ReplaceAll(mounted, "..", "*")))
+	for _, namespace := range candidates {
+		own := path.Join(namespace, group)
+		members, _ := fs.ReadFile(root, path.Join(own, "cgroup.procs"))
+		if slices.Contains(strings.Fields(string(members)), strconv.Itoa(os.Getpid())) {
+			return strings.TrimPrefix(own, dir), true
+		}
+	}
+	return "", true
 }

@@ -3,7 +3,9 @@ package memory
 import (
 	"context"
 	"math"
+	"os"
 	"runtime"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
@@ -38,7 +40,32 @@ func TestDefaultLimit(t *testing.T) {
 			map[string]string{"memory/memory.limit_in_bytes": "268435456\n"},
 			256 * mib,
 		},
-		"malformed": {"x\n0::/\n", " - \n1 2 - cgroup2\n" + v2, map[string]string{"memory.max": "-1"}, ram / 2},
+		"v1 hidden parent": {
+			"4:memory:/ecs/task/1\n", "40 36 0:36 /ecs/task/1 /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n",
+			map[string]string{
+				"memory/memory.limit_in_bytes": "9223372036854771712\n",
+				"memory/memory.stat":           "cache 0\nhierarchical_memory_limit 268435456\nhierarchical_memsw_limit 536870912\n",
+			},
+			256 * mib,
+		},
+		"v1 unlimited parent": {
+			"4:memory:/\n", v1, map[string]string{"memory/memory.stat": "hierarchical_memory_limit 9223372036854771712\n"}, ram / 2,
+		},
+		"nested container": {
+			"0::/outer/a/b\n", "30 25 0:26 /outer /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n",
+			map[string]string{"a/memory.max": "268435456"},
+			256 * mib,
+		},
+		"mount outside the namespace": {
+			"0::/app\n", "30 25 0:26 /../.. /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n",
+			map[string]string{
+				"a/1/app/cgroup.procs": "0\n", "a/memory.max": "134217728",
+				"b/1/app/cgroup.procs": strconv.Itoa(os.Getpid()), "b/memory.max": "268435456",
+			},
+			256 * mib,
+		},
+		"process outside the namespace": {"0::/../a\n", v2, map[string]string{"memory.max": "268435456"}, ram / 2},
+		"malformed":                     {"x\n0::/\n", " - \n1 2 - cgroup2\n" + v2, map[string]string{"memory.max": "-1"}, ram / 2},
 	} {
 		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte(c.groups)}, "proc/self/mountinfo": {Data: []byte(c.mounts)}}
 		for file, text := range c.files {

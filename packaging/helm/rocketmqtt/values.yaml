@@ -66,8 +66,12 @@ storage:
   className: "" # defaults to the cluster's default storage class
   existingClaim: "" # a PersistentVolumeClaim to use instead of a new one, for a single node
 
+# The broker sizes its buffers and caches to stay within the memory limit. A limit of 1Gi is raised
+# to match a larger requests.memory or config.memoryLimit. With "limits: null", the broker may use
+# half of the machine's memory.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
+  limits: {memory: 1Gi}
 
 # These values have the format of the corresponding fields of a pod.
 podAnnotations: {}

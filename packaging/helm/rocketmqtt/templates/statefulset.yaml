@@ -103,7 +103,7 @@ spec:
             timeoutSeconds: 3
             failureThreshold: 6
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
+          resources: {{- include "rocketmqtt.resources" . | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
             {{- if .Values.tlsSecret }}
