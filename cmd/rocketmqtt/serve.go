@@ -78,10 +78,10 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 	go paceCollector(ctx)
 	go releaseMemory(ctx)
 	var first sync.Once
-	var current atomic.Pointer[node.Node] // runNode replaces the node to rebuild its view
+	var current atomic.Pointer[node.Node] // the node is replaced after a failure of its store
 	err = s.runNode(ctx, cfg, log, node.Control{
 		Reload: reload, ReloadError: &invalid, LogDropped: logs.writer.dropped.Load, Settings: report.Values, Memory: memory.Process,
-		AwaitAddresses: true,
+		AwaitAddresses: true, AwaitDisk: true,
 		Ready: func(n *node.Node) {
 			current.Store(n)
 			first.Do(func() {

@@ -121,12 +121,16 @@ func (n *Node) activateConsole(ctx context.Context) {
 			n.applyFiles([]filewatch.Result{{Err: err}})
 		}
 	}
+	n.openSocket(ctx)
+}
+
+func (n *Node) openSocket(ctx context.Context) {
 	if n.control.Host.Listen != nil {
 		return
 	}
 	var failures []error
 	for _, path := range socketPaths(n.cfg) {
-		err := c.server.ListenOnSocket(ctx, path)
+		err := n.console.server.ListenOnSocket(ctx, path)
 		if err == nil {
 			return
 		}

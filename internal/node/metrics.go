@@ -30,6 +30,9 @@ func (n *Node) openExporter(ctx context.Context) error {
 // snapshot collects the statistics of all components. It returns nil until startup is complete.
 func (n *Node) snapshot() *metrics.Snapshot {
 	if !n.started.Load() {
+		if n.unwritable.Load() != nil {
+			return (&metrics.Sources{Failed: true}).Snapshot()
+		}
 		return nil
 	}
 	scheduler, _ := n.sessions.Delays()

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -66,31 +67,44 @@ type Node struct {
 	metrics  net.Addr            // address of the exporter
 	late     lateAddrs
 	started  atomic.Bool // all fields above are set and no longer change
+
+	reloaded    *config.Config               // the latest configuration, or nil if that is cfg
+	unwritable  atomic.Pointer[health.Error] // set once the node waits for its disk
+	reopenDelay time.Duration
+}
+
+func newNode(cfg *config.Config, log *slog.Logger, control Control) *Node {
+	return &Node{cfg: cfg, log: log, control: control, auth: newAuthenticators(), addrs: map[string]net.Addr{}}
 }
 
 // Run serves clients until ctx is done, and then shuts down gracefully. It returns an error if the
-// broker fails to start or the store fails. Canceling ctx while startup is waiting for RocketMQ is
-// not an error.
-func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Control) error {
-	n := &Node{cfg: cfg, log: log, control: control, auth: newAuthenticators(), addrs: map[string]net.Addr{}}
-	err := n.start(ctx)
-	switch {
+// broker fails to start or the store fails, except as described at Control.AwaitDisk. Canceling ctx
+// while the node is waiting for RocketMQ or for its disk is not an error.
+func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Control) (err error) {
+	for n := newNode(cfg, log, control); n != nil; n, err = n.reopen(ctx, err) {
+		if err = n.serve(ctx); !n.outlives(err) {
+			return errors.Join(err, n.Stop())
+		}
+	}
+	return err
+}
+
+// serve starts the node, and returns when it should be stopped.
+func (n *Node) serve(ctx context.Context) error {
+	switch err := n.start(ctx); {
 	case err != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()):
-		log.Info("shutdown requested during startup", "error", err)
-		return n.Stop()
+		n.log.Info("shutdown requested during startup", "error", err)
+		return nil
 	case err != nil:
-		return errors.Join(err, n.Stop())
+		return err
 	}
-	log.Info("ready", n.readyAttrs()...)
-	control.ready(n)
-	stopWatching := n.watchMemory()
-	n.maintain(ctx, control.Reload)
-	stopWatching()
-	var failed error
-	if ctx.Err() == nil {
-		failed = fmt.Errorf("the store failed and no longer accepts messages: %w", n.store.Err())
+	n.log.Info("ready", n.readyAttrs()...)
+	n.control.ready(n)
+	defer n.watchMemory()()
+	if n.maintain(ctx, n.control.Reload); ctx.Err() == nil {
+		return fmt.Errorf("the store failed and no longer accepts messages: %w", n.store.Err())
 	}
-	return errors.Join(failed, n.Stop())
+	return nil
 }
 
 // start opens the store, binds all listeners and starts serving. The metrics port opens first, so
@@ -109,8 +123,10 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if err := n.openConsole(ctx); err != nil {
 		return err
 	}
-	if err := n.openStore(ctx); err != nil {
-		return err
+	if n.store == nil { // or reopen has opened it
+		if err := n.openStore(ctx); err != nil {
+			return err
+		}
 	}
 	if err := n.openEvents(); err != nil {
 		return err

@@ -53,11 +53,17 @@ func (n *Node) checkLiveness() error {
 	if !n.started.Load() {
 		return nil
 	}
-	return n.store.Err()
+	if err := n.store.Err(); !n.outlives(err) {
+		return err
+	}
+	return nil
 }
 
 // checkReadiness returns an error if load balancers should not send clients to this node.
 func (n *Node) checkReadiness() error {
+	if err := n.unwritable.Load(); err != nil {
+		return err
+	}
 	if !n.started.Load() {
 		return n.startupStatus()
 	}

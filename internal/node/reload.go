@@ -38,6 +38,9 @@ type Control struct {
 
 	// AwaitAddresses lets the node start although an address to listen on does not exist yet.
 	AwaitAddresses bool
+	// AwaitDisk makes Run wait while the embedded store cannot be written, and then continue with a
+	// new Node, which it passes to Ready.
+	AwaitDisk bool
 
 	// Login and Authorizer are the functions that config.Functions announces.
 	Login      auth.Authenticator
@@ -76,8 +79,8 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 			return
 		case <-n.store.Failed():
 			return
-		case next := <-reload:
-			n.reload(next)
+		case n.reloaded = <-reload:
+			n.reload(n.reloaded)
 			n.control.ready(n)
 		case <-sys:
 			n.status.publishValues(n)

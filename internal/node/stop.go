@@ -23,12 +23,13 @@ const finalWait = time.Second
 // If RocketMQ is unavailable, connections block on it during the first steps. Closing the store
 // releases them before the deadline. This loses nothing, because the writes that they were waiting
 // for were never acknowledged, and the other nodes detect on their own that this node is gone.
-func (n *Node) Stop() error {
+func (n *Node) Stop() error { return errors.Join(n.stopServing(), n.closePorts()) }
+
+// stopServing runs all steps of Stop but the last.
+func (n *Node) stopServing() error {
 	until := time.Now().Add(n.cfg.Shutdown.DrainTime + n.cfg.Shutdown.Timeout)
-	ctx, cancel := context.WithDeadline(context.Background(), until)
-	defer cancel()
 	// reserve the last third of the timeout for closing the store
-	early, cancelEarly := context.WithTimeout(ctx, n.cfg.Shutdown.DrainTime+n.cfg.Shutdown.Timeout*2/3)
+	early, cancelEarly := context.WithTimeout(context.Background(), n.cfg.Shutdown.DrainTime+n.cfg.Shutdown.Timeout*2/3)
 	defer cancelEarly()
 	n.late.close()
 	n.deactivateConsole()
@@ -58,7 +59,12 @@ func (n *Node) Stop() error {
 	if clientsErr != nil && n.server != nil {
 		clientsErr = n.awaitConnections()
 	}
-	errs := []error{clientsErr, closed, n.closeConsole(ctx), n.dataDir.close()}
+	return errors.Join(clientsErr, closed)
+}
+
+func (n *Node) closePorts() error {
+	ctx := context.Background() // each server has a timeout of its own
+	errs := []error{n.closeConsole(ctx), n.dataDir.close()}
 	if n.exporter != nil {
 		errs = append(errs, n.exporter.Shutdown(ctx))
 	}

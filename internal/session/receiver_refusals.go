@@ -1,10 +1,12 @@
 package session
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -24,6 +26,11 @@ var errBehindRefusal = fmt.Errorf("%w: an earlier message has failed, and the cl
 
 // noteResultLocked is called when the store has finished a message.
 func (in *receiver) noteResultLocked(ring *inflight.AckRing, err error) {
+	// Recovery may still find the message. After a refusal, the client would reuse its packet ID,
+	// and the next QoS 2 message would be taken for a duplicate.
+	if err != nil && errors.Is(err, store.ErrFailed) {
+		in.endLocked(mqtt.UnspecifiedError, storeFailed)
+	}
 	// Only a persistent session resends, and a permanent error would just repeat.
 	if err != nil && in.expiry != 0 && !store.IsPermanent(err) {
 		ring.Refusal = max(ring.Refusal, inflight.RefusalPending)

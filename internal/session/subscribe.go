@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
@@ -258,14 +259,14 @@ func (w *suback) complete(i int, err error) {
 
 // failed rolls back a subscription that the store rejected. If the rejected change was meant to
 // replace or remove a stored subscription, failed closes the connection instead, because only a
-// reconnect can restore the stored subscription.
+// reconnect can restore the stored subscription. It also does so if the outcome is unknown.
 func (w *suback) failed(i int, err error) {
 	code := w.c.storeCode(err, msgSubscriptionRefused)
 	if code == mqtt.SessionTakenOver {
 		w.c.end(code, takenElsewhere)
 		return
 	}
-	if w.Type == mqtt.UNSUBACK || w.subs[i].replaces {
+	if w.Type == mqtt.UNSUBACK || w.subs[i].replaces || errors.Is(err, store.ErrFailed) {
 		w.c.end(code, storeFailed)
 		return
 	}

@@ -20,8 +20,8 @@ var (
 	// ErrFull means that a write was refused for lack of space, before anything was written. Later
 	// writes may succeed.
 	ErrFull = errors.New("store: out of space")
-	// ErrFailed means that an earlier write or sync failed. The store accepts nothing more until it
-	// is restarted.
+	// ErrFailed means that a write or sync has failed. The store accepts nothing more until it is
+	// opened again, and may then have the records that were in flight.
 	ErrFailed = errors.New("store: failed")
 	// ErrClosed means that Close was called.
 	ErrClosed = errors.New("store: closed")

@@ -115,14 +115,6 @@ func (w *world) record(sets ...*spans) (end func()) {
 
 func (b *broker) beginOutage() (end func()) { return b.w.record(&b.faults, &b.outages) }
 
-func (b *broker) fillDisk(s step) {
-	p := b.node(s)
-	usage, err := p.disk.GetDiskUsage("")
-	b.w.must("measure the disk", err)
-	p.disk.Limit(min(int64(usage.UsedBytes)+int64(cmp.Or(s.number("free"), 3*mb)), b.diskSize))
-	b.repairs = append(b.repairs, b.w.record(&b.faults, &b.fills), func() { p.disk.Limit(b.diskSize) })
-}
-
 // breakMemory makes the nodes believe that they are close to memoryLimit.
 func (b *broker) breakMemory(s step) {
 	b.heapUsed.Store(int64(cmp.Or(s.number("percent"), 95)))
@@ -192,9 +184,10 @@ func (p *process) start() {
 	started := make(chan struct{})
 	endStartup := sync.OnceFunc(func() { close(started) })
 	control := node.Control{
-		Host:   node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk},
-		Memory: func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
-		Reload: p.reload, Ready: func(n *node.Node) {
+		Host:      node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk},
+		Memory:    func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
+		AwaitDisk: p.w.hasDiskErrors, // in other scripts, any failure of a store is a finding
+		Reload:    p.reload, Ready: func(n *node.Node) {
 			p.running.Store(n)
 			p.reloading.Add(-1)
 			signal(p.w.host.Readable)
@@ -221,7 +214,8 @@ func (p *process) stop(crash bool) {
 	p.cancel()
 	p.w.block("shutdown", func() { <-p.exited })
 	p.stopHandler()
-	if p.reprieve(); p.lostPower() {
+	lostPower := p.lostPower()
+	if p.reprieve(); lostPower {
 		p.disk, p.crashes = p.disk.Restart(), append(p.crashes, at(p.w.now()))
 	} else if len(p.repairs) == 0 {
 		p.w.must("shut down", p.err)
@@ -239,25 +233,3 @@ func (p *process) restart(s step) {
 	p.w.sleep(s.seconds("for") + pause)
 	p.start()
 }
-
-func (p *process) doom(s step) {
-	if p.doomed == nil && !p.clustered {
-		p.doomed = p.beginOutage()
-		p.disk.Set(crashfs.Fault{At: int64(max(s.number("operation"), 1))})
-	} else {
-		p.w.skip("the node has no log, or is already doomed")
-	}
-}
-
-// reprieve cancels the power losses that are scheduled.
-func (b *broker) reprieve() {
-	for _, p := range b.nodes {
-		if p.doomed != nil {
-			p.disk.Clear()
-			p.doomed()
-			p.doomed = nil
-		}
-	}
-}
-
-func (p *process) lostPower() bool { return p.disk.Crashed() }

@@ -134,12 +134,6 @@ func (c *client) acknowledge(t mqtt.Type, id uint16) {
 }
 
 func (c *client) onAck(p *mqtt.Ack) {
-	if isFailure(p.Code) && c.disk.Crashed() {
-		// The process outlives its disk for a moment, so that premature acknowledgments get out.
-		// A real machine would not have sent this refusal.
-		c.hangUp(closed)
-		return
-	}
 	r := c.finish(p.Type, p.PacketID)
 	if p.Type != mqtt.PUBCOMP {
 		r.message.answered, r.message.code = c.w.now(), p.Code
@@ -155,7 +149,7 @@ func (c *client) onSuback(p *mqtt.Suback) {
 	if sub := r.subscribe; sub != nil {
 		if sub.requested.to, sub.refused = now, refused; !refused {
 			sub.certain.from, sub.qos = now, byte(p.Codes[0]) // [MQTT-3.8.4-7]
-		} else if !c.disk.Crashed() {
+		} else {
 			sub.possible.end(now)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
@@ -27,7 +26,6 @@ type client struct {
 
 	conn     *connection // nil while offline
 	node     *process    // the one that it connected to last
-	disk     *crashfs.FS // of that node, at that time
 	socket   *memnet.Socket
 	input    []byte
 	stalled  instant // since when the client has not been reading, or never
@@ -80,7 +78,6 @@ func (c *client) connect(s step) {
 		defer func() { _ = socket.Close(); old.ended.to = c.w.now() }()
 	}
 	c.node = c.w.brokerOf(c.site).node(s)
-	c.disk = c.node.disk
 	if c.socket = c.w.host.Connect(c.node.port); c.socket == nil {
 		return
 	}

@@ -264,7 +264,7 @@ func (g *generator) crash() {
 	if g.enabled["rocketmq"] || g.chance(50) {
 		g.add("crash", g.target(), g.maybe(30, "for=", 2, 8), g.with("rocketmq", 30, "wipe"))
 	} else {
-		g.add("doom", g.target(), fmt.Sprint("operation=", 1+g.IntN(12)))
+		g.add("doom", g.target(), fmt.Sprint("operation=", 1+g.IntN(12)), g.maybe(40, "eio"))
 	}
 }
 
@@ -281,7 +281,7 @@ func (g *generator) strainDisk() {
 	if g.chance(70) {
 		g.flood()
 	} else {
-		g.fault("fill", g.maybe(30, "free=", "1", "300KB"))
+		g.fault("fill", g.maybe(30, "free=", "1", "300KB"), g.maybe(40, "quota"))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 //	crash [for=SECONDS] [wipe]            lose power; on RocketMQ, wipe also loses dataDir
 //	restart toggleOrder                   also for crash: remove or restore the node's orderedGroups
 //	doom operation=N                      lose power at the Nth disk operation from now
+//	doom operation=N eio                  make the disk fail for a while instead
 //	backup
 //	restore [older]                       restore a new or the previous backup on a new machine
 //	migrate                               export, import into an empty broker, add the consumers
@@ -23,7 +24,7 @@ import (
 //	inject MESSAGE [receipt]              publish through the API
 //	cancel                                cancel all delayed messages
 //	rewind TARGET [by=SECONDS]            a client, a KIND, or group=NAME [filter=FILTER]
-//	fill [free=SIZE]                      let another program fill the disk
+//	fill [free=SIZE] [quota]              let another program fill the disk, or set a quota
 //	break-http [hang]                     make the authorization server fail
 //	break-memory [percent=N]              use that much of the heap
 //	break-rocketmq                        make RocketMQ unreachable
@@ -172,7 +173,9 @@ func (w *world) supervise() {
 // supervise restarts the nodes that have lost power.
 func (b *broker) supervise() {
 	for _, p := range b.nodes {
-		if p.runHandler(); p.lostPower() {
+		if p.runHandler(); p.disk.Failing() {
+			b.reprieve()
+		} else if p.lostPower() {
 			p.restart(step{"crash"})
 		} else if isClosed(p.exited) {
 			b.w.abort("broker exited", "%v", p.err)

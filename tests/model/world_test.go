@@ -49,6 +49,8 @@ type world struct {
 	plans   map[string]*plan // by kind
 	revised int              // the number of revisions that have been applied
 	coverage
+
+	hasDiskErrors bool
 }
 
 // A finding is a violated guarantee.
@@ -112,6 +114,7 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: memnet.New(), plans: map[string]*plan{}}
 	w.setup, w.settings = s.declaration("world"), s.declaration("broker")
+	w.hasDiskErrors = slices.ContainsFunc(s, func(s step) bool { return s.has("eio") })
 	w.host = w.net.NewHost()
 	w.host.Readable = make(chan struct{}, 1)
 	w.access = newAccess(w)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -98,7 +99,10 @@ func (p *Fault) write(w http.ResponseWriter) {
 func Waiting(ready func() error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		p := &Fault{Title: "the node is starting or stopping", Status: http.StatusServiceUnavailable, Hint: "try again in a moment"}
-		if err := ready(); err != nil {
+		err := ready()
+		if cause := (*health.Error)(nil); errors.As(err, &cause) && cause.Problem.Critical {
+			p.Title, p.Detail, p.Hint = "the node is not serving clients", cause.Problem.Name+": "+cause.Problem.Text, cause.Problem.Hint
+		} else if err != nil {
 			p.Detail = err.Error()
 		}
 		p.write(w)

@@ -28,7 +28,7 @@ func Alerts() []Alert {
 	return []Alert{
 		{
 			Name: "StoreFailed", Text: "A node's store has failed.",
-			Hint:   "Check the node's log for the cause, fix it, and restart the node.",
+			Hint:   "Check the node's log for the cause, and fix it.",
 			Firing: func(now, _ *Snapshot) bool { return now.Value("store_failed") == 1 },
 		},
 		{

@@ -380,7 +380,7 @@ func storeDisk() []family {
 				"other programs have filled the disk. Free up space or delete abandoned sessions. "+
 				"Publishing then resumes without a restart."),
 		single(gauge, "store_failed", func(s *Sources) int64 { return boolValue(s.Failed) },
-			"1 if a write or sync to dataDir has failed and the process is about to exit. Check the disk and the kernel log. "+
+			"1 if a write or sync to dataDir has failed, so the node serves no clients. Check the disk and the kernel log. "+
 				"Acknowledged messages are preserved."),
 	}
 }

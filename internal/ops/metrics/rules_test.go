@@ -28,7 +28,7 @@ func rules() []rule {
 		},
 		{
 			"StoreFailed", `rocketmqtt_store_failed == 1`, "0m", critical, "A node's store has failed.",
-			"Check the node's log for the cause, fix it, and restart the node.",
+			"Check the node's log for the cause, and fix it.",
 		},
 		{
 			"StoreFull", `rocketmqtt_store_full == 1`, "1m", critical, "A node is refusing messages because its disk is full.",

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"sync/atomic"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
@@ -37,9 +39,9 @@ func (f *failure) get() error {
 // kernel may have marked unwritten pages as clean, and a second sync would then falsely report
 // success.
 func (s *Store) fail(what string, cause error) error {
-	advice := "check the disk and the kernel log, then restart; acknowledged messages are safe"
+	advice := "check the disk and the kernel log; acknowledged messages are safe"
 	if kv.IsNoSpace(cause) {
-		advice = "free space on the disk or lower the retention, then restart; acknowledged messages are safe"
+		advice = "free space on the disk; acknowledged messages are safe"
 	}
 	switch {
 	case errors.Is(cause, kv.ErrDamaged):
@@ -71,3 +73,14 @@ func (s *Store) Failed() <-chan struct{} { return s.failure.done }
 // Err returns the cause of the store's failure with advice for the operator, or nil if it has not
 // failed.
 func (s *Store) Err() error { return s.failure.get() }
+
+// IsWritable reports whether it is worth trying to open the store in dir after a failed write.
+func IsWritable(fsys vfs.FS, dir string) bool {
+	path := fsys.PathJoin(dir, probeFile)
+	f, err := fsys.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist) // Open creates the directory
+	}
+	_, err = f.Write(zeroBlock[:])
+	return errors.Join(err, f.Sync(), f.Close(), fsys.Remove(path)) == nil
+}

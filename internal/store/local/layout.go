@@ -18,6 +18,7 @@ const (
 	LockFile = "LOCK"
 
 	ballastDir        = "ballast"
+	probeFile         = "probe.tmp"
 	snapshotDir       = "snapshot.tmp"
 	damagedViewPrefix = "view.damaged-"
 )
@@ -26,7 +27,7 @@ const (
 // Snapshot contains everything that is needed from those entries.
 func Owns(name string) bool {
 	switch name {
-	case LogDir, ViewDir, LockFile, ballastDir, snapshotDir, "index", "index-kept":
+	case LogDir, ViewDir, LockFile, ballastDir, probeFile, snapshotDir, "index", "index-kept":
 		return true
 	}
 	return strings.HasPrefix(name, damagedViewPrefix)

@@ -13,7 +13,7 @@
 // An append that completed without an error survives a crash of the process and, unless
 // Options.NoSync is set, a power loss. Open truncates a torn write at the end of the log.
 // Corruption anywhere else is reported and never silently skipped (recover.go, read.go). After a
-// failed write or sync, nothing is acknowledged until a restart.
+// failed write or sync, nothing is acknowledged until the store is opened again.
 //
 // Append blocks once 2 MiB or 8,192 records are waiting to be written. One more batch of that size
 // can be in the middle of being written, and two more can wait for the sink. Readers near the end
@@ -189,6 +189,9 @@ func (s *Store) open() (err error) {
 	s.tasks.Go(s.housekeep)
 	if err = s.beginRun(); err == nil && lossy {
 		err = s.removeEmptySessions()
+	}
+	if err == nil { // the ledger does not know what the replay has added to the view
+		err = s.view.flush()
 	}
 	for again := true; again && err == nil; { // detect a full disk before the first append
 		again, err = s.reclaimer.makeRoom()

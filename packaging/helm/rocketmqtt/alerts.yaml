@@ -15,7 +15,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A node's store has failed."
-          description: "{{ $labels.instance }}: Check the node's log for the cause, fix it, and restart the node."
+          description: "{{ $labels.instance }}: Check the node's log for the cause, and fix it."
       - alert: RocketmqttStoreFull
         expr: 'rocketmqtt_store_full == 1'
         for: 1m

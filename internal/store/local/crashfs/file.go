@@ -60,6 +60,11 @@ func (f *crashFile) WriteAt(p []byte, at int64) (int, error) {
 	return done, err
 }
 
+// Preallocate implements vfs.File. It only checks that the space is there.
+func (f *crashFile) Preallocate(_, length int64) error {
+	return f.fs.checkSpace(f.name, int(length), OpWrite)
+}
+
 // Read implements vfs.File.
 func (f *crashFile) Read(p []byte) (int, error) {
 	if f.fs.Crashed() {

@@ -36,10 +36,11 @@ const (
 
 // Fault describes a single injected failure.
 type Fault struct {
-	At   int64                  // which matching operation fails, counting from 1 after FS.Set
-	Ops  Op                     // the kinds of operations that match; 0 means OpAny
-	Only func(name string) bool // the files that match; nil means all
-	Err  error                  // the error to return; nil means a crash
+	At    int64                  // which matching operation fails, counting from 1 after FS.Set
+	Ops   Op                     // the kinds of operations that match; 0 means OpAny
+	Only  func(name string) bool // the files that match; nil means all
+	Err   error                  // the error to return; nil means a crash
+	Lasts bool                   // all later matching operations return Err too
 }
 
 // FS is the file system. All methods may be called concurrently.
@@ -56,11 +57,13 @@ type FS struct {
 	faults  []*Fault
 	seen    []int64 // per fault, the number of matching operations
 	crashed bool
+	failing bool
 	image   *vfs.MemFS
 	lost    map[string][]span // per file, the ranges that failed syncs have lost
 	// retried lists the files that were synced again after a failed sync without being rewritten.
 	retried []string
 	limit   int64 // capacity in bytes; 0 means unlimited
+	quota   int64 // likewise
 	used    int64
 	sizes   map[string]int64
 }
@@ -99,7 +102,7 @@ func (f *FS) Clear() bool {
 	for i, fault := range f.faults {
 		hit = hit && f.seen[i] >= fault.At
 	}
-	f.faults, f.seen = nil, nil
+	f.faults, f.seen, f.failing = nil, nil, false
 	return hit
 }
 
@@ -108,6 +111,20 @@ func (f *FS) Limit(bytes int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.limit = bytes
+}
+
+// Quota sets a limit that GetDiskUsage does not show. Writes beyond it fail with EDQUOT.
+func (f *FS) Quota(bytes int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.quota = bytes
+}
+
+// Failing reports whether a lasting fault has begun.
+func (f *FS) Failing() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.failing
 }
 
 // Retried lists the files that were synced again after a failed sync.
@@ -155,7 +172,7 @@ func (f *FS) Restart() *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := wrap(f.image, f.rng.Uint64())
-	n.limit = f.limit
+	n.limit, n.quota = f.limit, f.quota
 	for name := range f.sizes {
 		if info, err := f.image.Stat(name); err == nil {
 			n.sizes[name] = info.Size()
@@ -189,10 +206,11 @@ func (f *FS) decide(op Op, name string) outcome {
 			continue
 		}
 		f.seen[i]++
-		if f.seen[i] != fault.At {
+		if f.seen[i] < fault.At || f.seen[i] > fault.At && !fault.Lasts {
 			continue
 		}
 		if fault.Err != nil {
+			f.failing = f.failing || fault.Lasts
 			return outcome{err: fault.Err, part: true}
 		}
 		return outcome{err: ErrCrashed, crash: true, part: true}
@@ -233,12 +251,15 @@ func (f *FS) intn(n int) int {
 	return f.rng.IntN(n)
 }
 
-// checkSpace returns ENOSPC if a write of n bytes could exceed the capacity.
+// checkSpace returns an error if a write of n bytes could exceed the capacity or the quota.
 func (f *FS) checkSpace(_ string, n int, op Op) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if op == OpWrite && f.limit > 0 && f.used+int64(n) > f.limit {
 		return syscall.ENOSPC
+	}
+	if op == OpWrite && f.quota > 0 && f.used+int64(n) > f.quota {
+		return syscall.EDQUOT
 	}
 	return nil
 }

@@ -69,8 +69,10 @@ func (r *Request) cost() int64 {
 	return r.Bytes + r.View
 }
 
-// isRoomy reports whether the write may proceed in any State.
-func (r *Request) isRoomy(u Usage) bool { return min(r.Class, Ordinary).fits(u, State{}, r.cost()) }
+// isRoomy is a shortcut for the common case. If it is true, Admit returns Go whatever else holds.
+func (r *Request) isRoomy(spare, reserve int64) bool {
+	return spare-r.cost() >= reserve+maxCompaction+maxBallast
+}
 
 // Verdict is the answer to a Request.
 type Verdict uint8
@@ -118,7 +120,7 @@ func initialState() State { return State{favoredFloor: unlimited, recheckAt: -un
 func Admit(u Usage, st State, r Request) (Verdict, State) {
 	n := r.cost()
 	switch {
-	case n == 0, r.isRoomy(u), r.Class.isBackground() && r.Class.fits(u, st, n):
+	case n == 0, min(r.Class, Ordinary).fits(u, st, n), r.Class.isBackground() && r.Class.fits(u, st, n):
 		return Go, st
 	case r.Class.isBackground():
 		return Refuse, st

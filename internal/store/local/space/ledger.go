@@ -30,7 +30,7 @@ type Options struct {
 }
 
 // Ledger is the one account of the space in a data directory. It is safe for concurrent use, and a
-// reservation takes no lock while the disk has room.
+// reservation takes no lock while the disk has plenty of room.
 type Ledger struct {
 	opts       Options
 	diskSize   int64 // that the store could use at startup, so without the files of other programs
@@ -146,10 +146,8 @@ type Reservation int64
 // Reserve sets space aside for a write, and never blocks. Request.View stays reserved until it is
 // passed to Flushed. After the verdict Wait, the caller calls Request.Await and asks again.
 func (l *Ledger) Reserve(r *Request) (Reservation, Verdict) {
-	for granted := l.granted.Load(); r.isRoomy(l.Usage()); granted = l.granted.Load() {
-		if l.grant(r, granted) {
-			return Reservation(r.Bytes), Go
-		}
+	if granted := l.granted.Load(); r.isRoomy(l.settled.Load()-granted+l.free.Load(), l.Sizes().Reserve) && l.grant(r, granted) {
+		return Reservation(r.Bytes), Go
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
