@@ -366,7 +366,7 @@ func (r *relay) stop() {
 			_ = result.remote.nc.Close()
 		}
 	}
-	r.stoppedAt = time.Now().UnixMilli()
+	r.stoppedAt = r.Session.Now()
 	r.Session.Stop(errors.New("the bridge has stopped"))
 	r.takeLocal()
 	for _, m := range slices.Concat(r.outbox.queued, r.aside.messages) {

@@ -67,7 +67,7 @@ type state struct {
 	unswept map[string]int
 	// The messages below these positions may be in the backlog because an operator put them there.
 	replayEnds []store.Position
-	stoppedAt  int64 // when the last relay stopped, in Unix milliseconds, or 0 after a crash
+	stoppedAt  int64 // store time at which the last relay stopped, or 0 after a crash
 	// The facts that reviewState goes by. They stay as they are until its conclusions are stored.
 	marks []string
 }

@@ -50,7 +50,9 @@ func TestDisguisedRecords(t *testing.T) {
 			t.Errorf("listed %+v and %v", found, err)
 		}
 		var file bytes.Buffer
-		err = transfer.New(transfer.Options{Store: s.store, Groups: s.sessions.SharedGroups(), Now: time.Now}).Export(t.Context(), &file)
+		err = transfer.New(transfer.Options{
+			Store: s.store, Groups: s.sessions.SharedGroups(), Clock: s.sessions.Clock(),
+		}).Export(t.Context(), &file)
 		testutil.Must(t, err)
 		if report, err := transfer.Verify(&file); err != nil || report.Sessions != 4 || report.Subscriptions != 4 || report.Pending != 4 ||
 			report.Delayed != 1 {

@@ -134,7 +134,8 @@ func TestImportIntoRunningConsumer(t *testing.T) {
 		simulate(t, name, func(t *testing.T, s *site) {
 			open := func() *transfer.Transfer {
 				return transfer.New(transfer.Options{
-					Store: s.store, Groups: s.sessions.SharedGroups(), Reserve: s.sessions.Reserve, Now: time.Now, NoJournal: true,
+					Store: s.store, Groups: s.sessions.SharedGroups(), Reserve: s.sessions.Reserve,
+					Clock: s.sessions.Clock(), NoJournal: true,
 				})
 			}
 			var file bytes.Buffer

@@ -48,7 +48,7 @@ func (n *Node) discardSetAside(ctx context.Context, name, filter string) (count 
 func (n *Node) describeBridges() (all []admin.Bridge) {
 	for _, s := range n.consumers.Status() {
 		b := admin.Bridge{
-			Name: s.Name, State: string(s.State), Since: s.Since, Error: s.Err, Address: s.Address,
+			Name: s.Name, State: string(s.State), Since: n.clock().Correct(s.Since), Error: s.Err, Address: s.Address,
 			ClientID: s.ClientID, Session: store.ConsumerPrefix + s.Name, Topics: s.Topics,
 			Lag: s.Lag, Lagging: s.Lagging, Connects: s.Connects, Sent: s.Sent, Received: s.Received,
 			Webhook: s.Webhook, Rate: s.Rate, SetAside: s.SetAside,

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"net"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -17,6 +18,8 @@ type Host struct {
 	Dial dialFunc
 	// Disk holds the embedded store. The other files in dataDir stay on the real disk.
 	Disk vfs.FS
+	// Wall is the system clock of a standalone node, as its store.Clock sees it.
+	Wall func() time.Time
 }
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)

@@ -128,6 +128,9 @@ func (n *Node) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if n.embedded != nil {
+		n.bans.UseStoreClock(n.clock())
+	}
 	if err := n.openEvents(); err != nil {
 		return err
 	}
@@ -250,7 +253,7 @@ func (n *Node) sessionOptions() session.Options {
 	}
 	if n.embedded != nil {
 		o.DiskSpeed = n.embedded.DiskSpeed
-		o.Now, o.Wall = n.embedded.Now, time.Now
+		o.Now, o.Clock = n.embedded.Now, n.clock()
 	}
 	if n.rocketmq != nil {
 		o.HasOlderNodes = n.rocketmq.SessionLog().HasOlderNodes

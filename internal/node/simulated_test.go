@@ -26,11 +26,24 @@ type simulated struct {
 	logged  logBuffer
 
 	slowOp, delay atomic.Int64 // see slowDown
+	clockAhead    atomic.Int64
 }
 
 func simulate(t *testing.T, settings ...string) *simulated {
+	return simulateAt(t, time.Now(), settings...)
+}
+
+func (s *simulated) wall() time.Time {
+	return time.Now().Round(0).Add(time.Duration(s.clockAhead.Load()))
+}
+
+func (s *simulated) setClock(to time.Time) { s.clockAhead.Store(int64(time.Until(to))) }
+
+// simulateAt starts a node whose system clock shows the given time.
+func simulateAt(t *testing.T, boot time.Time, settings ...string) *simulated {
 	network := memnet.New()
 	s := &simulated{t: t, clients: network.NewHost()}
+	s.setClock(boot)
 	cfg, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{
 		"bindAddress=127.0.0.1", "mqttPort=1883", "mqttWsPort=off", "consolePort=off", "exporterPort=off",
 	}, settings...)})
@@ -45,7 +58,7 @@ func simulate(t *testing.T, settings ...string) *simulated {
 		}
 		return nil
 	}))
-	host := Host{Listen: network.NewHost().Listen, Disk: disk}
+	host := Host{Listen: network.NewHost().Listen, Disk: disk, Wall: s.wall}
 	ready, exited := make(chan *Node, 1), make(chan error, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {

@@ -102,6 +102,14 @@ func (n *Node) openStore(ctx context.Context) error {
 	return nil
 }
 
+// clock returns the clock of the store, which must be open.
+func (n *Node) clock() *store.Clock {
+	if n.embedded != nil {
+		return n.embedded.Clock()
+	}
+	return store.NewClock(time.Now, time.Now)
+}
+
 // closeStore closes the store, if it was opened.
 func (n *Node) closeStore(timeout time.Duration) error {
 	switch {
@@ -141,6 +149,7 @@ func localOptions(n *Node) local.Options {
 	c, budget := n.cfg, n.cfg.MemoryBudget()
 	return local.Options{
 		Dir:            c.Store.DataDir,
+		Wall:           n.control.Host.Wall,
 		FS:             n.control.Host.Disk,
 		SegmentSize:    max(c.Store.SegmentSize, 0), // 0 for config.Auto
 		RetentionTime:  config.NegativeIfNever(c.Store.RetentionTime),

@@ -32,7 +32,7 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 	o := transfer.Options{
 		Groups: groups, Dir: filepath.Join(c.Store.DataDir, importsDir), Retain: c.Meta.Enabled, P2P: c.Topics.P2P,
 		MaxSessions: int64(c.Sessions.MaxPersistent), MaxSubscriptions: c.Sessions.MaxSubscriptions,
-		MaxSessionExpiry: config.NegativeIfNever(c.Sessions.MaxExpiry), MaxDelayed: delayedLimits(c),
+		MaxSessionExpiry: config.NegativeIfNever(c.Sessions.MaxExpiry), MaxDelayed: delayedLimits(c), Clock: n.clock(),
 	}
 	if n.sessions != nil {
 		o.Reserve, o.Stored = n.sessions.Reserve, n.sessions.Stored
@@ -41,9 +41,9 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 		o.Stored = session.StoredWithoutNode(n.loadPermissions())
 	}
 	if n.rocketmq == nil {
-		o.Store, o.Now, o.BeginImport = n.embedded, n.embedded.Now, n.embedded.BeginImport
+		o.Store, o.BeginImport = n.embedded, n.embedded.BeginImport
 	} else {
-		o.Store, o.Cluster, o.Now = n.rocketmq, n.rocketmq.SessionLog(), time.Now
+		o.Store, o.Cluster = n.rocketmq, n.rocketmq.SessionLog()
 	}
 	switch {
 	case !c.Store.Persistence: // the journals would outlive the store

@@ -52,7 +52,7 @@ type marker struct {
 func (o *ordering) requestMarker(subscriptionID uint32) *markerRequest {
 	o.out.mu.Lock()
 	defer o.out.mu.Unlock()
-	s, r := o.state.edit(), &markerRequest{stage: awaitsSuback, subscriptionID: subscriptionID, received: o.out.env.opts.Wall()}
+	s, r := o.state.edit(), &markerRequest{stage: awaitsSuback, subscriptionID: subscriptionID, received: o.out.env.opts.Clock.Wall()}
 	if s.marker == nil {
 		s.marker = &marker{out: o.out}
 	}

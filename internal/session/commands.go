@@ -34,6 +34,9 @@ type sendWatch struct {
 // Now returns the time by which messages expire.
 func (m *Manager) Now() time.Time { return m.opts.Now() }
 
+// Clock converts between store time and wall time.
+func (m *Manager) Clock() *store.Clock { return m.opts.Clock }
+
 // WatchSends finds out whether this node sends an expiring message on a path that may lead to a
 // client, or to anyone if client is empty. origin comes from receipt.NewOrigin. If mayHaveSent is
 // false after the message has expired, the client never gets it. The caller must call stop.

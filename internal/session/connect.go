@@ -262,7 +262,7 @@ func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (acc
 	accepted = !c.hasEnded() // a takeover or a shutdown may have ended the connection
 	if accepted {
 		c.m.stats.Connects.Add(1)
-		c.connectedAt = c.m.opts.Wall().UnixMilli()
+		c.acceptedAt, c.connectedAt = c.m.now(), c.m.opts.Clock.Wall().UnixMilli()
 		c.will = w
 		if old == nil {
 			c.routeP2PLocked() // c.mu is held, so no message can be sent before CONNACK

@@ -182,3 +182,6 @@ func (c *Client) checkReservedID(stored *store.Session) *mqtt.Error {
 	}
 	return nil
 }
+
+// Now returns the store time, which the times of records and sessions can be compared with.
+func (c *Consumer) Now() int64 { return c.env.now() }

@@ -99,7 +99,7 @@ func (c *Consumer) Fill(d *Delivery, rec *store.Record) {
 	d.Record, d.Length, d.Unloaded, d.Deadline = *rec, len(rec.Payload), false, time.Time{}
 	d.content = d.Length + len(rec.Forward)
 	if store.KindOf(c.id) == store.KindWebhook { // the others save the cost of reading the clocks
-		d.StoredAt = c.env.toWall(cmp.Or(rec.Order.Time, c.env.now())).UnixMilli()
+		d.StoredAt = c.env.opts.Clock.ToWall(cmp.Or(rec.Order.Time, c.env.now())).UnixMilli()
 	}
 	if rec.Expires != 0 {
 		d.Deadline = time.Now().Add(time.Duration(rec.Expires-c.env.now()) * time.Millisecond)

@@ -56,6 +56,6 @@ const eventTimeout = 500 * time.Millisecond
 func (c *Client) event(kind EventKind) *Event {
 	return &Event{
 		Kind: kind, Client: c.id, Principal: c.principal, Peer: c.peer, Version: c.version,
-		At: c.m.opts.Wall().UnixMilli(), Connected: c.connectedAt, Expiry: c.expiry, SlowDisk: c.m.IsDiskSlow(),
+		At: c.m.opts.Clock.Wall().UnixMilli(), Connected: c.connectedAt, Expiry: c.expiry, SlowDisk: c.m.IsDiskSlow(),
 	}
 }

@@ -36,7 +36,7 @@ type history struct {
 func (c *Client) readHistory(p *mqtt.Subscribe, w *suback) *history {
 	for _, u := range p.User {
 		if string(u.Key) == historyProperty {
-			since, ok := parseSince(string(u.Value), time.UnixMilli(c.m.now()))
+			since, ok := c.m.parseSince(string(u.Value), c.m.opts.Now())
 			if c.wantsReasons { // [MQTT-3.1.2-29]
 				// echo the property to show the client that it is supported; it is copied, because
 				// the read buffer is reused while SUBACK waits for the store
@@ -49,8 +49,8 @@ func (c *Client) readHistory(p *mqtt.Subscribe, w *suback) *history {
 }
 
 // parseSince parses a start time, which is "beginning", a duration before now, or an RFC 3339
-// timestamp.
-func parseSince(text string, now time.Time) (ms int64, ok bool) {
+// timestamp. now and the result are store times.
+func (e *env) parseSince(text string, now time.Time) (ms int64, ok bool) {
 	if text == "beginning" {
 		return 0, true
 	}
@@ -58,7 +58,7 @@ func parseSince(text string, now time.Time) (ms int64, ok bool) {
 		return max(now.Add(-d).UnixMilli(), 0), true
 	}
 	t, err := time.Parse(time.RFC3339, text)
-	return max(t.UnixMilli(), 0), err == nil
+	return max(e.opts.Clock.FromWall(t), 0), err == nil
 }
 
 // setStart makes s start at the requested time. It returns nil and an error code if the request is

@@ -71,7 +71,7 @@ func (c *Client) State() (State, bool) {
 	}
 	s := State{
 		Client: c.id, Principal: c.principal, Peer: c.peer, Version: c.version,
-		Connected: time.UnixMilli(c.connectedAt), KeepAlive: c.KeepAlive(), Expiry: c.expiry,
+		Connected: c.m.opts.Clock.ToWall(c.acceptedAt), KeepAlive: c.KeepAlive(), Expiry: c.expiry,
 		Received: c.in.count.Load(), Sent: c.out.writer.count, Acknowledged: c.out.acked, Postponed: c.out.postponed,
 		Unacknowledged: c.out.window.Len(), Window: c.out.window.limit, Receiving: c.in.countReceiving(),
 		Full: c.conn.Full(), Filters: c.subs.countFiltersLocked(),

@@ -30,8 +30,9 @@ type link struct {
 	wantsReasons    bool   // Request Problem Information: the client accepts reason strings
 	trusted         bool   // the session of a Consumer
 	clientMaxPacket uint32 // the client's Maximum Packet Size, or 0 for no limit
-	// when CONNECT was accepted, in Unix milliseconds, or 0; written with mu held
-	connectedAt int64
+	// When CONNECT was accepted, or 0; written with mu held. acceptedAt is a store time, and
+	// connectedAt is the wall time of that moment, which identifies the connection in events.
+	acceptedAt, connectedAt int64
 
 	// changeMu keeps the session's changes in the right order in the session log. It is held from
 	// the time the session's state is read until the change that records this state has been passed

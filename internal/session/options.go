@@ -71,10 +71,10 @@ type Options struct {
 	// TokenInUsername means that clients may send a token as their user name, so the user names
 	// that they send are never logged.
 	TokenInUsername bool
-	// Now is the clock for expiry, rate limits and timeouts. It defaults to time.Now.
+	// Now is the store time, for expiry, rate limits and timeouts. It defaults to time.Now.
 	Now func() time.Time
-	// Wall is the clock for the timestamps of events. It defaults to Now.
-	Wall func() time.Time
+	// Clock converts between Now and the times that clients see. By default, they are the same.
+	Clock *store.Clock
 
 	// DiskSpeed is nil unless the store is on a local disk. See slowstore.go.
 	DiskSpeed func() store.DiskSpeed

@@ -24,7 +24,7 @@ const malformedDelay = "the topic does not have the form $delayed/SECONDS/TOPIC"
 // newScheduler returns the scheduler of delayed messages.
 func (e *env) newScheduler() *delayed.Scheduler {
 	return delayed.New(delayed.Options{
-		Store: e.opts.Store, Log: e.log, Limits: e.opts.DelayedLimits, Now: e.opts.Now, Wall: e.opts.Wall, Stop: e.stop,
+		Store: e.opts.Store, Log: e.log, Limits: e.opts.DelayedLimits, Now: e.opts.Now, Clock: e.opts.Clock, Stop: e.stop,
 		IsBanned: func(client, user string) bool {
 			return e.opts.Bans != nil && e.opts.Bans.Check(client, user, netip.Addr{}) != nil
 		},

@@ -102,7 +102,7 @@ func (w *publishWriter) rewriteProperties(o *mqtt.Outgoing, rec *store.Record, d
 		b = appendName(b, userProperty, rec.Publisher.User)
 		if ms := w.env.storeTimeOf(rec); ms != 0 {
 			var room [len(time.RFC3339Nano)]byte // formatting writes all nine digits first
-			b = mqtt.AppendUserProperty(b, timeProperty, string(w.env.toWall(ms).AppendFormat(room[:0], timeLayout)))
+			b = mqtt.AppendUserProperty(b, timeProperty, string(w.env.opts.Clock.ToWall(ms).UTC().AppendFormat(room[:0], timeLayout)))
 		}
 	}
 	*buffer = mqtt.AppendForwardExcept(b, rec.Forward, isProvenanceProperty)
@@ -139,12 +139,6 @@ func (e *env) storeTimeOf(rec *store.Record) int64 {
 		return e.now()
 	}
 	return rec.Order.Time
-}
-
-// toWall converts a time of the store to UTC by the system clock. The two clocks differ once the
-// system clock has been set. Rounding keeps the result the same from one delivery to the next.
-func (e *env) toWall(ms int64) time.Time {
-	return time.UnixMilli(ms).Add(e.opts.Wall().Sub(e.opts.Now().Round(0)).Round(time.Second)).UTC()
 }
 
 // propertyBuffers lends buffers for rewritten properties. The zero value is ready to use.

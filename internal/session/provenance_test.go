@@ -108,7 +108,7 @@ func TestPublisherCountsTowardPacketSize(t *testing.T) {
 }
 
 func BenchmarkAddPublisher(b *testing.B) {
-	e := &env{opts: Options{Now: time.Now, Wall: time.Now, ShowPublishersTo: []string{"*"}}}
+	e := &env{opts: Options{Now: time.Now, Clock: store.NewClock(time.Now, time.Now), ShowPublishersTo: []string{"*"}}}
 	w := publishWriter{link: &link{env: e, version: mqtt.V5, clientMaxPacket: 1000}}
 	rec := &store.Record{Position: noPosition, Publisher: store.NewPublisher("c", "bob"), Forward: mqtt.AppendUserProperty(nil, "a", "x")}
 	d := &delivery{withPublisher: true}
@@ -121,7 +121,8 @@ func BenchmarkAddPublisher(b *testing.B) {
 // A gateway without a battery has its clock set after startup, and the store's clock does not jump.
 func TestRecordTimeFollowsTheSystemClock(t *testing.T) {
 	now, wall, c, d := time.Unix(1000, 0), time.Unix(90_000, 0), &Consumer{Client: new(Client)}, new(Delivery)
-	c.id, c.env = "$bridge/webhook/app", &env{opts: Options{Now: func() time.Time { return now }, Wall: func() time.Time { return wall }}}
+	clock := store.NewClock(func() time.Time { return now }, func() time.Time { return wall })
+	c.id, c.env = "$bridge/webhook/app", &env{opts: Options{Now: clock.Now, Clock: clock}}
 	c.Fill(d, &store.Record{Order: store.Order{Time: now.Add(-time.Minute).UnixMilli()}})
 	if want := wall.Add(-time.Minute).UnixMilli(); d.StoredAt != want {
 		t.Errorf("the message was stored at %v, want %v", d.StoredAt, want)

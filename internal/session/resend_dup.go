@@ -47,7 +47,7 @@ func (r *resender) hasEndsToFindLocked() bool {
 func (r *resender) findUnknownEnds() {
 	r.out.mu.Lock()
 	// a copy, because deliveries read dupBelow concurrently
-	ends, began := slices.Clone(r.dupBelow), r.out.connectedAt
+	ends, began := slices.Clone(r.dupBelow), r.out.acceptedAt
 	r.out.mu.Unlock()
 	away := false
 	for i, end := range ends {

@@ -39,7 +39,7 @@ func (m *Manager) RewindGroup(ctx context.Context, name, to string) (time.Time, 
 	if err == nil && !found {
 		err = ErrNoRecipient
 	}
-	return time.UnixMilli(t.since), err
+	return t.wallTime(m.opts.Clock), err
 }
 
 // RewindSession is RewindGroup for a persistent session. It takes the session over like a new
@@ -68,7 +68,7 @@ func (m *Manager) RewindSession(ctx context.Context, id, to string) (time.Time, 
 			break
 		}
 	}
-	return time.UnixMilli(t.since), err
+	return t.wallTime(m.opts.Clock), err
 }
 
 func (m *Manager) loadForRewind(id string) (*store.Session, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -24,7 +25,7 @@ type rewindTarget struct {
 
 func (m *Manager) newRewindTarget(to string) (*rewindTarget, error) {
 	now := m.opts.Now()
-	since, ok := parseSince(to, now)
+	since, ok := m.parseSince(to, now)
 	if to == "now" {
 		since, ok = now.UnixMilli(), true
 	}
@@ -35,6 +36,14 @@ func (m *Manager) newRewindTarget(to string) (*rewindTarget, error) {
 		log: m.opts.Store, since: max(min(since, now.UnixMilli()), 1), atEnd: since >= now.UnixMilli(),
 		offsets: map[store.Queue]int64{}, byFilter: map[string][]store.Position{},
 	}, nil
+}
+
+// wallTime returns the time that is reported to the operator.
+func (t *rewindTarget) wallTime(clock *store.Clock) time.Time {
+	if t.since == 1 { // the beginning is the same on every clock
+		return time.UnixMilli(1)
+	}
+	return clock.ToWall(t.since)
 }
 
 // locate adds the filters to byFilter. It fails if any of their queues is unavailable, because the

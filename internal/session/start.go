@@ -18,8 +18,8 @@ func New(opts Options) (*Manager, error) {
 	if opts.Now == nil {
 		opts.Now = time.Now
 	}
-	if opts.Wall == nil {
-		opts.Wall = opts.Now
+	if opts.Clock == nil {
+		opts.Clock = store.NewClock(opts.Now, opts.Now)
 	}
 	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1)}
 	m.opts, m.stop = opts, make(chan struct{})

@@ -106,11 +106,9 @@ type Ban struct {
 	// Version f08bad05 ignores this field, and omits it when it shares the ban again. The complete
 	// ban still wins in compare.
 	Purge bool `json:"purge,omitempty"`
+	// StoreExpires replaces Expires and Keep on a standalone node; see List.UseStoreClock.
+	StoreExpires int64 `json:"storeExpires,omitempty"`
 }
-
-func (b *Ban) active(now int64) bool { return !b.Lifted && (b.Expires == 0 || now < b.Expires) }
-
-func (b *Ban) obsolete(now int64) bool { return b.Keep != 0 && now >= b.Keep }
 
 // compare orders the versions of one ban. It breaks ties by content, because two nodes may have
 // chosen the same version number.
@@ -120,7 +118,7 @@ func (b *Ban) compare(other *Ban) int {
 
 // supersede makes b the version that follows old. old may be nil.
 func (b *Ban) supersede(old *Ban, now int64) {
-	b.Version, b.Keep = now, b.Expires
+	b.Version, b.Keep = max(now, 1), b.Expires
 	if old == nil {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 // List is one node's set of bans. It is safe for concurrent use.
 type List struct {
 	now     func() time.Time
+	clock   StoreClock // nil in a cluster
 	changed chan struct{}
 	purges  chan struct{}
 	size    atomic.Int64 // len(entries), so that Check takes no lock if the list is empty
@@ -40,11 +41,9 @@ func Open(path string, now func() time.Time) (*List, error) {
 		entries: map[Key]*entry{}, networks: map[netip.Prefix]*entry{}, operator: unlimited, routine: unlimited,
 	}
 	var err error
-	l.journal, err = openJournal(path, func(b *Ban) {
-		if old := l.entries[b.Key]; old == nil || b.compare(&old.Ban) > 0 {
-			l.putLocked(&entry{Ban: *b})
-		}
-	})
+	// The last line wins. Its version may be lower than that of a forgotten ban, if the system
+	// clock was set back in between.
+	l.journal, err = openJournal(path, func(b *Ban) { l.putLocked(&entry{Ban: *b}) })
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +81,7 @@ func (l *List) Check(clientID, user string, addr netip.Addr) *Ban {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for _, key := range [...]Key{{Client, clientID}, {User, user}} {
-		if e := l.entries[key]; e != nil && e.active(now) {
+		if e := l.entries[key]; e != nil && l.isActive(&e.Ban, now) {
 			return &e.Ban
 		}
 	}
@@ -92,7 +91,7 @@ func (l *List) Check(clientID, user string, addr netip.Addr) *Ban {
 			continue
 		}
 		network, _ := addr.Prefix(bits) // bits is in range
-		if e := l.networks[network]; e != nil && e.active(now) {
+		if e := l.networks[network]; e != nil && l.isActive(&e.Ban, now) {
 			return &e.Ban
 		}
 	}
@@ -111,7 +110,7 @@ func (l *List) add(b Ban, duration time.Duration) (Ban, error) {
 	}
 	b.By = b.By[:min(len(b.By), maxValue)]
 	if duration > 0 {
-		b.Expires = l.now().Add(duration).UnixMilli()
+		l.setExpiry(&b, duration)
 	}
 	l.write.Lock()
 	defer l.write.Unlock()
@@ -125,17 +124,19 @@ func (l *List) AddAutomatic(key Key, reason string, duration time.Duration) erro
 	l.write.Lock()
 	defer l.write.Unlock()
 	now := l.now()
-	if e := l.entries[key]; e != nil && e.active(now.UnixMilli()) {
+	if e := l.entries[key]; e != nil && l.isActive(&e.Ban, now.UnixMilli()) {
 		return nil
 	}
-	return l.change(&Ban{Key: key, Reason: reason, By: "automatic", Expires: now.Add(duration).UnixMilli()}, maxAutomatic, false)
+	b := &Ban{Key: key, Reason: reason, By: "automatic"}
+	l.setExpiry(b, duration)
+	return l.change(b, maxAutomatic, false)
 }
 
 // Lift ends a ban.
 func (l *List) Lift(key Key) error {
 	l.write.Lock()
 	defer l.write.Unlock()
-	if e := l.entries[key]; e == nil || !e.active(l.now().UnixMilli()) {
+	if e := l.entries[key]; e == nil || !l.isActive(&e.Ban, l.now().UnixMilli()) {
 		return ErrNotFound
 	}
 	return l.change(&Ban{Key: key, Lifted: true}, MaxEntries, true)
@@ -208,7 +209,7 @@ func (l *List) Sweep() error {
 	now := l.now().UnixMilli()
 	kept := make([]*Ban, 0, len(l.entries))
 	for key, e := range l.entries {
-		if !e.obsolete(now) {
+		if !l.isObsolete(&e.Ban, now) {
 			kept = append(kept, &e.Ban)
 			continue
 		}
@@ -226,7 +227,7 @@ func (l *List) Count() (n int) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for _, e := range l.entries {
-		if e.active(now) {
+		if l.isActive(&e.Ban, now) {
 			n++
 		}
 	}
@@ -238,7 +239,7 @@ func (l *List) Page(after Key, limit int) (page []*Ban, more bool) {
 	now := l.now().UnixMilli()
 	l.mu.RLock()
 	for key, e := range l.entries {
-		if e.active(now) && key.Compare(after) > 0 {
+		if l.isActive(&e.Ban, now) && key.Compare(after) > 0 {
 			page = append(page, &e.Ban)
 		}
 	}

@@ -26,7 +26,7 @@ func (l *List) Purges(clientID, user string) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for _, key := range [...]Key{{Client, clientID}, {User, user}} {
-		if e := l.entries[key]; e != nil && e.Purge && e.active(l.now().UnixMilli()) {
+		if e := l.entries[key]; e != nil && e.Purge && l.isActive(&e.Ban, l.now().UnixMilli()) {
 			return true
 		}
 	}
@@ -39,7 +39,7 @@ func (l *List) PurgeTargets() (keys []Key) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for key, e := range l.entries {
-		if e.Purge && e.active(now) {
+		if e.Purge && l.isActive(&e.Ban, now) {
 			keys = append(keys, key)
 		}
 	}

@@ -14,7 +14,7 @@ func (l *List) Unshared(after int64) (notes [][]byte) {
 	var bans []*Ban
 	l.mu.RLock()
 	for _, e := range l.entries {
-		if e.shared <= after && !e.obsolete(now) {
+		if e.shared <= after && !l.isObsolete(&e.Ban, now) {
 			bans = append(bans, &e.Ban)
 		}
 	}
@@ -47,7 +47,7 @@ func (l *List) Merge(note []byte, storedAt int64) bool {
 			l.mu.Unlock()
 		case e != nil && b.compare(&e.Ban) > 0,
 			// Nodes add bans concurrently, so the limit leaves room for the other nodes' bans.
-			e == nil && !b.obsolete(now) && len(l.entries) < 2*MaxEntries:
+			e == nil && !l.isObsolete(b, now) && len(l.entries) < 2*MaxEntries:
 			l.put(&entry{*b, storedAt})
 			added = append(added, b)
 		}

@@ -104,7 +104,20 @@ func (m *Mirror) EndScan() {
 }
 
 // Calm notes that the remote broker had no messages queued for the bridge at the given time.
-func (m *Mirror) Calm(at time.Time) { m.calmAt = at.UnixNano() }
+func (m *Mirror) Calm(at time.Time) { m.calmAt = m.elapsed(at) }
+
+// elapsed converts t to nanoseconds on the monotonic clock, so that a step of the system clock
+// cannot confirm a change. Only the zero Time has the result 0.
+func (m *Mirror) elapsed(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	if m.epoch.IsZero() {
+		m.epoch = t
+	}
+	const bias = 1 << 60 // t may precede the epoch
+	return bias + int64(t.Sub(m.epoch))
+}
 
 // AwaitsCalm reports whether a change has been accepted since then.
 func (m *Mirror) AwaitsCalm() bool { return m.isUnconfirmed(record{acceptedAt: m.acceptedAt}) }

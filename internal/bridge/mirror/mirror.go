@@ -11,6 +11,7 @@ package mirror
 
 import (
 	"maps"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -107,7 +108,7 @@ const (
 // record is what is known about one topic.
 type record struct {
 	sum        uint64 // the remote value, or 0 for none
-	acceptedAt int64  // when the last local change was accepted, in Unix nanoseconds
+	acceptedAt int64  // when the last local change was accepted; see Mirror.elapsed
 	basis      Basis
 	stage      stage
 	seen       bool  // the remote broker has sent a message since the last Subscribe
@@ -150,7 +151,8 @@ type Mirror struct {
 	// a value that was published here. Other values prove nothing, because devices repeat them.
 	hasData bool
 
-	acceptedAt, calmAt int64 // the latest of each, in Unix nanoseconds
+	acceptedAt, calmAt int64 // the latest of each; see elapsed
+	epoch              time.Time
 }
 
 // Phase returns the phase of the current or last connection.

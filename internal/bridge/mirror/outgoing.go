@@ -93,7 +93,7 @@ func (m *Mirror) Accept(t Topic, c Change, now time.Time) {
 		} else if r.stage != ahead || !m.isUnconfirmed(r) {
 			r.stage = settled
 		}
-		r.acceptedAt, m.acceptedAt = now.UnixNano(), now.UnixNano()
+		r.acceptedAt, m.acceptedAt = m.elapsed(now), m.elapsed(now)
 	case t.In: // the record describes the other remote topic
 		return
 	case need == 0 && m.doubt == 0 && r.basis == unknown:

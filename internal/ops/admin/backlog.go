@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -57,7 +56,7 @@ func (a *Admin) Backlog(id string, limit int) (*Backlog, error) {
 	defer cancel()
 	c := backlogCount{
 		Backlog: Backlog{Exact: true, Bound: maxBacklogCount, Messages: []Seen{}},
-		store:   a.opts.Store, clock: a.storeClock(), limit: min(max(limit, 0), MaxPageSize),
+		store:   a.opts.Store, clock: a.clock(), limit: min(max(limit, 0), MaxPageSize),
 	}
 	c.note(c.addInflight(ctx, missed))
 	if imported, ok := stored.Imported(); ok {
@@ -95,7 +94,7 @@ func unshared(filter string) string {
 type backlogCount struct {
 	Backlog
 	store  store.Log
-	clock  storeClock
+	clock  *store.Clock
 	limit  int
 	first  []logged // the oldest messages so far, at most limit
 	failed bool
@@ -167,7 +166,7 @@ func (c *backlogCount) wantsMore(added int) bool {
 }
 
 func (c *backlogCount) hasExpired(rec *store.Record) bool {
-	return rec.Expires != 0 && time.Now().After(c.clock.timeOf(rec.Expires))
+	return rec.Expires != 0 && c.clock.Now().UnixMilli() > rec.Expires
 }
 
 // addQueue adds the missed messages of one queue.
@@ -211,7 +210,7 @@ func (c *backlogCount) add(rec *store.Record, stored int64) {
 	}
 	i, _ := slices.BinarySearchFunc(c.first, stored+1, func(m logged, t int64) int { return cmp.Compare(m.time, t) })
 	if i < c.limit {
-		m := logged{rec.Position, stored, c.clock.seenOf(rec, logID(rec.Position), maxShownPayload)}
+		m := logged{rec.Position, stored, seenOf(c.clock, rec, logID(rec.Position), maxShownPayload)}
 		if rec.Order.Time == 0 {
 			m.seen.ID = "" // the position of an imported message holds only its carrier
 		}

@@ -44,10 +44,10 @@ type BanPage struct {
 	Next string `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
 }
 
-func banOf(b *ban.Ban) Ban {
+func (a *Admin) banOf(b *ban.Ban) Ban {
 	out := Ban{Kind: string(b.Kind), Value: b.Value, Reason: b.Reason, By: b.By, Since: time.UnixMilli(b.Version).UTC(), Purge: b.Purge}
 	if b.Expires != 0 {
-		out.Expires = new(time.UnixMilli(b.Expires).UTC())
+		out.Expires = new(a.opts.Bans.Expiry(b).UTC())
 	}
 	return out
 }
@@ -59,7 +59,7 @@ func (a *Admin) Bans(after string, limit int) BanPage {
 	bans, more := a.opts.Bans.Page(ban.Key{Kind: ban.Kind(kind), Value: value}, limit)
 	page := BanPage{Bans: make([]Ban, len(bans))}
 	for i, b := range bans {
-		if page.Bans[i] = banOf(b); more {
+		if page.Bans[i] = a.banOf(b); more {
 			page.Next = string(b.Kind) + ":" + b.Value
 		}
 	}
@@ -69,7 +69,7 @@ func (a *Admin) Bans(after string, limit int) BanPage {
 // FindBan returns a ban that applies to a client ID or a user, or nil if there is none.
 func (a *Admin) FindBan(client, user string) *Ban {
 	if b := a.opts.Bans.Check(client, user, netip.Addr{}); b != nil {
-		return new(banOf(b))
+		return new(a.banOf(b))
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (a *Admin) Ban(ctx context.Context, b NewBan) (Ban, error) {
 	if err != nil {
 		return Ban{}, banError(err)
 	}
-	out := banOf(&added)
+	out := a.banOf(&added)
 	if err := a.shareBans(ctx); err != nil || !b.Purge {
 		return out, err
 	}

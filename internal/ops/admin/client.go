@@ -82,11 +82,11 @@ func (a *Admin) Client(id string) (*Client, error) {
 	}
 	one := &Client{ID: id, State: Offline, Filters: []Filter{}}
 	if stored != nil {
-		one.fillFromSession(a.opts.Sessions.Stored(stored))
+		one.fillFromSession(a.clock(), a.opts.Sessions.Stored(stored))
 	}
 	if c := a.opts.Sessions.Client(id); c != nil {
 		if s, is := c.State(); is {
-			one.fillFromConnection(&s, c.Filters())
+			one.fillFromConnection(a.clock(), &s, c.Filters())
 			return one, nil
 		}
 	}
@@ -122,33 +122,33 @@ func errClientNotFound(id string) *Error {
 }
 
 // fillFromSession fills in c from its stored session.
-func (c *Client) fillFromSession(s *session.Stored) {
+func (c *Client) fillFromSession(clock *store.Clock, s *session.Stored) {
 	c.User = userOf(s.Principal)
 	if s.ConnectedElsewhere {
 		c.State = Elsewhere
 	}
-	c.Session = &Session{Created: time.UnixMilli(s.Created), Expiry: s.Expiry}
+	c.Session = &Session{Created: clock.ToWall(s.Created), Expiry: s.Expiry}
 	if s.ExpiresAt != 0 {
-		c.Session.Expires = new(time.UnixMilli(s.ExpiresAt))
+		c.Session.Expires = new(clock.ToWall(s.ExpiresAt))
 	}
 	if s.Expiry == 0 { // the store only holds the client's will
 		c.Session = nil
 	}
 	for _, sub := range subscriptionsOf(s.Session) {
-		c.Filters = append(c.Filters, c.filterOf(&sub, s.Only(sub.Filter)))
+		c.Filters = append(c.Filters, c.filterOf(clock, &sub, s.Only(sub.Filter)))
 	}
 	c.sortFilters()
 }
 
 // fillFromConnection fills in the details that only the client's own node knows.
-func (c *Client) fillFromConnection(s *session.State, filters []session.Filter) {
+func (c *Client) fillFromConnection(clock *store.Clock, s *session.State, filters []session.Filter) {
 	c.User, c.State, c.Connection = s.Principal, Online, connectionOf(s)
 	if s.Expiry == 0 {
 		c.Session = nil
 	}
 	c.Filters = c.Filters[:0]
 	for i := range filters {
-		c.Filters = append(c.Filters, c.filterOf(&filters[i].Subscription, filters[i].Only))
+		c.Filters = append(c.Filters, c.filterOf(clock, &filters[i].Subscription, filters[i].Only))
 	}
 	c.sortFilters()
 }
@@ -166,9 +166,9 @@ func connectionOf(s *session.State) *Connection {
 	}
 }
 
-func (c *Client) filterOf(s *store.Subscription, only func(string) bool) Filter {
+func (c *Client) filterOf(clock *store.Clock, s *store.Subscription, only func(string) bool) Filter {
 	f := Filter{
-		Filter: s.Filter, QoS: s.QoS, Since: time.UnixMilli(s.Since), NoLocal: s.NoLocal, RetainAsPublished: s.RetainAsPublished,
+		Filter: s.Filter, QoS: s.QoS, Since: clock.ToWall(s.Since), NoLocal: s.NoLocal, RetainAsPublished: s.RetainAsPublished,
 		Identifier: s.ID, Partly: only != nil, Only: only,
 	}
 	if s.Filter == store.P2P {

@@ -234,7 +234,7 @@ func (l *clientListing) scanStored(after string, batch int, limit time.Duration,
 			if l.connected[found[i].Client] || !strings.Contains(found[i].Client, l.substring) {
 				continue
 			}
-			if e = storedEntry(&found[i]); l.matchesStored(&e, &found[i]) && !visit(&e) {
+			if e = l.a.storedEntry(&found[i]); l.matchesStored(&e, &found[i]) && !visit(&e) {
 				return "", nil
 			}
 		}
@@ -268,7 +268,7 @@ func (l *clientListing) page(order, stoppedAt string) *ClientPage {
 	return p
 }
 
-func storedEntry(k *store.ClientInfo) ClientEntry {
+func (a *Admin) storedEntry(k *store.ClientInfo) ClientEntry {
 	e := ClientEntry{ID: k.Client, User: userOf(k.Principal), State: Offline}
 	switch {
 	case k.ConnectedElsewhere:
@@ -277,7 +277,7 @@ func storedEntry(k *store.ClientInfo) ClientEntry {
 			e.Node = PeerName(k.Node)
 		}
 	case k.ExpiresAt != 0:
-		e.Expires = new(time.UnixMilli(k.ExpiresAt))
+		e.Expires = new(a.clock().ToWall(k.ExpiresAt))
 	}
 	return e
 }

@@ -105,7 +105,7 @@ func (l *clientListing) addHolders() error {
 		if len(found) == 0 || found[0].Client != key.id {
 			continue
 		}
-		if e := storedEntry(&found[0]); l.matchesStored(&e, &found[0]) {
+		if e := l.a.storedEntry(&found[0]); l.matchesStored(&e, &found[0]) {
 			l.insert(clientRow{key: key, entry: e})
 		}
 	}

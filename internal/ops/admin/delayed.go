@@ -94,9 +94,9 @@ func (a *Admin) Delayed(s DelayedSelector, after string, limit int) (*DelayedPag
 	if !ok && after != "" {
 		return nil, errBadCursor("after")
 	}
-	p, clock := &DelayedPage{Messages: []DelayedMessage{}}, a.storeClock()
+	p, clock := &DelayedPage{Messages: []DelayedMessage{}}, a.clock()
 	next, err := a.scanDelayed(s.matches, key, func(d *store.Delayed) bool {
-		p.Messages = append(p.Messages, clock.delayedOf(d, maxShownPayload))
+		p.Messages = append(p.Messages, delayedOf(clock, d, maxShownPayload))
 		return len(p.Messages) < min(limit, MaxPageSize)
 	})
 	if err != nil {
@@ -110,13 +110,13 @@ func (a *Admin) Delayed(s DelayedSelector, after string, limit int) (*DelayedPag
 	return p, nil
 }
 
-func (c storeClock) delayedOf(d *store.Delayed, limit int) DelayedMessage {
+func delayedOf(c *store.Clock, d *store.Delayed, limit int) DelayedMessage {
 	m := &d.Message
 	rec := &store.Record{
 		Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Expires: m.Expires, Forward: m.Forward,
 		Order: store.Order{Time: d.Received}, Publisher: store.NewPublisher(d.Publisher, d.User),
 	}
-	return DelayedMessage{ID: delayedID(d.Key), Due: c.timeOf(d.Due), Client: d.Publisher, User: d.User, Message: c.seenOf(rec, "", limit)}
+	return DelayedMessage{ID: delayedID(d.Key), Due: c.ToWall(d.Due), Client: d.Publisher, User: d.User, Message: seenOf(c, rec, "", limit)}
 }
 
 func errNoDelayed(id string) error {
@@ -139,7 +139,7 @@ func (a *Admin) DelayedByID(id string) (*DelayedMessage, error) {
 	case d == nil || d.Spent:
 		return nil, errNoDelayed(id)
 	}
-	return new(a.storeClock().delayedOf(d, maxDetailPayload)), nil
+	return new(delayedOf(a.clock(), d, maxDetailPayload)), nil
 }
 
 // eachDelayedKeys passes the keys of all matching messages to f, one page at a time.

@@ -66,7 +66,7 @@ func (e *explainer) noteDelayed() {
 		return
 	}
 	e.step("topic", "this topic has %s pending, the first due at %s",
-		plural(pending, "delayed message"), e.a.storeClock().timeOf(due).Format(timeFormat))
+		plural(pending, "delayed message"), e.a.clock().ToWall(due).Format(timeFormat))
 	if e.fallback.Cause != "" {
 		e.fallback = Explanation{
 			Cause:  "the messages for this topic are delayed and still pending",

@@ -36,8 +36,7 @@ type churnSeries struct {
 
 // observe reports whether e is the end of a connection of a flapping client.
 func (c *churn) observe(e *session.Event) bool {
-	gap := flappingGap.Milliseconds()
-	if e.Kind != session.Disconnected || e.Ending.By == session.ByClient || e.Expiry != 0 || e.At-e.Connected > gap {
+	if e.Kind != session.Disconnected || e.Ending.By == session.ByClient || e.Expiry != 0 || apart(e.At, e.Connected) > flappingGap {
 		return false
 	}
 	from, id := origin{e.Peer.Addr.Addr(), truncateOwned(e.Principal)}, truncateOwned(e.Client)
@@ -47,7 +46,7 @@ func (c *churn) observe(e *session.Event) bool {
 	switch {
 	case !known && len(c.series) >= maxStreaks: // a flapping client gets an entry after a purge
 		return false
-	case !known || id == s.client || e.Connected < s.ended-maxOverlap || e.Connected-s.last > gap:
+	case !known || id == s.client || e.Connected < s.ended-maxOverlap || apart(e.Connected, s.last) > flappingGap:
 		s.streak = streak{first: e.Connected}
 	}
 	s.last, s.ended, s.client = e.Connected, e.At, id

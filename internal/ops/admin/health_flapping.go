@@ -52,7 +52,7 @@ func (f *flapping) observe(e *session.Event) {
 	case !known && len(f.streaks) >= maxStreaks:
 		f.untracked++
 		return
-	case !known || e.At-s.last > flappingGap.Milliseconds():
+	case !known || apart(e.At, s.last) > flappingGap:
 		s = streak{first: e.At, last: e.At, connects: 1}
 	default:
 		s.last = e.At
@@ -73,8 +73,12 @@ func (f *flapping) purge(now time.Time) {
 }
 
 func (s streak) isOver(now time.Time) bool {
-	return now.UnixMilli()-s.last > flappingHold.Milliseconds()
+	return apart(now.UnixMilli(), s.last) > flappingHold
 }
+
+// apart returns the distance between two wall times, so that setting the clock back also ends a
+// streak.
+func apart(a, b int64) time.Duration { return (time.Duration(a-b) * time.Millisecond).Abs() }
 
 func (s streak) isFlapping(now time.Time) bool {
 	return s.connects >= flappingConnects && !s.isOver(now)

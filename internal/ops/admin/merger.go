@@ -52,10 +52,10 @@ func (a *Admin) mergeRetained() {
 }
 
 func (a *Admin) listAllRetained(add func(*store.Record, time.Time)) error {
-	clock := a.storeClock()
+	clock := a.clock()
 	return a.eachRetained(store.AllRetained, func(page []store.Record) error {
 		for i := range page {
-			add(&page[i], clock.timeOf(page[i].Order.Time))
+			add(&page[i], clock.ToWall(page[i].Order.Time))
 		}
 		a.merger.mu.Lock()
 		defer a.merger.mu.Unlock()

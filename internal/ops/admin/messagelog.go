@@ -137,7 +137,7 @@ func leaveForNextPage(cursor []store.Position, at store.Position) {
 // without matches cheap, whatever its length.
 type logSearch struct {
 	*logReader
-	clock storeClock
+	clock *store.Clock
 	limit int
 
 	end   store.Position // the offsets from here on have been searched; 0 when all have
@@ -146,7 +146,7 @@ type logSearch struct {
 
 func (a *Admin) newLogSearch(filter string, end store.Position, limit int) *logSearch {
 	q := &store.Query{Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) }}
-	return &logSearch{logReader: newLogReader(a.opts.Store, q), clock: a.storeClock(), limit: limit, end: end}
+	return &logSearch{logReader: newLogReader(a.opts.Store, q), clock: a.clock(), limit: limit, end: end}
 }
 
 // run searches until it has found limit messages or has reached the start of the queue.
@@ -183,7 +183,7 @@ func (s *logSearch) readSpan(ctx context.Context, from int64) error {
 		}
 		for i := 0; i < len(recs) && recs[i].Offset < s.end.Offset; i++ {
 			rec := &recs[i]
-			found = append(found, logged{rec.Position, rec.Order.Time, s.clock.seenOf(rec, logID(rec.Position), maxShownPayload)})
+			found = append(found, logged{rec.Position, rec.Order.Time, seenOf(s.clock, rec, logID(rec.Position), maxShownPayload)})
 			bytes += len(rec.Payload)
 		}
 		if next <= at {

@@ -65,7 +65,8 @@ func (a *Admin) takeSnapshots() (now, before sample) {
 // Overview returns the health and load of the node.
 func (a *Admin) Overview() Overview {
 	now, before := a.takeSnapshots()
-	o := Overview{Node: a.opts.Node, Version: metrics.Version(), Started: a.opts.Started, Store: "embedded", Problems: a.problems(&now)}
+	started := a.clock().Correct(a.opts.Started)
+	o := Overview{Node: a.opts.Node, Version: metrics.Version(), Started: started, Store: "embedded", Problems: a.problems(&now)}
 	o.Health = healthOf(o.Problems)
 	if now.s == nil {
 		return o

@@ -57,30 +57,18 @@ const (
 	maxDetailPayload = 256 << 10 // the same for a single message
 )
 
-// storeClock converts the store's timestamps to the system clock. The embedded log has a clock of
-// its own, which differs from the system clock once that has been changed.
-type storeClock struct{ behind time.Duration }
-
-func (a *Admin) storeClock() storeClock {
-	if own, ok := a.opts.Store.(interface{ Now() time.Time }); ok {
-		// Rounding keeps the time of a message the same from one query to the next.
-		return storeClock{time.Since(own.Now().Round(0)).Round(time.Second)}
-	}
-	return storeClock{}
-}
-
-func (c storeClock) timeOf(ms int64) time.Time { return time.UnixMilli(ms).Add(c.behind) }
+func (a *Admin) clock() *store.Clock { return a.opts.Sessions.Clock() }
 
 // seenOf copies a record for display, with up to limit bytes of its payload.
-func (c storeClock) seenOf(rec *store.Record, id string, limit int) Seen {
+func seenOf(c *store.Clock, rec *store.Record, id string, limit int) Seen {
 	s := Seen{ID: id, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Retained: rec.Retain, Size: len(rec.Payload)}
 	by := rec.Publisher.Clone()
 	s.Client, s.User = by.Client, by.User
 	if rec.Order.Time != 0 {
-		s.Time = new(c.timeOf(rec.Order.Time))
+		s.Time = new(c.ToWall(rec.Order.Time))
 	}
 	if rec.Expires != 0 {
-		s.Expires = new(c.timeOf(rec.Expires))
+		s.Expires = new(c.ToWall(rec.Expires))
 	}
 	s.setPayload(rec.Payload, limit)
 	s.Properties = propertiesOf(rec.Forward, limit)
@@ -157,7 +145,7 @@ func (a *Admin) Payload(name, id string) ([]byte, error) {
 // payload than a list does.
 func (a *Admin) MessageDetail(name, id string) (Seen, error) {
 	rec, err := a.findRecord(name, id)
-	return a.storeClock().seenOf(&rec, id, maxDetailPayload), err
+	return seenOf(a.clock(), &rec, id, maxDetailPayload), err
 }
 
 func (a *Admin) findRecord(name, id string) (rec store.Record, err error) {

@@ -74,5 +74,5 @@ func (a *Admin) hasStayedOffline(ctx context.Context, was *store.Session) bool {
 		}
 	}
 	is := a.loadOffline(was.Client)
-	return is != nil && is.Expiry == was.Expiry && is.ExpiresAt == was.ExpiresAt && is.ExpiresAt > time.Now().UnixMilli()
+	return is != nil && is.Expiry == was.Expiry && is.ExpiresAt == was.ExpiresAt && is.ExpiresAt > a.clock().Now().UnixMilli()
 }

@@ -34,7 +34,7 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 	if err != nil {
 		return nil, errBadCursor("after")
 	}
-	p, clock, ends, next := &RetainedPage{Messages: []Seen{}}, a.storeClock(), a.logEnds(filter), string(cursor)
+	p, clock, ends, next := &RetainedPage{Messages: []Seen{}}, a.clock(), a.logEnds(filter), string(cursor)
 	for left := min(max(limit, 1), MaxPageSize); left > 0; {
 		var recs []store.Record
 		if recs, next, err = a.opts.Store.FindRetained(filter, next, ends, left*minRetainedWeight); err != nil {
@@ -44,7 +44,7 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 			return nil, err
 		}
 		for i := range recs {
-			p.Messages = append(p.Messages, clock.seenOf(&recs[i], RetainedID, maxShownPayload))
+			p.Messages = append(p.Messages, seenOf(clock, &recs[i], RetainedID, maxShownPayload))
 		}
 		if left -= len(recs); next == "" {
 			break

@@ -77,7 +77,8 @@ type Coverage struct {
 func (a *Admin) TopicCoverage() Coverage {
 	s := a.opts.Topics.Stats()
 	c := Coverage{
-		Enabled: s.MaxBytes > 0, Clustered: a.opts.Brokers != nil, Since: s.Since, Topics: s.Topics, Bytes: s.Bytes,
+		Enabled: s.MaxBytes > 0, Clustered: a.opts.Brokers != nil, Since: a.clock().Correct(s.Since),
+		Topics: s.Topics, Bytes: s.Bytes,
 		MaxBytes: s.MaxBytes, Evicted: s.Evicted, RateSeconds: s.RateSeconds, Notes: []string{},
 	}
 	note := func(applies bool, format string, args ...any) {

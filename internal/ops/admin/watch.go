@@ -45,7 +45,7 @@ type watches struct {
 // delivery.
 type watch struct {
 	sub    router.Subscription
-	clock  storeClock
+	clock  *store.Clock
 	serial *atomic.Int64
 	// timer ends the watch when it is idle. It is nil until the watch has started. Both timer and
 	// viewed are guarded by watches.mu.
@@ -93,7 +93,7 @@ func (w *watch) Deliver(rec *store.Record, _ []*router.Subscription) {
 
 // appendLocked adds the newest message. arrived is its time if the store has not given it one.
 func (w *watch) appendLocked(rec *store.Record, arrived time.Time) {
-	m := watched{logged: logged{at: rec.Position, seen: w.clock.seenOf(rec, "", maxShownPayload)}}
+	m := watched{logged: logged{at: rec.Position, seen: seenOf(w.clock, rec, "", maxShownPayload)}}
 	if m.seen.Time == nil {
 		m.seen.Time = new(arrived.Truncate(time.Millisecond))
 	}
@@ -167,7 +167,7 @@ func (a *Admin) watch(filter string) (*watch, error) {
 	if ws.all == nil {
 		ws.all = map[string]*watch{}
 	}
-	w := &watch{started: make(chan struct{}), clock: a.storeClock(), serial: &ws.serial, viewed: time.Now()}
+	w := &watch{started: make(chan struct{}), clock: a.clock(), serial: &ws.serial, viewed: time.Now()}
 	w.sub.Target, w.sub.Filter = w, filter
 	ws.all[filter] = w
 	ws.mu.Unlock()

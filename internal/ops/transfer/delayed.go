@@ -123,7 +123,7 @@ func (im *importer) beginDelayed(r *exportfile.Delayed) {
 func (im *importer) admitDelayed(r *exportfile.Delayed, size int64) (reason string) {
 	used := &im.delayedUsed
 	switch {
-	case hasPassed(r.Expires):
+	case im.clock.hasPassed(r.Expires):
 		return reasonExpired
 	case !session.Publishable(r.Topic, ""):
 		return reasonReserved

@@ -31,8 +31,9 @@ func (t *Transfer) Export(ctx context.Context, w io.Writer) error {
 		}
 		source = "rocketmqtt, on RocketMQ"
 	}
-	header := exportfile.Header{ID: rand.Text(), Created: time.Now().UTC().Truncate(time.Second), Source: source}
-	e := &exporter{Options: t.opts, ctx: ctx, w: exportfile.NewWriter[store.Position](w, header), clock: t.clock()}
+	clock := t.clock()
+	header := exportfile.Header{ID: rand.Text(), Created: clock.Wall().UTC().Truncate(time.Second), Source: source}
+	e := &exporter{Options: t.opts, ctx: ctx, w: exportfile.NewWriter[store.Position](w, header), clock: clock}
 	// Delayed messages and groups come before the sessions. A message that is published in between,
 	// or a QoS 2 delivery that starts, is then exported twice instead of not at all.
 	for _, step := range []func() error{e.writeDelayed, e.writeGroups, e.writeSessions, e.writeRetained} {
@@ -74,7 +75,7 @@ func (e *exporter) writeSession(s *store.Session) error {
 		Client: s.Client, User: s.Principal, Expiry: s.Expiry, Expires: e.clock.toFile(s.ExpiresAt), Received: s.Received,
 	}
 	switch {
-	case s.Expiry == 0 || hasPassed(out.Expires):
+	case s.Expiry == 0 || e.clock.hasPassed(out.Expires):
 		return nil
 	case s.Principal == store.Importing:
 		return e.w.LeaveOut(aSession, s.Client, "its import has not finished")
@@ -98,7 +99,7 @@ func (e *exporter) writeSession(s *store.Session) error {
 // writePending writes a delivery of rec, unless the message has expired.
 func (e *exporter) writePending(p exportfile.Pending, rec *store.Record) error {
 	// A QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7].
-	if hasPassed(e.clock.toFile(rec.Expires)) && (p.QoS != 2 || p.PacketID == 0) {
+	if e.clock.hasPassed(e.clock.toFile(rec.Expires)) && (p.QoS != 2 || p.PacketID == 0) {
 		return nil
 	}
 	return e.w.WritePending(p, rec.Position, func() (exportfile.Content, error) { return e.contentOf(rec) })

@@ -119,7 +119,8 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 	if err != nil {
 		return nil, err
 	}
-	im := &importer{Options: t.opts, ImportOptions: o, file: file, clock: t.clock(), run: rand.Text()[:12], groups: map[string]*backlog{}}
+	im := &importer{Options: t.opts, ImportOptions: o, file: file, run: rand.Text()[:12], groups: map[string]*backlog{}}
+	im.clock = t.importClock(r.Header.Created)
 	if im.NoJournal {
 		im.journal = new(journal)
 	} else if im.journal, err = openJournal(im.Dir, r.Header.ID, o.Again); err != nil {
@@ -256,7 +257,7 @@ func (im *importer) retain(r *exportfile.Retained, m *store.Message) (reason str
 	switch {
 	case !im.Retain:
 		return "retained messages are disabled (enableMetaModule)", nil
-	case hasPassed(r.Expires):
+	case im.clock.hasPassed(r.Expires):
 		return reasonExpired, nil
 	case !session.Publishable(m.Topic, ""):
 		return reasonReserved, nil

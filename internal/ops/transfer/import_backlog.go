@@ -65,7 +65,7 @@ func (im *importer) addPending(p *exportfile.Pending) error {
 	}
 	m := &im.messages[p.Message-1]
 	// A QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7].
-	if m.expires != 0 && im.Now().UnixMilli() > m.expires && (p.QoS != 2 || p.PacketID == 0) {
+	if m.expires != 0 && im.clock.Now().UnixMilli() > m.expires && (p.QoS != 2 || p.PacketID == 0) {
 		im.leaveOut(aPending, b.owner, reasonExpired)
 		return nil
 	}

@@ -48,5 +48,5 @@ func (im *importer) addToConsumer(b *backlog) error {
 	if err != nil || old == nil || !old.Kind().IsConsumer() {
 		return cmp.Or(err, session.ErrNoRecipient)
 	}
-	return session.AddImported(context.Background(), im.Store, im.Now, old, b.Imported)
+	return session.AddImported(context.Background(), im.Store, im.clock.Now, old, b.Imported)
 }

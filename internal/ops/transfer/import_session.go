@@ -26,7 +26,7 @@ func (im *importer) beginSession(s *exportfile.Session) error {
 	switch {
 	case err != nil:
 		return err
-	case hasPassed(s.Expires):
+	case im.clock.hasPassed(s.Expires):
 		im.leaveOut(aSession, s.Client, reasonExpired)
 	case im.isInUse(old) && !old.Kind().IsConsumer():
 		im.leaveOut(aSession, s.Client, reasonInUse)
@@ -45,7 +45,7 @@ func isBridge(s *exportfile.Session) bool { return store.KindOf(s.Client).IsCons
 
 // isInUse reports whether a stored session, which may be nil, must not be replaced.
 func (im *importer) isInUse(s *store.Session) bool {
-	return s != nil && s.Principal != store.Importing && (s.ExpiresAt == 0 || s.ExpiresAt > im.Now().UnixMilli() || s.Will != nil)
+	return s != nil && s.Principal != store.Importing && (s.ExpiresAt == 0 || s.ExpiresAt > im.clock.Now().UnixMilli() || s.Will != nil)
 }
 
 // importSession writes a session once its carriers are durable.
@@ -174,7 +174,7 @@ func (w *sessionWriter) expiresAt() int64 {
 	if w.expiry == exportfile.NeverExpires {
 		return at
 	}
-	latest := w.Now().UnixMilli() + int64(w.expiry)*1000
+	latest := w.clock.Now().UnixMilli() + int64(w.expiry)*1000
 	return min(cmp.Or(at, latest), latest)
 }
 
@@ -242,7 +242,7 @@ func (w *sessionWriter) writeSubscriptions() error {
 
 // startNow makes a subscription begin at the end of the log, after the session's carriers.
 func (w *sessionWriter) startNow(sub *store.Subscription, filter string) (err error) {
-	sub.Since = w.Now().UnixMilli()
+	sub.Since = w.clock.Now().UnixMilli()
 	if sub.Start, err = w.Store.Watch(filter); err == nil {
 		w.Store.Unwatch(filter)
 	}

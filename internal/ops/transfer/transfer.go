@@ -43,8 +43,8 @@ type Options struct {
 	Imported func(context.Context)
 	// Stored is session.Manager.Stored. If it is nil, every session may read every topic.
 	Stored func(*store.Session) *session.Stored
-	// Now is the clock by which the store expires data.
-	Now func() time.Time
+	// Clock is the clock of the store.
+	Clock *store.Clock
 	// Dir is where imports keep their journals and temporary files. It is created when needed.
 	Dir string
 	// NoJournal turns the journals off. It is for a store that is not persistent.
@@ -96,13 +96,21 @@ func StartWithoutNode(s store.Store, log *slog.Logger) (*share.Groups, error) {
 	})
 }
 
-// clock converts between the system clock, which a file uses, and the store's clock. The embedded
-// store ignores jumps of the system clock, so the two can differ by years.
-type clock struct{ storeAhead time.Duration }
+// clock converts between the wall times of a file and store times. It is pinned, because a step of
+// the system clock during a transfer would otherwise reorder delayed messages.
+type clock struct{ *store.Clock }
 
-func (t *Transfer) clock() clock {
-	// Rounding hides the time between the two calls. Round(0) drops the monotonic reading.
-	return clock{time.Until(t.opts.Now().Round(0)).Round(time.Second)}
+func (t *Transfer) clock() clock { return clock{t.opts.Clock.Pin(t.opts.Clock.Ahead())} }
+
+// importClock returns the clock for a file that was created at the given time, if that is known.
+// When one of the two machines is still in 1970, everything would expire either at once or never.
+// The file is then assumed to be new.
+func (t *Transfer) importClock(created time.Time) clock {
+	c := t.clock()
+	if !created.IsZero() && store.IsClockUnset(created) != store.IsClockUnset(c.Wall()) {
+		return clock{c.Pin(created.UnixMilli() - c.Now().UnixMilli())}
+	}
+	return c
 }
 
 // toFile converts a store time in Unix milliseconds. 0 becomes the zero Time.
@@ -111,7 +119,7 @@ func (c clock) toFile(ms int64) time.Time {
 		return time.Time{}
 	}
 	const latest = 253_000_000_000_000 // RFC 3339 ends with the year 9999
-	return time.UnixMilli(min(max(ms, 0), latest)).Add(-c.storeAhead).UTC()
+	return c.ToWall(min(max(ms, 0), latest-max(c.Ahead(), 0))).UTC()
 }
 
 // toStore is the inverse of toFile.
@@ -119,10 +127,10 @@ func (c clock) toStore(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}
-	return max(t.Add(c.storeAhead).UnixMilli(), 1)
+	return max(c.FromWall(t), 1)
 }
 
-func hasPassed(t time.Time) bool { return !t.IsZero() && time.Now().After(t) }
+func (c clock) hasPassed(t time.Time) bool { return !t.IsZero() && c.Wall().After(t) }
 
 // completion adapts a function to store.Completion.
 type completion func(at store.Position, err error)

@@ -33,8 +33,9 @@ type Options struct {
 	Store  store.Store
 	Log    *throttle.Logger
 	Limits Limits
-	// Now is the store's clock, and Wall is the clock that the timestamps in topics refer to.
-	Now, Wall func() time.Time
+	// Now is the store's time, to which Clock converts the timestamps in topics.
+	Now   func() time.Time
+	Clock *store.Clock
 	// Stop is closed when the node no longer waits for the store.
 	Stop <-chan struct{}
 	// IsBanned reports whether a publisher is banned.
@@ -94,13 +95,10 @@ func (s *Scheduler) Parse(name string) (inner string, due int64, err error) {
 		// rounded up, so it is never early
 		return inner, now.UnixMilli() + 1 + 1000*max(seconds, 0), nil
 	}
-	wall := s.opts.Wall()
-	if away := seconds - wall.Unix(); away > topic.MaxDelay || away < -topic.MaxDelay {
+	if away := seconds - s.opts.Clock.Wall().Unix(); away > topic.MaxDelay || away < -topic.MaxDelay {
 		return "", 0, topic.ErrDelayRange
 	}
-	// Rounding gives all messages with one timestamp the same due time, which keeps their order.
-	ahead := now.Round(0).Sub(wall).Round(time.Second)
-	return inner, max(1000*seconds+ahead.Milliseconds(), now.UnixMilli()), nil
+	return inner, max(s.opts.Clock.FromWall(time.Unix(seconds, 0)), now.UnixMilli()), nil
 }
 
 // Accept stores m, whose topic satisfies topic.IsDelayed, and then calls done. It takes the place

@@ -30,7 +30,7 @@ type Ledger struct {
 type slot struct {
 	mu   sync.Mutex
 	key  uint64
-	when int64 // Unix nanoseconds
+	when time.Time
 	why  Reason
 }
 
@@ -54,7 +54,7 @@ func (l *Ledger) drop(recipient string, rec *store.Record, why Reason, n int64) 
 	if why == Denied {
 		return
 	}
-	key, now := keyOf(recipient, rec.Topic), time.Now().UnixNano()
+	key, now := keyOf(recipient, rec.Topic), time.Now()
 	s := &l.recent[key%recentSlots]
 	s.mu.Lock()
 	s.key, s.when, s.why = key, now, why
@@ -75,5 +75,5 @@ func (l *Ledger) Last(recipient, name string) (why Reason, when time.Time, found
 	s := &l.recent[key%recentSlots]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.why, time.Unix(0, s.when), s.key == key
+	return s.why, s.when, s.key == key
 }

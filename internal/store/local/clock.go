@@ -3,16 +3,16 @@ package local
 import (
 	"encoding/binary"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
 // clock is the store's time source. It timestamps records and segments, and decides when sessions,
-// messages and wills expire. Use it only through Store.now and Store.Now.
+// messages and wills expire. Use it only through Store.now and Store.Clock.
 //
 // It advances with the monotonic clock, so setting the system clock neither expires data early nor
 // keeps it forever. That matters on a machine like a Raspberry Pi, which may boot in 1970, or years
@@ -23,25 +23,52 @@ import (
 // process was down. For example, if the last record was written at 10:00 store time, when the
 // system clock read 12:00, and the system clock now reads 12:30, then the store time is 10:30.
 type clock struct {
-	wall  func() time.Time // the system clock
+	*store.Clock
 	fixed func() time.Time // Options.Clock; if set, it overrides the other fields
 
-	began time.Time    // a reading of the monotonic clock
-	start int64        // store time of that reading, in Unix milliseconds
-	ahead atomic.Int64 // system time minus store time at the last check, in milliseconds
+	began time.Time // a reading of the monotonic clock
+	start time.Time // store time of that reading
+
+	// The view's record of the clock: Clock.Ahead, and the store time at which it was saved. After
+	// startup, only the housekeeping goroutine uses them.
+	savedAhead, savedAt int64
 }
 
 const (
 	// maxDowntime is the longest plausible time between two runs. If the system clock implies a
-	// longer one, it is assumed to be wrong, and the store time resumes from the last record.
+	// longer one, it is assumed to be wrong, and the store time resumes where it had stopped.
 	maxDowntime = 30 * 24 * time.Hour
-	// minClockJump is the smallest change of the system clock that is logged and stored.
+	// minClockJump is the smallest change of the system clock that is logged.
 	minClockJump = 10 * time.Second
+	// clockSaveInterval keeps a month without a record from looking like an implausible downtime.
+	clockSaveInterval = 24 * time.Hour
 )
 
 func (c *clock) init(o *Options) {
-	c.fixed, c.wall = o.Clock, o.Wall
-	c.began, c.start = time.Now(), c.wall().UnixMilli()
+	c.Clock, c.fixed = store.NewClock(c.now, o.Wall), o.Clock
+	if c.fixed != nil {
+		c.Clock = store.NewClock(c.fixed, c.fixed)
+	}
+	c.set(0)
+	c.savedAt = c.start.UnixMilli()
+}
+
+// beginLog keeps a new log from starting in 1970. An import may bring times from before its start,
+// and stored times must be positive.
+func (c *clock) beginLog() {
+	if wall := c.Wall(); c.fixed == nil && store.IsClockUnset(wall) {
+		c.savedAhead = wall.UnixMilli() - store.EarliestTime
+		c.set(c.savedAhead)
+		c.savedAt = 0 // the next check saves it
+	}
+}
+
+// set makes the store time run the given number of milliseconds behind the system clock.
+func (c *clock) set(ahead int64) {
+	wall := c.Wall()
+	c.began = time.Now()
+	c.start = time.UnixMilli(wall.UnixMilli() - ahead).Add(time.Duration(wall.Nanosecond()) % time.Millisecond)
+	c.Resume(ahead)
 }
 
 // now returns the store time.
@@ -49,38 +76,11 @@ func (c *clock) now() time.Time {
 	if c.fixed != nil {
 		return c.fixed()
 	}
-	return time.UnixMilli(c.start).Add(time.Since(c.began))
+	return c.start.Add(time.Since(c.began))
 }
 
-// resume restarts the clock at the time of the last record plus the downtime. ahead is how far the
-// system clock was ahead of the store time during the previous run. A downtime that is negative or
-// implausibly long is not added, and is returned as a jump of the system clock instead.
-func (c *clock) resume(last, ahead int64) (jump time.Duration) {
-	c.began = time.Now()
-	wall := c.wall().UnixMilli()
-	downtime := time.Duration(wall-ahead-last) * time.Millisecond
-	c.start = last
-	if downtime >= 0 && downtime <= maxDowntime {
-		c.start += downtime.Milliseconds()
-		downtime = 0
-	}
-	c.ahead.Store(wall - c.start)
-	return downtime
-}
-
-// detectJump returns how far the system clock has moved relative to the store time since the last
-// detected jump, or 0 if the difference is less than minClockJump.
-func (c *clock) detectJump() (jump time.Duration) {
-	if c.fixed != nil {
-		return 0
-	}
-	ahead := c.wall().UnixMilli() - c.now().UnixMilli()
-	if jump = time.Duration(ahead-c.ahead.Load()) * time.Millisecond; jump.Abs() < minClockJump {
-		return 0
-	}
-	c.ahead.Store(ahead)
-	return jump
-}
+// Clock returns the store's clock.
+func (s *Store) Clock() *store.Clock { return s.clock.Clock }
 
 // Now returns the store time, which decides when sessions and messages expire. It differs from the
 // system time once the system clock has been changed.
@@ -89,31 +89,61 @@ func (s *Store) Now() time.Time { return s.clock.now() }
 // now returns the store time in Unix milliseconds.
 func (s *Store) now() int64 { return s.clock.now().UnixMilli() }
 
-// resumeClock restarts the clock at startup, given the time of the last record.
+// resumeClock restarts the clock at startup, given the time of the last record. A downtime that is
+// negative or implausibly long is not added, and counts as a jump of the system clock instead.
 func (s *Store) resumeClock(last int64) error {
-	if s.clock.fixed != nil {
+	c := &s.clock
+	if c.fixed != nil {
 		return nil
 	}
-	ahead := int64(0)
-	err := s.view.load(keyClock, func(b []byte) error { d := view.Decoder{B: b}; ahead = d.Int(); return d.Err })
+	err := s.view.load(keyClock, func(b []byte) error {
+		d := view.Decoder{B: b}
+		if c.savedAhead = d.Int(); len(d.B) > 0 { // version 0.4 saved only the difference
+			last = max(last, d.Int())
+		}
+		return d.Err
+	})
 	if err != nil {
 		return fmt.Errorf("read the clock offset: %w", err)
 	}
-	return s.recordClockJump(s.clock.resume(last, ahead))
+	c.set(c.savedAhead)
+	if downtime := s.now() - last; downtime < 0 || downtime > maxDowntime.Milliseconds() {
+		c.set(c.savedAhead + downtime)
+	}
+	c.savedAt = s.now()
+	return s.checkClock()
 }
 
-// recordClockJump logs a jump of the system clock and durably stores the new difference between the
-// two clocks. It ignores small jumps.
-func (s *Store) recordClockJump(by time.Duration) error {
-	if by.Abs() < minClockJump {
+// checkClock durably saves the clock if the system clock has jumped, or if that is due.
+func (s *Store) checkClock() error {
+	c := &s.clock
+	jump := time.Duration(c.Ahead()-c.savedAhead) * time.Millisecond
+	if c.fixed != nil || jump == 0 && s.now()-c.savedAt < clockSaveInterval.Milliseconds() {
 		return nil
 	}
-	s.log.Warn("system clock jumped; expiry of stored data is not affected", "by", by.Round(time.Second),
-		"clock", s.clock.wall().Format(time.RFC3339))
-	if err := s.view.db.Set([]byte{keyClock}, binary.AppendVarint(nil, s.clock.ahead.Load()), pebble.NoSync); err != nil {
-		return fmt.Errorf("write to the view: %w", err)
+	if jump.Abs() >= minClockJump {
+		s.log.Warn("system clock jumped; expiry of stored data is not affected", "by", jump.Round(time.Second),
+			"clock", c.Wall().Format(time.RFC3339))
+	}
+	if err := s.saveClock(); err != nil {
+		return err
 	}
 	s.view.flushMu.Lock()
 	defer s.view.flushMu.Unlock()
 	return s.view.flushAll()
+}
+
+// saveClock writes the state of the clock to the view, whose next flush makes it durable.
+func (s *Store) saveClock() error {
+	c := &s.clock
+	if c.fixed != nil {
+		return nil
+	}
+	c.savedAhead, c.savedAt = c.Ahead(), s.now()
+	value := binary.AppendVarint(binary.AppendVarint(nil, c.savedAhead), c.savedAt)
+	if err := s.view.db.Set([]byte{keyClock}, value, pebble.NoSync); err != nil {
+		return fmt.Errorf("write to the view: %w", err)
+	}
+	s.view.appliedBytes.Add(int64(len(value))) // so that the flush is not skipped
+	return nil
 }

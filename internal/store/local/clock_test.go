@@ -121,3 +121,31 @@ func TestSystemClockJumps(t *testing.T) {
 		})
 	}
 }
+
+// The time since the last record has passed, whatever the system clock shows at the next startup.
+func TestIdleTimeSurvivesRestart(t *testing.T) {
+	for name, crash := range map[string]bool{"shutdown": false, "crash": true} {
+		testutil.Simulate(t, name, func(t *testing.T) {
+			clock, disk := new(systemClock), crashfs.New(1)
+			opts := local.Options{Dir: "data", FS: disk, Wall: clock.now, DiskReserve: -1, RetentionTime: -1, CheckInterval: time.Hour}
+			s, err := local.Open(opts)
+			testutil.Must(t, err)
+			want := s.Now().Add(time.Minute)
+			if time.Sleep(time.Minute); crash {
+				time.Sleep(24 * time.Hour)
+				want = s.Now().Add(-time.Minute)
+				disk.Crash()
+			}
+			if _ = s.Close(); crash {
+				opts.FS = disk.Restart()
+			}
+			clock.set(time.Unix(5, 0))
+			s, err = local.Open(opts)
+			testutil.Must(t, err)
+			defer s.Close()
+			if got := s.Now(); !got.Equal(want) {
+				t.Errorf("the store time is %v, want %v", got, want)
+			}
+		})
+	}
+}

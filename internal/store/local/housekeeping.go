@@ -19,13 +19,16 @@ func (s *Store) housekeep() {
 	for {
 		select {
 		case <-s.stop:
+			if s.failure.get() == nil {
+				_ = s.saveClock() // without it, startup resumes from the last record
+			}
 			return
 		case <-lazy:
 			s.request(requestSync)
 		case <-s.flushes:
 			s.flushView()
 		case <-check.C:
-			if err := s.recordClockJump(s.clock.detectJump()); err != nil {
+			if err := s.checkClock(); err != nil {
 				s.fail("record a clock jump", err) //nolint:errcheck // fail records the error
 			}
 			swept = s.sweepRetained(swept)

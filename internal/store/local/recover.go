@@ -111,6 +111,7 @@ func (s *Store) create() error {
 		return fmt.Errorf("generate a salt: %w", err)
 	}
 	s.salt = binary.LittleEndian.Uint32(salt[:])
+	s.clock.beginLog()
 	return s.beginSegment(0, 0)
 }
 

@@ -51,7 +51,7 @@ func (s *Store) Stats() Stats {
 	st := Stats{
 		Appends: s.stats.appends.snapshot(), Syncs: s.stats.syncs.snapshot(), Batches: s.stats.batches.snapshot(),
 		Written: s.stats.written.Load(), Waits: s.waits.Load(),
-		First: segs[0].base, Next: s.next.Load(), Segments: len(segs), Oldest: time.UnixMilli(segs[0].created + s.clock.ahead.Load()),
+		First: segs[0].base, Next: s.next.Load(), Segments: len(segs), Oldest: s.clock.ToWall(segs[0].created),
 		Dropped: s.stats.dropped.Load(), DroppedBytes: s.stats.droppedBytes.Load(),
 		Lost: s.stats.lost.Load(), Freed: s.stats.freed.Load(), Kept: s.kept.Load().count, KeptBytes: s.kept.Load().bytes,
 		DiskReserve:    max(s.ledger.Sizes().Reserve, 0),
