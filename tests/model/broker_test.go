@@ -29,6 +29,7 @@ type broker struct {
 	operator *device  // the publisher of messages that are sent through the API
 	archive  *archive // the latest backup, or nil
 	diskSize int64
+	clock    systemClock
 	nodes    []*process
 	rocketmq *rocketMQ    // nil if the broker is standalone
 	repairs  []func()     // end the current faults
@@ -62,6 +63,9 @@ func (w *world) addBroker(name string, setup step, settings []string) *broker {
 	b := &broker{
 		site: &site{name: name, clustered: setup.number("nodes") > 0, dropped: map[string]int{}},
 		w:    w, settings: settings, diskSize: int64(cmp.Or(setup.number("disk"), 1024*mb)),
+	}
+	if w.clockError(setup) != 0 && !b.clustered {
+		b.clock.set(w.clockError(setup), -time.Second)
 	}
 	b.operator = &device{name: "operator", site: b.site, version: mqtt.V5, grants: fullAccess()}
 	w.brokers, w.sites = append(w.brokers, b), append(w.sites, b.site)
@@ -184,7 +188,7 @@ func (p *process) start() {
 	started := make(chan struct{})
 	endStartup := sync.OnceFunc(func() { close(started) })
 	control := node.Control{
-		Host:      node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk},
+		Host:      node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk, Wall: p.clock.now},
 		Memory:    func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
 		AwaitDisk: p.w.hasDiskErrors, // in other scripts, any failure of a store is a finding
 		Reload:    p.reload, Ready: func(n *node.Node) {

@@ -243,7 +243,7 @@ func (c *client) subscribe(s step) {
 	}
 	if s.number("replay") > 0 && c.version == mqtt.V5 && sub.qos > 0 && !sub.shared() {
 		sub.replay = s.seconds("replay")
-		p.User = []mqtt.UserProperty{{Key: []byte("rocketmqtt-from"), Value: []byte(s.text("replay") + "s")}}
+		p.User = []mqtt.UserProperty{{Key: []byte("rocketmqtt-from"), Value: []byte(c.node.timeAgo(s, sub.replay))}}
 	}
 	if c.w.asksForPublishers(c.device) {
 		p.User = append(p.User, mqtt.UserProperty{Key: []byte("rocketmqtt-publisher"), Value: []byte("1")})

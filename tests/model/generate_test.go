@@ -103,6 +103,11 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	g.addConsumers(seed, with, without)
 	g.decorate(seed, with, without)
 	g.addOperator(seed, with, without)
+	g.Rand = rand.New(rand.NewPCG(seed, 0xc10c))
+	g.enable([]feature{{name: "clock", percent: 25}}, with, without)
+	if on["clock"] = on["clock"] && !on["rocketmq"]; on["clock"] {
+		g.addClockSteps()
+	}
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g
 }

@@ -52,7 +52,7 @@ func (w *world) provenanceOf(p *mqtt.Publish) provenance {
 		case "rocketmqtt-time":
 			t, err := time.Parse(time.RFC3339, string(u.Value))
 			w.must("parse rocketmqtt-time", err)
-			got.stored = t.Sub(w.began)
+			got.stored = w.instantOf(t)
 		}
 	}
 	return got

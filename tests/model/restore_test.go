@@ -18,6 +18,7 @@ import (
 type archive struct {
 	data           []byte
 	taken          instant
+	clockAhead     time.Duration
 	idle           map[*session]bool // the sessions without unanswered requests
 	banned, purged map[*client]bool
 	revisions      map[*consumer][]*revision
@@ -31,7 +32,7 @@ func (b *broker) backUp() {
 	w := b.w
 	a := &archive{
 		taken: w.now(), idle: map[*session]bool{}, banned: map[*client]bool{}, purged: map[*client]bool{},
-		revisions: map[*consumer][]*revision{},
+		revisions: map[*consumer][]*revision{}, clockAhead: b.clock.ahead,
 	}
 	for _, c := range b.clients() {
 		a.idle[c.session], a.banned[c], a.purged[c] = len(c.requests) == 0, c.bans.overlaps(at(never)), c.mayPurge(at(never))
@@ -63,6 +64,9 @@ func (b *broker) restore(s step) {
 	}
 	p.stop(true)
 	p.replaceDisk()
+	if ahead := b.archive.clockAhead; ahead != b.clock.ahead { // it tells the backup's age
+		b.clock.set(ahead, w.now())
+	}
 	r, err := backup.NewReader(bytes.NewReader(b.archive.data))
 	w.must("read the backup", err)
 	_, err = r.Restore(p.dataDir, false)

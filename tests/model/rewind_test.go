@@ -51,7 +51,7 @@ func (w *world) rewind(s step) {
 	if kind == handlerKind {
 		kind, name = "session", "$bridge/"+p.label()
 	}
-	body := fmt.Sprintf(`{"kind":%q,"name":%q,"to":"%ds"}`, kind, name, s.number("by"))
+	body := fmt.Sprintf(`{"kind":%q,"name":%q,"to":%q}`, kind, name, b.timeAgo(s, s.seconds("by")))
 	if w.room() > 0 { // a full store may refuse it
 		_, err := b.node(s).api("POST", "/rewind", []byte(body))
 		r.confirmed = err == nil

@@ -13,6 +13,7 @@ import (
 //	restart toggleOrder                   also for crash: remove or restore the node's orderedGroups
 //	doom operation=N                      lose power at the Nth disk operation from now
 //	doom operation=N eio                  make the disk fail for a while instead
+//	set-clock days=N|1970 [stopped]       put the system clock that far from the true time
 //	backup
 //	restore [older]                       restore a new or the previous backup on a new machine
 //	migrate                               export, import into an empty broker, add the consumers
@@ -38,7 +39,8 @@ import (
 //
 // The options site=N and node=N select the target. MESSAGE stands for [topic=TOPIC] [qos=N]
 // [retain] [clear] [size=SIZE] [expiry=SECONDS] [delay=SECONDS]. KIND is bridge, webhook or
-// handler. HOW is restart or crash, and the default is a reload.
+// handler. HOW is restart or crash, and the default is a reload. With the option absolute, a rewind
+// or a replay sends a timestamp instead of a duration.
 func (w *world) perform(s step) {
 	w.tracef("--- %v", s)
 	w.observe(s, w.dispatch)
@@ -58,6 +60,8 @@ func (w *world) dispatch(s step) {
 		b.node(s).doom(s)
 	case "restore":
 		b.restore(s)
+	case "set-clock":
+		b.setClock(s)
 	case "backup":
 		b.backUp()
 	case "set":
@@ -252,6 +256,7 @@ func (w *world) drain() {
 	for _, b := range w.brokers {
 		b.listMessages()
 		b.auditTags()
+		b.auditTimes()
 		for _, p := range b.nodes {
 			p.collectDrops()
 		}

@@ -132,7 +132,7 @@ func (h *webhook) audit() {
 	w, seen := h.w, map[string]bool{}
 	for _, p := range h.received {
 		payload := []byte(p.Payload)
-		if p.stored = time.UnixMilli(p.Stored).Sub(w.began); p.Encoding == "base64" {
+		if p.stored = w.instantOf(time.UnixMilli(p.Stored)); p.Encoding == "base64" {
 			payload, _ = base64.StdEncoding.DecodeString(p.Payload)
 		}
 		switch id, err := strconv.Atoi(string(payload[:min(idDigits, len(payload))])); {
@@ -141,7 +141,7 @@ func (h *webhook) audit() {
 		case strings.HasPrefix(p.Topic, eventPrefix):
 			e := clientEvent{stored: p.stored}
 			w.must("decode an event", json.Unmarshal(payload, &e))
-			e.connected = time.UnixMilli(e.ConnectedAt).Sub(w.began)
+			e.connected = w.instantOf(time.UnixMilli(e.ConnectedAt))
 			w.events, seen[p.ID] = append(w.events, e), true
 		case err != nil || id >= len(w.messages) || w.messages[id].topic != p.Topic || !bytes.Equal(w.messages[id].payload(), payload):
 			w.abort("corrupt message", "the webhook received %.20q on %s", payload, p.Topic)
