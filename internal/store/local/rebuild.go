@@ -91,7 +91,8 @@ func describeLoss(list segments) string {
 	if len(list) == 0 {
 		return "all " + state
 	}
-	return fmt.Sprintf("the %s that were stored before %s (offset %d)",
+	// The time cannot be converted, because the difference between the clocks was in the view.
+	return fmt.Sprintf("the %s that were stored before %s by the store's clock (offset %d)",
 		state, time.UnixMilli(list[0].created).UTC().Format(time.RFC3339), list[0].base)
 }
 
