@@ -43,7 +43,7 @@ func (s *simulated) expectHealth(want string) {
 func TestSlowDisk(t *testing.T) {
 	for name, test := range map[string]func(*simulated, *mqtttest.Client){
 		"connect and takeover": func(s *simulated, meter *mqtttest.Client) {
-			meter.Close()
+			_ = meter.Close()
 			s.connect("plug", withWill).MustSend(meter.Message("d/2", "x", 1))
 			time.Sleep(time.Second)
 			s.connect("plug", withWill).Disconnect()
@@ -57,11 +57,11 @@ func TestSlowDisk(t *testing.T) {
 			meter.ExpectCode(mqtt.PUBACK, mqtt.Success)
 		},
 		"impatient clients": func(s *simulated, meter *mqtttest.Client) {
-			meter.Close()
+			_ = meter.Close()
 			for i := range 10 {
 				time.Sleep(time.Second)
 				s.connect("again")
-				s.connect(fmt.Sprint("random", i)).Close()
+				_ = s.connect(fmt.Sprint("random", i)).Close()
 			}
 		},
 	} {
@@ -72,7 +72,7 @@ func TestSlowDisk(t *testing.T) {
 			meter.MustSend(meter.Message("d/1", "x", 1))
 			time.Sleep(time.Second / 5)
 			test(s, meter)
-			meter.Close()
+			_ = meter.Close()
 			s.expectHealth(admin.HealthWarning)
 			s.delay.Store(0)
 			time.Sleep(time.Minute)
