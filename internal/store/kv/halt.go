@@ -118,6 +118,9 @@ func (f *tableFile) ReadAt(p []byte, at int64) (int, error) {
 		err = fmt.Errorf("%w: %s is truncated", ErrDamaged, f.name)
 		f.o.Fail(err)
 	}
+	if f.o.Bulk != 0 && IsUnreadable(err) { // the readers of bulk data would retry forever
+		f.o.Fail(fmt.Errorf("%w: %w", ErrDamaged, err))
+	}
 	return n, err
 }
 

@@ -31,10 +31,7 @@ func Inspect(fsys vfs.FS, dir string, load func(db pebble.Reader) error) error {
 		return err
 	}
 	keeper := Keeper{OnFailure: func(error) {}}
-	o := &OpenOptions{FS: withoutOptions{fsys}, Locked: true, Files: 100, Failed: keeper.Failed, Fail: keeper.Fail, Warn: func(string) {}}
-	opts := o.pebbleOptions()
-	opts.ReadOnly, opts.CacheSize = true, 1<<20
-	opts.EnsureDefaults()
+	opts := readOnlyOptions(fsys, &keeper)
 	db, err := pebble.Open(dir, opts)
 	if errors.Is(err, pebble.ErrDBDoesNotExist) && !slices.ContainsFunc(names, isTable) {
 		return nil // a crash interrupted its creation
@@ -48,6 +45,14 @@ func Inspect(fsys vfs.FS, dir string, load func(db pebble.Reader) error) error {
 	return errors.Join(err, db.Close(), keeper.Failed())
 }
 
+func readOnlyOptions(fsys vfs.FS, keeper *Keeper) *pebble.Options {
+	o := &OpenOptions{FS: withoutOptions{fsys}, Locked: true, Files: 100, Failed: keeper.Failed, Fail: keeper.Fail, Warn: func(string) {}}
+	opts := o.pebbleOptions()
+	opts.ReadOnly, opts.CacheSize = true, 1<<20
+	opts.EnsureDefaults()
+	return opts
+}
+
 func isTable(name string) bool { return strings.HasSuffix(name, ".sst") }
 
 func verifyTables(fsys vfs.FS, dir string, db *pebble.DB, o sstable.ReaderOptions) error {
@@ -55,16 +60,23 @@ func verifyTables(fsys vfs.FS, dir string, db *pebble.DB, o sstable.ReaderOption
 	if err != nil {
 		return err
 	}
+	snap := db.NewSnapshot()
+	defer snap.Close() //nolint:errcheck // read-only
+	visible := db.Metrics().Snapshots.EarliestSeqNum
 	for _, table := range slices.Concat(levels...) {
+		// The first entry of a manifest lists the tables, and only the second makes them visible.
+		if table.LargestSeqNum >= visible {
+			return errors.New("the manifest is incomplete")
+		}
 		path := fsys.PathJoin(dir, table.BackingSSTNum.String()+".sst")
-		if err := verifyTable(fsys, path, o); err != nil {
+		if err := withTable(fsys, path, o, (*sstable.Reader).ValidateBlockChecksums); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
 	return nil
 }
 
-func verifyTable(fsys vfs.FS, path string, o sstable.ReaderOptions) error {
+func withTable(fsys vfs.FS, path string, o sstable.ReaderOptions, use func(*sstable.Reader) error) error {
 	f, err := fsys.Open(path)
 	if err != nil {
 		return err
@@ -77,7 +89,7 @@ func verifyTable(fsys vfs.FS, path string, o sstable.ReaderOptions) error {
 	if err != nil {
 		return errors.Join(err, readable.Close())
 	}
-	return errors.Join(r.ValidateBlockChecksums(), r.Close())
+	return errors.Join(use(r), r.Close())
 }
 
 // isOptionsFile reports whether name is the file in which Pebble records its options. Pebble
