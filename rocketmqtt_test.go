@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rocketmqtt/rocketmqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func start(t testing.TB, o rocketmqtt.Options) *rocketmqtt.Broker {
@@ -94,6 +95,17 @@ func TestDir(t *testing.T) {
 		t.Error(err)
 	}
 	start(t, rocketmqtt.Options{Dir: dir})
+}
+
+func TestAutoRepair(t *testing.T) {
+	o := rocketmqtt.Options{Dir: t.TempDir()}
+	testutil.Must(t, start(t, o).Close())
+	testutil.Must(t, os.WriteFile(filepath.Join(o.Dir, "log", "00000000000000000000.log"), make([]byte, 4096), 0o600))
+	if _, err := rocketmqtt.Start(t.Context(), o); err == nil || !strings.Contains(err.Error(), "autoRepair=true") {
+		t.Fatalf("Start returned %v", err)
+	}
+	o.Set = map[string]string{"autoRepair": "true"}
+	start(t, o)
 }
 
 // Options.Set accepts the same keys as the conf files. If the broker cannot start, Start returns

@@ -16,7 +16,7 @@ const minRebuildInterval = time.Hour
 // runNode runs a node like node.Run. If the node finds its view damaged, runNode starts it again,
 // because startup rebuilds the view and there may be no supervisor to restart the process.
 func (s *serveCommand) runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, control node.Control) error {
-	control.RebuildView = s.RebuildView
+	control.RebuildView, control.Repair = s.RebuildView, s.Repair
 	var rebuilt time.Time
 	for {
 		err := node.Run(ctx, cfg, log, control)
@@ -31,5 +31,6 @@ func (s *serveCommand) runNode(ctx context.Context, cfg *config.Config, log *slo
 		log.Info("restarting the node to rebuild its view")
 		// The flag accepts the loss that the operator knew about, and no later one.
 		cfg, control.Settings, control.RebuildView, rebuilt = next.cfg, next.report.Values, false, time.Now()
+		control.Repair = false
 	}
 }

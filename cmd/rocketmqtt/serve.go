@@ -24,6 +24,7 @@ type serveCommand struct {
 	Daemon      bool `short:"d" help:"Run in the background. The command returns when the broker is ready or has failed to start."`
 	TestConfig  bool `help:"Exit after loading the configuration, as mosquitto does. The command check shows more."`
 	RebuildView bool `help:"Rebuild a damaged view even if that loses the sessions and messages from deleted segments."`
+	Repair      bool `help:"Verify the data directory, keep every intact record and give up damaged ones. May repeat messages."`
 }
 
 // stopMargin is the extra time that systemd is asked to allow for shutdown, beyond drainTime and

@@ -217,6 +217,7 @@ type ACL struct {
 type Store struct {
 	Type           string // StoreEmbedded or StoreRocketMQ
 	DataDir        string
+	AutoRepair     bool
 	SyncFlush      bool // acknowledge messages only after fsync
 	CommitDelay    time.Duration
 	SegmentSize    int64

@@ -231,6 +231,9 @@ func storeKeys() []Key {
 				"the oldest messages that are not pending for any session are deleted. "+
 				"If that frees too little, publishes are rejected with 0x97 until space is available. "+
 				"auto means 1/8 of the disk, from 2MB to 256MB. The files of other programs do not count as part of the disk."),
+		key(ServiceConf, "autoRepair", "false", bools(), func(c *Config) *bool { return &c.Store.AutoRepair },
+			"Repair a damaged data directory as serve --repair does, instead of refusing to start. It is meant for unattended devices. "+
+				"A repair keeps every intact record and reports the others. It may repeat QoS 2 messages, undo deletions and lift bans."),
 		key(ServiceConf, "maxIndexBytes", "auto", sizesOrAuto(0, 1<<50), func(c *Config) *int64 { return &c.Store.MaxIndexBytes },
 			"Disk space in dataDir for the topic index, which lets a resumed session read only its own messages. "+
 				"At the limit, the oldest part of the index is dropped, and sessions scan that part of the log instead. "+

@@ -49,7 +49,7 @@ var subjects = []subject{
 	},
 	{
 		"Storage", "See [Disk space](../operate/operations.md#disk-space).",
-		"dataDir store persistence retention* diskReserve flushDiskType commitDelay segmentSize maxIndexBytes",
+		"dataDir store persistence retention* diskReserve autoRepair flushDiskType commitDelay segmentSize maxIndexBytes",
 	},
 	{
 		"Memory", "See [Memory and open files](../operate/memory.md).",

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -9,13 +10,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 )
 
-// finishRestore marks the sessions of all bridges at the first startup after a restore, including
-// those that are not configured now.
+// finishRestore marks the sessions of all bridges at the first startup after a restore or a
+// repair, including those that are not configured now.
 func (n *Node) finishRestore(ctx context.Context) error {
 	if n.cfg.Store.Type != config.StoreEmbedded || !n.cfg.Store.Persistence {
 		return nil
 	}
-	if err := backup.AfterRestore(n.cfg.Store.DataDir, func() error { return n.markBridges(ctx, store.RolledBackFact) }); err != nil {
+	mark := func() error { return n.markBridges(ctx, store.RolledBackFact) }
+	if err := errors.Join(backup.AfterRestore(n.cfg.Store.DataDir, mark), n.embedded.AfterRepair(mark)); err != nil {
 		return fmt.Errorf("mark the bridges as restored: %w", err)
 	}
 	return nil

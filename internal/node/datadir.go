@@ -90,8 +90,10 @@ func readStoreType(dir string) (string, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("dataDir: %w", err)
 	}
-	// A power loss may have truncated or zeroed the file.
-	return strings.Trim(string(text), "\x00 \r\n"), nil
+	if was := strings.Trim(string(text), "\x00 \r\n"); was == config.StoreEmbedded || was == config.StoreRocketMQ {
+		return was, nil
+	}
+	return "", nil // a damaged file is written again
 }
 
 // CheckDataDir returns the reason why a node cannot start with its data directory, if there is one.

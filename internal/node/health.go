@@ -19,6 +19,9 @@ const (
 func (n *Node) problems() []health.Problem {
 	all := append(n.publicProblems(), n.status.problems.List()...)
 	all = append(all, n.bridgeProblems()...)
+	if n.started.Load() && n.embedded != nil {
+		all = append(all, n.embedded.DamageProblems()...)
+	}
 	for _, risk := range n.cfg.Risks {
 		all = append(all, health.ParseLine("InsecureConfiguration", risk))
 	}

@@ -31,6 +31,8 @@ type Control struct {
 
 	// RebuildView allows the embedded store to rebuild a damaged view even if that loses data.
 	RebuildView bool
+	// Repair verifies the whole data directory at startup, and gives up the damaged records.
+	Repair bool
 
 	// Memory measures the memory in use. If it is nil, the node does not react to a shortage, which
 	// is right if it shares its process, because it cannot tell its own memory from the rest.
@@ -97,6 +99,8 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 			n.applyFiles(n.auth.files.Poll(now))
 			n.sessions.ExpireLogins(now)
 			banned = n.bans.Changed()
+		case <-n.damageFound():
+			n.resyncBridges(ctx)
 		case <-n.auth.keyRemoved:
 			n.sessions.RecheckLogins()
 		case <-banned:

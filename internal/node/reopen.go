@@ -106,7 +106,7 @@ func (n *Node) successor() *Node {
 	next := newNode(&cfg, n.log, n.control)
 	if next.reopenDelay = n.reopenDelay; n.embedded != nil {
 		// The flags accept the loss that the operator knew about, and no later one.
-		next.control.RebuildView = false
+		next.control.RebuildView, next.control.Repair = false, false
 	}
 	return next
 }

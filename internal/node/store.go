@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -77,14 +75,18 @@ func (n *Node) openStore(ctx context.Context) error {
 	if n.dataDir, err = openDataDir(n.cfg, n.log); err != nil {
 		return err
 	}
-	if n.bans, err = ban.Open(filepath.Join(n.cfg.Store.DataDir, bansFile), time.Now); err != nil {
-		return fmt.Errorf("load bans: %w", err)
-	}
 	if n.client == nil {
-		if n.embedded, err = local.Open(localOptions(n)); err != nil {
+		o := localOptions(n)
+		o.Repair, o.Interrupted = n.repairMode(), ctx.Err
+		if n.embedded, err = local.Open(o); err != nil {
 			return err
 		}
 		n.store = n.embedded
+	}
+	if err := n.openBans(); err != nil {
+		return err
+	}
+	if n.embedded != nil {
 		n.bans.SetBudgets(n.embedded.Writer(space.Concluding), n.embedded.Writer(space.Favored))
 		return nil
 	}

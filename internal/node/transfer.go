@@ -103,6 +103,9 @@ func WithTransfer(ctx context.Context, cfg *config.Config, log *slog.Logger, f f
 	defer cancel()
 	defer func() { err = errors.Join(err, n.Stop()) }()
 	timeout := time.AfterFunc(transferOpenTimeout, cancel)
+	if n.client == nil { // the timeout is for RocketMQ, and would interrupt a repair
+		timeout.Stop()
+	}
 	err = n.openStore(ctx)
 	if timeout.Stop(); err != nil {
 		return err

@@ -222,7 +222,8 @@ type Log interface {
 	// At the end of the queue it returns no records, and next equals from.Offset.
 	//
 	// If the records at the starting position have expired, Read continues with the oldest stored
-	// record and returns no error. missed is the number of offsets that it skipped.
+	// record and returns no error. missed is the number of offsets that it skipped. Damaged records
+	// are skipped in the same way.
 	//
 	// After ErrUnavailable, the caller should retry later. After ErrPending, it should retry once
 	// q.Ready has been called.

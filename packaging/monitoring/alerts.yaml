@@ -77,8 +77,8 @@ groups:
         for: 0m
         labels: {severity: critical}
         annotations:
-          summary: "Clients were offline for longer than messages are kept."
-          description: "{{ $labels.instance }}: Raise retentionTime, or on RocketMQ the brokers' fileReservedTime."
+          summary: "Clients were offline for longer than messages are kept, or the log is damaged."
+          description: "{{ $labels.instance }}: Raise retentionTime, or on RocketMQ the brokers' fileReservedTime, unless the node reports DataDamaged."
       - alert: RocketmqttRocketMQUnavailable
         expr: 'rocketmqtt_rocketmq_unavailable > 0'
         for: 1m

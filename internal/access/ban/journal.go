@@ -33,7 +33,7 @@ func openJournal(path string, each func(*Ban)) (*journal, error) {
 	data = data[:bytes.LastIndexByte(data, '\n')+1]
 	bans, err := decode(data)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w: correct or delete that line", path, err)
+		return nil, fmt.Errorf("%s: %w: %w", path, err, ErrDamaged)
 	}
 	for _, b := range bans {
 		each(b)

@@ -72,7 +72,8 @@ func rules() []rule {
 		},
 		{
 			"MessagesMissed", `increase(rocketmqtt_missed_offsets_total[10m]) > 0`, "0m", critical,
-			"Clients were offline for longer than messages are kept.", "Raise retentionTime, or on RocketMQ the brokers' fileReservedTime.",
+			"Clients were offline for longer than messages are kept, or the log is damaged.",
+			"Raise retentionTime, or on RocketMQ the brokers' fileReservedTime, unless the node reports DataDamaged.",
 		},
 		{
 			"RocketMQUnavailable", `rocketmqtt_rocketmq_unavailable > 0`, "1m", critical, "RocketMQ is not accepting messages.",

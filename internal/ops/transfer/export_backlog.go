@@ -119,7 +119,7 @@ func (e *exporter) writeImported(r *session.Stored) error {
 	})
 }
 
-const reasonDeleted = "the store had already deleted it"
+const reasonDeleted = "the store had already deleted it, or it is damaged"
 
 // leaveOutIfDeleted turns store.ErrExpired into a LeftOut record, and returns any other error.
 func (e *exporter) leaveOutIfDeleted(owner string, err error) error {

@@ -55,7 +55,7 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 	Denied:         {"", "the client's permissions do not let it read the topic", "allow the client to read the topic"},
 	DeniedByServer: {"", "the authorization server does not let the client read the topic", "allow it on the server at httpAclUrl"},
 	Deleted: {
-		"", "the store deleted part of the log before it was read",
+		"", "the store deleted part of the log before it was read, or found it damaged",
 		"raise retentionBytes or free up disk space; on RocketMQ, raise fileReservedTime",
 	},
 	NoSpace:        {"", "the message was deleted for lack of disk space", "raise retentionBytes, or free up disk space"},

@@ -58,7 +58,10 @@ func (r *Reader) Restore(dir string, replace bool) (replaced string, err error) 
 	if err := r.unpack(staging); err != nil {
 		return "", err
 	}
-	if _, err := local.SnapshotOfStopped(vfs.Default, staging); err != nil {
+	if _, err := local.SnapshotOfStopped(vfs.Default, staging); errors.Is(err, local.ErrNeedsRepair) {
+		return "", fmt.Errorf("the store in the archive was already damaged and cannot be opened; "+
+			"to repair it, unpack it with tar and use its directory data as dataDir: %w", err)
+	} else if err != nil {
 		return "", fmt.Errorf("the archive matches its checksums, but the store in it cannot be opened: %w", err)
 	}
 	return install(dir, old)

@@ -166,8 +166,8 @@ func (w *sampleLog) verify(s *local.Store, path string, q *store.Query) (int, er
 	reported := 0
 	for from := (store.Position{}); ; {
 		recs, next, missed, err := s.Read(from, q, 2000)
-		if missed > 0 {
-			return reported, fmt.Errorf("%d records from offset %d on were reported as expired", missed, from.Offset)
+		if err != nil {
+			return reported, err
 		}
 		for _, r := range recs {
 			if got := r.Topic + " " + string(r.Payload); got != wanted[r.Offset] {
@@ -175,12 +175,12 @@ func (w *sampleLog) verify(s *local.Store, path string, q *store.Query) (int, er
 			}
 			delete(wanted, r.Offset)
 		}
-		if err != nil {
-			if err := checkCorruptError(err, path); err != nil {
-				return reported, err
+		if missed > 0 {
+			if _, err := s.Get(from); checkCorruptError(err, path) != nil {
+				return reported, checkCorruptError(err, path)
 			}
 			reported++
-			for offset := from.Offset; offset < next; offset++ {
+			for offset := from.Offset; offset < from.Offset+missed; offset++ {
 				delete(wanted, offset)
 			}
 		}

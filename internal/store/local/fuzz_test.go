@@ -3,6 +3,7 @@ package local
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"testing"
 	"time"
@@ -132,7 +133,10 @@ func tryLog(t *testing.T, file []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := Open(Options{Dir: "data", FS: fs, DiskReserve: -1, CheckInterval: time.Hour, RecentBytes: -1})
+	s, err := Open(Options{Dir: "data", FS: fs, DiskReserve: -1, CheckInterval: time.Hour, RecentBytes: -1, Repair: RepairIfNeeded})
+	if errors.Is(err, ErrNeedsRepair) {
+		t.Fatalf("the repair did not help: %v", err)
+	}
 	if err != nil {
 		return
 	}

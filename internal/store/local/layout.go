@@ -21,13 +21,16 @@ const (
 	probeFile         = "probe.tmp"
 	snapshotDir       = "snapshot.tmp"
 	damagedViewPrefix = "view.damaged-"
+	damagedDir        = "damaged"
+	newViewDir        = "view.new"
+	oldViewDir        = "view.old"
 )
 
 // Owns reports whether the store manages the entry of its directory that has the given name. A
 // Snapshot contains everything that is needed from those entries.
 func Owns(name string) bool {
 	switch name {
-	case LogDir, ViewDir, LockFile, ballastDir, probeFile, snapshotDir, "index", "index-kept":
+	case LogDir, ViewDir, LockFile, ballastDir, probeFile, snapshotDir, damagedDir, newViewDir, oldViewDir, "index", "index-kept":
 		return true
 	}
 	return strings.HasPrefix(name, damagedViewPrefix)

@@ -97,6 +97,7 @@ type Store struct {
 
 	snapshots snapshots
 	latency   latency
+	damage    damageState
 
 	changeBufs sync.Pool // *[]byte
 
@@ -164,7 +165,7 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.openLedger()
-	lossy, err := s.recover()
+	lossy, err := s.recoverOrRepair()
 	if err != nil {
 		return err
 	}
@@ -187,8 +188,8 @@ func (s *Store) open() (err error) {
 	s.tasks.Go(s.finish)
 	s.tasks.Go(s.logSlowDisk)
 	s.tasks.Go(s.housekeep)
-	if err = s.beginRun(); err == nil && lossy {
-		err = s.removeEmptySessions()
+	if err = s.beginRun(); err == nil {
+		err = s.finishRepair(lossy)
 	}
 	if err == nil { // the ledger does not know what the replay has added to the view
 		err = s.view.flush()

@@ -86,6 +86,10 @@ type Options struct {
 	// RebuildView lets Open replace a damaged view even though segments have been deleted, which
 	// loses the state that only the view held. It has no effect on an intact view.
 	RebuildView bool
+	// Repair lets Open give up damaged records (repair.go).
+	Repair RepairMode
+	// Interrupted, if not nil, is polled during a repair. An error ends Open with that error.
+	Interrupted func() error
 
 	// AwaitStart keeps the store from deleting pending messages until Start is called with
 	// Events.Dropped, because only the events tell it which messages are really pending.

@@ -81,17 +81,16 @@ func (m *marks) nearest(base, offset int64) (near, pos int64) {
 	return -1, 0
 }
 
-// findMarks returns one index entry from the blocks numbered low through high. The pick function
-// selects the entry by moving the iterator to the first or the last key.
-func (v *sessionView) findMarks(low, high int64, pick func(*pebble.Iterator) bool) (m marks, found bool, err error) {
+// findMarks returns the last index entry of the blocks numbered low through high.
+func (v *sessionView) findMarks(low, high int64) (m marks, err error) {
 	if low > high {
-		return m, false, nil
+		return m, nil
 	}
 	it, err := v.db.NewIter(&pebble.IterOptions{
 		LowerBound: view.NumberKey(keyMarks, low, ""), UpperBound: view.NumberKey(keyMarks, high+1, ""),
 	})
 	if err == nil {
-		if found = pick(it); found {
+		if it.Last() {
 			block, _ := view.SplitNumber(it.Key())
 			var value []byte
 			value, err = it.ValueAndErr()
@@ -100,36 +99,30 @@ func (v *sessionView) findMarks(low, high int64, pick func(*pebble.Iterator) boo
 		err = errors.Join(err, it.Close())
 	}
 	if err != nil {
-		return m, false, fmt.Errorf("read record positions from the view: %w", err)
+		return m, fmt.Errorf("read record positions from the view: %w", err)
 	}
-	return m, found, nil
+	return m, nil
 }
 
 // seek moves r to the record at offset.
-func (s *Store) seek(r *scanner, offset int64) (err error) {
+func (s *Store) seek(r *scanner, offset int64) error {
+	err := s.seekByMarks(r, offset)
+	if err != nil && r.damage != r.segs[r.seg].damage.Load() { // the damage may be before offset
+		return r.seek(offset, -1, 0)
+	}
+	return err
+}
+
+func (s *Store) seekByMarks(r *scanner, offset int64) (err error) {
 	if r.file != nil && offset >= r.offset && offset-r.offset < markStride {
 		return r.seek(offset, -1, 0)
 	}
 	base, block := r.segs[max(r.segs.find(offset), 0)].base, offset>>blockShift
 	if r.marks.block != block || r.marks.positions[0] == 0 {
-		if r.marks, _, err = s.view.findMarks(base>>blockShift, block, (*pebble.Iterator).Last); err != nil {
+		if r.marks, err = s.view.findMarks(base>>blockShift, block); err != nil {
 			return err
 		}
 	}
 	near, pos := r.marks.nearest(base, offset)
 	return r.seek(offset, near, pos)
-}
-
-// nextReadableOffset returns the first offset after a corrupt record at which reading can resume.
-// That is the start of a later block in the same segment, or else the start of the next segment.
-func (s *Store) nextReadableOffset(r *scanner, bad int64) int64 {
-	end := r.end
-	if i := max(r.segs.find(bad), 0); i+1 < len(r.segs) {
-		end = r.segs[i+1].base
-	}
-	m, found, err := s.view.findMarks(bad>>blockShift+1, (end-1)>>blockShift, (*pebble.Iterator).First)
-	if err != nil || !found {
-		return end
-	}
-	return m.block << blockShift
 }

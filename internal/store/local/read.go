@@ -24,7 +24,7 @@ var scanBufs = sync.Pool{New: func() any { b := make([]byte, 0, scanChunk); retu
 // newScanner returns a scanner that reads segs up to the offset end. The caller must release it.
 func (s *Store) newScanner(segs segments, end int64) scanner {
 	buf := scanBufs.Get().(*[]byte)
-	return scanner{fs: s.opts.FS, salt: s.salt, limit: maxRecordLimit, segs: segs, end: end, buf: (*buf)[:0]}
+	return scanner{fs: s.opts.FS, salt: s.salt, examiner: s, segs: segs, end: end, buf: (*buf)[:0]}
 }
 
 // release closes the scanner and returns its buffer to the pool, unless a large record has inflated
@@ -38,10 +38,8 @@ func (r *scanner) release() {
 
 // Read implements store.Log. Near the end of the log, it reads from memory only.
 //
-// Corruption is never skipped silently. Read first returns the records before the damage. The
-// following call returns store.ErrCorrupt with the segment and byte position, and sets next to the
-// first offset after the unreadable range. A caller that continues from there therefore knows which
-// offsets it has lost.
+// Damage is never skipped silently. Read first returns the records before a hole. The following
+// call returns no records, and reports the offsets of the hole as missed.
 func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next int64, missed int64, err error) {
 	if !s.users.enter() {
 		return nil, from.Offset, 0, store.ErrClosed
@@ -60,7 +58,9 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 				next = floor
 			}
 			if next < base {
-				recs, next, err = s.readKept(next, base, q, maxBytes)
+				if recs, next, err = s.readKept(next, base, q, maxBytes); errors.Is(err, store.ErrCorrupt) && next > from.Offset {
+					return nil, next, missed + 1, s.kept.skipDamaged(next - 1)
+				}
 				return recs, next, missed, err
 			}
 		}
@@ -71,24 +71,32 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 		if err != nil && errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0] {
 			continue // retention deleted the segment in the meantime
 		}
+		if bad, ok := errors.AsType[*corruption](err); ok {
+			return nil, bad.next, missed + bad.next - bad.offset, nil
+		}
 		return recs, next, missed, err
 	}
 }
 
 // readLog implements Read for offsets that are still in the segments.
 func (s *Store) readLog(segs segments, from, end int64, q *store.Query, maxBytes int) ([]store.Record, int64, error) {
+	// The topic index may not know what a hole held, so it must not lead a reader past one.
+	known := s.nextHole(segs, from)
+	if known != nil && !s.recent.has(from) {
+		if lost := segs[segs.find(from)].lostAt(from); lost != nil {
+			return nil, from, lost
+		}
+		end = min(end, known.from.offset)
+	}
 	r := s.newReader(q, maxBytes)
 	r.scan = s.newScanner(segs, end)
 	next, err := r.run(s.topics.log, from, end, r.readRange)
 	r.scan.release()
+	if s.nextHole(segs, from) != known { // the indexer may have found it during this read
+		return s.readLog(segs, from, end, q, maxBytes)
+	}
 	if recs := r.records(); len(recs) > 0 {
 		return recs, next, nil // if there was an error, the next call will hit it again
-	}
-	if bad := (*corruption)(nil); errors.As(err, &bad) {
-		next = s.nextReadableOffset(&r.scan, max(next, bad.offset))
-		s.limitedLog.Error("log is corrupt; failed to read a range of records", "segment", bad.path, "byte", bad.pos,
-			"from_offset", bad.offset, "to_offset", next, "what", bad.reason)
-		err = fmt.Errorf("read offsets %d to %d: %w", bad.offset, next, err)
 	}
 	return nil, next, err
 }
@@ -247,7 +255,8 @@ func (s *Store) readBody(r *scanner, h *header) (body []byte, shared bool, err e
 	return body, false, err
 }
 
-// Get implements store.Log.
+// Get implements store.Log. The error for a damaged record is both store.ErrCorrupt and
+// store.ErrExpired, because trying again does not help.
 func (s *Store) Get(p store.Position) (store.Record, error) {
 	if !s.users.enter() {
 		return store.Record{}, store.ErrClosed
@@ -258,7 +267,9 @@ func (s *Store) Get(p store.Position) (store.Record, error) {
 		segs := *s.segs.Load()
 		if p.Offset < segs[0].base {
 			for _, get := range [...]func(int64) (store.Record, bool, error){s.getKept, s.getRetained} {
-				if rec, found, err := get(p.Offset); found || err != nil {
+				if rec, found, err := get(p.Offset); errors.Is(err, errStored) {
+					return store.Record{}, errors.Join(err, store.ErrExpired, s.kept.skipDamaged(p.Offset))
+				} else if found || err != nil {
 					return rec, err
 				}
 			}
@@ -274,6 +285,12 @@ func (s *Store) Get(p store.Position) (store.Record, error) {
 		if err != nil && errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0] {
 			continue // retention deleted the segment in the meantime
 		}
+		if bad, ok := errors.AsType[*corruption](err); ok {
+			if rec, found, err := s.getRetained(p.Offset); found || err != nil {
+				return rec, err
+			}
+			err = fmt.Errorf("%w: %w", bad, store.ErrExpired)
+		}
 		return rec, err
 	}
 }
@@ -283,11 +300,11 @@ func (s *Store) getFromSegment(segs segments, offset, end int64) (store.Record, 
 	r := s.newScanner(segs, end)
 	defer r.release()
 	if err := s.seek(&r, offset); err != nil {
-		return store.Record{}, s.logCorruption(err)
+		return store.Record{}, err
 	}
 	h, err := r.peek()
 	if err != nil {
-		return store.Record{}, s.logCorruption(err)
+		return store.Record{}, err
 	}
 	if h.offset != offset {
 		return store.Record{}, fmt.Errorf("offset %d was lost before it was synced: %w", offset, store.ErrExpired)
@@ -297,23 +314,14 @@ func (s *Store) getFromSegment(segs segments, offset, end int64) (store.Record, 
 	}
 	body, shared, err := s.readBody(&r, &h)
 	if err != nil {
-		return store.Record{}, s.logCorruption(err)
+		return store.Record{}, err
 	}
 	if !shared {
 		body = slices.Clone(body)
 	}
 	p, err := parseMessage(&h, body)
 	if err != nil {
-		return store.Record{}, s.logCorruption(r.malformed(&h, err))
+		return store.Record{}, r.malformed(&h, err)
 	}
 	return p.rec, nil
-}
-
-// logCorruption logs err if it describes a corrupt record, and returns it.
-func (s *Store) logCorruption(err error) error {
-	if bad := (*corruption)(nil); errors.As(err, &bad) {
-		s.limitedLog.Error("log is corrupt; failed to read a record", "segment", bad.path, "byte", bad.pos,
-			"offset", bad.offset, "what", bad.reason)
-	}
-	return err
 }

@@ -4,15 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // Every Open verifies all checksums of the view. As long as the log starts at offset 0, a damaged
 // view is simply replayed from it. Once a segment has been deleted, the view has the only copy of
-// the state from that segment, and only the operator may give that up (Options.RebuildView).
+// the state from that segment, and only the operator may give that up (Options.RebuildView),
+// or the damaged part of it (Options.Repair).
 
 // ErrViewDamaged is part of the error of a store that failed because it read a damaged file of its
 // view.
@@ -20,11 +24,11 @@ var ErrViewDamaged = kv.ErrDamaged
 
 // inspectView reads the extent of the view in dir without changing the view. The result has no
 // database. The damage result says why the view cannot be used with the given log.
-func (s *Store) inspectView(dir string, list segments) (v *sessionView, damage, err error) {
+func (s *Store) inspectView(dir string, list segments, load func(pebble.Reader) error) (v *sessionView, damage, err error) {
 	v = new(sessionView)
-	err = kv.Inspect(s.opts.FS, dir, v.readExtent)
+	err = kv.Inspect(s.opts.FS, dir, func(db pebble.Reader) error { return errors.Join(v.readExtent(db), load(db)) })
 	switch {
-	case kv.IsDamage(err):
+	case kv.IsDamage(err), kv.IsUnreadable(err):
 		return v, err, nil
 	case err != nil:
 		return nil, nil, fmt.Errorf("read the view in %s: %w", dir, err)
@@ -40,7 +44,7 @@ func (s *Store) inspectView(dir string, list segments) (v *sessionView, damage, 
 // that loses data.
 func (s *Store) prepareView(list segments) (lossy bool, err error) {
 	fsys, dir := s.opts.FS, s.path(ViewDir)
-	v, damage, err := s.inspectView(dir, list)
+	v, damage, err := s.inspectView(dir, list, func(pebble.Reader) error { return nil })
 	if err != nil {
 		return false, err
 	}
@@ -59,6 +63,12 @@ func (s *Store) prepareView(list segments) (lossy bool, err error) {
 	if lossy && !s.opts.RebuildView {
 		return false, refuseRebuild(dir, damage, list)
 	}
+	if err := s.verifyForRebuild(list); err != nil {
+		return false, fmt.Errorf("%w (%w), and the log cannot replace it: %w", ErrViewDamaged, damage, err)
+	}
+	if err := s.removeOldDamagedViews(); err != nil {
+		return false, err
+	}
 	aside := s.path(damagedViewPrefix + s.opts.Wall().UTC().Format("20060102T150405.000Z"))
 	if err := fsys.Rename(dir, aside); errors.Is(err, fs.ErrNotExist) {
 		aside = "none"
@@ -76,13 +86,42 @@ func (s *Store) prepareView(list segments) (lossy bool, err error) {
 	return lossy, kv.SyncDir(fsys, s.opts.Dir)
 }
 
+// verifyForRebuild refuses a log with holes, because a repair can still use the damaged view.
+func (s *Store) verifyForRebuild(list segments) error {
+	for i, seg := range list {
+		if i == len(list)-1 {
+			_, err := s.readTail(seg)
+			return err
+		}
+		m, err := mapSegment(s.opts.FS, seg, list[i+1].prevEnd)
+		if err != nil {
+			return err
+		}
+		if len(m.holes) > 0 {
+			return needsRepair(m.holes[0].describe(seg, "the record is damaged or missing"))
+		}
+	}
+	return nil
+}
+
+// removeOldDamagedViews makes room for another damaged view. A failing disk would otherwise fill up
+// with them.
+func (s *Store) removeOldDamagedViews() error {
+	const maxDamagedViews = 3
+	names, err := s.opts.FS.List(s.opts.Dir)
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, damagedViewPrefix) })
+	for slices.Sort(names); len(names) >= maxDamagedViews && err == nil; names = names[1:] {
+		err = s.opts.FS.RemoveAll(s.path(names[0]))
+	}
+	return err
+}
+
 // isComplete reports whether the log still has its first segment.
 func (l segments) isComplete() bool { return len(l) > 0 && l[0].base == 0 }
 
 func refuseRebuild(dir string, damage error, list segments) error {
-	return fmt.Errorf("%w: the view in %s is damaged (%w), and the log no longer holds everything that is needed to rebuild it; "+
-		"a rebuild would lose %s; either %s, or accept the loss by starting once with rocketmqtt serve --rebuild-view, "+
-		"which keeps the damaged files", store.ErrCorrupt, dir, damage, describeLoss(list), adviseRestore)
+	return needsRepair(fmt.Errorf("the view in %s is damaged (%w), and the log no longer holds everything that is needed to rebuild it, "+
+		"so --rebuild-view would lose %s", dir, damage, describeLoss(list)))
 }
 
 // describeLoss says what a view lacks if it is rebuilt from an incomplete log.
@@ -110,36 +149,4 @@ func (s *Store) acceptLogStart(first int64) error {
 	}
 	k.first, v.first = first, first
 	return v.commitLogStart(&k)
-}
-
-// removeEmptySessions removes the sessions that have no subscriptions after a lossy rebuild. The
-// log may show that a client resumed its session, but not what it had subscribed to before. If
-// that client were told that its session is present [MQTT-3.2.2-3], it would not subscribe again.
-func (s *Store) removeEmptySessions() error {
-	q := store.ClientQuery{Limit: 1000}
-	for {
-		clients, next, err := s.Clients(&q)
-		if err != nil {
-			return err
-		}
-		w, removed := waiter{done: make(chan error, len(clients))}, 0
-		for _, c := range clients {
-			session, err := s.Load(c.Client)
-			if err != nil {
-				return err
-			}
-			if session != nil && len(session.Subscriptions) == 0 {
-				s.Change(&store.Change{Kind: store.Remove, Client: c.Client, WillAt: store.Immediately}, &w, 0)
-				removed++
-			}
-		}
-		for range removed {
-			if err := <-w.done; err != nil {
-				return err
-			}
-		}
-		if q.After = next; next == "" {
-			return nil
-		}
-	}
 }

@@ -143,15 +143,6 @@ func setLag(rec []byte, lag uint32, salt uint32) {
 	binary.LittleEndian.PutUint32(rec, crc32.Update(salt, castagnoli, rec[4:recordHeader]))
 }
 
-func isZero(b []byte) bool {
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
-}
-
 // messageLayout holds the parts of a message record that can be computed before its offset is
 // known, and therefore outside the lock.
 type messageLayout struct {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -23,7 +22,7 @@ import (
 //  3. Rewrite the end of the log and zero the rest of the file. Records after the last known sync
 //     may exist only in the page cache, which can even hold data that a failed sync has lost.
 //  4. Replay the records that the view does not reflect yet. Corruption among them also makes Open
-//     fail. Corruption in earlier records is detected by Read.
+//     fail. Corruption in earlier records is detected by Read (damage.go).
 
 const adviseRestore = "restore a backup with rocketmqtt restore"
 
@@ -34,6 +33,10 @@ func (s *Store) recover() (lossy bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	return s.recoverFrom(list)
+}
+
+func (s *Store) recoverFrom(list segments) (lossy bool, err error) {
 	if lossy, err = s.prepareView(list); err != nil {
 		return false, err
 	}
@@ -67,6 +70,10 @@ func (s *Store) recoverLog(list segments) error {
 	if err := checkLogEnd(s.view, last, t); err != nil {
 		return err
 	}
+	if t.torn > 0 {
+		s.log.Warn("discarding an incomplete, unacknowledged write at the end of the log",
+			"segment", last.path, "byte", t.pos, "offset", t.offset, "bytes", t.torn)
+	}
 	if err := s.repairTail(last, t); err != nil {
 		return err
 	}
@@ -76,8 +83,7 @@ func (s *Store) recoverLog(list segments) error {
 	s.writer.durable.Store(t.offset)
 	s.writer.end = t.offset
 	if err := s.replay(list, t.offset); err != nil {
-		return fmt.Errorf("%w; %s, or discard the newest part of the log by moving this segment and all later ones elsewhere",
-			err, adviseRestore)
+		return err
 	}
 	end := t.offset
 	if ahead := s.view.state.next; ahead > end {
@@ -101,18 +107,17 @@ func (s *Store) recoverLog(list segments) error {
 // create starts an empty log.
 func (s *Store) create() error {
 	if n := s.view.state.next; n > 0 {
-		return fmt.Errorf(
-			"%s has no segments, but its view reflects %d records; put the segments back, %s, "+
-				"or remove the whole directory to start over: %w",
-			s.logDir, n, adviseRestore, store.ErrCorrupt)
+		return needsRepair(fmt.Errorf("%s has no segments, but its view reflects %d records; put them back if you have them", s.logDir, n))
 	}
-	var salt [4]byte
-	if _, err := rand.Read(salt[:]); err != nil {
-		return fmt.Errorf("generate a salt: %w", err)
-	}
-	s.salt = binary.LittleEndian.Uint32(salt[:])
+	s.salt = newSalt()
 	s.clock.beginLog()
 	return s.beginSegment(0, 0)
+}
+
+func newSalt() uint32 {
+	var salt [4]byte
+	_, _ = rand.Read(salt[:]) // never fails
+	return binary.LittleEndian.Uint32(salt[:])
 }
 
 // loadSegments reads and cross-checks the segment headers. It removes the last segment if a crash
@@ -124,60 +129,39 @@ func (s *Store) loadSegments() (segments, error) {
 	}
 	var list segments
 	for i, base := range bases {
-		path := s.opts.FS.PathJoin(s.logDir, segmentName(base))
-		seg, err := readSegment(s.opts.FS, path, base)
-		if errors.Is(err, errSegmentHeader) && i == len(bases)-1 {
-			empty, emptyErr := s.neverWritten(path)
-			if emptyErr != nil {
-				return nil, emptyErr
-			}
-			if empty {
-				s.log.Info("removed an incomplete segment left by a crash", "segment", path)
-				return list, s.removeSegment(path)
-			}
-		}
-		if errors.Is(err, errSegmentHeader) {
-			err = fmt.Errorf("%w: %w; %s", err, store.ErrCorrupt, adviseRestore)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if i > 0 {
-			prev := list[i-1]
-			if seg.salt != prev.salt {
-				return nil, fmt.Errorf("segments %s and %s belong to different logs: %w", path, prev.path, store.ErrCorrupt)
-			}
-			if seg.prevBase != prev.base || seg.prevEnd < prev.base || seg.prevEnd > base {
-				return nil, fmt.Errorf("segment %s is missing: it should precede %s, but the preceding file is %s; put it back or %s: %w",
-					s.opts.FS.PathJoin(s.logDir, segmentName(seg.prevBase)), path, prev.path, adviseRestore, store.ErrCorrupt)
-			}
+		seg, err := s.loadSegment(base, i == len(bases)-1)
+		switch {
+		case err != nil || seg == nil:
+			return list, err
+		case i > 0 && seg.salt != list[i-1].salt:
+			return nil, errForeignSegment(seg, list[i-1])
+		case i > 0 && !seg.follows(list[i-1]):
+			return nil, needsRepair(fmt.Errorf("segment %s is missing between %s and %s; put it back if you have it",
+				s.opts.FS.PathJoin(s.logDir, segmentName(seg.prevBase)), list[i-1].path, seg.path))
 		}
 		list = append(list, seg)
 	}
 	return list, nil
 }
 
-// neverWritten reports whether no record was ever written to a segment file, which means that only
-// zeros follow its header.
-func (s *Store) neverWritten(path string) (bool, error) {
-	f, err := s.opts.FS.Open(path)
-	if err != nil {
-		return false, fmt.Errorf("open segment %s: %w", path, err)
+// loadSegment reads one header. It returns nil if it has removed the segment.
+func (s *Store) loadSegment(base int64, isLast bool) (*segment, error) {
+	path := s.opts.FS.PathJoin(s.logDir, segmentName(base))
+	seg, err := readSegment(s.opts.FS, path, base)
+	switch {
+	// A header is synced before the file grows, so a longer file has had a valid one.
+	case errors.Is(err, errSegmentHeader) && isLast && seg.size.Load() <= segmentHeader:
+		s.log.Info("removed an incomplete segment left by a crash", "segment", path)
+		return nil, s.removeSegment(path)
+	case errors.Is(err, errSegmentHeader), kv.IsUnreadable(err):
+		return nil, needsRepair(err)
 	}
-	defer f.Close() //nolint:errcheck // read-only
-	buf := make([]byte, scanChunk)
-	for pos := int64(segmentHeader); ; pos += int64(len(buf)) {
-		n, err := f.ReadAt(buf, pos)
-		if !isZero(buf[:n]) {
-			return false, nil
-		}
-		if errors.Is(err, io.EOF) {
-			return true, nil
-		}
-		if err != nil {
-			return false, fmt.Errorf("read segment %s at byte %d: %w", path, pos, err)
-		}
-	}
+	return seg, err
+}
+
+func errForeignSegment(a, b *segment) error {
+	return fmt.Errorf("segments %s and %s belong to different logs; move the files of the other log elsewhere: %w",
+		a.path, b.path, store.ErrCorrupt)
 }
 
 func (s *Store) removeSegment(path string) error {
@@ -189,94 +173,40 @@ func (s *Store) removeSegment(path string) error {
 
 // logTail describes the end of the log.
 type logTail struct {
-	offset  int64 // offset of the next record
-	pos     int64 // file position of the next record
-	synced  int64 // the file is known to be synced up to this position; may be 0
-	size    int64 // size of the file
-	time    int64 // time of the last record, or the segment's creation time if it is empty
-	invalid error // why the data at pos is invalid, or nil if there is no data
+	offset int64 // offset of the next record
+	pos    int64 // file position of the next record
+	synced int64 // the file is known to be synced up to this position; may be 0
+	size   int64 // size of the file
+	time   int64 // time of the last record, or the segment's creation time if it is empty
+	torn   int64 // approximate size of the invalid data at pos
 }
 
-// readTail reads the entire last segment to find the end of the log.
+// readTail reads the entire last segment to find the end of the log. It returns an error if invalid
+// data had been synced, because that means corruption rather than a torn write.
 func (s *Store) readTail(last *segment) (t logTail, err error) {
-	r := scanner{fs: s.opts.FS, salt: s.salt, limit: maxRecordLimit, segs: segments{last}, end: math.MaxInt64}
-	defer r.close()
-	if err := r.open(0); err != nil {
+	m, err := mapSegment(s.opts.FS, last, unknownEnd)
+	if err != nil {
 		return t, err
 	}
-	t = logTail{size: r.size, time: last.created}
-	for r.pos < r.size {
-		at := r.pos
-		h, _, err := r.next()
-		if bad := (*corruption)(nil); errors.As(err, &bad) {
-			t.invalid = err
-			break
-		}
-		if err != nil {
-			return t, err
-		}
-		t.time = h.time
-		if h.lag == 0 {
-			t.synced = at
-		}
+	h := m.holes[0]
+	t = logTail{offset: h.from.offset, pos: h.from.pos, synced: h.synced, size: last.size.Load(), time: h.time}
+	switch {
+	case m.unreadable != nil:
+		return t, needsRepair(m.unreadable)
+	case m.watermark > t.offset:
+		return t, needsRepair(h.describe(last, "the record is damaged, and a later one shows that it had been synced"))
 	}
-	t.offset, t.pos = r.offset, r.pos
-	if t.invalid == nil {
-		return t, nil
-	}
-	return t, s.validateTail(last, &r, &t)
-}
-
-// validateTail checks that the log may be truncated at the end that t describes. It returns an
-// error if the invalid data after that point had been synced, because that means corruption rather
-// than a torn write.
-func (s *Store) validateTail(last *segment, r *scanner, t *logTail) error {
-	rest := make([]byte, t.size-t.pos)
-	n, err := r.file.ReadAt(rest, t.pos)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("read segment %s at byte %d: %w", last.path, t.pos, err)
-	}
-	rest = rest[:n]
-	if isZero(rest) {
-		t.invalid = nil
-		return nil
-	}
-	if at := findWatermarkAbove(rest, t.offset, s.salt); at >= 0 {
-		return fmt.Errorf("%w; the record at byte %d was written after this one was synced, so this is corruption and not a torn write; "+
-			"%s, or discard the records from offset %d on by moving the file elsewhere",
-			t.invalid, t.pos+int64(at), adviseRestore, last.base)
-	}
-	s.log.Warn("discarding an incomplete, unacknowledged write at the end of the log",
-		"segment", last.path, "byte", t.pos, "offset", t.offset, "bytes", len(bytes.TrimRight(rest, "\x00")), "why", t.invalid)
-	return nil
-}
-
-// findWatermarkAbove searches b for a valid record whose sync watermark proves that the given
-// offset had been synced. It returns the byte position of that record in b, or -1.
-func findWatermarkAbove(b []byte, offset int64, salt uint32) int {
-	le := binary.LittleEndian
-	for i := 1; i+recordHeader <= len(b); i++ {
-		if o := int64(le.Uint64(b[i+offOffset:])); o <= offset || o > offset+math.MaxUint32 {
-			continue
-		}
-		h, ok := parseHeader(b[i:], salt)
-		if !ok || h.offset-int64(h.lag) <= offset || h.size() > int64(len(b)-i) {
-			continue
-		}
-		if h.bodyOK(b[i+recordHeader:i+int(h.size())], salt) {
-			return i
-		}
-	}
-	return -1
+	file := kv.OpenWindow(s.opts.FS, last.path)
+	file.Each(t.pos, t.size, func(b []byte) { t.torn += int64(len(bytes.TrimRight(b, "\x00"))) })
+	return t, file.Close()
 }
 
 // checkLogEnd verifies that the log has every record that the view knows to be synced.
 func checkLogEnd(v *sessionView, last *segment, t logTail) error {
 	if t.offset < v.state.durable {
-		return fmt.Errorf(
-			"segment %s ends at byte %d, offset %d, but the log was synced up to offset %d, "+
-				"so its end or a later segment is missing; %s: %w",
-			last.path, t.pos, t.offset, v.state.durable, adviseRestore, store.ErrCorrupt)
+		return needsRepair(fmt.Errorf(
+			"segment %s ends at byte %d, offset %d, but the log was synced up to offset %d, so its end or a later segment is missing",
+			last.path, t.pos, t.offset, v.state.durable))
 	}
 	return nil
 }
@@ -284,11 +214,10 @@ func checkLogEnd(v *sessionView, last *segment, t logTail) error {
 // checkLogStart verifies that no segment is missing before the first one.
 func (s *Store) checkLogStart(v *sessionView, first *segment) error {
 	if first.base > v.first {
-		return fmt.Errorf(
+		return needsRepair(fmt.Errorf(
 			"segment %s is missing: the log starts with %s at offset %d, but according to the view, "+
-				"retention has not deleted anything from offset %d on; put the file back, %s, "+
-				"or give up the pending messages in between with rocketmqtt serve --rebuild-view: %w",
-			s.opts.FS.PathJoin(s.logDir, segmentName(v.first)), first.path, first.base, v.first, adviseRestore, store.ErrCorrupt)
+				"retention has not deleted anything from offset %d on; put the file back if you have it",
+			s.opts.FS.PathJoin(s.logDir, segmentName(v.first)), first.path, first.base, v.first))
 	}
 	return nil
 }
@@ -321,51 +250,4 @@ func (s *Store) repairTail(last *segment, t logTail) error {
 	last.size.Store(t.pos)
 	s.writer.filled = t.size
 	return nil
-}
-
-// replayChunk is the number of records that a replay applies per transaction.
-const replayChunk = 4096
-
-// replay applies the log to the view, up to the offset end. It starts at the beginning of an index
-// block, slightly earlier than the view needs, in order to collect the file positions of that
-// block.
-func (s *Store) replay(list segments, end int64) error {
-	v := s.view
-	from := max(min(v.state.next, end)&^blockMask, list[0].base)
-	if from >= end {
-		return nil
-	}
-	r := scanner{fs: s.opts.FS, salt: s.salt, limit: maxRecordLimit, segs: list, end: end}
-	defer r.close()
-	if err := s.seek(&r, from); err != nil {
-		return err
-	}
-	t := v.txn()
-	defer func() { t.Close() }()
-	for n := 0; ; n++ {
-		h, body, err := r.next()
-		if errors.Is(err, io.EOF) {
-			return t.commit(max(end, v.state.next), max(end, v.state.durable))
-		}
-		if err != nil {
-			return err
-		}
-		// A start record may be committed in several steps, so commit the earlier records first.
-		if n == replayChunk || h.kind == kindStart {
-			if err := t.commit(max(h.offset, v.state.next), v.state.durable); err != nil {
-				return err
-			}
-			t.Close()
-			t, n = v.txn(), 0
-		}
-		pos := r.pos - h.size()
-		if h.offset < v.state.next {
-			err = t.mark(&h, pos)
-		} else {
-			err = t.record(&h, body, pos)
-		}
-		if err != nil {
-			return err
-		}
-	}
 }

@@ -3,6 +3,7 @@ package local
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
@@ -107,7 +108,7 @@ func (s *Store) eachRecord(segs segments, end int64, ranges []index.Range, visit
 				h, body, err = r.next()
 			}
 			if bad := (*corruption)(nil); errors.As(err, &bad) {
-				at = s.nextReadableOffset(&r, at)
+				at = bad.next
 				s.limitedLog.Error("log is corrupt; unreadable records will be deleted with their segment",
 					"segment", bad.path, "byte", bad.pos,
 					"from_offset", bad.offset, "to_offset", at, "what", bad.reason)
@@ -142,7 +143,7 @@ func (s *Store) advanceLogStart(old *segment, k *keptState) error {
 	if s.snapshots.adoptLocked(old) {
 		return nil
 	}
-	if err := s.opts.FS.Remove(old.path); err != nil {
+	if err := ignore(s.opts.FS.Remove(old.path), fs.ErrNotExist); err != nil {
 		return fmt.Errorf("remove %s: %w", old.path, err)
 	}
 	return nil

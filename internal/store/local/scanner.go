@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // A scanner starts with small reads, because it may need only one record. The read size then
@@ -17,20 +19,24 @@ const (
 	scanChunk    = 128 << 10
 )
 
-// scanner reads records from segments in order and verifies them. It is not safe for concurrent
-// use.
+// scanner reads records from segments in order and verifies them. After an error, it must be
+// moved with seek. It is not safe for concurrent use.
 type scanner struct {
-	fs    vfs.FS
-	salt  uint32
-	limit int64 // maximum size of one record
-	segs  segments
-	end   int64 // offset at which to stop
+	fs   vfs.FS
+	salt uint32
+	segs segments
+	end  int64 // offset at which to stop
+	// examiner is asked to map a segment in which a read has failed.
+	examiner interface {
+		examine(seg *segment, seen *segmentMap, cause error) error
+	}
 
 	seg    int // index of the open segment
 	file   vfs.File
-	size   int64 // readable size of the open segment
-	offset int64 // offset of the next record
-	pos    int64 // file position of the next record
+	damage *segmentMap // of that segment, when it was opened
+	size   int64       // readable size of the open segment
+	offset int64       // offset of the next record
+	pos    int64       // file position of the next record
 	buf    []byte
 	bufPos int64 // file position of the start of buf
 	ahead  int   // size of the next read
@@ -43,6 +49,7 @@ type corruption struct {
 	path   string
 	pos    int64
 	offset int64
+	next   int64 // the offset at which reading can continue
 	reason string
 }
 
@@ -65,13 +72,32 @@ func (r *scanner) close() {
 func (r *scanner) open(i int) error {
 	r.close()
 	seg := r.segs[i]
+	r.seg, r.size, r.damage = i, seg.size.Load(), seg.damage.Load()
+	r.offset, r.pos, r.buf = seg.base, segmentHeader, r.buf[:0]
 	f, err := r.fs.Open(seg.path)
 	if err != nil {
-		return fmt.Errorf("open segment %s: %w", seg.path, err)
+		return r.explain(fmt.Errorf("open segment %s: %w", seg.path, err))
 	}
-	r.file, r.seg, r.size = f, i, seg.size.Load()
-	r.offset, r.pos, r.buf = seg.base, segmentHeader, r.buf[:0]
+	r.file = f
 	return nil
+}
+
+// explain handles a failure to read the current record. It returns a corruption only if the record
+// is in a hole, so that no caller skips records because of a single bad read.
+func (r *scanner) explain(err error) error {
+	if !errors.Is(err, store.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) && !kv.IsUnreadable(err) {
+		return err
+	}
+	seg := r.segs[r.seg]
+	if r.close(); seg.lostAt(r.offset) == nil {
+		if err := r.examiner.examine(seg, r.damage, err); err != nil {
+			return err
+		}
+	}
+	if lost := seg.lostAt(r.offset); lost != nil {
+		return lost
+	}
+	return errReadAgain(err)
 }
 
 // seek moves the scanner to the record at offset. The other two arguments are a hint: nearOffset is
@@ -79,10 +105,20 @@ func (r *scanner) open(i int) error {
 // position. A nearOffset below the start of the segment means that there is no hint.
 func (r *scanner) seek(offset, nearOffset, near int64) error {
 	i := max(r.segs.find(offset), 0)
+	if i+1 < len(r.segs) && offset >= r.segs[i+1].prevEnd { // no record has this offset
+		return r.open(i + 1)
+	}
+	if lost := r.segs[i].lostAt(offset); lost != nil {
+		return lost
+	}
 	if r.file == nil || r.seg != i || r.offset > offset {
 		if err := r.open(i); err != nil {
 			return err
 		}
+	}
+	if r.damage = r.segs[i].damage.Load(); r.damage != nil {
+		at := r.damage.nearest(offset)
+		nearOffset, near = at.offset, at.pos
 	}
 	if nearOffset > r.offset {
 		r.offset, r.pos = nearOffset, near
@@ -93,6 +129,10 @@ func (r *scanner) seek(offset, nearOffset, near int64) error {
 			return err
 		}
 		r.skip(&h)
+	}
+	if near != 0 && r.offset == nearOffset && offset < r.end { // a wrong hint must fail here
+		_, err := r.header()
+		return err
 	}
 	return nil
 }
@@ -164,7 +204,7 @@ func (r *scanner) header() (h header, err error) {
 		return h, r.corrupt("checksum mismatch in the record header")
 	case h.offset != r.offset:
 		return h, r.corrupt(fmt.Sprintf("record has the unexpected offset %d", h.offset))
-	case h.size() > r.limit:
+	case h.size() > maxRecordLimit:
 		return h, r.corrupt(fmt.Sprintf("record size of %d bytes exceeds the limit", h.size()))
 	}
 	return h, nil
@@ -185,6 +225,9 @@ func (r *scanner) fill(n int) ([]byte, error) {
 		r.buf = make([]byte, want)
 	}
 	got, err := r.file.ReadAt(r.buf[:want], r.pos)
+	if got < n && kv.IsUnreadable(err) { // the bad block may be in the part that was read ahead
+		got, err = r.file.ReadAt(r.buf[:n], r.pos)
+	}
 	r.buf, r.bufPos = r.buf[:got], r.pos
 	r.bytes += int64(got)
 	if got >= n {
@@ -194,15 +237,15 @@ func (r *scanner) fill(n int) ([]byte, error) {
 	if err == nil || errors.Is(err, io.EOF) {
 		return nil, r.corrupt(fmt.Sprintf("file ends at byte %d, in the middle of a record", r.pos+int64(got)))
 	}
-	return nil, fmt.Errorf("read segment %s at byte %d: %w", r.segs[r.seg].path, r.pos, err)
+	return nil, r.explain(fmt.Errorf("read segment %s at byte %d: %w", r.segs[r.seg].path, r.pos, err))
 }
 
 // malformed returns the error for the record that was just read, whose checksums match but whose
 // content cannot be decoded.
 func (r *scanner) malformed(h *header, err error) error {
-	return &corruption{path: r.segs[r.seg].path, pos: r.pos - h.size(), offset: h.offset, reason: err.Error()}
+	return &corruption{path: r.segs[r.seg].path, pos: r.pos - h.size(), offset: h.offset, next: h.offset + 1, reason: err.Error()}
 }
 
 func (r *scanner) corrupt(what string) error {
-	return &corruption{path: r.segs[r.seg].path, pos: r.pos, offset: r.offset, reason: what}
+	return r.explain(&corruption{path: r.segs[r.seg].path, pos: r.pos, offset: r.offset, reason: what})
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -28,7 +29,7 @@ import (
 // Records follow without gaps. After the last record come zeros, or the remains of a torn write.
 // Only the last segment is ever written, so a segment does not store its own end: that is the
 // prevEnd of the next segment. prevEnd differs from base only where a crash lost unsynced records
-// with Options.NoSync (see recover.go).
+// with Options.NoSync (see recover.go), or where a repair found the end of the log missing.
 const (
 	segmentHeader  = 64
 	segmentMagic   = "RMQTTLOG"
@@ -41,7 +42,7 @@ const (
 // writeCategory labels the log's writes for file systems that keep statistics by category.
 const writeCategory = vfs.DiskWriteCategory("rocketmqtt-log")
 
-// segment is one file of the log. Once it is in Store.segs, only its size changes.
+// segment is one file of the log. Once it is in Store.segs, its header does not change.
 type segment struct {
 	path     string
 	base     int64 // offset of the first record
@@ -53,6 +54,19 @@ type segment struct {
 	// size is the number of bytes in the header and the records. For a segment that was completed
 	// in an earlier run, it is the size of the file.
 	size atomic.Int64
+
+	damage          atomic.Pointer[segmentMap] // nil unless a read has failed
+	unreadableSince time.Time                  // guarded by damageState.turn
+}
+
+// newSegment returns a segment without a predecessor, a creation time or a file.
+func (s *Store) newSegment(base, prevEnd int64) *segment {
+	path := s.opts.FS.PathJoin(s.logDir, segmentName(base))
+	return &segment{path: path, base: base, prevBase: -1, prevEnd: prevEnd, salt: s.salt, version: segmentVersion}
+}
+
+func (s *segment) follows(prev *segment) bool {
+	return s.prevBase == prev.base && s.prevEnd >= prev.base && s.prevEnd <= s.base
 }
 
 func segmentName(base int64) string { return fmt.Sprintf("%020d%s", base, segmentSuffix) }
@@ -150,7 +164,8 @@ func readSegment(fs vfs.FS, path string, base int64) (*segment, error) {
 		return s, fmt.Errorf("segment %s at byte 0: %w", path, err)
 	}
 	if s.base != base {
-		return s, fmt.Errorf("segment %s has the mismatched start offset %d in its header: %w", path, s.base, store.ErrCorrupt)
+		return s, fmt.Errorf("segment %s has the mismatched start offset %d in its header; rename it to %s or move it elsewhere: %w",
+			path, s.base, segmentName(s.base), store.ErrCorrupt)
 	}
 	return s, nil
 }
@@ -197,4 +212,11 @@ func (l segments) end(i int, durable int64) int64 {
 		return l[i+1].prevEnd
 	}
 	return durable
+}
+
+func (l segments) bytes() (total int64) {
+	for _, seg := range l {
+		total += seg.size.Load()
+	}
+	return total
 }

@@ -165,6 +165,12 @@ func SnapshotOfStopped(fsys vfs.FS, dir string) (*Snapshot, error) {
 		return nil, err
 	}
 	s := &Store{opts: o, log: o.Logger, logDir: fsys.PathJoin(dir, LogDir)}
+	if err := s.loadReport(); err != nil {
+		return nil, err
+	}
+	if s.isRepairUnfinished() {
+		return nil, needsRepair(errors.New("a repair was interrupted"))
+	}
 	list, err := s.loadSegments()
 	if err != nil {
 		return nil, err

@@ -23,6 +23,7 @@ type Stats struct {
 	Kept         int64     // pending messages that were kept from deleted segments
 	KeptBytes    int64     // total size of the kept messages
 	Lost         int64     // pending messages that were deleted to free space
+	Damaged      int64     // records that were lost to damage; a lower bound
 	DiskFree     int64     // free bytes, measured at most a second ago
 	DiskReserve  int64
 	Full, Failed bool // messages are refused for lack of space (Full) or permanently (Failed)
@@ -57,7 +58,7 @@ func (s *Store) Stats() Stats {
 		DiskReserve:    max(s.ledger.Sizes().Reserve, 0),
 		IndexBytes:     s.topics.log.Bytes() + s.topics.kept.Bytes(),
 		IndexEvictions: s.topics.stats.Evictions.Load(), IndexBackfilled: s.topics.stats.Backfilled.Load(),
-		Full: s.ledger.IsFull(), Failed: s.failure.get() != nil,
+		Full: s.ledger.IsFull(), Failed: s.failure.get() != nil, Damaged: s.damage.records.Load(),
 		Retained: s.view.retained.Load(), RetainedBytes: s.view.retainedBytes.Load(),
 	}
 	if u := s.ledger.Usage(); u.IsMeasured() {

@@ -2,7 +2,6 @@ package local
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"strings"
 
@@ -182,25 +181,27 @@ func (s *Store) fillFromCache(gap index.Range) bool {
 func (s *Store) fillFromSegments(segs segments, gap index.Range) error {
 	r := s.newScanner(segs, gap.To)
 	defer r.release()
-	if err := s.seek(&r, gap.From); err != nil {
-		return err
-	}
 	var records []index.Record
 	var m marks
-	next, end := gap.From, min(gap.To, (gap.From+fillRecords)&^blockMask)
-	var err error
-	for next < end && r.bytes < fillBytes && err == nil {
-		var h header
-		var body []byte
-		r.ahead = fillReadAhead
-		if h, body, err = r.next(); errors.Is(err, io.EOF) || err == nil && h.offset >= end {
-			next, err = end, nil // these offsets were lost before they were synced
-		} else if err == nil {
-			records, next = append(records, indexRecord(&h, body)), h.offset+1
-			if m.add(h.offset, r.pos-h.size()) {
-				err = s.view.db.Set(m.key(), m.encode(), pebble.NoSync)
+	r.end, r.ahead = min(gap.To, (gap.From+fillRecords)&^blockMask), fillReadAhead
+	next := gap.From
+	err := s.eachIntact(&r, next, func(h *header, body []byte) error {
+		if h.offset >= r.end { // the offsets before it were lost before they were synced
+			return nil
+		}
+		records, next, r.ahead = append(records, indexRecord(h, body)), h.offset+1, fillReadAhead
+		if m.add(h.offset, r.pos-h.size()) {
+			if err := s.view.db.Set(m.key(), m.encode(), pebble.NoSync); err != nil {
+				return err
 			}
 		}
+		if r.bytes >= fillBytes {
+			return kv.Stop
+		}
+		return nil
+	})
+	if err == nil {
+		next = r.end
 	}
 	if next == gap.From {
 		return err

@@ -55,6 +55,8 @@ type Options struct {
 	Conf []string // additional lines for mosquitto.conf
 	Dir  string   // data directory
 
+	Flags []string // additional flags for rocketmqtt serve
+
 	// Cluster is the RocketMQ cluster that the node runs on. The meta module is disabled unless Set
 	// enables it. If Cluster is nil, the node uses the name server in NamesrvEnv or, if that
 	// variable is not set, the embedded log.
@@ -174,6 +176,7 @@ func (b *Broker) Launch() {
 	if err != nil {
 		b.t.Fatal(err)
 	}
+	cmd.Args = append(cmd.Args, b.opts.Flags...)
 	log, err := os.OpenFile(b.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		b.t.Fatal(err)

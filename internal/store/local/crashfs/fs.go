@@ -14,6 +14,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -366,6 +367,12 @@ func (f *FS) Rename(oldname, newname string) error {
 	return f.do(OpMeta, oldname, 0, func(int) error {
 		f.mu.Lock()
 		size := f.sizes[oldname]
+		for name, n := range f.sizes {
+			if rest, ok := strings.CutPrefix(name, oldname+"/"); ok {
+				delete(f.sizes, name)
+				f.sizes[newname+"/"+rest] = n
+			}
+		}
 		f.mu.Unlock()
 		f.recordRemoval(oldname)
 		f.recordRemoval(newname)

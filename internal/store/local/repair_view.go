@@ -1,0 +1,225 @@
+package local
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// viewRepair is the part of a repair that concerns the view. This file assesses the damage, and
+// repair_salvage.go writes the new view.
+type viewRepair struct {
+	s       *Store
+	damage  error       // why the view cannot be used as it is
+	remains *kv.Remains // nil unless the view has to be salvaged
+	gaps    []kv.Gap    // sorted and disjoint; without those among the kept messages
+	// isExact is set if nothing but kept messages is lost. Otherwise any of the following values
+	// may be missing or out of date.
+	isExact bool
+
+	state      viewState
+	first      int64
+	kept       keptState
+	clockAhead int64
+	sample     []byte // the header of any record in the view
+
+	bytes      int64 // the size of all keys and values, except for kept messages
+	retained   int64 // the number of retained messages in the remains
+	replayFrom int64
+}
+
+// inspect reads the view without changing it.
+func (v *viewRepair) inspect(list segments) (err error) {
+	s, dir := v.s, v.s.path(ViewDir)
+	var extent *sessionView
+	if extent, v.damage, err = s.inspectView(dir, list, v.readIntact); err != nil {
+		return err
+	}
+	// What looks like a missing segment can also be a manifest that has lost its last entries.
+	if v.isExact = v.damage == nil && (len(list) == 0 || extent.first >= list[0].base); v.isExact {
+		return nil
+	}
+	if v.remains, err = kv.ReadRemains(s.opts.FS, dir, keyKept, s.newProgress("verify the view", s.tableBytes(dir)).add); err != nil {
+		return err
+	}
+	for _, t := range v.remains.Tables {
+		v.gaps = append(v.gaps, t.Gaps...)
+		if len(t.Sample) >= recordHeader {
+			v.sample = t.Sample
+		}
+	}
+	v.gaps = mergeGaps(slices.DeleteFunc(v.gaps, func(g kv.Gap) bool {
+		return bytes.HasPrefix(g.First, []byte{keyKept}) && g.Last[0] == keyKept
+	}))
+	v.retained = 0
+	err = v.remains.Each(v.readKey)
+	if !v.remains.Listed && (v.retained < v.state.retained || len(list) > 0 && v.state.next < list[0].base) && len(v.gaps) == 0 {
+		v.gaps = []kv.Gap{{Last: []byte{0xFF}}} // a table has left no trace
+	}
+	v.isExact = v.remains.Listed && len(v.gaps) == 0 && (len(list) == 0 || v.state.next >= list[0].base)
+	if v.isExact && v.damage == nil {
+		v.remains = nil
+	}
+	return err
+}
+
+func (v *viewRepair) readIntact(db pebble.Reader) (err error) {
+	for _, prefix := range []byte{keyState, keyFirst, keyClock, keyRetained, keyKept} {
+		err = errors.Join(err, kv.Each(db, []byte{prefix}, func(key, value []byte) error { return cmp.Or(v.readKey(key, value), kv.Stop) }))
+	}
+	return err
+}
+
+func (v *viewRepair) readKey(key, value []byte) error {
+	v.bytes += int64(len(key) + len(value))
+	d := view.Decoder{B: value}
+	switch key[0] {
+	case keyState:
+		return v.state.decode(value)
+	case keyKeptState:
+		return v.kept.decode(value)
+	case keyFirst:
+		v.first = d.Int()
+	case keyClock:
+		v.clockAhead = d.Int()
+	case keyRetained, keyKept:
+		if v.retained++; v.sample == nil && len(value) >= recordHeader {
+			v.sample = bytes.Clone(value[:recordHeader])
+		}
+	}
+	return d.Err
+}
+
+func mergeGaps(gaps []kv.Gap) (merged []kv.Gap) {
+	slices.SortFunc(gaps, func(a, b kv.Gap) int { return bytes.Compare(a.First, b.First) })
+	for _, g := range gaps {
+		switch n := len(merged); {
+		case n == 0 || bytes.Compare(g.First, merged[n-1].Last) > 0:
+			merged = append(merged, g)
+		case bytes.Compare(g.Last, merged[n-1].Last) > 0:
+			merged[n-1].Last = g.Last
+		}
+	}
+	return merged
+}
+
+// mayLack implements view.Salvage.MayLack.
+func (v *viewRepair) mayLack(first, end []byte) bool {
+	i := sort.Search(len(v.gaps), func(i int) bool { return bytes.Compare(v.gaps[i].Last, first) >= 0 })
+	return i < len(v.gaps) && bytes.Compare(v.gaps[i].First, end) < 0
+}
+
+func (v *viewRepair) mayLackState() bool { return v.mayLack([]byte{keyState}, []byte{keyState + 1}) }
+
+// plan decides how to restore the view from its remains and the verified log, and adds its damage
+// to the report.
+func (v *viewRepair) plan(list segments) {
+	r := v.s.damage.report.Repair
+	if list.isComplete() && list.nextHole(0) == nil {
+		v.remains = nil // recovery rebuilds it without any loss
+	}
+	if v.replayFrom = v.state.next; v.remains == nil {
+		return
+	}
+	if !v.isExact {
+		v.replayFrom, r.ReplayAll, r.AppliedBelow = list[0].base, true, v.state.next
+	}
+	if v.mayLackState() {
+		r.AppliedBelow = unknownEnd
+	}
+	if !r.Salvaging {
+		r.Salvaging = true
+		v.report(list)
+	}
+}
+
+func (v *viewRepair) report(list segments) {
+	s, f := v.s, finding{File: ViewDir}
+	if len(v.remains.Tables) == 0 && list[0].base > 0 {
+		f.addRange(0, list[0].base)
+		f.Records, f.What = 1, "lost "+describeLoss(list)
+		s.addFinding(f, 0)
+		return
+	}
+	lostKept := v.kept.count
+	for _, t := range v.remains.Tables {
+		lostKept -= t.Bulk
+		for _, g := range t.Gaps {
+			f.Records++
+			s.setAside(t.Path, g.From, g.To)
+			if from, end := keptOffset(g.First, list[0].base), keptOffset(append(slices.Clip(g.Last), 0), list[0].base); from < end {
+				f.addRange(from, end)
+			}
+		}
+	}
+	if lostKept > 0 && f.Offsets == nil && !v.remains.Listed { // a table has left no trace
+		f.addRange(v.kept.floor, list[0].base)
+	}
+	if first := max(v.first, v.kept.first); first < list[0].base { // a segment may be missing too
+		f.addRange(first, list[0].base)
+	}
+	f.Records = max(f.Records, lostKept)
+	f.What = v.describe(len(f.Offsets) > 0)
+	s.addFinding(f, 0)
+	names, _ := s.opts.FS.List(s.path(ViewDir)) // see setAside
+	for _, name := range names {
+		if !v.remains.Listed && strings.HasPrefix(name, "MANIFEST") {
+			s.setAside(s.opts.FS.PathJoin(s.path(ViewDir), name), 0, maxAsideBytes)
+		}
+	}
+}
+
+// keptOffset returns the lowest offset whose keptKey is not below key, but at most end.
+func keptOffset(key []byte, end int64) int64 {
+	switch offset, rest := view.SplitNumber(key); {
+	case len(key) == 0 || key[0] < keyKept:
+		return 0
+	case key[0] == keyKept:
+		return min(offset+min(int64(len(rest)), 1), end)
+	}
+	return end
+}
+
+// describe says what kinds of data the gaps may have held.
+func (v *viewRepair) describe(lacksKept bool) string {
+	var lost []string
+	if lacksKept {
+		lost = append(lost, "pending messages")
+	}
+	if v.mayLack([]byte{keyRetained}, []byte{keyRetained + 1}) {
+		lost = append(lost, "retained messages")
+	}
+	if view.MayLackSessions(v.mayLack) || v.mayLack([]byte{keyDetachedWill}, []byte{keyDetachedWill + 1}) {
+		lost = append(lost, "sessions, wills and delayed messages")
+	}
+	if lost == nil {
+		return "was rebuilt, and no loss is known"
+	}
+	return fmt.Sprintf("may have lost %s from before the start of the log", strings.Join(lost, ", "))
+}
+
+// tableBytes estimates the size of the tables in dir, for showing progress.
+func (s *Store) tableBytes(dir string) (total int64) {
+	names, _ := kv.ListTables(s.opts.FS, dir)
+	for _, name := range names {
+		total += s.fileSize(s.opts.FS.PathJoin(dir, name))
+	}
+	return total
+}
+
+// fileSize returns 0 for a file that is missing.
+func (s *Store) fileSize(path string) int64 {
+	if info, err := s.opts.FS.Stat(path); err == nil {
+		return info.Size()
+	}
+	return 0
+}
