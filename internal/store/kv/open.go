@@ -79,6 +79,7 @@ func (o *OpenOptions) pebbleOptions() *pebble.Options {
 		MemTableSize:          o.MemTableBytes,
 		L0StopWritesThreshold: noStopWrites,
 		MaxOpenFiles:          min(o.Files, descriptors.Current().View),
+		MaxManifestFileSize:   maxManifestBytes,
 		Logger:                l,
 		EventListener:         &pebble.EventListener{BackgroundError: l.background, DataCorruption: l.corruption},
 	}
@@ -95,6 +96,11 @@ func (o *OpenOptions) pebbleOptions() *pebble.Options {
 	}
 	return opts
 }
+
+// maxManifestBytes is the size at which Pebble rewrites its manifest. Every flush and compaction
+// appends to that file, and startup replays all of it. With Pebble's default of 128 MB, it would
+// grow for a year. Pebble waits longer if the list of live tables is itself that large.
+const maxManifestBytes = 64 << 10
 
 // noStopWrites is a stall threshold so high that writes never wait for compactions. Otherwise
 // writes could block forever if compactions kept failing on unreadable data. Writes still wait for
