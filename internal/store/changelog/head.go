@@ -246,10 +246,9 @@ func (x *txn) deleteTombstone(key string, h *head) error {
 // is not done on every read because it costs as much as applying several records.
 const purgeInterval = tombstoneTTL / 10
 
-// purgeTombstones deletes a bounded number of the tombstones that have expired at the given log
+// purgeTombstones deletes up to limit of the tombstones that have expired at the given log
 // time. It reports whether it has deleted all of them.
-func (x *txn) purgeTombstones(now int64) (done bool, err error) {
-	const limit = 64
+func (x *txn) purgeTombstones(now int64, limit int) (done bool, err error) {
 	prefix := queueKey(keyTombstone, x.q)
 	var keys []string
 	var times []int64
@@ -270,11 +269,13 @@ func (x *txn) purgeTombstones(now int64) (done bool, err error) {
 }
 
 // purgeTombstonesLocked purges expired tombstones if purgeInterval has passed. readMu must be held.
-func (qu *queue) purgeTombstonesLocked(x *txn, now int64) error {
+// Each of the records that were just read may have left a tombstone, so a fixed limit would fall
+// behind when the log is read in large batches.
+func (qu *queue) purgeTombstonesLocked(x *txn, now int64, records int) error {
 	if now < qu.lastPurge+purgeInterval {
 		return nil
 	}
-	done, err := x.purgeTombstones(now)
+	done, err := x.purgeTombstones(now, 64+records)
 	if done {
 		qu.lastPurge = now
 	}

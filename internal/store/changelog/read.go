@@ -163,7 +163,7 @@ func (qu *queue) applyLocked(entries []Entry, next int64, note []byte) ([]readRe
 			purgeAt = qu.clock
 		}
 	}
-	if err := qu.purgeTombstonesLocked(x, purgeAt); err != nil {
+	if err := qu.purgeTombstonesLocked(x, purgeAt, len(entries)); err != nil {
 		return nil, err
 	}
 	qu.countDroppedWills(x)
