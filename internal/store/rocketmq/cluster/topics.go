@@ -89,7 +89,17 @@ func (t *Topic) IsPresent() bool {
 // until StopWaitingFor is called. The caller must not hold a lock, because FetchTopic may call
 // Options.RouteChanged.
 func (c *Cluster) FetchTopic(ctx context.Context, topic string) (*Topic, error) {
-	t := c.HoldTopic(topic, true)
+	return c.fetchTopic(ctx, topic, true)
+}
+
+// FetchTopicOnce is like FetchTopic, but does not start polling. It is for a name that a client has
+// chosen, if the caller will not call StopWaitingFor.
+func (c *Cluster) FetchTopicOnce(ctx context.Context, topic string) (*Topic, error) {
+	return c.fetchTopic(ctx, topic, false)
+}
+
+func (c *Cluster) fetchTopic(ctx context.Context, topic string, wanted bool) (*Topic, error) {
+	t := c.HoldTopic(topic, wanted)
 	defer func() {
 		if c.ReleaseTopic(t) {
 			c.stats.Forgotten.Add(1)

@@ -29,7 +29,7 @@ func (c *Consumer) AwaitEnd(topic string) error {
 		// Another node may have just created the topic.
 		ctx, cancel := c.cluster.QueryContext()
 		defer cancel()
-		if _, err := c.cluster.FetchTopic(ctx, topic); errors.Is(err, remoting.ErrTopicNotExist) {
+		if _, err := c.cluster.FetchTopicOnce(ctx, topic); errors.Is(err, remoting.ErrTopicNotExist) {
 			return nil
 		} else if err != nil {
 			return err

@@ -37,13 +37,21 @@ func (c *Consumer) LeaveIdle(now time.Time) {
 	}
 }
 
+// isNeededLocked is like isWatchedLocked, except that a leading wildcard does not need a name that
+// has only appeared in another filter. If such a topic is created and registered later,
+// RouteChanged starts tailing it.
+func (c *Consumer) isNeededLocked(name string) bool {
+	return c.tail.literalWatches[name] > 0 ||
+		c.isWatchedLocked(name) && (name == c.opts.DefaultTopic || c.registry.Knows(name) || c.cluster.KnownTopic(name) != nil)
+}
+
 // findIdle returns the topics that have had no watch for Linger.
 func (t *tail) findIdle(c *Consumer, now time.Time) (idle []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name, f := range t.topics {
 		switch {
-		case c.isWatchedLocked(name):
+		case c.isNeededLocked(name):
 			f.idle = time.Time{}
 		case f.idle.IsZero():
 			f.idle = now
@@ -61,16 +69,13 @@ func (t *tail) leaveOrKeep(c *Consumer, name string, keep bool, recheck time.Tim
 	defer t.mu.Unlock()
 	f := t.topics[name]
 	switch {
-	case f == nil || f.idle.IsZero() || c.isWatchedLocked(name):
+	case f == nil || f.idle.IsZero() || c.isNeededLocked(name):
 		return false
 	case keep:
 		f.idle = recheck
 		return false
 	}
-	delete(t.topics, name)
-	t.tailed.Delete(name)
-	t.stopped[name] = f
-	f.stop()
+	t.stopLocked(c, f)
 	return true
 }
 

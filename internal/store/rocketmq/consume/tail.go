@@ -28,7 +28,7 @@ type tail struct {
 	// When the number of wildcard watches last rose from zero, in Unix milliseconds.
 	wildcardSince int64
 	topics        map[string]*topicTail // keyed by RocketMQ topic
-	stopped       map[string]*topicTail // the most recently stopped topicTail of each topic
+	stopped       map[string]*topicTail // those whose tailers have yet to finish
 }
 
 // topicTail holds the tailers of one RocketMQ topic.

@@ -107,7 +107,7 @@ func (c *Consumer) tailTopic(topic string, since, wildcardSince int64) ([]store.
 	}
 	if created {
 		if f.err = c.setUpTopic(f, wildcardSince); f.err != nil {
-			c.tail.removeTopic(f)
+			c.tail.removeTopic(c, f)
 		}
 		close(f.ready)
 	}
@@ -189,23 +189,45 @@ func (t *tail) getOrAddTopic(c *Consumer, topic string, since int64) (f *topicTa
 }
 
 // removeTopic stops tailing a topic.
-func (t *tail) removeTopic(f *topicTail) {
+func (t *tail) removeTopic(c *Consumer, f *topicTail) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.topics[f.topic] == f {
-		delete(t.topics, f.topic)
-		t.tailed.Delete(f.topic)
-		t.stopped[f.topic] = f
+		t.stopLocked(c, f)
 	}
+}
+
+// stopLocked stops the tailers of a topic, and remembers them until they have finished.
+func (t *tail) stopLocked(c *Consumer, f *topicTail) {
+	delete(t.topics, f.topic)
+	t.tailed.Delete(f.topic)
 	f.stop()
+	if t.closed {
+		return
+	}
+	t.stopped[f.topic] = f
+	c.cluster.Tasks.Go(func() {
+		<-f.ready // by then, its own predecessor has finished
+		f.awaitTailers()
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.stopped[f.topic] == f {
+			delete(t.stopped, f.topic)
+		}
+	})
+}
+
+// awaitTailers waits until the tailers of a stopped topicTail have finished.
+func (f *topicTail) awaitTailers() {
+	f.mu.Lock()   // Once the lock has been acquired, f starts no more tailers.
+	f.mu.Unlock() //nolint:staticcheck // the empty critical section is a barrier
+	f.running.Wait()
 }
 
 // awaitPrevious waits until the topic's previous topicTail has finished.
 func (f *topicTail) awaitPrevious() {
 	if b := f.previous; b != nil {
-		b.mu.Lock()   // Once the lock has been acquired, b starts no more tailers.
-		b.mu.Unlock() //nolint:staticcheck // the empty critical section is a barrier
-		b.running.Wait()
+		b.awaitTailers()
 		f.previous = nil
 	}
 }

@@ -317,6 +317,10 @@ func (r *Registry) canHoldClientMessages(f string) bool {
 	return r.LegalTopic(f) && !reserved || (*r.firstTopics.Load())[f] != nil
 }
 
+// Knows reports whether filters that begin with a wildcard cover a first-level topic. It takes no
+// lock.
+func (r *Registry) Knows(f string) bool { return (*r.firstTopics.Load())[f] != nil }
+
 // AddFirstLevel adds a first-level topic on this node, so that filters that begin with a wildcard
 // cover it.
 func (r *Registry) AddFirstLevel(f string) {

@@ -110,7 +110,7 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 		r := k.cluster.KnownTopic(t)
 		if r == nil { // This process has not fetched the topic's route yet.
 			var err error
-			if r, err = k.cluster.FetchTopic(ctx, t); err != nil {
+			if r, err = k.cluster.FetchTopicOnce(ctx, t); err != nil {
 				continue
 			}
 		}
