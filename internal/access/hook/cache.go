@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
+	"maps"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ type cache struct {
 
 	mu      sync.Mutex
 	answers map[cacheKey]Answer
+	swept   time.Time
 }
 
 type cacheKey [sha256.Size]byte
@@ -63,6 +65,12 @@ func (c *cache) put(k cacheKey, a Answer) Answer {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// Most requests are never repeated if clients or topics keep changing, so get does not see
+	// their answers expire.
+	if now.Sub(c.swept) >= max(c.ttl, time.Second) {
+		c.swept = now
+		maps.DeleteFunc(c.answers, func(_ cacheKey, a Answer) bool { return !now.Before(a.Until) })
+	}
 	if len(c.answers) >= c.limit {
 		c.evictLocked(now)
 	}

@@ -339,3 +339,16 @@ func TestServerRecovers(t *testing.T) {
 		}
 	}
 }
+
+func TestCacheForgetsAnswersThatNobodyAsksFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCache(time.Minute)
+		for i := range 1000 {
+			c.put(c.key(request{body: fmt.Sprint(i)}), Answer{})
+			time.Sleep(time.Second)
+		}
+		if n := len(c.answers); n < 60 || n > 120 {
+			t.Errorf("%d answers, want those of the last one or two minutes", n)
+		}
+	})
+}
