@@ -108,3 +108,13 @@ func TestTakeoversAreBounded(t *testing.T) {
 		t.Errorf("%d client IDs are remembered", len(tw.last))
 	}
 }
+
+func TestOldTakeoversAreForgotten(t *testing.T) {
+	var tw Takeovers
+	now := time.Now()
+	tw.Record("old", now)
+	tw.Record("recent", now.Add(takeoverWindow/2))
+	if tw.Record("new", now.Add(takeoverWindow)); len(tw.last) != 2 {
+		t.Errorf("remembered: %v", tw.last)
+	}
+}

@@ -17,8 +17,9 @@ const (
 
 // Takeovers detects devices that share a client ID and keep disconnecting each other.
 type Takeovers struct {
-	mu   sync.Mutex
-	last map[string]time.Time // by client ID
+	mu    sync.Mutex
+	last  map[string]time.Time // by client ID
+	swept time.Time
 }
 
 // Record notes a takeover of id and reports whether there was another one in the last minute.
@@ -26,7 +27,8 @@ func (t *Takeovers) Record(id string, now time.Time) (repeated bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	at, known := t.last[id]
-	if len(t.last) >= maxTakeovers {
+	if len(t.last) >= maxTakeovers || now.Sub(t.swept) >= takeoverWindow {
+		t.swept = now
 		maps.DeleteFunc(t.last, func(_ string, at time.Time) bool { return now.Sub(at) >= takeoverWindow })
 	}
 	if t.last == nil || len(t.last) >= maxTakeovers {
