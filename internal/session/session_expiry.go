@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -13,19 +14,30 @@ func (m *Manager) sweep() {
 		m.log.Error("failed to list expired sessions", "err", err)
 		return
 	}
+	// The removals share their syncs, as the CONNECTs that created the sessions did. One at a time,
+	// they would fall behind a fleet that keeps changing its client IDs.
+	var removals sync.WaitGroup
+	slots := make(chan struct{}, maxConcurrentRemovals)
 	for _, id := range ids {
-		m.withOfflineSession(id, func(old *store.Session) {
-			if !m.isExpired(old) {
-				return
-			}
-			switch err := m.remove(old); {
-			case err == nil:
-				m.expired.Add(1)
-			// another node may have removed or taken over the session first
-			case !errors.Is(err, store.ErrTakenOver):
-				m.log.Error("failed to remove an expired session; will retry", "client", id, "err", err)
-			}
+		slots <- struct{}{}
+		removals.Go(func() {
+			m.withOfflineSession(id, m.removeIfExpired)
+			<-slots
 		})
+	}
+	removals.Wait()
+}
+
+func (m *Manager) removeIfExpired(old *store.Session) {
+	if !m.isExpired(old) {
+		return
+	}
+	switch err := m.remove(old); {
+	case err == nil:
+		m.expired.Add(1)
+	// another node may have removed or taken over the session first
+	case !errors.Is(err, store.ErrTakenOver):
+		m.log.Error("failed to remove an expired session; will retry", "client", old.Client, "err", err)
 	}
 }
 
@@ -34,6 +46,9 @@ func (m *Manager) ExpiredSessions() int64 { return m.expired.Load() }
 
 // maxSweep is the maximum number of sessions that one sweep removes.
 const maxSweep = 1000
+
+// maxConcurrentRemovals limits the expired sessions that a sweep holds in memory.
+const maxConcurrentRemovals = 64
 
 // withOfflineSession calls f with the stored session of an offline client, and keeps the client
 // from connecting to this node until f returns. It does nothing if the client is connected here or

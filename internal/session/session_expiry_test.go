@@ -1,0 +1,39 @@
+package session
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// The removal of an expired session does not wait until the previous one is durable.
+func TestExpiredSessionsShareSyncs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, wrap := hooked()
+		var waiting atomic.Int64
+		synced := make(chan struct{})
+		h.before = append(h.before, func(c *store.Change) {
+			if c.Kind == store.Remove {
+				waiting.Add(1)
+				testutil.Hold(t, synced)
+			}
+		})
+		b := newBroker(t, wrap)
+		const sessions = maxConcurrentRemovals + 10
+		for i := range sessions {
+			cl, _ := b.connect(mqtt.V5, fmt.Sprint(i), keep)
+			cl.gone()
+		}
+		b.clock.move(2 * time.Hour)
+		testutil.Eventually(t, "the sweep begins", func() bool { return waiting.Load() > 0 })
+		testutil.WhenIdle(t, "a full batch is waiting", func() bool { return waiting.Load() == maxConcurrentRemovals })
+		close(synced)
+		testutil.Eventually(t, "all are removed", func() bool { return b.m.ExpiredSessions() == sessions })
+	})
+}
