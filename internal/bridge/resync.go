@@ -33,6 +33,7 @@ type resync struct {
 
 	scan       *scan    // nil unless a scan is in progress
 	differing  []string // the topics that the scan has yet to compare; about one page
+	prune      scan
 	checkNeeds bool
 	probes     probes
 	displaced  displaced
@@ -82,6 +83,9 @@ func (r *relay) continueResync() {
 	}
 	if r.mirror.Phase() == mirror.Comparing && !r.mayAwaitValues() {
 		r.continueScan()
+	}
+	if r.mirror.WantsPrune() {
+		r.continuePrune()
 	}
 	if y.checkNeeds {
 		r.compareNeeds()

@@ -114,6 +114,7 @@ type record struct {
 	seen       bool  // the remote broker has sent a message since the last Subscribe
 	copies     uint8 // how many of those may have belonged to the snapshot
 	outOnly    bool  // the record only prevents a needless copy
+	idle       bool  // see Prune
 }
 
 // Limits bound the memory of a Mirror. Lowering one does not evict entries.
@@ -138,6 +139,8 @@ type Mirror struct {
 	needs     map[string]Need
 	refused   map[uint64]bool // the values that were dropped for good, and are not sent again
 	overflows int             // the records that did not fit since the last Subscribe
+	// untilPrune is the number of new topics after which another Prune is worth its cost.
+	untilPrune int
 
 	doubt     Doubt
 	resolving Doubt // the part of doubt that the current scan ends
@@ -180,11 +183,13 @@ func (m *Mirror) put(name string, r record) bool {
 		if r.outOnly && len(m.topics) >= m.Limits.Topics/2 {
 			return false
 		}
+		m.untilPrune = max(m.untilPrune-1, 0)
 		if len(m.topics) >= m.Limits.Topics && !m.makeRoom() {
 			m.overflows++
 			return false
 		}
 	}
+	r.idle = false
 	m.topics[key] = r
 	return true
 }
