@@ -43,6 +43,7 @@ const socketName = "api.sock"
 func (n *Node) openConsole(ctx context.Context) error {
 	c := &n.console
 	c.started, c.history = time.Now(), admin.NewHistory()
+	c.history.LimitEvents(n.control.Host.MaxEvents)
 	if n.cfg.Console.UsersFile != "" || n.cfg.Console.Password != "" {
 		users, err := loadConsoleUsers(n.cfg)
 		if err != nil {

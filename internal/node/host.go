@@ -20,6 +20,9 @@ type Host struct {
 	Disk vfs.FS
 	// Wall is the system clock of a standalone node, as its store.Clock sees it.
 	Wall func() time.Time
+	// MaxEvents, if not 0, lowers the number of events of each kind that the console keeps, so that
+	// a small fleet reaches that limit.
+	MaxEvents int
 }
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)

@@ -84,9 +84,17 @@ func newEvents() *events {
 	}
 }
 
+// LimitEvents lowers the number of events that are kept of each kind, unless n is 0. It must be
+// called before the first event.
+func (h *History) LimitEvents(n int) {
+	if e := h.events; n > 0 {
+		e.disconnects.capacity, e.refusals.capacity, e.actions.capacity = n, n, n
+	}
+}
+
 // eventRing is a ring buffer of the newest events of one kind. It allocates in chunks as it fills.
 type eventRing struct {
-	capacity int // a multiple of chunkSize
+	capacity int
 	chunks   [][]Event
 	length   int
 	next     int // the index of the oldest event, once the ring is full
