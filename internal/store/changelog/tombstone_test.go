@@ -32,3 +32,21 @@ func TestPurgeKeepsUp(t *testing.T) {
 		}
 	}
 }
+
+// Every start of a node adds an ID to the node tables.
+func TestStoppedNodesAreForgotten(t *testing.T) {
+	w := newSnapshotWorld(t, 2, false)
+	stays, leaves := w.nodes[0], w.nodes[1]
+	leaves.c.Leave()
+	w.settle()
+	leaves.stop(t)
+	for _, want := range []int{2, 1} {
+		w.takeSnapshots(stays)
+		stored, qu := 0, &stays.c.queues[0]
+		check(t, kv.Each(qu.view.db, queueKey(keyPeer, 0), func(_, _ []byte) error { stored++; return nil }))
+		if stored != want || len(qu.peers) != want {
+			t.Fatalf("%d nodes in the view and %d in memory, want %d", stored, len(qu.peers), want)
+		}
+		w.now = w.now.Add(fencedPeerTTL * time.Millisecond)
+	}
+}
