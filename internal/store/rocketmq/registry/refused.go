@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -46,7 +47,7 @@ func (r *Registry) noteRefused(name string, err error) {
 		}
 	}
 	if len(next) < maxRefusalsPerShard {
-		next[name] = now.Add(refusalTTL)
+		next[strings.Clone(name)] = now.Add(refusalTTL) // name would keep the whole topic alive
 	}
 	part.Store(&next)
 	r.mu.Unlock()
