@@ -53,16 +53,6 @@ func (c *clock) init(o *Options) {
 	c.savedAt = c.start.UnixMilli()
 }
 
-// beginLog keeps a new log from starting in 1970. An import may bring times from before its start,
-// and stored times must be positive.
-func (c *clock) beginLog() {
-	if wall := c.Wall(); c.fixed == nil && store.IsClockUnset(wall) {
-		c.savedAhead = wall.UnixMilli() - store.EarliestTime
-		c.set(c.savedAhead)
-		c.savedAt = 0 // the next check saves it
-	}
-}
-
 // set makes the store time run the given number of milliseconds behind the system clock.
 func (c *clock) set(ahead int64) {
 	wall := c.Wall()
@@ -88,6 +78,20 @@ func (s *Store) Now() time.Time { return s.clock.now() }
 
 // now returns the store time in Unix milliseconds.
 func (s *Store) now() int64 { return s.clock.now().UnixMilli() }
+
+// beginClock keeps a new log from starting in 1970. An import may bring times from before its
+// start, and stored times must be positive.
+func (s *Store) beginClock() error {
+	c := &s.clock
+	if wall := c.Wall(); c.fixed == nil && store.IsClockUnset(wall) {
+		c.set(wall.UnixMilli() - store.EarliestTime)
+	}
+	// Always saved, because the view may be left from a startup that crashed at this point.
+	if err := s.saveClock(); err != nil || c.savedAhead == 0 {
+		return err
+	}
+	return s.view.flush()
+}
 
 // resumeClock restarts the clock at startup, given the time of the last record. A downtime that is
 // negative or implausibly long is not added, and counts as a jump of the system clock instead.

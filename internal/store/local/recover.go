@@ -110,7 +110,9 @@ func (s *Store) create() error {
 		return needsRepair(fmt.Errorf("%s has no segments, but its view reflects %d records; put them back if you have them", s.logDir, n))
 	}
 	s.salt = newSalt()
-	s.clock.beginLog()
+	if err := s.beginClock(); err != nil {
+		return err
+	}
 	return s.beginSegment(0, 0)
 }
 
