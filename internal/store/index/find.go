@@ -51,6 +51,8 @@ type plan struct {
 	mustScan map[store.Queue]bool    // a backfill failed, so the reader must scan to get the error
 	heads    map[headsKey][]listHead // cache that lets the queues of a topic share one lookup
 	matches  map[matchKey]bool
+
+	retirements int64 // Index.retirements when heads was last cleared
 }
 
 // limit returns the maximum number of ranges per lookup, which also bounds the caches. A lookup
@@ -106,6 +108,11 @@ func (x *Index) Find(q store.Queue, from, end int64, query *store.Query) Step {
 	defer mu.Unlock()
 	if p.selectsAll {
 		return ScanStep(from, end)
+	}
+	// The cache of a reader that lives for months would otherwise fill up with deleted runs.
+	if n := x.retirements.Load(); n != p.retirements {
+		p.retirements = n
+		clear(p.heads)
 	}
 	f := p.found[q]
 	if from < f.From || from >= f.To {

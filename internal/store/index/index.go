@@ -59,8 +59,10 @@ type Index struct {
 	stats  *Stats
 	hasher hasher
 	closed atomic.Bool
-	tasks  sync.WaitGroup
-	slots  chan struct{} // semaphore that limits concurrent calls to Fill
+	// retirements counts the runs that were merged or deleted.
+	retirements atomic.Int64
+	tasks       sync.WaitGroup
+	slots       chan struct{} // semaphore that limits concurrent calls to Fill
 
 	mu         sync.Mutex
 	changed    sync.Cond // signaled when a flush or a merge ends
@@ -171,6 +173,7 @@ func (x *Index) insertLocked(r *run) {
 
 // retireLocked removes r from the index. It is idempotent.
 func (x *Index) retireLocked(r *run) {
+	x.retirements.Add(1)
 	if r.retired {
 		return
 	}

@@ -125,6 +125,25 @@ func TestTrimDeletesFiles(t *testing.T) {
 	}
 }
 
+func TestReaderForgetsDeletedRuns(t *testing.T) {
+	f, query := newFixture(t, Options{MemtableRecords: 100}), queryOf("+/+/7/#")
+	for range 10 {
+		from := f.end(0)
+		f.publish(0, fleetTopics(100, 10)...)
+		f.settle()
+		f.publish(0, fleetTopics(100, 10)...)
+		f.settle()
+		f.x.Trim(map[store.Queue]int64{0: from})
+		_, _, err := f.read(0, from, query)
+		testutil.Must(t, err)
+	}
+	p, mu := f.x.lockPlan(query)
+	defer mu.Unlock()
+	if n := len(p.heads); n == 0 || n > 3 {
+		t.Errorf("%d cached lookups, want only those of the remaining runs", n)
+	}
+}
+
 func TestFullDiskLosesNothing(t *testing.T) {
 	f := newFixture(t, Options{MemtableRecords: 1000, Write: func(int64, func() error) error { return store.ErrFull }})
 	f.publish(0, fleetTopics(5000, 100)...)
