@@ -37,7 +37,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        area: [seeds, model, store, rocketmq, cluster, crash, clients, limits, operations, console, bench, 32bit]
+        area: [seeds, model, store, rocketmq, cluster, crash, clients, limits, life, operations, console, bench, 32bit]
     env:
       ALLOW_UPGRADES: "1"
     steps:
