@@ -147,7 +147,7 @@ func TestNodeOutlivesItsDisk(t *testing.T) {
 				// What the failed sync had lost must have been written again.
 				g.disk.Crash()
 				g.stop()
-				<-g.exited
+				<-g.exited //nolint:errcheck // the power has failed
 				g.disk = g.disk.Restart()
 				g.start()
 				c = g.connect("reader")

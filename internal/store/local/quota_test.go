@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -115,5 +116,24 @@ func TestBallastServesOnlyDrainingAndOperators(t *testing.T) {
 		testutil.Must(d.T, d.Writer(space.Concluding)(100, needsBallast))
 		_, err := d.Connect(&store.Change{Kind: store.Connect, Client: "away", Expiry: 100})
 		testutil.Must(d.T, err)
+	})
+}
+
+// A probe can succeed on a disk that has run out of inodes. Messages stay refused until the ballast
+// is complete again.
+func TestBallastIsRestoredBeforeAQuotaEnds(t *testing.T) {
+	onDevice(t, 64<<20, local.Options{}, func(d *device) {
+		last := fmt.Sprint("data/ballast/", d.ballastPieces()-1)
+		d.disk.Quota(5 << 20)
+		subscribeOffline(d.T, d.Store, "away", "t")
+		d.sendUntilFull("t")
+		d.disk.Set(crashfs.Fault{At: 1, Err: syscall.ENOSPC, Lasts: true, Only: func(name string) bool { return name == last }})
+		d.disk.Quota(0)
+		if d.pass(10 * time.Second); d.Accepting() == nil {
+			d.Error("messages are accepted")
+		}
+		d.disk.Clear()
+		d.pass(10 * time.Second)
+		d.send("t", 1)
 	})
 }

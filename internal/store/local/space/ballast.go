@@ -127,11 +127,15 @@ func (l *Ledger) lacksBallast() bool {
 	return u.IsMeasured() && u.Ballast+ballastPiece <= l.ballastTarget(u) && u.Spare()-u.Ballast > 4*ballastPiece
 }
 
-// growBallast adds one piece. That needs no reservation, because the ballast counts as free.
 func (l *Ledger) growBallast(stop <-chan struct{}) error {
+	l.ballast.lock()
+	defer l.ballast.unlock()
+	return l.growBallastLocked(stop)
+}
+
+// growBallastLocked adds one piece. That needs no reservation, because the ballast counts as free.
+func (l *Ledger) growBallastLocked(stop <-chan struct{}) error {
 	b := &l.ballast
-	b.lock()
-	defer b.unlock()
 	defer l.Measure()
 	path := b.path(b.pieces.Load())
 	if _, err := b.fillLocked(path, ballastPiece, stop); err != nil {

@@ -101,14 +101,21 @@ func (l *Ledger) probeQuota(last time.Time, stop <-chan struct{}) time.Time {
 	if u.Lacks(0) {
 		interval = fullProbeInterval
 	}
-	n := u.Free + max(u.fullBallast()-u.Ballast, 0) - u.Ballast + probeMargin
+	full := l.opts.fit(l.diskSize, 0).fullBallast()
+	n := u.Free + max(full-u.Ballast, 0) - u.Ballast + probeMargin
 	// Far from the quota, it does not matter, and the probe would have to be large.
 	if time.Since(last) < interval || u.Available() > 2*u.Reserve+probeMargin || l.reportedFree() < n+u.Reserve {
 		return last
 	}
 	path := b.fs.PathJoin(b.dir, probeName)
 	written, err := b.fillLocked(path, n, stop)
-	if b.removeLocked(path); err != nil {
+	b.removeLocked(path)
+	// The ballast comes before messages. If inodes are short, the probe has merely reused the inode
+	// of a removed piece.
+	for err == nil && b.size()+ballastPiece <= full {
+		err = l.growBallastLocked(stop)
+	}
+	if err != nil {
 		return time.Now().Add(time.Duration(written/probeRate) * time.Second)
 	}
 	l.setQuotaLocked(0)
