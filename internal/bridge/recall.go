@@ -78,8 +78,7 @@ func (r *relay) recalledValues(ctx context.Context) <-chan *mqtt.Publish {
 func (r *relay) handleRecalled(p *mqtt.Publish) {
 	if c := &r.recall; p == nil {
 		c.values, c.attempts, c.due = nil, c.attempts+1, time.Now().Add(recallInterval)
-		_, refused := errors.AsType[*client.Refusal](c.err)
-		if c.done = c.err == nil || refused || errors.Is(c.err, errSameSession) || c.attempts == maxRecalls; c.done && c.err != nil {
+		if c.done = c.err == nil || forbidsRecall(c.err) || c.attempts == maxRecalls; c.done && c.err != nil {
 			r.warnOfRecall(c.err)
 		}
 		return
@@ -98,6 +97,13 @@ func (r *relay) handleRecalled(p *mqtt.Publish) {
 	if err != nil {
 		r.warnOfRecall(err)
 	}
+}
+
+// forbidsRecall reports whether another attempt would fail in the same way.
+func forbidsRecall(err error) bool {
+	temporary := []mqtt.ReasonCode{mqtt.ServerUnavailable, mqtt.ServerBusy, mqtt.QuotaExceeded, mqtt.ConnectionRateExceeded}
+	refusal, refused := errors.AsType[*client.Refusal](err)
+	return refused && !slices.Contains(temporary, refusal.Code) || errors.Is(err, errSameSession)
 }
 
 func (r *relay) warnOfRecall(err error) {
