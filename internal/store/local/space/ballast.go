@@ -137,14 +137,13 @@ func (l *Ledger) growBallast(stop <-chan struct{}) error {
 func (l *Ledger) growBallastLocked(stop <-chan struct{}) error {
 	b := &l.ballast
 	defer l.Measure()
-	path := b.path(b.pieces.Load())
-	if _, err := b.fillLocked(path, ballastPiece, stop); err != nil {
-		if b.removeLocked(path); kv.IsNoSpace(err) {
+	// The piece is counted first, or a measurement during the write would take it for used space.
+	if _, err := b.fillLocked(b.path(b.pieces.Add(1)-1), ballastPiece, stop); err != nil {
+		if b.shedLocked(); kv.IsNoSpace(err) {
 			l.noteFullLocked(ballastPiece)
 		}
 		return err
 	}
-	b.pieces.Add(1)
 	return kv.SyncDir(b.fs, b.dir)
 }
 

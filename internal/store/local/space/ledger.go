@@ -190,11 +190,14 @@ func (l *Ledger) Commit(r Reservation) (measured bool) {
 	l.measureMu.Lock()
 	defer l.measureMu.Unlock()
 	defer l.Cancel(r)
-	if l.free.Load() == unlimited {
+	u := l.Usage()
+	if !u.IsMeasured() {
 		return false
 	}
-	l.written += int64(r)
-	if l.written < min(measureEvery, l.Sizes().Reserve/8, (l.free.Load()-int64(r))/8) {
+	// The write may have taken no new space, or have been measured already. That must not be the
+	// reason why messages stop.
+	mayCross := u.Lacks(0) && u.Available()+u.Promised-u.Unflushed >= u.Reserve
+	if l.written += int64(r); !mayCross && l.written < min(measureEvery, u.Reserve/8, u.Spare()/8) {
 		l.free.Add(-int64(r))
 		return false
 	}
