@@ -83,13 +83,17 @@ func TestLargeMessageDoesNotUseUpTheBallast(t *testing.T) {
 		subscribeOffline(d.T, d.Store, "away", "t")
 		d.send("t", 90)
 		d.disk.Quota(18 << 20)
+		if _, err := publish(d.Store, m); !errors.Is(err, store.ErrFull) || d.ballastPieces() != pieces {
+			d.Errorf("%d of %d pieces are left after %v", d.ballastPieces(), pieces, err)
+		}
+		// This file system ignores preallocation.
+		d.disk.Quota(0)
+		d.pass(5 * time.Second)
+		d.disk.Set(crashfs.Fault{At: 1, Ops: crashfs.OpWrite, Err: syscall.EDQUOT, Lasts: true})
 		if _, err := publish(d.Store, m); !errors.Is(err, store.ErrFailed) || d.ballastPieces() != pieces {
 			d.Errorf("%d of %d pieces are left after %v", d.ballastPieces(), pieces, err)
 		}
 		d.crash()
-		if _, err := publish(d.Store, m); !errors.Is(err, store.ErrFull) {
-			d.Errorf("the second attempt returned %v", err)
-		}
 	})
 }
 

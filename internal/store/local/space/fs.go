@@ -67,8 +67,8 @@ func (f ballastFile) Write(p []byte) (done int, err error) {
 	return done, err
 }
 
-// WriteAt implements vfs.File, for the log. One large message must not use up the ballast, so the
-// store fails instead, and is opened again without that message.
+// WriteAt implements vfs.File, for the log. One large message must not use up the ballast. If
+// tryAllocating has not stopped it, the store fails instead, and is opened again without it.
 func (f ballastFile) WriteAt(p []byte, at int64) (n int, err error) {
 	size := int64(len(p))
 	mayShed := size <= max(f.ledger.ballast.size()/2, ballastPiece)

@@ -123,7 +123,7 @@ func (l *Ledger) reportedFree() int64 {
 	return int64(min(u.AvailBytes, unlimited/2))
 }
 
-// Expect precedes a reservation of n bytes, and may read from the disk. Another program can fill
+// Expect precedes a reservation of n bytes, and may use the disk. Another program can fill
 // the disk at any time, so the writes that are admitted on an old measurement have to fit into the
 // ballast.
 func (l *Ledger) Expect(n int64) {
@@ -133,7 +133,8 @@ func (l *Ledger) Expect(n int64) {
 	}
 	if l.expected.Add(n) >= limit && l.free.Load() != unlimited {
 		l.expectedEarlier.Add(l.expected.Swap(0))
-		if l.Measure(); l.lacksBallast() {
+		l.tryAllocating(l.Measure(), n)
+		if l.lacksBallast() {
 			l.ballast.wakeMaintainer()
 		}
 	}

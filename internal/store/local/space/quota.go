@@ -1,6 +1,7 @@
 package space
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ const (
 	// after each restart, and use up the ballast piece by piece.
 	quotaPrefix = "quota-"
 	probeName   = "probe"
+	trialName   = "trial"
 
 	probeMargin       = 2 << 20
 	probeInterval     = 30 * time.Second
@@ -32,8 +34,28 @@ func (l *Ledger) Quota() int64 { return l.quota.Load() }
 
 func (l *Ledger) used() int64 { return l.opts.Used() + l.ballast.size() }
 
+// tryAllocating looks for a quota before n more bytes are admitted, if the ballast could not take
+// the writes that would then be in flight.
+func (l *Ledger) tryAllocating(u Usage, n int64) {
+	b, inFlight := &l.ballast, u.Promised+n
+	if u.MaxUnflushed() == unlimited { // Pebble has flushed most of it, and the rest fits
+		inFlight -= u.Unflushed
+	}
+	if !b.exists() || inFlight <= u.fullBallast()/2 || u.Lacks(n) {
+		return
+	}
+	path := b.fs.PathJoin(b.dir, trialName)
+	_, _ = l.try(inFlight, false, func() error { // the write itself reports any other error
+		f, err := b.fs.Create(path, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return err
+		}
+		return errors.Join(f.Preallocate(0, inFlight), f.Close(), b.fs.Remove(path))
+	})
+}
+
 // noteFullLocked is called when a write of n bytes has found the disk full. The caller must hold
-// the lock of the ballast, as for the other functions in this file.
+// the lock of the ballast, as for the following functions.
 func (l *Ledger) noteFullLocked(n int64) {
 	if l.reportedFree() > n+ballastPiece {
 		l.setQuotaLocked(max(l.used(), 1))
@@ -62,7 +84,7 @@ func (l *Ledger) loadQuotaLocked() {
 		digits, isQuota := strings.CutPrefix(name, quotaPrefix)
 		if quota, err := strconv.ParseInt(digits, 10, 64); isQuota && err == nil && quota > 0 && l.savedQuota == 0 {
 			l.savedQuota = quota
-		} else if isQuota || name == probeName {
+		} else if isQuota || name == probeName || name == trialName {
 			b.removeLocked(b.fs.PathJoin(b.dir, name))
 		}
 	}
