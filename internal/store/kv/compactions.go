@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -40,6 +41,7 @@ type Compactions struct {
 	db                      pebble.DBForCompaction // nil once it is closed
 	running, paused, wanted bool
 	cancel                  context.CancelFunc // ends the current call to Compact; may be nil
+	ended                   chan struct{}      // nil unless AwaitIdle is waiting
 }
 
 // Written returns the size of the running compaction's output so far.
@@ -50,6 +52,34 @@ func (c *Compactions) Paused() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.paused
+}
+
+// AwaitIdle waits until no compaction is running, or the timeout has passed.
+func (c *Compactions) AwaitIdle(timeout time.Duration) {
+	for expired := time.After(timeout); ; {
+		c.mu.Lock()
+		if !c.running {
+			c.mu.Unlock()
+			return
+		}
+		if c.ended == nil {
+			c.ended = make(chan struct{})
+		}
+		ended := c.ended
+		c.mu.Unlock()
+		select {
+		case <-ended:
+		case <-expired:
+			return
+		}
+	}
+}
+
+func (c *Compactions) endLocked() {
+	if c.running = false; c.ended != nil {
+		close(c.ended)
+		c.ended = nil
+	}
 }
 
 // Resume lets compactions run again.
@@ -117,7 +147,7 @@ func (c *Compactions) grant() {
 		if started {
 			return
 		}
-		c.running = false
+		c.endLocked()
 	}
 }
 
@@ -151,7 +181,8 @@ func (c *Compactions) Done() {
 	c.written.Store(0)
 	c.mu.Lock()
 	// Once Pebble has been turned down, it does not ask again until grant finds no work.
-	c.running, c.wanted = false, true
+	c.wanted = true
+	c.endLocked()
 	c.mu.Unlock()
 	c.grant()
 }

@@ -118,7 +118,9 @@ func (r *reclaimer) takeSteps(a space.Attempt) (_ space.Attempt, err error) {
 				r.holders.Store(new(found.largest.top(namedHolders)))
 			}
 		case space.CompactView:
-			a.HasFreed, err = r.compactView()
+			if a.HasFreed, err = r.compactView(); err == nil && !a.HasFreed && a.MayBeginRefusing() {
+				err = r.settleView()
+			}
 		case space.DropRemoved:
 			a.HasFreed, err = r.dropRemoved(found, a.Effort)
 		case space.DropOverdue:
@@ -162,6 +164,17 @@ func (r *reclaimer) measureShortage(n int64) (int64, error) {
 	snap.end(ErrSnapshotSpace)
 	r.ledger.Measure()
 	return r.shortage(n), nil
+}
+
+// settleView lets a flush or a short compaction finish. Both count twice for a moment, which must
+// not make the store refuse messages or delete pending ones.
+func (r *reclaimer) settleView() error {
+	if err := r.view.flush(); err != nil {
+		return err
+	}
+	r.view.opts.Compactions.AwaitIdle(time.Second)
+	kv.AwaitRemovals(r.view.db)
+	return r.view.measure()
 }
 
 func (r *reclaimer) noteFreed() {

@@ -78,7 +78,7 @@ func Next(u Usage, a Attempt) Attempt {
 			a.Effort = max(LastResort, a.Demand.Effort)
 		}
 	}
-	isAwaited := a.Effort == AtAnyCost || a.Effort == LastResort && a.Phase == Accepting
+	isAwaited := a.Effort == AtAnyCost || a.MayBeginRefusing()
 	switch {
 	case a.Step == Begin && (a.Shortage <= 0 || a.BackingOff && !isAwaited):
 		a.Step = Skipped
@@ -95,6 +95,9 @@ func Next(u Usage, a Attempt) Attempt {
 	}
 	return a
 }
+
+// MayBeginRefusing reports whether publishers wait for the attempt, and are refused if it fails.
+func (a *Attempt) MayBeginRefusing() bool { return a.Effort != InAdvance && a.Phase == Accepting }
 
 // isUrgent reports whether messages did not fit when the attempt began, and still do not.
 func (a *Attempt) isUrgent(u Usage) bool { return a.Effort != InAdvance && u.Lacks(a.Demand.Bytes) }
