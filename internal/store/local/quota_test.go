@@ -141,3 +141,15 @@ func TestBallastIsRestoredBeforeAQuotaEnds(t *testing.T) {
 		d.send("t", 1)
 	})
 }
+
+func TestIncompleteBallastIsNotTakenForAnotherProgram(t *testing.T) {
+	onDevice(t, 64<<20, local.Options{}, func(d *device) {
+		f, err := d.disk.Create(fmt.Sprint("data/ballast/", d.ballastPieces()), "")
+		testutil.Must(d.T, err)
+		_, err = f.Write(noise())
+		testutil.Must(d.T, errors.Join(err, f.Close(), d.Close()))
+		if d.open(); d.Stats().DiskReserve != 8<<20 {
+			d.Errorf("the reserve is %d", d.Stats().DiskReserve)
+		}
+	})
+}

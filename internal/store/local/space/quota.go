@@ -76,7 +76,7 @@ func (l *Ledger) setQuotaLocked(quota int64) {
 	}
 }
 
-// loadQuotaLocked also removes a probe that a crash has interrupted.
+// loadQuotaLocked also removes the probes and pieces that a crash has left incomplete.
 func (l *Ledger) loadQuotaLocked() {
 	b := &l.ballast
 	names, _ := b.fs.List(b.dir) // a quota that is missed here is found again
@@ -84,7 +84,7 @@ func (l *Ledger) loadQuotaLocked() {
 		digits, isQuota := strings.CutPrefix(name, quotaPrefix)
 		if quota, err := strconv.ParseInt(digits, 10, 64); isQuota && err == nil && quota > 0 && l.savedQuota == 0 {
 			l.savedQuota = quota
-		} else if isQuota || name == probeName || name == trialName {
+		} else if piece, err := strconv.ParseInt(name, 10, 64); err != nil || piece >= b.pieces.Load() {
 			b.removeLocked(b.fs.PathJoin(b.dir, name))
 		}
 	}
