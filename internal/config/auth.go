@@ -25,10 +25,7 @@ func (l *loader) completeAuth(confDir string) (ok bool) {
 		why = "authentication is configured"
 	}
 	if !l.isSet("bindAddress") {
-		c.Listeners.BindAddress, l.reasons["bindAddress"] = []string{localhost}, "default: "+why
-		if c.HasAuthMethod() {
-			c.Listeners.BindAddress = []string{allInterfaces}
-		}
+		c.Listeners.BindAddress = l.defaultAddress("bindAddress", c.Auth.Methods, why)
 	}
 	l.completeAnonymous(why)
 	switch {
@@ -45,6 +42,20 @@ func (l *loader) completeAuth(confDir string) (ok bool) {
 	}
 	return true
 }
+
+// defaultAddress returns the default for a key that holds a bind address, and records why. The
+// method users never exposes a listener, because it needs no other key that would show the intent.
+func (l *loader) defaultAddress(key string, methods []string, why string) []string {
+	switch l.reasons[key] = "default: " + why; {
+	case slices.Equal(withAnonymous(methods, false), []string{auth.LoginUsers}):
+		l.reasons[key] = usersStayLocal
+	case hasAuthMethod(methods):
+		return []string{allInterfaces}
+	}
+	return []string{localhost}
+}
+
+const usersStayLocal = "default: the method users does not change the address"
 
 // addFunctions makes the authentication function of an embedding program the last global method.
 func (l *loader) addFunctions() {
@@ -137,6 +148,9 @@ func (l *loader) chooseMethods() (ok bool) {
 		}
 	}
 	if !l.isSet("login") {
+		if l.isSet("passwordFile") { // these listeners accept passwords anyway
+			ready = slices.Insert(ready, 1, auth.LoginUsers)
+		}
 		c.Auth.Methods, l.reasons["login"] = ready, "default: the methods whose keys are set"
 		return len(l.errs) == errs
 	}

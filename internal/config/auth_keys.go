@@ -17,6 +17,7 @@ func authKeys() []Key {
 		key(ServiceConf, "login", "", methodLists(), func(c *Config) *[]string { return &c.Auth.Methods },
 			"Authentication methods, in the order in which they are tried. The first method that recognizes the client decides. "+
 				"Default: every method that is configured, in the order in which the allowed values are listed. "+
+				"users stands for the users that are managed through the API, and is part of the default if passwordFile is set. "+
 				"See docs/guides/security.md."),
 		key(ServiceConf, "passwordFile", "", files(), func(c *Config) *string { return &c.Auth.PasswordFile },
 			"File of client user names and password hashes, in the format of mosquitto's password_file. "+
@@ -66,8 +67,9 @@ func authKeys() []Key {
 
 // methodLists parses a list of authentication methods and rejects duplicates.
 func methodLists() kind[[]string] {
-	known := oneOf(auth.LoginFile, auth.LoginToken, auth.LoginHTTP, auth.LoginSignature, auth.LoginCertificate, auth.LoginAnonymous)
-	k := list(", ", "a comma-separated list of file, jwt, http, signature, certificate or anonymous", func(s string) error {
+	known := oneOf(auth.LoginFile, auth.LoginUsers, auth.LoginToken, auth.LoginHTTP,
+		auth.LoginSignature, auth.LoginCertificate, auth.LoginAnonymous)
+	k := list(", ", "a comma-separated list of file, users, jwt, http, signature, certificate or anonymous", func(s string) error {
 		_, err := known.parse(s)
 		return err
 	})

@@ -19,8 +19,8 @@ func TestAuthMethods(t *testing.T) {
 		set  []string
 		want string
 	}{
-		"password file":      {[]string{"passwordFile=passwords"}, "file"},
-		"file and signature": {append(signature, "passwordFile=passwords"), "file,signature"},
+		"password file":      {[]string{"passwordFile=passwords"}, "file,users"},
+		"file and signature": {append(signature, "passwordFile=passwords"), "file,users,signature"},
 		"explicit order":     {append(signature, "passwordFile=passwords", "login=signature,FILE"), "signature,file"},
 		"tokens":             {[]string{"jwtSecretFile=secret"}, "jwt"},
 		"HTTP server":        {[]string{"httpLoginUrl=http://h/x"}, "http"},
@@ -53,8 +53,8 @@ func TestInvalidAuthConfig(t *testing.T) {
 		"is false: remove one of them": {
 			"login=file,anonymous", "passwordFile=passwords", "allowAnonymous=false",
 		},
-		`login="file,plugin": "plugin": want a comma-separated list of file, jwt`: {"login=file,plugin"},
-		`"file": want a comma-separated list of file, jwt`:                        {"login=file,file"},
+		`login="file,plugin": "plugin": want a comma-separated list of file, users`: {"login=file,plugin"},
+		`"file": want a comma-separated list of file, users`:                        {"login=file,file"},
 		"${username} is the token itself": {
 			"jwtSecretFile=secret", "jwtIn=username", "jwtClaims=sub=${username}",
 		},
@@ -143,7 +143,7 @@ func TestReview(t *testing.T) {
 			[]string{"bindAddress=*", "allowAnonymous=true"},
 			"mqttWsPort 8888 is reachable from the network (all interfaces), without authentication", "set passwordFile",
 		},
-		{[]string{"passwordFile=passwords"}, "with authentication by file, without TLS", "mqttPort=off"},
+		{[]string{"passwordFile=passwords"}, "with authentication by file, users, without TLS", "mqttPort=off"},
 		{[]string{"passwordFile=passwords"}, "every client may publish to and read every topic", "set aclFile"},
 		{[]string{"passwordFile=passwords", "aclFile=acl"}, "a user can take another user's client ID", "bindClientId=equal"},
 		{

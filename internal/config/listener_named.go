@@ -150,7 +150,7 @@ func (l *loader) completeListenerAddress(one *Listener) {
 	case l.isSet("bindAddress"):
 		one.BindAddress, l.reasons[bind] = l.config.Listeners.BindAddress, "default: bindAddress"
 	case one.authenticates():
-		one.BindAddress, l.reasons[bind] = []string{allInterfaces}, "default: authentication is configured"
+		one.BindAddress = l.defaultAddress(bind, one.Methods, "authentication is configured")
 	default:
 		one.BindAddress, l.reasons[bind] = []string{localhost}, "default: no authentication is configured"
 		if key := one.Key("allowAnonymous"); l.isSet(key) && one.AllowAnonymous {

@@ -15,7 +15,9 @@ func TestNamedListenerDefaults(t *testing.T) {
 	for settings, want := range map[string]string{
 		"@port=1":                                        "[anonymous] [localhost] acl= console=9091",
 		"@port=1 @passwordFile=p":                        "[file] [*] acl= console=off",
-		"@port=1 passwordFile=p aclFile=g":               "[file] [*] acl=g console=off",
+		"@port=1 passwordFile=p aclFile=g":               "[file users] [*] acl=g console=off",
+		"@port=1 login=users aclFile=g":                  "[users] [localhost] acl=g console=off",
+		"@port=1 @login=users aclFile=g":                 "[users] [localhost] acl=g console=off",
 		"@port=1 @passwordFile=p @allowAnonymous=true":   "[file anonymous] [*] acl= console=off",
 		"@port=1 @passwordFile=p jwtKeyFile=k":           "[file] [*] acl= console=off",
 		"@port=1 @passwordFile=p allowAnonymous=true":    "[file] [*] acl= console=off",

@@ -93,7 +93,7 @@ func (l *loader) completePredefinedListeners() {
 		case slices.Equal(own.Methods, []string{auth.LoginAnonymous}):
 			own.BindAddress, l.reasons[bind] = []string{localhost}, "default: "+p.prefix+"Login=anonymous"
 		default:
-			own.BindAddress, l.reasons[bind] = []string{allInterfaces}, "default: clients must authenticate"
+			own.BindAddress = l.defaultAddress(bind, own.Methods, "clients must authenticate")
 		}
 		if own.Balancers == nil {
 			own.Balancers = c.Listeners.Balancers

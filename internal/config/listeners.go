@@ -171,14 +171,21 @@ func (l *loader) warnIfOnlyLocal() {
 	chosen := slices.ContainsFunc(c.AllListeners(), func(one *Listener) bool { return l.isSet(one.Key("bindAddress")) })
 	if l.isSet("allowAnonymous") && c.Auth.AllowAnonymous && !l.isSet("bindAddress") && !chosen && !c.acceptsRemoteClients() {
 		l.warnOnlyLocal("allowAnonymous", "bindAddress")
+	} else if l.reasons["bindAddress"] == usersStayLocal && !chosen {
+		l.warnOnlyLocal("login", "bindAddress")
+	}
+	for _, one := range c.AllListeners() {
+		if bind := one.Key("bindAddress"); l.reasons[bind] == usersStayLocal && l.isSet(one.Key("login")) {
+			l.warnOnlyLocal(one.Key("login"), bind)
+		}
 	}
 }
 
-// warnOnlyLocal explains that allowing anonymous clients does not open a port to other machines,
-// which users of mosquitto expect.
-func (l *loader) warnOnlyLocal(anonymousKey, bindKey string) {
+// warnOnlyLocal explains that allowing anonymous clients or stored users does not open a port to
+// other machines, which an operator may expect.
+func (l *loader) warnOnlyLocal(loginKey, bindKey string) {
 	l.warn("%s: clients can still connect only from this machine; set %s=* to accept others, or %[2]s=localhost to keep it so",
-		l.withSource(anonymousKey), l.spelledLike(anonymousKey, bindKey))
+		l.withSource(loginKey), l.spelledLike(loginKey, bindKey))
 }
 
 // warnIfBypassed warns about a listener that undermines the restrictions of another one.

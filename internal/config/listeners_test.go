@@ -20,7 +20,7 @@ func TestListeners(t *testing.T) {
 		"WebSocket uses the global methods": {len(c.Listeners.WS.Methods), 0},
 		"WebSocket has its own address":     {strings.Join(c.Listeners.WS.BindAddress, ","), "127.0.0.1"},
 		"WebSocket has no balancers":        {len(c.Listeners.WS.Balancers), 0},
-		"global methods":                    {strings.Join(c.Auth.Methods, ","), "file"},
+		"global methods":                    {strings.Join(c.Auth.Methods, ","), "file,users"},
 		"health is not hidden from clients": {c.HealthIsLocalOnly(), false},
 		"any origin is allowed":             {strings.Join(c.Listeners.AllowedOrigins, ","), "*"},
 	} {
@@ -62,5 +62,19 @@ func TestListenersRefused(t *testing.T) {
 		return strings.Contains(w, "mqttTlsLogin (--set) has no effect because enableTlsSever is false")
 	}) {
 		t.Errorf("%q", r.Warnings)
+	}
+}
+
+func TestUsersOpenNothing(t *testing.T) {
+	for _, set := range [][]string{{"login=users"}, {"mqttLogin=users", "mqttWsPort=off"}} {
+		c, r := mustLoad(t, Options{Set: set})
+		for _, l := range c.AllListeners() {
+			if !onLoopback(l.BindAddress) || l.AllowAnonymous {
+				t.Errorf("%v: %+v", set, l)
+			}
+		}
+		if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "indAddress=* to accept others") {
+			t.Errorf("%v: the warnings are %q", set, r.Warnings)
+		}
 	}
 }

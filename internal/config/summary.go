@@ -100,6 +100,8 @@ func (l *loader) describeMethods(one *Listener) (all []string) {
 				users = fmt.Sprintf(", users: %d", n)
 			}
 			all = append(all, "password in "+one.PasswordFile+users)
+		case auth.LoginUsers:
+			all = append(all, "stored users")
 		case auth.LoginToken:
 			all = append(all, "token (JWT)")
 		case auth.LoginHTTP:

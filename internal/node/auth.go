@@ -19,8 +19,9 @@ import (
 type authenticators struct {
 	chain      *auth.Chain                   // has no methods; all chains share its counters
 	all        auth.ByListener               // the chain of each listener
-	access     map[string]*listenerAccess    // by listener; only startup and reloads use it
+	access     map[string]*listenerAccess    // by listener; the keys are fixed after startup
 	shared     map[string]auth.Authenticator // methods that several chains may share, by name
+	users      *auth.Users
 	passwords  map[string]*auth.PasswordFile // by path
 	identities map[string]*identity          // by the key that names the certificate
 	files      *filewatch.Watcher
@@ -96,6 +97,8 @@ func (l *authenticators) buildChain(
 			}
 		case auth.LoginCertificate:
 			one = &auth.Certificate{Name: cmp.Or(listener.CertUser, auth.CommonName)}
+		case auth.LoginUsers:
+			one = l.users
 		case auth.LoginFile:
 			one, err = l.passwordFile(listener.PasswordFile, log)
 		default:
@@ -115,10 +118,8 @@ func (l *authenticators) passwordFile(path string, log *slog.Logger) (*auth.Pass
 		return f, nil
 	}
 	f := auth.NewPasswordFile(&auth.Passwords{})
-	for _, other := range l.passwords {
-		f.ShareLimit(other)
-	}
-	l.passwords[path] = f
+	f.ShareLimit(l.users)
+	f.Path, l.passwords[path] = path, f
 	running := false // at startup, the validation has reported the invalid lines
 	return f, l.files.AddText(path, maxPasswordFileSize, func(text []byte) error {
 		next, skipped := parsePasswords(path, text)

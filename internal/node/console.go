@@ -91,7 +91,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
 		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.checkAccepting, Bans: n.bans, Log: n.log,
 		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
-		Backup: n.backupWriter(),
+		Backup: n.backupWriter(), Users: n.users, AcceptsUsers: n.acceptsUsers, ShadowOf: n.shadowOf,
 	}
 	o.Bridges, o.DiscardSetAside = n.describeBridges, n.discardSetAside
 	if n.embedded != nil {

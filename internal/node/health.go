@@ -18,7 +18,7 @@ const (
 // Package admin adds those that it derives from metrics and client events.
 func (n *Node) problems() []health.Problem {
 	all := append(n.publicProblems(), n.status.problems.List()...)
-	all = append(all, n.bridgeProblems()...)
+	all = slices.Concat(all, n.bridgeProblems(), n.usersProblems())
 	if n.started.Load() && n.embedded != nil {
 		all = append(all, n.embedded.DamageProblems()...)
 	}

@@ -23,7 +23,7 @@ func (n *Node) openMemoryStore() (err error) {
 		return err
 	}
 	n.store = n.embedded
-	return nil
+	return n.openUsers("")
 }
 
 // memorySocketPaths returns the possible paths of the API socket of a node without persistence. The

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
@@ -46,6 +47,7 @@ type Node struct {
 	dataDir    dataDir
 	auth       *authenticators
 	bans       *ban.List
+	users      *users.List
 	authorizer *hook.Permissions // nil unless httpAclUrl is set
 	client     *remoting.Client  // RocketMQ client; nil when standalone
 	embedded   *local.Store      // nil on RocketMQ
@@ -134,7 +136,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if err := n.openEvents(); err != nil {
 		return err
 	}
-	n.auth.shared[auth.LoginFunction] = n.control.Login
+	n.auth.users, n.auth.shared[auth.LoginFunction] = n.usersMethod(), n.control.Login
 	if err := n.auth.open(n.cfg, n.log); err != nil {
 		return err
 	}
@@ -163,6 +165,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if n.sessions, err = session.New(options); err != nil {
 		return fmt.Errorf("load sessions: %w", err)
 	}
+	n.users.OnRevoked(n.sessions.RecheckUser)
 	if err := n.finishRestore(ctx); err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	if e := n.control.WatchdogInterval; e > 0 {
 		every = min(every, e)
 	}
-	status, poll, purge := time.NewTicker(every), time.NewTicker(filewatch.Interval), time.NewTicker(banPurgeInterval)
+	status, poll, purge := time.NewTicker(every), time.NewTicker(filewatch.Interval), time.NewTicker(listSweepInterval)
 	defer status.Stop()
 	defer poll.Stop()
 	defer purge.Stop()
@@ -98,6 +98,7 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 		case now := <-poll.C:
 			n.applyFiles(n.auth.files.Poll(now))
 			n.sessions.ExpireLogins(now)
+			n.users.ExpirePasswords()
 			banned = n.bans.Changed()
 		case <-n.damageFound():
 			n.resyncBridges(ctx)
@@ -108,10 +109,17 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 			// Ignore further changes until the next poll, so that many bans cause only one scan.
 			banned = nil
 		case <-purge.C:
-			if err := n.bans.Sweep(); err != nil {
-				n.log.Warn("failed to compact the list of bans", "err", err)
-			}
+			n.sweepLists()
 		}
+	}
+}
+
+func (n *Node) sweepLists() {
+	if err := n.bans.Sweep(); err != nil {
+		n.log.Warn("failed to compact the list of bans", "err", err)
+	}
+	if err := n.users.Sweep(); err != nil {
+		n.log.Warn("failed to compact the list of users", "err", err)
 	}
 }
 

@@ -47,10 +47,11 @@ func (n *Node) restrictAccess(next *config.Config) {
 }
 
 // restrictLogin applies the methods of want if they withdraw anonymous access or add the first
-// password file, and change nothing else.
+// passwords, and change nothing else.
 func (n *Node) restrictLogin(a *listenerAccess, want *config.Listener) error {
 	before, after := credentialMethods(&a.Listener), credentialMethods(want)
-	addsPasswords := len(before) == 0 && slices.Equal(after, []string{auth.LoginFile})
+	addsPasswords := len(before) == 0 && len(after) > 0 &&
+		!slices.ContainsFunc(after, func(m string) bool { return m != auth.LoginFile && m != auth.LoginUsers })
 	withdraws := !want.AllowAnonymous && slices.Equal(before, after) && passwordsOf(&a.Listener) == passwordsOf(want)
 	if !a.AllowAnonymous || !addsPasswords && !withdraws {
 		return nil

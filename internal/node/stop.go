@@ -47,6 +47,9 @@ func (n *Node) stopServing() error {
 	if n.bans != nil {
 		closed = errors.Join(closed, n.bans.Close())
 	}
+	if n.users != nil {
+		closed = errors.Join(closed, n.users.Close())
+	}
 	if n.authorizer != nil {
 		n.authorizer.Close()
 	}

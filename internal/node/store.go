@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	bansFile         = "bans.jsonl" // in dataDir
-	banPurgeInterval = time.Minute
+	bansFile          = "bans.jsonl" // in dataDir
+	listSweepInterval = time.Minute
 )
 
 // storage is the interface that the node needs from either store.
@@ -83,11 +83,12 @@ func (n *Node) openStore(ctx context.Context) error {
 		}
 		n.store = n.embedded
 	}
-	if err := n.openBans(); err != nil {
+	if err := n.openLists(); err != nil {
 		return err
 	}
 	if n.embedded != nil {
 		n.bans.SetBudgets(n.embedded.Writer(space.Concluding), n.embedded.Writer(space.Favored))
+		n.users.SetBudgets(n.embedded.Writer(space.Concluding), n.embedded.Writer(space.Favored))
 		return nil
 	}
 	if len(n.cfg.RocketMQ.StaticFirstTopics) == 0 {
@@ -101,6 +102,7 @@ func (n *Node) openStore(ctx context.Context) error {
 		return fmt.Errorf("RocketMQ at %s: %w", strings.Join(n.cfg.RocketMQ.NameServers, ";"), err)
 	}
 	n.store = n.rocketmq
+	n.users.Join(n.rocketmq.UserLog())
 	return nil
 }
 
@@ -181,7 +183,7 @@ func localOptions(n *Node) local.Options {
 func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 	o := rocketmqSettings(n.cfg)
 	o.Client, o.Problems, o.Context, o.Logger = n.client, n.troubles, ctx, n.log
-	o.Dir, o.Bans, o.Pressure, o.BeforeWait = n.dataDir.views, n.bans, &n.pressure, n.beforeStoreWaits
+	o.Dir, o.Bans, o.Users, o.Pressure, o.BeforeWait = n.dataDir.views, n.bans, n.users, &n.pressure, n.beforeStoreWaits
 	return o
 }
 

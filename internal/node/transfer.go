@@ -61,6 +61,7 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 func (n *Node) loadPermissions() session.Options {
 	o := session.Options{Listeners: sessionListeners(n.cfg), Chains: map[string]*auth.Chain{}}
 	n.auth = newAuthenticators()
+	n.auth.users = n.usersMethod()
 	err := n.watchACLs(&o)
 	for _, l := range servedListeners(n.cfg) {
 		// These methods bring permissions of their own, and would contact their servers.

@@ -21,6 +21,9 @@ func (c *Client) Closed(reason string) {
 	if c.login.expiresAt != 0 {
 		c.m.expiries.remove(c)
 	}
+	if c.login.listed {
+		c.m.listed.remove(c)
+	}
 	if c.login.recheck != nil {
 		c.m.rechecks.remove(c)
 	}

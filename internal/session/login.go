@@ -17,6 +17,9 @@ type login struct {
 	stillValid func() bool   // auth.Identity.StillValid
 	recheck    *auth.Recheck // auth.Identity.Recheck
 	enhanced   *enhanced     // nil if CONNECT named no authentication method
+	listed     bool          // auth.Identity.Listed
+
+	listedAt int32 // 1-based position in listedClients, or 0; guarded by its mutex
 }
 
 // credentialsExpired returns the reason for disconnecting a client whose credentials have expired.
@@ -42,7 +45,7 @@ func (li *login) authenticate(p *mqtt.Connect) *mqtt.Error {
 // identified applies the result of authentication: it sets the client's identity and builds its
 // permissions. A non-nil result refuses the CONNECT.
 func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Connect) *mqtt.Error {
-	li.principal, li.stillValid = who.Principal, who.StillValid
+	li.principal, li.stillValid, li.listed = who.Principal, who.StillValid, who.Listed
 	if !who.Expires.IsZero() {
 		li.expiresAt = who.Expires.Unix()
 	}
@@ -91,7 +94,7 @@ func loginCode(r auth.Result) mqtt.ReasonCode {
 		return mqtt.NotAuthorized
 	case auth.Busy:
 		return mqtt.ServerBusy
-	case auth.KeysUnavailable, auth.HookUnavailable:
+	case auth.KeysUnavailable, auth.HookUnavailable, auth.UsersUnavailable:
 		return mqtt.ServerUnavailable
 	}
 	return mqtt.BadUserNameOrPassword

@@ -26,6 +26,9 @@ func (c *Client) watchLogin() *mqtt.Error {
 	if c.login.expiresAt != 0 {
 		c.m.expiries.add(c)
 	}
+	if c.login.listed {
+		c.m.listed.add(c)
+	}
 	// RecheckLogins misses a client whose CONNECT was still pending when a file was reloaded
 	if c.login.stillValid != nil && !c.login.stillValid() {
 		return credentialsRevoked()
@@ -87,8 +90,10 @@ func (m *Manager) ExpireLogins(now time.Time) {
 
 // RecheckLogins disconnects the clients whose credentials are no longer valid. Call it after a
 // source of credentials, such as the password file, has changed.
-func (m *Manager) RecheckLogins() {
-	for _, c := range m.allClients() {
+func (m *Manager) RecheckLogins() { recheckLogins(m.allClients()) }
+
+func recheckLogins(clients []*Client) {
+	for _, c := range clients {
 		if c.login.stillValid != nil && !c.login.stillValid() {
 			c.login.endLogin(credentialsRevoked())
 		}

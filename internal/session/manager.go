@@ -17,6 +17,7 @@ type Manager struct {
 	takeovers      limit.Takeovers
 	admission      *throttle.Semaphore // limits the CONNECTs that use the store
 	expiries       expiries
+	listed         listedClients
 	expired        atomic.Int64 // see ExpiredSessions
 	rechecks       rechecks
 	consumers      consumers

@@ -32,7 +32,7 @@ func (a *Anonymous) Authenticate(r *Request) (Identity, Result) {
 		return Identity{}, NoUsername
 	}
 	if a.TrustUsername && r.Username != "" {
-		if err := checkName(r.Username); err != nil {
+		if err := CheckPrincipal(r.Username); err != nil {
 			return Identity{Err: err}, NotKnown
 		}
 		return Identity{Principal: r.Username, StillValid: a.StillValid}, Allowed

@@ -66,6 +66,8 @@ type Identity struct {
 	// false once the user has been removed from the password file. It is safe for concurrent use
 	// and does not block. If StillValid is nil, the credentials stay valid until Expires.
 	StillValid func() bool
+	// Listed is set for a user of the UserList, whose changes are reported by name.
+	Listed bool
 	// Recheck, if not nil, repeats the authentication periodically.
 	Recheck *Recheck
 	// OwnsClientID is set if the credentials are only valid for this client ID.

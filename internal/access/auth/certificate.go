@@ -31,7 +31,7 @@ func (c *Certificate) Authenticate(r *Request) (Identity, Result) {
 	default:
 		return Identity{Err: errors.New("no client certificate")}, NotKnown
 	}
-	if err := checkName(name); err != nil {
+	if err := CheckPrincipal(name); err != nil {
 		return Identity{Err: err}, NamelessCertificate
 	}
 	return Identity{Principal: name}, Allowed

@@ -9,6 +9,7 @@ import (
 // The names of the authentication methods, as used in the login setting.
 const (
 	LoginFile        = "file"
+	LoginUsers       = "users"
 	LoginToken       = "jwt"
 	LoginHTTP        = "http"
 	LoginSignature   = "signature"
@@ -33,10 +34,10 @@ type Chain struct {
 // Stats counts successful authentications by method, and clients that were refused because of a
 // server-side problem.
 type Stats struct {
-	File, Token, HTTP, Signature, Certificate, Anonymous atomic.Int64
+	File, Users, Token, HTTP, Signature, Certificate, Anonymous atomic.Int64
 
 	Busy        atomic.Int64 // too many password checks were in progress
-	Unavailable atomic.Int64 // an authentication server or its keys were unavailable
+	Unavailable atomic.Int64 // an authentication server, its keys or the users were unavailable
 }
 
 // NewChain returns a Chain of the given methods. The caller must not modify them afterwards.
@@ -55,23 +56,59 @@ func (c *Chain) SetMethods(methods ...Method) { c.methods.Store(&methods) }
 // Stats returns the live counters.
 func (c *Chain) Stats() *Stats { return c.stats }
 
+// Method returns the method with the given name, or nil.
+func (c *Chain) Method(name string) Authenticator {
+	for _, l := range *c.methods.Load() {
+		if l.Name == name {
+			return l.Authenticator
+		}
+	}
+	return nil
+}
+
 // Authenticate implements Authenticator.
 func (c *Chain) Authenticate(r *Request) (Identity, Result) {
-	var errs []string
-	for _, l := range *c.methods.Load() {
-		who, result := l.Authenticate(r)
-		if result != NotKnown {
-			c.stats.count(l.Name, result)
-			return who, result
+	methods := *c.methods.Load()
+	who, result, by := decide(methods, r)
+	// Decoys run only after a refusal, so the clients of one method never pay for another's hashes.
+	for _, l := range methods {
+		m, ok := l.Authenticator.(passwordMethod)
+		if ok && result.Reason() == wrongCredentials && r.HasUsername && l.Name != by && m.decoy(r) {
+			who, result = Identity{}, Busy
 		}
-		if who.Err != nil {
+	}
+	c.stats.count(by, result)
+	return who, result
+}
+
+// decide returns the answer and the name of the first method that recognizes the client.
+func decide(methods []Method, r *Request) (who Identity, result Result, by string) {
+	var errs []string
+	unavailable := false // a later method can still admit the client, but not refuse it for good
+	for _, l := range methods {
+		if m, ok := l.Authenticator.(passwordMethod); ok {
+			who, result = m.verify(r)
+		} else {
+			who, result = l.Authenticate(r)
+		}
+		switch {
+		case result == UsersUnavailable:
+			unavailable = true
+		case result != NotKnown && result != Allowed && unavailable:
+			return Identity{}, UsersUnavailable, LoginUsers
+		case result != NotKnown:
+			return who, result, l.Name
+		case who.Err != nil:
 			errs = append(errs, l.Name+": "+who.Err.Error())
 		}
 	}
-	if errs == nil {
-		return Identity{}, NotKnown
+	switch {
+	case unavailable:
+		return Identity{}, UsersUnavailable, LoginUsers
+	case errs == nil:
+		return Identity{}, NotKnown, ""
 	}
-	return Identity{Err: errors.New(strings.Join(errs, "; "))}, NotKnown
+	return Identity{Err: errors.New(strings.Join(errs, "; "))}, NotKnown, ""
 }
 
 // MayAdmit reports whether a client could authenticate as the given principal, and whether it could
@@ -81,8 +118,8 @@ func (c *Chain) MayAdmit(principal string) (admits, withRules bool) {
 		switch m := l.Authenticator.(type) {
 		case *Anonymous:
 			admits = admits || principal == "" || m.TrustUsername
-		case *PasswordFile:
-			admits = admits || m.current.Load().users[principal] != nil
+		case passwordMethod:
+			admits = admits || m.Has(principal)
 		case *Signature:
 			admits = admits || principal == m.Username
 		case loginFunction:
@@ -98,12 +135,14 @@ func (c *Chain) MayAdmit(principal string) (admits, withRules bool) {
 
 // Begin implements Exchanger.
 func (c *Chain) Begin(method string, r *Request) Exchange {
+	var methods []passwordMethod
 	for _, l := range *c.methods.Load() {
-		if x, ok := l.Authenticator.(Exchanger); ok {
-			if e := x.Begin(method, r); e != nil {
-				return countedExchange{e, c.stats, l.Name}
-			}
+		if m, ok := l.Authenticator.(passwordMethod); ok {
+			methods = append(methods, m)
 		}
+	}
+	if e := beginScram(method, r, nil, methods...); e != nil {
+		return countedExchange{e, c.stats}
 	}
 	return nil
 }
@@ -112,13 +151,16 @@ func (c *Chain) Begin(method string, r *Request) Exchange {
 type countedExchange struct {
 	Exchange
 	stats *Stats
-	login string
 }
 
 // Step implements Exchange.
 func (e countedExchange) Step(data []byte) (answer []byte, who Identity, result Result) {
 	answer, who, result = e.Exchange.Step(data)
-	e.stats.count(e.login, result)
+	login := LoginFile
+	if who.Listed {
+		login = LoginUsers
+	}
+	e.stats.count(login, result)
 	return answer, who, result
 }
 
@@ -126,7 +168,7 @@ func (s *Stats) count(login string, r Result) {
 	switch r {
 	case Busy:
 		s.Busy.Add(1)
-	case KeysUnavailable, HookUnavailable:
+	case KeysUnavailable, HookUnavailable, UsersUnavailable:
 		s.Unavailable.Add(1)
 	case Allowed:
 		if login != LoginFunction { // the program sees each of these itself
@@ -139,6 +181,8 @@ func (s *Stats) of(login string) *atomic.Int64 {
 	switch login {
 	case LoginFile:
 		return &s.File
+	case LoginUsers:
+		return &s.Users
 	case LoginToken:
 		return &s.Token
 	case LoginHTTP:

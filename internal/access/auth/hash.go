@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/argon2"
+	"golang.org/x/crypto/bcrypt"
 )
 
 // hash is a parsed password hash. It has one of the formats that mosquitto's tools write:
@@ -39,6 +40,8 @@ const (
 	pbkdf2Hash
 	argonHash
 	scramHash // sum is the StoredKey
+	sha256Hash
+	bcryptHash // sum is the whole text
 )
 
 // These limits cap one password check at about a second of CPU time and 256 MiB, so that a mistake
@@ -73,6 +76,12 @@ func HashPassword(password string, iterations int) (string, error) {
 
 // matches reports whether h is the hash of password.
 func (h *hash) matches(password []byte) bool {
+	switch h.kind {
+	case sha256Hash:
+		return h.matchesSHA256(password)
+	case bcryptHash:
+		return bcrypt.CompareHashAndPassword(h.sum, password) == nil
+	}
 	sum, err := h.compute(password, len(h.sum))
 	return err == nil && subtle.ConstantTimeCompare(sum, h.sum) == 1
 }

@@ -2,22 +2,17 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 )
 
 // Passwords is a parsed password file. Each line has the form name:hash, and the hashes that
@@ -115,16 +110,12 @@ func parseUser(line string) (*user, error) {
 	if err := CheckUserName(name); err != nil {
 		return nil, err
 	}
-	hashText, quoted, tied := strings.Cut(text, clientIDOption)
+	hashText, clientID, badID := cutClientID(text)
 	h, err := parseHash(hashText)
-	if err != nil {
+	if err := cmp.Or(err, badID); err != nil {
 		return nil, err
 	}
-	u := &user{name: name, text: text, hash: h}
-	if u.clientID, _ = strconv.Unquote(quoted); tied && u.clientID == "" {
-		return nil, errors.New(`want a client ID in double quotes: clientid="pump-7"`)
-	}
-	return u, nil
+	return &user{name: name, text: text, hash: h, clientID: clientID}, nil
 }
 
 // clientIDOption may follow the hash, to tie the user to a quoted client ID. A parser that does not
@@ -139,12 +130,12 @@ func CheckUserName(name string) error {
 	if strings.HasPrefix(name, "#") || strings.Contains(name, ":") || strings.TrimSpace(name) != name {
 		return errors.New("a user name must not contain a colon, begin or end with a space, or begin with #")
 	}
-	return checkName(name)
+	return CheckPrincipal(name)
 }
 
-// checkName returns an error if name cannot be a principal. The empty name is reserved for
+// CheckPrincipal returns an error if name cannot be a principal. The empty name is reserved for
 // anonymous clients.
-func checkName(name string) error {
+func CheckPrincipal(name string) error {
 	switch {
 	case name == "":
 		return errors.New("the user name is empty")
@@ -187,26 +178,23 @@ func SetPassword(b []byte, name, hash string) (changed []byte, found bool) {
 
 // PasswordFile authenticates clients against a password file. The principal is the user name.
 type PasswordFile struct {
+	verifier
+	Path    string // for messages
 	current atomic.Pointer[Passwords]
-	key     [sha256.Size]byte // HMAC key for user.lastVerified, random for each process
-	hashing *throttle.Semaphore
 
 	nonce func() string // overrides the random SCRAM nonce in tests
 }
 
 // NewPasswordFile returns a PasswordFile with the given initial users.
 func NewPasswordFile(p *Passwords) *PasswordFile {
-	// At most half of the CPUs hash passwords, so that connected clients are still served. The
-	// timeout is shorter than both connectTimeout and the timeouts that clients use.
-	const maxWaiting, timeout = 5000, 5 * time.Second
-	f := &PasswordFile{key: randomKey(), hashing: throttle.NewSemaphore(max(1, cores.Count()/2), maxWaiting, timeout)}
+	f := &PasswordFile{verifier: newVerifier()}
 	f.current.Store(p)
 	return f
 }
 
 // ShareLimit makes f and other count against one limit on concurrent hashing. It must be called
 // before f is used.
-func (f *PasswordFile) ShareLimit(other *PasswordFile) { f.hashing = other.hashing }
+func (f *PasswordFile) ShareLimit(other *Users) { f.hashing = other.hashing }
 
 // Reload replaces the users. The identities of users who were removed, or whose hash changed,
 // become invalid.
@@ -229,40 +217,40 @@ func (f *PasswordFile) Reload(next *Passwords) {
 
 // Authenticate implements Authenticator. Rejecting an unknown user takes as long as rejecting a
 // wrong password, so timing does not reveal which users exist.
-func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
-	if !r.HasUsername {
+func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) { return authenticateAlone(f, r) }
+
+// Has reports whether the file has a user.
+func (f *PasswordFile) Has(name string) bool { return f.current.Load().users[name] != nil }
+
+var errNoSuchUser = errors.New("no such user")
+
+func (f *PasswordFile) verify(r *Request) (Identity, Result) {
+	u := f.current.Load().users[r.Username]
+	switch {
+	case !r.HasUsername:
 		return Identity{Err: errors.New("no user name")}, NotKnown
-	}
-	users := f.current.Load()
-	u := users.users[r.Username]
-	cached := func() bool { return u != nil && r.HasPassword && f.isCached(u, r.Password) }
-	if cached() {
+	case u == nil:
+		return Identity{Err: errNoSuchUser}, NotKnown
+	case r.HasPassword && f.isCached(u, r.Password):
 		return u.identity(), Allowed
 	}
-	against := u
-	if u == nil {
-		against = f.decoyUser(users, r.Username)
-	}
-	right := false
-	if against != nil {
-		if !f.hashing.Enter() {
-			return Identity{}, Busy
-		}
-		defer f.hashing.Leave()
-		if r.Gone != nil && r.Gone() {
-			return Identity{}, Busy
-		}
+	result := f.limited(r, func() bool {
 		// A burst of logins by one user has queued before the first of them filled the cache.
-		right = cached() || against.hash.matches(r.Password)
+		right := f.isCached(u, r.Password) || u.hash.matches(r.Password)
+		if right {
+			u.lastVerified.Store(f.digest(r.Password))
+		}
+		return right
+	})
+	if result != Allowed {
+		return Identity{}, result
 	}
-	switch {
-	case u == nil:
-		return Identity{Err: errors.New("no such user")}, NotKnown
-	case !right || !r.HasPassword:
-		return Identity{}, WrongPassword
-	}
-	u.lastVerified.Store(f.digest(r.Password))
 	return u.identity(), Allowed
+}
+
+func (f *PasswordFile) decoy(r *Request) (busy bool) {
+	u := f.decoyUser(f.current.Load(), r.Username)
+	return u != nil && f.limited(r, func() bool { return u.hash.matches(r.Password) }) == Busy
 }
 
 func (u *user) identity() Identity {
@@ -278,12 +266,6 @@ func (f *PasswordFile) isCached(u *user, password []byte) bool {
 	return last != nil && hmac.Equal(last[:], f.digest(password)[:])
 }
 
-func (f *PasswordFile) digest(b []byte) *[sha256.Size]byte {
-	mac := hmac.New(sha256.New, f.key[:])
-	mac.Write(b)
-	return (*[sha256.Size]byte)(mac.Sum(nil))
-}
-
 // decoyUser returns the user whose hash is checked when a client sends an unknown user name, or nil
 // if the file is empty. A given name always maps to the same user, so unknown names take as long as
 // known ones even if the hashes in the file differ in cost.
@@ -291,10 +273,5 @@ func (f *PasswordFile) decoyUser(p *Passwords, name string) *user {
 	if len(p.all) == 0 {
 		return nil
 	}
-	return p.all[binary.BigEndian.Uint64(f.digest([]byte(name))[:])%uint64(len(p.all))]
-}
-
-func randomKey() (k [32]byte) {
-	_, _ = rand.Read(k[:]) // never fails
-	return k
+	return p.all[f.number(name)%uint64(len(p.all))]
 }

@@ -24,6 +24,7 @@ const (
 	KeysUnavailable     // the keys to verify the token are unavailable (0x88, 3)
 	HookDenied          // the authentication server refused (0x87, 5)
 	HookUnavailable     // the authentication server is unavailable (0x88, 3)
+	UsersUnavailable    // the node has never read the list of users (0x88, 3)
 	WrongProof          // an Exchange failed (0x87)
 	NoScram             // the user has no SCRAM hash; the client must not learn this (0x87)
 	Continues           // an Exchange needs another step
@@ -62,6 +63,9 @@ var refusals = [numResults]struct{ reason, hint string }{
 	},
 	HookUnavailable: {
 		reason: "the authentication server is unavailable", hint: "restore the server or correct httpLoginUrl; the client can retry",
+	},
+	UsersUnavailable: {
+		reason: "the list of users is unavailable", hint: "rocketmqtt status says why the node cannot read it; the client can retry",
 	},
 	WrongProof: {reason: wrongCredentials, hint: "set a new password with rocketmqtt passwd --scram FILE USER"},
 	NoScram: {

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -78,24 +79,46 @@ func (h *hash) credentials() scram.StoredCredentials {
 
 // Begin implements Exchanger.
 func (f *PasswordFile) Begin(method string, r *Request) Exchange {
-	if method != ScramSHA256 {
+	return beginScram(method, r, f.nonce, f)
+}
+
+func (f *PasswordFile) scramUser(name string) (*hash, Identity, Result) {
+	if u := f.current.Load().users[name]; u != nil && u.hash.kind == scramHash {
+		return u.hash, u.identity(), Allowed
+	}
+	return nil, Identity{}, NoScram
+}
+
+func (f *PasswordFile) scramDecoy(name string) scram.StoredCredentials {
+	return f.decoyCredentials(f.current.Load(), name)
+}
+
+func (u *Users) scramDecoy(name string) scram.StoredCredentials {
+	return u.decoyCredentials(&Passwords{}, name)
+}
+
+// beginScram starts an exchange with the first method that has the user, or returns nil.
+func beginScram(method string, r *Request, nonce func() string, methods ...passwordMethod) Exchange {
+	if method != ScramSHA256 || len(methods) == 0 {
 		return nil
 	}
-	e := &scramExchange{connectName: r.Username, hasConnectName: r.Username != ""}
+	e := &scramExchange{connectName: r.Username, hasConnectName: r.Username != "", result: WrongProof}
 	server, err := scram.SHA256.NewServer(func(name string) (scram.StoredCredentials, error) {
 		e.name = name
-		users := f.current.Load()
-		made := f.decoyCredentials(users, name)
-		if e.user = users.users[name]; e.user == nil || e.user.hash.kind != scramHash {
-			return made, nil
+		decoy := methods[0].scramDecoy(name)
+		if i := slices.IndexFunc(methods, func(m passwordMethod) bool { return m.Has(name) }); i >= 0 {
+			var h *hash
+			if h, e.who, e.result = methods[i].scramUser(name); h != nil {
+				return h.credentials(), nil
+			}
 		}
-		return e.user.hash.credentials(), nil
+		return decoy, nil
 	})
 	if err != nil {
 		return nil
 	}
-	if f.nonce != nil {
-		server.WithNonceGenerator(f.nonce)
+	if nonce != nil {
+		server.WithNonceGenerator(nonce)
 	}
 	e.conversation = server.NewConversation()
 	return e
@@ -104,8 +127,8 @@ func (f *PasswordFile) Begin(method string, r *Request) Exchange {
 // decoyCredentials returns fake credentials for a user who does not exist or has no SCRAM hash. No
 // password matches them. To look real, they use the iteration count of an existing user and are the
 // same on every attempt, even after a restart.
-func (f *PasswordFile) decoyCredentials(p *Passwords, name string) scram.StoredCredentials {
-	key, cost := f.key[:], minScramIterations
+func (v *verifier) decoyCredentials(p *Passwords, name string) scram.StoredCredentials {
+	key, cost := v.key[:], minScramIterations
 	if len(p.scram) > 0 {
 		key = p.scram[0].hash.serverKey
 	}
@@ -130,7 +153,8 @@ type scramExchange struct {
 	connectName    string // the user name in the CONNECT
 	hasConnectName bool
 	name           string // the user name in the client's first message
-	user           *user  // nil if the user does not exist
+	who            Identity
+	result         Result // if the proof is right
 }
 
 // Step implements Exchange.
@@ -140,16 +164,16 @@ func (e *scramExchange) Step(data []byte) (answer []byte, who Identity, result R
 	switch {
 	case err == nil && !e.conversation.Done():
 		return []byte(reply), who, Continues
-	case err == nil && e.conversation.Valid() && e.user != nil && e.user.hash.kind == scramHash:
+	case err == nil && e.conversation.Valid() && e.result == Allowed:
 		if e.hasConnectName && e.connectName != e.name || e.conversation.AuthzID() != "" && e.conversation.AuthzID() != e.name {
 			who.Err = errors.New("the user name in the CONNECT or the SCRAM authzid differs from the SCRAM user")
 			return nil, who, WrongProof
 		}
-		return []byte(reply), e.user.identity(), Allowed
-	case e.user != nil && e.user.hash.kind != scramHash:
-		return nil, who, NoScram
+		return []byte(reply), e.who, Allowed
 	case e.name == "":
 		who.Err = errors.New("the client's first message is not valid SCRAM")
+	case e.result != Allowed:
+		return nil, who, e.result
 	}
 	return nil, who, WrongProof
 }

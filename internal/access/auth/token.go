@@ -105,7 +105,7 @@ func (t *Token) identify(r *Request, claims jwt.MapClaims) (who Identity, err er
 	case json.Number:
 		who.Principal = name.String()
 	}
-	if err := checkName(who.Principal); err != nil {
+	if err := CheckPrincipal(who.Principal); err != nil {
 		return Identity{}, fmt.Errorf("claim %s: %w", t.UserClaim, err)
 	}
 	for _, c := range t.Claims {

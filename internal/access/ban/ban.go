@@ -1,13 +1,12 @@
 // Package ban keeps the list of banned client IDs, users and networks.
 //
-// Every node has the whole list in memory and in a journal in its data directory. Nodes on RocketMQ
-// also exchange their changes (share.go). Each entry has a version, and the highest version wins,
-// so nodes converge regardless of the order in which changes arrive. A lifted ban is kept as a
+// Package replica stores the list and merges the changes of other nodes. A lifted ban is kept as a
 // tombstone for as long as an older version could still arrive and reinstate the ban.
 package ban
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -131,4 +130,14 @@ func (b *Ban) supersede(old *Ban, now int64) {
 func (b *Ban) valid() bool {
 	key, err := NewKey(b.Kind, b.Value)
 	return err == nil && key == b.Key && b.Version > 0 && len(b.Reason) <= maxReason && len(b.By) <= maxValue
+}
+
+func (b *Ban) encode() string {
+	line, _ := json.Marshal(b) // strings and integers always encode
+	return string(line)
+}
+
+func parse(line []byte) (*Ban, bool) {
+	b := new(Ban)
+	return b, json.Unmarshal(line, b) == nil && b.valid()
 }

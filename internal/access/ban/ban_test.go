@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +50,14 @@ func (n *node) ban(kind Kind, value string, d time.Duration) Key {
 }
 
 func (n *node) bansClient(id string) bool { return n.Check(id, "", netip.Addr{}) != nil }
+
+func (n *node) unshared(after int64) [][]byte { return slices.Collect(n.Unshared("a", after)) }
+
+func (n *node) lines() int {
+	data, err := os.ReadFile(n.path)
+	testutil.Must(n.t, err)
+	return strings.Count(string(data), "\n")
+}
 
 func TestCheck(t *testing.T) {
 	n := newNode(t)
@@ -112,8 +121,8 @@ func TestJournal(t *testing.T) {
 	n.advance(time.Second)
 	testutil.Must(t, n.Sweep())
 	n.ban(Client, "after compaction", 0)
-	if n.restart(); n.Count() != 4 || n.journal.lines != 5 {
-		t.Errorf("%d bans in %d lines", n.Count(), n.journal.lines)
+	if n.restart(); n.Count() != 4 || n.lines() != 5 {
+		t.Errorf("%d bans in %d lines", n.Count(), n.lines())
 	}
 
 	testutil.Must(t, os.WriteFile(n.path, []byte("damaged\n"+sample), 0o600))
@@ -140,26 +149,26 @@ func TestNodesConverge(t *testing.T) {
 			n.restart()
 		case 3:
 			if len(notes) > 0 {
-				n.Merge(notes[random.IntN(len(notes))], 1)
+				n.Merge("a", notes[random.IntN(len(notes))], 1)
 			}
 		}
-		for _, note := range n.Unshared(0) {
+		for _, note := range n.unshared(0) {
 			notes = append(notes, note)
-			n.Merge(note, 1)
+			n.Merge("a", note, 1)
 		}
 	}
 	for _, n := range nodes {
 		for _, i := range random.Perm(len(notes)) {
-			n.Merge(notes[i], 1)
+			n.Merge("a", notes[i], 1)
 		}
 		got, _ := n.Page(Key{}, 100)
-		if want, _ := nodes[0].Page(Key{}, 100); !reflect.DeepEqual(got, want) || n.Unshared(0) != nil {
+		if want, _ := nodes[0].Page(Key{}, 100); !reflect.DeepEqual(got, want) || n.unshared(0) != nil {
 			t.Errorf("got %v, want %v", got, want)
 		}
-		if len(n.Unshared(1)) == 0 {
+		if len(n.unshared(1)) == 0 {
 			t.Error("entries that RocketMQ is about to delete are not rewritten")
 		}
-		if n.Lost(); len(n.Unshared(0)) == 0 {
+		if n.Lost("a"); len(n.unshared(0)) == 0 {
 			t.Error("lost entries are not rewritten")
 		}
 	}
@@ -170,17 +179,17 @@ func TestStaleVersionDoesNotRestoreBan(t *testing.T) {
 	n := newNode(t)
 	lifted := n.ban(Client, "lifted", 0)
 	n.ban(Client, "shortened", 0)
-	old := n.Unshared(0)[0]
+	old := n.unshared(0)[0]
 	testutil.Must(t, n.Lift(lifted))
 	n.ban(Client, "shortened", time.Minute)
 	n.advance(tombstoneTime - time.Hour)
 	testutil.Must(t, n.Sweep())
-	if n.Merge(old, 1); n.Count() != 0 {
+	if n.Merge("a", old, 1); n.Count() != 0 {
 		t.Errorf("%d bans", n.Count())
 	}
 	n.advance(time.Hour)
-	if testutil.Must(t, n.Sweep()); len(n.entries) != 0 {
-		t.Errorf("%d tombstones are kept forever", len(n.entries))
+	if testutil.Must(t, n.Sweep()); n.Len() != 0 {
+		t.Errorf("%d tombstones are kept forever", n.Len())
 	}
 }
 
@@ -210,7 +219,7 @@ func TestFlapping(t *testing.T) {
 func TestAutomaticBansLeaveRoom(t *testing.T) {
 	n := newNode(t)
 	for i := range maxAutomatic {
-		n.put(&entry{Ban: Ban{Key: Key{Client, fmt.Sprint(i)}}})
+		n.Apply([]*Ban{{Key: Key{Client, fmt.Sprint(i)}}})
 	}
 	if err := n.AddAutomatic(Key{Client, "more"}, "", time.Second); !errors.Is(err, ErrFull) {
 		t.Error(err)
@@ -222,7 +231,7 @@ func FuzzMerge(f *testing.F) {
 	f.Add([]byte(sample))
 	f.Fuzz(func(t *testing.T, note []byte) {
 		n := newNode(t)
-		n.Merge(note, 1)
+		n.Merge("a", note, 1)
 		before := n.Count()
 		if n.restart(); n.Count() != before {
 			t.Errorf("%d bans became %d", before, n.Count())
@@ -236,7 +245,7 @@ func BenchmarkCheck(b *testing.B) {
 			n := newNode(b)
 			for i := range size {
 				key, _ := NewKey(Address, fmt.Sprintf("10.%d.%d.%d/%d", i>>16, i>>8&255, i&255, 32-i%2*8))
-				n.put(&entry{Ban: Ban{Key: key}})
+				n.Apply([]*Ban{{Key: key}})
 			}
 			addr := netip.MustParseAddr("192.0.2.7")
 			for b.Loop() {

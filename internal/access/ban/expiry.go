@@ -1,17 +1,14 @@
 package ban
 
-import "time"
+import (
+	"time"
 
-// StoreClock is the part of store.Clock that bans use.
-type StoreClock interface {
-	Now() time.Time
-	Wall() time.Time
-	ToWall(ms int64) time.Time
-}
+	"github.com/rocketmqtt/rocketmqtt/internal/access/replica"
+)
 
 // UseStoreClock makes new bans last for their duration even if the system clock is changed. It is
 // for a list that no other node shares, and must be called before the list is used.
-func (l *List) UseStoreClock(c StoreClock) { l.clock, l.now = c, c.Wall }
+func (l *List) UseStoreClock(c replica.StoreClock) { l.clock, l.now = c, c.Wall }
 
 // Expiry returns the wall time at which a temporary ban ends.
 func (l *List) Expiry(b *Ban) time.Time {
@@ -39,7 +36,8 @@ func (l *List) isActive(b *Ban, now int64) bool {
 }
 
 // isObsolete reports whether b can be forgotten.
-func (l *List) isObsolete(b *Ban, now int64) bool {
+func (l *List) isObsolete(b *Ban) bool {
+	now := l.now().UnixMilli()
 	if l.followsStore(b) {
 		return !l.isActive(b, now)
 	}

@@ -1,72 +1,44 @@
 package ban
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/replica"
 )
 
 // List is one node's set of bans. It is safe for concurrent use.
 type List struct {
+	*replica.List[Key, *Ban]
 	now     func() time.Time
-	clock   StoreClock // nil in a cluster
+	clock   replica.StoreClock // nil in a cluster
 	changed chan struct{}
 	purges  chan struct{}
-	size    atomic.Int64 // len(entries), so that Check takes no lock if the list is empty
 
-	// write serializes changes and guards the journal. It is held during I/O, so Check never takes
-	// it.
-	write             sync.Mutex
-	journal           *journal
-	operator, routine Budget
+	// write serializes this node's changes. It is held during I/O, so Check never takes it.
+	write sync.Mutex
 
 	mu       sync.RWMutex
-	entries  map[Key]*entry
-	networks map[netip.Prefix]*entry
+	networks map[netip.Prefix]*Ban
 	lengths  [129]int // the number of networks with each prefix length
 }
 
-type entry struct {
-	Ban
-	shared int64 // when RocketMQ last stored this version, or 0 if unknown
-}
-
 // Open loads the journal at path, which need not exist. Close releases it.
-func Open(path string, now func() time.Time) (*List, error) {
-	l := &List{
-		now: now, changed: make(chan struct{}, 1), purges: make(chan struct{}, 1),
-		entries: map[Key]*entry{}, networks: map[netip.Prefix]*entry{}, operator: unlimited, routine: unlimited,
-	}
-	var err error
-	// The last line wins. Its version may be lower than that of a forgotten ban, if the system
-	// clock was set back in between.
-	l.journal, err = openJournal(path, func(b *Ban) { l.putLocked(&entry{Ban: *b}) })
+func Open(path string, now func() time.Time) (l *List, err error) {
+	l = &List{now: now, changed: make(chan struct{}, 1), purges: make(chan struct{}, 1), networks: map[netip.Prefix]*Ban{}}
+	l.List, err = replica.Open(path, replica.Schema[Key, *Ban]{
+		Key: func(b *Ban) Key { return b.Key }, Compare: (*Ban).compare, Encode: (*Ban).encode, Parse: parse,
+		Obsolete: l.isObsolete, Changed: l.index, MaxMerged: 2 * MaxEntries,
+	})
 	if err != nil {
 		return nil, err
 	}
 	return l, nil
-}
-
-// Budget runs a write of about the given size if the disk has room. It may repeat a failed one.
-type Budget func(bytes int64, write func() error) error
-
-func unlimited(_ int64, write func() error) error { return write() }
-
-// lineSize is the approximate size of a line of the journal.
-const lineSize = 256
-
-// SetBudgets limits the disk space for an operator's changes, and for all other writes. It must be
-// called before the list is used.
-func (l *List) SetBudgets(operator, routine Budget) { l.operator, l.routine = operator, routine }
-
-// Close closes the journal.
-func (l *List) Close() error {
-	l.write.Lock()
-	defer l.write.Unlock()
-	return l.journal.close()
 }
 
 // Changed returns a channel that receives a value after any node has added bans.
@@ -74,25 +46,25 @@ func (l *List) Changed() <-chan struct{} { return l.changed }
 
 // Check returns a ban that matches a client, or nil. Empty arguments match nothing.
 func (l *List) Check(clientID, user string, addr netip.Addr) *Ban {
-	if l == nil || l.size.Load() == 0 {
+	if l == nil || l.Len() == 0 {
 		return nil
 	}
 	now := l.now().UnixMilli()
-	l.mu.RLock()
-	defer l.mu.RUnlock()
 	for _, key := range [...]Key{{Client, clientID}, {User, user}} {
-		if e := l.entries[key]; e != nil && l.isActive(&e.Ban, now) {
-			return &e.Ban
+		if b := l.Get(key); b != nil && l.isActive(b, now) {
+			return b
 		}
 	}
 	addr = addr.Unmap().WithZone("")
+	l.mu.RLock()
+	defer l.mu.RUnlock()
 	for bits, n := range l.lengths[:addr.BitLen()+1] {
 		if n == 0 {
 			continue
 		}
 		network, _ := addr.Prefix(bits) // bits is in range
-		if e := l.networks[network]; e != nil && l.isActive(&e.Ban, now) {
-			return &e.Ban
+		if b := l.networks[network]; b != nil && l.isActive(b, now) {
+			return b
 		}
 	}
 	return nil
@@ -114,7 +86,7 @@ func (l *List) add(b Ban, duration time.Duration) (Ban, error) {
 	}
 	l.write.Lock()
 	defer l.write.Unlock()
-	err := l.change(&b, MaxEntries, true)
+	err := l.change(&b, MaxEntries, replica.Urgent)
 	return b, err
 }
 
@@ -124,110 +96,80 @@ func (l *List) AddAutomatic(key Key, reason string, duration time.Duration) erro
 	l.write.Lock()
 	defer l.write.Unlock()
 	now := l.now()
-	if e := l.entries[key]; e != nil && l.isActive(&e.Ban, now.UnixMilli()) {
+	if b := l.Get(key); b != nil && l.isActive(b, now.UnixMilli()) {
 		return nil
 	}
 	b := &Ban{Key: key, Reason: reason, By: "automatic"}
 	l.setExpiry(b, duration)
-	return l.change(b, maxAutomatic, false)
+	return l.change(b, maxAutomatic, replica.Unsynced)
 }
 
 // Lift ends a ban.
 func (l *List) Lift(key Key) error {
 	l.write.Lock()
 	defer l.write.Unlock()
-	if e := l.entries[key]; e == nil || !l.isActive(&e.Ban, l.now().UnixMilli()) {
+	if b := l.Get(key); b == nil || !l.isActive(b, l.now().UnixMilli()) {
 		return ErrNotFound
 	}
-	return l.change(&Ban{Key: key, Lifted: true}, MaxEntries, true)
+	return l.change(&Ban{Key: key, Lifted: true}, MaxEntries, replica.Urgent)
 }
 
-// change stores a new version of a ban. The caller must hold l.write, which is also sufficient for
-// reading l.entries.
-func (l *List) change(b *Ban, limit int, sync bool) error {
-	var old *Ban
-	if e := l.entries[b.Key]; e != nil {
-		old = &e.Ban
-	} else if len(l.entries) >= limit {
+// change stores a new version of a ban. The caller must hold l.write.
+func (l *List) change(b *Ban, limit int, mode replica.Mode) error {
+	old := l.Get(b.Key)
+	if old == nil && l.Len() >= limit {
 		return ErrFull
 	}
 	b.supersede(old, l.now().UnixMilli())
-	budget := l.routine
-	if sync {
-		budget = l.operator
-	}
-	if err := budget(lineSize, func() error { return l.journal.append([]*Ban{b}, sync) }); err != nil {
-		return err
-	}
-	l.put(&entry{Ban: *b})
-	return nil
+	return l.Put([]*Ban{b}, mode)
 }
 
-func (l *List) put(e *entry) {
-	l.mu.Lock()
-	l.putLocked(e)
-	l.mu.Unlock()
-	if !e.Lifted {
-		select {
-		case l.changed <- struct{}{}:
-		default:
+// index implements replica.Schema.Changed.
+func (l *List) index(old, b *Ban) {
+	if key := cmp.Or(b, old).Key; key.Kind == Address {
+		network, _ := ParseNetwork(key.Value) // NewKey has validated it
+		l.mu.Lock()
+		before := len(l.networks)
+		if l.networks[network] = b; b == nil {
+			delete(l.networks, network)
 		}
+		l.lengths[network.Bits()] += len(l.networks) - before
+		l.mu.Unlock()
+	}
+	if b != nil && !b.Lifted {
+		signal(l.changed)
+	}
+	if b != nil && b.Purge {
+		signal(l.purges)
 	}
 }
 
-func (l *List) putLocked(e *entry) {
-	l.deleteLocked(e.Key)
-	l.entries[e.Key] = e
-	if e.Kind == Address {
-		network, _ := ParseNetwork(e.Value) // NewKey has validated it
-		l.networks[network] = e
-		l.lengths[network.Bits()]++
-	}
-	l.size.Store(int64(len(l.entries)))
-	if e.Purge {
-		select {
-		case l.purges <- struct{}{}:
-		default:
-		}
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }
 
-func (l *List) deleteLocked(key Key) {
-	if l.entries[key] != nil && key.Kind == Address {
-		network, _ := ParseNetwork(key.Value)
-		delete(l.networks, network)
-		l.lengths[network.Bits()]--
-	}
-	delete(l.entries, key)
+// Merge is replica.List.Merge, but also writes the journal.
+func (l *List) Merge(broker string, note []byte, storedAt int64) bool {
+	whole := l.List.Merge(broker, note, storedAt)
+	_ = l.Save(replica.Unsynced) // Sweep tries again
+	return whole
 }
 
 // Sweep deletes obsolete entries, and compacts the journal when it is mostly obsolete. It is called
 // periodically.
 func (l *List) Sweep() error {
-	l.write.Lock()
-	defer l.write.Unlock()
-	now := l.now().UnixMilli()
-	kept := make([]*Ban, 0, len(l.entries))
-	for key, e := range l.entries {
-		if !l.isObsolete(&e.Ban, now) {
-			kept = append(kept, &e.Ban)
-			continue
-		}
-		l.mu.Lock()
-		l.deleteLocked(key)
-		l.mu.Unlock()
-	}
-	l.size.Store(int64(len(kept)))
-	return l.journal.compact(kept, l.routine)
+	const slack = 100
+	return errors.Join(l.Save(replica.Unsynced), l.List.Sweep(l.Count()+slack))
 }
 
 // Count returns the number of bans in effect.
 func (l *List) Count() (n int) {
 	now := l.now().UnixMilli()
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	for _, e := range l.entries {
-		if l.isActive(&e.Ban, now) {
+	for b := range l.All() {
+		if l.isActive(b, now) {
 			n++
 		}
 	}
@@ -237,13 +179,11 @@ func (l *List) Count() (n int) {
 // Page returns, in key order, up to limit active bans whose keys sort after the given key.
 func (l *List) Page(after Key, limit int) (page []*Ban, more bool) {
 	now := l.now().UnixMilli()
-	l.mu.RLock()
-	for key, e := range l.entries {
-		if l.isActive(&e.Ban, now) && key.Compare(after) > 0 {
-			page = append(page, &e.Ban)
+	for b := range l.All() {
+		if l.isActive(b, now) && b.Compare(after) > 0 {
+			page = append(page, b)
 		}
 	}
-	l.mu.RUnlock()
 	slices.SortFunc(page, func(a, b *Ban) int { return a.Compare(b.Key) })
 	return page[:min(len(page), limit)], len(page) > limit
 }

@@ -20,13 +20,11 @@ func (l *List) PurgeAdded() <-chan struct{} { return l.purges }
 // Purges reports whether an active ban with Purge matches a client ID or a user. Empty arguments
 // match nothing.
 func (l *List) Purges(clientID, user string) bool {
-	if l == nil || l.size.Load() == 0 {
+	if l == nil || l.Len() == 0 {
 		return false
 	}
-	l.mu.RLock()
-	defer l.mu.RUnlock()
 	for _, key := range [...]Key{{Client, clientID}, {User, user}} {
-		if e := l.entries[key]; e != nil && e.Purge && l.isActive(&e.Ban, l.now().UnixMilli()) {
+		if b := l.Get(key); b != nil && b.Purge && l.isActive(b, l.now().UnixMilli()) {
 			return true
 		}
 	}
@@ -36,11 +34,9 @@ func (l *List) Purges(clientID, user string) bool {
 // PurgeTargets returns the keys of the active bans with Purge.
 func (l *List) PurgeTargets() (keys []Key) {
 	now := l.now().UnixMilli()
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	for key, e := range l.entries {
-		if e.Purge && l.isActive(&e.Ban, now) {
-			keys = append(keys, key)
+	for b := range l.All() {
+		if b.Purge && l.isActive(b, now) {
+			keys = append(keys, b.Key)
 		}
 	}
 	return keys

@@ -22,7 +22,7 @@ func TestPurgeOutlivesRestartsAndOlderNodes(t *testing.T) {
 	testutil.Receive(t, l.PurgeAdded())
 	_, err = l.Add(Key{Client, "c"}, "", "", 0) // a ban of the client must not hide its user's
 	testutil.Must(t, err)
-	if !l.Merge([]byte(withoutPurge+"}\n"), 2000) || !l.Purges("c", "intruder") || l.Purges("c", "ann") || len(l.PurgeTargets()) != 1 {
+	if !l.Merge("a", []byte(withoutPurge+"}\n"), 2000) || !l.Purges("c", "intruder") || l.Purges("c", "ann") || len(l.PurgeTargets()) != 1 {
 		t.Errorf("the targets are %v", l.PurgeTargets())
 	}
 	if testutil.Must(t, l.Lift(Key{User, "intruder"})); l.Purges("c", "intruder") || len(l.PurgeTargets()) != 0 {

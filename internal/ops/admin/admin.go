@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -41,6 +42,12 @@ type Options struct {
 	Settings []Setting
 	Bans     *ban.List
 	Log      *slog.Logger
+
+	Users *users.List
+	// AcceptsUsers reports whether a listener authenticates clients against Users.
+	AcceptsUsers func() bool
+	// ShadowOf names the file or the setting that also defines a user name, or returns "".
+	ShadowOf func(name string) string
 
 	// Transfer exports and imports sessions and retained messages. It may be nil in tests.
 	Transfer Transfer

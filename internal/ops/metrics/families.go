@@ -119,6 +119,7 @@ func connections() []family {
 			"lacks. unavailable: the node is busy or shutting down, or its store is not responding."),
 		labeled(counter, "logins_total", "login", func(s *Sources, p put) {
 			p(s.Logins.File.Load(), "file")
+			p(s.Logins.Users.Load(), "users")
 			p(s.Logins.Token.Load(), "jwt")
 			p(s.Logins.HTTP.Load(), "http")
 			p(s.Logins.Certificate.Load(), "certificate")
@@ -126,8 +127,8 @@ func connections() []family {
 			p(s.Logins.Anonymous.Load(), "anonymous")
 		}, "Number of successful authentications, by method (see the login setting). Failures are counted in connections_refused_total."),
 		single(counter, "logins_unavailable_total", func(s *Sources) int64 { return s.Logins.Unavailable.Load() },
-			"Number of clients that were refused temporarily because the server at httpLoginUrl or jwtKeysUrl was unavailable. "+
-				"The log has the cause."),
+			"Number of clients that were refused temporarily because the list of users or the server at httpLoginUrl or jwtKeysUrl "+
+				"was unavailable. The log has the cause."),
 		single(counter, "logins_busy_total", func(s *Sources) int64 { return s.Logins.Busy.Load() },
 			"Number of clients that were refused temporarily because too many password checks were in progress. "+
 				"If this keeps growing, use cheaper password hashes (see docs/guides/security.md)."),

@@ -2,6 +2,7 @@ package rocketmq
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -17,24 +18,28 @@ const (
 	banInterval = 5 * time.Second
 )
 
-// Bans is the list of banned clients. See package ban for the methods.
+// Bans is the list of banned clients. See package replica for the methods.
 type Bans interface {
-	Unshared(after int64) (notes [][]byte)
-	Merge(note []byte, storedAt int64) bool
-	Lost()
+	Len() int
+	Unshared(broker string, after int64) iter.Seq[[]byte]
+	Merge(broker string, note []byte, storedAt int64) bool
+	Lost(broker string)
 }
 
 func (s *Store) readBans() {
 	if bans := s.opts.Bans; bans != nil {
-		s.registry.OnNote(banTag, func(n registry.Note) bool { return bans.Merge(n.Body, n.StoredAt) })
+		s.registry.OnNote(banTag, func(n registry.Note) bool { return bans.Merge(n.Broker(), n.Body, n.StoredAt) })
 	}
 }
 
 // notesLost is called when a queue of the registry may have lost its notes.
 func (s *Store) notesLost(q *cluster.Queue) {
 	s.logs.NotesLost(q)
+	if s.users != nil {
+		s.users.RegistryLost(q)
+	}
 	if s.opts.Bans != nil {
-		s.opts.Bans.Lost()
+		s.opts.Bans.Lost(q.Broker.Name)
 	}
 }
 
@@ -53,16 +58,19 @@ func (s *Store) shareBansPeriodically() {
 // writes to every broker, so that a node that starts during an outage still finds the bans. It
 // succeeds if at least one broker stores them.
 func (s *Store) ShareBans(ctx context.Context) error {
-	var due int64
-	for _, q := range s.registry.LiveQueues() {
-		due = max(due, s.registry.RenewalCutoff(q.Broker).Before)
+	if s.opts.Bans.Len() == 0 {
+		return nil
 	}
-	for _, note := range s.opts.Bans.Unshared(due) {
+	return s.registry.OnEachBroker(func(q *cluster.Queue) error { return s.shareBansWith(ctx, q) })
+}
+
+func (s *Store) shareBansWith(ctx context.Context, q *cluster.Queue) error {
+	for note := range s.opts.Bans.Unshared(q.Broker.Name, s.registry.RenewalCutoff(q.Broker).Before) {
 		now := s.opts.Clock().UnixMilli()
-		if err := s.registry.Broadcast(ctx, banTag, note); err != nil {
+		if err := s.registry.WriteNote(ctx, q, banTag, note); err != nil {
 			return err
 		}
-		s.opts.Bans.Merge(note, now)
+		s.opts.Bans.Merge(q.Broker.Name, note, now)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func Open(o Options) (*Store, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.build()
 	s.readBans()
-	s.retirer = s.newRetirer()
+	s.retirer, s.users = s.newRetirer(), s.newUserLog()
 	s.cluster.Tasks.Go(s.cluster.WatchProblems)
 	if err := s.awaitRocketMQ(o.Context); err != nil {
 		s.stop()
@@ -59,6 +59,9 @@ func Open(o Options) (*Store, error) {
 	s.cluster.Tasks.Go(s.consumer.ResumeIndexing)
 	s.cluster.Tasks.Go(s.shareBansPeriodically)
 	s.cluster.Tasks.Go(func() { s.registry.Renew(s.renewOthers) })
+	if s.users != nil {
+		s.users.Start(o.Context)
+	}
 	s.java.Start(o.Context)
 	return s, nil
 }

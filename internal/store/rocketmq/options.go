@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlog"
 )
 
 // Options configures a Store. Client, Dir and Logger are required. For the other fields, the zero
@@ -90,7 +91,8 @@ type Options struct {
 	Address netip.Addr
 	Clock   func() time.Time
 
-	Bans Bans // the ban list to share with the other nodes [none]
+	Bans  Bans         // the ban list to share with the other nodes [none]
+	Users userlog.List // may be nil
 
 	Java java.Settings // coexistence with Java proxies
 

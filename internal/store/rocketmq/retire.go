@@ -2,7 +2,7 @@ package rocketmq
 
 import (
 	"context"
-	"math"
+	"errors"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
@@ -11,7 +11,7 @@ import (
 func (s *Store) newRetirer() *retire.Retirer {
 	o := &s.opts
 	return retire.New(retire.Options{
-		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Consumer: s.consumer, Clock: o.Clock, CopyBans: s.copyBans,
+		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Consumer: s.consumer, Clock: o.Clock, CopyLists: s.copyLists,
 		ReplacedBrokers: o.ReplacedBrokers, RouteInterval: o.RouteInterval, HeartbeatInterval: o.Timers.HeartbeatInterval,
 	})
 }
@@ -21,15 +21,14 @@ func (s *Store) Retire(ctx context.Context, broker, target string) (retire.Statu
 	return s.retirer.Retire(ctx, broker, target)
 }
 
-// copyBans implements retire.Options.CopyBans.
-func (s *Store) copyBans(ctx context.Context, q *cluster.Queue) error {
-	if s.opts.Bans == nil {
-		return nil
+// copyLists implements retire.Options.CopyLists.
+func (s *Store) copyLists(ctx context.Context, q *cluster.Queue) error {
+	var bans, users error
+	if s.opts.Bans != nil {
+		bans = s.shareBansWith(ctx, q)
 	}
-	for _, note := range s.opts.Bans.Unshared(math.MaxInt64) {
-		if err := s.registry.WriteNote(ctx, q, banTag, note); err != nil {
-			return err
-		}
+	if s.users != nil {
+		users = s.users.CopyTo(ctx, q)
 	}
-	return nil
+	return errors.Join(bans, users)
 }

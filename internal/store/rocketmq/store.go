@@ -18,6 +18,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlog"
 )
 
 // Store implements store.Store on RocketMQ.
@@ -38,6 +39,7 @@ type Store struct {
 	logs     *queuelog.Logs    // reads queues and maps their offsets
 	nodeLogs []*nodelog.Log    // the system logs; constant once the store is open
 	retirer  *retire.Retirer   // takes brokers out of service
+	users    *userlog.Log      // nil without Options.Users
 	losses   losses            // data losses that have been logged
 	barriers barriers          // the callers of AfterDelivery
 

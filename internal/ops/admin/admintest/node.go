@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
@@ -89,7 +90,10 @@ func Start(t testing.TB, o Options) *Node {
 		t.Fatal(err)
 	}
 	t.Cleanup(n.stop)
+	list, err := users.Open(users.Options{})
+	testutil.Must(t, err)
 	ao := admin.Options{
+		Users: list, AcceptsUsers: func() bool { return true }, ShadowOf: func(string) string { return "" },
 		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Tracer: so.Tracer,
 		Bans: bans, Topics: topics, Log: log, RequestBytes: 1000 * admin.RequestSize,
 		Settings: []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}},

@@ -19,3 +19,6 @@ func (p Prefix) Sessions() string { return string(p) + "SESSION" }
 
 // Retained returns the name of the topic that holds the log of retained messages.
 func (p Prefix) Retained() string { return string(p) + "RETAINED" }
+
+// Users returns the name of the topic that holds the list of users.
+func (p Prefix) Users() string { return string(p) + "USERS" }

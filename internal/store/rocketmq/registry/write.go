@@ -62,6 +62,9 @@ type Note struct {
 	Generation uint64         // generation of the connection on which the note was read
 }
 
+// Broker returns the name of the broker that holds the note.
+func (n Note) Broker() string { return n.queue.Broker.Name }
+
 // setRead records that this node has read the existing notes on a broker.
 func (n *notes) setRead(of *cluster.Broker) {
 	n.mu.Lock()
@@ -171,11 +174,16 @@ func (r *Registry) WriteNote(ctx context.Context, q *cluster.Queue, tag string, 
 
 // Broadcast writes a note to every registered broker, and succeeds if one of them stores it.
 func (r *Registry) Broadcast(ctx context.Context, tag string, body []byte) error {
+	return r.OnEachBroker(func(q *cluster.Queue) error { return r.WriteNote(ctx, q, tag, body) })
+}
+
+// OnEachBroker calls write for all LiveQueues concurrently, and succeeds if one call does.
+func (r *Registry) OnEachBroker(write func(*cluster.Queue) error) error {
 	queues := r.LiveQueues()
 	errs := make([]error, len(queues))
 	var writes sync.WaitGroup
 	for i, q := range queues {
-		writes.Go(func() { errs[i] = r.WriteNote(ctx, q, tag, body) })
+		writes.Go(func() { errs[i] = write(q) })
 	}
 	writes.Wait()
 	if slices.Contains(errs, nil) {

@@ -136,7 +136,7 @@ func (r *Retirer) record(ctx context.Context, b *cluster.Broker, state State) er
 		return fmt.Errorf("no other broker has the topic %s", r.Registry.Topic())
 	}
 	for _, q := range others {
-		if err := cmp.Or(r.Registry.CopyFirstTopics(ctx, b, q), r.CopyBans(ctx, q)); err != nil {
+		if err := cmp.Or(r.Registry.CopyFirstTopics(ctx, b, q), r.CopyLists(ctx, q)); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -178,7 +179,11 @@ func TestRefusals(t *testing.T) {
 func TestRecordAfterSealIsWrittenAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "b")
-		n := w.start(func(o *rocketmq.Options) { o.Bans = sharedBan{} })
+		bans, openErr := ban.Open("", time.Now)
+		testutil.Must(t, openErr)
+		const note = `{"kind":"client","value":"c","version":1}` + "\n"
+		bans.Merge("b", []byte(note), time.Now().UnixMilli())
+		n := w.start(func(o *rocketmq.Options) { o.Bans = bans })
 		w.add("c")
 		sealed, acked := make(chan struct{}), make(result, 1)
 		w.on(func(b *broker, r *remotingtest.Request) bool {
@@ -198,22 +203,9 @@ func TestRecordAfterSealIsWrittenAgain(t *testing.T) {
 		testutil.Must(t, cmp.Or(err, <-acked))
 		w.retire(n, "b", "c")
 		w.requireCalm(n, w.start())
-		w.awaitMessage("c", "ban")
+		w.awaitMessage("c", note)
 		w.awaitMessage("c", "t")
 	})
-}
-
-// sharedBan is a ban list whose only entry has just been written to RocketMQ.
-type sharedBan struct{}
-
-func (sharedBan) Merge([]byte, int64) bool { return true }
-func (sharedBan) Lost()                    {}
-
-func (sharedBan) Unshared(after int64) [][]byte {
-	if after < time.Now().UnixMilli() {
-		return nil
-	}
-	return [][]byte{[]byte("ban")}
 }
 
 func TestReplacedBrokers(t *testing.T) {

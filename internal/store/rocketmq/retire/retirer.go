@@ -34,8 +34,8 @@ type Options struct {
 	RouteInterval     time.Duration
 	HeartbeatInterval time.Duration
 
-	// CopyBans writes all bans to a queue of the registry.
-	CopyBans func(context.Context, *cluster.Queue) error
+	// CopyLists writes all bans and users to the broker of a registry queue.
+	CopyLists func(context.Context, *cluster.Queue) error
 }
 
 // Views holds the system logs and what this node has read from them.

@@ -1,0 +1,156 @@
+package auth
+
+import (
+	"crypto/hmac"
+	"errors"
+	"slices"
+	"sync"
+)
+
+// UserList holds the users that operators manage through the API. Its methods do not block.
+type UserList interface {
+	// Ready reports whether the node has the list.
+	Ready() bool
+	// Count returns the number of users.
+	Count() int
+	// Hashes returns the hashes of a user's valid passwords, newest first, or nil.
+	Hashes(name string) []string
+	// DecoyHashes returns the Hashes of the name that an arbitrary number selects.
+	DecoyHashes(n uint64) []string
+}
+
+// Users authenticates clients against a UserList. The principal is the user name.
+type Users struct {
+	verifier
+	list   UserList
+	except string
+
+	mu sync.Mutex
+	// verified holds a keyed digest of the last correct password for each slow hash. It is indexed
+	// by the name and the position in Hashes, so the list bounds its size.
+	verified map[uint64][16]byte
+}
+
+// NewUsers returns the method for a list. It leaves the name except to the other methods.
+func NewUsers(list UserList, except string) *Users {
+	return &Users{verifier: newVerifier(), list: list, except: except, verified: map[uint64][16]byte{}}
+}
+
+// Except returns the argument of NewUsers.
+func (u *Users) Except() string { return u.except }
+
+// Authenticate implements Authenticator.
+func (u *Users) Authenticate(r *Request) (Identity, Result) { return authenticateAlone(u, r) }
+
+func (u *Users) hashes(name string) []string {
+	if name == u.except || !u.list.Ready() { // a part of the list may lack a revocation
+		return nil
+	}
+	return u.list.Hashes(name)
+}
+
+// Has reports whether a user exists, or might because the list is unavailable.
+func (u *Users) Has(name string) bool {
+	return name != "" && name != u.except && (!u.list.Ready() || u.list.Hashes(name) != nil)
+}
+
+func (u *Users) verify(r *Request) (Identity, Result) {
+	ready := u.list.Ready()
+	switch hashes := u.hashes(r.Username); {
+	case hashes != nil:
+		text, result := u.match(r, hashes, true)
+		if result == WrongPassword {
+			return Identity{Err: errWrongUserPassword}, result
+		}
+		if result != Allowed {
+			return Identity{}, result
+		}
+		return u.identity(r.Username, text), Allowed
+	case r.Username == "" || r.Username == u.except:
+		return Identity{}, NotKnown
+	case !ready:
+		return Identity{}, UsersUnavailable
+	case u.list.Count() == 0: // the log does not mention a feature that is not in use
+		return Identity{}, NotKnown
+	}
+	return Identity{Err: errNoSuchUser}, NotKnown
+}
+
+var errWrongUserPassword = &HintError{
+	Err: errors.New("the password is wrong or has been replaced"), Hint: "set a new password with rocketmqtt users set USER",
+}
+
+func (u *Users) decoy(r *Request) (busy bool) {
+	_, result := u.match(r, u.list.DecoyHashes(u.number(r.Username)), false)
+	return result == Busy
+}
+
+// match returns the hash that the client's password matches. It tries the cheap and the cached ones
+// first. If the hashes are the client's own, it caches a match.
+func (u *Users) match(r *Request, hashes []string, own bool) (text string, result Result) {
+	var slow []int
+	for i, text := range hashes {
+		switch h, err := parseUserHash(text); {
+		case err != nil:
+		case r.HasPassword && (h.isCheap() && h.matches(r.Password) || !h.isCheap() && u.isCached(r, i, text)):
+			return text, Allowed
+		case !h.isCheap():
+			slow = append(slow, i)
+		}
+	}
+	if slow == nil {
+		return "", WrongPassword
+	}
+	result = u.limited(r, func() bool {
+		// A burst of logins by one user has queued before the first of them filled the cache.
+		return slices.ContainsFunc(slow, func(i int) bool { text = hashes[i]; return u.isCached(r, i, text) }) ||
+			slices.ContainsFunc(slow, func(i int) bool {
+				text = hashes[i]
+				right := MatchesUserHash(text, r.Password)
+				if right && own {
+					u.cache(r, i, text)
+				}
+				return right
+			})
+	})
+	return text, result
+}
+
+func (u *Users) cacheEntry(r *Request, i int, text string) (key uint64, digest [16]byte) {
+	return u.number(r.Username) + uint64(i), [16]byte(u.digest(append([]byte(text+"\n"), r.Password...))[:])
+}
+
+func (u *Users) isCached(r *Request, i int, text string) bool {
+	key, digest := u.cacheEntry(r, i, text)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	last, ok := u.verified[key]
+	return ok && hmac.Equal(last[:], digest[:])
+}
+
+func (u *Users) cache(r *Request, i int, text string) {
+	key, digest := u.cacheEntry(r, i, text)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.verified[key] = digest
+}
+
+func (u *Users) identity(name, text string) Identity {
+	return Identity{
+		Principal: name, OnlyClientID: TiedClientID(text), Listed: true,
+		StillValid: func() bool { return slices.Contains(u.list.Hashes(name), text) },
+	}
+}
+
+// scramUser returns the user's newest SCRAM hash, which only an import can have set.
+func (u *Users) scramUser(name string) (*hash, Identity, Result) {
+	for _, text := range u.hashes(name) {
+		if h, err := parseUserHash(text); err == nil && h.kind == scramHash {
+			return h, u.identity(name, text), Allowed
+		}
+	}
+	if !u.list.Ready() {
+		return nil, Identity{}, UsersUnavailable
+	}
+	return nil, Identity{}, NoScram
+}

@@ -1,0 +1,88 @@
+package users
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"time"
+)
+
+// Record is a user or a tombstone in an export. It contains secrets. See fields for the versions.
+type Record struct {
+	Name             string
+	Revoked, Version int64
+	Hash             string // empty in a tombstone
+	Old              []OldPassword
+}
+
+// OldPassword is a password that a rotation has kept.
+type OldPassword struct {
+	Hash  string
+	Until time.Time
+}
+
+// Validate checks a record. Its errors wrap ErrInvalid and contain no secret.
+func (r *Record) Validate() error {
+	const maxVersion = 200_000_000_000_000 // it has to be a time with a year of four digits
+	deleted := r.Hash == ""
+	switch {
+	case r.Revoked < 0 || r.Version < max(r.Revoked, 1) || r.Version > maxVersion || deleted != (r.Version == r.Revoked):
+		return fmt.Errorf("%w: its versions are inconsistent", ErrInvalid)
+	case len(r.Old) > maxOld || deleted && len(r.Old) > 0:
+		return fmt.Errorf("%w: it has too many old passwords", ErrInvalid)
+	case deleted:
+		return checkName(r.Name)
+	}
+	err := cmp.Or(checkName(r.Name), checkHash(r.Hash))
+	for _, o := range r.Old {
+		err = cmp.Or(err, checkHash(o.Hash))
+	}
+	return err
+}
+
+// Records returns all users and tombstones, including every change that has been acknowledged.
+func (l *List) Records(ctx context.Context) (iter.Seq[Record], error) {
+	if err := l.catchUp(ctx, false); err != nil {
+		return nil, err
+	}
+	return func(yield func(Record) bool) {
+		for e := range l.All() {
+			f := e.fields()
+			r := Record{Name: f.name, Revoked: f.revoked, Version: f.version, Hash: f.hash}
+			for _, o := range l.stillValid(f.old) {
+				r.Old = append(r.Old, OldPassword{o.hash, l.wallEnd(o)})
+			}
+			if !yield(r) {
+				return
+			}
+		}
+	}, nil
+}
+
+// MergeRecords stores the records that are newer than the list's entries, as if they came from
+// another node, and returns their number.
+func (l *List) MergeRecords(ctx context.Context, records []Record) (applied int, err error) {
+	if err := cmp.Or(checkBatch(len(records)), l.prepare(ctx, true)); err != nil {
+		return 0, err
+	}
+	var entries []entry
+	for _, r := range records {
+		if err := r.Validate(); err != nil {
+			return 0, err
+		}
+		f := fields{name: r.Name, revoked: r.Revoked, version: r.Version, hash: r.Hash}
+		if f.compare(l.Get(r.Name).fields()) <= 0 {
+			continue
+		}
+		for _, o := range r.Old {
+			f.old = append(f.old, l.keep(o.Hash, min(o.Until.Sub(l.opts.Now()), maxKeepOld)))
+		}
+		f.old = l.stillValid(f.old)
+		entries = append(entries, f.encode())
+	}
+	if err := l.store(ctx, entries); err != nil {
+		return 0, err
+	}
+	return len(entries), nil
+}

@@ -1,0 +1,177 @@
+package users
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/replica"
+)
+
+// Changes take no lock. Two concurrent changes of a name are merged as if two nodes had made them,
+// so a deletion neither waits for a slow import nor is undone by it.
+
+// Set creates users or replaces their passwords. It stores nothing unless all changes are valid and
+// fit. They are durable when it returns.
+func (l *List) Set(ctx context.Context, changes []Change) ([]Result, error) {
+	if err := validateAll(changes); err != nil {
+		return nil, err
+	}
+	if err := l.Check(ctx, slices.Values(changes)); err != nil {
+		return nil, err
+	}
+	drafts := make([]draft, len(changes))
+	for i, c := range changes {
+		drafts[i] = draft{Change: c, began: l.Get(c.Name)}
+	}
+	// Hashing can take a minute. The versions date from before it, so that changes in the meantime
+	// win, and no password that they have ended is kept.
+	now := l.opts.Now().UnixMilli()
+	if err := l.hashAll(ctx, drafts); err != nil {
+		return nil, err
+	}
+	results, entries := make([]Result, len(drafts)), make([]entry, 0, len(drafts))
+	for i := range drafts {
+		e, err := l.decide(&drafts[i], now)
+		if err != nil {
+			return nil, err
+		}
+		if results[i] = drafts[i].Result; e != "" {
+			entries = append(entries, e)
+		}
+	}
+	if err := l.store(ctx, entries); err != nil {
+		return nil, err
+	}
+	return results, nil
+}
+
+// Check returns the reason why Set would currently refuse any number of valid changes.
+func (l *List) Check(ctx context.Context, changes iter.Seq[Change]) error {
+	if err := l.prepare(ctx, true); err != nil {
+		return err
+	}
+	var more amount
+	for c := range changes {
+		if old := l.Get(c.Name); old == "" || !old.isLive() && !c.UnlessRevoked {
+			more.add(amount{1, c.maxSize() - amountOf(old).bytes}, 1)
+		}
+	}
+	release, err := l.reserve(more)
+	if err == nil {
+		release()
+	}
+	return err
+}
+
+// maxSize returns an upper bound for the memory of the user that c creates.
+func (c *Change) maxSize() int64 {
+	const chosenHash, generatedHash, otherFields = 114, 52, 38
+	hash := generatedHash
+	if c.Password != "" {
+		hash = chosenHash
+	}
+	return int64(entryOverhead + len(c.Name) + cmp.Or(len(c.Hash), hash) + otherFields)
+}
+
+// prepare precedes each change, which then follows all acknowledged ones regardless of clocks.
+func (l *List) prepare(ctx context.Context, toAdd bool) error {
+	if l.cluster != nil && l.cluster.HasOldNodes() {
+		return ErrOldNodes
+	}
+	return l.catchUp(ctx, toAdd)
+}
+
+func (l *List) catchUp(ctx context.Context, toAdd bool) error {
+	if l.cluster == nil {
+		return nil
+	}
+	if err := l.cluster.CatchUp(ctx, toAdd); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	return nil
+}
+
+// store makes entries durable before it applies them. Otherwise a failed call would replace a
+// device's password with a generated one that nobody has seen.
+func (l *List) store(ctx context.Context, entries []entry) error {
+	var more amount
+	for _, e := range entries {
+		more.add(l.growth(e), 1)
+	}
+	release, err := l.reserve(more)
+	if err != nil {
+		return err
+	}
+	defer release()
+	switch {
+	case len(entries) == 0 || ctx.Err() != nil:
+		return ctx.Err()
+	case l.cluster == nil:
+		return l.Put(entries, replica.Synced)
+	}
+	if err := l.cluster.Write(ctx, l.Notes(slices.Values(entries))); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	l.Apply(entries)
+	_ = l.Save() // RocketMQ has the entries, and the Cluster retries and reports this
+	return nil
+}
+
+// Delete revokes users, ends their connections on this node, and reports which of them existed.
+func (l *List) Delete(ctx context.Context, names []string) (found []bool, err error) {
+	if err := checkBatch(len(names)); err != nil {
+		return nil, err
+	}
+	ctx = context.WithoutCancel(ctx) // the Cluster has timeouts of its own
+	stale := l.prepare(ctx, false)
+	if errors.Is(stale, ErrOldNodes) || stale != nil && (!l.Ready() || l.Len() == 0) {
+		return nil, stale
+	}
+	var tombstones []entry
+	var more amount
+	for _, name := range names {
+		e := l.Get(name)
+		found = append(found, e.isLive())
+		// A stale node cannot know whether the user has been created in the meantime.
+		if e.isLive() || stale != nil && checkName(name) == nil {
+			e = e.tombstone(name, l.opts.Now().UnixMilli())
+			more.add(l.growth(e), 1)
+		}
+		if e != "" { // an earlier tombstone may not have reached RocketMQ yet
+			tombstones = append(tombstones, e)
+		}
+	}
+	release, err := l.reserve(more)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	return found, l.revoke(ctx, tombstones, stale)
+}
+
+// revoke stores tombstones. In a cluster, it applies them first, so that an outage does not protect
+// a stolen device.
+func (l *List) revoke(ctx context.Context, tombstones []entry, stale error) error {
+	switch {
+	case len(tombstones) == 0:
+		return nil
+	case l.cluster == nil:
+		return l.Put(tombstones, replica.Urgent)
+	}
+	l.Apply(tombstones)
+	unshared := stale
+	if stale == nil {
+		unshared = l.cluster.Write(ctx, l.Notes(slices.Values(tombstones)))
+	}
+	switch unsaved := l.Save(); {
+	case unshared == nil:
+		return nil
+	case unsaved != nil:
+		return unsaved
+	}
+	return fmt.Errorf("%w: %s", ErrNotShared, unshared.Error())
+}

@@ -1,0 +1,47 @@
+package userlog
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+)
+
+// stragglerTimeout is how long a call waits for the other brokers once one has answered.
+const stragglerTimeout = 500 * time.Millisecond
+
+// onAll calls f for all items concurrently, and succeeds if one call does. It then waits for the
+// items that are not known to be failing, but no longer than linger. f must end with its context.
+func onAll[T any](ctx context.Context, items []T, linger time.Duration, failing func(T) bool, f func(context.Context, T) error) error {
+	type result struct {
+		awaited bool
+		err     error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results, pending := make(chan result), 0
+	for _, item := range items {
+		awaited := !failing(item)
+		if awaited {
+			pending++
+		}
+		go func() { results <- result{awaited, f(ctx, item)} }()
+	}
+	err, timer := errors.New("no broker is available"), time.AfterFunc(math.MaxInt64, cancel)
+	defer timer.Stop()
+	for range items {
+		r := <-results
+		if r.awaited {
+			pending--
+		}
+		if err != nil {
+			if err = r.err; err == nil {
+				timer.Reset(linger)
+			}
+		}
+		if err == nil && pending == 0 {
+			cancel()
+		}
+	}
+	return err
+}

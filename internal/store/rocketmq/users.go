@@ -1,0 +1,18 @@
+package rocketmq
+
+import "github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlog"
+
+// newUserLog returns nil if the store was opened without a list of users.
+func (s *Store) newUserLog() *userlog.Log {
+	if s.opts.Users == nil {
+		return nil
+	}
+	return userlog.New(userlog.Options{
+		Cluster: s.cluster, Registry: s.registry, IDs: s.ids, Clock: s.opts.Clock, Topic: s.opts.Prefix.Users(), List: s.opts.Users,
+		Skipped:  &s.stats.NotRegistered,
+		OldNodes: func() bool { return !s.SessionLog().AllFollowMoves() }, // both came after 0.4
+	})
+}
+
+// UserLog returns the component that shares Options.Users with the other nodes.
+func (s *Store) UserLog() *userlog.Log { return s.users }
