@@ -92,7 +92,7 @@ func (c *ctlCommand) run(stdout, stderr io.Writer) (code int) {
 	a.Timeout = time.Duration(c.Timeout)
 	err = c.command.Execute(ctx, &ctl.Env{
 		API: a, JSON: c.JSON, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Interactive: onTerminal(os.Stdin),
-		Terminal: onTerminal(stdout),
+		Terminal: onTerminal(stdout), ReadPassword: func() (string, error) { return readPassword(os.Stdin, stderr) },
 	})
 	var status ctl.ExitStatus
 	switch {

@@ -36,6 +36,7 @@ func startProxiedNode(t *testing.T) *proxiedNode {
 	n := &proxiedNode{t: t, data: t.TempDir(), console: "127.0.0.1:" + port, caFile: filepath.Join(t.TempDir(), "ca.pem")}
 	to := startBrokerIn(t, n.data, map[string]string{
 		"consoleAddress": "127.0.0.1", "consolePort": port, "consolePassword": "p@ss/word", "delayedPublish": "true",
+		"login": "users,anonymous",
 	})
 	n.mqtt = net.JoinHostPort(to[1], to[3])
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.console})
@@ -138,6 +139,11 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"bans", "admin scan"},
 		{"bans add client dev-1 --purge -y", "discarded its wills, cleared 1 retained message"},
 		{"bans delete address 10.0.0.0/8 -y", "lifted"},
+		{"users set pump-1 pump-2 pump-3 --keep-old 1h", "3 created"},
+		{"users list mp-2", "pump-2"},
+		{"users show pump-1", "User pump-1"},
+		{"users delete pump-1 -y", `deleted user "pump-1"`},
+		{"users delete pump-2 pump-3 -y", "deleted 2 users"},
 	} {
 		n.expect(c[0], 0, c[1])
 	}

@@ -44,6 +44,7 @@ type commands struct {
 
 	Clients  onNode[ctl.Clients]  `cmd:"" group:"manage" help:"List, show and disconnect clients."`
 	Sessions onNode[ctl.Sessions] `cmd:"" group:"manage" help:"List and delete persistent sessions, and show their backlog."`
+	Users    onNode[ctl.Users]    `cmd:"" group:"manage" help:"Enroll devices, rotate their passwords and revoke them."`
 	Bans     onNode[ctl.Bans]     `cmd:"" group:"manage" help:"List, add and lift bans."`
 	Topics   onNode[ctl.Topics]   `cmd:"" group:"manage" help:"Search and browse topics, with their rates and last values."`
 	Messages onNode[ctl.Messages] `cmd:"" group:"manage" help:"Read messages from the log, publish one, or send a command and wait for its reply."`

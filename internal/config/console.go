@@ -17,7 +17,8 @@ func consoleKeys() []Key {
 				"Default: all interfaces if one of them is set, otherwise localhost without authentication."),
 		key(ConnectConf, "consoleUsers", "", files(), func(c *Config) *string { return &c.Console.UsersFile },
 			"File that lists the users of the console and the API, one name:hash:role per line. "+
-				"Edit it with rocketmqtt passwd --role operator FILE USER. The roles are viewer, operator and publisher. "+
+				"Edit it with rocketmqtt passwd --role operator FILE USER. "+
+				"The roles are viewer, operator, publisher and provisioner. "+
 				"Changes take effect within a second. A relative path is resolved against the conf directory."),
 		key(ConnectConf, "consolePassword", "", texts(), func(c *Config) *string { return &c.Console.Password },
 			"Password of the console user admin, which has the operator role. "+

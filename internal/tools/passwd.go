@@ -50,7 +50,8 @@ func passwdOptions() []option[Passwd] {
 			on(func(p *Passwd) *bool { return &p.Scram }),
 		},
 		{
-			passwd, "| --role", "ROLE", "role", "For a consoleUsers file: viewer, operator or publisher. Default: keep the current role.",
+			passwd, "| --role", "ROLE", "role",
+			"For a consoleUsers file: viewer, operator, publisher or provisioner. Default: keep the current role.",
 			(*Passwd).setRole,
 		},
 		{passwd, "| -h --help", "", "", "Print this help.", func(*Passwd, string) error { return errHelp }},
@@ -73,8 +74,8 @@ func (p *Passwd) setIterations(value string) error {
 }
 
 func (p *Passwd) setRole(role string) error {
-	if p.Role = role; !slices.Contains([]string{"", "viewer", "operator", "publisher"}, role) {
-		return badArgument("--role must be viewer, operator or publisher.\n")
+	if p.Role = role; !slices.Contains([]string{"", "viewer", "operator", "publisher", "provisioner"}, role) {
+		return badArgument("--role must be viewer, operator, publisher or provisioner.\n")
 	}
 	return nil
 }

@@ -48,6 +48,8 @@ type browser struct {
 	ctx        context.Context
 	mu         sync.Mutex
 	violations []string // cross-origin requests, policy violations and script errors
+
+	menuEntries int // the number of pages that the user may open
 }
 
 func startBrowser(t *testing.T, set map[string]string) *browser {
@@ -77,7 +79,7 @@ func startBrowser(t *testing.T, set map[string]string) *browser {
 	t.Cleanup(cancel)
 	ctx, cancel = context.WithTimeout(ctx, timeout)
 	t.Cleanup(cancel)
-	br := &browser{t: t, url: "http://127.0.0.1:" + port, mqtt: broker.Addr(), ctx: ctx}
+	br := &browser{t: t, url: "http://127.0.0.1:" + port, mqtt: broker.Addr(), ctx: ctx, menuEntries: 13}
 	br.do() // launches the browser
 	testutil.Must(t, chromedp.Listen(ctx, br.listen))
 	for _, f := range []func() error{
@@ -245,6 +247,7 @@ func TestPages(t *testing.T) {
 		{"client-offline", "/client?id=pump-3"},
 		{"delete", "/client/delete?id=" + hostile},
 		{"ban", "/bans/add?client=" + hostile},
+		{"users", "/users?search=" + hostile},
 		{"bans", "/bans"},
 		{"bridges", "/bridges"},
 		{"delayed", "/delayed"},
@@ -279,7 +282,7 @@ func (br *browser) checkLayouts(name string) {
 			br.checkWidth(name + " on a " + device)
 			br.screenshot(name + "-" + device + "-" + scheme)
 		}
-		br.waitUntil(`[...document.querySelectorAll("header nav a")].filter((a) => a.checkVisibility()).length === 12`)
+		br.waitUntil(`[...document.querySelectorAll("header nav a")].filter((a) => a.checkVisibility()).length === ` + fmt.Sprint(br.menuEntries))
 	}
 	if get(br, chromedp.Evaluate[bool](`!!document.querySelector('img[src="x"]') || document.title === "owned"`)) {
 		br.t.Errorf("%s: a client's text was interpreted as HTML", name)

@@ -16,10 +16,11 @@ type Role string
 
 // The roles.
 const (
-	NoRole    Role = ""
-	Viewer    Role = "viewer"    // may view everything except payloads
-	Operator  Role = "operator"  // may view and do everything
-	Publisher Role = "publisher" // may publish, and get its replies and receipts
+	NoRole      Role = ""
+	Viewer      Role = "viewer"      // may view everything except payloads
+	Operator    Role = "operator"    // may view and do everything
+	Publisher   Role = "publisher"   // may publish, and get its replies and receipts
+	Provisioner Role = "provisioner" // may list, set and delete MQTT users
 )
 
 // Right is a class of operations that a role may be allowed to perform.
@@ -27,9 +28,11 @@ type Right int
 
 // The rights.
 const (
-	View    Right = iota // view clients, topics and settings
-	Manage               // disconnect, delete sessions, clear retained messages, read payloads
-	Publish              // publish to any topic
+	View      Right = iota // view clients, topics and settings
+	Manage                 // disconnect, delete sessions, clear retained messages, read payloads
+	Publish                // publish to any topic
+	ViewUsers              // list MQTT users
+	Provision              // set, import and delete MQTT users
 )
 
 // May reports whether a role has a right.
@@ -38,7 +41,9 @@ func (r Role) May(do Right) bool {
 	case Operator:
 		return true
 	case Viewer:
-		return do == View
+		return do == View || do == ViewUsers
+	case Provisioner:
+		return do == Provision || do == ViewUsers
 	case Publisher:
 		return do == Publish
 	}
@@ -117,7 +122,7 @@ func splitRole(line string) (name, text string, role Role) {
 	name, rest, _ := strings.Cut(text, ":")
 	if i := strings.LastIndexByte(rest, ':'); i >= 0 {
 		switch is := Role(strings.TrimSpace(rest[i+1:])); is {
-		case Viewer, Operator, Publisher:
+		case Viewer, Operator, Publisher, Provisioner:
 			role, text = is, name+":"+rest[:i]
 		}
 	}

@@ -47,7 +47,7 @@ func (e *explainer) checkClient() bool {
 	one, err := e.a.Client(e.id)
 	var adminErr *Error
 	if errors.As(err, &adminErr) && adminErr.Kind == NotFound {
-		return e.explainAbsence()
+		return e.checkUser("") && e.explainAbsence()
 	}
 	if err != nil {
 		e.unknown("failed to look up the client: " + err.Error())
@@ -66,6 +66,7 @@ func (e *explainer) checkClient() bool {
 		e.step("client", "online on another node; %s", kept)
 	default:
 		e.step("client", "offline with a stored session%s", e.lastDisconnect())
+		return e.checkUser(one.User)
 	}
 	return true
 }

@@ -40,12 +40,34 @@ func requireRight(right operator.Right) func(huma.Context, func(huma.Context)) {
 	}
 }
 
+// bodyLimit is the number of JSON values that a route accepts, and the hint for a larger body.
+type bodyLimit struct {
+	values int
+	hint   string
+}
+
 func (api *API) limitBody(ctx huma.Context, next func(huma.Context)) {
-	r, w := humago.Unwrap(ctx)
-	if r.Method != http.MethodPost { // no other route reads a body
+	api.limitBodyTo(bodyLimit{maxBodyValues, "a body is limited to 4 MiB and 4,096 JSON values"})(ctx, next)
+}
+
+func (api *API) limitBodyTo(limit bodyLimit) func(huma.Context, func(huma.Context)) {
+	return func(ctx huma.Context, next func(huma.Context)) {
+		if r, w := humago.Unwrap(ctx); r.Method == http.MethodPost { // no other route reads a body
+			body, release, problem := api.readBody(w, r, limit)
+			defer release()
+			if problem != nil {
+				problem.write(w)
+				return
+			}
+			r.Body = io.NopCloser(bytes.NewReader(body))
+		}
 		next(ctx)
-		return
 	}
+}
+
+// readBody reads a request body within bodyBudget. The caller must call release in any case.
+func (api *API) readBody(w http.ResponseWriter, r *http.Request, limit bodyLimit) (body []byte, release func(), problem *Fault) {
+	release = func() {}
 	body, err := io.ReadAll(io.LimitReader(r.Body, smallBody+1))
 	if err == nil && len(body) > smallBody && r.ContentLength <= maxBody {
 		size := r.ContentLength
@@ -55,27 +77,29 @@ func (api *API) limitBody(ctx huma.Context, next func(huma.Context)) {
 		wait, cancel := context.WithTimeout(r.Context(), bodyWait)
 		defer cancel()
 		if api.bodies.Acquire(wait, size) != nil {
-			w.Header().Set("Retry-After", "1")
-			(&Fault{Title: "too many large requests at once", Status: http.StatusServiceUnavailable, Hint: "try again"}).write(w)
-			return
+			return nil, release, busy(w, "too many large requests at once")
 		}
-		defer api.bodies.Release(size)
+		release = func() { api.bodies.Release(size) }
 		buf := bytes.NewBuffer(append(make([]byte, 0, size+bytes.MinRead+1), body...))
 		_, err = buf.ReadFrom(io.LimitReader(r.Body, maxBody-smallBody))
 		body = buf.Bytes()
 	}
 	switch {
 	case err != nil:
-		(&Fault{Title: "the body could not be read", Status: http.StatusBadRequest, Detail: err.Error(), Hint: "try again"}).write(w)
-	case r.ContentLength > maxBody || len(body) > maxBody || countValues(body) > maxBodyValues:
-		(&Fault{
-			Title: http.StatusText(http.StatusRequestEntityTooLarge), Status: http.StatusRequestEntityTooLarge,
-			Hint: "a body is limited to 4 MiB and 4,096 JSON values",
-		}).write(w)
-	default:
-		r.Body = io.NopCloser(bytes.NewReader(body))
-		next(ctx)
+		problem = &Fault{Title: "the body could not be read", Status: http.StatusBadRequest, Detail: err.Error(), Hint: "try again"}
+	case r.ContentLength > maxBody || len(body) > maxBody || countValues(body) > limit.values:
+		problem = tooLarge(limit.hint)
 	}
+	return body, release, problem
+}
+
+func busy(w http.ResponseWriter, title string) *Fault {
+	w.Header().Set("Retry-After", "1")
+	return &Fault{Title: title, Status: http.StatusServiceUnavailable, Hint: "try again"}
+}
+
+func tooLarge(hint string) *Fault {
+	return &Fault{Title: http.StatusText(http.StatusRequestEntityTooLarge), Status: http.StatusRequestEntityTooLarge, Hint: hint}
 }
 
 // countValues returns an upper bound for the number of values in a JSON text.

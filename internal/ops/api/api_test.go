@@ -43,12 +43,12 @@ type service struct {
 	*api.Server
 }
 
-// users returns three accounts: the operator alice, the viewer bob and the publisher shop. Each
-// password equals the user name.
+// users returns the operator alice, the viewer bob, the publisher shop and the provisioner factory.
+// Each password equals the user name.
 func users(t *testing.T) *operator.Accounts {
 	t.Helper()
 	text := ""
-	for name, role := range map[string]string{"alice": "operator", "bob": "viewer", "shop": "publisher"} {
+	for name, role := range map[string]string{"alice": "operator", "bob": "viewer", "shop": "publisher", "factory": "provisioner"} {
 		hash, err := auth.HashPassword(name, 1)
 		if err != nil {
 			t.Fatal(err)
@@ -62,7 +62,7 @@ func users(t *testing.T) *operator.Accounts {
 	return operator.NewAccounts(u)
 }
 
-func serve(t *testing.T, accounts *operator.Accounts) *service {
+func serve(t *testing.T, accounts *operator.Accounts, change ...func(*admin.Options)) *service {
 	t.Helper()
 	s := &service{t: t, node: admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
 		o.Bridges = func() []admin.Bridge {
@@ -72,6 +72,9 @@ func serve(t *testing.T, accounts *operator.Accounts) *service {
 			return admin.Retirement{State: "waiting", Waiting: []admin.Waiter{{Kind: "session", Name: "dev-4"}}}, nil
 		}
 		o.DiscardSetAside = func(context.Context, string, string) (int, bool) { return 1, true }
+		for _, f := range change {
+			f(o)
+		}
 	}})}
 	log := slog.New(slog.NewTextHandler(&s.log, nil))
 	s.Server = api.NewServer(api.NewAccessControl(accounts), api.Waiting(func() error { return nil }), slog.DiscardHandler)
@@ -173,7 +176,9 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 	if status, b := s.request(http.MethodPost, "/bans", "", `{"kind":"user","value":"eve"}`); status != http.StatusOK {
 		t.Fatalf("%d %s", status, b)
 	}
+	s.request(http.MethodPost, "/users", "", `[{"username":"a"},{"username":"b"}]`)
 	query := map[string]string{
+		"GET /user": "?username=a", "DELETE /users": "?username=b",
 		"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2",
 		"DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1",
 		"GET /messages/history": "?filter=a/%23", "GET /topic": "?name=a/b", "DELETE /delayed": "?expect=0",
@@ -181,6 +186,8 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		"GET /receipt": "?client=dev-4&position=log-0-1",
 	}
 	body := map[string]string{
+		"POST /users":             `{"username":"c"}`,
+		"POST /users/delete":      `{"usernames":["d"]}`,
 		"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,
 		"POST /retire":            `{"broker":"b"}`,
 		"POST /rewind":            `{"kind":"group","name":"$share/g/b","to":"1h"}`,

@@ -64,7 +64,9 @@ func TestDocumentedRoles(t *testing.T) {
 	for path, operations := range parseDocument(t).Paths {
 		for method, op := range operations {
 			method = strings.ToUpper(method)
-			for user, role := range map[string]string{"alice": "operator", "bob": "viewer", "shop": "publisher", "": ""} {
+			for user, role := range map[string]string{
+				"alice": "operator", "bob": "viewer", "shop": "publisher", "factory": "provisioner", "": "",
+			} {
 				want := http.StatusForbidden
 				if role == "" {
 					want = http.StatusUnauthorized

@@ -67,18 +67,18 @@ func (l *logins) add(who operator.Caller, stillValid func() bool) (token string)
 	return token
 }
 
-// LogIn checks a user name and password, and sets the login cookie. It returns a Fault if the login
-// is refused.
-func (ac *AccessControl) LogIn(w http.ResponseWriter, r *http.Request, name, password string) *Fault {
+// LogIn checks a user name and password, and sets the login cookie. It returns the user's role, or
+// a Fault if the login is refused.
+func (ac *AccessControl) LogIn(w http.ResponseWriter, r *http.Request, name, password string) (operator.Role, *Fault) {
 	if ac.accounts == nil {
-		return nil
+		return operator.Operator, nil
 	}
 	who, stillValid, answer := ac.accounts.LogIn(name, password, ac.addressOf(r))
 	if p := refusedLogin(answer); p != nil {
-		return p
+		return operator.NoRole, p
 	}
 	http.SetCookie(w, cookie(r, ac.logins.add(who, stillValid), int(loginLifetime/time.Second)))
-	return nil
+	return who.Role, nil
 }
 
 // LogOut invalidates the browser's login and deletes its cookie.

@@ -17,7 +17,7 @@ import (
 // the roles in the OpenAPI document are the ones that are enforced.
 func (api *API) newOperation(right operator.Right, method, path, summary string) huma.Operation {
 	var roles []string
-	for _, role := range []operator.Role{operator.Viewer, operator.Publisher, operator.Operator} {
+	for _, role := range []operator.Role{operator.Viewer, operator.Publisher, operator.Provisioner, operator.Operator} {
 		if role.May(right) {
 			roles = append(roles, string(role))
 		}
@@ -62,6 +62,9 @@ func failures(operation string) causes {
 			http.StatusUnsupportedMediaType:  "The Content-Type is not application/json.",
 		})
 		own[http.StatusServiceUnavailable] = "Too many large requests are in flight."
+		if strings.HasPrefix(operation, "POST /users") {
+			all[http.StatusRequestEntityTooLarge] = "The body has more than 4 MiB or 10,000 users."
+		}
 	}
 	for _, more := range []causes{own, ownFailures()[operation]} {
 		for status, description := range more {
@@ -84,7 +87,10 @@ func ownFailures() map[string]causes {
 		noDelayed  = "No such message is pending."
 		busy       = "Another export or import is running."
 		noTransfer = "This node can neither export nor import."
-		banFailed  = "The change could not be saved, or has not reached the other nodes."
+		notShared  = "The change could not be saved, or has not reached the other nodes."
+		noUsers    = "The node has not read the list of users yet."
+		badName    = "A name is invalid."
+		notRevoked = "An old node is running, or the users were deleted but a password file still admits one of them."
 	)
 	return map[string]causes{
 		"GET /clients":        {invalid: "A filter or the page cursor is invalid.", unavailable: storeDown},
@@ -132,9 +138,19 @@ func ownFailures() map[string]causes {
 		"POST /follow":   {invalid: "The rule is empty or invalid, or too many traces are active."},
 		"DELETE /follow": {invalid: "The filter has an unescaped plus sign as a level."},
 		"POST /bans": {
-			invalid: "The value or the reason is invalid.", conflict: "There are too many bans.", unavailable: banFailed,
+			invalid: "The value or the reason is invalid.", conflict: "There are too many bans.", unavailable: notShared,
 		},
-		"DELETE /bans":            {invalid: "The value is invalid.", notFound: "There is no such ban.", unavailable: banFailed},
+		"GET /users": {unavailable: noUsers},
+		"GET /user":  {notFound: "There is no such user.", unavailable: noUsers},
+		"POST /users": {
+			invalid: "A name or a password is invalid, or a name appears twice.",
+			conflict: "No listener accepts stored users, a password file has the name, an old node is running, " +
+				"or there are too many users or old passwords.",
+			unavailable: "The store is unavailable, and the change may or may not have been applied.",
+		},
+		"DELETE /users":           {invalid: badName, notFound: "None of the users exists.", conflict: notRevoked, unavailable: notShared},
+		"POST /users/delete":      {invalid: badName, conflict: notRevoked, unavailable: notShared},
+		"DELETE /bans":            {invalid: "The value is invalid.", notFound: "There is no such ban.", unavailable: notShared},
 		"GET /delayed":            {invalid: badPage, unavailable: storeDown},
 		"GET /delayed/count":      {invalid: badFilter, unavailable: storeDown},
 		"DELETE /delayed":         {invalid: badFilter, conflict: "More messages match than expect allows.", unavailable: storeDown},

@@ -32,14 +32,17 @@ type API struct {
 	bodies  *semaphore.Weighted // see limitBody
 	// rate limited, because pages poll for payloads every few seconds
 	throttledLog *throttle.Logger
+
+	singleUsers, userBatches *semaphore.Weighted // see singleUserBudget
 }
 
 // New returns the API for a running node. Every action is recorded in log.
 func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	useProblems()
 	config := huma.DefaultConfig("rocketmqtt", "1")
-	config.Info.Description = "Inspect and manage a running node. There are three roles: a viewer can see everything except " +
-		"payloads, an operator can do everything, and a publisher can only publish and get its replies and receipts. " +
+	config.Info.Description = "Inspect and manage a running node. There are four roles: a viewer can see everything except " +
+		"payloads, an operator can do everything, a publisher can only publish and get its replies and receipts, " +
+		"and a provisioner can only manage MQTT users. " +
 		"In a query, write # as %23, + as %2B and a space as %20. " +
 		"A GET request may leave a + unescaped if it is a whole level of a topic filter."
 	config.Servers = []*huma.Server{{URL: Prefix}}
@@ -54,6 +57,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api := &API{
 		admin: a, history: history, mux: mux, log: log, bodies: semaphore.NewWeighted(bodyBudget),
 		throttledLog: throttle.New(log, time.Minute, time.Now),
+		singleUsers:  semaphore.NewWeighted(singleUserBudget), userBatches: semaphore.NewWeighted(userBatchBudget),
 	}
 	api.huma = humago.NewWithPrefix(mux, Prefix, config)
 	api.nodeRoutes()
@@ -63,6 +67,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.traceRoutes()
 	api.backupRoutes()
 	api.banRoutes()
+	api.userRoutes()
 	api.bridgeRoutes()
 	api.rewindRoutes()
 	api.retireRoutes()

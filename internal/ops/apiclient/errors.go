@@ -49,6 +49,8 @@ func (p *Problem) remedy() string {
 	return strings.NewReplacer(
 		"DELETE /client?id=", "rocketmqtt sessions delete ID",
 		"GET /api/v1/bans", "rocketmqtt bans list",
+		"GET /api/v1/users", "rocketmqtt users list",
+		"; in a URL, write a plus sign as %2B", "",
 		"GET /client?id=", "rocketmqtt clients show ID",
 		"GET /delayed", "rocketmqtt delayed list",
 		"GET /api/v1/openapi.json lists all routes", "the node may be older than this command; rocketmqtt status shows its version",

@@ -54,6 +54,7 @@ func New(o Options) *Console {
 	c.handleView("/topics", c.topics)
 	c.mux.HandleFunc("GET /payload", c.downloadPayload)
 	c.handleView("/activity", c.activity)
+	c.handleUsers()
 	c.handleView("/bans", c.bans)
 	c.handleView("/delayed", c.delayed)
 	c.handleView("/bridges", c.bridges)
@@ -95,14 +96,27 @@ func static() http.Handler {
 	return http.StripPrefix("/static/", http.FileServerFS(below))
 }
 
-// view handles a GET request. It returns the page to render.
+// view handles a request. It returns the page to render.
 type view func(r *http.Request) (page, error)
 
 // handleView registers a page that requires the View right.
-func (c *Console) handleView(path string, f view) {
-	c.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
-		if !c.allow(w, r, operator.View) {
+func (c *Console) handleView(path string, f view) { c.handle("GET "+path, operator.View, f) }
+
+// handle registers a page or a form handler that requires the given right.
+func (c *Console) handle(pattern string, right operator.Right, f view) {
+	c.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		if !c.allow(w, r, right) {
 			return
+		}
+		if r.Method == http.MethodPost {
+			const maxFormBytes = 4 << 20
+			r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
+			if err := r.ParseForm(); err != nil {
+				// the error may quote a part of a password
+				c.fail(w, r, &admin.Error{Kind: admin.Invalid, Title: "The form is malformed, or larger than 4 MiB"})
+				return
+			}
+			api.AllowSlowAction(w)
 		}
 		p, err := f(r)
 		var to *redirect
@@ -125,23 +139,12 @@ func (e *redirect) Error() string { return "see " + e.path }
 // handleAction registers a form handler that requires the Manage right. On success, the browser is
 // redirected to the path that f returns.
 func (c *Console) handleAction(path string, f func(r *http.Request) (then string, err error)) {
-	c.mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
-		if !c.allow(w, r, operator.Manage) {
-			return
-		}
-		const maxFormBytes = 4 << 20
-		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
-		if err := r.ParseForm(); err != nil {
-			c.fail(w, r, &admin.Error{Kind: admin.Invalid, Title: "The form could not be read", Detail: err.Error()})
-			return
-		}
-		api.AllowSlowAction(w)
+	c.handle("POST "+path, operator.Manage, func(r *http.Request) (page, error) {
 		then, err := f(r)
 		if err != nil {
-			c.fail(w, r, err)
-			return
+			return nil, err
 		}
-		http.Redirect(w, r, then, http.StatusSeeOther)
+		return nil, &redirect{then}
 	})
 }
 
@@ -159,6 +162,9 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 	switch {
 	case who.Role == operator.NoRole:
 		http.Redirect(w, r, address("/login", "to", r.URL.RequestURI()), http.StatusSeeOther)
+		return false
+	case who.Role == operator.Provisioner && r.URL.Path == "/":
+		http.Redirect(w, r, usersPath, http.StatusSeeOther)
 		return false
 	case !who.Role.May(right):
 		c.show(w, r, http.StatusForbidden, &errorPage{
@@ -186,7 +192,7 @@ type errorPage admin.Error
 func (e *errorPage) render(bool) content {
 	return content{title: e.Title, body: group(
 		el("section.health.ill", el("h1", capital(e.Title)), sentence("p", e.Detail), sentence("p.hint", e.Hint)),
-		el("p", el("a", href("/"), "Back to the overview")),
+		el("p", el("a", href("/"), "Back to the start page")),
 	)}
 }
 

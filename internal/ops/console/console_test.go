@@ -39,14 +39,15 @@ type browser struct {
 	http.Client
 }
 
-// open starts a console. If login is set, it has two users: the operator alice and the viewer bob.
+// open starts a console. If login is set, its users are the operator alice, the viewer bob and the
+// provisioner factory.
 func open(t *testing.T, login bool) *browser {
 	t.Helper()
 	b := &browser{t: t, node: admintest.Start(t, admintest.Options{})}
 	var accounts *operator.Accounts
 	if login {
 		text := ""
-		for name, role := range map[string]string{"alice": "operator", "bob": "viewer"} {
+		for name, role := range map[string]string{"alice": "operator", "bob": "viewer", "factory": "provisioner"} {
 			hash, err := auth.HashPassword(name, 1)
 			if err != nil {
 				t.Fatal(err)

@@ -40,6 +40,11 @@ var notes = map[string]string{
 	"lifted":        "The ban was lifted.",
 	"canceled":      "The cancellation succeeded.",
 	"canceled-late": "The cancellation succeeded, but a message that was already due may have been published anyway.",
+
+	"user-created":   "The user was added.",
+	"user-replaced":  "The password was replaced.",
+	"user-unchanged": "The user already has this password, so nothing was changed.",
+	"user-deleted":   "The user was deleted.",
 }
 
 type menuEntry struct{ title, path string }
@@ -49,6 +54,7 @@ var menu = []menuEntry{
 	{"Clients", "/clients"},
 	{"Topics", "/topics"},
 	{"Activity", "/activity"},
+	{"Users", usersPath},
 	{"Bans", "/bans"},
 	{"Delayed", "/delayed"},
 	{"Bridges", "/bridges"},
@@ -79,14 +85,16 @@ func (f *frame) render(p page) node {
 
 func (f *frame) navigation(current string) node {
 	const prompt = "Client ID or topic"
+	mayView := f.Who.Role.May(operator.View)
 	return group(
-		el("form.find", attr("action", "/search"), attr("role", "search"),
+		when(mayView, el("form.find", attr("action", "/search"), attr("role", "search"),
 			el("input#find", attr("type", "search"), attr("name", "search"), attr("placeholder", prompt), attr("aria-label", prompt),
 				attr("aria-keyshortcuts", "/"), verbatim()),
-			el("kbd", attr("aria-hidden", "true"), "/")),
+			el("kbd", attr("aria-hidden", "true"), "/"))),
 		when(f.Login, el("form.who", postTo("/logout"), el("span", f.Who.Name), " ", el("button.quiet", "Log out"))),
 		el("nav", attr("aria-label", "Pages"), each(menu, func(e *menuEntry) node {
-			return el("a", href(e.path), when(e.path == current, attr("aria-current", "page")), e.title)
+			return when(mayView || e.path == usersPath && f.Who.Role.May(operator.ViewUsers),
+				el("a", href(e.path), when(e.path == current, attr("aria-current", "page")), e.title))
 		})),
 	)
 }

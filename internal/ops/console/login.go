@@ -37,10 +37,14 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	const maxFormBytes = 128 << 10
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	form := &loginForm{To: r.PostFormValue("to"), Name: r.PostFormValue("name")}
-	if fault := c.Access.LogIn(w, r, form.Name, r.PostFormValue("password")); fault != nil {
+	role, fault := c.Access.LogIn(w, r, form.Name, r.PostFormValue("password"))
+	if fault != nil {
 		form.Fault = fault.Title
 		c.show(w, r, fault.Status, form)
 		return
+	}
+	if role == operator.Provisioner && !strings.HasPrefix(form.To, usersPath) {
+		form.To = usersPath
 	}
 	http.Redirect(w, r, localPath(form.To), http.StatusSeeOther)
 }

@@ -34,6 +34,9 @@ type Env struct {
 	Stdout, Stderr io.Writer
 	Interactive    bool // Stdin is a terminal, so the command can ask a question
 	Terminal       bool // Stdout is a terminal
+
+	// ReadPassword prompts for a password without echo, or reads it from Stdin.
+	ReadPassword func() (string, error)
 }
 
 // ExitStatus is the error of a command that has printed its result, and reports it in the exit

@@ -2,6 +2,7 @@ package ctl_test
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -64,6 +65,7 @@ func (n *node) execute(ctx context.Context, e ctl.Env, args ...string) error {
 		Retained ctl.Retained `cmd:""`
 		Topics   ctl.Topics   `cmd:""`
 		Messages ctl.Messages `cmd:""`
+		Users    ctl.Users    `cmd:""`
 		Bans     ctl.Bans     `cmd:""`
 		Events   ctl.Events   `cmd:""`
 		Delayed  ctl.Delayed  `cmd:""`
@@ -72,7 +74,7 @@ func (n *node) execute(ctx context.Context, e ctl.Env, args ...string) error {
 	if err != nil {
 		return err
 	}
-	e.API, e.Stderr = n.api, io.Discard
+	e.API, e.Stderr = n.api, cmp.Or(e.Stderr, io.Discard)
 	return parsed.Selected().Target.Addr().Interface().(ctl.Command).Execute(ctx, &e)
 }
 

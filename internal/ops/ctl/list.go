@@ -112,7 +112,7 @@ type pages struct {
 	query  url.Values
 	field  string // the field of the response that holds the entries
 	cursor string // the parameter that takes the value of next; the default is after
-	size   uint   // the route's maximum page size, if it is below pageSize
+	size   uint   // the route's maximum page size, if it is to replace pageSize
 	limit  uint   // the maximum number of entries in total, or 0
 }
 

@@ -1,0 +1,271 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+)
+
+// User is a user that the broker stores. It never includes a password or a hash.
+type User struct {
+	Username         string     `json:"username" doc:"The MQTT user name."`
+	Changed          time.Time  `json:"changed" doc:"When the password was last set."`
+	OldPasswordUntil *time.Time `json:"oldPasswordUntil,omitempty" doc:"When the last of the previous passwords expires. Absent if only the current one is valid."`
+	ClientID         string     `json:"clientId,omitempty" doc:"The only client ID that the user may use, if an imported password file named one."`
+	ShadowedBy       string     `json:"shadowedBy,omitempty" doc:"The password file or setting that has the same name, and takes precedence."`
+}
+
+// UserPage is one page of users.
+type UserPage struct {
+	Users []User   `json:"users" doc:"The users, ordered by name."`
+	Total int      `json:"total" doc:"The number of all users, regardless of search."`
+	Next  string   `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
+	Notes []string `json:"notes,omitempty" doc:"Remarks, such as that no listener accepts these users."`
+}
+
+// UserResult is the outcome of setting one user.
+type UserResult struct {
+	Username string `json:"username" doc:"The MQTT user name."`
+	Result   string `json:"result" enum:"created,replaced,unchanged" doc:"What happened. A user that already had this password is unchanged."`
+	Password string `json:"password,omitempty" doc:"The password, if the broker generated it. It cannot be retrieved again."`
+}
+
+// DeletedUsers is the outcome of deleting users.
+type DeletedUsers struct {
+	Deleted  int      `json:"deleted" doc:"The number of users that were deleted."`
+	NotFound []string `json:"notFound" doc:"The names that were unknown or already deleted."`
+}
+
+func (a *Admin) userOf(u *users.User) User {
+	out := User{Username: u.Name, Changed: u.Changed.UTC(), ClientID: u.ClientID, ShadowedBy: a.opts.ShadowOf(u.Name)}
+	if !u.OldUntil.IsZero() {
+		out.OldPasswordUntil = new(u.OldUntil.UTC())
+	}
+	return out
+}
+
+// Users lists the users whose names contain search. after is the Next field of the previous page,
+// or "" for the first page.
+func (a *Admin) Users(search, after string, limit int) (UserPage, error) {
+	if err := a.checkUsersReady(); err != nil {
+		return UserPage{}, err
+	}
+	found, more := a.opts.Users.Page(search, after, limit)
+	page := UserPage{Users: make([]User, len(found)), Total: a.opts.Users.Count()}
+	for i := range found {
+		if page.Users[i] = a.userOf(&found[i]); more {
+			page.Next = found[i].Name
+		}
+	}
+	if !a.opts.AcceptsUsers() {
+		page.Notes = []string{"No listener accepts stored users: " + acceptUsersRemedy + "."}
+	}
+	return page, nil
+}
+
+// User returns one user.
+func (a *Admin) User(name string) (User, error) {
+	if err := a.checkUsersReady(); err != nil {
+		return User{}, err
+	}
+	u, known := a.opts.Users.Find(name)
+	if !known || u.Revoked {
+		return User{}, a.UserNotFound(name)
+	}
+	return a.userOf(&u), nil
+}
+
+// UserNotFound returns the error for a name that is unknown or deleted.
+func (a *Admin) UserNotFound(name string) error {
+	e := &Error{Kind: NotFound, Title: "user not found", Detail: quoteUser(name), Hint: "GET /api/v1/users lists all users"}
+	if where := a.opts.ShadowOf(name); where != "" {
+		e.Detail += " is defined only by " + where
+	} else if u, _ := a.opts.Users.Find(name); u.Revoked {
+		e.Detail += " was deleted at " + u.Changed.Format(timeFormat)
+	} else if strings.Contains(name, " ") {
+		e.Hint += "; in a URL, write a plus sign as %2B"
+	}
+	return e
+}
+
+// UserRevision returns a text that changes whenever the user is set or deleted.
+func (a *Admin) UserRevision(name string) string {
+	u, _ := a.opts.Users.Find(name)
+	return fmt.Sprintf("%d-%t", u.Changed.UnixMicro(), u.Revoked)
+}
+
+// CheckUsers returns the error that SetUsers would return because of the changes themselves or the
+// configuration.
+func (a *Admin) CheckUsers(changes []users.Change) error {
+	if err := a.checkUsersAccepted(); err != nil {
+		return err
+	}
+	seen := make(map[string]int, len(changes))
+	for i := range changes {
+		c := &changes[i]
+		err := c.Validate()
+		if first, repeated := seen[c.Name]; repeated {
+			err = fmt.Errorf("item %d has the same name", first+1)
+		}
+		if seen[c.Name] = i; err != nil {
+			return invalidUser(nameItem(c.Name, i, len(changes)), err)
+		}
+		if where := a.opts.ShadowOf(c.Name); where != "" {
+			return &Error{
+				Kind: Conflict, Title: "the name is already in use", Detail: nameItem(c.Name, i, len(changes)) + " is defined by " + where,
+				Hint: "nothing was changed; remove the name from there first, or choose another one",
+			}
+		}
+	}
+	return nil
+}
+
+// SetUsers creates users or replaces their passwords. If one change is invalid, none is applied.
+// Hashing a batch of chosen passwords can take minutes.
+func (a *Admin) SetUsers(ctx context.Context, changes []users.Change) ([]UserResult, error) {
+	if err := a.CheckUsers(changes); err != nil {
+		return nil, err
+	}
+	results, err := a.opts.Users.Set(ctx, changes)
+	if err != nil {
+		return nil, usersError(err)
+	}
+	out := make([]UserResult, len(results))
+	for i, r := range results {
+		out[i] = UserResult{Username: changes[i].Name, Result: string(r.Outcome), Password: r.Password}
+	}
+	return out, nil
+}
+
+// DeleteUsers deletes users, and disconnects their clients. It returns an error if one of the names
+// can still connect afterward.
+func (a *Admin) DeleteUsers(ctx context.Context, names []string) (DeletedUsers, error) {
+	out := DeletedUsers{NotFound: []string{}}
+	var distinct, shadowed []string
+	seen := make(map[string]bool, len(names))
+	for i, name := range names {
+		if err := CheckUserName(name); err != nil {
+			return out, invalidUser(nameItem(name, i, len(names)), err)
+		}
+		if !seen[name] {
+			seen[name], distinct = true, append(distinct, name)
+		}
+	}
+	found, err := a.opts.Users.Delete(ctx, distinct)
+	if err != nil {
+		return out, usersError(err)
+	}
+	for i, name := range distinct {
+		if found[i] {
+			out.Deleted++
+		} else {
+			out.NotFound = append(out.NotFound, name)
+		}
+		if a.opts.ShadowOf(name) != "" {
+			shadowed = append(shadowed, name)
+		}
+	}
+	if len(shadowed) > 0 {
+		return out, &Error{
+			Kind: Conflict, Title: "a user can still connect",
+			Detail: fmt.Sprintf("deleted %s, but %s still admits %s",
+				termtext.Plural(out.Deleted, "stored user"), a.opts.ShadowOf(shadowed[0]), SummarizeUsers(shadowed)),
+			Hint: "remove the name from there on every node, as with rocketmqtt passwd --delete FILE USER, or ban the user",
+		}
+	}
+	return out, nil
+}
+
+// CheckUserName returns an error if no user can have this name.
+func CheckUserName(name string) error { return (&users.Change{Name: name}).Validate() }
+
+// quoteUser hides an invalid name, which is often a whole line of a file that includes a password.
+func quoteUser(name string) string {
+	if CheckUserName(name) != nil {
+		return "an invalid name"
+	}
+	return strconv.Quote(name)
+}
+
+// nameItem identifies the item with index i in a request.
+func nameItem(name string, i, count int) string {
+	if count == 1 {
+		return quoteUser(name)
+	}
+	return fmt.Sprintf("item %d (%s)", i+1, quoteUser(name))
+}
+
+// SummarizeUsers names as many users as fit into a line of the audit log, and counts the others.
+func SummarizeUsers(names []string) string {
+	if len(names) == 1 && CheckUserName(names[0]) == nil {
+		return names[0]
+	}
+	const enoughBytes = 700
+	text, separator := termtext.Plural(len(names), "user"), ": "
+	for i, name := range names {
+		if len(text) > enoughBytes {
+			return text + " and " + termtext.Thousands(len(names)-i) + " more"
+		}
+		text, separator = text+separator+quoteUser(name), ", "
+	}
+	return text
+}
+
+const (
+	acceptUsersRemedy = "add users to the login setting, as in login=users or login=file,users, and restart the node"
+	readUsersRemedy   = "try again when RocketMQ is available; rocketmqtt status shows the cause"
+)
+
+// checkUsersAccepted keeps an operator from handing out passwords that no listener checks.
+func (a *Admin) checkUsersAccepted() error {
+	if a.opts.AcceptsUsers() {
+		return nil
+	}
+	return &Error{Kind: Conflict, Title: "no listener accepts stored users", Hint: acceptUsersRemedy}
+}
+
+func (a *Admin) checkUsersReady() error {
+	if a.opts.Users.Ready() {
+		return nil
+	}
+	return &Error{
+		Kind: Unavailable, Title: "the list of users is unavailable", Detail: "this node has not read it yet", Hint: readUsersRemedy,
+	}
+}
+
+func invalidUser(item string, err error) error {
+	return usersError(fmt.Errorf("%w: %s: %s", users.ErrInvalid, item, strings.TrimPrefix(err.Error(), users.ErrInvalid.Error()+": ")))
+}
+
+// usersError converts an error of package users to an Error. It returns nil for nil.
+func usersError(err error) error {
+	problem := func(kind Kind, title, hint string) error {
+		return &Error{Kind: kind, Title: title, Detail: strings.TrimPrefix(err.Error(), title+": "), Hint: hint}
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, users.ErrInvalid):
+		return problem(Invalid, "invalid user", "nothing was changed; correct the request")
+	case errors.Is(err, users.ErrFull):
+		return problem(Conflict, "too many users", "raise memoryLimit; beyond a million devices, use tokens, certificates or httpLoginUrl")
+	case errors.Is(err, users.ErrTooManyPasswords):
+		return problem(Conflict, "too many old passwords", "wait until one expires, or set the password without keeping the old ones")
+	case errors.Is(err, users.ErrOldNodes):
+		return problem(Conflict, "a node of an older version is running", "upgrade all nodes first; until then, a ban locks a user out")
+	case errors.Is(err, users.ErrNotShared):
+		return problem(Unavailable, "the change has only been applied on this node so far",
+			"the change is saved, and will reach the other nodes when RocketMQ is available again")
+	case errors.Is(err, users.ErrUnavailable):
+		return problem(Unavailable, "the list of users is unavailable", "the change may or may not have been applied; "+readUsersRemedy)
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return problem(Unavailable, "the request was interrupted", "repeat it with a longer timeout, or with fewer users")
+	}
+	return problem(Unavailable, "the change could not be saved", "check the disk that holds dataDir, and repeat the request")
+}

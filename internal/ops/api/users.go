@@ -1,0 +1,132 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"reflect"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
+)
+
+// A request that sets users can hash passwords for minutes, or wait for RocketMQ. A deletion must
+// not wait for it, so it gives up its share of bodyBudget and its place among the connections, and
+// counts against one of these budgets instead. Batches have their own, so that they cannot keep a
+// single device from being enrolled.
+const (
+	singleUserBudget = 8 << 20  // bytes
+	userBatchBudget  = 16 << 20 // bytes
+
+	pendingRequestBytes = 32 << 10 // the connection and its goroutines
+	pendingUserBytes    = 128      // one user, apart from its name and password
+)
+
+type userResults struct {
+	Users []admin.UserResult `json:"users" doc:"The results, in the order of the request."`
+}
+
+type userNames struct {
+	Usernames []string `json:"usernames" nullable:"false" maxItems:"10000" doc:"The names of the users."`
+}
+
+func (api *API) userRoutes() {
+	type list struct {
+		Search string `query:"search" doc:"Only users whose name contains this text."`
+		After  string `query:"after" doc:"The value of next from the previous page."`
+		Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"The maximum number of users."`
+	}
+	route(api, operator.ViewUsers, http.MethodGet, "/users", "List the MQTT users that the broker stores",
+		func(_ context.Context, in *list) (admin.UserPage, error) {
+			return api.admin.Users(in.Search, in.After, in.Limit)
+		})
+	type one struct {
+		Username string `query:"username" required:"true" minLength:"1" doc:"The user name."`
+	}
+	route(api, operator.ViewUsers, http.MethodGet, "/user", "Get one MQTT user",
+		func(_ context.Context, in *one) (admin.User, error) { return api.admin.User(in.Username) })
+	api.setUsersRoute()
+
+	type some struct {
+		Usernames []string `query:"username,explode" required:"true" doc:"The user name. Repeat the parameter for several users."`
+	}
+	route(api, operator.Provision, http.MethodDelete, "/users", "Delete MQTT users on all nodes, and disconnect their clients",
+		func(ctx context.Context, in *some) (admin.DeletedUsers, error) {
+			out, err := api.admin.DeleteUsers(ctx, in.Usernames)
+			if err == nil && out.Deleted == 0 {
+				err = api.admin.UserNotFound(in.Usernames[0])
+			}
+			api.audit(ctx, "delete user", admin.SummarizeUsers(in.Usernames), err)
+			return out, err
+		})
+	op := api.newOperation(operator.Provision, http.MethodPost, "/users/delete", "Delete up to 10,000 MQTT users, skipping unknown names")
+	op.MaxBodyBytes = maxBody + 1
+	op.Middlewares = append(op.Middlewares, api.limitBodyTo(bodyLimit{users.MaxBatch + 1, userBodyHint}), allowSlowAction)
+	register(api, op, func(ctx context.Context, in *struct{ Body userNames }) (admin.DeletedUsers, error) {
+		out, err := api.admin.DeleteUsers(ctx, in.Body.Usernames)
+		api.audit(ctx, "delete user", admin.SummarizeUsers(in.Body.Usernames), err)
+		return out, err
+	})
+}
+
+// rawRequest is the input of a handler that reads the body itself.
+type rawRequest struct {
+	r *http.Request
+	w http.ResponseWriter
+}
+
+// Resolve implements huma.Resolver.
+func (in *rawRequest) Resolve(ctx huma.Context) []error {
+	in.r, in.w = humago.Unwrap(ctx)
+	return nil
+}
+
+func (api *API) setUsersRoute() {
+	document := api.huma.OpenAPI()
+	schema := func(v any) *huma.Schema { return document.Components.Schemas.Schema(reflect.TypeOf(v), true, "") }
+	oneOf := func(choices ...*huma.Schema) map[string]*huma.MediaType {
+		return map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{OneOf: choices}}}
+	}
+	op := api.newOperation(operator.Provision, http.MethodPost, "/users",
+		"Create an MQTT user or replace its password, or do so for an array of up to 10,000 users")
+	op.Middlewares = append(op.Middlewares, allowSlowAction)
+	op.Responses["200"] = &huma.Response{
+		Description: "One result for an object, and a list for an array.",
+		Content:     oneOf(schema(admin.UserResult{}), schema(userResults{})),
+	}
+	register(api, op, api.setUsers)
+	batch := &huma.Schema{Type: huma.TypeArray, Items: schema(newUser{}), MaxItems: new(users.MaxBatch)}
+	document.Paths[op.Path].Post.RequestBody = &huma.RequestBody{Required: true, Content: oneOf(schema(newUser{}), batch)}
+}
+
+func (api *API) setUsers(ctx context.Context, in *rawRequest) (any, error) {
+	changes, isArray, problem := api.readUsers(in.w, in.r)
+	if problem != nil {
+		return nil, problem
+	}
+	names, size := make([]string, len(changes)), int64(pendingRequestBytes)
+	for i, c := range changes {
+		names[i] = c.Name
+		size += int64(pendingUserBytes + len(c.Name) + len(c.Password))
+	}
+	budget := api.singleUsers
+	if len(changes) > 1 {
+		budget = api.userBatches
+	}
+	if !listen.Park(ctx) || !budget.TryAcquire(size) {
+		return nil, busy(in.w, "no room for another pending request")
+	}
+	defer budget.Release(size)
+	results, err := api.admin.SetUsers(ctx, changes)
+	if api.audit(ctx, "set user", admin.SummarizeUsers(names), err); err != nil {
+		return nil, err
+	}
+	if isArray {
+		return userResults{results}, nil
+	}
+	return results[0], nil
+}

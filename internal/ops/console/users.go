@@ -1,0 +1,96 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+)
+
+const usersPath = "/users"
+
+func (c *Console) handleUsers() {
+	c.handle("GET /users", operator.ViewUsers, c.users)
+	c.handle("GET /users/set", operator.Provision, c.confirmSetUser)
+	c.handle("POST /users/set", operator.Provision, c.setUser)
+	c.handle("GET /users/delete", operator.Provision, c.confirmDeleteUser)
+	c.handle("POST /users/delete", operator.Provision, c.deleteUser)
+}
+
+type usersPage struct {
+	admin.UserPage
+	Search, After string
+	Role          operator.Role
+}
+
+func (c *Console) users(r *http.Request) (_ page, err error) {
+	p := &usersPage{Search: r.FormValue("search"), After: r.FormValue("after"), Role: api.CallerOf(r.Context()).Role}
+	p.UserPage, err = c.Admin.Users(p.Search, p.After, pageRows)
+	return p, err
+}
+
+// setUserPage asks before a user is added, or its password is replaced.
+type setUserPage struct {
+	Name, Revision string
+	Exists         bool
+}
+
+func (c *Console) confirmSetUser(r *http.Request) (page, error) {
+	name := r.FormValue("username")
+	revision := c.Admin.UserRevision(name)
+	_, err := c.Admin.User(name)
+	return &setUserPage{Name: name, Revision: revision, Exists: err == nil}, c.Admin.CheckUsers([]users.Change{{Name: name}})
+}
+
+// passwordPage shows a generated password.
+type passwordPage admin.UserResult
+
+// setUser responds with the password instead of a redirect, so that the node need not keep it. A
+// reload then posts the form again, which the revision in the form makes harmless.
+func (c *Console) setUser(r *http.Request) (page, error) {
+	name := r.FormValue("username")
+	if r.FormValue("revision") != c.Admin.UserRevision(name) {
+		return nil, &admin.Error{
+			Kind: admin.Conflict, Title: "nothing was changed",
+			Detail: "this form was already submitted, or someone else has changed the user since you opened it.",
+			Hint:   "a generated password is shown only once. If you have lost it, rotate the password again.",
+		}
+	}
+	seconds, err := strconv.ParseUint(cmp.Or(r.FormValue("keep"), "0"), 10, 32)
+	if err != nil {
+		return nil, &admin.Error{Kind: admin.Invalid, Title: "invalid duration", Hint: "choose how long the old password remains valid"}
+	}
+	change := users.Change{Name: name, Password: r.PostFormValue("password"), KeepOld: time.Duration(seconds) * time.Second}
+	results, err := c.Admin.SetUsers(r.Context(), []users.Change{change})
+	if c.audit(r, "set user", admin.SummarizeUsers([]string{name}), err); err != nil {
+		return nil, err
+	}
+	if results[0].Password == "" {
+		return nil, &redirect{address(usersPath, "search", name, "note", "user-"+results[0].Result)}
+	}
+	return (*passwordPage)(&results[0]), nil
+}
+
+type deleteUserPage struct{ Name string }
+
+func (c *Console) confirmDeleteUser(r *http.Request) (page, error) {
+	u, err := c.Admin.User(r.FormValue("username"))
+	return &deleteUserPage{u.Username}, err
+}
+
+func (c *Console) deleteUser(r *http.Request) (page, error) {
+	names := []string{r.FormValue("username")}
+	out, err := c.Admin.DeleteUsers(r.Context(), names)
+	if err == nil && out.Deleted == 0 {
+		err = c.Admin.UserNotFound(names[0])
+	}
+	if c.audit(r, "delete user", admin.SummarizeUsers(names), err); err != nil {
+		return nil, err
+	}
+	return nil, &redirect{address(usersPath, "note", "user-deleted")}
+}
