@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -57,7 +58,7 @@ func parseEntry(line []byte) (e entry, ok bool) {
 		return "", false
 	}
 	f := e.fields()
-	return e, f.name != "" && f.version > 0 && f.revoked >= 0 && f.revoked <= f.version
+	return e, checkName(f.name) == nil && f.version > 0 && f.version < math.MaxInt64/2 && f.revoked >= 0 && f.revoked <= f.version
 }
 
 // fields decodes e. The result for no entry is the zero value.
@@ -71,7 +72,7 @@ func (e entry) fields() (f fields) {
 		return s
 	}
 	number := func() int64 {
-		n, _ := strconv.ParseInt(text(), 10, 63) // this leaves room for later versions
+		n, _ := strconv.ParseInt(text(), 10, 64)
 		return n
 	}
 	f.name, f.revoked, f.version, f.hash = text(), number(), number(), text()

@@ -127,6 +127,7 @@ func (l *List) Delete(ctx context.Context, names []string) (found []bool, err er
 		return nil, err
 	}
 	ctx = context.WithoutCancel(ctx) // the Cluster has timeouts of its own
+	now := l.opts.Now().UnixMilli()
 	stale := l.prepare(ctx, false)
 	if errors.Is(stale, ErrOldNodes) || stale != nil && (!l.Ready() || l.Len() == 0) {
 		return nil, stale
@@ -138,7 +139,7 @@ func (l *List) Delete(ctx context.Context, names []string) (found []bool, err er
 		found = append(found, e.isLive())
 		// A stale node cannot know whether the user has been created in the meantime.
 		if e.isLive() || stale != nil && checkName(name) == nil {
-			e = e.tombstone(name, l.opts.Now().UnixMilli())
+			e = e.tombstone(name, now)
 			more.add(l.growth(e), 1)
 		}
 		if e != "" { // an earlier tombstone may not have reached RocketMQ yet

@@ -24,7 +24,7 @@ const (
 	sampleAnswer   = `{"id":7,"node":%d,"error":"the name servers list no such broker: \"y\""}`
 )
 
-func (b *broker) put(queue, tag, body string, at time.Time) {
+func put(b *broker, queue, tag, body string, at time.Time) {
 	defer b.AnswerPulls()
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
@@ -35,7 +35,7 @@ func (b *broker) put(queue, tag, body string, at time.Time) {
 func (w *world) awaitMessage(broker, body string) {
 	w.t.Helper()
 	testutil.Eventually(w.t, broker+" stores "+body, func() bool {
-		return slices.ContainsFunc(w.brokers[broker].Appended(), func(m testkit.Sent) bool { return m.Payload == body })
+		return slices.ContainsFunc(w.Broker(broker).Appended(), func(m testkit.Sent) bool { return m.Payload == body })
 	})
 }
 
@@ -46,14 +46,14 @@ func withoutRetained(o *rocketmq.Options) { o.Retained = nil }
 func TestSampleSeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "b")
-		w.add("c").topics["MQTT_SYS_SESSION_MOVED_1"] = 2
-		b, sealedAt := w.brokers["b"], time.Now().Add(time.Minute)
-		b.put("MQTT_SYS_SESSION/0", "MQTT_SYS_SEAL", "malformed", sealedAt)
-		b.put("MQTT_SYS_SESSION/0", "MQTT_SYS_SEAL", sampleSeal, sealedAt)
+		w.Add("c").Topics["MQTT_SYS_SESSION_MOVED_1"] = 2
+		b, sealedAt := w.Broker("b"), time.Now().Add(time.Minute)
+		put(b, "MQTT_SYS_SESSION/0", "MQTT_SYS_SEAL", "malformed", sealedAt)
+		put(b, "MQTT_SYS_SESSION/0", "MQTT_SYS_SEAL", sampleSeal, sealedAt)
 		for range 40 {
-			b.put("MQTT_SYS_SESSION/0", "MQTT_SYS_SKIP", "x", sealedAt)
+			put(b, "MQTT_SYS_SESSION/0", "MQTT_SYS_SKIP", "x", sealedAt)
 		}
-		b.put("MQTT_SYS_SESSION/0", "MQTT_SYS_SEAL", "\x18"+`{"to":"loser","after":0}`, sealedAt)
+		put(b, "MQTT_SYS_SESSION/0", "MQTT_SYS_SEAL", "\x18"+`{"to":"loser","after":0}`, sealedAt)
 		n := w.start(withoutRetained)
 		w.awaitMessage("b", sampleLayout4)
 		testutil.Must(t, n.subscribe("client", "t/#"))
@@ -67,16 +67,16 @@ func TestSampleSeal(t *testing.T) {
 func TestSampleNotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "b", "c")
-		b := w.brokers["b"]
-		b.topics["MQTT_SYS_SESSION_MOVED_1"] = 2
-		b.put("MQTT_SYS_TOPIC/0", "MQTT_SYS_LAYOUT", sampleLayout5, time.Now())
+		b := w.Broker("b")
+		b.Topics["MQTT_SYS_SESSION_MOVED_1"] = 2
+		put(b, "MQTT_SYS_TOPIC/0", "MQTT_SYS_LAYOUT", sampleLayout5, time.Now())
 		n := w.start(withoutRetained)
 		w.awaitMessage("c", sampleLayout5)
 		w.reach(n, "x", "", retire.Safe)
 		if next, _ := n.SessionLog().Next(0); next <= 100 {
 			t.Errorf("the session log continues at %d", next)
 		}
-		b.put("MQTT_SYS_TOPIC/0", "MQTT_SYS_RETIRE_QUESTION", fmt.Sprintf(sampleQuestion, n.SessionLog().Self()), time.Now())
+		put(b, "MQTT_SYS_TOPIC/0", "MQTT_SYS_RETIRE_QUESTION", fmt.Sprintf(sampleQuestion, n.SessionLog().Self()), time.Now())
 		w.awaitMessage("b", fmt.Sprintf(sampleAnswer, n.SessionLog().Self()))
 	})
 }

@@ -26,7 +26,7 @@ import (
 
 // world is a cluster of complete stores, together with what they have acknowledged.
 type world struct {
-	*rocketMQ
+	*testkit.ElasticCluster
 	t *testing.T
 
 	ackedMu  sync.Mutex
@@ -35,7 +35,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T, brokers ...string) *world {
-	return &world{rocketMQ: startRocketMQ(t, brokers...), t: t, retained: map[string]string{}}
+	return &world{ElasticCluster: testkit.StartElasticCluster(t, brokers...), t: t, retained: map[string]string{}}
 }
 
 type node struct {
@@ -48,8 +48,8 @@ type node struct {
 // start starts a node with an empty data directory, unless an option says otherwise.
 func (w *world) start(options ...func(*rocketmq.Options)) *node {
 	w.t.Helper()
-	n := &node{host: w.net.NewHost()}
-	client, err := remoting.New(remoting.Options{Namesrv: []string{w.nameServer.Addr()}, Dial: n.host.Dial})
+	n := &node{host: w.Net.NewHost()}
+	client, err := remoting.New(remoting.Options{Namesrv: []string{w.NameServer.Addr()}, Dial: n.host.Dial})
 	testutil.Must(w.t, err)
 	w.t.Cleanup(client.Close)
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
@@ -172,10 +172,10 @@ func (w *world) reach(n *node, from, to string, state retire.State) (status reti
 func (w *world) retire(n *node, from, to string) {
 	w.t.Helper()
 	w.reach(n, from, to, retire.Writable)
-	w.setDrained(from, true)
+	w.SetDrained(from, true)
 	w.reach(n, from, to, retire.Safe)
 	synctest.Wait()
-	w.remove(from)
+	w.Remove(from)
 }
 
 // verify checks that a node has everything that was acknowledged.

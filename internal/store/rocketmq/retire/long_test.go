@@ -24,15 +24,15 @@ func TestOtherNodesFinishTheMove(t *testing.T) {
 		w := newWorld(t, "a", "b")
 		n, other := w.start(), w.start()
 		w.fill(n, "c")
-		w.on(func(_ *broker, r *remotingtest.Request) bool {
+		w.On(func(_ *broker, r *remotingtest.Request) bool {
 			return strings.Contains(r.Fields["b"], "MOVED") && isStep(r) && !hasTag(r, "SKIP")
 		})
 		w.reach(n, "b", "a", retire.Moving)
 		n.crash()
-		w.hook.Store(nil)
+		w.On(nil)
 		pass(40 * time.Second)
 		other.crash()
-		w.remove("b")
+		w.Remove("b")
 		testutil.Must(t, w.verify(w.start()))
 	})
 }
@@ -41,7 +41,7 @@ func TestOtherNodesFinishTheMove(t *testing.T) {
 func TestSearchScales(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "b")
-		w.brokers["b"].topics["t"] = 8
+		w.Broker("b").Topics["t"] = 8
 		n := w.start(func(o *rocketmq.Options) { o.Memory.SessionView = 0 })
 		sessions := testutil.Scale(t, 10_000)
 		var all sync.WaitGroup
@@ -58,15 +58,15 @@ func TestSearchScales(t *testing.T) {
 		for i := range 5000 {
 			testutil.Must(t, n.publish(store.Message{Topic: fmt.Sprint("t/other/", i), Payload: []byte("x"), QoS: 1}))
 		}
-		w.add("c")
+		w.Add("c")
 		start := time.Now()
 		w.reach(n, "b", "c", retire.Writable)
 		t.Logf("%d sessions moved in %v", sessions, time.Since(start))
-		w.setDrained("b", true)
+		w.SetDrained("b", true)
 		w.reach(n, "b", "", retire.Settling)
 		pass(2 * time.Minute) // The messages leave the tail cache.
 		var requests atomic.Int64
-		w.on(func(_ *broker, r *remotingtest.Request) bool {
+		w.On(func(_ *broker, r *remotingtest.Request) bool {
 			if r.Fields["topic"] == "t" {
 				requests.Add(1)
 			}

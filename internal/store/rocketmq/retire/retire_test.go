@@ -34,7 +34,7 @@ func TestRepeatedRetirements(t *testing.T) {
 		for name := range w.retained { // The successor stays empty, and must not revive them.
 			testutil.Must(t, w.retain(n, name, ""))
 		}
-		w.add("c")
+		w.Add("c")
 		w.retire(n, "b", "c")
 		w.requireCalm(w.start(stopped.sameDir))
 		w.fill(other, "on-c")
@@ -48,7 +48,7 @@ func TestRepeatedRetirements(t *testing.T) {
 			}
 		}
 		w.requireCalm(n, other, fresh)
-		w.add("b")
+		w.Add("b")
 		w.retire(fresh, "a", "b")
 		w.fill(n, "on-b")
 		w.requireCalm(w.start())
@@ -83,7 +83,7 @@ func TestWaitersAreNamed(t *testing.T) {
 			m.Payload = []byte("x")
 			testutil.Must(t, n.publish(m))
 		}
-		for client, key := range map[string]string{"publisher": w.brokers["b"].keyOf("t/asleep"), "never-stored": "k"} {
+		for client, key := range map[string]string{"publisher": keyOf(w.Broker("b"), "t/asleep"), "never-stored": "k"} {
 			receipt := store.Receipt{PacketID: 1, Key: key, At: onB(0), Since: time.Now().UnixMilli()}
 			testutil.Must(t, other.subscribe(client, "t/idle"))
 			testutil.Must(t, other.change(store.Change{Kind: store.Receive, Client: client, Receipt: receipt}))
@@ -91,9 +91,9 @@ func TestWaitersAreNamed(t *testing.T) {
 		other.Start(store.Events{Readers: func() []store.Reader {
 			return []store.Reader{{Client: "clean", Filters: []string{"t/+"}, From: onB(0)}}
 		}})
-		w.add("c")
+		w.Add("c")
 		w.reach(n, "b", "c", retire.Writable)
-		w.setDrained("b", true)
+		w.SetDrained("b", true)
 		want := func(names ...string) {
 			t.Helper()
 			w.eventually(func() error {
@@ -114,12 +114,12 @@ func TestWaitersAreNamed(t *testing.T) {
 		w.reach(n, "b", "", retire.Safe)
 
 		// An application with an old route still writes, and then the operator reconsiders.
-		_, err := n.opts.Client.SendSync(t.Context(), w.brokers["b"].Server.Addr(), &remoting.SendRequest{Topic: "t", Body: []byte("x")})
+		_, err := n.opts.Client.SendSync(t.Context(), w.Broker("b").Server.Addr(), &remoting.SendRequest{Topic: "t", Body: []byte("x")})
 		testutil.Must(t, err)
 		w.reach(n, "b", "", retire.Settling)
-		w.setDrained("b", false)
+		w.SetDrained("b", false)
 		pass(3 * time.Second)
-		w.remove("b")
+		w.Remove("b")
 		if _, _, _, err := w.start().Read(onB(0), everything(), 1<<20); !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("the outage of a broker that had returned to service: %v", err)
 		}
@@ -130,7 +130,7 @@ func TestRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
 		n, plain := w.start(), w.start(withoutRetained)
-		w.setDrained("b", true)
+		w.SetDrained("b", true)
 		pass(2 * time.Second)
 		if p := n.opts.Problems.List(); len(p) != 1 || p[0].Name != "RocketMQBrokerDrained" || n.log.Count("a drained broker") != 1 {
 			t.Errorf("problems: %+v", p)
@@ -142,7 +142,7 @@ func TestRefusals(t *testing.T) {
 			}
 		}
 		deny := func(matches func(*remotingtest.Request) bool) {
-			w.on(func(_ *broker, r *remotingtest.Request) bool {
+			w.On(func(_ *broker, r *remotingtest.Request) bool {
 				if hasTag(r, "MQTT_SYS_SEAL") {
 					t.Error("a refused command has sealed a queue")
 				}
@@ -166,7 +166,7 @@ func TestRefusals(t *testing.T) {
 		refused(n, "b", "a", "read topic MQTT_SYS_SESSION_MOVED_1")
 		deny(func(r *remotingtest.Request) bool { return hasTag(r, "ANSWER") })
 		refused(n, "b", "a", "did not answer")
-		w.hook.Store(nil)
+		w.On(nil)
 		w.fill(n, "c")
 		w.reach(n, "b", "a", retire.Safe)
 		w.requireCalm(n)
@@ -184,9 +184,9 @@ func TestRecordAfterSealIsWrittenAgain(t *testing.T) {
 		const note = `{"kind":"client","value":"c","version":1}` + "\n"
 		bans.Merge("b", []byte(note), time.Now().UnixMilli())
 		n := w.start(func(o *rocketmq.Options) { o.Bans = bans })
-		w.add("c")
+		w.Add("c")
 		sealed, acked := make(chan struct{}), make(result, 1)
-		w.on(func(b *broker, r *remotingtest.Request) bool {
+		w.On(func(b *broker, r *remotingtest.Request) bool {
 			if r.Fields["b"] != "MQTT_SYS_RETAINED" || hasTag(r, "MQTT_SYS_SEAL") {
 				return false
 			}
@@ -215,7 +215,7 @@ func TestReplacedBrokers(t *testing.T) {
 		replace := func(lost string, setting map[string]string) {
 			w.fill(n, "before-"+lost)
 			testutil.Must(t, cmp.Or(w.verify(n), n.Close()))
-			w.remove(lost)
+			w.Remove(lost)
 			set := func(o *rocketmq.Options) { o.ReplacedBrokers = setting }
 			n = w.start(n.sameDir, set)
 			fresh := w.start(set)
@@ -223,9 +223,9 @@ func TestReplacedBrokers(t *testing.T) {
 			testutil.Must(t, fresh.Close())
 		}
 		replace("b", map[string]string{"b": "a"})
-		w.add("c")
+		w.Add("c")
 		w.retire(n, "a", "c")
-		w.add("d")
+		w.Add("d")
 		pass(10 * time.Second) // The registry is extended to it.
 		replace("c", map[string]string{"b": "a", "c": "d"})
 	})

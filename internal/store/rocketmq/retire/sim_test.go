@@ -27,11 +27,11 @@ func simFaults() []simFault {
 		{"all lose their disks", func(w *world, nodes []*node) { w.restart(nodes, false) }},
 		{"peer is disconnected", func(_ *world, nodes []*node) { nodes[2].host.Unplug() }},
 		{"second command", func(w *world, nodes []*node) { _, _ = nodes[1].Retire(w.t.Context(), "b", "a") }},
-		{"seals are lost", func(w *world, _ []*node) { w.brokers["b"].loseSeals() }},
+		{"seals are lost", func(w *world, _ []*node) { loseSeals(w.Broker("b")) }},
 		{"seals are lost while a peer is down", func(w *world, nodes []*node) {
 			nodes[2].crash()
 			pass(time.Second)
-			w.brokers["b"].loseSeals()
+			loseSeals(w.Broker("b"))
 			nodes[2] = w.start(nodes[2].sameDir)
 		}},
 	}
@@ -73,10 +73,10 @@ func simulate(t *testing.T, fault simFault, step int32) (isReached bool) {
 	w := newWorld(t, "a", "b")
 	nodes := []*node{w.start(), w.start(), w.start()}
 	w.fill(nodes[0], "before")
-	w.add("c")
+	w.Add("c")
 	var steps atomic.Int32
 	reached := make(chan struct{})
-	w.on(func(_ *broker, r *remotingtest.Request) bool {
+	w.On(func(_ *broker, r *remotingtest.Request) bool {
 		if isStep(r) {
 			if steps.Add(1) == step {
 				close(reached)
