@@ -93,7 +93,7 @@ func readStoreType(dir string) (string, error) {
 	if was := strings.Trim(string(text), "\x00 \r\n"); was == config.StoreEmbedded || was == config.StoreRocketMQ {
 		return was, nil
 	}
-	return "", nil // a damaged file is written again
+	return "", nil // a damaged file is rewritten
 }
 
 // CheckDataDir returns the reason why a node cannot start with its data directory, if there is one.

@@ -21,7 +21,7 @@ func (c *Client) Closed(reason string) {
 	if c.login.expiresAt != 0 {
 		c.m.expiries.remove(c)
 	}
-	if c.login.listed {
+	if c.listed {
 		c.m.listed.remove(c)
 	}
 	if c.login.recheck != nil {

@@ -49,9 +49,13 @@ type link struct {
 	// A publish was refused, and the connection is about to be closed. See receiver_full.go.
 	ignoresPublishes bool
 	connackState     connackState
-	otherAcks        uint16       // SUBACK, UNSUBACK and PUBCOMP packets that wait for the store
-	scratch          []byte       // buffer for encoding packets
-	output           *outputBatch // nil outside a run of packets; see batch_output.go
+	otherAcks        uint16 // SUBACK, UNSUBACK and PUBCOMP packets that wait for the store
+	// These belong to login, but fit into padding here. mu guards neither.
+	listed   bool  // auth.Identity.Listed
+	listedAt int32 // 1-based position in listedClients, or 0; guarded by its mutex
+
+	scratch []byte       // buffer for encoding packets
+	output  *outputBatch // nil outside a run of packets; see batch_output.go
 }
 
 // linkOwner is implemented by Client. It lets one part of a Client notify the other parts without

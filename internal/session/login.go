@@ -17,9 +17,6 @@ type login struct {
 	stillValid func() bool   // auth.Identity.StillValid
 	recheck    *auth.Recheck // auth.Identity.Recheck
 	enhanced   *enhanced     // nil if CONNECT named no authentication method
-	listed     bool          // auth.Identity.Listed
-
-	listedAt int32 // 1-based position in listedClients, or 0; guarded by its mutex
 }
 
 // credentialsExpired returns the reason for disconnecting a client whose credentials have expired.

@@ -26,7 +26,7 @@ func (c *Client) watchLogin() *mqtt.Error {
 	if c.login.expiresAt != 0 {
 		c.m.expiries.add(c)
 	}
-	if c.login.listed {
+	if c.listed {
 		c.m.listed.add(c)
 	}
 	// RecheckLogins misses a client whose CONNECT was still pending when a file was reloaded

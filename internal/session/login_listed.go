@@ -16,19 +16,19 @@ func (l *listedClients) add(c *Client) {
 		l.byUser = map[string][]*Client{}
 	}
 	l.byUser[c.principal] = append(l.byUser[c.principal], c)
-	c.login.listedAt = int32(len(l.byUser[c.principal]))
+	c.listedAt = int32(len(l.byUser[c.principal]))
 }
 
 func (l *listedClients) remove(c *Client) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all, at := l.byUser[c.principal], c.login.listedAt
+	all, at := l.byUser[c.principal], c.listedAt
 	if at == 0 {
 		return
 	}
 	last := len(all) - 1
-	all[at-1], all[last].login.listedAt = all[last], at
-	all[last], c.login.listedAt = nil, 0
+	all[at-1], all[last].listedAt = all[last], at
+	all[last], c.listedAt = nil, 0
 	if l.byUser[c.principal] = all[:last]; last == 0 {
 		delete(l.byUser, c.principal)
 	}

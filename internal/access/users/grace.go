@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// graces tracks when old passwords end, so that their connections can be closed. Times are those of
+// graces tracks when old passwords end, so that their connections can be closed. Its clock is
 // List.graceNow.
 type graces struct {
 	mu   sync.Mutex
