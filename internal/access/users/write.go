@@ -59,6 +59,9 @@ func (l *List) Check(ctx context.Context, changes iter.Seq[Change]) error {
 		if old := l.Get(c.Name); old == "" || !old.isLive() && !c.UnlessRevoked {
 			more.add(amount{1, c.maxSize() - amountOf(old).bytes}, 1)
 		}
+		if more.users > MaxUsers || more.bytes > l.opts.MaxBytes {
+			break // the caller may need memory for each change
+		}
 	}
 	release, err := l.reserve(more)
 	if err == nil {
