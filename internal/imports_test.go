@@ -118,8 +118,8 @@ func importersOf() map[string][]string {
 		// read.
 		"golang.org/x/net/proxy":   {"internal/tools"},
 		"github.com/youmark/pkcs8": {"internal/base/certs"},
-		// text knows how many columns a character takes in a terminal.
-		"golang.org/x/text": {"internal/base/termtext"},
+		// text knows how many columns a character takes in a terminal, and decodes UTF-16 streams.
+		"golang.org/x/text": {"internal/base/termtext", "internal/ops/transfer/userfile"},
 		// term reads a password without echoing it.
 		"golang.org/x/term": {"cmd/rocketmqtt"},
 		// RocketMQ producers may compress bodies with zstd.

@@ -1,0 +1,138 @@
+package userfile
+
+import (
+	"cmp"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+)
+
+// field is the meaning of a CSV column or a JSON key.
+type field int
+
+const (
+	otherField field = iota
+	nameField
+	passwordField
+	plainField // a password, even if it looks like a hash
+	hashField
+	saltField
+	superuserField
+	fieldCount
+)
+
+var withoutSpacing = strings.NewReplacer(" ", "", "_", "", "-", "")
+
+func fieldOf(title string) field {
+	switch withoutSpacing.Replace(strings.ToLower(title)) {
+	case "username", "userid":
+		return nameField
+	case "password":
+		return passwordField
+	case "plainpassword":
+		return plainField
+	case "passwordhash":
+		return hashField
+	case "salt", "passwordsalt":
+		return saltField
+	case "issuperuser":
+		return superuserField
+	}
+	return otherField
+}
+
+// String implements fmt.Stringer.
+func (f field) String() string {
+	return [fieldCount]string{"other value", "user name", "password", "password", "hash", "salt", "superuser flag"}[f]
+}
+
+func (f field) isCredential() bool { return f == passwordField || f == plainField || f == hashField }
+
+// fields holds the values of one row in any format.
+type fields [fieldCount]string
+
+// errNoPassword keeps a row from getting a generated password, which nobody would learn.
+var errNoPassword = errors.New("the password is empty")
+
+// user converts the row. The name is set even if there is an error.
+func (v *fields) user() (u User, err error) {
+	u.Name, u.Password = v[nameField], cmp.Or(v[passwordField], v[plainField])
+	credentials := 0
+	for f := range fieldCount {
+		// This finds invalid bytes, and also the character with which a program has replaced them.
+		if strings.ContainsRune(v[f], utf8.RuneError) {
+			return u, fmt.Errorf("the %v is damaged or in a legacy encoding such as Windows-1252 or GBK: save the file as UTF-8", f)
+		}
+		if f.isCredential() && v[f] != "" {
+			credentials++
+		}
+	}
+	switch password := v[passwordField]; {
+	case credentials == 0:
+		err = errNoPassword
+	case credentials > 1:
+		err = errors.New("want only one of password, plain_password and password_hash")
+	case v[hashField] != "":
+		u.Hash, u.AssumedSHA256, err = convertHash(v[hashField], v[saltField])
+	case password != "" && (v[saltField] != "" || auth.LooksHashed(password) || digestName(password) != ""):
+		err = errors.New("the password looks like a hash: rename password to password_hash if it is one, and otherwise to plain_password")
+	}
+	if err == nil {
+		u.Superuser, err = parseFlag(v[superuserField])
+	}
+	return u, err
+}
+
+// parseFlag also knows the words that spreadsheets write in some other languages. It refuses any
+// other text, which is usually the second half of a password that contains the separator.
+func parseFlag(text string) (bool, error) {
+	switch strings.ToLower(text) {
+	case "true", "1", "yes", "wahr", "vrai", "verdadero", "verdadeiro", "vero", "waar":
+		return true, nil
+	case "", "false", "0", "no", "falsch", "faux", "falso", "onwaar":
+		return false, nil
+	}
+	return false, errors.New("is_superuser must be true or false")
+}
+
+const sha256Name = "SHA-256"
+
+// digestName returns the usual algorithm for a hexadecimal digest of this size, or "".
+func digestName(text string) string {
+	if strings.Trim(text, "0123456789abcdefABCDEF") != "" {
+		return ""
+	}
+	return map[int]string{32: "MD5", 40: "SHA-1", 64: sha256Name, 128: "SHA-512"}[len(text)]
+}
+
+var (
+	supportedScheme = regexp.MustCompile(`^(\$(6|7|2[aby]|argon2id)|` + auth.ScramSHA256 + `)\$`)
+	// The group matches only fixed words, so it is safe to quote.
+	otherScheme = regexp.MustCompile(`(?i)^[${]?(pbkdf2|scrypt|bcrypt|argon2[id]?|apr1|md5|s?sha(?:1|256|512)?|\$(?:1|2x?|5|y)\$)`)
+)
+
+// convertHash returns the value for users.Change.Hash. A hash that names its scheme contains its
+// salt, which EMQX repeats in the salt column for bcrypt.
+func convertHash(hash, salt string) (converted string, assumedSHA256 bool, err error) {
+	const want = "want SHA-256 as 64 hexadecimal digits, bcrypt, or a hash from mosquitto"
+	if supportedScheme.MatchString(hash) {
+		return hash, false, nil
+	}
+	switch name := digestName(hash); {
+	case name == sha256Name:
+		sum, err := hex.DecodeString(hash)
+		// EMQX's salts look hexadecimal too, but it hashes them as text.
+		return auth.SaltedSHA256([]byte(salt), sum), true, err
+	case name != "":
+		return "", false, fmt.Errorf("the hash is %s or PBKDF2 of that size, which is not supported: %s", name, want)
+	}
+	if m := otherScheme.FindStringSubmatch(hash); m != nil && auth.LooksHashed(hash) {
+		return "", false, fmt.Errorf("this kind of %s hash is not supported: %s", strings.ToLower(m[1]), want)
+	}
+	return "", false, errors.New("the hash is truncated or of an unknown kind: " + want)
+}
