@@ -82,6 +82,20 @@ func (a *archiveFile) copyInPlace() error {
 	return writeInPlace(a.final, complete)
 }
 
+// secretsNotice is printed for a backup or an export that contains users.
+const secretsNotice = "the file holds secrets: it includes the users and their password hashes, so keep it private\n"
+
+// makePrivate restricts a file that is overwritten in place, and would otherwise keep its mode. It
+// ignores errors, because the file may belong to another user who has chosen that mode.
+func (a *archiveFile) makePrivate() {
+	const ownerOnly = 0o600
+	if a.inPlace {
+		_ = a.file.Chmod(ownerOnly)
+	} else if a.final != "" { // commit may have to copy the contents
+		_ = os.Chmod(a.final, ownerOnly)
+	}
+}
+
 // discard removes the file unless it has been committed.
 func (a *archiveFile) discard() {
 	if a.file != nil {
@@ -138,6 +152,9 @@ func (m *archiveMeter) printSummary(verb string, of *backup.Manifest) {
 	_, _ = fmt.Fprintf(m.w, "%s %s in %v: %s and %s as of %s\n", verb, formatMegabytes(of.Bytes),
 		time.Since(m.began).Round(time.Millisecond), countOf(of.Sessions, "session"), countOf(of.Retained, "retained message"),
 		of.Created.Format(time.RFC3339))
+	if of.Secrets != "" {
+		_, _ = io.WriteString(m.w, secretsNotice)
+	}
 }
 
 func formatMegabytes(n int64) string {

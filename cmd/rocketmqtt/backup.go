@@ -29,7 +29,7 @@ type backupCommand struct {
 // Help returns the text that is printed after the usage line.
 func (*backupCommand) Help() string {
 	return "The broker may be running or stopped. The archive is a tar file with every message that was acknowledged before the " +
-		"backup began, and with all sessions, retained messages and bans. Example: rocketmqtt backup /mnt/backups/mqtt.tar"
+		"backup began, and with all sessions, retained messages, users and bans. Example: rocketmqtt backup /mnt/backups/mqtt.tar"
 }
 
 var errInterrupted = errors.New("interrupted")
@@ -92,6 +92,9 @@ func (b *backupCommand) save(ctx context.Context, stdout io.Writer, meter *archi
 	}
 	if err != nil {
 		return nil, err
+	}
+	if r.Manifest.Secrets != "" {
+		out.makePrivate()
 	}
 	meter.follow(r)
 	for _, step := range []func() error{r.Verify, finish, buffered.Flush, out.commit} {

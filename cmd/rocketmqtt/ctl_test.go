@@ -141,6 +141,7 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"bans delete address 10.0.0.0/8 -y", "lifted"},
 		{"users set pump-1 pump-2 pump-3 --keep-old 1h", "3 created"},
 		{"users list mp-2", "pump-2"},
+		{"users import ../../tests/migrate/testdata/users/mosquitto.txt", "2 created, 1 replaced"},
 		{"users show pump-1", "User pump-1"},
 		{"users delete pump-1 -y", `deleted user "pump-1"`},
 		{"users delete pump-2 pump-3 -y", "deleted 2 users"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"compress/gzip"
 	"context"
 	"encoding/json"
@@ -21,6 +22,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 )
 
 // transferFlags holds the flags that export and import share.
@@ -37,7 +39,8 @@ type exportCommand struct {
 // Help returns the text that is printed after the usage line.
 func (*exportCommand) Help() string {
 	return "Works on both stores, and the broker may be running or stopped. To move a broker, stop it first, " +
-		"so that no message arrives after the export. Example: rocketmqtt export fleet.jsonl"
+		"so that no message arrives after the export. The file includes the password hashes of the users. " +
+		"Example: rocketmqtt export fleet.jsonl"
 }
 
 func (e *exportCommand) run(stdout, stderr io.Writer) (code int) {
@@ -52,6 +55,9 @@ func (e *exportCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 	if err == nil {
 		err = e.print(stdout, "exported", report)
+	}
+	if err == nil && report.Users > 0 {
+		_, _ = io.WriteString(stderr, secretsNotice) // the export does not depend on it
 	}
 	return reportError(stderr, err)
 }
@@ -77,7 +83,11 @@ func (e *exportCommand) save(ctx context.Context, stdout, stderr io.Writer) (*tr
 		defer close(written)
 		w.CloseWithError(e.write(ctx, w, stderr))
 	}()
-	report, err := transfer.Verify(io.TeeReader(r, to))
+	in := bufio.NewReader(r)
+	if start, _ := in.Peek(in.Size()); exportfile.HasUsers(start) { // the pipe repeats an error
+		out.makePrivate()
+	}
+	report, err := transfer.Verify(io.TeeReader(in, to))
 	r.CloseWithError(err)
 	if <-written; err != nil {
 		return nil, err
@@ -175,6 +185,9 @@ func (t *transferFlags) print(w io.Writer, verb string, r *transfer.Report) erro
 		text += "skipped " + countOf(r.Repeated, "item") + " that an earlier import of this file had imported\n" +
 			"if the store has lost them since, or is a different one, pass --again\n"
 	}
+	if r.UsersKept > 0 {
+		text += "skipped " + countOf(r.UsersKept, "user") + " of which this broker has the same or a newer version\n"
+	}
 	_, err := io.WriteString(w, text+formatLeftOut(r))
 	return err
 }
@@ -184,7 +197,11 @@ func formatTransferCounts(r *transfer.Report) string {
 	if r.Delayed > 0 {
 		pending += ", " + countOf(r.Delayed, "delayed message")
 	}
-	return fmt.Sprintf("%s, %s, %s and %s", countOf(r.Sessions, "session"), countOf(r.Subscriptions, "subscription"),
+	users := ""
+	if r.Users+r.Revocations > 0 {
+		users = countOf(r.Users, "user") + ", " + countOf(r.Revocations, "revocation") + ", "
+	}
+	return users + fmt.Sprintf("%s, %s, %s and %s", countOf(r.Sessions, "session"), countOf(r.Subscriptions, "subscription"),
 		pending, countOf(r.Retained, "retained message"))
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/dynsec"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/mosquittodb"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/userfile"
 )
 
 type importCommand struct {
@@ -39,7 +40,8 @@ type importCommand struct {
 // Help returns the text that is printed after the usage line.
 func (*importCommand) Help() string {
 	return "The broker may be running or stopped. Existing sessions and retained messages are never replaced, " +
-		"so an interrupted import can simply be repeated. Example: rocketmqtt import /var/lib/mosquitto/mosquitto.db"
+		"so an interrupted import can simply be repeated. Users are merged, and deleted users stay deleted. " +
+		"Example: rocketmqtt import /var/lib/mosquitto/mosquitto.db"
 }
 
 func (c *importCommand) run(stdout, stderr io.Writer) (code int) {
@@ -152,6 +154,8 @@ func (c *importCommand) prepare(file *io.SectionReader, saved time.Time) (_ *io.
 			o.Bridges, o.LocalIDs = c.bridges()
 			return mosquittodb.Convert(w, db, o)
 		})
+	case userfile.Matches(start):
+		return nil, nil, errors.New("this is a list of users; import it into a running broker with rocketmqtt users import")
 	case !exportfile.Matches(start):
 		return nil, nil, errors.New("this is not an export, a mosquitto.db or a dynamic-security.json, or it is truncated; " +
 			"for the archive of a backup, use rocketmqtt restore")

@@ -25,6 +25,7 @@ type restoreCommand struct {
 // Help returns the text that is printed after the usage line.
 func (*restoreCommand) Help() string {
 	return "The broker must be stopped. Nothing changes unless the whole archive is valid. " +
+		"Users that were revoked after the backup return. " +
 		"Example: rocketmqtt restore /mnt/backups/mqtt.tar --data-dir /var/lib/rocketmqtt/data"
 }
 
@@ -33,7 +34,7 @@ func (c *restoreCommand) run(_, stderr io.Writer) (code int) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends a process that is blocked on its input
 	meter := newArchiveMeter(stderr, c.Quiet)
-	err := c.read(ctx, meter)
+	err := c.read(ctx, meter, stderr)
 	meter.clear()
 	if errors.Is(err, backup.ErrNotEmpty) {
 		err = fmt.Errorf("%w\nchoose another directory with --data-dir, or pass --force to move its files to a subdirectory", err)
@@ -41,7 +42,7 @@ func (c *restoreCommand) run(_, stderr io.Writer) (code int) {
 	return reportError(stderr, err)
 }
 
-func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter) (err error) {
+func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter, stderr io.Writer) (err error) {
 	in := os.Stdin
 	if c.File != "-" {
 		if in, err = os.Open(c.File); err != nil {
@@ -58,7 +59,7 @@ func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter) (err err
 	}
 	meter.follow(r)
 	if !c.VerifyOnly {
-		return c.restore(r, meter)
+		return c.restore(r, meter, stderr)
 	}
 	if err = r.Verify(); err == nil {
 		meter.clear()
@@ -67,7 +68,7 @@ func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter) (err err
 	return err
 }
 
-func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter) error {
+func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter, stderr io.Writer) error {
 	cfg, _, err := c.load()
 	if err != nil {
 		return usageError("%w", err)
@@ -93,6 +94,7 @@ func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter) error {
 	if replaced != "" {
 		_, _ = fmt.Fprintf(meter.w, "its previous files are in %s; delete them when you no longer need them\n", replaced)
 	}
+	warnAboutRestoredUsers(stderr, dir, replaced)
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 
 var errNoPersistence = &admin.Error{
 	Kind: admin.Invalid, Title: "a node with persistence=false has no data directory to back up",
-	Hint: "rocketmqtt export saves the sessions, pending messages and retained messages of a running node to a file",
+	Hint: "rocketmqtt export saves the users, sessions, pending messages and retained messages of a running node to a file",
 }
 
 // backupWriter returns the function for admin.Options.Backup, which is nil on RocketMQ.

@@ -97,10 +97,11 @@ func TestInvalidInputChangesNothing(t *testing.T) {
 		"is empty":                nil,
 		"is truncated at line":    export[:len(export)-20],
 		"checksum does not match": bytes.Replace(export, []byte("pump-7"), []byte("pump-8"), 1),
-		"format version 2":        bytes.Replace(export, []byte(`"version":1`), []byte(`"version":2`), 1),
+		"format version 3":        bytes.Replace(export, []byte(`"version":1`), []byte(`"version":3`), 1),
 		"is truncated after":      db[:len(db)-3],
 		"seems to be incomplete":  db[:len(db)-16],
 		"is not an export":        []byte("SQLite format 3\x00"),
+		"users import":            []byte("username,password\npump,secret\n"),
 		"not a valid dynamic":     []byte(`{"clients": [{"username": "a"`),
 	} {
 		stopped := standalone(t)

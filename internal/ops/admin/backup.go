@@ -5,9 +5,9 @@ import "io"
 // ErrBackupOnRocketMQ explains why a node on RocketMQ has no backup.
 var ErrBackupOnRocketMQ = &Error{
 	Kind: Invalid, Title: "a node on RocketMQ has nothing of its own to back up",
-	Detail: "messages, sessions, retained messages and bans are stored in RocketMQ, and dataDir is rebuilt from there",
+	Detail: "messages, sessions, retained messages, users and bans are stored in RocketMQ, and dataDir is rebuilt from there",
 	Hint: "back up the RocketMQ brokers' store directories and this node's configuration; " +
-		"rocketmqtt export saves the sessions, pending messages and retained messages to a file",
+		"rocketmqtt export saves the users, sessions, pending messages and retained messages to a file",
 }
 
 // Backup writes an archive of the node's data directory to w.

@@ -14,11 +14,12 @@ import (
 type Transfer interface {
 	Export(ctx context.Context, w io.Writer) error
 	ImportFrom(ctx context.Context, in io.Reader, o transfer.ImportOptions) (*transfer.Report, error)
+	ImportUsers(ctx context.Context, in io.Reader, o transfer.UsersOptions) (*transfer.UsersReport, error)
 }
 
 var errNoTransfer = &Error{Kind: NotFound, Title: "this node can neither export nor import"}
 
-// Export writes all persistent sessions, their pending messages and the retained messages to w.
+// Export writes all users, persistent sessions, pending messages and retained messages to w.
 func (a *Admin) Export(ctx context.Context, w io.Writer) error {
 	if a.opts.Transfer == nil {
 		return errNoTransfer
@@ -45,6 +46,8 @@ func ExplainTransferError(err error) error {
 		return &Error{Kind: Invalid, Title: "nothing was imported", Detail: err.Error(), Hint: "send the unchanged output of an export"}
 	case errors.Is(err, transfer.ErrBusy), errors.Is(err, transfer.ErrLegacyNodes):
 		return &Error{Kind: Conflict, Title: "nothing was imported", Detail: err.Error(), Hint: "try again afterward"}
+	case errors.Is(err, transfer.ErrUsersNotAccepted), errors.Is(err, transfer.ErrUsersRefused):
+		return explainUsersImport(err)
 	case errors.Is(err, store.ErrFull):
 		return &Error{Kind: Unavailable, Title: "the store is full", Detail: err.Error(), Hint: "free disk space, and " + repeat}
 	}

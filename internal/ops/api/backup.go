@@ -10,7 +10,7 @@ import (
 func (api *API) backupRoutes() {
 	streamRoute(api, streamOperation{
 		right: operator.Manage, method: http.MethodGet, path: "/backup", produces: "application/x-tar",
-		summary: "Download a consistent archive of a standalone node's data directory",
+		summary: "Download a consistent archive of a standalone node's data directory, including the password hashes of its users",
 	}, func(ctx context.Context, _ *nothing, s *stream) error {
 		err := api.admin.Backup(s)
 		api.audit(ctx, "backup", "data directory", err)

@@ -55,7 +55,7 @@ func failures(operation string) causes {
 	}
 	own := causes{}
 	// the body is JSON
-	if strings.HasPrefix(operation, http.MethodPost) && operation != "POST /import" {
+	if strings.HasPrefix(operation, http.MethodPost) && !strings.HasSuffix(operation, "/import") {
 		maps.Copy(all, causes{
 			http.StatusBadRequest:            "The body is missing or is not JSON.",
 			http.StatusRequestEntityTooLarge: "The body has more than 4 MiB or 4,096 JSON values.",
@@ -142,6 +142,11 @@ func ownFailures() map[string]causes {
 		},
 		"GET /users": {unavailable: noUsers},
 		"GET /user":  {notFound: "There is no such user.", unavailable: noUsers},
+		"POST /users/import": {
+			invalid: "The file has an unknown format or an invalid row, or is larger than 512 MiB.", notFound: noTransfer,
+			conflict:    "No listener accepts stored users, there are too many users, or an old node or another import is running.",
+			unavailable: "The store is unavailable, or the disk has no room for a copy of the file.",
+		},
 		"POST /users": {
 			invalid: "A name or a password is invalid, or a name appears twice.",
 			conflict: "No listener accepts stored users, a password file has the name, an old node is running, " +
@@ -158,6 +163,9 @@ func ownFailures() map[string]causes {
 		"DELETE /delayed/message": {notFound: noDelayed, unavailable: storeDown},
 		"GET /backup":             {invalid: "The node runs on RocketMQ, so it has no data of its own."},
 		"GET /export":             {notFound: noTransfer, conflict: busy, unavailable: storeDown},
-		"POST /import":            {invalid: "The body is not an export.", notFound: noTransfer, conflict: busy, unavailable: storeDown},
+		"POST /import": {
+			invalid: "The body is not an export.", notFound: noTransfer, unavailable: storeDown,
+			conflict: "Another import or an old node is running, or the users in the file are not accepted or do not fit.",
+		},
 	}
 }

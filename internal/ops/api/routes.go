@@ -68,6 +68,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.backupRoutes()
 	api.banRoutes()
 	api.userRoutes()
+	api.usersImportRoutes()
 	api.bridgeRoutes()
 	api.rewindRoutes()
 	api.retireRoutes()

@@ -20,10 +20,11 @@ type importQuery struct {
 func (api *API) transferRoutes() {
 	streamRoute(api, streamOperation{
 		right: operator.Manage, method: http.MethodGet, path: "/export", produces: jsonLines,
-		summary: "Download all persistent sessions, their pending messages and the retained messages",
+		summary: "Download all persistent sessions, their pending messages, the retained messages, " +
+			"and the users with their password hashes",
 	}, func(ctx context.Context, _ *nothing, s *stream) error {
 		err := api.admin.Export(ctx, s)
-		api.audit(ctx, "export", "sessions and retained messages", err)
+		api.audit(ctx, "export", "users, sessions and retained messages", err)
 		return err
 	})
 	streamRoute(api, streamOperation{
@@ -40,6 +41,9 @@ func (api *API) transferRoutes() {
 			return err
 		}
 		counts := termtext.Plural(report.Sessions, "session") + " and " + termtext.Plural(report.Retained, "retained message")
+		if changed := report.Users + report.Revocations; changed > 0 {
+			counts = termtext.Plural(changed, "user") + ", " + counts
+		}
 		api.audit(ctx, "import", counts, nil)
 		return out.Encode(report)
 	})

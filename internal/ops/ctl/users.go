@@ -20,6 +20,7 @@ type Users struct {
 	Show   usersShow   `cmd:"" aliases:"get" help:"Show one user."`
 	Set    usersSet    `cmd:"" help:"Create users or replace their passwords, and print the generated passwords once."`
 	Delete usersDelete `cmd:"" aliases:"rm" help:"Delete users on all nodes, and disconnect their clients."`
+	Import usersImport `cmd:"" help:"Import users from a mosquitto password file, or from CSV or JSON."`
 }
 
 // userBatch is the number of users per request. It fits into a body even if every byte of every

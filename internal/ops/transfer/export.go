@@ -21,8 +21,8 @@ type exporter struct {
 	clock clock
 }
 
-// Export writes all persistent sessions, shared subscriptions and retained messages to w. Each
-// session is consistent in itself, but on a running node they are read one after the other.
+// Export writes all users, persistent sessions, shared subscriptions and retained messages to w.
+// Each session is consistent in itself, but on a running node they are read one after the other.
 func (t *Transfer) Export(ctx context.Context, w io.Writer) error {
 	source := "rocketmqtt, standalone"
 	if c := t.opts.Cluster; c != nil {
@@ -33,7 +33,10 @@ func (t *Transfer) Export(ctx context.Context, w io.Writer) error {
 	}
 	clock := t.clock()
 	header := exportfile.Header{ID: rand.Text(), Created: clock.Wall().UTC().Truncate(time.Second), Source: source}
-	e := &exporter{Options: t.opts, ctx: ctx, w: exportfile.NewWriter[store.Position](w, header), clock: clock}
+	e := &exporter{Options: t.opts, ctx: ctx, clock: clock}
+	if err := e.begin(w, header); err != nil {
+		return err
+	}
 	// Delayed messages and groups come before the sessions. A message that is published in between,
 	// or a QoS 2 delivery that starts, is then exported twice instead of not at all.
 	for _, step := range []func() error{e.writeDelayed, e.writeGroups, e.writeSessions, e.writeRetained} {

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
@@ -60,6 +61,8 @@ type importer struct {
 	// the number of delayed messages in the file, and the total that counts toward MaxDelayed
 	delayedRecords int
 	delayedUsed    delayed.Limits
+	// the records that wait for mergeUsers
+	users, tombstones []users.Record
 
 	groupsMu sync.Mutex          // held while a member of a shared subscription is written
 	groups   map[string]*backlog // by filter, until a member takes the backlog over
@@ -119,6 +122,11 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 	if err != nil {
 		return nil, err
 	}
+	if r.Header.Version == exportfile.VersionWithUsers {
+		if err := t.checkUsers(ctx, file); err != nil {
+			return nil, err
+		}
+	}
 	im := &importer{Options: t.opts, ImportOptions: o, file: file, run: rand.Text()[:12], groups: map[string]*backlog{}}
 	im.clock = t.importClock(r.Header.Created)
 	if im.NoJournal {
@@ -166,7 +174,7 @@ func (im *importer) readAll(parent context.Context, r *exportfile.Reader) error 
 		case <-tick.C:
 			im.reportProgress()
 		default:
-			err = im.readRecord(r)
+			err = im.readRecord(ctx, r)
 		}
 	}
 	if im.current != nil { // it is incomplete, so its carriers stay unused
@@ -178,8 +186,14 @@ func (im *importer) readAll(parent context.Context, r *exportfile.Reader) error 
 	return err
 }
 
-func (im *importer) readRecord(r *exportfile.Reader) error {
+func (im *importer) readRecord(ctx context.Context, r *exportfile.Reader) error {
 	rec, err := r.Next()
+	if err == nil && rec.User != nil {
+		return im.addUser(ctx, rec.User)
+	}
+	if err := im.mergeUsers(ctx); err != nil { // the last batch
+		return err
+	}
 	switch {
 	case errors.Is(err, io.EOF):
 		im.endBacklog()

@@ -17,6 +17,11 @@ type Report struct {
 	Pending  int64 `json:"pending"`
 	Retained int64 `json:"retained"`
 	Delayed  int64 `json:"delayed,omitempty" doc:"The number of pending delayed messages."`
+	Users    int64 `json:"users,omitempty"`
+	// Revocations counts the tombstones of deleted users.
+	Revocations int64 `json:"revocations,omitempty"`
+	// UsersKept counts the users and tombstones that the broker has in this or a newer version.
+	UsersKept int64 `json:"usersKept,omitempty"`
 	// Repeated counts the sessions, shared backlogs and retained messages that an earlier import of
 	// the same file has imported.
 	Repeated int64     `json:"repeated"`
@@ -45,6 +50,7 @@ const (
 	aSubscription = "subscription"
 	aPending      = "pending message"
 	aRetained     = "retained message"
+	aUser         = "user"
 	aWill         = "will message"
 )
 
@@ -81,6 +87,10 @@ func Verify(in io.Reader) (*Report, error) {
 			return report, nil
 		case err != nil:
 			return nil, err
+		case rec.User != nil && rec.User.Hash == "":
+			report.Revocations++
+		case rec.User != nil:
+			report.Users++
 		case rec.Session != nil:
 			report.Sessions++
 			report.Subscriptions += int64(len(rec.Session.Subscriptions))

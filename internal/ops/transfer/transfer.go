@@ -1,6 +1,6 @@
-// Package transfer exports a store's sessions and retained messages to a file, and imports them
-// from one. It works on both stores, with or without a running node. docs/design/import.md explains
-// how an imported session gets exactly its own messages from a shared log.
+// Package transfer exports a store's sessions, retained messages and users to a file, and imports
+// them from one. It works on both stores, with or without a running node. docs/design/import.md
+// explains how an imported session gets exactly its own messages from a shared log.
 package transfer
 
 import (
@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/delayed"
@@ -37,6 +38,9 @@ type Options struct {
 	Store   Store
 	Cluster Cluster // nil for the embedded store
 	Groups  *share.Groups
+	Users   *users.List // may be nil in tests
+	// AcceptsUsers reports whether a listener has the login method users.
+	AcceptsUsers func() bool
 	// Reserve is session.Manager.Reserve, or nil if no clients can connect to this process.
 	Reserve func(client string) (release func())
 	// Imported, if set, is called after each import.
@@ -67,12 +71,18 @@ type Options struct {
 type Transfer struct {
 	opts      Options
 	importing sync.Mutex // held during an import; never waited for
+	// holds a value during ImportUsers, which bounds its memory and disk space
+	importingUsers chan struct{}
 }
 
 // New returns a Transfer for a store that has been started.
 func New(o Options) *Transfer {
 	if o.Stored == nil {
 		o.Stored = session.StoredWithoutNode(session.Options{})
+	}
+	if o.Users == nil {
+		o.Users, _ = users.Open(users.Options{}) // cannot fail without a file
+		o.AcceptsUsers = func() bool { return false }
 	}
 	if o.Reserve == nil {
 		var reserved sync.Map // a file may list a client ID twice
@@ -83,7 +93,7 @@ func New(o Options) *Transfer {
 			return func() { reserved.Delete(client) }
 		}
 	}
-	return &Transfer{opts: o}
+	return &Transfer{opts: o, importingUsers: make(chan struct{}, 1)}
 }
 
 // StartWithoutNode starts a store that no session.Manager uses, and returns its groups.

@@ -41,6 +41,8 @@ type Manifest struct {
 	Bytes    int64 `json:"bytes"`
 	Sessions int64 `json:"sessions"`
 	Retained int64 `json:"retained"`
+	// Secrets is a notice for whoever finds the archive. It is set if the archive contains users.
+	Secrets string `json:"secrets,omitempty"`
 	// Skipped names up to maxSkipped entries of the data directory that an archive cannot hold,
 	// such as links to directories.
 	Skipped []string `json:"skipped,omitempty"`
@@ -54,6 +56,7 @@ const (
 	// store.
 	RocketMQDir = "rocketmq"
 
+	usersFile  = "users.tsv"   // users.FileName, which a store may not import
 	stagingDir = "restore.tmp" // receives the files of an archive until it is verified
 	// exists while the directory has a mix of old and new files
 	incompleteMark = "restore.incomplete"

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -66,6 +67,9 @@ func write(w io.Writer, snap *local.Snapshot, dir string, m Manifest) error {
 	}
 	for _, f := range snap.Files {
 		m.Bytes += f.Size
+	}
+	if slices.Contains(others, usersFile) {
+		m.Secrets = "This archive contains password hashes. Keep it private."
 	}
 	manifest, err := json.MarshalIndent(&m, "", "  ")
 	if err != nil {

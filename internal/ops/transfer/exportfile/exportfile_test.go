@@ -54,6 +54,28 @@ func TestSampleIsReproduced(t *testing.T) {
 	}
 }
 
+func sampleWithUsers(t testing.TB) []byte {
+	b, err := os.ReadFile("testdata/v2.jsonl")
+	testutil.Must(t, err)
+	return b
+}
+
+func TestUsers(t *testing.T) {
+	file := sampleWithUsers(t)
+	if got, err := rewrite(file); err != nil || !bytes.Equal(got, file) || !exportfile.HasUsers(file) || exportfile.HasUsers(sample(t)) {
+		t.Fatalf("%v\n%s", err, got)
+	}
+	for want, first := range map[string]string{
+		"must precede": `{"leftOut":{}}`,
+		"line 2":       `{"user":{"name":"a","version":"1","hash":"hunter2"}}`,
+	} {
+		_, err := rewrite(bytes.Replace(file, []byte("\n"), []byte("\n"+first+"\n"), 1))
+		if !errors.Is(err, exportfile.ErrInvalid) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("want %q, got %v", want, err)
+		}
+	}
+}
+
 func TestDamageIsDetected(t *testing.T) {
 	file := sample(t)
 	for i := 0; i < len(file); i += testutil.Size(t, 11, 1) {
@@ -74,20 +96,21 @@ func TestInvalidRecords(t *testing.T) {
 		sent    = `{"pending":{"message":1,"qos":1,"packetId":1}}`
 	)
 	for want, records := range map[string]string{
-		"exactly one":          `{"bridge":{}}`,
-		"IDs count up":         `{"message":{"id":2,"topic":"a"}}`,
-		"invalid topic":        `{"message":{"id":1,"topic":"a/#"}}`,
-		"invalid properties":   `{"message":{"id":1,"topic":"a","responseTopic":"#"}}`,
-		"must follow":          message + sent,
-		"is not defined":       session + sent,
-		"used twice":           message + session + sent + "\n" + sent,
-		"only the first":       message + session + `{"pending":{"message":1,"qos":1}}` + "\n" + sent,
-		"needs QoS 2":          session + `{"pending":{"qos":1,"packetId":1,"released":true}}`,
-		"invalid client ID":    `{"session":{"client":"\u0000$share/a/b","expiry":1}}`,
-		"invalid topic filter": `{"session":{"client":"c","expiry":1,"subscriptions":[{"filter":"#/a"}]}}`,
-		"invalid options":      `{"session":{"client":"c","expiry":1,"subscriptions":[{"filter":"a","qos":3}]}}`,
-		"not a shared":         `{"group":{"filter":"a"}}`,
-		"needs a payload":      `{"retained":{"topic":"a"}}`,
+		"exactly one":           `{"bridge":{}}`,
+		"IDs count up":          `{"message":{"id":2,"topic":"a"}}`,
+		"invalid topic":         `{"message":{"id":1,"topic":"a/#"}}`,
+		"invalid properties":    `{"message":{"id":1,"topic":"a","responseTopic":"#"}}`,
+		"must follow":           message + sent,
+		"is not defined":        session + sent,
+		"used twice":            message + session + sent + "\n" + sent,
+		"only the first":        message + session + `{"pending":{"message":1,"qos":1}}` + "\n" + sent,
+		"needs QoS 2":           session + `{"pending":{"qos":1,"packetId":1,"released":true}}`,
+		"invalid client ID":     `{"session":{"client":"\u0000$share/a/b","expiry":1}}`,
+		"invalid topic filter":  `{"session":{"client":"c","expiry":1,"subscriptions":[{"filter":"#/a"}]}}`,
+		"invalid options":       `{"session":{"client":"c","expiry":1,"subscriptions":[{"filter":"a","qos":3}]}}`,
+		"not a shared":          `{"group":{"filter":"a"}}`,
+		"need format version 2": `{"user":{"name":"a"}}`,
+		"needs a payload":       `{"retained":{"topic":"a"}}`,
 	} {
 		if _, err := rewrite(seal(records)); !errors.Is(err, exportfile.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
@@ -100,6 +123,7 @@ func FuzzReader(f *testing.F) {
 	lines := strings.Split(string(sample(f)), "\n")
 	f.Add(strings.Join(lines[1:len(lines)-2], "\n"))
 	f.Add(string(sample(f)))
+	f.Add(string(sampleWithUsers(f)))
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, file := range [][]byte{[]byte(text), seal(text)} {
 			once, err := rewrite(file)

@@ -52,12 +52,13 @@ func NewReader(in io.Reader) (*Reader, error) {
 		return nil, invalid("the first line is not the header of an export")
 	case err != nil:
 		return nil, err
-	case r.Header.Version != Version:
-		return nil, invalid("the file has format version %d, but this release reads version %d; import it with a newer release",
-			r.Header.Version, Version)
+	case r.Header.Version != Version && r.Header.Version != VersionWithUsers:
+		return nil, invalid("the file has format version %d, but this release reads up to version %d; import it with a newer release",
+			r.Header.Version, VersionWithUsers)
 	case r.Header.ID == "":
 		return nil, invalid("the header has no id")
 	}
+	r.context.inUsers = r.Header.Version == VersionWithUsers
 	r.sum.Write(r.line)
 	return r, nil
 }

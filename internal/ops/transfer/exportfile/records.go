@@ -13,6 +13,8 @@ import (
 const (
 	Format  = "rocketmqtt-export"
 	Version = 1
+	// VersionWithUsers adds User records.
+	VersionWithUsers = 2
 )
 
 const (
@@ -32,10 +34,12 @@ type Header struct {
 	ID      string    `json:"id"`
 	Created time.Time `json:"created,omitzero"`
 	Source  string    `json:"source,omitempty"`
+	Secrets string    `json:"secrets,omitempty"` // a notice for whoever finds the file
 }
 
 // Record is any other line. Exactly one field is set.
 type Record struct {
+	User     *User     `json:"user,omitempty"`
 	Message  *Message  `json:"message,omitempty"`
 	Group    *Group    `json:"group,omitempty"`
 	Session  *Session  `json:"session,omitempty"`

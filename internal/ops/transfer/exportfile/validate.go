@@ -15,6 +15,7 @@ import (
 // validator checks each record, and that it fits the records before it.
 type validator struct {
 	messages  int  // the highest message ID so far
+	inUsers   bool // User records may follow
 	inSession bool // Pending records may follow, and belong to a session
 	inGroup   bool // Pending records may follow, and belong to a group
 	queued    bool // a delivery without a packet ID has been seen
@@ -24,12 +25,15 @@ type validator struct {
 func (v *validator) check(r *Record) error {
 	set := []bool{
 		r.Message != nil, r.Group != nil, r.Session != nil, r.Pending != nil, r.Retained != nil, r.Delayed != nil, r.LeftOut != nil,
-		r.End != nil,
+		r.User != nil, r.End != nil,
 	}
 	if i := slices.Index(set, true); i < 0 || slices.Contains(set[i+1:], true) {
-		return errors.New("want exactly one of message, group, session, pending, retained, delayed, leftOut and end")
+		return errors.New("want exactly one of user, message, group, session, pending, retained, delayed, leftOut and end")
 	}
+	v.inUsers = v.inUsers && r.User != nil
 	switch {
+	case r.User != nil:
+		return v.checkUser(r.User)
 	case r.Message != nil:
 		if id := r.Message.ID; id < 1 || id > min(v.messages+1, MaxMessageID) {
 			return fmt.Errorf("message ID %d: IDs count up from 1 to at most %d", id, MaxMessageID)

@@ -19,12 +19,12 @@ type Writer[K comparable] struct {
 	err error
 }
 
-// NewWriter begins a file. It fills in the format and the version of h.
+// NewWriter begins a file. It fills in the format of h, and the version if that is not set.
 func NewWriter[K comparable](w io.Writer, h Header) *Writer[K] {
 	fw := &Writer[K]{out: bufio.NewWriterSize(w, 64<<10), sum: sha256.New(), ids: map[K]int{}}
 	fw.enc = json.NewEncoder(io.MultiWriter(fw.out, fw.sum))
 	fw.enc.SetEscapeHTML(false)
-	h.Format, h.Version = Format, Version
+	h.Format, h.Version = Format, max(h.Version, Version)
 	fw.err = fw.enc.Encode(h)
 	return fw
 }

@@ -1,0 +1,32 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
+)
+
+func (api *API) usersImportRoutes() {
+	streamRoute(api, streamOperation{
+		right: operator.Provision, method: http.MethodPost, path: "/users/import",
+		consumes: "application/octet-stream", produces: jsonLines,
+		summary: "Import users from a password file, CSV or JSON. The response has a line of progress per second, " +
+			"and ends with a report in which done is true",
+	}, func(ctx context.Context, _ *nothing, s *stream) error {
+		out := json.NewEncoder(s)
+		report, err := api.admin.ImportUsers(ctx, s, func(r transfer.UsersReport) error { return out.Encode(r) })
+		if err != nil {
+			api.audit(ctx, "import users", "a file", err)
+			// Many clients cannot read a refusal until they have sent the whole file.
+			_, _ = io.CopyN(io.Discard, s, transfer.MaxUsersFile)
+			return err
+		}
+		api.audit(ctx, "import users", fmt.Sprintf("%d created and %d replaced", report.Created, report.Replaced), nil)
+		return out.Encode(report)
+	})
+}

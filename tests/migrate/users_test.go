@@ -1,0 +1,139 @@
+package migrate_test
+
+import (
+	"bytes"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
+)
+
+const sampleWithUsers = "../../internal/ops/transfer/exportfile/testdata/v2.jsonl"
+
+// save runs export or backup on a node that has users, and returns the file.
+func (n *userNode) save(how string) string {
+	n.t.Helper()
+	file := filepath.Join(n.t.TempDir(), how)
+	n.expect(0, []string{how, file}, "holds secrets")
+	info, err := os.Stat(file)
+	testutil.Must(n.t, err)
+	if runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 || !bytes.Contains(readFile(n.t, file), []byte(`"secrets":`)) {
+		n.t.Errorf("the %s has the mode %v, or no notice", how, info.Mode())
+	}
+	return file
+}
+
+func userLines(t *testing.T, export string) []string {
+	lines := slices.Sorted(strings.Lines(string(readFile(t, export))))
+	return slices.DeleteFunc(lines, func(line string) bool { return !strings.HasPrefix(line, `{"user"`) })
+}
+
+func TestSampleWithUsers(t *testing.T) {
+	t.Parallel()
+	// The sample keeps an old password for ten years, which is the maximum.
+	old := regexp.MustCompile(`,"old":.*"until":"(.*)"}]`).FindStringSubmatch(string(readFile(t, sampleWithUsers)))
+	want, ended := strings.Join(userLines(t, sampleWithUsers), ""), time.Now().UTC().Format(time.RFC3339) > old[1]
+	// Its end is converted between clocks, and so may move by a millisecond.
+	withoutOld := func(lines string) string { return regexp.MustCompile(`,"old":.*]`).ReplaceAllString(lines, "") }
+	for _, kind := range []string{"embedded", "rocketmq"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			n := newUserNode(t, "localAddress=127.0.0.1")
+			if kind == "rocketmq" {
+				f := testkit.StartFakeCluster(t, 1, "MQTT_DEFAULT")
+				f.Mu.Lock()
+				f.ListSystem = true
+				f.Mu.Unlock()
+				n.options.Namesrv, n.options.Timers = f.NameServer.Addr(), broker.Failover()
+			}
+			n.expect(0, []string{"import", "--dry-run", sampleWithUsers}, "contains 5 users, 1 revocation,")
+			n.expect(0, []string{"import", sampleWithUsers}, "imported 5 users, 1 revocation,")
+			if kind == "rocketmq" { // the users must not depend on the journal
+				n.options.Dir = t.TempDir()
+			}
+			for _, file := range []string{n.save("export"), n.start().save("export")} {
+				if got := strings.Join(userLines(t, file), ""); withoutOld(got) != withoutOld(want) || strings.Contains(got, `"old"`) == ended {
+					t.Errorf("exported %s", got)
+				}
+			}
+			n.expect(0, []string{"import", sampleWithUsers}, "skipped 6 users")
+			for _, login := range [][2]string{
+				{"csv:prefix", "one"},
+				{"csv:bcrypt", "four"},
+				{"csv:suffix", "rotated"},
+				{"back", "again"},
+				{"generated", "3EZISNVGUH7YVWPUHVBXWYYO3K"},
+			} {
+				n.expectLogin(true, login[0], login[1])
+			}
+			n.expectLogin(!ended, "csv:suffix", "two")
+			n.importUsers("testdata/users/emqx.csv", "(csv:unsalted): revoked")
+		})
+	}
+}
+
+func TestImportNeverUndoesARevocation(t *testing.T) {
+	t.Parallel()
+	a, b := newUserNode(t).start(), newUserNode(t).start()
+	if file := readFile(t, export(t, a.options)); !bytes.Contains(file, []byte(`"version":1,`)) || bytes.Contains(file, []byte("secrets")) {
+		t.Errorf("an export without users has a new format: %s", file)
+	}
+	a.importUsers(mosquittoUsers)
+	before := a.save("export")
+	a.revoke("pump-1")
+	broker.MustCall(t, a.api, http.MethodPost, "/users", `{"username":"pump 2","password":"newer"}`)
+	a.expect(0, []string{"import", "--again", before}, "left out 1 user", "pump-1", "skipped 2 users")
+	a.expectLogin(false, "pump-1", "first")
+	a.expectLogin(true, "pump 2", "newer")
+
+	b.importUsers(mosquittoUsers) // later than the revocation, but without knowing of it
+	device := connect(t, b.TCP, "device", asUser("pump-1", "first"))
+	b.expect(0, []string{"import", a.save("export")}, "1 revocation")
+	device.ReadToEnd()
+	b.expectLogin(false, "pump-1", "first")
+}
+
+func TestExportWithUsersNeedsTheLoginMethod(t *testing.T) {
+	t.Parallel()
+	n := newUserNode(t, "login=anonymous")
+	n.expect(1, []string{"import", sampleWithUsers}, "nothing was imported", "login=users")
+	n.start().expect(1, []string{"import", sampleWithUsers}, "nothing was imported", "login=users")
+	if r := run(t, n.options, "export", os.DevNull); r.Users+r.Revocations+r.Retained > 0 {
+		t.Errorf("the node has %+v", r)
+	}
+}
+
+func TestRestoreWarnsAboutUsers(t *testing.T) {
+	t.Parallel()
+	n, empty := newUserNode(t).start(), filepath.Join(t.TempDir(), "empty.tar")
+	out := n.expect(0, []string{"backup", empty}) + newUserNode(t).expect(0, []string{"restore", empty})
+	if strings.Contains(out, "secrets") || strings.Contains(out, "warning") {
+		t.Errorf("without users: %s", out)
+	}
+	n.importUsers(mosquittoUsers)
+	full := n.save("backup")
+	n.revoke("pump-1")
+	n.Stop()
+	n.save("backup")
+	newUserNode(t).expect(0, []string{"restore", full}, "revoked since then can connect again", "repeat the later deletions")
+	out = n.expect(0, []string{"restore", "--force", "--quiet", full}, "old passwords", "cp -p")
+	n.Start()
+	n.expectLogin(true, "pump-1", "first")
+	n.Stop()
+	n.expect(0, []string{"restore", "--force", empty}, "the backup has no users", "cp -p")
+
+	words := strings.Split(out, `"`) // follow the remedy of the first restore
+	testutil.Must(t, os.WriteFile(filepath.Join(words[3], filepath.Base(words[1])), readFile(t, words[1]), 0o600))
+	n.Start()
+	n.expectLogin(false, "pump-1", "first")
+	n.expectLogin(true, "pump 2", "sec:ond")
+}
