@@ -208,6 +208,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		{"retained list a/#/b" + local, 1, "not a topic filter"},
 		{"topics top -n 5000" + local, 1, "expected number <= 1000"},
 		{"topics show a" + local, 1, "rocketmqtt topics list"},
+		{"users set a --password-stdin=hunter2" + local, 2, "users set --help"},
 		{"trace start" + local, 2, "specify --client, --topic or both"},
 		{"trace stop --client x" + local, 1, "rocketmqtt trace list"},
 		{"messages publish a" + local, 2, "either a payload or --file"},

@@ -39,7 +39,7 @@ func redactUsageError(err error, args []string) string {
 		}
 		return "unexpected argument, which is not shown because it may be a secret"
 	}
-	for _, flag := range []string{"--port:", "--password:", "--set:", "--url:"} {
+	for _, flag := range []string{"--port:", "--password:", "--ask-password:", "--set:", "--url:"} {
 		if strings.HasPrefix(text, flag) {
 			return quotedValue.ReplaceAllString(text, "but got something else")
 		}

@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"net/url"
 	"reflect"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -34,6 +36,18 @@ type userNames struct {
 	Usernames []string `json:"usernames" nullable:"false" maxItems:"10000" doc:"The names of the users."`
 }
 
+type usersQuery struct {
+	Usernames []string `query:"username,explode" required:"true" doc:"The user name. Repeat the parameter for several users."`
+}
+
+// Resolve implements huma.Resolver. huma skips a malformed parameter, which would spare its user.
+func (*usersQuery) Resolve(ctx huma.Context) []error {
+	if _, err := url.ParseQuery(ctx.URL().RawQuery); err != nil {
+		return []error{errors.New("the query is malformed; write a percent sign as %25, and a semicolon as %3B")}
+	}
+	return nil
+}
+
 func (api *API) userRoutes() {
 	type list struct {
 		Search string `query:"search" doc:"Only users whose name contains this text."`
@@ -51,11 +65,8 @@ func (api *API) userRoutes() {
 		func(_ context.Context, in *one) (admin.User, error) { return api.admin.User(in.Username) })
 	api.setUsersRoute()
 
-	type some struct {
-		Usernames []string `query:"username,explode" required:"true" doc:"The user name. Repeat the parameter for several users."`
-	}
 	route(api, operator.Provision, http.MethodDelete, "/users", "Delete MQTT users on all nodes, and disconnect their clients",
-		func(ctx context.Context, in *some) (admin.DeletedUsers, error) {
+		func(ctx context.Context, in *usersQuery) (admin.DeletedUsers, error) {
 			out, err := api.admin.DeleteUsers(ctx, in.Usernames)
 			if err == nil && out.Deleted == 0 {
 				err = api.admin.UserNotFound(in.Usernames[0])

@@ -139,6 +139,11 @@ func (u *newUser) setField(field string, value []byte) *Fault {
 	if string(value) == "null" || string(value) == `""` || json.Unmarshal(value, into) != nil {
 		return badUser(field+" must be "+want, userFieldHint)
 	}
+	// Unmarshal turns half of a surrogate pair into U+FFFD, which the device would never send.
+	if text, ok := into.(*string); ok && strings.Contains(*text, "\uFFFD") &&
+		!bytes.Contains(value, []byte("\uFFFD")) && !bytes.Contains(bytes.ToLower(value), []byte(`\ufffd`)) {
+		return badUser(field+" is not valid Unicode", "check the encoding of the source of this text")
+	}
 	return nil
 }
 

@@ -62,6 +62,9 @@ func TestUnusualUserNames(t *testing.T) {
 		if u := provision[admin.User](s, http.MethodGet, "/user"+query, nil); u.Username != name {
 			t.Errorf("%q: %+v", name, u)
 		}
+		if status, b := s.request(http.MethodDelete, "/users"+query+"&username=50%", "factory", ""); status != 422 {
+			t.Errorf("a malformed query: %d %s", status, b)
+		}
 		d := provision[admin.DeletedUsers](s, http.MethodDelete, "/users"+query+"&username=x,y", nil)
 		if d.Deleted != 1 || !slices.Equal(d.NotFound, []string{"x,y"}) {
 			t.Errorf("%q: %+v", name, d)
@@ -93,6 +96,7 @@ func TestBadUsersChangeNothing(t *testing.T) {
 		`{"username":"a","password":"s3cret","is_superuser":true}`: "aclFile",
 		`{"username":"a","keepOldSeconds":-1}`:                     "integer",
 		`{"username":"a","user_id":"b"}`:                           "differ",
+		`{"username":"a","password":"s3cret\udce9"}`:               "Unicode",
 		`{"password":"s3cret"}`:                                    "username is missing",
 		`{"username":"a\ts3cret"}`:                                 "control",
 		`{"username":"a","password":s3cret}`:                       "not valid JSON",
@@ -147,10 +151,9 @@ func TestFullBatchOfUsers(t *testing.T) {
 	}
 }
 
-// Slow requests hold neither the connections nor the memory that a deletion needs.
-func TestDeletionOvertakesSlowBatches(t *testing.T) {
-	pending, finish := make(chan struct{}), make(chan struct{})
-	s := serve(t, nil, func(o *admin.Options) {
+// holdSlowUser blocks each request for the user "slow" until finish is closed, and then refuses it.
+func holdSlowUser(t *testing.T, pending, finish chan struct{}) func(*admin.Options) {
+	return func(o *admin.Options) {
 		o.ShadowOf = func(name string) string {
 			if name == "slow" {
 				pending <- struct{}{}
@@ -159,7 +162,13 @@ func TestDeletionOvertakesSlowBatches(t *testing.T) {
 			}
 			return ""
 		}
-	})
+	}
+}
+
+// Slow requests hold neither the connections nor the memory that a deletion needs.
+func TestDeletionOvertakesSlowBatches(t *testing.T) {
+	pending, finish := make(chan struct{}), make(chan struct{})
+	s := serve(t, nil, holdSlowUser(t, pending, finish))
 	var all sync.WaitGroup
 	for i := range descriptors.Current().HTTP {
 		body := `[{"username":"slow"},{"username":"b"}]`
@@ -178,6 +187,24 @@ func TestDeletionOvertakesSlowBatches(t *testing.T) {
 		_, b := s.request(http.MethodPost, c[0], "", c[1], func(r *http.Request) { *r = *r.WithContext(ctx) })
 		if !strings.Contains(string(b), c[2]) {
 			t.Errorf("%s: %s", c[0], b)
+		}
+	}
+	close(finish)
+	all.Wait()
+}
+
+func TestPendingBatchesAreBounded(t *testing.T) {
+	pending, finish := make(chan struct{}), make(chan struct{})
+	s := serve(t, nil, holdSlowUser(t, pending, finish))
+	body := `[{"username":"slow"}` + strings.Repeat(`,{"username":"b"}`, 9999) + "]"
+	var all sync.WaitGroup
+	for range 12 {
+		all.Go(func() { s.request(http.MethodPost, "/users", "", body) })
+		testutil.Receive(t, pending)
+	}
+	for body, want := range map[string]int{strings.Replace(body, "slow", "fast", 1): 503, `{"username":"a"}`: 200} {
+		if status, b := s.request(http.MethodPost, "/users", "", body); status != want {
+			t.Errorf("%.30s: %d %s, want %d", body, status, b, want)
 		}
 	}
 	close(finish)

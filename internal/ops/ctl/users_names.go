@@ -44,6 +44,8 @@ func (n *userNames) read(e *Env) (names []string, err error) {
 		case fromFile && credentialLine.MatchString(name):
 			return nil, UsageError(fmt.Sprintf("line %d: the file seems to hold passwords, and not only names\n"+
 				"rocketmqtt users import reads such a file", i+1))
+		case fromFile && name != strings.TrimSpace(name):
+			return nil, UsageError(fmt.Sprintf("line %d begins or ends with a space\nremove it, or pass this name as an argument", i+1))
 		case !fromFile && name == "-":
 			return nil, UsageError("to read the names from standard input, use --file -")
 		default:

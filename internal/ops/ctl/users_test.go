@@ -61,6 +61,7 @@ func TestUsersRefusesMistakes(t *testing.T) {
 		{"set -f -", "a\nb\ts3cret\n", "line 2"},
 		{"set -f -", "a:$7$101$s3cret\n", "users import"},
 		{"set -f -", "username,password\na,s3cret\n", "users import"},
+		{"set -f -", "a \n", "space"},
 		{"delete a", "", "--yes"},
 		{"delete -f -", "a\nb\n", "--yes"},
 	} {
