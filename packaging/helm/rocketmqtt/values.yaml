@@ -19,7 +19,8 @@ replicas: 1
 #   {maxConn: 50000, NAMESRV_ADDR: "namesrv:9876"}
 #
 # You must configure who may connect. Set username here and the secret key under secrets, or set
-# passwordSecret, or set allowAnonymous: true here.
+# passwordSecret, or set login: users here to manage the devices through the API. To admit everyone,
+# set allowAnonymous: true.
 #
 # The Services follow the ports that you set here. Secret keys, such as consolePassword, reach the
 # pod through a Secret instead of its arguments.
@@ -34,6 +35,8 @@ existingSecret: ""
 #
 #   rocketmqtt passwd passwords alice
 #   kubectl create secret generic NAME --from-file=passwords
+#
+# A Secret holds about 8,600 users. For a fleet, see docs/guides/provisioning.md.
 passwordSecret: ""
 
 # The name of a Secret of type kubernetes.io/tls. If it is set, the broker accepts TLS on port 8883.

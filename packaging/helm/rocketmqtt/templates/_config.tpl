@@ -112,7 +112,7 @@ Each has a name and a number, and is open unless it requires TLS and TLS is off.
     {{- $method = or $method (regexMatch "^(BINDADDRESS$|LISTENER|MQTT.*LOGIN$)" $key) }}
   {{- end }}
   {{- if not $method }}
-    {{- fail (print "no authentication is configured, so the broker would not start; set passwordSecret, "
+    {{- fail (print "no authentication is configured, so the broker would not start; set passwordSecret, or config.login=users, "
       "or config.username and secrets.ROCKETMQTT_SECRET_KEY, or admit everyone with config.allowAnonymous=true") }}
   {{- end }}
 {{- end }}
