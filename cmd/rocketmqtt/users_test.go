@@ -155,7 +155,7 @@ func TestPasswordFileHasTheSameName(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "passwords")
 	run(t, "passwd", "-I", "101", "-c", "-b", file, "alice", "pw")
 	p := startProvisioned(t, map[string]string{"passwordFile": file})
-	p.expect("users set pump alice", 1, `item 2 ("alice") is defined by the password file`)
+	p.expect("users set alice", 1, `"alice" is defined by the password file`)
 	p.expect("users", 0, "No users")
 	stored := p.set("pump")
 	p.connect("a", stored)

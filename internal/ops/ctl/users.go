@@ -67,7 +67,7 @@ type usersSet struct {
 
 // Help returns the text that is printed after the usage line.
 func (*usersSet) Help() string {
-	return "Every argument is a name, and never a password. For each generated password, the output has a line with " +
+	return "Give one name, or use --file for several. For each generated password, the output has a line with " +
 		"the name, a tab and the password. With --json, it has one object per line."
 }
 
@@ -75,6 +75,9 @@ func (*usersSet) Help() string {
 func (c *usersSet) Execute(ctx context.Context, e *Env) error {
 	if c.AskPassword && (len(c.Names) != 1 || c.File != "") {
 		return UsageError("--ask-password needs exactly one name\nrocketmqtt users import reads a file of names and passwords")
+	}
+	if len(c.Names) > 1 { // the second one may be meant as the password
+		return UsageError("users set takes one name\nuse --ask-password to choose its password, or --file for several names")
 	}
 	names, err := c.read(e)
 	password := ""

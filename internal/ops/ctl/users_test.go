@@ -24,9 +24,11 @@ func TestUserNamesReachScriptsUnchanged(t *testing.T) {
 	n := start(t, admintest.Options{})
 	names := []string{"00:1a:2b", "a,b", "a+b", "a/b", "a b", `<i>"\`, strings.Repeat("x", 256)}
 	fromFile := ctl.Env{Stdin: strings.NewReader("\ufeff" + strings.Join(names, "\r\n") + "\r\n\r\na,b")}
-	for _, out := range []string{
-		n.output(ctl.Env{}, append([]string{"users", "set"}, names...)...), n.output(fromFile, "users", "set", "--file", "-"),
-	} {
+	var singly strings.Builder
+	for _, name := range names {
+		singly.WriteString(n.output(ctl.Env{}, "users", "set", name))
+	}
+	for _, out := range []string{singly.String(), n.output(fromFile, "users", "set", "--file", "-")} {
 		for i, line := range strings.SplitN(out, "\n", len(names)) {
 			if name, password, _ := strings.Cut(line, "\t"); name != names[i] || len(password) < 20 {
 				t.Errorf("line %d is %q", i+1, line)
@@ -55,6 +57,7 @@ func TestUsersRefusesMistakes(t *testing.T) {
 	n := start(t, admintest.Options{})
 	for _, c := range [][3]string{
 		{"set", "", "either"},
+		{"set a s3cret", "", "--ask-password"},
 		{"set -", "a", "--file -"},
 		{"set a b --ask-password", "", "exactly one"},
 		{"set -f -", "\n", "no names"},
