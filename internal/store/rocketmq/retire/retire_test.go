@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -228,5 +229,36 @@ func TestReplacedBrokers(t *testing.T) {
 		w.Add("d")
 		pass(10 * time.Second) // The registry is extended to it.
 		replace("c", map[string]string{"b": "a", "c": "d"})
+	})
+}
+
+// A broker is not safe to stop while it has the only copy of the users.
+func TestUsersLeaveTheBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "b")
+		start := func() (*node, *users.List) {
+			list, err := users.Open(users.Options{})
+			testutil.Must(t, err)
+			n := w.start(func(o *rocketmq.Options) { o.Users = list })
+			list.Join(n.UserLog())
+			return n, list
+		}
+		n, list := start()
+		_, err := list.Set(t.Context(), []users.Change{{Name: "pump"}})
+		testutil.Must(t, err)
+		refusedUntil := time.Now().Add(time.Minute)
+		w.On(func(_ *broker, r *remotingtest.Request) bool {
+			refused := r.Fields["b"] == "MQTT_SYS_USERS" && time.Now().Before(refusedUntil)
+			if refused {
+				r.Reply(16, "no permission", nil, nil)
+			}
+			return refused
+		})
+		w.Add("c")
+		w.retire(n, "b", "c")
+		n.crash()
+		if _, list = start(); list.Count() != 1 {
+			t.Errorf("a new node has %d users", list.Count())
+		}
 	})
 }
