@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -22,7 +23,11 @@ const sampleWithUsers = "../../internal/ops/transfer/exportfile/testdata/v2.json
 // save runs export or backup on a node that has users, and returns the file.
 func (n *userNode) save(how string) string {
 	n.t.Helper()
-	file := filepath.Join(n.t.TempDir(), how)
+	return n.saveTo(how, filepath.Join(n.t.TempDir(), how))
+}
+
+func (n *userNode) saveTo(how, file string) string {
+	n.t.Helper()
 	n.expect(0, []string{how, file}, "holds secrets")
 	info, err := os.Stat(file)
 	testutil.Must(n.t, err)
@@ -44,11 +49,18 @@ func TestSampleWithUsers(t *testing.T) {
 	want, ended := strings.Join(userLines(t, sampleWithUsers), ""), time.Now().UTC().Format(time.RFC3339) > old[1]
 	// Its end is converted between clocks, and so may move by a millisecond.
 	withoutOld := func(lines string) string { return regexp.MustCompile(`,"old":.*]`).ReplaceAllString(lines, "") }
-	for _, kind := range []string{"embedded", "rocketmq"} {
+	kinds := []string{"embedded", "fake"}
+	if testutil.Long {
+		kinds = append(kinds, "rocketmq")
+	}
+	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			n := newUserNode(t, "localAddress=127.0.0.1")
-			if kind == "rocketmq" {
+			switch kind {
+			case "rocketmq":
+				n.options.Cluster, n.options.Timers = rocketmqtest.Shared(t), broker.NoFailover()
+			case "fake":
 				f := testkit.StartFakeCluster(t, 1, "MQTT_DEFAULT")
 				f.Mu.Lock()
 				f.ListSystem = true
@@ -57,7 +69,7 @@ func TestSampleWithUsers(t *testing.T) {
 			}
 			n.expect(0, []string{"import", "--dry-run", sampleWithUsers}, "contains 5 users, 1 revocation,")
 			n.expect(0, []string{"import", sampleWithUsers}, "imported 5 users, 1 revocation,")
-			if kind == "rocketmq" { // the users must not depend on the journal
+			if kind != "embedded" { // the users must not depend on the journal
 				n.options.Dir = t.TempDir()
 			}
 			for _, file := range []string{n.save("export"), n.start().save("export")} {
@@ -124,6 +136,13 @@ func TestRestoreWarnsAboutUsers(t *testing.T) {
 	n.revoke("pump-1")
 	n.Stop()
 	n.save("backup")
+	if runtime.GOOS == "linux" { // so long a name leaves no room for that of a temporary file
+		for _, how := range []string{"backup", "export"} {
+			inPlace := filepath.Join(t.TempDir(), strings.Repeat("x", 250))
+			testutil.Must(t, os.WriteFile(inPlace, nil, 0o644))
+			n.saveTo(how, inPlace)
+		}
+	}
 	newUserNode(t).expect(0, []string{"restore", full}, "revoked since then can connect again", "repeat the later deletions")
 	out = n.expect(0, []string{"restore", "--force", "--quiet", full}, "old passwords", "cp -p")
 	n.Start()

@@ -37,7 +37,7 @@ func explainUsersImport(err error) *Error {
 	var refusal *Error
 	switch {
 	case errors.Is(err, userfile.ErrInvalid):
-		e.Kind, e.Hint = Invalid, "correct the file and import it again; see docs/reference/user-files.md"
+		e.Kind, e.Hint = Invalid, "correct the file (docs/reference/user-files.md), and import it again; curl needs --data-binary"
 	case errors.Is(err, transfer.ErrBusy):
 		e.Kind, e.Hint = Conflict, "try again afterward"
 	case errors.Is(err, transfer.ErrUsersNotAccepted):
