@@ -72,6 +72,14 @@ func (l *List) growth(e entry) (more amount) {
 	return more
 }
 
+func (l *List) checkRoom(more amount) error {
+	release, err := l.reserve(more)
+	if err == nil {
+		release()
+	}
+	return err
+}
+
 // reserve keeps room for a change until release is called.
 func (l *List) reserve(more amount) (release func(), err error) {
 	u := &l.usage
@@ -79,10 +87,10 @@ func (l *List) reserve(more amount) (release func(), err error) {
 	defer u.mu.Unlock()
 	switch {
 	case more.users > 0 && u.used.users+u.reserved.users+more.users > MaxUsers:
-		return nil, fmt.Errorf("%w: it has %d users, and %d more would exceed the limit of %d", ErrFull, u.used.users, more.users, MaxUsers)
+		return nil, fmt.Errorf("%w: it has %d users, and the new ones would exceed the limit of %d", ErrFull, u.used.users, MaxUsers)
 	case more.bytes > 0 && u.used.bytes+u.reserved.bytes+more.bytes > l.opts.MaxBytes:
-		return nil, fmt.Errorf("%w: %d users and %d deleted names would exceed their share of memoryLimit, which is %d MiB",
-			ErrFull, u.used.users+more.users, int64(l.Len())-u.used.users, l.opts.MaxBytes>>20)
+		return nil, fmt.Errorf("%w: it has %d users and %d deleted names, and the new ones would exceed its %d MiB of memoryLimit",
+			ErrFull, u.used.users, int64(l.Len())-u.used.users, l.opts.MaxBytes>>20)
 	}
 	u.reserved.add(more, 1)
 	return func() {

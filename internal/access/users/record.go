@@ -71,18 +71,48 @@ func (l *List) MergeRecords(ctx context.Context, records []Record) (applied int,
 		if err := r.Validate(); err != nil {
 			return 0, err
 		}
-		f := fields{name: r.Name, revoked: r.Revoked, version: r.Version, hash: r.Hash}
-		if f.compare(l.Get(r.Name).fields()) <= 0 {
-			continue
+		if e := l.entryOf(&r); e != "" {
+			entries = append(entries, e)
 		}
-		for _, o := range r.Old {
-			f.old = append(f.old, l.keep(o.Hash, min(o.Until.Sub(l.opts.Now()), maxKeepOld)))
-		}
-		f.old = l.stillValid(f.old)
-		entries = append(entries, f.encode())
 	}
 	if err := l.store(ctx, entries); err != nil {
 		return 0, err
 	}
 	return len(entries), nil
+}
+
+// CheckRecords returns the reason why MergeRecords would currently refuse any number of valid
+// records. It does not count on the room that their revocations free, because those may come last.
+func (l *List) CheckRecords(ctx context.Context, records iter.Seq[Record]) error {
+	if err := l.prepare(ctx, true); err != nil {
+		return err
+	}
+	var more amount
+	var swelling int64 // of existing users, which is allowed but takes room from new ones
+	for r := range records {
+		e, old := l.entryOf(&r), l.Get(r.Name)
+		if e == "" {
+			continue
+		}
+		if more.add(l.growth(e), 1); old.isLive() {
+			swelling += int64(max(len(e)-len(old), 0))
+		}
+	}
+	if more.bytes > 0 {
+		more.bytes += swelling
+	}
+	return l.checkRoom(more)
+}
+
+// entryOf converts a record, unless the list has the same or a newer version.
+func (l *List) entryOf(r *Record) entry {
+	f := fields{name: r.Name, revoked: r.Revoked, version: r.Version, hash: r.Hash}
+	if f.compare(l.Get(r.Name).fields()) <= 0 {
+		return ""
+	}
+	for _, o := range r.Old {
+		f.old = append(f.old, l.keep(o.Hash, min(o.Until.Sub(l.opts.Now()), maxKeepOld)))
+	}
+	f.old = l.stillValid(f.old)
+	return f.encode()
 }

@@ -63,11 +63,7 @@ func (l *List) Check(ctx context.Context, changes iter.Seq[Change]) error {
 			break // the caller may need memory for each change
 		}
 	}
-	release, err := l.reserve(more)
-	if err == nil {
-		release()
-	}
-	return err
+	return l.checkRoom(more)
 }
 
 // maxSize returns an upper bound for the memory of the user that c creates.
