@@ -152,14 +152,16 @@ func (e entry) clientIDOption() string {
 	return ""
 }
 
-// decide sets the outcome of d, and returns the entry that has to be stored, if any.
-func (l *List) decide(d *draft, now int64) (entry, error) {
+// decide sets the outcome of d, and returns the entry that has to be stored, if any. Unless
+// the list is current, another password may have been set, so even the same one is stored.
+func (l *List) decide(d *draft, now int64, current bool) (entry, error) {
 	old := d.began.fields()
 	next := old.next(d.Name, now)
 	switch next.hash = d.Hash; {
 	case old.hash == d.Hash:
-		d.Outcome = Unchanged
-		return "", nil
+		if d.Outcome, next.old = Unchanged, l.stillValid(old.old); current {
+			return "", nil
+		}
 	case old.hash != "":
 		d.Outcome = Replaced
 	case d.began != "" && d.UnlessRevoked:
@@ -181,6 +183,9 @@ func (l *List) decide(d *draft, now int64) (entry, error) {
 	}
 	if len(next.old) > maxOld {
 		return "", fmt.Errorf("%w: %q already has %d", ErrTooManyPasswords, d.Name, maxOld)
+	}
+	if len(next.old) > 0 {
+		next.sinceReset = next.version - old.reset()
 	}
 	return next.encode(), nil
 }

@@ -12,7 +12,7 @@ import (
 // entry is a user or a tombstone, as one line of the journal. Keeping it in that form costs one
 // allocation per user. It is a stored format, whose fields are separated by tabs:
 //
-//	name  revoked  version  hash  [old hash  until  store until]...  CRC-32
+//	name  revoked  version  since reset  hash  [old hash  until  store until]...  CRC-32
 type entry string
 
 // fields is a decoded entry. Times are Unix milliseconds.
@@ -22,8 +22,10 @@ type fields struct {
 	revoked int64
 	// version is the time of the change, increased if needed to exceed the previous version.
 	version int64
-	hash    string // empty in a tombstone
-	old     []oldHash
+	// sinceReset is how far version is past the latest change that kept no old password.
+	sinceReset int64
+	hash       string // empty in a tombstone
+	old        []oldHash
 }
 
 // oldHash is a password that a rotation has kept.
@@ -38,7 +40,7 @@ type oldHash struct {
 const checksumSize = 8 // hexadecimal digits
 
 func (f fields) encode() entry {
-	b := fmt.Appendf(make([]byte, 0, 128), "%s\t%d\t%d\t%s\t", f.name, f.revoked, f.version, f.hash)
+	b := fmt.Appendf(make([]byte, 0, 128), "%s\t%d\t%d\t%d\t%s\t", f.name, f.revoked, f.version, f.sinceReset, f.hash)
 	for _, o := range f.old {
 		b = fmt.Appendf(b, "%s\t%d\t%d\t", o.hash, o.until, o.storeUntil)
 	}
@@ -58,7 +60,13 @@ func parseEntry(line []byte) (e entry, ok bool) {
 		return "", false
 	}
 	f := e.fields()
-	return e, checkName(f.name) == nil && f.version > 0 && f.version < math.MaxInt64/2 && f.revoked >= 0 && f.revoked <= f.version
+	return e, checkName(f.name) == nil && f.isOrdered() && f.version < math.MaxInt64/2
+}
+
+func (f fields) reset() int64 { return f.version - f.sinceReset }
+
+func (f fields) isOrdered() bool {
+	return f.version > 0 && f.sinceReset >= 0 && f.revoked >= 0 && f.revoked <= f.reset()
 }
 
 // fields decodes e. The result for no entry is the zero value.
@@ -75,7 +83,7 @@ func (e entry) fields() (f fields) {
 		n, _ := strconv.ParseInt(text(), 10, 64)
 		return n
 	}
-	f.name, f.revoked, f.version, f.hash = text(), number(), number(), text()
+	f.name, f.revoked, f.version, f.sinceReset, f.hash = text(), number(), number(), number(), text()
 	for rest != "" {
 		f.old = append(f.old, oldHash{text(), number(), number()})
 	}
@@ -91,8 +99,9 @@ func (e entry) isLive() bool { return e.fields().hash != "" }
 
 // compare orders the versions of a name. Deletions count first, so a tombstone beats every change
 // that was made without knowing of it, whatever the clock of the node that made the change.
+// Resets count next, so that a rotation cannot keep a password that another node has ended.
 func (f fields) compare(other fields) int {
-	return cmp.Or(cmp.Compare(f.revoked, other.revoked), cmp.Compare(f.version, other.version))
+	return cmp.Or(cmp.Compare(f.revoked, other.revoked), cmp.Compare(f.reset(), other.reset()), cmp.Compare(f.version, other.version))
 }
 
 // compare breaks ties by content, because two nodes may have chosen the same version.

@@ -49,8 +49,8 @@ type Cluster interface {
 	// HasOldNodes reports whether a live node would ignore the list.
 	HasOldNodes() bool
 	// CatchUp merges the changes that other nodes have acknowledged. With toAdd, it also sets up
-	// what RocketMQ needs for the first user.
-	CatchUp(ctx context.Context, toAdd bool) error
+	// what RocketMQ needs for the first user. current is false if a broker could not be read.
+	CatchUp(ctx context.Context, toAdd bool) (current bool, err error)
 	// Write stores notes in RocketMQ.
 	Write(ctx context.Context, notes iter.Seq[[]byte]) error
 }

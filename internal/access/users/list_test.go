@@ -162,13 +162,18 @@ func TestMergeNeverUndoesRevocation(t *testing.T) {
 		n, name := nodes[random.IntN(len(nodes))], fmt.Sprint(random.IntN(20))
 		n.now = time.Date(1970+random.IntN(100), 1, 1, 0, 0, 0, 0, time.UTC)
 		before := n.Hashes(name)
-		switch random.IntN(3) {
+		switch random.IntN(4) {
 		case 0:
 			if n.login(name, n.set(Change{Name: name}).Password) == nil {
 				t.Fatal("a new password is refused")
 			}
 		case 1:
 			n.revoke(name)
+		case 2:
+			if _, err := n.Set(t.Context(), []Change{{Name: name, KeepOld: maxKeepOld}}); !errors.Is(err, ErrTooManyPasswords) {
+				testutil.Must(t, err)
+			}
+			before = nil
 		default:
 			n.mergeFrom(nodes[random.IntN(len(nodes))])
 			before = nil
@@ -232,7 +237,7 @@ func TestConcurrentChangesAreDurable(t *testing.T) {
 
 func TestLimits(t *testing.T) {
 	n := newNode(t)
-	n.options.MaxBytes = 500
+	n.options.MaxBytes = 510
 	n.restart()
 	n.set(Change{Name: "a"})
 	n.set(Change{Name: "b"})

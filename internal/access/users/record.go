@@ -12,6 +12,7 @@ import (
 type Record struct {
 	Name             string
 	Revoked, Version int64
+	SinceReset       int64
 	Hash             string // empty in a tombstone
 	Old              []OldPassword
 }
@@ -22,12 +23,16 @@ type OldPassword struct {
 	Until time.Time
 }
 
+func (r *Record) fields() fields {
+	return fields{name: r.Name, revoked: r.Revoked, version: r.Version, sinceReset: r.SinceReset, hash: r.Hash}
+}
+
 // Validate checks a record. Its errors wrap ErrInvalid and contain no secret.
 func (r *Record) Validate() error {
 	const maxVersion = 200_000_000_000_000 // it has to be a time with a year of four digits
 	deleted := r.Hash == ""
 	switch {
-	case r.Revoked < 0 || r.Version < max(r.Revoked, 1) || r.Version > maxVersion || deleted != (r.Version == r.Revoked):
+	case !r.fields().isOrdered() || r.Version > maxVersion || deleted != (r.Version == r.Revoked):
 		return fmt.Errorf("%w: its versions are inconsistent", ErrInvalid)
 	case len(r.Old) > maxOld || deleted && len(r.Old) > 0:
 		return fmt.Errorf("%w: it has too many old passwords", ErrInvalid)
@@ -43,13 +48,13 @@ func (r *Record) Validate() error {
 
 // Records returns all users and tombstones, including every change that has been acknowledged.
 func (l *List) Records(ctx context.Context) (iter.Seq[Record], error) {
-	if err := l.catchUp(ctx, false); err != nil {
+	if _, err := l.catchUp(ctx, false); err != nil {
 		return nil, err
 	}
 	return func(yield func(Record) bool) {
 		for e := range l.All() {
 			f := e.fields()
-			r := Record{Name: f.name, Revoked: f.revoked, Version: f.version, Hash: f.hash}
+			r := Record{Name: f.name, Revoked: f.revoked, Version: f.version, SinceReset: f.sinceReset, Hash: f.hash}
 			for _, o := range l.stillValid(f.old) {
 				r.Old = append(r.Old, OldPassword{o.hash, l.wallEnd(o)})
 			}
@@ -63,7 +68,8 @@ func (l *List) Records(ctx context.Context) (iter.Seq[Record], error) {
 // MergeRecords stores the records that are newer than the list's entries, as if they came from
 // another node, and returns their number.
 func (l *List) MergeRecords(ctx context.Context, records []Record) (applied int, err error) {
-	if err := cmp.Or(checkBatch(len(records)), l.prepare(ctx, true)); err != nil {
+	_, err = l.prepare(ctx, true)
+	if err := cmp.Or(checkBatch(len(records)), err); err != nil {
 		return 0, err
 	}
 	var entries []entry
@@ -84,7 +90,7 @@ func (l *List) MergeRecords(ctx context.Context, records []Record) (applied int,
 // CheckRecords returns the reason why MergeRecords would currently refuse any number of valid
 // records. It does not count on the room that their revocations free, because those may come last.
 func (l *List) CheckRecords(ctx context.Context, records iter.Seq[Record]) error {
-	if err := l.prepare(ctx, true); err != nil {
+	if _, err := l.prepare(ctx, true); err != nil {
 		return err
 	}
 	var more amount
@@ -106,7 +112,7 @@ func (l *List) CheckRecords(ctx context.Context, records iter.Seq[Record]) error
 
 // entryOf converts a record, unless the list has the same or a newer version.
 func (l *List) entryOf(r *Record) entry {
-	f := fields{name: r.Name, revoked: r.Revoked, version: r.Version, hash: r.Hash}
+	f := r.fields()
 	if f.compare(l.Get(r.Name).fields()) <= 0 {
 		return ""
 	}

@@ -20,7 +20,8 @@ func (l *List) Set(ctx context.Context, changes []Change) ([]Result, error) {
 	if err := validateAll(changes); err != nil {
 		return nil, err
 	}
-	if err := l.Check(ctx, slices.Values(changes)); err != nil {
+	current, err := l.prepare(ctx, true)
+	if err := cmp.Or(err, l.checkChanges(slices.Values(changes))); err != nil {
 		return nil, err
 	}
 	drafts := make([]draft, len(changes))
@@ -35,7 +36,7 @@ func (l *List) Set(ctx context.Context, changes []Change) ([]Result, error) {
 	}
 	results, entries := make([]Result, len(drafts)), make([]entry, 0, len(drafts))
 	for i := range drafts {
-		e, err := l.decide(&drafts[i], now)
+		e, err := l.decide(&drafts[i], now, current)
 		if err != nil {
 			return nil, err
 		}
@@ -51,9 +52,13 @@ func (l *List) Set(ctx context.Context, changes []Change) ([]Result, error) {
 
 // Check returns the reason why Set would currently refuse any number of valid changes.
 func (l *List) Check(ctx context.Context, changes iter.Seq[Change]) error {
-	if err := l.prepare(ctx, true); err != nil {
+	if _, err := l.prepare(ctx, true); err != nil {
 		return err
 	}
+	return l.checkChanges(changes)
+}
+
+func (l *List) checkChanges(changes iter.Seq[Change]) error {
 	var more amount
 	for c := range changes {
 		if old := l.Get(c.Name); old == "" || !old.isLive() && !c.UnlessRevoked {
@@ -68,7 +73,7 @@ func (l *List) Check(ctx context.Context, changes iter.Seq[Change]) error {
 
 // maxSize returns an upper bound for the memory of the user that c creates.
 func (c *Change) maxSize() int64 {
-	const chosenHash, generatedHash, otherFields = 114, 52, 38
+	const chosenHash, generatedHash, otherFields = 114, 52, 40
 	hash := generatedHash
 	if c.Password != "" {
 		hash = chosenHash
@@ -77,21 +82,21 @@ func (c *Change) maxSize() int64 {
 }
 
 // prepare precedes each change, which then follows all acknowledged ones regardless of clocks.
-func (l *List) prepare(ctx context.Context, toAdd bool) error {
+func (l *List) prepare(ctx context.Context, toAdd bool) (current bool, err error) {
 	if l.cluster != nil && l.cluster.HasOldNodes() {
-		return ErrOldNodes
+		return false, ErrOldNodes
 	}
 	return l.catchUp(ctx, toAdd)
 }
 
-func (l *List) catchUp(ctx context.Context, toAdd bool) error {
+func (l *List) catchUp(ctx context.Context, toAdd bool) (current bool, err error) {
 	if l.cluster == nil {
-		return nil
+		return true, nil
 	}
-	if err := l.cluster.CatchUp(ctx, toAdd); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	if current, err = l.cluster.CatchUp(ctx, toAdd); err != nil {
+		return false, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	return nil
+	return current, nil
 }
 
 // store makes entries durable before it applies them. Otherwise a failed call would replace a
@@ -127,17 +132,17 @@ func (l *List) Delete(ctx context.Context, names []string) (found []bool, err er
 	}
 	ctx = context.WithoutCancel(ctx) // the Cluster has timeouts of its own
 	now := l.opts.Now().UnixMilli()
-	stale := l.prepare(ctx, false)
-	if errors.Is(stale, ErrOldNodes) || stale != nil && (!l.Ready() || l.Len() == 0) {
-		return nil, stale
+	current, stale := l.prepare(ctx, false)
+	if errors.Is(stale, ErrOldNodes) || !current && (!l.Ready() || l.Len() == 0) {
+		return nil, cmp.Or(stale, ErrUnavailable)
 	}
 	var tombstones []entry
 	var more amount
 	for _, name := range names {
 		e := l.Get(name)
 		found = append(found, e.isLive())
-		// A stale node cannot know whether the user has been created in the meantime.
-		if e.isLive() || stale != nil && checkName(name) == nil {
+		// Unless the list is current, the user may have been created in the meantime.
+		if e.isLive() || !current && checkName(name) == nil {
 			e = e.tombstone(name, now)
 			more.add(l.growth(e), 1)
 		}

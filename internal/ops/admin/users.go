@@ -219,7 +219,7 @@ func SummarizeUsers(names []string) string {
 
 const (
 	acceptUsersRemedy = "add users to the login setting, as in login=users or login=file,users, and restart the node"
-	readUsersRemedy   = "try again when RocketMQ is available; rocketmqtt status shows the cause"
+	readUsersRemedy   = "try again when the node can read and write the users in RocketMQ; see rocketmqtt status"
 )
 
 // checkUsersAccepted keeps an operator from handing out passwords that no listener checks.
@@ -254,7 +254,8 @@ func usersError(err error) error {
 	case errors.Is(err, users.ErrInvalid):
 		return problem(Invalid, "invalid user", "nothing was changed; correct the request")
 	case errors.Is(err, users.ErrFull):
-		return problem(Conflict, "too many users", "raise memoryLimit; beyond a million devices, use tokens, certificates or httpLoginUrl")
+		return problem(Conflict, "too many users",
+			"below a million users, raise memoryLimit; for more, use tokens, certificates or httpLoginUrl")
 	case errors.Is(err, users.ErrTooManyPasswords):
 		return problem(Conflict, "too many old passwords", "wait until one expires, or set the password without keeping the old ones")
 	case errors.Is(err, users.ErrOldNodes):

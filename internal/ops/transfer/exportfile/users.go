@@ -13,11 +13,12 @@ const SecretsNotice = "This file contains password hashes. Keep it private."
 
 // User is a user of the broker, or the tombstone of a deleted one; see users.Record.
 type User struct {
-	Name    string        `json:"name"`
-	Revoked int64         `json:"revoked,omitempty,string"`
-	Version int64         `json:"version,omitempty,string"`
-	Hash    string        `json:"hash,omitempty"` // empty in a tombstone
-	Old     []OldPassword `json:"old,omitempty"`
+	Name       string        `json:"name"`
+	Revoked    int64         `json:"revoked,omitempty,string"`
+	Version    int64         `json:"version,omitempty,string"`
+	SinceReset int64         `json:"sinceReset,omitempty,string"`
+	Hash       string        `json:"hash,omitempty"` // empty in a tombstone
+	Old        []OldPassword `json:"old,omitempty"`
 }
 
 // OldPassword is a replaced password that stays valid for a while.
@@ -28,7 +29,7 @@ type OldPassword struct {
 
 // NewUser converts a record of the user list.
 func NewUser(r users.Record) *User {
-	u := &User{Name: r.Name, Revoked: r.Revoked, Version: r.Version, Hash: r.Hash}
+	u := &User{Name: r.Name, Revoked: r.Revoked, Version: r.Version, SinceReset: r.SinceReset, Hash: r.Hash}
 	for _, old := range r.Old {
 		u.Old = append(u.Old, OldPassword{Hash: old.Hash, Until: old.Until.UTC()})
 	}
@@ -37,7 +38,7 @@ func NewUser(r users.Record) *User {
 
 // Stored is the inverse of NewUser.
 func (u *User) Stored() users.Record {
-	r := users.Record{Name: u.Name, Revoked: u.Revoked, Version: u.Version, Hash: u.Hash}
+	r := users.Record{Name: u.Name, Revoked: u.Revoked, Version: u.Version, SinceReset: u.SinceReset, Hash: u.Hash}
 	for _, old := range u.Old {
 		r.Old = append(r.Old, users.OldPassword(old))
 	}

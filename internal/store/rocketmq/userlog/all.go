@@ -12,7 +12,10 @@ const stragglerTimeout = 500 * time.Millisecond
 
 // onAll calls f for all items concurrently, and succeeds if one call does. It then waits for the
 // items that are not known to be failing, but no longer than linger. f must end with its context.
-func onAll[T any](ctx context.Context, items []T, linger time.Duration, failing func(T) bool, f func(context.Context, T) error) error {
+// all reports whether every call has succeeded.
+func onAll[T any](
+	ctx context.Context, items []T, linger time.Duration, failing func(T) bool, f func(context.Context, T) error,
+) (all bool, err error) {
 	type result struct {
 		awaited bool
 		err     error
@@ -29,8 +32,10 @@ func onAll[T any](ctx context.Context, items []T, linger time.Duration, failing 
 	}
 	err, timer := errors.New("no broker is available"), time.AfterFunc(math.MaxInt64, cancel)
 	defer timer.Stop()
+	all = len(items) > 0
 	for range items {
 		r := <-results
+		all = all && r.err == nil
 		if r.awaited {
 			pending--
 		}
@@ -43,5 +48,5 @@ func onAll[T any](ctx context.Context, items []T, linger time.Duration, failing 
 			cancel()
 		}
 	}
-	return err
+	return all, err
 }

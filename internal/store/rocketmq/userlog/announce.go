@@ -11,20 +11,23 @@ import (
 // not delete it much earlier while no node is running.
 const announceInterval = time.Hour
 
-func (l *Log) onRegistry(ctx context.Context, f func(context.Context, *cluster.Queue) error) error {
+func (l *Log) onRegistry(ctx context.Context, f func(context.Context, *cluster.Queue) error) (all bool, err error) {
 	return onAll(ctx, l.Registry.LiveQueues(), stragglerTimeout, func(q *cluster.Queue) bool { return q.Broker.IsDown() }, f)
 }
 
 // search looks for an announcement, using a function that reads a queue of the registry.
-func (l *Log) search(ctx context.Context, read func(context.Context, *cluster.Queue) error) error {
-	err := l.onRegistry(ctx, read)
+func (l *Log) search(ctx context.Context, read func(context.Context, *cluster.Queue) error) (all bool, err error) {
+	all, err = l.onRegistry(ctx, read)
 	if err == nil {
 		l.searched.Store(true)
 	}
-	return err
+	return all, err
 }
 
-func (l *Log) announce(ctx context.Context) error { return l.onRegistry(ctx, l.announceOn) }
+func (l *Log) announce(ctx context.Context) error {
+	_, err := l.onRegistry(ctx, l.announceOn)
+	return err
+}
 
 // announceOn writes the announcement to a queue of the registry, unless it has a recent one.
 func (l *Log) announceOn(ctx context.Context, q *cluster.Queue) error {

@@ -83,9 +83,9 @@ func New(o Options) *Log {
 func (l *Log) Start(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	err := l.search(ctx, func(ctx context.Context, q *cluster.Queue) error { return l.Registry.ReadNotesOnce(ctx, q.Broker) })
+	_, err := l.search(ctx, func(ctx context.Context, q *cluster.Queue) error { return l.Registry.ReadNotesOnce(ctx, q.Broker) })
 	if l.inUse() {
-		err = l.read(ctx, startTimeout)
+		_, err = l.read(ctx, startTimeout)
 	}
 	l.reportRead(err)
 	l.Cluster.Tasks.Go(l.watch)
@@ -101,7 +101,7 @@ func (l *Log) HasList() bool { return l.complete.Load() || l.searched.Load() && 
 func (l *Log) HasOldNodes() bool { return l.OldNodes() }
 
 // CatchUp implements users.Cluster.
-func (l *Log) CatchUp(ctx context.Context, toAdd bool) error {
+func (l *Log) CatchUp(ctx context.Context, toAdd bool) (current bool, err error) {
 	timeout := catchUpTimeout
 	if toAdd {
 		timeout = writeTimeout // the topic may have to be created
@@ -109,8 +109,8 @@ func (l *Log) CatchUp(ctx context.Context, toAdd bool) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if !toAdd && !l.inUse() {
-		if err := l.search(ctx, l.Registry.ReadNotes); !l.inUse() {
-			return err
+		if all, err := l.search(ctx, l.Registry.ReadNotes); !l.inUse() {
+			return all, err
 		}
 	}
 	return l.read(ctx, stragglerTimeout)
@@ -118,23 +118,25 @@ func (l *Log) CatchUp(ctx context.Context, toAdd bool) error {
 
 // read merges the copies up to their current ends. Once it has read one, it waits for the others
 // for at most linger.
-func (l *Log) read(ctx context.Context, linger time.Duration) error {
+func (l *Log) read(ctx context.Context, linger time.Duration) (all bool, err error) {
 	copies, err := l.findCopies(ctx)
 	if err == nil {
-		err = onAll(ctx, copies, linger, (*brokerCopy).isFailing, func(ctx context.Context, c *brokerCopy) error { return c.catchUp(ctx) })
+		all, err = onAll(ctx, copies, linger, (*brokerCopy).isFailing, func(ctx context.Context, c *brokerCopy) error {
+			return c.catchUp(ctx)
+		})
 	}
 	if err != nil || l.complete.Load() {
-		return err
+		return all, err
 	}
 	for _, c := range copies {
 		// The copy that has been read may be new, or may have missed changes during an outage.
 		err := c.lastError()
 		if errors.Is(err, errUnread) || err != nil && c.q.Broker.Listed.Load() && l.announced.Load() && l.List.Len() == 0 {
-			return fmt.Errorf("broker %s: %w", c.q.Broker.Name, err)
+			return false, fmt.Errorf("broker %s: %w", c.q.Broker.Name, err)
 		}
 	}
 	l.complete.Store(true)
-	return nil
+	return all, nil
 }
 
 // findCopies returns the copies on all brokers that are in service. It creates the topic if needed.
@@ -168,15 +170,16 @@ func (l *Log) Write(ctx context.Context, notes iter.Seq[[]byte]) error {
 	if err != nil {
 		return err
 	}
-	return onAll(ctx, copies, stragglerTimeout, (*brokerCopy).isFailing, func(ctx context.Context, c *brokerCopy) error {
+	_, err = onAll(ctx, copies, stragglerTimeout, (*brokerCopy).isFailing, func(ctx context.Context, c *brokerCopy) error {
 		return c.write(ctx, notes)
 	})
+	return err
 }
 
 // CopyTo returns once a broker has the whole list, so that another one can be retired. q is the
 // broker's queue of the registry.
 func (l *Log) CopyTo(ctx context.Context, q *cluster.Queue) error {
-	if err := l.CatchUp(ctx, false); err != nil || l.List.Len() == 0 {
+	if _, err := l.CatchUp(ctx, false); err != nil || l.List.Len() == 0 {
 		return err
 	}
 	copies, err := l.findCopies(ctx)

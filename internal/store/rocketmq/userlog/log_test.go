@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func TestChangesSpread(t *testing.T) {
@@ -97,6 +98,29 @@ func TestDeletionOutlivesOutage(t *testing.T) {
 		for _, n := range []*node{n, other} {
 			n.requireUsers("pump")
 			n.requireProblems()
+		}
+	})
+}
+
+// One node can write only to broker a, and then another can read only broker b.
+func TestChangesThatMissEachOther(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		n := w.start("")
+		n.set("leaked", "same")
+		leaked, same := n.Hashes("leaked")[0], n.Hashes("same")[0]
+		w.intercept(testkit.CodeSend, deny, "b")
+		n.set("leaked", "same", "stolen")
+		n.stop()
+		w.intercept(testkit.CodePull, deny, "a")
+		pass(time.Second)
+		n = w.start("")
+		_, setErr := n.Set(t.Context(), []users.Change{{Name: "leaked", KeepOld: time.Hour}, {Name: "same", Hash: same}})
+		_, deleteErr := n.Delete(t.Context(), []string{"stolen"})
+		testutil.Must(t, errors.Join(setErr, deleteErr))
+		w.heal()
+		pass(time.Second)
+		if n.requireUsers("leaked", "same"); slices.Contains(n.Hashes("leaked"), leaked) || n.Hashes("same")[0] != same {
+			t.Error("a replaced password is valid")
 		}
 	})
 }

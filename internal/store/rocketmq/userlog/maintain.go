@@ -36,7 +36,8 @@ func (l *Log) watch() {
 		case <-time.After(maintainInterval):
 		}
 		if l.inUse() || !l.searched.Load() {
-			l.reportRead(l.CatchUp(ctx, false))
+			_, err := l.CatchUp(ctx, false)
+			l.reportRead(err)
 		}
 	}
 }
