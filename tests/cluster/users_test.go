@@ -1,0 +1,100 @@
+//go:build rocketmq || long
+
+package cluster
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
+)
+
+// Changes reach all nodes while others are being made, starting with the one that creates the
+// topic. A node with a stale dataDir or with none gives the right answers from its first CONNECT.
+func TestUsers(t *testing.T) {
+	t.Parallel()
+	o := nodeOptions(rocketmqtest.Shared(t), broker.NoFailover())
+	nodes := []*userNode{startUserNode(t, o), startUserNode(t, o), startUserNode(t, o)}
+	stop := keepEnrolling(t, nodes)
+	for i, n := range nodes {
+		admitted, disconnected := enrollAndRevoke(n, nodes, fmt.Sprint("02:00:00:00:00:0", i))
+		t.Logf("all nodes admitted a user after %v, and disconnected it after %v", admitted, disconnected)
+	}
+	others := stop()
+	for _, n := range nodes {
+		n.await(mqtt.Success, others...)
+	}
+
+	stale, stolen, old := nodes[2], others[0], others[1]
+	bystander, rotated := nodes[1].connect(others[2]), nodes[1].connect(old)
+	stale.Stop()
+	nodes[0].revoke(stolen)
+	current := nodes[0].set(old.Username)
+	expectRevocation(t, rotated)
+	stale.Start()
+	for _, n := range []*userNode{stale, nodes[0], nodes[1]} {
+		n.require(mqtt.BadUserNameOrPassword, stolen, old)
+		n.require(mqtt.Success, current)
+	}
+	fresh := startUserNode(t, o)
+	fresh.require(mqtt.Success, append(others[2:], current)...)
+	fresh.require(mqtt.BadUserNameOrPassword, stolen, old)
+	bystander.Ping()
+}
+
+// A topic with the name of the users' RocketMQ topic is an ordinary MQTT topic.
+func TestUsersAreHiddenFromClients(t *testing.T) {
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
+	name := c.SystemTopicPrefix() + "USERS"
+	n := startUserNode(t, willOptions(c, broker.NoFailover(), "delayedPublish=true"))
+	device := n.set("device")
+	var readers []*mqtttest.Client
+	for _, filter := range []string{"#", "+", name, name + "/#", "$share/all/#", "$share/one/" + name} {
+		reader := n.connect(device)
+		reader.Subscribe(filter, 1)
+		readers = append(readers, reader)
+	}
+	const secretName = "name-in-a-record"
+	n.revoke(n.set(secretName))
+
+	const payload = "sent-by-a-client"
+	hello := device.hello("writer")
+	hello.HasWill, hello.Will = true, mqtt.Will{Topic: []byte(name), Payload: []byte(payload), QoS: 1}
+	writer := mqtttest.Connect(t, n.TCP, hello)
+	writer.Publish(name, payload, 1)
+	writer.PublishRetained(name, payload, 1)
+	writer.Publish("$delayed/1/"+name, payload, 1)
+	writer.Drop()
+	for _, reader := range readers {
+		for pending := 4; pending > 0; { // wildcards also match the messages of other tests
+			switch m := reader.Receive(); {
+			case string(m.Payload) == payload:
+				pending--
+			case bytes.HasPrefix(m.Topic, []byte(name)) || bytes.Contains(m.Payload, []byte(secretName)):
+				t.Fatalf("a client received %q on %s", m.Payload, m.Topic)
+			}
+		}
+	}
+	if stored := readUsersTopic(t, c); !strings.Contains(stored, secretName) || strings.Contains(stored, payload) {
+		t.Errorf("the topic must hold the records and nothing else: %q", stored)
+	}
+}
+
+// readUsersTopic returns the first messages on the first broker.
+func readUsersTopic(t *testing.T, c *rocketmqtest.Cluster) string {
+	t.Helper()
+	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
+	testutil.Must(t, err)
+	defer client.Close()
+	result, err := client.PullSync(t.Context(), c.Broker(0).Addr, &remoting.PullRequest{Topic: c.SystemTopicPrefix() + "USERS", MaxMsgs: 32})
+	testutil.Must(t, err)
+	return string(result.Body)
+}
