@@ -94,7 +94,8 @@ func readUsersTopic(t *testing.T, c *rocketmqtest.Cluster) string {
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	testutil.Must(t, err)
 	defer client.Close()
-	result, err := client.PullSync(t.Context(), c.Broker(0).Addr, &remoting.PullRequest{Topic: c.SystemTopicPrefix() + "USERS", MaxMsgs: 32})
+	pull := remoting.PullRequest{Topic: c.SystemTopicPrefix() + "USERS", MaxMsgs: 32}
+	result, err := client.PullSync(t.Context(), c.Broker(0).Addr, &pull)
 	testutil.Must(t, err)
 	return string(result.Body)
 }

@@ -128,7 +128,10 @@ func (a *access) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return // the node has crashed
 	}
 	a.mu.Lock()
-	grants := a.w.client(q.ClientID).grants
+	grants := fullAccess() // for the logins of users
+	if c := a.w.client(q.ClientID); c != nil {
+		grants = c.grants
+	}
 	g, fault := grants[len(grants)-1], a.fault
 	a.mu.Unlock()
 	allowed := covers(g.read, q.Topic)

@@ -39,7 +39,7 @@ type broker struct {
 // A process is one node, across its restarts.
 type process struct {
 	*broker
-	port    uint16 // for MQTT; the API and the metrics use the next two
+	machine
 	dataDir string
 	disk    *crashfs.FS
 	doomed  func() // ends the outage that began when a power loss was scheduled; may be nil
@@ -70,7 +70,7 @@ func (w *world) addBroker(name string, setup step, settings []string) *broker {
 	b.operator = &device{name: "operator", site: b.site, version: mqtt.V5, grants: fullAccess()}
 	w.brokers, w.sites = append(w.brokers, b), append(w.sites, b.site)
 	for i := range max(setup.number("nodes"), 1) {
-		b.nodes = append(b.nodes, &process{broker: b, port: uint16(1000*len(w.brokers) + 10*i)})
+		b.nodes = append(b.nodes, &process{broker: b, machine: machine{port: uint16(1000*len(w.brokers) + 10*i)}})
 	}
 	return b
 }
@@ -227,9 +227,13 @@ func (p *process) stop(crash bool) {
 }
 
 func (p *process) restart(s step) {
+	if s.has("wipe") {
+		p.awaitUserCopies()
+	}
 	defer p.beginOutage()()
 	if p.stop(s.verb() == "crash"); p.clustered && s.has("wipe") {
 		p.replaceDisk()
+		p.wipes = append(p.wipes, at(p.w.now()))
 	}
 	if s.has("toggleOrder") {
 		p.toggleOrder()

@@ -108,6 +108,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	if on["clock"] = on["clock"] && !on["rocketmq"]; on["clock"] {
 		g.addClockSteps()
 	}
+	g.addUsers(seed, with, without)
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g
 }

@@ -47,7 +47,7 @@ func (b *broker) breakBroker(s step) {
 		target.FillDisk()
 		b.repairs = append(b.repairs, b.beginOutage(), target.Repair)
 	case "break-path":
-		b.repairs = append(b.repairs, b.node(s).host.Cut(target.Server.Addr()))
+		b.repairs = append(b.repairs, b.node(s).host.Cut(target.Server.Addr()), b.w.record(&b.node(s).pathCuts))
 		// If no client insists on that node, the fault excuses nothing after the grace period.
 		if end := b.w.record(&b.faults, &b.outages, &b.unreachable); s.has("avoided") {
 			end()

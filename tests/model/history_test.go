@@ -15,6 +15,7 @@ type history struct {
 	setup, settings step // the declarations "world" and "broker"
 	bridge, remote  step
 	commands
+	provisioning
 
 	sites       []*site // the broker under test, followed by the remote brokers of its bridge
 	devices     []*device

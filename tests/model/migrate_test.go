@@ -18,6 +18,7 @@ func (b *broker) prepareMove() {
 	}
 	if b.reprieve(); b.clustered {
 		b.repair()
+		b.awaitUserCopies()
 		w.met = slices.Clone(w.ongoing)
 	}
 	if w.supervise(); b.clustered && b.disturbed(at(w.now())) {

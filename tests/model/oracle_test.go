@@ -52,6 +52,7 @@ func check(h *history) []finding {
 	o.checkCommands()
 	o.checkBridge()
 	o.checkWebhooks()
+	o.checkUsers()
 	return o.found
 }
 

@@ -21,8 +21,8 @@ const (
 
 var impossiblePairs = []struct{ steps, with, why string }{
 	{standaloneSteps, "rocketmq,half-failures," + clusterFaults, "a node on RocketMQ has no log of its own"},
-	{clusterFaults + ",promote", "disk,retention", "these features limit the embedded log"},
-	{clusterFaults + ",promote", "clock", "the clocks of a cluster must be synchronized"},
+	{clusterFaults + ",promote,lose-users", "disk,retention", "these features limit the embedded log"},
+	{clusterFaults + ",promote,lose-users", "clock", "the clocks of a cluster must be synchronized"},
 	{"migrate,migrate running", clusterFaults, "an export needs RocketMQ, and the last state of the sessions in it"},
 	{"deny,break-http", "events", "the oracle cannot count the events that a client may not read"},
 	{"ban,unban", clusterFaults, "the oracle cannot know which nodes have the change"},

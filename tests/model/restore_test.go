@@ -18,6 +18,7 @@ import (
 type archive struct {
 	data           []byte
 	taken          instant
+	userChanges    int
 	clockAhead     time.Duration
 	idle           map[*session]bool // the sessions without unanswered requests
 	banned, purged map[*client]bool
@@ -32,7 +33,7 @@ func (b *broker) backUp() {
 	w := b.w
 	a := &archive{
 		taken: w.now(), idle: map[*session]bool{}, banned: map[*client]bool{}, purged: map[*client]bool{},
-		revisions: map[*consumer][]*revision{}, clockAhead: b.clock.ahead,
+		revisions: map[*consumer][]*revision{}, clockAhead: b.clock.ahead, userChanges: len(w.userChanges),
 	}
 	for _, c := range b.clients() {
 		a.idle[c.session], a.banned[c], a.purged[c] = len(c.requests) == 0, c.bans.overlaps(at(never)), c.mayPurge(at(never))
@@ -89,6 +90,9 @@ func (b *broker) rollBack(a *archive) {
 	b.rollbacks = append(b.rollbacks, lost)
 	for _, r := range b.rewinds {
 		r.confirmed = r.confirmed && !r.overlaps(lost)
+	}
+	for _, c := range b.w.userChanges[a.userChanges:] {
+		c.undone = min(c.undone, lost.to)
 	}
 	for c, revisions := range a.revisions {
 		for _, r := range slices.Backward(revisions) {

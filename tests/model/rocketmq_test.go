@@ -11,6 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
+const usersTopic = "MQTT_SYS_USERS"
+
 // rocketMQ is testkit's in-memory cluster on the model's network.
 type rocketMQ struct {
 	testing.TB
@@ -29,6 +31,9 @@ func startRocketMQ(w *world) *rocketMQ {
 	r.cluster.Topics = map[string]int{"a": 1, "b": 1, "MQTT_DEFAULT": 1, "MQTT_SYS_TOPIC": 1}
 	if w.setup.has("spread") {
 		r.cluster.Topics["MQTT_SYS_SESSION"], r.cluster.Topics["MQTT_SYS_RETAINED"] = 1, 1
+	}
+	if w.hasUsers {
+		r.cluster.Topics[usersTopic] = 1
 	}
 	if w.setup.has("pinned") {
 		r.failover = "never"

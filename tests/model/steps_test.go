@@ -25,6 +25,11 @@ import (
 //	inject MESSAGE [receipt]              publish through the API
 //	cancel                                cancel all delayed messages
 //	rewind TARGET [by=SECONDS]            a client, a KIND, or group=NAME [filter=FILTER]
+//	set-user [user=NAME] [keep=SECONDS]   create or rotate, with a generated password
+//	set-user chosen|reuse=N               with a new password of ours, or the Nth before the last
+//	delete-user [user=NAME]
+//	login [user=NAME]                     try its latest passwords, and stay connected
+//	lose-users [broker=N] [after=N]       truncate their topic on one or all RocketMQ brokers
 //	fill [free=SIZE] [quota]              let another program fill the disk, or set a quota
 //	break-http [hang]                     make the authorization server fail
 //	break-memory [percent=N]              use that much of the heap
@@ -74,6 +79,12 @@ func (w *world) dispatch(s step) {
 		b.inject(s)
 	case "cancel":
 		b.cancelDelayed()
+	case "set-user", "delete-user":
+		b.node(s).changeUser(s)
+	case "login":
+		b.node(s).logIn(userOf(s), 4)
+	case "lose-users":
+		b.loseUsers(s)
 	case "fill":
 		b.fillDisk(s)
 	case "break-http":
@@ -253,6 +264,9 @@ func (w *world) drain() {
 	w.supervise()
 	w.auditBridge()
 	w.webhook.audit()
+	if w.hasUsers {
+		w.brokers[0].auditUsers()
+	}
 	for _, b := range w.brokers {
 		b.listMessages()
 		b.auditTags()

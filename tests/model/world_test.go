@@ -50,7 +50,7 @@ type world struct {
 	revised int              // the number of revisions that have been applied
 	coverage
 
-	hasDiskErrors bool
+	hasDiskErrors, hasUsers bool
 }
 
 // A finding is a violated guarantee.
@@ -115,10 +115,14 @@ func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: memnet.New(), plans: map[string]*plan{}}
 	w.setup, w.settings = s.declaration("world"), s.declaration("broker")
 	w.hasDiskErrors = slices.ContainsFunc(s, func(s step) bool { return s.has("eio") })
+	w.hasUsers = slices.ContainsFunc(s, step.concernsUsers)
 	w.host = w.net.NewHost()
 	w.host.Readable = make(chan struct{}, 1)
 	w.access = newAccess(w)
 	local := w.addBroker("local", w.setup, slices.Concat(w.settings.options(), w.access.settings(), w.provenanceSettings()))
+	if w.hasUsers { // all clients have the same address
+		local.settings = append(local.settings, "maxFailedLogins=0")
+	}
 	w.noteSettings(w.settings)
 	w.addBridge(s)
 	w.addWebhook(local)
@@ -197,6 +201,9 @@ func (w *world) settle() {
 		w.busy = false
 		for _, c := range w.clients {
 			w.busy = c.stalled == never && c.read() || w.busy
+		}
+		for _, l := range w.logins {
+			w.busy = w.readLogin(l) || w.busy
 		}
 	}
 }

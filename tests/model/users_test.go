@@ -1,0 +1,279 @@
+package model
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
+)
+
+// The steps in this file manage the users of the local broker. The other clients are in a password
+// file, so no change of a user may disconnect them.
+
+// provisioning is the part of the history that concerns users.
+type provisioning struct {
+	userChanges []*userChange
+	logins      []*login
+	userLosses  spans // RocketMQ lost records of users
+}
+
+// A machine is the history of one node.
+type machine struct {
+	port     uint16 // for MQTT; the API and the metrics use the next two
+	wipes    spans  // it lost its dataDir
+	pathCuts spans  // it could not reach one RocketMQ broker
+}
+
+// A userChange is a request to set or delete a user.
+type userChange struct {
+	span
+	user     string
+	node     *machine
+	deletes  bool
+	password string // a placeholder if the response with the generated one was lost
+	keep     time.Duration
+	result   string
+	undone   instant // when a backup without it was restored, or never
+}
+
+// The results of a userChange. The first three are those of the API.
+const (
+	userCreated      = "created"
+	userReplaced     = "replaced"
+	userUnchanged    = "unchanged"
+	userDeleted      = "deleted"
+	userNotFound     = "not found"
+	tooManyPasswords = "too many passwords"
+	deletedLocally   = "deleted on one node"
+	resultUnknown    = "unknown"
+)
+
+// A login is a connection of a user. It stays open until the broker closes it.
+type login struct {
+	user, password string
+	node           *machine
+	opened         window // from CONNECT to CONNACK
+	connack        *mqtt.Connack
+	disconnect     *mqtt.Disconnect
+	ended          instant
+
+	socket *memnet.Socket
+	input  []byte
+}
+
+// A window is a span that is ordered even with the changes of users at the same instant.
+type window struct {
+	span
+	finished int // the number of changes that had finished at its start
+	begun    int // the number of changes that had begun at its end
+}
+
+func (l *login) admitted() bool { return l.connack != nil && l.connack.Code == mqtt.Success }
+func (l *login) denied() bool {
+	return l.connack != nil && l.connack.Code == mqtt.BadUserNameOrPassword
+}
+
+func (l *login) String() string {
+	return fmt.Sprintf("%s with the password %.6s on node %d at %v", l.user, l.password, l.node.port, l.opened.from)
+}
+
+func userOf(s step) string { return "02:00:" + cmp.Or(s.text("user"), "a") }
+
+func (s step) concernsUsers() bool {
+	return slices.Contains([]string{"set-user", "delete-user", "login", "lose-users"}, s.verb())
+}
+
+// passwordsOf returns the passwords that were set for a user, the latest first.
+func (h *provisioning) passwordsOf(user string) (all []string) {
+	for _, c := range slices.Backward(h.userChanges) {
+		if c.user == user && !c.deletes && !slices.Contains(all, c.password) {
+			all = append(all, c.password)
+		}
+	}
+	return all
+}
+
+// changeUser sets or deletes a user, and tries its latest passwords on that node at once.
+func (p *process) changeUser(s step) {
+	w := p.w
+	c := &userChange{span: since(w.now()), user: userOf(s), node: &p.machine, deletes: s.verb() == "delete-user", undone: never}
+	if known := w.passwordsOf(c.user); s.text("reuse") != "" && known != nil {
+		c.password = known[s.number("reuse")%len(known)]
+	} else if s.has("chosen") {
+		c.password = fmt.Sprint(len(w.userChanges), "-chosen")
+	}
+	c.keep, w.userChanges = s.seconds("keep"), append(w.userChanges, c)
+	send := p.setUser
+	if c.deletes {
+		send = p.deleteUser
+	}
+	var err error
+	c.result, err = send(c)
+	c.to, c.password = w.now(), cmp.Or(c.password, fmt.Sprint(len(w.userChanges), "-lost"))
+	if w.tracef("%s %.6s: %s", c.user, c.password, c.result); !p.disturbed(c.span) {
+		w.must("change a user", err)
+	}
+	if !s.has("&") {
+		w.awaitLogins(p.logIn(c.user, 2))
+	}
+}
+
+func (p *process) setUser(c *userChange) (result string, _ error) {
+	request := fmt.Appendf(nil, `{"username":%q,"keepOldSeconds":%d`, c.user, wholeSeconds(c.keep))
+	if c.password != "" {
+		request = fmt.Appendf(request, `,"password":%q`, c.password)
+	}
+	body, err := p.api("POST", "/users", append(request, '}'))
+	if err != nil && strings.Contains(string(body), "old passwords") {
+		return tooManyPasswords, nil
+	} else if err != nil {
+		return resultUnknown, fmt.Errorf("%w: %s", err, body)
+	}
+	var response struct{ Result, Password string }
+	p.w.must("decode a user", json.Unmarshal(body, &response))
+	c.password = cmp.Or(c.password, response.Password)
+	return response.Result, nil
+}
+
+func (p *process) deleteUser(c *userChange) (result string, _ error) {
+	switch body, err := p.api("DELETE", "/users?username="+url.QueryEscape(c.user), nil); {
+	case err == nil:
+		return userDeleted, nil
+	case errors.Is(err, errNoTarget):
+		return userNotFound, nil
+	case strings.Contains(string(body), "on this node"):
+		return deletedLocally, err
+	default:
+		return resultUnknown, err
+	}
+}
+
+// logIn sends a CONNECT for each of a user's latest passwords.
+func (p *process) logIn(user string, passwords int) (begun []*login) {
+	w, known := p.w, append(p.w.passwordsOf(user), "never set")
+	for _, secret := range known[:min(passwords, len(known))] {
+		l := &login{user: user, password: secret, node: &p.machine, ended: never, socket: w.host.Connect(p.port)}
+		if l.socket == nil {
+			break
+		}
+		l.opened = window{span: since(w.now()), finished: len(w.userChanges)}
+		l.socket.Push((&mqtt.Connect{
+			Version: mqtt.V5, ClientID: fmt.Append(nil, "login-", len(w.logins)), CleanStart: true, ReceiveMaximum: 1,
+			HasUsername: true, Username: []byte(user), HasPassword: true, Password: []byte(secret),
+		}).Append(nil, mqtt.V5))
+		w.logins, begun = append(w.logins, l), append(begun, l)
+	}
+	return begun
+}
+
+func (w *world) awaitLogins(logins []*login) {
+	for _, l := range logins {
+		w.await("the login of "+l.String(), func() bool { return l.opened.to < never })
+	}
+}
+
+// readLogin records the packets that have arrived, and reports whether the connection has ended.
+func (w *world) readLogin(l *login) (eof bool) {
+	if l.ended < never {
+		return false
+	}
+	for l.input, eof = l.socket.Poll(l.input); ; {
+		h, n, err := mqtt.ParseHeader(l.input)
+		if w.must("parse a header", err); n == 0 || len(l.input) < n+h.Length {
+			break
+		}
+		body := l.input[n : n+h.Length]
+		if l.input = l.input[n+h.Length:]; h.Type == mqtt.CONNACK {
+			l.connack = new(mqtt.Connack)
+			w.must("decode a packet", l.connack.Decode(mqtt.V5, h.Flags, body))
+			w.tracef("%v receives CONNACK %v", l, l.connack.Code)
+		} else {
+			l.disconnect, eof = new(mqtt.Disconnect), true
+			w.must("decode a packet", l.disconnect.Decode(mqtt.V5, h.Flags, body))
+			w.tracef("%v receives DISCONNECT %v", l, l.disconnect.Code)
+		}
+	}
+	if l.opened.to == never && (eof || l.connack != nil) {
+		l.opened.to, l.opened.begun = w.now(), len(w.userChanges)
+	}
+	if eof {
+		l.ended = w.now()
+		_ = l.socket.Close()
+	}
+	return eof
+}
+
+// loseUsers makes RocketMQ brokers forget the records of users, as after the loss of their disks.
+func (b *broker) loseUsers(s step) {
+	if !b.clustered {
+		b.w.skip("the broker is standalone")
+		return
+	}
+	defer b.w.record(&b.w.userLosses, &b.faults, &b.outages, &b.unreachable)()
+	for _, target := range b.rocketmq.cluster.Brokers {
+		if s.text("broker") == "" || target == b.rocketmq.broker(s) {
+			target.Server.CloseConns() // it has restarted
+			target.Mu.Lock()
+			log := target.Log[usersTopic+"/0"]
+			target.Log[usersTopic+"/0"] = slices.Clone(log[:min(s.number("after"), len(log))])
+			target.Mu.Unlock()
+			target.AnswerPulls()
+		}
+	}
+}
+
+// awaitUserCopies gives the nodes time to replace what RocketMQ has lost, because until then a
+// dataDir may hold the only copy.
+func (b *broker) awaitUserCopies() {
+	w := b.w
+	if n := len(w.userLosses); n > 0 && b.clustered && b.faults.afterGap(w.userLosses[n-1].to, b.grace()) > w.now() {
+		b.repair()
+		w.sleep(b.grace() + pause)
+	}
+}
+
+var usersProblem = regexp.MustCompile(`"Users[A-Z]\w+"`)
+
+// auditUsers tries every password on every node at the end of a run. Even if the outcome of a
+// change is unknown, the nodes must agree with each other and with their own lists.
+func (b *broker) auditUsers() {
+	w := b.w
+	var names, verdicts []string
+	for _, c := range w.userChanges {
+		names = append(names, c.user)
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	for _, p := range b.nodes {
+		list, err := p.api("GET", "/users", nil)
+		w.must("list the users", err)
+		var verdict []string
+		for _, user := range names {
+			logins := p.logIn(user, len(w.userChanges)+1)
+			w.awaitLogins(logins)
+			isListed := strings.Contains(string(list), `"`+user+`"`)
+			verdict = append(verdict, fmt.Sprint(user, " listed=", isListed))
+			for _, l := range where(logins, (*login).admitted) {
+				if verdict = append(verdict, l.password); !isListed {
+					w.abort("user not listed", "%v was admitted, but the list is %s", l, list)
+				}
+			}
+		}
+		verdicts = append(verdicts, fmt.Sprint(verdict))
+		overview, err := p.api("GET", "/overview", nil)
+		if w.must("get the problems", err); usersProblem.Match(overview) {
+			w.abort("problem with users remains", "node %d has %s", p.port, usersProblem.Find(overview))
+		}
+	}
+	if len(slices.Compact(verdicts)) > 1 {
+		w.abort("nodes disagree about users", "%v", verdicts)
+	}
+}
