@@ -141,6 +141,10 @@ func TestCopyIsRestored(t *testing.T) {
 			n.revoke("stolen")
 			w.edit("a", func(log []testkit.Sent) []testkit.Sent { return append(log[:2], log[0], log[0], log[0]) })
 		},
+		"refilled to the same length": func(w *world, n *node) {
+			n.revoke("stolen")
+			w.edit("a", func(log []testkit.Sent) []testkit.Sent { return slices.Repeat(log[1:2], len(log)) })
+		},
 		"expired": func(w *world, n *node) {
 			n.revoke("stolen")
 			pass(10 * time.Second)

@@ -3,6 +3,7 @@ package userlog
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
@@ -13,6 +14,10 @@ import (
 // per pull, and users that were created one by one have a message each.
 const maxReadAhead = 8
 
+// verifyInterval is how often an idle queue is checked for having been replaced. A proxy hides the
+// restart of a broker, and the new queue may happen to be as long as the old one.
+const verifyInterval = 10 * time.Second
+
 // reader merges the notes of one queue into the list.
 type reader struct {
 	log  *Log
@@ -20,6 +25,8 @@ type reader struct {
 	next int64
 	last string // the ID of the message before next, or "" if none has been read
 	conn uint64 // the connection generation of the last response, or 0 after an error
+
+	verified time.Time // when the broker was last asked for the message before next
 }
 
 // readToEnd reads at least up to the offset at which the queue ended when it was called.
@@ -59,10 +66,11 @@ func (r *reader) resume(ctx context.Context) (remoting.PullResult, error) {
 	if err != nil {
 		return res, err
 	}
-	unchanged := res.Generation == r.conn && res.MaxOffset == r.next
+	unchanged := res.Generation == r.conn && res.MaxOffset == r.next && time.Since(r.verified) < verifyInterval
 	if r.conn = res.Generation; unchanged || r.next == 0 {
 		return res, nil
 	}
+	r.verified = time.Now()
 	previous, err := r.pull(ctx, r.next-1, 1)
 	if err != nil {
 		return res, err
