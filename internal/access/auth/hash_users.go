@@ -22,6 +22,7 @@ import (
 
 const (
 	sha256Prefix  = "$sha256$"
+	generatedSum  = 16 // bytes; a longer sum would be stronger than the password
 	maxBcryptCost = 14 // about a second
 )
 
@@ -32,7 +33,7 @@ var bcryptShape = regexp.MustCompile(`^\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}$`)
 func GeneratePassword() (password, hash string) {
 	password = rand.Text()
 	sum := sha256.Sum256([]byte(password))
-	return password, SaltedSHA256(nil, sum[:])
+	return password, SaltedSHA256(nil, sum[:generatedSum])
 }
 
 // SaltedSHA256 formats a hash of EMQX. The salt may precede or follow the password, because EMQX's
@@ -44,7 +45,7 @@ func SaltedSHA256(salt, sum []byte) string {
 
 func (h *hash) matchesSHA256(password []byte) bool {
 	front, behind := sha256.Sum256(slices.Concat(h.salt, password)), sha256.Sum256(slices.Concat(password, h.salt))
-	return subtle.ConstantTimeCompare(front[:], h.sum)|subtle.ConstantTimeCompare(behind[:], h.sum) == 1
+	return subtle.ConstantTimeCompare(front[:len(h.sum)], h.sum)|subtle.ConstantTimeCompare(behind[:len(h.sum)], h.sum) == 1
 }
 
 // isCheap reports whether checking h costs less than the rest of a CONNECT, so that it needs
@@ -97,7 +98,7 @@ func parseSHA256(text string) (*hash, error) {
 	saltText, sumText, _ := strings.Cut(text[len(sha256Prefix):], "$")
 	salt, badSalt := base64.RawStdEncoding.DecodeString(saltText)
 	sum, badSum := base64.RawStdEncoding.DecodeString(sumText)
-	if badSalt != nil || badSum != nil || len(sum) != sha256.Size {
+	if badSalt != nil || badSum != nil || len(sum) != sha256.Size && (len(sum) != generatedSum || len(salt) > 0) {
 		return nil, errMalformed
 	}
 	return &hash{kind: sha256Hash, salt: salt, sum: sum}, nil

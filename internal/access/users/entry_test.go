@@ -15,8 +15,8 @@ import (
 )
 
 // sample pins the stored format. See docs/design/formats.md.
-const sample = "00:1a\t0\t1893456000000\t60000\t$sha256$$EVB6Di9eadXfpApiob17buV+a82FxnybhDGzb/8hxDc\t" +
-	"$sha256$$y6BrVzb69n5UsHtWHq6UOV53TFF6fZEKVDaeEmPM+9Q\t1893459600000\t0\t5eae2b8a\n" +
+const sample = "00:1a\t0\t1893456000000\t60000\t$sha256$$EVB6Di9eadXfpApiob17bg\t" +
+	"$sha256$$y6BrVzb69n5UsHtWHq6UOV53TFF6fZEKVDaeEmPM+9Q\t1893459600000\t0\td7bd055f\n" +
 	"stolen\t0\t1893456000000\t0\t$sha256$$gj2Vqaco8U1ibfmolHBd2idBe4knQSNkJVtRXp8qwuI\tf6d71029\n" +
 	"stolen\t1893456000001\t1893456000001\t0\t\t8686599a\n"
 

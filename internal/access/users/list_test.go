@@ -237,7 +237,7 @@ func TestConcurrentChangesAreDurable(t *testing.T) {
 
 func TestLimits(t *testing.T) {
 	n := newNode(t)
-	n.options.MaxBytes = 510
+	n.options.MaxBytes = 460
 	n.restart()
 	n.set(Change{Name: "a"})
 	n.set(Change{Name: "b"})

@@ -73,7 +73,7 @@ func (l *List) checkChanges(changes iter.Seq[Change]) error {
 
 // maxSize returns an upper bound for the memory of the user that c creates.
 func (c *Change) maxSize() int64 {
-	const chosenHash, generatedHash, otherFields = 114, 52, 40
+	const chosenHash, generatedHash, otherFields = 114, 31, 40
 	hash := generatedHash
 	if c.Password != "" {
 		hash = chosenHash

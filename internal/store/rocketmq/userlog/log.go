@@ -145,7 +145,8 @@ func (l *Log) findCopies(ctx context.Context) ([]*brokerCopy, error) {
 	defer l.Cluster.ReleaseTopic(t)
 	if len(t.Queues()) == 0 {
 		if err := l.Cluster.EnsureTopic(ctx, t); err != nil && len(t.Queues()) == 0 {
-			return nil, fmt.Errorf("topic %s: %w", l.Topic, err)
+			return nil, fmt.Errorf("find or create the topic %s (if this node may not, create it with one queue on every broker): %w",
+				l.Topic, err)
 		}
 	}
 	l.mu.Lock()
