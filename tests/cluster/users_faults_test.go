@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
@@ -226,4 +227,24 @@ func TestUsersOnTwoBrokers(t *testing.T) {
 	fresh := startUserNode(t, o)
 	fresh.require(mqtt.Success, missed)
 	fresh.require(mqtt.BadUserNameOrPassword, stolen)
+}
+
+// RocketMQ's proxy creates no topics, so the first change names the one that the operator must add.
+func TestUsersThroughProxy(t *testing.T) {
+	h := rocketmqtest.StartHosted(t)
+	prefix := h.Provision(t)
+	o := nodeOptions(h.Cluster, broker.NoFailover(), append(h.Settings(), "systemTopicPrefix="+prefix)...)
+	nodes := []*userNode{startUserNode(t, o), startUserNode(t, o)}
+	_, err := nodes[0].trySet("early")
+	expectError(t, err, prefix+"USERS")
+	h.CreateTopic(t, rocketmqtest.HostedNamespace+"%"+prefix+"USERS", 1)
+	nodes[0].setEventually("first")
+	fleet := enrollFleet(nodes[1], users.MaxBatch, users.MaxBatch)
+	enrollAndRevoke(nodes[1], nodes, "before")
+
+	testutil.Must(t, h.Proxy.Kill())
+	testutil.Must(t, h.Proxy.Start())
+	nodes[0].setEventually("second")
+	enrollAndRevoke(nodes[0], nodes, "after")
+	startUserNode(t, o).require(mqtt.Success, fleet[0], fleet[len(fleet)-1])
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
@@ -23,11 +24,12 @@ func TestUsers(t *testing.T) {
 	o := nodeOptions(rocketmqtest.Shared(t), broker.NoFailover())
 	nodes := []*userNode{startUserNode(t, o), startUserNode(t, o), startUserNode(t, o)}
 	stop := keepEnrolling(t, nodes)
-	for i, n := range nodes {
-		admitted, disconnected := enrollAndRevoke(n, nodes, fmt.Sprint("02:00:00:00:00:0", i))
+	for i, tick := 0, time.Tick(200*time.Millisecond); i < 9; i++ {
+		admitted, disconnected := enrollAndRevoke(nodes[i%len(nodes)], nodes, fmt.Sprint("02:00:00:00:00:0", i))
 		t.Logf("all nodes admitted a user after %v, and disconnected it after %v", admitted, disconnected)
+		<-tick
 	}
-	others := stop()
+	others := append(stop(), nodes[0].set("a"), nodes[1].set("b"), nodes[2].set("c"))
 	for _, n := range nodes {
 		n.await(mqtt.Success, others...)
 	}
