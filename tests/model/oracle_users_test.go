@@ -201,10 +201,10 @@ func (o *oracle) checkUserResult(c *userChange, index int) {
 
 // checkRevocation requires that a connection ends with its password.
 func (o *oracle) checkRevocation(l *login) {
-	for _, c := range o.userChanges {
+	for _, c := range where(o.userChanges, func(c *userChange) bool { return c.user == l.user }) {
 		due := max(o.dueOn(l.node, c), l.opened.to) + 1
 		for _, stale := range []span{at(due), {c.to + c.keep + pause, c.to + c.keep + userLag}} {
-			if c.keep > 0 { // a timer ends the connections of an old password
+			if c.keeps() || o.mayLose(c) { // a timer ends the connections of an old password
 				stale.to = stale.from + userLag
 			}
 			if l.opened.to < stale.from && stale.to < min(l.ended, o.end) && !o.validity(l, o.windowOf(stale)).ever {
