@@ -110,6 +110,8 @@ func measureFleet(b *testing.B, o broker.Options, size, batch int) {
 	last := enrollFleet(n, size, batch)[size-1]
 	b.ReportMetric(time.Since(began).Seconds(), "s-create")
 	b.ReportMetric(residentMB(n)-baseRSS, "MB-created")
+	testutil.WaitUntil(time.Now().Add(12 * time.Second)) // an idle node returns unused memory
+	b.ReportMetric(residentMB(n)-baseRSS, "MB-idle")
 	journal, err := os.Stat(filepath.Join(n.Dir(), users.FileName))
 	testutil.Must(b, err)
 	b.ReportMetric(float64(journal.Size())/1e6, "MB-disk")
