@@ -85,9 +85,10 @@ func (b *broker) setClock(s step) {
 	b.auditTimes()
 }
 
-// timeAgo formats the time for a rewind or a replay.
+// timeAgo formats the time for a rewind or a replay. A request that overlaps the next step uses a
+// duration, because setting the clock in the meantime would change what a timestamp asks for.
 func (b *broker) timeAgo(s step, d time.Duration) string {
-	if s.has("absolute") {
+	if s.has("absolute") && !s.has("&") {
 		return b.clock.now().Add(-d).UTC().Format(time.RFC3339Nano)
 	}
 	return d.String()
