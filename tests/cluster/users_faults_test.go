@@ -141,6 +141,7 @@ func TestUsersBeside04(t *testing.T) {
 	u := current.setEventually("enrolled")
 
 	old.Start()
+	testutil.Eventually(t, "the first heartbeat of 0.4 is noticed", func() bool { return current.hasProblem("UsersNotAccepted") })
 	exchangeMessages(old, current, device, "beside04")
 	if status, answer := broker.Call(t, current.console, http.MethodDelete, u.path(), ""); status != http.StatusConflict {
 		t.Errorf("a deletion after a rollback returned %d %s", status, answer)
