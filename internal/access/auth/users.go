@@ -42,38 +42,33 @@ func (u *Users) Except() string { return u.except }
 // Authenticate implements Authenticator.
 func (u *Users) Authenticate(r *Request) (Identity, Result) { return authenticateAlone(u, r) }
 
-func (u *Users) hashes(name string) []string {
-	if name == u.except || !u.list.Ready() { // a part of the list may lack a revocation
-		return nil
-	}
-	return u.list.Hashes(name)
-}
-
 // Has reports whether a user exists, or might because the list is unavailable.
 func (u *Users) Has(name string) bool {
 	return name != "" && name != u.except && (!u.list.Ready() || u.list.Hashes(name) != nil)
 }
 
 func (u *Users) verify(r *Request) (Identity, Result) {
-	ready := u.list.Ready()
-	switch hashes := u.hashes(r.Username); {
-	case hashes != nil:
-		text, result := u.match(r, hashes, true)
-		if result == WrongPassword {
-			return Identity{Err: errWrongUserPassword}, result
-		}
-		if result != Allowed {
-			return Identity{}, result
-		}
-		return u.identity(r.Username, text), Allowed
-	case r.Username == "" || r.Username == u.except:
-		return Identity{}, NotKnown
-	case !ready:
-		return Identity{}, UsersUnavailable
-	case u.list.Count() == 0: // the log does not mention a feature that is not in use
+	if r.Username == "" || r.Username == u.except {
 		return Identity{}, NotKnown
 	}
-	return Identity{Err: errNoSuchUser}, NotKnown
+	if !u.list.Ready() { // a part of the list may lack a revocation
+		return Identity{}, UsersUnavailable
+	}
+	hashes := u.list.Hashes(r.Username)
+	if hashes == nil {
+		if u.list.Count() == 0 { // the log does not mention a feature that is not in use
+			return Identity{}, NotKnown
+		}
+		return Identity{Err: errNoSuchUser}, NotKnown
+	}
+	switch text, result := u.match(r, hashes, true); result {
+	case Allowed:
+		return u.identity(r.Username, text), Allowed
+	case WrongPassword:
+		return Identity{Err: errWrongUserPassword}, result
+	default:
+		return Identity{}, result
+	}
 }
 
 var errWrongUserPassword = &HintError{
@@ -103,15 +98,20 @@ func (u *Users) match(r *Request, hashes []string, own bool) (text string, resul
 	}
 	result = u.limited(r, func() bool {
 		// A burst of logins by one user has queued before the first of them filled the cache.
-		return slices.ContainsFunc(slow, func(i int) bool { text = hashes[i]; return u.isCached(r, i, text) }) ||
-			slices.ContainsFunc(slow, func(i int) bool {
-				text = hashes[i]
-				right := MatchesUserHash(text, r.Password)
-				if right && own {
+		for _, i := range slow {
+			if text = hashes[i]; u.isCached(r, i, text) {
+				return true
+			}
+		}
+		for _, i := range slow {
+			if text = hashes[i]; MatchesUserHash(text, r.Password) {
+				if own {
 					u.cache(r, i, text)
 				}
-				return right
-			})
+				return true
+			}
+		}
+		return false
 	})
 	return text, result
 }
@@ -144,13 +144,13 @@ func (u *Users) identity(name, text string) Identity {
 
 // scramUser returns the user's newest SCRAM hash, which only an import can have set.
 func (u *Users) scramUser(name string) (*hash, Identity, Result) {
-	for _, text := range u.hashes(name) {
+	if !u.list.Ready() {
+		return nil, Identity{}, UsersUnavailable
+	}
+	for _, text := range u.list.Hashes(name) {
 		if h, err := parseUserHash(text); err == nil && h.kind == scramHash {
 			return h, u.identity(name, text), Allowed
 		}
-	}
-	if !u.list.Ready() {
-		return nil, Identity{}, UsersUnavailable
 	}
 	return nil, Identity{}, NoScram
 }
