@@ -90,6 +90,9 @@ func (im *importer) addUser(ctx context.Context, u *exportfile.User) error {
 // mergeUsers stores the collected records. They need no journal, because their versions show
 // whether the list already has them.
 func (im *importer) mergeUsers(ctx context.Context) (err error) {
+	if len(im.users)+len(im.tombstones) == 0 {
+		return nil
+	}
 	var revocations, applied int
 	if len(im.tombstones) > 0 {
 		revocations, err = im.Users.MergeRecords(ctx, im.tombstones)
