@@ -19,7 +19,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-// A node that is cut off says so, and a deletion there beats a later rotation elsewhere. A paused
+// A disconnected node says so, and a deletion there beats a later rotation elsewhere. A paused
 // node catches up as well.
 func TestUsersOnACutOffNode(t *testing.T) {
 	c := rocketmqtest.Shared(t)

@@ -136,7 +136,7 @@ func TestRestoreWarnsAboutUsers(t *testing.T) {
 	n.revoke("pump-1")
 	n.Stop()
 	n.save("backup")
-	if runtime.GOOS == "linux" { // so long a name leaves no room for that of a temporary file
+	if runtime.GOOS == "linux" { // the temporary file's name would then be too long
 		for _, how := range []string{"backup", "export"} {
 			inPlace := filepath.Join(t.TempDir(), strings.Repeat("x", 250))
 			testutil.Must(t, os.WriteFile(inPlace, nil, 0o644))

@@ -44,7 +44,7 @@ type userChange struct {
 	undone   instant // when a backup without it was restored, or never
 }
 
-// The results of a userChange. The first three are those of the API.
+// The results of a userChange. The first three come from the API.
 const (
 	userCreated      = "created"
 	userReplaced     = "replaced"

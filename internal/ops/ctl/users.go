@@ -191,7 +191,7 @@ func (c *usersDelete) deleteMany(ctx context.Context, e *Env, names []string) er
 		if !slices.ContainsFunc(failures, func(known error) bool { return known.Error() == err.Error() }) {
 			failures = append(failures, err)
 		}
-		// A name in a password file, or a node that is cut off, must not spare the remaining users.
+		// A name in a password file, or a disconnected node, must not spare the remaining users.
 		p, ok := errors.AsType[*apiclient.Problem](err)
 		if !ok || p.Status != http.StatusConflict && p.Status != http.StatusServiceUnavailable {
 			break
