@@ -37,6 +37,11 @@ func (s *Store) examine(seg *segment, seen *segmentMap, cause error) error {
 		seg.unreadableSince = time.Now()
 		return errReadAgain(m.unreadable)
 	}
+	// The report comes first. With the map, other readers skip the holes and store their progress,
+	// so a crash in between would leave a loss that nobody finds again.
+	if s.noteHoles(seg, m) {
+		s.publishDamage()
+	}
 	if s.setMap(seg, m); len(m.holes) == 0 {
 		return nil
 	}
@@ -44,9 +49,6 @@ func (s *Store) examine(seg *segment, seen *segmentMap, cause error) error {
 	// refuse damage whose loss has already been reported.
 	if s.flushSoon(); seg == segs[len(segs)-1] {
 		s.request(requestRoll)
-	}
-	if s.noteHoles(seg, m) {
-		s.publishDamage()
 	}
 	return nil
 }

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -140,6 +142,16 @@ func overwrite(t *testing.T, disk vfs.FS, path string, at int64, n int) {
 	testutil.Must(t, errors.Join(err, f.Sync(), f.Close()))
 }
 
+// slowReportDisk takes a second to put the damage report in place.
+type slowReportDisk struct{ vfs.FS }
+
+func (d slowReportDisk) Rename(from, to string) error {
+	if d.PathBase(to) == "report.json" {
+		time.Sleep(time.Second)
+	}
+	return d.FS.Rename(from, to)
+}
+
 func TestDamageWhileRunning(t *testing.T) {
 	g := newGateway(t, 0, 110, false)
 	g.opts.Clock = nil
@@ -158,6 +170,26 @@ func TestDamageWhileRunning(t *testing.T) {
 		g.check(t, s, after, h)
 		if testutil.Must(t, after.RemoveAll("data/damaged")); s.DamageProblems() != nil {
 			t.Error("the problem outlasts its report")
+		}
+	})
+	testutil.Simulate(t, "found by another reader", func(t *testing.T) {
+		disk := copyWith(t, g.disk, 0, nil)
+		s := g.mustOpen(t, slowReportDisk{disk}, local.RepairNever)
+		overwrite(t, disk, log[0], 4096, 4096)
+		h := harm{records: g.harmTo(disk).records, tornFrom: g.next}
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() {
+			for offset := range h.records {
+				_, _ = s.Get(store.Position{Offset: offset})
+			}
+		})
+		synctest.Wait()
+		if g.check(t, s, disk, h) == 0 {
+			t.Error("the damage hit no message")
+		}
+		if len(reportOn(disk.Restart()).Sessions) == 0 {
+			t.Error("a reader skipped the damage before its report was durable")
 		}
 	})
 	testutil.Simulate(t, "unreadable block", func(t *testing.T) {
