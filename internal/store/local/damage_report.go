@@ -124,7 +124,7 @@ func (s *Store) saveReport() error {
 	}
 	text, err := json.MarshalIndent(&d.report, "", " ")
 	if err == nil {
-		err = s.writeAside(reportFile+".tmp", space.Concluding, int64(len(text)), func(w io.Writer) error {
+		err = s.writeAside(reportFile+".tmp", space.Report, int64(len(text)), func(w io.Writer) error {
 			_, err := w.Write(append(text, '\n'))
 			return err
 		})

@@ -4,6 +4,7 @@ package local_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -195,6 +196,29 @@ func TestDrainingOnADiskWithNoFreeByte(t *testing.T) {
 			d.Errorf("read %d of 100 messages; Accepting returns %v", got, d.Accepting())
 		}
 		d.fillByOthers()
+		d.acknowledge("away", d.Next(0))
+		d.pass(2 * time.Second)
+		d.send("t", 10)
+	})
+}
+
+// The reclaimer reads the log, so the report of damage must not wait for it.
+func TestDamageOnADiskWithNoFreeByte(t *testing.T) {
+	onDevice(t, 32<<20, local.Options{}, func(d *device) {
+		from := subscribeOffline(d.T, d.Store, "away", "t")
+		d.send("t", 100)
+		d.pass(time.Minute)
+		overwrite(d.T, d.disk, firstSegment, 150<<10, 100)
+		d.fillByOthers()
+		sent := 100 + d.untilFull(func(int) error {
+			_, err := publish(d.Store, &store.Message{Topic: "t", QoS: 1, Payload: noise()})
+			return err
+		})
+		// The reader meets no hole if the reclaimer has already copied the rest of the segment.
+		read, _ := readThrough(d.T, d.Store, from.Offset)
+		if report := reportOn(d.disk); len(read) != sent-1 || d.Stats().Damaged != 1 || !slices.Contains(report.Sessions, "away") {
+			d.Errorf("read %d of %d messages, counted %d as damaged, and reported %+v", len(read), sent, d.Stats().Damaged, report)
+		}
 		d.acknowledge("away", d.Next(0))
 		d.pass(2 * time.Second)
 		d.send("t", 10)

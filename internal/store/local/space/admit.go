@@ -23,6 +23,9 @@ const (
 	// their callers have no way back. For example, a checkpoint that followed a refused Progress
 	// change would move the session past messages that it has not received.
 	Concluding
+	// Report is the report of damage, which is never refused either. Unlike a Concluding write, it
+	// cannot yield to the reclaimer, which waits for it like any other reader of the damage.
+	Report
 )
 
 // floor returns the spare space that must be left after a write of n bytes.
@@ -50,7 +53,9 @@ func (c Class) mayUseBallast() bool { return c > Favored }
 
 // isBackground reports whether the store itself makes the write. It never waits, because the
 // reclaimer may be waiting for it.
-func (c Class) isBackground() bool { return c == Optional || c == Compaction || c == Copy }
+func (c Class) isBackground() bool {
+	return c == Optional || c == Compaction || c == Copy || c == Report
+}
 
 // Request describes a write. A writer that has to wait asks again with the same Request.
 type Request struct {

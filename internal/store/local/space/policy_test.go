@@ -29,11 +29,11 @@ func (s *simulation) ask(r Request) {
 	switch {
 	case verdict != Go && r.isRoomy(s.u.Spare(), s.u.Reserve):
 		s.Fatalf("the shortcut admits %+v at %+v", r, s.u)
-	case verdict == Go && r.Class != Concluding && left < 0:
+	case verdict == Go && r.Class < Concluding && left < 0:
 		s.Fatalf("%+v exceeds the free space of %+v", r, s.u)
 	case verdict == Go && !r.Class.mayUseBallast() && left < s.u.Ballast:
 		s.Fatalf("%+v reaches the ballast of %+v", r, s.u)
-	case verdict == Refuse && r.Class == Concluding, verdict == Wait && r.Class.isBackground():
+	case verdict == Refuse && r.Class >= Concluding, verdict == Wait && r.Class.isBackground():
 		s.Fatalf("the verdict on %+v is %d", r, verdict)
 	case verdict == Wait && r.Class >= Draining && r.waitedFor != 0 && r.waitedFor != s.st.round:
 		s.Fatalf("%+v waits for a second round", r)
@@ -105,7 +105,7 @@ func (s *simulation) step() {
 	case 6:
 		s.expectNoWaiters(Optional, 3+len(s.waiting), 0)
 	default:
-		s.ask(Request{Class: Class(s.IntN(int(Concluding) + 1)), Bytes: s.size(23), View: s.size(20) * s.Int64N(2)})
+		s.ask(Request{Class: Class(s.IntN(int(Report) + 1)), Bytes: s.size(23), View: s.size(20) * s.Int64N(2)})
 	}
 }
 
