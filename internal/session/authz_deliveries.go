@@ -38,6 +38,7 @@ const (
 type readChecks struct {
 	answers map[string]readAnswer
 	wanted  map[string]struct{} // topics without an answer; not empty while askAboutReads runs
+	err     error               // of the last requests
 }
 
 type readAnswer struct {
@@ -94,7 +95,7 @@ func (az *authorizer) askAboutReads() {
 		topics := slices.Collect(maps.Keys(az.remote.reads.wanted))
 		az.mu.Unlock()
 		answers, err := az.askAboutTopics(topics)
-		more = az.storeReadAnswers(answers)
+		more = az.storeReadAnswers(answers, err)
 		if err != nil && az.remote.ctx.Err() == nil {
 			az.report(msgNotSent, authzUnavailable(mqtt.Success, err))
 			select {
@@ -138,10 +139,11 @@ func (az *authorizer) askAboutTopics(topics []string) (answers map[string]readAn
 
 // storeReadAnswers caches answers and resumes delivery. It reports whether other topics still need
 // an answer.
-func (az *authorizer) storeReadAnswers(answers map[string]readAnswer) (more bool) {
+func (az *authorizer) storeReadAnswers(answers map[string]readAnswer, err error) (more bool) {
 	az.mu.Lock()
 	defer az.mu.Unlock()
 	r := &az.remote.reads
+	r.err = err
 	if r.answers == nil || len(r.answers)+len(answers) > maxReadAnswers {
 		r.answers = map[string]readAnswer{}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -25,6 +26,8 @@ type ConsumerOptions struct {
 	Window    int             // the number of unacknowledged QoS 1 and 2 messages
 	MaxQueued int             // see QueueLimit; 0 means no limit
 	Expiry    uint32          // the Session Expiry Interval
+	// Holdup implements Client.Holdup. It may be nil, and is called with no lock held.
+	Holdup func(topic string) *waiting.Holdup
 }
 
 // Consumer is the attached session of a consumer. Only one goroutine may use it, except for State.

@@ -207,7 +207,7 @@ func (b *importedBacklog) handleFailure(err error) bool {
 	switch {
 	case errors.Is(err, store.ErrPending): // store.Query.Ready schedules the task
 	case errors.Is(err, store.ErrUnavailable):
-		b.out.resend.retryLaterLocked()
+		b.out.resend.retryLaterLocked(err)
 	default:
 		b.out.endForStoreLocked(err)
 	}
@@ -225,7 +225,7 @@ func (out *sender) retireImported(b *importedBacklog) {
 		pending = pending || e.At.Queue == b.Queue && e.At.Offset < b.To
 	}
 	if pending {
-		out.resend.retryLaterLocked()
+		out.resend.retryLaterLocked(nil)
 		out.mu.Unlock()
 		return
 	}

@@ -62,6 +62,13 @@ func (b *payloadBudget) release(held []store.Position) {
 	}
 }
 
+func (b *payloadBudget) isWaiting(c *link) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	_, waits := b.needs[c]
+	return waits
+}
+
 func (b *payloadBudget) waitLocked(c *link, size int64) {
 	if _, waits := b.needs[c]; !waits {
 		b.waiting = append(b.waiting, c)

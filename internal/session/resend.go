@@ -26,6 +26,7 @@ type resendState struct {
 	queue    []inflight.Entry // sent before any other message, in order [MQTT-4.4.0-1]
 	deferred []inflight.Entry // resends that wait for an unavailable queue
 	retrying bool             // the timer of retryLaterLocked is running
+	err      error            // why it was last started; nil once the session has caught up
 }
 
 // resumeLocked puts the in-flight messages of a stored session into the window, and queues them.
@@ -86,8 +87,14 @@ func (r *resender) defersSharedLocked() bool {
 	return slices.ContainsFunc(r.state.get().deferred, func(e inflight.Entry) bool { return e.Group != "" })
 }
 
+func (r *resender) noteCaughtUpLocked() {
+	if r.state.p != nil && !r.hasPendingLocked() {
+		r.state.p.err = nil
+	}
+}
+
 func (r *resender) shrinkLocked() {
-	if !r.hasPendingLocked() && !r.state.get().retrying {
+	if s := r.state.get(); !r.hasPendingLocked() && !s.retrying && s.err == nil {
 		r.state = rare[resendState]{}
 	}
 }
@@ -176,7 +183,7 @@ func (r *resender) sendOne(e *inflight.Entry) bool {
 		r.abandon(e, false)
 		return true
 	case errors.Is(err, store.ErrUnavailable):
-		r.deferLocked(e)
+		r.deferLocked(e, err)
 		r.out.mu.Unlock()
 		return true
 	case err != nil:
@@ -223,11 +230,11 @@ func (r *resender) wasReceivedLocked(e *inflight.Entry) bool {
 // deferLocked postpones the resend of a message whose queue is unavailable. Newer messages
 // from that queue wait for it, even if the queue recovers before the retry [MQTT-4.6.0-1]. Other
 // queues are not affected.
-func (r *resender) deferLocked(e *inflight.Entry) {
+func (r *resender) deferLocked(e *inflight.Entry, err error) {
 	s := r.state.edit()
 	s.deferred = append(s.deferred, *e)
 	r.out.cursors.block(e.At.Queue)
-	r.retryLaterLocked()
+	r.retryLaterLocked(err)
 }
 
 // isBlockedByDeferredLocked reports whether the messages of q have to wait for a deferred resend.
@@ -276,8 +283,8 @@ func (r *resender) abandon(e *inflight.Entry, requeue bool) {
 }
 
 // retryLaterLocked starts a timer that retries the unavailable queues and the deferred resends.
-func (r *resender) retryLaterLocked() {
-	if r.state.get().retrying || r.out.hasEnded() {
+func (r *resender) retryLaterLocked(cause error) {
+	if r.state.edit().err = cause; r.state.get().retrying || r.out.hasEnded() {
 		return
 	}
 	r.state.edit().retrying = true

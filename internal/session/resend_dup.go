@@ -64,6 +64,6 @@ func (r *resender) findUnknownEnds() {
 	defer r.out.mu.Unlock()
 	r.dupBelow = ends
 	if away {
-		r.retryLaterLocked()
+		r.retryLaterLocked(store.ErrUnavailable)
 	}
 }

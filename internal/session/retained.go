@@ -128,7 +128,7 @@ func (rd *retainedDelivery) resolveCursors(s *subscription, recs []store.Record)
 		rd.mu.Lock()
 		if err != nil { // the queue's retained messages are sent now, and catch-up may repeat them
 			rd.out.cursors.markUnavailable(at.Queue)
-			rd.out.resend.retryLaterLocked()
+			rd.out.resend.retryLaterLocked(err)
 		} else {
 			rd.out.cursors.resolve(at)
 		}

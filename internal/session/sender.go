@@ -101,7 +101,10 @@ func (out *sender) awaitRoomLocked() { out.waiting = true }
 
 func (out *sender) stopAwaitingRoomLocked() { out.waiting = false }
 
-func (out *sender) noteCaughtUpLocked() { out.postponed = 0 }
+func (out *sender) noteCaughtUpLocked() {
+	out.postponed = 0
+	out.resend.noteCaughtUpLocked()
+}
 
 // continueDeliveryLocked resumes the deliveries that were waiting for room. It is called after an
 // acknowledgment, for example.
@@ -121,7 +124,7 @@ func (out *sender) readFailed(from store.Position, err error) (again bool) {
 		out.mu.Lock()
 		defer out.mu.Unlock()
 		out.cursors.markUnavailable(from.Queue)
-		out.resend.retryLaterLocked()
+		out.resend.retryLaterLocked(err)
 		return true
 	}
 	out.mu.Lock()

@@ -14,6 +14,7 @@ import (
 type Problem struct {
 	Name     string `json:"name" doc:"A stable identifier for the kind of problem, such as GrowingLag. docs/operate/troubleshooting.md lists them."`
 	Text     string `json:"text" doc:"What the node observed. The wording can change between versions."`
+	Response string `json:"response,omitempty" doc:"The beginning of an error response from a webhook's server. It may quote a payload, so only operators get it, in the API and in the console."`
 	Hint     string `json:"hint,omitempty" doc:"A suggested remedy."`
 	Link     string `json:"link,omitempty" doc:"The path of the console page that shows the details."`
 	Critical bool   `json:"critical,omitempty" doc:"The node is not serving clients, or is not accepting messages."`

@@ -16,6 +16,7 @@ type Bridge struct {
 	State    string    `json:"state" enum:"connecting,connected,stalled,disconnected,idle,stopped,standby" doc:"See docs/guides/bridges.md."`
 	Since    time.Time `json:"since" doc:"When the state last changed."`
 	Error    string    `json:"error,omitempty" doc:"Why the bridge is disconnected or stopped."`
+	Response string    `json:"response,omitempty" doc:"The beginning of the error response from a webhook's server. It may quote a payload, so only operators get it, in the API and in the console."`
 	Address  string    `json:"address" doc:"The address of the current or last connection."`
 	ClientID string    `json:"clientId" doc:"The client ID on the remote broker."`
 	Session  string    `json:"session" doc:"The client ID of the local session, which holds the backlog."`

@@ -11,8 +11,8 @@ import (
 
 func (api *API) bridgeRoutes() {
 	route(api, operator.View, http.MethodGet, "/bridges", "List this node's bridges and webhooks with their state and lag",
-		func(context.Context, *nothing) ([]admin.Bridge, error) {
-			return api.admin.Bridges(), nil
+		func(ctx context.Context, _ *nothing) ([]admin.Bridge, error) {
+			return GuardBridges(ctx, api.admin.Bridges()), nil
 		})
 	type selection struct {
 		Name   string `query:"name" required:"true" doc:"The name of the bridge."`

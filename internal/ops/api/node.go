@@ -13,8 +13,8 @@ type nothing struct{}
 // nodeRoutes registers the routes that report on the node.
 func (api *API) nodeRoutes() {
 	route(api, operator.View, http.MethodGet, "/overview", "Get this node's health, problems, counts and rates",
-		func(context.Context, *nothing) (admin.Overview, error) {
-			return api.admin.Overview(), nil
+		func(ctx context.Context, _ *nothing) (admin.Overview, error) {
+			return GuardOverview(ctx, api.admin.Overview()), nil
 		})
 	route(api, operator.View, http.MethodGet, "/nodes", "List the nodes that share the store",
 		func(context.Context, *nothing) ([]admin.Node, error) {

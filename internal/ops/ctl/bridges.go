@@ -19,7 +19,7 @@ type bridgesList struct{}
 // Execute implements Command.
 func (*bridgesList) Execute(ctx context.Context, e *Env) error {
 	return view[admin.Bridge]{"BRIDGE STATE FOR ADDRESS LAG SENT RECEIVED DROPPED ERROR", func(b *admin.Bridge) []string {
-		problem := b.Error
+		problem := join(": ", b.Error, b.Response)
 		if len(b.OldestSetAside) > 0 {
 			m := &b.OldestSetAside[0]
 			problem += when(problem != "", "; ") +

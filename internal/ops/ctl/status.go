@@ -46,6 +46,7 @@ func (*Status) Execute(ctx context.Context, e *Env) error {
 	d.add("Health", health)
 	for _, p := range o.Problems {
 		d.add("Problem", join(": ", p.Name, p.Text))
+		d.add("  Response", p.Response)
 		d.add("  Remedy", p.Hint)
 	}
 	d.add("Node", o.Node)

@@ -62,6 +62,7 @@ func (g *Group) noteReadFailure(from store.Position, err error) (again bool) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.readErr, g.readErrAt = err, from
 	g.dispatcher.markUnavailableLocked(from.Queue)
 	return true
 }

@@ -48,6 +48,9 @@ type Group struct {
 	part     part
 	declined declined
 	relay    relay
+	// the last failed read, for Groups.Wait
+	readErr   error
+	readErrAt store.Position
 }
 
 type member struct {

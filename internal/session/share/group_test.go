@@ -27,10 +27,12 @@ type client struct {
 	got    []string
 }
 
-func (c *client) ID() string                    { return c.id }
-func (c *client) IsPersistent() bool            { return false }
-func (c *client) Joined(*Group)                 {}
-func (c *client) Room() (free, window int)      { return c.room, 100 }
+func (c *client) ID() string                                 { return c.id }
+func (c *client) IsPersistent() bool                         { return false }
+func (c *client) Joined(*Group)                              {}
+func (c *client) Room() (free, window int)                   { return c.room, 100 }
+func (c *client) Inspect(string, store.Position) MemberState { return MemberState{} }
+
 func (c *client) Adopt(string) []store.Position { return nil }
 
 func (c *client) Offer(rec *store.Record, _ *router.Subscription, _ string) Answer {

@@ -2,11 +2,12 @@ package share
 
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Member is a connected client in a group. Two values are equal if they represent the same
-// connection. Groups call Room, Offer and Adopt with their locks held.
+// connection. Groups call Room, Offer, Adopt and Inspect with their locks held.
 type Member interface {
 	// ID returns the client ID.
 	ID() string
@@ -22,6 +23,17 @@ type Member interface {
 	// Adopt transfers the unacknowledged QoS 1 messages from a group to the member's own session,
 	// and returns their positions.
 	Adopt(group string) []store.Position
+	// Inspect describes the member's work for a group, and for one of the group's messages.
+	Inspect(group string, at store.Position) MemberState
+}
+
+// MemberState is the result of Member.Inspect.
+type MemberState struct {
+	Unacknowledged int
+	Holds          bool // the message is one of the unacknowledged ones
+	// Cause is what the message is waiting for, or would wait for if it were offered now.
+	Cause waiting.Cause
+	Err   error
 }
 
 // Answer is the result of offering a message to a member.

@@ -16,6 +16,8 @@ type State struct {
 	Behind  bool     // the group is catching up from the log
 	Lag     int64    // distance from the end of the log, in offsets
 	Ordered bool
+	// Unacknowledged divides Pending among Members, by client ID.
+	Unacknowledged map[string]int
 }
 
 // States returns the state of every group, in no particular order.
@@ -26,6 +28,13 @@ func (gs *Groups) States() []State {
 		all = append(all, g.state())
 	}
 	return all
+}
+
+// Names returns the name of every group, in no particular order.
+func (gs *Groups) Names() []string {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	return slices.Collect(maps.Keys(gs.byName))
 }
 
 // Members returns the client IDs of a group's members that are connected to this node.
@@ -39,9 +48,10 @@ func (gs *Groups) Members(name string) []string {
 func (g *Group) state() State {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := State{Name: g.name, Pending: len(g.outstanding), Ordered: g.dispatcher.isOrdered()}
+	s := State{Name: g.name, Pending: len(g.outstanding), Ordered: g.dispatcher.isOrdered(), Unacknowledged: map[string]int{}}
 	for _, m := range g.members {
 		s.Members = append(s.Members, m.ID())
+		s.Unacknowledged[m.ID()] = m.Inspect(g.name, store.Position{}).Unacknowledged
 	}
 	s.Behind, s.Lag = g.dispatcher.slowestCursorsLocked().Lag(g.opts.Store.Next)
 	return s
