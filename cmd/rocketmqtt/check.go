@@ -36,6 +36,7 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 		return c.explain(cfg, err, stdout, stderr)
 	}
 	if err == nil {
+		report.Warnings = append(report.Warnings, doctor.CertificateWarnings(cfg)...)
 		err = node.CheckDataDir(cfg)
 	}
 	if l.translation != nil {

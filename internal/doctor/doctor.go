@@ -4,8 +4,6 @@ package doctor
 
 import (
 	"context"
-	"crypto/x509"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -31,7 +29,6 @@ const (
 	examineTimeout = 4500 * time.Millisecond
 	// part of examineTimeout; a starting node queries the name servers before it responds
 	healthTimeout = 3 * time.Second
-	renewBefore   = 30 * 24 * time.Hour // warn if a certificate expires within this time
 )
 
 // Examine checks for problems that prevent message delivery. It checks the RocketMQ name servers
@@ -48,7 +45,7 @@ func Examine(ctx context.Context, cfg *config.Config, login endpoint.Credentials
 		}
 	}
 	checks = append(checks,
-		func(context.Context) []Finding { return examineCertificate(cfg, time.Now()) },
+		func(context.Context) []Finding { return examineCertificates(cfg, time.Now()) },
 		func(ctx context.Context) []Finding { return examineBroker(ctx, cfg, login) })
 	found := make([][]Finding, len(checks))
 	var all sync.WaitGroup
@@ -68,7 +65,8 @@ func Examine(ctx context.Context, cfg *config.Config, login endpoint.Credentials
 			seen[what] = true
 		}
 	}
-	return append(list, found[len(found)-1]...)
+	// The node repeats the problem of a certificate file, unless it serves another version.
+	return append(list, slices.DeleteFunc(found[len(found)-1], func(f Finding) bool { return slices.Contains(list, f) })...)
 }
 
 func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []Finding {
@@ -143,40 +141,4 @@ func ExamineSecurity(cfg *config.Config) (found []Finding) {
 		found = append(found, f)
 	}
 	return found
-}
-
-// examineCertificate reports when the certificates of the TLS listeners expire.
-func examineCertificate(cfg *config.Config, now time.Time) (found []Finding) {
-	seen := map[string]bool{}
-	for _, l := range cfg.AllListeners() {
-		if l.TLS.Enabled && !seen[l.TLS.CertFile] {
-			seen[l.TLS.CertFile] = true
-			found = append(found, examineCertificateOf(l, now)...)
-		}
-	}
-	return found
-}
-
-func examineCertificateOf(l *config.Listener, now time.Time) []Finding {
-	files, err := node.LoadServerTLS(l)
-	if err != nil {
-		return []Finding{{Level: Broken, Text: err.Error(), Hint: "TLS listeners cannot start with these files"}}
-	}
-	cert, err := x509.ParseCertificate(files.Certificates[0].Certificate[0])
-	if err != nil {
-		return []Finding{{Level: Broken, Text: l.TLS.CertFile + ": " + err.Error()}}
-	}
-	f := Finding{
-		Text: fmt.Sprintf("certificate %s: valid until %s", l.TLS.CertFile, cert.NotAfter.Format(time.DateOnly)),
-		Hint: "renew it; no restart is needed",
-	}
-	switch {
-	case now.After(cert.NotAfter):
-		f.Level, f.Text = Broken, fmt.Sprintf("certificate %s: expired on %s", l.TLS.CertFile, cert.NotAfter.Format(time.DateOnly))
-	case now.Add(renewBefore).After(cert.NotAfter):
-		f.Level = Doubtful
-	default:
-		f.Hint = ""
-	}
-	return []Finding{f}
 }

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
@@ -194,6 +195,9 @@ func findingOf(p health.Problem) Finding {
 	f := Finding{Level: Doubtful, Text: p.Text, Hint: p.Hint}
 	if p.Critical {
 		f.Level, f.Text = Broken, "the local broker is not ready: "+p.Text
+	}
+	if p.Name == certs.Expired || p.Name == certs.NotYetValid {
+		f.Level = Broken
 	}
 	if p.Name != "" {
 		f.Text += " [" + p.Name + "]"

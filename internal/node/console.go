@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -17,6 +18,7 @@ import (
 	pages "github.com/rocketmqtt/rocketmqtt/internal/ops/console"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
+	"github.com/rocketmqtt/rocketmqtt/internal/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -30,6 +32,8 @@ type console struct {
 	server   *api.Server
 	addr     net.Addr // nil if no port is open
 	admin    *admin.Admin
+	active   atomic.Pointer[admin.Admin] // admin, while it is open
+	identity *server.Identity            // nil without TLS
 }
 
 // maxWaitingRequests limits the calls to POST /request on a node with plenty of memory.
@@ -111,6 +115,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 	o.RequestBytes = min(n.cfg.MemoryBudget().Heap/4, maxWaitingRequests*admin.RequestSize)
 	c.server.AllowRequests(n.server.Lender(int(o.RequestBytes / admin.RequestSize)))
 	c.admin = admin.New(o)
+	c.active.Store(c.admin)
 	mux := http.NewServeMux()
 	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, c.history, n.log) }))
 	mux.Handle("/", makeHandlerOnDemand(func() http.Handler {
@@ -185,6 +190,7 @@ func (n *Node) otherNodes() (all []admin.Node) {
 func (n *Node) deactivateConsole() {
 	if n.console.admin != nil {
 		n.console.server.Use(pages.Waiting(n.checkReadiness))
+		n.console.active.Store(nil)
 		n.console.admin.Close()
 	}
 }

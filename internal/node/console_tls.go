@@ -11,7 +11,7 @@ import (
 // loadConsoleTLS loads the certificate of the console port. Every error is a *certs.Error.
 func loadConsoleTLS(c *config.Config) (*tls.Config, error) {
 	files := certs.Files{
-		Cert: certs.Source{Name: "consoleCertFile", Path: c.Console.CertFile},
+		Cert: consoleCertificate(c),
 		Key:  certs.Source{Name: "consoleKeyFile", Path: c.Console.KeyFile},
 	}
 	cert, err := files.KeyPair()
@@ -36,6 +36,7 @@ func (n *Node) watchConsoleTLS() (*tls.Config, error) {
 	if err := n.auth.files.Add(load, func() []string { return []string{c.Console.CertFile, c.Console.KeyFile} }); err != nil {
 		return nil, err
 	}
+	n.console.identity = id
 	return id.Config(), nil
 }
 

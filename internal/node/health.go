@@ -3,7 +3,9 @@ package node
 import (
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
@@ -18,7 +20,7 @@ const (
 // Package admin adds those that it derives from metrics and client events.
 func (n *Node) problems() []health.Problem {
 	all := append(n.publicProblems(), n.status.problems.List()...)
-	all = slices.Concat(all, n.bridgeProblems(), n.usersProblems())
+	all = slices.Concat(all, n.bridgeProblems(), n.usersProblems(), certs.Problems(n.certificates.list(), time.Now()))
 	if n.started.Load() && n.embedded != nil {
 		all = append(all, n.embedded.DamageProblems()...)
 	}

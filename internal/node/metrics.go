@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
@@ -16,15 +17,31 @@ func (n *Node) openExporter(ctx context.Context) error {
 	if !n.cfg.Metrics.Enabled || n.cfg.Metrics.Port == config.Off {
 		return nil
 	}
-	n.exporter = metrics.New(metrics.Options{
-		Snapshot: n.snapshot, Alive: n.checkLiveness, Ready: n.checkReadiness, Warnings: n.warnings, Address: n.cfg.Cluster.LocalAddress,
-		Balancers: n.cfg.AllBalancers(),
-		Log:       throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
-	})
+	n.exporter = metrics.New(n.exporterOptions())
 	var err error
 	n.metrics, err = n.bind(ctx, "exporterPort", false, listen.NewPort(n.cfg.Metrics.Address, n.cfg.Metrics.Port.String(),
 		func(addr string) (net.Addr, error) { return n.exporter.Listen(ctx, addr) }, n.log))
 	return err
+}
+
+func (n *Node) exporterOptions() metrics.Options {
+	return metrics.Options{
+		Snapshot: n.snapshot, Problems: n.exportedProblems, Alive: n.checkLiveness, Ready: n.checkReadiness, Warnings: n.warnings,
+		Address: n.cfg.Cluster.LocalAddress, Balancers: n.cfg.AllBalancers(),
+		Log: throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
+	}
+}
+
+// exportedProblems returns the problems that the command status shows. While the node is starting,
+// stopping or waiting for its disk, it returns those that are known without package admin.
+func (n *Node) exportedProblems(s *metrics.Snapshot) []health.Problem {
+	if a := n.console.active.Load(); a != nil {
+		return a.Problems(s)
+	}
+	if err := n.unwritable.Load(); err != nil {
+		return []health.Problem{err.Problem}
+	}
+	return append(n.publicProblems(), health.Problem{Name: health.NotReady})
 }
 
 // snapshot collects the statistics of all components. It returns nil until startup is complete.
@@ -44,6 +61,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 	}
 	s.OfflineSessions = max(s.StoredSessions-int64(s.Clients.Persistent), 0)
 	s.DelayedMessages, s.DelayedBytes = n.store.CountDelayed()
+	s.Certificates = n.certificates.expiries()
 	s.SurvivesPowerLoss, _ = n.describeDurability()
 	if n.control.LogDropped != nil {
 		s.LogDropped = n.control.LogDropped()

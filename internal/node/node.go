@@ -70,6 +70,8 @@ type Node struct {
 	late     lateAddrs
 	started  atomic.Bool // all fields above are set and no longer change
 
+	certificates certificates
+
 	reloaded    *config.Config               // the latest configuration, or nil if that is cfg
 	unwritable  atomic.Pointer[health.Error] // set once the node waits for its disk
 	reopenDelay time.Duration
@@ -180,6 +182,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 	if err := n.server.Start(); err != nil {
 		return err
 	}
+	n.reviewCertificates()
 	n.started.Store(true)
 	n.status.publishValues(n)
 	n.activateConsole(ctx)

@@ -87,6 +87,7 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 		case <-sys:
 			n.status.publishValues(n)
 		case now := <-status.C:
+			n.reviewCertificates()
 			if sys == nil {
 				n.status.publishValues(n)
 			} else {
@@ -135,6 +136,7 @@ func (n *Node) reload(next *config.Config) {
 	if changed := n.reloadBridges(next); changed != "" {
 		args = append(args, "bridges", changed)
 	}
+	n.reviewCertificates()
 	if n.authorizer != nil {
 		n.authorizer.ClearCache()
 		n.sessions.ReauthorizeNow()
@@ -174,6 +176,7 @@ func (n *Node) applyFiles(results []filewatch.Result) {
 		changed = true
 	}
 	if changed {
+		n.reviewCertificates()
 		n.sessions.RecheckLogins()
 	}
 }

@@ -58,7 +58,8 @@ func simulateAt(t *testing.T, boot time.Time, settings ...string) *simulated {
 		}
 		return nil
 	}))
-	host := Host{Listen: network.NewHost().Listen, Disk: disk, Wall: s.wall}
+	machine := network.NewHost()
+	host := Host{Listen: machine.Listen, Dial: machine.Dial, Disk: disk, Wall: s.wall}
 	ready, exited := make(chan *Node, 1), make(chan error, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {

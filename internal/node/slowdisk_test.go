@@ -25,7 +25,7 @@ func (s *simulated) expectHealth(want string) {
 	if o.Health != want || len(o.Problems) > 0 && o.Problems[0].Name != "SlowDisk" {
 		s.t.Errorf("the health is %q, want %q: %+v", o.Health, want, o.Problems)
 	}
-	for _, p := range o.Problems {
+	for _, p := range s.expectExportedProblems() {
 		if !strings.Contains(p.Text, "disk") {
 			s.t.Errorf("unexpected problem: %+v", p)
 		}

@@ -15,9 +15,10 @@ import (
 // identity holds the certificate and CAs of a TLS listener. The predefined listeners share one.
 type identity struct {
 	*server.Identity
-	trust   *auth.Trust
-	files   *config.Listener // source of the file paths; SIGHUP may replace it
-	renewed []string         // what the last reload changed, for the log
+	trust    *auth.Trust
+	files    *config.Listener // source of the file paths; SIGHUP may replace it
+	certFile string           // where the certificate in use came from
+	renewed  []string         // what the last reload changed, for the log
 }
 
 func (l *authenticators) identityOf(listener *config.Listener) *identity {
@@ -53,6 +54,7 @@ func (id *identity) caPaths() []string { return tlsFiles(id.files).CAPaths() }
 // use makes new connections use the given TLS configuration.
 func (id *identity) use(next *tls.Config, log *slog.Logger) {
 	next.VerifyConnection = id.trust.VerifyConnection
+	id.certFile = id.files.TLS.CertFile
 	if id.Identity == nil {
 		id.Identity = server.NewIdentity(next)
 		return

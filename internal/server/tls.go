@@ -26,6 +26,9 @@ func (i *Identity) Config() *tls.Config {
 	}
 }
 
+// Current returns the configuration that new connections get. The caller must not modify it.
+func (i *Identity) Current() *tls.Config { return i.current.Load() }
+
 // Renew makes new connections use next. It reports whether the server certificate has changed, and
 // whether the client authentication mode or the client CAs have changed.
 func (i *Identity) Renew(next *tls.Config) (certificate, clientCAs bool) {

@@ -114,3 +114,10 @@ groups:
         annotations:
           summary: "RocketMQ contains messages that cannot be read."
           description: "{{ $labels.instance }}: Check the node's log for the queue and the offset."
+      - alert: RocketmqttProblem
+        expr: 'max_over_time(rocketmqtt_problem{name!~"BridgeDown|StoreFailed|StoreFull|RocketMQUnavailable|DiskNearlyFull|ConnectionsNearLimit|SubscribersFallBehind|AcceptErrors|MessagesMissed|RocketMQBrokerFailed|RocketMQLogWentBack|RocketMQMessagesExpired|RocketMQMessagesUnreadable"}[2m]) > 0'
+        for: 5m
+        labels: {severity: '{{ if match "^(NotReady|NotAcceptingClients|NodeImpaired|NodeStuck|CertificateExpired|CertificateNotYetValid)$" $labels.name }}critical{{ else }}warning{{ end }}'}
+        annotations:
+          summary: "A node reports the problem {{ $labels.name }}."
+          description: "{{ $labels.instance }}: Run rocketmqtt doctor on the node to see the cause and the remedy."

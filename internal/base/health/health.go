@@ -20,6 +20,9 @@ type Problem struct {
 	Critical bool   `json:"critical,omitempty" doc:"The node is not serving clients, or is not accepting messages."`
 }
 
+// NotReady names the problem of a node that is not ready, if its cause has no name of its own.
+const NotReady = "NotReady"
+
 // Line formats p as "text; remedy", which is the format of the /readyz endpoint.
 func (p Problem) Line() string {
 	if p.Hint == "" {

@@ -22,11 +22,16 @@ const (
 	HealthCritical = "ill"
 )
 
+// Problems returns the same list as Overview, for a caller that has just taken a snapshot.
+func (a *Admin) Problems(s *metrics.Snapshot) []Problem {
+	return a.problems(&sample{at: time.Now(), s: s})
+}
+
 // problems returns the node's current problems, the critical one first.
 func (a *Admin) problems(now *sample) []Problem {
 	all := []Problem{}
 	if err := a.opts.Ready(); err != nil {
-		p := health.Of(err, Problem{Name: "NotReady"})
+		p := health.Of(err, Problem{Name: health.NotReady})
 		p.Critical, p.Hint = true, cmp.Or(p.Hint, "see any other problems in this list, and the node's log")
 		all = append(all, p)
 	}

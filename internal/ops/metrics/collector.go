@@ -14,18 +14,17 @@ import (
 const namespace = "rocketmqtt"
 
 // newRegistry returns a registry with the broker's metrics, the Go runtime and process metrics, and
-// the build information. It includes the node's address unless that is empty. The broker's metrics
-// come from the read function, and are omitted while it returns nil.
-func newRegistry(read func() *Snapshot, address string) *prometheus.Registry {
+// the build information. It includes the node's address unless that is empty.
+func newRegistry(o Options) *prometheus.Registry {
 	r := prometheus.NewPedanticRegistry()
 	r.MustRegister(
-		newCollector(read),
+		newCollector(&reader{snapshot: o.Snapshot, problems: o.Problems}),
 		buildInfo(),
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
-	if address != "" {
-		r.MustRegister(nodeInfo(address))
+	if o.Address != "" {
+		r.MustRegister(nodeInfo(o.Address))
 	}
 	return r
 }
@@ -33,13 +32,13 @@ func newRegistry(read func() *Snapshot, address string) *prometheus.Registry {
 // collector converts one snapshot to metrics on each scrape. This keeps the values of a scrape
 // consistent with each other, and keeps Prometheus off the broker's hot paths.
 type collector struct {
-	read     func() *Snapshot
+	reader   *reader
 	families []family
 	descs    []*prometheus.Desc // parallel to families
 }
 
-func newCollector(read func() *Snapshot) *collector {
-	c := &collector{read: read, families: families()}
+func newCollector(r *reader) *collector {
+	c := &collector{reader: r, families: families()}
 	for i := range c.families {
 		f := &c.families[i]
 		c.descs = append(c.descs, prometheus.NewDesc(prometheus.BuildFQName(namespace, "", f.name), f.help, f.labels, nil))
@@ -56,20 +55,20 @@ func (c *collector) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(to chan<- prometheus.Metric) {
-	s := c.read()
-	if s == nil {
-		return
-	}
+	s, problems := c.reader.read()
 	for i := range c.families {
-		f, desc := &c.families[i], c.descs[i]
-		if f.histogram != nil {
-			if s.Store != nil {
-				to <- constHistogram(desc, f.histogram(s.Store))
+		switch f, desc := &c.families[i], c.descs[i]; {
+		case f.name == problemFamily:
+			for _, name := range problems {
+				to <- prometheus.MustNewConstMetric(desc, f.kind, 1, name)
 			}
-			continue
-		}
-		for _, one := range s.series[f.name] {
-			to <- prometheus.MustNewConstMetric(desc, f.kind, float64(one.value), one.labels...)
+		case s == nil:
+		case f.histogram == nil:
+			for _, one := range s.series[f.name] {
+				to <- prometheus.MustNewConstMetric(desc, f.kind, float64(one.value), one.labels...)
+			}
+		case s.Store != nil:
+			to <- constHistogram(desc, f.histogram(s.Store))
 		}
 	}
 }

@@ -84,6 +84,7 @@ func rows() []struct {
 		title string
 		all   []family
 	}{
+		{"Health", nodeHealth()},
 		{"Connections", connections()},
 		{"Sessions", sessions()},
 		{"Messages", messages()},

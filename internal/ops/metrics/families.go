@@ -83,8 +83,8 @@ func boolValue(b bool) int64 {
 func families() []family {
 	var all []family
 	for _, group := range [][]family{
-		connections(), sessions(), messages(), delayedMessages(), clientEvents(), bridges(), topicTree(), logging(), catchUp(),
-		storeLog(), storeDisk(),
+		nodeHealth(), connections(), sessions(), messages(), delayedMessages(), clientEvents(), bridges(), topicTree(), logging(),
+		catchUp(), storeLog(), storeDisk(),
 		rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster(),
 	} {
 		all = append(all, group...)

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func gather(t *testing.T, s *Snapshot) []*dto.MetricFamily {
 	t.Helper()
-	all, err := newRegistry(func() *Snapshot { return s }, "").Gather()
+	all, err := newRegistry(Options{Snapshot: func() *Snapshot { return s }}).Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,12 +73,12 @@ func TestNamesDoNotCollide(t *testing.T) {
 	}
 }
 
-// Label values are fixed in the code or are the names of bridges, so every series exists from
-// startup and no new ones appear.
+// Label values are fixed in the code or come from the configuration, so every series of a snapshot
+// exists from startup and no new ones appear.
 func TestSeriesAreFixed(t *testing.T) {
 	busy, _ := numberedSources()
 	count := func(s Sources) (n int) {
-		s.Bridges = nil
+		s.Bridges, s.Certificates = nil, nil
 		for _, f := range ours(gather(t, s.Snapshot())) {
 			n += len(f.Metric)
 		}
@@ -112,7 +112,7 @@ func TestRocketMQ(t *testing.T) {
 // The node_info label accepts any address that the operator configures.
 func TestNodeInfo(t *testing.T) {
 	for address, want := range map[string]string{"10.0.0.1": "10.0.0.1", "node \"a\"\n": "node \"a\"\n", "a\xffb": "a\uFFFDb", "": ""} {
-		all, err := newRegistry(func() *Snapshot { return nil }, address).Gather()
+		all, err := newRegistry(Options{Snapshot: func() *Snapshot { return nil }, Address: address}).Gather()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -196,8 +196,9 @@ A Grafana dashboard and alerting rules are [included](#dashboard-and-alerts).
 ` + commonMetrics + `
 ## All metrics
 
-Counters start at zero when the process starts. The number of series is fixed, and the tables list
-every value of every label. ` + "`NAME`" + ` stands for each configured [bridge](../guides/bridges.md).
+Counters start at zero when the process starts. Apart from the problems, the number of series is
+fixed, and the tables list every value of every label. ` + "`NAME`" + ` stands for each configured
+[bridge](../guides/bridges.md).
 
 The ` + "`rocketmqtt_rocketmq_*`" + ` metrics only exist with ` + "`store=rocketmq`" + `. In that mode, the only
 ` + "`rocketmqtt_store_*`" + ` metrics are ` + "`store_failed`" + ` and ` + "`store_survives_power_loss`" + `.
@@ -213,6 +214,11 @@ collection, goroutines, CPU time and open files.
 [packaging/monitoring](../../packaging/monitoring) contains a Grafana dashboard with all of these
 metrics, and alerting rules for Prometheus. Import the dashboard into Grafana, and list the rules
 file under ` + "`rule_files`" + `. The Helm chart includes the same rules (` + "`prometheusRule.enabled`" + `).
+
+` + "`RocketmqttProblem`" + ` covers each [problem](../operate/troubleshooting.md#health-problems) that has no
+alert of its own. It fires after five minutes, and ignores gaps of up to two minutes. Route or
+silence it by its label ` + "`name`" + `. Its severity is critical if the node is stuck, is not ready or has
+an invalid certificate.
 
 `
 
@@ -259,7 +265,7 @@ func labelsOf(f *family) string {
 	})
 	var parts []string
 	for i, name := range f.labels {
-		parts = append(parts, fmt.Sprintf("`%s`: %s", name, strings.Join(slices.Compact(values[i]), ", ")))
+		parts = append(parts, strings.TrimSuffix(fmt.Sprintf("`%s`: %s", name, strings.Join(slices.Compact(values[i]), ", ")), ": "))
 	}
 	return strings.Join(parts, "; ")
 }

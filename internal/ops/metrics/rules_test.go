@@ -15,8 +15,27 @@ type rule struct {
 	summary, remedy                string
 }
 
-// rules returns the alerting rules. The severity is critical if messages are being refused or lost.
-func rules() []rule {
+// rules returns the alerting rules.
+func rules() []rule { return append(metricRules(), problemRule()) }
+
+// problemRule leaves out the problems that have a rule of the same name, which would page twice.
+// The range spans the gaps of a problem such as SlowDisk, which shows only around a write.
+func problemRule() rule {
+	covered := []string{"BridgeDown"}
+	for _, a := range Alerts() {
+		covered = append(covered, a.Name)
+	}
+	const critical = "NotReady|NotAcceptingClients|NodeImpaired|NodeStuck|CertificateExpired|CertificateNotYetValid"
+	return rule{
+		"Problem", fmt.Sprintf(`max_over_time(rocketmqtt_problem{name!~%q}[2m]) > 0`, strings.Join(covered, "|")), "5m",
+		quoteYAML(`{{ if match "^(` + critical + `)$" $labels.name }}critical{{ else }}warning{{ end }}`),
+		"A node reports the problem {{ $labels.name }}.", "Run rocketmqtt doctor on the node to see the cause and the remedy.",
+	}
+}
+
+// metricRules returns the rules for single metrics. The severity is critical if messages are being
+// refused or lost.
+func metricRules() []rule {
 	const critical, warning = "critical", "warning"
 	return []rule{
 		{
@@ -120,7 +139,7 @@ func ruleTable() string {
 	var b strings.Builder
 	b.WriteString("| Alert | Meaning | What to do |\n| --- | --- | --- |\n")
 	for _, a := range rules() {
-		fmt.Fprintf(&b, "| `Rocketmqtt%s` | %s | %s |\n", a.name, a.summary, a.remedy)
+		fmt.Fprintf(&b, "| `Rocketmqtt%s` | %s | %s |\n", a.name, strings.ReplaceAll(a.summary, "{{ $labels.name }}", "`name`"), a.remedy)
 	}
 	return b.String()
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
@@ -39,8 +40,8 @@ const (
 	shutdownTimeout = time.Second // grace period for requests in flight
 )
 
-// Options configure a Server. Warnings, Address and Balancers are optional. The functions must be
-// safe for concurrent use.
+// Options configure a Server. Problems, Warnings, Address and Balancers are optional. The functions
+// must be safe for concurrent use.
 type Options struct {
 	Snapshot  func() *Snapshot // returns nil until metrics are available
 	Alive     func() error     // returns an error if the process should be restarted
@@ -49,6 +50,10 @@ type Options struct {
 	Address   string           // the label of the node_info metric
 	Balancers listen.Networks  // load balancers, which may send a PROXY header
 	Log       slog.Handler     // receives errors about individual connections
+
+	// Problems receives the result of Snapshot. Only the names of the problems are exposed. They
+	// must be constants, which bounds the number of series.
+	Problems func(*Snapshot) []health.Problem
 }
 
 // Server serves the metrics and health endpoints.
@@ -63,9 +68,7 @@ type Server struct {
 func New(o Options) *Server {
 	errs := slog.NewLogLogger(o.Log, slog.LevelDebug)
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(o.Snapshot, o.Address), promhttp.HandlerOpts{
-		ErrorLog: errs, MaxRequestsInFlight: maxScrapes, CoalesceGather: true,
-	}))
+	mux.Handle("GET /metrics", Handler(o))
 	mux.Handle("GET /healthz", healthHandler(o.Alive, "ok", nil))
 	mux.Handle("GET /-/healthy", healthHandler(o.Alive, "Exporter is Healthy.", nil))
 	mux.Handle("GET /readyz", healthHandler(o.Ready, "ok", o.Warnings))
@@ -81,6 +84,13 @@ func New(o Options) *Server {
 	maxConns := descriptors.Current().HTTP
 	s.limit = listen.LimitHTTP(s.http, maxConns)
 	return s
+}
+
+// Handler returns the handler of /metrics.
+func Handler(o Options) http.Handler {
+	return promhttp.HandlerFor(newRegistry(o), promhttp.HandlerOpts{
+		ErrorLog: slog.NewLogLogger(o.Log, slog.LevelDebug), MaxRequestsInFlight: maxScrapes, CoalesceGather: true,
+	})
 }
 
 // Listen starts serving on addr, which has the form host:port. It returns the bound address,

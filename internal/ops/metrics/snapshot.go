@@ -34,6 +34,8 @@ type Sources struct {
 	Store       *local.Stats  // nil with store=rocketmq
 	RocketMQ    *RocketMQ     // nil with store=embedded
 
+	Certificates []Certificate
+
 	StoredSessions, OfflineSessions int64
 	DelayedMessages, DelayedBytes   int64
 	Filters, Bans, CatchUpBytes     int64

@@ -45,6 +45,14 @@ func RSA(c *Cert) {
 // Expired makes a certificate end an hour ago.
 func Expired(c *Cert) { c.NotAfter = time.Now().Add(-time.Hour) }
 
+// DaysLeft sets how many days a certificate has left, and its lifetime in days.
+func DaysLeft(left, lifetime int) Option {
+	return func(c *Cert) {
+		c.NotAfter = time.Now().AddDate(0, 0, left)
+		c.NotBefore = c.NotAfter.AddDate(0, 0, -lifetime)
+	}
+}
+
 // Root returns a self-signed CA.
 func Root(t testing.TB, name string, options ...Option) *Cert {
 	t.Helper()

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+)
+
+func scrape(n *Node) string {
+	w := httptest.NewRecorder()
+	metrics.Handler(n.exporterOptions()).ServeHTTP(w, &http.Request{URL: &url.URL{}})
+	return w.Body.String()
+}
+
+func expectProblemSeries(t *testing.T, n *Node, want ...string) {
+	t.Helper()
+	var got []string
+	for _, m := range regexp.MustCompile(`rocketmqtt_problem\{name="(.*)"\} 1`).FindAllStringSubmatch(scrape(n), -1) {
+		got = append(got, m[1])
+	}
+	if want = slices.Compact(slices.Sorted(slices.Values(want))); !slices.Equal(got, want) {
+		t.Errorf("the metrics have the problems %v, want %v", got, want)
+	}
+}
+
+// expectExportedProblems returns the problems of the overview, and checks that the metrics agree.
+func (s *simulated) expectExportedProblems() []health.Problem {
+	s.t.Helper()
+	all := s.console.admin.Overview().Problems
+	var names []string
+	for _, p := range all {
+		names = append(names, p.Name)
+	}
+	expectProblemSeries(s.t, s.Node, names...)
+	return all
+}
+
+func TestProblemsAreExportedDuringStartup(t *testing.T) {
+	n := newNode(&config.Config{}, slog.New(slog.DiscardHandler), Control{})
+	n.troubles = cluster.NewProblems(nil)
+	expectProblemSeries(t, n, health.NotReady)
+	n.reportUnwritable(syscall.ENOSPC)
+	expectProblemSeries(t, n, "StoreFailed")
+}
