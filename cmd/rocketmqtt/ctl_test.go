@@ -94,6 +94,9 @@ func TestCommandsCoverTheAPI(t *testing.T) {
 		{"status", "Health healthy"},
 		{"stats --span day clients --json", `"values":{"clients":`},
 		{"nodes", "NODE SELF LAST-SEEN"},
+		{"log-level debug --for 1m", "the log level is debug until"},
+		{"events", "debug for 1m0s"},
+		{"log-level reset", "the log level is error"},
 		{"storage", "Store embedded"},
 		{"storage queues fleet", "A standalone node has none"},
 		{"settings DELAYEDpublish --changed", "delayedPublish"},
@@ -212,6 +215,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		{"topics show a" + local, 1, "rocketmqtt topics list"},
 		{"users set a --password-stdin=hunter2" + local, 2, "users set --help"},
 		{"trace start" + local, 2, "specify --client, --topic or both"},
+		{"log-level debug --for 2d" + local, 1, "expected number <= 86400"},
 		{"trace stop --client x" + local, 1, "rocketmqtt trace list"},
 		{"messages publish a" + local, 2, "either a payload or --file"},
 	} {

@@ -42,6 +42,8 @@ type commands struct {
 	Events  onNode[ctl.Events]  `cmd:"" group:"diagnose" help:"List or follow disconnects, refusals and operator actions."`
 	Trace   onNode[ctl.Trace]   `cmd:"" group:"diagnose" help:"Trace each step of the messages of a client or a topic."`
 
+	LogLevel onNode[ctl.LogLevel] `cmd:"" group:"diagnose" help:"Make a node's log more detailed for a limited time."`
+
 	Clients  onNode[ctl.Clients]  `cmd:"" group:"manage" help:"List, show and disconnect clients."`
 	Sessions onNode[ctl.Sessions] `cmd:"" group:"manage" help:"List and delete persistent sessions, and show their backlog."`
 	Users    onNode[ctl.Users]    `cmd:"" group:"manage" help:"Enroll devices, rotate their passwords and revoke them."`

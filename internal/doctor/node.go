@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 )
 
 const sameConfigurationHint = "run doctor with the same --conf, --data-dir and --set as the broker, and from the same directory"
@@ -50,7 +51,7 @@ func examineBroker(ctx context.Context, cfg *config.Config, login endpoint.Crede
 	return slices.Concat(found, examineDiscards(n.metrics), examineBridges(cfg, n.metrics), n.examineMessage(ctx, login))
 }
 
-func findLocalNode(ctx context.Context, cfg *config.Config) *localNode {
+func newLocalNode(cfg *config.Config) *localNode {
 	n := &localNode{cfg: cfg}
 	// These transports ignore HTTP_PROXY, and leave no idle connections behind.
 	n.exporter.Transport = &http.Transport{DisableKeepAlives: true}
@@ -60,6 +61,11 @@ func findLocalNode(ctx context.Context, cfg *config.Config) *localNode {
 		}
 		return new(net.Dialer).DialContext(ctx, "unix", node.SocketPath(cfg))
 	}}
+	return n
+}
+
+func findLocalNode(ctx context.Context, cfg *config.Config) *localNode {
+	n := newLocalNode(cfg)
 	var overview admin.Overview
 	if n.socketErr = n.call(ctx, "/overview", "", &overview); n.socketErr == nil {
 		n.overview = &overview
@@ -74,31 +80,46 @@ func findLocalNode(ctx context.Context, cfg *config.Config) *localNode {
 
 func (n *localNode) isRunning() bool { return n.overview != nil || n.metrics != nil }
 
+// isStuck reports whether the node is running, but cannot collect its statistics.
+func (n *localNode) isStuck() bool {
+	if n.metrics == nil {
+		return errors.Is(n.socketErr, context.DeadlineExceeded)
+	}
+	return n.metrics[fmt.Sprintf("rocketmqtt_problem{name=%q}", metrics.NodeStuck)] == 1
+}
+
 // isDown reports whether the node is certain not to be running. Without a metrics port, it may be
 // running with a socket that doctor cannot reach.
 func (n *localNode) isDown() bool { return !n.isRunning() && n.cfg.Metrics.Port != config.Off }
 
-// fetch sends a GET request, or a POST request if there is a body, and returns the response.
+// fetch is exchange for a short text that the node should return immediately.
 func fetch(ctx context.Context, client *http.Client, url, body string) (status int, response string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
+	const maxBody = 1 << 20
+	status, b, err := exchange(ctx, client, url, body, maxBody)
+	return status, strings.TrimSpace(string(b)), err
+}
+
+// exchange sends a GET request, or a POST request if there is a body, and returns up to limit bytes
+// of the response.
+func exchange(ctx context.Context, client *http.Client, url, body string, limit int64) (status int, response []byte, err error) {
 	method := http.MethodGet
 	if body != "" {
 		method = http.MethodPost
 	}
 	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
-		return 0, "", err
+		return 0, nil, err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := client.Do(req)
 	if err != nil {
-		return 0, "", err
+		return 0, nil, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	const maxBody = 1 << 20
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
-	return resp.StatusCode, strings.TrimSpace(string(b)), err
+	response, err = io.ReadAll(io.LimitReader(resp.Body, limit))
+	return resp.StatusCode, response, err
 }
 
 // call sends a request to the node's API and decodes the response into out. If the API refuses the
@@ -120,10 +141,12 @@ func (n *localNode) exporterURL(path string) string {
 	return "http://" + net.JoinHostPort(endpoint.Host(n.cfg.Metrics.Address), n.cfg.Metrics.Port.String()) + path
 }
 
+func isOurMetrics(text string) bool { return strings.Contains(text, "\nrocketmqtt_build_info{") }
+
 // scrape returns the node's metrics, or nil if the response is not from rocketmqtt.
 func (n *localNode) scrape(ctx context.Context) (values map[string]float64, err error) {
 	_, response, err := fetch(ctx, &n.exporter, n.exporterURL("/metrics"), "")
-	if err != nil || !strings.Contains(response, "\nrocketmqtt_build_info{") {
+	if err != nil || !isOurMetrics(response) {
 		return nil, err
 	}
 	values = map[string]float64{}
@@ -135,7 +158,7 @@ func (n *localNode) scrape(ctx context.Context) (values map[string]float64, err 
 }
 
 // examineHealth reports the node's readiness and its problems. It returns ready == false only if
-// the node responds that it is not ready.
+// the node is stuck, or responds that it is not ready.
 func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready bool) {
 	where, problems := node.SocketPath(n.cfg), []health.Problem(nil)
 	if n.metrics != nil {
@@ -144,6 +167,11 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 	switch {
 	case n.overview != nil:
 		problems = n.overview.Problems
+	case n.isStuck():
+		return []Finding{{
+			Level: Broken, Text: "the local broker accepts connections, but does not report its state [" + metrics.NodeStuck + "]",
+			Hint: "it is overloaded, paused or stuck; if this lasts, run rocketmqtt doctor --bundle FILE, and then restart it",
+		}}, false
 	case n.metrics != nil:
 		problems = n.readiness(ctx)
 	case n.foreignExporter:
@@ -218,8 +246,8 @@ func (n *localNode) socketFinding(sentence string) Finding {
 }
 
 // examineDiscards warns if the node discards most of the messages that it reads from RocketMQ.
-func examineDiscards(metrics map[string]float64) []Finding {
-	read, discarded := metrics["rocketmqtt_rocketmq_read_messages_total"], metrics["rocketmqtt_rocketmq_discarded_messages_total"]
+func examineDiscards(values map[string]float64) []Finding {
+	read, discarded := values["rocketmqtt_rocketmq_read_messages_total"], values["rocketmqtt_rocketmq_discarded_messages_total"]
 	const minDiscarded = 10_000 // discarding fewer messages costs too little to warn about
 	if discarded < minDiscarded || discarded <= read/2 {
 		return nil

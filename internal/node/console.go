@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 	pages "github.com/rocketmqtt/rocketmqtt/internal/ops/console"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
@@ -61,6 +62,7 @@ func (n *Node) openConsole(ctx context.Context) error {
 	}
 	c.server = api.NewServer(c.access, pages.Waiting(n.checkReadiness),
 		throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, console"))
+	c.server.Debug = makeHandlerOnDemand(func() http.Handler { return api.Debug(metrics.Handler(n.exporterOptions()), n.log) })
 	if n.cfg.Console.Port == config.Off {
 		n.logConsoleOff()
 		return nil
@@ -97,6 +99,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		Problems: n.problems, Durability: n.describeDurability, Topics: c.topics,
 		Backup: n.backupWriter(), Users: n.users, AcceptsUsers: n.acceptsUsers, ShadowOf: n.shadowOf,
 	}
+	o.LogLevel = n.control.logLevel
 	o.Bridges, o.DiscardSetAside = n.describeBridges, n.discardSetAside
 	if n.embedded != nil {
 		o.Backlogs = n.embedded.Backlogs

@@ -19,6 +19,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/descriptors"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -85,7 +86,8 @@ func newNode(cfg *config.Config, log *slog.Logger, control Control) *Node {
 // broker fails to start or the store fails, except as described at Control.AwaitDisk. Canceling ctx
 // while the node is waiting for RocketMQ or for its disk is not an error.
 func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Control) (err error) {
-	for n := newNode(cfg, log, control); n != nil; n, err = n.reopen(ctx, err) {
+	control.logLevel = new(loglevel.Override)
+	for n := newNode(cfg, control.logLevel.Wrap(log), control); n != nil; n, err = n.reopen(ctx, err) {
 		if err = n.serve(ctx); !n.outlives(err) {
 			return errors.Join(err, n.Stop())
 		}

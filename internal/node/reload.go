@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/filewatch"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
@@ -49,6 +50,8 @@ type Control struct {
 	Authorizer auth.Authorizer
 
 	Host Host
+
+	logLevel *loglevel.Override // set by Run, and shared by the nodes that it starts
 }
 
 func (c *Control) ready(n *Node) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -42,6 +43,8 @@ type Options struct {
 	Settings []Setting
 	Bans     *ban.List
 	Log      *slog.Logger
+
+	LogLevel *loglevel.Override // applies to Log
 
 	Users *users.List
 	// AcceptsUsers reports whether a listener authenticates clients against Users.

@@ -28,16 +28,22 @@ const (
 
 func requireRight(right operator.Right) func(huma.Context, func(huma.Context)) {
 	return func(ctx huma.Context, next func(huma.Context)) {
-		r, w := humago.Unwrap(ctx)
-		if role := CallerOf(r.Context()).Role; !role.May(right) {
-			(&Fault{
-				Title: "your role does not allow this", Status: http.StatusForbidden, Detail: "your role is " + string(role),
-				Hint: "to get full access, end your line in the consoleUsers file with :operator",
-			}).write(w)
-			return
+		if r, w := humago.Unwrap(ctx); checkRight(right, w, r) {
+			next(ctx)
 		}
-		next(ctx)
 	}
+}
+
+// checkRight reports whether the caller has a right, and otherwise refuses the request.
+func checkRight(right operator.Right, w http.ResponseWriter, r *http.Request) bool {
+	if role := CallerOf(r.Context()).Role; !role.May(right) {
+		(&Fault{
+			Title: "your role does not allow this", Status: http.StatusForbidden, Detail: "your role is " + string(role),
+			Hint: "to get full access, end your line in the consoleUsers file with :operator",
+		}).write(w)
+		return false
+	}
+	return true
 }
 
 // bodyLimit is the number of JSON values that a route accepts, and the hint for a larger body.

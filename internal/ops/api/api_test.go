@@ -78,6 +78,7 @@ func serve(t *testing.T, accounts *operator.Accounts, change ...func(*admin.Opti
 	}})}
 	log := slog.New(slog.NewTextHandler(&s.log, nil))
 	s.Server = api.NewServer(api.NewAccessControl(accounts), api.Waiting(func() error { return nil }), slog.DiscardHandler)
+	s.Debug = api.Debug(http.NotFoundHandler(), log)
 	s.AllowRequests(s.node.Lender(maxParked))
 	s.Use(api.New(s.node.Admin, s.node.History, log))
 	addr, err := s.Listen(t.Context(), "127.0.0.1:0")
@@ -189,6 +190,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		"POST /users":             `{"username":"c"}`,
 		"POST /users/delete":      `{"usernames":["d"]}`,
 		"POST /bans":              `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`,
+		"POST /log-level":         `{}`,
 		"POST /retire":            `{"broker":"b"}`,
 		"POST /rewind":            `{"kind":"group","name":"$share/g/b","to":"1h"}`,
 		"POST /client/disconnect": `{"id":"dev-3"}`, "POST /follow": `{"filter":"a/#","minutes":5}`,

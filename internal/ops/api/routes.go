@@ -65,6 +65,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	api.messageRoutes()
 	api.requestRoutes()
 	api.traceRoutes()
+	api.logLevelRoutes()
 	api.backupRoutes()
 	api.banRoutes()
 	api.userRoutes()
@@ -86,15 +87,22 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 
 // ServeHTTP implements http.Handler.
 func (api *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if checkLogin(w, r) {
+		api.mux.ServeHTTP(w, r)
+	}
+}
+
+// checkLogin reports whether the caller has logged in, and otherwise refuses the request.
+func checkLogin(w http.ResponseWriter, r *http.Request) bool {
 	if CallerOf(r.Context()).Role == operator.NoRole {
 		w.Header().Set("WWW-Authenticate", `Basic realm="rocketmqtt", charset="UTF-8"`)
 		(&Fault{
 			Title: "authentication is required", Status: http.StatusUnauthorized,
 			Hint: "send the name and password of a user from consoleUsers: curl -u name:password",
 		}).write(w)
-		return
+		return false
 	}
-	api.mux.ServeHTTP(w, r)
+	return true
 }
 
 // response wraps a response body in the form that huma requires.

@@ -17,6 +17,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,9 @@ const (
 type Server struct {
 	// TLS, if not nil, encrypts the TCP port. It must be set before Listen is called.
 	TLS *tls.Config
+	// Debug, if not nil, serves the paths under DebugPrefix, whichever handler is in use. It must
+	// also be set before Listen is called.
+	Debug http.Handler
 
 	access                 *AccessControl
 	next                   atomic.Pointer[http.Handler]
@@ -48,6 +52,7 @@ type Server struct {
 	socket                 *http.Server
 	portLimit, socketLimit *listen.HTTPLimit
 	path                   string // the path of the Unix socket, if any
+	abandoned              abandonedRequests
 	served                 sync.WaitGroup
 }
 
@@ -62,7 +67,13 @@ func NewServer(access *AccessControl, first http.Handler, log slog.Handler) *Ser
 			MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(log, slog.LevelDebug),
 		}
 	}
-	current := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.next.Load()).ServeHTTP(w, r) })
+	current := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.Debug != nil && strings.HasPrefix(r.URL.Path, DebugPrefix) {
+			s.Debug.ServeHTTP(w, r)
+		} else {
+			s.abandoned.serve(*s.next.Load(), w, r)
+		}
+	})
 	s.port = serving(access.wrap(current))
 	s.socket = serving(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// the socket's file mode controls access

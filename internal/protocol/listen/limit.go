@@ -54,6 +54,13 @@ func Authenticated(ctx context.Context) {
 	}
 }
 
+// Abandoned allows the eviction of a request's connection, because its client has gone.
+func Abandoned(ctx context.Context) {
+	if c, ok := ctx.Value(connKey{}).(*limitedConn); ok {
+		c.limit.update(c, func(c *limitedConn) { c.busy = false })
+	}
+}
+
 func (l *HTTPLimit) update(c *limitedConn, change func(*limitedConn)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
@@ -95,7 +96,7 @@ func Start(t testing.TB, o Options) *Node {
 	ao := admin.Options{
 		Users: list, AcceptsUsers: func() bool { return true }, ShadowOf: func(string) string { return "" },
 		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Tracer: so.Tracer,
-		Bans: bans, Topics: topics, Log: log, RequestBytes: 1000 * admin.RequestSize,
+		Bans: bans, Topics: topics, Log: log, LogLevel: new(loglevel.Override), RequestBytes: 1000 * admin.RequestSize,
 		Settings: []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}},
 		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting, Backlogs: n.Store.Backlogs,
 		Problems:   func() []admin.Problem { return nil },

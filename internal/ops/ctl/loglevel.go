@@ -1,0 +1,32 @@
+package ctl
+
+import (
+	"context"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// LogLevel is the log-level command.
+type LogLevel struct {
+	Level string   `arg:"" enum:"debug,info,reset" help:"debug, info, or reset to return to the configured level now."`
+	For   Duration `placeholder:"TIME" default:"10m" help:"How long the level lasts, up to 1d. Default: 10m."`
+}
+
+// Execute implements Command.
+func (c *LogLevel) Execute(ctx context.Context, e *Env) error {
+	var now object[admin.LogLevel]
+	var err error
+	if c.Level == "reset" {
+		err = e.API.Delete(ctx, "/log-level", nil, &now)
+	} else {
+		err = e.API.Post(ctx, "/log-level", map[string]any{"level": c.Level, "seconds": c.For.in(time.Second)}, &now)
+	}
+	switch {
+	case err != nil:
+		return err
+	case now.value.Until == nil:
+		return e.report(now, "the log level is %s", now.value.Level)
+	}
+	return e.report(now, "the log level is %s until %s", now.value.Level, now.value.Until.Local().Format(time.RFC3339))
+}
