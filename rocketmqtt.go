@@ -103,7 +103,7 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 		defer close(b.done)
 		defer stop()
 		err := node.Run(running, cfg, log, node.Control{
-			Settings: report.Values, Ready: func(n *node.Node) { ready <- n }, Login: o.authenticator(), Authorizer: o.authorizer(log),
+			Ready: func(n *node.Node) { ready <- n }, Login: o.authenticator(), Authorizer: o.authorizer(log),
 		})
 		b.err = errors.Join(err, remove())
 	}()

@@ -30,7 +30,7 @@ func (s *serveCommand) runNode(ctx context.Context, cfg *config.Config, log *slo
 		}
 		log.Info("restarting the node to rebuild its view")
 		// The flag accepts the loss that the operator knew about, and no later one.
-		cfg, control.Settings, control.RebuildView, rebuilt = next.cfg, next.report.Values, false, time.Now()
+		cfg, control.RebuildView, rebuilt = next.cfg.Succeeding(cfg), false, time.Now()
 		control.Repair = false
 	}
 }

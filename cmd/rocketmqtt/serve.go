@@ -67,7 +67,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 
 	service := systemd.New(os.Getenv, log)
 	reload := make(chan *config.Config, 1)
-	stopping := func() { service.Stopping(cfg.Shutdown.DrainTime + cfg.Shutdown.Timeout + stopMargin) }
+	stopping := func() { service.Stopping(logs.cfg.Shutdown.DrainTime + logs.cfg.Shutdown.Timeout + stopMargin) }
 	var invalid atomic.Pointer[error] // the result of the last reload
 	ctx, done := untilSignal(log, stopping, func() { invalid.Store(new(s.reload(logs, service, reload))) })
 	defer done()
@@ -81,7 +81,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 	var first sync.Once
 	var current atomic.Pointer[node.Node] // the node is replaced after a failure of its store
 	err = s.runNode(ctx, cfg, log, node.Control{
-		Reload: reload, ReloadError: &invalid, LogDropped: logs.writer.dropped.Load, Settings: report.Values, Memory: memory.Process,
+		Reload: reload, ReloadError: &invalid, LogDropped: logs.writer.dropped.Load, Memory: memory.Process,
 		AwaitAddresses: true, AwaitDisk: true,
 		Ready: func(n *node.Node) {
 			current.Store(n)
@@ -121,7 +121,7 @@ func (s *serveCommand) loadAndDropRoot() (loaded, error) {
 // reload reloads the configuration and passes it to the node. An invalid configuration is logged
 // and ignored, and its error is returned. The log file is reopened in either case, because it may
 // have been rotated.
-func (s *serveCommand) reload(logs *logging, service *systemd.Service, to chan<- *config.Config) error {
+func (s *serveCommand) reload(logs *logging, service *systemd.Service, to chan *config.Config) error {
 	next, err := s.loadWith(s.brokerFlags)
 	if err != nil {
 		logs.apply(logs.cfg)
@@ -132,10 +132,10 @@ func (s *serveCommand) reload(logs *logging, service *systemd.Service, to chan<-
 	logs.apply(next.cfg)
 	service.Reloading()
 	select {
-	case to <- next.cfg:
-	default: // the node is still starting and has not picked up the previous reload
-		logs.log.Info("a configuration reload is already pending")
+	case <-to: // the node has not picked up the previous reload, which this one supersedes
+	default:
 	}
+	to <- next.cfg
 	return nil
 }
 

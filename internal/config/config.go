@@ -51,6 +51,8 @@ type Config struct {
 
 	// Risks are the warnings about who can connect. The console shows them.
 	Risks []string
+	// Settings is Report.Values, for display by a running node.
+	Settings []Value
 }
 
 // Listeners configures the ports that clients connect to.

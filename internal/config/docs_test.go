@@ -162,6 +162,7 @@ func TestShippedConfIsTheDefault(t *testing.T) {
 		got, r := mustLoad(t, Options{ConfDir: conf, Set: []string{"sslServerCertFile=/x", "sslServerKeyFile=/x"}})
 		// these paths depend on the conf directory
 		got.TLS.CertFile, got.TLS.KeyFile = want.TLS.CertFile, want.TLS.KeyFile
+		got.Settings = want.Settings // their sources differ
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v\nwant %+v", name, got, want)
 		}

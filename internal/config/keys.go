@@ -105,15 +105,16 @@ func connectionKeys() []Key {
 			"Size of a client's write buffer, in bytes, at which the broker resumes sending it PUBLISH packets.", java),
 		key(ConnectConf, "stopTimeout", "6s", durations(time.Second, 10*time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Shutdown.Timeout },
-			"Maximum time that a shutdown waits for clients and for RocketMQ. Note that Docker kills the process after 10 s by default."),
+			"Maximum time that a shutdown waits for clients and for RocketMQ. Note that Docker kills the process after 10 s by default.",
+			reloadable),
 		key(ConnectConf, "drainTime", "0", durations(0, time.Hour, false), func(c *Config) *time.Duration { return &c.Shutdown.DrainTime },
 			"Period over which a node disconnects its clients at shutdown, "+
 				"so that they do not all reconnect to the other nodes at once. stopTimeout starts when this period ends. "+
-				"0 disconnects all clients at once."),
+				"0 disconnects all clients at once.", reloadable),
 		key(ConnectConf, "serverReference", "", texts(), func(c *Config) *string { return &c.Shutdown.ServerReference },
 			"Server that MQTT 5 clients are redirected to at shutdown, such as mqtt.example.com:1883. "+
 				"If this is set, they are disconnected with 0x9C instead of 0x8B, "+
-				"and the DISCONNECT carries this value as its Server Reference."),
+				"and the DISCONNECT carries this value as its Server Reference.", reloadable),
 	}
 }
 

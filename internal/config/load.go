@@ -69,6 +69,7 @@ func Load(o Options) (*Config, *Report, error) {
 		return nil, l.report, fmt.Errorf("%w:\n%w", ErrInvalid, errors.Join(l.errs...))
 	}
 	l.reportValues()
+	l.config.Settings = l.report.Values
 	l.report.Access, l.report.Limits = l.summary()
 	return l.config, l.report, nil
 }

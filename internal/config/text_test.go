@@ -56,6 +56,7 @@ func TestFileVariations(t *testing.T) {
 			got, _ := mustLoad(t, Options{ConfDir: confDir(t, ServiceConf, text)})
 			// these paths depend on the conf directory
 			got.TLS.CertFile, got.TLS.KeyFile = want.TLS.CertFile, want.TLS.KeyFile
+			got.Settings = want.Settings // their sources differ
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("got  %+v\nwant %+v", got, want)
 			}

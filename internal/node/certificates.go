@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -45,7 +44,7 @@ func (n *Node) reviewCertificates() {
 	if id := n.console.identity; id != nil {
 		all = append(all, certs.ServedChain(consoleCertificate(n.cfg), id.Current()))
 	}
-	all = append(all, readClientChains(n.cfg.HTTP.TLS.CertFile, cmp.Or(n.reloaded, n.cfg))...)
+	all = append(all, readClientChains(n.cfg.HTTP.TLS.CertFile, n.latestConfig())...)
 	n.certificates.chains.Store(&all)
 	problems := certs.Problems(all, time.Now())
 	for _, p := range problems {

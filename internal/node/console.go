@@ -104,9 +104,8 @@ func (n *Node) activateConsole(ctx context.Context) {
 	if n.embedded != nil {
 		o.Backlogs = n.embedded.Backlogs
 	}
-	for _, v := range n.control.Settings {
-		o.Settings = append(o.Settings, admin.Setting(v))
-	}
+	n.settings.set(n.cfg.Settings, nil)
+	o.Settings = n.settings.list
 	if n.rocketmq != nil {
 		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.otherNodes
 		o.PeerID = n.rocketmq.SessionLog().Self

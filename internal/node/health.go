@@ -90,7 +90,7 @@ func ConsoleOffReason(settings []config.Value) (reason string, off bool) {
 }
 
 func (n *Node) logConsoleOff() {
-	if reason, off := ConsoleOffReason(n.control.Settings); off {
+	if reason, off := ConsoleOffReason(n.cfg.Settings); off {
 		n.log.Info("the console is off", "reason", reason, "hint", ConsoleOffHint)
 	}
 }

@@ -73,7 +73,8 @@ type Node struct {
 
 	certificates certificates
 
-	reloaded    *config.Config               // the latest configuration, or nil if that is cfg
+	reloaded    atomic.Pointer[config.Config] // the latest configuration, or nil if that is cfg
+	settings    settings
 	unwritable  atomic.Pointer[health.Error] // set once the node waits for its disk
 	reopenDelay time.Duration
 }
@@ -232,7 +233,7 @@ func (n *Node) sessionOptions() session.Options {
 
 		Memory: &n.pressure, HasRoomFor: n.hasRoomFor,
 
-		ServerReference: c.Shutdown.ServerReference,
+		ServerReference: func() string { return n.latestConfig().Shutdown.ServerReference },
 		Limits: session.Limits{
 			MaxPacket:       c.Connections.MaxPacket,
 			ReceiveMaximum:  c.Sessions.ReceiveMaximum,
@@ -303,7 +304,7 @@ func (n *Node) serverOptions() server.Options {
 		LowWater:       c.Connections.LowWater,
 		Pulse:          gate,
 		Refused:        n.console.history.OnRefusal,
-		Stopping:       func(ctx context.Context) { n.sessions.Disconnect(ctx, n.cfg.Shutdown.DrainTime) },
+		Stopping:       func(ctx context.Context) { n.sessions.Disconnect(ctx, n.latestConfig().Shutdown.DrainTime) },
 	}
 }
 

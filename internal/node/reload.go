@@ -18,7 +18,6 @@ import (
 type Control struct {
 	Reload     <-chan *config.Config // delivers each reloaded configuration
 	LogDropped func() int64          // returns the number of dropped log lines
-	Settings   []config.Value        // effective configuration, for display in the console
 	Ready      func(*Node)           // called when clients can connect, and after each reload
 
 	// ReloadError points to the result of the last attempt to load the configuration again.
@@ -81,11 +80,17 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	for {
 		select {
 		case <-ctx.Done():
+			select {
+			case next := <-reload: // SIGTERM has directly followed a SIGHUP that sets drainTime
+				n.reloaded.Store(next)
+			default:
+			}
 			return
 		case <-n.store.Failed():
 			return
-		case n.reloaded = <-reload:
-			n.reload(n.reloaded)
+		case next := <-reload:
+			n.reloaded.Store(next)
+			n.reload(next)
 			n.control.ready(n)
 		case <-sys:
 			n.status.publishValues(n)
@@ -151,6 +156,7 @@ func (n *Node) reload(next *config.Config) {
 	if n.auth.keySet != nil {
 		n.auth.keySet.Fetch()
 	}
+	n.updateSettings(next)
 	n.status.problems.ClearAll(restartRequired)
 	if keys := n.keysNeedingRestart(next); len(keys) > 0 {
 		n.status.problems.Raise("", health.Problem{

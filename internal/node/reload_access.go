@@ -97,32 +97,42 @@ func sameOrigins(a, b *config.Listener) bool {
 	return a.Protocol != config.ProtocolWebSocket || slices.Equal(a.AllowedOrigins, b.AllowedOrigins)
 }
 
+// accessKeyGroup is a set of keys that together decide one setting of a listener.
+type accessKeyGroup struct {
+	field string
+	has   func(key string) bool
+	same  func(a, b *config.Listener) bool
+}
+
+func accessKeyGroups() []accessKeyGroup {
+	keys := func(names string) func(string) bool {
+		return regexp.MustCompile(`^(listener\..+\.)?(` + names + `)$`).MatchString
+	}
+	return []accessKeyGroup{
+		{"login", keys(`login|mqtt\w*Login|allowAnonymous|trustUsername|passwordFile`), sameLogin},
+		{"aclFile", keys(`aclFile`), func(a, b *config.Listener) bool { return a.ACLFile == b.ACLFile }},
+		{"bindAddress", keys(`bindAddress|mqtt\w*BindAddress`), func(a, b *config.Listener) bool {
+			return slices.Equal(a.BindAddress, b.BindAddress)
+		}},
+		{"allowedOrigins", keys(`allowedOrigins`), sameOrigins},
+	}
+}
+
 // keysNeedingRestart returns the keys of next that are not in effect. For the access keys, and for
 // the keys whose defaults depend on them, it compares the settings of the running listeners.
 func (n *Node) keysNeedingRestart(next *config.Config) []string {
 	keys := config.Changed(n.cfg, next)
-	for _, group := range []struct {
-		field, names string
-		same         func(a, b *config.Listener) bool
-	}{
-		{"login", `login|mqtt\w*Login|allowAnonymous|trustUsername|passwordFile`, sameLogin},
-		{"aclFile", `aclFile`, func(a, b *config.Listener) bool { return a.ACLFile == b.ACLFile }},
-		{"bindAddress", `bindAddress|mqtt\w*BindAddress`, func(a, b *config.Listener) bool {
-			return slices.Equal(a.BindAddress, b.BindAddress)
-		}},
-		{"allowedOrigins", `allowedOrigins`, sameOrigins},
-	} {
+	for _, group := range accessKeyGroups() {
 		var pending []string
 		for _, want := range next.AllListeners() {
 			if a := n.auth.access[want.Name]; a != nil && !group.same(&a.Listener, want) {
 				pending = append(pending, want.Key(group.field))
 			}
 		}
-		inGroup := regexp.MustCompile(`^(listener\..+\.)?(` + group.names + `)$`).MatchString
 		switch {
 		case pending == nil:
-			keys = slices.DeleteFunc(keys, inGroup)
-		case !slices.ContainsFunc(keys, inGroup): // next undoes an earlier reload
+			keys = slices.DeleteFunc(keys, group.has)
+		case !slices.ContainsFunc(keys, group.has): // next undoes an earlier reload
 			keys = append(keys, slices.Compact(pending)...)
 		}
 	}

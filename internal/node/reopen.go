@@ -90,7 +90,8 @@ func (n *Node) pause(ctx context.Context) bool {
 	}
 	select {
 	case <-ctx.Done():
-	case n.reloaded = <-n.control.Reload:
+	case next := <-n.control.Reload:
+		n.reloaded.Store(next)
 		if n.started.Load() {
 			n.control.ready(n) // a service manager waits for the end of the reload
 		}
@@ -101,9 +102,7 @@ func (n *Node) pause(ctx context.Context) bool {
 
 // successor returns a node with the latest configuration, but with the same store.
 func (n *Node) successor() *Node {
-	cfg := *cmp.Or(n.reloaded, n.cfg)
-	cfg.Store.Type, cfg.Store.Persistence, cfg.Store.DataDir = n.cfg.Store.Type, true, n.cfg.Store.DataDir
-	next := newNode(&cfg, n.log, n.control)
+	next := newNode(n.latestConfig().Succeeding(n.cfg), n.log, n.control)
 	if next.reopenDelay = n.reopenDelay; n.embedded != nil {
 		// The flags accept the loss that the operator knew about, and no later one.
 		next.control.RebuildView, next.control.Repair = false, false

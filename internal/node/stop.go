@@ -27,9 +27,10 @@ func (n *Node) Stop() error { return errors.Join(n.stopServing(), n.closePorts()
 
 // stopServing runs all steps of Stop but the last.
 func (n *Node) stopServing() error {
-	until := time.Now().Add(n.cfg.Shutdown.DrainTime + n.cfg.Shutdown.Timeout)
+	c := n.latestConfig()
+	until := time.Now().Add(c.Shutdown.DrainTime + c.Shutdown.Timeout)
 	// reserve the last third of the timeout for closing the store
-	early, cancelEarly := context.WithTimeout(context.Background(), n.cfg.Shutdown.DrainTime+n.cfg.Shutdown.Timeout*2/3)
+	early, cancelEarly := context.WithTimeout(context.Background(), c.Shutdown.DrainTime+c.Shutdown.Timeout*2/3)
 	defer cancelEarly()
 	n.late.close()
 	n.deactivateConsole()

@@ -157,8 +157,9 @@ func (b *broker) start() {
 		Store: seen, Router: router.New(), Auth: b.auth, Log: log, Capabilities: b.caps, Limits: b.limits,
 		Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Authorizer: b.authorizer,
 		ReauthorizeInterval: b.reauthorizeInterval, CheckDeliveries: b.checkDeliveries, CloseDenied: b.closeDenied, Missed: b.missed,
-		Unacknowledged: b.unacked, SavePositions: b.savePositions, WillGrace: b.grace, ServerReference: b.serverReference,
-		Chains: b.chains, Memory: &b.pressure, HasRoomFor: b.hasRoomFor, OrderedGroups: b.ordered,
+		Unacknowledged: b.unacked, SavePositions: b.savePositions, WillGrace: b.grace,
+		ServerReference: func() string { return b.serverReference },
+		Chains:          b.chains, Memory: &b.pressure, HasRoomFor: b.hasRoomFor, OrderedGroups: b.ordered,
 		ShowPublishersTo: b.showPublishersTo,
 	})
 	if err != nil {

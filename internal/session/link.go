@@ -135,8 +135,10 @@ func (l *link) closeConnLocked(notify bool) {
 		if l.wantsReasons {
 			d.Reason = l.ending.Reason
 		}
-		if other := l.env.opts.ServerReference; other != "" && d.Code == mqtt.ServerShuttingDown {
-			d.Code, d.ServerReference = mqtt.UseAnotherServer, other
+		if other := l.env.opts.ServerReference; other != nil && d.Code == mqtt.ServerShuttingDown {
+			if d.ServerReference = other(); d.ServerReference != "" {
+				d.Code = mqtt.UseAnotherServer
+			}
 		}
 		l.sendPacketLocked(&d)
 	}

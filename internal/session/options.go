@@ -97,9 +97,9 @@ type Options struct {
 	// their wills are published. 0 means no grace period.
 	WillGrace time.Duration
 
-	// ServerReference is the server that MQTT 5 clients are redirected to at shutdown. If it is
-	// empty, they get the reason code Server shutting down instead.
-	ServerReference string
+	// ServerReference returns the server that MQTT 5 clients are redirected to at shutdown, or ""
+	// for none. It may be nil, and must not block.
+	ServerReference func() string
 
 	// Event, if not nil, is called when a client connects or disconnects. It runs on the
 	// connection's goroutine with no lock held, and must not block.

@@ -40,7 +40,7 @@ type Options struct {
 	History  *History
 	Topics   *topictree.Tree
 	Tracer   *trace.Tracer
-	Settings []Setting
+	Settings func() []Setting
 	Bans     *ban.List
 	Log      *slog.Logger
 

@@ -65,7 +65,7 @@ func TestExplainSilentClient(t *testing.T) {
 // With persistence=false, the free space is not that of a disk.
 func TestStorageInMemory(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-		o.Settings = []admin.Setting{{Key: "persistence", Value: "false"}}
+		o.Settings = func() []admin.Setting { return []admin.Setting{{Key: "persistence", Value: "false"}} }
 	}})
 	if log := n.Admin.Storage().Log; !log.InMemory {
 		t.Errorf("%+v", log)

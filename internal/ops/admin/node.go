@@ -33,14 +33,21 @@ type Setting struct {
 	Key    string `json:"key" doc:"The configuration key."`
 	Value  string `json:"value" doc:"Secrets are masked."`
 	Source string `json:"source" doc:"Where the value was set, or why it was chosen."`
+
+	RestartRequired bool `json:"restartRequired,omitempty" doc:"A reload found another value, which takes effect at the next restart."`
 }
 
 // Settings returns the effective configuration.
-func (a *Admin) Settings() []Setting { return a.opts.Settings }
+func (a *Admin) Settings() []Setting {
+	if a.opts.Settings == nil {
+		return nil
+	}
+	return a.opts.Settings()
+}
 
 // setting returns the value of a configuration key, or "" if there is no such key.
 func (a *Admin) setting(key string) string {
-	for _, s := range a.opts.Settings {
+	for _, s := range a.Settings() {
 		if s.Key == key {
 			return s.Value
 		}

@@ -72,7 +72,7 @@ func groupRow(g *admin.Group, isOperator bool) node {
 func (p *settingsPage) render(bool) content {
 	return content{title: "Settings", menu: "/settings", body: group(
 		el("h1", "Settings"),
-		el("p.faint", "The settings that this node started with. Secrets are masked. "+
+		el("p.faint", "The settings that are in effect on this node. Secrets are masked. "+
 			"See docs/reference/configuration.md for what each key does."),
 		el("section", el("h2", "Configured"),
 			either(len(p.Set) > 0, settingsTable(p.Set), empty("All settings have their default values."))),
@@ -82,7 +82,8 @@ func (p *settingsPage) render(bool) content {
 
 func settingsTable(settings []admin.Setting) node {
 	return table("table.list.settings", headings("Key", "Value", "Source"), each(settings, func(s *admin.Setting) node {
-		return el("tr", cell("Key", el("b", s.Key)), cell("Value", el("span.name", s.Value)),
+		return el("tr", cell("Key", el("b", s.Key)),
+			cell("Value", el("span", el("span.name", s.Value), when(s.RestartRequired, el("small.warn", "changes at the next restart")))),
 			cell("Source", attr("class", "faint"), s.Source))
 	}))
 }

@@ -93,7 +93,7 @@ type settingsPage struct{ Set, Default []admin.Setting }
 func (c *Console) settings(*http.Request) (page, error) {
 	p := &settingsPage{}
 	for _, s := range c.Admin.Settings() {
-		if strings.HasPrefix(s.Source, "default") {
+		if strings.HasPrefix(s.Source, "default") && !s.RestartRequired {
 			p.Default = append(p.Default, s)
 		} else {
 			p.Set = append(p.Set, s)

@@ -97,7 +97,7 @@ func Start(t testing.TB, o Options) *Node {
 		Users: list, AcceptsUsers: func() bool { return true }, ShadowOf: func(string) string { return "" },
 		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Tracer: so.Tracer,
 		Bans: bans, Topics: topics, Log: log, LogLevel: new(loglevel.Override), RequestBytes: 1000 * admin.RequestSize,
-		Settings: []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}},
+		Settings: func() []admin.Setting { return []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}} },
 		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting, Backlogs: n.Store.Backlogs,
 		Problems:   func() []admin.Problem { return nil },
 		Durability: func() (bool, string) { return true, "acknowledged messages survive a power loss" },

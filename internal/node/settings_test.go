@@ -1,0 +1,124 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+func TestSettingsAfterReload(t *testing.T) {
+	const (
+		open = "a.port=0 a.allowAnonymous=true "
+		hook = "webhook.w.url=http://127.0.0.1:1/ webhook.w.topics="
+		tls  = open + "a.certFile=cert a.keyFile=key "
+	)
+	// In want, ! marks a value that lasts until a restart, and - a key that is not listed.
+	type reload struct{ listeners, global, want string }
+	cert, key := newKeyPair(t)
+	for name, tt := range map[string]struct {
+		start   string
+		reloads []reload
+	}{
+		"reloadable and not": {open, []reload{
+			{open, hook + "old drainTime=1s maxPayloadSize=7", "webhook.w.topics=old drainTime=1s maxPayloadSize=0!"},
+			{open, hook + "new webhook.w.headers=A:b", "webhook.w.topics=new webhook.w.headers=******** maxPayloadSize=0"},
+			{open, "", "webhook.w.topics=-"},
+		}},
+		"listener renamed": {open, []reload{
+			{"b.port=0 b.allowAnonymous=true", "", "listener.a.port=0! listener.b.port=- listener.b.allowAnonymous=-"},
+			{open, "", "listener.a.port=0"},
+		}},
+		"secured, then opened": {open, []reload{
+			{"a.port=0 a.passwordFile=users", "aclFile=acl", "listener.a.login=file listener.a.allowAnonymous=- aclFile=acl"},
+			{open, "", "listener.a.login=file! listener.a.passwordFile=users! listener.a.allowAnonymous=- aclFile=acl!"},
+		}},
+		"one listener of two": {open + "b.port=0 b.passwordFile=users b.aclFile=acl", []reload{{
+			"a.port=0 a.passwordFile=users b.port=0 b.passwordFile=others b.aclFile=off", "aclFile=acl",
+			"listener.a.passwordFile=users listener.b.passwordFile=users! listener.b.aclFile=acl! aclFile=acl",
+		}}},
+		"TLS changed, then removed": {tls, []reload{
+			{tls + "a.tlsMinVersion=1.3", "", "listener.a.tlsMinVersion=1.3"},
+			{open, "", "listener.a.tlsMinVersion=1.3! listener.a.certFile=cert! listener.a.keyFile=key!"},
+		}},
+		"TLS added": {open, []reload{{tls, "", "listener.a.certFile=- listener.a.keyFile=-"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := startSite(t, tt.start, "users", "", "others", "", "acl", "topic #", "cert", cert, "key", key)
+			for i, r := range tt.reloads {
+				testutil.Must(t, os.WriteFile(filepath.Join(s.dir, config.ConnectConf), []byte(siteConf(r.listeners)), 0o600))
+				next, _ := mustLoad(t, config.Options{ConfDir: s.dir, DataDir: s.cfg.Store.DataDir, Set: strings.Fields(r.global)})
+				s.reloads <- next
+				testutil.Receive(t, s.ready)
+				for pair := range strings.FieldsSeq(r.want) {
+					if key, want, _ := strings.Cut(pair, "="); s.shownSetting(key) != want {
+						t.Errorf("reload %d: %s is %q, want %q", i+1, key, s.shownSetting(key), want)
+					}
+				}
+			}
+		})
+	}
+}
+
+func (s *site) shownSetting(key string) string {
+	for _, v := range s.console.admin.Settings() {
+		if v.Key == key {
+			return strings.TrimPrefix(v.Value, s.dir+string(filepath.Separator)) + map[bool]string{true: "!"}[v.RestartRequired]
+		}
+	}
+	return "-"
+}
+
+func TestShutdownUsesReloadedSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := config.Options{DataDir: t.TempDir(), Set: strings.Fields(siteConf("a.port=1883 a.allowAnonymous=true"))}
+		cfg, _ := mustLoad(t, o)
+		o.Set = append(o.Set, "drainTime=1m", "serverReference=other:1883")
+		next, _ := mustLoad(t, o)
+		network, disk := memnet.New(), crashfs.New(1)
+		disk.Limit(10 << 30)
+		reloads, ready, exited := make(chan *config.Config, 1), make(chan *Node, 2), make(chan error, 1)
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go func() {
+			exited <- Run(ctx, cfg, slog.New(slog.DiscardHandler), Control{
+				Host: Host{Listen: network.NewHost().Listen, Disk: disk}, Reload: reloads, Ready: func(n *Node) { ready <- n },
+			})
+		}()
+		s := &simulated{Node: testutil.Receive(t, ready), t: t, clients: network.NewHost()}
+		clients := []*mqtttest.Client{s.connect("1"), s.connect("2"), s.connect("3")}
+		reloads <- next
+		stop()
+		if synctest.Wait(); len(s.sessions.Clients()) == 0 {
+			t.Error("all clients were disconnected at once")
+		}
+		for _, c := range clients {
+			if d := mqtttest.Expect[mqtt.Disconnect](c); d.ServerReference != "other:1883" {
+				t.Errorf("got %+v", d)
+			}
+		}
+		testutil.Must(t, <-exited)
+		time.Sleep(time.Minute)
+	})
+}
+
+func TestSuccessorShowsItsOwnSettings(t *testing.T) {
+	cfg, _ := mustLoad(t, config.Options{DataDir: t.TempDir()})
+	next, _ := mustLoad(t, config.Options{DataDir: t.TempDir(), Set: []string{"maxPayloadSize=7", "logFormat=json"}})
+	n := newNode(cfg, nil, Control{})
+	n.reloaded.Store(next)
+	if got := strings.Join(changedValues(cfg.Settings, n.successor().cfg.Settings), " "); got != "maxPayloadSize" {
+		t.Errorf("the changed settings are %q, want only maxPayloadSize", got)
+	}
+}
