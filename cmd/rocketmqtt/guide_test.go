@@ -46,8 +46,9 @@ func TestBackendGuide(t *testing.T) {
 	page := strings.NewReplacer("localhost:9091", "127.0.0.1:"+port, "http://localhost:8080", receiver.URL).Replace(string(text))
 	settings := map[string]string{"consoleAddress": "127.0.0.1", "consolePort": port}
 	for _, line := range guideLines(page, "properties") {
-		key, value, _ := strings.Cut(line, "=")
-		settings[key] = value
+		if key, value, ok := strings.Cut(line, "="); ok {
+			settings[key] = value
+		}
 	}
 	to := startBrokerIn(t, data, settings)
 	exe, err := os.Executable()

@@ -44,7 +44,7 @@ func bridgeRouteFields(s instance[Bridge]) []Key {
 		field(s, "address", "", bridgeAddresses(), func(b *Bridge) *[]bridge.Address { return &b.Addresses },
 			"Addresses of the remote broker that the bridge NAME connects to. An address without a scheme uses TLS if caFile, caPath "+
 				"or certFile is set. See docs/guides/bridges.md.", secretQuery),
-		field(s, "topics", "", texts(), func(b *Bridge) *string { return &b.topics },
+		field(s, "topics", "", bridgeRules(), func(b *Bridge) *string { return &b.topics },
 			"The topics to forward, as rules in mosquitto's format, separated by semicolons: "+
 				"pattern, direction (out, in or both), QoS, local prefix and remote prefix. Only QoS 1 and 2 survive an outage."),
 		field(s, "roundRobin", "false", bools(), func(b *Bridge) *bool { return &b.RoundRobin },
@@ -153,6 +153,13 @@ func named[T comparable](values map[string]T, shown ...string) kind[T] {
 			return shown[max(slices.IndexFunc(shown, func(s string) bool { return values[s] == v }), 0)]
 		},
 	}
+}
+
+// bridgeRules keeps the text for bridge.ParseRules, in whose syntax # and quotes have a meaning.
+func bridgeRules() kind[string] {
+	k := texts()
+	k.suspect = suspectRules
+	return k
 }
 
 func bridgeNotifications() kind[string] {

@@ -65,3 +65,27 @@ func TestUnusableNotificationTopic(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningsAboutBridgeRules(t *testing.T) {
+	for rules, want := range map[string]string{
+		`# out 1 "" site/; # in 1 cmd/ site-cmd/`: "",
+		`a out 1; # in 1; !b out 1`:               "",
+		`"living room/#" out 1 "" "my site/"`:     "",
+		`"" in 1 a "b c"`:                         "",
+		`a out 1 # to the cloud`:                  "",
+		`a out 1 # to the cloud; temporary`:       "ends at a semicolon",
+		`"a out 1"`:                               "enclosed in quotes",
+		`'a'`:                                     "enclosed in quotes",
+	} {
+		_, report, err := loadBridge("up.topics=" + rules)
+		got := ""
+		for _, w := range report.Warnings {
+			if strings.Contains(w, "comment") || strings.Contains(w, "quotes") {
+				got += w
+			}
+		}
+		if err != nil || (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("%s: got %q and %v, want %q", rules, got, err, want)
+		}
+	}
+}

@@ -23,7 +23,7 @@ type kind[T any] struct {
 	format   func(T) string
 	freeText bool // every value is accepted
 	// suspect, if set, says why a valid value is probably a mistake, or returns "". The text is
-	// printed after the key's name.
+	// printed after the key's name. For free text, it replaces likelyMistake.
 	suspect func(T) string
 }
 

@@ -274,7 +274,7 @@ func (l *loader) apply() {
 		}
 		if !k.FreeText {
 			value = unquoted(value)
-		} else if why := likelyMistake(value); why != "" {
+		} else if why := likelyMistake(value); why != "" && k.suspect == nil {
 			l.warn("%s: %s %s", s.from, k.Name, why)
 		}
 		if err := k.set(l.config, value); err != nil {

@@ -15,6 +15,10 @@ var (
 	secondURL = regexp.MustCompile(`[,;|]https?://`)
 	// bridgeRule matches the direction or QoS that follows the filter in a bridge's rule.
 	bridgeRule = regexp.MustCompile(`\s(in|out|both)(\s+[012]\b.*)?$`)
+	// quotedField matches a pattern or a prefix in quotes.
+	quotedField = regexp.MustCompile(`"[^"]*"`)
+	// ruleInComment matches text after a semicolon in a comment. A # that begins a rule is a filter.
+	ruleInComment = regexp.MustCompile(`[^\s;][ \t]+#.*;[ \t]*\S`)
 )
 
 // suspectCharacter finds the characters that come with text that is copied from a document.
@@ -42,6 +46,17 @@ func suspectURL(s string) string {
 		return "ends in punctuation, which is part of the URL"
 	}
 	return suspectCharacter(s)
+}
+
+func suspectRules(s string) string {
+	bare := quotedField.ReplaceAllString(s, `""`)
+	switch inner := unquoted(s); {
+	case inner != s && (s[0] == '\'' || bare == `""` && bridgeRule.MatchString(inner)):
+		return enclosedInQuotes
+	case ruleInComment.MatchString(bare):
+		return "has a comment that ends at a semicolon, after which another rule begins: put comments on their own line"
+	}
+	return ""
 }
 
 func suspectFilters(all []string) string {

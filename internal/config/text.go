@@ -28,6 +28,8 @@ func keepBackslashes(b []byte) []byte {
 	})
 }
 
+const enclosedInQuotes = "is enclosed in quotes, which are part of the value: remove them"
+
 const endsInComment = "ends in what looks like a comment, which is part of the value: put comments on their own line"
 
 // likelyMistake returns a warning if a free-text value contains something that its author probably
@@ -37,7 +39,7 @@ func likelyMistake(value string) string {
 	quoted := len(value) > 1 && strings.ContainsRune(`"'`, rune(value[0])) && value[0] == value[len(value)-1]
 	switch {
 	case quoted:
-		return "is enclosed in quotes, which are part of the value: remove them"
+		return enclosedInQuotes
 	case trailingComment.MatchString(value):
 		return endsInComment
 	}
