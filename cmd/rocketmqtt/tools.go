@@ -75,7 +75,9 @@ func findNode(from tools.Source, secure bool) (tools.Node, error) {
 		c := endpoint.SignatureCredentials(cfg, id)
 		return c.User, c.Password
 	}
-	return tools.Node{Addr: e.Addr, Socket: e.Socket, WebSocket: e.WebSocket, QUIC: e.QUIC, TLS: e.TLS, Credentials: sign}, err
+	return tools.Node{
+		Addr: e.Addr, Socket: e.Socket, WebSocket: e.WebSocket, QUIC: e.QUIC, TLS: e.TLS, Balancers: e.Balancers, Credentials: sign,
+	}, err
 }
 
 // askSecret prompts on the terminal, even if standard input carries messages.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -18,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
@@ -34,8 +34,8 @@ const (
 func (n *localNode) examineMessage(ctx context.Context, login endpoint.Credentials) []Finding {
 	l := testListener(n.cfg)
 	if l == nil {
-		return n.examineThroughAPI(ctx, Finding{Text: "no client was tested: doctor needs a listener without WebSocket, QUIC, " +
-			"client certificates or PROXY headers"})
+		return n.examineThroughAPI(ctx, Finding{Text: "no client was tested: doctor needs a listener without WebSocket, QUIC " +
+			"or client certificates"})
 	}
 	_, addr := dialAddress(l)
 	if binding := auth.Binding(l.BindClientID); login.User != "" && (binding == auth.BindEqual || binding == auth.BindReplace) {
@@ -141,15 +141,21 @@ func (n *localNode) isForeign(ctx context.Context, id string, answered bool) boo
 
 func dialListener(ctx context.Context, l *config.Listener) (*wire.Conn, error) {
 	network, addr := dialAddress(l)
-	dial := new(net.Dialer).DialContext
+	o := &client.Options{Addr: addr, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		nc, err := new(net.Dialer).DialContext(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return nc, client.SendProxyHeader(nc, l.Balancers)
+	}}
 	if l.TLS.Enabled {
 		pinned, err := endpoint.PinCertificate(l)
 		if err != nil {
 			return nil, err
 		}
-		dial = (&tls.Dialer{Config: pinned}).DialContext
+		o.TLS = pinned
 	}
-	nc, err := dial(ctx, network, addr)
+	nc, err := client.Open(ctx, o)
 	if err != nil {
 		return nil, err
 	}

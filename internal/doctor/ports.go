@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
@@ -39,22 +39,12 @@ func knownListeners(cfg *config.Config) []*config.Listener {
 func testListener(cfg *config.Config) *config.Listener {
 	for _, kind := range []server.Kind{server.TCP, server.TLS} {
 		for _, l := range knownListeners(cfg) {
-			if node.KindOf(l) == kind && !l.TLS.RequireClientCert && !needsProxyHeader(l) {
+			if node.KindOf(l) == kind && !l.TLS.RequireClientCert {
 				return l
 			}
 		}
 	}
 	return nil
-}
-
-// needsProxyHeader reports whether the listener treats connections from this machine as coming from
-// a load balancer.
-func needsProxyHeader(l *config.Listener) bool {
-	from := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
-	if addr, err := netip.ParseAddr(endpoint.Host(l.BindAddress)); err == nil {
-		from = []netip.Addr{addr}
-	}
-	return slices.ContainsFunc(l.Balancers, func(p netip.Prefix) bool { return slices.ContainsFunc(from, p.Contains) })
 }
 
 // examineHeldPorts is for a node that is not running. It reports the listeners whose address is in
@@ -103,7 +93,7 @@ func identifyProgram(ctx context.Context, l *config.Listener) (version string, a
 	}
 	c := wire.New(nc, mqtt.V311)
 	defer func() { _ = c.Close() }()
-	if node.KindOf(l) != server.TCP || c.Send(
+	if node.KindOf(l) != server.TCP || client.SendProxyHeader(nc, l.Balancers) != nil || c.Send(
 		&mqtt.Connect{Version: mqtt.V311, CleanStart: true, ClientID: []byte("doctor" + rand.Text()[:16])},
 		&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("$SYS/broker/version")}}}) != nil {
 		return "", true

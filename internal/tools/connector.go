@@ -166,6 +166,9 @@ func (c *Connector) open(ctx context.Context) (net.Conn, error) {
 // dial opens the socket to the broker.
 func (c *Connector) dial(ctx context.Context, network, addr string) (nc net.Conn, err error) {
 	defer func() {
+		if err == nil && c.o.proxy == nil {
+			err = client.SendProxyHeader(nc, c.node.Balancers)
+		}
 		if err != nil {
 			err = dialError{err}
 		}

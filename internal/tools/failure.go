@@ -6,10 +6,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"syscall"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -95,7 +97,7 @@ func (o *options) report(err error) int {
 func dialFailure(err error) error {
 	f := &failure{status: exitFailed, cause: err}
 	var lookup *net.DNSError
-	var errno syscall.Errno
+	var system syscall.Errno
 	var op *net.OpError
 	var dial dialError
 	switch {
@@ -105,8 +107,8 @@ func dialFailure(err error) error {
 		f.status, f.stderr, f.explain = exitTLS, textTLS, isGoRestriction(err)
 	case errors.As(err, &lookup):
 		f.stderr = "Unable to connect (Lookup error.).\n"
-	case errors.As(err, &errno):
-		f.stderr = "Error: " + Strerror(errno) + "\n"
+	case errors.As(err, &system):
+		f.stderr = "Error: " + Strerror(system) + "\n"
 	case errors.As(err, &op) && strings.HasPrefix(op.Op, "socks"):
 		f.status, f.stderr = exitProxy, "Error: Proxy error.\n"
 	default:
@@ -115,11 +117,25 @@ func dialFailure(err error) error {
 	return f
 }
 
+func isClosedByPeer(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, errno.ConnReset)
+}
+
+// explainEarlyClose lists the causes of a connection that ends before CONNACK. They look the same
+// to a client.
+func (n *Node) explainEarlyClose() error {
+	guess := "it may require TLS or a PROXY header from this address, or may not be an MQTT broker"
+	if n.TLS != nil || n.WebSocket != "" { // the handshake has ruled out both
+		guess = "it may not be an MQTT broker"
+	}
+	return fmt.Errorf("%s closed the connection without a CONNACK: %s; its log should have the reason", cmp.Or(n.Socket, n.Addr), guess)
+}
+
 // Strerror returns the C library's text for the system error in err.
 func Strerror(err error) string {
 	text := err.Error()
-	if errno := syscall.Errno(0); errors.As(err, &errno) {
-		text = errno.Error()
+	if system := syscall.Errno(0); errors.As(err, &system) {
+		text = system.Error()
 	}
 	return strings.ToUpper(text[:1]) + text[1:]
 }

@@ -136,6 +136,9 @@ func (s *session) connect(ctx context.Context) error {
 	nc, err := s.broker.open(dialCtx)
 	cancel()
 	if err != nil {
+		if isClosedByPeer(err) && !errors.As(err, new(dialError)) {
+			err = fmt.Errorf("%w: the port may speak another protocol, or require a PROXY header from this address", err)
+		}
 		if n := &s.broker.node; (n.WebSocket != "" || n.QUIC) && ctx.Err() == nil {
 			return err // mosquitto's tools have no text for this
 		}
@@ -235,9 +238,8 @@ func (s *session) lost(p incoming) error {
 	case malformed != nil:
 		return &failure{status: exitProtocol, stderr: textProtocol, cause: cause}
 	case isTLSAlert(cause): // in TLS 1.3, a rejected client certificate shows only now
-	case errors.Is(cause, io.EOF) && s.connack == nil:
-		cause = fmt.Errorf("%s closed the connection without a CONNACK: it may require TLS, or may not be an MQTT broker",
-			s.broker.node.Addr)
+	case isClosedByPeer(cause) && s.connack == nil:
+		cause = s.broker.node.explainEarlyClose()
 	case errors.Is(cause, io.EOF):
 		cause = errors.New("the broker closed the connection")
 	case s.connack == nil:

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 )
 
 // Env is the environment in which a tool runs.
@@ -45,6 +46,8 @@ type Node struct {
 	QUIC      bool
 	// TLS accepts only the broker's own certificate. It is nil if the listener does not use TLS.
 	TLS *tls.Config
+	// Balancers are the addresses from which the listener expects a PROXY header.
+	Balancers []netip.Prefix
 	// Credentials returns the signature credentials for a client ID, or empty strings.
 	Credentials func(clientID string) (user, password string)
 }

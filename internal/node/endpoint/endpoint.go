@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"net/netip"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
@@ -22,14 +23,18 @@ type Endpoint struct {
 	Socket    string // path of a Unix socket to connect to instead of Addr
 	WebSocket string // URL path; empty for plain MQTT
 	QUIC      bool
-	TLS       *tls.Config // accepts only the listener's certificate; nil if TLS is not used
+	TLS       *tls.Config    // accepts only the listener's certificate; nil if TLS is not used
+	Balancers []netip.Prefix // the addresses from which the listener expects a PROXY header
 }
 
 // Find returns the best listener for a client on this machine. It prefers TCP, then TLS, a Unix
 // socket, WebSocket and QUIC. If secure is set, it returns only a listener that uses TLS.
 func Find(cfg *config.Config, secure bool) (e Endpoint, err error) {
 	rank := func(l *config.Listener) int {
-		if l.Socket != "" {
+		switch {
+		case l.TLS.RequireClientCert && !l.TLS.Enabled: // only a load balancer can pass
+			return 6
+		case l.Socket != "":
 			return 2
 		}
 		return map[server.Kind]int{server.TCP: 0, server.TLS: 1, server.WS: 3, server.WSS: 4, server.QUIC: 5}[node.KindOf(l)]
@@ -47,6 +52,7 @@ func Find(cfg *config.Config, secure bool) (e Endpoint, err error) {
 	if e.Addr, e.Socket = "localhost:0", l.Socket; l.Socket == "" {
 		e.Addr = net.JoinHostPort(Host(l.BindAddress), l.Port.String())
 	}
+	e.Balancers = l.Balancers
 	if l.Protocol == config.ProtocolWebSocket {
 		e.WebSocket = "/mqtt"
 	}
