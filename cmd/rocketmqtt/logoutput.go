@@ -118,7 +118,7 @@ func (t *topicLog) Write(b []byte) (int, error) {
 	}
 }
 
-// run publishes lines until stop is closed. The severity is the first letter of the level.
+// run publishes lines until stop is closed. Every line goes to the first letter of its level.
 func (t *topicLog) run(stop <-chan struct{}, publish func(severity string, line []byte)) {
 	for {
 		select {
@@ -126,6 +126,26 @@ func (t *topicLog) run(stop <-chan struct{}, publish func(severity string, line 
 			return
 		case line := <-t.lines:
 			publish(levelOf(line).String()[:1], line)
+			if severity := mosquittoSeverity(line); severity != "" {
+				publish(severity, line)
+			}
 		}
 	}
+}
+
+// mosquittoSeverity returns the topic below $SYS/broker/log on which mosquitto reports the event in
+// a line, or "" if that follows from the level. As in levelOf, no text of a client comes first.
+func mosquittoSeverity(line []byte) string {
+	_, rest, _ := bytes.Cut(line, []byte("msg"))
+	message, _, _ := bytes.Cut(bytes.TrimLeft(rest, `=":`), []byte(`"`))
+	switch string(message) {
+	case "client subscribed":
+		return "M/subscribe"
+	case "client unsubscribed":
+		return "M/unsubscribe"
+	case "client connected", "client disconnected", "client refused", "client disconnected by the server", "duplicate client ID",
+		"message not sent", "bridge changed state", "bridge is down":
+		return "N"
+	}
+	return ""
 }

@@ -43,7 +43,8 @@ func processKeys() []Key {
 	}
 	return []Key{
 		key(ServiceConf, "logDestinations", "", logDestinations(), func(c *Config) *[]string { return &c.Log.Destinations },
-			"Where the log is written. topic publishes each line except debug messages to $SYS/broker/log/E, W or I, by its level. "+
+			"Where the log is written. topic publishes each line except debug messages to $SYS/broker/log/E, W or I, by its level, "+
+				"and the lines about connections and subscriptions also to mosquitto's N, M/subscribe and M/unsubscribe. "+
 				"Default: file if logFile is set, otherwise stderr.", reloadable),
 		key(ServiceConf, "logFile", "", files(), func(c *Config) *string { return &c.Log.File },
 			"File that the log is appended to. SIGHUP reopens it, so that it can be rotated. "+

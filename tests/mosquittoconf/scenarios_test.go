@@ -225,7 +225,7 @@ func noRetained(r *run) {
 // logTopic waits for a connection to appear under $SYS/broker/log.
 func logTopic(r *run) {
 	reader := r.mustConnect("mqtt", "mqtt-a2")
-	reader.subscribe(0, "$SYS/broker/log/#")
+	reader.subscribe(0, "$SYS/broker/log/N")
 	r.mustConnect("mqtt", "mqtt-announced")
 	for !slices.ContainsFunc(reader.messages, func(m string) bool { return strings.Contains(m, "mqtt-announced") }) {
 		reader.next()
