@@ -13,7 +13,7 @@ import (
 type publish struct {
 	Body struct {
 		Topic          string            `json:"topic" minLength:"1" maxLength:"65535" doc:"The topic, without wildcards."`
-		Payload        string            `json:"payload,omitempty" doc:"The payload. It is empty if omitted."`
+		Payload        jsonPayload       `json:"payload,omitempty" doc:"The payload. A string stands for its content, and any other JSON value is published as it is written. It is empty if omitted or null."`
 		Encoding       string            `json:"encoding,omitempty" enum:"text,base64" default:"text" doc:"The encoding of payload."`
 		QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"2" default:"1" doc:"The QoS of the message."`
 		Retain         bool              `json:"retain,omitempty" doc:"Retain the message for later subscribers. With an empty payload, this clears the retained message."`
@@ -98,7 +98,7 @@ func (api *API) messageRoutes() {
 	route(api, operator.Publish, http.MethodPost, "/publish", "Publish a message, and wait until it is durable",
 		func(ctx context.Context, in *publish) (admin.Published, error) {
 			b := &in.Body
-			payload, err := decodePayload(b.Payload, b.Encoding)
+			payload, err := b.Payload.decode(b.Encoding)
 			if err != nil {
 				return admin.Published{}, err
 			}

@@ -20,7 +20,7 @@ const maxRequestTimeout = 300 * time.Second
 type command struct {
 	Body struct {
 		Topic          string            `json:"topic" minLength:"1" doc:"The topic of the command, without wildcards."`
-		Payload        string            `json:"payload,omitempty" doc:"The payload. It is empty if omitted."`
+		Payload        jsonPayload       `json:"payload,omitempty" doc:"The payload. A string stands for its content, and any other JSON value is published as it is written. It is empty if omitted or null."`
 		Encoding       string            `json:"encoding,omitempty" enum:"text,base64" default:"text" doc:"The encoding of payload."`
 		QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"1" default:"1" doc:"The QoS of the command. It cannot be 2, because a QoS 2 delivery continues after the message has expired."`
 		Timeout        float64           `json:"timeout,omitempty" minimum:"0.01" maximum:"300" default:"10" doc:"How many seconds to wait for the reply. The command then expires."`
@@ -66,7 +66,7 @@ func (api *API) request(ctx context.Context, in *command) (*admin.Reply, error) 
 			Hint: "let the device repeat the correlation data, or put {id} into the response topic",
 		}
 	}
-	payload, err := decodePayload(b.Payload, b.Encoding)
+	payload, err := b.Payload.decode(b.Encoding)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -146,19 +145,4 @@ func Audit(ctx context.Context, log *slog.Logger, history *admin.History, action
 
 func (api *API) audit(ctx context.Context, action, about string, err error) {
 	Audit(ctx, api.log, api.history, action, about, err)
-}
-
-// decodePayload returns the payload of a message to publish.
-func decodePayload(payload, encoding string) ([]byte, error) {
-	if encoding != "base64" {
-		return []byte(payload), nil
-	}
-	b, err := base64.StdEncoding.DecodeString(payload)
-	if err != nil {
-		return nil, &admin.Error{
-			Kind: admin.Invalid, Title: "the payload is not valid Base64", Detail: err.Error(),
-			Hint: "use standard Base64, or omit encoding to send the payload as text",
-		}
-	}
-	return b, nil
 }
