@@ -18,7 +18,8 @@ func TestCommandsAcrossNodes(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	data, settings := t.TempDir(), map[string]string{"NAMESRV_ADDR": c.Namesrv(), "store": "rocketmq", "consolePort": "off"}
 	startBrokerIn(t, data, settings)
-	to := startBrokerIn(t, t.TempDir(), settings)
+	otherData := t.TempDir()
+	to := startBrokerIn(t, otherData, settings)
 	connect := func() *mqtttest.Client {
 		return mqtttest.Connect(t, net.JoinHostPort(to[1], to[3]), mqtttest.Hello("pump", mqtttest.Persistent))
 	}
@@ -36,6 +37,23 @@ func TestCommandsAcrossNodes(t *testing.T) {
 	device.PublishPacket(reply)
 	if got := testutil.Receive(t, result); got != "0 2.4 bar" {
 		t.Errorf("the request ended with %q", got)
+	}
+
+	for _, dirs := range [][2]string{{data, otherData}, {otherData, data}} {
+		request := func(dir string) {
+			code, out, stderr := run(t, "messages", "request", "fleet/cmd", "on", "--any-reply", "--wait", "1m", "--data-dir", dir)
+			result <- fmt.Sprint(code, " ", out, stderr)
+		}
+		go request(dirs[0])
+		device.Receive()
+		request(dirs[1])
+		if got := <-result; !strings.Contains(got, "another request is waiting") {
+			t.Errorf("the overlapping request ended with %q", got)
+		}
+		device.Publish("fleet/cmd/response", dirs[0], 1)
+		if got := testutil.Receive(t, result); got != "0 "+dirs[0] {
+			t.Errorf("the request ended with %q", got)
+		}
 	}
 
 	device.Disconnect()

@@ -113,8 +113,10 @@ const (
 	ReservedLevel = "$mqtt-import"
 	// ReceiptPrefix starts the topics of package receipt.
 	ReceiptPrefix = ReservedLevel + "/receipt/"
-	factPrefix    = ReservedLevel + "/bridge/"
-	voidPrefix    = ReservedLevel + "/rewind/"
+	// ClaimsTopic holds the claims of API requests on their response topics.
+	ClaimsTopic = ReceiptPrefix + "claims"
+	factPrefix  = ReservedLevel + "/bridge/"
+	voidPrefix  = ReservedLevel + "/rewind/"
 )
 
 // IsReservedTopic reports whether a message was stored without being published. It is a carrier of

@@ -128,11 +128,14 @@ type Admin struct {
 	merger   retainedMerger
 	purger   purger
 	replies  *replies
+	reserved reservations
+	claims   *claimLog
 }
 
 // New returns an Admin for a running node. The caller must call Close.
 func New(o Options) *Admin {
-	a := &Admin{opts: o, replies: newReplies(&o)}
+	a := &Admin{opts: o, replies: newReplies(&o), claims: newClaimLog(&o)}
+	a.reserved.clients = map[string]map[string]bool{}
 	a.startPurging()
 	return a
 }

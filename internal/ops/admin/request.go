@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -81,6 +82,14 @@ func (a *Admin) Request(ctx context.Context, r *Request) (*Reply, error) {
 			Hint: "try again, use more nodes, or raise memoryLimit and the open file limit",
 		})
 	}
+	if !strings.Contains(r.ResponseTopic, c.id) && r.AnyReply {
+		release, refusal := a.reserveReplies(ctx, c)
+		if refusal != nil {
+			a.replies.release(c)
+			return nil, refusal
+		}
+		defer release()
+	}
 	var stopWatching func()
 	c.mayHaveSent, stopWatching = a.opts.Sessions.WatchSends(c.command.Origin, r.Client)
 	defer stopWatching()
@@ -102,6 +111,12 @@ func (a *Admin) Request(ctx context.Context, r *Request) (*Reply, error) {
 	case <-a.replies.closed:
 	}
 	return nil, c.fail(true, &Error{Kind: Unavailable, Title: "the node has stopped waiting for the reply", Hint: retryHint})
+}
+
+// isRequestID reports whether correlation data has the form of a call's ID.
+func isRequestID(b []byte) bool {
+	const length, alphabet = 26, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567" // of rand.Text
+	return len(b) == length && len(bytes.Trim(b, alphabet)) == 0
 }
 
 const retryHint = "repeat the request only if the device can safely get the command twice"

@@ -111,6 +111,9 @@ func (t *responseTopic) Deliver(rec *store.Record, _ []*router.Subscription) {
 		t.offerLocked(c, rec)
 		return
 	}
+	if isRequestID(p.CorrelationData) { // its request has ended, or waits on another node
+		return
+	}
 	for _, c := range t.uncorrelated {
 		if rec.Offset < 0 || !cursor.Below(rec.Position, c.start) {
 			t.offerLocked(c, rec)

@@ -116,6 +116,7 @@ func ownFailures() map[string]causes {
 		},
 		"POST /request": {
 			invalid:     "A topic, the payload or a property is invalid.",
+			conflict:    "Another request with anyReply is waiting for the same reply. The command was not sent.",
 			unavailable: "Too many requests are waiting, or the store refused the command. See mayHaveArrived.",
 
 			http.StatusRequestEntityTooLarge: "For this operation, the limit is 64 KiB.",

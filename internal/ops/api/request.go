@@ -13,9 +13,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
-// maxRequestTimeout is the maximum of the field timeout.
-const maxRequestTimeout = 300 * time.Second
-
 // command is the request to publish a message and wait for its reply.
 type command struct {
 	Body struct {
@@ -25,7 +22,7 @@ type command struct {
 		QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"1" default:"1" doc:"The QoS of the command. It cannot be 2, because a QoS 2 delivery continues after the message has expired."`
 		Timeout        float64           `json:"timeout,omitempty" minimum:"0.01" maximum:"300" default:"10" doc:"How many seconds to wait for the reply. The command then expires."`
 		ResponseTopic  string            `json:"responseTopic,omitempty" doc:"The topic of the reply. The default is topic followed by /response. The reply must repeat the command's correlation data, unless this topic contains {id}. In that case, a random ID replaces the first {id} in both topics and in a text payload."`
-		AnyReply       bool              `json:"anyReply,omitempty" doc:"Take the next message on responseTopic as the reply, even without correlation data. Requires the operator role."`
+		AnyReply       bool              `json:"anyReply,omitempty" doc:"Take the next message on responseTopic as the reply, even without correlation data. Only one such request can wait for a topic, unless each names a different client. Requires the operator role."`
 		Client         string            `json:"client,omitempty" doc:"The client ID of the device. If it is set, only this client's reply counts, so omit it for a device behind a bridge. If the client has a session here, mayHaveArrived ignores the other subscribers, except for those that are known to forward messages."`
 		Receipt        bool              `json:"receipt,omitempty" doc:"Record which clients acknowledge the command, for GET /receipt."`
 		ContentType    string            `json:"contentType,omitempty" doc:"The MQTT 5 content type, such as application/json."`
@@ -54,7 +51,7 @@ func (api *API) requestRoutes() {
 func allowWaiting(ctx huma.Context, next func(huma.Context)) {
 	_, w := humago.Unwrap(ctx)
 	// on error, the usual timeout applies
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxRequestTimeout + writeTimeout))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(admin.MaxRequestTimeout + writeTimeout))
 	next(ctx)
 }
 

@@ -112,6 +112,34 @@ func TestResponseTopicRevealsOnlyTheReply(t *testing.T) {
 	s.expectReply(result, "for the operator")
 }
 
+func TestOneReplyAnswersOneRequest(t *testing.T) {
+	s := serve(t, nil)
+	lamp, fan := s.node.Connect("lamp"), s.node.Connect("fan")
+	lamp.Subscribe("set", 0)
+	start := func(client string) <-chan answer {
+		return s.startRequest(t.Context(), "",
+			fmt.Sprintf(`{"topic":"set","payload":%q,"client":%[1]q,"responseTopic":"state","anyReply":true,"timeout":300}`, client))
+	}
+	first := start("")
+	old := lamp.ExpectMessage("set", "", 0)
+	s.expectOutcome(start(""), http.StatusConflict, false)
+	s.expectOutcome(start("fan"), http.StatusConflict, false)
+	lamp.Publish("state", "1", 1)
+	s.expectReply(first, "1")
+
+	first = start("lamp")
+	lamp.ExpectMessage("set", "lamp", 0)
+	second := start("fan")
+	lamp.ExpectMessage("set", "fan", 0)
+	s.expectOutcome(start(""), http.StatusConflict, false)
+	s.expectOutcome(start("fan"), http.StatusConflict, false)
+	reply(lamp, old, "late")
+	fan.Publish("state", "3", 1)
+	lamp.Publish("state", "2", 1)
+	s.expectReply(first, "2")
+	s.expectReply(second, "3")
+}
+
 func TestWaitingRequestsHaveTheirOwnLimit(t *testing.T) {
 	const body = `{"topic":"cmd","timeout":300}`
 	s := serve(t, users(t))

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// tag lets RocketMQ applications that consume the default topic filter receipts out.
-	tag = "MQTT_RECEIPT"
+	// Tag lets RocketMQ applications that consume the default topic filter receipts out.
+	Tag = "MQTT_RECEIPT"
 	// maxWaiting limits the receipts that wait for the store, at 17 bytes each. Receipts of the
 	// kind Sent may use only half of it, so that a broadcast leaves room for its acknowledgments.
 	maxWaiting = 1 << 17
@@ -63,7 +63,7 @@ func (w *Writer) run() {
 		done := &batch{dropped: w.Dropped}
 		done.Add(len(entries))
 		for _, e := range entries {
-			w.Append(&store.Message{Topic: e.key.topic(), Payload: []byte{byte(e.kind)}, QoS: 1, Tag: tag}, done, 0)
+			w.Append(&store.Message{Topic: e.key.topic(), Payload: []byte{byte(e.kind)}, QoS: 1, Tag: Tag}, done, 0)
 		}
 		done.Wait()
 		close(stored)
