@@ -10,7 +10,9 @@ import (
 )
 
 func TestLogTopics(t *testing.T) {
-	to := startBroker(t, map[string]string{"logDestinations": "stderr,topic", "logConnections": "true", "logSubscriptions": "true"})
+	to := startBroker(t, map[string]string{
+		"logLevel": "info", "logDestinations": "stderr,topic", "logConnections": "true", "logSubscriptions": "true",
+	})
 	addr := net.JoinHostPort(to[1], to[3])
 	monitor := mqtttest.Connect(t, addr, mqtttest.Hello("monitor"))
 	monitor.Subscribe("$SYS/broker/log/#", 0)

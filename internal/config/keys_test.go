@@ -45,7 +45,8 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 		"equal", "emqx4", "GET", "drop", "daemon", "a tag=b",
 	}
 	set := map[string]string{
-		"Auth.LoopbackOnly": "allowAnonymous", "Risks": "several", "Settings": "all", // derived in complete
+		"Auth.LoopbackOnly": "allowAnonymous", "Risks": "several", // derived in complete
+		"Settings":   "all",
 		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package node
 		"HTTP.Dial":                   "node.Host",
 		"Auth.Functions.Authenticate": "Options.Functions", "Auth.Functions.Authorize": "Options.Functions",

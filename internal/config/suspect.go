@@ -17,7 +17,8 @@ var (
 	bridgeRule = regexp.MustCompile(`\s(in|out|both)(\s+[012]\b.*)?$`)
 	// quotedField matches a pattern or a prefix in quotes.
 	quotedField = regexp.MustCompile(`"[^"]*"`)
-	// ruleInComment matches text after a semicolon in a comment. A # that begins a rule is a filter.
+	// ruleInComment matches text after a semicolon in a comment. A # that begins a rule is
+	// a filter.
 	ruleInComment = regexp.MustCompile(`[^\s;][ \t]+#.*;[ \t]*\S`)
 )
 

@@ -121,6 +121,12 @@ func isClosedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, errno.ConnReset)
 }
 
+// isHandshakeCutShort reports whether a server has ended a TLS or WebSocket handshake without
+// giving a reason.
+func isHandshakeCutShort(err error) bool {
+	return !errors.As(err, new(dialError)) && (isClosedByPeer(err) || strings.HasSuffix(err.Error(), "but got 400"))
+}
+
 // explainEarlyClose lists the causes of a connection that ends before CONNACK. They look the same
 // to a client.
 func (n *Node) explainEarlyClose() error {

@@ -136,7 +136,7 @@ func (s *session) connect(ctx context.Context) error {
 	nc, err := s.broker.open(dialCtx)
 	cancel()
 	if err != nil {
-		if isClosedByPeer(err) && !errors.As(err, new(dialError)) {
+		if isHandshakeCutShort(err) {
 			err = fmt.Errorf("%w: the port may speak another protocol, or require a PROXY header from this address", err)
 		}
 		if n := &s.broker.node; (n.WebSocket != "" || n.QUIC) && ctx.Err() == nil {
