@@ -1,19 +1,24 @@
 package main
 
 import (
-	"net"
+	"bufio"
 	"strings"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func TestLogTopics(t *testing.T) {
-	to := startBroker(t, map[string]string{
-		"logLevel": "info", "logDestinations": "stderr,topic", "logConnections": "true", "logSubscriptions": "true",
-	})
-	addr := net.JoinHostPort(to[1], to[3])
+	cmd := rocketmqtt(t, strings.Fields("serve --set bindAddress=127.0.0.1 --set mqttPort=0 --set mqttWsPort=off --set exporterPort=off "+
+		"--set consolePort=off --set logDestinations=stderr,topic --set logConnections=true --set logSubscriptions=true")...)
+	log, err := cmd.StderrPipe()
+	testutil.Must(t, err)
+	testutil.Must(t, cmd.Start())
+	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
+	_, addr, _ := strings.Cut(waitFor(t, bufio.NewScanner(log), "msg=ready"), "tcp=")
+	addr, _, _ = strings.Cut(addr, " ")
 	monitor := mqtttest.Connect(t, addr, mqtttest.Hello("monitor"))
 	monitor.Subscribe("$SYS/broker/log/#", 0)
 	expect := func(severities ...string) {
