@@ -194,7 +194,7 @@ func (f *fleet) compareClients(c *comparison) {
 		default:
 			c.equal(got.ID+": received, sent, unacknowledged, behind", []any{conn.Received, conn.Sent, conn.Unacknowledged, conn.Behind},
 				[]any{d.received, d.sent, d.unacknowledged, d.waiting > 0})
-			c.shows(page, "%s online alice %s MQTT 5, tcp %d %d", got.ID, conn.Address, d.received, d.sent)
+			c.shows(page, "%s online alice %s MQTT 5, tcp %d %d %d", got.ID, conn.Address, d.received, d.sent, d.unacknowledged)
 		}
 		if d != nil {
 			details := query[admin.Client](f, "/client?id="+got.ID)

@@ -30,6 +30,7 @@ type Client struct {
 	Connection *Connection `json:"connection,omitempty" doc:"Present only if the client is connected to this node."`
 	Session    *Session    `json:"session,omitempty" doc:"Present only if the session is persistent."`
 	Filters    []Filter    `json:"filters" doc:"The client's subscriptions. For a client on another node, they are only known if its session is persistent."`
+	Bridge     string      `json:"bridge,omitempty" doc:"Present if the session belongs to a bridge or webhook: its state in GET /bridges, or failing if it is connected but some messages fail."`
 }
 
 // Connection describes a client's connection to this node.
@@ -80,7 +81,7 @@ func (a *Admin) Client(id string) (*Client, error) {
 	if err != nil {
 		return nil, storeError(err)
 	}
-	one := &Client{ID: id, State: Offline, Filters: []Filter{}}
+	one := &Client{ID: id, State: Offline, Filters: []Filter{}, Bridge: a.bridgeConditions()(id)}
 	if stored != nil {
 		one.fillFromSession(a.clock(), a.opts.Sessions.Stored(stored))
 	}

@@ -21,6 +21,7 @@ type ClientEntry struct {
 	Expires    *time.Time   `json:"expires,omitempty" doc:"When the session of an offline client expires. Absent if it never does."`
 	Connection *Connection  `json:"connection,omitempty" doc:"Present only if the client is connected to this node."`
 	Backlog    *BacklogSize `json:"backlog,omitempty" doc:"Present only with sort=backlog, on a standalone broker."`
+	Bridge     string       `json:"bridge,omitempty" doc:"Present if the session belongs to a bridge or webhook: its state in GET /bridges, or failing if it is connected but some messages fail."`
 }
 
 // ClientPage is one page of the client list.
@@ -258,7 +259,9 @@ func (l *clientListing) page(order, stoppedAt string) *ClientPage {
 		l.rows = l.rows[:l.limit]
 		p.Next = l.rows[l.limit-1].key.cursor(order)
 	}
+	conditionOf := l.a.bridgeConditions()
 	for _, r := range l.rows {
+		r.entry.Bridge = conditionOf(r.entry.ID)
 		if r.state != nil {
 			r.entry.Connection = connectionOf(r.state)
 		}

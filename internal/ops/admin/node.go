@@ -55,49 +55,6 @@ func (a *Admin) setting(key string) string {
 	return ""
 }
 
-// Group is a shared subscription group.
-type Group struct {
-	Name    string   `json:"name" doc:"$share/name/filter"`
-	Members []string `json:"members" doc:"The client IDs of up to 100 members that are connected to this node or have a persistent session."`
-	Count   int      `json:"count" doc:"The number of such members. It omits members without a persistent session on other nodes."`
-	Pending int      `json:"pending" doc:"Messages that members on this node have not acknowledged yet."`
-	Lag     int64    `json:"lag" doc:"How far this node's part of the group is behind the end of the log, in records."`
-	Ordered bool     `json:"ordered,omitempty" doc:"The group is ordered. A cluster node knows this only while it has members."`
-}
-
-const maxMembers = 100
-
-// Groups returns up to MaxPageSize shared subscription groups, sorted by name.
-func (a *Admin) Groups() ([]Group, error) {
-	stored, err := a.opts.Store.Groups()
-	if err != nil {
-		return nil, storeError(err)
-	}
-	byName := map[string]*Group{}
-	for i := range stored {
-		byName[stored[i].Filter] = &Group{Name: stored[i].Filter, Members: stored[i].Members}
-	}
-	for _, here := range a.opts.Sessions.GroupStates() {
-		g := byName[here.Name]
-		if g == nil {
-			g = &Group{Name: here.Name}
-			byName[here.Name] = g
-		}
-		g.Members = append(g.Members, here.Members...)
-		g.Pending, g.Lag, g.Ordered = here.Pending, here.Lag, here.Ordered
-	}
-	all := make([]Group, 0, len(byName))
-	for _, g := range byName {
-		slices.Sort(g.Members)
-		g.Members = slices.Compact(g.Members)
-		g.Count = len(g.Members)
-		g.Members = append([]string{}, g.Members[:min(g.Count, maxMembers)]...)
-		all = append(all, *g)
-	}
-	slices.SortFunc(all, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
-	return all[:min(len(all), MaxPageSize)], nil
-}
-
 // Storage describes the message store.
 type Storage struct {
 	Kind       string   `json:"kind" enum:"embedded,rocketmq" doc:"The kind of store."`

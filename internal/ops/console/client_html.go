@@ -12,7 +12,7 @@ func (p *clientPage) render(isOperator bool) content {
 	badge, details := el("span.state.away", "no session"), empty("This client is not connected and has no session.")
 	var actions, subscriptions node
 	if p.Client != nil {
-		badge, details, subscriptions = stateBadge(p.State), p.details(), p.subscriptions()
+		badge, details, subscriptions = stateBadge(p.State, p.Bridge), p.details(), p.subscriptions()
 		actions = group(
 			when(p.State == admin.Online, el("a.button", href("/client/disconnect", "id", p.ID), "Disconnect…")),
 			when(p.Session != nil, rewindLink("session", p.ID)),

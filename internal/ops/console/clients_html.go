@@ -61,7 +61,8 @@ func (p *clientsPage) results() node {
 	case len(p.Clients) > 0:
 		list = table("table.list.clients", group(
 			p.heading("Client", admin.SortByID), headings("State", "User", "Address"), p.heading("In", "received"),
-			p.heading("Out", "sent"), p.heading("Lag", "lag"), p.heading("Connected for", "newest"),
+			p.heading("Out", "sent"), p.heading("Unacknowledged", "unacknowledged"), p.heading("Lag", "lag"),
+			p.heading("Connected for", "newest"),
 		), each(p.Clients, clientRow))
 	case p.Next != "":
 		list = empty("No match among the clients searched so far.")
@@ -98,11 +99,13 @@ func (p *clientsPage) heading(title, order string) node {
 }
 
 func clientRow(c *admin.ClientEntry) node {
-	identity := group(el("td.who", clientLink(c.ID)), el("td", stateBadge(c.State)), cell("User", c.User))
+	identity := group(el("td.who", clientLink(c.ID)), el("td", stateBadge(c.State, c.Bridge)), cell("User", c.User))
 	if conn := c.Connection; conn != nil {
 		return el("tr", identity,
 			el("td.whole", either(hasPort(conn.Address), conn.Address, "in-process"), " ", el("small", conn.Protocol, ", ", conn.Listener)),
 			numberCell("In", count(conn.Received)), numberCell("Out", count(conn.Sent)),
+			numberCell("Unacknowledged",
+				el(either(conn.Window > 0 && conn.Unacknowledged >= conn.Window, "b.warn", "span"), count(conn.Unacknowledged))),
 			numberCell("Lag", either(conn.Behind, el("b.warn", count(conn.Lag)), group("0"))),
 			numberCell("Connected for", ago(conn.Since)))
 	}
@@ -110,5 +113,5 @@ func clientRow(c *admin.ClientEntry) node {
 	if c.State == admin.Offline {
 		remark = group("session ", when(c.Expires != nil, "expires "), timestampOr(c.Expires, "never expires"))
 	}
-	return el("tr", identity, el("td.faint", attr("colspan", "5"), remark))
+	return el("tr", identity, el("td.faint", attr("colspan", "6"), remark))
 }

@@ -51,6 +51,7 @@ func New(o Options) *Console {
 	c.handleView("/{$}", c.overview)
 	c.handleView("/clients", c.clients)
 	c.handleView("/client", c.client)
+	c.handleView("/groups", c.groups)
 	c.handleView("/topics", c.topics)
 	c.mux.HandleFunc("GET /payload", c.downloadPayload)
 	c.handleView("/activity", c.activity)

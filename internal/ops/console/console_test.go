@@ -43,7 +43,13 @@ type browser struct {
 // provisioner factory.
 func open(t *testing.T, login bool) *browser {
 	t.Helper()
-	b := &browser{t: t, node: admintest.Start(t, admintest.Options{})}
+	return openWith(t, login, nil)
+}
+
+// openWith is like open, and lets change modify the options of the node's Admin.
+func openWith(t *testing.T, login bool, change func(*admin.Options)) *browser {
+	t.Helper()
+	b := &browser{t: t, node: admintest.Start(t, admintest.Options{Admin: change})}
 	var accounts *operator.Accounts
 	if login {
 		text := ""
@@ -133,11 +139,11 @@ func TestNamesAreEscaped(t *testing.T) {
 		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true,
 		"/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true, "/topics?search=" + q: true,
 		"/topics?branch=" + q + "/": true, "/topics?open=" + q + "/": true, "/retained/clear?filter=" + q: true,
-		"/activity": true, "/activity?client=" + q: true, "/storage": true, "/settings": false, "/why": false,
+		"/activity": true, "/activity?client=" + q: true, "/groups": true, "/settings": false, "/why": false,
 		"/bans": true, "/bans/add?client=" + q: true, "/bans/lift?kind=user&value=" + q: true, "/delayed?client=" + q: true,
 		"/client/disconnect?id=" + q: true, "/client/delete?id=" + q: true, "/clients?address=" + q: true, "/bridges": false,
 
-		"/rewind?kind=session&name=" + q: true,
+		"/rewind?kind=session&name=" + q: true, "/storage": false, "/groups?name=" + q: true,
 
 		"/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true,
 		"/no" + url.PathEscape(evil): true, "/login?to=" + q: false, "/try": false,

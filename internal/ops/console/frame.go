@@ -52,6 +52,7 @@ type menuEntry struct{ title, path string }
 var menu = []menuEntry{
 	{"Overview", "/"},
 	{"Clients", "/clients"},
+	{"Groups", "/groups"},
 	{"Topics", "/topics"},
 	{"Activity", "/activity"},
 	{"Users", usersPath},

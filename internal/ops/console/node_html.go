@@ -5,7 +5,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-func (p *storagePage) render(isOperator bool) content {
+func (p *storagePage) render(bool) content {
 	return content{title: "Storage", menu: "/storage", body: group(el("h1", "Storage"), el("div#live-storage", live(),
 		el("p.lead", capital(p.Durability), "."),
 		logFigures(p.Log),
@@ -13,13 +13,6 @@ func (p *storagePage) render(isOperator bool) content {
 			table("table.list", headings("Broker", "Address", "State"), each(p.Brokers, brokerRow)),
 			el("p.faint", "Since startup: ", count(p.Refused), " messages refused, ", count(p.Resent), " requests resent.")),
 		when(len(p.Nodes) > 1, el("h2", "Nodes"), table("table.list", headings("Node", "Last seen"), each(p.Nodes, nodeRow))),
-		when(len(p.Groups) > 0, el("h2", "Shared subscriptions"),
-			table("table.list",
-				group(headings("Group"), numberHeadings("Members", "Unacknowledged", "Lag"), when(isOperator, headings(""))),
-				each(p.Groups, func(g *admin.Group) node { return groupRow(g, isOperator) })),
-			el("p.faint", "Lag is in log records, including records of other topics.", when(len(p.Nodes) > 1,
-				" The figures omit the unacknowledged messages and the lag of other nodes, "+
-					"and their members without a persistent session."))),
 	))}
 }
 
@@ -63,12 +56,6 @@ func nodeRow(n *admin.Node) node {
 		cell("Last seen", seen))
 }
 
-func groupRow(g *admin.Group, isOperator bool) node {
-	return el("tr", cell("Group", el("span.name", g.Name)), numberCell("Members", count(g.Count)),
-		numberCell("Unacknowledged", count(g.Pending)), numberCell("Lag", count(g.Lag)),
-		when(isOperator, el("td", rewindLink("group", g.Name))))
-}
-
 func (p *settingsPage) render(bool) content {
 	return content{title: "Settings", menu: "/settings", body: group(
 		el("h1", "Settings"),
@@ -102,15 +89,9 @@ func (p bridgesPage) render(isOperator bool) content {
 }
 
 func bridgeSection(b *admin.Bridge, isOperator bool) node {
-	badge, standby := "span.state", b.State == "standby"
-	switch b.State {
-	case "connected":
-		badge += ".online"
-	case "stalled", "disconnected", "stopped":
-		badge += ".ill"
-	}
-	return el("section",
-		el("div.head", el("h2.name", b.Name), el(badge, either(standby, "running on another node", b.State)),
+	standby := b.State == "standby"
+	return el("section.bridge",
+		el("div.head", el("h2.name", b.Name), bridgeBadge(b.Condition()),
 			faint("since ", timestamp(b.Since)), when(isOperator, el("div.actions", rewindLink("bridge", b.Name)))),
 		when(b.Error != "", el("p.banner.ill", b.Error)),
 		when(b.Lagging, el("p.banner.look", "This bridge has been behind for more than a minute.")),

@@ -82,7 +82,24 @@ func topicLink(filter string) node {
 	return el("a.name", href("/topics", "filter", unshared(filter)), filter)
 }
 
-func stateBadge(state admin.ClientState) node {
+// bridgeBadge shows the Condition of a bridge or webhook.
+func bridgeBadge(condition string) node {
+	switch condition {
+	case "connected":
+		return el("span.state.online", condition)
+	case "standby": // only that node knows whether it works
+		return el("span.state", "running on another node")
+	case "connecting", "idle":
+		return el("span.state", condition)
+	}
+	return el("span.state.ill", condition)
+}
+
+// stateBadge shows the state of a client, or of the bridge or webhook that it stands for.
+func stateBadge(state admin.ClientState, bridge string) node {
+	if bridge != "" {
+		return el("a", href("/bridges"), bridgeBadge(bridge))
+	}
 	text := string(state)
 	switch state {
 	case admin.Elsewhere:

@@ -17,7 +17,7 @@ func rewindOf(r *http.Request, note ...string) (_ *admin.Rewind, back string) {
 	case "session":
 		return rewind, address("/client", append(note, "id", rewind.Name)...)
 	case "group":
-		return rewind, address("/storage", note...)
+		return rewind, address("/groups", note...)
 	}
 	return rewind, address("/bridges", note...)
 }

@@ -13,7 +13,7 @@ func TestRewind(t *testing.T) {
 	worker.Publish("jobs", "early", 1)
 	worker.Subscribe("$share/g/jobs", 1)
 	const group = "/rewind?kind=group&name=%24share%2Fg%2Fjobs"
-	if _, _, page := b.get("/storage"); !strings.Contains(page, strings.ReplaceAll(group, "&", "&amp;")) {
+	if _, _, page := b.get("/groups"); !strings.Contains(page, strings.ReplaceAll(group, "&", "&amp;")) {
 		t.Errorf("no link in %s", page)
 	}
 	for _, c := range []struct {

@@ -78,13 +78,11 @@ func (c *Console) bridges(r *http.Request) (page, error) {
 
 type storagePage struct {
 	admin.Storage
-	Nodes  []admin.Node
-	Groups []admin.Group
+	Nodes []admin.Node
 }
 
 func (c *Console) storage(*http.Request) (page, error) {
-	groups, err := c.Admin.Groups()
-	return &storagePage{c.Admin.Storage(), c.Admin.Nodes(), groups}, err
+	return &storagePage{c.Admin.Storage(), c.Admin.Nodes()}, nil
 }
 
 // settingsPage separates the settings that were set explicitly from the defaults.

@@ -52,7 +52,7 @@ func (c *clientsList) Execute(ctx context.Context, e *Env) error {
 	list := c.pages("state", when(c.State != "all", c.State), "sort", when(c.Sort != "id", c.Sort),
 		"address", c.Address, "listener", c.Listener, "node", c.Node)
 	return view[admin.ClientEntry]{"CLIENT STATE USER NODE ADDRESS LISTENER AGE IN OUT UNACKED LAG", func(c *admin.ClientEntry) []string {
-		row := []string{c.ID, stateName(c.State), c.User, c.Node}
+		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, c.Node}
 		if n := c.Connection; n != nil {
 			return append(row, n.Address, n.Listener, age(&n.Since), number(n.Received), number(n.Sent),
 				number(n.Unacknowledged), number(n.Lag))
@@ -61,7 +61,11 @@ func (c *clientsList) Execute(ctx context.Context, e *Env) error {
 	}, "No clients" + when(c.Search != "", fmt.Sprintf(" like %q", c.Search)) + " were found."}.printPages(ctx, e, list)
 }
 
-func stateName(s admin.ClientState) string {
+// stateName prefers the state of a session's bridge or webhook, unless that works.
+func stateName(s admin.ClientState, bridge string) string {
+	if s == admin.Online && bridge != "" && bridge != "connected" {
+		return bridge
+	}
 	if s == admin.Offline {
 		return "offline"
 	}
@@ -81,7 +85,7 @@ func (c *clientsShow) Execute(ctx context.Context, e *Env) error {
 	client := &found.value
 	var d details
 	d.add("Client", client.ID)
-	d.add("State", stateName(client.State))
+	d.add("State", stateName(client.State, client.Bridge))
 	d.add("User", client.User)
 	if n := client.Connection; n != nil {
 		d.addf("Connection", "%s from %s on %s", n.Protocol, n.Address, n.Listener)

@@ -34,7 +34,12 @@ type groupsList struct{}
 // Execute implements Command.
 func (*groupsList) Execute(ctx context.Context, e *Env) error {
 	return view[admin.Group]{"GROUP MEMBERS UNACKED LAG CLIENTS", func(g *admin.Group) []string {
-		shown := g.Members[:min(len(g.Members), 5)]
+		var shown []string
+		for _, id := range g.MembersByLoad() {
+			if n := g.Unacknowledged[id]; n > 0 || len(shown) < 5 {
+				shown = append(shown, id+when(n > 0, " ("+number(n)+" unacked)"))
+			}
+		}
 		clients := strings.Join(shown, ", ") + when(g.Count > len(shown), fmt.Sprintf(" and %d more", g.Count-len(shown)))
 		return []string{g.Name, number(g.Count), number(g.Pending), number(g.Lag), clients}
 	}, "No shared subscription groups."}.printArray(ctx, e, "/groups", nil)

@@ -31,7 +31,7 @@ func (c *sessionsList) Execute(ctx context.Context, e *Env) error {
 	}
 	list := c.pages("state", state, "sort", when(c.Sort != "id", c.Sort))
 	return view[admin.ClientEntry]{"CLIENT STATE USER NODE EXPIRES PENDING BACKLOG", func(c *admin.ClientEntry) []string {
-		row := []string{c.ID, stateName(c.State), c.User, c.Node, when(c.State == admin.Offline, expiry(c.Expires))}
+		row := []string{c.ID, stateName(c.State, c.Bridge), c.User, c.Node, when(c.State == admin.Offline, expiry(c.Expires))}
 		if b := c.Backlog; b != nil {
 			return append(row, number(b.Messages), byteSize(b.Bytes))
 		}

@@ -1,0 +1,74 @@
+package console
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+type groupsPage struct {
+	Groups      []admin.Group
+	Name        string // if set, only this group is shown, with all its listed members
+	After, Next string
+	Clustered   bool
+	Incomplete  bool // the node may have more groups than it lists
+}
+
+func (c *Console) groups(r *http.Request) (page, error) {
+	all, err := c.Admin.Groups()
+	q := r.URL.Query()
+	p := &groupsPage{Name: q.Get("name"), After: q.Get("after"), Clustered: len(c.Admin.Nodes()) > 1}
+	p.Incomplete = len(all) == admin.MaxPageSize
+	p.Groups = slices.DeleteFunc(all, func(g admin.Group) bool { return g.Name <= p.After || p.Name != "" && g.Name != p.Name })
+	if len(p.Groups) > pageRows {
+		p.Groups, p.Next = p.Groups[:pageRows], p.Groups[pageRows-1].Name
+	}
+	return p, err
+}
+
+func (p *groupsPage) render(isOperator bool) content {
+	var footer node
+	switch {
+	case len(p.Groups) > 0:
+		footer = el("p.note", "Lag is in log records, including records of other topics.", when(p.Clustered,
+			" The figures omit the unacknowledged messages and the lag of other nodes, and their members without a persistent session."))
+	case p.Name != "":
+		footer = empty("The group ", el("span.name", p.Name), " was not found.")
+	case p.After != "":
+		footer = empty("No more groups.")
+	default:
+		footer = empty("There are no groups. Clients that subscribe to $share/NAME/FILTER form a group, and share its messages.")
+	}
+	return content{title: "Groups", menu: "/groups", body: group(
+		el("h1", "Shared subscription groups"),
+		el("div#live-groups", live(), each(p.Groups, func(g *admin.Group) node { return p.section(g, isOperator) }), footer,
+			when(p.Incomplete, el("p.note", "Only the first ", count(admin.MaxPageSize), " groups are listed.")),
+			pageLinks(p.After, "/groups", p.Next, address("/groups", "after", p.Next), "Next page")),
+	)}
+}
+
+func (p *groupsPage) section(g *admin.Group, isOperator bool) node {
+	members := g.MembersByLoad()
+	if p.Name == "" {
+		members = members[:min(len(members), fewRows)]
+	}
+	return el("section.group",
+		el("div.head", el("h2.name", g.Name), when(g.Ordered, el("span.tag", "ordered")),
+			when(isOperator, el("div.actions", rewindLink("group", g.Name)))),
+		el("p.faint", termtext.Plural(g.Count, "member"), ", ", count(g.Pending), " unacknowledged, ",
+			either(g.Lag > 0, el("b.warn", "a lag of ", termtext.Plural(g.Lag, "record")), group("no lag")), "."),
+		when(len(members) > 0, table("table.list.clients", group(headings("Member", "State"), numberHeadings("Unacknowledged")),
+			each(members, func(id *string) node { return p.memberRow(g, *id) }))),
+		when(len(members) < g.Count, el("p.note", "These are the ", len(members), " members with the most unacknowledged messages. ",
+			either(p.Name == "", el("a", href("/groups", "name", g.Name), "Show more"),
+				el("a", href("/clients", "subscription", g.Name), "List all members")))))
+}
+
+func (p *groupsPage) memberRow(g *admin.Group, id string) node {
+	n, isHere := g.Unacknowledged[id]
+	absent := el("span.state", either(p.Clustered, "offline or on another node", "offline"))
+	return el("tr", el("td.who", clientLink(id)), el("td", either(isHere, stateBadge(admin.Online, ""), absent)),
+		numberCell("Unacknowledged", when(isHere, count(n))))
+}
