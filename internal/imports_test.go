@@ -22,7 +22,7 @@ const module = "github.com/rocketmqtt/rocketmqtt/"
 // below it. A package may import its own group and the groups of lower layers.
 func layers() [][]string {
 	return [][]string{
-		{"internal/base"},
+		{"internal/base", "docs"},
 		{"internal/protocol"},
 		{"internal/store", "internal/access"},
 		{"internal/session"},
@@ -105,6 +105,8 @@ func importersOf() map[string][]string {
 		"github.com/danielgtaylor/huma/v2": {"internal/ops/api"},
 		// gomponents renders and escapes HTML without reflection, and has no dependencies.
 		"maragu.dev/gomponents": {"internal/ops/console"},
+		// goldmark renders the manual as GitHub does, and has no dependencies.
+		"github.com/yuin/goldmark": {"internal/ops/console"},
 		// net/http validates headers only when it sends them, which is too late for a setting.
 		"golang.org/x/net/http/httpguts": {"internal/consumer"},
 		// Argon2id is not in the standard library.

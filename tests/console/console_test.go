@@ -79,7 +79,7 @@ func startBrowser(t *testing.T, set map[string]string) *browser {
 	t.Cleanup(cancel)
 	ctx, cancel = context.WithTimeout(ctx, timeout)
 	t.Cleanup(cancel)
-	br := &browser{t: t, url: "http://127.0.0.1:" + port, mqtt: broker.Addr(), ctx: ctx, menuEntries: 14}
+	br := &browser{t: t, url: "http://127.0.0.1:" + port, mqtt: broker.Addr(), ctx: ctx, menuEntries: 15}
 	br.do() // launches the browser
 	testutil.Must(t, chromedp.Listen(ctx, br.listen))
 	for _, f := range []func() error{

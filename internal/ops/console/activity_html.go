@@ -48,5 +48,6 @@ func eventRow(e *admin.Event) node {
 		el("td", e.What, when(e.Count > 1, " ", el("b.times", "×", count(e.Count))),
 			when(e.By != "", " ", el("small", either(e.By == "network", "without DISCONNECT", "by "+e.By)))),
 		el("td", when(e.Client != "", clientLink(e.Client)), small("user ", e.User), small("", e.Address)),
-		el("td", reason, small(either(e.Last != nil, "latest: ", ""), e.About), when(e.Hint != "", el("small.hint", e.Hint))))
+		el("td", reason, small(either(e.Last != nil, "latest: ", ""), e.About),
+			when(e.Hint != "", el("small.hint", withManualLinks(e.Hint)))))
 }

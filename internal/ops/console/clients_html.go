@@ -54,7 +54,7 @@ func (p *clientsPage) filters() node {
 
 func (p *clientsPage) results() node {
 	if p.Fault != nil {
-		return el("p.banner.ill", attr("role", "alert"), capital(p.Fault.Error()), ". ", capital(p.Fault.Hint), ".")
+		return el("p.banner.ill", attr("role", "alert"), capital(p.Fault.Error()), ". ", remedy("span", p.Fault.Hint), ".")
 	}
 	var list node
 	switch {

@@ -61,6 +61,7 @@ func New(o Options) *Console {
 	c.handleView("/bridges", c.bridges)
 	c.handleView("/storage", c.storage)
 	c.handleView("/settings", c.settings)
+	c.handle("GET /docs/{page...}", operator.ViewUsers, c.manual) // every role that has a page
 	c.handleView("/search", c.search)
 	c.handleView("/why", c.why)
 	c.handleView("/follow", c.traces)
@@ -192,7 +193,7 @@ type errorPage admin.Error
 
 func (e *errorPage) render(bool) content {
 	return content{title: e.Title, body: group(
-		el("section.health.ill", el("h1", capital(e.Title)), sentence("p", e.Detail), sentence("p.hint", e.Hint)),
+		el("section.health.ill", el("h1", capital(e.Title)), sentence("p", e.Detail), remedy("p.hint", e.Hint)),
 		el("p", el("a", href("/"), "Back to the start page")),
 	)}
 }

@@ -29,7 +29,7 @@ func (p *whyPage) render(bool) content {
 func conclusion(e *admin.Explanation) node {
 	switch {
 	case e.Cause != "":
-		return el("section.health.look", el("h2", capital(e.Cause)), sentence("p", e.Remedy), sentence("p.faint", e.Unknown))
+		return el("section.health.look", el("h2", capital(e.Cause)), remedy("p", e.Remedy), sentence("p.faint", e.Unknown))
 	case e.Unknown != "":
 		return el("section.health", el("h2", "This node cannot tell"), sentence("p", e.Unknown))
 	}

@@ -64,12 +64,14 @@ var menu = []menuEntry{
 	{"Test client", "/try"},
 	{"Storage", "/storage"},
 	{"Settings", "/settings"},
+	{"Manual", manualIndex},
 }
 
 func (f *frame) render(p page) node {
 	c := p.render(f.Who.Role.May(operator.Manage))
 	head := group(
-		stylesheet("topics.css"), stylesheet("clients.css"), script("console.js"),
+		stylesheet("topics.css"), stylesheet("clients.css"), when(c.menu == manualIndex, stylesheet("manual.css")),
+		script("console.js"),
 		when(c.charts, stylesheet("uplot/dist/uPlot.min.css"), script("uplot/dist/uPlot.iife.min.js"), script("chart.js")),
 	)
 	return document(c.title+" · "+f.Node+" · rocketmqtt", head,

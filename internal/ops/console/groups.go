@@ -39,7 +39,8 @@ func (p *groupsPage) render(isOperator bool) content {
 	case p.After != "":
 		footer = empty("No more groups.")
 	default:
-		footer = empty("There are no groups. Clients that subscribe to $share/NAME/FILTER form a group, and share its messages.")
+		footer = remedy("p.empty", "There are no groups. Clients that subscribe to $share/NAME/FILTER form a group, "+
+			"and share its messages; see docs/guides/shared-subscriptions.md.")
 	}
 	return content{title: "Groups", menu: "/groups", body: group(
 		el("h1", "Shared subscription groups"),

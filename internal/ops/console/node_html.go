@@ -59,7 +59,7 @@ func nodeRow(n *admin.Node) node {
 func (p *settingsPage) render(bool) content {
 	return content{title: "Settings", menu: "/settings", body: group(
 		el("h1", "Settings"),
-		el("p.faint", "The settings that are in effect on this node. Secrets are masked. "+
+		remedy("p.faint", "The settings that are in effect on this node. Secrets are masked. "+
 			"See docs/reference/configuration.md for what each key does."),
 		el("section", el("h2", "Configured"),
 			either(len(p.Set) > 0, settingsTable(p.Set), empty("All settings have their default values."))),
@@ -78,8 +78,8 @@ func settingsTable(settings []admin.Setting) node {
 func (p bridgesPage) render(isOperator bool) content {
 	footer := el("p.note", "The counts are for this node, since it started.")
 	if len(p) == 0 {
-		footer = empty("No bridge is configured on this node. " +
-			"A bridge forwards topics to and from another MQTT broker; see docs/guides/bridges.md. " +
+		footer = remedy("p.empty", "No bridge is configured on this node. "+
+			"A bridge forwards topics to and from another MQTT broker; see docs/guides/bridges.md. "+
 			"Webhooks, which post messages to an HTTP server, appear here too.")
 	}
 	return content{title: "Bridges", menu: "/bridges", body: group(

@@ -31,8 +31,9 @@ func (p *overviewPage) health() node {
 			rate(p.Rates.Received), " in, ", rate(p.Rates.Sent), " out."),
 		each(p.Problems, func(problem *admin.Problem) node {
 			name := string(problem.Name)
-			return el("div.problem", attr("data-problem", name), el("b", capital(problem.Text)), sentence("p", problem.Hint),
-				el("p", el("a", href(problem.Link), attr("aria-label", "Details of "+name), "Details"), " ", el("small", name)))
+			return el("div.problem", attr("data-problem", name), el("b", capital(problem.Text)), remedy("p", problem.Hint),
+				el("p", el("a", href(problem.Link), attr("aria-label", "Details of "+name), "Details"), " ",
+					el("small", el("a", href("/docs/operate/troubleshooting.md#health-problems"), name))))
 		}),
 		when(len(p.Problems) == 0,
 			el("p.faint", "It found no problem with its store, its configuration, refusals, reconnects, lag or dropped messages.")))

@@ -1,0 +1,49 @@
+//go:build long
+
+package console_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
+)
+
+// An operator finds a stuck member of a group and a failing webhook, and opens the manual.
+func TestWaitingWork(t *testing.T) {
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "the database is locked: "+evil, http.StatusInternalServerError)
+	}))
+	t.Cleanup(app.Close)
+	br := startBrowser(t, map[string]string{
+		"webhook.app.url": app.URL, "webhook.app.topics": "jobs/#", "orderedGroups": "workers",
+		"bridge.cloud.address": porttest.Addr(t), "bridge.cloud.topics": "jobs/# out 1",
+	})
+	br.client("worker-3", "$share/workers/jobs/#").Disconnect()
+	br.client("worker-2", "$share/workers/jobs/#")
+	source := br.client(evil, "$share/audit/"+evil)
+	br.open("/groups")
+	for range 30 {
+		source.Publish("jobs/7", "x", 1)
+	}
+	br.client("worker-1", "$share/workers/jobs/#")
+	br.waitForText("worker-1\tonline\t0") // the page refreshes by itself
+	br.waitForText("worker-2\tonline\t20")
+	br.checkLayouts("groups")
+
+	br.open("/bridges")
+	br.waitUntil(`document.querySelectorAll(".state.ill").length === 2`)
+	br.checkLayouts("bridges")
+	br.open("/clients")
+	br.waitUntil(`document.querySelectorAll('td a[href="/bridges"] .state:not(.online)').length === 2`)
+	br.checkLayouts("clients")
+
+	br.open("/")
+	br.waitForText("docs/guides/webhooks.md")
+	br.checkLayouts("problems")
+	br.waitUntil(`(document.querySelector('.problem a[href^="/docs/guides/webhooks.md"]').click(), true)`)
+	br.waitForText("Put the keys into connect.conf")
+	br.checkLayouts("manual")
+	br.checkNoViolations()
+}
