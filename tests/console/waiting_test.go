@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/chromedp/chromedp"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 )
 
@@ -38,6 +40,8 @@ func TestWaitingWork(t *testing.T) {
 	br.open("/clients")
 	br.waitUntil(`document.querySelectorAll('td a[href="/bridges"] .state:not(.online)').length === 2`)
 	br.checkLayouts("clients")
+	br.do(chromedp.EmulateViewport(768, 800))
+	br.checkWidth("clients on a tablet")
 
 	br.open("/")
 	br.waitForText("docs/guides/webhooks.md")

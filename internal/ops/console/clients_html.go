@@ -75,7 +75,7 @@ func (p *clientsPage) results() node {
 		el("p.faint.total", when(p.TotalIs == admin.Estimate, "About "), when(p.TotalIs == admin.Minimum, "At least "),
 			termtext.Plural(p.Total, either(p.IsFiltered(), "matching client", "client")),
 			when(p.TotalIs == admin.Estimate, ", counted within the last 15 s"), ".", sentences(p.Notes)),
-		list,
+		el("div.sideways", list),
 		pageLinks(p.After, p.Link("after", ""), p.Next, p.Link("after", p.Next),
 			either(len(p.Clients) > 0, "Next page", "Continue searching")))
 }
@@ -107,7 +107,7 @@ func clientRow(c *admin.ClientEntry) node {
 			numberCell("Unacknowledged",
 				el(either(conn.Window > 0 && conn.Unacknowledged >= conn.Window, "b.warn", "span"), count(conn.Unacknowledged))),
 			numberCell("Lag", either(conn.Behind, el("b.warn", count(conn.Lag)), group("0"))),
-			numberCell("Connected for", ago(conn.Since)))
+			numberCell("Connected for", when(c.Bridge == "", ago(conn.Since))))
 	}
 	remark := when(c.Node != "", "node ", c.Node)
 	if c.State == admin.Offline {
