@@ -43,8 +43,9 @@ func newKeyPair(t *testing.T, serial int64) (cert, key []byte) {
 // SIGHUP loads the new certificate. A mismatched certificate and key change nothing, and the log
 // lists the changed keys that require a restart.
 func TestReload(t *testing.T) {
+	data := t.TempDir()
 	cmd := rocketmqtt(t, "serve", "--conf", "conf", "--set", "mqttPort=off", "--set", "mqttWsPort=off", "--set",
-		"mqttTlsPort=0", "--set", "exporterPort=off")
+		"mqttTlsPort=0", "--set", "exporterPort=off", "--set", "consolePort=off", "--data-dir", data)
 	conf := filepath.Join(cmd.Dir, "conf")
 	if err := os.Mkdir(conf, 0o700); err != nil {
 		t.Fatal(err)
@@ -96,12 +97,16 @@ func TestReload(t *testing.T) {
 	wantSerial(1)
 	cert, key = newKeyPair(t, 2)
 	write("mqtt.crt", cert)
+	write("connect.conf", []byte("enableTlsSever=true\nstopTimeout=9s\n"))
 	reload("level=WARN", "are not a valid pair")
+	poll(t, "6s", 0, "settings", "stopTimeout", "--data-dir", data)
 	wantSerial(1)
 	write("mqtt.key", key)
-	write("connect.conf", []byte("enableTlsSever=true\nmaxConn=7\n"))
+	write("connect.conf", []byte("enableTlsSever=true\nmaxConn=7\nstopTimeout=9s\n"))
 	reload("level=INFO", `msg="configuration reloaded"`, "renewed=certificate", "needRestart=maxConn")
 	wantSerial(2)
+	poll(t, "9s", 0, "settings", "stopTimeout", "--data-dir", data)
+	poll(t, "(until restart)", 0, "settings", "maxConn", "--changed", "--data-dir", data)
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -75,7 +75,10 @@ func sectionOf(key string) string { return key[:max(strings.LastIndexByte(key, '
 func (n *Node) isAccessKeyApplied(key string, group accessKeyGroup, next *config.Config) bool {
 	for _, l := range n.cfg.AllListeners() {
 		a, want := n.auth.access[l.Name], next.Listener(l.Name)
-		if (want == nil || !group.same(&a.Listener, want)) && dependsOn(&a.Listener, key, group.field, next) {
+		if want != nil && group.same(&a.Listener, want) {
+			continue
+		}
+		if dependsOn(l, key, group.field, n.settings.values) || dependsOn(l, key, group.field, next.Settings) {
 			return false
 		}
 	}
@@ -84,12 +87,12 @@ func (n *Node) isAccessKeyApplied(key string, group accessKeyGroup, next *config
 
 // dependsOn reports whether an access key is the listener's own, or is a global one that the
 // listener does not override. field names the key's group.
-func dependsOn(l *config.Listener, key, field string, c *config.Config) bool {
+func dependsOn(l *config.Listener, key, field string, values []config.Value) bool {
 	own := "listener." + l.Name
 	if sectionOf(key) != "" || strings.HasPrefix(key, "mqtt") {
 		return sectionOf(key) == own || key == l.Key(field)
 	}
-	return !slices.ContainsFunc(c.Settings, func(v config.Value) bool {
+	return !slices.ContainsFunc(values, func(v config.Value) bool {
 		return v.Key == own+"."+key && !strings.HasPrefix(v.Source, "default")
 	})
 }

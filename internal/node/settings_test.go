@@ -44,6 +44,10 @@ func TestSettingsAfterReload(t *testing.T) {
 			{"a.port=0 a.passwordFile=users", "aclFile=acl", "listener.a.login=file listener.a.allowAnonymous=- aclFile=acl"},
 			{open, "", "listener.a.login=file! listener.a.passwordFile=users! listener.a.allowAnonymous=- aclFile=acl!"},
 		}},
+		"global key replaced by the listener's": {open, []reload{
+			{"a.port=0", "passwordFile=users", "passwordFile=users allowAnonymous=false"},
+			{open, "", "passwordFile=users! allowAnonymous=false!"},
+		}},
 		"one listener of two": {open + "b.port=0 b.passwordFile=users b.aclFile=acl", []reload{{
 			"a.port=0 a.passwordFile=users b.port=0 b.passwordFile=others b.aclFile=off", "aclFile=acl",
 			"listener.a.passwordFile=users listener.b.passwordFile=users! listener.b.aclFile=acl! aclFile=acl",
