@@ -216,7 +216,7 @@ func (f *fleet) compareStorage(c *comparison) {
 	c.shows(page, "%d records, including session changes", log.Messages)
 	c.shows(page, "nothing has been deleted")
 	c.shows(page, "Retained %d messages", f.retained)
-	c.shows(page, "$share/workers/fleet/jobs 2 0 0")
+	c.shows(f.page("/groups"), "$share/workers/fleet/jobs Rewind… 2 members, 0 unacknowledged, no lag.")
 }
 
 func (f *fleet) metrics() map[string]string {
