@@ -165,6 +165,7 @@ func (r *relay) failFlight(how signal, err error) error {
 func (r *relay) noteSetback(m *message, how signal, alone bool, err error) {
 	s := &r.setbacks
 	if s.fruitless++; m != nil {
+		r.NoteSetback(m.Topic, err)
 		if m.failures++; m.failures >= 2 {
 			s.window = 1
 		}

@@ -42,6 +42,7 @@ func newReceiver(t *testing.T) *receiver {
 		select {
 		case status := <-got.status:
 			w.WriteHeader(status)
+			_, _ = io.WriteString(w, "the reason")
 		case <-t.Context().Done():
 		}
 	}))
@@ -148,7 +149,8 @@ func TestWebhookRetries(t *testing.T) {
 	second.status <- http.StatusBadRequest
 	third := r.expect("0")
 	b.await("the failure is reported", func(s *admin.Bridge) bool {
-		return s.State == "disconnected" && s.Lag == 2 && strings.Contains(s.Error, `400 Bad Request to a message on "a/1"`)
+		return s.State == "disconnected" && s.Lag == 2 && s.Response == "the reason" &&
+			strings.Contains(s.Error, `400 Bad Request to a message on "a/1"`)
 	})
 	third.status <- http.StatusOK
 	r.expect("1").status <- http.StatusOK

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/callback"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -52,10 +51,7 @@ func (h *handler) Deliver(ctx context.Context, batch []*Message) error {
 		return ctx.Err()
 	}
 	defer func() { <-h.busy }()
-	if err := <-callback.Go(func() error { return h.Handle(ctx, &batch[0].Record) }); err != nil {
-		return fmt.Errorf("handle a message on %.200q: %w", batch[0].Topic, err)
-	}
-	return nil
+	return <-callback.Go(func() error { return h.Handle(ctx, &batch[0].Record) })
 }
 
 // Subscribe returns once the subscription exists, here or on another node. It lasts until ctx ends

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -39,22 +37,24 @@ type pump struct {
 	answered chan *lane
 	taken    []session.Delivery
 
-	limit      batchLimit
-	rejections rejections
-	resumeAt   time.Time // from Failure.RetryAfter
-	delivered  bool      // a call has succeeded since the last failure
-	state      State     // as last reported
+	limit       batchLimit
+	rejections  rejections
+	resumeAt    time.Time // from Failure.RetryAfter
+	delivered   bool      // a call has succeeded since the last failure
+	succeededAt time.Time
+	state       State // as last reported
 }
 
 type lane struct {
 	queue []*Message
 	// batch is the number of messages, from the start of queue, in the current call. A retry has
 	// the same messages, and thus the same ID.
-	batch, bytes int
-	inFlight     bool
-	result       error         // written by the call's goroutine
-	backoff      time.Duration // not 0 while the first message is being retried
-	retryAt      time.Time
+	batch, bytes  int
+	inFlight      bool
+	result        error         // written by the call's goroutine
+	backoff       time.Duration // not 0 while the first message is being retried
+	retryAt       time.Time
+	err, response string // of the last attempt, while backoff is not 0
 }
 
 // Pump implements Spec.Serve for a sink.
@@ -76,7 +76,7 @@ func (a *Attachment) Pump(ctx context.Context, sink Sink, o PumpOptions) error {
 			}
 		}
 	}
-	p.Update(func(c *Condition) { c.rejections = 0 })
+	p.Update(func(c *Condition) { c.rejections, c.failures = 0, failures{} })
 	return err
 }
 
@@ -99,6 +99,7 @@ func (p *pump) run(ctx context.Context) error {
 		case request := <-p.Discards:
 			request.Count <- 0 // setting a message aside would break the order
 		case now := <-tick.C:
+			p.reportFailures()
 			p.Tick(now, p.oldestArrival())
 		case <-p.Session.Ready():
 		case <-retry.C:
@@ -128,7 +129,7 @@ func (p *pump) take() {
 	now := time.Now()
 	for i := range p.taken {
 		m := &Message{Delivery: p.taken[i], arrived: now}
-		switch l := &p.lanes[xxhash.Sum64String(m.Topic)%uint64(len(p.lanes))]; {
+		switch l := &p.lanes[laneOf(m.Topic, len(p.lanes))]; {
 		case !p.Session.Wants(m.Topic):
 			p.LogDrop("out", m.Topic, "its changed topics no longer match the message")
 			p.drop(m, DropUnmapped)
@@ -185,7 +186,7 @@ func (p *pump) fillBatch(l *lane, now time.Time) bool {
 			l.batch = min(count, len(l.queue))
 			return false
 		case err != nil:
-			p.retryLater(l, fmt.Errorf("read a message from the store: %w", err))
+			p.retryLater(l, fmt.Errorf("read a message from the store: %w", err), "")
 			return false
 		default:
 			l.batch, l.bytes = l.batch+1, l.bytes+m.size()

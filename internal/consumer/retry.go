@@ -56,7 +56,7 @@ func (r *rejections) take(now time.Time) bool {
 }
 
 func (p *pump) noteSuccess() {
-	p.delivered = true
+	p.delivered, p.succeededAt = true, time.Now()
 	p.limit.noteSuccess()
 	if p.rejections.isSuspicious() {
 		p.Update(func(c *Condition) { c.rejections = 0 })
@@ -69,7 +69,7 @@ func (p *pump) noteSuccess() {
 
 func (p *pump) handleFailure(l *lane) {
 	f, first, now := &Failure{Err: l.result}, l.queue[0], time.Now()
-	switch errors.As(l.result, &f); {
+	switch responded := errors.As(l.result, &f); {
 	case f.Rejected && l.batch > 1: // find the message that the receiver objects to
 		if l.batch /= 2; f.TooLarge {
 			p.limit.noteTooLarge(l.bytes)
@@ -82,19 +82,20 @@ func (p *pump) handleFailure(l *lane) {
 			p.Update(func(c *Condition) { c.rejections = p.rejections.count })
 		}
 	default:
-		err := f.Err
-		if f.Rejected {
-			err = fmt.Errorf("%w to a message on %.200q", err, first.Topic)
+		format := "%w (%s)"
+		if responded {
+			format = "%w to %s"
 		}
 		p.resumeAt = now.Add(max(f.RetryAfter, p.resumeAt.Sub(now)))
-		p.retryLater(l, err)
+		p.retryLater(l, fmt.Errorf(format, f.Err, describeBatch(l.queue[:l.batch])), f.Response)
 	}
 	p.repay(l)
 }
 
-func (p *pump) retryLater(l *lane, err error) {
-	l.backoff = nextBackoff(l.backoff)
+func (p *pump) retryLater(l *lane, err error, response string) {
+	l.backoff, l.err, l.response = nextBackoff(l.backoff), Shorten(err.Error()), response
 	l.retryAt = time.Now().Add(l.backoff/2 + rand.N(l.backoff/2))
+	p.reportFailures()
 	p.reportDown(err)
 }
 

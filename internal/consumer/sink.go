@@ -34,9 +34,12 @@ func (m *Message) size() int {
 	return len(m.Topic) + m.Length + len(m.Forward) + m.Publisher.Size() + envelope
 }
 
-// Failure is an error of a Sink that says how to go on.
+// Failure is a receiver's negative response, and says how to go on.
 type Failure struct {
-	Err        error
+	Err error
+	// Response is the beginning of what the receiver said. It may quote a payload, so it is never
+	// logged.
+	Response   string
 	Rejected   bool          // the receiver blames the content of the batch
 	TooLarge   bool          // and more precisely its size
 	RetryAfter time.Duration // applies to all lanes

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,6 +59,7 @@ type Status struct {
 	Since          time.Time // when State last changed
 	Address        string    // the address of the current or last connection
 	Err            string    // why the bridge is disconnected or stopped
+	Response       string    // the Failure.Response that belongs to Err
 
 	// Lag is the number of messages in memory, plus the records in the log that the session has
 	// not read. The log also holds other topics, so it is an upper bound for the backlog.
@@ -118,6 +120,10 @@ type Condition struct {
 	err         string
 	behindSince time.Time
 	lagging     bool
+	oldest      time.Time // see noteLag
+	failures    failures
+	setback     string
+	setbackAt   time.Time
 	lastDrop    string
 	droppedAt   time.Time
 	rejections  int // in a row; 0 below maxRejections
@@ -134,6 +140,9 @@ func (m *Monitor) SetState(state State, address string, err error) {
 	changed, repeated := c.state != state, c.state == state && c.err == text && c.address == address
 	if changed {
 		c.since, c.behindSince = time.Now(), time.Time{}
+	}
+	if state != Disconnected {
+		c.failures = failures{}
 	}
 	c.state, c.address, c.err, c.lagging, c.Blocked = state, address, text, false, false
 	m.mu.Unlock()
@@ -191,7 +200,7 @@ func (m *Monitor) noteLag(now, oldest time.Time) (lagging bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := &m.condition
-	if lag < minLag || c.behindSince.IsZero() {
+	if c.oldest = oldest; lag < minLag || c.behindSince.IsZero() {
 		c.behindSince = now
 	}
 	stuck := !oldest.IsZero() && now.Sub(oldest) >= lagTime && now.Sub(c.since) >= lagTime
@@ -220,6 +229,9 @@ func (m *Monitor) status() Status {
 		Lag: m.Lag(), Lagging: c.lagging, Rate: c.Rate, SetAside: c.SetAside, OldestAside: c.OldestAside,
 		Connects: n.Connects.Load(), Sent: n.Sent.Load(), Received: n.Received.Load(), Echoes: n.Echoes.Load(),
 	}
+	if f := c.failures.find(""); f != nil {
+		s.Err, s.Response = f.err, f.response
+	}
 	if c.Stalled && c.state == Connected {
 		s.State, s.Lagging = Stalled, true
 	}
@@ -234,23 +246,17 @@ func (c *Condition) problems(s *Status) (all []health.Problem) {
 	add := func(name, text, hint string) {
 		all = append(all, health.Problem{Name: name, Text: "bridge " + s.Name + " " + text, Hint: hint, Link: "/bridges"})
 	}
-	down := fmt.Sprintf("is down, with a lag of %d: %s", s.Lag, s.Err)
-	switch {
-	case s.Webhook && s.Down():
-		add("BridgeDown", down, "check the HTTP server, and the webhook's url, secret and headers; see docs/guides/webhooks.md")
-	case s.Webhook && s.Lagging:
-		add("BridgeLagging", fmt.Sprintf("is behind by up to %d messages", s.Lag),
-			"this is normal after an outage; if the lag keeps growing, raise the webhook's batchSize or make the server respond sooner")
-	case s.State == Stopped:
-		add("BridgeDown", down, "it has startType=once, so restart the node")
-	case s.Down():
-		add("BridgeDown", down, "check the remote broker, and the bridge's address, credentials and certificates")
-	case s.State == Stalled:
-		add("BridgeStalled", fmt.Sprintf("is connected, but has forwarded nothing for a minute, with a lag of %d", s.Lag),
-			"check the remote broker's limits, permissions and disk")
-	case s.Lagging:
-		add("BridgeLagging", fmt.Sprintf("is behind by up to %d messages", s.Lag),
-			"this is normal after an outage; if the lag keeps growing, raise the bridge's maxInflight or forward fewer topics")
+	if s.Down() {
+		how := "is down"
+		if c.failures.isolated {
+			how = "is stuck on some topics"
+		}
+		add("BridgeDown", fmt.Sprintf("%s, with a lag of %d: %s", how, s.Lag, s.Err), c.downRemedy(s.Webhook))
+		all[0].Response = s.Response
+	}
+	if s.State == Stalled {
+		text := fmt.Sprintf("is connected, but has forwarded nothing for a minute, with a lag of %d: %s", s.Lag, c.lastError())
+		add("BridgeStalled", strings.TrimSuffix(text, ": "), stalledRemedy)
 	}
 	if c.rejections > 0 {
 		add("WebhookRejectsMessages", fmt.Sprintf("has dropped %d rejected messages in a row, and now drops one per retry", c.rejections),
@@ -260,7 +266,7 @@ func (c *Condition) problems(s *Status) (all []health.Problem) {
 		first := s.OldestAside[0]
 		add("BridgeMessagesSetAside",
 			fmt.Sprintf("has set messages aside (%d), the first on %.200q: %s", s.SetAside, first.Topic, first.Reason),
-			"they are retried slowly; fix the cause on the remote broker, or run rocketmqtt bridges discard "+s.Name)
+			asideRemedy+s.Name)
 	}
 	if c.state == Connected && len(c.Refused) > 0 {
 		add("BridgeSubscriptionRefused", fmt.Sprintf("may not subscribe to %q", c.Refused), "check its permissions on the remote broker")

@@ -23,7 +23,7 @@ func TestLagging(t *testing.T) {
 			t.Errorf("%s: lagging from the start", name)
 		}
 		m.noteLag(start.Add(lagTime), c.oldest)
-		if s := m.status(); s.Lagging != c.want || c.want != (len(s.Problems) == 1 && s.Problems[0].Name == "BridgeLagging") {
+		if s := m.status(); s.Lagging != c.want {
 			t.Errorf("%s: got %+v", name, s)
 		}
 	}

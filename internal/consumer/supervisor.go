@@ -60,6 +60,7 @@ type supervisor struct {
 // newSupervisor returns a supervisor whose run method must be called.
 func (s *Set) newSupervisor(ctx context.Context, spec Spec, n *Counters) *supervisor {
 	m := &Monitor{about: spec.Describe(), Counters: n, Log: throttle.New(s.opts.Log, 10*time.Second, time.Now)}
+	m.about.Holdup = m.holdup
 	m.condition = Condition{state: Connecting, since: time.Now(), address: m.about.Address}
 	sv := &supervisor{
 		Monitor: m, spec: spec, opts: &s.opts, withdraw: s.opts.Sessions.Declare(m.about.Name),
@@ -98,6 +99,7 @@ func (sv *supervisor) serve(a *Attachment) {
 	sv.attached.Store(nil)
 	a.Session.Close(err)
 	sv.Counters.Held.Store(0)
+	sv.Update(func(c *Condition) { c.oldest = time.Time{} })
 	if sv.running.Err() == nil && !sv.standBy() {
 		sv.SetState(Disconnected, sv.about.Address, err)
 	}

@@ -51,7 +51,7 @@ func (n *Node) describeBridges() (all []admin.Bridge) {
 			Name: s.Name, State: string(s.State), Since: n.clock().Correct(s.Since), Error: s.Err, Address: s.Address,
 			ClientID: s.ClientID, Session: store.ConsumerPrefix + s.Name, Topics: s.Topics,
 			Lag: s.Lag, Lagging: s.Lagging, Connects: s.Connects, Sent: s.Sent, Received: s.Received,
-			Webhook: s.Webhook, Rate: s.Rate, SetAside: s.SetAside,
+			Webhook: s.Webhook, Response: s.Response, Rate: s.Rate, SetAside: s.SetAside,
 		}
 		for _, m := range s.OldestAside {
 			b.OldestSetAside = append(b.OldestSetAside, admin.SetAsideMessage(m))

@@ -108,6 +108,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 	o.Settings = n.settings.list
 	if n.rocketmq != nil {
 		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.otherNodes
+		o.ReadDelays = n.rocketmq.ReadDelays
 		o.PeerID = n.rocketmq.SessionLog().Self
 		o.CaughtUpAt = n.rocketmq.SessionLog().CaughtUpWith
 		o.ShareBans, o.Retire = n.rocketmq.ShareBans, n.retireBroker

@@ -66,7 +66,7 @@ func (st *status) sample(n *Node, now time.Time) *exporter.Snapshot {
 	if s != nil && now.Sub(st.recorded) >= admin.RecordInterval*49/50 {
 		st.recorded = now
 		n.console.history.Record(s, now)
-		n.console.history.RecordLag(n.sessions, now)
+		n.console.history.RecordWaits(n.sessions, now)
 	}
 	return s
 }

@@ -24,8 +24,6 @@ type State struct {
 	Received, Sent int64 // PUBLISH packets on this connection
 	// Acknowledged counts the completed QoS 1 and 2 deliveries of this connection. It wraps around.
 	Acknowledged uint32
-	// Postponed counts the messages that were published for the client since it fell behind.
-	Postponed uint32
 
 	Unacknowledged int   // outgoing QoS 1 and 2 messages that are not fully acknowledged
 	Window         int   // the limit for Unacknowledged
@@ -72,7 +70,7 @@ func (c *Client) State() (State, bool) {
 	s := State{
 		Client: c.id, Principal: c.principal, Peer: c.peer, Version: c.version,
 		Connected: c.m.opts.Clock.ToWall(c.acceptedAt), KeepAlive: c.KeepAlive(), Expiry: c.expiry,
-		Received: c.in.count.Load(), Sent: c.out.writer.count, Acknowledged: c.out.acked, Postponed: c.out.postponed,
+		Received: c.in.count.Load(), Sent: c.out.writer.count, Acknowledged: c.out.acked,
 		Unacknowledged: c.out.window.Len(), Window: c.out.window.limit, Receiving: c.in.countReceiving(),
 		Full: c.conn.Full(), Filters: c.subs.countFiltersLocked(),
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
@@ -44,12 +45,13 @@ func (c *Client) Wait(q *waiting.Query) (waiting.Wait, bool) {
 		return s.Wait, false
 	}
 	e := c.out.findOldestLocked(&s)
-	if holdup != nil && s.Unlogged(holdup.Since, holdup.Since.UnixMilli()) {
+	switch {
+	case holdup != nil && s.Unlogged(holdup.Since, holdup.Since.UnixMilli()):
 		s.Cause = waiting.Receiver
-	} else if !s.Found() {
+	case s.Found():
+		s.Cause, s.Err = c.findCauseLocked(c.out.cursors.Find(s.At.Queue), e)
+	default:
 		return s.Wait, false
-	} else {
-		s.Cause, s.Err = c.findCauseLocked(s.At.Queue, e)
 	}
 	if holdup != nil && s.Cause.IsSubscriber() {
 		s.Cause, s.Holdup = waiting.Receiver, holdup
@@ -74,16 +76,12 @@ func (out *sender) findOldestLocked(s *waiting.Search) (oldest *inflight.Entry) 
 			oldest = e
 		}
 	}
-	if !s.Found() && !out.trusted && out.conn.Full() { // of QoS 0 messages
-		s.Unlogged(s.Last, out.writer.count)
-	}
 	return oldest
 }
 
-// findCauseLocked returns what a message in the given queue is waiting for. e is its entry in the
-// send window, or nil.
-func (c *Client) findCauseLocked(q store.Queue, e *inflight.Entry) (waiting.Cause, error) {
-	out, p, retry := &c.out, c.out.cursors.Find(q), c.out.resend.state.get()
+// findCauseLocked implements linkOwner.
+func (c *Client) findCauseLocked(p *cursor.Cursor, e *inflight.Entry) (waiting.Cause, error) {
+	out, retry := &c.out, c.out.resend.state.get()
 	sent := e != nil && !out.resend.isPendingLocked(e.PacketID)
 	switch {
 	case c.conn.Full():
@@ -123,7 +121,7 @@ func (r *resender) isPendingLocked(id uint16) bool {
 }
 
 // Inspect implements share.Member.
-func (m *member) Inspect(group string, at store.Position) (s share.MemberState) {
+func (m *member) Inspect(group string, search *waiting.Search) (s share.MemberState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var held *inflight.Entry
@@ -131,10 +129,10 @@ func (m *member) Inspect(group string, at store.Position) (s share.MemberState) 
 		if e.Group != group {
 			continue
 		}
-		if s.Unacknowledged++; e.At == at {
-			held, s.Holds = e, true
+		if s.Unacknowledged++; search != nil && search.Unacknowledged(e.At) {
+			held, s.HasOldest = e, true
 		}
 	}
-	s.Cause, s.Err = m.owner.findCauseLocked(at.Queue, held)
+	s.Cause, s.Err = m.owner.findCauseLocked(nil, held)
 	return s
 }

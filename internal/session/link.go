@@ -7,12 +7,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // link holds the state that all parts of a Client share: the connection, the client's identity, the
@@ -72,8 +72,9 @@ type linkOwner interface {
 	permissionsChangedLocked(widened bool)
 	// roomFreedLocked is called when the sender may have room for more messages.
 	roomFreedLocked()
-	// findCauseLocked returns what a message is waiting for.
-	findCauseLocked(q store.Queue, e *inflight.Entry) (waiting.Cause, error)
+	// findCauseLocked returns what a message is waiting for, given the cursor of its queue and its
+	// entry in the send window. Either may be nil.
+	findCauseLocked(p *cursor.Cursor, e *inflight.Entry) (waiting.Cause, error)
 	// hasBacklogLocked reports whether stored messages may be waiting for the client.
 	hasBacklogLocked() bool
 }

@@ -30,7 +30,7 @@ type sender struct {
 	ids     []uint32               // reused for delivery.ids
 	matched []*router.Subscription // reused by mergeMatchingLocked
 
-	// These counters may wrap around. See State.
+	// These counters may wrap around. See State and waiting.Wait.
 	acked, postponed uint32
 	// a delivery is waiting for room, so an acknowledgment must schedule the task
 	waiting bool

@@ -125,13 +125,20 @@ func (b *broker) breakMemory(s step) {
 	b.repairs = append(b.repairs, b.w.record(&b.faults), func() { b.heapUsed.Store(0) })
 }
 
-func (b *broker) breakRocketMQ() {
-	if b.clustered {
-		b.rocketmq.host.Unplug()
-		b.repairs = append(b.repairs, b.beginOutage(), b.w.record(&b.unreachable), b.rocketmq.host.PlugIn)
-	} else {
+func (b *broker) breakRocketMQ(s step) {
+	switch {
+	case !b.clustered:
 		b.w.skip("the broker is standalone")
+		return
+	case s.has("reads"):
+		for _, target := range b.rocketmq.cluster.Brokers {
+			b.repairs = append(b.repairs, target.RefusePulls())
+		}
+	default:
+		b.rocketmq.host.Unplug()
+		b.repairs = append(b.repairs, b.rocketmq.host.PlugIn)
 	}
+	b.repairs = append(b.repairs, b.beginOutage(), b.w.record(&b.unreachable))
 }
 
 func (b *broker) repair() {
@@ -206,6 +213,7 @@ func (p *process) start() {
 	if p.w.block("startup", func() { <-started }); isClosed(p.exited) {
 		p.w.must("start", p.err)
 	}
+	p.starts = append(p.starts, at(p.w.now()))
 	p.runHandler()
 }
 

@@ -127,7 +127,9 @@ func (c *client) onPublish(p *mqtt.Publish) {
 
 func (c *client) acknowledge(t mqtt.Type, id uint16) {
 	if p := (&mqtt.Ack{Type: t, PacketID: id}); c.muted {
-		c.withheld = append(c.withheld, p)
+		if c.withheld = append(c.withheld, p); len(c.withheld) == 1 {
+			c.withheldSince = c.w.now()
+		}
 	} else {
 		c.send(p)
 	}

@@ -32,6 +32,8 @@ type client struct {
 	muted    bool    // it reads, but withholds its acknowledgments
 	withheld []wire.Packet
 	fuse     fuse
+
+	withheldSince instant
 }
 
 // A request is a packet that awaits its acknowledgment.

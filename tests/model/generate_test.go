@@ -109,6 +109,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 		g.addClockSteps()
 	}
 	g.addUsers(seed, with, without)
+	g.addDiagnoses(seed, with, without)
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""
 	return g
 }

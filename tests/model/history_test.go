@@ -26,6 +26,7 @@ type history struct {
 	drained     instant // the faults had ended, and all clients had had time to catch up
 	end         instant
 
+	diagnoses  []*diagnosis
 	values     []*setting
 	consumers  []*consumer
 	unreported []*consumer // they had been removed, but no problem said so
@@ -51,6 +52,7 @@ type site struct {
 	unreachable spans // no node could reach RocketMQ
 	fills       spans // another program had filled its disk
 	crashes     spans // a node was found to have lost power
+	starts      spans // a node became ready
 	migrations  spans
 	restores    spans
 	rollbacks   spans // from an older backup to its restore

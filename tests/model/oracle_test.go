@@ -53,6 +53,7 @@ func check(h *history) []finding {
 	o.checkBridge()
 	o.checkWebhooks()
 	o.checkUsers()
+	o.checkDiagnoses()
 	return o.found
 }
 

@@ -8,6 +8,8 @@ import (
 // perform runs one step. These verbs concern the brokers:
 //
 //	wait for=SECONDS
+//	diagnose [for=SECONDS]                wait a minute, and ask for the problems and explanations
+//	diagnose want=NAME|nothing [says=WORD,...] [blocked=TOPIC] [free=TOPIC]
 //	restart [for=SECONDS]                 shut down gracefully, and stay down for that long
 //	crash [for=SECONDS] [wipe]            lose power; on RocketMQ, wipe also loses dataDir
 //	restart toggleOrder                   also for crash: remove or restore the node's orderedGroups
@@ -33,12 +35,13 @@ import (
 //	fill [free=SIZE] [quota]              let another program fill the disk, or set a quota
 //	break-http [hang]                     make the authorization server fail
 //	break-memory [percent=N]              use that much of the heap
-//	break-rocketmq                        make RocketMQ unreachable
+//	break-rocketmq [reads]                make RocketMQ unreachable, or only its messages unreadable
 //	break-slave [broker=N] [for=SECONDS]  make a RocketMQ broker answer each write that late
 //	break-writes [broker=N]               make it refuse all writes
 //	break-path [broker=N] [avoided]       drop all packets between it and one node
 //	break-link [packet=N] [before]        cut the link of the bridge
-//	break-webhook [hang] [reject]         make the webhook's server and the handler fail
+//	break-webhook [hang] [reject] [topic=TOPIC]
+//	                                      make the webhook's server and the handler fail
 //	repair                                end fill and the faults that begin with break
 //	promote [broker=N]                    replace a RocketMQ broker with a slave that lacks topics
 //
@@ -59,6 +62,8 @@ func (w *world) dispatch(s step) {
 	switch b := w.broker(s); s.verb() {
 	case "wait":
 		w.sleep(s.seconds("for"))
+	case "diagnose":
+		w.diagnose(s)
 	case "restart", "crash":
 		b.node(s).restart(s)
 	case "doom":
@@ -92,7 +97,7 @@ func (w *world) dispatch(s step) {
 	case "break-memory":
 		b.breakMemory(s)
 	case "break-rocketmq":
-		b.breakRocketMQ()
+		b.breakRocketMQ(s)
 	case "break-slave", "break-writes", "break-path", "promote":
 		b.breakBroker(s)
 	case "break-link":
@@ -247,10 +252,11 @@ func (w *world) drain() {
 		}
 	}
 	serve(grace, w.longestDelay()+w.bridgeDrainTime(), grace)
-	// The delayed messages that they then repeat can fill the store again until they are due.
-	const maxRounds = 4
+	// The messages that they then repeat can fill the store again, delayed ones until they are due.
+	const maxRounds = 6
+	isRepeating := func(c *client) bool { return c.conn == nil && len(c.requests) > 0 }
 	isWaiting := func(m *message) bool { return m.delayed() && m.sent.to+m.delay > w.now() }
-	for i := 0; i < maxRounds && slices.ContainsFunc(w.messages, isWaiting); i++ {
+	for i := 0; i < maxRounds && (slices.ContainsFunc(w.messages, isWaiting) || slices.ContainsFunc(w.clients, isRepeating)); i++ {
 		serve(w.longestDelay()+w.bridgeDrainTime(), grace)
 	}
 	w.drained = w.now()
@@ -262,6 +268,7 @@ func (w *world) drain() {
 	}
 	w.sleep(2*grace + pause)
 	w.supervise()
+	w.listProblems()
 	w.auditBridge()
 	w.webhook.audit()
 	if w.hasUsers {

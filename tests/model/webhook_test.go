@@ -2,6 +2,7 @@ package model
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -99,13 +100,17 @@ func (h *webhook) receive(consumer string, batch []*posting) (fault step) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	mayDrop := len(batch) == 1 && h.w.setup.has("dropRejected") && strings.HasPrefix(consumer, webhookKind)
-	if h.fault == nil || h.fault.has("reject") && mayDrop {
+	fault = h.fault
+	if fault != nil && !slices.ContainsFunc(batch, func(p *posting) bool { return matches(cmp.Or(fault.text("topic"), "#"), p.Topic) }) {
+		fault = nil
+	}
+	if fault == nil || fault.has("reject") && mayDrop {
 		for _, p := range batch {
-			p.at, p.consumer, p.rejected, h.received = h.w.now(), consumer, h.fault != nil, append(h.received, p)
+			p.at, p.consumer, p.rejected, h.received = h.w.now(), consumer, fault != nil, append(h.received, p)
 			h.w.tracef("%s receives %s %.*s rejected=%t", consumer, p.Topic, idDigits, p.Payload, p.rejected)
 		}
 	}
-	return h.fault
+	return fault
 }
 
 // setFault begins a fault, or ends it if s is nil.

@@ -27,7 +27,7 @@ func TestGrowingLag(t *testing.T) {
 		}
 		slow.Acknowledge(mqtttest.Await[mqtt.Publish](slow))
 	}
-	t.Log(in.says(`client "slow" is falling behind`, "doctor"), in.says("messages wait their turn", "explain", "--client", "slow"))
+	t.Log(in.says(`client "slow" is falling behind`, "doctor"), in.says("is falling behind", "explain", "--client", "slow"))
 	for range 4 * steps {
 		slow.Receive()
 	}

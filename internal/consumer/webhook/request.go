@@ -61,14 +61,15 @@ func (w *poster) Deliver(_ context.Context, posts []*consumer.Message) error {
 	if err != nil {
 		return err
 	}
-	defer res.Body.Close()                             //nolint:errcheck // only the status matters
-	_, _ = io.CopyN(io.Discard, res.Body, maxResponse) // so that the connection can be reused
+	defer res.Body.Close() //nolint:errcheck // only the status matters
 	code := res.StatusCode
 	if code/100 == 2 {
+		_, _ = io.CopyN(io.Discard, res.Body, maxResponse) // so that the connection can be reused
 		return nil
 	}
 	return &consumer.Failure{
 		Err:        fmt.Errorf("the server responded with %d %s", code, http.StatusText(code)),
+		Response:   w.excerpt(res.Body),
 		Rejected:   code == http.StatusBadRequest || code == http.StatusRequestEntityTooLarge || code == http.StatusUnprocessableEntity,
 		TooLarge:   code == http.StatusRequestEntityTooLarge,
 		RetryAfter: parseRetryAfter(res.Header.Get("Retry-After")),

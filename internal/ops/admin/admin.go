@@ -90,6 +90,8 @@ type Options struct {
 	Locate func(store.Position) []mqtt.UserProperty
 	// Queues lists the RocketMQ queues that this node reads. It is nil on a standalone node.
 	Queues func() []Queue
+	// ReadDelays lists those in which it is behind. It is nil on a standalone node.
+	ReadDelays func() []store.ReadDelay
 	// Peers lists the other nodes that share the store. It is nil on a standalone node.
 	Peers func() []Node
 	// PeerID returns the ID under which the other nodes list this one. It is nil on a standalone

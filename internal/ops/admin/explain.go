@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // Explanation follows a message's path to a client step by step, up to the first thing that blocks
@@ -50,9 +51,10 @@ type explainer struct {
 	id       string
 	now      time.Time
 	out      *Explanation
-	client   *Client     // nil until checkClient has found it
-	last     *Seen       // the last message on the topic, if one was found; its Time is set
-	fallback Explanation // the cause to report if no check fails
+	client   *Client          // nil until checkClient has found it
+	last     *Seen            // the last message on the topic, if one was found; its Time is set
+	logged   []store.Position // of the latest QoS 1 and 2 messages on the topic
+	fallback Explanation      // the cause to report if no check fails
 }
 
 // Explain diagnoses whether messages on a topic reach a client, and if not, why. If either the
@@ -64,16 +66,18 @@ func (a *Admin) Explain(name, client string) (*Explanation, error) {
 	e := &explainer{a: a, topic: name, id: client, now: time.Now(), out: &Explanation{Steps: []Step{}}}
 	var checks []func() bool
 	if name != "" {
-		checks = append(checks, e.checkTopic, e.checkStore, e.checkPublishes)
+		checks = append(checks, e.checkTopic, e.checkStore, e.checkReads, e.checkPublishes)
 	}
 	if client != "" {
 		checks = append(checks, e.checkTakeovers, e.checkFlapping, e.checkClient)
-		if name != "" {
-			checks = append(checks, e.checkSubscription, e.checkDrops, e.checkDelivery)
-		} else {
-			checks = append(checks, e.checkRefusals, e.checkSpelling)
-		}
-		checks = append(checks, e.checkBacklog)
+	}
+	switch {
+	case client == "":
+		checks = append(checks, e.checkWaits, e.checkConsumers)
+	case name == "":
+		checks = append(checks, e.checkWaits, e.checkConsumers, e.checkReads, e.checkRefusals, e.checkSpelling, e.checkBacklog)
+	default:
+		checks = append(checks, e.checkSubscription, e.checkDrops, e.checkWaits, e.checkConsumers, e.checkDelivery, e.checkBacklog)
 	}
 	for _, check := range checks {
 		if !check() {
@@ -106,16 +110,7 @@ func (e *explainer) unknown(text string) {
 func (e *explainer) isRecent(ev *Event) bool { return e.now.Sub(ev.last) < recentWindow }
 
 // ago formats the time since t.
-func (e *explainer) ago(t time.Time) string {
-	d := max(e.now.Sub(t), 0)
-	switch {
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%d s ago", int(d.Seconds()))
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%d min ago", int(d.Minutes()))
-	}
-	return fmt.Sprintf("%d h ago", int(d.Hours()))
-}
+func (e *explainer) ago(t time.Time) string { return roughly(e.now.Sub(t)) + " ago" }
 
 func (e *explainer) checkTopic() bool {
 	switch {

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// observeTime is how long Explain watches a client that has no recorded samples.
+// observeTime is how long Explain watches a client.
 const observeTime = time.Second
 
 // manyUnacknowledged is the number of unacknowledged messages at which Explain watches a client.
@@ -40,9 +40,9 @@ func (e *explainer) checkBacklog() bool {
 		return true
 	}
 	// With a large window, a stuck client is sent messages for a long time before any has to wait.
-	if acked, over, ok := e.countAcknowledgments(); ok && acked == 0 {
+	if acked, ok := e.countAcknowledgments(); ok && acked == 0 {
 		e.unknown(fmt.Sprintf("the client acknowledged no message in the last %s, so this node cannot tell whether they arrive; "+
-			"delivery pauses at %d unacknowledged messages", seconds(over), c.Window))
+			"delivery pauses at %d unacknowledged messages", seconds(observeTime), c.Window))
 	}
 	return true
 }
@@ -59,13 +59,13 @@ func (e *explainer) explainOffline() bool {
 		return e.stop("the client is offline, and the last message had QoS 0, which is only delivered to connected clients",
 			"publish with QoS 1, and "+remedy)
 	}
-	return e.stop("the client is offline, so its messages are kept in its session", remedy)
+	return e.stop("the client is offline, so its messages are kept in its session"+e.unnamedRefusals(), remedy)
 }
 
 // explainFullWindow measures the client's acknowledgments, because a slow client and a stuck one
 // both have a full window.
 func (e *explainer) explainFullWindow(c *Connection) bool {
-	acked, over, ok := e.countAcknowledgments()
+	acked, ok := e.countAcknowledgments()
 	switch {
 	case !ok:
 		e.unknown("the client disconnected during the check; run it again")
@@ -73,27 +73,23 @@ func (e *explainer) explainFullWindow(c *Connection) bool {
 	case acked > 0:
 		return e.stop(
 			fmt.Sprintf("messages wait their turn, because the client has reached its limit of unacknowledged messages (%d): "+
-				"it acknowledged %d in the last %s, about %.1f per second", c.Window, acked, seconds(over), float64(acked)/over.Seconds()),
+				"it acknowledged %d in the last %s", c.Window, acked, seconds(observeTime)),
 			"make it acknowledge faster, give it a larger Receive Maximum, or split the load with $share/")
 	}
 	return e.stop(
 		fmt.Sprintf("delivery is paused because the client has too many unacknowledged messages (%d): it acknowledged none in the last %s",
-			c.Unacknowledged, seconds(over)),
+			c.Unacknowledged, seconds(observeTime)),
 		"this node cannot tell whether the client is slow, asleep or stuck: check that its program is running and sends PUBACK")
 }
 
-// countAcknowledgments returns how many deliveries the client has completed, and in what time. It
-// uses the samples of a lagging client, and otherwise watches the client for observeTime.
-func (e *explainer) countAcknowledgments() (acked uint32, over time.Duration, ok bool) {
+// countAcknowledgments watches the client, and returns how many deliveries it has completed.
+func (e *explainer) countAcknowledgments() (acked uint32, ok bool) {
 	c := e.a.opts.Sessions.Client(e.id)
 	if c == nil {
-		return 0, 0, false
+		return 0, false
 	}
-	first, _ := sampleClient(c, time.Now())
-	if samples := e.a.opts.History.lagging.current()[reader{c, e.id}]; len(samples) > 0 {
-		first = samples[0]
-	}
-	time.Sleep(time.Until(first.at.Add(observeTime)))
+	first, _ := c.State()
+	time.Sleep(observeTime)
 	s, ok := c.State()
-	return s.Acknowledged - first.acked, time.Since(first.at), ok
+	return s.Acknowledged - first.Acknowledged, ok
 }

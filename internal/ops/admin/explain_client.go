@@ -116,10 +116,10 @@ func (e *explainer) explainAbsence() bool {
 	ev := e.lastEnd()
 	switch {
 	case ev == nil && e.a.opts.Peers == nil && e.a.opts.History.events.hasAllEvents():
-		return e.stop("no client with this ID has connected since the node started", check)
+		return e.stop("no client with this ID has connected since the node started"+e.unnamedRefusals(), check)
 	case ev == nil:
 		e.unknown("this node keeps only its own recent events, and none of them says why the client is not connected")
-		return e.stop("the client is not connected and has no persistent session", check)
+		return e.stop("the client is not connected and has no persistent session"+e.unnamedRefusals(), check)
 	case ev.What == session.ReportRefused:
 		why, remedy := describeRefusal(ev, "publish to the will topic")
 		return e.stop(fmt.Sprintf("the client was refused %s: %s", e.ago(ev.last), why), remedy)
@@ -129,7 +129,15 @@ func (e *explainer) explainAbsence() bool {
 		return e.stopAtSubscription(refused)
 	}
 	return e.stop(fmt.Sprintf("the client disconnected %s (%s) and has no persistent session",
-		e.ago(ev.last), cmp.Or(ev.Reason, "closed by the "+ev.By)), keepSession)
+		e.ago(ev.last), cmp.Or(ev.Reason, "closed by the "+ev.By))+e.unnamedRefusals(), keepSession)
+}
+
+// unnamedRefusals returns a suffix for a client that is not connected, or "".
+func (e *explainer) unnamedRefusals() string {
+	if reason := e.a.opts.History.refusals.latestUnnamed(e.now); reason != "" {
+		return ". It may be among the connections that are refused before their ID is known: " + reason
+	}
+	return ""
 }
 
 // checkSubscription looks for a subscription that matches the topic.
@@ -209,8 +217,12 @@ func (e *explainer) checkRefusals() bool {
 	if ev := e.newestOfClient(func(ev *Event) bool {
 		return ev.What == session.ReportPublishRefused && ev.last.After(c.Since)
 	}); ev != nil {
-		why, _ := describeRefusal(ev, "")
-		e.step("client", "its publish to %q was refused %s: %s", ev.details.topic, e.ago(ev.last), why)
+		why, remedy := describeRefusal(ev, "publish to that topic")
+		text := fmt.Sprintf("its publish to %q was refused %s: %s", ev.details.topic, e.ago(ev.last), why)
+		if e.a.opts.History.refusals.isLasting(refusedPublish, e.id, e.now) {
+			return e.stop("the client keeps being refused: "+text, remedy)
+		}
+		e.step("client", "%s", text)
 	}
 	return true
 }

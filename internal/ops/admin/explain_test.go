@@ -176,23 +176,6 @@ func publishQoS0(topic string) func(*admintest.Node) {
 	}
 }
 
-// A client that acknowledges slowly is not called stuck.
-func TestExplainSlowClient(t *testing.T) {
-	t.Parallel()
-	n := admintest.Start(t, admintest.Options{})
-	slow, back := n.Connect("7", receiveMaximumOne), n.Connect("back end")
-	slow.TrySubscribe(1, "a")
-	for range 20 {
-		back.Publish("a", "on", 1)
-	}
-	n.History.RecordLag(n.Sessions, time.Now().Add(-time.Minute))
-	slow.Acknowledge(mqtttest.Await[mqtt.Publish](slow))
-	mqtttest.Await[mqtt.Publish](slow)
-	if got := explain(t, n, "", "7"); !strings.Contains(got, "it acknowledged 1 in the last") {
-		t.Errorf("the cause is %q", got)
-	}
-}
-
 // If the node would not have seen a QoS 0 message, it says so and names no cause.
 func TestExplainUnknown(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})

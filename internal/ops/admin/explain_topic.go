@@ -91,6 +91,12 @@ func (e *explainer) findLastMessage() (searched bool) {
 			e.last = &m
 		}
 	}
+	for _, m := range log.Messages {
+		var at store.Position
+		if _, err := fmt.Sscanf(m.ID, logIDFormat, &at.Queue, &at.Offset); err == nil && m.QoS > 0 {
+			e.logged = append(e.logged, at)
+		}
+	}
 	return err == nil && log.Older == "" && !log.Incomplete
 }
 

@@ -43,7 +43,7 @@ func (a *Admin) problems(now *sample) []Problem {
 		all = append(all, Problem{Name: alert.Name, Text: alert.Text, Hint: alert.Hint, Link: alertLink(alert.Name)})
 	}
 	all = slices.Concat(all, reported, h.refusals.problems(now.at), h.flapping.problems(now.at),
-		h.churn.problems(now.at), a.lagProblems())
+		h.churn.problems(now.at), a.waitProblems(time.Now()))
 	if before := h.sampleBefore(now.at, time.Minute); now.s != nil && before.s != nil {
 		all = append(all, dropProblems(now, &before)...)
 	}
@@ -57,7 +57,7 @@ func (a *Admin) problems(now *sample) []Problem {
 // node's components report.
 func isCurrent(alert string, reported []Problem) bool {
 	switch alert {
-	case "SubscribersFallBehind": // needs hours of history, and lagProblems names the cause
+	case "SubscribersFallBehind": // needs hours of history, and waitProblems names the cause
 		return false
 	case "RocketMQBrokerFailed": // would outlast the outage by an hour
 		return slices.ContainsFunc(reported, func(p Problem) bool {

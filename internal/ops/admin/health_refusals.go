@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// Refusals are a problem if they affect this many clients, or happen this often. One mistyped
-	// password is not.
+	// Refusals are a problem if they affect this many clients, happen this often, or go on for
+	// trendTime. One mistyped password is not.
 	massClients  = 5
 	massRefusals = 10
 
@@ -66,7 +66,7 @@ type refusedKey struct {
 
 type refusedClient struct {
 	count                 int64
-	last, until           time.Time
+	first, last, until    time.Time
 	reason, subject, hint string
 }
 
@@ -105,7 +105,9 @@ func (rs *refusals) observe(r *session.Report, d *details, now time.Time) {
 		c, key.client = &refusedClient{last: now}, cloneTruncated(key.client)
 		set.all[key] = c
 	}
-	c.count++
+	if c.count++; now.After(c.until) {
+		c.first = now
+	}
 	c.until, c.last = now.Add(min(max(2*now.Sub(c.last), minRefusalHold), maxRefusalHold)), now
 	if c.reason != truncate(r.Error.Reason) || c.subject != d.subject() {
 		c.reason, c.subject, c.hint = cloneTruncated(r.Error.Reason), cloneTruncated(d.subject()), cloneTruncated(d.hint)
@@ -117,6 +119,27 @@ func (rs *refusals) accepted(e *session.Event) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	delete(rs.byKind[refusedConnect].all, refusedKey{client: truncate(e.Client)})
+}
+
+// isLasting reports whether the refusals of one client are a problem by themselves.
+func (rs *refusals) isLasting(kind int, client string, now time.Time) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	c := rs.byKind[kind].all[refusedKey{client: truncate(client)}]
+	return c != nil && !now.After(c.until) && (c.count >= massRefusals || c.last.Sub(c.first) >= trendTime)
+}
+
+// latestUnnamed returns why connections are being refused before their client ID is known, or "".
+func (rs *refusals) latestUnnamed(now time.Time) (reason string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	var last time.Time
+	for key, c := range rs.byKind[refusedConnect].all {
+		if key.client == "" && !now.After(c.until) && c.last.After(last) {
+			last, reason = c.last, c.reason
+		}
+	}
+	return reason
 }
 
 // purge forgets the clients that have stopped trying. If a map is full, it also forgets those that
@@ -149,6 +172,8 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 	var clients int
 	var count int64
 	affected, latest := map[string]int{}, map[string]*refusedClient{} // by reason
+	// These span clients, because a device may choose a new ID for each attempt.
+	firstAgo, lastAgo := time.Duration(0), maxRefusalHold
 	for _, c := range set.all {
 		if now.After(c.until) {
 			continue
@@ -158,8 +183,9 @@ func (set *refusedClients) problem(kind *refusalKind, now time.Time) (Problem, b
 		if other := latest[c.reason]; other == nil || c.last.After(other.last) {
 			latest[c.reason] = c
 		}
+		firstAgo, lastAgo = max(firstAgo, now.Sub(c.first)), min(lastAgo, now.Sub(c.last))
 	}
-	if clients < massClients && count < massRefusals {
+	if clients < massClients && count < massRefusals && firstAgo-lastAgo < trendTime {
 		return Problem{}, false
 	}
 	var top *refusedClient

@@ -119,6 +119,21 @@ func TestRefusalProblem(t *testing.T) {
 	wantProblem(t, h.refusals.problems(now), "ConnectsRefused", "at least 10000 connect attempts")
 }
 
+// One device that keeps trying is a problem within a minute, even if it changes its ID.
+func TestLastingRefusals(t *testing.T) {
+	for _, ids := range [][]string{{"a", "a", "a"}, {"a", "b", "c"}} {
+		h, now := NewHistory(), time.Now()
+		h.events.now = func() time.Time { return now }
+		for _, id := range ids {
+			wantProblem(t, h.refusals.problems(now), "", "")
+			h.OnReport(&session.Report{What: session.ReportRefused, Client: id, Error: &mqtt.Error{Reason: "wrong password"}})
+			now = now.Add(19 * time.Second)
+		}
+		wantProblem(t, h.refusals.problems(now), "ConnectsRefused", "wrong password")
+		wantProblem(t, h.refusals.problems(now.Add(time.Minute)), "", "")
+	}
+}
+
 // Each refused topic has its own event, but one client cannot fill the ring with them.
 func TestRefusalVariants(t *testing.T) {
 	h, now := NewHistory(), time.Now()

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
@@ -20,7 +21,7 @@ type History struct {
 	refusals refusals
 	flapping flapping
 	churn    churn
-	lagging  lagging
+	waits    atomic.Pointer[waits]
 
 	mu     sync.Mutex
 	recent []sample // from the last calls to Record, oldest first
@@ -52,11 +53,13 @@ const (
 
 // NewHistory returns an empty History.
 func NewHistory() *History {
-	return &History{
+	h := &History{
 		events: newEvents(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints},
 		sums: make([]float64, len(allSeries)), flapping: flapping{streaks: map[string]streak{}},
 		churn: churn{series: map[origin]churnSeries{}},
 	}
+	h.waits.Store(new(waits))
+	return h
 }
 
 // OnEvent is the callback for session.Options.Event. It does not block.

@@ -77,9 +77,8 @@ type unitHolder interface {
 type progressKeeper interface {
 	// slowestCursorsLocked returns the cursor that is furthest behind in each queue.
 	slowestCursorsLocked() cursor.List
-	// findWaitLocked shows the cursors to s, which has seen the outstanding messages. It sets the
-	// cause if only the dispatcher knows it, and returns the members that the oldest may go to.
-	findWaitLocked(s *waiting.Search) (takers []member)
+	// findWaitLocked shows the dispatcher's backlog to s, and sets the cause.
+	findWaitLocked(s *waiting.Search)
 	// fillChangeLocked adds the cursors to a standalone node's GroupProgress change.
 	fillChangeLocked(ch *store.Change)
 	// rewindLocked moves the cursors of a standalone node. It calls skip for each message that

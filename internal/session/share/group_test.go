@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
@@ -27,11 +28,11 @@ type client struct {
 	got    []string
 }
 
-func (c *client) ID() string                                 { return c.id }
-func (c *client) IsPersistent() bool                         { return false }
-func (c *client) Joined(*Group)                              {}
-func (c *client) Room() (free, window int)                   { return c.room, 100 }
-func (c *client) Inspect(string, store.Position) MemberState { return MemberState{} }
+func (c *client) ID() string                                  { return c.id }
+func (c *client) IsPersistent() bool                          { return false }
+func (c *client) Joined(*Group)                               {}
+func (c *client) Room() (free, window int)                    { return c.room, 100 }
+func (c *client) Inspect(string, *waiting.Search) MemberState { return MemberState{} }
 
 func (c *client) Adopt(string) []store.Position { return nil }
 

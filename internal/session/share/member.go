@@ -23,15 +23,15 @@ type Member interface {
 	// Adopt transfers the unacknowledged QoS 1 messages from a group to the member's own session,
 	// and returns their positions.
 	Adopt(group string) []store.Position
-	// Inspect describes the member's work for a group, and for one of the group's messages.
-	Inspect(group string, at store.Position) MemberState
+	// Inspect describes the member's work for a group, and shows it to s unless that is nil.
+	Inspect(group string, s *waiting.Search) MemberState
 }
 
 // MemberState is the result of Member.Inspect.
 type MemberState struct {
 	Unacknowledged int
-	Holds          bool // the message is one of the unacknowledged ones
-	// Cause is what the message is waiting for, or would wait for if it were offered now.
+	HasOldest      bool // one of them is the oldest message of the search so far
+	// Cause is what that message is waiting for, or else what a new one would wait for.
 	Cause waiting.Cause
 	Err   error
 }

@@ -51,7 +51,7 @@ func (g *Group) state() State {
 	s := State{Name: g.name, Pending: len(g.outstanding), Ordered: g.dispatcher.isOrdered(), Unacknowledged: map[string]int{}}
 	for _, m := range g.members {
 		s.Members = append(s.Members, m.ID())
-		s.Unacknowledged[m.ID()] = m.Inspect(g.name, store.Position{}).Unacknowledged
+		s.Unacknowledged[m.ID()] = m.Inspect(g.name, nil).Unacknowledged
 	}
 	s.Behind, s.Lag = g.dispatcher.slowestCursorsLocked().Lag(g.opts.Store.Next)
 	return s

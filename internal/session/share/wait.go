@@ -1,8 +1,6 @@
 package share
 
 import (
-	"slices"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -19,68 +17,87 @@ func (gs *Groups) Wait(name string, q *waiting.Query) (waiting.Wait, bool) {
 	if len(g.members) == 0 {
 		return s.Wait, false
 	}
-	for at := range g.outstanding {
-		s.Unacknowledged(at)
-	}
-	takers := g.dispatcher.findWaitLocked(&s)
-	if !s.Found() {
-		return s.Wait, false
-	}
-	if s.Cause == 0 {
-		s.Cause, s.Client, s.Err = g.findCauseLocked(s.At, takers)
-	}
+	g.findWaitLocked(&s)
 	s.Group = name
 	_, s.Lag = g.dispatcher.slowestCursorsLocked().Lag(g.opts.Store.Next)
-	return s.Wait, true
+	return s.Wait, s.Found()
 }
 
-// findCauseLocked returns what a message is waiting for. takers are the members that it may go to.
-func (g *Group) findCauseLocked(at store.Position, takers []member) (_ waiting.Cause, client string, _ error) {
+// findWaitLocked does not use Group.outstanding, which also has deliveries that sessions have taken
+// with them.
+func (g *Group) findWaitLocked(s *waiting.Search) {
+	g.dispatcher.findWaitLocked(s)
+	returned := false
+	for _, at := range g.returned {
+		returned = s.Unacknowledged(at) || returned
+	}
+	if returned {
+		g.explainUnsentLocked(s, g.members...)
+	}
+	for _, m := range g.declined.list {
+		if s.Unacknowledged(m.rec.Position) {
+			s.Cause = waiting.EligibleMember
+		}
+	}
 	for _, m := range g.members {
-		if s := m.Inspect(g.name, at); s.Holds {
-			return s.Cause, m.ID(), s.Err
+		if state := m.Inspect(g.name, s); state.HasOldest {
+			s.Cause, s.Client, s.Err = state.Cause, m.ID(), state.Err
 		}
 	}
+}
+
+// explainUnsentLocked sets the cause for a message that has yet to go to one of the given members.
+func (g *Group) explainUnsentLocked(s *waiting.Search, takers ...member) {
 	switch {
-	case slices.ContainsFunc(g.declined.list, func(m *declinedMessage) bool { return m.rec.Position == at }):
-		return waiting.EligibleMember, "", nil
 	case g.part.suspended:
-		return waiting.Assignment, "", nil
-	case g.readErr != nil && g.readErrAt == at || !g.dispatcher.isAvailableLocked(at):
-		return waiting.Store, "", g.readErr
-	}
-	for _, m := range takers {
-		if s := m.Inspect(g.name, at); s.Cause != waiting.CatchUp {
-			return s.Cause, m.ID(), s.Err
+		s.Cause = waiting.Assignment
+	case g.readErr != nil && g.readErrAt == s.At || !g.dispatcher.isAvailableLocked(s.At):
+		s.Cause, s.Err = waiting.Store, g.readErr
+	default:
+		s.Cause = waiting.CatchUp
+		for _, m := range takers {
+			if state := m.Inspect(g.name, nil); state.Cause != waiting.CatchUp {
+				s.Cause, s.Client, s.Err = state.Cause, m.ID(), state.Err
+				return
+			}
 		}
 	}
-	return waiting.CatchUp, "", nil
 }
 
-func (d *roundRobin) findWaitLocked(s *waiting.Search) (takers []member) {
-	s.Unread(d.cursors)
-	return d.g.members
+func (d *roundRobin) findWaitLocked(s *waiting.Search) {
+	if s.Unread(d.cursors) {
+		d.g.explainUnsentLocked(s, d.g.members...)
+	}
 }
 
-func (d *byTopic) findWaitLocked(s *waiting.Search) (takers []member) {
-	slowest := d.flights[s.At].lane
+func (d *byTopic) findWaitLocked(s *waiting.Search) {
+	var slowest *lane
 	for u, l := range d.each {
-		returned := slices.ContainsFunc(l.redo, func(r redelivery) bool { return r.at == s.At })
-		if (s.Topic == "" || u == store.TopicUnitOf(s.Topic)) && s.Unread(l.cursors) || returned {
+		if (s.Topic == "" || u == store.TopicUnitOf(s.Topic)) && s.Unread(l.cursors) {
 			slowest = l
 		}
-	}
-	for at, client := range d.held {
-		if d.flights[at].lane == slowest && (at == s.At || d.flights[s.At].lane == nil) {
-			s.Cause, s.Client = waiting.OfflineMember, client
-			return nil
+		for _, r := range l.redo {
+			if s.Unacknowledged(r.at) {
+				slowest = l
+			}
 		}
 	}
-	if slowest == nil || slowest.owner == nil {
-		return d.g.members
+	switch l := slowest; {
+	case l == nil:
+	case l.held > 0:
+		s.Cause = waiting.OfflineMember
+		for at, client := range d.held {
+			if d.flights[at].lane == l {
+				s.Client = max(s.Client, client)
+			}
+		}
+	case l.isOpen():
+		d.g.explainUnsentLocked(s, l.owner.member)
+	case l.inflight == 0: // the node is releasing it
+		s.Cause = waiting.Assignment
+	default: // it moves once its messages are acknowledged
+		if s.Cause = waiting.Acknowledgment; l.owner != nil {
+			s.Client = l.owner.ID()
+		}
 	}
-	if !s.InFlight && slowest.inflight > 0 && !slowest.isOpen() { // it is about to move
-		s.Cause, s.Client = waiting.Acknowledgment, slowest.owner.ID()
-	}
-	return []member{slowest.owner.member}
 }

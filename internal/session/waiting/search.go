@@ -19,7 +19,7 @@ type Query struct {
 }
 
 // Search finds the oldest of the candidates that a session or a group shows it. Each method reports
-// whether its candidate is the oldest so far.
+// whether its candidate is the oldest so far, and in that case resets the rest of Wait.
 type Search struct {
 	*Query
 	Wait
@@ -56,6 +56,6 @@ func (s *Search) consider(since time.Time, at store.Position, inFlight bool) boo
 		s.Found() && cmp.Or(since.Compare(s.Since), cmp.Compare(at.Queue, s.At.Queue), cmp.Compare(at.Offset, s.At.Offset)) >= 0 {
 		return false
 	}
-	s.Since, s.At, s.InFlight = since, at, inFlight
+	s.Wait = Wait{Since: since, At: at, InFlight: inFlight}
 	return true
 }

@@ -70,3 +70,6 @@ func (s *Store) noteAppended(m *store.Message) {
 
 // Consumes reports whether this node consumes a RocketMQ topic.
 func (s *Store) Consumes(topic string) bool { return s.consumer.IsTailing(topic) }
+
+// ReadDelays lists the queues in which live delivery is failing or behind.
+func (s *Store) ReadDelays() []store.ReadDelay { return s.consumer.ReadDelays() }

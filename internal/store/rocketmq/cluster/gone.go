@@ -79,7 +79,7 @@ func (c *Cluster) IsGone(key store.Queue, err error) bool {
 
 func (c *Cluster) confirmGone(name QueueName) bool {
 	b := c.BrokerNamed(name.Broker)
-	if !b.Listed.Load() && c.isReplaced(b) {
+	if !b.Listed.Load() && c.IsReplaced(b) {
 		return true
 	}
 	addr, err := b.LiveAddr()
@@ -101,6 +101,7 @@ func (c *Cluster) confirmGone(name QueueName) bool {
 	return err == nil && !has
 }
 
-func (c *Cluster) isReplaced(b *Broker) bool {
+// IsReplaced reports whether the operator has retired or replaced a broker.
+func (c *Cluster) IsReplaced(b *Broker) bool {
 	return c.opts.ReplacedBrokers[b.Name] != "" || b.IsRetired()
 }

@@ -122,7 +122,7 @@ func (c *Cluster) withAbsentBrokersLocked(t *Topic, queues []remoting.QueueData)
 	}
 	for _, b := range c.allBrokers() {
 		absent := b.Addr() == "" || b.everListed.Load() && !b.Listed.Load()
-		if absent && !c.isReplaced(b) && t.hostOnLocked(b) == nil &&
+		if absent && !c.IsReplaced(b) && t.hostOnLocked(b) == nil &&
 			!slices.ContainsFunc(queues, func(d remoting.QueueData) bool { return d.Broker == b.Name }) {
 			assumed := queues[0]
 			assumed.Broker = b.Name

@@ -27,6 +27,7 @@ type tailer struct {
 	input  *mergeInput // this queue's input in the ordering
 	across *failoverOrder
 	recent tailCache
+	delay  delay
 	next   *atomic.Int64 // see Consumer.Next
 
 	// Store time at which to start if the queue's end offset could not be fetched, in Unix
@@ -165,12 +166,13 @@ func (f *tailer) beginAt(at queuelog.Checkpoint) {
 func (f *tailer) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		var err error
+		began := time.Now()
 		if !f.hasBegun() {
 			err = f.beginSince(ctx)
 		} else if err = f.c.verifyIndex(f.q); err == nil {
 			err = f.pollOnce(ctx)
 		}
-		if err != nil && ctx.Err() == nil {
+		if f.delay.noteAttempt(began, f.checkpoint.Offset, err); err != nil && ctx.Err() == nil {
 			f.noteUnavailable(err)
 			f.restart()
 			cluster.Pause(ctx, cluster.RetryDelay)
@@ -210,6 +212,7 @@ func (f *tailer) pollOnce(ctx context.Context) error {
 	}
 	f.c.tail.noteRecovered(f.c, f.q.Queue)
 	f.oldest.Store(res.MinOffset)
+	f.delay.noteEnd(time.Now(), res.MaxOffset)
 	f.adopt()
 	switch outcome, next := res.Outcome(f.puller.Next); outcome {
 	case remoting.Messages:

@@ -163,7 +163,7 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 // Handle serves the requests to the broker.
 func (b *FakeBroker) Handle(r *remotingtest.Request) {
 	r.Version = b.Cluster.versionOrdinal()
-	if b.Hook != nil && b.Hook(r) || b.handleAfterPromotion(r) {
+	if b.Hook != nil && b.Hook(r) || b.refusePull(r) || b.handleAfterPromotion(r) {
 		return
 	}
 	switch key := r.Fields["topic"] + "/" + r.Fields["queueId"]; r.Code {

@@ -12,7 +12,8 @@ import (
 
 // faults holds what is wrong with a FakeBroker. FakeBroker.Mu guards it.
 type faults struct {
-	everySend *Reply         // overrides Plan
+	everySend *Reply // overrides Plan
+	noPulls   bool
 	served    map[string]int // the topics with another number of queues than FakeCluster.Topics
 }
 
@@ -25,6 +26,29 @@ func (b *FakeBroker) LoseSlave(slaveTimeout time.Duration) {
 // FillDisk makes the broker refuse all messages. It can still be read.
 func (b *FakeBroker) FillDisk() {
 	b.answerSends(&Reply{Code: remoting.CodeServiceNotAvailable, Remark: "service not available now. the broker's disk is full"})
+}
+
+// RefusePulls makes the clients' topics unreadable until repair is called. They can still be
+// written, and the system logs still work.
+func (b *FakeBroker) RefusePulls() (repair func()) {
+	set := func(on bool) {
+		b.Mu.Lock()
+		defer b.Mu.Unlock()
+		b.faults.noPulls = on
+	}
+	set(true)
+	return func() { set(false) }
+}
+
+// refusePull answers r, and returns true, if RefusePulls applies to it.
+func (b *FakeBroker) refusePull(r *remotingtest.Request) bool {
+	b.Mu.Lock()
+	refused := b.faults.noPulls && r.Code == CodePull && !strings.HasPrefix(r.Fields["topic"], systemPrefix)
+	b.Mu.Unlock()
+	if refused {
+		r.Reply(1, "store getMessage return null", nil, nil) // SYSTEM_ERROR
+	}
+	return refused
 }
 
 // Repair undoes LoseSlave and FillDisk.

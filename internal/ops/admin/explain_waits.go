@@ -1,0 +1,127 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/waiting"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
+)
+
+const (
+	// maxExplained limits the overdue readers of a topic that Explain examines, each with one read.
+	maxExplained = 20
+	// minExplainedWait tells a waiting message from one that is merely on its way.
+	minExplainedWait = 2 * time.Second
+)
+
+// checkReads checks that this node keeps up with the RocketMQ queues of the topic or, if none was
+// given, with the client's.
+func (e *explainer) checkReads() bool {
+	all := e.a.overdueReads(e.now)
+	if len(all) == 0 {
+		return true
+	}
+	var queues []store.Queue
+	if e.topic != "" {
+		queues = e.a.opts.Store.Queues(e.topic)
+	} else if e.client.State == Online {
+		for _, f := range e.client.Filters {
+			if !f.Given {
+				queues = append(queues, e.a.opts.Store.Queues(unshared(f.Filter))...)
+			}
+		}
+	}
+	if all = slices.DeleteFunc(all, func(d store.ReadDelay) bool { return !slices.Contains(queues, d.Queue) }); len(all) == 0 {
+		return true
+	}
+	p := describeReads(all, e.now)
+	return e.stop(p.Text, p.Hint)
+}
+
+// checkWaits looks for messages that have waited too long. It considers the client and its groups
+// or, if no client was given, all subscribers of the topic.
+func (e *explainer) checkWaits() bool {
+	ws, examined := e.a.opts.History.waits.Load(), 0
+	for _, t := range ws.ranked {
+		if !e.concerns(t) {
+			continue
+		}
+		if t = ws.recheck(e.a.opts.Sessions, t, e.now); t == nil {
+			continue
+		}
+		if examined++; examined > maxExplained {
+			e.unknown("more subscribers have waiting messages; run the check with a client ID")
+			break
+		}
+		if own := e.narrow(ws, t); own != nil {
+			p := e.a.describeWait(own, e.now)
+			return e.stop(p.Text, p.Hint)
+		}
+		e.step("delivery", "the latest messages on this topic are not affected, but %s", e.a.describeWait(t, e.now).Text)
+	}
+	if e.id == "" && e.a.opts.Peers != nil && len(e.a.opts.Peers()) > 0 {
+		e.step("delivery", "only the subscribers, bridges and webhooks on this node were checked for waiting messages")
+	}
+	return true
+}
+
+// concerns reports whether a reader's wait may be what the operator is asking about.
+func (e *explainer) concerns(t *trackedWait) bool {
+	if !t.isGroup {
+		return t.name == e.id || e.id == "" && e.subscribes(t.name)
+	}
+	isMember := e.id == "" || slices.ContainsFunc(e.client.Filters, func(f Filter) bool { return f.Filter == t.name })
+	if e.topic == "" { // another member's fault is not this client's
+		return t.Client == e.id || isMember && t.Client == ""
+	}
+	return isMember && (&Filter{Filter: t.name}).matches(e.topic, "")
+}
+
+// subscribes reports whether a client on this node receives the topic.
+func (e *explainer) subscribes(id string) bool {
+	c := e.a.opts.Sessions.Client(id)
+	return c != nil && slices.ContainsFunc(c.Filters(), func(f session.Filter) bool {
+		return (&Filter{Filter: f.Filter, Given: f.Filter == store.P2P}).matches(e.topic, id) && (f.Only == nil || f.Only(e.topic))
+	})
+}
+
+// narrow returns the part of an overdue wait that concerns the topic, or nil if there is none.
+func (e *explainer) narrow(ws *waits, t *trackedWait) *trackedWait {
+	oldest := ""
+	if t.InFlight {
+		if rec, _, err := carrier.Get(e.a.opts.Store, t.At); err == nil {
+			oldest = rec.Topic
+		}
+	}
+	if e.topic == "" && oldest != "" {
+		e.step("delivery", "the oldest waiting message is on %q", truncate(oldest))
+	}
+	if e.topic == "" || e.topic == oldest {
+		return t
+	}
+	own, found := *t, false
+	own.Wait, found = t.find(e.a.opts.Sessions, &waiting.Query{Timeline: ws.timeline, Topic: e.topic, Messages: e.logged})
+	if !found || e.now.Sub(own.Since) < minExplainedWait {
+		return nil
+	}
+	return &own
+}
+
+// checkConsumers looks for a bridge or webhook whose last attempt has failed. Like its problem,
+// this does not wait for a message to become overdue.
+func (e *explainer) checkConsumers() bool {
+	for _, b := range e.a.Bridges() {
+		c := e.a.opts.Sessions.Client(b.Session)
+		if c == nil || b.Session != e.id && (e.id != "" || e.last == nil || !e.subscribes(b.Session)) {
+			continue
+		}
+		if h := c.Holdup(e.topic); h != nil && h.Failing {
+			return e.stop(fmt.Sprintf("bridge %s is waiting for %s: %s", b.Name, h.For, h.Err), h.Remedy)
+		}
+	}
+	return true
+}

@@ -1,0 +1,208 @@
+package model
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// These rules follow "Messages that wait" in docs/operate/troubleshooting.md. The oracle knows in
+// hindsight that a message was waiting: it had been published, and first arrived later.
+
+var (
+	waitProblems = []string{"SubscriberStalled", "GrowingLag", "MessagesWaiting", "BridgeLagging", "BridgeStalled"}
+	// A problem of the whole node stands for each subscriber, and so does a summary.
+	namesEveryone = regexp.MustCompile(`unable to read|for this node to read it|other subscriber`)
+	namesCause    = regexp.MustCompile(`has waited about .* for \w|is waiting for \w|unable to read .*: \w`)
+	backEndError  = regexp.MustCompile(`503|400|no response within|the back end is down`)
+)
+
+func (o *oracle) checkDiagnoses() {
+	for _, d := range o.diagnoses {
+		for _, p := range d.problems {
+			if !o.hasCause(d, p) {
+				o.report("problem without cause", "%v at %v", p, d.from)
+			}
+		}
+		if minute := (span{d.from - time.Minute, d.to}); d.causes != nil {
+			o.checkWaitingClients(d, minute)
+			o.checkWaitingGroups(d, minute)
+			o.checkWaitingConsumers(d, minute)
+			o.checkRefusedClients(d, minute)
+		}
+	}
+}
+
+// about returns the texts of the problems that have a remedy, and name one of the subjects.
+func (d *diagnosis) about(subjects ...string) (texts string) {
+	for _, p := range d.problems {
+		names := slices.ContainsFunc(subjects, func(s string) bool { return strings.Contains(p.Text, s) })
+		isWait := slices.Contains(waitProblems, p.Name) || p.Name == "BridgeDown" || p.Name == "BridgeMessagesSetAside"
+		if isWait && p.Hint != "" && (names || namesEveryone.MatchString(p.Text)) {
+			texts += p.Text + "\n"
+		}
+	}
+	return texts
+}
+
+func (s *session) isConnected(during span) bool {
+	return slices.ContainsFunc(s.connections, func(c *connection) bool { return span{c.opened.to, c.ended.from}.surrounds(during) })
+}
+
+// waitingFor returns a message that waited throughout a span for sub, and then reached one of the
+// given subscriptions. It returns nil if there is none.
+func (o *oracle) waitingFor(sub *subscription, receivers []*subscription, during span) *message {
+	if !sub.certain.surrounds(during) || !sub.session.isConnected(during) {
+		return nil
+	}
+	for _, m := range o.messages {
+		// A message that may have been dropped or skipped can come back, without having waited.
+		if min(m.qos, sub.qos) == 0 || m.published.to >= during.from || !o.mustGet(sub, m) || m.recurs ||
+			sub.rewinds().maySkip(m, during.to) || o.reasonsToDrop(sub, m, span{m.published.from, during.to}) != 0 {
+			continue
+		}
+		var got []*delivery
+		for _, r := range receivers {
+			got = append(got, r.session.deliveriesOf(m)...)
+		}
+		if len(got) > 0 && !slices.ContainsFunc(got, func(d *delivery) bool { return d.sent.to < during.to || d.qos == 0 || d.retained }) {
+			return m
+		}
+	}
+	return nil
+}
+
+func (o *oracle) checkWaitingClients(d *diagnosis, minute span) {
+	for _, sub := range o.subscriptionsAt(o.sites[0]) {
+		s, name := sub.session, sub.session.device.name
+		since, withholds := d.withheld[name]
+		withholds = withholds && since < minute.from && s.isConnected(minute)
+		if !withholds && (sub.shared() || o.waitingFor(sub, []*subscription{sub}, minute) == nil) {
+			continue
+		}
+		if text := d.about(strconv.Quote(name)); !namesCause.MatchString(text) {
+			o.report("waiting client not reported", "%s at %v, with %v", name, d.from, d.problems)
+		} else if !namesCause.MatchString(d.causes[name]) {
+			o.report("explain disagrees", "it says %q about %s at %v, with %v", d.causes[name], name, d.from, d.problems)
+		}
+	}
+}
+
+func (o *oracle) membersOf(group string) []*subscription {
+	return where(o.subscriptionsAt(o.sites[0]), func(sub *subscription) bool { return sub.name == group })
+}
+
+func (o *oracle) checkWaitingGroups(d *diagnosis, minute span) {
+	for _, sub := range where(o.subscriptionsAt(o.sites[0]), (*subscription).shared) {
+		members := o.membersOf(sub.name)
+		// A QoS 2 delivery that has started waits in its session, and no longer in the group.
+		m := o.waitingFor(sub, members, minute)
+		if m == nil || slices.ContainsFunc(members, func(s *subscription) bool {
+			return min(m.qos, s.qos) != 1 && !s.session.isConnected(span{m.published.from, minute.to})
+		}) {
+			continue
+		}
+		if !namesCause.MatchString(d.about(strconv.Quote(sub.name))) {
+			o.report("waiting group not reported", "%s has %v at %v, with %v", sub.name, m, d.from, d.problems)
+		}
+	}
+}
+
+// firstArrival returns when a consumer's receiver first got m, or never.
+func (o *oracle) firstArrival(c *consumer, m *message) instant {
+	first := never
+	for _, p := range slices.Concat(o.postings, o.rejections) {
+		if p.message == m && p.consumer == c.String() {
+			first = min(first, p.at)
+		}
+	}
+	for _, d := range o.devices {
+		if c.kind != bridgeKind || d.site == o.sites[0] || d.name != witnessOf(d.site) {
+			continue
+		}
+		for _, s := range d.sessions {
+			for _, got := range s.deliveriesOf(m) { // it may have waited for the witness
+				first = min(first, slices.Concat(d.absences, d.site.faults).gapBefore(got.sent.from, pause))
+			}
+		}
+	}
+	return first
+}
+
+func (o *oracle) checkWaitingConsumers(d *diagnosis, minute span) {
+	for _, c := range o.consumers {
+		// A restarted node counts from its start.
+		if c.removals.overlaps(minute) || o.sites[0].starts.overlaps(minute) {
+			continue
+		}
+		i := slices.IndexFunc(o.messages, func(m *message) bool {
+			arrival := o.firstArrival(c, m)
+			return m.published.to < minute.from && minute.to < arrival && arrival < never && o.dutyOf(c, m) == mustDeliver &&
+				!m.recurs && !m.retain
+		})
+		if i < 0 {
+			continue
+		}
+		text, cause := d.about(c.subject()), d.causes[c.label()]
+		switch disturbed := o.sites[0].disturbed(minute); {
+		case text == "":
+			o.report("waiting consumer not reported", "%v has %v at %v, with %v", c, o.messages[i], d.from, d.problems)
+		case !namesCause.MatchString(cause):
+			o.report("explain disagrees", "it says %q about %v at %v, with %v", cause, c, d.from, d.problems)
+		case c.kind != bridgeKind && !disturbed && (!backEndError.MatchString(text) || !backEndError.MatchString(cause)):
+			o.report("last error missing", "%v has %q and %q at %v", c, text, cause, d.from)
+		}
+	}
+}
+
+// subject returns what the problems call the consumer.
+func (c *consumer) subject() string {
+	if c.kind == handlerKind {
+		return "subscription " + strconv.Quote(c.name)
+	}
+	return "bridge " + c.label() + " "
+}
+
+func (o *oracle) checkRefusedClients(d *diagnosis, minute span) {
+	for _, dev := range where(o.devices, func(dev *device) bool { return dev.site == o.sites[0] }) {
+		attempts := where(dev.connections, func(c *connection) bool { return c.opened.overlaps(span{minute.from - time.Second, d.from}) })
+		if len(attempts) < 4 || attempts[0].opened.from > minute.from || dev.site.starts.overlaps(minute) ||
+			slices.ContainsFunc(attempts, func(c *connection) bool { return c.connack == nil || c.connack.Code == mqtt.Success }) {
+			continue
+		}
+		if !slices.ContainsFunc(d.problems, func(p problem) bool { return p.Name == "ConnectsRefused" }) {
+			o.report("refused client not reported", "%s at %v, with %v", dev.name, d.from, d.problems)
+		} else if cause := d.causes[dev.name]; !strings.Contains(cause, "refused") {
+			o.report("explain disagrees", "it says %q about %s at %v", cause, dev.name, d.from)
+		}
+	}
+}
+
+// hasCause reports whether the subject of a problem had a reason to wait, or to be refused.
+func (o *oracle) hasCause(d *diagnosis, p problem) bool {
+	local := o.sites[0]
+	if p.Name == "ConnectsRefused" {
+		recently := span{d.from - 15*time.Minute, d.to}
+		return len(o.logins) > 0 || slices.ContainsFunc(o.devices, func(dev *device) bool {
+			return slices.ContainsFunc(dev.connections, func(c *connection) bool { return c.session == nil && c.opened.overlaps(recently) })
+		})
+	}
+	if !slices.Contains(waitProblems, p.Name) || o.impaired(local, d.span) {
+		return true
+	}
+	for _, c := range o.consumers {
+		if strings.Contains(p.Text, c.subject()) {
+			return o.stalls[c.kind].overlaps(d.span) || c.kind == bridgeKind && o.setup.number("rate") > 0 && d.from < o.drained
+		}
+	}
+	return slices.ContainsFunc(o.subscriptionsAt(local), func(sub *subscription) bool {
+		dev := sub.session.device
+		blamed := strings.Contains(p.Text, strconv.Quote(dev.name)) ||
+			strings.Contains(p.Text, "for a member") && strings.Contains(p.Text, strconv.Quote(sub.name))
+		return blamed && dev.absences.overlaps(d.widen(local.lag()))
+	})
+}
