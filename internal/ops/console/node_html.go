@@ -93,7 +93,7 @@ func bridgeSection(b *admin.Bridge, isOperator bool) node {
 	return el("section.bridge",
 		el("div.head", el("h2.name", b.Name), bridgeBadge(b.Condition()),
 			faint("since ", timestamp(b.Since)), when(isOperator, el("div.actions", rewindLink("bridge", b.Name)))),
-		when(b.Error != "", el("p.banner.ill", b.Error)),
+		when(b.Error != "", el("p.banner.ill", b.Error)), serverResponse(b.Response, isOperator),
 		when(b.Lagging, el("p.banner.look", "This bridge has been behind for more than a minute.")),
 		el("dl.facts",
 			when(b.Address != "", fact(either(b.Webhook, "URL", "Remote broker"), b.Address)),

@@ -7,9 +7,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-func (p *overviewPage) render(bool) content {
+func (p *overviewPage) render(isOperator bool) content {
 	return content{title: "Overview", menu: "/", charts: true, body: el("div#live-overview", live(),
-		p.health(), p.figures(), p.history(),
+		p.health(isOperator), p.figures(), p.history(),
 		el("div.columns", el("section", p.topClients()), el("section", el("h2", "Busiest topics"), p.topTopics())),
 		el("p.foot", p.Version, ", started ", ago(p.Started), " ago. ", capital(p.Durability),
 			". The rates at the top are averages over the last ", seconds(p.Rates.Seconds), ".",
@@ -18,7 +18,7 @@ func (p *overviewPage) render(bool) content {
 	)}
 }
 
-func (p *overviewPage) health() node {
+func (p *overviewPage) health(isOperator bool) node {
 	title := "This node is unavailable"
 	switch p.Health {
 	case admin.HealthOK:
@@ -31,7 +31,8 @@ func (p *overviewPage) health() node {
 			rate(p.Rates.Received), " in, ", rate(p.Rates.Sent), " out."),
 		each(p.Problems, func(problem *admin.Problem) node {
 			name := string(problem.Name)
-			return el("div.problem", attr("data-problem", name), el("b", capital(problem.Text)), remedy("p", problem.Hint),
+			return el("div.problem", attr("data-problem", name), el("b", capital(problem.Text)),
+				serverResponse(problem.Response, isOperator), remedy("p", problem.Hint),
 				el("p", el("a", href(problem.Link), attr("aria-label", "Details of "+name), "Details"), " ",
 					el("small", el("a", href("/docs/operate/troubleshooting.md#health-problems"), name))))
 		}),

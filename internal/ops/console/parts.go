@@ -82,6 +82,12 @@ func topicLink(filter string) node {
 	return el("a.name", href("/topics", "filter", unshared(filter)), filter)
 }
 
+// serverResponse quotes an error response. Only operators may see it, because it can repeat a
+// payload.
+func serverResponse(text string, isOperator bool) node {
+	return when(isOperator && text != "", el("p.response", "The server's response: ", el("samp.name", text)))
+}
+
 // bridgeBadge shows the Condition of a bridge or webhook.
 func bridgeBadge(condition string) node {
 	switch condition {
