@@ -349,7 +349,7 @@ func TestLogin(t *testing.T) {
 	br.waitForText("Wrong user name or password")
 	br.do(chromedp.SendKeys(chromedp.CSS(`[name="password"]`), "correct horse\r"))
 	br.waitForText("No clients are connected")
-	br.do(chromedp.Click(chromedp.CSS(".who button")))
+	br.waitUntil(`(document.querySelector(".who button").click(), true)`)
 	br.waitForText("Log in")
 	br.checkNoViolations()
 }

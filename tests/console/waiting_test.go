@@ -36,6 +36,7 @@ func TestWaitingWork(t *testing.T) {
 
 	br.open("/bridges")
 	br.waitUntil(`document.querySelectorAll(".state.ill").length === 2`)
+	br.waitForText("the database is locked: " + evil)
 	br.checkLayouts("bridges")
 	br.open("/clients")
 	br.waitUntil(`document.querySelectorAll('td a[href="/bridges"] .state:not(.online)').length === 2`)
@@ -45,6 +46,7 @@ func TestWaitingWork(t *testing.T) {
 
 	br.open("/")
 	br.waitForText("docs/guides/webhooks.md")
+	br.waitForText("the database is locked: " + evil)
 	br.checkLayouts("problems")
 	br.waitUntil(`(document.querySelector('.problem a[href^="/docs/guides/webhooks.md"]').click(), true)`)
 	br.waitForText("Put the keys into connect.conf")
