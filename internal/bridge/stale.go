@@ -140,9 +140,12 @@ func (r *relay) findStaleChanges() {
 // needOfImported returns the need for a change in an imported backlog. An export holds only
 // unacknowledged messages, so the change is no replay, although the import has set store.StaleFact.
 func (r *relay) needOfImported(change *store.Record) mirror.Need {
-	current, err := r.findRetained(change.Topic)
-	if err == nil && bytes.Equal(current.Payload, change.Payload) && slices.Contains(r.marks, store.StaleFact) {
+	switch current, err := r.findRetained(change.Topic); {
+	case err != nil:
+	case bytes.Equal(current.Payload, change.Payload) && slices.Contains(r.marks, store.StaleFact):
 		return mirror.Missed
+	case len(current.Payload) == 0 && len(change.Payload) > 0: // either side may have deleted it
+		return mirror.Unsure
 	}
 	return r.needOfBacklog()
 }
