@@ -170,7 +170,9 @@ func (c *consumer) subject() string {
 func (o *oracle) checkRefusedClients(d *diagnosis, minute span) {
 	for _, dev := range where(o.devices, func(dev *device) bool { return dev.site == o.sites[0] }) {
 		attempts := where(dev.connections, func(c *connection) bool { return c.opened.overlaps(span{minute.from - time.Second, d.from}) })
-		if len(attempts) < 4 || attempts[0].opened.from > minute.from || dev.site.starts.overlaps(minute) ||
+		keptTrying := len(attempts) > 2 && attempts[0].opened.from <= minute.from &&
+			attempts[len(attempts)-1].opened.to >= d.from-time.Second
+		if !keptTrying || dev.site.starts.overlaps(minute) ||
 			slices.ContainsFunc(attempts, func(c *connection) bool { return c.connack == nil || c.connack.Code == mqtt.Success }) {
 			continue
 		}
