@@ -66,7 +66,7 @@ groups:
           summary: "A bridge cannot connect to its remote broker."
           description: "{{ $labels.instance }}: Run rocketmqtt doctor to find the cause. QoS 1 and 2 messages wait in the log meanwhile."
       - alert: RocketmqttBridgeDropsMessages
-        expr: 'increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped"}[10m]) > 0'
+        expr: 'increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped|queue_limit"}[10m]) > 0'
         for: 0m
         labels: {severity: warning}
         annotations:
@@ -115,7 +115,7 @@ groups:
           summary: "RocketMQ contains messages that cannot be read."
           description: "{{ $labels.instance }}: Check the node's log for the queue and the offset."
       - alert: RocketmqttProblem
-        expr: 'max_over_time(rocketmqtt_problem{name!~"BridgeDown|StoreFailed|StoreFull|RocketMQUnavailable|DiskNearlyFull|ConnectionsNearLimit|SubscribersFallBehind|AcceptErrors|MessagesMissed|RocketMQBrokerFailed|RocketMQLogWentBack|RocketMQMessagesExpired|RocketMQMessagesUnreadable"}[2m]) > 0'
+        expr: 'max_over_time(rocketmqtt_problem{name!~"BridgeDown|BridgeDroppedMessages|StoreFailed|StoreFull|RocketMQUnavailable|DiskNearlyFull|ConnectionsNearLimit|SubscribersFallBehind|AcceptErrors|MessagesMissed|RocketMQBrokerFailed|RocketMQLogWentBack|RocketMQMessagesExpired|RocketMQMessagesUnreadable"}[2m]) > 0'
         for: 5m
         labels: {severity: '{{ if match "^(NotReady|NotAcceptingClients|NodeImpaired|NodeStuck|CertificateExpired|CertificateNotYetValid)$" $labels.name }}critical{{ else }}warning{{ end }}'}
         annotations:

@@ -18,10 +18,10 @@ type rule struct {
 // rules returns the alerting rules.
 func rules() []rule { return append(metricRules(), problemRule()) }
 
-// problemRule leaves out the problems that have a rule of the same name, which would page twice.
+// problemRule leaves out the problems that have a rule of their own, which would page twice.
 // The range spans the gaps of a problem such as SlowDisk, which shows only around a write.
 func problemRule() rule {
-	covered := []string{"BridgeDown"}
+	covered := []string{"BridgeDown", "BridgeDroppedMessages"}
 	for _, a := range Alerts() {
 		covered = append(covered, a.Name)
 	}
@@ -86,7 +86,8 @@ func metricRules() []rule {
 			"Run rocketmqtt doctor to find the cause. QoS 1 and 2 messages wait in the log meanwhile.",
 		},
 		{
-			"BridgeDropsMessages", `increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped"}[10m]) > 0`,
+			"BridgeDropsMessages",
+			`increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped|queue_limit"}[10m]) > 0`,
 			"0m", warning, "A bridge is dropping messages that it cannot forward.", "Read the node's log, which names the topics.",
 		},
 		{
