@@ -177,6 +177,9 @@ func (o *ordering) holdLiveLocked(rec *store.Record, d *delivery, subs []*router
 	after := rec.Offset
 	if after < 0 { // the embedded store assigns no offset to a QoS 0 message
 		after = o.out.env.opts.Store.Next(rec.Queue)
+		if at := rec.PublishedAt(); at.Offset >= 0 { // its successors may be in the same batch
+			after = min(after, at.Offset)
+		}
 	}
 	if o.holdForBacklogLocked(rec, d, after) {
 		o.out.retained.noteOvertakenLocked(rec)

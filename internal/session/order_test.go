@@ -137,3 +137,31 @@ func TestUnsentQoS2IsBounded(t *testing.T) {
 		sub.wantPublish("t", strings.Repeat("x", size), 2)
 	}
 }
+
+// A QoS 0 message that has waited in the store keeps the place at which it was published.
+func TestQoS0ThatWaitedForASync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, meta)
+		lagging, _ := b.connect(mqtt.V5, "lagging", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+		lagging.subscribe("t", 1)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t", "fills the window", 1)
+		pub.send("t", "opening", 1)
+		held := store.Record{Position: store.Position{Queue: queueOf("t"), Offset: -1}, Topic: "t", Payload: []byte("open"), Retain: true}
+		synctest.Wait()
+		held.Order.LogOffset = b.m.opts.Store.Next(held.Queue)
+		pub.send("t", "closed", 1, retainedBirth)
+		late, _ := b.connect(mqtt.V5, "late")
+		late.subscribe("t", 0)
+		late.wantPublish("t", "closed", 0)
+
+		b.m.opts.Router.Deliver([]store.Record{held})
+		lagging.accept(lagging.wantPublish("t", "fills the window", 1))
+		opening := lagging.wantPublish("t", "opening", 1)
+		lagging.wantPublish("t", "open", 0)
+		lagging.accept(opening)
+		lagging.wantPublish("t", "closed", 1)
+		pub.send("t", "next", 0)
+		late.wantPublish("t", "next", 0)
+	})
+}

@@ -7,9 +7,9 @@ import (
 
 // BatchLog is implemented by a Log that takes several messages at a lower cost than one at a time.
 type BatchLog interface {
-	// AppendBatch is Log.Append for the first n of the messages, which must all have the same QoS.
-	// n is at least 1, and no message follows one that was refused during the call. The tokens of
-	// the messages count up from the given one.
+	// AppendBatch is Log.Append for the first n of the messages, which must all have the same QoS
+	// and publisher. n is at least 1, and no message follows one that was refused during the call.
+	// The tokens of the messages count up from the given one.
 	AppendBatch(messages []Message, done BatchCompletion, token uint64) (n int)
 }
 

@@ -132,6 +132,15 @@ type Record struct {
 	ShownAs *string
 }
 
+// PublishedAt returns the position of r. For a QoS 0 message that had to wait and has no offset, it
+// returns where the queue ended when the message was published, which is kept in Order.LogOffset.
+func (r *Record) PublishedAt() Position {
+	if r.Offset < 0 && r.Order.LogOffset > 0 {
+		return Position{Queue: r.Queue, Offset: r.Order.LogOffset}
+	}
+	return r.Position
+}
+
 // Order orders a record relative to the records of other queues; see Log.Spread. A store with a
 // single queue sets only Time, and so does FindRetained.
 type Order struct {
@@ -169,7 +178,7 @@ type Log interface {
 	//
 	// A QoS 0 message has no durability guarantee unless it is retained. done is called
 	// immediately, and the sink may receive the message on the caller's goroutine, before Append
-	// returns.
+	// returns. The sink receives one publisher's messages to a topic in order, whatever their QoS.
 	Append(m *Message, done Completion, token uint64)
 
 	// Next returns the offset up to which live delivery has advanced in q. Every record below it

@@ -198,6 +198,9 @@ func (c *client) publish(s step) {
 	}
 	for i := 0; i < max(s.number("count"), 1) && c.conn != nil; i++ {
 		r := &request{message: c.w.newMessage(c.device, s)}
+		if s.has("mixed") {
+			r.message.qos = byte((s.number("qos") + 2*i) % 3)
+		}
 		if r.message.via = c.conn; r.message.qos > 0 {
 			c.begin(r)
 		}

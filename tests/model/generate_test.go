@@ -27,7 +27,9 @@ type feature struct {
 }
 
 var features = []feature{
-	{"publish", 100, 24, func(g *generator) { g.add("publish", g.publisher(), g.message(), g.maybe(30, "count=", 2, 3, 6, 25)) }},
+	{"publish", 100, 24, func(g *generator) {
+		g.add("publish", g.publisher(), g.message(), g.maybe(40, "count=", 2, 3, 6, 25, "3 mixed", "8 mixed"))
+	}},
 	{"large", 25, 2, func(g *generator) {
 		g.add("publish", g.publisher(), "size=300KB", g.anyTopic(), g.message(), g.maybe(50, "count=", 2, 2, 8))
 	}},

@@ -134,7 +134,7 @@ func (o *oracle) checkOrder(s *session) {
 			continue
 		}
 		for _, earlier := range firsts {
-			if earlier.qos == d.qos && m.precedes(earlier.message) && !o.mayBeReread(d, earlier) &&
+			if o.mustPrecede(d, earlier) && !o.mayBeReread(d, earlier) &&
 				(m.from.site == s.device.site || o.bridgeKeepsOrder(d)) {
 				o.report(orderKind(m), "%s received %v after %v", s.device.name, m, earlier.message)
 			}

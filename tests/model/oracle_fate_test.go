@@ -121,9 +121,11 @@ func (m *message) publishedAt(s *site) span {
 }
 
 // precedes reports whether the broker promises to publish every copy of m before n.
-func (m *message) precedes(n *message) bool {
+func (m *message) precedes(n *message) bool { return m.qos == n.qos && m.precedesAtAnyQoS(n) }
+
+func (m *message) precedesAtAnyQoS(n *message) bool {
 	switch {
-	case m.topic != n.topic || m.qos != n.qos || m.from.site != n.from.site || n.beforeImport || m.published.to == never:
+	case m.topic != n.topic || m.from.site != n.from.site || n.beforeImport || m.published.to == never:
 		return false
 	case m.delayed() && n.delayed() && m.due().to < n.due().from:
 		return true

@@ -124,6 +124,7 @@ func (w *world) dispatch(s step) {
 //	cut [packet=N] [before]               vanish after or before the Nth packet from now
 //	stall [reading], resume               stop acknowledging, or even reading
 //	publish MESSAGE [count=N] [paced]
+//	publish MESSAGE count=N mixed         count down through the QoS levels
 //	subscribe [filter=FILTER] [group=NAME] [qos=N] [replay=SECONDS]
 //	unsubscribe [filter=FILTER] [group=NAME]
 //	request [topic=TOPIC] [expiry=SECONDS] [site=N] [named] [silent] [want=reply|true|false]

@@ -13,8 +13,7 @@ import (
 )
 
 // Append implements store.Log. It copies m into the pending batch, from which it is both written
-// and delivered. A QoS 0 message is passed to the sink on the calling goroutine, and is written
-// only if it is retained.
+// and delivered. A QoS 0 message is written only if it is retained; see qos0.go.
 func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 	if m.Will {
 		s.appendWill(m, done, token)
@@ -26,9 +25,7 @@ func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 func (s *Store) appendMessage(m *store.Message, done store.Completion, token uint64) {
 	var err error
 	if m.QoS == 0 {
-		if err = s.prepareQoS0(m, s.classOfMessage(m)); err == nil {
-			err = s.deliverDirect([]store.Message{*m})
-		}
+		err = s.appendQoS0(m)
 	} else if err = cmp.Or(s.checkSize(m), s.checkImportSize(m)); err == nil {
 		err = s.write(m, s.classOfMessage(m), done, token)
 	}
@@ -52,7 +49,7 @@ func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion
 	switch {
 	case n < 2:
 	case messages[0].QoS == 0:
-		if s.deliverDirect(messages[:n]) == nil {
+		if s.deliverInOrder(messages[:n]) == nil {
 			done.AppendedBatch(token, store.Position{Offset: -1}, n)
 			return n
 		}
@@ -83,7 +80,9 @@ func (s *Store) putBatch(messages []store.Message, size, inView int, done store.
 		rec := b.allocate(int(f.h.size()))
 		f.write(rec, &messages[i], s.salt)
 		b.add(rec, nil, 0)
-		s.noteOrderLocked(&messages[i], f.h.offset)
+		if messages[i].Retain || i == len(messages)-1 {
+			s.noteEndLocked(&messages[i], f.h.offset+1)
+		}
 	}
 	it := &b.items[first-b.first]
 	it.done, it.token, it.count = done, token, len(messages)
@@ -110,19 +109,6 @@ func (s *Store) checkSize(m *store.Message) error {
 	return nil
 }
 
-// prepareQoS0 checks the size of a QoS 0 message before its delivery. A retained message is also
-// written to the log, solely to update the view, so that clients that subscribe after the delivery
-// can find the message.
-func (s *Store) prepareQoS0(m *store.Message, class space.Class) error {
-	if err := s.checkSize(m); err != nil || !m.Retain {
-		return err
-	}
-	if err := s.awaitRetained(m.Topic); err != nil {
-		return err
-	}
-	return s.write(m, class, nil, 0)
-}
-
 // recordSize returns an upper bound on the encoded size of m.
 func recordSize(m *store.Message) int64 {
 	return int64(recordHeader+maxFixed+publisherSize(m.Publisher)) +
@@ -140,21 +126,33 @@ func (s *Store) write(m *store.Message, class space.Class, done store.Completion
 
 // put adds a message to the pending batch. It blocks until the batch and the disk have room.
 func (s *Store) put(f *messageLayout, m *store.Message, class space.Class, done store.Completion, token uint64) error {
-	n, now := int(f.h.size()), s.now()
-	s.ledger.Expect(int64(n + sizeInView(m, n)))
+	s.preparePut(f, m)
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.putLocked(f, m, class, done, token)
+}
+
+// preparePut is the part of put that needs no lock.
+func (s *Store) preparePut(f *messageLayout, m *store.Message) {
+	n := int(f.h.size())
+	f.h.time = s.now()
+	s.ledger.Expect(int64(n + sizeInView(m, n)))
+}
+
+func (s *Store) putLocked(f *messageLayout, m *store.Message, class space.Class, done store.Completion, token uint64) error {
+	n := int(f.h.size())
 	b, err := s.awaitRoomLocked(class, n, sizeInView(m, n))
 	if err != nil {
-		s.mu.Unlock()
 		return err
 	}
-	f.h.offset, f.h.time = s.assignOffsetsLocked(b, 1), now
+	f.h.offset = s.assignOffsetsLocked(b, 1)
 	rec := b.allocate(n)
 	f.write(rec, m, s.salt)
 	b.add(rec, done, token)
-	s.noteOrderLocked(m, f.h.offset)
+	if m.QoS > 0 {
+		s.noteEndLocked(m, f.h.offset+1)
+	}
 	s.noteAppendLocked()
-	s.mu.Unlock()
 	return nil
 }
 

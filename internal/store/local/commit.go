@@ -238,27 +238,20 @@ func (s *Store) makeVisible(b *batch) error {
 // complete notifies the publishers before it calls the sink, so that acknowledgments do not wait
 // for delivery.
 func (s *Store) complete(b *batch) {
-	wills := b.notify(false)
+	b.notify()
 	if b.err == nil && len(b.items) > 0 {
 		s.stats.appends.since(b.since)
 		s.stats.batches.observe(int64(len(b.items)))
 		s.deliverBatch(b)
 	}
-	if wills {
-		b.notify(true)
-	}
 }
 
-// notify calls the completions of b in one of two passes. If delivered is false, it calls the
-// ordinary completions. If delivered is true, it calls those of type afterSink. It reports whether
-// it skipped any that belong to the other pass.
-func (b *batch) notify(delivered bool) (skipped bool) {
+// notify calls the completions of b.
+func (b *batch) notify() {
 	for i := range b.items {
 		it := &b.items[i]
-		switch _, late := it.done.(afterSink); {
+		switch {
 		case it.done == nil:
-		case late != delivered:
-			skipped = true
 		case b.err != nil:
 			for n := range uint64(it.count) {
 				it.done.Appended(it.token+n, store.Position{Offset: -1}, b.err)
@@ -269,5 +262,4 @@ func (b *batch) notify(delivered bool) (skipped bool) {
 			it.done.Appended(it.token, store.Position{Offset: b.first + int64(i)}, nil)
 		}
 	}
-	return skipped
 }

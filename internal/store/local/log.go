@@ -45,17 +45,18 @@ type Store struct {
 	salt       uint32 // initial value of all record checksums in this log
 	lock       closer // the directory's lock file
 
-	mu            sync.Mutex // guards the following fields, up to and including closing
-	work          sync.Cond  // the committer waits here for work
-	room          sync.Cond  // publishers wait here for room in the batch
-	pending       *batch
-	checkpoint    deferredCheckpoint
-	commitTimer   *time.Timer // nil until a batch waits for Options.CommitDelay
-	requested     requests
-	retainedOrder retainedOrder
-	refuse        error // if not nil, every append fails with this error
-	committing    bool  // a goroutine is using writer
-	closing       bool  // the committer exits once nothing is pending
+	mu          sync.Mutex // guards the following fields, up to and including closing
+	work        sync.Cond  // the committer waits here for work
+	room        sync.Cond  // publishers wait here for room in the batch
+	pending     *batch
+	checkpoint  deferredCheckpoint
+	commitTimer *time.Timer // nil until a batch waits for Options.CommitDelay
+	requested   requests
+	streams     streamEnds
+	held        heldMessages
+	refuse      error // if not nil, every append fails with this error
+	committing  bool  // a goroutine is using writer
+	closing     bool  // the committer exits once nothing is pending
 
 	tail   atomic.Int64 // offset of the next append; written with mu held
 	next   atomic.Int64 // every record below this offset is visible to readers

@@ -48,8 +48,11 @@ func (d *sinkBuffer) copy(b []byte) []byte {
 
 func (s *Store) lends(size int) bool { return s.opts.LendBytes > 0 && size <= s.opts.LendBytes }
 
-// deliverBatch passes the messages of a committed batch to the sink.
+// deliverBatch passes the messages of a committed batch to the sink, each followed by the QoS 0
+// messages that were held for it.
 func (s *Store) deliverBatch(b *batch) {
+	held := s.takeHeld(b)
+	defer clear(held)
 	sink := s.sink.Load()
 	if sink == nil {
 		return
@@ -58,6 +61,9 @@ func (s *Store) deliverBatch(b *batch) {
 	defer sinkBuffers.Put(d)
 	var h header
 	for i := range b.items {
+		if offset := b.first + int64(i); len(held) > 0 && held[0].end <= offset {
+			held = d.flushWithHeld(*sink, held, offset)
+		}
 		rec := b.items[i].rec
 		if h.decode(rec); h.kind != kindMessage {
 			continue
@@ -70,7 +76,26 @@ func (s *Store) deliverBatch(b *batch) {
 			d.flush(*sink)
 		}
 	}
-	d.flush(*sink)
+	d.flushWithHeld(*sink, held, b.next())
+}
+
+// flushWithHeld flushes the records below end, and then the messages that were held for them. It
+// returns the other held messages.
+func (d *sinkBuffer) flushWithHeld(sink func([]store.Record), held []heldMessage, end int64) []heldMessage {
+	d.flush(sink)
+	for ; len(held) > 0 && held[0].end <= end; held = held[1:] {
+		if d.records = append(d.records, held[0].rec); len(d.records) == sinkRecords {
+			d.flush(sink)
+		}
+	}
+	d.flush(sink)
+	return held
+}
+
+// setUnwritten makes r the record of the QoS 0 message m, whose memory it then shares.
+func setUnwritten(r *store.Record, m *store.Message) {
+	r.Offset, r.Topic, r.Payload, r.Retain = -1, m.Topic, m.Payload, m.Retain
+	r.Origin, r.Expires, r.Forward, r.Publisher = m.Origin, m.Expires, m.Forward, m.Publisher
 }
 
 // deliverDirect passes QoS 0 messages straight to the sink, bypassing the log.
@@ -88,8 +113,7 @@ func (s *Store) deliverDirect(messages []store.Message) error {
 	d.records = slices.Grow(d.records, len(messages))[:len(messages)]
 	for i := range messages {
 		m, r := &messages[i], &d.records[i]
-		r.Offset, r.Topic, r.Payload, r.Retain = -1, m.Topic, m.Payload, m.Retain
-		r.Origin, r.Expires, r.Forward, r.Publisher = m.Origin, m.Expires, m.Forward, m.Publisher
+		setUnwritten(r, m)
 		if !s.lends(len(m.Payload)) {
 			r.Payload, r.Forward = d.copy(m.Payload), d.copy(m.Forward)
 		}

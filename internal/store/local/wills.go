@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"time"
@@ -35,9 +36,6 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 	msg := *m
 	if m.QoS > 0 && !m.Withdrawn {
 		msg.PacketID = willNumber(m.WillID)
-		if done != nil {
-			done = afterSink{done}
-		}
 		s.appendMessage(&msg, done, token)
 		s.hurry() // the client's next CONNECT waits for it
 		return
@@ -48,7 +46,7 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 	// dead client.
 	msg.Client, msg.Will = "", false
 	if !m.Withdrawn {
-		err = s.prepareQoS0(&msg, space.Favored)
+		err = s.prepareQoS0Will(&msg)
 	}
 	if err == nil {
 		err = s.changeSync(&store.Change{Kind: store.WillDone, Client: m.Client, Will: &store.Will{ID: m.WillID}})
@@ -60,10 +58,13 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 	completeUnwritten(done, token, s.deliverDirect([]store.Message{msg}))
 }
 
-// afterSink wraps the completion of a will, so that the finisher calls it after the sink instead of
-// before it. Otherwise a QoS 0 message from the client's next connection, which bypasses the log,
-// could reach subscribers before the will.
-type afterSink struct{ store.Completion }
+// prepareQoS0Will waits for the messages that m must follow, and writes m if it is retained.
+func (s *Store) prepareQoS0Will(m *store.Message) error {
+	if err := cmp.Or(s.checkSize(m), s.awaitEarlier(m)); err != nil || !m.Retain {
+		return err
+	}
+	return s.write(m, space.Favored, nil, 0)
+}
 
 // EarlierWills implements store.Sessions.
 func (s *Store) EarlierWills(client string) (list []store.PendingWill, err error) {

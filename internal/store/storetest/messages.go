@@ -265,6 +265,27 @@ func testQoS0(f *fixture) {
 	}
 }
 
+func testMixedQoS(f *fixture) {
+	const n = 1500
+	f.change(store.Change{Kind: store.Connect, Client: "c", Expiry: 10})
+	answers := &recorder{}
+	for i := range n {
+		m := store.Message{Topic: "t", Payload: []byte(fmt.Sprint(i)), Origin: store.OriginOf("c"), Publisher: store.NewPublisher("c", "")}
+		if m.Retain = i%50 == 3 && !f.backend.NoRetained; i%100 == 0 {
+			m.QoS, m.Client, m.PacketID = 2, "c", uint16(i+1)
+		} else if i%7 == 2 {
+			m.QoS = 1
+		}
+		f.store.Append(&m, answers, uint64(i))
+	}
+	answers.wait(f.T, n)
+	for i, rec := range f.sink.records(f.T, n) {
+		if string(rec.Payload) != fmt.Sprint(i) {
+			f.Fatalf("got message %s with QoS %d, want %d", rec.Payload, rec.QoS, i)
+		}
+	}
+}
+
 func testNext(f *fixture) {
 	const n = 100
 	f.close()

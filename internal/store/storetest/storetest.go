@@ -93,6 +93,7 @@ func Run(t *testing.T, makeBackend func(t *testing.T, clock *Clock) Backend) {
 		{"concurrent publishers each keep their order", testParallel},
 		{"a topic stays ordered across queues", testSpread},
 		{"QoS 0 messages reach the sink", testQoS0},
+		{"a publisher keeps its order across QoS levels", testMixedQoS},
 		{"Next advances before the sink is called", testNext},
 		{"watched messages reach the sink", testWatched},
 		{"AfterDelivery waits for the sink", testAfterDelivery},

@@ -113,7 +113,7 @@ func (e *Item) movable() bool { return !e.MaybeStored && !e.Moved }
 // if it would overtake an earlier message of its stream.
 func (o *Outbox) takeMovable(targets map[string]*cluster.Queue) (list []moving) {
 	o.mu.Lock()
-	defer o.mu.Unlock()
+	defer o.unlockAndSend()
 	blocked := map[stream]bool{}
 	if o.requested {
 		for i := range o.inFlight.items {
@@ -134,11 +134,15 @@ func (o *Outbox) takeMovable(targets map[string]*cluster.Queue) (list []moving) 
 	for _, a := range o.announced {
 		if moves(&a.Item) {
 			take(&a.Item, a.raw)
+			o.uncountLocked(a.stream())
 		} else {
 			stay = append(stay, a)
 		}
 	}
 	o.announced = stay
+	for s := range o.announcedIn { // a follower cannot move twice, so it may be left behind
+		o.releaseFollowersLocked(s)
+	}
 	o.wakeWaitersLocked()
 	return list
 }

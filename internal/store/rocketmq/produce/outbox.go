@@ -37,7 +37,8 @@ type Outbox struct {
 	limit int
 	acked int64 // broker offset just after the last acknowledged message; 0 if unknown
 
-	announced []announced // messages that are waiting for the session log, in order
+	announced   []announced    // messages that are waiting for the session log, in order
+	announcedIn map[stream]int // their number in each stream
 
 	outcomes  []outcome // results that have not been reported yet, in order
 	notifying bool      // whether a goroutine is reporting the results
@@ -74,24 +75,32 @@ func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 		}
 		return false, nil
 	}
+	defer o.unlockAndSend()
+	if b == nil {
+		raw, err := EncodeEntry(out, false, codec.ResentAfter{})
+		if err == nil {
+			o.announceLocked(announced{Item: *e, raw: raw, isFollower: true})
+		}
+		return err == nil, err
+	}
 	e.Deadline = o.producer.Deadline()
 	err := b.add(e, out)
-	next := o.takeNextBatchLocked()
-	o.mu.Unlock()
-	if next != nil {
-		o.send(next)
-	}
 	return err == nil, err
 }
 
-// admitLocked waits for a batch that has room for e. It releases o.mu while it waits.
+// admitLocked waits for a batch that has room for e. If e must follow an announced message, it
+// waits for room among those instead, and returns no batch. It releases o.mu while it waits.
 func (o *Outbox) admitLocked(e *Item, epoch uint64) (*batch, bool) {
 	p := o.producer
 	for {
 		if p.closed.Load() || !p.barrier.openSince(epoch) {
 			return nil, false
 		}
-		if b := o.findBatchLocked(e.Size, e.HasLMQs, false); b != nil {
+		if o.mustFollowLocked(e) {
+			if len(o.announced) < MaxBatchMessages {
+				return nil, true
+			}
+		} else if b := o.findBatchLocked(e.Size, e.HasLMQs, false); b != nil {
 			return b, true
 		}
 		p.cluster.BeforeWait()

@@ -1,0 +1,143 @@
+package local
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// A QoS 0 message bypasses the log, and normally goes to the sink on its publisher's goroutine. If
+// it would overtake a message that is waiting for its sync (see streamEnds), the store holds a copy
+// instead. The finisher delivers the copy right after that message, and the publisher continues
+// meanwhile. For example, "opening" gets offset 7, "open" is held until delivery reaches 8, and the
+// next QoS 1 message gets offset 8 and shares the sync with "opening".
+
+const (
+	// Beyond maxHeldBytes, a publisher waits for the disk, as it does when the batch is full.
+	maxHeldBytes = 1 << 20
+	heldOverhead = 192 // roughly the size of a heldMessage
+)
+
+// heldMessages are the QoS 0 messages that wait for a sync. Store.mu guards them.
+type heldMessages struct {
+	waiting []heldMessage // in the order of their arrival
+	bytes   int
+	copies  sinkBuffer
+	// The finisher has taken the messages for the records below this offset, so it is too late to
+	// add one. Otherwise a fast publisher could keep the finisher from ever reaching the next batch.
+	taken int64
+	due   []heldMessage // reused by the finisher
+}
+
+type heldMessage struct {
+	end int64 // the message follows the records below this offset
+	rec store.Record
+}
+
+// appendQoS0 also writes a retained message to the log, solely to update the view, so that clients
+// that subscribe after the delivery can find it.
+func (s *Store) appendQoS0(m *store.Message) error {
+	if err := s.checkSize(m); err != nil {
+		return err
+	}
+	if !m.Retain {
+		return s.deliverInOrder([]store.Message{*m})
+	}
+	if held, err := s.writeRetainedQoS0(m); held || err != nil {
+		return err
+	}
+	return s.deliverDirect([]store.Message{*m})
+}
+
+// writeRetainedQoS0 writes and holds m in one step, so that the order of delivery is that of the
+// log. maxHeldBytes does not apply, because the room in the batches limits these messages.
+func (s *Store) writeRetainedQoS0(m *store.Message) (held bool, err error) {
+	s.sawRetained.Store(true)
+	f, class := layOutMessage(m), s.classOfMessage(m)
+	s.preparePut(&f, m)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.putLocked(&f, m, class, nil, 0); err != nil {
+		return false, err
+	}
+	end := s.findEndLocked(m)
+	if end <= s.delivered.Load() {
+		return false, nil
+	}
+	if end <= s.held.taken {
+		end = f.h.offset + 1
+	}
+	s.noteEndLocked(m, end)
+	s.holdLocked(m, end, f.h.offset)
+	return true, nil
+}
+
+// deliverInOrder delivers or holds QoS 0 messages of one publisher that are not retained.
+func (s *Store) deliverInOrder(messages []store.Message) error {
+	if s.mayHaveUndelivered(&messages[0]) {
+		if s.hold(messages) {
+			return nil
+		}
+		if err := s.awaitEarlier(&messages[0]); err != nil {
+			return err
+		}
+	}
+	return s.deliverDirect(messages)
+}
+
+// hold holds all of the messages or none, and reports which.
+func (s *Store) hold(messages []store.Message) bool {
+	size := 0
+	for i := range messages {
+		size += heldSize(messages[i].Topic, messages[i].Payload, messages[i].Forward)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	end := s.findEndLocked(&messages[0])
+	if end <= s.held.taken || s.refuse != nil {
+		return false
+	}
+	if s.held.bytes+size > maxHeldBytes {
+		s.waits.Add(1)
+		return false
+	}
+	for i := range messages {
+		s.holdLocked(&messages[i], end, s.tail.Load())
+	}
+	return true
+}
+
+func heldSize(topic string, payload, forward []byte) int {
+	return heldOverhead + len(topic) + len(payload) + len(forward)
+}
+
+// holdLocked holds m until delivery reaches end. See store.Record.PublishedAt for publishedAt.
+func (s *Store) holdLocked(m *store.Message, end, publishedAt int64) {
+	h := heldMessage{end: end}
+	setUnwritten(&h.rec, m)
+	h.rec.Payload, h.rec.Forward, h.rec.Order.LogOffset = s.held.copies.copy(m.Payload), s.held.copies.copy(m.Forward), publishedAt
+	s.held.waiting = append(s.held.waiting, h)
+	s.held.bytes += heldSize(m.Topic, m.Payload, m.Forward)
+	if b := s.pending; s.opts.CommitDelay > 0 && len(b.items) > 0 && end > b.first {
+		s.hurryLocked() // QoS 0 messages never wait for the commit delay
+	}
+}
+
+// takeHeld returns the messages that follow the records of b, in the order of their delivery. Only
+// the finisher calls it, and clears the result after use.
+func (s *Store) takeHeld(b *batch) []heldMessage {
+	h := &s.held
+	s.mu.Lock()
+	h.taken, h.due = b.next(), h.due[:0]
+	h.waiting = slices.DeleteFunc(h.waiting, func(m heldMessage) bool {
+		if m.end > h.taken {
+			return false
+		}
+		h.due, h.bytes = append(h.due, m), h.bytes-heldSize(m.rec.Topic, m.rec.Payload, m.rec.Forward)
+		return true
+	})
+	s.mu.Unlock()
+	slices.SortStableFunc(h.due, func(a, b heldMessage) int { return cmp.Compare(a.end, b.end) })
+	return h.due
+}

@@ -1,0 +1,127 @@
+package local_test
+
+import (
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+)
+
+// deliveries records what the sink receives. The tests delay a sync with Store.BeginBatch.
+type deliveries struct {
+	*device
+	mu   sync.Mutex
+	recs []store.Record
+}
+
+func withDeliveries(t *testing.T, o local.Options, test func(*deliveries)) {
+	t.Helper()
+	onDevice(t, 1<<30, o, func(dev *device) {
+		d := &deliveries{device: dev}
+		d.Start(store.Events{Records: func(batch []store.Record) {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			for i := range batch {
+				d.recs = append(d.recs, batch[i].Clone())
+			}
+		}})
+		synctest.Wait()
+		test(d)
+	})
+}
+
+// put retains the message if its topic is "state".
+func (d *deliveries) put(client, name string, qos byte, payload string) {
+	m := store.Message{
+		Topic: name, QoS: qos, Retain: name == "state", Payload: []byte(payload),
+		Origin: store.OriginOf(client), Publisher: store.NewPublisher(client, ""),
+	}
+	d.Append(&m, nil, 0)
+	clear(m.Payload)
+}
+
+func (d *deliveries) expect(want string) (recs []store.Record) {
+	d.Helper()
+	synctest.Wait()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var got []string
+	for i := range d.recs {
+		got = append(got, strings.TrimSpace(string(d.recs[i].Payload)))
+	}
+	if strings.Join(got, " ") != want {
+		d.Errorf("the sink got %.20q, want %q", got, want)
+	}
+	recs, d.recs = d.recs, nil
+	return recs
+}
+
+func TestQoS0FollowsItsPublisher(t *testing.T) {
+	withDeliveries(t, local.Options{}, func(d *deliveries) {
+		for _, client := range []string{"gate", ""} {
+			before := d.syncs()
+			d.BeginBatch()
+			for i, qos := range []byte{0, 1, 0, 0, 2, 0} {
+				d.put(client, "t/"+"abcdef"[i:i+1], qos, "abcdef"[i:i+1])
+			}
+			d.put("sensor", "t/b", 0, "other")
+			d.expect("a other")
+			d.EndBatch()
+			if recs := d.expect("b c d e f"); len(recs) == 5 && recs[1].PublishedAt() != recs[3].Position {
+				d.Errorf("c was published at %v, want %v", recs[1].PublishedAt(), recs[3].Position)
+			}
+			if syncs := d.syncs() - before; syncs != 1 {
+				d.Errorf("%d syncs, want 1", syncs)
+			}
+		}
+	})
+}
+
+func TestRetainedValuesOfAllPublishersStayInOrder(t *testing.T) {
+	withDeliveries(t, local.Options{}, func(d *deliveries) {
+		d.BeginBatch()
+		d.put("ann", "t", 1, "a")
+		d.put("ann", "state", 0, "b")
+		d.put("bob", "state", 0, "c")
+		d.put("bob", "t", 0, "d")
+		d.put("cat", "state", 1, "e")
+		d.put("dan", "state", 0, "f")
+		d.expect("")
+		d.EndBatch()
+		d.expect("a b c d e f")
+	})
+}
+
+func TestPublisherWaitsWhenTooMuchIsHeld(t *testing.T) {
+	withDeliveries(t, local.Options{}, func(d *deliveries) {
+		d.BeginBatch()
+		d.put("gate", "t", 1, "a")
+		returned := make(chan bool, 3)
+		go func() {
+			for _, text := range []string{"b", "c", "d"} {
+				d.put("gate", "t", 0, text+strings.Repeat(" ", 600<<10))
+				returned <- true
+			}
+		}()
+		if d.expect(""); len(returned) != 1 {
+			d.Errorf("%d messages are held, want 1", len(returned))
+		}
+		d.put("sensor", "t", 0, "other")
+		d.EndBatch()
+		d.expect("other a b c d")
+	})
+}
+
+func TestHeldQoS0EndsTheCommitDelay(t *testing.T) {
+	withDeliveries(t, local.Options{CommitDelay: time.Minute}, func(d *deliveries) {
+		d.put("gate", "t", 1, "a")
+		d.put("sensor", "t", 0, "other")
+		d.expect("other")
+		d.put("gate", "t", 0, "b")
+		d.expect("a b")
+	})
+}

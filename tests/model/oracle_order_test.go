@@ -1,0 +1,41 @@
+package model
+
+import "cmp"
+
+// mustPrecede reports whether a session must receive d before other, both for the first time. The
+// order of one publisher and topic holds across QoS levels, except that a QoS 0 delivery does not
+// wait for a subscriber's backlog.
+func (o *oracle) mustPrecede(d, other *delivery) bool {
+	m, n := d.message, other.message
+	switch {
+	case d.qos == other.qos && m.qos == n.qos:
+		return m.precedes(n)
+	case m.from != n.from || m.from.site != d.session.device.site || !m.precedesAtAnyQoS(n):
+		return false
+	}
+	return d.qos == 0 || other.qos > 0 || !o.mayBeInBacklog(d, other.sent.to)
+}
+
+// mayBeInBacklog reports whether d may have been waiting in the log for its subscriber at time t.
+func (o *oracle) mayBeInBacklog(d *delivery, t instant) bool {
+	device := d.session.device
+	during := span{d.message.published.from - device.site.lag(), t}
+	// go-auth is asked about each topic, and the message waits in the log for the answer.
+	if device.absences.overlaps(during) || device.site.disturbed(during) || o.setup.text("acl") == "go-auth" {
+		return true
+	}
+	for _, sub := range d.session.subscriptions { // retained and replayed messages go first
+		if sub.requested.overlaps(during) {
+			return true
+		}
+	}
+	count, size := 0, 0
+	for _, e := range d.session.deliveries {
+		if e.sent.overlaps(during) || e == d {
+			count, size = count+int(min(e.qos, 1)), size+e.message.size
+		}
+	}
+	const smallestDefaultWindow, writeBuffer = 20, 256 * kb
+	window := cmp.Or(device.window, smallestDefaultWindow)
+	return count > min(window, cmp.Or(o.settings.number("maxInflight"), window)) || size > writeBuffer
+}
