@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	quicgo "github.com/quic-go/quic-go"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -59,6 +61,30 @@ func TestQUICCarriesSessionsAndWills(t *testing.T) {
 	expectDisconnect(t, device, mqtt.SessionTakenOver)
 	backEnd.ReceiveMessage("up", "gone", 1)
 	testutil.Must(t, next.Close())
+	backEnd.ReceiveMessage("up", "gone", 1)
+}
+
+type quicStream struct {
+	*quicgo.Stream
+	*quicgo.Conn
+}
+
+func TestQUICClientWithASecondStreamIsClosed(t *testing.T) {
+	ca, files := quicFiles(t)
+	s := startSite(t, quicListener, files...)
+	backEnd := s.connect("tcp1", "back-end")
+	backEnd.Subscribe("up", 1)
+	conn, err := quicgo.DialAddr(t.Context(), s.addrs["q"].String(), &tls.Config{RootCAs: ca.Pool(), NextProtos: []string{"mqtt"}}, nil)
+	testutil.Must(t, err)
+	defer func() { _ = conn.CloseWithError(0, "") }()
+	first, err := conn.OpenStream()
+	testutil.Must(t, err)
+	device := s.expect(quicStream{first, conn}, mqtt.Success, "device", willOn("up", 1, 0))
+	second, err := conn.OpenStream()
+	testutil.Must(t, err)
+	_, err = second.Write((&mqtt.Publish{Topic: []byte("up")}).Append(nil, mqtt.V5))
+	testutil.Must(t, err)
+	expectDisconnect(t, device, mqtt.ImplementationSpecific)
 	backEnd.ReceiveMessage("up", "gone", 1)
 }
 

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/quic"
 )
 
 // conn is one client connection. It implements session.Conn.
@@ -165,6 +167,9 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 		case errors.Is(err, io.EOF):
 			c.reportEarlyClose()
 			c.endInput()
+		case errors.Is(err, quic.ErrExtraStream):
+			c.rejectInput(extraStream())
+			c.stop.Store(true)
 		// A deadline error only means that wakeReader was called.
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			if !c.stop.Load() {

@@ -57,6 +57,13 @@ func (l *listener) reportQUIC(a quic.Attempt, err error) {
 	l.logRefusal(addrPort(a.Addr), e)
 }
 
+func extraStream() *mqtt.Error {
+	return &mqtt.Error{
+		Code: mqtt.ImplementationSpecific, Reason: "the client opened a second QUIC stream",
+		LogFields: []any{"hint", "turn off the client's multi-stream mode, or connect it over TLS"},
+	}
+}
+
 // release closes the socket of a QUIC listener, which its connections need until they have ended.
 func (l *listener) release() {
 	if q, ok := l.Listener.(*quic.Listener); ok {

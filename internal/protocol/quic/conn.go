@@ -32,8 +32,9 @@ type Conn struct {
 	conn   *quicgo.Conn
 	stream *quicgo.Stream
 	// transport belongs to a dialed connection, and is nil for an accepted one.
-	transport *quicgo.Transport
-	closed    atomic.Bool
+	transport      *quicgo.Transport
+	closed         atomic.Bool
+	hasExtraStream atomic.Bool
 
 	// quic-go allows one call at a time in each direction.
 	readMu  sync.Mutex
@@ -41,16 +42,23 @@ type Conn struct {
 	endedAt time.Time // when CloseWrite was first called
 }
 
-// Read implements net.Conn. It returns io.EOF if the peer has closed the stream or the connection.
+// Read implements net.Conn. It returns io.EOF if the peer has closed the stream or the connection,
+// and ErrExtraStream if it has opened another stream.
 func (c *Conn) Read(b []byte) (int, error) {
 	if c.closed.Load() {
 		return 0, net.ErrClosed
+	}
+	if c.hasExtraStream.Load() {
+		return 0, ErrExtraStream
 	}
 	c.readMu.Lock()
 	n, err := c.stream.Read(b)
 	c.readMu.Unlock()
 	if err == nil {
 		return n, nil
+	}
+	if c.hasExtraStream.Load() {
+		return n, ErrExtraStream
 	}
 	if closing, ok := errors.AsType[*quicgo.ApplicationError](err); ok && closing.Remote {
 		return n, io.EOF

@@ -83,7 +83,7 @@ func Listen(socket *net.UDPConn, o Options) (_ *Listener, err error) {
 		HandshakeIdleTimeout: o.Timeout / 2, // quic-go allows twice as long in total
 		// If a client asks for a shorter idle timeout, quic-go pings it at half of that.
 		MaxIdleTimeout: maxIdle, KeepAlivePeriod: maxIdle,
-		MaxIncomingStreams: 1, RequireStreamCreditRelease: true, MaxIncomingUniStreams: -1,
+		MaxIncomingStreams: offeredStreams, MaxIncomingUniStreams: offeredStreams, RequireStreamCreditRelease: true,
 		InitialStreamReceiveWindow: initialWindow, InitialConnectionReceiveWindow: initialWindow,
 		MaxStreamReceiveWindow: maxWindow, MaxConnectionReceiveWindow: maxWindow,
 		AllowConnectionWindowIncrease: func(c *quicgo.Conn, n uint64) bool { return clientOf(c.Context()).growWindow(int64(n)) },
@@ -188,6 +188,7 @@ func (l *Listener) offer(c *Conn) {
 		select {
 		case l.ready <- c:
 			who.endHandshake()
+			c.refuseExtraStreams()
 			return
 		case <-l.accepting.Done():
 		}

@@ -120,14 +120,35 @@ func TestBudget(t *testing.T) {
 	refuses(ErrNoMemory)
 }
 
-func TestOnlyOneStreamOfMQTT(t *testing.T) {
+func TestExtraStreamFailsTheReader(t *testing.T) {
 	f := start(t, 10, 10)
-	client, _ := f.connect(f.Addr())
-	_, second := client.conn.OpenStream()
-	_, oneWay := client.conn.OpenUniStream()
+	// NanoMQ opens four streams, and may use only the last.
+	for _, count := range []int{1, 4} {
+		for _, open := range []func(*Conn) (io.Writer, error){
+			func(c *Conn) (io.Writer, error) { return c.conn.OpenStream() },
+			func(c *Conn) (io.Writer, error) { return c.conn.OpenUniStream() },
+		} {
+			client, server := f.connect(f.Addr())
+			for i := range count {
+				extra, err := open(client)
+				if testutil.Must(t, err); i == count-1 {
+					_, err = extra.Write([]byte{0})
+					testutil.Must(t, err)
+				}
+			}
+			if _, err := server.Read([]byte{0}); !errors.Is(err, ErrExtraStream) {
+				t.Errorf("with %d more streams, Read returned %v", count, err)
+			}
+			transfer(t, server, client, 10) // the client can still be told why
+		}
+	}
+}
+
+func TestOnlyMQTT(t *testing.T) {
+	f := start(t, 10, 10)
 	f.client.NextProtos = []string{"h3"}
-	if _, other := f.dial(f.Addr()); second == nil || oneWay == nil || other == nil {
-		t.Errorf("second stream: %v, unidirectional stream: %v, HTTP/3: %v", second, oneWay, other)
+	if _, err := f.dial(f.Addr()); err == nil {
+		t.Error("HTTP/3 was accepted")
 	}
 	if err := testutil.Receive(t, f.failures); !strings.Contains(err.Error(), "application protocol") {
 		t.Error(err)
