@@ -3,6 +3,7 @@ package rocketmqtt_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -23,6 +24,8 @@ func decide(how string) error {
 		panic("no")
 	case "exit":
 		runtime.Goexit()
+	case "down":
+		return fmt.Errorf("query the database: %w", rocketmqtt.ErrUnavailable)
 	case "unsure":
 		return context.DeadlineExceeded
 	}
@@ -61,6 +64,7 @@ func TestFailingFunctionsDenyAccess(t *testing.T) {
 		c.ExpectCode(mqtt.PUBACK, mqtt.NotAuthorized)
 	}
 	expectConnack(t, b, mqtttest.Hello("unsure"), mqtt.ServerUnavailable)
+	expectConnack(t, b, mqtttest.Hello("down"), mqtt.ServerUnavailable)
 }
 
 func TestUndecidedFunctionKeepsTheBacklog(t *testing.T) {
@@ -76,8 +80,10 @@ func TestUndecidedFunctionKeepsTheBacklog(t *testing.T) {
 	c.Subscribe("t", 1)
 	c.Disconnect()
 	publish(t, b, "t", "kept")
-	how.Store("unsure")
-	expectConnack(t, b, hello, mqtt.ServerUnavailable)
+	for _, failure := range []string{"unsure", "down"} {
+		how.Store(failure)
+		expectConnack(t, b, hello, mqtt.ServerUnavailable)
+	}
 	how.Store("")
 	mqtttest.Connect(t, b.Addr(), hello).ReceiveMessage("t", "kept", 1)
 }

@@ -71,6 +71,46 @@ func ExampleOptions_access() {
 	// pump may not subscribe to valve/#
 }
 
+// touchesSecret reports whether a topic or a filter can refer to a topic under secret/.
+func touchesSecret(topic string) bool {
+	if rest, shared := strings.CutPrefix(topic, "$share/"); shared {
+		_, topic, _ = strings.Cut(rest, "/")
+	}
+	first, _, _ := strings.Cut(topic, "/")
+	return first == "secret" || first == "+" || first == "#"
+}
+
+// Authorize sees filters, so a rule that denies some topics has to allow for wildcards and groups.
+func ExampleOptions_deny() {
+	broker, err := rocketmqtt.Start(context.Background(), rocketmqtt.Options{
+		Authorize: func(_ context.Context, _ rocketmqtt.Client, action rocketmqtt.Action, topic string) error {
+			if touchesSecret(topic) {
+				fmt.Println("denied:", action, topic)
+				return errors.New("secret topics")
+			}
+			return nil
+		},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer broker.Close()
+
+	client := mqtt.NewClient(mqtt.NewClientOptions().AddBroker("tcp://" + broker.Addr()))
+	client.Connect().Wait()
+	defer client.Disconnect(0)
+	for _, filter := range []string{"public/#", "secret/key", "#", "+/key", "$share/g/secret/key", "$share/g/public/#"} {
+		client.Subscribe(filter, 1, nil).Wait()
+	}
+	client.Publish("secret/key", 1, false, "forged").Wait()
+	// Output:
+	// denied: subscribe secret/key
+	// denied: subscribe #
+	// denied: subscribe +/key
+	// denied: subscribe $share/g/secret/key
+	// denied: publish secret/key
+}
+
 // A durable subscription continues after a restart, with the messages that it has missed.
 func ExampleBroker_Subscribe() {
 	check := func(err error) {

@@ -27,11 +27,11 @@ type Message struct {
 // the payload in either case.
 func (b *Broker) Publish(ctx context.Context, m Message) error {
 	if m.QoS > 2 {
-		return fmt.Errorf("rocketmqtt: publish: invalid QoS %d", m.QoS)
+		return invalid(fmt.Errorf("rocketmqtt: publish: invalid QoS %d", m.QoS))
 	}
 	msg := &store.Message{Topic: m.Topic, Payload: bytes.Clone(m.Payload), QoS: m.QoS, Retain: m.Retain}
 	if err := b.node.Publish(ctx, msg); err != nil {
-		return fmt.Errorf("rocketmqtt: publish to %.200q: %w", m.Topic, err)
+		return fmt.Errorf("rocketmqtt: publish to %.200q: %w", m.Topic, classify(err))
 	}
 	return nil
 }
@@ -46,6 +46,7 @@ var durableNames = regexp.MustCompile(`^[A-Za-z0-9._-]{0,128}$`)
 // an error or a panic, it gets the same message again, with increasing delays. Meanwhile, QoS 1 and
 // 2 messages wait in the log, and QoS 0 messages are dropped once a buffer is full. Delivery is at
 // least once, also at QoS 2. When its context ends, handle has one second to return.
+// [PublisherFromContext] tells it who published the message.
 //
 // If durable is not empty, the broker keeps the subscription under that name for maxSessionExpiry,
 // even across restarts. The next call with the same name and filter continues with the first QoS 1
@@ -55,22 +56,23 @@ var durableNames = regexp.MustCompile(`^[A-Za-z0-9._-]{0,128}$`)
 func (b *Broker) Subscribe(ctx context.Context, filter, durable string, handle func(context.Context, Message) error) (err error) {
 	switch {
 	case handle == nil:
-		err = errors.New("the handler is nil")
+		err = invalid(errors.New("the handler is nil"))
 	case !topic.ValidFilter(filter) || !utf8.ValidString(filter):
-		err = errors.New("invalid topic filter")
+		err = invalid(errors.New("invalid topic filter"))
 	case strings.HasPrefix(filter, "$share/"):
-		err = errors.New("shared subscriptions need an MQTT client")
+		err = invalid(errors.New("shared subscriptions need an MQTT client"))
 	case !durableNames.MatchString(durable):
-		err = fmt.Errorf("invalid durable name %.200q", durable)
+		err = invalid(fmt.Errorf("invalid durable name %.200q", durable))
 	default:
 		err = b.node.Subscribe(ctx, consumer.Subscription{
 			Filter: filter, Name: durable, Handle: func(ctx context.Context, m *store.Record) error {
+				ctx = context.WithValue(ctx, publisherKey{}, Publisher{ClientID: m.Publisher.Client, Username: m.Publisher.User})
 				return handle(ctx, Message{Topic: m.Topic, Payload: bytes.Clone(m.Payload), QoS: m.QoS, Retain: m.Retain})
 			},
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("rocketmqtt: subscribe to %.200q: %w", filter, err)
+		return fmt.Errorf("rocketmqtt: subscribe to %.200q: %w", filter, classify(err))
 	}
 	return nil
 }

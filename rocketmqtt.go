@@ -32,15 +32,19 @@ type Options struct {
 	// that has methods of its own.
 	//
 	// An error or a panic refuses the client. Each call has its own goroutine, and may block until
-	// ctx ends after five seconds.
+	// ctx ends after five seconds. After [ErrUnavailable], the client is told to try again later.
 	Authenticate func(ctx context.Context, c Client, password []byte) error
 
 	// Authorize, if not nil, is called in the same way for each PUBLISH, will and topic filter that
 	// the other permissions allow. It is asked again about a client's filters and will once per
 	// minute, and when a session is resumed. The messages of a denied filter are dropped.
 	//
-	// If it cannot decide, it should return an error that wraps [context.DeadlineExceeded]. That
-	// refuses the request too, but existing subscriptions and their messages stay.
+	// It sees filters, and not the topics that they match. A rule that denies only the prefix
+	// "secret/" allows "#", which receives those messages too.
+	//
+	// If it cannot decide, it should return an error that wraps [ErrUnavailable] or
+	// [context.DeadlineExceeded]. That refuses the request too, but existing subscriptions and
+	// their messages stay.
 	Authorize func(ctx context.Context, c Client, action Action, topic string) error
 }
 

@@ -156,7 +156,7 @@ func TestFromAnotherModule(t *testing.T) {
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off")
 	out, err := cmd.CombinedOutput()
-	if err != nil || strings.Count(string(out), "--- PASS: Example") != 3 {
+	if err != nil || strings.Count(string(out), "--- PASS: Example") != 4 {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

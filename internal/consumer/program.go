@@ -15,6 +15,9 @@ const programWindow = 256
 // ErrStopped means that the node is shutting down.
 var ErrStopped = errors.New("the broker has stopped")
 
+// ErrNameInUse means that a running subscription of this node has the same name.
+var ErrNameInUse = errors.New("another subscription has this name")
+
 // Subscription describes a subscription of the program that embeds the broker.
 type Subscription struct {
 	Filter string
@@ -71,7 +74,7 @@ func (s *Set) Subscribe(ctx context.Context, sub Subscription) error {
 			}
 			return sv.firstErr
 		case sv.running.Err() == nil:
-			return errors.New("another subscription has this name")
+			return ErrNameInUse
 		}
 		select { // for the predecessor, which has been canceled
 		case <-sv.stopped:

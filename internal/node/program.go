@@ -16,6 +16,18 @@ import (
 // maxPublishing limits the messages of callers that wait for the store, or have given up on it.
 const maxPublishing = 1024
 
+// ErrNotRetained means that Publish has cleared the RETAIN flag.
+var ErrNotRetained = errors.New("the message was published, but there is no room to retain it")
+
+// tooLargeError is a store.ErrTooLarge for a message above the packet limit.
+type tooLargeError struct{ size, limit int }
+
+func (e tooLargeError) Error() string {
+	return fmt.Sprintf("the message has %d bytes, but maxPacketSizeInByte is %d", e.size, e.limit)
+}
+
+func (tooLargeError) Unwrap() error { return store.ErrTooLarge }
+
 // programPublisher tracks the messages that the embedding program is publishing.
 type programPublisher struct {
 	slots    chan struct{} // a semaphore
@@ -44,7 +56,7 @@ func (p *programPublisher) stop(ctx context.Context) {
 // afterwards. If ctx ends first, the message may still be published.
 func (n *Node) Publish(ctx context.Context, msg *store.Message) error {
 	if size, limit := len(msg.Topic)+len(msg.Payload), n.cfg.Connections.MaxPacket; size > limit {
-		return fmt.Errorf("the message has %d bytes, but maxPacketSizeInByte is %d", size, limit)
+		return tooLargeError{size, limit}
 	}
 	if err := ctx.Err(); err != nil {
 		return err
@@ -62,7 +74,7 @@ func (n *Node) Publish(ctx context.Context, msg *store.Message) error {
 		case fault != nil:
 			result <- fault
 		case wanted && !retained:
-			result <- errors.New("the message was published, but there is no room to retain it")
+			result <- ErrNotRetained
 		default:
 			result <- nil
 		}

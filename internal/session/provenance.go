@@ -77,7 +77,7 @@ func (set *subscriptionSet) asksForPublisherLocked(client, name string) bool {
 // addPublishers completes a page of retained messages for s. It may block on the store.
 func (rd *retainedDelivery) addPublishers(s *subscription, recs []store.Record) error {
 	rd.mu.Lock()
-	asks := s.WithPublisher
+	asks := s.WithPublisher || store.KindOf(rd.id) == store.KindProgram
 	rd.mu.Unlock()
 	if !asks {
 		return nil

@@ -19,6 +19,9 @@ const (
 	maxCalls = 4096
 )
 
+// ErrFunctionUnavailable is the error of a function that cannot decide.
+var ErrFunctionUnavailable = errors.New("temporarily unavailable")
+
 // calls is a semaphore for the running calls of one function of an embedding program.
 type calls chan struct{}
 
@@ -44,6 +47,8 @@ func (c calls) run(ctx context.Context, name string, f func(context.Context) err
 	switch {
 	case err == nil:
 		return nil, nil
+	case errors.Is(err, ErrFunctionUnavailable):
+		return nil, &HintError{err, "the program's function " + name + " could not decide; check the services that it depends on"}
 	case ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded):
 		return nil, &HintError{err, fmt.Sprintf("the program's function %s has to decide within %v", name, functionTimeout)}
 	}

@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"runtime"
-	"runtime/debug"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -83,14 +82,6 @@ func constHistogram(desc *prometheus.Desc, h local.Histogram) prometheus.Metric 
 		total = h.Counts[len(h.Counts)-1]
 	}
 	return prometheus.MustNewConstHistogram(desc, total, h.Sum, counts)
-}
-
-// Version returns the module version that the Go toolchain recorded in the binary.
-func Version() string {
-	if b, ok := debug.ReadBuildInfo(); ok && b.Main.Version != "" {
-		return b.Main.Version
-	}
-	return "unknown"
 }
 
 // buildInfo returns the build_info metric.

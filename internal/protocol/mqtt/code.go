@@ -66,6 +66,16 @@ type Error struct {
 // Error returns e.Reason.
 func (e *Error) Error() string { return e.Reason }
 
+// Cause returns the error among e.LogFields, or nil.
+func (e *Error) Cause() error {
+	for _, field := range e.LogFields {
+		if err, ok := field.(error); ok {
+			return err
+		}
+	}
+	return nil
+}
+
 // codes lists the name of each reason code and the packets that may carry it [MQTT 5.0, table 2-6].
 var codes = [...]struct {
 	in   packets
