@@ -40,10 +40,30 @@ func (l *loader) completeMemory() {
 				size(c.Process.MemoryLimit))
 		}
 	}
-	if l.isSet("maxPacketSizeInByte") && int64(c.Connections.MaxPacket) > b.Packet && c.Connections.MaxPacket < 1<<28-1 {
+	if !l.isSet("maxPacketSizeInByte") {
+		l.derivePacketLimit(b.DefaultPacket)
+	} else if int64(c.Connections.MaxPacket) > b.Packet && c.Connections.MaxPacket < 1<<28-1 {
 		l.warn("%s=%d: packets larger than %s are rejected, because memoryLimit is %s", l.withSource("maxPacketSizeInByte"),
 			c.Connections.MaxPacket, size(b.Packet), size(c.Process.MemoryLimit))
 	}
+}
+
+// derivePacketLimit sets the default of maxPacketSizeInByte. RocketMQ's limit also applies to a
+// standalone broker, so that its messages can move to a cluster.
+func (l *loader) derivePacketLimit(share int64) {
+	const least, propertyRoom = 1 << 20, 64 << 10
+	c := l.config
+	limit, reason := share, "a share of memoryLimit"
+	lower := func(to int64, why string) {
+		if to < limit {
+			limit, reason = max(to, least), why
+		}
+	}
+	lower(defaultMaxMessageSize-propertyRoom, "the most that RocketMQ accepts")
+	if segment, planned := l.plannedSegment(); planned {
+		lower(segment/2, "limited by segmentSize and retentionBytes")
+	}
+	c.Connections.MaxPacket, l.reasons["maxPacketSizeInByte"] = int(limit), "default: "+reason
 }
 
 // completeHookConnections keeps the connections to HTTP servers from using up the file descriptors.

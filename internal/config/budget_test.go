@@ -24,6 +24,24 @@ func TestSizesFollowMemoryLimit(t *testing.T) {
 	}
 }
 
+func TestPacketLimitFollowsMemoryLimit(t *testing.T) {
+	for set, want := range map[string]int{
+		"memoryLimit=64MB":                           1 << 20,
+		"memoryLimit=171MB":                          2 << 20,
+		"memoryLimit=242MB":                          3 << 20,
+		"memoryLimit=313MB":                          4032 << 10,
+		"memoryLimit=64GB":                           4032 << 10,
+		"memoryLimit=1GB segmentSize=2MB":            1 << 20,
+		"memoryLimit=1GB retentionBytes=8MB":         2 << 20,
+		"memoryLimit=1GB maxPacketSizeInByte=64KB":   64 << 10,
+		"memoryLimit=128MB maxPacketSizeInByte=16MB": 16 << 20,
+	} {
+		if c, r := mustLoad(t, Options{Set: strings.Fields(set)}); c.Connections.MaxPacket != want || len(r.Warnings) > 0 {
+			t.Errorf("%s: %d bytes, want %d; warnings %q", set, c.Connections.MaxPacket, want, r.Warnings)
+		}
+	}
+}
+
 func TestSizesThatExceedMemoryLimit(t *testing.T) {
 	for _, set := range []string{"maxTopicTreeBytes=160MB", "maxPacketSizeInByte=64MB"} {
 		_, report := mustLoad(t, Options{Set: []string{"memoryLimit=128MB", set}})

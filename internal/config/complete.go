@@ -99,18 +99,25 @@ func (l *loader) completeTLS(confDir string) {
 	}
 }
 
+// plannedSegment returns the size of a segment, and whether the operator's settings imply it.
+func (l *loader) plannedSegment() (size int64, planned bool) {
+	s := &l.config.Store
+	if s.SegmentSize == Auto { // it adapts to retentionBytes, so any size that would do is enough
+		return max(min(64<<20, cmp.Or(s.RetentionBytes/2, 64<<20)), 1<<20), s.RetentionBytes > 0
+	}
+	return s.SegmentSize, s.RetentionBytes > 0 || l.isSet("segmentSize")
+}
+
 func (l *loader) checkSizes() {
 	c := l.config
 	if c.Connections.LowWater >= c.Connections.HighWater {
 		l.fail("%s=%d must be less than %s=%d", l.withSource("lowWater"), c.Connections.LowWater, l.withSource("highWater"),
 			c.Connections.HighWater)
 	}
-	segment, named := c.Store.SegmentSize, l.withSource("segmentSize")
-	if segment == Auto { // it adapts to retentionBytes, so any size that would do is enough
-		segment = max(min(64<<20, cmp.Or(c.Store.RetentionBytes/2, 64<<20)), 1<<20)
-	}
+	segment, planned := l.plannedSegment()
+	named := l.withSource("segmentSize")
 	// A larger message gets an oversized segment, which matters only if the sizes were planned.
-	if (c.Store.RetentionBytes > 0 || c.Store.SegmentSize != Auto && l.isSet("segmentSize")) && int64(c.Connections.MaxPacket) > segment/2 {
+	if planned && int64(c.Connections.MaxPacket) > segment/2 {
 		l.fail("%s=%d must be at most half of %s=%d", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket, named, segment)
 	}
 	if c.Store.RetentionBytes > 0 && c.Store.RetentionBytes < 2*segment {

@@ -45,6 +45,9 @@ func differingTable(keys []Key) string {
 		there, here := "", ""
 		if k.JavaDefault != "" {
 			there, here = "`"+k.JavaDefault+"`", "`"+k.Default+"`"
+			if k.Default == "" {
+				here = "[derived](../reference/configuration.md)"
+			}
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, there, here, cell(k.JavaDifference))
 	}

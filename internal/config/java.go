@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -23,7 +24,8 @@ func (l *loader) reportDifferences() {
 		case said && s.file != "" && k.JavaDifference != "":
 			l.addDifference("%s (%s) %s", k.Name, s.from, k.JavaDifference)
 		case !said && k.JavaDefault != "":
-			l.addDifference("%s is not set: the default is %s, and the Java proxy's is %s", k.Name, k.Default, k.JavaDefault)
+			l.addDifference("%s is not set: the default is %s, and the Java proxy's is %s", k.Name,
+				cmp.Or(k.Default, k.value(l.config)), k.JavaDefault)
 		}
 	}
 	l.reportGeneralDifferences()

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -16,7 +17,7 @@ type javaKey struct {
 	ourDefault string
 }
 
-const isIgnored = "ignored" // special value of javaKey.ourDefault
+const isIgnored, isDerived = "ignored", "derived" // special values of javaKey.ourDefault
 
 // javaTable returns every key that the Java proxy reads. The keys of its main branch come first
 // (from cs.config.ConnectConf, common.config, ds.config.ServiceConf and meta.config.MetaConf in
@@ -31,7 +32,7 @@ func javaTable() []javaKey {
 		{ConnectConf, "enableTlsSever", "false", ""},
 		{ConnectConf, "needClientAuth", "false", ""},
 		// 65536 is too small for a 64 KiB payload, and a higher limit breaks no client
-		{ConnectConf, "maxPacketSizeInByte", "65536", "1048576"},
+		{ConnectConf, "maxPacketSizeInByte", "65536", isDerived},
 		{ConnectConf, "highWater", "262144", ""},
 		{ConnectConf, "lowWater", "16384", ""},
 		{ConnectConf, "maxConn", "100000", ""},
@@ -117,7 +118,8 @@ func TestJavaKeys(t *testing.T) {
 			t.Errorf("%s belongs in %s, want %s", j.name, k.File, j.file)
 		case (k.IgnoredReason != "") != (j.ourDefault == isIgnored):
 			t.Errorf("%s: reason for ignoring is %q, want %q", j.name, k.IgnoredReason, j.ourDefault)
-		case j.ourDefault == "" && k.Default != j.javaDefault, j.ourDefault != "" && j.ourDefault != isIgnored && k.Default != j.ourDefault:
+		case j.ourDefault == "" && k.Default != j.javaDefault,
+			j.ourDefault != "" && j.ourDefault != isIgnored && cmp.Or(k.Default, isDerived) != j.ourDefault:
 			t.Errorf("%s: default %q, want %q or %q", j.name, k.Default, j.javaDefault, j.ourDefault)
 		case k.JavaDefault != "" && k.JavaDefault != j.javaDefault:
 			t.Errorf("%s: the declared Java proxy default is %q, want %q", j.name, k.JavaDefault, j.javaDefault)
@@ -178,12 +180,12 @@ func TestJavaDifferences(t *testing.T) {
 		t.Errorf("got differences for files that were not written for the Java proxy: %q", r.JavaDifferences)
 	}
 	conf := confDir(t, ConnectConf, "highWater=300000\n", ServiceConf, "metaAddr=x\nmaxConn=7\n")
-	_, r = mustLoad(t, Options{ConfDir: conf, Set: []string{"exporterPort=1"}})
+	_, r = mustLoad(t, Options{ConfDir: conf, Set: []string{"exporterPort=1", "memoryLimit=200MB"}})
 	for text, want := range map[string]bool{
 		"highWater (" + filepath.Join(conf, ConnectConf) + ":1) delays QoS 1 and 2": true,
 		"maxConn (" + filepath.Join(conf, ServiceConf) + ":2) refuses":              true,
 		"exporterPort (": false, // set with --set, not in the files
-		"maxPacketSizeInByte is not set: the default is 1048576": true,
+		"maxPacketSizeInByte is not set: the default is 2097152": true,
 		"bindAddress (default)=localhost":                        true,
 		"exporterAddress (default)=localhost":                    true,
 		"does not import those of a Java meta service":           true,

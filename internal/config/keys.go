@@ -90,10 +90,11 @@ func connectionKeys() []Key {
 		key(ConnectConf, "connectTimeout", "10s", durations(time.Second, 10*time.Minute, false),
 			func(c *Config) *time.Duration { return &c.Connections.ConnectTimeout },
 			"Total time allowed for the TLS handshake, the WebSocket handshake and the CONNECT packet."),
-		key(ConnectConf, "maxPacketSizeInByte", "1048576", sizeInts(1024, 1<<28-1),
+		key(ConnectConf, "maxPacketSizeInByte", "", sizeInts(1024, 1<<28-1),
 			func(c *Config) *int { return &c.Connections.MaxPacket },
 			"Maximum size of a packet from a client, in bytes. A client that sends a larger packet is disconnected with "+
-				"0x95. The Java proxy's default is 65536.", java, javaDefault("65536"),
+				"0x95. Default: about 1% of memoryLimit, from 1MB to 4032KB, which is the most that RocketMQ accepts. "+
+				"The Java proxy's default is 65536.", java, javaDefault("65536"),
 			differs("disconnects a client that sends a larger packet (0x95 in MQTT 5); "+
 				"the Java proxy leaves the connection open but stops responding")),
 		key(ConnectConf, "highWater", "262144", sizeInts(1024, 1<<30), func(c *Config) *int { return &c.Connections.HighWater },

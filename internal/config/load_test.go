@@ -49,11 +49,13 @@ func TestDefaults(t *testing.T) {
 			WS: Predefined{Port: 8888, BindAddress: here}, WSS: Predefined{Port: Off, BindAddress: here}, QUICPort: 14567,
 			BindAddress: here, AllowedOrigins: []string{"localhost", "127.0.0.1", "::1"},
 		},
-		TLS:         TLS{CertFile: "mqtt.crt", KeyFile: "mqtt.key"},
-		Metrics:     Metrics{Enabled: true, Address: here, Port: 9090},
-		Console:     Console{Port: 9091, Address: here, TopicTreeBytes: 160 << 20},
-		Connections: Connections{Max: 100_000, ConnectTimeout: 10 * time.Second, MaxPacket: 1 << 20, HighWater: 262_144, LowWater: 16_384},
-		Shutdown:    Shutdown{Timeout: 6 * time.Second},
+		TLS:     TLS{CertFile: "mqtt.crt", KeyFile: "mqtt.key"},
+		Metrics: Metrics{Enabled: true, Address: here, Port: 9090},
+		Console: Console{Port: 9091, Address: here, TopicTreeBytes: 160 << 20},
+		Connections: Connections{
+			Max: 100_000, ConnectTimeout: 10 * time.Second, MaxPacket: 4032 << 10, HighWater: 262_144, LowWater: 16_384,
+		},
+		Shutdown: Shutdown{Timeout: 6 * time.Second},
 		Sessions: Sessions{
 			MaxExpiry: 7 * 24 * time.Hour, ReceiveMaximum: 1024, MaxInflight: 1024, MaxInflightQoS2: 20, TopicAliases: 32,
 			MaxSubscriptions: 10_000, MaxPersistent: 1_000_000,

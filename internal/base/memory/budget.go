@@ -17,17 +17,18 @@ const executable = 28 * mib
 type Budget struct {
 	Heap int64 // for everything that the Go runtime manages
 
-	Output    int64 // packets that wait to be written to clients
-	CatchUp   int64 // large payloads that were read from the log for slow clients
-	Consumers int64 // messages that bridges, webhooks and Go subscriptions hold
-	Input     int64 // packets that have not arrived completely
-	Packet    int64 // one such packet, which also has to be copied to the log and read back
-	ReadAhead int64 // packets of throttled clients
-	HeldQoS0  int64 // QoS 0 messages that wait for older messages
-	Events    int64 // client events that wait for the store
-	TopicTree int64
-	Users     int64 // users and deleted names, which share the memory of the connections
-	Index     int64 // one memtable of the topic index, which has two
+	Output        int64 // packets that wait to be written to clients
+	CatchUp       int64 // large payloads that were read from the log for slow clients
+	Consumers     int64 // messages that bridges, webhooks and Go subscriptions hold
+	Input         int64 // packets that have not arrived completely
+	Packet        int64 // one such packet, which also has to be copied to the log and read back
+	DefaultPacket int64 // the default limit of a packet; small enough for several at once
+	ReadAhead     int64 // packets of throttled clients
+	HeldQoS0      int64 // QoS 0 messages that wait for older messages
+	Events        int64 // client events that wait for the store
+	TopicTree     int64
+	Users         int64 // users and deleted names, which share the memory of the connections
+	Index         int64 // one memtable of the topic index, which has two
 	// Unsent limits the data in the kernel that one socket has not sent yet, or is 0. A container
 	// is charged for that memory too.
 	Unsent int64
@@ -65,7 +66,7 @@ func Divide(limit int64) Budget {
 		Heap: heap,
 
 		Output: share(20, 1, 256), CatchUp: share(20, 1, 128), Input: share(12, 2, 256), Packet: share(5, 1, 256),
-		ReadAhead: share(64, 1, 64), HeldQoS0: share(64, 1, 64), Events: share(64, 1, 16),
+		ReadAhead: share(64, 1, 64), HeldQoS0: share(64, 1, 64), Events: share(64, 1, 16), DefaultPacket: share(64, 1, 4),
 		TopicTree: share(32, 4, 160), Index: share(32, 1, 5), Consumers: share(10, 3, 256), Users: share(4, 8, 1024),
 		Workers: int(min(heap/(192<<10), 1<<15)), Readers: int(min(heap/(8*mib), 1<<10)), QUIC: int(heap / (192 << 10)),
 
