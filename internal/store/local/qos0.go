@@ -25,7 +25,7 @@ type heldMessages struct {
 	bytes   int
 	copies  sinkBuffer
 	// The finisher has taken the messages for the records below this offset, so it is too late to
-	// add one. Otherwise a fast publisher could keep the finisher from ever reaching the next batch.
+	// add one. Otherwise a fast publisher could keep the finisher from reaching the next batch.
 	taken int64
 	due   []heldMessage // reused by the finisher
 }
