@@ -169,7 +169,8 @@ func describeReads(all []store.ReadDelay, now time.Time) Problem {
 		Hint: "check the load of that broker and of this node, and the network between them",
 	}
 	if d.Err != nil {
-		p.Text, p.Hint = fmt.Sprintf("this node has been unable to read %s for about %s: %.500s", queue, age, d.Err), checkRocketMQ
+		p.Text = fmt.Sprintf("this node has been unable to read %s for about %s: %.500s", queue, age, d.Err)
+		p.Hint = "check that this node can reach the broker, and that brokerPermission and the topic's perm allow reading"
 	}
 	return p
 }
