@@ -209,7 +209,7 @@ func connectionLimit(r *run) {
 func sizes(r *run) {
 	reader, publisher := r.mustConnect("mqtt", "size-reader"), r.mustConnect("mqtt", "size-publisher", mqtttest.V311)
 	reader.subscribe(1, "size")
-	for _, n := range []int{101, 3 << 20, 100} {
+	for _, n := range []int{101, 5 << 20, 100} {
 		publisher.publish("size", strings.Repeat("x", n), false)
 	}
 	reader.noteMessages("sizes")
