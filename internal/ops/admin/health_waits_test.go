@@ -102,8 +102,10 @@ func TestShortWaitsAreNoProblem(t *testing.T) {
 		n.publish("data", 2)
 		work := func() { n.want(); n.publish("data", 1); acknowledge(busy, 1) }
 		n.pass(20, work)
-		n.Connect("sleeper")
-		n.Connect("newcomer").TrySubscribe(1, "fleet/#")
+		mqtttest.Await[mqtt.Publish](n.Connect("sleeper"))
+		newcomer := n.Connect("newcomer")
+		newcomer.TrySubscribe(1, "fleet/#")
+		mqtttest.Await[mqtt.Publish](newcomer)
 		n.pass(4, work)
 		n.pass(1, func() {})
 		n.want(`SubscriberStalled .*"newcomer"`, `SubscriberStalled .*"sleeper"`)
