@@ -37,5 +37,5 @@ func (o *oracle) mayBeInBacklog(d *delivery, t instant) bool {
 	}
 	const smallestDefaultWindow, writeBuffer = 20, 256 * kb
 	window := cmp.Or(device.window, smallestDefaultWindow)
-	return count > min(window, cmp.Or(o.settings.number("maxInflight"), window)) || size > writeBuffer
+	return count > min(window, cmp.Or(o.lowestLimit("broker", "maxInflight", during), window)) || size > writeBuffer
 }

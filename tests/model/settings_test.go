@@ -49,8 +49,11 @@ func (h *history) valuesOf(owner, key string, during span) []*setting {
 }
 
 // queueLimit returns the lowest maxQueuedMessages that may have applied, or 0 if there was none.
-func (h *history) queueLimit(owner string, during span) (limit int) {
-	const key = "maxQueuedMessages"
+func (h *history) queueLimit(owner string, during span) int {
+	return h.lowestLimit(owner, "maxQueuedMessages", during)
+}
+
+func (h *history) lowestLimit(owner, key string, during span) (limit int) {
 	for _, s := range h.valuesOf(owner, key, during) {
 		if n := s.number(key); n > 0 && (limit == 0 || n < limit) {
 			limit = n
