@@ -92,9 +92,9 @@ func (w *world) listProblems() *diagnosis {
 }
 
 func (p *process) explain(topic, client string) (cause string) {
-	var e struct{ Cause string }
+	var e struct{ Cause, Unknown string }
 	p.query("/explain?"+url.Values{"topic": {topic}, "client": {client}}.Encode(), &e)
-	p.w.tracef("the cause is %q", e.Cause)
+	p.w.tracef("explain says %+v", e)
 	return e.Cause
 }
 

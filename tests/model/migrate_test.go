@@ -83,6 +83,9 @@ func (b *broker) migrate(s step) {
 	if w.must("import", err); !bytes.Contains(report, []byte(`"done":true`)) {
 		w.abort("failed to import", "%s", report)
 	}
+	if w.hasUsers && b.clustered { // a node that lost RocketMQ now would keep its empty list
+		w.sleep(b.lag())
+	}
 }
 
 // serveBeforeImport gives the consumers of a new broker a message and a connection of their own.

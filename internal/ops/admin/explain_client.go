@@ -50,8 +50,10 @@ func (e *explainer) checkClient() bool {
 		return e.checkUser("") && e.explainAbsence()
 	}
 	if err != nil {
-		e.unknown("failed to look up the client: " + err.Error())
-		return false
+		return e.explainWithoutStore("failed to look up the client: " + err.Error())
+	}
+	if one.State == Elsewhere && e.a.opts.Ready() != nil {
+		return e.explainWithoutStore("the client was last known to be on another node, but this node's view may be out of date")
 	}
 	e.client = one
 	kept := "its session ends when it disconnects"
@@ -69,6 +71,17 @@ func (e *explainer) checkClient() bool {
 		return e.checkUser(one.User)
 	}
 	return true
+}
+
+// explainWithoutStore looks for a cause in this node's memory, if the stored session is unknown.
+func (e *explainer) explainWithoutStore(why string) bool {
+	e.unknown(why)
+	e.client = &Client{}
+	if ev := e.lastEnd(); ev != nil && ev.What == session.ReportRefused && e.isRecent(ev) && e.a.opts.Sessions.Client(e.id) == nil {
+		return e.explainAbsence()
+	}
+	_ = e.checkWaits() && e.checkConsumers() && e.checkStore()
+	return false
 }
 
 func formatExpiry(seconds uint32) string {
