@@ -2,7 +2,7 @@ package config
 
 import "slices"
 
-// MergeValues returns the values that are in effect after a reload. They are those of next, except
+// MergeValues returns the values that are in effect after a reload. They come from next, except
 // that the keys for which keeps returns true stay as they are in old, or stay absent.
 func MergeValues(old, next []Value, keeps func(key string) bool) (merged []Value) {
 	kept := map[string]Value{}

@@ -25,7 +25,7 @@ func warningTime(c *x509.Certificate) time.Duration {
 	return min(c.NotAfter.Sub(c.NotBefore)/5, 30*24*time.Hour)
 }
 
-// Chain is a certificate that we present, followed by those of its issuers that are sent with it.
+// Chain is a certificate that we present, followed by the issuers that are sent with it.
 type Chain struct {
 	Source
 	links []*x509.Certificate

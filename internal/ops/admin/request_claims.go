@@ -99,7 +99,7 @@ func (l *claimLog) acquire(ctx context.Context, c claim, responseTopic string) e
 	return cmp.Or(err, l.catchUp(ctx, responseTopic))
 }
 
-// contend writes a claim, and compares it with those of the other nodes.
+// contend writes a claim, and compares it with the other nodes' claims.
 func (l *claimLog) contend(ctx context.Context, c claim) error {
 	if _, err := l.store.Watch(store.ClaimsTopic); err != nil {
 		return err

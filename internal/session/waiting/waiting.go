@@ -36,7 +36,7 @@ func (c Cause) IsSubscriber() bool { return c <= Receiver }
 type Wait struct {
 	Since    time.Time // when the message was first seen; zero if none is waiting
 	At       store.Position
-	InFlight bool // At is the position of the message, and not that of a cursor
+	InFlight bool // At is the message's own position, and not a cursor's
 
 	Cause Cause
 	// Client is the session, or the member that a group is waiting for. Group is the group that the

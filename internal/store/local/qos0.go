@@ -50,7 +50,7 @@ func (s *Store) appendQoS0(m *store.Message) error {
 	return s.deliverDirect([]store.Message{*m})
 }
 
-// writeRetainedQoS0 writes and holds m in one step, so that the order of delivery is that of the
+// writeRetainedQoS0 writes and holds m in one step, so that the order of delivery matches the
 // log. maxHeldBytes does not apply, because the room in the batches limits these messages.
 func (s *Store) writeRetainedQoS0(m *store.Message) (held bool, err error) {
 	s.sawRetained.Store(true)
