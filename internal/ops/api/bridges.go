@@ -12,7 +12,7 @@ import (
 func (api *API) bridgeRoutes() {
 	route(api, operator.View, http.MethodGet, "/bridges", "List this node's bridges and webhooks with their state and lag",
 		func(ctx context.Context, _ *nothing) ([]admin.Bridge, error) {
-			return GuardBridges(ctx, api.admin.Bridges()), nil
+			return guardBridges(ctx, api.admin.Bridges()), nil
 		})
 	type selection struct {
 		Name   string `query:"name" required:"true" doc:"The name of the bridge."`

@@ -43,16 +43,16 @@ func LastMessages(topics []*admin.TopicInfo) (all []*admin.Seen) {
 	return all
 }
 
-// GuardOverview removes the responses of webhook servers unless the caller may read payloads.
-func GuardOverview(ctx context.Context, o admin.Overview) admin.Overview {
+// guardOverview removes the responses of webhook servers unless the caller may read payloads.
+func guardOverview(ctx context.Context, o admin.Overview) admin.Overview {
 	for i := 0; i < len(o.Problems) && !CallerOf(ctx).Role.May(operator.Manage); i++ {
 		o.Problems[i].Response = ""
 	}
 	return o
 }
 
-// GuardBridges is like GuardOverview.
-func GuardBridges(ctx context.Context, all []admin.Bridge) []admin.Bridge {
+// guardBridges is like guardOverview.
+func guardBridges(ctx context.Context, all []admin.Bridge) []admin.Bridge {
 	for i := 0; i < len(all) && !CallerOf(ctx).Role.May(operator.Manage); i++ {
 		all[i].Response = ""
 	}

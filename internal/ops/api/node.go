@@ -14,7 +14,7 @@ type nothing struct{}
 func (api *API) nodeRoutes() {
 	route(api, operator.View, http.MethodGet, "/overview", "Get this node's health, problems, counts and rates",
 		func(ctx context.Context, _ *nothing) (admin.Overview, error) {
-			return GuardOverview(ctx, api.admin.Overview()), nil
+			return guardOverview(ctx, api.admin.Overview()), nil
 		})
 	route(api, operator.View, http.MethodGet, "/nodes", "List the nodes that share the store",
 		func(context.Context, *nothing) ([]admin.Node, error) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 const (
@@ -28,7 +27,7 @@ type overviewPage struct {
 
 func (c *Console) overview(r *http.Request) (page, error) {
 	p := &overviewPage{
-		Overview: api.GuardOverview(r.Context(), c.Admin.Overview()), Nodes: c.Admin.Nodes(), Day: r.URL.Query().Get("span") == "day",
+		Overview: c.Admin.Overview(), Nodes: c.Admin.Nodes(), Day: r.URL.Query().Get("span") == "day",
 		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.TopTopics(false, fewRows), Coverage: c.Admin.TopicCoverage(),
 	}
 	if len(p.Slowest) == 0 {
@@ -72,8 +71,8 @@ func (c *Console) activity(r *http.Request) (page, error) {
 
 type bridgesPage []admin.Bridge
 
-func (c *Console) bridges(r *http.Request) (page, error) {
-	return bridgesPage(api.GuardBridges(r.Context(), c.Admin.Bridges())), nil
+func (c *Console) bridges(*http.Request) (page, error) {
+	return bridgesPage(c.Admin.Bridges()), nil
 }
 
 type storagePage struct {

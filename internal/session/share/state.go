@@ -38,11 +38,15 @@ func (gs *Groups) Names() []string {
 }
 
 // Members returns the client IDs of a group's members that are connected to this node.
-func (gs *Groups) Members(name string) []string {
+func (gs *Groups) Members(name string) (ids []string) {
 	if g := gs.find(name); g != nil {
-		return g.state().Members
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		for _, m := range g.members {
+			ids = append(ids, m.ID())
+		}
 	}
-	return nil
+	return ids
 }
 
 func (g *Group) state() State {
