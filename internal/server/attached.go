@@ -40,6 +40,8 @@ func (s *sock) attach(ls *loops) error {
 	if !ok || ls == nil {
 		return nil
 	}
+	ls.attaching <- struct{}{}
+	defer func() { <-ls.attaching }()
 	fd, err := duplicate(nc)
 	if err != nil {
 		return nil

@@ -29,6 +29,11 @@ type loops struct {
 	all     []*loop
 	output  outputList
 	stopped atomic.Bool
+	// attaching is a semaphore for sock.attach, with one slot per loop. While the kernel enlarges
+	// the descriptor table, every call that creates a descriptor blocks for milliseconds and
+	// occupies a thread. Go never frees a thread, so a storm of connections would otherwise take
+	// megabytes from the memory budget until the process exits.
+	attaching chan struct{}
 }
 
 type loop struct {
@@ -57,7 +62,7 @@ type loop struct {
 // startLoops starts n event loops. It returns errors.ErrUnsupported on systems that do not support
 // them.
 func startLoops(n int, batcher Batcher, pause func(int) time.Duration) (*loops, error) {
-	ls := new(loops)
+	ls := &loops{attaching: make(chan struct{}, n)}
 	ls.output.init(n)
 	for range n {
 		p, err := newPoller(n)

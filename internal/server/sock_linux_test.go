@@ -3,6 +3,9 @@ package server
 import (
 	"bytes"
 	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -38,6 +41,43 @@ func TestSocketOptions(t *testing.T) {
 			}
 		}
 	})
+}
+
+// slowDescriptor is a socket whose descriptor takes time to duplicate, and then cannot be.
+type slowDescriptor struct {
+	net.Conn
+	duplicate func()
+}
+
+func (s slowDescriptor) SyscallConn() (syscall.RawConn, error) {
+	s.duplicate()
+	return nil, unix.EMFILE
+}
+
+// Each blocked system call costs a thread for good, and each duplicate a reserved descriptor.
+func TestStormAttachesOneSocketPerLoop(t *testing.T) {
+	ls := start(t, Options{}, nil).loops.Load()
+	var storm sync.WaitGroup
+	var blocked, exceeded atomic.Int32
+	for range 4 * maxLoops {
+		c := new(conn)
+		c.sock.c, c.sock.nc = c, slowDescriptor{duplicate: func() {
+			if int(blocked.Add(1)) > len(ls.all) {
+				exceeded.Add(1)
+			}
+			time.Sleep(time.Millisecond)
+			blocked.Add(-1)
+		}}
+		storm.Go(func() {
+			if err := c.sock.attach(ls); err != nil || c.sock.isAttached() {
+				t.Errorf("without a descriptor, attach returned %v, and attached is %t", err, c.sock.isAttached())
+			}
+		})
+	}
+	storm.Wait()
+	if n := exceeded.Load(); n > 0 {
+		t.Errorf("%d sockets were duplicated while all %d loops were already attaching one", n, len(ls.all))
+	}
 }
 
 // A client that uses Nagle's algorithm sends a packet that gets no response, followed by one that
