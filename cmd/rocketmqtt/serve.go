@@ -86,6 +86,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 		Ready: func(n *node.Node) {
 			current.Store(n)
 			first.Do(func() {
+				memory.ReleaseExecutable()
 				pid.write()
 				ready()
 				go logs.output.topic.run(ctx.Done(), func(severity string, line []byte) { current.Load().PublishLog(severity, line) })

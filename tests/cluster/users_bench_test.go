@@ -148,7 +148,7 @@ func measureStart(n *userNode, u credential, wipe bool) (seconds, rss float64) {
 }
 
 func residentMB(n *userNode) float64 {
-	rss, err := n.RSS()
+	rss, err := n.AnonymousRSS()
 	testutil.Must(n.t, err)
 	return float64(rss) / 1e6
 }

@@ -159,6 +159,21 @@ func checkMemoryLimit(t *testing.T, loads ...load) {
 	}
 }
 
+// The budget sets aside less than the whole program, so the code of the startup must not stay.
+func TestStartupCodeIsReleased(t *testing.T) {
+	b := start(t)
+	testutil.Eventually(t, "at most 20 MiB of the program are resident", func() bool {
+		total, err := b.RSS()
+		testutil.Must(t, err)
+		anonymous, err := b.AnonymousRSS()
+		testutil.Must(t, err)
+		return total-anonymous <= 20*mib
+	})
+	c := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "after"))
+	c.Subscribe("after", 1)
+	testutil.Must(t, echo(c.Conn, "after"))
+}
+
 // A broker that runs out of memory refuses new clients and says so, serves those that it has, and
 // recovers when they leave.
 func TestMemoryRunsOut(t *testing.T) {

@@ -12,6 +12,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -26,7 +29,7 @@ const (
 	kib = 1 << 10
 	mib = 1 << 20
 
-	afterStart = 60 * mib // limit on resident memory after startup
+	afterStart = 20 * mib // limit on the result of rss after startup
 
 	// sampleInterval is the time between two measurements of the process.
 	sampleInterval = 50 * time.Millisecond
@@ -35,13 +38,35 @@ const (
 // start starts a broker that is suitable for measurements.
 func start(t testing.TB, set ...string) *broker.Broker {
 	t.Helper()
-	return broker.Start(t, broker.Options{Set: set, NoRace: true})
+	return broker.Start(t, broker.Options{Set: set, Program: copyProgram(t)})
 }
 
-// rss returns the broker's resident memory in bytes.
+// copyProgram returns a copy of the binary that is cached in small pages, like one that the kernel
+// has read from disk. A file that was written in large blocks can be cached in 2 MB pages, which
+// are mapped whole. The same bytes would then measure up to 14 MB more, depending on how they were
+// built.
+func copyProgram(t testing.TB) string {
+	t.Helper()
+	original, err := broker.Binary()
+	testutil.Must(t, err)
+	content, err := os.ReadFile(original)
+	testutil.Must(t, err)
+	f, err := os.OpenFile(filepath.Join(t.TempDir(), "rocketmqtt"), os.O_CREATE|os.O_WRONLY, 0o700)
+	testutil.Must(t, err)
+	for block := range slices.Chunk(content, 32*kib) {
+		_, err := f.Write(block)
+		testutil.Must(t, err)
+	}
+	// Otherwise the broker's first sync might have to wait for this file.
+	testutil.Must(t, errors.Join(f.Sync(), f.Close()))
+	return f.Name()
+}
+
+// rss returns the broker's resident memory in bytes, without its code. Code is mapped when it first
+// runs, so it would be mistaken for a cost of the clients.
 func rss(t testing.TB, b *broker.Broker) int64 {
 	t.Helper()
-	n, err := b.RSS()
+	n, err := b.AnonymousRSS()
 	if err != nil {
 		t.Fatal(err)
 	}

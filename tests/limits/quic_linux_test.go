@@ -100,7 +100,7 @@ func floodQUIC(t *testing.T, b *broker.Secure, hears bool, use func(*quicgo.Conn
 
 func TestQUICHandshakeFlood(t *testing.T) {
 	const limit = 64 * mib
-	b := broker.StartSecure(t, broker.Options{NoRace: true, Set: []string{fmt.Sprint("memoryLimit=", limit)}})
+	b := broker.StartSecure(t, broker.Options{Program: copyProgram(t), Set: []string{fmt.Sprint("memoryLimit=", limit)}})
 	first, err := openQUIC(t, b)
 	testutil.Must(t, err)
 	floodQUIC(t, b, false, nil)

@@ -58,7 +58,7 @@ func TestSubscribersThatStop(t *testing.T) {
 		}
 	}
 
-	peak := peakDuring(t, b.RSS, func() {
+	peak := peakDuring(t, b.AnonymousRSS, func() {
 		var all errgroup.Group
 		for i := range publishers {
 			all.Go(func() error { return publish(b.TCP, fmt.Sprintf("one/%d", i), 1, i, published) })

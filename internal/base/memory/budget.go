@@ -5,8 +5,8 @@ const mib = 1 << 20
 // MinLimit is the smallest limit in bytes that a broker can keep.
 const MinLimit = 64 * mib
 
-// executable is the resident part of the program file. It counts against the limit, but the Go
-// runtime does not know about it.
+// executable is the part of the program file that a busy broker keeps resident, after
+// ReleaseExecutable. It counts against the limit, but the Go runtime does not know about it.
 const executable = 28 * mib
 
 // Budget divides a memory limit. Sizes are in bytes.

@@ -26,6 +26,9 @@ func (b *Broker) RSS() (int64, error) {
 // PeakRSS returns the current RSS, because ps does not report the peak.
 func (b *Broker) PeakRSS() (int64, error) { return b.RSS() }
 
+// AnonymousRSS returns RSS, because ps does not separate the part that is backed by files.
+func (b *Broker) AnonymousRSS() (int64, error) { return b.RSS() }
+
 // isPaused reports whether SIGSTOP has suspended the process.
 func (b *Broker) isPaused() (bool, error) {
 	out, err := exec.Command("ps", "-o", "state=", "-p", strconv.Itoa(b.PID())).Output()
