@@ -130,6 +130,7 @@ func (r *receiver) take() (got []string, failures int) {
 }
 
 func (r *receiver) drain() []string {
+	synctest.Wait() // a call that has already started gets the old answer, however late it runs
 	r.set(accept)
 	time.Sleep(40 * time.Second)
 	got, _ := r.take()
