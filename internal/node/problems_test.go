@@ -9,6 +9,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -36,6 +37,7 @@ func expectProblemSeries(t *testing.T, n *Node, want ...string) {
 // expectExportedProblems returns the problems of the overview, and checks that the metrics agree.
 func (s *simulated) expectExportedProblems() []health.Problem {
 	s.t.Helper()
+	synctest.Wait() // otherwise a problem can begin between the two readings
 	all := s.console.admin.Overview().Problems
 	var names []string
 	for _, p := range all {
