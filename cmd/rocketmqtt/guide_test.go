@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,14 +18,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
-
-// guideLines returns the lines of all code blocks in a language.
-func guideLines(page, language string) (lines []string) {
-	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)\n```").FindAllStringSubmatch(page, -1) {
-		lines = append(lines, strings.Split(block[1], "\n")...)
-	}
-	return lines
-}
 
 // The commands in the guide work as written, and print what it shows.
 func TestBackendGuide(t *testing.T) {
@@ -44,13 +35,7 @@ func TestBackendGuide(t *testing.T) {
 	}))
 	t.Cleanup(receiver.Close)
 	page := strings.NewReplacer("localhost:9091", "127.0.0.1:"+port, "http://localhost:8080", receiver.URL).Replace(string(text))
-	settings := map[string]string{"consoleAddress": "127.0.0.1", "consolePort": port}
-	for _, line := range guideLines(page, "properties") {
-		if key, value, ok := strings.Cut(line, "="); ok {
-			settings[key] = value
-		}
-	}
-	to := startBrokerIn(t, data, settings)
+	to := startBrokerIn(t, data, guideSettings(page, map[string]string{"consoleAddress": "127.0.0.1", "consolePort": port}))
 	exe, err := os.Executable()
 	testutil.Must(t, err)
 	testutil.Must(t, os.Symlink(exe, filepath.Join(dir, "rocketmqtt")))

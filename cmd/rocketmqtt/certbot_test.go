@@ -1,0 +1,97 @@
+//go:build unix
+
+package main
+
+import (
+	"crypto/tls"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// guideLines returns the lines of all code blocks in a language.
+func guideLines(page, language string) (lines []string) {
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)\n```").FindAllStringSubmatch(page, -1) {
+		lines = append(lines, strings.Split(block[1], "\n")...)
+	}
+	return lines
+}
+
+// guideSettings adds the settings in a page's code blocks to the given ones.
+func guideSettings(page string, settings map[string]string) map[string]string {
+	for _, line := range guideLines(page, "properties") {
+		if key, value, ok := strings.Cut(line, "="); ok {
+			settings[key] = value
+		}
+	}
+	return settings
+}
+
+// The deploy hook in the guide replaces the certificate of a running broker, and keeps the old one
+// if a file is missing. The test takes the part of certbot.
+func TestCertbotHook(t *testing.T) {
+	text, err := os.ReadFile("../../docs/guides/security.md")
+	testutil.Must(t, err)
+	_, section, _ := strings.Cut(string(text), "### Renewing with certbot\n")
+	section, _, _ = strings.Cut(section, "\n### ")
+	conf, port, root := t.TempDir(), porttest.Port(t), certtest.Root(t, "root")
+	section = strings.NewReplacer("/etc/rocketmqtt", conf, "chgrp rocketmqtt", "chgrp "+strconv.Itoa(os.Getgid())).Replace(section)
+	hook := regexp.MustCompile("#!/bin/sh\n[^`]+").FindString(section)
+	deploy := func(cert *certtest.Cert, withKey bool) error {
+		lineage := t.TempDir()
+		certtest.Write(t, lineage, "fullchain.pem", certtest.PEM(cert))
+		if withKey {
+			certtest.Write(t, lineage, "privkey.pem", cert.KeyPEM())
+		}
+		sh := exec.CommandContext(t.Context(), "sh", "-c", hook)
+		sh.Env = append(os.Environ(), "RENEWED_LINEAGE="+lineage)
+		return sh.Run()
+	}
+	connect := func() (*tls.Conn, string) {
+		c, err := tls.Dial("tcp", "127.0.0.1:"+port, &tls.Config{RootCAs: root.Pool()})
+		testutil.Must(t, err)
+		t.Cleanup(func() { _ = c.Close() })
+		return c, c.ConnectionState().PeerCertificates[0].Subject.CommonName
+	}
+
+	testutil.Must(t, deploy(root.Issue("first"), true))
+	startBrokerIn(t, t.TempDir(), guideSettings(section, map[string]string{"mqttTlsPort": port}))
+	device, name := connect()
+	if name != "first" {
+		t.Fatalf("got the certificate %q", name)
+	}
+	before, err := os.ReadFile(filepath.Join(conf, "mqtt.pem"))
+	testutil.Must(t, err)
+	if deploy(root.Issue("incomplete"), false) == nil {
+		t.Error("the hook succeeded without a key")
+	}
+	if after, _ := os.ReadFile(filepath.Join(conf, "mqtt.pem")); string(after) != string(before) {
+		t.Error("the failed hook changed the certificate")
+	}
+	_, err = device.Write([]byte("\x10\x0d\x00\x04MQTT\x04\x02\x00\x00\x00\x01d")) // CONNECT
+	testutil.Must(t, err)
+	_, err = device.Read(make([]byte, 4))
+	testutil.Must(t, err)
+
+	testutil.Must(t, deploy(root.Issue("renewed"), true))
+	testutil.Eventually(t, "the renewed certificate", func() bool {
+		c, name := connect()
+		return c.Close() == nil && name == "renewed"
+	})
+	_, err = device.Write([]byte{0xc0, 0}) // PINGREQ
+	testutil.Must(t, err)
+	if _, err := device.Read(make([]byte, 2)); err != nil {
+		t.Errorf("the renewal disconnected a client: %v", err)
+	}
+	if info, err := os.Stat(filepath.Join(conf, "mqtt.pem")); err != nil || info.Mode().Perm() != 0o640 {
+		t.Errorf("the key must be readable only by its owner and group: %v, %v", info, err)
+	}
+}
