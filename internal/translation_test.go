@@ -1,0 +1,41 @@
+//go:build !race
+
+package internal_test
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// The Chinese README has the code blocks of the sections that it translates, in the same order, and
+// no inline code that the English pages lack. Other tests run the English commands.
+func TestChineseReadme(t *testing.T) {
+	read := func(name string) string {
+		text, err := os.ReadFile("../" + name)
+		testutil.Must(t, err)
+		return string(text)
+	}
+	between := func(page, from, to string) string {
+		_, text, hasStart := strings.Cut(page, from)
+		text, _, hasEnd := strings.Cut(text, to)
+		if !hasStart || !hasEnd {
+			t.Fatalf("found no text between %q and %q", from, to)
+		}
+		return text
+	}
+	chinese, readme, java := read("README.zh-CN.md"), read("README.md"), read("docs/start/from-java.md")
+	english := between(readme, "## Quick start", "<!-- test -->") + between(readme, "## A cluster on RocketMQ", "\n## ") +
+		between(java, "## Migration steps", "\n## ")
+	if got, want := fencedBlock.FindAllString(chinese, -1), fencedBlock.FindAllString(english, -1); !slices.Equal(got, want) {
+		t.Errorf("got the commands\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+	for _, code := range codeSpan.FindAllString(fencedBlock.ReplaceAllString(chinese, ""), -1) {
+		if !strings.Contains(readme+java, code) {
+			t.Errorf("%s is not in the English pages", code)
+		}
+	}
+}
