@@ -23,6 +23,10 @@ type group struct {
 func groups() []group {
 	return []group{
 		{
+			"devices.svg", "Devices and backends at QoS 1 (higher is better)", perSecond.name, value,
+			[]string{"devices", "devices-group", "devices-tls", "backend-4k"},
+		},
+		{
 			"qos0.svg", "QoS 0 throughput (higher is better)", perSecond.name, value,
 			[]string{"qos0-1to1", "qos0-4to4", "fanout", "fanin-qos0", "filters", "retained"},
 		},

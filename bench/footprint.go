@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -25,7 +26,7 @@ func footprintScenarios() []scenario {
 	return []scenario{
 		{
 			name: "idle", title: "Memory per idle connection", unit: kib, run: idleRun,
-			about: fmt.Sprintf("Resident memory per connection, measured with %d idle connections that have one subscription each.",
+			about: fmt.Sprintf("Anonymous memory per connection, measured with %d idle connections that have one subscription each.",
 				idleConns),
 		},
 		{
@@ -34,7 +35,7 @@ func footprintScenarios() []scenario {
 		},
 		{
 			name: "kept", title: "Memory per retained message", unit: kib, run: retainedMemoryRun,
-			about: fmt.Sprintf("Growth in resident memory per message, measured with %s retained messages.", number(footprintRetained)),
+			about: fmt.Sprintf("Growth in anonymous memory per message, measured with %s retained messages.", number(footprintRetained)),
 		},
 		{
 			name: "subscribe", title: "SUBSCRIBE, 10,000 filters per client", unit: filtersPerSecond, run: subscribeRun,
@@ -46,17 +47,17 @@ func footprintScenarios() []scenario {
 	}
 }
 
-// memoryGrowth runs f, and returns the broker's resident memory afterward along with the increase.
+// memoryGrowth runs f, and returns the broker's resident memory afterward along with the increase
+// of its anonymous memory.
 func (b *bench) memoryGrowth(p *peer.Process, f func() error) (now, by int64, err error) {
-	before, err := b.settledMemory(p)
-	if err != nil {
-		return 0, 0, err
-	}
-	if err := f(); err != nil {
+	_, err = b.settledMemory(p)
+	before, beforeErr := peer.AnonymousMemory(p.PID())
+	if err := errors.Join(err, beforeErr, f()); err != nil {
 		return 0, 0, err
 	}
 	now, err = b.settledMemory(p)
-	return now, now - before, err
+	after, afterErr := peer.AnonymousMemory(p.PID())
+	return now, after - before, errors.Join(err, afterErr)
 }
 
 // settledMemory returns the broker's resident memory once it is stable, so that memory needed only

@@ -148,7 +148,7 @@ func fanOutTo(b *bench, p *peer.Process, n int) (*outcome, error) {
 	for range n {
 		s.Subscribers = append(s.Subscribers, load.Subscriber{Filters: []string{"bench/all"}, Streams: 1})
 	}
-	return b.flood(p, s)
+	return b.run(p, s)
 }
 
 // growNodes measures n nodes whose subscribers all read from the same RocketMQ topic.

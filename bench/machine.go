@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -61,6 +62,39 @@ func (m *machine) measureSyncs(dir string) error {
 		m.fsync.Add(time.Since(began))
 	}
 	return nil
+}
+
+// diskWrite is the size of a write when the disk's rate is measured. It is about what the broker
+// writes per sync when 400 messages of 4 KB are in flight.
+const diskWrite = 1 << 20
+
+// measureDisk measures the disk's rate. It runs next to the scenario that is compared with it,
+// because the rate of a shared disk changes within minutes.
+func (b *bench) measureDisk(t *table, s scenario) {
+	rate, err := syncedWriteRate(b.base, b.measure)
+	if err != nil {
+		t.note(s, "the disk could not be measured: "+firstLine(err))
+		return
+	}
+	t.diskRates = append(t.diskRates, rate)
+	fmt.Fprintf(os.Stderr, "%d %-12s %-16s %s MB/s\n", len(t.diskRates), s.name, "disk", number(rate/1e6))
+}
+
+// syncedWriteRate appends to a file and syncs after each write. It returns bytes per second.
+func syncedWriteRate(dir string, d time.Duration) (rate float64, err error) {
+	f, err := os.Create(filepath.Join(dir, "sequential"))
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
+	data := bytes.Repeat([]byte{'x'}, diskWrite)
+	began, written := time.Now(), 0
+	for err == nil && time.Since(began) < d {
+		_, err = f.Write(data)
+		err = errors.Join(err, unix.Fdatasync(int(f.Fd())))
+		written += len(data)
+	}
+	return float64(written) / time.Since(began).Seconds(), err
 }
 
 func fileSystem(magic int64) string {

@@ -2,7 +2,7 @@
 // local machine. It also compares rocketmqtt on RocketMQ with a bare RocketMQ client. It writes the
 // results to RESULTS.md.
 //
-//	go run .                           all scenarios, up to 40 minutes
+//	go run .                           all scenarios, about 50 minutes
 //	go run . -quick                    a rough 4-minute run, to standard output
 //	go run . -run rocketmq             scenarios whose name contains "rocketmq"
 //	go run . -grow                     capacity measurements, to CAPACITY.md
@@ -55,7 +55,7 @@ func main() {
 	flag.BoolVar(&o.quick, "quick", false, "run one short round and print the results to standard output")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds")
 	flag.DurationVar(&o.measure, "measure", 2*time.Second, "measurement time per scenario and broker")
-	flag.DurationVar(&o.budget, "budget", 25*time.Minute,
+	flag.DurationVar(&o.budget, "budget", 45*time.Minute,
 		"start no scenario after this time; the RocketMQ part has its own budget of the same length")
 	flag.StringVar(&o.filter, "run", "", "run only the scenarios whose name contains one of these comma-separated strings")
 	flag.StringVar(&o.brokers, "brokers", "", "comma-separated list of brokers to measure (default: all)")
@@ -211,9 +211,12 @@ func (b *bench) rounds(ctx context.Context, t *table, all []scenario, o options)
 	for round := range o.rounds {
 		for _, s := range all {
 			t.scenario(s)
+			if s.stores > 0 {
+				b.measureDisk(t, s)
+			}
 			for i := range t.kinds {
 				k := t.kinds[(i+round)%len(t.kinds)]
-				if k.Variant && !s.durable || k.Only != nil && !slices.Contains(k.Only, s.name) {
+				if !s.runsOn(k) {
 					continue
 				}
 				if ctx.Err() != nil || time.Now().After(end) {
@@ -236,12 +239,15 @@ func runAndRecord(t *table, s scenario, k peer.Kind, round int, run func() (*out
 		return
 	}
 	t.add(s, k, out)
-	fmt.Fprintf(os.Stderr, "%d %-12s %-16s %s %s, broker %.2f µs/delivery, p99.9 %s µs, generator %.0f %%, others %.0f %%%s\n",
-		round+1, s.name, k.Name, number(out.value), s.unit.name, out.perMsg, number(latencyP999(out)),
+	fmt.Fprintf(os.Stderr, "%d %-12s %-16s %s %s, broker %.2f µs/delivery, latency %s µs, generator %.0f %%, others %.0f %%%s\n",
+		round+1, s.name, k.Name, number(out.value), s.unit.name, out.perMsg, latencyCell([]*outcome{out}, false),
 		100*out.generator, 100*out.others, faultText(out.faults))
 }
 
 func (b *bench) try(s scenario, k peer.Kind) (*outcome, error) {
+	if s.tls {
+		k = k.WithTLS()
+	}
 	return retryLonger(b, func() (_ *outcome, err error) {
 		p, err := peer.Start(k, b.programs, b.base)
 		if err != nil {
@@ -255,9 +261,4 @@ func (b *bench) try(s scenario, k peer.Kind) (*outcome, error) {
 func firstLine(err error) string {
 	line, _, _ := strings.Cut(err.Error(), "\n")
 	return line
-}
-
-// latencyP999 returns the 99.9th percentile of the delivery latency, in µs.
-func latencyP999(o *outcome) float64 {
-	return float64(o.latency.Quantile(0.999)) / float64(time.Microsecond)
 }

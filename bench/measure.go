@@ -132,7 +132,7 @@ func (m *meter) outcome(messages uint64, elapsed time.Duration) *outcome {
 // run runs a workload against a broker and measures the cost per delivery.
 func (b *bench) run(p *peer.Process, s load.Spec) (*outcome, error) {
 	m := b.meter(p)
-	s.Addr, s.Payload = p.Addr, payload
+	s.Addr, s.TLS, s.Payload = p.Addr, p.TLS, cmp.Or(s.Payload, payload)
 	return b.load(m, s, func(r *load.Result) uint64 { return r.Delivered })
 }
 
@@ -154,9 +154,6 @@ func (b *bench) load(m *meter, s load.Spec, count func(*load.Result) uint64) (*o
 }
 
 func share(used, wall time.Duration) float64 { return float64(used) / float64(max(wall, 1)) }
-
-// flood runs a workload for the default measurement time.
-func (b *bench) flood(p *peer.Process, s load.Spec) (*outcome, error) { return b.run(p, s) }
 
 // publish publishes the messages that a scenario needs as setup. It fails unless all of them are
 // acknowledged.
@@ -188,13 +185,7 @@ func (b *bench) fetch(p *peer.Process, s load.Spec) (*outcome, error) {
 	for _, other := range all[:len(all)-1] {
 		o.faults.Add(other.faults)
 	}
-	// Use the mean for CPU time. The kernel accounts it in steps of 10 ms, which can be as long as
-	// a whole fetch.
-	mean := 0.0
-	for _, c := range costs {
-		mean += c / float64(len(costs))
-	}
-	o.value, o.perMsg = stats.Summarize(values).Median, mean
+	o.value, o.perMsg = stats.Summarize(values).Median, stats.Summarize(costs).Median
 	o.generator, o.others = stats.Summarize(generator).Median, stats.Summarize(others).Median
 	return o, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/prose"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
 // report returns the standalone part of RESULTS.md.
@@ -135,6 +136,12 @@ func writeScenario(b *strings.Builder, t *table, s scenario) {
 		if rounds := t.outcomes[s.name][k.Name]; len(rounds) > 0 {
 			fmt.Fprintf(b, "| %s |\n", strings.Join(t.row(s, k, rounds, ours.Median), " | "))
 		}
+	}
+	if disk := stats.Summarize(t.diskRates); s.stores > 0 && disk.N > 0 && ours.N > 0 {
+		stored := ours.Median * float64(s.stores)
+		fmt.Fprintf(b, "\nrocketmqtt stores %s MB/s of payload, which is %s of the disk's own rate. Just before each round, "+
+			"a loop that appends 1 MiB and syncs it wrote %s MB/s (%s to %s).\n",
+			number(stored/1e6), percent(stored/disk.Median), number(disk.Median/1e6), number(disk.Min/1e6), number(disk.Max/1e6))
 	}
 	for i, n := range t.notes[s.name] {
 		if i == 0 {

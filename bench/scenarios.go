@@ -30,6 +30,9 @@ type scenario struct {
 
 	durable bool // the result depends on durability, so each broker's durability variants also run
 	latency bool // show the latency columns
+	tls     bool
+	shared  bool // it needs shared subscriptions
+	stores  int  // bytes per delivery, if the result is to be compared with the disk's rate
 	run     func(b *bench, p *peer.Process) (*outcome, error)
 }
 
@@ -54,6 +57,11 @@ const (
 	rate0        = 20_000
 	rate1        = 2_000
 )
+
+// runsOn reports whether the scenario is measured on a kind of broker.
+func (s scenario) runsOn(k peer.Kind) bool {
+	return (!k.Variant || s.durable) && (!k.NoGroups || !s.shared) && (k.Only == nil || slices.Contains(k.Only, s.name))
+}
 
 func scenarios() []scenario {
 	all := []scenario{}
@@ -103,7 +111,7 @@ func scenarios() []scenario {
 		},
 		rateScenario(0, rate0), rateScenario(1, rate1),
 	)
-	return slices.Concat(all, footprintScenarios(), connectScenarios())
+	return slices.Concat(deviceScenarios(), all, suiteScenarios(), footprintScenarios(), connectScenarios())
 }
 
 func pairs(n int) (pubs []load.Publisher, subs []load.Subscriber) {
@@ -129,7 +137,7 @@ func pairScenario(qos byte, n int) scenario {
 		unit: perSecond, durable: qos > 0,
 		run: func(b *bench, p *peer.Process) (*outcome, error) {
 			pubs, subs := pairs(n)
-			return b.flood(p, withDefaultWindows(load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs}))
+			return b.run(p, withDefaultWindows(load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs}))
 		},
 	}
 }
@@ -159,7 +167,7 @@ func fanInScenario(qos byte) scenario {
 			for i := range fanIn {
 				s.Publishers = append(s.Publishers, load.Publisher{Topics: []string{fmt.Sprintf("bench/%d/state", i)}})
 			}
-			return b.flood(p, s)
+			return b.run(p, s)
 		},
 	}
 }
@@ -181,7 +189,7 @@ func filtersRun(b *bench, p *peer.Process) (*outcome, error) {
 		s.Subscribers = append(s.Subscribers, sub)
 	}
 	s.Publishers = []load.Publisher{{Topics: topics}}
-	return b.flood(p, s)
+	return b.run(p, s)
 }
 
 func retainedRun(b *bench, p *peer.Process) (*outcome, error) { return replayRun(b, p, retained) }
@@ -240,7 +248,7 @@ func offlineRun(b *bench, p *peer.Process) (*outcome, error) {
 
 func pubackRun(b *bench, p *peer.Process) (*outcome, error) {
 	pubs, subs := pairs(1)
-	o, err := b.flood(p, load.Spec{QoS: 1, Publishers: pubs, Subscribers: subs, Window: 1, Credit: 1})
+	o, err := b.run(p, load.Spec{QoS: 1, Publishers: pubs, Subscribers: subs, Window: 1, Credit: 1})
 	if o != nil {
 		if o.value = float64(o.ack.Quantile(0.5)) / float64(time.Microsecond); o.value == 0 {
 			return nil, errNoProgress
@@ -259,7 +267,7 @@ func rateScenario(qos byte, rate int) scenario {
 				"so a broker that falls behind is charged for every message that it delays (no coordinated omission).", rate),
 		run: func(b *bench, p *peer.Process) (*outcome, error) {
 			pubs, subs := pairs(4)
-			o, err := b.flood(p, load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs, Window: 16384, Rate: float64(rate)})
+			o, err := b.run(p, load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs, Window: 16384, Rate: float64(rate)})
 			if o != nil {
 				o.missedRate = o.value < 0.98*float64(rate)
 				o.value = float64(o.latency.Quantile(0.99)) / float64(time.Microsecond)

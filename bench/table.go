@@ -18,6 +18,7 @@ type table struct {
 	scenarios []scenario
 	outcomes  map[string]map[string][]*outcome // by scenario and broker, one per round
 	notes     map[string][]string              // by scenario
+	diskRates []float64                        // bytes per second, one per round
 	finished  bool
 
 	onRocketMQ bool // the tables include RocketMQ's CPU time

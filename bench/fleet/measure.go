@@ -21,7 +21,7 @@ type usage struct {
 
 func (l *lab) usage() (u usage) {
 	must := func(n int64, err error) int64 { l.check(err); return n }
-	cpu := func(pid int) time.Duration { d, err := peer.PreciseCPU(pid); l.check(err); return d }
+	cpu := func(pid int) time.Duration { d, err := peer.CPU(pid); l.check(err); return d }
 	for _, n := range l.nodes {
 		_, peak, err := peer.Memory(n.PID())
 		u.peak = max(u.peak, must(peak, err))

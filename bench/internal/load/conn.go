@@ -1,8 +1,10 @@
 package load
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"time"
 
@@ -21,7 +23,9 @@ const (
 // event loop polls all connections itself.
 type Conn struct {
 	fd      int
-	out     []byte // out[off:] is waiting to be written
+	index   int     // in loop.conns
+	secure  *secure // nil without TLS
+	out     []byte  // out[off:] is waiting to be written
 	off     int
 	blocked bool   // the socket buffer is full; the loop waits for EPOLLOUT
 	rest    []byte // incomplete packet left over from the last read
@@ -36,25 +40,32 @@ type Conn struct {
 // Dial connects and waits for CONNACK. session reports whether the broker had a session for the
 // client.
 func Dial(addr netip.AddrPort, clientID string, clean bool) (c *Conn, session bool, err error) {
+	return dial(addr, nil, clientID, clean)
+}
+
+func dial(addr netip.AddrPort, config *tls.Config, clientID string, clean bool) (c *Conn, session bool, err error) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, false, fmt.Errorf("create socket: %w", err)
 	}
 	c = &Conn{fd: fd, rest: make([]byte, 0, 512)}
-	if session, err = c.connect(addr, clientID, clean); err != nil {
+	if session, err = c.connect(addr, config, clientID, clean); err != nil {
 		c.Close()
 		return nil, false, fmt.Errorf("connect %s to %s: %w", clientID, addr, err)
 	}
 	return c, session, nil
 }
 
-func (c *Conn) connect(addr netip.AddrPort, clientID string, clean bool) (session bool, err error) {
+func (c *Conn) connect(addr netip.AddrPort, config *tls.Config, clientID string, clean bool) (session bool, err error) {
 	limit := unix.NsecToTimeval(int64(setupTimeout))
 	err = errors.Join(
 		unix.SetsockoptInt(c.fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1),
 		unix.SetsockoptTimeval(c.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &limit),
 		unix.Connect(c.fd, &unix.SockaddrInet4{Port: int(addr.Port()), Addr: addr.Addr().As4()}),
 	)
+	if err == nil && config != nil {
+		c.secure, err = startTLS(socket(c.fd), config)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -90,32 +101,57 @@ func (c *Conn) Subscribe(qos byte, filters []string) error {
 	return nil
 }
 
-// send writes all of b. It expects the socket to be in blocking mode.
-func (c *Conn) send(b []byte) error {
-	for len(b) > 0 {
-		n, err := unix.Write(c.fd, b)
+// socket is a socket in blocking mode.
+type socket int
+
+func (s socket) Write(b []byte) (written int, err error) {
+	for written < len(b) {
+		n, err := unix.Write(int(s), b[written:])
 		if err != nil && !errors.Is(err, unix.EINTR) {
-			return fmt.Errorf("write: %w", err)
+			return written, fmt.Errorf("write: %w", err)
 		}
-		b = b[max(n, 0):]
+		written += max(n, 0)
 	}
-	return nil
+	return written, nil
 }
 
-// receive reads one packet from a socket in blocking mode. The argument step limits the size of
-// each read, so that no part of the next packet is consumed.
-func (c *Conn) receive(p *minimqtt.Packet, step int) error {
-	var b []byte
+func (s socket) Read(b []byte) (int, error) {
 	for {
-		piece := make([]byte, step)
-		n, err := unix.Read(c.fd, piece)
+		n, err := unix.Read(int(s), b)
 		switch {
 		case errors.Is(err, unix.EINTR):
 			continue
 		case err != nil:
-			return fmt.Errorf("read: %w", err)
+			return 0, fmt.Errorf("read: %w", err)
 		case n == 0:
-			return errClosed
+			return 0, errClosed
+		}
+		return n, nil
+	}
+}
+
+// blocking returns the stream to use before the connection is added to a loop.
+func (c *Conn) blocking() io.ReadWriter {
+	if c.secure != nil {
+		return c.secure.tls
+	}
+	return socket(c.fd)
+}
+
+func (c *Conn) send(b []byte) error {
+	_, err := c.blocking().Write(b)
+	return err
+}
+
+// receive waits for one packet. The argument step limits the size of each read, so that no part of
+// the next packet is consumed.
+func (c *Conn) receive(p *minimqtt.Packet, step int) error {
+	var b []byte
+	for {
+		piece := make([]byte, step)
+		n, err := c.blocking().Read(piece)
+		if err != nil {
+			return err
 		}
 		b = append(b, piece[:n]...)
 		if n, err = p.Parse(b); n > 0 || err != nil {
@@ -139,7 +175,12 @@ func (c *Conn) Close() {
 }
 
 // flush writes as much of c.out as the socket accepts.
-func (c *Conn) flush() error {
+func (c *Conn) flush() (err error) {
+	if c.secure != nil {
+		if c.out, err = c.secure.seal(c.out); err != nil {
+			return err
+		}
+	}
 	for !c.blocked && c.off < len(c.out) {
 		n, err := unix.Write(c.fd, c.out[c.off:])
 		switch {
@@ -153,6 +194,9 @@ func (c *Conn) flush() error {
 	}
 	if c.off == len(c.out) {
 		c.out, c.off = c.out[:0], 0
+		if c.secure != nil {
+			c.secure.sealed = 0
+		}
 	}
 	return nil
 }
@@ -165,7 +209,11 @@ func (c *Conn) hasRoom() bool { return !c.blocked && len(c.out) < maxOut }
 // space.
 func (c *Conn) read(buf []byte, p *minimqtt.Packet, packet func(*Conn, *minimqtt.Packet) error) error {
 	kept := copy(buf, c.rest)
-	n, err := unix.Read(c.fd, buf[kept:])
+	raw := buf[kept:]
+	if c.secure != nil {
+		raw = buf[len(buf)*3/4:]
+	}
+	n, err := unix.Read(c.fd, raw)
 	switch {
 	case err == unix.EAGAIN || err == unix.EINTR:
 		return nil
@@ -173,6 +221,10 @@ func (c *Conn) read(buf []byte, p *minimqtt.Packet, packet func(*Conn, *minimqtt
 		return fmt.Errorf("read: %w", err)
 	case n == 0:
 		return errClosed
+	case c.secure != nil:
+		if n, err = c.secure.open(buf[kept:len(buf)-len(raw)], raw[:n]); err != nil {
+			return fmt.Errorf("decrypt: %w", err)
+		}
 	}
 	buf = buf[:kept+n]
 	for {

@@ -22,6 +22,7 @@ type Connects struct {
 	Clean      bool     // Clean Session flag of CONNECT
 	Present    bool     // expected Session Present flag of every CONNACK
 	MaxPending int      // maximum connections waiting for CONNACK
+	Rate       float64  // connections per second; 0 means as fast as MaxPending allows
 
 	// No new connection is opened once Warmup and Measure have both elapsed. If Measure is 0, all
 	// Clients connect.
@@ -127,7 +128,8 @@ func (c *connecting) markMeasurement(begin bool) {
 
 // canDial reports whether another client may connect now.
 func (c *connecting) canDial() bool {
-	return !c.stopped && c.next < len(c.spec.Clients) && c.pending < c.spec.MaxPending
+	due := c.spec.Rate == 0 || float64(c.next) <= time.Duration(c.at-c.started).Seconds()*c.spec.Rate
+	return due && !c.stopped && c.next < len(c.spec.Clients) && c.pending < c.spec.MaxPending
 }
 
 // done reports whether the last client has been answered or the timeout has expired.
@@ -163,7 +165,7 @@ func (c *connecting) dial(clientID string) error {
 	if err != nil {
 		return err
 	}
-	conn := &Conn{fd: fd, dialed: c.now(), out: minimqtt.AppendConnect(nil, clientID, c.spec.Clean), blocked: true}
+	conn := &Conn{fd: fd, index: len(c.conns), dialed: c.now(), out: minimqtt.AppendConnect(nil, clientID, c.spec.Clean), blocked: true}
 	c.conns = append(c.conns, conn)
 	if err := unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1); err != nil {
 		return err
@@ -172,7 +174,7 @@ func (c *connecting) dial(clientID string) error {
 	if err != nil && err != unix.EINPROGRESS {
 		return err
 	}
-	return c.watch(unix.EPOLL_CTL_ADD, fd, len(c.conns)-1, true)
+	return c.watch(unix.EPOLL_CTL_ADD, fd, conn.index, true)
 }
 
 // handlePacket handles a packet from the broker, which should be the connection's CONNACK.

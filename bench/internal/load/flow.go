@@ -13,8 +13,7 @@ import (
 const (
 	maxRunTime = time.Minute // time limit for a workload and its setup, in addition to Spec.Measure
 	idlePoll   = 5           // poll timeout in milliseconds when there is nothing to send
-	ackSize    = 16 << 10
-	burst      = 1024 // maximum messages per publisher between two polls
+	burst      = 1024        // maximum messages per publisher between two polls
 )
 
 // flow is the state of a running workload.
@@ -75,9 +74,13 @@ func open(s Spec) (*flow, error) {
 // connect connects all clients, subscribers first.
 func (f *flow) connect() error {
 	wanted, streams := 0, 0
-	for i, sub := range f.spec.Subscribers {
-		if err := f.subscribe(i, sub); err != nil {
-			return err
+	for _, sub := range f.spec.Subscribers {
+		state := newSubscriber(sub)
+		f.subs = append(f.subs, state)
+		for range max(sub.Members, 1) {
+			if err := f.subscribe(sub, state); err != nil {
+				return err
+			}
 		}
 		wanted += sub.Streams
 	}
@@ -105,7 +108,8 @@ func (f *flow) broker(own netip.AddrPort) netip.AddrPort {
 
 // subscribe connects a subscriber. If the subscriber fetches messages that were published earlier,
 // they start to arrive right away, so the measurement begins with the first subscriber.
-func (f *flow) subscribe(i int, sub Subscriber) error {
+func (f *flow) subscribe(sub Subscriber, state *subscriber) error {
+	i := len(f.conns)
 	// Use a new client ID for each run, because NATS delays clients that reconnect immediately.
 	id, clean := fmt.Sprintf("sub-%d-%x", i, f.mark), !f.spec.Persistent
 	if sub.Session != "" {
@@ -114,15 +118,11 @@ func (f *flow) subscribe(i int, sub Subscriber) error {
 			f.markMeasurement(true)
 		}
 	}
-	c, _, err := Dial(f.broker(sub.Addr), id, clean)
+	c, _, err := dial(f.broker(sub.Addr), f.spec.TLS, id, clean)
 	if err != nil {
 		return err
 	}
-	c.sub = newSubscriber(sub)
-	if f.spec.QoS > 0 {
-		c.out = make([]byte, 0, ackSize)
-	}
-	f.subs = append(f.subs, c.sub)
+	c.sub = state
 	switch {
 	case sub.Session != "": // already subscribed
 	case f.spec.Expect > 0:
@@ -140,20 +140,20 @@ func (f *flow) subscribe(i int, sub Subscriber) error {
 	if err := f.add(c); err != nil {
 		return err
 	}
-	return f.flush(c, len(f.conns)-1)
+	return f.flush(c)
 }
 
 func (f *flow) publisher(i, first int, pub Publisher) error {
-	c, _, err := Dial(f.broker(pub.Addr), fmt.Sprintf("pub-%d-%x", i, f.mark), !f.spec.Persistent)
+	c, _, err := dial(f.broker(pub.Addr), f.spec.TLS, fmt.Sprintf("pub-%d-%x", i, f.mark), !f.spec.Persistent)
 	if err != nil {
 		return err
 	}
 	if err := f.add(c); err != nil {
 		return err
 	}
-	c.pub = newPublisher(c, len(f.conns)-1, f.spec.Window)
+	c.pub = newPublisher(c, f.spec.Window)
 	for n, topic := range pub.Topics {
-		t := minimqtt.NewTemplate(topic, f.spec.QoS, f.spec.Retain, f.spec.Payload, uint32(first+n), f.mark)
+		t := minimqtt.NewTemplate(topic, f.spec.QoS, f.spec.Retain, f.spec.Payload, uint32(first+n), byte(f.mark))
 		c.pub.streams = append(c.pub.streams, stream{template: t})
 	}
 	f.pubs = append(f.pubs, c.pub)

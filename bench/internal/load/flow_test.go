@@ -35,9 +35,11 @@ func main(m *testing.M) int {
 	return m.Run()
 }
 
-func broker(t *testing.T) *peer.Process {
+func broker(t *testing.T) *peer.Process { return start(t, peer.Kinds()[0]) }
+
+func start(t *testing.T, k peer.Kind) *peer.Process {
 	t.Helper()
-	b, err := peer.Start(peer.Kinds()[0], programs, t.TempDir())
+	b, err := peer.Start(k, programs, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,5 +211,29 @@ func TestStepAllocatesNothing(t *testing.T) {
 			}
 			f.close()
 		}
+	}
+}
+
+// Payloads above 16 KB span several records, and most reads end within a record.
+func TestTLS(t *testing.T) {
+	b := start(t, peer.Kinds()[0].WithTLS())
+	pubs, subs := pairs(3)
+	for _, size := range []int{16, 40_000} {
+		s := Spec{Addr: b.Addr, TLS: b.TLS, QoS: 1, Payload: size, Publishers: pubs, Subscribers: subs, Window: 64, Total: 600}
+		if r := run(t, s); r.Delivered != 600 {
+			t.Errorf("%d bytes: %d delivered", size, r.Delivered)
+		}
+	}
+}
+
+// A group receives each message once.
+func TestGroup(t *testing.T) {
+	pubs, _ := pairs(10)
+	r := run(t, Spec{
+		Addr: broker(t).Addr, QoS: 1, Payload: 16, Window: 1, Total: 1000, Unbatched: true, Publishers: pubs,
+		Subscribers: []Subscriber{{Filters: []string{"$share/g/pair/+"}, Streams: 10, Members: 3}},
+	})
+	if r.Delivered != 1000 {
+		t.Errorf("%d delivered", r.Delivered)
 	}
 }

@@ -29,6 +29,9 @@ func (f *flow) handle(c *Conn, p *minimqtt.Packet) error {
 			return fmt.Errorf("SUBSCRIBE refused with %#x", p.Code)
 		}
 	}
+	if f.spec.Unbatched {
+		return f.flush(c)
+	}
 	return nil
 }
 
@@ -41,7 +44,7 @@ func (f *flow) message(c *Conn, p *minimqtt.Packet) {
 	}
 	pay, ok := minimqtt.ReadPayload(p.Payload)
 	seq := c.sub.sequenceOf(pay.Stream)
-	if !ok || seq == nil || f.spec.Expect == 0 && pay.Mark != f.mark {
+	if !ok || seq == nil || f.spec.Expect == 0 && pay.Mark != byte(f.mark) {
 		f.result.Damaged++
 		return
 	}
@@ -52,7 +55,9 @@ func (f *flow) message(c *Conn, p *minimqtt.Packet) {
 		f.result.Duplicates++
 		return
 	case late:
-		f.result.Reordered++
+		if !c.sub.shared {
+			f.result.Reordered++
+		}
 		f.result.Lost--
 	case fresh:
 		f.result.Lost += missed

@@ -47,8 +47,11 @@ func (l *loop) add(c *Conn) error {
 	if err := unix.SetNonblock(c.fd, true); err != nil {
 		return fmt.Errorf("set socket to nonblocking: %w", err)
 	}
-	l.conns = append(l.conns, c)
-	return l.watch(unix.EPOLL_CTL_ADD, c.fd, len(l.conns)-1, false)
+	if c.secure != nil {
+		c.secure.polled = true
+	}
+	c.index, l.conns = len(l.conns), append(l.conns, c)
+	return l.watch(unix.EPOLL_CTL_ADD, c.fd, c.index, false)
 }
 
 // watch adds fd to the epoll set or modifies its entry. Its events carry the given index, which
@@ -93,17 +96,17 @@ func (l *loop) poll(ms int) error {
 			_, _ = unix.Read(l.timer, l.buf[:8])
 			continue
 		}
-		if err := l.ready(l.conns[e.Fd], int(e.Fd), e.Events); err != nil {
+		if err := l.ready(l.conns[e.Fd], e.Events); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *loop) ready(c *Conn, index int, events uint32) error {
+func (l *loop) ready(c *Conn, events uint32) error {
 	if events&unix.EPOLLOUT != 0 {
 		c.blocked = false
-		if err := l.watch(unix.EPOLL_CTL_MOD, c.fd, index, false); err != nil {
+		if err := l.watch(unix.EPOLL_CTL_MOD, c.fd, c.index, false); err != nil {
 			return err
 		}
 	}
@@ -112,16 +115,16 @@ func (l *loop) ready(c *Conn, index int, events uint32) error {
 			return l.failed(c, err)
 		}
 	}
-	return l.flush(c, index)
+	return l.flush(c)
 }
 
-func (l *loop) flush(c *Conn, index int) error {
+func (l *loop) flush(c *Conn) error {
 	was := c.blocked
 	if err := c.flush(); err != nil {
 		return err
 	}
 	if c.blocked && !was {
-		return l.watch(unix.EPOLL_CTL_MOD, c.fd, index, true)
+		return l.watch(unix.EPOLL_CTL_MOD, c.fd, c.index, true)
 	}
 	return nil
 }

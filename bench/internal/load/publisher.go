@@ -5,7 +5,6 @@ import "github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 // publisher is the state of a publishing connection.
 type publisher struct {
 	conn    *Conn
-	index   int // index in loop.conns
 	streams []stream
 	next    int       // index of the stream to publish to next
 	free    []uint16  // FIFO ring of free packet IDs
@@ -28,16 +27,18 @@ const (
 	idReleased
 )
 
-func newPublisher(c *Conn, index, window int) *publisher {
+func newPublisher(c *Conn, window int) *publisher {
 	p := &publisher{
-		conn: c, index: index, free: make([]uint16, window), n: window, times: make([]int64, window), phases: make([]idPhase, window),
+		conn: c, free: make([]uint16, window), n: window, times: make([]int64, window), phases: make([]idPhase, window),
 	}
 	for i := range p.free {
 		p.free[i] = uint16(i + 1)
 	}
-	c.out = make([]byte, 0, 2*maxOut)
 	return p
 }
+
+// canSend reports whether the window and the connection have room for a message.
+func (p *publisher) canSend(qos byte) bool { return (qos == 0 || p.n > 0) && p.conn.hasRoom() }
 
 // publish appends one message to the connection's buffer. For QoS 1 and 2, the caller must make
 // sure that a packet ID is free.

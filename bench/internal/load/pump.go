@@ -12,15 +12,23 @@ func (f *flow) pump() (more bool, err error) {
 		return false, nil
 	}
 	share := min(max(allowed/len(f.pubs), 1), burst)
+	if f.spec.Unbatched {
+		share = 1
+	}
 	for range f.pubs {
 		p := f.pubs[f.turn]
-		f.turn = (f.turn + 1) % len(f.pubs)
+		if f.turn++; f.turn == len(f.pubs) {
+			f.turn = 0
+		}
+		if !p.canSend(f.spec.QoS) {
+			continue
+		}
 		n := f.fill(p, min(share, allowed))
 		allowed -= n
-		if err := f.flush(p.conn, p.index); err != nil {
+		if err := f.flush(p.conn); err != nil {
 			return false, err
 		}
-		more = more || n == share && allowed > 0
+		more = more || n == share && allowed > 0 && p.canSend(f.spec.QoS)
 		if allowed == 0 {
 			break
 		}
@@ -49,7 +57,7 @@ func (f *flow) allowed() int {
 // fill queues up to n messages for a publisher, as many as its window and buffer allow.
 func (f *flow) fill(p *publisher, n int) (made int) {
 	at := f.now()
-	for made < n && p.conn.hasRoom() && (f.spec.QoS == 0 || p.n > 0) {
+	for made < n && p.canSend(f.spec.QoS) {
 		p.publish(f.spec.QoS, at)
 		made++
 	}
@@ -78,7 +86,7 @@ func (f *flow) pumpRate() (more bool, err error) {
 		}
 		p := f.pubs[f.turn]
 		f.turn = (f.turn + 1) % len(f.pubs)
-		if !p.conn.hasRoom() || f.spec.QoS > 0 && p.n == 0 {
+		if !p.canSend(f.spec.QoS) {
 			blocked++
 			continue
 		}
@@ -90,7 +98,7 @@ func (f *flow) pumpRate() (more bool, err error) {
 		}
 	}
 	for _, p := range f.pubs {
-		if err := f.flush(p.conn, p.index); err != nil {
+		if err := f.flush(p.conn); err != nil {
 			return false, err
 		}
 	}

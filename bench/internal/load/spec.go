@@ -1,6 +1,7 @@
 package load
 
 import (
+	"crypto/tls"
 	"net/netip"
 	"time"
 
@@ -21,6 +22,10 @@ type Subscriber struct {
 	First   int
 	Streams int
 
+	// Members, if set, is the number of connections that share the subscription. A stream is then
+	// spread over several connections, so its order is not checked.
+	Members int
+
 	// Session, if set, is the client ID of an existing session to resume. The session already has
 	// its subscriptions, so Filters is ignored.
 	Session string
@@ -30,7 +35,9 @@ type Subscriber struct {
 // set, once that many messages have been published.
 type Spec struct {
 	Addr        netip.AddrPort
-	QoS         byte // for both publishes and subscriptions
+	TLS         *tls.Config // nil for plain TCP
+	Unbatched   bool        // write each packet separately, as most client libraries do
+	QoS         byte        // for both publishes and subscriptions
 	Retain      bool
 	Persistent  bool // all clients connect with Clean Session 0
 	Payload     int  // size in bytes

@@ -1,13 +1,14 @@
 package load
 
-// subscriber is the state of a subscribing connection.
+// subscriber is the state of a subscribing connection, or of all members of a group.
 type subscriber struct {
+	shared    bool
 	first     uint32
 	sequences []sequence
 }
 
 func newSubscriber(s Subscriber) *subscriber {
-	return &subscriber{first: uint32(s.First), sequences: make([]sequence, s.Streams)}
+	return &subscriber{shared: s.Members > 0, first: uint32(s.First), sequences: make([]sequence, s.Streams)}
 }
 
 // sequenceOf returns the sequence for a stream, or nil if the subscriber should not receive that

@@ -2,47 +2,30 @@ package minimqtt
 
 import "encoding/binary"
 
-// A payload carries the fields needed to detect loss, duplication, reordering and corruption. The
-// columns are offset, size and content:
-//
-//	 0  4  stream: the messages of one publisher to one topic
-//	 4  4  mark: identifies the run, so that stale messages are not counted
-//	 8  8  sequence number within the stream, starting at 0
-//	16  8  scheduled send time, in nanoseconds on the generator's clock
-//	24  8  checksum of the fields above
-//	32  -  filler
-const (
-	offStream = 0
-	offMark   = 4
-	offSeq    = 8
-	offTime   = 16
-	offCheck  = 24
+// MinPayload is the minimum payload size in bytes. It is the size that the Open MQTT Benchmark
+// Suite uses.
+const MinPayload = 16
 
-	// MinPayload is the minimum payload size in bytes.
-	MinPayload = 32
-)
-
-// Payload holds the decoded fields of a payload.
+// Payload holds the fields that are needed to detect loss, duplication, reordering and corruption.
+// They are encoded with a 16-bit checksum, and followed by filler.
 type Payload struct {
-	Stream uint32
-	Mark   uint32
-	Seq    uint64
-	Time   int64
+	Stream uint32 // 24 bits: the messages of one publisher to one topic
+	Mark   byte   // identifies the run, so that stale messages are not counted
+	Seq    uint64 // 32 bits: the sequence number within the stream, starting at 0
+	Time   int64  // 48 bits: the scheduled send time, in nanoseconds on the generator's clock
 }
 
-func (p Payload) check() uint64 {
+func checksum(head, time uint64) uint64 {
 	const odd = 0x9e3779b97f4a7c15
-	x := p.Seq*odd ^ uint64(p.Time)
-	return (x ^ x>>29 ^ uint64(p.Stream)<<32 ^ uint64(p.Mark)) * odd
+	x := head*odd ^ time
+	return (x ^ x>>29 + 1) * odd >> 48
 }
 
 // Put encodes p at the start of b, which must be at least MinPayload bytes long.
 func (p Payload) Put(b []byte) {
-	binary.LittleEndian.PutUint32(b[offStream:], p.Stream)
-	binary.LittleEndian.PutUint32(b[offMark:], p.Mark)
-	binary.LittleEndian.PutUint64(b[offSeq:], p.Seq)
-	binary.LittleEndian.PutUint64(b[offTime:], uint64(p.Time))
-	binary.LittleEndian.PutUint64(b[offCheck:], p.check())
+	head := uint64(p.Stream)<<40 | uint64(p.Mark)<<32 | p.Seq
+	binary.LittleEndian.PutUint64(b, head)
+	binary.LittleEndian.PutUint64(b[8:], uint64(p.Time)<<16|checksum(head, uint64(p.Time)))
 }
 
 // ReadPayload decodes b and reports whether it is a valid payload.
@@ -50,11 +33,7 @@ func ReadPayload(b []byte) (Payload, bool) {
 	if len(b) < MinPayload {
 		return Payload{}, false
 	}
-	p := Payload{
-		Stream: binary.LittleEndian.Uint32(b[offStream:]),
-		Mark:   binary.LittleEndian.Uint32(b[offMark:]),
-		Seq:    binary.LittleEndian.Uint64(b[offSeq:]),
-		Time:   int64(binary.LittleEndian.Uint64(b[offTime:])),
-	}
-	return p, binary.LittleEndian.Uint64(b[offCheck:]) == p.check()
+	head, tail := binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])
+	p := Payload{Stream: uint32(head >> 40), Mark: byte(head >> 32), Seq: uint64(uint32(head)), Time: int64(tail >> 16)}
+	return p, tail&0xffff == checksum(head, tail>>16)
 }

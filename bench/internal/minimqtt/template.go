@@ -12,12 +12,12 @@ type Template struct {
 	id      int // offset of the packet ID; 0 for QoS 0, which has none
 	payload int // offset of the payload
 	stream  uint32
-	mark    uint32
+	mark    byte
 }
 
 // NewTemplate returns the template for a stream. size is the payload size and must be at least
 // MinPayload.
-func NewTemplate(topic string, qos byte, retain bool, size int, stream, mark uint32) Template {
+func NewTemplate(topic string, qos byte, retain bool, size int, stream uint32, mark byte) Template {
 	first := byte(PUBLISH<<4) | qos<<1
 	if retain {
 		first |= 1

@@ -25,7 +25,7 @@ func TestTemplate(t *testing.T) {
 	for _, size := range []int{MinPayload, 128, 70_000} {
 		for qos := range byte(3) {
 			tmpl := NewTemplate("a/b", qos, qos == 1, size, 7, 99)
-			b := tmpl.Append([]byte("before"), 0x1234, 1<<40, -5)[6:]
+			b := tmpl.Append([]byte("before"), 0x1234, 1<<31, 1<<47)[6:]
 			var p Packet
 			n, err := p.Parse(b)
 			if err != nil || n != len(b) || n != tmpl.Size() {
@@ -39,7 +39,7 @@ func TestTemplate(t *testing.T) {
 				t.Errorf("%+v", p)
 			}
 			got, ok := ReadPayload(p.Payload)
-			if want := (Payload{Stream: 7, Mark: 99, Seq: 1 << 40, Time: -5}); !ok || got != want {
+			if want := (Payload{Stream: 7, Mark: 99, Seq: 1 << 31, Time: 1 << 47}); !ok || got != want {
 				t.Errorf("%+v %v", got, ok)
 			}
 		}

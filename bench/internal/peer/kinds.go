@@ -24,8 +24,33 @@ type Kind struct {
 	// Only lists the scenarios that the kind supports. If it is nil, the kind supports all of them.
 	Only []string
 
-	args    func(programs, dir string, port int) ([]string, error)
+	// NoGroups is true if the broker does not support shared subscriptions.
+	NoGroups bool
+
+	args    func(site) ([]string, error)
 	metrics bool
+	tls     bool
+}
+
+// site tells a broker where its files are and where to listen.
+type site struct {
+	programs, dir string
+	port          string
+	cert, key     string // empty without TLS
+}
+
+// ifTLS returns the given text or arguments if the listener uses TLS.
+func ifTLS[T any](s site, settings T) (none T) {
+	if s.cert != "" {
+		return settings
+	}
+	return none
+}
+
+// WithTLS returns the kind with TLS on its listener.
+func (k Kind) WithTLS() Kind {
+	k.tls = true
+	return k
 }
 
 const noExporter = "exporterPort=off"
@@ -67,11 +92,11 @@ func Kinds() []Kind {
 			Durability: "none: in memory",
 		},
 		{
-			Name: "NATS", Program: "nats", args: nats("default"),
+			Name: "NATS", Program: "nats", NoGroups: true, args: nats("default"),
 			Durability: "JetStream file store, written before PUBACK, synced every 2 minutes (sync_interval, the default)",
 		},
 		{
-			Name: "NATS sync", Program: "nats", Variant: true, args: nats("always"),
+			Name: "NATS sync", Program: "nats", NoGroups: true, Variant: true, args: nats("always"),
 			Durability: "JetStream file store, synced before PUBACK (sync_interval: always)",
 		},
 		{
@@ -110,20 +135,23 @@ func Embedded(limit int) Kind {
 
 func retainedLimit(limit int) string { return "maxRetainedTopicNum=" + strconv.Itoa(limit) }
 
-func rocketmqtt(flush string) func(string, string, int) ([]string, error) {
+func rocketmqtt(flush string) func(site) ([]string, error) {
 	return withSettings("flushDiskType=" + flush)
 }
 
 // withSettings returns a function that builds rocketmqtt's command line with the given settings.
-func withSettings(settings ...string) func(string, string, int) ([]string, error) {
-	return func(programs, dir string, port int) ([]string, error) {
-		args := []string{filepath.Join(programs, "rocketmqtt"), "serve", "--data-dir", dir}
+func withSettings(settings ...string) func(site) ([]string, error) {
+	return func(s site) ([]string, error) {
+		args := []string{filepath.Join(s.programs, "rocketmqtt"), "serve", "--data-dir", s.dir}
 		common := []string{
-			"mqttPort=" + strconv.Itoa(port), "mqttWsPort=off", noExporter, "consolePort=off", "logLevel=warn",
+			"mqttPort=" + s.port, "mqttWsPort=off", noExporter, "consolePort=off", "logLevel=warn",
 			"maxInflightQoS2=1024", "maxPublishRate=0",
 		}
-		for _, s := range slices.Concat(settings, common) {
-			args = append(args, "--set", s)
+		secure := ifTLS(s, []string{
+			"mqttPort=off", "enableTlsServer=true", "mqttTlsPort=" + s.port, "sslServerCertFile=" + s.cert, "sslServerKeyFile=" + s.key,
+		})
+		for _, setting := range slices.Concat(settings, common, secure) {
+			args = append(args, "--set", setting)
 		}
 		return args, nil
 	}
@@ -132,10 +160,11 @@ func withSettings(settings ...string) func(string, string, int) ([]string, error
 // mosquitto configures mosquitto with two limits raised. By default it queues 1,000 messages for an
 // offline client and drops the rest, and it allows only 20 messages in flight, whereas the other
 // brokers allow 1,024 or more.
-func mosquitto(_, dir string, port int) ([]string, error) {
-	conf := "listener " + strconv.Itoa(port) + " 127.0.0.1\nallow_anonymous true\nuser root\nlog_type error\n" +
-		"max_queued_messages 0\nmax_inflight_messages 1024\nset_tcp_nodelay true\n"
-	name := filepath.Join(dir, "mosquitto.conf")
+func mosquitto(s site) ([]string, error) {
+	conf := "listener " + s.port + " 127.0.0.1\nallow_anonymous true\nuser root\nlog_type error\n" +
+		"max_queued_messages 0\nmax_inflight_messages 1024\nset_tcp_nodelay true\n" +
+		ifTLS(s, "certfile "+s.cert+"\nkeyfile "+s.key+"\n")
+	name := filepath.Join(s.dir, "mosquitto.conf")
 	return []string{"mosquitto", "-c", name}, os.WriteFile(name, []byte(conf), 0o600)
 }
 
@@ -144,7 +173,7 @@ const FlashMQEnv = "FLASHMQ"
 
 // flashMQ configures FlashMQ with raised limits, because it would drop messages in these scenarios
 // with its defaults.
-func flashMQ(_, dir string, port int) ([]string, error) {
+func flashMQ(s site) ([]string, error) {
 	conf := fmt.Sprintf(`allow_anonymous true
 log_level error
 thread_count %d
@@ -156,26 +185,26 @@ listen {
   protocol mqtt
   inet_protocol ip4
   inet4_bind_address 127.0.0.1
-  port %d
+  port %s
   tcp_nodelay true
-}
-`, runtime.NumCPU(), port)
-	name := filepath.Join(dir, "flashmq.conf")
+%s}
+`, runtime.NumCPU(), s.port, ifTLS(s, "  fullchain "+s.cert+"\n  privkey "+s.key+"\n"))
+	name := filepath.Join(s.dir, "flashmq.conf")
 	return []string{os.Getenv(FlashMQEnv), "--config-file", name}, os.WriteFile(name, []byte(conf), 0o600)
 }
 
-var floorScenarios = []string{"qos1-1to1", "qos1-4to4", "puback", "rate-qos1"}
+var floorScenarios = []string{"qos1-1to1", "qos1-4to4", "puback", "rate-qos1", "backend-4k", "backend-128"}
 
-func floor(flags ...string) func(string, string, int) ([]string, error) {
-	return func(programs, dir string, port int) ([]string, error) {
-		return append([]string{filepath.Join(programs, "floor"), "-port", strconv.Itoa(port), "-file", filepath.Join(dir, "log")},
+func floor(flags ...string) func(site) ([]string, error) {
+	return func(s site) ([]string, error) {
+		return append([]string{filepath.Join(s.programs, "floor"), "-port", s.port, "-file", filepath.Join(s.dir, "log")},
 			flags...), nil
 	}
 }
 
 // rumqttd configures rumqttd with its defaults, except for a larger in-flight limit and no delay
 // between accepted connections.
-func rumqttd(_, dir string, port int) ([]string, error) {
+func rumqttd(s site) ([]string, error) {
 	conf := fmt.Sprintf(`id = 0
 [router]
 id = 0
@@ -185,23 +214,25 @@ max_segment_size = 104857600
 max_segment_count = 10
 [v4.1]
 name = "v4"
-listen = "127.0.0.1:%d"
+listen = "127.0.0.1:%s"
 next_connection_delay_ms = 0
 [v4.1.connections]
 connection_timeout_ms = 60000
 max_payload_size = 20480
 max_inflight_count = 1024
-`, port)
-	name := filepath.Join(dir, "rumqttd.toml")
+%s`, s.port, ifTLS(s, fmt.Sprintf("[v4.1.tls]\ncertpath = %q\nkeypath = %q\n", s.cert, s.key)))
+	name := filepath.Join(s.dir, "rumqttd.toml")
 	return []string{"rumqttd", "--config", name, "--quiet"}, os.WriteFile(name, []byte(conf), 0o600)
 }
 
-func mochi(programs, _ string, port int) ([]string, error) {
-	return []string{filepath.Join(programs, "mochi"), "-addr", "127.0.0.1:" + strconv.Itoa(port)}, nil
+func mochi(s site) ([]string, error) {
+	return []string{filepath.Join(s.programs, "mochi"), "-addr", "127.0.0.1:" + s.port, "-cert", s.cert, "-key", s.key}, nil
 }
 
-func nats(sync string) func(string, string, int) ([]string, error) {
-	return func(programs, dir string, port int) ([]string, error) {
-		return []string{filepath.Join(programs, "nats"), "-port", strconv.Itoa(port), "-dir", dir, "-sync", sync}, nil
+func nats(sync string) func(site) ([]string, error) {
+	return func(s site) ([]string, error) {
+		return []string{
+			filepath.Join(s.programs, "nats"), "-port", s.port, "-dir", s.dir, "-sync", sync, "-cert", s.cert, "-key", s.key,
+		}, nil
 	}
 }

@@ -18,32 +18,6 @@ const tick = 10 * time.Millisecond
 
 var errProc = errors.New("has an unexpected format")
 
-// CPU returns the CPU time that a process has used.
-func CPU(pid int) (time.Duration, error) {
-	name := fmt.Sprintf("/proc/%d/stat", pid)
-	b, err := os.ReadFile(name)
-	if err != nil {
-		return 0, err
-	}
-	user, system, err := parseStat(b)
-	if err != nil {
-		return 0, fmt.Errorf("read %s: %w", name, err)
-	}
-	return time.Duration(user+system) * tick, nil
-}
-
-// parseStat returns utime and stime. They are the 12th and 13th fields after the command name,
-// which may itself contain spaces and parentheses.
-func parseStat(b []byte) (user, system int64, err error) {
-	fields := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
-	if len(fields) < 13 {
-		return 0, 0, errProc
-	}
-	user, err1 := strconv.ParseInt(string(fields[11]), 10, 64)
-	system, err2 := strconv.ParseInt(string(fields[12]), 10, 64)
-	return user, system, errors.Join(err1, err2)
-}
-
 // Memory returns the current and peak resident memory of a process, in bytes.
 func Memory(pid int) (now, peak int64, err error) {
 	name := fmt.Sprintf("/proc/%d/status", pid)
@@ -54,6 +28,16 @@ func Memory(pid int) (now, peak int64, err error) {
 	now, err1 := parseStatus(b, "VmRSS:")
 	peak, err2 := parseStatus(b, "VmHWM:")
 	return now, peak, errors.Join(err1, err2)
+}
+
+// AnonymousMemory returns the resident memory of a process without its mapped files, in bytes. It
+// does not vary with how much of the executable happens to be mapped.
+func AnonymousMemory(pid int) (int64, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
+	return parseStatus(b, "RssAnon:")
 }
 
 // parseStatus reads a line like "VmRSS:    5928 kB".
@@ -68,8 +52,8 @@ func parseStatus(b []byte, key string) (int64, error) {
 	return 0, fmt.Errorf("%s %w", key, errProc)
 }
 
-// PreciseCPU is like CPU, but has the scheduler's resolution instead of 10 ms.
-func PreciseCPU(pid int) (time.Duration, error) {
+// CPU returns the CPU time that a process has used.
+func CPU(pid int) (time.Duration, error) {
 	var ts unix.Timespec
 	err := unix.ClockGettime(int32(^pid<<3|2), &ts) // see clock_getcpuclockid(3)
 	return time.Duration(ts.Nano()), err

@@ -6,16 +6,6 @@ import (
 	"time"
 )
 
-func TestParseStat(t *testing.T) {
-	user, system, err := parseStat([]byte("123 (a) b) S 1 1 1 0 -1 4194560 1 2 3 4 77 88 5 6 20 0 9 0 1 2 3"))
-	if err != nil || user != 77 || system != 88 {
-		t.Error(user, system, err)
-	}
-	if _, _, err := parseStat([]byte("123 (a) S 1")); err == nil {
-		t.Error("malformed input was accepted")
-	}
-}
-
 func TestParseStatus(t *testing.T) {
 	b := []byte("Name:\tx\nVmHWM:\t    20 kB\nVmRSS:\t    10 kB\n")
 	if n, err := parseStatus(b, "VmRSS:"); n != 10<<10 || err != nil {

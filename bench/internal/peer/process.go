@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -23,7 +24,8 @@ const (
 // Process is a running broker with its own directory.
 type Process struct {
 	Addr    netip.AddrPort
-	Metrics string // URL of the metrics endpoint; empty unless the Kind was created by Node
+	TLS     *tls.Config // for clients; nil unless the Kind was created by WithTLS
+	Metrics string      // URL of the metrics endpoint; empty unless the Kind was created by Node
 
 	args   []string
 	cmd    *exec.Cmd
@@ -82,7 +84,14 @@ func (p *Process) prepare(k Kind, programs string) error {
 	if err := os.Mkdir(p.DataDir(), 0o700); err != nil {
 		return err
 	}
-	if p.args, err = k.args(programs, p.DataDir(), int(port)); err != nil || !k.metrics {
+	s := site{programs: programs, dir: p.DataDir(), port: fmt.Sprint(port)}
+	if k.tls {
+		s.cert, s.key = filepath.Join(p.dir, "cert.pem"), filepath.Join(p.dir, "key.pem")
+		if p.TLS, err = writeCertificate(s.cert, s.key); err != nil {
+			return err
+		}
+	}
+	if p.args, err = k.args(s); err != nil || !k.metrics {
 		return err
 	}
 	port, err = freePort()

@@ -55,7 +55,7 @@ type tail struct {
 	spec           Tail
 	addr           string
 	sender, puller *remoting.Client
-	mark           uint32
+	mark           byte
 	base           time.Time
 	complete       chan struct{} // closed once every sent message has arrived
 	arrival        chan struct{} // signaled when a message arrives
@@ -75,7 +75,8 @@ type tail struct {
 // payload size.
 func (c *Cluster) Tail(spec Tail) (*TailResult, error) {
 	t := &tail{
-		spec: spec, addr: c.addr, mark: rand.Uint32(), base: time.Now(), complete: make(chan struct{}), arrival: make(chan struct{}, 1),
+		spec: spec, addr: c.addr, mark: byte(rand.Uint32()), base: time.Now(),
+		complete: make(chan struct{}), arrival: make(chan struct{}, 1),
 	}
 	var err error
 	if t.sender, err = c.client(); err != nil {

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -17,8 +18,9 @@ import (
 
 func main() {
 	addr := flag.String("addr", "127.0.0.1:1883", "address to listen on")
+	cert, key := flag.String("cert", "", "certificate file; enables TLS"), flag.String("key", "", "private key file")
 	flag.Parse()
-	if err := serve(*addr); err != nil {
+	if err := serve(*addr, *cert, *key); err != nil {
 		fmt.Fprintln(os.Stderr, "mochi:", err)
 		os.Exit(1)
 	}
@@ -26,7 +28,7 @@ func main() {
 
 // serve runs the broker until SIGTERM. It raises two limits, because with the defaults mochi drops
 // the messages that the offline scenario queues.
-func serve(addr string) error {
+func serve(addr, cert, key string) error {
 	limits := mqtt.NewDefaultServerCapabilities()
 	limits.MaximumInflight = 65535
 	limits.MaximumClientWritesPending = 65536
@@ -37,7 +39,15 @@ func serve(addr string) error {
 	if err := s.AddHook(new(auth.AllowHook), nil); err != nil {
 		return fmt.Errorf("add allow-all hook: %w", err)
 	}
-	if err := s.AddListener(listeners.NewTCP(listeners.Config{ID: "tcp", Address: addr})); err != nil {
+	listener := listeners.Config{ID: "tcp", Address: addr}
+	if cert != "" {
+		pair, err := tls.LoadX509KeyPair(cert, key)
+		if err != nil {
+			return err
+		}
+		listener.TLSConfig = &tls.Config{Certificates: []tls.Certificate{pair}}
+	}
+	if err := s.AddListener(listeners.NewTCP(listener)); err != nil {
 		return fmt.Errorf("listen on %s: %w", addr, err)
 	}
 	if err := s.Serve(); err != nil {

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"errors"
 	"flag"
 	"fmt"
@@ -21,8 +22,9 @@ func main() {
 	port := flag.Int("port", 1883, "MQTT port on 127.0.0.1")
 	dir := flag.String("dir", "", "JetStream data directory")
 	sync := flag.String("sync", "default", "sync mode: always or default")
+	cert, key := flag.String("cert", "", "certificate file; enables TLS"), flag.String("key", "", "private key file")
 	flag.Parse()
-	if err := serve(*port, *dir, *sync == "always"); err != nil {
+	if err := serve(*port, *dir, *cert, *key, *sync == "always"); err != nil {
 		fmt.Fprintln(os.Stderr, "nats:", err)
 		os.Exit(1)
 	}
@@ -31,12 +33,20 @@ func main() {
 // serve runs the broker until SIGTERM. MaxAckPending is raised from its default of 1,024 to match
 // the other brokers' windows. NATS limits the sum of this value across a session's subscriptions to
 // 65,535.
-func serve(port int, dir string, always bool) error {
+func serve(port int, dir, cert, key string, always bool) error {
+	listener := server.MQTTOpts{Host: "127.0.0.1", Port: port, MaxAckPending: 16000}
+	if cert != "" {
+		pair, err := tls.LoadX509KeyPair(cert, key)
+		if err != nil {
+			return err
+		}
+		listener.TLSConfig = &tls.Config{Certificates: []tls.Certificate{pair}}
+	}
 	s, err := server.NewServer(&server.Options{
 		ServerName: "bench", Host: "127.0.0.1", Port: server.RANDOM_PORT,
 		JetStream: true, StoreDir: dir, SyncAlways: always,
 		NoSigs: true, NoLog: true,
-		MQTT: server.MQTTOpts{Host: "127.0.0.1", Port: port, MaxAckPending: 16000},
+		MQTT: listener,
 	})
 	if err != nil {
 		return fmt.Errorf("configure: %w", err)
