@@ -167,7 +167,7 @@ func (s *Store) commitBatch(b *batch) error {
 		}
 	}
 	fillLimit := s.ledger.Sizes().Segment
-	if !s.ledger.Usage().MayPreallocate(zerosAhead) {
+	if !s.ledger.Usage().MayPreallocate(maxZeros) {
 		fillLimit = 0
 	}
 	if err := s.writer.write(b, s.salt, !s.opts.NoSync, fillLimit); err != nil {

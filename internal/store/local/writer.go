@@ -22,6 +22,7 @@ type writer struct {
 	syncErr  error        // guarded by syncing
 	end      int64        // offset after the last record written
 	filled   int64        // the file holds records or zeros at least up to this position
+	joined   []byte       // reused by join
 	syncs    *histogram
 	latency  *latency
 }
@@ -30,16 +31,18 @@ type writer struct {
 // overwrite. The file then does not grow on every sync, which would force the file system to commit
 // its journal each time. A sync of more than smallBatch bytes amortizes that cost, and skips this.
 const (
-	zerosAhead = 64 << 10
-	smallBatch = 16 << 10
+	smallBatch = 64 << 10
+	// The zeros make room for about batchesAhead batches of the same size, within these bounds.
+	batchesAhead       = 8
+	minZeros, maxZeros = 64 << 10, 256 << 10
 )
 
-var zeroBlock [zerosAhead]byte
+var zeroBlock [maxZeros]byte
 
 // fillAhead preallocates space by writing zeros at pos, where the records end, unless zeros are
 // already there. It does not extend the file beyond the given limit.
 func (w *writer) fillAhead(pos, limit int64) error {
-	n := min(zerosAhead, limit-pos)
+	n := min(max(minZeros, batchesAhead*int64(w.unsynced)), maxZeros, limit-pos)
 	if pos <= w.filled || n <= 0 {
 		return nil
 	}
@@ -56,7 +59,9 @@ func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
 	setLag(b.items[0].rec, lag(b.first, w.durable.Load()), salt)
 	b.segment, b.at = w.segment, w.segment.size.Load()
 	pos := b.at
-	for _, chunk := range b.chunks {
+	for rest := b.chunks; len(rest) > 0; {
+		var chunk []byte
+		chunk, rest = w.join(rest)
 		n, err := w.file.WriteAt(chunk, pos)
 		if err != nil {
 			// Recovery needs the space, and would discard the incomplete batch anyway.
@@ -82,6 +87,22 @@ func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
 	}
 	b.durable = w.durable.Load()
 	return nil
+}
+
+// maxJoined is the most bytes that join copies for one write.
+const maxJoined = 256 << 10
+
+// join returns the bytes for the next write, and the chunks that remain. Each large record is a
+// chunk of its own, and copying a few kilobytes costs far less than a system call for each.
+func (w *writer) join(chunks [][]byte) (next []byte, rest [][]byte) {
+	if len(chunks) == 1 || len(chunks[0])+len(chunks[1]) > maxJoined {
+		return chunks[0], chunks[1:]
+	}
+	w.joined = w.joined[:0]
+	for ; len(chunks) > 0 && len(w.joined)+len(chunks[0]) <= maxJoined; chunks = chunks[1:] {
+		w.joined = append(w.joined, chunks[0]...)
+	}
+	return w.joined, chunks
 }
 
 func (w *writer) sync() error {
