@@ -64,6 +64,9 @@ func (b *busyClient) InvalidPacket(error) {}
 // Disconnecting implements Client.
 func (b *busyClient) Disconnecting(*mqtt.Error) {}
 
+// ExpectsMore implements Client.
+func (b *busyClient) ExpectsMore() bool { return false }
+
 // MaxPacket implements Client.
 func (b *busyClient) MaxPacket() int { return busyMaxPacket }
 

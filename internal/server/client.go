@@ -39,6 +39,9 @@ type Client interface {
 	// Connected reports whether a CONNECT has been accepted. Options.ConnectTimeout applies until
 	// then.
 	Connected() bool
+	// ExpectsMore is called by the reader after an acknowledgment. It reports whether the client
+	// may be about to send another packet that should not be delayed. It must not block.
+	ExpectsMore() bool
 	// Disconnecting is called before the server closes the connection on its own initiative, so
 	// that the reason can be logged. Closed follows.
 	Disconnecting(e *mqtt.Error)

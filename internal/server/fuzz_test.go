@@ -28,6 +28,7 @@ func (n *packetLog) Packet(h mqtt.Header, body []byte) bool {
 func (n *packetLog) InvalidPacket(error)       { n.bad++ }
 func (n *packetLog) MaxPacket() int            { return n.max }
 func (n *packetLog) Connected() bool           { return false }
+func (n *packetLog) ExpectsMore() bool         { return false }
 func (n *packetLog) KeepAlive() time.Duration  { return 0 }
 func (n *packetLog) KeepAliveExpired()         {}
 func (n *packetLog) Discarded(int, bool)       {}

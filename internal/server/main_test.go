@@ -108,6 +108,7 @@ func (r *recorder) MaxPacket() int {
 	return r.maxPacket
 }
 func (r *recorder) Connected() bool          { return r.connected.Load() }
+func (r *recorder) ExpectsMore() bool        { return true }
 func (r *recorder) KeepAlive() time.Duration { return r.keepAlive }
 
 func (r *recorder) Drained() {

@@ -171,10 +171,10 @@ func writeFD(fd int, bufs [][]byte) (n int, err error) {
 
 // quickAckFD makes the kernel send a TCP ACK for the received data immediately. Otherwise the
 // kernel waits up to 40 ms for a response to carry the ACK, and a client that uses Nagle's
-// algorithm, such as Paho for Python, delays its next packet until then. quickAckFD is only called
-// after packets that get no response, because calling it after every read would cost 20% more CPU
-// time. It is not called after QoS 0 messages, because a client that uses Nagle's algorithm simply
-// sends those in larger batches.
+// algorithm, such as Paho for Python, delays its next packet until then. An ACK of its own costs
+// as much as any other packet, so quickAckFD is only called after packets that get no response, and
+// only if another packet may follow. It is not called after QoS 0 messages, because a client that
+// uses Nagle's algorithm simply sends those in larger batches.
 func quickAckFD(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) }
 
 // limitUnsentFD keeps the kernel from accepting megabytes for a client that does not read. It has

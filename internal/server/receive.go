@@ -44,10 +44,10 @@ func (c *conn) receive() error {
 // prepareIdle is called when an attached connection has run out of input. It sends any pending TCP
 // ACK and releases unused memory.
 func (c *conn) prepareIdle() {
-	if c.needsQuickAck {
-		c.needsQuickAck = false
+	if c.needsQuickAck && c.client.ExpectsMore() {
 		c.sock.control(quickAckFD)
 	}
+	c.needsQuickAck = false
 	c.shrink()
 }
 

@@ -4,7 +4,10 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"unsafe"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // A Client and its 8-byte allocation header fit the allocator's size class of 1,152 bytes. State
@@ -37,4 +40,25 @@ func TestSubscriptionSetAgainstMap(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestExpectsMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t)
+		sub, _ := b.connect(mqtt.V5, "sub")
+		pub, _ := b.connect(mqtt.V5, "pub")
+		sub.subscribe("t", 1)
+		pub.publish("t", "a", 1, 1)
+		pub.publish("t", "b", 1, 2)
+		first, second := sub.wantPublish("t", "a", 1), sub.wantPublish("t", "b", 1)
+		if sub.ack(mqtt.PUBACK, first.PacketID); !sub.c.ExpectsMore() {
+			t.Error("nothing is expected of a subscriber with an unacknowledged message")
+		}
+		if sub.ack(mqtt.PUBACK, second.PacketID); sub.c.ExpectsMore() {
+			t.Error("more is expected of a subscriber that has acknowledged everything")
+		}
+		if !pub.c.ExpectsMore() {
+			t.Error("nothing is expected of a publisher")
+		}
+	})
 }

@@ -95,6 +95,16 @@ func (c *Client) MaxPacket() int {
 // Connected reports whether a CONNECT was accepted and the connection has not ended.
 func (c *Client) Connected() bool { return c.isLive() }
 
+// ExpectsMore reports whether the client has more to acknowledge, or is one that publishes.
+func (c *Client) ExpectsMore() bool {
+	if c.in.count.Load() > 0 {
+		return true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.out.window.Len() > 0
+}
+
 // KeepAlive returns the negotiated keep-alive interval, or 0 if there is none.
 func (c *Client) KeepAlive() time.Duration { return time.Duration(c.keepAlive) * time.Second }
 
