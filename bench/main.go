@@ -63,7 +63,7 @@ func main() {
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary directory)")
 	flag.BoolVar(&o.grow, "grow", false, "measure how cost grows with connections, filters and more, and write CAPACITY.md")
 	flag.StringVar(&o.module, "module", ".", "directory of the bench module")
-	flag.StringVar(&o.binary, "binary", "", "measure this rocketmqtt binary in the standalone part instead of building one")
+	flag.StringVar(&o.binary, "binary", "", "measure this rocketmqtt binary instead of building one")
 	flag.Parse()
 	if o.quick {
 		o.rounds, o.measure = 1, min(o.measure, 500*time.Millisecond)
@@ -180,7 +180,7 @@ func build(o options, dir string, kinds []peer.Kind) error {
 	slices.Sort(programs)
 	if o.binary != "" {
 		binary, err := filepath.Abs(o.binary)
-		if err = errors.Join(err, os.Symlink(binary, filepath.Join(dir, peer.Ours))); err != nil {
+		if err = errors.Join(err, os.Symlink(binary, filepath.Join(dir, peer.Ours))); err != nil && !errors.Is(err, os.ErrExist) {
 			return err
 		}
 		programs = slices.DeleteFunc(programs, func(p string) bool { return p == peer.Ours })

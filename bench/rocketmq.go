@@ -70,7 +70,7 @@ func isPartial(selected []comparison) bool { return len(selected) < len(comparis
 // mode, one after the other.
 func (b *bench) compareOnRocketMQ(ctx context.Context, all []comparison, o options) (string, error) {
 	fmt.Fprintln(os.Stderr, "building and starting RocketMQ", rocketmq.Version)
-	if err := peer.Build(o.module, b.programs, "rocketmqtt"); err != nil {
+	if err := build(o, b.programs, []peer.Kind{peer.Node()}); err != nil {
 		return "", err
 	}
 	m, err := inspectMachine(b.base)
