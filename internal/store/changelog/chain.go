@@ -146,6 +146,9 @@ const (
 	maxChange = 3 << 20
 )
 
+// usualChange is enough room for a step of a QoS 2 exchange, apart from its strings.
+const usualChange = 64
+
 // Change appends ch to the session log. done is called when the record has been read back, with nil
 // if it was accepted and with store.ErrTakenOver if it was rejected. A store.Checkpoint is sent
 // with a later heartbeat instead, and done is called immediately.
@@ -164,7 +167,7 @@ func (w *writer) Change(ch *store.Change, done store.Completion, token uint64) {
 		it.notifyCaller(w.view.applyLocal(ch))
 		return
 	}
-	it.body = view.AppendChange(nil, ch)
+	it.body = view.AppendChange(make([]byte, 0, usualChange+len(ch.Client)+len(ch.Receipt.Key)), ch)
 	if err := w.enqueue(ch.Client, it); err != nil {
 		it.notifyCaller(err)
 	}

@@ -34,7 +34,7 @@ func (t *Txn) incoming(c *store.Change) error {
 		if err := t.Delete(idKey(c.Client, partReceived, c.PacketID)); err != nil {
 			return err
 		}
-		return t.deleteIfExists(idKey(c.Client, partPending, c.PacketID))
+		return t.Delete(idKey(c.Client, partPending, c.PacketID))
 	}
 }
 
@@ -49,13 +49,4 @@ func (t *Txn) receipted(client string, id uint16) error {
 		return err
 	}
 	return t.Set(idKey(client, partReceived, id), nil)
-}
-
-// deleteIfExists deletes a key that rarely exists. Checking first avoids writing a tombstone for
-// most Release changes.
-func (t *Txn) deleteIfExists(key []byte) error {
-	if exists, err := t.Has(key); err != nil || !exists {
-		return err
-	}
-	return t.Delete(key)
 }
