@@ -127,8 +127,8 @@ func (b *bench) withRocketMQ(sync bool, f func(*testbed)) (err error) {
 	return nil
 }
 
-// warm makes the JVM compile the code paths that will be measured: single sends, batch sends and
-// pulls.
+// warm makes the JVM compile the code paths that will be measured: single sends, batch sends,
+// pulls, and a node's traffic to the session log. A cold JVM makes the latter ten times slower.
 func (f *testbed) warm() error {
 	long := min(5*f.measure, 10*time.Second)
 	for _, size := range []int{1, batchSize} {
@@ -136,7 +136,12 @@ func (f *testbed) warm() error {
 			return err
 		}
 	}
-	_, err := f.cluster.Tail(rocketmq.Tail{Rate: 10 * clusterRate, Payload: clusterPayload, Measure: long})
+	if _, err := f.cluster.Tail(rocketmq.Tail{Rate: 10 * clusterRate, Payload: clusterPayload, Measure: long}); err != nil {
+		return err
+	}
+	defer func(original time.Duration) { f.measure = original }(f.measure)
+	f.measure = 2 * long
+	_, err := f.try(sender{peer.Ours, fanInQoS2(true, 1024)})
 	return err
 }
 

@@ -10,10 +10,11 @@ import (
 )
 
 const (
-	returning    = 1000 // clients that reconnect together
-	returnOwn    = 8000 // total messages if each client has its own topic
-	returnSame   = 200  // total messages if every client receives all of them
-	returnTopics = 8    // topics over which the shared messages are spread
+	returning      = 1000 // clients that reconnect together
+	returnOwn      = 8000 // total messages if each client has its own topic
+	returnSame     = 200  // total messages if every client receives all of them
+	returnTogether = 100  // CONNECTs in flight
+	returnTopics   = 8    // topics over which the shared messages are spread
 
 	// a small cache, so that the missed messages are no longer in memory
 	noRing  = "maxRecentBytes=1MB"
@@ -31,10 +32,14 @@ func returnComparisons() []comparison {
 				unit: perSecond,
 				about: fmt.Sprintf(
 					"A total of %s QoS 1 messages with %d-byte payloads are published while the clients are offline. "+
-						"The clients then connect one after another. "+
-						"The rate is measured from the first CONNECT to the last message.", number(returnOwn), payload),
+						"The clients then connect one after another, or %d at a time. "+
+						"The rate is measured from the first CONNECT to the last message.", number(returnOwn), payload, returnTogether),
 			},
-			senders: []sender{{peer.Ours, catchUp(true)}, {noIndex, catchUp(true, "maxIndexBytes=0")}},
+			senders: []sender{
+				{peer.Ours, catchUp(true, 1)},
+				{fmt.Sprintf("%s, %d at a time", peer.Ours, returnTogether), catchUp(true, returnTogether)},
+				{noIndex, catchUp(true, 1, "maxIndexBytes=0")},
+			},
 		},
 		{
 			scenario: scenario{
@@ -42,21 +47,21 @@ func returnComparisons() []comparison {
 				unit:  perSecond,
 				about: fmt.Sprintf("Like the previous scenario, but every client receives the same %d messages.", returnSame),
 			},
-			senders: []sender{{peer.Ours, catchUp(false)}},
+			senders: []sender{{peer.Ours, catchUp(false, 1)}},
 		},
 	}
 }
 
 // catchUp returns a sender that creates offline sessions, publishes to them and measures how fast
 // they catch up. If ownTopics is true, each client has its own topic.
-func catchUp(ownTopics bool, set ...string) func(*testbed) (*outcome, error) {
+func catchUp(ownTopics bool, together int, set ...string) func(*testbed) (*outcome, error) {
 	return func(f *testbed) (*outcome, error) {
 		return f.withProcess(peer.OnRocketMQ(f.cluster.Namesrv(), append(set, noRing)...),
-			func(p *peer.Process) (*outcome, error) { return f.catchUp(p, ownTopics) })
+			func(p *peer.Process) (*outcome, error) { return f.catchUp(p, ownTopics, together) })
 	}
 }
 
-func (f *testbed) catchUp(p *peer.Process, ownTopics bool) (*outcome, error) {
+func (f *testbed) catchUp(p *peer.Process, ownTopics bool, together int) (*outcome, error) {
 	clients, total, topics := f.size(returning), f.size(returnOwn), f.size(returning)
 	deliveries := total
 	if !ownTopics {
@@ -69,7 +74,7 @@ func (f *testbed) catchUp(p *peer.Process, ownTopics bool) (*outcome, error) {
 	for n := range topics {
 		pub.Topics = append(pub.Topics, fmt.Sprintf("%s/%d", level, n))
 	}
-	s := load.Spec{Addr: p.Addr, QoS: 1, Expect: deliveries, Measure: time.Minute}
+	s := load.Spec{Addr: p.Addr, QoS: 1, Expect: deliveries, Together: together, Measure: time.Minute}
 	for i, id := range ids {
 		sub, filter := load.Subscriber{Session: id, Streams: topics}, level+"/#"
 		if ownTopics {

@@ -1,10 +1,13 @@
 package load
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
 	"runtime"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
@@ -74,15 +77,22 @@ func open(s Spec) (*flow, error) {
 // connect connects all clients, subscribers first.
 func (f *flow) connect() error {
 	wanted, streams := 0, 0
-	for _, sub := range f.spec.Subscribers {
+	var returning []int
+	for i, sub := range f.spec.Subscribers {
 		state := newSubscriber(sub)
 		f.subs = append(f.subs, state)
+		if wanted += sub.Streams; sub.Session != "" {
+			returning = append(returning, i)
+			continue
+		}
 		for range max(sub.Members, 1) {
 			if err := f.subscribe(sub, state); err != nil {
 				return err
 			}
 		}
-		wanted += sub.Streams
+	}
+	if err := f.resume(returning); err != nil {
+		return err
 	}
 	for i, pub := range f.spec.Publishers {
 		if err := f.publisher(i, streams, pub); err != nil {
@@ -106,31 +116,52 @@ func (f *flow) broker(own netip.AddrPort) netip.AddrPort {
 	return f.spec.Addr
 }
 
+// resume connects the subscribers with the given indexes to their sessions. Their backlogs start to
+// arrive right away, so the measurement begins here.
+func (f *flow) resume(indexes []int) error {
+	if len(indexes) == 0 {
+		return nil
+	}
+	f.markMeasurement(true)
+	conns, errs := make([]*Conn, len(indexes)), make([]error, len(indexes))
+	var next atomic.Int64
+	var dialers sync.WaitGroup
+	for range max(f.spec.Together, 1) {
+		dialers.Go(func() {
+			for i := int(next.Add(1)) - 1; i < len(indexes); i = int(next.Add(1)) - 1 {
+				sub := &f.spec.Subscribers[indexes[i]]
+				if conns[i], _, errs[i] = dial(f.broker(sub.Addr), f.spec.TLS, sub.Session, false); errs[i] != nil {
+					return
+				}
+			}
+		})
+	}
+	dialers.Wait()
+	for i, c := range conns {
+		if c != nil {
+			c.sub = f.subs[indexes[i]]
+			errs[i] = f.add(c)
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // subscribe connects a subscriber. If the subscriber fetches messages that were published earlier,
 // they start to arrive right away, so the measurement begins with the first subscriber.
 func (f *flow) subscribe(sub Subscriber, state *subscriber) error {
 	i := len(f.conns)
 	// Use a new client ID for each run, because NATS delays clients that reconnect immediately.
-	id, clean := fmt.Sprintf("sub-%d-%x", i, f.mark), !f.spec.Persistent
-	if sub.Session != "" {
-		id, clean = sub.Session, false
-		if i == 0 {
-			f.markMeasurement(true)
-		}
-	}
-	c, _, err := dial(f.broker(sub.Addr), f.spec.TLS, id, clean)
+	c, _, err := dial(f.broker(sub.Addr), f.spec.TLS, fmt.Sprintf("sub-%d-%x", i, f.mark), !f.spec.Persistent)
 	if err != nil {
 		return err
 	}
 	c.sub = state
-	switch {
-	case sub.Session != "": // already subscribed
-	case f.spec.Expect > 0:
+	if f.spec.Expect > 0 {
 		if i == 0 {
 			f.markMeasurement(true)
 		}
 		c.out = minimqtt.AppendSubscribe(c.out, 1, f.spec.QoS, sub.Filters...)
-	default:
+	} else {
 		err = c.Subscribe(f.spec.QoS, sub.Filters)
 	}
 	if err != nil {

@@ -53,8 +53,10 @@ type Spec struct {
 	Total int
 	// Expect is the number of deliveries to expect from messages that were published earlier. The
 	// measurement then starts at the first SUBSCRIBE or CONNECT.
-	Expect  int
-	Timeout time.Duration
+	Expect int
+	// Together is how many subscribers resume their sessions at a time. 0 means one.
+	Together int
+	Timeout  time.Duration
 
 	// OnMeasure is called at the beginning and at the end of the measurement.
 	OnMeasure func(begin bool)
