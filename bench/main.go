@@ -10,8 +10,7 @@
 //
 // Each round runs every scenario against each broker in turn, in a fresh process with an empty
 // directory. The order of the brokers rotates between rounds. RocketMQ keeps running across rounds.
-// RESULTS.md has a standalone part and a RocketMQ part, and a part is left unchanged if none of its
-// scenarios ran.
+// Only a full run writes RESULTS.md. Any other prints its results.
 //
 // The command needs Linux and Go. It looks for mosquitto and rumqttd on the PATH, for the path of a
 // FlashMQ binary in FLASHMQ, and for a JDK to run RocketMQ. It skips missing brokers with a
@@ -59,7 +58,7 @@ func main() {
 		"start no scenario after this time; the RocketMQ part has its own budget of the same length")
 	flag.StringVar(&o.filter, "run", "", "run only the scenarios whose name contains one of these comma-separated strings")
 	flag.StringVar(&o.brokers, "brokers", "", "comma-separated list of brokers to measure (default: all)")
-	flag.StringVar(&o.out, "out", "", "file to write, or - for standard output (default: RESULTS.md, or - with -quick)")
+	flag.StringVar(&o.out, "out", "", "file to write, or - for standard output (default: RESULTS.md for a full run)")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary directory)")
 	flag.BoolVar(&o.grow, "grow", false, "measure how cost grows with connections, filters and more, and write CAPACITY.md")
 	flag.StringVar(&o.module, "module", ".", "directory of the bench module")
@@ -70,7 +69,7 @@ func main() {
 	}
 	switch {
 	case o.out != "":
-	case o.quick:
+	case o.quick || o.filter != "" || o.brokers != "":
 		o.out = "-"
 	case o.grow:
 		o.out = "CAPACITY.md"
@@ -111,12 +110,9 @@ func compare(o options) error {
 		}
 	}
 	if all := selectComparisons(o); len(all) > 0 {
-		r.partial = isPartial(all)
-		if r.onRocketMQ, err = b.compareOnRocketMQ(ctx, all, o); err != nil {
-			return err
-		}
+		r.onRocketMQ, err = b.compareOnRocketMQ(ctx, all, o)
 	}
-	return r.write(o.out)
+	return errors.Join(err, r.write(o.out)) // a failure of RocketMQ must not discard the first part
 }
 
 // compareBrokers measures standalone rocketmqtt and the other brokers, and returns the report and

@@ -64,8 +64,6 @@ func selectComparisons(o options) []comparison {
 	return all
 }
 
-func isPartial(selected []comparison) bool { return len(selected) < len(comparisons()) }
-
 // compareOnRocketMQ runs the comparisons and returns the report. It starts one RocketMQ per flush
 // mode, one after the other.
 func (b *bench) compareOnRocketMQ(ctx context.Context, all []comparison, o options) (string, error) {
@@ -94,7 +92,7 @@ func (b *bench) compareOnRocketMQ(ctx context.Context, all []comparison, o optio
 	}
 	m.versions = map[string]string{"rocketmqtt": peer.Version(o.module, "rocketmqtt")}
 	m.loadAfter = loadAverage()
-	return rocketmqReport(t, m, o, isPartial(all)), nil
+	return rocketmqReport(t, m, o), nil
 }
 
 // sendersOf returns the distinct senders of all comparisons, in row order.
@@ -141,8 +139,10 @@ func (f *testbed) warm() error {
 	}
 	defer func(original time.Duration) { f.measure = original }(f.measure)
 	f.measure = 2 * long
-	_, err := f.try(sender{peer.Ours, fanInQoS2(true, 1024)})
-	return err
+	if _, err := f.try(sender{peer.Ours, fanInQoS2(true, 1024)}); !errors.Is(err, errNoProgress) {
+		return err
+	}
+	return nil
 }
 
 // publishOnce publishes one message per publisher through a node, and saves the messages as
