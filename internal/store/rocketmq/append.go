@@ -30,7 +30,7 @@ func (s *Store) appendTo(seq *sessions.Sequence, m *store.Message, done store.Co
 	g := s.producer
 	var r produce.Recorder // nil unless the message is retained
 	if m.Retain && s.Messages != nil {
-		admitted, err := s.Admit(m, s.FirstAttempt(m))
+		admitted, err := s.Admit(m)
 		if err != nil {
 			g.Refuse(m, done, token, err)
 			return

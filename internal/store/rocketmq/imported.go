@@ -11,7 +11,7 @@ import (
 // carrier, so neither subscribers nor the consumers of m's RocketMQ topic receive it.
 func (s *Store) SetRetained(m *store.Message, done store.Completion, token uint64) {
 	wrapped := carrier.Wrap(store.ReservedLevel+"/retained", carrier.Delivery{QoS: m.QoS, Retain: true}, m)
-	record, err := s.Admit(m, 0)
+	record, err := s.Admit(m)
 	if err != nil {
 		s.producer.Refuse(wrapped, done, token, err)
 		return

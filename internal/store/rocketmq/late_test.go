@@ -139,3 +139,39 @@ func TestNeverFailOver(t *testing.T) {
 		}
 	})
 }
+
+// A resent QoS 2 message replaces a retained message from another broker only if the resend is what
+// stores it.
+func TestResendIsRetainedUnlessItWasStoredBefore(t *testing.T) {
+	for want, stored := range map[string]bool{"other": true, "resent": false} {
+		testutil.Simulate(t, want, func(t *testing.T) {
+			f := testkit.StartFakeCluster(t, 2, "t")
+			var recovered atomic.Bool
+			f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
+				return testkit.Reply{Lost: !recovered.Load(), Append: recovered.Load() || stored && n == 0}
+			}
+			s := startStore(t, f, Options{QueueFailover: time.Second, Retained: &retain.Limits{}})
+			beginSession(t, s)
+			topic, a := topicOn(t, s, "broker-a", 0), testkit.NewResults(t)
+			home := s.queue(t, topic)
+			m := store.Message{Topic: topic, Payload: []byte("resent"), QoS: 2, Retain: true, Client: "c", PacketID: 1}
+			s.Append(&m, a, 0)
+			if err := a.Wait(1)[0].Err; !errors.Is(err, store.ErrUnavailable) {
+				t.Fatalf("the first attempt completed with %v", err)
+			}
+			later := testkit.NewResults(t)
+			s.producer.FailOver(home.Broker)
+			s.publishAs("d", topic, "other", later, 0)
+			if at := later.WaitAppended(1)[0].At; at.Queue == home.Key {
+				t.Fatal("the topic has not moved")
+			}
+			recovered.Store(true)
+			testutil.Eventually(t, "the topic is back", func() bool { return s.queue(t, topic) == home })
+			s.Append(&m, later, 1)
+			later.WaitAppended(2)
+			if recs, _, err := s.FindRetained(topic, "", nil, 1000); err != nil || len(recs) != 1 || string(recs[0].Payload) != want {
+				t.Errorf("retained %+v, error %v", recs, err)
+			}
+		})
+	}
+}

@@ -23,6 +23,10 @@ type Sender interface {
 // Recorder records a message as retained, after RocketMQ has stored the message and before its
 // publisher is notified.
 type Recorder interface {
+	// Backdate is called before Write if an earlier attempt has already stored the message m. The
+	// record then does not replace the messages that were published after that time, which is in
+	// Unix milliseconds.
+	Backdate(m *store.Message, published int64)
 	// Write writes the record and then calls done exactly once, on any goroutine. If err is not
 	// nil, it writes nothing.
 	Write(at store.Position, err error, maybeStored bool, done func(error))

@@ -1,7 +1,6 @@
 package retain
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -53,9 +52,8 @@ type pendingRecord struct {
 }
 
 // Admit prepares to retain m, and returns the Recorder that will write its record. It may block on
-// the byte budget. If it returns an error, nothing has been written. firstAttempt, unless 0, is
-// when m was originally published, in Unix milliseconds.
-func (l *Messages) Admit(m *store.Message, firstAttempt int64) (produce.Recorder, error) {
+// the byte budget. If it returns an error, nothing has been written.
+func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
 	g := l.producer
 	q := l.queues[l.view.QueueOf(m.Topic)]
 	if err := q.checkWritable(g.Elapsed(), l.opts.QueueFailover); err != nil {
@@ -74,8 +72,13 @@ func (l *Messages) Admit(m *store.Message, firstAttempt int64) (produce.Recorder
 	}
 	l.published.Store(true)
 	r.gen = q.pending.begin()
-	r.rec = retained.AppendRecord(make([]byte, 0, r.size), m, cmp.Or(firstAttempt, l.view.PublishTime()))
+	r.rec = retained.AppendRecord(make([]byte, 0, r.size), m, l.view.PublishTime())
 	return r, nil
+}
+
+// Backdate implements produce.Recorder.
+func (r *pendingRecord) Backdate(m *store.Message, published int64) {
+	r.rec = retained.AppendRecord(r.rec[:0], m, published)
 }
 
 // Write implements produce.Recorder. It appends the record of a message that RocketMQ stored at the

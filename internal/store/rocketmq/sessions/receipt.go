@@ -84,7 +84,7 @@ func (rs *receipts) append(m *store.Message, retain produce.Recorder, done store
 	}
 	r.retain = retain
 	e := produce.Item{Topic: r.topic, Origin: m.Origin, Accepted: time.Now(), Sender: r}
-	if pending && rs.findStored(r) {
+	if pending && rs.findStored(r, m) {
 		return
 	}
 	if pending {
@@ -118,22 +118,10 @@ func (rs *receipts) awaitRetry(r *receipt) {
 	}
 }
 
-// FirstAttempt returns when an earlier attempt to store m began, in Unix milliseconds, or 0 if m is
-// not the resend of a QoS 2 message whose outcome is unknown.
-func (k *Keeper) FirstAttempt(m *store.Message) int64 {
-	rs := &k.receipts
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	if r := rs.clients[m.Client][m.PacketID]; r != nil && !r.inFlight && !r.stored && r.durable.Sum == sumOf(m) {
-		return r.durable.Since
-	}
-	return 0
-}
-
 // findStored searches the queue for the message of a pending receipt. It reports whether that
 // completed the receipt, which happens if the message is found or the search fails. Like a send, it
 // waits up to QueueFailover for an unavailable queue, unless its topic has failed over already.
-func (rs *receipts) findStored(r *receipt) bool {
+func (rs *receipts) findStored(r *receipt, m *store.Message) bool {
 	ctx, cancel := context.WithTimeout(rs.k.ctx, rs.k.opts.QueueFailover)
 	defer cancel()
 	at, ok, err := rs.k.findAttempt(ctx, r.topic, r.durable.Key, r.durable.At, r.durable.Since)
@@ -154,6 +142,9 @@ func (rs *receipts) findStored(r *receipt) bool {
 		r.Ended(store.Position{}, fmt.Errorf("check whether message %d of %.200q is already stored: %w", r.id, r.client, err), true)
 		return true
 	case ok:
+		if r.retain != nil {
+			r.retain.Backdate(m, r.durable.Since)
+		}
 		r.Ended(at, nil, false)
 		return true
 	}
