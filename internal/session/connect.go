@@ -154,6 +154,9 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	}
 	c.authz.applyRules() // SetRules may have run before this client was in Manager.clients
 	early, fault := c.checkStoredSession(p)
+	if fault == nil {
+		fault = c.checkTimeout(will.MayCancel(early))
+	}
 	if fault != nil {
 		return fault
 	}
@@ -236,10 +239,13 @@ func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
 	// If this CONNECT may have canceled the previous connection's will, it is accepted even if the
 	// client has given up waiting. The new connection's will then announces that the client is
 	// gone, which would otherwise go unreported.
-	if !will.MayCancel(early) && c.hasGivenUp() {
+	if will.MayCancel(early) {
+		return nil
+	}
+	if c.hasGivenUp() {
 		return c.m.gaveUp()
 	}
-	return nil
+	return c.checkTimeout(true)
 }
 
 // connackFault converts a store error into an error whose reason code is valid in CONNACK.

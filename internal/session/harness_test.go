@@ -243,6 +243,11 @@ func (cl *client) take(b []byte) {
 		cl.b.onSend(h.Type)
 	}
 	select {
+	case <-cl.closed: // as the server does
+		return
+	default:
+	}
+	select {
 	case cl.got <- &received{h, b[n:]}:
 	default:
 		cl.t.Error("the client's buffer is full because the test is not reading")

@@ -100,6 +100,55 @@ func TestConnectIsRefusedWhileTheWillCannotBeStored(t *testing.T) {
 	})
 }
 
+// slowConnects is a store whose Connect calls a function before it returns.
+type slowConnects struct {
+	store.Store
+	during func()
+}
+
+func (s *slowConnects) Connect(c *store.Change) (*store.Session, error) {
+	old, err := s.Store.Connect(c)
+	if s.during != nil {
+		s.during()
+	}
+	return old, err
+}
+
+// A CONNECT that times out is either refused and leaves no will, or ends like a lost connection.
+// The latter happens if it has canceled a delayed will, so that the device is still reported as
+// gone.
+func TestWillOfAConnectThatTimesOut(t *testing.T) {
+	for _, delay := range []uint32{0, 10} {
+		testutil.Simulate(t, fmt.Sprint("delay ", delay), func(t *testing.T) {
+			s := new(slowConnects)
+			b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
+			watch := b.watch()
+			first, _ := b.connect(mqtt.V5, "c", keep, withWill(delay))
+			if first.gone(); delay == 0 {
+				watch.accept(watch.wantPublish("w/c", "gone", 1))
+			}
+			cl, p := b.dial(mqtt.V5), &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("c"), ReceiveMaximum: 65535}
+			keep(p)
+			withWill(0, func(w *mqtt.Will) { w.Payload = []byte("second") })(p)
+			s.during = func() { cl.c.ConnectExpired() }
+			cl.packet(p)
+			if ack := new(mqtt.Connack); delay == 0 {
+				if cl.next(mqtt.CONNACK, ack); ack.Code != mqtt.ServerUnavailable {
+					t.Fatalf("CONNACK has %v", ack.Code)
+				}
+			}
+			cl.nothing()
+			cl.wantClosed()
+			if cl.gone(); delay > 0 {
+				watch.accept(watch.wantPublish("w/c", "second", 1))
+			}
+			b.clock.move(11 * time.Second)
+			b.ticks(2)
+			watch.nothing()
+		})
+	}
+}
+
 // A full disk does not lock a client out. Its previous will is dropped instead, and counted.
 func TestWillGivesWayOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -13,9 +13,12 @@ import (
 type connackState uint8
 
 const (
-	connackNotDue   connackState = iota // the client has not authenticated
-	connackPending                      // only the store delays the CONNACK
-	connackTimedOut                     // ConnectExpired has refused the client
+	connackNotDue  connackState = iota // the client has not authenticated
+	connackPending                     // only the store delays the CONNACK
+	// connackCommitted is connackPending for a CONNECT that may have canceled the previous
+	// connection's will. Its own will must then stay in effect, which a refusal would deny.
+	connackCommitted
+	connackTimedOut // ConnectExpired has refused the client
 )
 
 func (e *env) diskSpeed() store.DiskSpeed {
@@ -49,16 +52,36 @@ func (e *env) storeTimedOut() *mqtt.Error {
 func (c *Client) ConnectExpired() (handled bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.connackState != connackPending || c.phase() >= phaseLive || c.m.extendsTimeouts() {
-		return c.connackState != connackNotDue
+	was := c.connackState
+	if was == connackNotDue || was == connackTimedOut || c.phase() >= phaseLive || c.m.extendsTimeouts() {
+		return was != connackNotDue
 	}
 	// The phase stays as it is, because the reader must finish the CONNECT as if the network had
 	// failed. See the end of prepareSession.
 	c.connackState = connackTimedOut
 	fault := c.m.storeTimedOut()
 	c.report(msgRefused, fault)
-	c.sendRefusalLocked(fault.Code, fault.Reason)
+	if was == connackCommitted {
+		c.m.stats.Refused[refusal(fault.Code)].Add(1)
+		c.conn.Close()
+	} else {
+		c.sendRefusalLocked(fault.Code, fault.Reason)
+	}
 	return true
+}
+
+// checkTimeout returns an error if ConnectExpired has refused the client. Otherwise, commits says
+// whether it may no longer do so.
+func (c *Client) checkTimeout(commits bool) *mqtt.Error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.connackState == connackTimedOut {
+		return c.m.storeTimedOut()
+	}
+	if commits {
+		c.connackState = connackCommitted
+	}
+	return nil
 }
 
 // AwaitsDisk reports whether a slow disk is withholding a packet from the client. A simple client

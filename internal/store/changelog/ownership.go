@@ -194,13 +194,22 @@ func (w *writer) completeConnect(ch *chain, e *effects) {
 		ch.withdrawWillOf(j)
 		return
 	}
+	restore := ch.restore
 	ch.restore = nil
 	switch {
 	case j.done == nil:
 	case !j.sessionPresent:
 		e.call(func() { j.done(nil, nil) })
 	default:
-		e.call(func() { j.done(w.view.loadOwn(ch.key, j.principal)) })
+		e.call(func() {
+			old, err := w.view.loadOwn(ch.key, j.principal)
+			// The view already has the new will. The caller needs the canceled one, in case it
+			// refuses the CONNECT.
+			if old != nil && restore != nil {
+				old.Will, old.WillAt = restore.Will, w.opts.Now().UnixMilli()+1000*int64(restore.Will.Delay)
+			}
+			j.done(old, err)
+		})
 	}
 }
 

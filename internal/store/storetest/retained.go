@@ -314,3 +314,20 @@ func testDetachedWills(f *fixture) {
 		return nil
 	})
 }
+
+// A CONNECT that is refused after Connect has to restore the will that it has canceled.
+func testCanceledWill(f *fixture) {
+	connect := func(will store.Will) *store.Session {
+		old, err := f.store.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000, Will: &will})
+		if err != nil {
+			f.Fatal(err)
+		}
+		return old
+	}
+	connect(store.Will{ID: 1, Topic: "w", Delay: 100})
+	due := f.millis() + 100_000
+	f.change(store.Change{Kind: store.Detach, Client: "c", Expiry: 1000, WillAt: due})
+	if old := connect(store.Will{ID: 2, Topic: "w"}); old == nil || old.Will == nil || old.Will.ID != 1 || old.WillAt < due {
+		f.Errorf("Connect returned %+v, want the first will, due no earlier than %d", old, due)
+	}
+}

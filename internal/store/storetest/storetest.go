@@ -119,6 +119,7 @@ func Run(t *testing.T, makeBackend func(t *testing.T, clock *Clock) Backend) {
 		{"a retained QoS 0 message is visible to later subscribers", testRetainedQoS0},
 		{"wills become due, are published and are replaced", testWills},
 		{"a will is published once, regardless of its session", testDetachedWills},
+		{"Connect returns the will that it cancels", testCanceledWill},
 		{"expired sessions are listed, earliest first", testExpired},
 		{"client IDs of any length and content", testNames},
 		{"random changes match the model", testRandom},
