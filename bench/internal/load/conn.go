@@ -215,7 +215,7 @@ func (c *Conn) read(buf []byte, p *minimqtt.Packet, packet func(*Conn, *minimqtt
 	}
 	n, err := unix.Read(c.fd, raw)
 	switch {
-	case err == unix.EAGAIN || err == unix.EINTR:
+	case errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR):
 		return nil
 	case err != nil:
 		return fmt.Errorf("read: %w", err)

@@ -2,6 +2,7 @@ package load
 
 import (
 	"crypto/tls"
+	"errors"
 	"net"
 )
 
@@ -71,7 +72,7 @@ func (s *secure) open(dst, ciphertext []byte) (n int, err error) {
 		more, err = s.tls.Read(dst[n:])
 		n += more
 	}
-	if err == (starved{}) {
+	if errors.Is(err, starved{}) {
 		err = nil
 	}
 	return n, err
