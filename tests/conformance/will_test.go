@@ -175,14 +175,21 @@ func payloadOrderWithWill(r *run) {
 }
 
 // The client reconnects twice before the will delay has passed, the second time without a will.
+// If a busy machine makes that take longer than the delay, the wills are rightly published, and the
+// client starts over with a longer one.
 func willCanceledByReconnect(r *run) {
-	sub := r.watch()
-	r.connect("", mqtttest.Persistent, will(r.topic, "first", 1, delayed(2))).Drop()
-	r.connect("", mqtttest.Persistent, will(r.topic, "second", 1, delayed(2))).Drop()
-	c := r.connect("", mqtttest.Persistent)
-	testutil.WaitUntil(time.Now().Add(2500 * time.Millisecond))
-	r.expectNoWill(sub)
-	c.Ping()
+	for seconds := uint32(2); ; seconds *= 2 {
+		sub, began, delay := r.watch(), time.Now(), time.Duration(seconds)*time.Second
+		r.connect("", mqtttest.Persistent, will(r.topic, "first", 1, delayed(seconds))).Drop()
+		r.connect("", mqtttest.Persistent, will(r.topic, "second", 1, delayed(seconds))).Drop()
+		c := r.connect("", mqtttest.Persistent)
+		if time.Since(began) < delay {
+			testutil.WaitUntil(time.Now().Add(delay + 500*time.Millisecond))
+			r.expectNoWill(sub)
+			c.Ping()
+			return
+		}
+	}
 }
 
 // The will's message properties are delivered with it, and its expiry interval starts when it is
