@@ -151,3 +151,9 @@ func TestTable(t *testing.T) {
 		t.Error("the note was recorded twice")
 	}
 }
+
+func TestEmptyResultsAreNotWritten(t *testing.T) {
+	if err := (results{}).write(filepath.Join(t.TempDir(), "RESULTS.md")); err == nil {
+		t.Error("writing empty results succeeded, want an error")
+	}
+}
