@@ -74,7 +74,7 @@ var fillingSlowly = map[string]int64{
 	"protocol/remoting.append":                  4 << 20,   // remoting.maxRetainedBuffer
 	"ops/metrics.":                              2 << 20,   // admin.oldSamples, which cover an hour
 	"ops/admin.(*points).put":                   1 << 20,   // the console's charts of one day
-	"store/local.(*Store).addRetainedEndLocked": 64 << 10,  // swept at 1,024 topics
+	"store/local.(*Store).noteEndLocked":        64 << 10,  // swept at 1,024 publishers and topics
 	"rocketmq/codec.(*Decoder).internTopic":     512 << 10, // codec.internSize
 	"rocketmq/registry.(*Registry).noteRefused": 512 << 10, // registry.maxRefusalsPerShard
 }
