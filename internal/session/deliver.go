@@ -177,8 +177,9 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 	if out.dropIfExpired(rec) || !out.writer.fits(rec, d) {
 		return
 	}
-	in := store.Inflight{QoS: d.qos, At: rec.Position, Group: d.group, Retained: d.retained}
-	id := out.window.Add(inflight.Entry{Inflight: in}, out.window.limit)
+	e := inflight.Entry{Inflight: store.Inflight{QoS: d.qos, At: rec.Position, Group: d.group, Retained: d.retained}}
+	out.progress.trackLocked(&e, rec.Topic)
+	id := out.window.Add(e, out.window.limit)
 	if receipt.IsMarked(rec) {
 		out.expectReceiptLocked(rec, id)
 	}

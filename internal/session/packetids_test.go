@@ -16,10 +16,10 @@ func TestPacketIDReusedForQoS2BeforeProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour })
 		sub, _ := b.connect(mqtt.V5, "sub", keep)
-		sub.subscribe("t", 2)
+		sub.subscribe("t/#", 2)
 		pub, _ := b.connect(mqtt.V5, "pub")
-		pub.send("t", "old 1", 1)
-		sub.wantPublish("t", "old 1", 1)
+		pub.send("t/other", "old 1", 1)
+		sub.wantPublish("t/other", "old 1", 1)
 		pub.send("t", "old 2", 2)
 		sub.wantPublish("t", "old 2", 2)
 		b.crash()
@@ -27,11 +27,11 @@ func TestPacketIDReusedForQoS2BeforeProgress(t *testing.T) {
 		sub, _ = b.connect(mqtt.V5, "sub", keep)
 		sub.wantPublish("t", "old 2", 2)
 		// it gets a new ID, higher than that of the later message
-		again := sub.wantPublish("t", "old 1", 1)
+		again := sub.wantPublish("t/other", "old 1", 1)
 		sub.gone()
 
 		sub, _ = b.connect(mqtt.V5, "sub", keep)
-		sub.accept(sub.wantPublish("t", "old 1", 1))
+		sub.accept(sub.wantPublish("t/other", "old 1", 1))
 		sub.wantPublish("t", "old 2", 2)
 		pub, _ = b.connect(mqtt.V5, "pub")
 		pub.send("t", "new", 2)

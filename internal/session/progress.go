@@ -2,9 +2,11 @@ package session
 
 import (
 	"cmp"
+	"hash/maphash"
 	"iter"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -20,8 +22,40 @@ type progressRecorder struct {
 	// the last Progress change is out of date, because a message that it lists was acknowledged or
 	// the session has read from the log
 	stale bool
+	// the window may hold a tracked QoS 1 message that no Progress change lists
+	hasUnrecordedQoS1 bool
 	// when the session began to delay the checkpoint, in Unix milliseconds, or 0
 	delayingSince int64
+}
+
+var topicSeed = maphash.MakeSeed()
+
+// trackLocked prepares the entry of a new delivery, so that the messages of its topic are recorded
+// in order. A resumed session resends what is recorded before it reads the rest from the log again,
+// so a recorded message would overtake an older one that is not.
+func (pr *progressRecorder) trackLocked(e *inflight.Entry, topic string) {
+	if pr.out.expiry != 0 && e.Group == "" && !e.Retained {
+		e.Topic = uint32(maphash.String(topicSeed, topic)) | 1 //nolint:gosec // any 32 bits will do
+		pr.hasUnrecordedQoS1 = pr.hasUnrecordedQoS1 || e.QoS == 1
+	}
+}
+
+// buildChangeBeforeLocked returns the Progress change that must precede the Send2 change of next,
+// or nil if no older QoS 1 message on its topic needs one.
+func (pr *progressRecorder) buildChangeBeforeLocked(next *inflight.Entry) *store.Change {
+	if !pr.hasUnrecordedQoS1 {
+		return nil
+	}
+	found := false
+	for e := range pr.out.window.All() {
+		if e.QoS == 1 && e.Topic != 0 && !e.Recorded {
+			if found = true; e.Precedes(next) {
+				return pr.buildChangeLocked()
+			}
+		}
+	}
+	pr.hasUnrecordedQoS1 = found
+	return nil
 }
 
 // notePubackLocked notes the end of a QoS 1 delivery. recorded is inflight.Entry.Recorded.
@@ -141,15 +175,23 @@ func (pr *progressRecorder) buildChangeLocked() *store.Change {
 		Kind: store.Progress, Client: pr.out.id, Follows: pr.follows,
 		Cursor: pr.out.cursors.Positions(pr.out.env.opts.Router.Done),
 	}
+	var reread map[uint32]bool // by inflight.Entry.Topic
 	for _, e := range pr.out.window.InOrder() {
 		switch {
 		case e.Group != "": // the group tracks it
+		case e.QoS == 1 && e.Topic != 0 && reread[e.Topic]: // not sent yet; see trackLocked
+			lowerTo(ch.Cursor, e.At)
+			pr.out.window.Get(e.PacketID).Recorded = false
 		case e.QoS == 1:
 			ch.Inflight = append(ch.Inflight, e.Inflight)
 			pr.out.window.Get(e.PacketID).Recorded = true
 		case e.Retained: // the subscription's Replay flag covers it
 		case !e.Recorded: // an unrecorded QoS 2 message has to be read again
 			lowerTo(ch.Cursor, e.At)
+			if reread == nil {
+				reread = map[uint32]bool{}
+			}
+			reread[e.Topic] = true
 		}
 	}
 	return ch

@@ -92,10 +92,14 @@ func (q *qos2Sender) recordNext() (more, alive bool) {
 		q.out.mu.Unlock()
 		return true, true
 	}
+	progress := q.out.progress.buildChangeBeforeLocked(e)
 	e.Recorded = true
 	s.recording++
 	ch := store.Change{Kind: store.Send2, Client: q.out.id, Inflight: []store.Inflight{e.Inflight}}
 	q.out.mu.Unlock()
+	if progress != nil {
+		q.out.env.opts.Store.Change(progress, nil, 0)
+	}
 	q.out.env.opts.Store.Change(&ch, &qos2Recorded{q.out, b}, 0)
 	return true, true
 }

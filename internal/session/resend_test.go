@@ -2,7 +2,9 @@ package session
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -46,6 +48,43 @@ func TestResendInterleavesWithinEachQueue(t *testing.T) {
 	for i, in := range orderForResend([]store.Inflight{online, other, will}) {
 		if int(in.PacketID) != i+1 {
 			t.Errorf("resend %d has the packet ID %d", i+1, in.PacketID)
+		}
+	}
+}
+
+// A QoS 2 delivery is recorded at once, and a QoS 1 delivery only later. The resends of a topic
+// keep their order all the same, whichever Send2 change is the last to be stored.
+func TestResendKeepsTheOrderAcrossQoS(t *testing.T) {
+	levels := []byte{1, 2, 1, 1, 2, 1}
+	for name, end := range ends {
+		for stored := range 3 {
+			testutil.Simulate(t, fmt.Sprint(name, " after ", stored, " Send2 changes"), func(t *testing.T) {
+				h, with := hooked()
+				b := newBroker(t, with)
+				sub, _ := b.connect(mqtt.V5, "sub", keep)
+				sub.subscribe("t", 2)
+				sub.gone()
+				pub, _ := b.connect(mqtt.V5, "pub")
+				for i, qos := range levels {
+					pub.send("t", fmt.Sprint(i), qos)
+				}
+				var seen atomic.Int32
+				h.set(func(c *store.Change) error {
+					if c.Kind == store.Send2 && int(seen.Add(1)) > stored {
+						return store.ErrUnavailable
+					}
+					return nil
+				})
+				b.connect(mqtt.V5, "sub", keep)
+				synctest.Wait()
+				end(b)
+				h.set(nil)
+
+				sub, _ = b.connect(mqtt.V5, "sub", keep)
+				for i, qos := range levels {
+					sub.wantPublish("t", fmt.Sprint(i), qos)
+				}
+			})
 		}
 	}
 }

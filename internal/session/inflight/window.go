@@ -21,7 +21,14 @@ type Entry struct {
 	// Recorded is true if the entry is in the session log, so that checkpoints may advance past it.
 	Recorded bool
 	Receipt  receipt.ID // not zero if the acknowledgment has to be recorded
-	order    uint64     // sequence number, for InOrder
+	// Topic is a hash of the topic, or 0 if the session does not track the entry's order.
+	Topic uint32
+	order uint64 // sequence number, for InOrder
+}
+
+// Precedes reports whether e is on the topic of other, and was added before it.
+func (e *Entry) Precedes(other *Entry) bool {
+	return e.Topic != 0 && e.Topic == other.Topic && e.order < other.order
 }
 
 // Window holds the messages in flight to a client, by packet ID. The limit passed to Add bounds its
