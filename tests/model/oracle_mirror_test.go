@@ -3,6 +3,8 @@ package model
 import (
 	"slices"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
 // The rules in this file follow "Retained messages" in docs/guides/bridges.md.
@@ -152,6 +154,8 @@ func (o *oracle) mayNotMirror(m *message) bool {
 		return true
 	case atMostOnce && o.mayBeFull(crossing): // a full disk does not retain a QoS 0 message
 		return true
+	case atMostOnce && m.from.site != local && o.mayOverflowLink(m):
+		return true
 	case m.from.site == local && local.rollbacks.overlaps(m.published) && (!isTwoWay || o.mayMissRecall(m)):
 		return true // nothing brings the value back
 	case !isTwoWay && m.size == 0 && local.rollbacks.overlaps(crossing):
@@ -165,6 +169,19 @@ func (o *oracle) mayNotMirror(m *message) bool {
 	}
 	// A deletion that no backlog holds is only an absence.
 	return o.bridgeResets.overlaps(since(m.sent.from-local.grace())) || m.from.site != local && o.stalls[bridgeKind].overlaps(crossing)
+}
+
+// mayOverflowLink reports whether the remote broker may have dropped m because a slow link was
+// full, and the bridge has not connected since.
+func (o *oracle) mayOverflowLink(m *message) bool {
+	bytes := 0
+	for _, n := range where(o.messages, func(n *message) bool { return n.from.site == m.from.site }) {
+		if n.published.from <= m.published.to {
+			bytes += n.size
+		}
+	}
+	return o.setup.number("rate") > 0 && bytes > memnet.SocketBuffer && len(o.witnessed(m, o.sites[0])) == 0 &&
+		!slices.ContainsFunc(o.bridgeDials, func(t instant) bool { return t > m.published.to })
 }
 
 // mayRepeatValue reports whether the bridge had a cause to deliver a retained message again. An
