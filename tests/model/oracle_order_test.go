@@ -12,6 +12,9 @@ func (o *oracle) mustPrecede(d, other *delivery) bool {
 		return m.precedes(n)
 	case m.from != n.from || m.from.site != d.session.device.site || !m.precedesAtAnyQoS(n):
 		return false
+	// Catch-up can read a batch from the log while the router is still delivering that batch.
+	case d.qos == 0 && other.qos > 0 && d.sent.overlaps(other.sent) && o.mayBeInBacklog(other, other.sent.to):
+		return false
 	}
 	return d.qos == 0 || other.qos > 0 || !o.mayBeInBacklog(d, other.sent.to)
 }
