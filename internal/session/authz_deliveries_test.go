@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -45,6 +46,28 @@ func TestDeliveriesAreChecked(t *testing.T) {
 			w.send(b, w.topics, func() {}).wantTopics(w.topics[0])
 		})
 	}
+}
+
+// A QoS 0 message that waits behind another topic is not overtaken on its own topic.
+func TestUncheckedQoS0KeepsItsOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, checkedBy(func(_ context.Context, q *auth.AuthzRequest) (bool, error) {
+			if q.Topic == "unanswered" {
+				return false, errors.New("down")
+			}
+			return true, nil
+		}))
+		sub, _ := b.connect(mqtt.V5, "sub", as("user"))
+		sub.subscribe("#", 1)
+		pub, _ := b.connect(mqtt.V5, "pub", as("all"))
+		pub.send("t", "0", 1)
+		sub.accept(sub.wantPublish("t", "0", 1))
+		pub.send("unanswered", "x", 0)
+		pub.send("t", "1", 0)
+		pub.send("t", "2", 1)
+		sub.wantPublish("t", "1", 0)
+		sub.wantPublish("t", "2", 1)
+	})
 }
 
 // While the authorization server is failing, messages wait, and then arrive in order. Other clients

@@ -174,6 +174,7 @@ func (out *sender) send(rec *store.Record, d *delivery) {
 	if !d.retained {
 		out.retained.noteOvertakenLocked(rec)
 	}
+	out.order.sendUncheckedLocked(rec.Topic)
 	if out.dropIfExpired(rec) || !out.writer.fits(rec, d) {
 		return
 	}

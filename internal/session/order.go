@@ -41,8 +41,9 @@ type orderingState struct {
 	backlog       map[store.Queue][]*heldMessage
 	backlogTopics map[string]int // the number of messages in backlog, by topic
 	// QoS 0 messages that wait for the authorization server
-	unchecked []heldMessage
-	bytes     int // total size of the held QoS 0 messages
+	unchecked       []heldMessage
+	uncheckedTopics map[string]int // the number of messages in unchecked, by topic
+	bytes           int            // total size of the held QoS 0 messages
 
 	marker *marker // waits for the older messages on all topics; see caughtup.go
 }
@@ -282,7 +283,11 @@ func (o *ordering) passesReadCheckLocked(rec *store.Record, d *delivery) bool {
 	}
 	if h, ok := o.holdLocked(rec, d, 0, 0); ok {
 		s := o.state.edit()
+		if s.uncheckedTopics == nil {
+			s.uncheckedTopics = map[string]int{}
+		}
 		s.unchecked = append(s.unchecked, h)
+		s.uncheckedTopics[h.rec.Topic]++
 	} else {
 		o.out.drop(rec, drop.Full)
 	}
@@ -309,6 +314,28 @@ func (o *ordering) sendCheckedLocked() {
 		default:
 			o.writeLocked(&h.rec, &h.delivery, 0)
 		}
+		if s.uncheckedTopics[h.rec.Topic]--; s.uncheckedTopics[h.rec.Topic] == 0 {
+			delete(s.uncheckedTopics, h.rec.Topic)
+		}
 		*h, s.unchecked = heldMessage{}, s.unchecked[1:]
 	}
+}
+
+// sendUncheckedLocked sends the QoS 0 messages on an authorized topic that wait behind other
+// topics, so that a QoS 1 or 2 message does not overtake them.
+func (o *ordering) sendUncheckedLocked(topic string) {
+	s := o.state.p
+	if s == nil || s.uncheckedTopics[topic] == 0 {
+		return
+	}
+	delete(s.uncheckedTopics, topic)
+	s.unchecked = slices.DeleteFunc(s.unchecked, func(h heldMessage) bool {
+		if h.rec.Topic != topic {
+			return false
+		}
+		if o.releaseQoS0Locked(&h) {
+			o.writeLocked(&h.rec, &h.delivery, 0)
+		}
+		return true
+	})
 }
