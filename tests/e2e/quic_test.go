@@ -50,25 +50,30 @@ func TestQUICWithAioquic(t *testing.T) {
 func TestQUICWithCommands(t *testing.T) {
 	ours, err := broker.Binary()
 	testutil.Must(t, err)
-	for _, c := range []struct{ program, flags, sub string }{
-		{ours, "-L quic://localhost:%s --cafile %s", "-i device -c -C 1"},
+	for _, c := range []struct {
+		program, flags, sub string
+		attempts            int // to receive a queued message
+	}{
+		{ours, "-L quic://localhost:%s --cafile %s", "-i device -c -C 1", 1},
 		{
 			filepath.Join(installed(t, "rust", "crate.txt"), "bin", "mqttv5"),
 			"-U quics://127.0.0.1:%s --ca-cert %s --quic-stream-strategy control-only --non-interactive", "-c device --no-clean-start -n 1",
+			3, // It installs its handler after CONNACK, and discards what arrives before that.
 		},
 	} {
 		t.Run(filepath.Base(c.program), func(t *testing.T) {
 			b := broker.StartSecure(t, broker.Options{})
-			run := func(args, want string) {
-				t.Helper()
+			try := func(args, want string) error {
 				ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 				defer cancel()
 				line := args + " " + fmt.Sprintf(c.flags, b.QUICPort, b.CAFile)
 				out, err := exec.CommandContext(ctx, c.program, strings.Fields(line)...).CombinedOutput()
 				if err != nil || !slices.Contains(strings.Split(string(out), "\n"), want) {
-					t.Fatalf("%s: %v\n%s", line, err, out)
+					return fmt.Errorf("%s: %s", line, fmt.Sprintln(err, string(out)))
 				}
+				return nil
 			}
+			run := func(args, want string) { t.Helper(); testutil.Must(t, try(args, want)) }
 			for qos := range 3 {
 				run(fmt.Sprintf("pub -t t/%d -q %[1]d -r -m value%[1]d", qos), "")
 				run(fmt.Sprintf("sub -t t/%d -q %[1]d %s", qos, c.sub), fmt.Sprint("value", qos))
@@ -79,8 +84,14 @@ func TestQUICWithCommands(t *testing.T) {
 			device := mqtttest.Connect(t, b.TCP, hello)
 			device.Subscribe("queue", 2)
 			device.Disconnect()
-			run("pub -t queue -q 2 -m queued", "")
-			run("sub -t queue -q 2 "+c.sub, "queued")
+			var err error
+			for range c.attempts {
+				run("pub -t queue -q 2 -m queued", "")
+				if err = try("sub -t queue -q 2 "+c.sub, "queued"); err == nil {
+					break
+				}
+			}
+			testutil.Must(t, err)
 		})
 	}
 }
