@@ -36,8 +36,10 @@ func (o *oracle) fateOfPublish(m *message) (f fate) {
 	f.arrived = span{m.sent.from, m.answered}
 	// RocketMQ may still store a copy whose publisher has given up on it.
 	inDoubt := site.clustered && (refused || m.copies > 1) && site.disturbed(f.arrived)
-	if m.answered == never || inDoubt {
+	if m.answered == never {
 		f.arrived.to = o.settled(site, m.sent.to)
+	} else if inDoubt {
+		f.arrived.to = max(f.arrived.to, o.settled(site, m.sent.to))
 	}
 	// The API does not wait for RocketMQ to store a QoS 0 message.
 	if m.qos == 0 && site.clustered && m.answered != never {
