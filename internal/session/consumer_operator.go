@@ -19,6 +19,8 @@ type consumers struct {
 	ids   map[string]int // above 1 while a consumer is being replaced
 	count atomic.Int64   // len(ids)
 	large largePayloads
+	// scans has an element for each page that Consumer.scan is reading
+	scans chan struct{}
 }
 
 // Declare gives a consumer a share of memory, and protects its session from being deleted or

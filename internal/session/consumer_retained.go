@@ -90,6 +90,17 @@ func (c *Consumer) RestoreRetained(m *store.Message) error {
 	return <-w.err
 }
 
+const maxScans = 64
+
+// scan reads a page of the backlog on the caller's goroutine. Consumers take turns where memory is
+// scarce, because they start together and a page can be a single large message.
+func (c *Consumer) scan(at store.Position, q *store.Query) (recs []store.Record, next int64, err error) {
+	c.m.consumers.scans <- struct{}{}
+	defer func() { <-c.m.consumers.scans }()
+	recs, next, _, err = c.m.opts.Store.Read(at, q, cursor.PageBytes)
+	return recs, next, err
+}
+
 // EachUnseenDeletion calls visit for the deletions of retained messages that the session had not
 // reached before Attach. It reads only the start and the end of a large backlog, and skips the
 // queues that are unavailable.
@@ -104,7 +115,7 @@ func (c *Consumer) EachUnseenDeletion(filters []string, visit func(*store.Record
 			if page == maxPages {
 				at.Offset = max(at.Offset, c.ends[i].Offset-lastOffsets)
 			}
-			recs, next, _, err := c.m.opts.Store.Read(at, query, cursor.PageBytes)
+			recs, next, err := c.scan(at, query)
 			if err != nil {
 				break
 			}
@@ -131,7 +142,7 @@ func (c *Consumer) EachImportedChange(visit func(*store.Record)) {
 	}
 	defer log.Unwatch(b.Topic)
 	for b.From < b.To {
-		recs, next, _, err := log.Read(store.Position{Queue: b.Queue, Offset: b.From}, b.Query(), cursor.PageBytes)
+		recs, next, err := c.scan(store.Position{Queue: b.Queue, Offset: b.From}, b.Query())
 		if err != nil || next <= b.From {
 			return
 		}

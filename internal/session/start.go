@@ -31,6 +31,7 @@ func New(opts Options) (*Manager, error) {
 	m.log = throttle.New(opts.Log, 10*time.Second, opts.Now)
 	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]int64{}
 	m.work = pool.New(opts.Limits.Readers)
+	m.consumers.scans = make(chan struct{}, min(max(opts.Limits.Readers/4, 1), maxScans))
 	if err := m.loadGroups(); err != nil {
 		m.work.Close()
 		return nil, err
