@@ -107,6 +107,7 @@ func (r *relay) compareNeeds() {
 			y.checkNeeds = y.checkNeeds || count < needsPerStep
 			return
 		}
+		r.endReplacedChanges(name)
 		if r.outbox.changes[name] > 0 || r.mirror.Need(name) == mirror.Unsure && r.mayAwaitValues() {
 			continue
 		}

@@ -165,6 +165,25 @@ func (r *relay) endChange(m *message) {
 	}
 }
 
+// endReplacedChanges clears the RETAIN flag of a topic's messages that are set aside and no longer
+// hold its value. They may never pass, so the current value must not wait for them.
+func (r *relay) endReplacedChanges(name string) {
+	if r.outbox.changes[name] == 0 {
+		return
+	}
+	isAside := func(m *message) bool { return m.change == name && !m.own && m != r.aside.trying }
+	if !slices.ContainsFunc(r.aside.messages, isAside) {
+		return
+	}
+	current, err := r.findRetained(name)
+	for _, m := range r.aside.messages {
+		if err == nil && isAside(m) && (!m.Retain || m.value() != valueOf(name, current.Payload)) {
+			r.endChange(m)
+			m.change, m.Retain = "", false
+		}
+	}
+}
+
 // resolveCrossing clears the RETAIN flag of m if a remote change has replaced it here. It returns
 // false while the store has yet to decide their order.
 func (r *relay) resolveCrossing(m *message) (resolved bool) {
