@@ -2,9 +2,10 @@ package session
 
 import (
 	"cmp"
-	"hash/maphash"
 	"iter"
 	"slices"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -28,14 +29,12 @@ type progressRecorder struct {
 	delayingSince int64
 }
 
-var topicSeed = maphash.MakeSeed()
-
 // trackLocked prepares the entry of a new delivery, so that the messages of its topic are recorded
 // in order. A resumed session resends what is recorded before it reads the rest from the log again,
 // so a recorded message would overtake an older one that is not.
 func (pr *progressRecorder) trackLocked(e *inflight.Entry, topic string) {
 	if pr.out.expiry != 0 && e.Group == "" && !e.Retained {
-		e.Topic = uint32(maphash.String(topicSeed, topic)) | 1 //nolint:gosec // any 32 bits will do
+		e.Topic = uint32(xxhash.Sum64String(topic)) | 1 //nolint:gosec // any 32 bits will do
 		pr.hasUnrecordedQoS1 = pr.hasUnrecordedQoS1 || e.QoS == 1
 	}
 }
