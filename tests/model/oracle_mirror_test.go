@@ -176,7 +176,8 @@ func (o *oracle) mayNotMirror(m *message) bool {
 func (o *oracle) mayOverflowLink(m *message) bool {
 	bytes := 0
 	for _, n := range where(o.messages, func(n *message) bool { return n.from.site == m.from.site }) {
-		if n.published.from <= m.published.to {
+		wasQueued := func(d *delivery) bool { return span{n.published.from, d.sent.to}.overlaps(m.published) }
+		if slices.ContainsFunc(o.witnessed(n, o.sites[0]), wasQueued) {
 			bytes += n.size
 		}
 	}
