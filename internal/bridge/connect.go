@@ -137,6 +137,7 @@ func (r *relay) retry(err error, quick bool) {
 		return
 	}
 	r.Session.Queue.Apply(true)
+	r.saveNow = r.saveNow || r.hasUnsavedValues()
 	low := r.config.ReconnectMin
 	r.backoff = min(low+rand.N(3*r.backoff-low), r.config.ReconnectMax)
 	r.redial.Reset(r.backoff)

@@ -296,9 +296,7 @@ func (r *relay) send(p wire.Packet) {
 func (r *relay) tick() {
 	r.now = time.Now()
 	r.scaleLimits()
-	// A backup from an outage needs the remote values to tell which side has changed a topic.
-	wentOffline := r.remote == nil && !r.savedOffline && len(r.in) > 0 && len(r.out) > 0
-	if r.sessions.changed || r.mirror.Unsaved || wentOffline {
+	if r.sessions.changed || r.mirror.Unsaved || r.hasUnsavedValues() {
 		r.saveNow = true
 	}
 	r.pacer.tick()

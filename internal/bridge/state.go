@@ -271,6 +271,12 @@ func (s *state) adopt(local *store.Session, firstAddress string) {
 	}
 }
 
+// hasUnsavedValues reports whether the bridge has gone offline since the last save. A backup from
+// an outage needs the remote values to tell which side has changed a topic.
+func (r *relay) hasUnsavedValues() bool {
+	return r.remote == nil && !r.savedOffline && len(r.in) > 0 && len(r.out) > 0
+}
+
 // save stores the changes of the state, and waits until they are durable. If the store fails, the
 // relay continues with the state in memory, because forwarding may be what frees the disk.
 func (r *relay) save(final bool) {
