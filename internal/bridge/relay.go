@@ -19,6 +19,8 @@ const (
 	tickInterval = time.Second
 	// primaryInterval is how often a bridge that uses a fallback address tries its first address.
 	primaryInterval = 5 * time.Second
+	// republishInterval is how often a state that this broker has refused is published again.
+	republishInterval = 5 * time.Second
 	// drainTimeout is how long a shutdown waits for the acknowledgments of messages in flight.
 	drainTimeout = time.Second
 	// stallTime is how long a backlog may make no progress. It leaves time for a tick before a
@@ -64,6 +66,9 @@ type relay struct {
 	draining       bool
 	provoked       bool // the last connection ended because the relay tested a limit
 	slowness       int  // how often the time for a large transfer has been doubled
+
+	unpublished string // the current state, if this broker has refused to store it
+	republishAt time.Time
 
 	now time.Time // when the current event began
 	// when the remote broker last sent anything but PINGRESP, or was sent a message
@@ -299,6 +304,9 @@ func (r *relay) tick() {
 	if r.sessions.changed || r.mirror.Unsaved || r.hasUnsavedValues() {
 		r.saveNow = true
 	}
+	if r.unpublished != "" && !r.now.Before(r.republishAt) {
+		r.notifyLocal(r.unpublished)
+	}
 	r.pacer.tick()
 	r.setbacks.slowestAck -= r.setbacks.slowestAck / 64
 	r.resync.checkNeeds = true
@@ -401,7 +409,13 @@ func (r *relay) notifyLocal(state string) {
 	if r.config.Notifications == NotifyNone {
 		return
 	}
-	if fault := r.Session.PublishState(r.config.NotificationTopic, state); fault != nil {
+	fault := r.Session.PublishState(r.config.NotificationTopic, state)
+	if fault == nil {
+		r.unpublished = ""
+		return
+	}
+	if r.unpublished != state {
 		r.Log.Warn("failed to publish the state of a bridge", "bridge", r.config.Name, "topic", r.config.NotificationTopic, "err", fault)
 	}
+	r.unpublished, r.republishAt = state, time.Now().Add(republishInterval)
 }

@@ -21,6 +21,9 @@ func (o *oracle) checkMirror() {
 	if !slices.ContainsFunc(o.bridgeRevisions(), func(r *revision) bool { return r.rules[0] != bridgeRules[0] }) {
 		changes[bridgeStateTopic] = nil
 	}
+	if o.sites[0].retained[bridgeStateTopic] == "0" {
+		o.report("wrong bridge state", "%s says that the bridge is down", bridgeStateTopic)
+	}
 	for topic, all := range changes {
 		last := where(all, func(m *message) bool {
 			return !slices.ContainsFunc(all, func(n *message) bool { return o.supersedes(n, m) })
