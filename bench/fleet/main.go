@@ -6,7 +6,7 @@
 //	go run ./fleet -targets standalone  without mosquitto and RocketMQ
 //	go run ./fleet -divide 100 -out -   a smoke test at one hundredth of the size
 //
-// Each scenario runs at two or three sizes. The command needs Linux, a limit of 24,000 open files,
+// Each scenario runs at two or three sizes. The command needs Linux, a limit of 20,000 open files,
 // mosquitto on the PATH, and a JDK for RocketMQ.
 package main
 

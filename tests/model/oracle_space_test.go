@@ -104,6 +104,16 @@ func (o *oracle) mayBeFull(during span) bool {
 		slices.ContainsFunc(o.sites, func(s *site) bool { return s.fills.extend(s.grace()).overlaps(during) })
 }
 
+// mayWaitForSpace reports whether a device's own publishes had to wait for disk space shortly
+// before t. Its acknowledgments are behind them on the connection, so its window stays full.
+func (o *oracle) mayWaitForSpace(d *device, t instant) bool {
+	return slices.ContainsFunc(o.messages, func(m *message) bool {
+		waited := span{m.sent.to, m.answered}
+		return m.from == d && waited.from < waited.to && waited.to != never && o.mayBeFull(waited) &&
+			waited.overlaps(span{t - d.site.grace(), t})
+	})
+}
+
 // abandonedBytes returns the size of the backlogs that still wait for a former name at the end.
 func (o *oracle) abandonedBytes() (n int) {
 	for _, m := range o.messages {
