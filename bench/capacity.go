@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"time"
@@ -78,7 +79,7 @@ func (c *capacity) write(name string) error {
 		}
 		curves[g.name+".svg"] = svg
 	}
-	if err := writeCharts(strings.TrimSuffix(name, ".md"), curves); err != nil {
+	if err := writeCharts(filepath.Join(filepath.Dir(name), "capacity"), curves); err != nil {
 		return err
 	}
 	return os.WriteFile(name, []byte(c.page()), 0o644)

@@ -11,7 +11,7 @@ import (
 // TestCapacity runs the command against the real broker, as a user would. The generated page must
 // have figures and a chart for every growth experiment.
 func TestCapacity(t *testing.T) {
-	out := filepath.Join(t.TempDir(), "capacity.md")
+	out := filepath.Join(t.TempDir(), "CAPACITY.md")
 	if err := compare(options{
 		quick: true, grow: true, measure: 200 * time.Millisecond, out: out, dir: t.TempDir(), module: ".",
 	}); err != nil {
