@@ -63,22 +63,29 @@ func durableComparisons() []comparison {
 // ownSystemTopics returns a setting that keeps later nodes from having to read this node's records.
 func ownSystemTopics() string { return "systemTopicPrefix=MQTT_SYS_" + rand.Text()[:8] + "_" }
 
-// deliverAll runs a workload on a new node, with one subscriber that receives all of its topics.
-func (f *testbed) deliverAll(s load.Spec, topics int, setting string) (*outcome, error) {
+// deliverAll runs a workload on a new node, with one subscriber that receives all of its topics,
+// which are below first.
+func (f *testbed) deliverAll(s load.Spec, first string, topics int, setting string) (*outcome, error) {
 	return f.withProcess(peer.OnRocketMQ(f.cluster.Namesrv(), ownSystemTopics(), setting), func(p *peer.Process) (*outcome, error) {
 		s.Addr, s.Payload = p.Addr, clusterPayload
-		s.Subscribers = []load.Subscriber{{Filters: []string{rocketmq.Flooded + "/#"}, Streams: topics}}
+		s.Subscribers = []load.Subscriber{{Filters: []string{first + "/#"}, Streams: topics}}
 		return f.load(f.meter(p), s, func(r *load.Result) uint64 { return r.Delivered })
 	})
 }
 
 func fanInQoS2(persistent bool, inFlight int) func(*testbed) (*outcome, error) {
 	return func(f *testbed) (*outcome, error) {
+		// A node that starts to read QoS 2 messages first searches the last seconds of each queue
+		// for duplicates. On a shared topic, it would read the flood of the previous row.
+		first := "qos2-" + rand.Text()[:8]
+		if err := f.cluster.CreateTopics(first); err != nil {
+			return nil, err
+		}
 		s := load.Spec{QoS: 2, Persistent: persistent, Window: clusterWindow, Credit: clusterPublishers * clusterWindow}
 		for i := range clusterPublishers {
-			s.Publishers = append(s.Publishers, load.Publisher{Topics: []string{fmt.Sprintf("%s/%d/state", rocketmq.Flooded, i)}})
+			s.Publishers = append(s.Publishers, load.Publisher{Topics: []string{fmt.Sprintf("%s/%d/state", first, i)}})
 		}
-		return f.deliverAll(s, clusterPublishers, fmt.Sprint("maxInflightQoS2=", inFlight))
+		return f.deliverAll(s, first, clusterPublishers, fmt.Sprint("maxInflightQoS2=", inFlight))
 	}
 }
 
@@ -89,7 +96,7 @@ func delayBurst(topics int) func(*testbed) (*outcome, error) {
 			pub.Topics = append(pub.Topics, fmt.Sprintf("$delayed/0/%s/%d/state", rocketmq.Flooded, i))
 		}
 		s := load.Spec{QoS: 1, Window: 1024, Total: f.size(delayedBurst), Publishers: []load.Publisher{pub}}
-		return f.deliverAll(s, topics, "delayedPublish=true")
+		return f.deliverAll(s, rocketmq.Flooded, topics, "delayedPublish=true")
 	}
 }
 

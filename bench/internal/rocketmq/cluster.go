@@ -54,13 +54,14 @@ func Start(dir string, sync, measuring bool) (*Cluster, error) {
 		return nil, fmt.Errorf("start RocketMQ: %w", err)
 	}
 	c := &Cluster{cluster: started, addr: started.Broker(0).Addr}
-	if err := c.createTopics(); err != nil {
+	if err := c.CreateTopics(First, Flooded, tailed); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-func (c *Cluster) createTopics() error {
+// CreateTopics creates topics with Queues queues each.
+func (c *Cluster) CreateTopics(topics ...string) error {
 	client, err := c.client()
 	if err != nil {
 		return err
@@ -68,7 +69,7 @@ func (c *Cluster) createTopics() error {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
-	for _, topic := range []string{First, Flooded, tailed} {
+	for _, topic := range topics {
 		config := remoting.TopicConfig{Topic: topic, ReadQueues: Queues, WriteQueues: Queues}
 		if err := client.CreateTopic(ctx, c.addr, config); err != nil {
 			return err
