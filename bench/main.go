@@ -2,7 +2,7 @@
 // local machine. It also compares rocketmqtt on RocketMQ with a bare RocketMQ client. It writes the
 // results to RESULTS.md.
 //
-//	go run .                           all scenarios, about 50 minutes
+//	go run .                           all scenarios, about 55 minutes
 //	go run . -quick                    a rough 4-minute run, to standard output
 //	go run . -run rocketmq             scenarios whose name contains "rocketmq"
 //	go run . -grow                     capacity measurements, to CAPACITY.md
@@ -54,7 +54,7 @@ func main() {
 	flag.BoolVar(&o.quick, "quick", false, "run one short round and print the results to standard output")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds")
 	flag.DurationVar(&o.measure, "measure", 2*time.Second, "measurement time per scenario and broker")
-	flag.DurationVar(&o.budget, "budget", 45*time.Minute,
+	flag.DurationVar(&o.budget, "budget", time.Hour,
 		"start no scenario after this time; the RocketMQ part has its own budget of the same length")
 	flag.StringVar(&o.filter, "run", "", "run only the scenarios whose name contains one of these comma-separated strings")
 	flag.StringVar(&o.brokers, "brokers", "", "comma-separated list of brokers to measure (default: all)")

@@ -1,7 +1,7 @@
 // Command fleet measures the cost of serving device fleets, in which each device has its own topics
 // and devices sleep, reconnect together or lose their node. It writes FLEET.md.
 //
-//	go run ./fleet                      all scenarios, about 25 minutes
+//	go run ./fleet                      all scenarios, about 30 minutes
 //	go run ./fleet -run sleep -out -    matching scenarios, to standard output
 //	go run ./fleet -targets standalone  without mosquitto and RocketMQ
 //	go run ./fleet -divide 100 -out -   a smoke test at one hundredth of the size
