@@ -181,7 +181,7 @@ func (o *oracle) checkCompleteness(s *session) {
 				o.report("QoS 0 message lost", "%s kept up, but never received %v", d.name, m)
 			case len(got) == 0:
 				o.report("message lost", "%s never received %v through %s", d.name, m, sub.name)
-			case got[0].sent.from > pending.to && !o.mayWaitForSpace(d, got[0].sent.from):
+			case got[0].sent.from > pending.to && !o.mayWaitForSpace(d, pending, got[0].sent.from):
 				o.report("delivery stalled", "%s received %v only at %v", d.name, m, got[0].sent.to)
 			}
 		}

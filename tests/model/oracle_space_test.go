@@ -104,14 +104,17 @@ func (o *oracle) mayBeFull(during span) bool {
 		slices.ContainsFunc(o.sites, func(s *site) bool { return s.fills.extend(s.grace()).overlaps(during) })
 }
 
-// mayWaitForSpace reports whether a device's own publishes had to wait for disk space shortly
-// before t. Its acknowledgments are behind them on the connection, so its window stays full.
-func (o *oracle) mayWaitForSpace(d *device, t instant) bool {
-	return slices.ContainsFunc(o.messages, func(m *message) bool {
-		waited := span{m.sent.to, m.answered}
-		return m.from == d && waited.from < waited.to && waited.to != never && o.mayBeFull(waited) &&
-			waited.overlaps(span{t - d.site.grace(), t})
-	})
+// mayWaitForSpace reports whether a device's own publishes had to wait for disk space while a
+// message was due, and still did shortly before it arrived. The device's acknowledgments are behind
+// them on the connection, so its window stays full.
+func (o *oracle) mayWaitForSpace(d *device, due span, arrived instant) bool {
+	var waits spans
+	for _, m := range where(o.messages, func(m *message) bool { return m.from == d && m.answered != never }) {
+		if waited := (span{m.sent.to, m.answered}); waited.from < waited.to && o.mayBeFull(waited) {
+			waits = append(waits, waited)
+		}
+	}
+	return waits.overlaps(due) && waits.overlaps(span{arrived - d.site.grace(), arrived})
 }
 
 // abandonedBytes returns the size of the backlogs that still wait for a former name at the end.
