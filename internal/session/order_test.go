@@ -3,12 +3,14 @@ package session
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -164,4 +166,33 @@ func TestQoS0ThatWaitedForASync(t *testing.T) {
 		pub.send("t", "next", 0)
 		late.wantPublish("t", "next", 0)
 	})
+}
+
+// Nothing is written between the two subscriptions and the message that waits, so all three have
+// the same position.
+func TestQoS0ThatWaitsMissesLaterSubscriptions(t *testing.T) {
+	for _, prefix := range []string{"", "$share/group/"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBroker(t, batchingStore)
+			pub, _ := b.connect(mqtt.V5, "pub")
+			early, _ := b.connect(mqtt.V5, "early")
+			late, _ := b.connect(mqtt.V5, "late")
+			synctest.Wait()
+
+			disk := b.m.opts.Store.(*local.Store)
+			disk.BeginBatch() // postpones the sync
+			pub.batch(numberedPublish("t", 1, 1))
+			early.subscribe("t", 0)
+			pub.batch(numberedPublish("t", 0, 2))
+			var subscribed sync.WaitGroup
+			subscribed.Go(func() { late.subscribe(prefix+"t", 0) })
+			synctest.Wait()
+			disk.EndBatch()
+			subscribed.Wait()
+
+			early.wantPublish("t", "2", 0)
+			early.send("t", "next", 0)
+			late.wantPublish("t", "next", 0)
+		})
+	}
 }

@@ -31,7 +31,7 @@ func (d *delivery) apply(rec *store.Record, subs []*router.Subscription, origin 
 	d.p2p = true
 	for _, s := range subs {
 		switch qos := min(s.QoS, rec.QoS); { // [MQTT-3.8.4-8]
-		case s.Ended || !s.Wants(rec.PublishedAt()) || s.NoLocal && rec.Origin == origin: // [MQTT-3.8.3-3]
+		case s.Ended || !s.Precedes(rec) || s.NoLocal && rec.Origin == origin: // [MQTT-3.8.3-3]
 		case rec.Retain && slices.Contains(sent, earlyRetained{s, rec.Position}):
 		case !s.MayRead(rec.Topic):
 			result, d.forbiddenQoS = max(result, forbidden), max(d.forbiddenQoS, qos)

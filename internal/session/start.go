@@ -44,8 +44,8 @@ func New(opts Options) (*Manager, error) {
 	})
 	m.admission = throttle.NewSemaphore(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
 	opts.Store.Start(store.Events{
-		Records: opts.Router.Deliver, OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed,
-		Orphaned: m.orphaned, Impaired: m.setImpaired,
+		Records: opts.Router.Deliver, NextSubscription: opts.Router.NextSubscription,
+		OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed, Orphaned: m.orphaned, Impaired: m.setImpaired,
 		RetainedLate: m.sendLateRetained, Readers: m.readers, Narrow: m.narrow,
 		NarrowGroup: m.narrowGroup, QueueLimits: m.queueLimits, Dropped: m.dropUnread, MissedRetained: m.missedRetainedOf,
 	})

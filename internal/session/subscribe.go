@@ -162,7 +162,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) *mqtt.
 	c.rewindLocked(s)
 	c.out.cursors.addFor(s, c.subs.all)
 	c.retained.requestReplayLocked(s, s)
-	c.m.opts.Router.Add(&s.Subscription)
+	c.m.opts.Router.AddNew(&s.Subscription)
 	return nil
 }
 

@@ -125,6 +125,10 @@ type Record struct {
 	Expires  int64 // Unix milliseconds, or 0 if the message never expires
 	Forward  []byte
 	Order    Order
+	// NextSubscription is Events.NextSubscription at the time of the publish, for a QoS 0 message
+	// that had to wait and is not retained. It is 0 for all others. Such a message takes no offset,
+	// so PublishedAt cannot order it relative to the subscriptions that start where it does.
+	NextSubscription uint64
 
 	Publisher Publisher
 	// ShownAs, if not nil, replaces Topic in the packets for clients. Only a RocketMQ application
@@ -285,6 +289,9 @@ type Events struct {
 	// of a QoS 0 or 1 record with a payload of up to MaxLentPayload; see Record.Keep. QoS 2 records
 	// are not lent, because most of their deliveries wait and would each need a copy.
 	Records func(batch []Record)
+	// NextSubscription returns the serial number of the next new subscription, starting at 1. The
+	// embedded store calls it under a lock; see Record.NextSubscription.
+	NextSubscription func() uint64
 	// OwnerChanged is called when another node takes over a client ID that this node owned or had
 	// announced. The broker must close the connection (reason code 0x8E) and then clean up as
 	// usual, by writing a Detach or Remove change or by calling Gone. Those changes complete even

@@ -21,6 +21,7 @@ type Router struct {
 
 	observer  Observer // may be nil
 	unmatched atomic.Int64
+	serial    atomic.Uint64 // of the newest subscription
 }
 
 // Observer sees every message that is passed to Deliver, whether or not anyone subscribes to it.
@@ -48,6 +49,16 @@ func (r *Router) Add(s *Subscription) {
 		return l, true
 	})
 }
+
+// AddNew is Add for a subscription that is not resumed from the store. It does not want the QoS 0
+// messages that are still waiting there.
+func (r *Router) AddNew(s *Subscription) {
+	s.serial = r.serial.Add(1)
+	r.Add(s)
+}
+
+// NextSubscription implements store.Events.NextSubscription.
+func (r *Router) NextSubscription() uint64 { return r.serial.Load() + 1 }
 
 // Remove removes s. A message may still reach s during the call and shortly afterwards.
 func (r *Router) Remove(s *Subscription) {

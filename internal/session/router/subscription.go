@@ -49,8 +49,14 @@ type Subscription struct {
 	// that the router has already matched must then not be delivered [MQTT-3.10.4-3].
 	Ended bool
 
-	many atomic.Bool // the target may have another subscription that matches the same topic
-	slot int         // index in its list; guarded by the trie's writer lock
+	many   atomic.Bool // the target may have another subscription that matches the same topic
+	slot   int         // index in its list; guarded by the trie's writer lock
+	serial uint64      // assigned by Router.AddNew, and otherwise 0
+}
+
+// Precedes reports whether rec was published after the subscription's start.
+func (s *Subscription) Precedes(rec *store.Record) bool {
+	return s.Wants(rec.PublishedAt()) && (rec.NextSubscription == 0 || s.serial < rec.NextSubscription)
 }
 
 // Wants reports whether the record at position p is at or after the subscription's start.

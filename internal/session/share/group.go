@@ -83,7 +83,7 @@ func (g *Group) Name() string { return g.name }
 func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.part.units != 0 && subs[0].Wants(rec.Position) {
+	if g.part.units != 0 && subs[0].Precedes(rec) {
 		g.dispatcher.deliverLocked(rec)
 	}
 }

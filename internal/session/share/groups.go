@@ -124,7 +124,7 @@ func (gs *Groups) Join(m Member, name string, through *router.Subscription, sinc
 		from.cursors.AddLive(g.sub.Start)
 		g.start(from)
 		gs.byName[name] = g
-		gs.opts.Router.Add(&g.sub)
+		gs.opts.Router.AddNew(&g.sub)
 	}
 	g.join(m, through)
 	m.Joined(g)

@@ -69,7 +69,7 @@ func (s *Store) writeRetainedQoS0(m *store.Message) (held bool, err error) {
 		end = f.h.offset + 1
 	}
 	s.noteEndLocked(m, end)
-	s.holdLocked(m, end, f.h.offset)
+	s.holdLocked(m, end, f.h.offset, 0)
 	return true, nil
 }
 
@@ -102,8 +102,12 @@ func (s *Store) hold(messages []store.Message) bool {
 		s.waits.Add(1)
 		return false
 	}
+	var next uint64
+	if e := s.surveyor.events.Load(); e != nil && e.NextSubscription != nil {
+		next = e.NextSubscription()
+	}
 	for i := range messages {
-		s.holdLocked(&messages[i], end, s.tail.Load())
+		s.holdLocked(&messages[i], end, s.tail.Load(), next)
 	}
 	return true
 }
@@ -112,9 +116,9 @@ func heldSize(topic string, payload, forward []byte) int {
 	return heldOverhead + len(topic) + len(payload) + len(forward)
 }
 
-// holdLocked holds m until delivery reaches end. See store.Record.PublishedAt for publishedAt.
-func (s *Store) holdLocked(m *store.Message, end, publishedAt int64) {
-	h := heldMessage{end: end}
+// holdLocked holds m until delivery reaches end. See store.Record for the other parameters.
+func (s *Store) holdLocked(m *store.Message, end, publishedAt int64, nextSubscription uint64) {
+	h := heldMessage{end: end, rec: store.Record{NextSubscription: nextSubscription}}
 	setUnwritten(&h.rec, m)
 	h.rec.Payload, h.rec.Forward, h.rec.Order.LogOffset = s.held.copies.copy(m.Payload), s.held.copies.copy(m.Forward), publishedAt
 	s.held.waiting = append(s.held.waiting, h)
