@@ -196,3 +196,29 @@ func TestQoS0ThatWaitsMissesLaterSubscriptions(t *testing.T) {
 		})
 	}
 }
+
+// A session that is resumed with an expiry of 0 has deliveries that were stored and ones that are
+// not. A client that passes on a message at PUBREL must still get them in order.
+func TestPubrelOrderAfterResumingWithoutExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t, batchingStore)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("t", 2)
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send("t", "stored", 2)
+		sub.wantPublish("t", "stored", 2)
+		sub.gone()
+		pub.send("t", "new", 2)
+
+		sub, _ = b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.SessionExpiry = 0 })
+		first, second := sub.wantPublish("t", "stored", 2), sub.wantPublish("t", "new", 2)
+		synctest.Wait()
+		disk := b.m.opts.Store.(*local.Store)
+		disk.BeginBatch() // postpones the sync
+		sub.ack(mqtt.PUBREC, first.PacketID)
+		sub.ack(mqtt.PUBREC, second.PacketID)
+		disk.EndBatch()
+		sub.wantAck(mqtt.PUBREL, first.PacketID, mqtt.Success)
+		sub.wantAck(mqtt.PUBREL, second.PacketID, mqtt.Success)
+	})
+}

@@ -33,6 +33,11 @@ func TestSameAsMosquitto(t *testing.T) {
 	}
 }
 
+// TestSeedsThatDiffered runs the scripts that have found a bug and are not among the first ten.
+func TestSeedsThatDiffered(t *testing.T) {
+	newPair(t).same(t, generate(321)) // the order of PUBREL after resuming with an expiry of 0
+}
+
 func newPair(t *testing.T) *pair {
 	mosquitto := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: []string{
 		"log_type error", "log_type warning",
