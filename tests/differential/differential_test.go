@@ -33,9 +33,11 @@ func TestSameAsMosquitto(t *testing.T) {
 	}
 }
 
-// TestSeedsThatDiffered runs the scripts that have found a bug and are not among the first ten.
+// TestSeedsThatDiffered runs the scripts that have failed before and are not among the first ten.
 func TestSeedsThatDiffered(t *testing.T) {
-	newPair(t).same(t, generate(321)) // the order of PUBREL after resuming with an expiry of 0
+	p := newPair(t)
+	p.same(t, generate(321))  // the order of PUBREL after resuming with an expiry of 0
+	p.same(t, generate(2795)) // two groups redeliver one message after an UNSUBSCRIBE
 }
 
 func newPair(t *testing.T) *pair {

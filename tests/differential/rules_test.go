@@ -173,9 +173,16 @@ func droppedDuplicates(o *outcome) {
 
 func resentIDs(o *outcome) {
 	// Only mosquitto's DUP flag is tested, because a message that a group reassigns has none.
-	each(&o.ours, mqtt.PUBLISH, func(c int, p *packet) {
-		if q := o.counterpart(c, p); q != nil && q.dup && o.sessions[c].changed > o.sentAt[p.number] {
-			p.ids = q.ids
+	paired := map[*packet]bool{} // several groups can deliver the same message
+	each(&o.mosquitto, mqtt.PUBLISH, func(c int, q *packet) {
+		if !q.dup || o.sessions[c].changed <= o.sentAt[q.number] {
+			return
+		}
+		for i := range o.ours[c] {
+			if p := &o.ours[c][i]; p.kind == q.kind && p.conn == q.conn && p.number == q.number && p.qos == q.qos && !paired[p] {
+				p.ids, paired[p] = q.ids, true
+				return
+			}
 		}
 	})
 }
