@@ -64,6 +64,20 @@ func TestQuota(t *testing.T) {
 	})
 }
 
+// Far from a quota, nothing shows that it has been lifted, and a burst reaches it within a second.
+func TestLiftedQuotaRefusesNothing(t *testing.T) {
+	onDevice(t, 1<<40, local.Options{}, func(d *device) {
+		d.disk.Quota(40 << 20)
+		subscribeOffline(d.T, d.Store, "away", "t")
+		n := d.sendUntilFull("t")
+		d.acknowledge("away", d.Next(0))
+		d.pass(time.Minute)
+
+		d.disk.Quota(0)
+		d.send("t", 2*n)
+	})
+}
+
 // The first sign of a quota does not interrupt publishers whose messages nobody needs.
 func TestQuotaWithoutBacklog(t *testing.T) {
 	for _, disk := range []int64{400 << 20, 1 << 40} { // the ballast of the first exceeds the quota

@@ -117,6 +117,8 @@ func (r *reclaimer) takeSteps(a space.Attempt) (_ space.Attempt, err error) {
 				a.Unconfirmed = found.unconfirmed
 				r.holders.Store(new(found.largest.top(namedHolders)))
 			}
+		case space.ProbeQuota:
+			a.HasFreed = a.MayBeginRefusing() && r.ledger.ProbeQuota(true, r.stop)
 		case space.CompactView:
 			if a.HasFreed, err = r.compactView(); err == nil && !a.HasFreed && a.MayBeginRefusing() {
 				err = r.settleView()

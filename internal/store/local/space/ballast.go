@@ -155,9 +155,8 @@ func (l *Ledger) Maintain(stop <-chan struct{}, interval time.Duration) {
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	var probed time.Time
 	for {
-		probed = l.probeQuota(probed, stop)
+		l.ProbeQuota(false, stop)
 		wake := l.ballast.wake
 		for wake != nil && l.lacksBallast() {
 			if l.growBallast(stop) != nil {

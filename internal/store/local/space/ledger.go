@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -38,6 +39,7 @@ type Ledger struct {
 	ballast    ballast
 	quota      atomic.Int64 // see quota.go; 0 if none is known
 	savedQuota int64        // guarded by the lock of the ballast
+	probed     time.Time    // likewise; the interval between probes counts from then
 
 	measureMu sync.Mutex // keeps a measurement from overwriting the effect of a later write
 	free      atomic.Int64

@@ -90,7 +90,7 @@ func (l *Ledger) loadQuotaLocked() {
 	}
 }
 
-// saveQuotaLocked ignores errors, because probeQuota calls it again.
+// saveQuotaLocked ignores errors, because ProbeQuota calls it again.
 func (l *Ledger) saveQuotaLocked() {
 	b, quota := &l.ballast, l.Quota()
 	if quota == l.savedQuota {
@@ -109,25 +109,29 @@ func (l *Ledger) saveQuotaLocked() {
 	l.savedQuota = quota
 }
 
-// probeQuota forgets the quota if a file fits that exceeds it. It takes and returns the time from
-// which the interval between probes counts.
-func (l *Ledger) probeQuota(last time.Time, stop <-chan struct{}) time.Time {
+// ProbeQuota forgets the quota if a file fits that exceeds it, and reports whether it did.
+// isAwaited means that publishes are about to be refused.
+func (l *Ledger) ProbeQuota(isAwaited bool, stop <-chan struct{}) bool {
 	if l.Quota() == 0 {
-		return last
+		return false
 	}
 	b := &l.ballast
 	b.lock()
 	defer b.unlock()
+	if l.Quota() == 0 { // another probe has just succeeded
+		return true
+	}
 	defer l.saveQuotaLocked()
 	u, interval := l.Usage(), probeInterval
-	if u.Lacks(0) {
+	if isAwaited || u.Lacks(0) {
 		interval = fullProbeInterval
 	}
 	full := l.opts.fit(l.diskSize, 0).fullBallast()
 	n := u.Free + max(full-u.Ballast, 0) - u.Ballast + probeMargin
 	// Far from the quota, it does not matter, and the probe would have to be large.
-	if time.Since(last) < interval || u.Available() > 2*u.Reserve+probeMargin || l.reportedFree() < n+u.Reserve {
-		return last
+	isFar := !isAwaited && u.Available() > 2*u.Reserve+probeMargin
+	if time.Since(l.probed) < interval || isFar || l.reportedFree() < n+u.Reserve {
+		return false
 	}
 	path := b.fs.PathJoin(b.dir, probeName)
 	written, err := b.fillLocked(path, n, stop)
@@ -138,9 +142,11 @@ func (l *Ledger) probeQuota(last time.Time, stop <-chan struct{}) time.Time {
 		err = l.growBallastLocked(stop)
 	}
 	if err != nil {
-		return time.Now().Add(time.Duration(written/probeRate) * time.Second)
+		l.probed = time.Now().Add(time.Duration(written/probeRate) * time.Second)
+		return false
 	}
 	l.setQuotaLocked(0)
+	l.probed = time.Time{}
 	l.NoteFreed()
-	return time.Time{}
+	return true
 }

@@ -45,6 +45,7 @@ type Step uint8
 const (
 	Begin          Step = iota
 	DeleteUnneeded      // delete the messages that are not pending
+	ProbeQuota          // find out whether a quota has been raised
 	CompactView         // drop deleted retained messages, delayed messages and sessions
 	DropRemoved         // delete what removed bridges and webhooks have collected
 	DropOverdue         // delete the pending messages that are older than the retention time
