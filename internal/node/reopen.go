@@ -57,13 +57,13 @@ func (n *Node) reopen(ctx context.Context, cause error) (*Node, error) {
 		n.reopenDelay = 0
 	}
 	disk, dir := cmp.Or(n.control.Host.Disk, vfs.Default), n.cfg.Store.DataDir
-	for due, tried := time.Now().Add(n.reopenDelay), false; n.pause(ctx); {
+	var failed error // of the last attempt
+	for due := time.Now().Add(n.reopenDelay); n.pause(ctx); {
 		// A new, empty store would hide that the volume is no longer mounted.
 		if _, err := disk.Stat(disk.PathJoin(dir, local.LogDir)); n.embedded != nil && errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("%s %w: %w", dir, kv.ErrFileGone, cause)
 		}
-		// The first attempt needs no free space, because it may draw on the ballast.
-		if time.Now().Before(due) || tried && !local.IsWritable(disk, dir) {
+		if time.Now().Before(due) || failed != nil && !local.IsWorthOpening(disk, dir, failed) {
 			continue
 		}
 		n.reopenDelay = min(2*n.reopenDelay+diskPollInterval, maxReopenDelay)
@@ -78,7 +78,7 @@ func (n *Node) reopen(ctx context.Context, cause error) (*Node, error) {
 			return nil, err
 		}
 		n.reportUnwritable(err)
-		due, tried = time.Now().Add(max(n.reopenDelay, time.Since(began))), true
+		due, failed = time.Now().Add(max(n.reopenDelay, time.Since(began))), err
 	}
 	return nil, nil
 }

@@ -74,13 +74,22 @@ func (s *Store) Failed() <-chan struct{} { return s.failure.done }
 // failed.
 func (s *Store) Err() error { return s.failure.get() }
 
-// IsWritable reports whether it is worth trying to open the store in dir after a failed write.
-func IsWritable(fsys vfs.FS, dir string) bool {
-	path := fsys.PathJoin(dir, probeFile)
+// IsWorthOpening reports whether another attempt to open the store in dir may succeed, after one
+// has failed with the given error. An attempt needs no free space, because it may draw on the
+// ballast, so a full disk rules it out only if that was why the last one failed.
+func IsWorthOpening(fsys vfs.FS, dir string, failed error) bool {
+	err := probeDisk(fsys, fsys.PathJoin(dir, probeFile))
+	return err == nil || kv.IsNoSpace(err) && !kv.IsNoSpace(failed)
+}
+
+func probeDisk(fsys vfs.FS, path string) error {
 	f, err := fsys.Create(path, vfs.WriteCategoryUnspecified)
+	if errors.Is(err, fs.ErrNotExist) { // Open creates the directory
+		return nil
+	}
 	if err != nil {
-		return errors.Is(err, fs.ErrNotExist) // Open creates the directory
+		return err
 	}
 	_, err = f.Write(zeroBlock[:])
-	return errors.Join(err, f.Sync(), f.Close(), fsys.Remove(path)) == nil
+	return errors.Join(err, f.Sync(), f.Close(), fsys.Remove(path))
 }
