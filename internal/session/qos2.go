@@ -223,8 +223,8 @@ func (q *qos2Sender) pubrec(id uint16, code mqtt.ReasonCode) error {
 		return q.pubcomp(id)
 	}
 	e.Released = true
-	// A session that was resumed with an expiry of 0 is never resumed again. Its old deliveries must
-	// not wait for the store, because the new ones would overtake them [MQTT-4.6.0-4].
+	// A session that was resumed with an expiry of 0 is never resumed again. Its old deliveries
+	// must not wait for the store, because the new ones would overtake them [MQTT-4.6.0-4].
 	if !e.Recorded || q.out.expiry == 0 {
 		q.out.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 		q.writeHeldLocked(id)
