@@ -299,7 +299,7 @@ func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record, rea
 		return
 	}
 	rd.noteSentEarlyLocked(s, rec.Position)
-	d.retain = !r.late || s.RetainAsPublished
+	d.retain = len(rec.Payload) > 0 || s.RetainAsPublished // only a late message can be a deletion
 	if d.qos > 0 {
 		rd.out.send(rec, &d)
 	} else if !rd.out.order.holdReplayedLocked(r, rec, &d) {

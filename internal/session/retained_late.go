@@ -12,10 +12,9 @@ import (
 // appears among the retained messages. A client that subscribes in between would miss it, because
 // the message precedes the subscription's start position and FindRetained does not return it yet.
 //
-// The store reports such a message later, through store.Events.RetainedLate. If the subscription's
-// retained messages are still being sent, the message is sent as one of them. Otherwise it is sent
-// like a message that was published after SUBSCRIBE. A session that is offline at that point does
-// not receive it.
+// The store reports such a message later, through store.Events.RetainedLate. It is sent as a
+// retained message, because newer messages on its topic may have arrived meanwhile, and the client
+// must not take it for their successor. A session that is offline at that point does not get it.
 
 // maxLateRetained limits the number of pending replays per connection. Each late retained message
 // counts as one replay. A client that reaches the limit is not reading, so further late messages
