@@ -41,8 +41,11 @@ func (s *subscription) mayGet(m *message) bool {
 		window.from -= s.replay + timerSlack
 	}
 	site := s.session.device.site
-	if site.unreachable.overlaps(span{s.requested.from - site.grace(), s.requested.to}) {
-		window.from -= time.Minute // see docs/reference/guarantees.md
+	start := window.from
+	for _, outage := range site.unreachable { // see docs/reference/guarantees.md
+		if outage.overlaps(span{s.requested.from - site.grace(), s.requested.to}) {
+			window.from = min(window.from, min(start, outage.from)-time.Minute)
+		}
 	}
 	return s.mayCover(m) && (window.overlaps(m.publishedAt(site)) || s.rewinds().mayRepeat(m, site))
 }
