@@ -162,6 +162,16 @@ func orderKind(m *message) string {
 	return "out of order"
 }
 
+// mayEndWithBacklog reports whether m may have been waiting for room in the send window when the
+// subscription that gave it a QoS above 0 ended. A QoS 0 subscription has no backlog to take it.
+func (o *oracle) mayEndWithBacklog(s *session, m *message, pending span) bool {
+	return slices.ContainsFunc(s.subscriptions, func(sub *subscription) bool {
+		ends := span{sub.certain.to, sub.possible.to}
+		return !sub.shared() && min(m.qos, sub.qos) > 0 && sub.mayGet(m) && ends.overlaps(pending) &&
+			o.mayBeInBacklog(&delivery{session: s, message: m, qos: min(m.qos, sub.qos)}, max(ends.from, pending.from))
+	})
+}
+
 // checkCompleteness checks that the session received every message that it was entitled to, as soon
 // as both its client and the broker were able.
 func (o *oracle) checkCompleteness(s *session) {
@@ -180,6 +190,7 @@ func (o *oracle) checkCompleteness(s *session) {
 			case reasons != 0 && len(s.deliveriesOf(m)) == 0:
 				o.noteMiss(miss{m, s, reasons, pending.to})
 			case reasons != 0:
+			case len(got) == 0 && qos == 0 && o.mayEndWithBacklog(s, m, pending):
 			case len(got) == 0 && qos == 0:
 				o.report("QoS 0 message lost", "%s kept up, but never received %v", d.name, m)
 			case len(got) == 0:

@@ -32,9 +32,9 @@ func (o *oracle) mayBeInBacklog(d *delivery, t instant) bool {
 			return true
 		}
 	}
-	count, size := 0, 0
+	count, size := int(min(d.qos, 1)), d.message.size
 	for _, e := range d.session.deliveries {
-		if e.sent.overlaps(during) || e == d {
+		if e != d && e.sent.overlaps(during) {
 			count, size = count+int(min(e.qos, 1)), size+e.message.size
 		}
 	}
