@@ -313,16 +313,17 @@ func (w *Writer) Outage() error {
 	return nil
 }
 
-// Written returns the view's offset just after the last message that this node wrote. That message
-// may become readable slightly after the broker has acknowledged it.
+// Written returns the view's offset just after this node's last confirmed message, so it covers
+// every record whose Done has reported success. That message may become readable slightly after the
+// broker has acknowledged it.
 func (w *Writer) Written() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.written
 }
 
-// Flush closes the Writer, so that later records are rejected. It waits up to d for the queued
-// records to be written, and reports whether they were.
+// Flush closes the Writer, so that later records are rejected. It waits up to d for the broker to
+// store the queued records, and reports whether it did. It does not wait for their confirmation.
 func (w *Writer) Flush(d time.Duration) bool {
 	w.mu.Lock()
 	w.closed = true

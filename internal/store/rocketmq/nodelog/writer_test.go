@@ -68,6 +68,7 @@ func TestRecordsAccumulateDuringOutage(t *testing.T) {
 		if got := stored(t, p); !slices.Equal(got, []string{"a", "b c"}) {
 			t.Errorf("stored: %q", got)
 		}
+		synctest.Wait() // Flush does not wait for the confirmation, which advances Written.
 		if _, err := w.Failure(); err != nil || w.Written() != 2 {
 			t.Errorf("after two messages: error %v, written up to %d", err, w.Written())
 		}
