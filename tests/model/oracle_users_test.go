@@ -207,11 +207,20 @@ func (o *oracle) checkRevocation(l *login) {
 			if c.keeps() || o.mayLose(c) { // a timer ends the connections of an old password
 				stale.to = stale.from + userLag
 			}
-			if l.opened.to < stale.from && stale.to < min(l.ended, o.end) && !o.validity(l, o.windowOf(stale)).ever {
+			if l.opened.to < stale.from && stale.to < min(l.ended, o.end) && !o.mayStay(l, stale) {
 				o.report("revoked user still connected", "%v, at %v", l, stale.to)
 			}
 		}
 	}
+}
+
+// mayStay reports whether the password of a login may be valid during a span, or may have ended so
+// recently that its timer is not due yet.
+func (o *oracle) mayStay(l *login, during span) bool {
+	due := func(c *userChange) instant { return o.dueOn(l.node, c) }
+	return slices.ContainsFunc(o.accounts(l.user, l.password, o.windowOf(during), due), func(a account) bool {
+		return a.current == l.password || a.keptTo != span{} && during.to <= a.keptTo.to+time.Millisecond+userLag
+	})
 }
 
 // hashedTwice reports whether a connection ended while two changes were merged that had both set
