@@ -49,10 +49,12 @@ func (n waitingNode) pass(samples int, each func()) {
 	}
 }
 
+// publish returns once the messages have been routed, which may be after their PUBACK.
 func (n waitingNode) publish(topic string, count int) {
 	for range count {
 		n.back.Publish(topic, "x", 1)
 	}
+	synctest.Wait()
 }
 
 // want matches each problem's name, link and text against a regular expression.
