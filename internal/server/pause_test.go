@@ -18,11 +18,18 @@ import (
 type pausable struct {
 	*pulse.Pulse
 	offset atomic.Int64 // clock offset in nanoseconds
+	asked  atomic.Bool  // the gate has read the clock since the pause
 }
 
 func newPausable() *pausable {
 	s := &pausable{}
-	s.Pulse = pulse.New(time.Hour, func() time.Time { return time.Now().Add(time.Duration(s.offset.Load())) })
+	s.Pulse = pulse.New(time.Hour, func() time.Time {
+		offset := time.Duration(s.offset.Load())
+		if offset > 0 {
+			s.asked.Store(true)
+		}
+		return time.Now().Add(offset)
+	})
 	return s
 }
 
@@ -50,8 +57,8 @@ func TestPausedProcess(t *testing.T) {
 		p.pause()
 		send(t, client, received)
 		send(t, client, pingreq)
-		r.conn.Send(queued)
 		testutil.Eventually(t, "the input was read", func() bool { return h.Stats().BytesIn > in })
+		r.conn.Send(queued) // not earlier, because a loop that waits to write reads nothing
 		if got := r.got(); len(got) != handled {
 			t.Errorf("packets were handled while the gate was closed: %q", got[handled:])
 		}
@@ -66,6 +73,24 @@ func TestPausedProcess(t *testing.T) {
 		if got := r.got()[handled:]; len(got) != 2 {
 			t.Errorf("handled %q, want 2 packets", got)
 		}
+	}
+}
+
+// Output waits for the gate even if no input does.
+func TestOutputDuringPause(t *testing.T) {
+	for _, blocking := range []bool{false, true} {
+		p := newPausable()
+		h := start(t, Options{Pulse: p.Pulse, NoLoops: blocking}, nil)
+		client, r := h.connect()
+		testutil.Eventually(t, "CONNACK is counted", func() bool { return h.Stats().BytesOut == uint64(len(connack)) })
+		p.pause()
+		r.conn.Send(pingresp)
+		testutil.Eventually(t, "the writer has reached the gate", p.asked.Load)
+		if n := h.Stats().BytesOut - uint64(len(connack)); n > 0 {
+			t.Errorf("%d bytes were written while the gate was closed", n)
+		}
+		p.Close()
+		expect(t, client, pingresp)
 	}
 }
 
