@@ -121,14 +121,18 @@ func saturate(t *testing.T, h *harness, r *recorder) (sent int) {
 // Drained is called once for each time that the queue was full, and no data is lost.
 func TestSlowReaderDrains(t *testing.T) {
 	bothModes(t, func(t *testing.T, o Options) {
+		// The kernel's buffers must be too small to drain the queue by themselves.
+		o.HighWater = 16 << 20
 		h := start(t, o, nil)
 		c, r := h.connect()
+		testutil.Must(t, c.(*net.TCPConn).SetReadBuffer(256<<10))
 		for round := range int64(3) {
 			sent := fill(r)
 			if !r.conn.Full() || r.drained.Load() != round {
 				t.Fatalf("round %d: drained %d times before anything was read", round, r.drained.Load())
 			}
-			if q := h.Stats().Queued; q > int64(h.opts.HighWater)*2 {
+			// The mark excludes the write in progress, and memory comes in whole chunks.
+			if q := h.Stats().Queued; q > int64(h.opts.HighWater+turnBytes+4*largeChunk) {
 				t.Errorf("%d bytes are queued", q)
 			}
 			_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
