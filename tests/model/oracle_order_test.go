@@ -12,6 +12,9 @@ func (o *oracle) mustPrecede(d, other *delivery) bool {
 		return m.precedes(n)
 	case m.from != n.from || m.from.site != d.session.device.site || !m.precedesAtAnyQoS(n):
 		return false
+	// A full disk ends an MQTT 3 connection, and even a QoS 2 message is then stored at its resend.
+	case m.qos != n.qos && m.copies > 1 && m.arrived.overlaps(n.arrived) && o.mayBeFull(m.arrived):
+		return false
 	// Catch-up can read a batch from the log while the router is still delivering that batch.
 	case d.qos == 0 && other.qos > 0 && d.sent.overlaps(other.sent) && o.mayBeInBacklog(other, other.sent.to):
 		return false
