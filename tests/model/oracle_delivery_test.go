@@ -162,11 +162,26 @@ func orderKind(m *message) string {
 	return "out of order"
 }
 
+// endOfBacklog returns when s may have lost its backlog. A renewal above QoS 0 takes it over.
+func (s *subscription) endOfBacklog() span {
+	ends, all := span{s.certain.to, s.possible.to}, s.session.subscriptions
+	for _, next := range all[slices.Index(all, s)+1:] {
+		switch {
+		case next.name != s.name || next.certain.from > ends.to || next.certain.from == never:
+		case next.qos == 0:
+			return span{ends.from, next.certain.from}
+		default:
+			ends.from = max(ends.from, next.certain.to)
+		}
+	}
+	return ends
+}
+
 // mayEndWithBacklog reports whether m may have been waiting for room in the send window when the
 // subscription that gave it a QoS above 0 ended. A QoS 0 subscription has no backlog to take it.
 func (o *oracle) mayEndWithBacklog(s *session, m *message, pending span) bool {
 	return slices.ContainsFunc(s.subscriptions, func(sub *subscription) bool {
-		ends := span{sub.certain.to, sub.possible.to}
+		ends := sub.endOfBacklog()
 		return !sub.shared() && min(m.qos, sub.qos) > 0 && sub.mayGet(m) && ends.overlaps(pending) &&
 			o.mayBeInBacklog(&delivery{session: s, message: m, qos: min(m.qos, sub.qos)}, max(ends.from, pending.from))
 	})

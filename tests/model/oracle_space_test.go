@@ -108,10 +108,11 @@ func (o *oracle) mayBeFull(during span) bool {
 // message was due, and still did shortly before it arrived. The device's acknowledgments are behind
 // them on the connection, so its window stays full.
 func (o *oracle) mayWaitForSpace(d *device, due span, arrived instant) bool {
+	const maxWait = 5 * time.Second // "a few seconds at a time"
 	var waits spans
 	for _, m := range where(o.messages, func(m *message) bool { return m.from == d && m.answered != never }) {
 		if waited := (span{m.sent.to, m.answered}); waited.from < waited.to && o.mayBeFull(waited) {
-			waits = append(waits, waited)
+			waits = append(waits, span{waited.from, min(waited.to, waited.from+maxWait)})
 		}
 	}
 	return waits.overlaps(due) && waits.overlaps(span{arrived - d.site.grace(), arrived})
