@@ -115,6 +115,8 @@ func (c *client) onPublish(p *mqtt.Publish) {
 			provenance: c.w.provenanceOf(p),
 		})
 		c.onCommand(c.w.messages[id], p)
+	} else if s := c.conn.session; p.QoS > 0 {
+		s.unidentified = append(s.unidentified, span{min(c.stalled, c.w.now()), c.w.now()})
 	}
 	switch p.QoS {
 	case 1:

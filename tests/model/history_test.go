@@ -131,6 +131,7 @@ type session struct {
 	connections   []*connection
 	subscriptions []*subscription
 	deliveries    []*delivery
+	unidentified  spans // deliveries with QoS 1 or 2 that name no message, such as empty ones
 }
 
 func (s *session) lastConnection() *connection { return s.connections[len(s.connections)-1] }

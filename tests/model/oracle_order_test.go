@@ -35,7 +35,7 @@ func (o *oracle) mayBeInBacklog(d *delivery, t instant) bool {
 			return true
 		}
 	}
-	count, size := int(min(d.qos, 1)), d.message.size
+	count, size := int(min(d.qos, 1))+len(where(d.session.unidentified, during.overlaps)), d.message.size
 	for _, e := range d.session.deliveries {
 		if e != d && e.sent.overlaps(during) {
 			count, size = count+int(min(e.qos, 1)), size+e.message.size
