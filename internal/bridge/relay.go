@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 const (
@@ -45,6 +46,9 @@ type relay struct {
 	saveNow bool            // the state has to be saved before more is written to the remote broker
 	// the stored facts include the remote values, which a connection makes obsolete
 	savedOffline bool
+
+	followsOtherName bool             // see Config.followsOtherName
+	importedEnds     []store.Position // the end of the imported backlog, if there is one
 
 	taken    []session.Delivery
 	outbox   outbox
@@ -93,30 +97,36 @@ type dialResult struct {
 
 // Serve implements consumer.Spec.
 func (c *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
-	marks, err := findOtherNames(a.Options.Store, &a.Session.Before)
+	followsOtherName, err := c.followsOtherName(a.Options.Store, &a.Session.Before)
 	if err != nil {
 		a.Session.Close(err)
 		return err
 	}
-	r := newRelay(c, a, marks)
+	r := newRelay(c, a, followsOtherName)
 	err = r.run(ctx)
 	a.Session.Close(err)
 	r.workers.Wait()
 	return err
 }
 
-func newRelay(c *Config, a *consumer.Attachment, marks []string) *relay {
-	facts := a.Session.Before.Facts()
+func newRelay(c *Config, a *consumer.Attachment, followsOtherName bool) *relay {
+	facts, marks := a.Session.Before.Facts(), []string(nil)
+	if followsOtherName { // as after a removal
+		marks = []string{store.StaleFact, store.RolledBackFact}
+	}
 	r := &relay{
 		Attachment: a, config: c, state: loadState(slices.Concat(facts, marks)), saved: map[string]bool{},
 		inbox: inbox{ready: map[reply]bool{}, retained: map[uint16]string{}},
 		aside: aside{streaks: map[string]streak{}}, pacer: pacer{fixed: float64(c.MaxPublishRate)},
-		outbox: outbox{changes: map[string]int{}},
+		outbox: outbox{changes: map[string]int{}}, followsOtherName: followsOtherName,
 		dialer: dialer{config: c, maxPacket: a.Options.MaxPacket, dialTCP: a.Options.Dial, known: map[int]terms{}},
 		redial: time.NewTimer(0), ping: time.NewTicker(c.KeepAlive), backoff: c.ReconnectMin,
 		alarm: time.NewTimer(0), now: time.Now(), progressAt: time.Now(),
 	}
 	r.out, r.in = routesOf(c.Rules)
+	if b, found := a.Session.Before.Imported(); found {
+		r.importedEnds = []store.Position{{Queue: b.Queue, Offset: b.To}}
+	}
 	for _, f := range facts {
 		r.saved[f] = true
 	}

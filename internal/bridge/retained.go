@@ -122,8 +122,12 @@ func (r *relay) noteUnretained(name string) {
 
 // keepsRetain reports whether a message that the session has just delivered is a change.
 func (r *relay) keepsRetain(m *message) bool {
-	replayed := m.QoS > 0 && len(r.replayEnds) > 0 && cursor.Below(r.Session.Position(m.PacketID), r.replayEnds)
-	if !m.Dup && !replayed {
+	isBelow := func(ends []store.Position) bool {
+		return m.QoS > 0 && len(ends) > 0 && cursor.Below(r.Session.Position(m.PacketID), ends)
+	}
+	replayed := isBelow(r.replayEnds)
+	// An export does not say which messages had been sent before.
+	if !m.Dup && !replayed && !isBelow(r.importedEnds) {
 		return true
 	}
 	t, _ := r.topicOf(m.Topic)

@@ -104,8 +104,10 @@ func (r *relay) continueSetup() {
 
 // sessionAddress identifies the session at one of the configured addresses.
 func (r *relay) sessionAddress(i int) string {
-	return r.config.Addresses[i].HostPort + " " + r.config.ClientID
+	return r.config.sessionAt(r.config.Addresses[i])
 }
+
+func (c *Config) sessionAt(a Address) string { return a.HostPort + " " + c.ClientID }
 
 // leaveSession takes the incoming packet IDs of the last remote session out of the local session,
 // unless the new connection resumes that session. It reports whether that has succeeded.

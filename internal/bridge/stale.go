@@ -29,44 +29,55 @@ func (c *Config) fingerprint() string {
 	return fact{kind: factRules, a: xxhash.Sum64String(text)}.String()
 }
 
-// findOtherNames returns the facts that a removal adds, if a bridge with another name may have used
-// one of the remote sessions since this one stopped. A cluster takes minutes to notice a removal.
-func findOtherNames(st consumer.Store, before *store.Session) (marks []string, err error) {
+// followsOtherName reports whether a bridge with another name may have used one of the remote
+// sessions since this one stopped. The mark of a removal usually says so. But a cluster takes
+// minutes to notice a removal, and an imported session has that mark in any case.
+func (c *Config) followsOtherName(st consumer.Store, before *store.Session) (bool, error) {
 	const maxConsumers = 1000
-	if !st.Clustered() {
-		return nil, nil
-	}
 	own := loadState(before.Facts())
+	if before.Client == "" || !st.Clustered() && !own.isBlank() {
+		return false, nil
+	}
 	isShared := func(s *remoteSession) bool { return own.sessions.find(s.address) != nil }
+	if own.isBlank() {
+		isShared = func(s *remoteSession) bool {
+			return slices.ContainsFunc(c.Addresses, func(a Address) bool { return c.sessionAt(a) == s.address })
+		}
+	}
 	found, _, err := st.Clients(&store.ClientQuery{Prefix: store.ConsumerPrefix, Limit: maxConsumers})
-	for _, c := range found {
+	for _, info := range found {
 		// If the other name is expiring, then this one was missing long enough to be marked.
-		if c.Client == before.Client || c.ExpiresAt != 0 || store.KindOf(c.Client) != store.KindBridge {
+		isMarked := info.ExpiresAt != 0 && !own.isBlank()
+		if info.Client == before.Client || isMarked || store.KindOf(info.Client) != store.KindBridge {
 			continue
 		}
-		s, err := st.Load(c.Client)
+		s, err := st.Load(info.Client)
 		if err != nil {
-			return nil, err
+			return false, err
 		} else if s == nil {
 			continue
 		}
 		other := loadState(s.Facts())
 		ranLater := other.stoppedAt == 0 || other.stoppedAt > max(own.stoppedAt, before.Created)
 		if ranLater && slices.ContainsFunc(other.sessions.all, isShared) {
-			return []string{store.StaleFact, store.RolledBackFact}, nil
+			return true, nil
 		}
 	}
-	return nil, err
+	return false, err
+}
+
+// isBlank reports whether the bridge is new, renamed or imported, or its broker keeps nothing on
+// disk.
+func (s *state) isBlank() bool {
+	return len(s.sessions.all) == 0 && !slices.ContainsFunc(s.marks, isFingerprint)
 }
 
 // reviewState marks the state as stale if an operator has intervened. It returns false if the
 // session has failed.
 func (r *relay) reviewState() bool {
-	before := &r.Session.Before
+	before, isBlank := &r.Session.Before, r.isBlank()
 	rolledBack := slices.Contains(r.marks, store.RolledBackFact)
 	backlogChanged := slices.Contains(r.marks, store.StaleFact)
-	// The bridge is new, renamed or imported, or its broker keeps nothing on disk.
-	isBlank := len(r.sessions.all) == 0 && !slices.ContainsFunc(r.marks, isFingerprint)
 	if backlogChanged || isBlank || r.wasEdited() {
 		r.mirror.Distrust(mirror.Lost | mirror.Stale)
 	}
@@ -78,7 +89,8 @@ func (r *relay) reviewState() bool {
 		end.Offset--
 		return len(before.Inflight) == 0 && cursor.Below(end, before.Cursor)
 	})
-	if (backlogChanged || rolledBack) && !isBlank { // a bridge that has never run has sent nothing
+	// A bridge that has never run has sent nothing, except under another name.
+	if (backlogChanged || rolledBack) && !isBlank || r.followsOtherName {
 		r.replayEnds = r.Session.BacklogEnds()
 	}
 	// A rewind, a discard and an edit keep the record of the open exchanges intact.
@@ -137,11 +149,15 @@ func (r *relay) findStaleChanges() {
 	}
 }
 
-// needOfImported returns the need for a change in an imported backlog. An export holds only
-// unacknowledged messages, so the change is no replay, although the import has set store.StaleFact.
+// needOfImported returns the need for a change in an imported backlog, or 0. An export holds only
+// unacknowledged messages, so the change counts as new, although the import has set
+// store.StaleFact. But a rewind before the export may have added changes that the remote broker has
+// replaced since.
 func (r *relay) needOfImported(change *store.Record) mirror.Need {
 	switch current, err := r.findRetained(change.Topic); {
 	case err != nil:
+	case r.Session.IsIncoming(current):
+		return 0
 	case bytes.Equal(current.Payload, change.Payload) && slices.Contains(r.marks, store.StaleFact):
 		return mirror.Missed
 	case len(current.Payload) == 0 && len(change.Payload) > 0: // either side may have deleted it
