@@ -138,7 +138,12 @@ func (r *reclaimer) takeSteps(a space.Attempt) (_ space.Attempt, err error) {
 // shortage returns how many bytes should be freed so that n bytes can be written. Any goroutine may
 // call it.
 func (r *reclaimer) shortage(n int64) int64 {
-	return r.ledger.Usage().Shortage(n, r.log.allSegments()[0].size.Load())
+	var largest int64
+	for _, seg := range r.log.allSegments() {
+		largest = max(largest, seg.size.Load())
+	}
+	// The writer may preallocate space before the reclaimer gets to use it.
+	return r.ledger.Usage().Shortage(n, largest+maxZeros)
 }
 
 // measureShortage is like shortage, but first takes the space that costs no message. The space that

@@ -110,10 +110,10 @@ func (u Usage) required(n int64) int64 { return max(u.Reserve, u.Reserve/2+n) }
 func (u Usage) Lacks(n int64) bool { return u.Available() < u.required(n) }
 
 // Shortage returns how many bytes should be freed so that n bytes can be written. It aims for some
-// headroom, so that publishers do not have to wait, and so that the pending messages of the oldest
-// segment can still be copied.
-func (u Usage) Shortage(n, oldestSegment int64) int64 {
-	target := max(u.Reserve, oldestSegment) + min(u.Reserve/2, 2*u.Segment)
+// headroom, so that publishers do not have to wait, and so that forCopy bytes remain for a
+// segment's pending messages. A segment that cannot be copied keeps later ones from being deleted.
+func (u Usage) Shortage(n, forCopy int64) int64 {
+	target := max(u.Reserve, forCopy) + min(u.Reserve/2, 2*u.Segment)
 	return max(target, u.required(n)) - u.Available()
 }
 
