@@ -97,20 +97,21 @@ type dialResult struct {
 
 // Serve implements consumer.Spec.
 func (c *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
-	followsOtherName, err := c.followsOtherName(a.Options.Store, &a.Session.Before)
+	facts := a.Session.Before.Facts()
+	followsOtherName, err := c.followsOtherName(a.Options.Store, &a.Session.Before, facts)
 	if err != nil {
 		a.Session.Close(err)
 		return err
 	}
-	r := newRelay(c, a, followsOtherName)
+	r := newRelay(c, a, facts, followsOtherName)
 	err = r.run(ctx)
 	a.Session.Close(err)
 	r.workers.Wait()
 	return err
 }
 
-func newRelay(c *Config, a *consumer.Attachment, followsOtherName bool) *relay {
-	facts, marks := a.Session.Before.Facts(), []string(nil)
+func newRelay(c *Config, a *consumer.Attachment, facts []string, followsOtherName bool) *relay {
+	var marks []string
 	if followsOtherName { // as after a removal
 		marks = []string{store.StaleFact, store.RolledBackFact}
 	}

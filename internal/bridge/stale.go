@@ -32,14 +32,15 @@ func (c *Config) fingerprint() string {
 // followsOtherName reports whether a bridge with another name may have used one of the remote
 // sessions since this one stopped. The mark of a removal usually says so. But a cluster takes
 // minutes to notice a removal, and an imported session has that mark in any case.
-func (c *Config) followsOtherName(st consumer.Store, before *store.Session) (bool, error) {
+func (c *Config) followsOtherName(st consumer.Store, before *store.Session, facts []string) (bool, error) {
 	const maxConsumers = 1000
-	own := loadState(before.Facts())
-	if before.Client == "" || !st.Clustered() && !own.isBlank() {
+	isBlank := !slices.ContainsFunc(facts, showsRun)
+	if before.Client == "" || !st.Clustered() && !isBlank {
 		return false, nil
 	}
+	own := loadState(facts)
 	isShared := func(s *remoteSession) bool { return own.sessions.find(s.address) != nil }
-	if own.isBlank() {
+	if isBlank {
 		isShared = func(s *remoteSession) bool {
 			return slices.ContainsFunc(c.Addresses, func(a Address) bool { return c.sessionAt(a) == s.address })
 		}
@@ -47,7 +48,7 @@ func (c *Config) followsOtherName(st consumer.Store, before *store.Session) (boo
 	found, _, err := st.Clients(&store.ClientQuery{Prefix: store.ConsumerPrefix, Limit: maxConsumers})
 	for _, info := range found {
 		// If the other name is expiring, then this one was missing long enough to be marked.
-		isMarked := info.ExpiresAt != 0 && !own.isBlank()
+		isMarked := info.ExpiresAt != 0 && !isBlank
 		if info.Client == before.Client || isMarked || store.KindOf(info.Client) != store.KindBridge {
 			continue
 		}
@@ -66,16 +67,18 @@ func (c *Config) followsOtherName(st consumer.Store, before *store.Session) (boo
 	return false, err
 }
 
-// isBlank reports whether the bridge is new, renamed or imported, or its broker keeps nothing on
-// disk.
-func (s *state) isBlank() bool {
-	return len(s.sessions.all) == 0 && !slices.ContainsFunc(s.marks, isFingerprint)
+// showsRun reports whether a fact shows that the bridge has run. There is none if the bridge is
+// new, renamed or imported, or if its broker keeps nothing on disk.
+func showsRun(text string) bool {
+	f, ok := parseFact(text)
+	return ok && (f.kind == factSession || f.kind == factRules)
 }
 
 // reviewState marks the state as stale if an operator has intervened. It returns false if the
 // session has failed.
 func (r *relay) reviewState() bool {
-	before, isBlank := &r.Session.Before, r.isBlank()
+	before := &r.Session.Before
+	isBlank := !slices.ContainsFunc(slices.Collect(maps.Keys(r.saved)), showsRun)
 	rolledBack := slices.Contains(r.marks, store.RolledBackFact)
 	backlogChanged := slices.Contains(r.marks, store.StaleFact)
 	if backlogChanged || isBlank || r.wasEdited() {
