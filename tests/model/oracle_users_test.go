@@ -134,10 +134,15 @@ func (o *oracle) accounts(user, password string, during window, due func(*userCh
 	return slices.Collect(maps.Keys(states))
 }
 
+// accountsFor returns the states that the user of a login may have on its node.
+func (o *oracle) accountsFor(l *login, during window) []account {
+	return o.accounts(l.user, l.password, during, func(c *userChange) instant { return o.dueOn(l.node, c) })
+}
+
 // validity tells whether the password of a login was valid on its node.
 func (o *oracle) validity(l *login, during window) permission {
 	p := permission{always: true}
-	for _, a := range o.accounts(l.user, l.password, during, func(c *userChange) instant { return o.dueOn(l.node, c) }) {
+	for _, a := range o.accountsFor(l, during) {
 		keptTo := a.keptTo.widen(time.Millisecond) // the precision of stored times
 		p.always = p.always && (a.current == l.password || during.to < keptTo.from)
 		p.ever = p.ever || a.current == l.password || during.from < keptTo.to
@@ -217,8 +222,7 @@ func (o *oracle) checkRevocation(l *login) {
 // mayStay reports whether the password of a login may be valid during a span, or may have ended so
 // recently that its timer is not due yet.
 func (o *oracle) mayStay(l *login, during span) bool {
-	due := func(c *userChange) instant { return o.dueOn(l.node, c) }
-	return slices.ContainsFunc(o.accounts(l.user, l.password, o.windowOf(during), due), func(a account) bool {
+	return slices.ContainsFunc(o.accountsFor(l, o.windowOf(during)), func(a account) bool {
 		return a.current == l.password || a.keptTo != span{} && during.to <= a.keptTo.to+time.Millisecond+userLag
 	})
 }
