@@ -93,7 +93,8 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 	}
 	remove := func() error { return nil }
 	if cfg.Store.DataDir == tempDirPlaceholder {
-		if cfg.Store.DataDir, err = os.MkdirTemp("", "rocketmqtt-"); err != nil {
+		cfg.Store.DataDir, err = os.MkdirTemp("", "rocketmqtt-")
+		if err != nil {
 			return nil, fmt.Errorf("rocketmqtt: %w", err)
 		}
 		cfg.Store.SyncFlush = false // the data does not need to survive a power loss

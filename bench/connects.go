@@ -105,7 +105,8 @@ func (b *bench) connect(m *meter, s load.Connects, end func(*load.Connected)) (*
 	if r != nil {
 		defer end(r)
 	}
-	if err = errors.Join(err, m.err); err != nil {
+	err = errors.Join(err, m.err)
+	if err != nil {
 		return nil, err
 	}
 	if r.Done == 0 {

@@ -70,7 +70,8 @@ func (b *bench) settledMemory(p *peer.Process) (rss int64, err error) {
 	var last int64
 	for range 10 {
 		time.Sleep(step)
-		if rss, _, err = peer.Memory(p.PID()); err != nil {
+		rss, _, err = peer.Memory(p.PID())
+		if err != nil {
 			return 0, err
 		}
 		if rss <= last && last-rss < rss/200 {

@@ -167,7 +167,8 @@ func growNodes(b *bench, n int) (*step, error) {
 		}
 		return f.load(f.meter(nodes...), s, func(r *load.Result) uint64 { return r.Delivered })
 	})
-	if err = errors.Join(err, cluster.Close()); err != nil {
+	err = errors.Join(err, cluster.Close())
+	if err != nil {
 		return nil, err
 	}
 	return &step{n: n, memory: o.memory, deliveries: o}, nil
@@ -189,7 +190,8 @@ func (b *bench) grow(ctx context.Context, o options) error {
 	}
 	c := &capacity{machine: m, steps: map[string][]step{}, failures: map[string]string{}, base: map[string]*outcome{}}
 	for _, name := range baseScenarios() {
-		if c.base[name], err = b.try(matching(name)[0], kinds[0]); err != nil {
+		c.base[name], err = b.try(matching(name)[0], kinds[0])
+		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -250,7 +252,8 @@ func (b *bench) growTo(g growth, k peer.Kind, n int) (s *step, err error) {
 	if deliver == nil {
 		deliver = func(b *bench, p *peer.Process, _ int) (*outcome, error) { return rateScenario(1, rate1).run(b, p) }
 	}
-	if s.deliveries, err = deliver(b, p, n); err != nil {
+	s.deliveries, err = deliver(b, p, n)
+	if err != nil {
 		return nil, err
 	}
 	if g.persistent {

@@ -105,7 +105,8 @@ func compare(o options) error {
 	}
 	var r results
 	if all := matching(o.filter); len(all) > 0 {
-		if r.brokers, r.charts, err = b.compareBrokers(ctx, all, o); err != nil {
+		r.brokers, r.charts, err = b.compareBrokers(ctx, all, o)
+		if err != nil {
 			return err
 		}
 	}
@@ -176,7 +177,8 @@ func build(o options, dir string, kinds []peer.Kind) error {
 	slices.Sort(programs)
 	if o.binary != "" {
 		binary, err := filepath.Abs(o.binary)
-		if err = errors.Join(err, os.Symlink(binary, filepath.Join(dir, peer.Ours))); err != nil && !errors.Is(err, os.ErrExist) {
+		err = errors.Join(err, os.Symlink(binary, filepath.Join(dir, peer.Ours)))
+		if err != nil && !errors.Is(err, os.ErrExist) {
 			return err
 		}
 		programs = slices.DeleteFunc(programs, func(p string) bool { return p == peer.Ours })

@@ -141,7 +141,8 @@ func (b *bench) run(p *peer.Process, s load.Spec) (*outcome, error) {
 func (b *bench) load(m *meter, s load.Spec, count func(*load.Result) uint64) (*outcome, error) {
 	s.Warmup, s.Measure, s.Timeout, s.OnMeasure = warmup, cmp.Or(s.Measure, b.measure), cmp.Or(b.timeout, defaultTimeout), m.record
 	r, err := load.Run(s)
-	if err = errors.Join(err, m.err); err != nil {
+	err = errors.Join(err, m.err)
+	if err != nil {
 		return nil, err
 	}
 	n := count(r)
@@ -172,7 +173,7 @@ func (b *bench) fetch(p *peer.Process, s load.Spec) (*outcome, error) {
 	defer func() { b.once = false }()
 	var all []*outcome
 	var values, costs, generator, others []float64
-	for end := time.Now().Add(b.measure); len(all) == 0 || !b.once && time.Now().Before(end); {
+	for end := time.Now().Add(b.measure); len(all) == 0 || (!b.once && time.Now().Before(end)); {
 		o, err := b.run(p, s)
 		if err != nil {
 			return nil, err

@@ -115,7 +115,7 @@ func (u unit) ratio(a, ours float64) string {
 		return "-"
 	}
 	r := fmt.Sprintf("%.2f", a/ours)
-	if u.lowerIsBetter && a/ours < 0.98 || !u.lowerIsBetter && a/ours > 1.02 {
+	if (u.lowerIsBetter && a/ours < 0.98) || (!u.lowerIsBetter && a/ours > 1.02) {
 		return "**" + r + "**"
 	}
 	return r

@@ -90,7 +90,8 @@ func takeOver(clean bool) func(*testbed) (*outcome, error) {
 func (f *testbed) bareEcho() (*outcome, error) {
 	m := f.meter()
 	r, err := f.cluster.Tail(rocketmq.Tail{Payload: clusterPayload, Warmup: warmup, Measure: f.measure, OnMeasure: m.record})
-	if err = errors.Join(err, m.err); err != nil {
+	err = errors.Join(err, m.err)
+	if err != nil {
 		return nil, err
 	}
 	return medianDelivery(tailOutcome(m, r)), nil

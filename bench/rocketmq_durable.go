@@ -112,7 +112,8 @@ func (f *testbed) floodRetained() (*outcome, error) {
 func (f *testbed) bareRoundTrips() (*outcome, error) {
 	m := f.meter()
 	r, err := f.cluster.Tail(rocketmq.Tail{Payload: clusterPayload, Warmup: warmup, Measure: f.measure, OnMeasure: m.record})
-	if err = errors.Join(err, m.err); err != nil {
+	err = errors.Join(err, m.err)
+	if err != nil {
 		return nil, err
 	}
 	if r.Delivered == 0 {

@@ -164,7 +164,8 @@ func (f *testbed) bareLatency(rate float64) (*outcome, error) {
 	r, err := f.cluster.Tail(rocketmq.Tail{
 		Rate: rate, Payload: clusterPayload, Warmup: warmup, Measure: lowRateFactor * f.measure, OnMeasure: m.record,
 	})
-	if err = errors.Join(err, m.err); err != nil {
+	err = errors.Join(err, m.err)
+	if err != nil {
 		return nil, err
 	}
 	return atRate(tailOutcome(m, r), rate), nil
@@ -222,7 +223,8 @@ func floodBare(inFlight, batch int, messages func(*testbed) []rocketmq.Message) 
 		r, err := f.cluster.Flood(rocketmq.Flood{
 			MaxInFlight: inFlight, Batch: batch, Messages: messages(f), Warmup: warmup, Measure: f.measure, OnMeasure: m.record,
 		})
-		if err = errors.Join(err, m.err); err != nil {
+		err = errors.Join(err, m.err)
+		if err != nil {
 			return nil, err
 		}
 		if r.Stored == 0 {

@@ -250,7 +250,8 @@ func pubackRun(b *bench, p *peer.Process) (*outcome, error) {
 	pubs, subs := pairs(1)
 	o, err := b.run(p, load.Spec{QoS: 1, Publishers: pubs, Subscribers: subs, Window: 1, Credit: 1})
 	if o != nil {
-		if o.value = float64(o.ack.Quantile(0.5)) / float64(time.Microsecond); o.value == 0 {
+		o.value = float64(o.ack.Quantile(0.5)) / float64(time.Microsecond)
+		if o.value == 0 {
 			return nil, errNoProgress
 		}
 	}

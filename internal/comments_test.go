@@ -33,7 +33,8 @@ func TestCommentsBeginWithTheName(t *testing.T) {
 				continue
 			}
 			first, _, _ := strings.Cut(strings.ReplaceAll(doc.Text(), "\n", " "), " ")
-			if first = strings.TrimSuffix(strings.TrimRight(first, ",.:;"), "'s"); first != name && first != "" {
+			first = strings.TrimSuffix(strings.TrimRight(first, ",.:;"), "'s")
+			if first != name && first != "" {
 				t.Errorf("%s: the comment of %s begins with %q", path, name, first)
 			}
 		}
@@ -69,7 +70,7 @@ func TestPagesNameFilesThatExist(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (d.Name() == "node_modules" || len(d.Name()) > 2 && d.Name()[0] == '.'):
+		case d.IsDir() && (d.Name() == "node_modules" || (len(d.Name()) > 2 && d.Name()[0] == '.')):
 			return fs.SkipDir
 		case strings.HasSuffix(path, ".go"):
 			sources = append(sources, filepath.ToSlash(path))

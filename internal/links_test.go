@@ -53,7 +53,7 @@ func TestLinksFindsProblems(t *testing.T) {
 			manualDir + "old.md": {Data: []byte(movedNotice)},
 			c.file:               {Data: []byte(c.text)},
 		}), "\n")
-		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%s with %q: got %q, want %q", c.file, c.text, got, c.want)
 		}
 	}
@@ -149,7 +149,8 @@ func headingAnchors(text string) (anchors []string) {
 	seen := map[string]int{}
 	for _, m := range markdownHeading.FindAllStringSubmatch(fencedBlock.ReplaceAllString(text, ""), -1) {
 		anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")
-		if seen[anchor]++; seen[anchor] > 1 {
+		seen[anchor]++
+		if seen[anchor] > 1 {
 			anchor = fmt.Sprintf("%s-%d", anchor, seen[anchor]-1)
 		}
 		anchors = append(anchors, anchor)

@@ -36,7 +36,7 @@ func TestMessagesAreExplained(t *testing.T) {
 	explained := map[string]bool{}
 	ours := false // the current table lists messages or reasons
 	for line := range strings.Lines(string(b)) {
-		ours = ours && strings.HasPrefix(line, "|") || strings.HasPrefix(line, "| Message |") || strings.HasPrefix(line, "| Reason |")
+		ours = (ours && strings.HasPrefix(line, "|")) || strings.HasPrefix(line, "| Message |") || strings.HasPrefix(line, "| Reason |")
 		if row, ok := strings.CutPrefix(line, "| `"); ok && ours {
 			text, _, _ := strings.Cut(row, "` |")
 			explained[text] = true

@@ -100,7 +100,8 @@ func TestStyle(t *testing.T) {
 		}
 		if d.IsDir() {
 			hidden := name != "." && d.Name()[0] == '.' && name != ".ci" && name != ".github"
-			if hidden || slices.Contains([]string{"testdata", "node_modules", "data", "dist", "target"}, d.Name()) && name != "tests/dist" {
+			generated := slices.Contains([]string{"testdata", "node_modules", "data", "dist", "target"}, d.Name()) && name != "tests/dist"
+			if hidden || generated {
 				return fs.SkipDir
 			}
 			return nil

@@ -77,7 +77,8 @@ func (c *client) open(n *peer.Process, d *device) (err error) {
 			})
 		}
 	}
-	if c.conn, err = dialer.DialContext(c.l.ctx, "tcp", n.Addr.String()); err != nil {
+	c.conn, err = dialer.DialContext(c.l.ctx, "tcp", n.Addr.String())
+	if err != nil {
 		return err
 	}
 	c.forget = context.AfterFunc(c.l.ctx, func() { _ = c.conn.Close() })
@@ -100,10 +101,11 @@ func (c *client) open(n *peer.Process, d *device) (err error) {
 }
 
 func (c *client) exchange(request []byte, want byte) (p minimqtt.Packet, err error) {
-	if _, err = c.conn.Write(request); err == nil {
+	_, err = c.conn.Write(request)
+	if err == nil {
 		err = c.next(&p, make([]byte, 0, 64))
 	}
-	if err == nil && (p.Kind != want || want == minimqtt.CONNACK && p.Code != 0 || p.Code >= 0x80) {
+	if err == nil && (p.Kind != want || (want == minimqtt.CONNACK && p.Code != 0) || p.Code >= 0x80) {
 		err = fmt.Errorf("got a packet of type %d with code %#x", p.Kind, p.Code)
 	}
 	return p, err
@@ -239,7 +241,8 @@ func (l *lab) flood(n *peer.Process, topic func(dst []byte, i int) []byte) int {
 			c.awaitAcks(sent - floodWindow/2)
 			stamp(payload)
 			for out = out[:0]; sent < int(c.acked.Load())+floodWindow && len(out) < 64<<10; sent++ {
-				if name = topic(name[:0], sent*floodPublishers+p); name == nil {
+				name = topic(name[:0], sent*floodPublishers+p)
+				if name == nil {
 					more = false
 					break
 				}

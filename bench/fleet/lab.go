@@ -63,7 +63,8 @@ type lab struct {
 
 func (b *bench) runScenario(s *scenario, target string, size int) (rows []row, err error) {
 	if target == onRocketMQ && b.cluster == nil {
-		if b.cluster, err = rocketmq.Start(b.base, false, b.divide == 1); err != nil {
+		b.cluster, err = rocketmq.Start(b.base, false, b.divide == 1)
+		if err != nil {
 			return nil, err
 		}
 	}

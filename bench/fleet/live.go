@@ -112,7 +112,8 @@ type loadedNode struct {
 }
 
 func (s *loadedNode) start(l *lab, first string, topics int) {
-	if s.node = l.startNode(s.settings...); s.node == nil {
+	s.node = l.startNode(s.settings...)
+	if s.node == nil {
 		return
 	}
 	s.first, s.topics = first, topics

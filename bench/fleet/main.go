@@ -75,7 +75,8 @@ func run(o options) (err error) {
 		return fmt.Errorf("unknown target %q; valid targets are %s", targets[i], strings.Join(allTargets, ", "))
 	}
 	b := &bench{options: o}
-	if b.base, err = os.MkdirTemp(o.dir, "rocketmqtt-fleet-"); err != nil {
+	b.base, err = os.MkdirTemp(o.dir, "rocketmqtt-fleet-")
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()

@@ -152,7 +152,8 @@ var returning = scenario{
 		}
 
 		l.settle()
-		if n = l.withoutIndex(n); n == nil {
+		n = l.withoutIndex(n)
+		if n == nil {
 			return
 		}
 		t = new(latencies)

@@ -60,7 +60,8 @@ func (b *backupCommand) save(ctx context.Context, stdout io.Writer, meter *archi
 	var cfg *config.Config
 	if b.Console == "" {
 		var err error
-		if cfg, _, err = b.load(); err != nil {
+		cfg, _, err = b.load()
+		if err != nil {
 			return nil, usageError("%w", err)
 		}
 		if b.File != "-" && isInside(filepath.Dir(b.File), cfg.Store.DataDir) {
@@ -133,7 +134,8 @@ func isInside(path, dir string) bool {
 	if err != nil {
 		return false
 	}
-	if path, err = filepath.Abs(path); err != nil {
+	path, err = filepath.Abs(path)
+	if err != nil {
 		return false
 	}
 	for ; ; path = filepath.Dir(path) {

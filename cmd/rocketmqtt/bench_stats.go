@@ -111,7 +111,8 @@ func (h *histogram) percentiles() percentiles {
 	at := func(part float64) float64 {
 		remaining := int64(part * float64(all))
 		for i := range h.counts {
-			if remaining -= h.counts[i].Load(); remaining < 0 {
+			remaining -= h.counts[i].Load()
+			if remaining < 0 {
 				return milliseconds(min(bucketMax(i), longest))
 			}
 		}

@@ -27,7 +27,7 @@ func TestBench(t *testing.T) {
 			if err := json.Unmarshal([]byte(out), &r); err != nil || code != 0 {
 				t.Fatalf("exit status %d: %q %s", code, out, stderr)
 			}
-			if c.sent != 0 && (r.Sent != c.sent || r.Received != c.received) || r.Received == 0 ||
+			if (c.sent != 0 && (r.Sent != c.sent || r.Received != c.received)) || r.Received == 0 ||
 				r.Lost+r.Duplicates+r.OutOfOrder+r.Refused != 0 || r.Latency.P50 <= 0 || r.Latency.Max < r.Latency.P99 {
 				t.Errorf("got %+v, want %+v", r, c)
 			}

@@ -190,7 +190,8 @@ func (n *markedNode) checkProfiles() {
 	}
 	for name, want := range paths {
 		status, body := n.get(n.console, "/debug/pprof/"+name)
-		if expectNoMarker(n.t, map[string]string{name: body}); status != want || body == "" {
+		expectNoMarker(n.t, map[string]string{name: body})
+		if status != want || body == "" {
 			n.t.Errorf("%s: got status %d and %d bytes, want %d", name, status, len(body), want)
 		}
 		if status, _ := n.get(n.exporter, "/debug/pprof/"+name); status != http.StatusNotFound {

@@ -27,7 +27,7 @@ type properties [][]string
 // Decode implements kong.MapperValue. -D takes three arguments, or four for a user property.
 func (all *properties) Decode(ctx *kong.DecodeContext) error {
 	var words []string
-	for len(words) < 3 || len(words) == 3 && words[1] == "user-property" {
+	for len(words) < 3 || (len(words) == 3 && words[1] == "user-property") {
 		word := ctx.Scan.Pop()
 		if word.IsEOL() {
 			return errors.New("expected PACKET NAME VALUE")

@@ -43,7 +43,8 @@ func spawnDaemon() (*exec.Cmd, *os.File, error) {
 		return nil, nil, err
 	}
 	cmd := &exec.Cmd{Path: exe, Args: os.Args, Env: append(os.Environ(), daemonVariable+"=1")}
-	if cmd.SysProcAttr, err = newSession(); err != nil {
+	cmd.SysProcAttr, err = newSession()
+	if err != nil {
 		return nil, nil, err
 	}
 	r, w, err := os.Pipe()

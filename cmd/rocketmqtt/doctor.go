@@ -75,7 +75,8 @@ func (d *doctorCommand) saveBundle(bundle *doctor.Bundle, stdout, stderr io.Writ
 	}
 	defer file.discard()
 	file.makePrivate()
-	if err = bundle.Write(file); err == nil {
+	err = bundle.Write(file)
+	if err == nil {
 		err = file.commit()
 	}
 	if err != nil {

@@ -67,7 +67,8 @@ func (e *exportCommand) save(ctx context.Context, stdout, stderr io.Writer) (*tr
 	out := &archiveFile{Writer: stdout} // unlike a backup, an export is text and suits a terminal
 	if e.File != "-" {
 		var err error
-		if out, err = createArchiveFile(e.File, stdout); err != nil {
+		out, err = createArchiveFile(e.File, stdout)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -89,7 +90,8 @@ func (e *exportCommand) save(ctx context.Context, stdout, stderr io.Writer) (*tr
 	}
 	report, err := transfer.Verify(io.TeeReader(in, to))
 	r.CloseWithError(err)
-	if <-written; err != nil {
+	<-written
+	if err != nil {
 		return nil, err
 	}
 	if err := finish(); err != nil {
@@ -161,7 +163,7 @@ func returnToOwner(dir string, owner fs.FileInfo) error {
 	}
 	defer root.Close() //nolint:errcheck // read-only
 	return fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || !d.IsDir() && !d.Type().IsRegular() {
+		if err != nil || (!d.IsDir() && !d.Type().IsRegular()) {
 			return err
 		}
 		if info, err := d.Info(); err != nil || !isOwnedByRoot(info) {

@@ -32,7 +32,8 @@ func TestEnvironmentOverridesHeapLimit(t *testing.T) {
 		want int64
 	}{{"1GiB", before}, {"", 1 << 40}} {
 		t.Setenv("GOMEMLIMIT", c.env)
-		if limitHeap(1 << 40); debug.SetMemoryLimit(-1) != c.want {
+		limitHeap(1 << 40)
+		if debug.SetMemoryLimit(-1) != c.want {
 			t.Errorf("GOMEMLIMIT=%s: the limit is %d", c.env, debug.SetMemoryLimit(-1))
 		}
 	}

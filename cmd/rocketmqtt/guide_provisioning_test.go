@@ -34,7 +34,8 @@ func TestProvisioningGuide(t *testing.T) {
 		"ROCKETMQTT_MQTT_PORT="+mqtt, "ROCKETMQTT_MQTT_WS_PORT=off", "ROCKETMQTT_EXPORTER_PORT="+porttest.Port(t),
 		"ROCKETMQTT_CONSOLE_ADDRESS=127.0.0.1", "ROCKETMQTT_CONSOLE_PORT="+console)
 	out, err := sh.CombinedOutput()
-	if t.Logf("%s", out); err != nil || !strings.Contains(string(out), "imported 1 user") {
+	t.Logf("%s", out)
+	if err != nil || !strings.Contains(string(out), "imported 1 user") {
 		t.Errorf("the commands failed: %v", err)
 	}
 }

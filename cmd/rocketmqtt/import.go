@@ -81,7 +81,8 @@ func (c *importCommand) run(stdout, stderr io.Writer) (code int) {
 func (c *importCommand) open() (file *io.SectionReader, saved time.Time, err error) {
 	f := os.Stdin
 	if c.File != "-" {
-		if f, err = os.Open(c.File); err != nil {
+		f, err = os.Open(c.File)
+		if err != nil {
 			return nil, saved, errors.Unwrap(err) // the caller adds the name
 		}
 		c.opened = append(c.opened, f)
@@ -118,7 +119,8 @@ func (c *importCommand) spool(write func(io.Writer) error) (*io.SectionReader, e
 		if invalid != nil {
 			return nil, err
 		}
-		if f, err = transfer.TempFile(cfg.Store.DataDir); err != nil {
+		f, err = transfer.TempFile(cfg.Store.DataDir)
+		if err != nil {
 			f, err = transfer.TempFile(node.ScratchDir(cfg))
 		}
 		if err != nil {
@@ -176,7 +178,8 @@ func (c *importCommand) bridges() (remoteIDs, localIDs map[string]string) {
 	remoteIDs, localIDs = map[string]string{}, map[string]string{}
 	if cfg, _, err := c.load(); err == nil {
 		for name, b := range cfg.Bridges {
-			if remoteIDs[name] = b.ClientID; b.LocalClientID != "" {
+			remoteIDs[name] = b.ClientID
+			if b.LocalClientID != "" {
 				localIDs[b.LocalClientID] = name
 			}
 		}

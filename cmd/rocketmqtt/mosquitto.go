@@ -57,7 +57,8 @@ func (s *source) loadWith(flags brokerFlags) (l loaded, err error) {
 		l.translation, err = mosquitto.Translate(path, mosquitto.Flags{
 			Ports: flags.Port, Verbose: flags.Verbose, Quiet: flags.Quiet, PersistenceLocation: os.Getenv(mosquitto.PersistenceVariable),
 		})
-		if l.report.Warnings = l.translation.Warnings; err != nil {
+		l.report.Warnings = l.translation.Warnings
+		if err != nil {
 			return l, err
 		}
 		o.Base, o.Warnings = l.translation.Settings, l.translation.Warnings
@@ -67,7 +68,8 @@ func (s *source) loadWith(flags brokerFlags) (l loaded, err error) {
 		o.ConfDir, o.Set = s.Conf, append(flags.settings(), s.Set...)
 	}
 	l.options = o
-	if l.cfg, l.report, err = node.LoadConfig(o); err == nil && l.translation != nil {
+	l.cfg, l.report, err = node.LoadConfig(o)
+	if err == nil && l.translation != nil {
 		l.suggestImport()
 	}
 	if s.Conf == "" {

@@ -20,7 +20,8 @@ func lockForUpdate(path string) (unlock func(), err error) {
 	lock := path + ".lock"
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 		var f *os.File
-		if f, err = os.OpenFile(lock, os.O_CREATE|os.O_EXCL, 0o600); err == nil {
+		f, err = os.OpenFile(lock, os.O_CREATE|os.O_EXCL, 0o600)
+		if err == nil {
 			_ = f.Close()
 			return func() { _ = os.Remove(lock) }, nil
 		}

@@ -55,7 +55,8 @@ func (p *passwdRun) run() error {
 		if err != nil {
 			return err
 		}
-		if hash, err = p.hash(password); err != nil {
+		hash, err = p.hash(password)
+		if err != nil {
 			return err
 		}
 	}
@@ -67,7 +68,8 @@ func (p *passwdRun) run() error {
 	defer unlock()
 	var old []byte
 	if !p.Create {
-		if old, err = os.ReadFile(p.path); err != nil && (p.Delete || !errors.Is(err, fs.ErrNotExist)) {
+		old, err = os.ReadFile(p.path)
+		if err != nil && (p.Delete || !errors.Is(err, fs.ErrNotExist)) {
 			return err
 		}
 	}

@@ -68,7 +68,8 @@ func promptLikeMosquitto(in *os.File, out io.Writer) (string, error) {
 		} else {
 			line, _ = lines.ReadBytes('\n')
 		}
-		if typed[i] = strings.TrimRight(string(line), "\r\n"); typed[i] == "" {
+		typed[i] = strings.TrimRight(string(line), "\r\n")
+		if typed[i] == "" {
 			return "", passwdFailure("Empty password.")
 		}
 		_, _ = io.WriteString(out, "\n")
@@ -83,7 +84,8 @@ func promptLikeMosquitto(in *os.File, out io.Writer) (string, error) {
 // because hashing them again would lock their users out. It refuses other hashes, because anyone
 // who has seen such a hash could then use it as the password.
 func (p *passwdRun) hashPlainText(old []byte) (next []byte, err error) {
-	if old, err = textfile.Decode(p.File, old); err != nil {
+	old, err = textfile.Decode(p.File, old)
+	if err != nil {
 		return nil, err
 	}
 	number := 0

@@ -29,7 +29,8 @@ func writeProfiles(prefix string) error {
 	err = pprof.StartCPUProfile(cpu)
 	time.Sleep(4 * time.Second)
 	pprof.StopCPUProfile()
-	if err = errors.Join(err, cpu.Close()); err != nil {
+	err = errors.Join(err, cpu.Close())
+	if err != nil {
 		return err
 	}
 	heap, err := os.Create(prefix + ".heap")

@@ -37,7 +37,7 @@ func TestCommandsNextToALoadBalancer(t *testing.T) {
 		pub + " -L ws://127.0.0.1:" + web + "/mqtt":   "PROXY header",
 	} {
 		code, out, stderr := run(t, slices.Insert(strings.Fields(line), 1, own...)...)
-		if want == "" && code != 0 || !strings.Contains(out+stderr, want) {
+		if (want == "" && code != 0) || !strings.Contains(out+stderr, want) {
 			t.Errorf("%s: exit status %d, want %q in\n%s%s", line, code, want, out, stderr)
 		}
 	}

@@ -45,7 +45,8 @@ func (c *restoreCommand) run(_, stderr io.Writer) (code int) {
 func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter, stderr io.Writer) (err error) {
 	in := os.Stdin
 	if c.File != "-" {
-		if in, err = os.Open(c.File); err != nil {
+		in, err = os.Open(c.File)
+		if err != nil {
 			return err
 		}
 		defer in.Close() //nolint:errcheck // read-only
@@ -61,7 +62,8 @@ func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter, stderr i
 	if !c.VerifyOnly {
 		return c.restore(r, meter, stderr)
 	}
-	if err = r.Verify(); err == nil {
+	err = r.Verify()
+	if err == nil {
 		meter.clear()
 		meter.printSummary("verified", &r.Manifest)
 	}

@@ -32,7 +32,8 @@ func hasSettings(path string) bool {
 		return false
 	}
 	for line := range bytes.Lines(text) {
-		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' && line[0] != '!' {
+		line = bytes.TrimSpace(line)
+		if len(line) > 0 && line[0] != '#' && line[0] != '!' {
 			return true
 		}
 	}

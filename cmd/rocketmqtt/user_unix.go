@@ -43,7 +43,8 @@ func dropRoot(cfg *config.Config, load func() error) (warning string, err error)
 		return "", nil
 	}
 	if unusable == nil {
-		if unusable, err = to.try(func() error { return cmp.Or(checkWritable(cfg), checkPorts(cfg), load()) }); err != nil {
+		unusable, err = to.try(func() error { return cmp.Or(checkWritable(cfg), checkPorts(cfg), load()) })
+		if err != nil {
 			return "", fmt.Errorf("runAsUser: stop acting as %s: %w", name, err)
 		}
 	}
@@ -87,7 +88,8 @@ func (a *account) try(check func() error) (result, err error) {
 	if result != nil { // some containers do not allow switching at all
 		return result, nil
 	}
-	if result = cmp.Or(syscall.Setegid(a.gid), syscall.Seteuid(a.uid)); result == nil {
+	result = cmp.Or(syscall.Setegid(a.gid), syscall.Seteuid(a.uid))
+	if result == nil {
 		result = check()
 	}
 	return result, cmp.Or(syscall.Seteuid(0), syscall.Setegid(gid), syscall.Setgroups(groups))
@@ -128,11 +130,13 @@ func canWrite(path string) error {
 	switch {
 	case err != nil:
 	case info.IsDir():
-		if f, err = os.CreateTemp(path, ".rocketmqtt-"); err == nil {
+		f, err = os.CreateTemp(path, ".rocketmqtt-")
+		if err == nil {
 			err = errors.Join(f.Close(), os.Remove(f.Name()))
 		}
 	case info.Mode().IsRegular(): // opening a pipe could block
-		if f, err = os.OpenFile(path, os.O_WRONLY, 0); err == nil { //nolint:gosec // the operator chose the path
+		f, err = os.OpenFile(path, os.O_WRONLY, 0)
+		if err == nil { //nolint:gosec // the operator chose the path
 			err = f.Close()
 		}
 	}

@@ -50,7 +50,7 @@ func (a *aside) suspects(m *message) bool {
 		return false
 	}
 	s := a.streaks[m.topic]
-	return a.run >= 2 || s.count > 0 && m.Length >= s.smallest/2 // their size may be the cause
+	return a.run >= 2 || (s.count > 0 && m.Length >= s.smallest/2) // their size may be the cause
 }
 
 // isHopeless reports whether m is not even worth an attempt.
@@ -207,7 +207,7 @@ func (r *relay) forgetAside(m *message) {
 // filter matches all. A message that is in flight is left to its attempt.
 func (r *relay) discardAside(filter string) (count int) {
 	for _, m := range slices.Clone(r.aside.messages) {
-		if filter != "" && !topic.Match(filter, m.Topic) || slices.Contains(r.outbox.flight, m) || m == r.setbacks.refused {
+		if (filter != "" && !topic.Match(filter, m.Topic)) || slices.Contains(r.outbox.flight, m) || m == r.setbacks.refused {
 			continue
 		}
 		r.outbox.unqueue(m)

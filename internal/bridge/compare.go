@@ -43,7 +43,8 @@ func (r *relay) continueScan() {
 		r.readPage(y.scan)
 	case r.outbox.copyBytes == 0 || !r.mirror.Doubts(mirror.Lost|mirror.Stale):
 		y.scan, y.differing = nil, nil
-		if r.mirror.EndScan(); r.mirror.Phase() == mirror.Steady {
+		r.mirror.EndScan()
+		if r.mirror.Phase() == mirror.Steady {
 			y.displaced = displaced{}
 		}
 		r.compareNeeds()
@@ -56,12 +57,13 @@ func (r *relay) readPage(sc *scan) {
 	var recs []store.Record
 	rule, next := &r.config.Rules[sc.rule], ""
 	isScanned := func(rule *Rule) bool {
-		return rule.Out && r.mirror.Doubts(mirror.Lost|mirror.Stale) ||
-			rule.In && r.mayProbe() && !strings.HasPrefix(rule.remoteFilter(), "$share/")
+		return (rule.Out && r.mirror.Doubts(mirror.Lost|mirror.Stale)) ||
+			(rule.In && r.mayProbe() && !strings.HasPrefix(rule.remoteFilter(), "$share/"))
 	}
 	if isScanned(rule) {
 		var err error
-		if recs, next, err = r.Session.FindRetained(rule.localFilter(), sc.after); err != nil {
+		recs, next, err = r.Session.FindRetained(rule.localFilter(), sc.after)
+		if err != nil {
 			return // the next tick tries again
 		}
 	}
@@ -72,7 +74,8 @@ func (r *relay) readPage(sc *scan) {
 			r.resync.differing = append(r.resync.differing, strings.Clone(t.Name))
 		}
 	}
-	if sc.after = next; next == "" {
+	sc.after = next
+	if next == "" {
 		sc.rule++
 	}
 	r.wakeAt(r.now)
@@ -108,11 +111,12 @@ func (r *relay) compareNeeds() {
 			return
 		}
 		r.endReplacedChanges(name)
-		if r.outbox.changes[name] > 0 || r.mirror.Need(name) == mirror.Unsure && r.mayAwaitValues() {
+		if r.outbox.changes[name] > 0 || (r.mirror.Need(name) == mirror.Unsure && r.mayAwaitValues()) {
 			continue
 		}
 		count++
-		if r.compare(name, false); r.mirror.Need(name) == 0 || r.outbox.changes[name] > 0 {
+		r.compare(name, false)
+		if r.mirror.Need(name) == 0 || r.outbox.changes[name] > 0 {
 			y.checkNeeds = true
 			r.wakeAt(r.now)
 		}
@@ -160,7 +164,8 @@ func (r *relay) execute(action mirror.Action, rec *store.Record) {
 		}
 	case mirror.Adopt:
 		rec.Origin = 0
-		if ok = r.Session.RestoreRetained(messageOf(rec)) == nil; ok {
+		ok = r.Session.RestoreRetained(messageOf(rec)) == nil
+		if ok {
 			r.mirror.Adopted(rec.Topic)
 			r.queueCopy(rec)
 		}
@@ -176,7 +181,8 @@ func (r *relay) hasRoomForCopy() bool { return r.outbox.copyBytes < r.Session.Sh
 
 func (r *relay) queueCopy(rec *store.Record) {
 	m := &message{Retain: true, own: true}
-	if r.fillCopy(m, rec); m.Length > r.Session.Share()/2 {
+	r.fillCopy(m, rec)
+	if m.Length > r.Session.Share()/2 {
 		r.Session.Unload(&m.Delivery) // loadNext borrows the memory
 	}
 	m.topic, _ = r.out.translate(m.Topic)

@@ -118,7 +118,7 @@ func parseURL(s string) (Address, error) {
 	scheme := cmp.Or(map[string]string{"tcp": "mqtt", "ssl": "mqtts", "tls": "mqtts"}[u.Scheme], u.Scheme)
 	port := map[string]string{"mqtt": "1883", "mqtts": "8883", "ws": "80", "wss": "443", "quic": strconv.Itoa(quic.DefaultPort)}[scheme]
 	isWebSocket := strings.HasPrefix(scheme, "ws")
-	if port == "" || !isWebSocket && u.RequestURI() != "/" {
+	if port == "" || (!isWebSocket && u.RequestURI() != "/") {
 		return Address{}, errAddress
 	}
 	a, err := newAddress(scheme, u.Hostname(), cmp.Or(u.Port(), port))
@@ -133,7 +133,7 @@ func newAddress(scheme, host, port string) (Address, error) {
 	n, err := strconv.ParseUint(port, 10, 16)
 	_, notIP := netip.ParseAddr(host)
 	isName := host != "" && strings.Trim(strings.ToLower(host), "abcdefghijklmnopqrstuvwxyz0123456789.-_") == ""
-	if err != nil || n == 0 || notIP != nil && !isName {
+	if err != nil || n == 0 || (notIP != nil && !isName) {
 		return Address{}, errAddress
 	}
 	return Address{Scheme: scheme, HostPort: net.JoinHostPort(host, port)}, nil

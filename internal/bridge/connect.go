@@ -97,7 +97,7 @@ func (r *relay) lose(err error, byRemote bool) {
 	err = r.describeLoss(err)
 	// With a backlog, a limit may also be exceeded by the requests that start a connection.
 	quick := byRemote && r.successor == nil &&
-		(len(r.outbox.flight) > 0 || r.setbacks.refused != nil || r.pacer.rate > 0 || r.setbacks.fruitless > 0 && r.outbox.len() > 0)
+		(len(r.outbox.flight) > 0 || r.setbacks.refused != nil || r.pacer.rate > 0 || (r.setbacks.fruitless > 0 && r.outbox.len() > 0))
 	if quick {
 		how, refusal := signalClose, &client.Refusal{}
 		if errors.As(err, &refusal) && slices.Contains([]mqtt.ReasonCode{

@@ -156,12 +156,14 @@ func (d *dialer) open(ctx context.Context, a Address) (nc net.Conn, socket *mete
 	}
 	if a.Encrypted() {
 		host, _, _ := net.SplitHostPort(a.HostPort)
-		if o.TLS, err = d.config.TLS.Load(host); err != nil {
+		o.TLS, err = d.config.TLS.Load(host)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
 	if a.Scheme == "quic" {
-		if nc, err = quic.Dial(ctx, a.HostPort, d.config.BindAddr, o.TLS); err != nil {
+		nc, err = quic.Dial(ctx, a.HostPort, d.config.BindAddr, o.TLS)
+		if err != nil {
 			return nil, nil, err
 		}
 		socket = &meter{Conn: nc}
@@ -202,7 +204,7 @@ func (d *dialer) handshake(c *remote) error {
 	switch malformed := (*mqtt.Error)(nil); {
 	case errors.Is(err, io.EOF) || isReset(err):
 		return errNoConnack
-	case errors.As(err, &malformed) || err == nil && f.Type != mqtt.CONNACK:
+	case errors.As(err, &malformed) || (err == nil && f.Type != mqtt.CONNACK):
 		return errors.New("the server does not speak MQTT, or requires TLS or WebSocket")
 	case err != nil:
 		return err
@@ -224,11 +226,12 @@ func (d *dialer) handshake(c *remote) error {
 
 func (d *dialer) adoptLimits(c *remote, a *mqtt.Connack) {
 	// MQTT 3.1 has no Session Present flag
-	c.present = a.SessionPresent || c.version == mqtt.V31 && !d.config.CleanSession
+	c.present = a.SessionPresent || (c.version == mqtt.V31 && !d.config.CleanSession)
 	c.window = min(d.config.MaxInflight, int(valueOr(a.ReceiveMaximum, math.MaxUint16))) // [MQTT-3.3.4-7]
 	c.maxQoS = min(c.maxQoS, valueOr(a.MaximumQoS, 2))                                   // [MQTT-3.2.2-11]
 	c.retain = c.retain && valueOr(a.RetainAvailable, true)                              // [MQTT-3.2.2-14]
-	if c.windowQoS2 = c.window; a.ReceiveMaximum == nil {
+	c.windowQoS2 = c.window
+	if a.ReceiveMaximum == nil {
 		c.windowQoS2 = d.config.MaxInflightQoS2
 	}
 	c.maxPacket = cmp.Or(d.config.MaxPacket, mqtt.MaxLength)

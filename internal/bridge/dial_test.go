@@ -51,7 +51,8 @@ func TestSilentRefusalOfTryPrivate(t *testing.T) {
 		s.a.cut(false)
 		s.expectPrivate(false)
 		s.a.do(func() {
-			if s.a.noPrivate = false; s.a.attempts != 1 {
+			s.a.noPrivate = false
+			if s.a.attempts != 1 {
 				t.Errorf("a reconnect took %d attempts", s.a.attempts)
 			}
 		})

@@ -129,7 +129,7 @@ func (r *relay) isEcho(name string, payload []byte) bool {
 	isFirst := x == e.expected[0] || !r.remote.hasNoLocal()
 	e.finish(x)
 	e.streak, e.lastSeen = max(e.streak, 0)+1, r.now
-	if s.echoes == echoUnknown && isFirst || e.streak >= needed {
+	if (s.echoes == echoUnknown && isFirst) || e.streak >= needed {
 		r.setEchoBehavior(echoAlways)
 	}
 	return s.echoes == echoAlways
@@ -137,7 +137,8 @@ func (r *relay) isEcho(name string, payload []byte) bool {
 
 func (r *relay) setEchoBehavior(b echoBehavior) {
 	if s := r.sessions.current; s.echoes != b {
-		if s.echoes, r.sessions.changed = b, true; b == echoAlways {
+		s.echoes, r.sessions.changed = b, true
+		if b == echoAlways {
 			r.Log.Info("the remote broker returns a bridge's messages; ignoring them", "bridge", r.config.Name)
 		}
 	}
@@ -148,7 +149,8 @@ func (r *relay) expireEchoes() {
 	e, s := &r.echoes, r.sessions.current
 	for len(e.expected) > 0 && r.isEchoOverdue(e.expected[0]) {
 		e.finish(e.expected[0])
-		if e.streak = min(e.streak, 0) - 1; s.echoes == echoUnknown || e.streak <= -missesToStop {
+		e.streak = min(e.streak, 0) - 1
+		if s.echoes == echoUnknown || e.streak <= -missesToStop {
 			r.setEchoBehavior(echoNever)
 		}
 	}

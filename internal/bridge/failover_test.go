@@ -24,7 +24,8 @@ func TestFailoverBetweenBrokers(t *testing.T) {
 				s.start(settings...)
 				s.a.do(func() { s.a.lose = losing(lost) })
 				s.publish("t", 2, "0")
-				if s.a.cut(true); restart {
+				s.a.cut(true)
+				if restart {
 					s.start(settings...)
 				}
 				s.awaitAddress("b")

@@ -29,14 +29,14 @@ func (r *relay) resumeFilters() {
 		}
 	}
 	switch {
-	case isStale && (c.hasResumed() || c.present && len(current.filters) > 0):
+	case isStale && (c.hasResumed() || (c.present && len(current.filters) > 0)):
 		for filter := range missing { // so that another edit finds it, even after a crash
 			if _, found := current.filters[filter]; !found {
 				current.filters[filter], r.saveNow = 0, true
 			}
 		}
 		r.subscribe(missing, false)
-	case len(missing) > 0 || !c.present || !c.hasResumed() && !r.hasUnreleasedChange():
+	case len(missing) > 0 || !c.present || (!c.hasResumed() && !r.hasUnreleasedChange()):
 		r.requestSnapshot(false)
 	}
 	if !c.present || !r.config.AttemptUnsubscribe {
@@ -53,7 +53,7 @@ func (r *relay) resumeFilters() {
 		_, keep := wanted[filter]
 		switch qos, known := current.filters[filter]; {
 		case keep:
-		case qos > 0 || known && isStale:
+		case qos > 0 || (known && isStale):
 			s.obsolete = append(s.obsolete, filter)
 		default: // it has no backlog, like the filter of an unfinished probe
 			r.unsubscribe(filter)

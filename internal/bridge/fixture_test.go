@@ -236,7 +236,8 @@ func (p *peer) expect(kind mqtt.Type, into interface {
 func (p *peer) expectPublish(payload string) *mqtt.Publish {
 	p.t.Helper()
 	var m mqtt.Publish
-	if p.expect(mqtt.PUBLISH, &m); string(m.Payload) != payload {
+	p.expect(mqtt.PUBLISH, &m)
+	if string(m.Payload) != payload {
 		p.t.Fatalf("got the message %.80q, want %q", m.Payload, payload)
 	}
 	return &m
@@ -245,7 +246,8 @@ func (p *peer) expectPublish(payload string) *mqtt.Publish {
 func (p *peer) expectAck(kind mqtt.Type, id uint16) {
 	p.t.Helper()
 	a := mqtt.Ack{Type: kind}
-	if p.expect(kind, &a); a.PacketID != id {
+	p.expect(kind, &a)
+	if a.PacketID != id {
 		p.t.Fatalf("got %v for packet ID %d, want %d", kind, a.PacketID, id)
 	}
 }

@@ -38,7 +38,8 @@ func TestRateLimit(t *testing.T) {
 					t.Errorf("the bridge has not settled: %+v", status)
 				}
 				s.a.do(func() {
-					if s.a.decide = nil; c.version == "5" && s.a.resends > 0 {
+					s.a.decide = nil
+					if c.version == "5" && s.a.resends > 0 {
 						t.Errorf("%d messages were resent without a reconnect", s.a.resends) // [MQTT-4.4.0-1]
 					}
 				})
@@ -65,7 +66,8 @@ func TestCutsDoNotThrottle(t *testing.T) {
 	simulate(t, "every 70 messages", func(t *testing.T, s *site) {
 		seen := 0
 		s.a.decide = func(*mqtt.Publish) answer {
-			if seen++; seen%70 == 0 {
+			seen++
+			if seen%70 == 0 {
 				return hangUp
 			}
 			return accept
@@ -88,7 +90,8 @@ func TestSlowLink(t *testing.T) {
 		}
 		ideal := count * size * time.Second / rate
 		took := s.within(ideal*10/8, "all messages arrive", func() bool { return s.status().Sent == count })
-		if t.Logf("%.1f %% of the capacity", 100*ideal.Seconds()/took.Seconds()); s.status().Connects != 1 || len(s.a.received()) != count {
+		t.Logf("%.1f %% of the capacity", 100*ideal.Seconds()/took.Seconds())
+		if s.status().Connects != 1 || len(s.a.received()) != count {
 			t.Errorf("%d connections and %d messages", s.status().Connects, len(s.a.received()))
 		}
 	})
@@ -142,7 +145,8 @@ func TestStalled(t *testing.T) {
 			s.publish("t", 1, numbers(0, 30)...)
 			time.Sleep(time.Minute)
 			for range 300 {
-				if time.Sleep(time.Second); s.status().State == consumer.Connected || len(s.status().Problems) == 0 {
+				time.Sleep(time.Second)
+				if s.status().State == consumer.Connected || len(s.status().Problems) == 0 {
 					t.Fatalf("the bridge looks healthy: %+v", s.status())
 				}
 			}
@@ -176,7 +180,8 @@ func TestSetAside(t *testing.T) {
 				s.publish("t", qos, numbers(0, 10)...)
 				s.within(3*time.Minute, "the others pass", func() bool { return s.a.distinct() == 10 && s.status().SetAside == 3 })
 				before := s.status().Connects
-				if time.Sleep(10 * time.Minute); s.status().Connects > before+6 {
+				time.Sleep(10 * time.Minute)
+				if s.status().Connects > before+6 {
 					t.Errorf("%d connections in ten minutes", s.status().Connects-before)
 				}
 				s.start(settings...)
@@ -212,7 +217,8 @@ func TestDiscardSetAside(t *testing.T) {
 		}
 		s.a.do(func() { s.a.decide = nil })
 		s.within(6*time.Minute, "the other one arrives", func() bool { return s.status().Lag == 0 })
-		if s.expectReceived(s.a, append(numbers(100, 300), "bad")...); s.status().Dropped[consumer.DropRefused] != 200 {
+		s.expectReceived(s.a, append(numbers(100, 300), "bad")...)
+		if s.status().Dropped[consumer.DropRefused] != 200 {
 			t.Errorf("got %+v", s.status())
 		}
 	})

@@ -76,7 +76,8 @@ func (b *imitation) do(f func()) {
 // cut ends the connection, and refuses new ones if down is set.
 func (b *imitation) cut(down bool) {
 	b.do(func() {
-		if b.down, b.lose = down, nil; b.nc != nil {
+		b.down, b.lose = down, nil
+		if b.nc != nil {
 			_ = b.nc.Close()
 		}
 	})
@@ -162,7 +163,7 @@ func (b *imitation) serve(nc net.Conn) {
 }
 
 func (b *imitation) isLost(kind mqtt.Type, incoming bool) bool {
-	b.lost = b.lost || b.lose != nil && b.lose(kind, incoming)
+	b.lost = b.lost || (b.lose != nil && b.lose(kind, incoming))
 	return b.lost
 }
 
@@ -177,18 +178,21 @@ func (b *imitation) write(packet []byte) {
 func (b *imitation) connect(nc net.Conn, flags byte, body []byte) {
 	var c mqtt.Connect
 	_ = c.Decode(0, flags, body)
-	if b.attempts++; b.closes > 0 || c.Bridge && b.noPrivate || b.needsUser && !c.HasUsername {
+	b.attempts++
+	if b.closes > 0 || (c.Bridge && b.noPrivate) || (b.needsUser && !c.HasUsername) {
 		b.closes, _ = max(b.closes-1, 0), nc.Close()
 		return
 	}
 	if b.nc != nil { // all client IDs share one session [MQTT-3.1.4-3]
 		_ = b.nc.Close()
 	}
-	if b.nc, b.lost = nc, false; b.isLost(mqtt.CONNECT, true) {
+	b.nc, b.lost = nc, false
+	if b.isLost(mqtt.CONNECT, true) {
 		return
 	}
 	a := b.connack
-	if a.SessionPresent = b.present && !c.CleanStart; !a.SessionPresent {
+	a.SessionPresent = b.present && !c.CleanStart
+	if !a.SessionPresent {
 		b.held, b.filters = map[uint16]*mqtt.Publish{}, nil
 	}
 	b.version, b.private, b.present = c.Version, c.Bridge, true
@@ -202,7 +206,8 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 		b.write([]byte{byte(mqtt.PINGRESP) << 4, 0})
 	case mqtt.SUBSCRIBE:
 		var s mqtt.Subscribe
-		if _ = s.Decode(b.version, flags, body); b.noFilters {
+		_ = s.Decode(b.version, flags, body)
+		if b.noFilters {
 			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.UnspecifiedError}})
 		} else if string(s.Filters[0].Filter) == b.forbidden {
 			_ = b.nc.Close()
@@ -219,7 +224,8 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 		b.send(&mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: binary.BigEndian.Uint16(body), Codes: []mqtt.ReasonCode{0}})
 	case mqtt.PUBLISH:
 		p := new(mqtt.Publish)
-		if _ = p.Decode(b.version, flags, body); unanswered[p.PacketID] {
+		_ = p.Decode(b.version, flags, body)
+		if unanswered[p.PacketID] {
 			b.resends++
 		}
 		unanswered[p.PacketID] = !b.handlePublish(p) && p.QoS > 0
@@ -300,7 +306,8 @@ func perSecond(limit int, otherwise answer) func(*mqtt.Publish) answer {
 	counts := map[int64]int{}
 	return func(*mqtt.Publish) answer {
 		now := time.Now().Unix()
-		if counts[now]++; counts[now] > limit {
+		counts[now]++
+		if counts[now] > limit {
 			return otherwise
 		}
 		return accept

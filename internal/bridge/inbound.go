@@ -224,7 +224,8 @@ func (r *relay) releaseIncoming(id uint16) {
 		return
 	}
 	local := r.sessions.current.incoming[id].local
-	if r.inbox.add(key, !local); local {
+	r.inbox.add(key, !local)
+	if local {
 		r.Session.Submit(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 	} else if r.sessions.release(id) {
 		r.saveNow = true
@@ -236,11 +237,12 @@ func (r *relay) stored(a *mqtt.Ack) {
 	in := &r.inbox
 	failed := a.Code >= mqtt.UnspecifiedError
 	if name, found := in.retained[a.PacketID]; found && a.Type != mqtt.PUBCOMP {
-		if delete(in.retained, a.PacketID); failed {
+		delete(in.retained, a.PacketID)
+		if failed {
 			r.mirror.Forget(name)
 		}
 	}
-	if (a.Type == mqtt.PUBCOMP || a.Type == mqtt.PUBREC && failed) && r.sessions.release(a.PacketID) {
+	if (a.Type == mqtt.PUBCOMP || (a.Type == mqtt.PUBREC && failed)) && r.sessions.release(a.PacketID) {
 		r.saveNow = true
 	}
 	switch {

@@ -82,7 +82,8 @@ func TestOperatorKeepsRetainedChanges(t *testing.T) {
 				want["here/1"], want["there/1"], want["here/3"] = c.conflict, "here", "there"
 				delete(want, "here/2")
 				c.act(s)
-				if time.Sleep(3 * time.Second); restart {
+				time.Sleep(3 * time.Second)
+				if restart {
 					s.start(wide)
 				}
 				for _, when := range []string{"after the outage", "after a reconnect"} {
@@ -107,7 +108,8 @@ func TestReplayIsNotAChange(t *testing.T) {
 			s.a.cut(false)
 			s.awaitAddress("a")
 			s.a.cut(true)
-			switch s.a.retain("t", "new"); how {
+			s.a.retain("t", "new")
+			switch how {
 			case "rewind":
 				s.rewind()
 			case "restore":
@@ -174,7 +176,8 @@ func TestUnknownPacketIDs(t *testing.T) {
 			s.a.do(func() { s.a.lose = losing(mqtt.PUBREC) })
 			s.publish("t", 2, "before")
 			s.a.cut(true)
-			if restore(); how != "restore" {
+			restore()
+			if how != "restore" {
 				s.disk, s.restored = vfs.NewMem(), false
 			}
 			s.start(settings...)

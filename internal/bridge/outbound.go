@@ -22,7 +22,8 @@ func (r *relay) enqueue(m *message) {
 	if m.QoS == 2 && !m.Dup { // the session may have given up an earlier message with this ID
 		r.abandon(m.PacketID)
 	}
-	if m.Retain = m.Retain && mapped && r.keepsRetain(m); m.Retain {
+	m.Retain = m.Retain && mapped && r.keepsRetain(m)
+	if m.Retain {
 		r.beginChange(m)
 	}
 	switch {
@@ -41,7 +42,7 @@ func (m *message) hasBegun() bool { return m.QoS == 2 && (m.Dup || m.stage != st
 
 // keepsOffline reports whether a message waits for the next connection.
 func (r *relay) keepsOffline(m *message) bool {
-	return r.phase == consumer.Idle || m.own || m.hasBegun() || !m.asideSince.IsZero() || m.QoS > 0 && !r.config.LocalCleanSession
+	return r.phase == consumer.Idle || m.own || m.hasBegun() || !m.asideSince.IsZero() || (m.QoS > 0 && !r.config.LocalCleanSession)
 }
 
 // dropUnkept drops the queued messages that do not wait for the next connection.
@@ -166,7 +167,7 @@ func (r *relay) loadNext(m *message) bool {
 // repay unloads a copy or a large message that is no longer in flight. Other consumers may be
 // waiting for its memory, and so may an earlier message.
 func (r *relay) repay(m *message) {
-	if m.own || m.IsBorrowed() && !m.isDisposable() {
+	if m.own || (m.IsBorrowed() && !m.isDisposable()) {
 		r.Session.Unload(&m.Delivery)
 	}
 }
@@ -194,7 +195,8 @@ func (r *relay) reload(m *message) error {
 	}
 	if m.topic == "" { // only its packet ID has survived a restart
 		var mapped bool
-		if m.topic, mapped = r.out.translate(m.Topic); !mapped {
+		m.topic, mapped = r.out.translate(m.Topic)
+		if !mapped {
 			m.topic = ""
 			return errSuperseded
 		}
@@ -261,16 +263,16 @@ func (r *relay) sendQueued() {
 
 // isSentAlone reports whether a failure has to be attributable to m.
 func (r *relay) isSentAlone(m *message) bool {
-	return m.failures >= 2 || !m.asideSince.IsZero() || m.QoS > 0 && r.aside.suspects(m)
+	return m.failures >= 2 || !m.asideSince.IsZero() || (m.QoS > 0 && r.aside.suspects(m))
 }
 
 // maySend reports whether m, the next message, can be sent now.
 func (r *relay) maySend(m *message) bool {
 	c, o := r.remote, &r.outbox
-	if first := o.firstUnaccepted(); first != nil && (r.isSentAlone(first) || r.isSentAlone(m)) || r.waitsForSnapshot(m) {
+	if first := o.firstUnaccepted(); (first != nil && (r.isSentAlone(first) || r.isSentAlone(m))) || r.waitsForSnapshot(m) {
 		return false
 	}
-	if w := r.setbacks.window; w > 0 && m.QoS > 0 && o.countUnaccepted() >= w || r.waitsForSweep(m) {
+	if w := r.setbacks.window; (w > 0 && m.QoS > 0 && o.countUnaccepted() >= w) || r.waitsForSweep(m) {
 		return false
 	}
 	// With a full window of QoS 2 messages, mosquitto discards QoS 1 messages too.
@@ -316,7 +318,8 @@ func (r *relay) sendMessage(m *message) mqtt.Type {
 		r.complete(m)
 		return 0
 	}
-	if m.Dup = true; p.QoS == 2 {
+	m.Dup = true
+	if p.QoS == 2 {
 		r.sessions.current.outgoing[m.PacketID] = exchangePublished
 	}
 	r.await(m, [...]mqtt.Type{mqtt.PINGRESP, mqtt.PUBACK, mqtt.PUBREC}[p.QoS])
@@ -352,7 +355,8 @@ func (r *relay) encode(m *message) (p mqtt.Outgoing, ok bool) {
 		Version: c.version, Topic: m.topic, PayloadLen: len(m.Payload), Forward: m.Forward, PacketID: m.PacketID,
 		QoS: min(m.QoS, c.maxQoS), Retain: m.Retain && c.retain,
 	}
-	if p.HasMessageExpiry = !m.Deadline.IsZero(); p.HasMessageExpiry { // [MQTT-3.3.2-6]
+	p.HasMessageExpiry = !m.Deadline.IsZero()
+	if p.HasMessageExpiry { // [MQTT-3.3.2-6]
 		p.MessageExpiry = uint32(max((m.Deadline.Sub(r.now)+time.Second-time.Millisecond)/time.Second, 1))
 	}
 	p.Dup = m.Dup && p.QoS > 0 && !m.own // [MQTT-3.3.1-2]
@@ -486,7 +490,8 @@ func (r *relay) release(id uint16) {
 		}
 		r.unload(m)
 	}
-	if m.stage = stageReleased; sent != nil && m.awaits == 0 {
+	m.stage = stageReleased
+	if sent != nil && m.awaits == 0 {
 		r.continueExchange(m)
 	}
 }

@@ -114,11 +114,12 @@ func (p *pacer) closed(sent, now time.Time) {
 	// A limit for the client lets hardly anything through on the next connection. A limit for the
 	// connection lets the same number through each time.
 	estimate := p.estimate(sent)
-	if p.pattern++; p.carried > 0.25*estimate && math.Abs(p.carried-p.carriedBefore) > 0.05*p.carried {
+	p.pattern++
+	if p.carried > 0.25*estimate && math.Abs(p.carried-p.carriedBefore) > 0.05*p.carried {
 		p.pattern = 0
 	}
 	p.carried, p.carriedBefore = 0, p.carried
-	if p.rate == 0 && p.pattern < minPattern || p.since == 0 || now.Before(p.distrustUntil) || estimate < minCloseRate {
+	if (p.rate == 0 && p.pattern < minPattern) || p.since == 0 || now.Before(p.distrustUntil) || estimate < minCloseRate {
 		return
 	}
 	switch lasted := p.since / p.limit; { // in seconds at the estimated limit

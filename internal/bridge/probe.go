@@ -66,7 +66,8 @@ func (r *relay) findsDeletions() bool {
 func (r *relay) awaitsProbes() bool {
 	p := &r.resync.probes
 	if len(p.active) > 0 && !r.setup.awaits(requestProbe) {
-		if p.attempts = 0; r.wasCalm(p.granted.Add(probeTime)) || r.hasAnswered(p.granted.Add(maxSnapshotGap)) {
+		p.attempts = 0
+		if r.wasCalm(p.granted.Add(probeTime)) || r.hasAnswered(p.granted.Add(maxSnapshotGap)) {
 			r.finishProbes()
 		}
 	}

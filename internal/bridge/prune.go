@@ -19,7 +19,8 @@ func (r *relay) continuePrune() {
 	for i := range recs {
 		r.mirror.Keep(recs[i].Topic)
 	}
-	if sc.after = next; next == "" {
+	sc.after = next
+	if next == "" {
 		sc.rule++
 	}
 	r.wakeAt(r.now)

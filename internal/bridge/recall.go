@@ -66,7 +66,8 @@ func (r *relay) recalledValues(ctx context.Context) <-chan *mqtt.Publish {
 		r.workers.Go(func() {
 			defer close(values)
 			var conn *remote
-			if conn, c.err = d.connectAside(ctx, address, t); c.err == nil {
+			conn, c.err = d.connectAside(ctx, address, t)
+			if c.err == nil {
 				c.err = conn.readRetained(ctx, filters, values)
 			}
 		})
@@ -78,7 +79,8 @@ func (r *relay) recalledValues(ctx context.Context) <-chan *mqtt.Publish {
 func (r *relay) handleRecalled(p *mqtt.Publish) {
 	if c := &r.recall; p == nil {
 		c.values, c.attempts, c.due = nil, c.attempts+1, time.Now().Add(recallInterval)
-		if c.done = c.err == nil || forbidsRecall(c.err) || c.attempts == maxRecalls; c.done && c.err != nil {
+		c.done = c.err == nil || forbidsRecall(c.err) || c.attempts == maxRecalls
+		if c.done && c.err != nil {
 			r.warnOfRecall(c.err)
 		}
 		return
@@ -90,7 +92,8 @@ func (r *relay) handleRecalled(p *mqtt.Publish) {
 	}
 	_, here, err := r.inspect(t)
 	if sum := valueOf(name, p.Payload); err == nil && r.mirror.Recall(t, sum, here) {
-		if err = r.Session.RecoverRetained(p, name); err != nil {
+		err = r.Session.RecoverRetained(p, name)
+		if err != nil {
 			r.mirror.Forget(name)
 		}
 	}
@@ -103,7 +106,7 @@ func (r *relay) handleRecalled(p *mqtt.Publish) {
 func forbidsRecall(err error) bool {
 	temporary := []mqtt.ReasonCode{mqtt.ServerUnavailable, mqtt.ServerBusy, mqtt.QuotaExceeded, mqtt.ConnectionRateExceeded}
 	refusal, refused := errors.AsType[*client.Refusal](err)
-	return refused && !slices.Contains(temporary, refusal.Code) || errors.Is(err, errSameSession)
+	return (refused && !slices.Contains(temporary, refusal.Code)) || errors.Is(err, errSameSession)
 }
 
 func (r *relay) warnOfRecall(err error) {
@@ -117,7 +120,8 @@ func (d *dialer) connectAside(ctx context.Context, address int, t terms) (*remot
 	if err != nil || d.config.CleanSession {
 		return c, err
 	}
-	if _ = c.nc.Close(); c.present {
+	_ = c.nc.Close()
+	if c.present {
 		return nil, errSameSession
 	}
 	d.config.CleanSession = true

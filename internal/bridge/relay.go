@@ -180,7 +180,8 @@ func (r *relay) run(ctx context.Context) error {
 		case result := <-r.dialed:
 			r.finishDial(result)
 		case <-r.ping.C:
-			if r.now = time.Now(); r.remote != nil {
+			r.now = time.Now()
+			if r.remote != nil {
 				r.sendPing()
 			}
 		case <-r.alarm.C:
@@ -272,7 +273,7 @@ func (r *relay) wakeAt(t time.Time) {
 // drained reports whether a shutdown has nothing more to wait for.
 func (r *relay) drained() bool {
 	r.flushReplies()
-	return r.remote == nil || len(r.outbox.flight) == 0 && len(r.inbox.order) == 0
+	return r.remote == nil || (len(r.outbox.flight) == 0 && len(r.inbox.order) == 0)
 }
 
 func (r *relay) takeLocal() {
@@ -346,10 +347,11 @@ func (r *relay) tick() {
 
 // checkProgress updates the status.
 func (r *relay) checkProgress() {
-	if r.phase == consumer.Idle || r.Lag() == 0 || r.countHeld() == 0 && !r.isBehind() {
+	if r.phase == consumer.Idle || r.Lag() == 0 || (r.countHeld() == 0 && !r.isBehind()) {
 		r.progressAt = r.now
 	}
-	if r.stalled = r.now.Sub(r.progressAt) >= stallTime; r.stalled {
+	r.stalled = r.now.Sub(r.progressAt) >= stallTime
+	if r.stalled {
 		r.dropBorrowed()
 	}
 	r.Update(func(c *consumer.Condition) { c.Stalled, c.Rate = r.stalled, int(r.pacer.currentRate()) })
@@ -360,7 +362,8 @@ func (r *relay) checkProgress() {
 }
 
 func (r *relay) noteProgress() {
-	if r.progressAt = r.now; r.stalled {
+	r.progressAt = r.now
+	if r.stalled {
 		r.stalled = false
 		r.Update(func(c *consumer.Condition) { c.Stalled = false })
 	}
@@ -388,7 +391,7 @@ func (r *relay) stop() {
 	r.takeLocal()
 	for _, m := range slices.Concat(r.outbox.queued, r.aside.messages) {
 		// An operator may have ended the session in order to rewind or discard its backlog.
-		if m.isDisposable() || !r.draining && m.Retain && !m.own && m.stage == stagePublishing {
+		if m.isDisposable() || (!r.draining && m.Retain && !m.own && m.stage == stagePublishing) {
 			r.mirror.Mark(m.change, mirror.Missed)
 		}
 		if m.isDisposable() {

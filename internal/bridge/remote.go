@@ -95,7 +95,8 @@ func (c *remote) send(p wire.Packet) { c.out = p.Append(c.out, c.version) }
 
 // swap starts a new buffer after the writer has taken out.
 func (c *remote) swap() {
-	if c.flushed, c.out, c.spare = c.offset(), c.spare[:0], c.out; cap(c.spare) > 4*batchBytes {
+	c.flushed, c.out, c.spare = c.offset(), c.spare[:0], c.out
+	if cap(c.spare) > 4*batchBytes {
 		c.spare = nil // a large message must not stay in memory
 	}
 }
@@ -106,7 +107,8 @@ func (c *remote) readLoop() {
 		var b batch
 		for size := 0; size < batchBytes && b.err == nil && (size == 0 || c.hasWholeFrame()); {
 			var f frame
-			if f, b.err = readFrame(c.in, c.limit); b.err == nil {
+			f, b.err = readFrame(c.in, c.limit)
+			if b.err == nil {
 				b.frames, size = append(b.frames, f), size+mqtt.MaxHeader+len(f.body)
 			}
 		}
@@ -144,7 +146,8 @@ func readFrame(in *bufio.Reader, limit int) (f frame, err error) {
 	}
 	_, _ = in.Discard(size) // the bytes are buffered
 	keep := f.Length
-	if f.truncated = size+f.Length > limit; f.truncated {
+	f.truncated = size+f.Length > limit
+	if f.truncated {
 		if f.Type != mqtt.PUBLISH {
 			return f, &mqtt.Error{Code: mqtt.PacketTooLarge, Reason: "the remote broker sent an oversized " + f.Type.String()}
 		}
@@ -155,7 +158,8 @@ func readFrame(in *bufio.Reader, limit int) (f frame, err error) {
 		keep = min(keep, 2+int(binary.BigEndian.Uint16(b))+2)
 	}
 	f.body = make([]byte, keep)
-	if _, err = io.ReadFull(in, f.body); err == nil {
+	_, err = io.ReadFull(in, f.body)
+	if err == nil {
 		_, err = in.Discard(f.Length - keep)
 	}
 	return f, err

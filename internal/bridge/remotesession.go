@@ -118,7 +118,7 @@ func (rs *remoteSessions) abandoned(everywhere bool) (ids []uint16) {
 	for _, s := range rs.all {
 		for id, state := range s.outgoing {
 			if state == exchangeAbandoned &&
-				(s == rs.current || everywhere && !rs.isAt(id, exchangePublished) && !rs.isAt(id, exchangeReceived)) {
+				(s == rs.current || (everywhere && !rs.isAt(id, exchangePublished) && !rs.isAt(id, exchangeReceived))) {
 				ids = append(ids, id)
 			}
 		}

@@ -64,7 +64,8 @@ func (r *relay) beginResync(otherBroker bool) {
 // continueResync does the next step that is possible.
 func (r *relay) continueResync() {
 	y := &r.resync
-	if r.confirmChanges(); r.sweepHoldsRetained() && r.mirror.Phase() != mirror.Snapshot {
+	r.confirmChanges()
+	if r.sweepHoldsRetained() && r.mirror.Phase() != mirror.Snapshot {
 		return
 	}
 	switch r.mirror.Phase() {
@@ -72,7 +73,7 @@ func (r *relay) continueResync() {
 		if y.due.IsZero() {
 			y.due = latest(r.now.Add(minSnapshotDelay), y.lastSeen.Add(snapshotInterval))
 		}
-		if len(r.in) == 0 || r.hasDrained(y.due) && !r.hasUnreleasedChange() {
+		if len(r.in) == 0 || (r.hasDrained(y.due) && !r.hasUnreleasedChange()) {
 			y.inBacklog = false
 			r.requestSnapshot(true)
 		}
@@ -95,8 +96,8 @@ func (r *relay) continueResync() {
 // mayAwaitValues reports whether remote values may still be hidden, or queued behind a long
 // backlog. A stale bridge would take them for missing, and replace them with older ones.
 func (r *relay) mayAwaitValues() bool {
-	return r.awaitsRecall() || r.mirror.Doubts(mirror.Stale) && r.remote.present && len(r.in) > 0 &&
-		r.now.Sub(r.setup.began) < maxStaleWait && !r.wasCalm(r.resync.lastSeen)
+	return r.awaitsRecall() || (r.mirror.Doubts(mirror.Stale) && r.remote.present && len(r.in) > 0 &&
+		r.now.Sub(r.setup.began) < maxStaleWait && !r.wasCalm(r.resync.lastSeen))
 }
 
 // hasDrained reports whether the wait for the remote backlog, which began at the given time, is
@@ -109,7 +110,8 @@ func (r *relay) requestSnapshot(drained bool) {
 	r.setup.refused = nil
 	r.subscribe(r.in.subscriptions(), true)
 	r.resync.due, r.resync.lastSeen = time.Time{}, r.now
-	if r.mirror.Subscribe(drained); len(r.in) == 0 {
+	r.mirror.Subscribe(drained)
+	if len(r.in) == 0 {
 		r.mirror.EndSnapshot()
 	}
 }

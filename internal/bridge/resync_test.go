@@ -57,7 +57,8 @@ func TestInterruptedResync(t *testing.T) {
 					for packet, interrupted := 1, true; interrupted; packet++ {
 						want := s.beginOutage()
 						o(s, want)
-						if interrupted = s.a.reconnectUntil(packet); restart {
+						interrupted = s.a.reconnectUntil(packet)
+						if restart {
 							s.start(settings...)
 						}
 						s.a.cut(false)
@@ -87,7 +88,8 @@ func TestInterruptedFailover(t *testing.T) {
 				s.retain("u", 1, value)
 				time.Sleep(5 * time.Second)
 				s.a.cut(true)
-				if interrupted = s.b.reconnectUntil(packet); restart {
+				interrupted = s.b.reconnectUntil(packet)
+				if restart {
 					s.start(settings...)
 				}
 				s.b.cut(false)
@@ -106,7 +108,8 @@ func TestLostDataWithMQTT31(t *testing.T) {
 		want := s.beginOutage()
 		loseRemoteData(s, want)
 		s.a.cut(false)
-		if time.Sleep(time.Minute); !maps.Equal(s.retained(), want) {
+		time.Sleep(time.Minute)
+		if !maps.Equal(s.retained(), want) {
 			t.Errorf("got %v, want %v", s.retained(), want)
 		}
 	})
@@ -120,7 +123,8 @@ func TestProbesResume(t *testing.T) {
 		s.awaitAddress("a")
 		s.a.do(func() { s.a.retained, s.a.forbidden = map[string]string{}, "t" })
 		s.a.cut(false)
-		if time.Sleep(10 * time.Minute); s.status().Connects > 10 {
+		time.Sleep(10 * time.Minute)
+		if s.status().Connects > 10 {
 			t.Errorf("%d connections", s.status().Connects)
 		}
 		s.a.do(func() { s.a.forbidden = "" })

@@ -71,8 +71,8 @@ func (r *relay) findChanges(t mirror.Topic) (pending, busy bool) {
 			(m.stage == stagePublishing || !r.sessions.isAt(m.PacketID, exchangeReceived))
 	}
 	busy = held || r.outbox.changes[t.Name] > 0
-	return unsent || busy && (slices.ContainsFunc(r.outbox.queued, isPending) || slices.ContainsFunc(r.outbox.flight, isPending) ||
-		slices.ContainsFunc(r.aside.messages, isPending)), busy
+	return unsent || (busy && (slices.ContainsFunc(r.outbox.queued, isPending) || slices.ContainsFunc(r.outbox.flight, isPending) ||
+		slices.ContainsFunc(r.aside.messages, isPending))), busy
 }
 
 // receiveChange handles an incoming message, whose local topic is name. It may clear the RETAIN
@@ -164,7 +164,8 @@ func (r *relay) endChange(m *message) {
 	if m.change == "" {
 		return
 	}
-	if r.outbox.changes[m.change]--; r.outbox.changes[m.change] == 0 {
+	r.outbox.changes[m.change]--
+	if r.outbox.changes[m.change] == 0 {
 		delete(r.outbox.changes, m.change)
 	}
 }
@@ -229,7 +230,7 @@ func (r *relay) acceptChange(m *message) {
 	t, _ := r.topicOf(m.change)
 	c := r.changeOf(m)
 	// After a refusal, incoming messages wait for the next connection, as they do in an outage.
-	c.Ahead = t.TwoWay && (r.inbox.refusal != nil || r.resync.inBacklog && (m.own || m.arrived.Before(r.setup.began) || r.isBehind()))
+	c.Ahead = t.TwoWay && (r.inbox.refusal != nil || (r.resync.inBacklog && (m.own || m.arrived.Before(r.setup.began) || r.isBehind())))
 	r.mirror.Accept(t, c, r.now)
 	r.resync.displaced.take(m.change)
 }

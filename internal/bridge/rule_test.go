@@ -59,7 +59,7 @@ func TestParseAddress(t *testing.T) {
 		"ssl://host": "mqtts://host:8883", "ws://host": "ws://host:80/mqtt", "wss://host/a?b=c": "wss://host:443/a?b=c",
 		"host:0": "", "host:x": "", ":1": "", "http://host": "", "mqtt://u:p@host": "", "mqtt://host/path": "", "a/b": "",
 	} {
-		if a, err := ParseAddress(text); (err != nil) != (want == "") || err == nil && a.URL() != want {
+		if a, err := ParseAddress(text); (err != nil) != (want == "") || (err == nil && a.URL() != want) {
 			t.Errorf("%s: got %v, %v, want %q", text, a, err, want)
 		}
 	}
@@ -87,7 +87,7 @@ func FuzzReadFrame(f *testing.F) {
 	f.Add([]byte("\x32\x20\x00\x01t\x00\x01" + strings.Repeat("x", 27)))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		const limit, topicAndID = 16, 65539
-		if got, _ := readFrame(bufio.NewReader(bytes.NewReader(data)), limit); len(got.body) > limit && !got.truncated ||
+		if got, _ := readFrame(bufio.NewReader(bytes.NewReader(data)), limit); (len(got.body) > limit && !got.truncated) ||
 			len(got.body) > topicAndID {
 			t.Errorf("%d bytes were kept", len(got.body))
 		}

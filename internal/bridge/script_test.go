@@ -112,7 +112,8 @@ func TestUnacceptableIncomingMessages(t *testing.T) {
 		p.send(m)
 	}
 	for i, m := range all {
-		if p.expectAck(mqtt.PUBACK, m.PacketID); i != 1 && i != 2 {
+		p.expectAck(mqtt.PUBACK, m.PacketID)
+		if i != 1 && i != 2 {
 			sub.ReceiveMessage("t", string(m.Payload), 1)
 		}
 	}
@@ -179,7 +180,8 @@ func TestConnectAndRequests(t *testing.T) {
 	p.ack(mqtt.PUBACK, p.expectPublish("1").PacketID)
 	p.grantSubscription(mqtt.GrantedQoS1)
 	var u mqtt.Unsubscribe
-	if p.expect(mqtt.UNSUBSCRIBE, &u); string(u.Filters[0]) != "R/a" {
+	p.expect(mqtt.UNSUBSCRIBE, &u)
+	if string(u.Filters[0]) != "R/a" {
 		t.Errorf("unsubscribed from %q", u.Filters)
 	}
 	p.send(&mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: u.PacketID, Codes: []mqtt.ReasonCode{mqtt.NoSubscriptionExisted}})

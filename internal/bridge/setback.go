@@ -102,7 +102,8 @@ func (r *relay) checkSetbacks() {
 		r.concludeRefusal()
 	}
 	first := o.firstAwaited()
-	if s.overdue = first != nil && r.isOverdue(first); !s.overdue || !r.isOverdue(o.lastAwaited()) {
+	s.overdue = first != nil && r.isOverdue(first)
+	if !s.overdue || !r.isOverdue(o.lastAwaited()) {
 		return
 	}
 	s.overdue = false
@@ -164,14 +165,17 @@ func (r *relay) failFlight(how signal, err error) error {
 // which is queued again, or nil. alone means that no other message can be the cause.
 func (r *relay) noteSetback(m *message, how signal, alone bool, err error) {
 	s := &r.setbacks
-	if s.fruitless++; m != nil {
+	s.fruitless++
+	if m != nil {
 		r.NoteSetback(m.Topic, err)
-		if m.failures++; m.failures >= 2 {
+		m.failures++
+		if m.failures >= 2 {
 			s.window = 1
 		}
 	}
 	refusal := &client.Refusal{}
-	switch errors.As(err, &refusal); {
+	errors.As(err, &refusal)
+	switch {
 	case m == nil:
 	case alone && isPermanent(refusal.Code):
 		r.outbox.unqueue(m)
@@ -205,7 +209,8 @@ func (r *relay) slowDown(m *message, how signal) {
 
 // strike counts a failure against m, and reports whether to set it aside.
 func (r *relay) strike(m *message) bool {
-	if m.strikes++; m.strikes == 1 {
+	m.strikes++
+	if m.strikes == 1 {
 		m.firstStrike = r.now
 	}
 	proven := m.strikes >= maxStrikes && r.now.Sub(m.firstStrike) >= strikeTime

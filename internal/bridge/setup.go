@@ -74,7 +74,8 @@ func (s *setup) awaits(kind requestKind) bool { return s.pending[kind] > 0 }
 
 // finish removes a request, if the packet ID belongs to one of the given kinds.
 func (s *setup) finish(id uint16, kinds ...requestKind) (q request, found bool) {
-	if q, found = s.requests[id]; !found || !slices.Contains(kinds, q.kind) {
+	q, found = s.requests[id]
+	if !found || !slices.Contains(kinds, q.kind) {
 		return q, false
 	}
 	delete(s.requests, id)
@@ -208,7 +209,8 @@ func (r *relay) newRequest(kind requestKind, subject string) uint16 {
 }
 
 func (r *relay) addRequest(id uint16, kind requestKind, subject string) {
-	if r.setup.requests[id] = (request{kind, subject, r.now}); kind != requestMessage {
+	r.setup.requests[id] = (request{kind, subject, r.now})
+	if kind != requestMessage {
 		r.setup.pending[kind]++
 	}
 }
@@ -239,7 +241,8 @@ func (r *relay) handleSuback(a *mqtt.Suback) {
 	case q.kind == requestUnsubscribe:
 		delete(current.filters, q.subject)
 	case q.kind == requestProbe:
-		if r.resync.probes.granted = r.now; refused {
+		r.resync.probes.granted = r.now
+		if refused {
 			r.resync.probes.answer(q.subject)
 		}
 	default:
@@ -289,7 +292,8 @@ func (r *relay) describeLoss(err error) error {
 			topics = append(topics, q.subject)
 		}
 	}
-	if slices.Sort(topics); errors.Is(err, errClosed) && topics != nil {
+	slices.Sort(topics)
+	if errors.Is(err, errClosed) && topics != nil {
 		return fmt.Errorf("%w, so it may not permit the topics %q", err, topics)
 	}
 	return err

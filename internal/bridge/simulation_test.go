@@ -103,7 +103,8 @@ func (s *site) start(settings ...string) {
 		Store: faultyStore{s.store, &s.unreadable}, Router: routes, Log: log, NoAuth: true,
 		Capabilities: session.Capabilities{Retain: true, Will: true}, Limits: session.Limits{ConsumerBytes: s.memory},
 	})
-	if testutil.Must(s.t, err); s.restored {
+	testutil.Must(s.t, err)
+	if s.restored {
 		s.restored = false
 		testutil.Must(s.t, s.sessions.MarkBridge(s.t.Context(), "$bridge/up", store.RolledBackFact))
 	}

@@ -35,7 +35,7 @@ func (c *Config) fingerprint() string {
 func (c *Config) followsOtherName(st consumer.Store, before *store.Session, facts []string) (bool, error) {
 	const maxConsumers = 1000
 	isBlank := !slices.ContainsFunc(facts, showsRun)
-	if before.Client == "" || !st.Clustered() && !isBlank {
+	if before.Client == "" || (!st.Clustered() && !isBlank) {
 		return false, nil
 	}
 	own := loadState(facts)
@@ -93,7 +93,7 @@ func (r *relay) reviewState() bool {
 		return len(before.Inflight) == 0 && cursor.Below(end, before.Cursor)
 	})
 	// A bridge that has never run has sent nothing, except under another name.
-	if (backlogChanged || rolledBack) && !isBlank || r.followsOtherName {
+	if ((backlogChanged || rolledBack) && !isBlank) || r.followsOtherName {
 		r.replayEnds = r.Session.BacklogEnds()
 	}
 	// A rewind, a discard and an edit keep the record of the open exchanges intact.
@@ -118,7 +118,7 @@ func (r *relay) wasEdited() bool {
 		out[sub.Filter] = sub.QoS
 	}
 	last := r.sessions.current
-	return !maps.Equal(out, r.out.subscriptions()) || last != nil && !maps.Equal(last.filters, r.in.subscriptions())
+	return !maps.Equal(out, r.out.subscriptions()) || (last != nil && !maps.Equal(last.filters, r.in.subscriptions()))
 }
 
 // distrustPacketIDs makes sure that neither side takes a new QoS 2 message for a duplicate. The
@@ -179,7 +179,7 @@ func (r *relay) findUnseenChanges() {
 		// if that cannot undo a change on the remote broker.
 		if since != nil && rec.Offset < 0 {
 			source, _ := r.out.translate(rec.Topic)
-			unseen = r.stoppedAt > 0 && rec.Order.Time >= r.stoppedAt || r.stoppedAt == 0 && r.in.countRetaining(source) == 0
+			unseen = (r.stoppedAt > 0 && rec.Order.Time >= r.stoppedAt) || (r.stoppedAt == 0 && r.in.countRetaining(source) == 0)
 		}
 		if unseen && r.isUnqueued(rec) && !r.Session.IsIncoming(rec) {
 			r.mirror.Mark(rec.Topic, mirror.Missed)
@@ -195,7 +195,8 @@ func (r *relay) findUnseenChanges() {
 			for i := range recs {
 				mark(&recs[i])
 			}
-			if after = next; next == "" {
+			after = next
+			if next == "" {
 				break
 			}
 		}

@@ -59,8 +59,8 @@ func (r *relay) isSwept(id uint16) bool {
 // waitsForSweep reports whether m has to wait. The unknown exchanges may leave room for only one
 // more message.
 func (r *relay) waitsForSweep(m *message) bool {
-	return r.setup.sweep.active && m.QoS > 0 && (len(r.outbox.flight) > 0 || !m.own && !r.isSwept(m.PacketID)) ||
-		m.change != "" && r.sweepHoldsRetained()
+	return (r.setup.sweep.active && m.QoS > 0 && (len(r.outbox.flight) > 0 || (!m.own && !r.isSwept(m.PacketID)))) ||
+		(m.change != "" && r.sweepHoldsRetained())
 }
 
 // sweepHoldsRetained reports whether retained messages have to wait, because releasing an unknown
@@ -72,7 +72,7 @@ func (r *relay) sweepHoldsRetained() bool {
 // continueSweep sends the next batch once the last one has been answered.
 func (r *relay) continueSweep() {
 	w := &r.setup.sweep
-	if !w.active || w.awaited > 0 && !r.hasAnswered(w.lastSign.Add(sweepTimeout)) {
+	if !w.active || (w.awaited > 0 && !r.hasAnswered(w.lastSign.Add(sweepTimeout))) {
 		return
 	}
 	address := r.sessions.current.address
@@ -81,7 +81,8 @@ func (r *relay) continueSweep() {
 		r.noteProgress()
 		r.sessions.changed = true
 	}
-	if r.unswept[address] = left; left == 0 {
+	r.unswept[address] = left
+	if left == 0 {
 		delete(r.unswept, address)
 		w.active, r.saveNow = false, true
 		return
@@ -91,7 +92,7 @@ func (r *relay) continueSweep() {
 	isFirst := len(r.unswept) >= len(r.config.Addresses)
 	for i := range w.size {
 		id := uint16(math.MaxUint16 - left + 1 + i)
-		if isFirst || !r.sessions.isAt(id, exchangePublished) && !r.sessions.isAt(id, exchangeReceived) {
+		if isFirst || (!r.sessions.isAt(id, exchangePublished) && !r.sessions.isAt(id, exchangeReceived)) {
 			r.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 			w.awaited++
 		}

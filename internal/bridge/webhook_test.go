@@ -35,7 +35,8 @@ func newReceiver(t *testing.T) *receiver {
 	r := &receiver{t: t, requests: make(chan *hookRequest, 100)}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		got := &hookRequest{header: req.Header, response: w.Header(), status: make(chan int, 1)}
-		if got.body, _ = io.ReadAll(req.Body); req.RequestURI != "/in?key=hush" {
+		got.body, _ = io.ReadAll(req.Body)
+		if req.RequestURI != "/in?key=hush" {
 			t.Errorf("got a request for %s", req.RequestURI)
 		}
 		r.requests <- got
@@ -189,7 +190,8 @@ func TestRewindBridge(t *testing.T) {
 	res, err := http.Post("http://"+b.console+"/api/v1/rewind", "application/json",
 		strings.NewReader(`{"kind":"bridge","name":"up","to":"beginning"}`))
 	testutil.Must(t, err)
-	if testutil.Must(t, res.Body.Close()); res.StatusCode != http.StatusOK {
+	testutil.Must(t, res.Body.Close())
+	if res.StatusCode != http.StatusOK {
 		t.Fatal(res.Status)
 	}
 	sink.ReceiveMessage("a/1", "once more", 2)

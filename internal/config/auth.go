@@ -29,7 +29,7 @@ func (l *loader) completeAuth(confDir string) (ok bool) {
 	}
 	l.completeAnonymous(why)
 	switch {
-	case c.HasAuthMethod() || c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly:
+	case c.HasAuthMethod() || (c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly):
 	case len(c.Listeners.Named) > 0 && !l.usesGlobalMethods():
 	case !c.Auth.AllowAnonymous:
 		l.fail("%s: no client could connect, because no authentication is configured: set passwordFile, or username and secretKey",
@@ -46,7 +46,8 @@ func (l *loader) completeAuth(confDir string) (ok bool) {
 // defaultAddress returns the default for a key that holds a bind address, and records why. The
 // method users never exposes a listener, because it needs no other key that would show the intent.
 func (l *loader) defaultAddress(key string, methods []string, why string) []string {
-	switch l.reasons[key] = "default: " + why; {
+	l.reasons[key] = "default: " + why
+	switch {
 	case slices.Equal(withAnonymous(methods, false), []string{auth.LoginUsers}):
 		l.reasons[key] = usersStayLocal
 	case hasAuthMethod(methods):
@@ -66,7 +67,7 @@ func (l *loader) addFunctions() {
 	if !a.Functions.Authenticate {
 		return
 	}
-	if slices.Contains(a.Methods, auth.LoginAnonymous) || l.isSet("allowAnonymous") && a.AllowAnonymous {
+	if slices.Contains(a.Methods, auth.LoginAnonymous) || (l.isSet("allowAnonymous") && a.AllowAnonymous) {
 		l.fail("Options.Authenticate also decides about anonymous clients: do not allow them with login or allowAnonymous")
 	}
 	a.Methods = append(a.Methods, auth.LoginFunction)
@@ -130,7 +131,7 @@ func (l *loader) chooseMethods() (ok bool) {
 				missing = append(missing, k)
 			}
 		}
-		if n.anyKey && len(present) > 0 || n.optional {
+		if (n.anyKey && len(present) > 0) || n.optional {
 			missing = nil
 		}
 		named := l.keyListingMethod(n)
@@ -215,7 +216,7 @@ func (l *loader) checkMethods() {
 
 // verifiesCertificates reports whether any listener can authenticate a client by its certificate.
 func (c *Config) verifiesCertificates() bool {
-	return c.Listeners.ProxyCertificates || c.TLS.Enabled && c.TLS.HasClientCAs() ||
+	return c.Listeners.ProxyCertificates || (c.TLS.Enabled && c.TLS.HasClientCAs()) ||
 		slices.ContainsFunc(c.AllListeners(), func(l *Listener) bool { return l.ProxyCertificates || l.TLS.HasClientCAs() })
 }
 

@@ -241,7 +241,8 @@ func (l *loader) fillBridgeDefaults(b *Bridge, prefix string) {
 	if !l.isSet(prefix + "localCleanSession") {
 		b.LocalCleanSession = b.CleanSession
 	}
-	if b.MaxInflightQoS2 = b.MaxInflight; !l.isSet(prefix + "maxInflight") {
+	b.MaxInflightQoS2 = b.MaxInflight
+	if !l.isSet(prefix + "maxInflight") {
 		b.MaxInflightQoS2 = bridge.SafeInflightQoS2
 	}
 	if !l.isSet(prefix + "reconnectMax") {
@@ -258,7 +259,8 @@ func (l *loader) fillBridgeDefaults(b *Bridge, prefix string) {
 
 func (l *loader) checkBridge(b *Bridge, prefix string) {
 	var err error
-	if b.Rules, err = bridge.ParseRules(b.topics); err != nil {
+	b.Rules, err = bridge.ParseRules(b.topics)
+	if err != nil {
 		l.fail("%s: %v", l.withSource(prefix+"topics"), err)
 	} else if len(b.Rules) == 0 {
 		l.fail("%stopics is missing: set it to rules such as sensors/# out 1", prefix)

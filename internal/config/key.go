@@ -97,7 +97,7 @@ func secret(k *Key) { k.Secret = true }
 func secretQuery(k *Key) {
 	k.Redact = func(v string) string {
 		base, query, _ := strings.Cut(v, "?")
-		if strings.Contains(base, "@") || query != "" && strings.Count(base, "/") < 3 && strings.Contains(query, "@") {
+		if strings.Contains(base, "@") || (query != "" && strings.Count(base, "/") < 3 && strings.Contains(query, "@")) {
 			return hidden // the URL has a password, which may itself contain a question mark
 		}
 		if query == "" {

@@ -140,7 +140,8 @@ func levels() kind[slog.Level] {
 			if strings.EqualFold(s, "warning") {
 				s = "warn"
 			}
-			if s, err = words.parse(s); err == nil {
+			s, err = words.parse(s)
+			if err == nil {
 				err = l.UnmarshalText([]byte(s))
 			}
 			return l, err
@@ -445,7 +446,7 @@ func durations(low, high time.Duration, allowNever bool) kind[time.Duration] {
 			}
 			n, bare, err := parseWithUnit(s, timeUnits())
 			d := time.Duration(n)
-			if err == nil && (bare && n != 0 || d < low || d > high) {
+			if err == nil && ((bare && n != 0) || d < low || d > high) {
 				err = errNotAllowed
 			}
 			return d, err

@@ -93,7 +93,7 @@ func TestListenerWarnings(t *testing.T) {
 		"@port=1 @login=anonymous @trustUsername=true passwordFile=p": "can take over the session",
 	} {
 		_, r := mustLoad(t, withListener(settings))
-		if got := strings.Join(r.Warnings, "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := strings.Join(r.Warnings, "\n"); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", settings, got, want)
 		}
 	}

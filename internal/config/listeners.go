@@ -89,7 +89,7 @@ func (l *Listener) IdentifiesUsers() bool { return l.authenticates() || l.TrustU
 // restrictsClients reports whether the listener has a setting that limits who may connect or which
 // topics they may use.
 func (l *Listener) restrictsClients() bool {
-	return l.authenticates() || l.ACLFile != "" || l.TLS.RequireClientCert && !l.IsPredefined()
+	return l.authenticates() || l.ACLFile != "" || (l.TLS.RequireClientCert && !l.IsPredefined())
 }
 
 // needsPassword reports whether every client must supply a user name and password.

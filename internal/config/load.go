@@ -91,7 +91,8 @@ func load(o Options, noQUIC error) *loader {
 	for _, layer := range layers {
 		l.applyLayer(layer)
 	}
-	if l.apply(); noQUIC != nil {
+	l.apply()
+	if noQUIC != nil {
 		l.turnOffQUIC(noQUIC)
 	}
 	if len(l.errs) == 0 { // checking keys against each other is pointless if one is invalid

@@ -89,7 +89,8 @@ func TestDefaults(t *testing.T) {
 		Topics: Topics{SysInterval: 10 * time.Second}, Prefixes: Prefixes{MaxDelayed: 100_000, MaxDelayedBytes: 256 << 20},
 		Log: Log{Level: slog.LevelInfo, Format: LogText, Destinations: []string{LogToStderr}, Facility: FacilityDaemon, Timestamp: true},
 	}
-	if want.Settings = c.Settings; !reflect.DeepEqual(c, want) {
+	want.Settings = c.Settings
+	if !reflect.DeepEqual(c, want) {
 		t.Errorf("got  %+v\nwant %+v", c, want)
 	}
 	if len(r.Warnings)+len(r.Ignored) > 0 {
@@ -302,7 +303,7 @@ func TestAnonymous(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c, _ := mustLoad(t, Options{Set: tt.set})
 			if strings.Join(c.Listeners.BindAddress, ",") != tt.bind || c.Auth.AllowAnonymous != tt.anonymous ||
-				c.Auth.AllowAnonymous && c.Auth.LoopbackOnly != tt.onlyOnLoopback {
+				(c.Auth.AllowAnonymous && c.Auth.LoopbackOnly != tt.onlyOnLoopback) {
 				t.Errorf("bind %s, anonymous %v, loopback only %v", c.Listeners.BindAddress, c.Auth.AllowAnonymous, c.Auth.LoopbackOnly)
 			}
 		})
@@ -403,7 +404,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 		if werr := r.Write(&b); werr != nil {
 			t.Fatal(werr)
 		}
-		if strings.Contains(b.String(), canary) || err != nil && strings.Contains(err.Error(), canary) {
+		if strings.Contains(b.String(), canary) || (err != nil && strings.Contains(err.Error(), canary)) {
 			t.Errorf("%+v:\n%s%v", o, b.String(), err)
 		}
 	}

@@ -136,7 +136,7 @@ func (p *sectionParser) parseLayer(layer []setting, fromEnv bool) (kept []settin
 		}
 		i := p.fieldIndex(field)
 		switch known := slices.Contains(p.names, name); {
-		case i < 0 || !fromEnv && !strings.HasPrefix(strings.ToLower(s.key), p.section.prefix+"."):
+		case i < 0 || (!fromEnv && !strings.HasPrefix(strings.ToLower(s.key), p.section.prefix+".")):
 			p.reportUnknown(s, name, field, fromEnv)
 			continue
 		case !sectionName.MatchString(name):

@@ -113,7 +113,7 @@ func (s subject) selectKeys(t *testing.T) (selected []Key) {
 		before := len(selected)
 		prefix, wildcard := strings.CutSuffix(pattern, "*")
 		for _, k := range all {
-			if k.Name == pattern || wildcard && strings.HasPrefix(k.Name, prefix) {
+			if k.Name == pattern || (wildcard && strings.HasPrefix(k.Name, prefix)) {
 				selected = append(selected, k)
 			}
 		}

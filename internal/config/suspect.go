@@ -52,7 +52,7 @@ func suspectURL(s string) string {
 func suspectRules(s string) string {
 	bare := quotedField.ReplaceAllString(s, `""`)
 	switch inner := unquoted(s); {
-	case inner != s && (s[0] == '\'' || bare == `""` && bridgeRule.MatchString(inner)):
+	case inner != s && (s[0] == '\'' || (bare == `""` && bridgeRule.MatchString(inner))):
 		return enclosedInQuotes
 	case ruleInComment.MatchString(bare):
 		return "has a comment that ends at a semicolon, after which another rule begins: put comments on their own line"

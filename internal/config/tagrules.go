@@ -20,7 +20,8 @@ func tagRules() kind[[]store.TagRule] {
 			store.MaxRuleKeys),
 		parse: func(s string) (rules []store.TagRule, _ error) {
 			for text := range strings.SplitSeq(s, ";") {
-				if text = strings.TrimSpace(text); text == "" {
+				text = strings.TrimSpace(text)
+				if text == "" {
 					continue
 				}
 				rule, ok := store.ParseTagRule(text)

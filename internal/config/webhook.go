@@ -66,13 +66,16 @@ func (l *loader) completeWebhooks(confDir string) {
 		if len(w.Filters) == 0 {
 			l.fail("%stopics is missing: set it to filters such as sensors/#", prefix)
 		}
-		if w.Keys, err = webhook.ParseSecrets(w.secret); err != nil {
+		w.Keys, err = webhook.ParseSecrets(w.secret)
+		if err != nil {
 			l.fail("%s: %v", l.withSource(prefix+"secret"), err)
 		}
-		if w.Header, err = webhook.ParseHeaders(w.headers); err != nil {
+		w.Header, err = webhook.ParseHeaders(w.headers)
+		if err != nil {
 			l.fail("%s: %v", l.withSource(prefix+"headers"), err)
 		}
-		if _, err = w.Address(); err != nil {
+		_, err = w.Address()
+		if err != nil {
 			l.fail("%s: %v", l.withSource(prefix+"url"), err)
 		}
 		l.completeWebhookTLS(w, prefix, confDir)

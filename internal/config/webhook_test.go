@@ -78,7 +78,7 @@ func TestSuspiciousValuesAreAcceptedWithAWarning(t *testing.T) {
 					{Key: "httpAclUrl", Value: "https://a.test"},
 				}})
 				got := strings.Join(slices.DeleteFunc(report.Warnings, func(w string) bool { return !strings.Contains(w, key+" ") }), "\n")
-				if err != nil || !strings.Contains(got, want) || want == "" && got != "" || strings.Contains(got, "hush") {
+				if err != nil || !strings.Contains(got, want) || (want == "" && got != "") || strings.Contains(got, "hush") {
 					t.Errorf("%s=%s: got %q and %v, want %q and no secret", key, value, got, err, want)
 				}
 			}

@@ -74,7 +74,7 @@ func (m *Monitor) holdup(topic string) *waiting.Holdup {
 	if f := c.failures.find(topic); f != nil {
 		h.Failing, h.Err, h.Since = true, f.err, f.since
 	}
-	aside := slices.IndexFunc(c.OldestAside, func(a AsideMessage) bool { return a.Topic == topic || topic == "" && !c.lagging })
+	aside := slices.IndexFunc(c.OldestAside, func(a AsideMessage) bool { return a.Topic == topic || (topic == "" && !c.lagging) })
 	switch kind := m.about.kind(); {
 	case kind == store.KindProgram:
 		h.For, h.Remedy = "the program's handler", "make the handler return nil, also for a message that it cannot use"

@@ -35,7 +35,8 @@ func TestDisguisedRecords(t *testing.T) {
 			}
 			s.store.Change(&store.Change{Kind: store.Detach, Client: id, Expiry: math.MaxUint32}, nil, 0)
 			time.Sleep(time.Second)
-			if _, err = s.sessions.RewindSession(t.Context(), id, "beginning"); (err == nil) != slices.Contains(listed, id) {
+			_, err = s.sessions.RewindSession(t.Context(), id, "beginning")
+			if (err == nil) != slices.Contains(listed, id) {
 				t.Errorf("the rewind of %q returned %v", id, err)
 			}
 		}

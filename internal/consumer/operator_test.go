@@ -49,7 +49,8 @@ func TestEdits(t *testing.T) {
 					return !topic.Match(chosen[0], name) && !topic.Match(chosen[1], name)
 				}
 				before, count := len(pending), -s.sessions.Stats().Dropped.Count(drop.BridgeUnmapped)
-				if h, pending = r.hook("app", chosen...), slices.DeleteFunc(pending, unwanted); rng.IntN(3) == 0 {
+				h, pending = r.hook("app", chosen...), slices.DeleteFunc(pending, unwanted)
+				if rng.IntN(3) == 0 {
 					s.start(h)
 					count = 0
 				} else {
@@ -60,7 +61,8 @@ func TestEdits(t *testing.T) {
 					pending, before = append(pending, added...), before+len(added)
 				}
 				time.Sleep(time.Duration(1+rng.IntN(3000)) * time.Millisecond)
-				if count += s.sessions.Stats().Dropped.Count(drop.BridgeUnmapped); int(count) != before-len(pending) {
+				count += s.sessions.Stats().Dropped.Count(drop.BridgeUnmapped)
+				if int(count) != before-len(pending) {
 					t.Errorf("%q: counted %d, want %d", chosen, count, before-len(pending))
 				}
 			}
@@ -106,7 +108,8 @@ func TestRemoved(t *testing.T) {
 			r := new(receiver)
 			s.start(r.hook("app", "a"))
 			early := s.publish("a", "early", 30, 100<<10)
-			if s.reload(); !s.hasProblem("BridgeRemoved") {
+			s.reload()
+			if !s.hasProblem("BridgeRemoved") {
 				t.Error("no problem names it")
 			}
 			s.start()
@@ -114,7 +117,8 @@ func TestRemoved(t *testing.T) {
 			late := s.publish("a", "late", count, 100<<10)
 			time.Sleep(time.Minute)
 			deleted := s.sessions.Stats().Dropped.Count(drop.BridgeRemoved)
-			if s.reload(r.hook("app", "a")); s.hasProblem("BridgeRemoved") || (deleted == 0) != (name == "collects") {
+			s.reload(r.hook("app", "a"))
+			if s.hasProblem("BridgeRemoved") || (deleted == 0) != (name == "collects") {
 				t.Errorf("%d messages were deleted, and the problems are %v", deleted, s.set.Problems())
 			}
 			s.expect(r, early, late[deleted:])

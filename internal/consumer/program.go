@@ -69,7 +69,8 @@ func (s *Set) Subscribe(ctx context.Context, sub Subscription) error {
 		case sv == nil:
 			return ErrStopped
 		case started:
-			if <-sv.tried; sv.firstErr != nil {
+			<-sv.tried
+			if sv.firstErr != nil {
 				sv.cancel()
 			}
 			return sv.firstErr
@@ -93,7 +94,8 @@ func (s *Set) startSubscription(ctx context.Context, sub Subscription) (sv *supe
 	if s.running.Err() != nil {
 		return nil, false
 	}
-	if sv = s.subscriptions[sub.Name]; sv != nil {
+	sv = s.subscriptions[sub.Name]
+	if sv != nil {
 		return sv, false
 	}
 	sv = s.newSupervisor(ctx, &handler{sub, make(chan struct{}, 1)}, new(Counters))

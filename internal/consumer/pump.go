@@ -199,7 +199,8 @@ func (p *pump) fillBatch(l *lane, now time.Time) bool {
 }
 
 func (p *pump) endCall(l *lane, stopping bool) {
-	if l.inFlight, p.calls = false, p.calls-1; l.result == nil {
+	l.inFlight, p.calls = false, p.calls-1
+	if l.result == nil {
 		p.noteSuccess()
 		p.Counters.Sent.Add(int64(l.batch))
 		p.completeBatch(l)
@@ -239,7 +240,8 @@ func (p *pump) reportState() {
 			return
 		}
 	}
-	if p.state = state; state == Connected {
+	p.state = state
+	if state == Connected {
 		p.Counters.Connects.Add(1)
 	}
 	p.SetState(state, p.about.Address, nil)

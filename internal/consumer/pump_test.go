@@ -22,7 +22,8 @@ func TestRejections(t *testing.T) {
 		if dropped < 15 || dropped > 27 || !s.hasProblem("WebhookRejectsMessages") {
 			t.Errorf("dropped %d, with the problems %v", dropped, s.set.Problems())
 		}
-		if s.expect(r, all[dropped:]); s.hasProblem("WebhookRejectsMessages") || s.hasProblem("BridgeDown") {
+		s.expect(r, all[dropped:])
+		if s.hasProblem("WebhookRejectsMessages") || s.hasProblem("BridgeDown") {
 			t.Errorf("got %v", s.set.Problems())
 		}
 	})

@@ -41,7 +41,8 @@ func (s *Set) expireRemoved(ctx context.Context, before []string) (unowned []str
 	s.anyRemoved.Store(len(found) > 0)
 	for _, c := range found {
 		name := strings.TrimPrefix(c.Client, store.ConsumerPrefix)
-		if unowned = append(unowned, name); c.ExpiresAt != 0 || s.opts.Store.Clustered() && !slices.Contains(before, name) {
+		unowned = append(unowned, name)
+		if c.ExpiresAt != 0 || (s.opts.Store.Clustered() && !slices.Contains(before, name)) {
 			continue
 		}
 		switch changed, err := s.opts.Sessions.ExpireConsumer(ctx, name, removedExpiry); {

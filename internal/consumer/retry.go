@@ -29,7 +29,8 @@ func (b *batchLimit) noteTooLarge(bytes int) { *b = batchLimit{bytes: min(b.byte
 
 func (b *batchLimit) noteSuccess() {
 	const successesToGrow = 100
-	if b.successes++; b.successes == successesToGrow {
+	b.successes++
+	if b.successes == successesToGrow {
 		*b = batchLimit{bytes: min(b.bytes+b.bytes/2, maxBatchBytes)}
 	}
 }
@@ -48,7 +49,8 @@ func (r *rejections) take(now time.Time) bool {
 	if now.Before(r.nextDrop) {
 		return false
 	}
-	if r.count++; r.isSuspicious() {
+	r.count++
+	if r.isSuspicious() {
 		r.interval = nextBackoff(r.interval)
 		r.nextDrop = now.Add(r.interval)
 	}
@@ -71,13 +73,15 @@ func (p *pump) handleFailure(l *lane) {
 	f, first, now := &Failure{Err: l.result}, l.queue[0], time.Now()
 	switch responded := errors.As(l.result, &f); {
 	case f.Rejected && l.batch > 1: // find the message that the receiver objects to
-		if l.batch /= 2; f.TooLarge {
+		l.batch /= 2
+		if f.TooLarge {
 			p.limit.noteTooLarge(l.bytes)
 		}
 	case f.Rejected && p.DropRejected && p.rejections.take(now):
 		p.CountDrop(&first.Record, DropRefused)
 		p.LogDrop("out", first.Topic, f.Error())
-		if p.completeBatch(l); p.rejections.isSuspicious() {
+		p.completeBatch(l)
+		if p.rejections.isSuspicious() {
 			p.reportDown(f)
 			p.Update(func(c *Condition) { c.rejections = p.rejections.count })
 		}

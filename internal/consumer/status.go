@@ -183,7 +183,7 @@ func (a *Attachment) CountDrop(rec *store.Record, why Drop) {
 func (m *Monitor) isStuck() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.condition.state == Disconnected || m.condition.state == Connected && m.condition.Stalled
+	return m.condition.state == Disconnected || (m.condition.state == Connected && m.condition.Stalled)
 }
 
 // Update changes the condition.
@@ -200,7 +200,8 @@ func (m *Monitor) noteLag(now, oldest time.Time) (lagging bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := &m.condition
-	if c.oldest = oldest; lag < minLag || c.behindSince.IsZero() {
+	c.oldest = oldest
+	if lag < minLag || c.behindSince.IsZero() {
 		c.behindSince = now
 	}
 	stuck := !oldest.IsZero() && now.Sub(oldest) >= lagTime && now.Sub(c.since) >= lagTime

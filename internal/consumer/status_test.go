@@ -19,7 +19,8 @@ func TestLagging(t *testing.T) {
 	} {
 		m := &Monitor{Counters: new(Counters), condition: Condition{state: Connected, since: start}}
 		m.Counters.Held.Store(c.lag)
-		if m.noteLag(start, c.oldest); m.status().Lagging {
+		m.noteLag(start, c.oldest)
+		if m.status().Lagging {
 			t.Errorf("%s: lagging from the start", name)
 		}
 		m.noteLag(start.Add(lagTime), c.oldest)

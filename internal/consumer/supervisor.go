@@ -82,7 +82,8 @@ func (sv *supervisor) run(wait func()) {
 		// the session over, and the other then stays on standby.
 		delay := attachInterval/2 + rand.N(attachInterval)
 		if began := time.Now(); a != nil {
-			if sv.serve(a); time.Since(began) >= attachInterval {
+			sv.serve(a)
+			if time.Since(began) >= attachInterval {
 				delay = reattachDelay
 			}
 		}

@@ -17,7 +17,8 @@ type handlerTransport http.HandlerFunc
 
 func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
-	if h(w, r); r.Context().Err() != nil {
+	h(w, r)
+	if r.Context().Err() != nil {
 		return nil, r.Context().Err()
 	}
 	return w.Result(), nil

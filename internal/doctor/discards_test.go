@@ -31,7 +31,7 @@ func TestDoctorReportsDiscards(t *testing.T) {
 			Metrics: config.Metrics{Enabled: true, Address: []string{"127.0.0.1"}, Port: port},
 		}).metrics)
 		node.Close()
-		if (len(found) > 0) != (c.want != "") || len(found) > 0 && !strings.Contains(found[0].Text, c.want) {
+		if (len(found) > 0) != (c.want != "") || (len(found) > 0 && !strings.Contains(found[0].Text, c.want)) {
 			t.Errorf("%s of %s discarded: %+v", c.discarded, c.read, found)
 		}
 	}

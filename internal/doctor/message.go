@@ -61,7 +61,8 @@ func (n *localNode) examineMessage(ctx context.Context, login endpoint.Credentia
 		return []Finding{heldPortFinding(l, version)}
 	case unauthorized:
 		f := Finding{Level: Doubtful, Text: fmt.Sprintf("no test message was sent to %s: %v", addr, err)}
-		if f.Hint = "pass credentials with --user and --password"; login.User != "" {
+		f.Hint = "pass credentials with --user and --password"
+		if login.User != "" {
 			f.Hint = fmt.Sprintf("check the password of %s; the broker's log has the exact reason", login.User)
 		}
 		return n.examineThroughAPI(ctx, f)
@@ -265,7 +266,8 @@ func (n *localNode) examineThroughAPI(ctx context.Context, listener Finding) []F
 	began := time.Now()
 	err := n.call(ctx, "/publish", fmt.Sprintf(`{"topic": %q, "payload": "hello"}`, topic), new(admin.Published))
 	for err == nil {
-		if err = watch(); seen.Count > 0 {
+		err = watch()
+		if seen.Count > 0 {
 			return []Finding{listener, delivered(through, time.Since(began))}
 		}
 		time.Sleep(pollInterval)

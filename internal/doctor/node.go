@@ -67,7 +67,8 @@ func newLocalNode(cfg *config.Config) *localNode {
 func findLocalNode(ctx context.Context, cfg *config.Config) *localNode {
 	n := newLocalNode(cfg)
 	var overview admin.Overview
-	if n.socketErr = n.call(ctx, "/overview", "", &overview); n.socketErr == nil {
+	n.socketErr = n.call(ctx, "/overview", "", &overview)
+	if n.socketErr == nil {
 		n.overview = &overview
 	}
 	if cfg.Metrics.Port != config.Off {
@@ -187,7 +188,8 @@ func (n *localNode) examineHealth(ctx context.Context) (found []Finding, ready b
 	default:
 		return []Finding{n.socketFinding("cannot tell whether the broker is running, because exporterPort is off and")}, true
 	}
-	if ready = len(problems) == 0 || !problems[0].Critical; ready {
+	ready = len(problems) == 0 || !problems[0].Critical
+	if ready {
 		found = []Finding{{Text: "the local broker is ready: " + where}}
 	}
 	for _, p := range problems {

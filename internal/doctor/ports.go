@@ -31,7 +31,7 @@ func dialAddress(l *config.Listener) (network, addr string) {
 
 // knownListeners omits the listeners on UDP, and those whose port the operating system chooses.
 func knownListeners(cfg *config.Config) []*config.Listener {
-	return slices.DeleteFunc(cfg.AllListeners(), func(l *config.Listener) bool { return l.IsQUIC() || l.Port == 0 && l.Socket == "" })
+	return slices.DeleteFunc(cfg.AllListeners(), func(l *config.Listener) bool { return l.IsQUIC() || (l.Port == 0 && l.Socket == "") })
 }
 
 // testListener returns the listener for the test message, or nil if doctor cannot speak to any. It

@@ -127,7 +127,8 @@ func (l *authenticators) passwordFile(path string, log *slog.Logger) (*auth.Pass
 		if running && skipped != nil && next.Users() == 0 {
 			return errors.New(skipped[0])
 		}
-		if f.Reload(next); running {
+		f.Reload(next)
+		if running {
 			logSuspectLines(log, skipped)
 		}
 		running = true
@@ -143,7 +144,8 @@ func logSuspectLines(log *slog.Logger, lines []string) {
 
 // sharedMethod returns a method whose behavior is the same on all listeners.
 func (l *authenticators) sharedMethod(name string, c *config.Config, log *slog.Logger) (one auth.Authenticator, err error) {
-	switch one = l.shared[name]; {
+	one = l.shared[name]
+	switch {
 	case one != nil:
 	case name == auth.LoginToken:
 		one, err = l.newTokenMethod(c, log)

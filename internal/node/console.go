@@ -68,7 +68,8 @@ func (n *Node) openConsole(ctx context.Context) error {
 		return nil
 	}
 	var err error
-	if c.server.TLS, err = n.watchConsoleTLS(); err != nil {
+	c.server.TLS, err = n.watchConsoleTLS()
+	if err != nil {
 		return err
 	}
 	c.addr, err = n.bind(ctx, "consolePort", false, listen.NewPort(n.cfg.Console.Address, n.cfg.Console.Port.String(),

@@ -42,7 +42,8 @@ func openDataDir(c *config.Config, log *slog.Logger) (d dataDir, err error) {
 		return d, err
 	}
 	if was == "" {
-		if was = c.Store.Type; hasEmbeddedStore(dir) {
+		was = c.Store.Type
+		if hasEmbeddedStore(dir) {
 			was = config.StoreEmbedded
 		}
 		if err := errors.Join(os.MkdirAll(dir, 0o750),
@@ -54,7 +55,8 @@ func openDataDir(c *config.Config, log *slog.Logger) (d dataDir, err error) {
 		logNewStore(dir, log)
 		return d, nil
 	}
-	if d.views = dir; was == config.StoreEmbedded {
+	d.views = dir
+	if was == config.StoreEmbedded {
 		d.views = filepath.Join(dir, backup.RocketMQDir)
 	}
 	d.lock, err = local.LockDir(dir)

@@ -17,7 +17,7 @@ func TestEventTopicIsNotReserved(t *testing.T) {
 	for topic, refused := range map[string]bool{"": false, "clients": false, "MQTT_SYS_SESSION": true, "RMQ_SYS_TRACE_TOPIC": true} {
 		n := &Node{cfg: &config.Config{Topics: config.Topics{ClientEvents: topic}}}
 		err := n.openEvents()
-		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "clientEventTopic="+topic) {
+		if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "clientEventTopic="+topic)) {
 			t.Errorf("%q: %v", topic, err)
 		}
 		if (n.events != nil) != (topic == "clients") {

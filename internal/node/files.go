@@ -84,12 +84,14 @@ func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
 	var b []byte
 	var err error
 	if c.Console.UsersFile != "" {
-		if b, err = readText(c.Console.UsersFile, config.MaxFileSize); err != nil {
+		b, err = readText(c.Console.UsersFile, config.MaxFileSize)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if c.Console.Password != "" {
-		if b, err = operator.WithAdmin(b, c.Console.Password); err != nil {
+		b, err = operator.WithAdmin(b, c.Console.Password)
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c.Console.UsersFile, err)
 		}
 	}

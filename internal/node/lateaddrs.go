@@ -44,7 +44,8 @@ func (n *Node) bind(ctx context.Context, key string, clients bool, port *listen.
 	if err != nil && (!n.control.AwaitAddresses || !errors.Is(err, listen.ErrAbsent) || ctx.Err() != nil) {
 		return p.Addr(), err
 	}
-	if n.noteAddresses(p, err); p.waiting || p.FollowsInterface() {
+	n.noteAddresses(p, err)
+	if p.waiting || p.FollowsInterface() {
 		n.late.ports = append(n.late.ports, p)
 	}
 	return p.Addr(), nil

@@ -19,7 +19,8 @@ func (n *Node) logClientEvent(e *session.Event) {
 		return
 	}
 	by := map[session.Initiator]string{session.Network: "network", session.ByClient: "client", session.ByServer: "server"}[e.Ending.By]
-	if args = append(args, "by", by); e.Ending.Reason != "" {
+	args = append(args, "by", by)
+	if e.Ending.Reason != "" {
 		args = append(args, "reason", e.Ending.Reason)
 	}
 	n.log.Info("client disconnected", args...)

@@ -14,12 +14,14 @@ import (
 // openMemoryStore opens the embedded store for persistence=false. It does not read dataDir, which
 // may hold the data of an earlier run with persistence.
 func (n *Node) openMemoryStore() (err error) {
-	if n.bans, err = ban.Open("", time.Now); err != nil {
+	n.bans, err = ban.Open("", time.Now)
+	if err != nil {
 		return err
 	}
 	o := localOptions(n)
 	o.Dir, o.FS = "memory", local.NewMemoryFS(n.cfg.Store.MaxMemoryBytes)
-	if n.embedded, err = local.Open(o); err != nil {
+	n.embedded, err = local.Open(o)
+	if err != nil {
 		return err
 	}
 	n.store = n.embedded

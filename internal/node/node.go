@@ -89,7 +89,8 @@ func newNode(cfg *config.Config, log *slog.Logger, control Control) *Node {
 func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Control) (err error) {
 	control.logLevel = new(loglevel.Override)
 	for n := newNode(cfg, control.logLevel.Wrap(log), control); n != nil; n, err = n.reopen(ctx, err) {
-		if err = n.serve(ctx); !n.outlives(err) {
+		err = n.serve(ctx)
+		if !n.outlives(err) {
 			return errors.Join(err, n.Stop())
 		}
 	}
@@ -108,7 +109,8 @@ func (n *Node) serve(ctx context.Context) error {
 	n.log.Info("ready", n.readyAttrs()...)
 	n.control.ready(n)
 	defer n.watchMemory()()
-	if n.maintain(ctx, n.control.Reload); ctx.Err() == nil {
+	n.maintain(ctx, n.control.Reload)
+	if ctx.Err() == nil {
 		return fmt.Errorf("the store failed and no longer accepts messages: %w", n.store.Err())
 	}
 	return nil
@@ -121,7 +123,8 @@ func (n *Node) serve(ctx context.Context) error {
 func (n *Node) start(ctx context.Context) (err error) {
 	ctx = listen.WithOpener(ctx, n.control.Host.Listen)
 	n.troubles = cluster.NewProblems(n.log)
-	if n.client, err = NewClient(n.cfg, n.troubles, n.control.Host.Dial); err != nil {
+	n.client, err = NewClient(n.cfg, n.troubles, n.control.Host.Dial)
+	if err != nil {
 		return err
 	}
 	if err := n.openExporter(ctx); err != nil {
@@ -161,20 +164,23 @@ func (n *Node) start(ctx context.Context) (err error) {
 	} else if n.cfg.HTTP.ACL.URL != "" {
 		o := hookOptions(n.cfg, n.log)
 		o.Dial = n.control.Host.Dial
-		if n.authorizer, err = hook.NewPermissions(o); err != nil {
+		n.authorizer, err = hook.NewPermissions(o)
+		if err != nil {
 			return err
 		}
 		options.Authorizer, options.ReauthorizeInterval, options.CheckDeliveries = n.authorizer, n.cfg.HTTP.ACL.Cache,
 			n.authorizer.ChecksDeliveries()
 	}
-	if n.sessions, err = session.New(options); err != nil {
+	n.sessions, err = session.New(options)
+	if err != nil {
 		return fmt.Errorf("load sessions: %w", err)
 	}
 	n.users.OnRevoked(n.sessions.RecheckUser)
 	if err := n.finishRestore(ctx); err != nil {
 		return err
 	}
-	if n.server, err = server.New(n.serverOptions()); err != nil {
+	n.server, err = server.New(n.serverOptions())
+	if err != nil {
 		return err
 	}
 	n.serving.Store(n.server)

@@ -163,7 +163,7 @@ func appendServerDecisions(
 		action acl.Action
 	}{{"subscribe", acl.Read}, {"publish", acl.Publish}, {"receive", acl.Read}} {
 		delivery := one.what == "receive"
-		if filterOnly && one.action == acl.Publish || delivery && !server.ChecksDeliveries() {
+		if (filterOnly && one.action == acl.Publish) || (delivery && !server.ChecksDeliveries()) {
 			break
 		}
 		o, err := server.Authorize(context.Background(),

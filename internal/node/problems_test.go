@@ -29,7 +29,8 @@ func expectProblemSeries(t *testing.T, n *Node, want ...string) {
 	for _, m := range regexp.MustCompile(`rocketmqtt_problem\{name="(.*)"\} 1`).FindAllStringSubmatch(scrape(n), -1) {
 		got = append(got, m[1])
 	}
-	if want = slices.Compact(slices.Sorted(slices.Values(want))); !slices.Equal(got, want) {
+	want = slices.Compact(slices.Sorted(slices.Values(want)))
+	if !slices.Equal(got, want) {
 		t.Errorf("the metrics have the problems %v, want %v", got, want)
 	}
 }

@@ -53,7 +53,7 @@ func (n *Node) restrictLogin(a *listenerAccess, want *config.Listener) error {
 	addsPasswords := len(before) == 0 && len(after) > 0 &&
 		!slices.ContainsFunc(after, func(m string) bool { return m != auth.LoginFile && m != auth.LoginUsers })
 	withdraws := !want.AllowAnonymous && slices.Equal(before, after) && passwordsOf(&a.Listener) == passwordsOf(want)
-	if !a.AllowAnonymous || !addsPasswords && !withdraws {
+	if !a.AllowAnonymous || (!addsPasswords && !withdraws) {
 		return nil
 	}
 	l, withdrawn := a.Listener, new(atomic.Bool)

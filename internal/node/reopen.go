@@ -40,7 +40,7 @@ func isDiskError(err error) bool {
 // that is read-only or forbidden from the start is more likely a mistake in the configuration.
 func (n *Node) outlives(err error) bool {
 	return n.control.AwaitDisk && n.cfg.Store.Type == config.StoreEmbedded && n.cfg.Store.Persistence && isDiskError(err) &&
-		(n.embedded != nil && errors.Is(err, store.ErrFailed) || kv.IsNoSpace(err) || errors.Is(err, syscall.EIO))
+		((n.embedded != nil && errors.Is(err, store.ErrFailed)) || kv.IsNoSpace(err) || errors.Is(err, syscall.EIO))
 }
 
 // reopen stops n, and returns a new node whose store is open. It returns no node if ctx ends first,
@@ -63,7 +63,7 @@ func (n *Node) reopen(ctx context.Context, cause error) (*Node, error) {
 		if _, err := disk.Stat(disk.PathJoin(dir, local.LogDir)); n.embedded != nil && errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("%s %w: %w", dir, kv.ErrFileGone, cause)
 		}
-		if time.Now().Before(due) || failed != nil && !local.IsWorthOpening(disk, dir, failed) {
+		if time.Now().Before(due) || (failed != nil && !local.IsWorthOpening(disk, dir, failed)) {
 			continue
 		}
 		n.reopenDelay = min(2*n.reopenDelay+diskPollInterval, maxReopenDelay)
@@ -103,7 +103,8 @@ func (n *Node) pause(ctx context.Context) bool {
 // successor returns a node with the latest configuration, but with the same store.
 func (n *Node) successor() *Node {
 	next := newNode(n.latestConfig().Succeeding(n.cfg), n.log, n.control)
-	if next.reopenDelay = n.reopenDelay; n.embedded != nil {
+	next.reopenDelay = n.reopenDelay
+	if n.embedded != nil {
 		// The flags accept the loss that the operator knew about, and no later one.
 		next.control.RebuildView, next.control.Repair = false, false
 	}

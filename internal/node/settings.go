@@ -42,7 +42,7 @@ func (n *Node) updateSettings(next *config.Config) {
 	for _, key := range changedValues(n.settings.values, next.Settings) {
 		isAddedOrRemoved := slices.Contains(pending, sectionOf(key))
 		if i := groupOf(key); isAddedOrRemoved || slices.Contains(staleTLS, key) ||
-			i >= 0 && !n.isAccessKeyApplied(key, groups[i], next) {
+			(i >= 0 && !n.isAccessKeyApplied(key, groups[i], next)) {
 			pending = append(pending, key)
 		}
 	}

@@ -104,7 +104,8 @@ func TestShutdownUsesReloadedSettings(t *testing.T) {
 		clients := []*mqtttest.Client{s.connect("1"), s.connect("2"), s.connect("3")}
 		reloads <- next
 		stop()
-		if synctest.Wait(); len(s.sessions.Clients()) == 0 {
+		synctest.Wait()
+		if len(s.sessions.Clients()) == 0 {
 			t.Error("all clients were disconnected at once")
 		}
 		for _, c := range clients {

@@ -22,7 +22,7 @@ func withWill(p *mqtt.Connect) {
 func (s *simulated) expectHealth(want string) {
 	s.t.Helper()
 	o := s.console.admin.Overview()
-	if o.Health != want || len(o.Problems) > 0 && o.Problems[0].Name != "SlowDisk" {
+	if o.Health != want || (len(o.Problems) > 0 && o.Problems[0].Name != "SlowDisk") {
 		s.t.Errorf("the health is %q, want %q: %+v", o.Health, want, o.Problems)
 	}
 	for _, p := range s.expectExportedProblems() {

@@ -68,17 +68,20 @@ func (n *Node) openStore(ctx context.Context) error {
 	}
 	var err error
 	if n.client != nil {
-		if err = checkReservedTopics(n.cfg); err != nil {
+		err = checkReservedTopics(n.cfg)
+		if err != nil {
 			return err
 		}
 	}
-	if n.dataDir, err = openDataDir(n.cfg, n.log); err != nil {
+	n.dataDir, err = openDataDir(n.cfg, n.log)
+	if err != nil {
 		return err
 	}
 	if n.client == nil {
 		o := localOptions(n)
 		o.Repair, o.Interrupted = n.repairMode(), ctx.Err
-		if n.embedded, err = local.Open(o); err != nil {
+		n.embedded, err = local.Open(o)
+		if err != nil {
 			return err
 		}
 		n.store = n.embedded
@@ -98,7 +101,8 @@ func (n *Node) openStore(ctx context.Context) error {
 				"hint", "add others to staticFirstTopics; unlisted topics are covered only while they have a subscriber on this node")
 		}
 	}
-	if n.rocketmq, err = rocketmq.Open(rocketmqOptions(ctx, n)); err != nil {
+	n.rocketmq, err = rocketmq.Open(rocketmqOptions(ctx, n))
+	if err != nil {
 		return fmt.Errorf("RocketMQ at %s: %w", strings.Join(n.cfg.RocketMQ.NameServers, ";"), err)
 	}
 	n.store = n.rocketmq

@@ -93,10 +93,12 @@ func checkMistakes(t *testing.T, base installation, mistakes []mistake) {
 	for _, m := range mistakes {
 		t.Run(m.name, func(t *testing.T) {
 			in := &installation{maps.Clone(base.keys), maps.Clone(base.files), base.client.Clone()}
-			if m.make(in); in.try(t, m.log) {
+			m.make(in)
+			if in.try(t, m.log) {
 				t.Fatal("the client is admitted despite the mistake")
 			}
-			if m.follow(in); !in.try(t, nil) {
+			m.follow(in)
+			if !in.try(t, nil) {
 				t.Error("the advice does not help")
 			}
 		})
@@ -218,7 +220,8 @@ func TestHookAdviceHelps(t *testing.T) {
 	start := func(c *tls.Config) string {
 		s := httptest.NewUnstartedServer(http.HandlerFunc(rabbitServer))
 		s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
-		if s.TLS = c; c == nil {
+		s.TLS = c
+		if c == nil {
 			s.Start()
 		} else {
 			s.StartTLS()

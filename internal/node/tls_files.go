@@ -27,7 +27,8 @@ func LoadServerTLS(l *config.Listener) (*tls.Config, error) {
 	switch {
 	case l.TLS.Ciphers != nil:
 		// an empty list would select the default suites
-		if t.CipherSuites = ciphers.Select(l.TLS.Ciphers); t.CipherSuites == nil && t.MinVersion < tls.VersionTLS13 {
+		t.CipherSuites = ciphers.Select(l.TLS.Ciphers)
+		if t.CipherSuites == nil && t.MinVersion < tls.VersionTLS13 {
 			return nil, &config.KeyError{Key: l.Key("ciphers"), Err: errors.New("none of the suites is supported for TLS 1.2 or older")}
 		}
 	case l.TLS.RSAKeyExchange:
@@ -36,7 +37,8 @@ func LoadServerTLS(l *config.Listener) (*tls.Config, error) {
 	if !l.TLS.HasClientCAs() {
 		return t, nil
 	}
-	if t.ClientCAs, err = tlsFiles(l).ClientCAPool(); err != nil {
+	t.ClientCAs, err = tlsFiles(l).ClientCAPool()
+	if err != nil {
 		return nil, asKeyError(err)
 	}
 	t.ClientAuth = tls.VerifyClientCertIfGiven

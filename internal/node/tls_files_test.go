@@ -126,7 +126,7 @@ func TestRocketMQTLSConfig(t *testing.T) {
 	} {
 		c, _ := mustLoad(t, config.Options{ConfDir: conf, Set: tt.set})
 		got, err := loadRocketMQTLS(c)
-		if err != nil || (got != nil) != tt.on || tt.on && ((got.RootCAs != nil) != tt.roots || got.MinVersion != tls.VersionTLS12) {
+		if err != nil || (got != nil) != tt.on || (tt.on && ((got.RootCAs != nil) != tt.roots || got.MinVersion != tls.VersionTLS12)) {
 			t.Errorf("%q: %+v, %v", tt.set, got, err)
 		}
 	}

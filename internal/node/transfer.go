@@ -74,7 +74,8 @@ func (n *Node) loadPermissions() session.Options {
 		o.Chains[l.Name], err = auth.NewChain(methods...), cmp.Or(err, failed)
 	}
 	n.auth.close()
-	if n.auth = nil; err != nil {
+	n.auth = nil
+	if err != nil {
 		n.log.Warn("failed to load the permissions; an export may include unreadable messages", "err", err)
 		return session.Options{}
 	}
@@ -98,7 +99,8 @@ func WithTransfer(ctx context.Context, cfg *config.Config, log *slog.Logger, f f
 		return errors.New("no broker is running with this configuration, and without persistence a stopped broker has no data")
 	}
 	n := &Node{cfg: cfg, log: log, troubles: cluster.NewProblems(log)}
-	if n.client, err = NewClient(cfg, n.troubles, nil); err != nil {
+	n.client, err = NewClient(cfg, n.troubles, nil)
+	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -109,7 +111,8 @@ func WithTransfer(ctx context.Context, cfg *config.Config, log *slog.Logger, f f
 		timeout.Stop()
 	}
 	err = n.openStore(ctx)
-	if timeout.Stop(); err != nil {
+	timeout.Stop()
+	if err != nil {
 		return err
 	}
 	groups, err := transfer.StartWithoutNode(n.store, log)

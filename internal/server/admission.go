@@ -52,7 +52,8 @@ func (s *Server) initLanes() {
 	o := &s.opts
 	for id := connecting; id < flushing; id++ {
 		l := &s.lanes[id]
-		switch l.id = id; id {
+		l.id = id
+		switch id {
 		case smallPackets:
 			l.least, l.most = o.MaxPartial/8, o.MaxPartial/8
 		case largePackets:
@@ -102,7 +103,8 @@ func (l *admissionLane) admitLocked() {
 	for len(l.waiting) > 0 && l.fitsLocked(l.waiting[0].units) {
 		w := l.waiting[0]
 		l.waiting[0] = waiter{}
-		if l.waiting = l.waiting[1:]; len(l.waiting) == 0 {
+		l.waiting = l.waiting[1:]
+		if len(l.waiting) == 0 {
 			l.waiting = nil
 		}
 		if w.c.parked.CompareAndSwap(uint32(l.id), 0) {

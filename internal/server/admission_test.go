@@ -70,7 +70,8 @@ func TestLaneGrowth(t *testing.T) {
 		{1, 60, 100}, {1, 10, 400}, {1, 60, 400}, {1, 0, 1000}, {0, 0, 100},
 	} {
 		l.waiting, l.finished = make([]waiter, step.waiting), step.finished
-		if l.adjustLocked(uint32(i+1), 1); l.limit != step.want {
+		l.adjustLocked(uint32(i+1), 1)
+		if l.limit != step.want {
 			t.Errorf("second %d: the limit is %d, want %d", i+1, l.limit, step.want)
 		}
 	}
@@ -166,7 +167,8 @@ func TestSharedPayloadCountsOnce(t *testing.T) {
 		t.Error("a payload that cannot wait or is small has no room")
 	}
 	s.outPool.put(first)
-	if s.outPool.put(second); s.outPool.held.Load() != 0 || s.outPool.refersTo(queued) {
+	s.outPool.put(second)
+	if s.outPool.held.Load() != 0 || s.outPool.refersTo(queued) {
 		t.Error("the payload is still counted")
 	}
 }

@@ -57,7 +57,8 @@ func (s *sock) attach(ls *loops) error {
 		s.backlog = new(backlog)
 	}
 	s.c.mu.Lock()
-	if ok = s.use(); ok {
+	ok = s.use()
+	if ok {
 		s.nc, s.fd = nil, int32(fd)
 		s.loop.Store(l)
 	}
@@ -113,7 +114,7 @@ func (s *sock) readAttached(b []byte) (int, error) {
 		n, err = readFD(int(s.fd), b)
 		s.release()
 	}
-	if n == len(b) || was&shortReads != 0 && n > 0 || err != nil && !errors.Is(err, errWouldBlock) {
+	if n == len(b) || (was&shortReads != 0 && n > 0) || (err != nil && !errors.Is(err, errWouldBlock)) {
 		state.Or(readable)
 	}
 	return n, err
@@ -157,7 +158,8 @@ func (s *sock) writeOrBuffer(b []byte) error {
 	defer l.mu.Unlock()
 	if l.queue.size == 0 {
 		n, err := s.writeAttached([][]byte{b})
-		if b = b[n:]; err != nil || len(b) == 0 {
+		b = b[n:]
+		if err != nil || len(b) == 0 {
 			return err
 		}
 	}

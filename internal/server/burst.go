@@ -30,7 +30,7 @@ func (c *conn) Congested() bool {
 	case c.writeFailed.Load() || c.s.outPool.held.Load() > o.MaxQueued/4:
 		allowance = 0
 	// A blocking write does not report a full socket, so the age of the output stands in for that.
-	case c.burst.blocked || !c.sock.isAttached() && c.s.now()-c.outputSince.Load() > c.s.ticks(time.Second):
+	case c.burst.blocked || (!c.sock.isAttached() && c.s.now()-c.outputSince.Load() > c.s.ticks(time.Second)):
 		// even a fast client needs time for a large message
 		allowance = min(int(c.burst.largest), maxBurst)
 	}

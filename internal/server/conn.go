@@ -151,7 +151,8 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 		switch err := c.receive(); {
 		case err == nil:
 			c.sock.handshake.hello = nil
-			if n += c.lastRead; !c.handleInput() {
+			n += c.lastRead
+			if !c.handleInput() {
 				c.stop.Store(true)
 			}
 			if c.wants != noLane && c.park() {
@@ -161,7 +162,8 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 				time.Sleep(c.s.pause(c.lastRead))
 			}
 		case errors.Is(err, errWouldBlock):
-			if c.prepareIdle(); !c.stop.Load() && c.unclaim() {
+			c.prepareIdle()
+			if !c.stop.Load() && c.unclaim() {
 				return n, false
 			}
 		case errors.Is(err, io.EOF):
@@ -179,7 +181,8 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 		}
 	}
 	if c.working != ending {
-		if c.leaveWork(); !c.enter(ending, 1) {
+		c.leaveWork()
+		if !c.enter(ending, 1) {
 			c.step = 0
 			c.s.lanes[ending].add(c, 1)
 			return n, false

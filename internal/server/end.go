@@ -76,7 +76,8 @@ func (c *conn) linger() {
 	b := c.s.inPool.get(smallRead)
 	for c.lastRead < maxLinger {
 		n, err := c.sock.Read(b.mem)
-		if c.lastRead += n; errors.Is(err, errWouldBlock) {
+		c.lastRead += n
+		if errors.Is(err, errWouldBlock) {
 			c.s.inPool.put(b)
 			if c.unclaim() {
 				return

@@ -49,7 +49,8 @@ type wsStream struct {
 // Read implements io.Reader.
 func (w *wsStream) Read(b []byte) (n int, err error) {
 	for n == 0 && w.err == nil && err == nil {
-		if n = copy(b, w.early); n > 0 {
+		n = copy(b, w.early)
+		if n > 0 {
 			w.early = w.early[n:]
 		} else {
 			w.early = nil
@@ -79,8 +80,11 @@ func (w *wsStream) decode(b []byte) (n int) {
 		w.inPayload = w.done < w.frame.Length
 		if !w.frame.OpCode.IsControl() {
 			n += copy(b[n:], payload)
-		} else if w.control = append(w.control, payload...); !w.inPayload {
-			w.err, w.control = w.handleControl(), nil
+		} else {
+			w.control = append(w.control, payload...)
+			if !w.inPayload {
+				w.err, w.control = w.handleControl(), nil
+			}
 		}
 	}
 	return n
@@ -98,7 +102,8 @@ func (w *wsStream) takeHeader(b []byte) (rest []byte) {
 		w.headerSize++
 	}
 	f := ws.Header{Fin: h[0]&0x80 != 0, Rsv: h[0] >> 4 & 7, OpCode: ws.OpCode(h[0] & 15), Masked: h[1]&0x80 != 0}
-	switch f.Length = int64(h[1] & 127); f.Length {
+	f.Length = int64(h[1] & 127)
+	switch f.Length {
 	case 126:
 		f.Length = int64(binary.BigEndian.Uint16(h[2:]))
 	case 127:

@@ -24,7 +24,8 @@ type trickle struct {
 func (t *trickle) Write(b []byte) (int, error) { return t.out.Write(b) }
 
 func (t *trickle) Read(b []byte) (int, error) {
-	if t.blocked = !t.blocked; t.blocked {
+	t.blocked = !t.blocked
+	if t.blocked {
 		return 0, errWouldBlock
 	}
 	if len(t.in) == 0 {
@@ -65,7 +66,8 @@ func TestFramesResumeAtEveryByte(t *testing.T) {
 		ping, fin := payload[:min(len(payload), 125)], rng.IntN(2) == 0
 		frames = slices.Concat(frames, clientFrame(op, fin, payload), clientFrame(ws.OpPing, true, ping))
 		want, pongs = append(want, payload...), append(pongs, ws.MustCompileFrame(ws.NewPongFrame(ping))...)
-		if op = ws.OpContinuation; fin {
+		op = ws.OpContinuation
+		if fin {
 			op = ws.OpBinary
 		}
 	}

@@ -69,7 +69,7 @@ func feedAtOnce(c *packetLog, b []byte) bool {
 		if n > 0 && h.Type != mqtt.CONNECT { // c is never connected
 			err = mqtt.Header{Type: h.Type, Flags: h.Flags}.Check(mqtt.V5)
 		}
-		if err != nil || n > 0 && n+h.Length > c.max {
+		if err != nil || (n > 0 && n+h.Length > c.max) {
 			c.bad++
 			return false
 		}

@@ -54,7 +54,8 @@ func TestInputIsHandledAfterWriteFails(t *testing.T) {
 		testutil.Must(t, c.Close())
 		testutil.Eventually(t, "output is dropped", func() bool { r.conn.Send(pingresp); return h.stats.dropped.Load() > 0 })
 		close(release)
-		if r.waitClosed(); !slices.Contains(r.got(), "DISCONNECT0:") {
+		r.waitClosed()
+		if !slices.Contains(r.got(), "DISCONNECT0:") {
 			t.Errorf("NoLoops %v: handled %q", noLoops, r.got())
 		}
 	}

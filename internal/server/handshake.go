@@ -47,7 +47,8 @@ func recordingHello(config *tls.Config) *tls.Config {
 	recording.GetConfigForClient = func(info *tls.ClientHelloInfo) (chosen *tls.Config, err error) {
 		hello := &clientHello{info, config}
 		if config.GetConfigForClient != nil {
-			if chosen, err = config.GetConfigForClient(info); chosen != nil {
+			chosen, err = config.GetConfigForClient(info)
+			if chosen != nil {
 				hello.config = chosen
 			}
 		}

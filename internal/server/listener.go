@@ -173,7 +173,7 @@ func (s *Server) listener(nl net.Listener, o Listener) *listener {
 		l.web = l.httpServer(o)
 	}
 	opening := s.opts.MaxHandshakes
-	if o.Kind == QUIC || o.Kind == TCP && len(o.Balancers) == 0 { // nothing waits for the client
+	if o.Kind == QUIC || (o.Kind == TCP && len(o.Balancers) == 0) { // nothing waits for the client
 		opening = min(opening, s.opts.Workers, s.opts.MaxWorkers)
 	}
 	l.opening = make(chan struct{}, opening)

@@ -119,7 +119,8 @@ func (l *loop) read() (held bool) {
 			}
 			return false
 		}
-		if l.input += n; more {
+		l.input += n
+		if more {
 			l.ready = append(l.ready, c)
 		}
 	}

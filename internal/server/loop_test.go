@@ -94,7 +94,8 @@ func TestBlockedHandlerDelaysNobody(t *testing.T) {
 			ready := make(chan struct{})
 			h = start(t, Options{loops: 1, tick: c.tick}, func(r *recorder) {
 				r.packet = func(r *recorder, hd mqtt.Header, _ []byte) bool {
-					if <-ready; hd.Type == c.packet {
+					<-ready
+					if hd.Type == c.packet {
 						c.announce(h, r)
 						blocked <- struct{}{}
 						testutil.Hold(t, release)

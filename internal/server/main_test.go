@@ -240,7 +240,8 @@ func start(t testing.TB, o Options, prepare func(*recorder), listeners ...Listen
 		o.tick = 10 * time.Millisecond
 	}
 	var err error
-	if h.Server, err = New(o); err != nil {
+	h.Server, err = New(o)
+	if err != nil {
 		t.Fatal(err)
 	}
 	if listeners == nil {
@@ -315,7 +316,8 @@ func frame(t mqtt.Type, flags byte, body []byte) []byte {
 	n := len(body)
 	for {
 		digit := byte(n & 0x7F)
-		if n >>= 7; n == 0 {
+		n >>= 7
+		if n == 0 {
 			b = append(b, digit)
 			break
 		}

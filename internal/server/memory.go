@@ -79,7 +79,8 @@ func (s *Server) pause(n int) time.Duration {
 	s.pace.Lock()
 	defer s.pace.Unlock()
 	wait := min(max(time.Until(s.pace.until), 0)+cost, longest)
-	if s.pace.until = time.Now().Add(wait); wait < time.Millisecond {
+	s.pace.until = time.Now().Add(wait)
+	if wait < time.Millisecond {
 		return 0
 	}
 	return wait

@@ -50,7 +50,7 @@ func (o *Listener) mayBeRebound(r *http.Request, name string, peer netip.Addr) b
 		return false
 	}
 	isForwarded := r.Header.Get("X-Forwarded-For") != "" || r.Header.Get("X-Real-Ip") != "" || r.Header.Get("Forwarded") != ""
-	return strings.HasPrefix(r.UserAgent(), "Mozilla/") || peer.IsLoopback() && !isForwarded
+	return strings.HasPrefix(r.UserAgent(), "Mozilla/") || (peer.IsLoopback() && !isForwarded)
 }
 
 // wantsWebSocket reports whether a request asks for a WebSocket. That distinguishes MQTT clients

@@ -60,7 +60,8 @@ func (o *outputList) pop() *conn {
 	if c == nil {
 		return nil
 	}
-	if o.head, c.next = c.next, nil; o.head == nil {
+	o.head, c.next = c.next, nil
+	if o.head == nil {
 		o.tail = nil
 	}
 	o.length--

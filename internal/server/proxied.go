@@ -81,7 +81,7 @@ func verifiedCommonName(h *proxyproto.Header) (name string, verified bool) {
 		return "", false
 	}
 	ssl, found := tlvparse.FindSSL(tlvs)
-	if !found || !ssl.ClientSSL() || !ssl.Verified() || !ssl.ClientCertConn() && !ssl.ClientCertSess() {
+	if !found || !ssl.ClientSSL() || !ssl.Verified() || (!ssl.ClientCertConn() && !ssl.ClientCertSess()) {
 		return "", false
 	}
 	name, _ = ssl.ClientCN()
@@ -91,7 +91,7 @@ func verifiedCommonName(h *proxyproto.Header) (name string, verified bool) {
 // checkProxyCertificate enforces Listener.RequireProxyCertificate, and logs a refusal.
 func (c *conn) checkProxyCertificate() error {
 	p := c.sock.proxied
-	if !c.l.needsCertificate || p != nil && p.verified {
+	if !c.l.needsCertificate || (p != nil && p.verified) {
 		return nil
 	}
 	// a header without a client is the load balancer's health check
@@ -119,7 +119,8 @@ func (c *conn) describePeer(state *tls.ConnectionState) session.Peer {
 func (p *proxied) takeRest(b []byte) (n int) {
 	if p != nil && len(p.rest) > 0 {
 		n = copy(b, p.rest)
-		if p.rest = p.rest[n:]; len(p.rest) == 0 {
+		p.rest = p.rest[n:]
+		if len(p.rest) == 0 {
 			p.rest = nil
 		}
 	}

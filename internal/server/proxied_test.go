@@ -146,7 +146,7 @@ func TestProxyHeaderRefused(t *testing.T) {
 					}
 				}
 			}
-			if got := log.String(); !strings.Contains(got, c.log) || c.log == "" && strings.Contains(got, "WARN") {
+			if got := log.String(); !strings.Contains(got, c.log) || (c.log == "" && strings.Contains(got, "WARN")) {
 				t.Errorf("the log does not contain %q:\n%s", c.log, got)
 			}
 		})
@@ -173,7 +173,8 @@ func TestProxyCertificateRequired(t *testing.T) {
 			l.Balancers = thisMachine
 		}
 		nc := start(t, Options{Log: log.logger()}, nil, l).dial()
-		if send(t, nc, slices.Concat(sent, connect)); name == "verified" {
+		send(t, nc, slices.Concat(sent, connect))
+		if name == "verified" {
 			expect(t, nc, connack)
 		} else if got := expectEnd(t, nc); len(got) > 0 || !strings.Contains(log.String(), "no load balancer has verified") {
 			t.Errorf("%s: got %x, and the log %s", name, got, log)

@@ -35,7 +35,8 @@ func TestQueue(t *testing.T) {
 			}
 		}
 		rest := q.gather(make([][]byte, 0, 1000), q.size)
-		if got = append(got, bytes.Join(rest, nil)...); !bytes.Equal(got, want) {
+		got = append(got, bytes.Join(rest, nil)...)
+		if !bytes.Equal(got, want) {
 			t.Fatalf("seed %d: the output differs from the input", seed)
 		}
 		q.drop(&p)

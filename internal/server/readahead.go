@@ -70,7 +70,8 @@ func (c *conn) runReadAhead(a *readAhead) {
 		if drained {
 			err = nil
 		}
-		if more = c.bufferReadAhead(a, chunk[:n], err); more && drained {
+		more = c.bufferReadAhead(a, chunk[:n], err)
+		if more && drained {
 			c.awaitInput()
 		}
 	}
@@ -92,7 +93,8 @@ func (c *conn) bufferReadAhead(a *readAhead, b []byte, err error) bool {
 		a.full = true
 		a.changed.Wait()
 	}
-	if a.err = err; err == nil && a.wanted && !c.stop.Load() {
+	a.err = err
+	if err == nil && a.wanted && !c.stop.Load() {
 		a.full = false
 		return true
 	}
@@ -102,7 +104,7 @@ func (c *conn) bufferReadAhead(a *readAhead, b []byte, err error) bool {
 }
 
 func (c *conn) isReadAheadFull(n int) bool {
-	return n >= maxReadAhead || n >= minReadAhead && c.s.readAhead.Load() >= c.s.opts.MaxReadAhead
+	return n >= maxReadAhead || (n >= minReadAhead && c.s.readAhead.Load() >= c.s.opts.MaxReadAhead)
 }
 
 // answerPingsLocked removes each PINGREQ from the unscanned part of the buffer, and answers it
@@ -120,7 +122,8 @@ func (c *conn) answerPingsLocked(a *readAhead) {
 		if size == 0 {
 			break
 		}
-		if a.skip = size + h.Length; h.Type == mqtt.PINGREQ && h.Flags == 0 && h.Length == 0 {
+		a.skip = size + h.Length
+		if h.Type == mqtt.PINGREQ && h.Flags == 0 && h.Length == 0 {
 			from, a.skip = from+size, 0
 			c.s.readAhead.Add(int64(-size))
 			c.s.stats.packetsIn.Add(1)
@@ -141,7 +144,8 @@ func (c *conn) receiveAhead() error {
 	}
 	if a.scanned == 0 {
 		a.mu.Unlock()
-		if c.ahead = nil; a.err != nil {
+		c.ahead = nil
+		if a.err != nil {
 			return a.err
 		}
 		return c.receive()

@@ -174,7 +174,7 @@ func TestGone(t *testing.T) {
 		close(closed)
 		r := h.next()
 		r.waitClosed()
-		if open, after := <-gone, <-gone; open || after != (following == nil) || following != nil && len(r.got()) != 2 {
+		if open, after := <-gone, <-gone; open || after != (following == nil) || (following != nil && len(r.got()) != 2) {
 			t.Errorf("with %q after CONNECT: Gone is %v while open and %v after closing; handled %q", following, open, after, r.got())
 		}
 	}

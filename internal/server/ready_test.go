@@ -13,7 +13,7 @@ import (
 func wantReady(t *testing.T, s *Server, reason string) {
 	t.Helper()
 	err := s.Ready()
-	if err == nil && reason == "" || err != nil && reason != "" && strings.Contains(err.Error(), reason) {
+	if (err == nil && reason == "") || (err != nil && reason != "" && strings.Contains(err.Error(), reason)) {
 		return
 	}
 	t.Errorf("Ready() = %v, want %q", err, reason)

@@ -146,7 +146,8 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 				return handled, c.rejectInput(err)
 			}
 		}
-		if c.packetSize = n + h.Length; c.packetSize > c.maxPacketSize() {
+		c.packetSize = n + h.Length
+		if c.packetSize > c.maxPacketSize() {
 			return handled, c.rejectInput(c.tooLarge())
 		}
 		if len(b) < c.packetSize {
@@ -163,7 +164,8 @@ func (c *conn) handlePackets() (handled int, ok bool) {
 		c.packetSize = 0
 	}
 	c.setBatching(false)
-	if c.compactInput(); handled > 0 && c.reserved > 0 {
+	c.compactInput()
+	if handled > 0 && c.reserved > 0 {
 		c.releaseReserved()
 		c.shrink()
 	}
@@ -182,7 +184,7 @@ func (c *conn) admitPacket(t mqtt.Type) bool {
 		c.awaitOutputRoom()
 	}
 	switch {
-	case c.connected && (isQuick(t) || t == mqtt.DISCONNECT) || c.overLimit || c.working != noLane:
+	case (c.connected && (isQuick(t) || t == mqtt.DISCONNECT)) || c.overLimit || c.working != noLane:
 		return true
 	case c.connected:
 		return c.enter(requesting, 1)
@@ -216,7 +218,8 @@ func (c *conn) handlePacket(h mqtt.Header, body []byte) bool {
 	}
 	c.in.r += c.packetSize // ReadAhead and Gone inspect the input after this packet.
 	ok := c.client.Packet(h, body)
-	if c.leaveWork(); !ok {
+	c.leaveWork()
+	if !ok {
 		return false
 	}
 	if !c.connected && c.client.Connected() {
@@ -228,7 +231,7 @@ func (c *conn) handlePacket(h mqtt.Header, body []byte) bool {
 
 // isQuick reports whether the session either handles packets of type t without blocking, or calls
 // Waits before it blocks.
-func isQuick(t mqtt.Type) bool { return t >= mqtt.PUBLISH && t <= mqtt.PUBCOMP || t == mqtt.PINGREQ }
+func isQuick(t mqtt.Type) bool { return (t >= mqtt.PUBLISH && t <= mqtt.PUBCOMP) || t == mqtt.PINGREQ }
 
 // growStack grows the goroutine's stack to the size that handling a CONNECT needs, while the call
 // stack is still shallow. Letting it grow in several steps, with a copy each time, would account
@@ -288,7 +291,8 @@ func (c *conn) compactInput() {
 // rejectInput lets the Client respond to invalid input, and closes the connection. It always
 // returns false.
 func (c *conn) rejectInput(err error) bool {
-	if c.setBatching(false); !c.stop.Load() {
+	c.setBatching(false)
+	if !c.stop.Load() {
 		c.client.InvalidPacket(err)
 		c.closeAfterFlush(err.Error())
 	}

@@ -46,7 +46,8 @@ type plainAlertConn struct {
 }
 
 func (h *plainAlertConn) Write(b []byte) (int, error) {
-	if h.sent++; h.sent == 1 { // ClientHello
+	h.sent++
+	if h.sent == 1 { // ClientHello
 		return h.Conn.Write(b)
 	}
 	_, err := h.Conn.Write([]byte{21, 3, 3, 0, 2, 2, h.alert})

@@ -147,7 +147,7 @@ func (c *conn) connectExpired() {
 			return
 		}
 		// A CONNECT in its lane gets a response when the lane's own timeout expires.
-		if w, ok := c.client.(StoreWaiter); c.parked.Load() == uint32(connecting) || ok && w.ConnectExpired() {
+		if w, ok := c.client.(StoreWaiter); c.parked.Load() == uint32(connecting) || (ok && w.ConnectExpired()) {
 			c.connectBy.Store(c.s.now() + c.s.ticks(time.Second))
 			return
 		}

@@ -113,7 +113,8 @@ func (s *Server) Start() error {
 func (s *Server) serveLocked(l *listener) {
 	if s.loops.Load() == nil && !s.opts.NoLoops {
 		ls, err := startLoops(s.opts.loops, s.opts.Batcher, s.pause)
-		if s.loops.Store(ls); err != nil {
+		s.loops.Store(ls)
+		if err != nil {
 			s.log.Debug("event loops are unavailable; using one goroutine per connection", "err", err)
 		}
 	}
@@ -152,7 +153,7 @@ func (s *Server) admit(c *conn) (admitted, listenerFull bool) {
 		return false, false
 	}
 	listenerFull = c.l.maxConn > 0 && s.byListener[c.l.name] >= c.l.maxConn
-	if listenerFull || len(s.conns)-s.overLimit >= s.opts.MaxConn || s.lent > 0 && s.isOutOfFilesLocked() || s.isOutOfMemory() {
+	if listenerFull || len(s.conns)-s.overLimit >= s.opts.MaxConn || (s.lent > 0 && s.isOutOfFilesLocked()) || s.isOutOfMemory() {
 		s.stats.refused.Add(1)
 		if s.overLimit >= s.opts.MaxRefusing {
 			return false, listenerFull

@@ -82,7 +82,8 @@ func (s *sock) Write(b []byte) (written int, err error) {
 		if n > 0 {
 			s.wrote.Store(s.c.s.now())
 		}
-		if b = b[n:]; err != nil || len(b) == 0 {
+		b = b[n:]
+		if err != nil || len(b) == 0 {
 			return written, err
 		}
 	}

@@ -125,7 +125,8 @@ func TestSleepingClientIsNotProbed(t *testing.T) {
 		expect(t, c, pingresp)
 		probes, s := -1, &r.conn.(*conn).sock
 		read := func(fd int) { probes, _ = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE) }
-		if s.control(read); noLoops {
+		s.control(read)
+		if noLoops {
 			raw, err := s.unattached().(streamSocket).SyscallConn()
 			testutil.Must(t, err)
 			testutil.Must(t, raw.Control(func(fd uintptr) { read(int(fd)) }))

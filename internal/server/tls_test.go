@@ -39,7 +39,8 @@ func newAuthority(t *testing.T) *authority {
 	var der []byte
 	a.key, der = a.sign(template, template, nil)
 	var err error
-	if a.cert, err = x509.ParseCertificate(der); err != nil {
+	a.cert, err = x509.ParseCertificate(der)
+	if err != nil {
 		t.Fatal(err)
 	}
 	a.file = writePEM(t, "CERTIFICATE", der)

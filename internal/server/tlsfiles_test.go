@@ -45,7 +45,8 @@ func (f TLSFiles) Config() (*tls.Config, error) {
 	default:
 		return nil, fmt.Errorf("client authentication mode %q is not one of none, request, require", f.ClientAuth)
 	}
-	if c.ClientCAs, err = readCAs(f.CA); err != nil {
+	c.ClientCAs, err = readCAs(f.CA)
+	if err != nil {
 		return nil, err
 	}
 	return c, nil

@@ -188,7 +188,8 @@ func (c *conn) flush(op *writeOp) {
 func (c *conn) noteWritable() {
 	c.mu.Lock()
 	resume := c.writer == writerBlocked
-	if c.writable = true; resume {
+	c.writable = true
+	if resume {
 		c.writer = writerBusy
 	}
 	c.mu.Unlock()
@@ -218,7 +219,8 @@ func (c *conn) gatherOutput(op *writeOp) bool {
 func (c *conn) writeAttached(op *writeOp) (n int, socketFull bool, err error) {
 	switch {
 	case c.sock.backlog != nil:
-		if err = c.sock.writeBacklog(); err == nil && c.sock.backlog.isEmpty() {
+		err = c.sock.writeBacklog()
+		if err == nil && c.sock.backlog.isEmpty() {
 			n, err = c.writeStream(op.bufs, maxEncoded)
 		}
 	case len(op.bufs) > 0:
@@ -232,7 +234,8 @@ func (c *conn) writeAttached(op *writeOp) (n int, socketFull bool, err error) {
 func (c *conn) writeStream(bufs [][]byte, limit int) (written int, err error) {
 	for _, b := range bufs {
 		n, err := c.stream.Write(b[:min(len(b), limit-written)])
-		if written += n; err != nil || written == limit {
+		written += n
+		if err != nil || written == limit {
 			return written, err
 		}
 	}
@@ -275,7 +278,7 @@ func (c *conn) completeWrite(n int, err error) bool {
 		c.endWriterLocked()
 	}
 	c.mu.Unlock()
-	return more || finish && !c.closeOutput()
+	return more || (finish && !c.closeOutput())
 }
 
 // noteRoomLocked resumes the session and the reader once the queue has drained to its low-water
@@ -284,7 +287,8 @@ func (c *conn) noteRoomLocked() {
 	if c.writeFailed.Load() || c.out.size > c.s.opts.LowWater {
 		return
 	}
-	if c.burst = (burst{}); !c.full.Load() {
+	c.burst = (burst{})
+	if !c.full.Load() {
 		return
 	}
 	c.full.Store(false)

@@ -41,7 +41,8 @@ func readNumbered(t *testing.T, r io.Reader) (sender, seq int) {
 		head = append(head, one[0])
 		var err error
 		var hd mqtt.Header
-		if hd, n, err = mqtt.ParseHeader(head); err != nil {
+		hd, n, err = mqtt.ParseHeader(head)
+		if err != nil {
 			t.Fatal(err)
 		}
 		if n > 0 {

@@ -40,7 +40,7 @@ type publishGrant struct {
 }
 
 func (g *publishGrant) covers(p *mqtt.Publish, name string, may *acl.Permissions) bool {
-	return g.perms == may && g.topic == name && (!g.remote || g.qos == p.QoS && g.retain == p.Retain && time.Until(g.expires) > 0)
+	return g.perms == may && g.topic == name && (!g.remote || (g.qos == p.QoS && g.retain == p.Retain && time.Until(g.expires) > 0))
 }
 
 // mayAskAbout reports whether authorizePublish may have to wait for the authorization server.
@@ -52,7 +52,7 @@ func (az *authorizer) mayAskAbout(p *mqtt.Publish, name string) bool {
 // the authorization server did not answer. Only the reader goroutine calls it, and it may block.
 func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decision, error) {
 	may := az.perms.Load()
-	if may == nil && az.remote == nil || az.lastPublish.edit().covers(p, name, may) {
+	if (may == nil && az.remote == nil) || az.lastPublish.edit().covers(p, name, may) {
 		return acl.Decision{Allowed: true}, nil
 	}
 	d := may.MayPublish(name)

@@ -151,7 +151,7 @@ func (az *authorizer) storeReadAnswers(answers map[string]readAnswer, err error)
 	earliest := time.Now().Add(minReadAnswerTime)
 	widened := false
 	for topic, a := range answers {
-		widened = widened || a.state == readAllowed && r.answers[topic].state == readDenied
+		widened = widened || (a.state == readAllowed && r.answers[topic].state == readDenied)
 		if a.until.Before(earliest) {
 			a.until = earliest
 		}

@@ -51,7 +51,8 @@ func (b *inputBatch) clearMessages() {
 	const maxKeptForward = 32 << 10
 	clear(b.messages)
 	b.messages, b.ids, b.packets, b.bytes = b.messages[:0], b.ids[:0], 0, 0
-	if b.forward = b.forward[:0]; cap(b.forward) > maxKeptForward {
+	b.forward = b.forward[:0]
+	if cap(b.forward) > maxKeptForward {
 		b.forward = nil
 	}
 }

@@ -66,7 +66,8 @@ func (l *link) joinOutputLocked(kind mqtt.Type, qos byte, payload int) *outputBa
 		return nil
 	}
 	if b.kind != kind || b.qos != qos || len(b.buf) >= maxOutputBatch || payload > maxBatchedPayload {
-		if l.flushOutputLocked(); payload > maxBatchedPayload {
+		l.flushOutputLocked()
+		if payload > maxBatchedPayload {
 			return nil
 		}
 		b.kind, b.qos = kind, qos

@@ -57,7 +57,8 @@ func TestBatchKeepsOrder(t *testing.T) {
 		for seed := range uint64(8) {
 			rng, qos, version := rand.New(rand.NewPCG(seed, 0)), byte(1+seed%2), []mqtt.Version{mqtt.V311, mqtt.V5}[seed/2%2]
 			b := newBroker(t, func(b *broker) {
-				if b.rules = rulesOf(t, "topic readwrite t/#"); seed >= 4 {
+				b.rules = rulesOf(t, "topic readwrite t/#")
+				if seed >= 4 {
 					batchingStore(b)
 				}
 				if version == mqtt.V311 {
@@ -82,7 +83,8 @@ func TestBatchKeepsOrder(t *testing.T) {
 				p, code := sent.(*mqtt.Publish), mqtt.Success
 				if string(p.Topic) == "t/a" {
 					got := sub.wantPublish("t/a", string(p.Payload), 1)
-					if sub.accept(got); version == mqtt.V5 && !slices.Equal(got.CorrelationData, p.CorrelationData) {
+					sub.accept(got)
+					if version == mqtt.V5 && !slices.Equal(got.CorrelationData, p.CorrelationData) {
 						t.Fatalf("seed %d: message %d has the correlation data %q", seed, p.PacketID, got.CorrelationData)
 					}
 				} else if version == mqtt.V5 {

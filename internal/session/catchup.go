@@ -227,7 +227,8 @@ func (b *backlog) countQueuedLocked(rec *store.Record) bool {
 	if limit <= 0 || !cursor.Below(rec.Position, b.queuedBelow) || b.out.isExpired(rec) {
 		return true
 	}
-	if b.queued++; own != nil && b.queued > limit {
+	b.queued++
+	if own != nil && b.queued > limit {
 		own.Queue.NoteCompleted(1) // or the store would report it again
 		own.noteExcess(1)
 	} else if b.queued == limit+1 {

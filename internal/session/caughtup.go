@@ -128,7 +128,8 @@ func (m *marker) storeAnswered(r *markerRequest, err error) {
 func (m *marker) continueAt(r *markerRequest, stage markerStage) {
 	m.out.mu.Lock()
 	defer m.out.mu.Unlock()
-	if r.stage, m.asking = stage, false; !m.out.hasEnded() {
+	r.stage, m.asking = stage, false
+	if !m.out.hasEnded() {
 		m.out.schedule()
 	}
 }
@@ -166,7 +167,7 @@ func (m *marker) findEndsLocked() (ends []store.Position) {
 func (m *marker) reachEndsLocked(r *markerRequest) bool {
 	r.ends = slices.DeleteFunc(r.ends, func(end store.Position) bool {
 		p := m.out.cursors.Find(end.Queue)
-		reached := p == nil || p.Live || p.Since == 0 && p.Next >= end.Offset
+		reached := p == nil || p.Live || (p.Since == 0 && p.Next >= end.Offset)
 		return reached && m.out.order.sendHeldBeforeLocked(end)
 	})
 	return len(r.ends) == 0

@@ -120,7 +120,8 @@ func TestUnsubscribeCancelsMarker(t *testing.T) {
 		cl.askForMarker()
 		cl.packet(&mqtt.Unsubscribe{PacketID: 1, Filters: [][]byte{[]byte(CaughtUpTopic)}})
 		ack := &mqtt.Suback{Type: mqtt.UNSUBACK}
-		if cl.next(mqtt.UNSUBACK, ack); ack.Codes[0] != mqtt.Success {
+		cl.next(mqtt.UNSUBACK, ack)
+		if ack.Codes[0] != mqtt.Success {
 			t.Errorf("UNSUBACK %v", ack.Codes)
 		}
 		cl.ack(mqtt.PUBACK, id)

@@ -51,10 +51,12 @@ func TestExpectsMore(t *testing.T) {
 		pub.publish("t", "a", 1, 1)
 		pub.publish("t", "b", 1, 2)
 		first, second := sub.wantPublish("t", "a", 1), sub.wantPublish("t", "b", 1)
-		if sub.ack(mqtt.PUBACK, first.PacketID); !sub.c.ExpectsMore() {
+		sub.ack(mqtt.PUBACK, first.PacketID)
+		if !sub.c.ExpectsMore() {
 			t.Error("nothing is expected of a subscriber with an unacknowledged message")
 		}
-		if sub.ack(mqtt.PUBACK, second.PacketID); sub.c.ExpectsMore() {
+		sub.ack(mqtt.PUBACK, second.PacketID)
+		if sub.c.ExpectsMore() {
 			t.Error("more is expected of a subscriber that has acknowledged everything")
 		}
 		if !pub.c.ExpectsMore() {

@@ -260,7 +260,8 @@ type claimed struct {
 // Appended implements store.Completion. It publishes the will if the claim succeeded.
 func (w *claimed) Appended(_ uint64, _ store.Position, err error) {
 	got, mine, ok, failed := w.p.log.WillStatus(w.m.Client, w.m.WillID)
-	if err = errors.Join(err, failed); err != nil || !ok || !mine || got != w.claim {
+	err = errors.Join(err, failed)
+	if err != nil || !ok || !mine || got != w.claim {
 		w.done.Appended(w.token, store.Position{}, err)
 		return
 	}

@@ -46,7 +46,7 @@ func (m *Manager) Clock() *store.Clock { return m.opts.Clock }
 func (m *Manager) WatchSends(origin uint64, client string) (mayHaveSent func() bool, stop func()) {
 	w, hasKeptSession := &sendWatch{client: client}, m.watchSession(client)
 	m.commands.watches.Store(origin, w)
-	mayHaveSent = func() bool { return w.sent.Load() || w.sentToOthers.Load() && !hasKeptSession() }
+	mayHaveSent = func() bool { return w.sent.Load() || (w.sentToOthers.Load() && !hasKeptSession()) }
 	return mayHaveSent, func() { m.commands.watches.Delete(origin) }
 }
 
@@ -104,7 +104,8 @@ func (out *sender) expectReceiptLocked(rec *store.Record, id uint16) {
 	if e == nil || e.At != rec.Position || e.Retained || out.trusted {
 		return
 	}
-	if e.Receipt = receipt.IDOf(rec.Origin); e.Receipt != (receipt.ID{}) && out.env.opts.Store.Clustered() {
+	e.Receipt = receipt.IDOf(rec.Origin)
+	if e.Receipt != (receipt.ID{}) && out.env.opts.Store.Clustered() {
 		out.env.commands.receipts.Add(e.Receipt, out.id, receipt.Sent)
 	}
 }

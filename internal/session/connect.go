@@ -121,7 +121,7 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 
 func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
 	if len(p.ClientID) == 0 {
-		if p.Version == mqtt.V31 || p.Version == mqtt.V311 && !p.CleanStart { // [MQTT-3.1.3-8]
+		if p.Version == mqtt.V31 || (p.Version == mqtt.V311 && !p.CleanStart) { // [MQTT-3.1.3-8]
 			return &mqtt.Error{Code: mqtt.ClientIDNotValid, Reason: "an empty client ID requires a clean session and MQTT 3.1.1 or later"}
 		}
 		var random [12]byte

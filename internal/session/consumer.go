@@ -179,7 +179,7 @@ func (c *Consumer) Close(cause error) {
 // bridges protects only the sessions of bridges that run elsewhere or were removed, and refuses a
 // user who could create such a session. stored may be nil.
 func (c *Client) checkReservedID(stored *store.Session) *mqtt.Error {
-	reserved := !c.m.opts.NoBridges || c.principal == store.ConsumerPrincipal || stored != nil && stored.Kind().IsConsumer()
+	reserved := !c.m.opts.NoBridges || c.principal == store.ConsumerPrincipal || (stored != nil && stored.Kind().IsConsumer())
 	if reserved && store.KindOf(c.id).IsConsumer() {
 		return &mqtt.Error{Code: mqtt.ClientIDNotValid, Reason: "the client ID is reserved for outgoing bridges"}
 	}

@@ -82,7 +82,8 @@ func (c *Consumer) resumeWithFilters(ctx context.Context, old *store.Session) er
 	kept, skips := carryOver(&c.Before, c.opts.Filters)
 	if old != nil {
 		var err error
-		if old, err = c.storeKept(kept); err == nil {
+		old, err = c.storeKept(kept)
+		if err == nil {
 			err = c.watchSubscriptions(old)
 		}
 		if err != nil {
@@ -111,8 +112,9 @@ func (c *Consumer) storeKept(kept map[string]store.Subscription) (*store.Session
 	raised := false
 	for _, filter := range slices.Sorted(maps.Keys(kept)) {
 		sub := kept[filter]
-		if all = append(all, sub); !reflect.DeepEqual(&sub, c.findBefore(filter)) {
-			changes, raised = append(changes, subscribing(c.id, sub)), raised || sub.QoS == 2 && c.hadQoS1()
+		all = append(all, sub)
+		if !reflect.DeepEqual(&sub, c.findBefore(filter)) {
+			changes, raised = append(changes, subscribing(c.id, sub)), raised || (sub.QoS == 2 && c.hadQoS1())
 		}
 	}
 	s := c.Before.WithFilters(all)
@@ -148,7 +150,8 @@ func unsubscribing(client, filter string) store.Change {
 // addFilter starts a subscription at the end of the log.
 func (c *Consumer) addFilter(filter string) error {
 	f := mqtt.SubscribeFilter{Filter: []byte(filter), QoS: c.opts.Filters[filter], NoLocal: true, RetainAsPublished: true}
-	if f.RetainHandling = retainNever; c.opts.Replay && c.findBefore(filter) == nil {
+	f.RetainHandling = retainNever
+	if c.opts.Replay && c.findBefore(filter) == nil {
 		f.RetainHandling = retainIfNew
 	}
 	s, code, err := c.newSubscription(&mqtt.Subscribe{}, &f)

@@ -83,7 +83,8 @@ func (in *consumerInbox) deliver(rec *store.Record, how *delivery, id uint16) {
 	c := in.owner
 	d := Delivery{PacketID: id, DeliveryQoS: how.qos, DeliveryRetain: how.retain, Dup: how.dup}
 	share := c.Share()
-	if c.Fill(&d, rec); !c.keep(&d, share, how.retained) {
+	c.Fill(&d, rec)
+	if !c.keep(&d, share, how.retained) {
 		c.drop(rec, drop.Full)
 		return
 	}

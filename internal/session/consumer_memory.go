@@ -96,7 +96,8 @@ func (c *Consumer) Load(d *Delivery) error {
 // Borrow is the part of Load that gets the memory, for a retained message that the caller reads.
 func (c *Consumer) Borrow(d *Delivery) error {
 	if d.loan == nil && d.content > c.Share()/2 {
-		if d.loan = c.m.consumers.large.lend(c, d.content); d.loan == nil {
+		d.loan = c.m.consumers.large.lend(c, d.content)
+		if d.loan == nil {
 			return ErrNoMemory
 		}
 	}
@@ -189,7 +190,8 @@ func (p *largePayloads) lend(c *Consumer, size int) (granted *loan) {
 	if i < 0 {
 		i, p.waiting = len(p.waiting), append(p.waiting, &loanRequest{from: c})
 	}
-	if p.waiting[i].renewed = now; i == 0 {
+	p.waiting[i].renewed = now
+	if i == 0 {
 		granted = p.grantLocked(&loan{to: c, size: size})
 	}
 	if granted != nil {

@@ -36,7 +36,8 @@ func (cs *consumers) add(id string, n int) {
 	if cs.ids == nil {
 		cs.ids = map[string]int{}
 	}
-	if cs.ids[id] += n; cs.ids[id] == 0 {
+	cs.ids[id] += n
+	if cs.ids[id] == 0 {
 		delete(cs.ids, id)
 	}
 	cs.count.Store(int64(len(cs.ids)))
@@ -62,7 +63,8 @@ func (e *env) editDetached(before *store.Session, edit func(*store.Session) ([]s
 	s.ExpiresAt = before.ExpiresAt
 	edited := *s
 	changes, err := edit(&edited)
-	if err = cmp.Or(err, e.changeAll(changes)); err == nil {
+	err = cmp.Or(err, e.changeAll(changes))
+	if err == nil {
 		s = &edited
 	}
 	return cmp.Or(err, e.change(e.restoringDetach(s)))

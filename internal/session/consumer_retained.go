@@ -173,7 +173,7 @@ func (c *Consumer) HasUnsentRetained(name string, from []store.Position) bool {
 	isUnsent := func(rec store.Record) bool {
 		p := behind.Find(rec.Queue)
 		return rec.Retain && rec.QoS > 0 && !c.IsIncoming(&rec) && !cursor.Below(rec.Position, from) &&
-			(p != nil && (p.Since != 0 || rec.Offset >= p.Next) || slices.Contains(waiting, rec.Position))
+			((p != nil && (p.Since != 0 || rec.Offset >= p.Next)) || slices.Contains(waiting, rec.Position))
 	}
 	query := &store.Query{Filters: []string{name}, Match: func(other string) bool { return other == name }}
 	for _, q := range c.m.opts.Store.Queues(name) {

@@ -43,7 +43,8 @@ func TestDeclinedMessagesStayForOfflineMember(t *testing.T) {
 			pub, _ := b.connect(mqtt.V5, "pub", as("all"))
 			pub.send("nobody/1", "m", 1)
 			for i := range count {
-				if pub.send(name, strconv.Itoa(i), 1); i == 0 {
+				pub.send(name, strconv.Itoa(i), 1)
+				if i == 0 {
 					pub.send("device/1", "m", 1)
 				}
 			}
@@ -122,7 +123,8 @@ func TestClusterPassesOnDeclinedMessages(t *testing.T) {
 		for i, n := range c.nodes {
 			n.m.SetRules(mixedRules(t))
 			members = append(members, n.joinMixed(fmt.Sprint("u", i), func(p *mqtt.Connect) {
-				if p.ReceiveMaximum = 5; i == 0 {
+				p.ReceiveMaximum = 5
+				if i == 0 {
 					keep(p)
 				}
 			}))

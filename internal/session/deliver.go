@@ -138,7 +138,8 @@ func (out *sender) writeQoS0Locked(rec *store.Record, d *delivery) {
 func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	p := out.cursors.Find(rec.Queue)
 	if p == nil {
-		if p = out.cursors.addForLive(rec.Queue, d.p2p, out.subs.all); !p.Live {
+		p = out.cursors.addForLive(rec.Queue, d.p2p, out.subs.all)
+		if !p.Live {
 			out.schedule()
 		}
 	}
@@ -220,7 +221,7 @@ func (out *sender) dropIfExpired(rec *store.Record) bool {
 // sendStatusLocked sends the $SYS values that match a new subscription, as retained messages.
 func (out *sender) sendStatusLocked(s *subscription, all []store.Record) {
 	if s.share != "" || !strings.HasPrefix(s.Filter, "$SYS") || s.retainHandling == retainNever ||
-		s.retainHandling == retainIfNew && s.replaces {
+		(s.retainHandling == retainIfNew && s.replaces) {
 		return
 	}
 	for i := range all {
@@ -249,7 +250,7 @@ func (out *sender) mayReceiveLocked(rec *store.Record, group string) bool {
 		return true
 	}
 	allowed, matched := out.subs.mayReadLocked(out.id, rec.Topic, group)
-	return allowed || !matched && may.MayRead(rec.Topic).Allowed
+	return allowed || (!matched && may.MayRead(rec.Topic).Allowed)
 }
 
 // checkAssignedLocked is mayReceiveLocked for a message that this connection has not checked yet,

@@ -41,7 +41,8 @@ func (m *Manager) Disconnect(ctx context.Context, over time.Duration) {
 func (m *Manager) setImpaired(impaired bool) {
 	var clients []*Client
 	m.mu.Lock()
-	if m.impaired = impaired; impaired {
+	m.impaired = impaired
+	if impaired {
 		clients = m.allClientsLocked()
 	}
 	m.mu.Unlock()

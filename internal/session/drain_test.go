@@ -45,7 +45,8 @@ func TestGradualDisconnect(t *testing.T) {
 		wait(t, "the remaining clients are disconnected", done)
 		for _, cl := range clients {
 			var d mqtt.Disconnect
-			if cl.next(mqtt.DISCONNECT, &d); d.Code != mqtt.UseAnotherServer || d.ServerReference != "other.example:1883" {
+			cl.next(mqtt.DISCONNECT, &d)
+			if d.Code != mqtt.UseAnotherServer || d.ServerReference != "other.example:1883" {
 				t.Errorf("%+v", d)
 			}
 		}

@@ -60,7 +60,8 @@ func (li *login) auth(h mqtt.Header, body []byte) error {
 	switch {
 	case a.Code == mqtt.ReAuthenticate && e.exchange == nil:
 		// unexpected, because the method was supported at CONNECT
-		if e.exchange = li.beginExchange(e.method, li.principal, true); e.exchange == nil {
+		e.exchange = li.beginExchange(e.method, li.principal, true)
+		if e.exchange == nil {
 			return &mqtt.Error{Code: mqtt.BadAuthMethod, Reason: "the authentication method is not supported"}
 		}
 	case a.Code == mqtt.ContinueAuthentication && e.exchange != nil:

@@ -80,7 +80,8 @@ func (b *broker) scramConnect(user, password string, change ...func(*mqtt.Connec
 	ack := &mqtt.Connack{}
 	cl.next(mqtt.CONNACK, ack)
 	if ack.Code == mqtt.Success {
-		if step(t, talk, ack.AuthData); string(ack.AuthMethod) != auth.ScramSHA256 || !talk.Valid() { // [MQTT-4.12.0-5]
+		step(t, talk, ack.AuthData)
+		if string(ack.AuthMethod) != auth.ScramSHA256 || !talk.Valid() { // [MQTT-4.12.0-5]
 			t.Errorf("CONNACK has method %q and data %q", ack.AuthMethod, ack.AuthData)
 		}
 	}
@@ -106,7 +107,8 @@ func TestScramLogin(t *testing.T) {
 			cl.bytes([]byte{0xC0, 0}) // other packets are handled during the exchange
 			cl.next(mqtt.PINGRESP, &pingreq{})
 			cl.sendAuthPacket(mqtt.ContinueAuthentication, step(t, again, challenge))
-			if step(t, again, cl.wantAuth(mqtt.Success)); !again.Valid() {
+			step(t, again, cl.wantAuth(mqtt.Success))
+			if !again.Valid() {
 				t.Error("the server did not prove that it knows the password")
 			}
 		}
@@ -158,7 +160,8 @@ func TestScramRefused(t *testing.T) {
 			cl.wantAuth(mqtt.ContinueAuthentication)
 			tt.send(cl)
 			ack := &mqtt.Connack{}
-			if cl.next(mqtt.CONNACK, ack); ack.Code != tt.want {
+			cl.next(mqtt.CONNACK, ack)
+			if ack.Code != tt.want {
 				t.Errorf("%s before CONNACK: %v, want %v", name, ack.Code, tt.want)
 			}
 			cl.wantClosed()

@@ -125,7 +125,7 @@ func (e *env) mayPublish(name string) bool { return Publishable(name, e.opts.Res
 // checkTopic returns an error if p has a topic that no client may publish to. name is the topic of
 // p. It is not checked again if it equals checked, a topic that has already been accepted.
 func (e *env) checkTopic(p *mqtt.Publish, name, checked string) *mqtt.Error {
-	if p.ResponseTopic != nil && !e.printable(string(p.ResponseTopic)) || name != checked && !e.printable(name) {
+	if (p.ResponseTopic != nil && !e.printable(string(p.ResponseTopic))) || (name != checked && !e.printable(name)) {
 		return &mqtt.Error{
 			Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: []any{"topic", name, "key", "allowControlCharacters"},
 		}

@@ -126,7 +126,8 @@ func (c *Client) publishLostEvents(prefix string) {
 	deadline := time.Now().Add(max(eventHandoff-c.age(), eventTimeout))
 	for _, earlier := range found {
 		var own bool
-		if m.eventWills.update(func() { _, own = m.eventWills.holders[earlier.Client] }); own {
+		m.eventWills.update(func() { _, own = m.eventWills.holders[earlier.Client] })
+		if own {
 			continue
 		}
 		s, _ := m.opts.Store.Load(earlier.Client)
@@ -193,7 +194,8 @@ func (m *Manager) awaitEventWills(ctx context.Context) {
 	const timeout, poll = 2 * time.Second, 5 * time.Millisecond
 	for began := time.Now(); m.opts.AwaitEvents && ctx.Err() == nil && time.Since(began) < timeout; time.Sleep(poll) {
 		var left int
-		if m.eventWills.update(func() { left = len(m.eventWills.holders) }); left == 0 {
+		m.eventWills.update(func() { left = len(m.eventWills.holders) })
+		if left == 0 {
 			return
 		}
 	}
@@ -202,7 +204,8 @@ func (m *Manager) awaitEventWills(ctx context.Context) {
 // appendWill is the will.Options.Append callback.
 func (m *Manager) appendWill(msg *store.Message, delay bool) error {
 	if store.KindOf(msg.Client) == store.KindEvent && !msg.Withdrawn {
-		if msg.Publisher = (store.Publisher{}); m.opts.EventWills != nil {
+		msg.Publisher = (store.Publisher{})
+		if m.opts.EventWills != nil {
 			m.opts.EventWills.Complete(msg)
 		}
 	}

@@ -59,7 +59,7 @@ func (out *sender) sendImported() bool {
 		out.mu.Lock()
 		b, more := out.imported, out.hasImportedLocked()
 		// A deferred resend is older than the backlog. Its retry timer schedules the task.
-		blocked := out.hasEnded() || more && (!out.hasWindowRoomLocked() || out.resend.hasPendingLocked())
+		blocked := out.hasEnded() || (more && (!out.hasWindowRoomLocked() || out.resend.hasPendingLocked()))
 		if blocked {
 			out.awaitRoomLocked()
 		}
@@ -122,7 +122,7 @@ func (b *importedBacklog) sendNext() bool {
 	}
 	b.out.mu.Lock()
 	defer b.out.mu.Unlock()
-	if b.out.hasEnded() || !skip && !b.deliverLocked(&rec) {
+	if b.out.hasEnded() || (!skip && !b.deliverLocked(&rec)) {
 		b.out.awaitRoomLocked()
 		return false
 	}
@@ -176,7 +176,7 @@ func (out *sender) importedDeliveryLocked(rec *store.Record) delivery {
 	matching, _ := out.mergeMatchingLocked(&store.Record{Position: store.Position{Offset: -1}, Topic: rec.Topic})
 	// An export does not say which group a message in flight came through.
 	for _, s := range out.subs.indexLocked(out.id).shared {
-		matching.withPublisher = matching.withPublisher || s.WithPublisher && topic.Match(s.Filter, rec.Topic)
+		matching.withPublisher = matching.withPublisher || (s.WithPublisher && topic.Match(s.Filter, rec.Topic))
 	}
 	return delivery{qos: rec.QoS, retain: rec.Retain, ids: matching.ids, withPublisher: matching.withPublisher}
 }
@@ -222,7 +222,7 @@ func (out *sender) retireImported(b *importedBacklog) {
 	out.mu.Lock()
 	pending := out.hasEnded()
 	for e := range out.window.All() {
-		pending = pending || e.At.Queue == b.Queue && e.At.Offset < b.To
+		pending = pending || (e.At.Queue == b.Queue && e.At.Offset < b.To)
 	}
 	if pending {
 		out.resend.retryLaterLocked(nil)

@@ -52,7 +52,8 @@ func (c *Client) loadOrAdopt() (*store.Session, error) {
 	}
 	// Only the previous principal may connect, and only a connected session can change its
 	// principal.
-	if s, err = sessions.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: s.Principal, Expiry: s.Expiry}); err != nil {
+	s, err = sessions.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: s.Principal, Expiry: s.Expiry})
+	if err != nil {
 		return nil, err
 	}
 	if s == nil { // the session has just ended, and Connect has started an empty one
@@ -72,5 +73,5 @@ func (c *Client) mayAdopt(s *store.Session) bool {
 		return false
 	}
 	_, imported := s.Imported()
-	return s.Principal == store.AnyUser || imported && c.m.opts.NoAuth
+	return s.Principal == store.AnyUser || (imported && c.m.opts.NoAuth)
 }

@@ -87,9 +87,9 @@ func (c *Client) findCauseLocked(p *cursor.Cursor, e *inflight.Entry) (waiting.C
 	case c.conn.Full():
 		return waiting.Connection, nil
 	// The acknowledgment may be stuck behind the client's own publishes.
-	case c.m.IsDiskSlow() && (c.in.hasPendingAcksLocked() || sent && e.Released), sent && e.QoS == 2 && out.qos2.awaitsOnlyStoreLocked():
+	case c.m.IsDiskSlow() && (c.in.hasPendingAcksLocked() || (sent && e.Released)), sent && e.QoS == 2 && out.qos2.awaitsOnlyStoreLocked():
 		return waiting.Store, nil
-	case !sent && retry.err != nil && (retry.retrying || e != nil || p != nil && p.IsBlocked()):
+	case !sent && retry.err != nil && (retry.retrying || e != nil || (p != nil && p.IsBlocked())):
 		return waiting.Store, retry.err
 	case sent || out.countFreeLocked() <= 0 || out.qos2.isFullLocked():
 		return waiting.Acknowledgment, nil
@@ -97,7 +97,7 @@ func (c *Client) findCauseLocked(p *cursor.Cursor, e *inflight.Entry) (waiting.C
 		return waiting.Authorization, c.authz.remote.reads.err
 	case c.m.payloads.isWaiting(&c.link):
 		return waiting.Memory, nil
-	case out.qos2.awaitsStoreLocked() || p != nil && p.IsBlocked():
+	case out.qos2.awaitsStoreLocked() || (p != nil && p.IsBlocked()):
 		return waiting.Store, nil
 	}
 	return waiting.CatchUp, nil
@@ -129,7 +129,8 @@ func (m *member) Inspect(group string, search *waiting.Search) (s share.MemberSt
 		if e.Group != group {
 			continue
 		}
-		if s.Unacknowledged++; search != nil && search.Unacknowledged(e.At) {
+		s.Unacknowledged++
+		if search != nil && search.Unacknowledged(e.At) {
 			held, s.HasOldest = e, true
 		}
 	}

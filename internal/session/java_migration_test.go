@@ -154,7 +154,8 @@ func (cl *client) collectRange(count map[string]int, topic string, from, to int)
 	}
 	for left > 0 {
 		p := cl.receiveOne()
-		if count[string(p.Payload)]++; count[string(p.Payload)] == 1 && string(p.Topic) == topic {
+		count[string(p.Payload)]++
+		if count[string(p.Payload)] == 1 && string(p.Topic) == topic {
 			left--
 		}
 	}

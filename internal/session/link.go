@@ -137,7 +137,8 @@ func (l *link) closeConnLocked(notify bool) {
 			d.Reason = l.ending.Reason
 		}
 		if other := l.env.opts.ServerReference; other != nil && d.Code == mqtt.ServerShuttingDown {
-			if d.ServerReference = other(); d.ServerReference != "" {
+			d.ServerReference = other()
+			if d.ServerReference != "" {
 				d.Code = mqtt.UseAnotherServer
 			}
 		}
@@ -220,7 +221,8 @@ func (l *link) refuseLocked(code mqtt.ReasonCode, reason string) {
 	if l.hasEnded() {
 		return
 	}
-	if l.stopLocked(phaseEnded); l.connackState != connackTimedOut {
+	l.stopLocked(phaseEnded)
+	if l.connackState != connackTimedOut {
 		l.sendRefusalLocked(code, reason)
 	}
 }
@@ -232,7 +234,7 @@ func (l *link) sendRefusalLocked(code mqtt.ReasonCode, reason string) {
 		if l.version == mqtt.V5 && l.wantsReasons {
 			a.Reason = reason
 		}
-		if l.version == mqtt.V5 || code != mqtt.MalformedPacket && code != mqtt.ProtocolError { // [MQTT-3.1.4-1 in 3.1.1]
+		if l.version == mqtt.V5 || (code != mqtt.MalformedPacket && code != mqtt.ProtocolError) { // [MQTT-3.1.4-1 in 3.1.1]
 			l.sendPacketLocked(a)
 		}
 	}
@@ -260,7 +262,8 @@ func (l *link) sendAckLocked(a mqtt.Ack) {
 		b.buf = a.Append(b.buf, l.version)
 		return
 	}
-	if l.env.stats.Out.ack(a.Type, 1); plain {
+	l.env.stats.Out.ack(a.Type, 1)
+	if plain {
 		l.sendEncodedLocked(a.Append(l.scratch[:0], l.version))
 		return
 	}

@@ -69,7 +69,8 @@ func (all policies) mayPublishWill(client, principal string, w *store.Will) (d a
 		own = others
 	}
 	for _, p := range own {
-		if d = p.rules.Load().For(client, principal, nil).MayPublish(w.Topic); !d.Allowed {
+		d = p.rules.Load().For(client, principal, nil).MayPublish(w.Topic)
+		if !d.Allowed {
 			break
 		}
 	}

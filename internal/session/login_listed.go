@@ -29,7 +29,8 @@ func (l *listedClients) remove(c *Client) {
 	last := len(all) - 1
 	all[at-1], all[last].listedAt = all[last], at
 	all[last], c.listedAt = nil, 0
-	if l.byUser[c.principal] = all[:last]; last == 0 {
+	l.byUser[c.principal] = all[:last]
+	if last == 0 {
 		delete(l.byUser, c.principal)
 	}
 }

@@ -20,7 +20,8 @@ func TestListedClients(t *testing.T) {
 		c := &clients[i]
 		wasListed := slices.Contains(l.byUser[c.principal], c)
 		l.remove(c)
-		if l.remove(c); !wasListed || slices.Contains(l.byUser[c.principal], c) {
+		l.remove(c)
+		if !wasListed || slices.Contains(l.byUser[c.principal], c) {
 			t.Errorf("client %d was removed too early, or not at all", i)
 		}
 	}

@@ -73,7 +73,8 @@ func (m *Manager) recheck(ctx context.Context, clients []*Client) {
 	defer running.Wait()
 	slots := make(chan struct{}, maxParallelChecks)
 	for _, c := range clients {
-		if slots <- struct{}{}; ctx.Err() != nil {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
 			return
 		}
 		running.Go(func() {

@@ -80,7 +80,7 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 	}
 	if d.qos == 0 {
 		// a message that can wait in the log must not be taken and then dropped
-		if rec.QoS > 0 && (m.conn.Full() || read == readPending || !m.out.affordsLocked(rec)) || rec.QoS == 0 && m.conn.Congested() {
+		if (rec.QoS > 0 && (m.conn.Full() || read == readPending || !m.out.affordsLocked(rec))) || (rec.QoS == 0 && m.conn.Congested()) {
 			return share.Full
 		}
 		m.out.sendQoS0(rec, &d)

@@ -95,7 +95,8 @@ func TestLargeRetainedMessagesWait(t *testing.T) {
 			pub.wantAck(mqtt.PUBACK, 1, mqtt.Success)
 			sub, _ := b.connect(mqtt.V5, topic)
 			sub.subscribe(topic, 1)
-			if subs = append(subs, sub); i < 3 {
+			subs = append(subs, sub)
+			if i < 3 {
 				sub.wantPublish(topic, image, 1)
 			}
 		}

@@ -135,7 +135,7 @@ func (o *ordering) noteSentQoS2Locked(rec *store.Record, d *delivery) {
 		h := &t.held[0]
 		s.unsentBytes -= heldSize(&h.rec)
 		e := o.out.window.Get(h.id)
-		if h.qos == 0 && o.releaseQoS0Locked(h) || h.qos > 0 && e != nil && !o.out.isRevokedLocked(&h.pendingDelivery, e) {
+		if (h.qos == 0 && o.releaseQoS0Locked(h)) || (h.qos > 0 && e != nil && !o.out.isRevokedLocked(&h.pendingDelivery, e)) {
 			o.out.writer.write(&h.rec, &h.delivery, h.id)
 		}
 		*h = heldMessage{}
@@ -245,7 +245,8 @@ func (o *ordering) sendHeldBeforeLocked(at store.Position) bool {
 		}
 		h := held[0]
 		held[0], s.backlog[at.Queue] = nil, held[1:]
-		if s.backlogTopics[h.rec.Topic]--; s.backlogTopics[h.rec.Topic] == 0 {
+		s.backlogTopics[h.rec.Topic]--
+		if s.backlogTopics[h.rec.Topic] == 0 {
 			delete(s.backlogTopics, h.rec.Topic)
 		}
 		if o.releaseQoS0Locked(h) {
@@ -314,7 +315,8 @@ func (o *ordering) sendCheckedLocked() {
 		default:
 			o.writeLocked(&h.rec, &h.delivery, 0)
 		}
-		if s.uncheckedTopics[h.rec.Topic]--; s.uncheckedTopics[h.rec.Topic] == 0 {
+		s.uncheckedTopics[h.rec.Topic]--
+		if s.uncheckedTopics[h.rec.Topic] == 0 {
 			delete(s.uncheckedTopics, h.rec.Topic)
 		}
 		*h, s.unchecked = heldMessage{}, s.unchecked[1:]

@@ -23,7 +23,8 @@ func orderCrew(b *broker) { b.ordered = []string{"crew"} }
 func newOrderedCluster(t *testing.T, listing, others int) *cluster {
 	c := newCluster(t, 0)
 	for i := range listing + others {
-		if c.ordered = nil; i < listing {
+		c.ordered = nil
+		if i < listing {
 			c.ordered = []string{"crew"}
 		}
 		c.start()
@@ -87,7 +88,8 @@ func (c *crew) process(cl *client, r *received) {
 		var u, n int
 		_, err := fmt.Sscan(payload, &u, &n)
 		testutil.Must(c.t, err)
-		if c.seen[payload]++; c.seen[payload] > 1 {
+		c.seen[payload]++
+		if c.seen[payload] > 1 {
 			continue
 		}
 		if n != c.done[u] && !c.anyOrder {
@@ -214,7 +216,8 @@ func TestOrderedQoS2HoldsAcrossCrash(t *testing.T) {
 		b.connect(mqtt.V5, "holder") // a clean start drops the message [MQTT-4.8.2-5]
 		w.done[3]++
 		w.finish(16)
-		if w.wantNoRepeats(); w.seen["3 0"] != 0 {
+		w.wantNoRepeats()
+		if w.seen["3 0"] != 0 {
 			t.Error("another member received the started QoS 2 message")
 		}
 	})
@@ -225,7 +228,8 @@ func TestOrderedQoS2HoldsAcrossNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, killed := range []bool{false, true} {
 			c, w := newOrderedCluster(t, 2, 0), newCrew(t)
-			if w.holdOneUnit(c.nodes[0].broker); killed {
+			w.holdOneUnit(c.nodes[0].broker)
+			if killed {
 				c.nodes[0].kill()
 				clear(w.members)
 			} else {
@@ -372,7 +376,8 @@ func TestOrderedQoS0(t *testing.T) {
 		}
 		w.publishRounds(b, 3, 0)
 		busy := maps.Clone(w.members)
-		if maps.DeleteFunc(busy, func(_ string, cl *client) bool { return len(cl.got) != 3 }); len(busy) != 16 {
+		maps.DeleteFunc(busy, func(_ string, cl *client) bool { return len(cl.got) != 3 })
+		if len(busy) != 16 {
 			t.Errorf("%d members have the messages of one topic, want 16", len(busy))
 		}
 		w.finish(16)

@@ -55,7 +55,7 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 // user's session while authentication is on.
 func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 	owner := []any{"owner", old.Principal}
-	if old.ConnectedElsewhere || c.principal == "" && !c.m.opts.NoAuth && old.Principal != store.Importing {
+	if old.ConnectedElsewhere || (c.principal == "" && !c.m.opts.NoAuth && old.Principal != store.Importing) {
 		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: owner}
 	}
 	if err := c.deleteOtherUsersSession(old); err != nil {
@@ -165,7 +165,10 @@ func (m *Manager) loseClient(client, reason string) {
 	defer c.mu.Unlock()
 	if !c.isLive() {
 		c.refuseLocked(mqtt.ServerBusy, reason)
-	} else if c.takeOverLocked(reason); reason == takenElsewhere {
-		m.noteTakeover(c, "another server")
+	} else {
+		c.takeOverLocked(reason)
+		if reason == takenElsewhere {
+			m.noteTakeover(c, "another server")
+		}
 	}
 }

@@ -236,7 +236,8 @@ func TestWatchFails(t *testing.T) {
 			s.set(func() {
 				times := 0
 				s.watch = func() error {
-					if times++; times == 2 {
+					times++
+					if times == 2 {
 						return fmt.Errorf("injected by the test: %w", store.ErrUnavailable)
 					}
 					return nil

@@ -23,7 +23,8 @@ func (c *Client) beginP2P() error {
 	s := &subscription{since: c.m.now(), retainHandling: retainNever}
 	s.Filter, s.QoS = store.P2P, 2
 	var err error
-	if s.Start, err = c.m.opts.Store.Watch(store.P2P); err != nil {
+	s.Start, err = c.m.opts.Store.Watch(store.P2P)
+	if err != nil {
 		return err
 	}
 	s.Start = c.migrateSubscription(s, s.Start)

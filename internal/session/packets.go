@@ -30,7 +30,8 @@ func (c *Client) Packet(h mqtt.Header, body []byte) bool {
 		c.BeginBatch()
 	}
 	if err := c.handle(h, body); err != nil {
-		if err = cmp.Or(c.flushBatch(), err); c.isLive() {
+		err = cmp.Or(c.flushBatch(), err)
+		if c.isLive() {
 			c.InvalidPacket(err)
 		}
 	}
@@ -207,7 +208,7 @@ func (c *Client) ack(h mqtt.Header, body []byte) error {
 	if err := a.Decode(c.version, h.Flags, body); err != nil {
 		return err
 	}
-	if h.Type == mqtt.PUBREC || h.Type == mqtt.PUBACK && a.Code != mqtt.Success {
+	if h.Type == mqtt.PUBREC || (h.Type == mqtt.PUBACK && a.Code != mqtt.Success) {
 		c.out.writeReceipt(&a)
 	}
 	if b := c.in.batch; h.Type == mqtt.PUBACK {

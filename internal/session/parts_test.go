@@ -42,7 +42,8 @@ func TestPartsOwnTheirFields(t *testing.T) {
 			}
 			for _, field := range assignedFields(decl) {
 				if owner := owners[info.Uses[field]]; owner != "" {
-					if checked++; owner != receiver {
+					checked++
+					if owner != receiver {
 						t.Errorf("%s: only methods of %s may assign %s", fset.Position(field.Pos()), owner, field.Name)
 					}
 				}

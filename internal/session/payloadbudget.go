@@ -55,7 +55,8 @@ func (b *payloadBudget) release(held []store.Position) {
 	defer b.mu.Unlock()
 	for _, at := range held {
 		h := b.held[at]
-		if h.holders--; h.holders == 0 {
+		h.holders--
+		if h.holders == 0 {
 			delete(b.held, at)
 			b.used -= int64(len(h.bytes))
 		}

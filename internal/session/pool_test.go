@@ -16,7 +16,8 @@ func (b *broker) wantIdle() {
 	b.t.Helper()
 	rest := 0
 	testutil.Eventually(b.t, "the pool is idle", func() bool {
-		if rest++; !b.m.work.Idle() {
+		rest++
+		if !b.m.work.Idle() {
 			rest = 0
 		}
 		return rest >= 20

@@ -124,7 +124,8 @@ func TestWillOfAConnectThatTimesOut(t *testing.T) {
 			b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
 			watch := b.watch()
 			first, _ := b.connect(mqtt.V5, "c", keep, withWill(delay))
-			if first.gone(); delay == 0 {
+			first.gone()
+			if delay == 0 {
 				watch.accept(watch.wantPublish("w/c", "gone", 1))
 			}
 			cl, p := b.dial(mqtt.V5), &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("c"), ReceiveMaximum: 65535}
@@ -133,13 +134,15 @@ func TestWillOfAConnectThatTimesOut(t *testing.T) {
 			s.during = func() { cl.c.ConnectExpired() }
 			cl.packet(p)
 			if ack := new(mqtt.Connack); delay == 0 {
-				if cl.next(mqtt.CONNACK, ack); ack.Code != mqtt.ServerUnavailable {
+				cl.next(mqtt.CONNACK, ack)
+				if ack.Code != mqtt.ServerUnavailable {
 					t.Fatalf("CONNACK has %v", ack.Code)
 				}
 			}
 			cl.nothing()
 			cl.wantClosed()
-			if cl.gone(); delay > 0 {
+			cl.gone()
+			if delay > 0 {
 				watch.accept(watch.wantPublish("w/c", "second", 1))
 			}
 			b.clock.move(11 * time.Second)
@@ -189,7 +192,8 @@ func TestRefusedConnectTakesNothingOver(t *testing.T) {
 			cl := c.prepare(b)
 			cl.packet(&mqtt.Connect{Version: mqtt.V5, ClientID: []byte("c"), SessionExpiry: 60, ReceiveMaximum: 1})
 			var ack mqtt.Connack
-			if cl.next(mqtt.CONNACK, &ack); ack.Code != mqtt.QuotaExceeded {
+			cl.next(mqtt.CONNACK, &ack)
+			if ack.Code != mqtt.QuotaExceeded {
 				t.Fatalf("CONNACK has %v", ack.Code)
 			}
 			old.send("t", "still connected", 1)
@@ -212,7 +216,8 @@ func (b *broker) connectInBackground(id string) *client {
 func (cl *client) wantConnack(code mqtt.ReasonCode) {
 	cl.t.Helper()
 	var ack mqtt.Connack
-	if cl.next(mqtt.CONNACK, &ack); ack.Code != code {
+	cl.next(mqtt.CONNACK, &ack)
+	if ack.Code != code {
 		cl.t.Fatalf("CONNACK has %v, want %v", ack.Code, code)
 	}
 }

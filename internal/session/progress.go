@@ -48,7 +48,8 @@ func (pr *progressRecorder) buildChangeBeforeLocked(next *inflight.Entry) *store
 	found := false
 	for e := range pr.out.window.All() {
 		if e.QoS == 1 && e.Topic != 0 && !e.Recorded {
-			if found = true; e.Precedes(next) {
+			found = true
+			if e.Precedes(next) {
 				return pr.buildChangeLocked()
 			}
 		}
@@ -105,7 +106,7 @@ func (pr *progressRecorder) addToCheckpoint(v []store.Position, now int64) *stor
 	case pr.delayingSince == 0:
 		pr.delayingSince = now
 	}
-	write := pr.stale || live && !pr.follows && len(pr.out.cursors.List) > 0 || holds && now-pr.delayingSince >= maxDelay
+	write := pr.stale || (live && !pr.follows && len(pr.out.cursors.List) > 0) || (holds && now-pr.delayingSince >= maxDelay)
 	if write && !pr.follows && !pr.due && (!live || pr.out.window.Len() > 0) {
 		// A device that has just reconnected has acknowledged nothing yet, so there is no progress
 		// to record. By the next tick the device has usually caught up, and then needs only one

@@ -89,7 +89,7 @@ func (rd *retainedDelivery) addPublishers(s *subscription, recs []store.Record) 
 // see publishers gets no forgeries through any subscription, because its handler for messages
 // usually cannot tell them apart. Other clients get the properties unaltered [MQTT-3.3.2-17].
 func (w *publishWriter) rewritesProperties(rec *store.Record, d *delivery) bool {
-	return w.version == mqtt.V5 && (d.withPublisher || len(rec.Forward) > 0 && w.maySeePublishers())
+	return w.version == mqtt.V5 && (d.withPublisher || (len(rec.Forward) > 0 && w.maySeePublishers()))
 }
 
 // rewriteProperties replaces o.Forward with a buffer that the caller must return to env.properties.

@@ -262,7 +262,8 @@ func TestPubrelTwice(t *testing.T) {
 		pub.wantAck(mqtt.PUBREC, 7, mqtt.Success)
 		releases := 0
 		h.on(store.Release, func(*store.Change) {
-			if releases++; releases == 1 { // send the second PUBREL while the first is being stored
+			releases++
+			if releases == 1 { // send the second PUBREL while the first is being stored
 				pub.c.Packet(mqtt.Header{Type: mqtt.PUBREL, Flags: 2, Length: 2}, []byte{0, 7})
 			}
 		})
@@ -308,7 +309,8 @@ func TestReasonStringIsDroppedToFit(t *testing.T) {
 			t.Errorf("CONNACK %s, reason %q", ack.Code, ack.Reason)
 		}
 		tiny := func(p *mqtt.Connect) { p.MaximumPacketSize = 10 }
-		if _, ack = b.tryConnect(mqtt.V5, "tiny", tiny); ack.Code != mqtt.PacketTooLarge || ack.Reason != "" {
+		_, ack = b.tryConnect(mqtt.V5, "tiny", tiny)
+		if ack.Code != mqtt.PacketTooLarge || ack.Reason != "" {
 			t.Errorf("CONNACK %s, reason %q", ack.Code, ack.Reason)
 		}
 		cl, _ := b.connect(mqtt.V5, "cl", small)

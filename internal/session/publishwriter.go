@@ -71,7 +71,8 @@ func (w *publishWriter) sendPacket(rec *store.Record, d *delivery, id uint16, ba
 	if w.rewritesProperties(rec, d) {
 		defer w.env.properties.put(w.rewriteProperties(&o, rec, d))
 	}
-	if w.alias(&o); batch != nil {
+	w.alias(&o)
+	if batch != nil {
 		batch.buf = append(o.AppendHeader(batch.buf), rec.Payload...)
 		return
 	}

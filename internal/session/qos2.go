@@ -131,7 +131,8 @@ func (r *qos2Recorded) Appended(_ uint64, _ store.Position, err error) {
 // noteRecordedLocked notes that the store has completed a Send2 change.
 func (q *qos2Sender) noteRecordedLocked() {
 	s := q.state.edit()
-	if s.recording--; s.recording == 0 && s.recordingDone != nil {
+	s.recording--
+	if s.recording == 0 && s.recordingDone != nil {
 		close(s.recordingDone)
 		s.recordingDone = nil
 	}

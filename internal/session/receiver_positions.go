@@ -38,7 +38,7 @@ func (in *receiver) noteStoredLocked(ring *inflight.AckRing, token uint64, at st
 // addPositionToAckLocked adds the position of the acknowledged message to a.
 func (in *receiver) addPositionToAckLocked(a *mqtt.Ack) {
 	at, known := in.positions[a.PacketID]
-	if !known || a.Type != mqtt.PUBACK && a.Type != mqtt.PUBREC {
+	if !known || (a.Type != mqtt.PUBACK && a.Type != mqtt.PUBREC) {
 		return
 	}
 	delete(in.positions, a.PacketID)

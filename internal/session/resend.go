@@ -145,7 +145,7 @@ func (r *resender) sendAll() bool {
 		s := r.state.edit()
 		e := s.queue[0]
 		if r.out.conn.Full() || r.out.qos2.isFullLocked() ||
-			!e.Released && r.out.countUnacknowledgedLocked() >= r.out.window.limit {
+			(!e.Released && r.out.countUnacknowledgedLocked() >= r.out.window.limit) {
 			r.out.awaitRoomLocked()
 			r.out.mu.Unlock()
 			return false
@@ -259,7 +259,7 @@ func (r *resender) redeliveryLocked(rec *store.Record, e *inflight.Entry, import
 	}
 	d.qos, d.dup = e.QoS, true
 	// A consumer's subscription may have been replaced by one that starts after the message.
-	d.retain = d.retain || e.Retained || r.out.trusted && rec.Retain
+	d.retain = d.retain || e.Retained || (r.out.trusted && rec.Retain)
 	return d
 }
 
@@ -284,7 +284,8 @@ func (r *resender) abandon(e *inflight.Entry, requeue bool) {
 
 // retryLaterLocked starts a timer that retries the unavailable queues and the deferred resends.
 func (r *resender) retryLaterLocked(cause error) {
-	if r.state.edit().err = cause; r.state.get().retrying || r.out.hasEnded() {
+	r.state.edit().err = cause
+	if r.state.get().retrying || r.out.hasEnded() {
 		return
 	}
 	r.state.edit().retrying = true

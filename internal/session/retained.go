@@ -53,7 +53,7 @@ func (rd *retainedDelivery) requestReplayLocked(s, effective *subscription) {
 
 // readyReplay lets the replay for s start, now that the subscription is routed.
 func (rd *retainedDelivery) readyReplay(s *subscription) {
-	if !rd.env.opts.Capabilities.Retain || s.share != "" || s.replaces && s.pendingReplay == nil {
+	if !rd.env.opts.Capabilities.Retain || s.share != "" || (s.replaces && s.pendingReplay == nil) {
 		return
 	}
 	end, from := rd.findLiveStart(s)
@@ -161,7 +161,7 @@ func (rd *retainedDelivery) unresolvedCursor(s *subscription, rec *store.Record)
 // the client's task.
 func (rd *retainedDelivery) beginReplayLocked(s *subscription) *replay {
 	rd.pruneSentEarlyLocked()
-	rd.replays = slices.DeleteFunc(rd.replays, func(r *replay) bool { return r.sub.Ended || r.sub == s && !r.begun })
+	rd.replays = slices.DeleteFunc(rd.replays, func(r *replay) bool { return r.sub.Ended || (r.sub == s && !r.begun) })
 	rd.lastReplay++
 	r := &replay{sub: s, number: rd.lastReplay}
 	rd.replays = append(rd.replays, r)

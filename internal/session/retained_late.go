@@ -25,7 +25,7 @@ const maxLateRetained = 1000
 // given position, but did not.
 func (s *subscription) missesRetainedLocked(at store.Position) bool {
 	return s.retainHandling <= retainIfNew &&
-		(cursor.Below(at, s.Start) || cursor.Below(at, s.liveFrom) && !slices.Contains(s.sentLive, at))
+		(cursor.Below(at, s.Start) || (cursor.Below(at, s.liveFrom) && !slices.Contains(s.sentLive, at)))
 }
 
 // sendLateRetained queues rec for the subscriptions that missed it.

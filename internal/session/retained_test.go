@@ -327,7 +327,8 @@ func TestPendingReplaySurvivesRestart(t *testing.T) {
 			for len(seen) < 6 {
 				p := &mqtt.Publish{}
 				sub.next(mqtt.PUBLISH, p)
-				if seen[string(p.Topic)] = true; !p.Retain {
+				seen[string(p.Topic)] = true
+				if !p.Retain {
 					t.Errorf("%s arrived without RETAIN", p.Topic)
 				}
 				sub.acceptAny(p)

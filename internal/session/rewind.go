@@ -64,7 +64,8 @@ func (m *Manager) RewindSession(ctx context.Context, id, to string) (time.Time, 
 	defer m.forget(own)
 	const attempts = 5 // the client may reconnect to another node before the changes are stored
 	for range attempts {
-		if err = m.takeAndRewind(ctx, id, t); !errors.Is(err, store.ErrTakenOver) {
+		err = m.takeAndRewind(ctx, id, t)
+		if !errors.Is(err, store.ErrTakenOver) {
 			break
 		}
 	}
@@ -121,12 +122,14 @@ func (m *Manager) takeAndRewind(ctx context.Context, id string, t *rewindTarget)
 		m.groups.Forget(before)
 		return cmp.Or(m.change(&store.Change{Kind: store.Remove, Client: id}), ErrNoRecipient)
 	}
-	if s.ExpiresAt, s.WillAt, s.Stopped = before.ExpiresAt, 0, before.Stopped; connect.Will != nil {
+	s.ExpiresAt, s.WillAt, s.Stopped = before.ExpiresAt, 0, before.Stopped
+	if connect.Will != nil {
 		s.WillAt = willAt
 	}
 	// The subscriptions may have changed since the search. Voiding Sent2 is the only step that a
 	// full disk refuses, so it precedes the others.
-	if err = t.locate(ctx, filtersToRewind(s)); err == nil {
+	err = t.locate(ctx, filtersToRewind(s))
+	if err == nil {
 		err = m.changeAll(append(voidSent2From(s, slices.Concat(slices.Collect(maps.Values(t.byFilter))...)), markStale(s)...))
 	}
 	var changes []store.Change
@@ -181,7 +184,7 @@ func (t *rewindTarget) settleInflight(s *store.Session) (changes []store.Change)
 		}
 		// A message that was imported as in flight is not read again; see carrier.WasSent.
 		isReread := in.At.Queue != imported.Queue || in.At.Offset >= imported.To
-		return t.skips(in.At) || s.Kind().IsConsumer() && isReread
+		return t.skips(in.At) || (s.Kind().IsConsumer() && isReread)
 	})
 	return changes
 }

@@ -86,7 +86,8 @@ func (t *rewindTarget) locateFilter(ctx context.Context, filter string, query *s
 	for _, end := range ends {
 		offset, known := t.offsets[end.Queue]
 		if !known {
-			if offset, err = t.search(ctx, end, query); err != nil {
+			offset, err = t.search(ctx, end, query)
+			if err != nil {
 				return err
 			}
 			t.offsets[end.Queue] = offset

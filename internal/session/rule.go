@@ -31,14 +31,14 @@ func (d *delivery) apply(rec *store.Record, subs []*router.Subscription, origin 
 	d.p2p = true
 	for _, s := range subs {
 		switch qos := min(s.QoS, rec.QoS); { // [MQTT-3.8.4-8]
-		case s.Ended || !s.Precedes(rec) || s.NoLocal && rec.Origin == origin: // [MQTT-3.8.3-3]
+		case s.Ended || !s.Precedes(rec) || (s.NoLocal && rec.Origin == origin): // [MQTT-3.8.3-3]
 		case rec.Retain && slices.Contains(sent, earlyRetained{s, rec.Position}):
 		case !s.MayRead(rec.Topic):
 			result, d.forbiddenQoS = max(result, forbidden), max(d.forbiddenQoS, qos)
 		default:
 			result, d.qos = selected, max(d.qos, qos)
 			d.p2p = d.p2p && s.Filter == store.P2P
-			d.retain = d.retain || s.RetainAsPublished && rec.Retain
+			d.retain = d.retain || (s.RetainAsPublished && rec.Retain)
 			d.withPublisher = d.withPublisher || s.WithPublisher
 			if s.ID != 0 {
 				d.ids = append(d.ids, s.ID)
@@ -55,7 +55,7 @@ func (d *delivery) apply(rec *store.Record, subs []*router.Subscription, origin 
 // is only delivered live, and a QoS 2 delivery must not start twice. sent2 is store.Session.Sent2.
 func waitsInLog(at store.Position, qos byte, sent2 []store.Position) bool {
 	at.Offset--
-	return qos == 1 || qos == 2 && !cursor.Below(at, sent2)
+	return qos == 1 || (qos == 2 && !cursor.Below(at, sent2))
 }
 
 // readableBy returns the router.Subscription.Only that the given permissions impose on s.

@@ -33,7 +33,7 @@ func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
 // most of them. Otherwise, Drained or a store.Completion triggers another attempt later.
 func (out *sender) releasePayloadsLocked() {
 	held := out.payloads.get()
-	if len(held) == 0 || !out.hasEnded() && (out.qos2.awaitsStoreLocked() || out.conn.Full()) {
+	if len(held) == 0 || (!out.hasEnded() && (out.qos2.awaitsStoreLocked() || out.conn.Full())) {
 		return
 	}
 	out.env.payloads.release(held)

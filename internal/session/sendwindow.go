@@ -30,7 +30,7 @@ func (w *sendWindow) adopt(group string) (adopted []store.Position) {
 func (w *sendWindow) takeShared(persistent bool) map[string][]inflight.Entry {
 	var back map[string][]inflight.Entry
 	for _, e := range w.InOrder() {
-		if e.Group != "" && (e.QoS == 1 || persistent && !e.Recorded) {
+		if e.Group != "" && (e.QoS == 1 || (persistent && !e.Recorded)) {
 			if back == nil {
 				back = map[string][]inflight.Entry{}
 			}

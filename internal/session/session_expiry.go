@@ -88,5 +88,5 @@ func (m *Manager) remove(old *store.Session) error {
 
 // isExpired reports whether s has expired. The session's client must not be connected to this node.
 func (m *Manager) isExpired(s *store.Session) bool {
-	return s.Expiry == 0 && !s.Connected || s.ExpiresAt != 0 && m.now() >= s.ExpiresAt
+	return (s.Expiry == 0 && !s.Connected) || (s.ExpiresAt != 0 && m.now() >= s.ExpiresAt)
 }

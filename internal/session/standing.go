@@ -32,7 +32,7 @@ func (m *Manager) StandingOf(client string, rec *store.Record) (Standing, error)
 	if s, found := m.standingIfConnected(client, rec); found {
 		return s, nil
 	}
-	if err != nil || stored == nil || stored.Expiry == 0 || stored.ExpiresAt != 0 && stored.ExpiresAt <= m.now() {
+	if err != nil || stored == nil || stored.Expiry == 0 || (stored.ExpiresAt != 0 && stored.ExpiresAt <= m.now()) {
 		return NoSession, err
 	}
 	if slices.ContainsFunc(stored.Inflight, func(in store.Inflight) bool { return in.At == rec.Position && !in.Released }) {

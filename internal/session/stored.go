@@ -93,7 +93,8 @@ func storedSubscription(client string, from *store.Subscription, anyOf []*acl.Pe
 	s := subscriptionOf(from)
 	for _, may := range anyOf {
 		earlier, only := s.Only, s.readableBy(client, may)
-		if s.Only = only; only == nil {
+		s.Only = only
+		if only == nil {
 			break
 		}
 		if earlier != nil {
@@ -159,7 +160,8 @@ func (m *Manager) storedReaders(group string, skip func(client string) bool) (re
 		if s == nil {
 			continue
 		}
-		if members[id] = storedSubscription(id, &store.Subscription{Filter: group}, m.possiblePermissions(s)); members[id].Only == nil {
+		members[id] = storedSubscription(id, &store.Subscription{Filter: group}, m.possiblePermissions(s))
+		if members[id].Only == nil {
 			return func(string) string { return id }, nil
 		}
 	}

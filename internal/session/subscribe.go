@@ -28,7 +28,8 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 			continue
 		}
 		var err error
-		if subs[i], codes[i], err = c.newSubscription(&p, &p.Filters[i]); err != nil {
+		subs[i], codes[i], err = c.newSubscription(&p, &p.Filters[i])
+		if err != nil {
 			return err
 		}
 		if subs[i] != nil && history != nil {
@@ -232,7 +233,8 @@ func (w *suback) complete(i int, err error) {
 	if i < 0 {
 		w.c.in.otherAcks++
 	}
-	if w.pending--; w.pending > 0 {
+	w.pending--
+	if w.pending > 0 {
 		return
 	}
 	status := w.c.env.sys.All() // a value that is set after SUBACK arrives only as a live message
@@ -240,7 +242,8 @@ func (w *suback) complete(i int, err error) {
 		w.c.sendPacketLocked(&w.Suback)
 	}
 	w.c.in.otherAcks--
-	if w.c.in.closeAfterLastAckLocked(); w.c.hasEnded() {
+	w.c.in.closeAfterLastAckLocked()
+	if w.c.hasEnded() {
 		return
 	}
 	for i, s := range w.subs {

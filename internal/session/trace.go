@@ -104,7 +104,7 @@ func (l *link) traceFault(msg string, e *mqtt.Error) {
 // traceDrop is the drop.Ledger.Trace callback.
 func (e *env) traceDrop(recipient string, rec store.Record, why drop.Reason) {
 	f := e.opts.Tracer
-	if !f.Enabled() || !f.Wants(rec.Topic, recipient, rec.Origin) && (rec.Topic != "" || !f.HasSteps(rec.Position)) {
+	if !f.Enabled() || (!f.Wants(rec.Topic, recipient, rec.Origin) && (rec.Topic != "" || !f.HasSteps(rec.Position))) {
 		return
 	}
 	kind := trace.Dropped

@@ -17,7 +17,7 @@ func (c *Client) checkWill(p *mqtt.Connect) *mqtt.Error {
 	switch {
 	case !p.HasWill:
 		return nil
-	case !c.m.opts.Capabilities.Will || p.Will.Retain && !c.m.opts.Capabilities.Retain:
+	case !c.m.opts.Capabilities.Will || (p.Will.Retain && !c.m.opts.Capabilities.Retain):
 		return refusedWill(p, append(about, "hint", enableHint))
 	case !c.m.printable(string(p.Will.Topic)):
 		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters")}
@@ -52,12 +52,13 @@ func (c *Client) willAtEnd() (due int64, inGrace bool) {
 	c.mu.Lock()
 	w, expiry, stops := c.will, c.expiry, c.ending.Code == mqtt.ServerShuttingDown && c.ending.By == ByServer
 	c.mu.Unlock()
-	if w == nil || c.m.purgesWill(c.id, c.principal, w) || c.authz.remote != nil && c.authz.remote.willDenied.Load() ||
-		!c.authz.perms.Load().MayPublish(c.m.realTopic(w.Topic)).Allowed && !c.m.willAllowed(c.id, c.principal, w) {
+	if w == nil || c.m.purgesWill(c.id, c.principal, w) || (c.authz.remote != nil && c.authz.remote.willDenied.Load()) ||
+		(!c.authz.perms.Load().MayPublish(c.m.realTopic(w.Topic)).Allowed && !c.m.willAllowed(c.id, c.principal, w)) {
 		return 0, false
 	}
 	delay := time.Duration(will.Delay(w, expiry)) * time.Second
-	if inGrace = stops && c.m.opts.WillGrace > 0; inGrace {
+	inGrace = stops && c.m.opts.WillGrace > 0
+	if inGrace {
 		delay = max(delay, c.m.opts.WillGrace)
 	}
 	if delay > 0 {

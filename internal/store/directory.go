@@ -40,7 +40,7 @@ type ClientInfo struct {
 // it has found and how many it has examined.
 func (q *ClientQuery) ShouldStop(found, examined int) bool {
 	const step = 256 // the clock is read only once per this many client IDs
-	return found >= q.Limit || examined%step == step-1 && !q.Deadline.IsZero() && time.Now().After(q.Deadline)
+	return found >= q.Limit || (examined%step == step-1 && !q.Deadline.IsZero() && time.Now().After(q.Deadline))
 }
 
 // Backlog counts the messages that are pending for one session or shared subscription group.

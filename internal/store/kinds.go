@@ -92,7 +92,7 @@ func (s *Session) Kind() SessionKind {
 // RemovedAt returns when a bridge or webhook was found missing from the configuration, in Unix
 // milliseconds, or 0. Such a session has no other reason to expire.
 func (s *Session) RemovedAt() int64 {
-	if k := s.Kind(); k != KindBridge && k != KindWebhook || s.ExpiresAt == 0 {
+	if k := s.Kind(); (k != KindBridge && k != KindWebhook) || s.ExpiresAt == 0 {
 		return 0
 	}
 	return s.ExpiresAt - 1000*int64(s.Expiry)

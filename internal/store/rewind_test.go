@@ -15,7 +15,8 @@ func TestValidSent2(t *testing.T) {
 	if got := s.ValidSent2(); !slices.Equal(got, s.Sent2[1:]) {
 		t.Errorf("after the rewind: got %v", got)
 	}
-	if s.Sent2[0].Offset++; !slices.Equal(s.ValidSent2(), s.Sent2) {
+	s.Sent2[0].Offset++
+	if !slices.Equal(s.ValidSent2(), s.Sent2) {
 		t.Errorf("after a new delivery: got %v", s.ValidSent2())
 	}
 }

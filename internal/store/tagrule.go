@@ -77,7 +77,7 @@ func parseTemplate(text, filter string) (t Template) {
 		name, rest, closed := strings.Cut(rest, "}")
 		level, err := strconv.Atoi(name)
 		isLevel := err == nil && level > 0 && (level <= strings.Count(filter, "/")+1 || strings.HasSuffix(filter, "#"))
-		if !closed || !isLevel && name != "clientid" {
+		if !closed || (!isLevel && name != "clientid") {
 			return nil
 		}
 		t, text = append(t, templatePart{level: level, isClient: !isLevel}), rest
@@ -117,7 +117,8 @@ func (p templatePart) valueFor(m *Message) string {
 	}
 	n := 0
 	for level := range strings.SplitSeq(m.Topic, "/") {
-		if n++; n == p.level {
+		n++
+		if n == p.level {
 			return level
 		}
 	}

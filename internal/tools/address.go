@@ -53,7 +53,7 @@ func (o *options) parseURL(text string) (*brokerURL, error) {
 		"quic": {quic: true, secure: true, port: quic.DefaultPort},
 	}
 	u, known := schemes[scheme]
-	if !known || o.Mosquitto && !strings.HasPrefix(scheme, "mqtt") {
+	if !known || (o.Mosquitto && !strings.HasPrefix(scheme, "mqtt")) {
 		return nil, badArgument("unsupported URL scheme.\n\n")
 	}
 	authority, _, _ := strings.Cut(rest, "/")

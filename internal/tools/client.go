@@ -97,7 +97,8 @@ func (c *Client) Publish(ctx context.Context, next func() (m *mqtt.Publish, dela
 			c.o.Sent()
 		}
 		var delay time.Duration
-		switch m, delay = next(); {
+		m, delay = next()
+		switch {
 		case m == nil:
 			close(done)
 		case delay > 0:

@@ -37,12 +37,13 @@ func (o *options) connector() (*Connector, error) {
 	case port == unixPort:
 		n.Socket, host = o.host, "localhost"
 	case port == unset && o.host == "" && !o.Mosquitto:
-		if n, err = o.FindNode(o.local, o.wantsTLS()); err != nil {
+		n, err = o.FindNode(o.local, o.wantsTLS())
+		if err != nil {
 			return nil, badSetup("", fmt.Errorf("%w\nuse -h and -p to connect without reading the configuration", err))
 		}
 		host, _, _ = net.SplitHostPort(n.Addr)
 	case port != unset:
-	case o.tls.hasCAs() || o.wantsTLS() && !o.Mosquitto:
+	case o.tls.hasCAs() || (o.wantsTLS() && !o.Mosquitto):
 		port = tlsPort
 	default:
 		port = plainPort
@@ -117,7 +118,8 @@ func (o *options) connectPacket(id string) mqtt.Connect {
 	if o.place {
 		c.User = append(c.User, mqtt.UserProperty{Key: []byte("rocketmqtt-place"), Value: []byte("1")})
 	}
-	if c.HasWill = o.willTopic != ""; c.HasWill {
+	c.HasWill = o.willTopic != ""
+	if c.HasWill {
 		p = o.propertiesOf("will")
 		c.Will = mqtt.Will{
 			QoS: byte(o.willQoS), Retain: o.willRetain, Topic: []byte(o.willTopic), Payload: []byte(*cmp.Or(o.willPayload, new(""))),
@@ -178,7 +180,8 @@ func (c *Connector) dial(ctx context.Context, network, addr string) (nc net.Conn
 		return direct.DialContext(ctx, "unix", c.node.Socket)
 	}
 	if c.o.bind != "" {
-		if direct.LocalAddr, err = net.ResolveTCPAddr(network, net.JoinHostPort(c.o.bind, "0")); err != nil {
+		direct.LocalAddr, err = net.ResolveTCPAddr(network, net.JoinHostPort(c.o.bind, "0"))
+		if err != nil {
 			return nil, err
 		}
 	}

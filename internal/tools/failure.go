@@ -159,7 +159,7 @@ func AddHint(err error) error {
 	hint := ""
 	switch {
 	case errors.As(err, &refused) && (refused.Code == mqtt.BadUserNameOrPassword ||
-		refused.Code == mqtt.NotAuthorized && strings.Contains(refused.What, "connection")):
+		(refused.Code == mqtt.NotAuthorized && strings.Contains(refused.What, "connection"))):
 		hint = "pass credentials with -u and -P"
 	case errors.As(err, &refused) && refused.Code == mqtt.NotAuthorized:
 		hint = "this user is not authorized: rocketmqtt check --user NAME --topic TOPIC shows which rule applies"

@@ -60,7 +60,7 @@ func (o *options) parseDirective(format string) (d directive, n int, err error) 
 		return directive{literal: text}, 2, nil
 	}
 	if format[0] == '@' && next != "" {
-		if _, known := strftime(next[0], time.Time{}); o.Mosquitto || known && next != "%" {
+		if _, known := strftime(next[0], time.Time{}); o.Mosquitto || (known && next != "%") {
 			return directive{mark: '@', verb: next[0]}, 2, nil
 		}
 	}
@@ -77,7 +77,8 @@ func (o *options) parseDirective(format string) (d directive, n int, err error) 
 
 func parseConversion(format string) (d directive, n int, err error) {
 	parts := conversion.FindStringSubmatch(format)
-	switch n = len(parts[0]); {
+	n = len(parts[0])
+	switch {
 	case n == len(format):
 		return d, 0, badArgument("Incomplete format specifier.\n")
 	case strings.IndexByte(conversions, format[n]) < 0:
@@ -251,5 +252,5 @@ func EscapeControls(b []byte) []byte {
 }
 
 func isTerminalControl(r rune) bool {
-	return r == utf8.RuneError || unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r)
+	return r == utf8.RuneError || (unicode.IsControl(r) && r != '\n' && r != '\t') || unicode.Is(unicode.Bidi_Control, r)
 }

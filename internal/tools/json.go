@@ -131,7 +131,8 @@ func layOut(in []byte, pretty bool, rewrite func(token []byte) []byte) (out []by
 			out, in = append(out, rewrite(in[:n])...), in[n:]
 			continue
 		}
-		switch in = in[1:]; c {
+		in = in[1:]
+		switch c {
 		case '{', '[':
 			open = append(open, c)
 		case '}':
@@ -140,7 +141,8 @@ func layOut(in []byte, pretty bool, rewrite func(token []byte) []byte) (out []by
 		case ']':
 			open = open[:len(open)-1]
 		}
-		switch out = append(out, c); {
+		out = append(out, c)
+		switch {
 		case c == ':':
 			space("\t", 0)
 		case c == ',' && open[len(open)-1] == '[':

@@ -179,7 +179,7 @@ func (o *options) setSource(s source, value string) error {
 // mosquitto also rejects the characters that the specification discourages.
 func (o *options) validText(text string) bool {
 	return len(text) <= math.MaxUint16 && utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool {
-		return r == 0 || o.Mosquitto && (unicode.IsControl(r) || unicode.Is(unicode.Noncharacter_Code_Point, r))
+		return r == 0 || (o.Mosquitto && (unicode.IsControl(r) || unicode.Is(unicode.Noncharacter_Code_Point, r)))
 	})
 }
 
@@ -243,7 +243,8 @@ func (o *options) setVersion(name string) error {
 		aliases := map[string]string{"5.0": "5", "3.1.1": "311", "4": "311", "3.1": "31", "3": "31"}
 		name = cmp.Or(aliases[name], strings.ToLower(name))
 	}
-	if o.version = names[name]; o.version == 0 {
+	o.version = names[name]
+	if o.version == 0 {
 		return badArgument("Invalid protocol version argument given.\n\n")
 	}
 	return nil
@@ -289,7 +290,8 @@ func (o *options) setRepeatDelay(value string) error {
 	if o.Mosquitto {
 		d, ok = seconds(atof(value)), atof(value) >= 0
 	}
-	if o.repeatDelay = d; !ok {
+	o.repeatDelay = d
+	if !ok {
 		return badArgument("--repeat-delay argument must be >=0.0.\n\n")
 	}
 	return nil
@@ -300,7 +302,8 @@ func (o *options) setWait(value string) error {
 	if n := atoi(value); o.Mosquitto {
 		d, ok, value = seconds(float64(n)), n > 0, strconv.FormatInt(n, 10)
 	}
-	if o.wait = d; !ok {
+	o.wait = d
+	if !ok {
 		return badArgument("Invalid timeout %q.\n\n", value)
 	}
 	return nil

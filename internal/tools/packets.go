@@ -163,7 +163,8 @@ func (s *session) handleAck(ack *mqtt.Ack) error {
 		s.trace("received PUBREL (Mid: %d)", id)
 		s.send(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id}, "PUBCOMP (m%d)", id)
 		m := s.unreleased[id]
-		if delete(s.unreleased, id); m != nil {
+		delete(s.unreleased, id)
+		if m != nil {
 			return s.handler.received(m)
 		}
 		return nil
@@ -224,7 +225,8 @@ func (s *session) sendQueued() {
 // start sends a new message. The send window must be open.
 func (s *session) start(p *mqtt.Publish) {
 	p.PacketID = s.nextID() // -d shows an ID for QoS 0 too
-	if s.sent++; p.QoS > 0 {
+	s.sent++
+	if p.QoS > 0 {
 		s.inFlight[p.PacketID] = &exchange{Publish: p, order: s.sent}
 	}
 	s.sendPublish(p)

@@ -214,7 +214,8 @@ func help(t tool, mosquitto bool) string {
 		const width = 74
 		used := 0
 		for word := range strings.FieldsSeq(f.Help) {
-			if used += 1 + len(word); used > width {
+			used += 1 + len(word)
+			if used > width {
 				b.WriteString("\n     ")
 				used = 1 + len(word)
 			}

@@ -59,7 +59,8 @@ func passwdOptions() []option[Passwd] {
 }
 
 func (p *Passwd) setHash(name string) error {
-	if p.SHA512 = name == "sha512"; !p.SHA512 && name != "sha512-pbkdf2" {
+	p.SHA512 = name == "sha512"
+	if !p.SHA512 && name != "sha512-pbkdf2" {
 		return badArgument("Unknown hash type '%s'\n", name)
 	}
 	return nil
@@ -67,14 +68,16 @@ func (p *Passwd) setHash(name string) error {
 
 func (p *Passwd) setIterations(value string) error {
 	n, err := parseNumber(p.Mosquitto, "--iterations", value)
-	if p.Iterations = int(max(min(n, math.MaxInt32), 0)); p.Mosquitto && n < 1 {
+	p.Iterations = int(max(min(n, math.MaxInt32), 0))
+	if p.Mosquitto && n < 1 {
 		return badArgument("Number of iterations must be > 0.\n")
 	}
 	return err
 }
 
 func (p *Passwd) setRole(role string) error {
-	if p.Role = role; !slices.Contains([]string{"", "viewer", "operator", "publisher", "provisioner"}, role) {
+	p.Role = role
+	if !slices.Contains([]string{"", "viewer", "operator", "publisher", "provisioner"}, role) {
 		return badArgument("--role must be viewer, operator, publisher or provisioner.\n")
 	}
 	return nil

@@ -96,7 +96,8 @@ func (o *options) addProperty(packet string) error {
 	case !hasWord(propertyKinds[i].packets, p.packet):
 		return badArgument("%s property not allowed for %s in --property argument.\n\n", name, packet)
 	}
-	if p.propertyKind = propertyKinds[i]; p.dataType == typePair {
+	p.propertyKind = propertyKinds[i]
+	if p.dataType == typePair {
 		key, _ := o.pop()
 		p.key = []byte(key)
 	}
@@ -151,7 +152,7 @@ func (o *options) checkProperties() error {
 		problem, key := "", p.packet+" "+p.name
 		switch {
 		case p.dataType == typeByte && p.number > 1,
-			p.number == 0 && (hasWord("receive-maximum topic-alias", p.name) || o.Mosquitto && p.name == "maximum-packet-size"):
+			p.number == 0 && (hasWord("receive-maximum topic-alias", p.name) || (o.Mosquitto && p.name == "maximum-packet-size")):
 			problem = strings.TrimPrefix(textProtocol, "Error: ")
 		// in the subcommands, the last one wins
 		case seen[key] && p.dataType != typePair && o.Mosquitto:

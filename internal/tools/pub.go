@@ -97,7 +97,8 @@ func (o *options) readPayload() (payload []byte, err error) {
 	switch o.source {
 	case fromStdin:
 		const text = "Error loading input from stdin.\n"
-		if payload, err = io.ReadAll(io.LimitReader(o.Stdin, mqtt.MaxLength+1)); err != nil {
+		payload, err = io.ReadAll(io.LimitReader(o.Stdin, mqtt.MaxLength+1))
+		if err != nil {
 			return nil, badSetup(text, err)
 		}
 		if len(payload) == 0 && o.Mosquitto {
@@ -105,7 +106,8 @@ func (o *options) readPayload() (payload []byte, err error) {
 		}
 		return payload, nil
 	case fromFile:
-		if payload, err = os.ReadFile(o.message); err != nil {
+		payload, err = os.ReadFile(o.message)
+		if err != nil {
 			return nil, badSetup(fmt.Sprintf("Error: Unable to open file \"%[1]s\".\nError loading input file \"%[1]s\".\n", o.message),
 				err)
 		}
@@ -146,7 +148,7 @@ func (o *options) lines() iter.Seq2[[]byte, error] {
 				yield(nil, err)
 				return
 			}
-			if len(line) > 0 && !yield(bytes.TrimRight(line, ending), nil) || err != nil {
+			if (len(line) > 0 && !yield(bytes.TrimRight(line, ending), nil)) || err != nil {
 				return
 			}
 		}
@@ -183,7 +185,8 @@ func (p *publisher) add(payload []byte, err error) {
 	if available := p.connack.RetainAvailable; p.Mosquitto && available != nil && !*available {
 		m.Retain = false
 	}
-	if err = cmp.Or(err, p.checkLimits(&m)); err != nil {
+	err = cmp.Or(err, p.checkLimits(&m))
+	if err != nil {
 		p.fail(err)
 		return
 	}

@@ -196,7 +196,8 @@ func (s *session) serve(ctx context.Context, packets <-chan incoming) (err error
 			case <-s.deadline:
 				return s.lost(incoming{err: context.DeadlineExceeded})
 			case <-stop:
-				if stop = nil; s.connack == nil {
+				stop = nil
+				if s.connack == nil {
 					return ctx.Err()
 				}
 				s.interrupt()

@@ -103,7 +103,7 @@ func isTransient(code mqtt.ReasonCode) bool {
 func isConnectionLoss(err error) bool {
 	var f *failure
 	var dial dialError
-	return errors.As(err, &dial) || errors.As(err, &f) && f.stderr == textLost && !isTLSAlert(err)
+	return errors.As(err, &dial) || (errors.As(err, &f) && f.stderr == textLost && !isTLSAlert(err))
 }
 
 // fail ends the session, and returns err so that the last message is not acknowledged.
@@ -176,7 +176,8 @@ func (s *subscriber) subscribed(ack *mqtt.Suback) error {
 		s.err = badSetup("", errors.New("--until-caught-up: this broker does not support "+caughtUpTopic))
 	}
 	s.replayed = true // after a reconnect, the stored messages would be printed twice
-	if s.done = s.err != nil; s.done || s.exitAfterSubscribe || s.rejected != nil {
+	s.done = s.err != nil
+	if s.done || s.exitAfterSubscribe || s.rejected != nil {
 		s.finishing = true
 	}
 	s.expectRetained()
@@ -215,7 +216,7 @@ func (s *subscriber) received(m *message) error {
 	if s.idle != nil {
 		defer s.expectRetained() // printing may block
 	}
-	if s.noRetained && m.Retain || s.ignores(string(m.Topic)) {
+	if (s.noRetained && m.Retain) || s.ignores(string(m.Topic)) {
 		return nil
 	}
 	// With --retain-as-published, a deletion comes back with the retain flag.
@@ -231,7 +232,8 @@ func (s *subscriber) received(m *message) error {
 			return s.fail(err)
 		}
 	}
-	if s.counted++; s.counted == s.count {
+	s.counted++
+	if s.counted == s.count {
 		s.done, s.finishing = true, true
 	}
 	return nil

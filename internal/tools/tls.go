@@ -87,7 +87,8 @@ func (o *options) tlsConfig(host string) (*tls.Config, error) {
 		c.NextProtos = []string{t.alpn}
 	}
 	if t.ciphers != "" {
-		if c.CipherSuites = ciphers.Select(ciphers.Split(t.ciphers)); len(c.CipherSuites) == 0 {
+		c.CipherSuites = ciphers.Select(ciphers.Split(t.ciphers))
+		if len(c.CipherSuites) == 0 {
 			return nil,
 				badSetup("", errors.New("--ciphers: the list contains no supported cipher suite, such as ECDHE-RSA-AES128-GCM-SHA256"))
 		}

@@ -78,7 +78,8 @@ func (l *badLink) passes() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.down && l.period > 0 && l.random.IntN(l.period) == 0 {
-		if l.cuts++; l.cuts == l.maxCuts {
+		l.cuts++
+		if l.cuts == l.maxCuts {
 			l.period = 0
 		}
 		return false
@@ -89,7 +90,8 @@ func (l *badLink) passes() bool {
 func (l *badLink) setDown(down bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.down = down; down {
+	l.down = down
+	if down {
 		for _, nc := range l.open {
 			_ = nc.Close()
 		}

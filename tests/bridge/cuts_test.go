@@ -75,7 +75,8 @@ func (c crossing) run(t *testing.T, remote string) (republished int) {
 			duplicates := f.inbox.Len() - c.count - 1
 			excused := link.remote.countRepublished(f.topic)
 			t.Logf("%s: %d messages, %d cuts, %d duplicates, %d sent again after PUBREL", f.topic, c.count, cuts, duplicates, excused)
-			if republished += excused; c.qos == 2 && duplicates > excused {
+			republished += excused
+			if c.qos == 2 && duplicates > excused {
 				t.Errorf("QoS 2 messages arrived twice")
 			}
 		}

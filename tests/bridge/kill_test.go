@@ -166,7 +166,8 @@ func TestOutageMemory(t *testing.T) {
 	}
 	peak, err := e.PeakRSS()
 	testutil.Must(t, err)
-	if t.Logf("a backlog of %d MiB needed at most %d MiB of memory", size*count>>20, peak>>20); peak > maxRSS {
+	t.Logf("a backlog of %d MiB needed at most %d MiB of memory", size*count>>20, peak>>20)
+	if peak > maxRSS {
 		t.Errorf("the limit is %d MiB", maxRSS>>20)
 	}
 	if out := e.doctor(); !strings.Contains(out, "ok    bridge up: connected, lag ") {

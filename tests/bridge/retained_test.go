@@ -63,7 +63,8 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string, mayRepubl
 		there := mqtttest.ConnectAsync(t, remote, "there", new(mqtttest.Inbox), mqtttest.V311)
 		want := map[string]string{}
 		set := func(c *mqtttest.Async, name, payload string) {
-			if c.MustRetain(t, "r/"+name, payload, o.qos); payload == "" {
+			c.MustRetain(t, "r/"+name, payload, o.qos)
+			if payload == "" {
 				delete(want, "r/"+name)
 			} else {
 				want["r/"+name] = payload
@@ -117,10 +118,11 @@ func (o outage) run(t *testing.T, startRemote func(*testing.T) string, mayRepubl
 			if mayRepublish {
 				excused = link.remote.countRepublished(d.Topic)
 			}
-			if counts[key]++; counts[key] > 1 && excused > 0 {
+			counts[key]++
+			if counts[key] > 1 && excused > 0 {
 				t.Logf("the remote broker sent %d messages on %s again after PUBREL", excused, d.Topic)
 			}
-			if undone || counts[key] > 1+excused && (o.qos == 2 || d.Payload == "old") {
+			if undone || (counts[key] > 1+excused && (o.qos == 2 || d.Payload == "old")) {
 				t.Errorf("a local subscriber got %q on %s again", d.Payload, d.Topic)
 			}
 		}

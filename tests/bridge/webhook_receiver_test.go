@@ -50,12 +50,14 @@ func serveWebhook(addr string) error {
 			return
 		}
 		var batch []struct{ ClientID, Topic, Payload string }
-		if err = verifier.Verify(body, r.Header); err == nil {
+		err = verifier.Verify(body, r.Header)
+		if err == nil {
 			err = json.Unmarshal(body, &batch)
 		}
 		var lines []byte
 		for _, m := range batch {
-			if lines = fmt.Appendln(lines, strings.TrimSpace(m.Payload), m.Topic); m.ClientID != "publisher-"+m.Topic {
+			lines = fmt.Appendln(lines, strings.TrimSpace(m.Payload), m.Topic)
+			if m.ClientID != "publisher-"+m.Topic {
 				err = fmt.Errorf("the client ID %q on %q", m.ClientID, m.Topic)
 			}
 		}

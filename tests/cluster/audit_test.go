@@ -65,7 +65,8 @@ func (s *site) auditGroup() (missing []string) {
 		for _, m := range s.members {
 			m.mu.Lock()
 			for n, count := range m.got[st].times {
-				if times[n] += count; times[n] > 1 && st.qos == 2 {
+				times[n] += count
+				if times[n] > 1 && st.qos == 2 {
 					m.noteFaultLocked("the group received %s %d times at QoS 2", st.payload(n), times[n])
 				}
 			}

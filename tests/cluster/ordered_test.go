@@ -88,7 +88,7 @@ func (b *backEnd) consume(m *backEndMember, conn *wire.Conn, joined chan struct{
 				acks = append(acks, &mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
 			}
 		}
-		if len(acks) >= 64 || len(acks) > 0 && conn.Buffered() == 0 {
+		if len(acks) >= 64 || (len(acks) > 0 && conn.Buffered() == 0) {
 			_ = conn.Send(acks...) // the next read reports a broken connection
 			acks = acks[:0]
 		}
@@ -180,7 +180,7 @@ func (b *backEnd) joinEight(nodes []*broker.Broker) (members []*backEndMember) {
 		// If a unit moved during this round, some of its devices still show their former member.
 		settled := previous == b.last
 		previous = b.last
-		return b.group != "ordered" || settled && !slices.ContainsFunc(members, func(m *backEndMember) bool { return served[m] < 90 })
+		return b.group != "ordered" || (settled && !slices.ContainsFunc(members, func(m *backEndMember) bool { return served[m] < 90 }))
 	})
 	return members
 }
@@ -196,7 +196,8 @@ func (b *backEnd) takeOvertakes() (n int) {
 
 func (b *backEnd) wantOrder() {
 	b.t.Helper()
-	if b.await(nil); b.takeOvertakes() > 0 {
+	b.await(nil)
+	if b.takeOvertakes() > 0 {
 		b.t.Error("first deliveries were out of order")
 	}
 }

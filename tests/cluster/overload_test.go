@@ -116,7 +116,8 @@ func tryConnect(t *testing.T, addr string, hello *mqtt.Connect) error {
 		return err
 	}
 	var answer any
-	if err = conn.Send(hello); err == nil {
+	err = conn.Send(hello)
+	if err == nil {
 		answer, err = conn.Read(10 * time.Second)
 	}
 	if ack, ok := answer.(*mqtt.Connack); !ok || ack.Code != mqtt.Success {

@@ -146,7 +146,8 @@ func (r *reader) record(s *stream, n int, p *mqtt.Publish) {
 		if p.Dup || strings.HasPrefix(r.filter, "$share/") {
 			return
 		}
-		if a.withoutDup[n]++; a.withoutDup[n] >= s.attempts(n) {
+		a.withoutDup[n]++
+		if a.withoutDup[n] >= s.attempts(n) {
 			// [MQTT-3.3.1-1]
 			r.noteFaultLocked("%s arrived %d times without DUP, but was sent %d times", p.Payload, a.withoutDup[n]+1, s.attempts(n))
 		}

@@ -33,7 +33,8 @@ func TestRetirement(t *testing.T) {
 		testutil.Must(t, err)
 		cmd := exec.CommandContext(t.Context(), program, append(args, "--yes", "--console", "http://"+console)...)
 		out, err := cmd.CombinedOutput()
-		if t.Logf("%s", out); cmd.ProcessState.ExitCode() != status || !strings.Contains(string(out), want) {
+		t.Logf("%s", out)
+		if cmd.ProcessState.ExitCode() != status || !strings.Contains(string(out), want) {
 			t.Fatalf("%q: %v, want status %d and %q", args, err, status, want)
 		}
 		return string(out)

@@ -104,7 +104,8 @@ func (r *roamer) connectAny(ctx context.Context, at int) (*link, error) {
 	defer cancel()
 	done := testutil.Poll(ctx, func() bool {
 		at %= len(r.addrs)
-		if l, err = r.connect(r.addrs[at]); err == nil {
+		l, err = r.connect(r.addrs[at])
+		if err == nil {
 			return true
 		}
 		r.noteRefusal(err)

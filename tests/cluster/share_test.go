@@ -121,7 +121,8 @@ func (g *group) consume(conn *wire.Conn, held int, joined func()) {
 		case *mqtt.Suback:
 			joined()
 		case *mqtt.Publish:
-			if has = append(has, p); len(has) <= held {
+			has = append(has, p)
+			if len(has) <= held {
 				continue
 			}
 			if conn.Send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: has[0].PacketID}) != nil {
@@ -146,7 +147,8 @@ func (g *group) note(p *mqtt.Publish) {
 		g.longest = max(g.longest, now.Sub(g.last))
 	}
 	g.last = now
-	if g.acks[n]++; g.acks[n] > 1 {
+	g.acks[n]++
+	if g.acks[n] > 1 {
 		g.repeats++
 	}
 }

@@ -125,7 +125,8 @@ func measureFleet(b *testing.B, o broker.Options, size, batch int) {
 		b.ReportMetric(seconds-baseTime, "s-"+name)
 		b.ReportMetric(rss-baseRSS, "MB-"+name)
 	}
-	if report("restart", false); o.Cluster != nil {
+	report("restart", false)
+	if o.Cluster != nil {
 		report("new-node", true)
 	}
 }
@@ -134,7 +135,8 @@ func measureFleet(b *testing.B, o broker.Options, size, batch int) {
 func measureStart(n *userNode, u credential, wipe bool) (seconds, rss float64) {
 	var times, sizes []float64
 	for range 3 {
-		if n.Stop(); wipe {
+		n.Stop()
+		if wipe {
 			testutil.Must(n.t, os.RemoveAll(n.Dir()))
 		}
 		began := time.Now()

@@ -185,7 +185,8 @@ func TestUsersTopicIsDenied(t *testing.T) {
 	expectError(t, err, "MQTT_SYS_USERS", "lacks the Get permission")
 	exchangeMessages(a, b, device, "fleet")
 	for _, n := range []*userNode{a, b} {
-		if n.require(mqtt.BadUserNameOrPassword, stranger); n.hasProblem("Users") {
+		n.require(mqtt.BadUserNameOrPassword, stranger)
+		if n.hasProblem("Users") {
 			t.Error("there is a problem with users, although there are none")
 		}
 	}

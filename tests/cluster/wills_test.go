@@ -132,7 +132,8 @@ func (m *willScenario) read(w *wire.Conn) {
 			m.got[strings.TrimPrefix(string(p.Topic), m.firstLevel+"/")]++
 			m.last = time.Now()
 			m.mu.Unlock()
-			if ack = (&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID}); p.QoS == 2 {
+			ack = (&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
+			if p.QoS == 2 {
 				ack.Type = mqtt.PUBREC
 			} else if p.QoS == 0 {
 				continue

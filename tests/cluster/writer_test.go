@@ -70,7 +70,8 @@ func (w *writer) publishOne() {
 // freeID returns a packet ID that is not in flight [MQTT-2.2.1-3].
 func (w *writer) freeID() uint16 {
 	for {
-		if w.lastID++; w.lastID != 0 && w.indexOf(w.lastID) < 0 {
+		w.lastID++
+		if w.lastID != 0 && w.indexOf(w.lastID) < 0 {
 			return w.lastID
 		}
 	}

@@ -103,7 +103,8 @@ func TestStatements(t *testing.T) {
 				number = 1
 			}
 		}
-		if number++; n != strconv.Itoa(number) {
+		number++
+		if n != strconv.Itoa(number) {
 			t.Errorf("MQTT %s: found %s, want %s-%d", s.version, s.id, section, number)
 		}
 	}

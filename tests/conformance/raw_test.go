@@ -66,7 +66,8 @@ func (c *raw) readUntil(last byte) []byte {
 	var all []byte
 	for {
 		first, _ := c.frame()
-		if all = append(all, first); first == last {
+		all = append(all, first)
+		if first == last {
 			return all
 		}
 	}

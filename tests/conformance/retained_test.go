@@ -319,7 +319,8 @@ func retainedInWindow(r *run) {
 	for range n {
 		p := mqtttest.Expect[mqtt.Publish](sub)
 		sub.Ping()
-		if got[string(p.Topic)] = true; !p.Retain {
+		got[string(p.Topic)] = true
+		if !p.Retain {
 			r.Errorf("message on %q has RETAIN 0", p.Topic)
 		}
 		sub.Acknowledge(p)

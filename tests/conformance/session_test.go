@@ -120,7 +120,8 @@ func sessionExpires(r *run) {
 		c.Disconnect()
 		testutil.WaitUntil(time.Now().Add(offline))
 		var a *mqtt.Connack
-		if c, a = r.connack("", mqtttest.Persistent, expiry(1)); !a.SessionPresent {
+		c, a = r.connack("", mqtttest.Persistent, expiry(1))
+		if !a.SessionPresent {
 			return
 		}
 	}

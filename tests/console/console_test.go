@@ -261,7 +261,8 @@ func TestPages(t *testing.T) {
 		{"missing", "/nowhere"},
 		{"overview", "/"},
 	} {
-		if br.open(page[1]); page[0] == "overview" {
+		br.open(page[1])
+		if page[0] == "overview" {
 			br.checkCharts()
 		}
 		br.checkLayouts(page[0])

@@ -77,7 +77,8 @@ func startNumberedLoad(t *testing.T, addr string) *numberedLoad {
 			var inflight []<-chan mqtttest.Result
 			for n := 1; t.Context().Err() == nil; n++ {
 				m := &mqtt.Publish{Topic: fmt.Append(nil, "load/", p), QoS: 1, Payload: fmt.Append(nil, n, " ", padding)}
-				if inflight = append(inflight, c.Send(m)); len(inflight) < window {
+				inflight = append(inflight, c.Send(m))
+				if len(inflight) < window {
 					continue
 				}
 				if err := mqtttest.Wait(inflight[0], "publish"); err != nil {
@@ -127,7 +128,8 @@ func TestBackupsUnderLoad(t *testing.T) {
 			one.file = filepath.Join(archives, fmt.Sprint(i, ".tar"))
 			before := oldestSegment(t, b.Dir())
 			expectTool(t, 0, "backed up", nil, "backup", one.file, "--data-dir", b.Dir())
-			if oldest = oldestSegment(t, b.Dir()); oldest > before {
+			oldest = oldestSegment(t, b.Dir())
+			if oldest > before {
 				overlapped++
 			}
 			one.oldest = oldest
@@ -172,7 +174,7 @@ func checkNumberedLog(t *testing.T, dir string, acked [4]int64) {
 		for _, r := range recs {
 			number, _, _ := bytes.Cut(r.Payload, []byte(" "))
 			n, err := strconv.ParseInt(string(number), 10, 64)
-			if before := last[r.Topic]; err != nil || before != 0 && n != before+1 {
+			if before := last[r.Topic]; err != nil || (before != 0 && n != before+1) {
 				t.Fatalf("%s: message %s follows %d", r.Topic, number, before)
 			}
 			last[r.Topic] = n

@@ -89,7 +89,7 @@ func (w *churner) randomMode() sessionMode {
 // the session that holds them still exists.
 func (w *churner) updateBeliefs(present belief) {
 	for i := range w.subs {
-		if present == no || present == maybe && w.subs[i] == yes {
+		if present == no || (present == maybe && w.subs[i] == yes) {
 			w.subs[i] = present
 		}
 	}

@@ -53,7 +53,8 @@ func (ms *moments) saw(m moment) {
 	if m != ms.want || ms.left == 0 {
 		return
 	}
-	if ms.left--; ms.left == 0 {
+	ms.left--
+	if ms.left == 0 {
 		close(ms.hit)
 	}
 }

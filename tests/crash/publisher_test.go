@@ -217,7 +217,7 @@ func (p *publisher) handleAck(l *link, packet any) error {
 		s.received = true
 		p.tr.moments.saw(stored2)
 		p.pendingPubrels = append(p.pendingPubrels, s)
-		if p.delayPubrelOneIn == 0 || len(p.pendingPubrels) == 1 && p.rand.IntN(p.delayPubrelOneIn) != 0 {
+		if p.delayPubrelOneIn == 0 || (len(p.pendingPubrels) == 1 && p.rand.IntN(p.delayPubrelOneIn) != 0) {
 			p.release(l)
 		}
 	case a.Type == mqtt.PUBCOMP && s.qos == 2 && s.received:

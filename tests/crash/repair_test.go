@@ -46,7 +46,8 @@ func editFile(t *testing.T, path string, edit func([]byte) []byte) {
 	t.Helper()
 	content, err := os.ReadFile(path)
 	testutil.Must(t, err)
-	if content = edit(content); content == nil {
+	content = edit(content)
+	if content == nil {
 		testutil.Must(t, os.Remove(path))
 		return
 	}

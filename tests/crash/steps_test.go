@@ -252,7 +252,8 @@ func (k *stepClient) want(t mqtt.Type, id uint16) {
 	k.t.Helper()
 	got := k.next()
 	a, ok := got.(*mqtt.Ack)
-	if !ok || a.Type != t || a.PacketID != id || a.Code >= mqtt.UnspecifiedError && (t != mqtt.PUBCOMP || a.Code != mqtt.PacketIDNotFound) {
+	if !ok || a.Type != t || a.PacketID != id ||
+		(a.Code >= mqtt.UnspecifiedError && (t != mqtt.PUBCOMP || a.Code != mqtt.PacketIDNotFound)) {
 		k.t.Fatalf("got %T %+v, want %s %d", got, got, t, id)
 	}
 }

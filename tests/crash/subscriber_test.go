@@ -217,7 +217,7 @@ func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err er
 // shouldDrop reports whether the subscriber should now close the connection without sending
 // DISCONNECT or its pending acknowledgments.
 func (s *subscriber) shouldDrop() bool {
-	if s.offlineRestarts > 0 && s.got >= offlineAfter || s.dropOneIn > 0 && s.rand.IntN(s.dropOneIn) == 0 {
+	if (s.offlineRestarts > 0 && s.got >= offlineAfter) || (s.dropOneIn > 0 && s.rand.IntN(s.dropOneIn) == 0) {
 		s.note("drops the connection", 0, message{}, false)
 		return true
 	}

@@ -48,7 +48,8 @@ func compare(o outcome, used map[string]int) (differences []difference) {
 			continue
 		}
 		before := o.clone()
-		if r.apply(&o); !reflect.DeepEqual(before, o) {
+		r.apply(&o)
+		if !reflect.DeepEqual(before, o) {
 			used[r.name]++
 		}
 	}

@@ -118,7 +118,7 @@ func (g *generator) connect(c int) {
 func (g *generator) begin(c int, o connectStep) {
 	g.add(step{op: connect, client: c, connect: o})
 	g.online[c], g.last[c] = true, o
-	g.midQoS2[c] = o.acks == ackRec || g.midQoS2[c] && !o.clean && o.acks == ackNone
+	g.midQoS2[c] = o.acks == ackRec || (g.midQoS2[c] && !o.clean && o.acks == ackNone)
 }
 
 // restart adds a restart, preceded by steps that put all sessions into a state that mosquitto can
@@ -126,7 +126,7 @@ func (g *generator) begin(c int, o connectStep) {
 func (g *generator) restart() {
 	for c := range clients {
 		o := g.last[c]
-		if c == sharer || g.midQoS2[c] || o.clean && o.expiry != 0 {
+		if c == sharer || g.midQoS2[c] || (o.clean && o.expiry != 0) {
 			o.clean = c == sharer
 			if c == sharer {
 				o.expiry = 0

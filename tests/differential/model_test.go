@@ -67,7 +67,7 @@ func (s *session) matching(name string) (subs []subscription) {
 // ok == false if the step is not possible.
 func (m *model) apply(i int, st step) (_ step, ok bool) {
 	s := &m.sessions[st.client]
-	if st.op == restart && !m.survives() || st.op != connect && st.op != restart && !s.online {
+	if (st.op == restart && !m.survives()) || (st.op != connect && st.op != restart && !s.online) {
 		return st, false
 	}
 	switch st.op {
@@ -103,7 +103,7 @@ func (m *model) apply(i int, st step) (_ step, ok bool) {
 func (m *model) survives() bool {
 	for c := range m.sessions {
 		s := &m.sessions[c]
-		if s.isPersistent() && (s.version == mqtt.V5 && s.options.clean || s.midQoS2 || c == sharer && len(s.filters) > 0) {
+		if s.isPersistent() && ((s.version == mqtt.V5 && s.options.clean) || s.midQoS2 || (c == sharer && len(s.filters) > 0)) {
 			return false
 		}
 	}
@@ -118,7 +118,7 @@ func (m *model) connect(s *session, i int, o connectStep) {
 		s.forget(i)
 	}
 	s.online, s.options = true, o
-	s.midQoS2 = o.acks == ackRec || s.midQoS2 && o.acks == ackNone
+	s.midQoS2 = o.acks == ackRec || (s.midQoS2 && o.acks == ackNone)
 }
 
 func (m *model) disconnect(s *session, i int, st *step) {

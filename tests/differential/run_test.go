@@ -95,7 +95,8 @@ func (s *side) settle() error {
 		if err := s.ping(); err != nil {
 			return err
 		}
-		if quiet++; s.counts() != before {
+		quiet++
+		if s.counts() != before {
 			quiet = 0
 		}
 	}

@@ -99,7 +99,7 @@ func TestGoAuthServer(t *testing.T) {
 			Acc   int
 		}
 		err := json.NewDecoder(r.Body).Decode(&q)
-		refused := err != nil || q.Acc == 4 && q.Topic == "#" || q.Acc == 1 && strings.HasPrefix(q.Topic, "secret/")
+		refused := err != nil || (q.Acc == 4 && q.Topic == "#") || (q.Acc == 1 && strings.HasPrefix(q.Topic, "secret/"))
 		_, _ = fmt.Fprintf(w, `{"Ok":%t}`, !refused)
 	})
 	b := startLocal(t, "httpPreset=go-auth", "httpLoginUrl="+url, "httpAclUrl="+url)
@@ -223,7 +223,7 @@ func TestLoadBalancers(t *testing.T) {
 		testutil.Must(t, err)
 		_, err = mqtttest.Handshake(mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5).Conn,
 			mqtttest.Hello(""))
-		if mqtttest.IsRefused(err, mqtt.Banned) != banned || !banned && err != nil {
+		if mqtttest.IsRefused(err, mqtt.Banned) != banned || (!banned && err != nil) {
 			t.Errorf("%s: %v", forwarded, err)
 		}
 		_ = ws.CloseNow()

@@ -49,7 +49,8 @@ func TestAPIMemory(t *testing.T) {
 	post := func(role, path, body string) time.Duration {
 		began := time.Now()
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+console+"/api/v1"+path, strings.NewReader(body))
-		if r.Close = true; role != "" {
+		r.Close = true
+		if role != "" {
 			r.SetBasicAuth(role, "p")
 		}
 		resp, err := http.DefaultClient.Do(r)
@@ -76,7 +77,8 @@ func TestAPIMemory(t *testing.T) {
 	all.Wait()
 	peak, err := b.PeakRSS()
 	testutil.Must(t, err)
-	if t.Logf("slowest response %v, peak memory %d MiB", slowest, peak>>20); peak > 256<<20 {
+	t.Logf("slowest response %v, peak memory %d MiB", slowest, peak>>20)
+	if peak > 256<<20 {
 		t.Errorf("peak memory is %d MiB, want at most 256", peak>>20)
 	}
 }

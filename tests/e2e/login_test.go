@@ -183,7 +183,8 @@ func TestFleetLogsIn(t *testing.T) {
 	for i := range devices {
 		all.Go(func() {
 			for code := mqtt.ServerBusy; code == mqtt.ServerBusy && ctx.Err() == nil; {
-				if code = logIn(b.TCP, fmt.Sprint("user-", i)); code == mqtt.ServerBusy {
+				code = logIn(b.TCP, fmt.Sprint("user-", i))
+				if code == mqtt.ServerBusy {
 					busy.Add(1)
 				} else if code != mqtt.Success {
 					t.Errorf("device %d: %v", i, code)

@@ -87,7 +87,8 @@ func TestQUICWithCommands(t *testing.T) {
 			var err error
 			for range c.attempts {
 				run("pub -t queue -q 2 -m queued", "")
-				if err = try("sub -t queue -q 2 "+c.sub, "queued"); err == nil {
+				err = try("sub -t queue -q 2 "+c.sub, "queued")
+				if err == nil {
 					break
 				}
 			}

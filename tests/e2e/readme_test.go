@@ -104,7 +104,8 @@ func startShell(t *testing.T, script string, env ...string) *shell {
 		_ = cmd.Wait() // a signal ends the script
 	}()
 	t.Cleanup(func() {
-		if s.signal(syscall.SIGTERM); !testutil.Within(testutil.Timeout, s.hasExited) {
+		s.signal(syscall.SIGTERM)
+		if !testutil.Within(testutil.Timeout, s.hasExited) {
 			s.signal(syscall.SIGKILL)
 			<-s.exited
 			t.Errorf("%q did not stop", script)

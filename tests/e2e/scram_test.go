@@ -85,7 +85,8 @@ func TestPahoSCRAM(t *testing.T) {
 		if want != 0 {
 			continue
 		}
-		if h.step(ack.Properties.AuthData); !h.conversation.Valid() {
+		h.step(ack.Properties.AuthData)
+		if !h.conversation.Valid() {
 			t.Error("the broker has not proved that it knows the password")
 		}
 		again, err := c.Authenticate(ctx, &paho.Auth{

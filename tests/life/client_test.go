@@ -50,7 +50,8 @@ func (p *process) connectOnce(id string, options ...mqtttest.Option) (*client, e
 	hello.HasUsername, hello.Username = true, []byte("user-"+id)
 	c := &client{w: p.w, id: id, conn: wire.New(nc, hello.Version), answers: make(chan mqtt.ReasonCode, 1)}
 	n := p.w.connections.Add(1)
-	if _, err = fmt.Fprintf(nc, "PROXY TCP4 127.%d.%d.%d 127.0.0.1 50000 1883\r\n", 1+n>>16, byte(n>>8), byte(n)); err == nil {
+	_, err = fmt.Fprintf(nc, "PROXY TCP4 127.%d.%d.%d 127.0.0.1 50000 1883\r\n", 1+n>>16, byte(n>>8), byte(n))
+	if err == nil {
 		_, err = mqtttest.Handshake(c.conn, hello)
 	}
 	if err != nil {

@@ -56,7 +56,7 @@ func (h history) valuesOf(s series) (values []int64) {
 func (q quantity) grows(values []int64, warmUp int) bool {
 	peak := slices.Max(values[:warmUp])
 	// A reused buffer may double once at any time, but a leak has also grown during the warm-up.
-	if q == startupMillis || q == heapBytes && peak <= slices.Max(values[:warmUp/2])*5/4 {
+	if q == startupMillis || (q == heapBytes && peak <= slices.Max(values[:warmUp/2])*5/4) {
 		return false
 	}
 	return slices.Min(values[len(values)-3:]) > peak+peak*q.percent/100+q.slack

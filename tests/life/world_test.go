@@ -96,7 +96,8 @@ func (w *world) atEachSite(f func(*site)) {
 	for _, s := range w.sites {
 		sites.Go(func() { f(s) })
 	}
-	if sites.Wait(); w.t.Failed() {
+	sites.Wait()
+	if w.t.Failed() {
 		w.t.FailNow()
 	}
 }

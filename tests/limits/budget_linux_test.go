@@ -54,7 +54,8 @@ func stall(f *fleet, publishers, messages, size int, published func()) error {
 	if err == nil {
 		err = f.send(publishers, 0, messages-1, size)
 	}
-	if published(); err != nil {
+	published()
+	if err != nil {
 		return err
 	}
 	return f.receive(messages - 1)
@@ -80,10 +81,12 @@ func manyTopics(addr string, topics int, published func()) error {
 			}
 		})
 	}
-	if published(); err != nil {
+	published()
+	if err != nil {
 		return err
 	}
-	if c, _, err = openPatiently(addr, archive); err != nil {
+	c, _, err = openPatiently(addr, archive)
+	if err != nil {
 		return err
 	}
 	defer c.Close()
@@ -102,7 +105,8 @@ func manyTopics(addr string, topics int, published func()) error {
 			received[i] = true
 			missing--
 		}
-		if acks = append(acks, &mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID}); c.Buffered() == 0 || len(acks) == 100 {
+		acks = append(acks, &mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID})
+		if c.Buffered() == 0 || len(acks) == 100 {
 			if err := c.Send(acks...); err != nil {
 				return err
 			}
@@ -146,7 +150,8 @@ func checkMemoryLimit(t *testing.T, loads ...load) {
 				publishing.Done()
 				publishing.Wait()
 			})
-			if t.Logf("%s: ended after %s", l.name, time.Since(began).Round(time.Second)); err != nil {
+			t.Logf("%s: ended after %s", l.name, time.Since(began).Round(time.Second))
+			if err != nil {
 				t.Errorf("%s: %v", l.name, err)
 			}
 		})
@@ -154,7 +159,8 @@ func checkMemoryLimit(t *testing.T, loads ...load) {
 	all.Wait()
 	peak, err := b.PeakRSS()
 	testutil.Must(t, err)
-	if t.Logf("peak: %d MiB of %d, CPU time: %s", peak/mib, limit/mib, cpuTime(t, b)); peak >= limit {
+	t.Logf("peak: %d MiB of %d, CPU time: %s", peak/mib, limit/mib, cpuTime(t, b))
+	if peak >= limit {
 		t.Errorf("resident memory reached %d KiB, and memoryLimit is %d", peak/kib, limit/kib)
 	}
 }
@@ -208,7 +214,8 @@ func TestMemoryRunsOut(t *testing.T) {
 	_ = c.Close()
 	peak, err := b.PeakRSS()
 	testutil.Must(t, err)
-	if t.Logf("%d clients, peak: %d MiB", len(conns), peak/mib); peak >= limit {
+	t.Logf("%d clients, peak: %d MiB", len(conns), peak/mib)
+	if peak >= limit {
 		t.Errorf("resident memory reached %d KiB, and memoryLimit is %d", peak/kib, limit/kib)
 	}
 }

@@ -26,7 +26,8 @@ func TestConsumersThatAreDown(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		head := make([]byte, 200)
 		_, _ = io.ReadFull(r.Body, head)
-		if _, _ = io.Copy(io.Discard, r.Body); !up.Load() {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if !up.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		} else if bytes.Contains(head, []byte(`"qos":1`)) {
 			posted.Add(1)
@@ -45,11 +46,13 @@ func TestConsumersThatAreDown(t *testing.T) {
 	}
 	b := start(t, set...)
 	check := func(when string) {
-		if checkServing(t, b); strings.Contains(b.Log(), "refusing new connections") {
+		checkServing(t, b)
+		if strings.Contains(b.Log(), "refusing new connections") {
 			t.Errorf("%s: clients were locked out", when)
 		}
 		peak, err := b.PeakRSS()
-		if t.Logf("%s: at most %d MiB", when, peak>>20); err != nil || peak > limit {
+		t.Logf("%s: at most %d MiB", when, peak>>20)
+		if err != nil || peak > limit {
 			t.Errorf("the limit is %d MiB (%v)", limit>>20, err)
 		}
 	}

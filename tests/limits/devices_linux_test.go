@@ -93,7 +93,8 @@ func TestIdleHeap(t *testing.T) {
 		each = (heap() - before) / devices
 		return each <= perConnection
 	})
-	if t.Logf("%d bytes per connection", each); each > perConnection {
+	t.Logf("%d bytes per connection", each)
+	if each > perConnection {
 		t.Errorf("an idle connection takes %d bytes of live heap, want at most %d", each, perConnection)
 	}
 }

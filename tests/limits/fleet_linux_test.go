@@ -73,10 +73,12 @@ func openPatiently(addr string, p *mqtt.Connect) (conn *wire.Conn, ack *mqtt.Con
 func (f *fleet) join() error {
 	return f.each(func(d *device) error {
 		return retry(func() (err error) {
-			if d.conn, _, err = openPatiently(f.addr, d.hello); err != nil {
+			d.conn, _, err = openPatiently(f.addr, d.hello)
+			if err != nil {
 				return err
 			}
-			if err = subscribeTo(d.conn, d.topic, 1); err != nil {
+			err = subscribeTo(d.conn, d.topic, 1)
+			if err != nil {
 				_ = d.conn.Close()
 			}
 			return err
@@ -148,7 +150,8 @@ func publishAll(addr, id string, messages func(yield func(topic string, payload 
 	}
 	for topic, payload := range messages {
 		batch = append(batch, &mqtt.Publish{QoS: 1, PacketID: uint16(len(batch) + 1), Topic: []byte(topic), Payload: payload})
-		if bytes += len(payload); len(batch) == window || bytes >= batchBytes {
+		bytes += len(payload)
+		if len(batch) == window || bytes >= batchBytes {
 			if err := flush(); err != nil {
 				return fmt.Errorf("%s: %w", id, err)
 			}
@@ -164,7 +167,8 @@ func (f *fleet) receive(last int) error {
 		for d.received <= last {
 			if d.conn == nil {
 				conn, ack, err := openPatiently(f.addr, d.hello)
-				if d.conn = conn; err != nil {
+				d.conn = conn
+				if err != nil {
 					return err
 				}
 				if !ack.SessionPresent {

@@ -177,7 +177,8 @@ func sendUntilBlocked(nc net.Conn, packet []byte, limit int) error {
 	for sent := 0; sent <= limit; {
 		_ = nc.SetWriteDeadline(time.Now().Add(time.Second))
 		n, err := nc.Write(many)
-		if sent += n; err != nil {
+		sent += n
+		if err != nil {
 			return nil
 		}
 	}

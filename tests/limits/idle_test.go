@@ -92,7 +92,8 @@ func connectIdle(t *testing.T, addr string, count int, persistent bool, messages
 			if persistent {
 				makePersistent(p)
 			}
-			if conns[i], _, err = mqtttest.Open(addr, p); err != nil {
+			conns[i], _, err = mqtttest.Open(addr, p)
+			if err != nil {
 				return err
 			}
 			topic := "idle/" + string(p.ClientID)

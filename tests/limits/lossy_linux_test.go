@@ -85,7 +85,8 @@ func measureLink(b *testing.B, dial func() (net.Conn, error)) {
 	var mu sync.Mutex
 	times := map[string][]time.Duration{}
 	exchange := func(name string, began time.Time, c *wire.Conn, p wire.Packet) (err error) {
-		if err = c.Send(p); err == nil {
+		err = c.Send(p)
+		if err == nil {
 			_, err = c.Read(testutil.Timeout)
 		}
 		mu.Lock()

@@ -140,7 +140,8 @@ func TestNoDescriptors(t *testing.T) {
 		}
 		return false
 	})
-	if used = cpuTime(t, b) - used; used > watched/2 {
+	used = cpuTime(t, b) - used
+	if used > watched/2 {
 		t.Errorf("the broker used %s of CPU time in %s", used, watched)
 	}
 	log := b.Log()
@@ -177,11 +178,12 @@ func fill(t *testing.T, b *broker.Broker) []*mqtttest.Client {
 		c := mqtttest.Dial(t, b.TCP, mqtt.V5)
 		c.MustSend(hello(mqtt.V5, ""))
 		p, err := c.Read(time.Second)
-		if a, ok := p.(*mqtt.Connack); err != nil || ok && a.Code == mqtt.ServerBusy {
+		if a, ok := p.(*mqtt.Connack); err != nil || (ok && a.Code == mqtt.ServerBusy) {
 			_ = c.Close()
 			return conns
 		}
-		if conns = append(conns, c); len(conns) > 1000 {
+		conns = append(conns, c)
+		if len(conns) > 1000 {
 			t.Fatal("the file descriptor limit has no effect")
 		}
 	}

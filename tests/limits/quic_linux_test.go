@@ -30,7 +30,8 @@ func openQUIC(t testing.TB, b *broker.Secure) (*wire.Conn, error) {
 	}
 	t.Cleanup(func() { _ = nc.Close() })
 	c := wire.New(nc, mqtt.V5)
-	if err = c.Send(hello(mqtt.V5, "")); err == nil {
+	err = c.Send(hello(mqtt.V5, ""))
+	if err == nil {
 		_, err = mqtttest.Read[mqtt.Connack](c)
 	}
 	return c, err
@@ -119,7 +120,8 @@ func TestQUICHandshakeFlood(t *testing.T) {
 	})
 	peak, err := b.PeakRSS()
 	testutil.Must(t, err)
-	if t.Logf("peak: %d MiB of %d", peak/mib, limit/mib); peak >= limit {
+	t.Logf("peak: %d MiB of %d", peak/mib, limit/mib)
+	if peak >= limit {
 		t.Error("resident memory has exceeded memoryLimit")
 	}
 }

@@ -264,7 +264,8 @@ func (c *consumer) acknowledge(t mqtt.Type, id uint16) {
 // resume reconnects, and checks that the session is present.
 func (c *consumer) resume() (err error) {
 	_ = c.conn.Close()
-	if c.conn, err = wire.Dial(c.addr, mqtt.V5); err != nil {
+	c.conn, err = wire.Dial(c.addr, mqtt.V5)
+	if err != nil {
 		return err
 	}
 	a, err := mqtttest.Call[mqtt.Connack](c.conn, c.hello)

@@ -75,7 +75,8 @@ func TestMillionTopics(t *testing.T) {
 			times = append(times, time.Since(began).Round(time.Millisecond))
 			testutil.Must(t, json.Unmarshal([]byte(answer), &got))
 		}
-		if t.Logf("%s: %v", path, times); got.Total+got.Totals.Topics != want {
+		t.Logf("%s: %v", path, times)
+		if got.Total+got.Totals.Topics != want {
 			t.Errorf("%s: %+v, want %d topics", path, got, want)
 		}
 	}

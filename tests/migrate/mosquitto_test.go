@@ -23,7 +23,8 @@ func TestFromMosquitto(t *testing.T) {
 	moveTo := func(on broker.Options, file, what string) {
 		began := time.Now()
 		r := importAll(t, on, file)
-		if t.Logf("import %s: %+v in %v", what, r, time.Since(began)); r.Sessions != int64(f.devices+2) ||
+		t.Logf("import %s: %+v in %v", what, r, time.Since(began))
+		if r.Sessions != int64(f.devices+2) ||
 			r.Retained != int64(f.retained+1) {
 			t.Fatal("the report has the wrong counts")
 		}

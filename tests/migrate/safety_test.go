@@ -125,7 +125,8 @@ func TestInvalidInputChangesNothing(t *testing.T) {
 	testutil.Must(t, err)
 	resp, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(req)
 	testutil.Must(t, err)
-	if testutil.Must(t, resp.Body.Close()); resp.StatusCode != http.StatusBadRequest {
+	testutil.Must(t, resp.Body.Close())
+	if resp.StatusCode != http.StatusBadRequest {
 		t.Errorf("the API answered a truncated export with %s", resp.Status)
 	}
 	if r := run(t, running, "export", os.DevNull); r.Sessions+r.Retained > 0 {
@@ -187,7 +188,8 @@ func TestRepeatedImportChangesNothingThatWasUsed(t *testing.T) {
 		for _, l := range run(t, to, "import", file).LeftOut {
 			leftOut = append(leftOut, l.Names...)
 		}
-		if slices.Sort(leftOut); !slices.Equal(leftOut, []string{"connected", "existing", "expired", name + "/newer"}) {
+		slices.Sort(leftOut)
+		if !slices.Equal(leftOut, []string{"connected", "existing", "expired", name + "/newer"}) {
 			t.Fatalf("left out %v", leftOut)
 		}
 		connected.Ping()

@@ -22,7 +22,8 @@ func observeAccess(t *testing.T, addr string) map[string]bool {
 		"1": "sensor", "device-9": "bound", "device-8": "bound", "": "pump", "2": "gone", "3": "nobody",
 	} {
 		conn, _, err := mqtttest.Open(addr, mqtttest.Hello(id, asUser(user, "secret")))
-		if seen["connect "+id] = err == nil; err == nil {
+		seen["connect "+id] = err == nil
+		if err == nil {
 			_ = conn.Close()
 		}
 	}
@@ -90,7 +91,8 @@ func TestDynamicSecurity(t *testing.T) {
 		t.Fatalf("the plugin allows\n%v\nand the files allow\n%v", want, got)
 	}
 	cmd := command(t, to, "import", file, "--acl-file", file)
-	if cmd.Dir = dir; cmd.Run() == nil {
+	cmd.Dir = dir
+	if cmd.Run() == nil {
 		t.Fatal("the import replaced existing files")
 	}
 }

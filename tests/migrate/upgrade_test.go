@@ -33,7 +33,7 @@ func TestSessionsOfReleases(t *testing.T) {
 					want := s.recoverSessions(v3, log, from)
 					got := s.recoverSessions("", log, from, fmt.Sprint("finalizeUpgrade=", !complete))
 					t.Logf("with dataDir %v: 0.3 recovers %v, and this version %v", from == dir, want, got)
-					if !slices.Equal(got, want) || complete && len(got) != oldSessions {
+					if !slices.Equal(got, want) || (complete && len(got) != oldSessions) {
 						t.Error("sessions were lost")
 					}
 				}

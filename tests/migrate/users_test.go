@@ -31,7 +31,7 @@ func (n *userNode) saveTo(how, file string) string {
 	n.expect(0, []string{how, file}, "holds secrets")
 	info, err := os.Stat(file)
 	testutil.Must(n.t, err)
-	if runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 || !bytes.Contains(readFile(n.t, file), []byte(`"secrets":`)) {
+	if (runtime.GOOS != "windows" && info.Mode().Perm() != 0o600) || !bytes.Contains(readFile(n.t, file), []byte(`"secrets":`)) {
 		n.t.Errorf("the %s has the mode %v, or no notice", how, info.Mode())
 	}
 	return file

@@ -164,5 +164,5 @@ func covers(granted, filter string) bool {
 
 // touches reports whether they include any such topic.
 func touches(granted, filter string) bool {
-	return covers(granted, filter) || granted != "" && strings.ContainsAny(filter[:1], "+#")
+	return covers(granted, filter) || (granted != "" && strings.ContainsAny(filter[:1], "+#"))
 }

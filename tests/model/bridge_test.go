@@ -166,7 +166,8 @@ func (l *link) relay(from, to *memnet.Socket) {
 			}
 		}
 		// The link may have been repaired while a large packet was on its way.
-		if survives = survives || passes && l.repairs.Load() != repairs; !survives {
+		survives = survives || (passes && l.repairs.Load() != repairs)
+		if !survives {
 			l.host.Unplug()
 		}
 		if !survives || err != nil {

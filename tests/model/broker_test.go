@@ -210,7 +210,8 @@ func (p *process) start() {
 		close(p.exited)
 		endStartup()
 	}()
-	if p.w.block("startup", func() { <-started }); isClosed(p.exited) {
+	p.w.block("startup", func() { <-started })
+	if isClosed(p.exited) {
 		p.w.must("start", p.err)
 	}
 	p.starts = append(p.starts, at(p.w.now()))
@@ -219,7 +220,8 @@ func (p *process) start() {
 
 // stop shuts the node down, or cuts its power.
 func (p *process) stop(crash bool) {
-	if p.collectDrops(); crash {
+	p.collectDrops()
+	if crash {
 		p.host.Unplug()
 		p.disk.Crash()
 	}
@@ -227,7 +229,8 @@ func (p *process) stop(crash bool) {
 	p.w.block("shutdown", func() { <-p.exited })
 	p.stopHandler()
 	lostPower := p.lostPower()
-	if p.reprieve(); lostPower {
+	p.reprieve()
+	if lostPower {
 		p.disk, p.crashes = p.disk.Restart(), append(p.crashes, at(p.w.now()))
 	} else if len(p.repairs) == 0 {
 		p.w.must("shut down", p.err)
@@ -239,7 +242,8 @@ func (p *process) restart(s step) {
 		p.awaitUserCopies()
 	}
 	defer p.beginOutage()()
-	if p.stop(s.verb() == "crash"); p.clustered && s.has("wipe") {
+	p.stop(s.verb() == "crash")
+	if p.clustered && s.has("wipe") {
 		p.replaceDisk()
 		p.wipes = append(p.wipes, at(p.w.now()))
 	}

@@ -18,7 +18,8 @@ func (c *client) read() bool {
 	progress := eof || len(c.input) > had
 	for c.conn != nil {
 		h, n, err := mqtt.ParseHeader(c.input)
-		if c.w.must("parse a header", err); n == 0 || len(c.input) < n+h.Length {
+		c.w.must("parse a header", err)
+		if n == 0 || len(c.input) < n+h.Length {
 			break
 		}
 		body := c.input[n : n+h.Length]
@@ -65,11 +66,12 @@ func (c *client) handle(h mqtt.Header, body []byte) {
 
 func (c *client) onConnack(p *mqtt.Connack) {
 	conn := c.conn
-	if conn.connack, conn.opened.to = p, c.w.now(); p.Code != mqtt.Success {
+	conn.connack, conn.opened.to = p, c.w.now()
+	if p.Code != mqtt.Success {
 		c.hangUp(closed)
 		return
 	}
-	if c.session == nil || !p.SessionPresent && c.version != mqtt.V31 { // 3.1 lacks the flag
+	if c.session == nil || (!p.SessionPresent && c.version != mqtt.V31) { // 3.1 lacks the flag
 		c.beginSession()
 	}
 	conn.session, c.session.connections = c.session, append(c.session.connections, conn)
@@ -129,7 +131,8 @@ func (c *client) onPublish(p *mqtt.Publish) {
 
 func (c *client) acknowledge(t mqtt.Type, id uint16) {
 	if p := (&mqtt.Ack{Type: t, PacketID: id}); c.muted {
-		if c.withheld = append(c.withheld, p); len(c.withheld) == 1 {
+		c.withheld = append(c.withheld, p)
+		if len(c.withheld) == 1 {
 			c.withheldSince = c.w.now()
 		}
 	} else {
@@ -151,7 +154,8 @@ func (c *client) onAck(p *mqtt.Ack) {
 func (c *client) onSuback(p *mqtt.Suback) {
 	r, now, refused := c.finish(p.Type, p.PacketID), c.w.now(), slices.ContainsFunc(p.Codes, isFailure)
 	if sub := r.subscribe; sub != nil {
-		if sub.requested.to, sub.refused = now, refused; !refused {
+		sub.requested.to, sub.refused = now, refused
+		if !refused {
 			sub.certain.from, sub.qos = now, byte(p.Codes[0]) // [MQTT-3.8.4-7]
 		} else {
 			sub.possible.end(now)

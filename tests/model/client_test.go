@@ -56,7 +56,8 @@ func newFuse(s step) fuse { return fuse{max(s.number("packet"), 1), s.has("befor
 // pass calls transmit unless the packet is lost, and reports whether the connection survives.
 func (f *fuse) pass(transmit func()) bool {
 	blows := f.packets == 1
-	if f.packets = max(f.packets-1, 0); !blows || !f.before {
+	f.packets = max(f.packets-1, 0)
+	if !blows || !f.before {
 		transmit()
 	}
 	return !blows
@@ -80,7 +81,8 @@ func (c *client) connect(s step) {
 		defer func() { _ = socket.Close(); old.ended.to = c.w.now() }()
 	}
 	c.node = c.w.brokerOf(c.site).node(s)
-	if c.socket = c.w.host.Connect(c.node.port); c.socket == nil {
+	c.socket = c.w.host.Connect(c.node.port)
+	if c.socket == nil {
 		return
 	}
 	if s.has("clean") || c.expiry == 0 {
@@ -98,7 +100,8 @@ func (c *client) connect(s step) {
 	}
 	if s.has("will") {
 		m := c.w.newMessage(c.device, s)
-		if m.willOf, conn.will = conn, m; c.version != mqtt.V5 {
+		m.willOf, conn.will = conn, m
+		if c.version != mqtt.V5 {
 			m.delay = 0
 		}
 		p.HasWill = true
@@ -159,7 +162,8 @@ func (c *client) giveUpSession() {
 }
 
 func (c *client) stall(s step) {
-	if c.absences = append(c.absences, since(c.w.now())); s.has("reading") {
+	c.absences = append(c.absences, since(c.w.now()))
+	if s.has("reading") {
 		c.stalled = min(c.stalled, c.w.now())
 	} else {
 		c.muted = true
@@ -175,7 +179,8 @@ func (c *client) resume() {
 	for c.stalled != never && c.read() {
 		c.w.settle()
 	}
-	if c.stalled = never; c.conn != nil {
+	c.stalled = never
+	if c.conn != nil {
 		c.absences.end(c.w.now())
 	}
 }
@@ -201,10 +206,12 @@ func (c *client) publish(s step) {
 		if s.has("mixed") {
 			r.message.qos = byte((s.number("qos") + 2*i) % 3)
 		}
-		if r.message.via = c.conn; r.message.qos > 0 {
+		r.message.via = c.conn
+		if r.message.qos > 0 {
 			c.begin(r)
 		}
-		if c.transmit(r); s.has("paced") {
+		c.transmit(r)
+		if s.has("paced") {
 			c.w.sleep(2 * pause)
 		}
 	}
@@ -255,7 +262,8 @@ func (c *client) subscribe(s step) {
 	}
 	for _, old := range c.subscriptionsNamed(sub.name) {
 		// An identical subscription must not interrupt the flow of messages [MQTT-3.8.4-4].
-		if sub.renews = true; old.qos != sub.qos {
+		sub.renews = true
+		if old.qos != sub.qos {
 			old.certain.end(now)
 		}
 	}

@@ -48,7 +48,8 @@ func (g *generator) addClockSteps() {
 		case (s.verb() == "rewind" || s.number("replay") > 0) && g.chance(70):
 			s = append(s, "absolute")
 		}
-		if g.script = append(g.script, s); !s.declares() && g.chance(7) {
+		g.script = append(g.script, s)
+		if !s.declares() && g.chance(7) {
 			g.add("set-clock", g.pick("1970", "days=0", "days=10", "days=-10", "days=50", "days=-50", "days=20000"),
 				g.maybe(35, "stopped"), g.with("bridge", 30, "site=1"))
 		}

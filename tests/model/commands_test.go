@@ -53,11 +53,13 @@ type inquiry struct {
 func (g *generator) addCommands(seed uint64, with, without []string) {
 	own := *g
 	own.Rand, own.script = rand.New(rand.NewPCG(seed, 'c')), nil
-	if own.enable([]feature{{name: "commands", percent: 15}}, with, without); !g.enabled["commands"] {
+	own.enable([]feature{{name: "commands", percent: 15}}, with, without)
+	if !g.enabled["commands"] {
 		return
 	}
 	for _, s := range g.script {
-		if own.script = append(own.script, s); s.declares() || !own.chance(25) {
+		own.script = append(own.script, s)
+		if s.declares() || !own.chance(25) {
 			continue
 		}
 		switch node, topic := own.with("rocketmq", 50, "node=1"), own.oneOf(own.topics); own.IntN(5) {
@@ -95,7 +97,8 @@ func (c *client) request(s step) {
 		m.topic, m.payload(), responseTopicOf(m), wholeSeconds(m.expiry), map[bool]string{true: c.name}[r.named]))
 	r.to = w.now()
 	_ = json.Unmarshal(response, &r.response) // there may be no response
-	if w.track(m, response); err == nil || r.response.Position != "" {
+	w.track(m, response)
+	if err == nil || r.response.Position != "" {
 		m.answered = w.now()
 	}
 	got := "error"

@@ -60,7 +60,7 @@ type moment struct {
 func (w *world) moment() moment { return moment{w.now(), len(w.messages)} }
 
 func (t moment) precedes(m *message) bool {
-	return t.at < m.published.from || t.at == m.published.from && t.nextMessage <= m.id
+	return t.at < m.published.from || (t.at == m.published.from && t.nextMessage <= m.id)
 }
 
 func (c *consumer) String() string    { return c.kind + " " + c.name }
@@ -131,10 +131,11 @@ func (w *world) manageConsumer(s step) {
 		w.skip("there is no such consumer")
 	case verb == "discard":
 		w.discard(p, s)
-	case verb == "add" && !p.omitted || verb == "remove" && p.omitted:
+	case (verb == "add" && !p.omitted) || (verb == "remove" && p.omitted):
 		w.skip("the configuration would stay the same")
 	default:
-		if p.omitted = verb == "remove"; verb == "rename" {
+		p.omitted = verb == "remove"
+		if verb == "rename" {
 			p.consumer, p.other = p.other, p.consumer
 		} else if verb == "edit" {
 			p.rules = w.editedRules(p, s)
@@ -157,7 +158,8 @@ func (w *world) editedRules(p *plan, s step) (edited rules) {
 	if p.kind == bridgeKind {
 		r := rule{filter: cmp.Or(s.text("filter"), "a/#"), qos: 2}
 		i := strings.Index(levels, r.filter[:1])
-		if r.direction = cmp.Or(s.text("direction"), bridgeRules[i].direction); s.text("qos") != "" {
+		r.direction = cmp.Or(s.text("direction"), bridgeRules[i].direction)
+		if s.text("qos") != "" {
 			r.qos = s.number("qos")
 		}
 		return slices.Replace(slices.Clone(p.rules), i, i+1, r)
@@ -183,14 +185,16 @@ func (w *world) beginChange(p *plan) (end func()) {
 	endReset := w.beginReset(p)
 	return func() {
 		// A handler's change is complete only when Subscribe has succeeded.
-		if endReset(); !p.omitted && p.kind != handlerKind {
+		endReset()
+		if !p.omitted && p.kind != handlerKind {
 			w.confirm(p.consumer)
 		}
 	}
 }
 
 func (w *world) confirm(c *consumer) {
-	if c.removals.end(w.now()); c.latest().done.at == never {
+	c.removals.end(w.now())
+	if c.latest().done.at == never {
 		w.revised++
 		c.latest().done, c.latest().serial = w.moment(), w.revised
 	}
@@ -226,7 +230,8 @@ func (w *world) restoreConsumers() {
 		if last := c.latest(); c.isRemoved() && c.kind != handlerKind && last.rules != nil && !b.clustered &&
 			last.done.at != never && !b.disturbed(at(last.done.at)) && w.room() <= 0 {
 			overview, err := b.nodes[0].api("GET", "/overview", nil)
-			if w.must("get the overview", err); !bytes.Contains(overview, []byte("BridgeRemoved")) {
+			w.must("get the overview", err)
+			if !bytes.Contains(overview, []byte("BridgeRemoved")) {
 				w.unreported = append(w.unreported, c)
 			}
 		}

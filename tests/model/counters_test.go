@@ -51,7 +51,7 @@ func (w *world) readCountersBefore(next script) {
 	}
 	for i, s := range next {
 		stops := slices.ContainsFunc(s, func(word string) bool { return word == "restart" || word == "crash" })
-		if s.verb() == "doom" || i > 0 && stops {
+		if s.verb() == "doom" || (i > 0 && stops) {
 			w.broker(s).node(s).readCounters()
 		}
 		if !s.has("&") {

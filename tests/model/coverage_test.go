@@ -28,7 +28,8 @@ func (w *world) skip(why string) {
 // observe performs a step, and records it unless it was skipped.
 func (c *coverage) observe(s step, perform func(step)) {
 	c.met, c.skipped = slices.Clone(c.ongoing), false
-	if perform(s); c.skipped {
+	perform(s)
+	if c.skipped {
 		return
 	}
 	c.performed = append(c.performed, performance{s, c.met})

@@ -69,7 +69,7 @@ func (w *world) expectDiagnosis(s step, d *diagnosis) {
 	}
 	for _, option := range []string{"blocked", "free"} {
 		if topic := s.text(option); topic != "" {
-			if cause := w.brokers[0].node(s).explain(topic, ""); option == "free" && cause != "" || option == "blocked" && !says(cause) {
+			if cause := w.brokers[0].node(s).explain(topic, ""); (option == "free" && cause != "") || (option == "blocked" && !says(cause)) {
 				w.abort("wrong explanation", "%v found %q for %s", s, cause, topic)
 			}
 		}
@@ -113,7 +113,8 @@ func (p *process) query(path string, response any) bool {
 // addDiagnoses inserts a few diagnoses, mostly soon after something has begun to block messages.
 func (g *generator) addDiagnoses(seed uint64, with, without []string) {
 	g.Rand = rand.New(rand.NewPCG(seed, 0xd1a6))
-	if g.enable([]feature{{name: "diagnosis", percent: 20}}, with, without); !g.enabled["diagnosis"] {
+	g.enable([]feature{{name: "diagnosis", percent: 20}}, with, without)
+	if !g.enabled["diagnosis"] {
 		return
 	}
 	steps, left, percent := g.script, 3, 1
@@ -122,7 +123,8 @@ func (g *generator) addDiagnoses(seed uint64, with, without []string) {
 		if s.verb() == "break-rocketmq" && g.chance(50) {
 			s = slices.Insert(slices.Clone(s), 1, "reads")
 		}
-		if g.script = append(g.script, s); s.beginsFault() || s.verb() == "stall" || s.verb() == "ban" {
+		g.script = append(g.script, s)
+		if s.beginsFault() || s.verb() == "stall" || s.verb() == "ban" {
 			percent = 20
 		}
 		if !s.declares() && left > 0 && g.chance(percent) {

@@ -41,7 +41,8 @@ func (g *generator) addOperator(seed uint64, with, without []string) {
 		actions = 25
 	}
 	for _, s := range steps {
-		if g.script = append(g.script, s); !s.declares() && g.IntN(len(steps)) < actions {
+		g.script = append(g.script, s)
+		if !s.declares() && g.IntN(len(steps)) < actions {
 			g.intervene(urn[g.IntN(len(urn))])
 		}
 	}
@@ -68,10 +69,12 @@ func (g *generator) intervene(act func(*generator)) {
 		g.flood()
 	}
 	publish(1, 3, 3, 6, 25, 25, 120, 300) // the largest counts exceed the consumers' windows
-	if act(g); g.chance(40) {
+	act(g)
+	if g.chance(40) {
 		g.raceWithNext()
 	}
-	if publish(1, 3, 25); down && g.chance(70) {
+	publish(1, 3, 25)
+	if down && g.chance(70) {
 		g.add("repair")
 		g.add("wait", g.maybe(70, "for=", 2, 20))
 	}

@@ -77,8 +77,8 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	g.enable(features, with, without)
 	// Some features need others, exclude others, or matter most in combination.
 	on["http"] = on["http"] && on["acl"]
-	on["retention"] = on["retention"] || on["disk"] && g.chance(25)
-	on["large"] = on["large"] || on["bridge"] && g.chance(25)
+	on["retention"] = on["retention"] || (on["disk"] && g.chance(25))
+	on["large"] = on["large"] || (on["bridge"] && g.chance(25))
 	floods := on["retention"] || on["disk"]
 	on["slow"] = on["slow"] && !floods
 	on["rocketmq"] = on["rocketmq"] && !floods
@@ -91,7 +91,8 @@ func runGenerator(seed uint64, with, without []string) *generator {
 		steps /= 3 // a flood costs as much as a hundred other steps
 	}
 	for range steps {
-		if urn[g.IntN(len(urn))](g); on["races"] && g.chance(40) {
+		urn[g.IntN(len(urn))](g)
+		if on["races"] && g.chance(40) {
 			g.raceWithNext()
 		}
 	}
@@ -107,7 +108,8 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	g.addOperator(seed, with, without)
 	g.Rand = rand.New(rand.NewPCG(seed, 0xc10c))
 	g.enable([]feature{{name: "clock", percent: 25}}, with, without)
-	if on["clock"] = on["clock"] && !on["rocketmq"]; on["clock"] {
+	on["clock"] = on["clock"] && !on["rocketmq"]
+	if on["clock"] {
 		g.addClockSteps()
 	}
 	g.addUsers(seed, with, without)
@@ -155,7 +157,8 @@ func (g *generator) decorate(seed uint64, with, without []string) {
 		{"markers", 30, 0, (*generator).addMarkers},
 		{"half-failures", 50, 0, (*generator).addHalfFailures},
 	} {
-		if g.enable([]feature{f}, with, without); g.enabled[f.name] {
+		g.enable([]feature{f}, with, without)
+		if g.enabled[f.name] {
 			f.steps(g)
 		}
 	}
@@ -223,7 +226,7 @@ func (g *generator) declareClients() {
 			g.connect(name)
 			g.subscribe(name)
 		}
-		if name == sleeper || g.enabled["leave"] && g.chance(15) {
+		if name == sleeper || (g.enabled["leave"] && g.chance(15)) {
 			g.add("disconnect", name)
 		}
 	}

@@ -6,16 +6,18 @@ import "math/rand/v2"
 // separates no steps that race, so the rest of the script is the same with and without it.
 func (g *generator) addUsers(seed uint64, with, without []string) {
 	g.Rand = rand.New(rand.NewPCG(seed, 0x75736572))
-	if g.enable([]feature{{name: "users", percent: 20}}, with, without); !g.enabled["users"] {
+	g.enable([]feature{{name: "users", percent: 20}}, with, without)
+	if !g.enabled["users"] {
 		return
 	}
 	steps, names := g.script, []string{"user=a", "user=b"}[:1+g.IntN(2)]
 	g.script = nil
 	for _, s := range steps {
-		if g.script = append(g.script, s); s.declares() || s.has("&") {
+		g.script = append(g.script, s)
+		if s.declares() || s.has("&") {
 			continue
 		}
-		if g.IntN(len(steps)) < 8 || s.beginsFault() && g.chance(30) {
+		if g.IntN(len(steps)) < 8 || (s.beginsFault() && g.chance(30)) {
 			g.provision(g.oneOf(names))
 		}
 	}
@@ -23,7 +25,7 @@ func (g *generator) addUsers(seed uint64, with, without []string) {
 
 // provision adds a few steps for one user, sometimes during a fault of their own.
 func (g *generator) provision(user string) {
-	broken := g.chance(20) || g.enabled["half-failures"] && g.chance(30)
+	broken := g.chance(20) || (g.enabled["half-failures"] && g.chance(30))
 	if broken && g.enabled["half-failures"] && g.chance(60) { // cuts one node off, or splits them
 		g.add("break-path broker=0", g.anyNode())
 		g.add("break-path broker=1", g.anyNode())
@@ -49,7 +51,8 @@ func (g *generator) provision(user string) {
 			g.crash()
 		}
 	}
-	if g.add("wait", g.maybe(50, "for=2")); broken {
+	g.add("wait", g.maybe(50, "for=2"))
+	if broken {
 		g.add("repair")
 		g.add("wait", g.with("rocketmq", 60, "for=20")) // the next change would hide a wrong merge
 	}

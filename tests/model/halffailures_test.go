@@ -21,10 +21,12 @@ func (g *generator) addHalfFailures() {
 		if s.verb() == "world" {
 			s = append(slices.Clip(s), "spread", "pinned")
 		}
-		if g.script = append(g.script, s); s.declares() || !g.chance(10) {
+		g.script = append(g.script, s)
+		if s.declares() || !g.chance(10) {
 			continue
 		}
-		if broken = !broken; broken {
+		broken = !broken
+		if broken {
 			g.add(g.pick("break-slave", "break-writes", "break-path", "break-path node=1", "promote"), g.maybe(50, "broker=1"))
 		} else {
 			g.add("repair")

@@ -19,10 +19,11 @@ type handler struct {
 // again at the end of each step.
 func (p *process) runHandler() {
 	w, plan := p.w, p.w.plans[handlerKind]
-	if plan == nil || p.site != w.sites[0] || !plan.omitted && p.handler.revision == plan.latest() {
+	if plan == nil || p.site != w.sites[0] || (!plan.omitted && p.handler.revision == plan.latest()) {
 		return
 	}
-	if p.stopHandler(); plan.omitted {
+	p.stopHandler()
+	if plan.omitted {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -30,8 +31,10 @@ func (p *process) runHandler() {
 	var err error
 	began := w.now()
 	sub := consumers.Subscription{Name: plan.name, Filter: plan.rules[0].filter, Handle: w.webhook.handlerOf(plan.consumer)}
-	if w.block("Subscribe", func() { err = p.running.Load().Subscribe(ctx, sub) }); err != nil {
-		if w.tracef("Subscribe: %v", err); !p.disturbed(span{began, w.now()}) && w.room() <= 0 {
+	w.block("Subscribe", func() { err = p.running.Load().Subscribe(ctx, sub) })
+	if err != nil {
+		w.tracef("Subscribe: %v", err)
+		if !p.disturbed(span{began, w.now()}) && w.room() <= 0 {
 			w.must("subscribe in Go", err)
 		}
 		if !plan.isRemoved() {

@@ -16,12 +16,14 @@ func (b *broker) prepareMove() {
 	if len(w.links) > 0 {
 		w.settle() // the witness must see what has crossed the bridge
 	}
-	if b.reprieve(); b.clustered {
+	b.reprieve()
+	if b.clustered {
 		b.repair()
 		b.awaitUserCopies()
 		w.met = slices.Clone(w.ongoing)
 	}
-	if w.supervise(); b.clustered && b.disturbed(at(w.now())) {
+	w.supervise()
+	if b.clustered && b.disturbed(at(w.now())) {
 		w.sleep(b.grace())
 	}
 	if c := w.client(witnessOf(b.site)); c != nil && (c.conn == nil || b.disturbed(at(w.now()))) {
@@ -73,14 +75,16 @@ func (b *broker) migrate(s step) {
 	}
 	report, err := p.api("POST", "/import", file)
 	// An export that does not fit must be refused. The operator then returns to the old machine.
-	if w.tracef("%s", report); mayNotFit && strings.Contains(fmt.Sprint(err, string(report)), "the store is full") {
+	w.tracef("%s", report)
+	if mayNotFit && strings.Contains(fmt.Sprint(err, string(report)), "the store is full") {
 		p.stop(false)
 		p.dataDir, p.disk = oldDir, oldDisk
 		w.must("lift the bans", os.RemoveAll(filepath.Join(oldDir, "bans.jsonl")))
 		p.start()
 		return
 	}
-	if w.must("import", err); !bytes.Contains(report, []byte(`"done":true`)) {
+	w.must("import", err)
+	if !bytes.Contains(report, []byte(`"done":true`)) {
 		w.abort("failed to import", "%s", report)
 	}
 	if w.hasUsers && b.clustered { // a node that lost RocketMQ now would keep its empty list

@@ -62,16 +62,18 @@ func TestQuickSeedsCoverBothStores(t *testing.T) {
 func runSeeds(t *testing.T, seeds []uint64) {
 	began, reported := time.Now(), map[string]int{}
 	n := 0
-	for ; *duration == 0 && n < len(seeds) || time.Since(began) < *duration; n++ {
+	for ; (*duration == 0 && n < len(seeds)) || time.Since(began) < *duration; n++ {
 		seed := seeds[0] + uint64(n)
 		s := generate(seed, strings.Split(*with, ","), strings.Split(*without, ","))
 		for _, f := range run(t, s, nil) {
-			if reported[f.kind]++; reported[f.kind] > max(*maxFindings, 1) || !strings.Contains(f.kind, *onlyKind) {
+			reported[f.kind]++
+			if reported[f.kind] > max(*maxFindings, 1) || !strings.Contains(f.kind, *onlyKind) {
 				continue
 			}
 			t.Errorf("%s=%d, after %v: %s", testutil.SeedEnv, seed, time.Since(began).Round(time.Millisecond), f.kind)
 			short, f := shrinkFinding(t, s, f)
-			if t.Logf("\n# %s: %s\n%v", f.kind, f.detail, short); *maxFindings == 0 {
+			t.Logf("\n# %s: %s\n%v", f.kind, f.detail, short)
+			if *maxFindings == 0 {
 				return
 			}
 		}
@@ -99,7 +101,8 @@ func shrinkFinding(t *testing.T, s script, f finding) (script, finding) {
 // Each script in testdata has found a bug. Unlike a seed, it outlives changes to the generator.
 func TestScripts(t *testing.T) {
 	paths, err := filepath.Glob(*scripts)
-	if testutil.Must(t, err); len(paths) == 0 {
+	testutil.Must(t, err)
+	if len(paths) == 0 {
 		t.Fatalf("no file matches %s", *scripts)
 	}
 	for _, path := range paths {
@@ -111,7 +114,8 @@ func TestScripts(t *testing.T) {
 				trace = os.Stdout
 			}
 			for _, f := range run(t, parseScript(string(text)), trace) {
-				if t.Errorf("%s: %s", f.kind, f.detail); *shrinkScripts && strings.Contains(f.kind, *onlyKind) {
+				t.Errorf("%s: %s", f.kind, f.detail)
+				if *shrinkScripts && strings.Contains(f.kind, *onlyKind) {
 					short, f := shrinkFinding(t, parseScript(string(text)), f)
 					t.Logf("\n# %s: %s\n%v", f.kind, f.detail, short)
 				}

@@ -22,11 +22,13 @@ func (w *world) request(port uint16, method, path string, body []byte) (response
 	w.block(method+" "+path, func() {
 		var res *http.Response
 		transport := &http.Transport{DialContext: w.host.Dial, DisableKeepAlives: true, DisableCompression: true}
-		if res, err = transport.RoundTrip(r); err != nil {
+		res, err = transport.RoundTrip(r)
+		if err != nil {
 			return
 		}
 		defer res.Body.Close()
-		if response, err = io.ReadAll(res.Body); res.StatusCode == http.StatusNotFound || res.StatusCode == http.StatusConflict {
+		response, err = io.ReadAll(res.Body)
+		if res.StatusCode == http.StatusNotFound || res.StatusCode == http.StatusConflict {
 			err = errNoTarget
 		} else if res.StatusCode >= http.StatusMultipleChoices {
 			err = fmt.Errorf("%s: %s", res.Status, response)
@@ -75,7 +77,8 @@ func (c *client) ban(s step) {
 	if c.node.manage("POST", "/bans", fmt.Sprintf(`{"kind":"client","value":%q,"purge":%t}`, c.name, s.has("purge"))) {
 		p.confirmed = c.w.now()
 	}
-	if c.endPurges(c.w.now()); s.has("purge") { // the new ban replaces the old one
+	c.endPurges(c.w.now())
+	if s.has("purge") { // the new ban replaces the old one
 		c.purges = append(c.purges, p)
 	}
 }
@@ -101,7 +104,7 @@ func (c *client) unban() {
 
 // banIsUncertain reports whether a change of the bans might be lost, or reach only some nodes.
 func (c *client) banIsUncertain() bool {
-	return c.node.doomed != nil || c.site.clustered && c.site.disturbed(at(c.w.now()))
+	return c.node.doomed != nil || (c.site.clustered && c.site.disturbed(at(c.w.now())))
 }
 
 func (b *broker) inject(s step) *message {

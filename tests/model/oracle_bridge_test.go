@@ -67,7 +67,8 @@ func (o *oracle) lowestRuleQoS(m *message, t instant) int {
 		if r.began > t {
 			continue
 		}
-		if qos = min(qos, r.rules.qos(m.topic, o.directionOf(m))); o.caughtUp(bridgeKind, r.done.at) < m.published.from {
+		qos = min(qos, r.rules.qos(m.topic, o.directionOf(m)))
+		if o.caughtUp(bridgeKind, r.done.at) < m.published.from {
 			break
 		}
 	}
@@ -95,14 +96,15 @@ func (o *oracle) mustCross(m *message) bool {
 // or lagging.
 func (o *oracle) mayExceedBridgeQueue(c *consumer, m *message, pending span) bool {
 	limit, stalls := o.queueLimit(bridgeKind, pending), slices.Concat(o.stalls[bridgeKind], c.removals)
-	if limit == 0 || !stalls.overlaps(pending) && pending.to-pending.from < time.Minute {
+	if limit == 0 || (!stalls.overlaps(pending) && pending.to-pending.from < time.Minute) {
 		return false
 	}
 	queued := 0
 	for _, n := range o.messages {
 		if n.qos > 0 && !n.rejected && n.published.from <= pending.to && o.mayCollect(c, n) &&
 			(o.pendingFor(c, n).to+checkpointDelay >= pending.from || o.bridgeResets.overlaps(span{n.sent.from, pending.to})) {
-			if queued += max(n.copies, 1); queued > limit {
+			queued += max(n.copies, 1)
+			if queued > limit {
 				return true
 			}
 		}
@@ -116,7 +118,7 @@ func (o *oracle) mayReturn(m *message) bool {
 	if len(o.sites) == 1 || len(o.bridgeResets) == 0 || !o.isTwoWay(m.topic) {
 		return false
 	}
-	return m.retain && o.mayBeStale(since(m.sent.from)) || m.from.site != o.sites[0] && len(o.carriers(m)) > 1
+	return (m.retain && o.mayBeStale(since(m.sent.from))) || (m.from.site != o.sites[0] && len(o.carriers(m)) > 1)
 }
 
 // witnessed returns the deliveries of m to the witness of a site.
@@ -140,7 +142,7 @@ func (o *oracle) mayResend(first *delivery) bool {
 	// The acknowledgment may wait behind a large message, or be lost.
 	inDoubt := o.setup.number("rate")+o.remote.number("maxPacketSizeInByte") > 0 || o.bridgeDisturbed(first.sent.widen(2*timerSlack))
 	qos := o.crossingQoS(m)
-	return qos <= 0 || qos == 1 && (m.copies > 1 || inDoubt) || o.bridge.has("cleanSession=true") ||
+	return qos <= 0 || (qos == 1 && (m.copies > 1 || inDoubt)) || o.bridge.has("cleanSession=true") ||
 		o.operatorMayRepeat(m) || o.mayRepeatValue(first)
 }
 
@@ -177,11 +179,11 @@ func (o *oracle) crossedAt(m *message, s *site) instant {
 func (o *oracle) bridgeKeepsOrder(d *delivery) bool {
 	m, to := d.message, d.session.device.site
 	onItsWay := span{m.sent.from, d.sent.to}
-	if m.retain || len(o.sites) > 2 && o.stalls[bridgeKind].overlaps(onItsWay) || o.impaired(to, onItsWay) {
+	if m.retain || (len(o.sites) > 2 && o.stalls[bridgeKind].overlaps(onItsWay)) || o.impaired(to, onItsWay) {
 		return false
 	}
 	got := o.witnessed(m, to)
-	return !o.operatorMayRepeat(m) && (len(got) == 1 || len(got) > 1 && got[0] == d) && (m.qos == 0 || o.mustCross(m))
+	return !o.operatorMayRepeat(m) && (len(got) == 1 || (len(got) > 1 && got[0] == d)) && (m.qos == 0 || o.mustCross(m))
 }
 
 // witnessMayMiss reports whether a remote message may have come in without reaching the witness.
@@ -189,7 +191,7 @@ func (o *oracle) witnessMayMiss(m *message) bool {
 	crossing := o.crossing(m)
 	isAway := func(d *device) bool { return d.name == witnessOf(o.sites[0]) && d.absences.overlaps(crossing) }
 	return o.unwitnessed.overlaps(crossing) ||
-		slices.ContainsFunc(o.devices, isAway) && (o.queueLimit("broker", crossing) > 0 || o.retentionMayDelete(m, crossing))
+		(slices.ContainsFunc(o.devices, isAway) && (o.queueLimit("broker", crossing) > 0 || o.retentionMayDelete(m, crossing)))
 }
 
 func (h *history) exceedsRemoteLimit(m *message) bool {
@@ -209,7 +211,8 @@ func (o *oracle) checkBridgeDials() {
 		case !slices.ContainsFunc(o.messages, o.exceedsRemoteLimit):
 			o.report("bridge reconnected without cause", "at %v", t)
 		case t > o.drained-bridgeKeepAlive:
-			if late++; late > maxRetries {
+			late++
+			if late > maxRetries {
 				o.report("bridge keeps reconnecting", "%d connections, one of them at %v", len(o.bridgeDials), t)
 			}
 		}
@@ -242,10 +245,11 @@ func (o *oracle) checkBridge() {
 
 // checkCrossings checks the deliveries of m to the witness on the other side.
 func (o *oracle) checkCrossings(m *message, s *site, got []*delivery) {
-	if !o.hadRule(m.topic, o.directionOf(m)) || m.from.site == o.sites[0] && o.carriers(m) == nil {
+	if !o.hadRule(m.topic, o.directionOf(m)) || (m.from.site == o.sites[0] && o.carriers(m) == nil) {
 		o.report("forwarded without a rule", "%v reached %s at %v", m, s.name, got[0].sent.to)
 	}
-	if got = where(got, func(d *delivery) bool { return !d.retained }); len(got) < 2 {
+	got = where(got, func(d *delivery) bool { return !d.retained })
+	if len(got) < 2 {
 		return
 	}
 	if m.qos == 2 && !o.mayResend(got[0]) {

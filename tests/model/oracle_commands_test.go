@@ -134,7 +134,7 @@ func (o *oracle) checkInquiry(q inquiry) {
 		o.report("finished delivery pending", "%v for %s at %v", m, q.device.name, q.to)
 	case has(recorded) && !o.hasRetention(site) && !site.fills.overlaps(span{m.sent.from, q.to}):
 		o.report("acknowledgment forgotten", "%v was %s for %s at %v", m, q.state, q.device.name, q.to)
-	case has(open) && (q.state == "pending" || q.state == "unknown" && !site.clustered) && !o.impaired(site, span{m.sent.from, q.to}):
+	case has(open) && (q.state == "pending" || (q.state == "unknown" && !site.clustered)) && !o.impaired(site, span{m.sent.from, q.to}):
 		o.report("delivery in flight denied", "%v was %s for %s at %v", m, q.state, q.device.name, q.to)
 	}
 }

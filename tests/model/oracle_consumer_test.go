@@ -60,7 +60,8 @@ func (o *oracle) ruleQoS(c *consumer, m *message, t instant) (lowest, highest in
 			continue
 		}
 		qos := r.rules.qos(m.topic, "out")
-		if lowest, highest = min(lowest, qos), max(highest, qos); o.appliedAt(r).precedes(m) {
+		lowest, highest = min(lowest, qos), max(highest, qos)
+		if o.appliedAt(r).precedes(m) {
 			break
 		}
 	}
@@ -75,7 +76,7 @@ func (o *oracle) mayCollect(c *consumer, m *message) bool {
 		until += time.Minute // see "New subscriptions" in docs/reference/guarantees.md
 	}
 	// A bridge and a handler get the retained messages of a new filter.
-	if m.retain && c.kind != webhookKind || local.rewindsOf(c.String()).mayRepeat(m, local) {
+	if (m.retain && c.kind != webhookKind) || local.rewindsOf(c.String()).mayRepeat(m, local) {
 		until = never
 	}
 	_, highest := o.ruleQoS(c, m, until)
@@ -119,7 +120,7 @@ func (o *oracle) dutyOf(c *consumer, m *message) duty {
 // mayDiscard reports whether m may have expired or exceeded a limit while it was pending.
 func (o *oracle) mayDiscard(c *consumer, m *message, pending span) bool {
 	return m.mayHaveExpired(pending.to) || o.retentionMayDelete(m, pending) ||
-		c.kind == bridgeKind && (o.exceedsRemoteLimit(m) || o.mayExceedBridgeQueue(c, m, pending)) ||
+		(c.kind == bridgeKind && (o.exceedsRemoteLimit(m) || o.mayExceedBridgeQueue(c, m, pending))) ||
 		slices.ContainsFunc(o.rejections, func(p *posting) bool { return p.message == m && p.consumer == c.String() })
 }
 
@@ -131,7 +132,7 @@ func (o *oracle) mayLackSpace(during span) bool {
 			stored += m.footprint()
 		}
 	}
-	return o.sites[0].fills.extend(timerSlack).overlaps(during) || o.room() > 0 && stored > o.usableRoom()
+	return o.sites[0].fills.extend(timerSlack).overlaps(during) || (o.room() > 0 && stored > o.usableRoom())
 }
 
 // checkDuties requires that c has delivered or counted its messages.

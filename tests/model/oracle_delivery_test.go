@@ -29,7 +29,7 @@ func (s *subscription) covers(m *message) bool {
 
 // mayCover allows for a copy that has the bridge as its publisher.
 func (s *subscription) mayCover(m *message) bool {
-	return s.covers(m) || m.recurs && matches(s.filter, m.topic)
+	return s.covers(m) || (m.recurs && matches(s.filter, m.topic))
 }
 
 // mayGet reports whether s can explain a delivery of m other than as a retained message.
@@ -61,14 +61,14 @@ func (o *oracle) mustGet(s *subscription, m *message) bool {
 		return false
 	}
 	return s.certain.from < m.published.from ||
-		s.replay > 0 && !s.renews && m.qos > 0 && s.certain.from-s.replay < m.published.from &&
-			!o.hasRetention(site) && !site.migrations.overlaps(span{m.published.from, s.certain.from})
+		(s.replay > 0 && !s.renews && m.qos > 0 && s.certain.from-s.replay < m.published.from &&
+			!o.hasRetention(site) && !site.migrations.overlaps(span{m.published.from, s.certain.from}))
 }
 
 // hasRetention reports whether a site may have deleted the messages that were not pending.
 func (o *oracle) hasRetention(s *site) bool {
 	return len(s.fills) > 0 ||
-		s == o.sites[0] && o.settings.text("retentionBytes")+o.settings.text("retentionTime")+o.setup.text("disk") != ""
+		(s == o.sites[0] && o.settings.text("retentionBytes")+o.settings.text("retentionTime")+o.setup.text("disk") != "")
 }
 
 // checkDeliveries checks that the session was entitled to everything that it received.
@@ -79,7 +79,7 @@ func (o *oracle) checkDeliveries(s *session) {
 		d.routes = where(s.subscriptions, func(sub *subscription) bool {
 			// A resent message loses the identifier of a subscription that has ended.
 			identified := s.device.version != mqtt.V5 || d.dup || len(d.ids) == 0 || slices.Contains(d.ids, sub.id)
-			return identified && sub.possible.from <= d.sent.to && (d.retained && sub.mayGetRetained(m) || !d.retained && sub.mayGet(m))
+			return identified && sub.possible.from <= d.sent.to && ((d.retained && sub.mayGetRetained(m)) || (!d.retained && sub.mayGet(m)))
 		})
 		switch {
 		case m.rejected:
@@ -103,7 +103,8 @@ func (o *oracle) checkDeliveries(s *session) {
 			continue
 		}
 		replays := where(s.subscriptions, func(sub *subscription) bool { return sub.replay > 0 && sub.mayGet(d.message) })
-		if seen[d.message]++; seen[d.message] > 1+len(replays) && !site.rewindsOf("session "+name).mayRepeat(d.message, site) {
+		seen[d.message]++
+		if seen[d.message] > 1+len(replays) && !site.rewindsOf("session "+name).mayRepeat(d.message, site) {
 			o.report("QoS 2 delivered twice", "%s received %v again at %v", name, d.message, d.sent.to)
 		}
 	}
@@ -130,7 +131,7 @@ func (o *oracle) checkOrder(s *session) {
 		m := d.message
 		again := seen[m]
 		seen[m] = true
-		if again || d.retained || m.recurs || m.from.site != s.device.site && m.retain ||
+		if again || d.retained || m.recurs || (m.from.site != s.device.site && m.retain) ||
 			slices.ContainsFunc(d.routes, func(sub *subscription) bool {
 				return sub.shared() || sub.replay > 0 || sub.rewinds().mayRepeat(m, s.device.site)
 			}) {
@@ -195,7 +196,7 @@ func (o *oracle) checkCompleteness(s *session) {
 		for _, sub := range where(s.subscriptions, func(sub *subscription) bool { return !sub.shared() && o.mustGet(sub, m) }) {
 			pending := span{m.published.from, d.deadline(max(m.published.to, sub.certain.from))}
 			qos := min(m.qos, sub.qos)
-			if pending.to >= min(sub.certain.to, o.end) || qos == 0 && (d.absences.overlaps(pending) || d.site.disturbed(pending)) {
+			if pending.to >= min(sub.certain.to, o.end) || (qos == 0 && (d.absences.overlaps(pending) || d.site.disturbed(pending))) {
 				continue
 			}
 			got := where(s.deliveriesOf(m), func(d *delivery) bool { return d.qos >= qos || sub.replay > 0 || d.retained })
@@ -248,11 +249,13 @@ func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
 		}
 		reasons := o.reasonsToDrop(sub, m, span{m.published.from, o.end})
 		if sub.certain.from < sub.certain.to {
-			if exists = append(exists, sub.certain.widen(-1)); reasons&^sharedGone == 0 {
+			exists = append(exists, sub.certain.widen(-1))
+			if reasons&^sharedGone == 0 {
 				hasReader = append(hasReader, sub.certain.widen(-1))
 			}
 		}
-		switch ofAny |= reasons; min(m.qos, sub.qos) {
+		ofAny |= reasons
+		switch min(m.qos, sub.qos) {
 		case 0:
 			return // at most once
 		case 2:

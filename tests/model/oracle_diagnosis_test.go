@@ -198,13 +198,13 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 	}
 	for _, c := range o.consumers {
 		if strings.Contains(p.Text, c.subject()) {
-			return o.stalls[c.kind].overlaps(d.span) || c.kind == bridgeKind && o.setup.number("rate") > 0 && d.from < o.drained
+			return o.stalls[c.kind].overlaps(d.span) || (c.kind == bridgeKind && o.setup.number("rate") > 0 && d.from < o.drained)
 		}
 	}
 	return slices.ContainsFunc(o.subscriptionsAt(local), func(sub *subscription) bool {
 		dev := sub.session.device
 		blamed := strings.Contains(p.Text, strconv.Quote(dev.name)) ||
-			strings.Contains(p.Text, "for a member") && strings.Contains(p.Text, strconv.Quote(sub.name))
+			(strings.Contains(p.Text, "for a member") && strings.Contains(p.Text, strconv.Quote(sub.name)))
 		return blamed && dev.absences.overlaps(d.widen(local.lag()))
 	})
 }

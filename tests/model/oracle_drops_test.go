@@ -129,10 +129,10 @@ func (o *oracle) checkCounters(s *site) {
 	misses := where(o.missing, func(m miss) bool {
 		// An export leaves out the messages that nobody will receive, and retention does not even
 		// look at the topics that a session may not read.
-		leftOut := m.reasons&(expired|denied) != 0 && s.migrations.overlaps(since(m.message.sent.from)) ||
-			m.reasons&denied != 0 && o.hasRetention(s)
+		leftOut := (m.reasons&(expired|denied) != 0 && s.migrations.overlaps(since(m.message.sent.from))) ||
+			(m.reasons&denied != 0 && o.hasRetention(s))
 		// A shutdown ends sessions, and retention continues, after the counters have been read.
-		unseen := (m.reasons&(sharedGone|noReader|deleted) != 0 || m.reasons&expired != 0 && o.hasRetention(s)) &&
+		unseen := (m.reasons&(sharedGone|noReader|deleted) != 0 || (m.reasons&expired != 0 && o.hasRetention(s))) &&
 			s.outages.overlaps(since(m.message.sent.from))
 		return m.message.from.site == s && !unseen && !leftOut && !s.uncounted.overlaps(span{m.message.sent.from, m.until})
 	})
@@ -158,7 +158,7 @@ func (o *oracle) maxDrops(s *site, why reason) (n int) {
 		}
 	}
 	for _, m := range o.messages {
-		if why == expired && m.expiry > 0 || why == full && m.qos == 0 {
+		if (why == expired && m.expiry > 0) || (why == full && m.qos == 0) {
 			n += max(m.copies, 1) * len(where(o.consumers, func(c *consumer) bool { return o.mayCollect(c, m) }))
 		}
 	}

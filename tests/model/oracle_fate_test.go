@@ -22,8 +22,11 @@ func (o *oracle) decideFates() {
 	for _, m := range o.messages {
 		if m.willOf != nil {
 			m.fate = o.fateOfWill(m)
-		} else if m.fate = o.fateOfPublish(m); m.delayed() {
-			m.fate = o.fateOfDelayed(m)
+		} else {
+			m.fate = o.fateOfPublish(m)
+			if m.delayed() {
+				m.fate = o.fateOfDelayed(m)
+			}
 		}
 		o.applyPurges(m)
 		o.applyRollbacks(m)
@@ -52,7 +55,7 @@ func (o *oracle) fateOfPublish(m *message) (f fate) {
 	}
 	write := o.mayWrite(m, f.arrived) // MQTT 3 acknowledges a forbidden message
 	f.accepted = f.accepted && write.always
-	f.rejected = !write.ever || refused && m.copies == 1 && !inDoubt
+	f.rejected = !write.ever || (refused && m.copies == 1 && !inDoubt)
 	return f
 }
 
@@ -139,6 +142,6 @@ func (m *message) precedesAtAnyQoS(n *message) bool {
 	case n.willOf != nil || m.delay != n.delay || m.id >= n.id:
 		return false
 	}
-	return m.arrived.to < n.arrived.from || m.via == n.via && m.via != nil && m.copies == 1 ||
-		m.qos == 2 && m.accepted && !m.from.site.disturbed(m.arrived)
+	return m.arrived.to < n.arrived.from || (m.via == n.via && m.via != nil && m.copies == 1) ||
+		(m.qos == 2 && m.accepted && !m.from.site.disturbed(m.arrived))
 }

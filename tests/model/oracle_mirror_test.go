@@ -32,7 +32,7 @@ func (o *oracle) checkMirror() {
 			continue
 		}
 		here, there := o.sites[0].retained[topic], o.sites[1].retained[topic]
-		if here == "" && o.mayStayCleared(last) || o.mayBeHalfStored(last, there) || o.mayOutliveOriginal(last, here, there) {
+		if (here == "" && o.mayStayCleared(last)) || o.mayBeHalfStored(last, there) || o.mayOutliveOriginal(last, here, there) {
 			continue
 		}
 		if here != there {
@@ -46,7 +46,7 @@ func (o *oracle) checkMirror() {
 // supersedes reports whether the change n certainly came after m, without a conflict.
 func (o *oracle) supersedes(n, m *message) bool {
 	switch {
-	case !n.accepted || m.published.to >= n.published.from && !m.precedes(n):
+	case !n.accepted || (m.published.to >= n.published.from && !m.precedes(n)):
 		return false
 	case m.from.site == n.from.site:
 		return true
@@ -106,10 +106,10 @@ func (o *oracle) mayLeave(m *message, value string) bool {
 	return value == m.retainedValue() || !m.accepted || m.mayHaveExpired(o.end) || o.mayBePurged(m, o.end) ||
 		// While a rule had only the other direction, the other side's value was the valid one.
 		o.crossingQoS(m) == unmatched ||
-		m.from.site == o.sites[0] && o.isTwoWay(m.topic) && (o.mayBeRenamed(o.crossing(m)) || value != "" && o.mayLoseAfterRemoval(m)) ||
+		(m.from.site == o.sites[0] && o.isTwoWay(m.topic) && (o.mayBeRenamed(o.crossing(m)) || (value != "" && o.mayLoseAfterRemoval(m)))) ||
 		// Only the backlog shows that a value is new, or that a missing value was deleted.
-		!o.mustCross(m) && (m.size == 0 || m.from.site == o.sites[0]) && o.bridgeResets.overlaps(since(m.sent.from)) ||
-		m.size == 0 && o.sites[0].rollbacks.overlaps(o.crossing(m).widen(checkpointDelay))
+		(!o.mustCross(m) && (m.size == 0 || m.from.site == o.sites[0]) && o.bridgeResets.overlaps(since(m.sent.from))) ||
+		(m.size == 0 && o.sites[0].rollbacks.overlaps(o.crossing(m).widen(checkpointDelay)))
 }
 
 // mayBeRenamed reports whether the bridge may have had a new name, and not yet compared its values.
@@ -171,7 +171,7 @@ func (o *oracle) mayNotMirror(m *message) bool {
 		return false
 	}
 	// A deletion that no backlog holds is only an absence.
-	return o.bridgeResets.overlaps(since(m.sent.from-local.grace())) || m.from.site != local && o.stalls[bridgeKind].overlaps(crossing)
+	return o.bridgeResets.overlaps(since(m.sent.from-local.grace())) || (m.from.site != local && o.stalls[bridgeKind].overlaps(crossing))
 }
 
 // mayOverflowLink reports whether the remote broker may have dropped m because a slow link was

@@ -27,7 +27,7 @@ func (d *device) purgedBetween(s span) bool {
 // applyPurges decides the fate of a will or a delayed message whose publisher was purged.
 func (o *oracle) applyPurges(m *message) {
 	d := m.from
-	if m.willOf == nil && !m.delayed() || !d.mayPurge(span{m.sent.from, m.published.to}) {
+	if (m.willOf == nil && !m.delayed()) || !d.mayPurge(span{m.sent.from, m.published.to}) {
 		return
 	}
 	m.accepted = false

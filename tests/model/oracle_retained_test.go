@@ -31,7 +31,7 @@ func (o *oracle) checkRetained(sub *subscription) {
 			if slices.ContainsFunc(s.deliveriesOf(n), func(got *delivery) bool { return got.sent.to >= pending.from }) {
 				return true
 			}
-			mayDrop := o.reasonsToDrop(sub, n, pending)&^deleted != 0 || interrupted && min(n.qos, sub.qos) == 0
+			mayDrop := o.reasonsToDrop(sub, n, pending)&^deleted != 0 || (interrupted && min(n.qos, sub.qos) == 0)
 			return n.retain && (n.size == 0 || !sub.covers(n) || mayDrop || o.mayBePurged(n, pending.to))
 		})
 		if !satisfied {

@@ -47,7 +47,8 @@ func (o *oracle) findCrowding() (crowded spans) {
 	}
 	total, times := 0, slices.Sorted(maps.Keys(changes))
 	for i, t := range times {
-		if total += changes[t]; total <= o.usableRoom() || t >= o.drained {
+		total += changes[t]
+		if total <= o.usableRoom() || t >= o.drained {
 			continue
 		}
 		if !crowded.overlaps(at(t)) {
@@ -69,8 +70,8 @@ func (o *oracle) neededUntil(m *message) instant {
 	}
 	for _, sub := range o.subscriptionsAt(local) {
 		// A group keeps its backlog whatever the QoS of its members is.
-		if sub.qos == 0 && !sub.shared() || !sub.mayGet(m) ||
-			o.setup.text("acl") == "file" && !o.mayRead(sub, m, since(m.sent.from)).ever {
+		if (sub.qos == 0 && !sub.shared()) || !sub.mayGet(m) ||
+			(o.setup.text("acl") == "file" && !o.mayRead(sub, m, since(m.sent.from)).ever) {
 			continue
 		}
 		if sub.shared() || m.from.site != local {
@@ -135,6 +136,6 @@ func (o *oracle) abandonedBytes() (n int) {
 func (o *oracle) retentionMayDelete(m *message, pending span) bool {
 	keep, err := time.ParseDuration(o.settings.text("retentionTime"))
 	overdue := span{m.sent.from + keep, pending.to}
-	return o.settings.number("retentionBytes") > 0 && o.crowded.overlaps(pending) ||
-		err == nil && overdue.from <= overdue.to && (o.sites[0].fills.overlaps(overdue) || o.crowded.overlaps(overdue))
+	return (o.settings.number("retentionBytes") > 0 && o.crowded.overlaps(pending)) ||
+		(err == nil && overdue.from <= overdue.to && (o.sites[0].fills.overlaps(overdue) || o.crowded.overlaps(overdue)))
 }

@@ -22,7 +22,8 @@ type oracle struct {
 func check(h *history) []finding {
 	o := &oracle{history: h}
 	o.decideFates()
-	if o.crowded = o.findCrowding(); o.crowded != nil {
+	o.crowded = o.findCrowding()
+	if o.crowded != nil {
 		o.decideFates() // a full store postpones wills and delayed messages
 	}
 	for _, d := range o.devices {
@@ -87,7 +88,7 @@ func (s *site) disturbed(during span) bool {
 
 // impaired is like disturbed, but includes a store that is rightly full.
 func (o *oracle) impaired(s *site, during span) bool {
-	return s.disturbed(during) || s == o.sites[0] && o.crowded.overlaps(during)
+	return s.disturbed(during) || (s == o.sites[0] && o.crowded.overlaps(during))
 }
 
 // settled returns when the broker must have finished work that was due at t.
@@ -142,7 +143,7 @@ func (o *oracle) mayRead(sub *subscription, m *message, during span) permission 
 
 func (o *oracle) maySubscribe(sub *subscription, during span) permission {
 	return o.permitted(sub.session.device, during, func(g grant) bool {
-		return covers(g.read, sub.filter) || o.setup.text("acl") != "http" && touches(g.read, sub.filter)
+		return covers(g.read, sub.filter) || (o.setup.text("acl") != "http" && touches(g.read, sub.filter))
 	})
 }
 
@@ -196,7 +197,7 @@ func (o *oracle) checkBans(d *device, c *connection) {
 	for _, ban := range d.bans {
 		served := span{max(ban.from, c.opened.to), min(ban.to, c.ended.from)}
 		admitted := !d.site.clustered && ban.surrounds(c.opened)
-		if admitted || served.to-served.from > d.site.grace() && !d.site.disturbed(served) {
+		if admitted || (served.to-served.from > d.site.grace() && !d.site.disturbed(served)) {
 			o.report("banned client served", "%s, connected at %v", d.name, c.opened.to)
 		}
 	}

@@ -63,7 +63,7 @@ func (c *userChange) keeps() bool { return c.keep > 0 || c.result == userUnchang
 // sharedBy returns from when RocketMQ has a change for good, if it ever gets it.
 func (o *oracle) sharedBy(c *userChange) instant {
 	local := o.sites[0]
-	if !local.clustered || c.acknowledged() && !o.userLosses.overlaps(span{c.from, o.readBy(c.to)}) {
+	if !local.clustered || (c.acknowledged() && !o.userLosses.overlaps(span{c.from, o.readBy(c.to)})) {
 		return c.to
 	}
 	return slices.Concat(local.faults, o.userLosses).afterGap(c.to, local.grace())
@@ -101,7 +101,7 @@ func (o *oracle) mayLose(c *userChange) bool {
 	return slices.ContainsFunc(o.unseenBy(c), func(e *userChange) bool {
 		hadNothingToDo := (c.result == userUnchanged || c.result == userNotFound) && o.sharedBy(e) > c.from
 		keptNone := e.keep == 0 || e.result != userReplaced
-		return hadNothingToDo || !c.deletes && (e.deletes || keptNone && c.keeps() || e.overlaps(c.span))
+		return hadNothingToDo || (!c.deletes && (e.deletes || (keptNone && c.keeps()) || e.overlaps(c.span)))
 	})
 }
 
@@ -223,7 +223,7 @@ func (o *oracle) checkRevocation(l *login) {
 // recently that its timer is not due yet.
 func (o *oracle) mayStay(l *login, during span) bool {
 	return slices.ContainsFunc(o.accountsFor(l, o.windowOf(during)), func(a account) bool {
-		return a.current == l.password || a.keptTo != span{} && during.to <= a.keptTo.to+time.Millisecond+userLag
+		return a.current == l.password || (a.keptTo != span{} && during.to <= a.keptTo.to+time.Millisecond+userLag)
 	})
 }
 
@@ -243,7 +243,7 @@ func (o *oracle) checkEndOfLogin(l *login) {
 	if l.ended == never || o.hashedTwice(l) || !o.validity(l, o.windowOf(span{max(l.opened.from, l.ended-userLag), l.ended})).always {
 		return
 	}
-	if l.disconnect != nil && l.disconnect.Code == mqtt.NotAuthorized || !o.impaired(o.sites[0], at(l.ended)) {
+	if (l.disconnect != nil && l.disconnect.Code == mqtt.NotAuthorized) || !o.impaired(o.sites[0], at(l.ended)) {
 		o.report("user disconnected without cause", "%v, at %v", l, l.ended)
 	}
 }

@@ -10,7 +10,8 @@ func (o *oracle) checkWebhooks() {
 	local := o.sites[0]
 	for _, c := range slices.Concat(o.consumersOf(webhookKind), o.consumersOf(handlerKind)) {
 		postings := where(o.postings, func(p *posting) bool { return p.consumer == c.String() && p.message.from.site == local })
-		if o.checkPostings(c, postings); c.kind == webhookKind {
+		o.checkPostings(c, postings)
+		if c.kind == webhookKind {
 			o.checkIDs(postings)
 			o.checkRejections(c, postings)
 		}
@@ -37,7 +38,7 @@ func (o *oracle) checkPostings(c *consumer, postings []*posting) {
 		}
 		passed := func(q *posting) bool { return m.precedes(q.message) && !isStoredValue(q.message) && !q.message.recurs }
 		// A message that was rightly left out can still come with a rewind or after a crash.
-		if last[m] == 0 && slices.ContainsFunc(postings[:i], passed) && (o.dutyOf(c, m) == mustDeliver || m.qos == 0 && !m.retain) {
+		if last[m] == 0 && slices.ContainsFunc(postings[:i], passed) && (o.dutyOf(c, m) == mustDeliver || (m.qos == 0 && !m.retain)) {
 			o.report("webhook out of order", "%v received %v late, at %v", c, m, p.at)
 		}
 		last[m] = p.at
@@ -132,7 +133,7 @@ func (o *oracle) checkEvents(d *device) {
 			continue
 		}
 		if next := events[i+1]; next.Event != "disconnect" || next.connected != e.connected || next.stored > due ||
-			next.stored+time.Millisecond < c.ended.from && !d.site.disturbed(c.ended) {
+			(next.stored+time.Millisecond < c.ended.from && !d.site.disturbed(c.ended)) {
 			o.report("wrong client event", "%s connected at %v, and its next event is %+v", d.name, e.connected, next)
 		}
 	}

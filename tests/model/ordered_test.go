@@ -10,7 +10,7 @@ import (
 // that the same steps exercise both kinds of groups.
 func orderGroups(s script, seed uint64, with, without []string) script {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0x6f72646572))}
-	if !g.chance(50) && !slices.Contains(with, "ordered") || slices.Contains(without, "ordered") ||
+	if (!g.chance(50) && !slices.Contains(with, "ordered")) || slices.Contains(without, "ordered") ||
 		!slices.ContainsFunc(s, func(st step) bool { return st.text("group") != "" }) {
 		return s
 	}
@@ -92,7 +92,7 @@ func (g *orderedGroup) isOrdered(d *delivery) bool {
 		}
 		// A crash can undo the loss of a message that was sent at most once.
 		reasons := g.reasonsToDrop(sub, d.message, pending)
-		if reasons&(denied|tooLarge) != 0 || failed && (sub.qos == 0 || reasons&sharedGone != 0) {
+		if reasons&(denied|tooLarge) != 0 || (failed && (sub.qos == 0 || reasons&sharedGone != 0)) {
 			return false
 		}
 	}
@@ -111,7 +111,7 @@ func (g *orderedGroup) isOrdered(d *delivery) bool {
 func (g *orderedGroup) overtook(newer, older *delivery) bool {
 	m, n := older.message, newer.message
 	if n.beforeImport ||
-		!m.precedes(n) && (!m.accepted || m.from.site != g.site || n.from.site != g.site || m.published.to >= n.published.from) {
+		(!m.precedes(n) && (!m.accepted || m.from.site != g.site || n.from.site != g.site || m.published.to >= n.published.from)) {
 		return false
 	}
 	return !slices.ContainsFunc(g.got[m], func(d *delivery) bool {

@@ -80,13 +80,14 @@ func dryRun(s script) []performance {
 		return slices.Contains([]string{"restart", "crash", "migrate", "inject", "request", "cancel", "delete", "rewind", "discard"}, word)
 	}
 	for _, st := range where(s, func(st step) bool { return !st.declares() }) {
-		if st.verb() == "unban" && !banned[st.client()] || st.client() == bridgeKind && world.number("remotes") == 0 {
+		if (st.verb() == "unban" && !banned[st.client()]) || (st.client() == bridgeKind && world.number("remotes") == 0) {
 			continue
 		}
 		if st.verb() == "ban" || st.verb() == "unban" {
 			banned[st.client()] = st.verb() == "ban"
 		}
-		if c.observe(st, func(step) {}); world.number("nodes") > 0 && slices.ContainsFunc(st, needsRocketMQ) {
+		c.observe(st, func(step) {})
+		if world.number("nodes") > 0 && slices.ContainsFunc(st, needsRocketMQ) {
 			c.ongoing = nil
 		}
 	}
@@ -147,7 +148,8 @@ func TestEveryPairRuns(t *testing.T) {
 		for p := range pairsOf(ran, enabled) {
 			delete(missing, p)
 		}
-		if runs++; runs%20 == 0 {
+		runs++
+		if runs%20 == 0 {
 			t.Logf("after %d scripts, %d pairs are missing", runs, len(missing))
 		}
 	}

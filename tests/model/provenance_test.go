@@ -78,7 +78,7 @@ func (o *oracle) checkProvenance(s *session) {
 		switch {
 		case strings.Contains(d.names, "forged"):
 			o.report("forged publisher delivered", "%s received %v from %q", s.device.name, m, d.names)
-		case d.names == "" && (ended && d.stored == never || replaced):
+		case d.names == "" && ((ended && d.stored == never) || replaced):
 		case m.from.site == site && !m.recurs && d.names != want:
 			o.report("wrong publisher delivered", "%s received %v from %q", s.device.name, m, d.names)
 		case !imported && !m.publishedAt(site).widen(time.Second).overlaps(at(d.stored)):

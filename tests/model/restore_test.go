@@ -48,7 +48,7 @@ func (b *broker) backUp() {
 // nothing that happens after it has begun, so to them it must look like a crash.
 func (b *broker) restore(s step) {
 	w, p, older := b.w, b.nodes[0], s.has("older")
-	if b.clustered || older && b.archive == nil {
+	if b.clustered || (older && b.archive == nil) {
 		w.skip("there is no backup")
 		return
 	}
@@ -96,7 +96,8 @@ func (b *broker) rollBack(a *archive) {
 	}
 	for c, revisions := range a.revisions {
 		for _, r := range slices.Backward(revisions) {
-			if c.revise(r.rules, lost.to); r.done.at < lost.from && !b.disturbed(at(r.done.at)) {
+			c.revise(r.rules, lost.to)
+			if r.done.at < lost.from && !b.disturbed(at(r.done.at)) {
 				break
 			}
 		}
@@ -110,7 +111,8 @@ func (b *broker) rollBack(a *archive) {
 func (c *client) rollBack(a *archive, lost span) {
 	hasChanged := func(sub *subscription) bool { return sub.requested.overlaps(lost) || at(sub.certain.to).overlaps(lost) }
 	if s := c.session; s == nil || !a.idle[s] || s.expiry < time.Hour || slices.ContainsFunc(s.subscriptions, hasChanged) {
-		if c.giveUpSession(); c.name == witnessOf(c.site) {
+		c.giveUpSession()
+		if c.name == witnessOf(c.site) {
 			c.w.unwitnessed = append(c.w.unwitnessed, since(lost.to))
 		}
 	}
@@ -120,7 +122,8 @@ func (c *client) rollBack(a *archive, lost span) {
 			c.purges[i].confirmed = never
 		}
 	}
-	if c.endBans(lost.to); a.banned[c] {
+	c.endBans(lost.to)
+	if a.banned[c] {
 		c.bans = append(c.bans, since(lost.to))
 	}
 	if a.purged[c] {
@@ -139,7 +142,8 @@ func (o *oracle) applyRollbacks(m *message) {
 		if m.delayed() && m.accepted && m.arrived.to < lost.from && lost.to < m.published.from {
 			continue
 		}
-		if m.accepted = false; waited {
+		m.accepted = false
+		if waited {
 			m.rejected, m.recurs, m.published = false, true, since(min(m.published.from, lost.to))
 		}
 	}
@@ -159,7 +163,8 @@ func copyDurably(to vfs.FS, dir string) error {
 	for err == nil && dir != filepath.Dir(dir) {
 		var parent vfs.File
 		dir = filepath.Dir(dir)
-		if parent, err = to.OpenDir(dir); err == nil {
+		parent, err = to.OpenDir(dir)
+		if err == nil {
 			err = errors.Join(parent.Sync(), parent.Close())
 		}
 	}
@@ -188,6 +193,6 @@ func (o *oracle) mayMissRecall(m *message) bool {
 		recalling := span{lost.to, o.caughtUp(bridgeKind, lost.to)}
 		renaming := span{lost.from, recalling.to}
 		return local.migrations.overlaps(recalling) || o.lowestRuleQoS(m, recalling.to) == unmatched ||
-			names[0].removals.overlaps(renaming) && names[1].removals.overlaps(renaming)
+			(names[0].removals.overlaps(renaming) && names[1].removals.overlaps(renaming))
 	})
 }

@@ -31,7 +31,8 @@ func (w *world) set(s step) {
 		}
 	}
 	// After a reload, the broker's own keys may keep their values until some later restart.
-	if b.reconfigure(s); owner != "broker" || s.has("restart") || s.has("crash") {
+	b.reconfigure(s)
+	if owner != "broker" || s.has("restart") || s.has("crash") {
 		for _, old := range replaced {
 			old.end(w.now())
 		}

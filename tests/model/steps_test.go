@@ -52,7 +52,8 @@ import (
 func (w *world) perform(s step) {
 	w.tracef("--- %v", s)
 	w.observe(s, w.dispatch)
-	if w.busy = s.has("&"); !w.busy {
+	w.busy = s.has("&")
+	if !w.busy {
 		w.sleep(pause)
 		w.supervise()
 	}
@@ -194,7 +195,8 @@ func (w *world) supervise() {
 // supervise restarts the nodes that have lost power.
 func (b *broker) supervise() {
 	for _, p := range b.nodes {
-		if p.runHandler(); p.disk.Failing() {
+		p.runHandler()
+		if p.disk.Failing() {
 			b.reprieve()
 		} else if p.lostPower() {
 			p.restart(step{"crash"})

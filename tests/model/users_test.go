@@ -118,7 +118,8 @@ func (p *process) changeUser(s step) {
 	var err error
 	c.result, err = send(c)
 	c.to, c.password = w.now(), cmp.Or(c.password, fmt.Sprint(len(w.userChanges), "-lost"))
-	if w.tracef("%s %.6s: %s", c.user, c.password, c.result); !p.disturbed(c.span) {
+	w.tracef("%s %.6s: %s", c.user, c.password, c.result)
+	if !p.disturbed(c.span) {
 		w.must("change a user", err)
 	}
 	if !s.has("&") {
@@ -187,11 +188,13 @@ func (w *world) readLogin(l *login) (eof bool) {
 	}
 	for l.input, eof = l.socket.Poll(l.input); ; {
 		h, n, err := mqtt.ParseHeader(l.input)
-		if w.must("parse a header", err); n == 0 || len(l.input) < n+h.Length {
+		w.must("parse a header", err)
+		if n == 0 || len(l.input) < n+h.Length {
 			break
 		}
 		body := l.input[n : n+h.Length]
-		if l.input = l.input[n+h.Length:]; h.Type == mqtt.CONNACK {
+		l.input = l.input[n+h.Length:]
+		if h.Type == mqtt.CONNACK {
 			l.connack = new(mqtt.Connack)
 			w.must("decode a packet", l.connack.Decode(mqtt.V5, h.Flags, body))
 			w.tracef("%v receives CONNACK %v", l, l.connack.Code)
@@ -262,14 +265,16 @@ func (b *broker) auditUsers() {
 			isListed := strings.Contains(string(list), `"`+user+`"`)
 			verdict = append(verdict, fmt.Sprint(user, " listed=", isListed))
 			for _, l := range where(logins, (*login).admitted) {
-				if verdict = append(verdict, l.password); !isListed {
+				verdict = append(verdict, l.password)
+				if !isListed {
 					w.abort("user not listed", "%v was admitted, but the list is %s", l, list)
 				}
 			}
 		}
 		verdicts = append(verdicts, fmt.Sprint(verdict))
 		overview, err := p.api("GET", "/overview", nil)
-		if w.must("get the problems", err); usersProblem.Match(overview) {
+		w.must("get the problems", err)
+		if usersProblem.Match(overview) {
 			w.abort("problem with users remains", "node %d has %s", p.port, usersProblem.Find(overview))
 		}
 	}

@@ -104,7 +104,7 @@ func (h *webhook) receive(consumer string, batch []*posting) (fault step) {
 	if fault != nil && !slices.ContainsFunc(batch, func(p *posting) bool { return matches(cmp.Or(fault.text("topic"), "#"), p.Topic) }) {
 		fault = nil
 	}
-	if fault == nil || fault.has("reject") && mayDrop {
+	if fault == nil || (fault.has("reject") && mayDrop) {
 		for _, p := range batch {
 			p.at, p.consumer, p.rejected, h.received = h.w.now(), consumer, fault != nil, append(h.received, p)
 			h.w.tracef("%s receives %s %.*s rejected=%t", consumer, p.Topic, idDigits, p.Payload, p.rejected)
@@ -115,7 +115,8 @@ func (h *webhook) receive(consumer string, batch []*posting) (fault step) {
 
 // setFault begins a fault, or ends it if s is nil.
 func (h *webhook) setFault(s step) {
-	if h.w.webhookFaults.end(h.w.now()); s != nil {
+	h.w.webhookFaults.end(h.w.now())
+	if s != nil {
 		h.w.webhookFaults = append(h.w.webhookFaults, since(h.w.now()))
 	}
 	h.mu.Lock()
@@ -137,7 +138,8 @@ func (h *webhook) audit() {
 	w, seen := h.w, map[string]bool{}
 	for _, p := range h.received {
 		payload := []byte(p.Payload)
-		if p.stored = w.instantOf(time.UnixMilli(p.Stored)); p.Encoding == "base64" {
+		p.stored = w.instantOf(time.UnixMilli(p.Stored))
+		if p.Encoding == "base64" {
 			payload, _ = base64.StdEncoding.DecodeString(p.Payload)
 		}
 		switch id, err := strconv.Atoi(string(payload[:min(idDigits, len(payload))])); {
@@ -177,7 +179,8 @@ func (g *generator) addConsumers(seed uint64, with, without []string) {
 				g.with("events", 100, "events"), g.with("handler", 100, "handler"))
 			continue
 		}
-		if g.script = append(g.script, s); s.declares() {
+		g.script = append(g.script, s)
+		if s.declares() {
 			continue
 		}
 		if (on["webhook"] || on["handler"]) && g.chance(4) {

@@ -200,7 +200,7 @@ func (w *world) settle() {
 		synctest.Wait()
 		w.busy = false
 		for _, c := range w.clients {
-			w.busy = c.stalled == never && c.read() || w.busy
+			w.busy = (c.stalled == never && c.read()) || w.busy
 		}
 		for _, l := range w.logins {
 			w.busy = w.readLogin(l) || w.busy

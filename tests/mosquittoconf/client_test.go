@@ -136,7 +136,8 @@ func (r *run) handshake(nc net.Conn, hello *mqtt.Connect) *client {
 	c := &client{Conn: wire.New(nc, hello.Version), r: r, name: string(hello.ClientID)}
 	r.t.Cleanup(func() { _ = c.Close() })
 	var err error
-	if c.ack, err = mqtttest.Handshake(c.Conn, hello); err != nil {
+	c.ack, err = mqtttest.Handshake(c.Conn, hello)
+	if err != nil {
 		_ = c.Close()
 		return nil
 	}

@@ -81,7 +81,8 @@ func cookies(r *run) {
 	ws, _, err := websocket.Dial(r.t.Context(), "ws://127.0.0.1:"+r.ports["ws"]+"/mqtt", &websocket.DialOptions{
 		Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"Cookie": {"a=" + strings.Repeat("x", 16<<10)}},
 	})
-	if r.note("16 KB of cookies", fmt.Sprint(err == nil)); err == nil {
+	r.note("16 KB of cookies", fmt.Sprint(err == nil))
+	if err == nil {
 		_ = ws.CloseNow()
 	}
 }

@@ -88,7 +88,8 @@ func admission(r *run) {
 			var admitted []string
 			for _, version := range [][]mqtttest.Option{{mqtttest.V311}, nil} {
 				c := r.connect(listener, p, clientID(listener, p), version...)
-				if admitted = append(admitted, fmt.Sprint(c != nil)); c != nil {
+				admitted = append(admitted, fmt.Sprint(c != nil))
+				if c != nil {
 					c.leave()
 				}
 			}

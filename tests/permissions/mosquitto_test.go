@@ -119,7 +119,7 @@ func topics(r *rand.Rand, clients []testClient) []string {
 		name := strings.ReplaceAll(forms[r.IntN(len(forms))], "%", []string{a.id, b.user, "x", ""}[r.IntN(4)])
 		// the only part of $SYS that clients can publish to
 		bridge := strings.HasPrefix(name, "$SYS/") && strings.Count(name, "/") == 4
-		if name == "" || strings.ContainsAny(name, "+#") || known[name] || name[0] == '$' && !bridge && !strings.HasPrefix(name, "$x/") {
+		if name == "" || strings.ContainsAny(name, "+#") || known[name] || (name[0] == '$' && !bridge && !strings.HasPrefix(name, "$x/")) {
 			continue
 		}
 		known[name] = true

@@ -99,7 +99,7 @@ func (r *report) addTestEvent(e event) {
 		r.running[name] = &test{name: name, start: e.Time}
 	}
 	t := r.running[name]
-	if t == nil || r.verbose && e.Action == "output" {
+	if t == nil || (r.verbose && e.Action == "output") {
 		r.printf("%s", e.Output)
 		return
 	}

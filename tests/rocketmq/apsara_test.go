@@ -51,7 +51,8 @@ func TestApsaraApplication(t *testing.T) {
 				got = append(got, fmt.Sprintf("%s %s %d", p.Payload, p.Topic, p.QoS))
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			t.Errorf("%s received %q, want %q", id, got, want)
 		}
 	}

@@ -27,7 +27,8 @@ func TestDurableSubscriptionMovesBetweenPrograms(t *testing.T) {
 		testutil.Must(t, err)
 		t.Cleanup(func() { testutil.Must(t, b.Close()) })
 		testutil.Must(t, b.Subscribe(t.Context(), "programs/#", "worker", func(ctx context.Context, m rocketmqtt.Message) error {
-			if calls <- name + " " + string(m.Payload); string(m.Payload) == fails {
+			calls <- name + " " + string(m.Payload)
+			if string(m.Payload) == fails {
 				<-ctx.Done()
 				return errors.New("interrupted")
 			}

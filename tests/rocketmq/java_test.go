@@ -198,7 +198,7 @@ func (s *lmqSite) checkJavaFormats() {
 		if d.Topic != p.want {
 			t.Errorf("the message produced as %q arrived on %q, want %q", p.body, d.Topic, p.want)
 		}
-		if want := byte(1); p.body == "of a Java proxy" && d.QoS != 0 || p.body != "of a Java proxy" && d.QoS != want {
+		if want := byte(1); (p.body == "of a Java proxy" && d.QoS != 0) || (p.body != "of a Java proxy" && d.QoS != want) {
 			t.Errorf("%q arrived at QoS %d", p.body, d.QoS)
 		}
 	}

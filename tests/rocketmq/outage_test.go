@@ -139,7 +139,8 @@ func longOutage(t *testing.T, c *rocketmqtest.Cluster) {
 	rss, err := n.RSS()
 	testutil.Must(t, err)
 	const limit = 200 << 20
-	if t.Logf("%d MiB resident after %d refusals", rss>>20, len(l.streams[0].refusals())*len(l.streams)); rss > limit {
+	t.Logf("%d MiB resident after %d refusals", rss>>20, len(l.streams[0].refusals())*len(l.streams))
+	if rss > limit {
 		t.Errorf("%d MiB resident", rss>>20)
 	}
 

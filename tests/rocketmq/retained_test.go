@@ -221,7 +221,7 @@ func TestRetainedSentTwice(t *testing.T) {
 		testutil.Eventually(t, want+" is the subscription's retained message", func() bool { return box.Latest()[topic] == want },
 			box.State)
 		expectRetained(t, want, topic, map[string]string{topic: want}, relayed, other)
-		if between && box.Count(first) != 0 || seen.Count(first) != 1 {
+		if (between && box.Count(first) != 0) || seen.Count(first) != 1 {
 			t.Errorf("the replaced message was delivered again: %s; %s", box.State(), seen.State())
 		}
 	}

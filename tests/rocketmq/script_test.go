@@ -69,7 +69,7 @@ func (h *releaseDir) checkWillRefused(t *testing.T) {
 			Version: v, CleanStart: true, ClientID: []byte("meta-off-will"), RequestProblem: true,
 			HasWill: true, Will: mqtt.Will{Topic: []byte("topicA/will"), Payload: []byte("will")},
 		})
-		if ack := mqtttest.Expect[mqtt.Connack](c); ack.Code < mqtt.UnspecifiedError || v == mqtt.V5 && ack.Reason == "" {
+		if ack := mqtttest.Expect[mqtt.Connack](c); ack.Code < mqtt.UnspecifiedError || (v == mqtt.V5 && ack.Reason == "") {
 			t.Errorf("MQTT %v: CONNECT with a will returned %+v", v, ack)
 		}
 		if rest := c.ReadToEnd(); len(rest) > 0 {

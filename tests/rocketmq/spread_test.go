@@ -57,7 +57,8 @@ func countOutOfOrder(b *mqtttest.Inbox) (first, wrong int) {
 	for i, d := range b.Deliveries() {
 		n, _ := strconv.Atoi(d.Payload)
 		if n < highest && !seen[n] {
-			if wrong++; wrong == 1 {
+			wrong++
+			if wrong == 1 {
 				first = i
 			}
 		}

@@ -64,7 +64,8 @@ func TestPasswdSameAsMosquitto(t *testing.T) {
 		run := func(v variant) (result, map[string]string) {
 			dir, after := newDir(t, files), map[string]string{}
 			r := invocation{tool: "passwd", dir: dir, args: split(c[0]), stdin: c[1]}.run(t, v)
-			if r.stdout = salted.ReplaceAllString(r.stdout, "$1$3"); strings.Contains(r.stdout, "Usage: ") {
+			r.stdout = salted.ReplaceAllString(r.stdout, "$1$3")
+			if strings.Contains(r.stdout, "Usage: ") {
 				r.stdout = "usage"
 			}
 			for _, name := range []string{"file", "plain", "broken", "new", "missing"} {

@@ -296,7 +296,8 @@ func (c *conversation) deliver() {
 	for len(c.pending) > 0 {
 		m := c.pending[0]
 		c.pending = c.pending[1:]
-		if c.send(&m); m.QoS > 0 {
+		c.send(&m)
+		if m.QoS > 0 {
 			return
 		}
 	}
@@ -317,7 +318,8 @@ func describe(seen []any, ours bool) string {
 			if prefix := generatedID.FindStringSubmatch(id); prefix != nil {
 				id = prefix[1]
 			}
-			if c.ClientID = []byte(id); ours {
+			c.ClientID = []byte(id)
+			if ours {
 				c.ReceiveMaximum = 0
 			}
 			v = &c

@@ -90,7 +90,8 @@ func TestCertificates(t *testing.T) {
 			args := split("-t a -m x -h localhost -p " + p.port + " " + c.args)
 			r := invocation{tool: "pub", dir: dir, args: args, env: strings.Fields(c.env)}.run(t, v)
 			published := strings.Contains(describe(p.stop(t), false), "Publish")
-			if published != (c.problem == "") || published != (r.status == 0) || v == subcommand && !strings.Contains(r.stderr, c.problem) {
+			if published != (c.problem == "") || published != (r.status == 0) ||
+				(v == subcommand && !strings.Contains(r.stderr, c.problem)) {
 				t.Errorf("%v: published %v, %+v", v, published, r)
 			}
 		}

@@ -32,7 +32,8 @@ func (f *fleet) listIDs(parameters string) (ids []string, total string) {
 		for _, c := range p.Clients {
 			ids = append(ids, c.ID)
 		}
-		if after = p.Next; after == "" {
+		after = p.Next
+		if after == "" {
 			return ids, fmt.Sprint(p.Total, " ", p.TotalIs)
 		}
 	}

@@ -165,7 +165,8 @@ func (f *fleet) disconnect(id string) {
 	d := f.devices[id]
 	d.Disconnect()
 	f.events[[2]string{"disconnected", id}]++
-	if d.online = false; !d.persistent {
+	d.online = false
+	if !d.persistent {
 		delete(f.devices, id)
 	}
 }

@@ -250,7 +250,8 @@ func (in *installation) says(text string, args ...string) string {
 	var out []byte
 	testutil.Eventually(in.t, strings.Join(args, " ")+" says "+text, func() bool {
 		var err error
-		if out, err = in.command(args...).CombinedOutput(); err != nil && !errors.As(err, new(*exec.ExitError)) {
+		out, err = in.command(args...).CombinedOutput()
+		if err != nil && !errors.As(err, new(*exec.ExitError)) {
 			in.t.Fatal(err)
 		}
 		return bytes.Contains(out, []byte(text))

@@ -132,7 +132,8 @@ func TestAlertsInPrometheus(t *testing.T) {
 	noKeepAlive := func(p *mqtt.Connect) { p.KeepAlive = 0 }
 	began := time.Now()
 	for name, m := range nodes {
-		if m.start(t); name != "refused" {
+		m.start(t)
+		if name != "refused" {
 			c := mqtttest.ConnectAsync(t, m.mqtt, "worker", new(mqtttest.Inbox), noKeepAlive)
 			testutil.Must(t, c.Subscribe(1, "$share/workers/jobs/#"))
 			publishers = append(publishers, c)

@@ -127,7 +127,8 @@ func (f *fleet) compareOverview(c *comparison) {
 	c.equal("healthy", o.Health == admin.HealthOK, f.problems == nil)
 	// Wrong rates fail at once, because they would drop to 0 and then match.
 	var rates comparison
-	if f.compareRates(&rates, &o.Rates, asked, answered); rates.wrong != nil {
+	f.compareRates(&rates, &o.Rates, asked, answered)
+	if rates.wrong != nil {
 		f.t.Fatal(strings.Join(rates.wrong, "\n"))
 	}
 }

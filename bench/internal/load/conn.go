@@ -49,7 +49,8 @@ func dial(addr netip.AddrPort, config *tls.Config, clientID string, clean bool) 
 		return nil, false, fmt.Errorf("create socket: %w", err)
 	}
 	c = &Conn{fd: fd, rest: make([]byte, 0, 512)}
-	if session, err = c.connect(addr, config, clientID, clean); err != nil {
+	session, err = c.connect(addr, config, clientID, clean)
+	if err != nil {
 		c.Close()
 		return nil, false, fmt.Errorf("connect %s to %s: %w", clientID, addr, err)
 	}
@@ -154,7 +155,8 @@ func (c *Conn) receive(p *minimqtt.Packet, step int) error {
 			return err
 		}
 		b = append(b, piece[:n]...)
-		if n, err = p.Parse(b); n > 0 || err != nil {
+		n, err = p.Parse(b)
+		if n > 0 || err != nil {
 			return err
 		}
 	}
@@ -177,7 +179,8 @@ func (c *Conn) Close() {
 // flush writes as much of c.out as the socket accepts.
 func (c *Conn) flush() (err error) {
 	if c.secure != nil {
-		if c.out, err = c.secure.seal(c.out); err != nil {
+		c.out, err = c.secure.seal(c.out)
+		if err != nil {
 			return err
 		}
 	}
@@ -222,7 +225,8 @@ func (c *Conn) read(buf []byte, p *minimqtt.Packet, packet func(*Conn, *minimqtt
 	case n == 0:
 		return errClosed
 	case c.secure != nil:
-		if n, err = c.secure.open(buf[kept:len(buf)-len(raw)], raw[:n]); err != nil {
+		n, err = c.secure.open(buf[kept:len(buf)-len(raw)], raw[:n])
+		if err != nil {
 			return fmt.Errorf("decrypt: %w", err)
 		}
 	}

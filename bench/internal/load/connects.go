@@ -134,7 +134,7 @@ func (c *connecting) canDial() bool {
 
 // done reports whether the last client has been answered or the timeout has expired.
 func (c *connecting) done() bool {
-	return c.stopped && c.pending == 0 || time.Duration(c.at-c.progress) > c.spec.Timeout
+	return (c.stopped && c.pending == 0) || time.Duration(c.at-c.progress) > c.spec.Timeout
 }
 
 func (c *connecting) finish() {

@@ -81,7 +81,8 @@ func (f *flow) connect() error {
 	for i, sub := range f.spec.Subscribers {
 		state := newSubscriber(sub)
 		f.subs = append(f.subs, state)
-		if wanted += sub.Streams; sub.Session != "" {
+		wanted += sub.Streams
+		if sub.Session != "" {
 			returning = append(returning, i)
 			continue
 		}
@@ -130,7 +131,8 @@ func (f *flow) resume(indexes []int) error {
 		dialers.Go(func() {
 			for i := int(next.Add(1)) - 1; i < len(indexes); i = int(next.Add(1)) - 1 {
 				sub := &f.spec.Subscribers[indexes[i]]
-				if conns[i], _, errs[i] = dial(f.broker(sub.Addr), f.spec.TLS, sub.Session, false); errs[i] != nil {
+				conns[i], _, errs[i] = dial(f.broker(sub.Addr), f.spec.TLS, sub.Session, false)
+				if errs[i] != nil {
 					return
 				}
 			}
@@ -270,7 +272,7 @@ func (f *flow) done() bool {
 			inFlight++
 		}
 	}
-	return quiet || !missing && inFlight == 0
+	return quiet || (!missing && inFlight == 0)
 }
 
 // writeOff counts all outstanding deliveries as lost, so that publishers that are blocked by

@@ -19,7 +19,8 @@ func TestMain(m *testing.M) {
 
 func main(m *testing.M) int {
 	var err error
-	if programs, err = os.MkdirTemp("", "bench-test-"); err != nil {
+	programs, err = os.MkdirTemp("", "bench-test-")
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

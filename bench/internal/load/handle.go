@@ -44,7 +44,7 @@ func (f *flow) message(c *Conn, p *minimqtt.Packet) {
 	}
 	pay, ok := minimqtt.ReadPayload(p.Payload)
 	seq := c.sub.sequenceOf(pay.Stream)
-	if !ok || seq == nil || f.spec.Expect == 0 && pay.Mark != byte(f.mark) {
+	if !ok || seq == nil || (f.spec.Expect == 0 && pay.Mark != byte(f.mark)) {
 		f.result.Damaged++
 		return
 	}
@@ -63,7 +63,7 @@ func (f *flow) message(c *Conn, p *minimqtt.Packet) {
 		f.result.Lost += missed
 	}
 	f.received++
-	if f.begin == 0 || f.measured && f.spec.Rate == 0 {
+	if f.begin == 0 || (f.measured && f.spec.Rate == 0) {
 		return
 	}
 	if !f.measured {

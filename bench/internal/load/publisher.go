@@ -48,7 +48,8 @@ func (p *publisher) publish(qos byte, at int64) {
 		id = p.takePacketID(at)
 	}
 	s := &p.streams[p.next]
-	if p.next++; p.next == len(p.streams) {
+	p.next++
+	if p.next == len(p.streams) {
 		p.next = 0
 	}
 	p.conn.out = s.template.Append(p.conn.out, id, s.sent, at)
@@ -57,7 +58,8 @@ func (p *publisher) publish(qos byte, at int64) {
 
 func (p *publisher) takePacketID(at int64) uint16 {
 	id := p.free[p.head]
-	if p.head++; p.head == len(p.free) {
+	p.head++
+	if p.head == len(p.free) {
 		p.head = 0
 	}
 	p.n--

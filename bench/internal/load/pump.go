@@ -17,7 +17,8 @@ func (f *flow) pump() (more bool, err error) {
 	}
 	for range f.pubs {
 		p := f.pubs[f.turn]
-		if f.turn++; f.turn == len(f.pubs) {
+		f.turn++
+		if f.turn == len(f.pubs) {
 			f.turn = 0
 		}
 		if !p.canSend(f.spec.QoS) {
@@ -28,7 +29,7 @@ func (f *flow) pump() (more bool, err error) {
 		if err := f.flush(p.conn); err != nil {
 			return false, err
 		}
-		more = more || n == share && allowed > 0 && p.canSend(f.spec.QoS)
+		more = more || (n == share && allowed > 0 && p.canSend(f.spec.QoS))
 		if allowed == 0 {
 			break
 		}

@@ -103,7 +103,8 @@ func (l *segmentsLog) appendGroup(tb testing.TB, group []store.Message) {
 		l.s.Append(&group[i], l.done, 0)
 	}
 	l.wait(tb)
-	if l.inFlight = len(group); l.inFlight == 1 {
+	l.inFlight = len(group)
+	if l.inFlight == 1 {
 		l.wait(tb)
 	}
 }

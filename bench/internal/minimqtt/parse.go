@@ -43,7 +43,8 @@ func (p *Packet) Parse(b []byte) (int, error) {
 		}
 		p.Session, p.Code = body[0]&1 == 1, body[1]
 	case SUBACK:
-		if err = p.ack(body); err == nil {
+		err = p.ack(body)
+		if err == nil {
 			for _, c := range body[2:] {
 				p.Code = max(p.Code, c)
 			}

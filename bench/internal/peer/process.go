@@ -87,11 +87,13 @@ func (p *Process) prepare(k Kind, programs string) error {
 	s := site{programs: programs, dir: p.DataDir(), port: fmt.Sprint(port)}
 	if k.tls {
 		s.cert, s.key = filepath.Join(p.dir, "cert.pem"), filepath.Join(p.dir, "key.pem")
-		if p.TLS, err = writeCertificate(s.cert, s.key); err != nil {
+		p.TLS, err = writeCertificate(s.cert, s.key)
+		if err != nil {
 			return err
 		}
 	}
-	if p.args, err = k.args(s); err != nil || !k.metrics {
+	p.args, err = k.args(s)
+	if err != nil || !k.metrics {
 		return err
 	}
 	port, err = freePort()

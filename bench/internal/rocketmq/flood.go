@@ -165,7 +165,8 @@ func (s *slot) encode() (err error) {
 			s.req.Body, s.req.Properties = m.body, string(s.prop)
 			return nil
 		}
-		if s.body, err = message.AppendBatchEntry(s.body, 0, m.body, s.prop); err != nil {
+		s.body, err = message.AppendBatchEntry(s.body, 0, m.body, s.prop)
+		if err != nil {
 			return err
 		}
 	}

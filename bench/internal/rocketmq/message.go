@@ -99,7 +99,8 @@ func (c *Cluster) stored(ctx context.Context, client *remoting.Client, queue int
 		}
 		for rest := res.Body; len(rest) > 0; {
 			var m message.Message
-			if m, rest, err = message.Decode(rest); err != nil {
+			m, rest, err = message.Decode(rest)
+			if err != nil {
 				return nil, err
 			}
 			all = append(all, m)

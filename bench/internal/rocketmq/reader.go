@@ -52,7 +52,8 @@ func (r *reader) decodeAnswer(body []byte) error {
 	for len(body) > 0 {
 		var m message.Message
 		var err error
-		if m, body, err = message.Decode(body); err != nil {
+		m, body, err = message.Decode(body)
+		if err != nil {
 			return err
 		}
 		p, ok := minimqtt.ReadPayload(m.Body)

@@ -79,11 +79,13 @@ func (c *Cluster) Tail(spec Tail) (*TailResult, error) {
 		complete: make(chan struct{}), arrival: make(chan struct{}, 1),
 	}
 	var err error
-	if t.sender, err = c.client(); err != nil {
+	t.sender, err = c.client()
+	if err != nil {
 		return nil, err
 	}
 	defer t.sender.Close()
-	if t.puller, err = c.client(); err != nil {
+	t.puller, err = c.client()
+	if err != nil {
 		return nil, err
 	}
 	defer t.puller.Close()
@@ -207,8 +209,11 @@ func (t *tail) answered(at int64, err error) {
 	defer t.mu.Unlock()
 	if err != nil {
 		t.refused++
-	} else if t.acked++; t.isMeasuredLocked(at) {
-		t.result.Ack.Add(time.Duration(t.now() - at))
+	} else {
+		t.acked++
+		if t.isMeasuredLocked(at) {
+			t.result.Ack.Add(time.Duration(t.now() - at))
+		}
 	}
 	t.checkCompleteLocked()
 }

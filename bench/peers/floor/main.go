@@ -227,7 +227,8 @@ func (f *floor) flush() {
 		if c.fd >= 0 {
 			n, _ = syscall.Write(c.fd, c.out) // a broken socket is closed by the next read
 		}
-		if c.out = append(c.out[:0], c.out[max(n, 0):]...); len(c.out) > 0 {
+		c.out = append(c.out[:0], c.out[max(n, 0):]...)
+		if len(c.out) > 0 {
 			full = append(full, c)
 		}
 	}

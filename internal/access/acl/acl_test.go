@@ -278,14 +278,14 @@ func TestSubscribeAgreesWithTopics(t *testing.T) {
 		for range 30 {
 			n := name("a", "b", "c", "u")
 			decision := p.MayRead(n)
-			if topic.Match(f, n) && (!d.Allowed && decision.Allowed || d.Allowed && only == nil && !decision.Allowed ||
-				only != nil && only(n) != decision.Allowed) {
+			if topic.Match(f, n) && ((!d.Allowed && decision.Allowed) || (d.Allowed && only == nil && !decision.Allowed) ||
+				(only != nil && only(n) != decision.Allowed)) {
 				t.Fatalf("%s\nclient %q: filter %s got %+v (checked per topic: %v), but topic %s got %+v",
 					&text, p.client, f, d, only != nil, n, decision)
 			}
 			if s := p.section; s != nil && s.index != nil {
 				i := slices.IndexFunc(s.rules, func(r rule) bool { return r.Actions&Read != 0 && topic.Match(r.Filter, n) })
-				if found := s.find(Read, n); (found == nil) != (i < 0) || found != nil && found.Allow != s.rules[i].Allow {
+				if found := s.find(Read, n); (found == nil) != (i < 0) || (found != nil && found.Allow != s.rules[i].Allow) {
 					t.Fatalf("%s\n%s: the index found %+v, but a linear search found rule %d", &text, n, found, i)
 				}
 			}

@@ -34,7 +34,7 @@ func TestJoiningAGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 		d, only := rules.For(tt.client, "", tt.token).MaySubscribe(tt.filter)
-		got := slices.DeleteFunc([]string{"a", "b"}, func(last string) bool { return !d.Allowed || only != nil && !only("j/"+last) })
+		got := slices.DeleteFunc([]string{"a", "b"}, func(last string) bool { return !d.Allowed || (only != nil && !only("j/"+last)) })
 		if strings.Join(got, "") != tt.want {
 			t.Errorf("%+v: receives %v", tt, got)
 		}

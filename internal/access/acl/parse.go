@@ -112,7 +112,7 @@ func (p *parser) rule(kind, rest, where string) error {
 		return fmt.Errorf("%.80q: consume applies to shared subscriptions: want $share/GROUP/FILTER", e.Filter)
 	}
 	p.rules.count++
-	p.closesGroups = p.closesGroups || !e.Allow && e.isAboutGroups()
+	p.closesGroups = p.closesGroups || (!e.Allow && e.isAboutGroups())
 	p.warn(where, e.Filter, p.suspectRule(kind, e))
 	if kind == "topic" {
 		s := p.rules.users[p.user]

@@ -57,7 +57,8 @@ func (p *Permissions) WithDeniedFilters(filters []string, by string) *Permission
 	if p != nil {
 		next = new(*p)
 	}
-	if next.deniedFilters, next.deniedBy = filters, by; next.unrestricted && len(filters) == 0 {
+	next.deniedFilters, next.deniedBy = filters, by
+	if next.unrestricted && len(filters) == 0 {
 		return nil
 	}
 	return next

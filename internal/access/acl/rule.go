@@ -51,7 +51,8 @@ func newRule(e Entry) rule {
 		r.levels, err = parseLevels(e.Filter)
 	}
 	if err != nil {
-		if r.All = !e.Allow; e.Allow {
+		r.All = !e.Allow
+		if e.Allow {
 			r.Actions = 0
 		}
 	}
@@ -139,11 +140,13 @@ func (r *rule) matchesLevels(name string, p *Permissions) bool {
 		}
 		for _, part := range [...]string{l.before, p.placeholderValue(l.placeholder), l.after} {
 			var ok bool
-			if rest, ok = strings.CutPrefix(rest, part); !ok {
+			rest, ok = strings.CutPrefix(rest, part)
+			if !ok {
 				return false
 			}
 		}
-		if more = rest != ""; more {
+		more = rest != ""
+		if more {
 			if rest[0] != '/' {
 				return false
 			}

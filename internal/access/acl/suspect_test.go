@@ -26,7 +26,7 @@ func TestSuspectLines(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		if got := strings.Join(r.Warnings(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := strings.Join(r.Warnings(), "\n"); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}

@@ -28,7 +28,7 @@ func (b Binding) ClientID(who *Identity, id string, assigned bool) (string, erro
 	switch {
 	case who.OnlyClientID != "" && id != who.OnlyClientID:
 		return "", fmt.Errorf("want %q, as in the password file", who.OnlyClientID)
-	case !b.Enabled() || who.OwnsClientID || user == "" && assigned:
+	case !b.Enabled() || who.OwnsClientID || (user == "" && assigned):
 		return id, nil
 	case user == "":
 		return "", errors.New("an anonymous client must send an empty client ID")

@@ -21,7 +21,8 @@ func findClaim(claims map[string]any, name string) any {
 		return value
 	}
 	for end := len(name); ; {
-		if end = strings.LastIndexByte(name[:end], '.'); end < 0 {
+		end = strings.LastIndexByte(name[:end], '.')
+		if end < 0 {
 			return nil
 		}
 		if inner, ok := claims[name[:end]].(map[string]any); ok {
@@ -37,7 +38,7 @@ func claimMatches(name string, claim any, want string) bool {
 	case string:
 		// Only scopes are lists separated by spaces [RFC 8693, 4.2]. Entra ID calls them scp.
 		isScope := name == "scope" || name == "scp"
-		return claim == want || isScope && slices.Contains(strings.Split(claim, " "), want)
+		return claim == want || (isScope && slices.Contains(strings.Split(claim, " "), want))
 	case bool:
 		return strconv.FormatBool(claim) == want
 	case json.Number:
@@ -70,7 +71,7 @@ func checkKeyIssuer(k *key, claims jwt.MapClaims) error {
 	tenant, _ := claims["tid"].(string)
 	allowed := strings.ReplaceAll(k.issuer, "{tenantid}", tenant)
 	if allowed == "" || allowed == issuer ||
-		tenant != "" && strings.Contains(allowed, "/"+tenant+"/") && strings.HasSuffix(issuer, "/"+tenant+"/") {
+		(tenant != "" && strings.Contains(allowed, "/"+tenant+"/") && strings.HasSuffix(issuer, "/"+tenant+"/")) {
 		return nil
 	}
 	return fmt.Errorf("the key %q only signs for the issuer %s", k.id, k.issuer)

@@ -141,11 +141,11 @@ func FuzzParseRules(f *testing.F) {
 			return
 		}
 		rules, err := ParseRules(fields, &Request{ProxyCommonName: commonName}, "w")
-		if err != nil && rules != nil || len(rules) > maxRules+1 {
+		if (err != nil && rules != nil) || len(rules) > maxRules+1 {
 			t.Fatalf("%d rules, %v", len(rules), err)
 		}
 		for _, r := range rules {
-			if r.All && r.Allow && !isTrue(fields["is_superuser"]) || !r.All && !r.Exact && acl.CheckFilter(r.Filter) != nil {
+			if (r.All && r.Allow && !isTrue(fields["is_superuser"])) || (!r.All && !r.Exact && acl.CheckFilter(r.Filter) != nil) {
 				t.Fatalf("%+v", r)
 			}
 		}

@@ -186,7 +186,7 @@ func withSum(h *hash, b64 *base64.Encoding, parts []string, length int) (*hash, 
 		return nil, errMalformed
 	}
 	sum, err := b64.Strict().DecodeString(parts[1])
-	if err != nil || length != 0 && len(sum) != length || len(sum) < minSum || len(sum) > maxSum {
+	if err != nil || (length != 0 && len(sum) != length) || len(sum) < minSum || len(sum) > maxSum {
 		return nil, errMalformed
 	}
 	h.salt, h.sum = salt, sum

@@ -52,7 +52,7 @@ func (h *hash) matchesSHA256(password []byte) bool {
 // neither a queue nor a cache.
 func (h *hash) isCheap() bool {
 	const mosquittoIterations = 101
-	return h.kind == sha256Hash || h.kind == shaHash || h.kind == pbkdf2Hash && h.iterations <= mosquittoIterations
+	return h.kind == sha256Hash || h.kind == shaHash || (h.kind == pbkdf2Hash && h.iterations <= mosquittoIterations)
 }
 
 // CheckUserHash returns an error unless a UserList may contain text. The error does not quote it.
@@ -75,7 +75,8 @@ func TiedClientID(text string) string {
 
 func cutClientID(text string) (hashText, clientID string, err error) {
 	hashText, quoted, tied := strings.Cut(text, clientIDOption)
-	if clientID, _ = strconv.Unquote(quoted); tied && clientID == "" {
+	clientID, _ = strconv.Unquote(quoted)
+	if tied && clientID == "" {
 		err = errors.New(`want a client ID in double quotes: clientid="pump-7"`)
 	}
 	return hashText, clientID, err
@@ -98,7 +99,7 @@ func parseSHA256(text string) (*hash, error) {
 	saltText, sumText, _ := strings.Cut(text[len(sha256Prefix):], "$")
 	salt, badSalt := base64.RawStdEncoding.DecodeString(saltText)
 	sum, badSum := base64.RawStdEncoding.DecodeString(sumText)
-	if badSalt != nil || badSum != nil || len(sum) != sha256.Size && (len(sum) != generatedSum || len(salt) > 0) {
+	if badSalt != nil || badSum != nil || (len(sum) != sha256.Size && (len(sum) != generatedSum || len(salt) > 0)) {
 		return nil, errMalformed
 	}
 	return &hash{kind: sha256Hash, salt: salt, sum: sum}, nil

@@ -144,8 +144,8 @@ func parseJWK(raw json.RawMessage) *key {
 		jwkset.JWKMarshal
 		Issuer string `json:"issuer"`
 	}
-	if json.Unmarshal(raw, &m) != nil || m.USE != "" && m.USE != jwkset.UseSig ||
-		m.KEYOPS != nil && !slices.Contains(m.KEYOPS, jwkset.KeyOpsVerify) {
+	if json.Unmarshal(raw, &m) != nil || (m.USE != "" && m.USE != jwkset.UseSig) ||
+		(m.KEYOPS != nil && !slices.Contains(m.KEYOPS, jwkset.KeyOpsVerify)) {
 		return nil
 	}
 	m.X5U, m.X5C, m.X5T, m.X5TS256 = "", nil, "", "" // these fields only duplicate the key

@@ -193,7 +193,8 @@ func TestSetPassword(t *testing.T) {
 		if _, had := want[name]; had != found {
 			t.Fatalf("seed %d: found = %v for this file:\n%s", seed, found, file)
 		}
-		if delete(want, name); hash != "" {
+		delete(want, name)
+		if hash != "" {
 			want[name] = hash
 		}
 		file = next

@@ -69,9 +69,12 @@ func (r *Revoked) add(der []byte, cas []*x509.Certificate) error {
 		}
 		if ca.KeyUsage != 0 && ca.KeyUsage&x509.KeyUsageCRLSign == 0 {
 			err = fmt.Errorf("the CRL of %s: the CA's key usage does not include cRLSign", list.Issuer)
-		} else if err = ca.CheckCRLSignature(crl); err == nil {
-			issuer = ca
-			break
+		} else {
+			err = ca.CheckCRLSignature(crl)
+			if err == nil {
+				issuer = ca
+				break
+			}
 		}
 	}
 	if issuer == nil {

@@ -48,7 +48,7 @@ func ParseRules(fields map[string]any, client *Request, where string) ([]acl.Ent
 func isTrue(value any) bool {
 	text := fmt.Sprint(value)
 	n, err := strconv.ParseInt(text, 10, 64)
-	return text == "true" || err == nil && n >= 1
+	return text == "true" || (err == nil && n >= 1)
 }
 
 type ruleParser struct {
@@ -176,9 +176,11 @@ func (p *ruleParser) add(allow bool, action acl.Action, filters []any) error {
 	for _, value := range filters {
 		text, _ := value.(string)
 		e := acl.Entry{Allow: allow, Actions: action, Source: p.where}
-		if e.Filter, e.Exact = strings.CutPrefix(text, "eq "); !e.Exact {
+		e.Filter, e.Exact = strings.CutPrefix(text, "eq ")
+		if !e.Exact {
 			var err error
-			if e.Filter, err = p.expand(text); err != nil {
+			e.Filter, err = p.expand(text)
+			if err != nil {
 				return fmt.Errorf("%.200q: %w", text, err)
 			}
 		}

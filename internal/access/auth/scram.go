@@ -42,7 +42,8 @@ func HashScram(password string, iterations int) (string, error) {
 func scramKeys(password, salt []byte, iterations int) (scram.StoredCredentials, error) {
 	client, err := scram.SHA256.NewClient("", string(password), "")
 	if err != nil {
-		if client, err = scram.SHA256.NewClientUnprepped("", string(password), ""); err != nil {
+		client, err = scram.SHA256.NewClientUnprepped("", string(password), "")
+		if err != nil {
 			return scram.StoredCredentials{}, err
 		}
 	}
@@ -65,7 +66,8 @@ func parseScram(s string) (*hash, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.serverKey, err = base64.StdEncoding.Strict().DecodeString(server); err != nil || len(h.serverKey) != sha256.Size {
+	h.serverKey, err = base64.StdEncoding.Strict().DecodeString(server)
+	if err != nil || len(h.serverKey) != sha256.Size {
 		return nil, errMalformed
 	}
 	return h, nil
@@ -108,7 +110,8 @@ func beginScram(method string, r *Request, nonce func() string, methods ...passw
 		decoy := methods[0].scramDecoy(name)
 		if i := slices.IndexFunc(methods, func(m passwordMethod) bool { return m.Has(name) }); i >= 0 {
 			var h *hash
-			if h, e.who, e.result = methods[i].scramUser(name); h != nil {
+			h, e.who, e.result = methods[i].scramUser(name)
+			if h != nil {
 				return h.credentials(), nil
 			}
 		}
@@ -165,7 +168,7 @@ func (e *scramExchange) Step(data []byte) (answer []byte, who Identity, result R
 	case err == nil && !e.conversation.Done():
 		return []byte(reply), who, Continues
 	case err == nil && e.conversation.Valid() && e.result == Allowed:
-		if e.hasConnectName && e.connectName != e.name || e.conversation.AuthzID() != "" && e.conversation.AuthzID() != e.name {
+		if (e.hasConnectName && e.connectName != e.name) || (e.conversation.AuthzID() != "" && e.conversation.AuthzID() != e.name) {
 			who.Err = errors.New("the user name in the CONNECT or the SCRAM authzid differs from the SCRAM user")
 			return nil, who, WrongProof
 		}

@@ -41,7 +41,8 @@ func scramLogin(t *testing.T, x Exchanger, r *Request, name, password, as string
 	conversation, e := client.NewConversation(), x.Begin(ScramSHA256, r)
 	next := ""
 	for result = Continues; result == Continues; {
-		if next, err = conversation.Step(next); err != nil {
+		next, err = conversation.Step(next)
+		if err != nil {
 			t.Fatal(err)
 		}
 		var answer []byte
@@ -85,7 +86,7 @@ func TestScram(t *testing.T) {
 		} {
 			challenge, who, result := scramLogin(t, NewTrust().Wrap(chain).(Exchanger), request("c", tt.connect),
 				tt.name, tt.password, tt.as)
-			if result != tt.want || who.Principal != "" != (result == Allowed) || result != Allowed && who.ClaimedUser != tt.name {
+			if result != tt.want || who.Principal != "" != (result == Allowed) || (result != Allowed && who.ClaimedUser != tt.name) {
 				t.Errorf("%+v: %v, %+v", tt, result, who)
 			}
 			if result.Reason() != BadCredentials.Reason() && result != Allowed {

@@ -126,7 +126,7 @@ func (t *Token) identify(r *Request, claims jwt.MapClaims) (who Identity, err er
 // expand returns Value with the client's values substituted. ok is false if a placeholder would be
 // empty.
 func (c Claim) expand(r *Request) (value string, ok bool) {
-	if strings.Contains(c.Value, "${username}") && r.Username == "" || strings.Contains(c.Value, "${clientid}") && r.ClientID == "" {
+	if (strings.Contains(c.Value, "${username}") && r.Username == "") || (strings.Contains(c.Value, "${clientid}") && r.ClientID == "") {
 		return "", false
 	}
 	return strings.NewReplacer("${clientid}", r.ClientID, "${username}", r.Username).Replace(c.Value), true

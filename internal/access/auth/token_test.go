@@ -92,7 +92,8 @@ func TestToken(t *testing.T) {
 	good := func(change ...any) jwt.MapClaims {
 		c := jwt.MapClaims{"sub": "alice", "aud": []string{"other", "mqtt"}, "device": "c1", "exp": in(time.Hour)}
 		for i := 0; i < len(change); i += 2 {
-			if c[change[i].(string)] = change[i+1]; change[i+1] == nil {
+			c[change[i].(string)] = change[i+1]
+			if change[i+1] == nil {
 				delete(c, change[i].(string))
 			}
 		}
@@ -143,7 +144,7 @@ func TestToken(t *testing.T) {
 			t.Errorf("%s: %v, %+v", name, result, who)
 		}
 		if result != Allowed {
-			if who.Err == nil || len(tt.token) > 20 && strings.Contains(who.Err.Error(), tt.token[len(tt.token)-10:]) {
+			if who.Err == nil || (len(tt.token) > 20 && strings.Contains(who.Err.Error(), tt.token[len(tt.token)-10:])) {
 				t.Errorf("%s: the error is missing or leaks the token: %v", name, who.Err)
 			}
 			continue

@@ -87,7 +87,7 @@ func (u *Users) match(r *Request, hashes []string, own bool) (text string, resul
 	for i, text := range hashes {
 		switch h, err := parseUserHash(text); {
 		case err != nil:
-		case r.HasPassword && (h.isCheap() && h.matches(r.Password) || !h.isCheap() && u.isCached(r, i, text)):
+		case r.HasPassword && ((h.isCheap() && h.matches(r.Password)) || (!h.isCheap() && u.isCached(r, i, text))):
 			return text, Allowed
 		case !h.isCheap():
 			slow = append(slow, i)
@@ -99,12 +99,14 @@ func (u *Users) match(r *Request, hashes []string, own bool) (text string, resul
 	result = u.limited(r, func() bool {
 		// A burst of logins by one user has queued before the first of them filled the cache.
 		for _, i := range slow {
-			if text = hashes[i]; u.isCached(r, i, text) {
+			text = hashes[i]
+			if u.isCached(r, i, text) {
 				return true
 			}
 		}
 		for _, i := range slow {
-			if text = hashes[i]; MatchesUserHash(text, r.Password) {
+			text = hashes[i]
+			if MatchesUserHash(text, r.Password) {
 				if own {
 					u.cache(r, i, text)
 				}

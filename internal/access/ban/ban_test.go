@@ -87,7 +87,8 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%+v: %+v", tt, got)
 		}
 	}
-	if n.advance(time.Minute); n.Check("", "bob", netip.Addr{}) != nil || n.Count() != 5 {
+	n.advance(time.Minute)
+	if n.Check("", "bob", netip.Addr{}) != nil || n.Count() != 5 {
 		t.Error("a ban is still active after its expiry")
 	}
 	for _, bad := range []Key{
@@ -121,7 +122,8 @@ func TestJournal(t *testing.T) {
 	n.advance(time.Second)
 	testutil.Must(t, n.Sweep())
 	n.ban(Client, "after compaction", 0)
-	if n.restart(); n.Count() != 4 || n.lines() != 5 {
+	n.restart()
+	if n.Count() != 4 || n.lines() != 5 {
 		t.Errorf("%d bans in %d lines", n.Count(), n.lines())
 	}
 
@@ -138,11 +140,12 @@ func TestNodesConverge(t *testing.T) {
 	var notes [][]byte
 	for range 200 {
 		n, key := nodes[random.IntN(len(nodes))], Key{Client, fmt.Sprint(random.IntN(8))}
-		switch n.advance(time.Duration(random.IntN(3)) * time.Millisecond); random.IntN(4) {
+		n.advance(time.Duration(random.IntN(3)) * time.Millisecond)
+		switch random.IntN(4) {
 		case 0:
 			n.ban(key.Kind, key.Value, time.Duration(random.IntN(2))*time.Hour)
 		case 1:
-			if err := n.Lift(key); err != nil && !errors.Is(err, ErrNotFound) || n.bansClient(key.Value) {
+			if err := n.Lift(key); (err != nil && !errors.Is(err, ErrNotFound)) || n.bansClient(key.Value) {
 				t.Fatalf("lifting %v: %v", key, err)
 			}
 		case 2:
@@ -168,7 +171,8 @@ func TestNodesConverge(t *testing.T) {
 		if len(n.unshared(1)) == 0 {
 			t.Error("entries that RocketMQ is about to delete are not rewritten")
 		}
-		if n.Lost("a"); len(n.unshared(0)) == 0 {
+		n.Lost("a")
+		if len(n.unshared(0)) == 0 {
 			t.Error("lost entries are not rewritten")
 		}
 	}
@@ -184,11 +188,13 @@ func TestStaleVersionDoesNotRestoreBan(t *testing.T) {
 	n.ban(Client, "shortened", time.Minute)
 	n.advance(tombstoneTime - time.Hour)
 	testutil.Must(t, n.Sweep())
-	if n.Merge("a", old, 1); n.Count() != 0 {
+	n.Merge("a", old, 1)
+	if n.Count() != 0 {
 		t.Errorf("%d bans", n.Count())
 	}
 	n.advance(time.Hour)
-	if testutil.Must(t, n.Sweep()); n.Len() != 0 {
+	testutil.Must(t, n.Sweep())
+	if n.Len() != 0 {
 		t.Errorf("%d tombstones are kept forever", n.Len())
 	}
 }
@@ -211,7 +217,8 @@ func TestFlapping(t *testing.T) {
 	if n.bansClient("steady") || !n.bansClient("flapping") {
 		t.Error("the wrong client is banned")
 	}
-	if n.advance(5 * time.Minute); n.bansClient("flapping") || !n.bansClient("stolen") {
+	n.advance(5 * time.Minute)
+	if n.bansClient("flapping") || !n.bansClient("stolen") {
 		t.Error("the wrong ban has ended")
 	}
 }
@@ -233,7 +240,8 @@ func FuzzMerge(f *testing.F) {
 		n := newNode(t)
 		n.Merge("a", note, 1)
 		before := n.Count()
-		if n.restart(); n.Count() != before {
+		n.restart()
+		if n.Count() != before {
 			t.Errorf("%d bans became %d", before, n.Count())
 		}
 	})
@@ -264,7 +272,8 @@ func TestJournalRecovers(t *testing.T) {
 	}
 	testutil.Must(t, os.Remove(n.path))
 	n.ban(Client, "stored", 0)
-	if n.restart(); n.Count() != 1 || n.Check("stored", "", netip.Addr{}) == nil {
+	n.restart()
+	if n.Count() != 1 || n.Check("stored", "", netip.Addr{}) == nil {
 		t.Errorf("%d bans after a restart, want only the second one", n.Count())
 	}
 }

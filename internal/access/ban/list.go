@@ -130,7 +130,8 @@ func (l *List) index(old, b *Ban) {
 		network, _ := ParseNetwork(key.Value) // NewKey has validated it
 		l.mu.Lock()
 		before := len(l.networks)
-		if l.networks[network] = b; b == nil {
+		l.networks[network] = b
+		if b == nil {
 			delete(l.networks, network)
 		}
 		l.lengths[network.Bits()] += len(l.networks) - before

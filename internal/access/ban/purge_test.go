@@ -25,7 +25,8 @@ func TestPurgeOutlivesRestartsAndOlderNodes(t *testing.T) {
 	if !l.Merge("a", []byte(withoutPurge+"}\n"), 2000) || !l.Purges("c", "intruder") || l.Purges("c", "ann") || len(l.PurgeTargets()) != 1 {
 		t.Errorf("the targets are %v", l.PurgeTargets())
 	}
-	if testutil.Must(t, l.Lift(Key{User, "intruder"})); l.Purges("c", "intruder") || len(l.PurgeTargets()) != 0 {
+	testutil.Must(t, l.Lift(Key{User, "intruder"}))
+	if l.Purges("c", "intruder") || len(l.PurgeTargets()) != 0 {
 		t.Error("the purge has outlived its ban")
 	}
 	if _, err := l.AddWithPurge(Key{Address, "10.0.0.1"}, "", "", 0); !errors.Is(err, ErrInvalid) {

@@ -60,7 +60,8 @@ func (c *cache) put(k cacheKey, a Answer) Answer {
 		return a
 	}
 	now := time.Now()
-	if a.Until = now.Add(c.ttl); !a.Expires.IsZero() && a.Expires.Before(a.Until) {
+	a.Until = now.Add(c.ttl)
+	if !a.Expires.IsZero() && a.Expires.Before(a.Until) {
 		a.Until = a.Expires
 	}
 	c.mu.Lock()
@@ -95,7 +96,8 @@ func (c *cache) clear() {
 func (c *cache) evictLocked(now time.Time) {
 	sampled := 0
 	for k, a := range c.answers {
-		if sampled++; sampled == 10 || !now.Before(a.Until) {
+		sampled++
+		if sampled == 10 || !now.Before(a.Until) {
 			delete(c.answers, k)
 			return
 		}

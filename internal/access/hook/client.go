@@ -104,7 +104,8 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 	var a Answer
 	resp, err := c.send(ctx, q, req)
 	advisor := c.advisor
-	if advisor.urlKey = q.endpoint.key; err == nil {
+	advisor.urlKey = q.endpoint.key
+	if err == nil {
 		a, err = q.endpoint.decode(resp)
 		a, err = advisor.explain(q.endpoint, resp, a, err)
 	} else {

@@ -164,7 +164,8 @@ func TestCache(t *testing.T) {
 		allowed  bool
 		requests int
 	}{{reply{status: 429}, false, false, 1}, {deny, false, false, 1}, {allow, false, false, 0}, {allow, true, true, 1}} {
-		if s.set("", tt.reply); tt.forget {
+		s.set("", tt.reply)
+		if tt.forget {
 			p.ClearCache()
 		}
 		if got, _ := p.Authorize(t.Context(), q); got.Allowed != tt.allowed || len(s.take()) != tt.requests {
@@ -296,7 +297,8 @@ func TestFairLimiter(t *testing.T) {
 				if err != nil {
 					return
 				}
-				if served.Add(1); inFlight.Add(1) > slots {
+				served.Add(1)
+				if inFlight.Add(1) > slots {
 					t.Error("too many requests are in flight")
 				}
 				<-time.After(time.Second)

@@ -148,7 +148,8 @@ func TestRequests(t *testing.T) {
 			}
 			client := connectAs("u", "p")
 			who, result := newLogin(t, o).Authenticate(client)
-			if expect(tt.login); result != auth.Allowed {
+			expect(tt.login)
+			if result != auth.Allowed {
 				t.Fatalf("%v, %v", result, who.Err)
 			}
 			client.Tags = who.Tags
@@ -356,7 +357,7 @@ func isListedAllow(preset, answer string, r reply) bool {
 	isObject := strings.HasPrefix(text, "{") && json.Unmarshal([]byte(text), &object) == nil
 	has := func(name string, value any) (found bool) {
 		for key, v := range object {
-			found = found || strings.EqualFold(key, name) && v == value
+			found = found || (strings.EqualFold(key, name) && v == value)
 		}
 		return found
 	}
@@ -366,7 +367,7 @@ func isListedAllow(preset, answer string, r reply) bool {
 	changes, _ := object["modifiers"].(map[string]any)
 	mountpoint, _ := object["mountpoint"].(string)
 	if r.status/100 != 2 ||
-		r.status != 204 && (saysNo || len(changes) > 0 || mountpoint != "" || strings.HasPrefix(text, "{") && !isObject) {
+		(r.status != 204 && (saysNo || len(changes) > 0 || mountpoint != "" || (strings.HasPrefix(text, "{") && !isObject))) {
 		return false
 	}
 	saysAllow := bare == "allow" || strings.HasPrefix(bare, "allow ")
@@ -377,7 +378,7 @@ func isListedAllow(preset, answer string, r reply) bool {
 	case answer == AnswerStatus:
 		return true
 	case preset == EMQX5:
-		return r.status == 204 || r.status == 200 && (object["result"] == "allow" || strings.Contains(text, "result=allow"))
+		return r.status == 204 || (r.status == 200 && (object["result"] == "allow" || strings.Contains(text, "result=allow")))
 	case preset == GoAuth && answer == AnswerText:
 		return text == "ok"
 	case preset == GoAuth && answer == AnswerJSON:
@@ -407,7 +408,8 @@ func checkOnlyListedAllows(t *testing.T, r reply) (allows int) {
 			if a.Decision != Allow {
 				continue
 			}
-			if allows++; err != nil || !isListedAllow(p.preset, p.answer, r) {
+			allows++
+			if err != nil || !isListedAllow(p.preset, p.answer, r) {
 				t.Fatalf("%v allows %d %q (error: %v)", p, r.status, r.body, err)
 			}
 		}

@@ -66,15 +66,18 @@ func newEndpoint(o *Options, s endpointSpec, decode decoder) (*endpoint, error) 
 		query, body, e.isJSON = strings.TrimPrefix(query+"&"+form, "&"), "", false
 	}
 	if e.method == "" {
-		if e.method = http.MethodPost; body == "" {
+		e.method = http.MethodPost
+		if body == "" {
 			e.method = http.MethodGet
 		}
 	}
 	var err error
-	if e.query, err = parseTemplate(query, s.names); err != nil {
+	e.query, err = parseTemplate(query, s.names)
+	if err != nil {
 		return nil, err
 	}
-	if e.body, err = parseTemplate(body, s.names); err != nil {
+	e.body, err = parseTemplate(body, s.names)
+	if err != nil {
 		return nil, err
 	}
 	if e.isJSON && !e.body.isValidJSON() {

@@ -42,13 +42,15 @@ func NewLogin(o Options) (*Login, error) {
 	if o.Preset == VerneMQ {
 		spec.headers = slices.Concat(spec.headers, []string{"vernemq-hook: auth_on_register"})
 	}
-	if l.user, err = newEndpoint(&o, spec, p.decode); err != nil {
+	l.user, err = newEndpoint(&o, spec, p.decode)
+	if err != nil {
 		return nil, err
 	}
 	l.user.isLogin = true
 	if o.VhostURL != "" {
 		spec.key, spec.url, spec.body = "httpVhostUrl", o.VhostURL, rabbitVhost
-		if l.vhost, err = newEndpoint(&o, spec, p.decode); err != nil {
+		l.vhost, err = newEndpoint(&o, spec, p.decode)
+		if err != nil {
 			return nil, fmt.Errorf("httpVhostUrl: %w", err)
 		}
 	}
@@ -57,7 +59,8 @@ func NewLogin(o Options) (*Login, error) {
 			return nil, fmt.Errorf("httpSuperuserUrl: the %s protocol has no superuser request", o.Preset)
 		}
 		spec.key, spec.url, spec.body = "httpSuperuserUrl", o.SuperuserURL, *cmp.Or(o.SuperuserBody, &p.superuser)
-		if l.superuser, err = newEndpoint(&o, spec, p.decode); err != nil {
+		l.superuser, err = newEndpoint(&o, spec, p.decode)
+		if err != nil {
 			return nil, fmt.Errorf("httpSuperuserUrl: %w", err)
 		}
 	}
@@ -89,7 +92,8 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 		return auth.Identity{Err: a.Reason}, auth.HookDenied
 	}
 	who, where := auth.Identity{Principal: r.Username, Expires: a.Expires, Tags: a.Tags}, "HTTP login of "+r.Username
-	if who.Rules, err = auth.ParseRules(a.Fields, r, where); err != nil {
+	who.Rules, err = auth.ParseRules(a.Fields, r, where)
+	if err != nil {
 		return auth.Identity{Err: err}, auth.HookUnavailable
 	}
 	// If the superuser request fails, the client is told to try again. If it were connected with
@@ -136,7 +140,8 @@ func (l *Login) askSuperuser(ctx context.Context, q call) (bool, error) {
 // recheckSuperuser returns a Recheck that repeats only the superuser request. It keeps the password
 // in memory only if that request needs it.
 func (l *Login) recheckSuperuser(q call) *auth.Recheck {
-	if q.fresh = true; !l.superuser.uses("password") {
+	q.fresh = true
+	if !l.superuser.uses("password") {
 		maps.DeleteFunc(q.values, func(name, _ string) bool { return strings.HasPrefix(name, "password") })
 	}
 	return &auth.Recheck{Interval: superuserRecheck, Check: func(ctx context.Context) (bool, error) { return l.askSuperuser(ctx, q) }}

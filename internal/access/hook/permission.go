@@ -43,17 +43,20 @@ func NewPermissions(o Options) (*Permissions, error) {
 		}
 		return newEndpoint(&o, spec, preset.decode)
 	}
-	if p.publish, err = forAction(preset.publish, "auth_on_publish"); err != nil {
+	p.publish, err = forAction(preset.publish, "auth_on_publish")
+	if err != nil {
 		return nil, err
 	}
-	if p.subscribe, err = forAction(preset.subscribe, "auth_on_subscribe"); err != nil {
+	p.subscribe, err = forAction(preset.subscribe, "auth_on_subscribe")
+	if err != nil {
 		return nil, err
 	}
 	// A server that gets the group in a field of its own expects the filter without it.
 	p.wholeFilter = passesSharePrefix(o.Preset) && !p.subscribe.uses("share_group")
 	if o.ResourceURL != "" {
 		spec := endpointSpec{"httpResourceUrl", o.ResourceURL, rabbitResource, o.ACL.Headers, append(aclNames(), "resource", "name")}
-		if p.resource, err = newEndpoint(&o, spec, preset.decode); err != nil {
+		p.resource, err = newEndpoint(&o, spec, preset.decode)
+		if err != nil {
 			return nil, fmt.Errorf("httpResourceUrl: %w", err)
 		}
 	}

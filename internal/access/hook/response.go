@@ -110,13 +110,14 @@ func (r *response) read() *body {
 	switch {
 	case b.isJSON():
 		b.fields, ok = parseObject(b.text)
-	case strings.HasPrefix(b.text, "result=") || r.mediaType == mediaForm && strings.Contains(b.text, "="):
+	case strings.HasPrefix(b.text, "result=") || (r.mediaType == mediaForm && strings.Contains(b.text, "=")):
 		b.fields, ok = parseForm(b.text)
 	default:
 		b.meaning = meaningOfText(b.text)
 		return b
 	}
-	if b.meaning = garbled; ok {
+	b.meaning = garbled
+	if ok {
 		b.meaning = meaningOfFields(b.fields)
 	}
 	return b
@@ -202,7 +203,7 @@ func meaningOfFields(fields map[string]any) (m meaning) {
 				m = max(m, denies)
 			}
 		case "error":
-			hasError = hasError || !isEmpty(value) && value != false && value != json.Number("0")
+			hasError = hasError || (!isEmpty(value) && value != false && value != json.Number("0"))
 		}
 	}
 	if m == silent && hasError {

@@ -87,7 +87,8 @@ func (l *List[K, E]) Apply(entries []E) {
 func (l *List[K, E]) markUnsaved(slots ...int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.unsaved = append(l.unsaved, slots...); len(l.unsaved) > 2*len(l.entries) {
+	l.unsaved = append(l.unsaved, slots...)
+	if len(l.unsaved) > 2*len(l.entries) {
 		slices.Sort(l.unsaved)
 		l.unsaved = slices.Compact(l.unsaved)
 	}
@@ -144,7 +145,8 @@ func sizeOf(lines iter.Seq[string]) (bytes int64) {
 func (l *List[K, E]) Sweep(slack int) error {
 	l.write.Lock()
 	defer l.write.Unlock()
-	if l.forgetObsolete(); l.journal.lines <= l.Len()+slack {
+	l.forgetObsolete()
+	if l.journal.lines <= l.Len()+slack {
 		return nil
 	}
 	lines := l.lines(l.All())

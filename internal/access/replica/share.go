@@ -21,7 +21,8 @@ func (l *List[K, E]) Notes(entries iter.Seq[E]) iter.Seq[[]byte] {
 			if l.isObsolete(e) {
 				continue
 			}
-			if note = append(append(note, l.schema.Encode(e)...), '\n'); len(note) >= maxNote {
+			note = append(append(note, l.schema.Encode(e)...), '\n')
+			if len(note) >= maxNote {
 				if !yield(note) {
 					return
 				}
@@ -55,12 +56,12 @@ func (l *List[K, E]) Merge(broker string, note []byte, storedAt int64) (whole bo
 	for line := range bytes.Lines(note) {
 		e, ok := l.schema.Parse(bytes.TrimSuffix(line, []byte("\n")))
 		isNew := ok && l.Get(l.schema.Key(e)) == none
-		if !ok || isNew && l.Len() >= l.schema.MaxMerged {
+		if !ok || (isNew && l.Len() >= l.schema.MaxMerged) {
 			whole = false
 			continue
 		}
 		order := l.order(e)
-		if order < 0 || isNew && l.isObsolete(e) {
+		if order < 0 || (isNew && l.isObsolete(e)) {
 			continue
 		}
 		if order > 0 {

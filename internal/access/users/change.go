@@ -157,9 +157,11 @@ func (e entry) clientIDOption() string {
 func (l *List) decide(d *draft, now int64, current bool) (entry, error) {
 	old := d.began.fields()
 	next := old.next(d.Name, now)
-	switch next.hash = d.Hash; {
+	next.hash = d.Hash
+	switch {
 	case old.hash == d.Hash:
-		if d.Outcome, next.old = Unchanged, l.stillValid(old.old); current {
+		d.Outcome, next.old = Unchanged, l.stillValid(old.old)
+		if current {
 			return "", nil
 		}
 	case old.hash != "":

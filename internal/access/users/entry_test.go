@@ -44,7 +44,7 @@ func TestDamage(t *testing.T) {
 		testutil.Must(t, Repair(n.options.Path, data))
 		n.restart()
 		inName := i >= tombstone && i <= tombstone+len("stolen")
-		if n.Hashes("stolen") != nil && !inName || n.Hashes("00:1a") == nil && i > strings.Index(sample, "\n") {
+		if (n.Hashes("stolen") != nil && !inName) || (n.Hashes("00:1a") == nil && i > strings.Index(sample, "\n")) {
 			t.Errorf("byte %d: the list is %q", i, slices.Collect(n.All()))
 		}
 	}

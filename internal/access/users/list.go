@@ -166,13 +166,15 @@ func (l *List) Page(contains, after string, limit int) (page []User, more bool) 
 	var first []entry
 	var beyond entry // the least entry that is known not to fit
 	trim := func() {
-		if slices.Sort(first); len(first) > limit {
+		slices.Sort(first)
+		if len(first) > limit {
 			first, beyond = first[:limit], first[limit]
 		}
 	}
 	for e := range l.All() {
 		if name := e.name(); name > after && (beyond == "" || e < beyond) && strings.Contains(name, contains) && e.isLive() {
-			if first = append(first, e); len(first) > 2*limit {
+			first = append(first, e)
+			if len(first) > 2*limit {
 				trim()
 			}
 		}
@@ -194,7 +196,8 @@ func (l *List) Save() error { return l.List.Save(replica.Synced) }
 func (l *List) Sweep() error {
 	const linesPerSweep = 1000
 	slack := l.Len()
-	if l.sweeps++; l.sweeps*linesPerSweep >= l.Len() {
+	l.sweeps++
+	if l.sweeps*linesPerSweep >= l.Len() {
 		l.sweeps, slack = 0, 0
 	}
 	return l.List.Sweep(slack)

@@ -100,10 +100,12 @@ func TestRotation(t *testing.T) {
 		t.Error("the same password has changed something")
 	}
 	n.now = n.now.Add(59 * time.Minute)
-	if n.ExpirePasswords(); usesFirst() || n.login(mac, first) != nil || !usesLost() || len(notified) != 1 {
+	n.ExpirePasswords()
+	if usesFirst() || n.login(mac, first) != nil || !usesLost() || len(notified) != 1 {
 		t.Errorf("the wrong passwords have ended, or %q were notified", notified)
 	}
-	if n.set(Change{Name: mac, Password: lost}); !usesLost() || usesChosen() || n.login(mac, "chosen") != nil {
+	n.set(Change{Name: mac, Password: lost})
+	if !usesLost() || usesChosen() || n.login(mac, "chosen") != nil {
 		t.Error("going back to a kept password has ended the wrong connections")
 	}
 	for range maxOld {
@@ -203,7 +205,8 @@ func TestDeletionBeatsFastClock(t *testing.T) {
 	fast.set(Change{Name: "stolen"})
 	n.revoke("stolen")
 	n.now = n.now.AddDate(20, 0, 0)
-	if testutil.Must(t, n.Sweep()); bytes.Contains(n.journal(), []byte("$")) {
+	testutil.Must(t, n.Sweep())
+	if bytes.Contains(n.journal(), []byte("$")) {
 		t.Error("the revoked hash is still in the journal")
 	}
 	n.restart()
@@ -230,7 +233,8 @@ func TestConcurrentChangesAreDurable(t *testing.T) {
 	}
 	testutil.Must(t, errors.Join(n.Sweep(), group.Wait()))
 	before := slices.Sorted(n.All())
-	if n.restart(); len(before) != 7 || !slices.Equal(slices.Sorted(n.All()), before) {
+	n.restart()
+	if len(before) != 7 || !slices.Equal(slices.Sorted(n.All()), before) {
 		t.Errorf("a restart has changed %q", before)
 	}
 }
@@ -251,7 +255,8 @@ func TestLimits(t *testing.T) {
 	n.refuse(ErrFull, Change{Name: "b"})
 	n.revoke("c")
 	for _, c := range []Change{{Name: "b"}, {Name: "b", Password: "chosen"}} {
-		if n.set(c); amountOf(n.Get("b")).bytes != c.maxSize() {
+		n.set(c)
+		if amountOf(n.Get("b")).bytes != c.maxSize() {
 			t.Errorf("%+v takes %d bytes, but Check expects %d", c, amountOf(n.Get("b")).bytes, c.maxSize())
 		}
 	}
@@ -265,12 +270,14 @@ func TestFailingDisk(t *testing.T) {
 	works := func(_ int64, write func() error) error { return write() }
 	n.SetBudgets(works, func(int64, func() error) error { return errDisk })
 	n.refuse(errDisk, Change{Name: "stolen"})
-	if n.mergeFrom(other); !n.revoke("stolen") || !errors.Is(n.Save(), errDisk) || n.Hashes("merged") == nil {
+	n.mergeFrom(other)
+	if !n.revoke("stolen") || !errors.Is(n.Save(), errDisk) || n.Hashes("merged") == nil {
 		t.Error("a full disk has blocked a deletion or a merge")
 	}
 	n.SetBudgets(works, works)
 	testutil.Must(t, n.Save())
-	if n.restart(); n.Count() != 1 || n.Hashes("merged") == nil {
+	n.restart()
+	if n.Count() != 1 || n.Hashes("merged") == nil {
 		t.Errorf("the journal is %q", n.journal())
 	}
 }

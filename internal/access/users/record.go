@@ -34,7 +34,7 @@ func (r *Record) Validate() error {
 	switch {
 	case !r.fields().isOrdered() || r.Version > maxVersion || deleted != (r.Version == r.Revoked):
 		return fmt.Errorf("%w: its versions are inconsistent", ErrInvalid)
-	case len(r.Old) > maxOld || deleted && len(r.Old) > 0:
+	case len(r.Old) > maxOld || (deleted && len(r.Old) > 0):
 		return fmt.Errorf("%w: it has too many old passwords", ErrInvalid)
 	case deleted:
 		return checkName(r.Name)
@@ -100,7 +100,8 @@ func (l *List) CheckRecords(ctx context.Context, records iter.Seq[Record]) error
 		if e == "" {
 			continue
 		}
-		if more.add(l.growth(e), 1); old.isLive() {
+		more.add(l.growth(e), 1)
+		if old.isLive() {
 			swelling += int64(max(len(e)-len(old), 0))
 		}
 	}

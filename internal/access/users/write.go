@@ -40,7 +40,8 @@ func (l *List) Set(ctx context.Context, changes []Change) ([]Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if results[i] = drafts[i].Result; e != "" {
+		results[i] = drafts[i].Result
+		if e != "" {
 			entries = append(entries, e)
 		}
 	}
@@ -61,7 +62,7 @@ func (l *List) Check(ctx context.Context, changes iter.Seq[Change]) error {
 func (l *List) checkChanges(changes iter.Seq[Change]) error {
 	var more amount
 	for c := range changes {
-		if old := l.Get(c.Name); old == "" || !old.isLive() && !c.UnlessRevoked {
+		if old := l.Get(c.Name); old == "" || (!old.isLive() && !c.UnlessRevoked) {
 			more.add(amount{1, c.maxSize() - amountOf(old).bytes}, 1)
 		}
 		if more.users > MaxUsers || more.bytes > l.opts.MaxBytes {
@@ -93,7 +94,8 @@ func (l *List) catchUp(ctx context.Context, toAdd bool) (current bool, err error
 	if l.cluster == nil {
 		return true, nil
 	}
-	if current, err = l.cluster.CatchUp(ctx, toAdd); err != nil {
+	current, err = l.cluster.CatchUp(ctx, toAdd)
+	if err != nil {
 		return false, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return current, nil
@@ -133,7 +135,7 @@ func (l *List) Delete(ctx context.Context, names []string) (found []bool, err er
 	ctx = context.WithoutCancel(ctx) // the Cluster has timeouts of its own
 	now := l.opts.Now().UnixMilli()
 	current, stale := l.prepare(ctx, false)
-	if errors.Is(stale, ErrOldNodes) || !current && (!l.Ready() || l.Len() == 0) {
+	if errors.Is(stale, ErrOldNodes) || (!current && (!l.Ready() || l.Len() == 0)) {
 		return nil, cmp.Or(stale, ErrUnavailable)
 	}
 	var tombstones []entry
@@ -142,7 +144,7 @@ func (l *List) Delete(ctx context.Context, names []string) (found []bool, err er
 		e := l.Get(name)
 		found = append(found, e.isLive())
 		// Unless the list is current, the user may have been created in the meantime.
-		if e.isLive() || !current && checkName(name) == nil {
+		if e.isLive() || (!current && checkName(name) == nil) {
 			e = e.tombstone(name, now)
 			more.add(l.growth(e), 1)
 		}

@@ -29,7 +29,8 @@ func (f *Files) HasCAs() bool { return f.CAFile.Path != "" || f.CADir.Path != ""
 func (f *Files) readCAs(forClients bool) (all []*x509.Certificate, failure error) {
 	if f.CAFile.Path != "" {
 		var err error
-		if all, err = readCertificates(f.CAFile.Path); err != nil {
+		all, err = readCertificates(f.CAFile.Path)
+		if err != nil {
 			failure = f.CAFile.fail(err)
 		}
 	}

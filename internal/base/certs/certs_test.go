@@ -49,7 +49,8 @@ func TestChainIsCompleted(t *testing.T) {
 		"circle":         {map[string]string{"ca": pem(lower, circular)}, []*certtest.Cert{lower, circular}},
 		"invalid file":   {map[string]string{"ca": "x", "dir/a": pem(lower)}, []*certtest.Cert{lower}},
 	} {
-		if c.files["key"] = leaf.KeyPEM(); c.files["cert"] == "" {
+		c.files["key"] = leaf.KeyPEM()
+		if c.files["cert"] == "" {
 			c.files["cert"] = pem(leaf)
 		}
 		pair, err := write(t, c.files).KeyPair()

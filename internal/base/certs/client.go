@@ -9,7 +9,8 @@ import (
 // handshake, so that renewed ones need no restart. Configured CAs replace those of the system.
 func (f *Files) ClientConfig(host string) *tls.Config {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
-	if f.PresentLatest(c); !f.HasCAs() {
+	f.PresentLatest(c)
+	if !f.HasCAs() {
 		return c
 	}
 	c.InsecureSkipVerify = true // VerifyConnection replaces the standard check

@@ -24,7 +24,8 @@ func (f *Files) KeyPair() (pair tls.Certificate, err error) {
 	if err != nil {
 		return pair, f.Key.fail(err)
 	}
-	if pair, err = tls.X509KeyPair(chain, key); err != nil {
+	pair, err = tls.X509KeyPair(chain, key)
+	if err != nil {
 		return pair, f.Cert.fail(fmt.Errorf("%s and the key %s are not a valid pair: %w%s", f.Cert.Path, f.Key.Path, err, pairAdvice(err)))
 	}
 	// The chain may be complete without the CAs. Callers that rely on them report their errors.
@@ -70,7 +71,8 @@ func (f *Files) decryptKey(block *pem.Block) ([]byte, error) {
 	var der []byte
 	if block.Type == encryptedPKCS8 {
 		var private any
-		if private, err = pkcs8.ParsePKCS8PrivateKey(block.Bytes, passphrase); err == nil {
+		private, err = pkcs8.ParsePKCS8PrivateKey(block.Bytes, passphrase)
+		if err == nil {
 			der, err = x509.MarshalPKCS8PrivateKey(private)
 		}
 	} else {

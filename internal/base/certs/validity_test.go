@@ -35,7 +35,7 @@ func TestValidity(t *testing.T) {
 	} {
 		chain := ServedChain(Source{Path: "c.pem"}, &tls.Config{Certificates: c.pair})
 		p := chain.Problem(time.Now())
-		if (p == nil) != (c.want == "") || p != nil && (p.Name != c.want || !strings.Contains(p.Text, c.text)) {
+		if (p == nil) != (c.want == "") || (p != nil && (p.Name != c.want || !strings.Contains(p.Text, c.text))) {
 			t.Errorf("%s: got %+v, want %q with %q", name, p, c.want, c.text)
 		}
 		if chain.Expiry().Before(time.Now()) != (c.want == Expired) {

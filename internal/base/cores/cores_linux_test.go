@@ -29,7 +29,8 @@ func TestFollowsTheLimit(t *testing.T) {
 		if err := unix.SchedSetaffinity(0, c.cpus); err != nil {
 			t.Fatal(err)
 		}
-		if addSpareProcs(); Count() != c.want || runtime.GOMAXPROCS(0) != c.want+spareProcs {
+		addSpareProcs()
+		if Count() != c.want || runtime.GOMAXPROCS(0) != c.want+spareProcs {
 			t.Errorf("%d cores and %d processors, want %d cores", Count(), runtime.GOMAXPROCS(0), c.want)
 		}
 	}

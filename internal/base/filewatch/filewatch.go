@@ -153,11 +153,12 @@ func (w *Watcher) Poll(now time.Time) (results []Result) {
 	for _, s := range w.sets {
 		changed, complete := false, true
 		for _, f := range s.files {
-			if f.observe(now); f.pending {
+			f.observe(now)
+			if f.pending {
 				changed, complete = true, complete && f.isComplete(now)
 			}
 		}
-		due := changed || s.failed && !now.Before(s.retryAt)
+		due := changed || (s.failed && !now.Before(s.retryAt))
 		if !due || !complete {
 			continue
 		}
@@ -195,7 +196,8 @@ func (s *set) events() (n int) {
 
 func (f *file) observe(now time.Time) {
 	info := stat(f.path)
-	if f.replaced = !sameInode(info, f.seen); !same(info, f.seen) {
+	f.replaced = !sameInode(info, f.seen)
+	if !same(info, f.seen) {
 		f.seen, f.changed, f.pending = info, now, true
 	}
 	if f.pending && f.due.IsZero() && f.isFinished() {
@@ -204,7 +206,7 @@ func (f *file) observe(now time.Time) {
 }
 
 // isFinished reports whether the file was closed, or has just been renamed into place.
-func (f *file) isFinished() bool { return f.writer == closed || f.writer == unknown && f.replaced }
+func (f *file) isFinished() bool { return f.writer == closed || (f.writer == unknown && f.replaced) }
 
 func (f *file) isComplete(now time.Time) bool {
 	quiet := now.Sub(f.changed)
@@ -255,5 +257,5 @@ func sameInode(a, b os.FileInfo) bool {
 // same reports whether a file is unchanged. It also compares the mode, so that a file is loaded
 // after chmod has made it readable.
 func same(a, b os.FileInfo) bool {
-	return sameInode(a, b) && (a == nil || a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && a.Mode() == b.Mode())
+	return sameInode(a, b) && (a == nil || (a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && a.Mode() == b.Mode()))
 }

@@ -59,7 +59,8 @@ func FromKong(n *kong.Node) *Command {
 			continue
 		}
 		sub := FromKong(child)
-		if c.Commands = append(c.Commands, sub); child == n.DefaultCmd {
+		c.Commands = append(c.Commands, sub)
+		if child == n.DefaultCmd {
 			c.Default = sub
 		}
 	}

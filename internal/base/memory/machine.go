@@ -15,7 +15,8 @@ import (
 func DefaultLimit() (limit int64, source string) { return defaultLimit(os.DirFS("/"), physical()) }
 
 func defaultLimit(root fs.FS, physical int64) (limit int64, source string) {
-	switch limit = cgroupLimit(root); {
+	limit = cgroupLimit(root)
+	switch {
 	case limit < math.MaxInt64 && (physical == 0 || limit < physical):
 		source = "the cgroup's memory limit"
 	case physical > 0:
@@ -80,7 +81,7 @@ func cgroupDirs(root fs.FS, mounts, kind, group string) (dirs []string) {
 	for line := range strings.Lines(mounts) {
 		before, after, _ := strings.Cut(line, " - ")
 		mount, system := strings.Fields(before), strings.Fields(after)
-		if len(mount) < 5 || len(system) < 3 || system[0] != kind || kind == "cgroup" && !hasMemory(system[2]) {
+		if len(mount) < 5 || len(system) < 3 || system[0] != kind || (kind == "cgroup" && !hasMemory(system[2])) {
 			continue
 		}
 		dir := path.Join(".", unescape(mount[4]))
@@ -100,7 +101,8 @@ func cgroupDirs(root fs.FS, mounts, kind, group string) (dirs []string) {
 // locateCgroup returns the path of a cgroup below dir, where the cgroup named mounted is mounted. A
 // container often has only its own part of the hierarchy mounted.
 func locateCgroup(root fs.FS, dir, mounted, group string) (below string, inside bool) {
-	if below, inside = strings.CutPrefix(group+"/", strings.TrimSuffix(mounted, "/")+"/"); inside {
+	below, inside = strings.CutPrefix(group+"/", strings.TrimSuffix(mounted, "/")+"/")
+	if inside {
 		return below, !strings.HasPrefix(below, "../")
 	}
 	if strings.ReplaceAll(mounted, "/..", "") != "" {

@@ -135,7 +135,8 @@ func TestWatch(t *testing.T) {
 			{10, regrowAfter, Normal},
 		} {
 			used.Store(step.percent * mib)
-			if <-time.After(step.after); p.Level() != step.want {
+			<-time.After(step.after)
+			if p.Level() != step.want {
 				t.Fatalf("at %d%%, the level is %d, want %d", step.percent, p.Level(), step.want)
 			}
 		}

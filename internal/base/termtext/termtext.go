@@ -56,7 +56,8 @@ func Truncate(s string, columns int) string {
 		return s
 	}
 	for i, r := range s {
-		if columns -= runeWidth(r); columns < 1 {
+		columns -= runeWidth(r)
+		if columns < 1 {
 			return s[:i] + "…"
 		}
 	}

@@ -182,7 +182,8 @@ func (c *cause) takeToken(now time.Time, level slog.Level, period time.Duration)
 	if next.Before(now) || next.Sub(now) > maxBurst*period {
 		next = now
 	}
-	if next = next.Add(period); next.Sub(now) > maxBurst*period {
+	next = next.Add(period)
+	if next.Sub(now) > maxBurst*period {
 		return false
 	}
 	c.next = next

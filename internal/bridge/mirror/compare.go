@@ -20,12 +20,12 @@ func (m *Mirror) isMissing(t Topic, r record, here Local) bool {
 	case m.Doubts(Stale):
 		return t.TwoWay && (r.basis != Accepted || r.sum != here.Sum)
 	}
-	return m.overflows == 0 && (here.Incoming || r.basis == Shown && r.sum == here.Sum)
+	return m.overflows == 0 && (here.Incoming || (r.basis == Shown && r.sum == here.Sum))
 }
 
 // mayLack reports whether the remote broker may have lost a value that was published here.
 func (m *Mirror) mayLack(t Topic, r record, here Local) bool {
-	return (m.Doubts(Lost) && t.Out || m.Doubts(Stale) && t.TwoWay) && here.Sum != 0 && !here.Incoming &&
+	return ((m.Doubts(Lost) && t.Out) || (m.Doubts(Stale) && t.TwoWay)) && here.Sum != 0 && !here.Incoming &&
 		(!t.TwoWay || !r.seen) && (r.basis != Accepted || r.sum != here.Sum)
 }
 
@@ -40,7 +40,7 @@ func (m *Mirror) Compare(t Topic, here Local, canProbe bool) Action {
 		return Ignore
 	case need == Unsure && t.TwoWay && m.phase < Comparing && !r.has(here.Sum):
 		return Ignore
-	case !t.Out || here.Incoming || m.refused[here.Sum] || need == Unsure && r.has(here.Sum):
+	case !t.Out || here.Incoming || m.refused[here.Sum] || (need == Unsure && r.has(here.Sum)):
 		m.forgetNeed(t.Name)
 	case need != 0:
 		return Copy

@@ -22,12 +22,13 @@ func (m *Mirror) Connect(s Session) { m.session, m.phase = s, Draining }
 
 // Distrust adds a reason to compare every topic. Connect must follow.
 func (m *Mirror) Distrust(d Doubt) {
-	if m.addDoubt(d); d&Moved != 0 && !m.Doubts(Stale) {
+	m.addDoubt(d)
+	if d&Moved != 0 && !m.Doubts(Stale) {
 		clear(m.topics)
 	}
 	m.updateAll(func(r record) record {
 		// After a lost session, the snapshot decides about the values that were shown.
-		if r.basis == Accepted || r.basis == Shown && d != Lost {
+		if r.basis == Accepted || (r.basis == Shown && d != Lost) {
 			r.basis = Assumed
 		}
 		return r
@@ -41,7 +42,8 @@ func (m *Mirror) addDoubt(d Doubt) {
 
 // Resync asks for another snapshot.
 func (m *Mirror) Resync() {
-	if m.next = Draining; m.phase == Steady {
+	m.next = Draining
+	if m.phase == Steady {
 		m.phase = Draining
 	}
 }
@@ -56,14 +58,16 @@ func (m *Mirror) Retry() {
 // remote backlog, which may otherwise hold the rest of an interrupted snapshot.
 func (m *Mirror) Subscribe(drained bool) {
 	drained = drained || m.session == NewSession
-	if m.snapshots++; drained {
+	m.snapshots++
+	if drained {
 		m.snapshots = 1
 	}
 	m.phase, m.next, m.seen, m.overflows = Snapshot, Comparing, 0, 0
 	// The session may be present only because an interrupted connection has created it.
 	m.hasData = m.session == Resumed && m.doubt == 0
 	m.updateAll(func(r record) record {
-		if r.seen, r.copies = false, 0; r.stage == ahead && drained {
+		r.seen, r.copies = false, 0
+		if r.stage == ahead && drained {
 			r.stage = settled
 		}
 		return r
@@ -85,7 +89,8 @@ func (m *Mirror) EndSnapshot() {
 // BeginScan notes that the caller starts to pass every local value to Compare. A scan continues
 // after a reconnect, so that it ends even on a bad link. Another one then follows.
 func (m *Mirror) BeginScan() {
-	if m.resolving = m.doubt; m.next == Comparing {
+	m.resolving = m.doubt
+	if m.next == Comparing {
 		m.next = Steady
 	}
 }
@@ -93,7 +98,8 @@ func (m *Mirror) BeginScan() {
 // EndScan notes that the scan is complete, and that its probes and copies have been answered.
 func (m *Mirror) EndScan() {
 	m.Unsaved = m.Unsaved || m.resolving != 0
-	if m.phase, m.doubt, m.resolving = m.next, m.doubt&^m.resolving, 0; m.doubt != 0 {
+	m.phase, m.doubt, m.resolving = m.next, m.doubt&^m.resolving, 0
+	if m.doubt != 0 {
 		return
 	}
 	needed := map[uint64]bool{}

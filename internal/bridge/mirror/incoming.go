@@ -20,12 +20,12 @@ func (m *Mirror) Receive(t Topic, in Message, here Local) Action {
 	r := m.get(t.Name)
 	// A snapshot looks like live messages, but has at most one per topic and subscription.
 	expected := t.Filters * m.snapshots
-	stored := in.Sum != 0 && (in.Probed || int(r.copies) < expected || expected > 0 && in.Resent)
+	stored := in.Sum != 0 && (in.Probed || int(r.copies) < expected || (expected > 0 && in.Resent))
 	if t.TwoWay && !here.Pending && m.revealsChange(t, r, in, here, stored) {
 		m.Mark(t.Name, Missed)
 		here.Pending = true
 	}
-	loses := t.TwoWay && (here.Pending || m.needs[t.Name] == Missed || r.stage == ahead && m.isUnconfirmed(r))
+	loses := t.TwoWay && (here.Pending || m.needs[t.Name] == Missed || (r.stage == ahead && m.isUnconfirmed(r)))
 	action := Ignore
 	if !stored || m.isNews(&r, in, here, loses) {
 		action = m.order(t, &r, in, here, loses)
@@ -35,7 +35,8 @@ func (m *Mirror) Receive(t Topic, in Message, here Local) Action {
 		r.copies = min(r.copies, 254) + 1
 	}
 	first := !r.seen
-	if r.seen, r.outOnly = true, false; m.put(t.Name, r) && first {
+	r.seen, r.outOnly = true, false
+	if m.put(t.Name, r) && first {
 		m.seen++
 	}
 	return action
@@ -61,16 +62,17 @@ func (m *Mirror) isNews(r *record, in Message, here Local, loses bool) bool {
 	isBeingReplaced := r.stage >= cameIn && r.basis == Shown && r.sum != in.Sum
 	switch {
 	case in.Sum == here.Sum && !isBeingReplaced:
-		m.hasData = m.hasData || r.sum == in.Sum && r.basis == Shown && !here.Incoming
-		if r.sum, r.basis = in.Sum, Shown; r.stage == displaced {
+		m.hasData = m.hasData || (r.sum == in.Sum && r.basis == Shown && !here.Incoming)
+		r.sum, r.basis = in.Sum, Shown
+		if r.stage == displaced {
 			r.stage = cameIn
 		}
 		return false
-	case in.Sum == r.sum && (loses || r.basis == Shown || r.basis == Accepted && !here.Incoming):
+	case in.Sum == r.sum && (loses || r.basis == Shown || (r.basis == Accepted && !here.Incoming)):
 		return false
 	}
 	// A session that was kept must not lose a live message, so an old value is the lesser harm.
-	return !loses || m.session != NewSession && (r.sum != 0 || !in.QoS0)
+	return !loses || (m.session != NewSession && (r.sum != 0 || !in.QoS0))
 }
 
 // order decides whether a message that is delivered also becomes the local value.
@@ -81,7 +83,7 @@ func (m *Mirror) order(t Topic, r *record, in Message, here Local, loses bool) A
 		return Deliver
 	}
 	unconfirmed := t.TwoWay && m.isUnconfirmed(*r)
-	if loses || unconfirmed || t.TwoWay && here.Busy {
+	if loses || unconfirmed || (t.TwoWay && here.Busy) {
 		m.Resync() // the remote broker may have ordered the two changes differently
 	}
 	if loses {
@@ -95,7 +97,8 @@ func (m *Mirror) order(t Topic, r *record, in Message, here Local, loses bool) A
 		}
 		return Deliver
 	}
-	if r.sum, r.basis = in.Sum, Shown; t.TwoWay {
+	r.sum, r.basis = in.Sum, Shown
+	if t.TwoWay {
 		m.forgetNeed(t.Name)
 	}
 	switch {

@@ -58,7 +58,8 @@ var events = []step{
 			return false
 		}
 		// The restored value comes back only if the remote broker shows no newer one.
-		if w.oursWins = false; !w.shows() || w.there == w.backup.there {
+		w.oursWins = false
+		if !w.shows() || w.there == w.backup.there {
 			w.others |= 1 << w.backup.here.Sum
 		}
 		// Only a backup from an outage has the remote values.
@@ -70,7 +71,8 @@ var events = []step{
 }
 
 func (w *world) change(isLocal bool, sum uint64) bool {
-	if w.agreed = 0; isLocal {
+	w.agreed = 0
+	if isLocal {
 		w.ours, w.oursWins = 1<<sum, !w.connected
 		w.changeHere(sum)
 	} else {
@@ -81,7 +83,7 @@ func (w *world) change(isLocal bool, sum uint64) bool {
 }
 
 func (w *world) fault(do func(), mayRepeat bool) bool {
-	w.mayRepeat = w.mayRepeat || mayRepeat || w.qos0 && len(w.out) > 0
+	w.mayRepeat = w.mayRepeat || mayRepeat || (w.qos0 && len(w.out) > 0)
 	do()
 	return true
 }
@@ -160,7 +162,8 @@ func (s *search) try(w *world, steps []step) (possible bool) {
 }
 
 func (s *search) visit(w *world) {
-	if w.allowLimits(); w.events == maxEvents {
+	w.allowLimits()
+	if w.events == maxEvents {
 		w.log, w.backup = nil, nil
 	}
 	key := w.state()
@@ -181,7 +184,8 @@ func (s *search) visit(w *world) {
 		}
 		w.expectation, w.repeats = expectation{events: w.events, agreed: 1 << w.there}, false
 	}
-	if w.events++; w.events <= maxEvents {
+	w.events++
+	if w.events <= maxEvents {
 		s.try(w, events)
 	}
 }
@@ -191,23 +195,24 @@ func (w *world) allowLimits() {
 	// A remote deletion that no session has queued does not remove a value that was published here,
 	// or any value while the bridge is stale.
 	if w.qos0 && len(w.in) == 0 && w.there == 0 && w.here.Sum != 0 && !w.isOurs {
-		w.mayDiffer = w.mayDiffer || !w.here.Incoming && w.m.Need(both.Name) != Missed
+		w.mayDiffer = w.mayDiffer || (!w.here.Incoming && w.m.Need(both.Name) != Missed)
 		if w.m.Doubts(Stale) {
 			w.others |= 1 << w.here.Sum
 		}
 	}
 	// A copy conflicts with a remote change like any other change that is on its way.
-	if len(w.out) > 0 && w.out[0].isCopy && (w.out[0].sent && (!w.connected || w.inBacklog) || len(w.in) > 0 && w.m.Phase() >= Comparing) {
+	if len(w.out) > 0 && w.out[0].isCopy &&
+		((w.out[0].sent && (!w.connected || w.inBacklog)) || (len(w.in) > 0 && w.m.Phase() >= Comparing)) {
 		w.others |= 1 << w.out[0].sum
 	}
 }
 
 // allowRestart covers a restart that makes the bridge forget a conflict that it was settling.
 func (w *world) allowRestart(stale bool) {
-	if w.shows() || !w.isOurs || len(w.in) == 0 && !w.here.Incoming {
+	if w.shows() || !w.isOurs || (len(w.in) == 0 && !w.here.Incoming) {
 		return
 	}
-	w.mayDiffer, w.oursWins = w.mayDiffer || w.there != 0 && !stale, false
+	w.mayDiffer, w.oursWins = w.mayDiffer || (w.there != 0 && !stale), false
 	w.others |= 1 << w.here.Sum
 	for _, p := range w.in {
 		w.others |= 1 << p.sum

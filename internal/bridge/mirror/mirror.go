@@ -200,7 +200,7 @@ func (m *Mirror) makeRoom() bool {
 	if m.overflows%batch != 0 {
 		return false
 	}
-	maps.DeleteFunc(m.topics, func(_ uint64, r record) bool { return r.outOnly || r.sum == 0 && !m.isUnconfirmed(r) })
+	maps.DeleteFunc(m.topics, func(_ uint64, r record) bool { return r.outOnly || (r.sum == 0 && !m.isUnconfirmed(r)) })
 	return len(m.topics)+batch <= m.Limits.Topics
 }
 

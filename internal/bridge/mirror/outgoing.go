@@ -57,7 +57,7 @@ func (m *Mirror) MayCross(name string) bool { return m.get(name).stage >= cameIn
 // Cross reports whether a change keeps its RETAIN flag. It does not if a remote change has replaced
 // it here before the bridge saw it, because the two sides would swap their values.
 func (m *Mirror) Cross(name string, sum uint64, here Local) (retain bool) {
-	if here.Incoming || m.get(name).stage == cleared && here.Sum == 0 && sum != 0 {
+	if here.Incoming || (m.get(name).stage == cleared && here.Sum == 0 && sum != 0) {
 		return false
 	}
 	m.settle(name)
@@ -84,7 +84,8 @@ func (m *Mirror) Accept(t Topic, c Change, now time.Time) {
 	switch {
 	case t.TwoWay:
 		if r.basis == Overruled && c.Resent { // the remote change may have been the later one
-			if m.Resync(); r.sum == 0 && c.Sum != 0 {
+			m.Resync()
+			if r.sum == 0 && c.Sum != 0 {
 				m.Mark(t.Name, Missed) // see order
 			}
 		}

@@ -16,7 +16,8 @@ func TestPruneKeepsWhatIsInUse(t *testing.T) {
 	if !m.WantsPrune() {
 		t.Error("a table that is half full is not pruned")
 	}
-	if m.Prune(); m.WantsPrune() {
+	m.Prune()
+	if m.WantsPrune() {
 		t.Error("the table is pruned again without new topics")
 	}
 	m.Keep("present")

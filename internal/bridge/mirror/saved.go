@@ -50,7 +50,8 @@ const (
 func Load(s Saved, how Start) *Mirror {
 	m := &Mirror{doubt: s.Doubt, topics: map[uint64]record{}, needs: map[string]Need{}, refused: map[uint64]bool{}}
 	for name, need := range s.Needs {
-		if m.needs[name] = need; how == RolledBack {
+		m.needs[name] = need
+		if how == RolledBack {
 			m.needs[name] = Unsure
 		}
 	}

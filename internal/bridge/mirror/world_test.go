@@ -62,7 +62,8 @@ func (w *world) local() Local {
 }
 
 func (w *world) changeHere(sum uint64) {
-	if w.here = (Local{Sum: sum}); !w.qos0 {
+	w.here = (Local{Sum: sum})
+	if !w.qos0 {
 		w.log = append(w.log, packet{sum: sum})
 	}
 	if w.qos0 && !w.connected {
@@ -73,7 +74,8 @@ func (w *world) changeHere(sum uint64) {
 }
 
 func (w *world) changeThere(sum uint64) {
-	if w.there, w.isOurs = sum, false; w.connected || !w.qos0 {
+	w.there, w.isOurs = sum, false
+	if w.connected || !w.qos0 {
 		w.in = append(w.in, packet{sum: sum, afterAck: w.awaitsAck()})
 	}
 }
@@ -93,7 +95,7 @@ func (w *world) cut() {
 		if w.qos0 && !p.isCopy {
 			w.m.Mark(both.Name, Missed)
 		}
-		return p.isCopy && !p.sent || w.qos0 && !p.isCopy
+		return (p.isCopy && !p.sent) || (w.qos0 && !p.isCopy)
 	})
 	if w.qos0 {
 		w.in = nil
@@ -106,7 +108,8 @@ func (w *world) restart(how Start, stale bool) {
 	offline := !w.connected || how == Stopped
 	w.cut()
 	w.m, w.displaced = Load(w.m.Save(offline), how), 0
-	if w.m.Limits = (Limits{Topics: 10, Needs: 10}); stale {
+	w.m.Limits = (Limits{Topics: 10, Needs: 10})
+	if stale {
 		w.m.Distrust(Stale)
 	}
 	w.out = slices.DeleteFunc(w.out, func(p packet) bool { return p.isCopy || !w.m.Repeat(both, p.sum, w.here, p.replay) })
@@ -158,8 +161,9 @@ func (w *world) send() bool {
 		w.out = w.out[1:]
 		return true
 	}
-	w.repeats = w.repeats || p.isCopy && !p.sent && p.sum == w.there && p.sum != 0
-	if p.resent = p.sent && w.qos2 && !p.isCopy; !p.resent {
+	w.repeats = w.repeats || (p.isCopy && !p.sent && p.sum == w.there && p.sum != 0)
+	p.resent = p.sent && w.qos2 && !p.isCopy
+	if !p.resent {
 		w.there, w.isOurs = p.sum, true
 	}
 	p.sent, p.inFlight = true, true
@@ -184,13 +188,14 @@ func (w *world) receive() bool {
 	}
 	p, here := w.in[0], w.local()
 	in := Message{Sum: p.sum, QoS0: w.qos0}
-	if w.in = w.in[1:]; !w.m.NeedsValue(in) {
+	w.in = w.in[1:]
+	if !w.m.NeedsValue(in) {
 		here = Local{Pending: here.Pending, Busy: here.Busy}
 	}
 	action := w.m.Receive(both, in, here)
-	w.repeats = w.repeats || action != Ignore && p.isCopy && p.sum == w.here.Sum
+	w.repeats = w.repeats || (action != Ignore && p.isCopy && p.sum == w.here.Sum)
 	// The deletion may have preceded a value that no snapshot shows.
-	w.mayDiffer = w.mayDiffer || action == Retain && p.sum == 0 && w.there != 0 && !w.shows()
+	w.mayDiffer = w.mayDiffer || (action == Retain && p.sum == 0 && w.there != 0 && !w.shows())
 	if action == Displace && !w.here.Incoming {
 		w.displaced = w.here.Sum + 1
 	}
@@ -201,7 +206,7 @@ func (w *world) receive() bool {
 }
 
 func (w *world) calm() bool {
-	if !w.connected || len(w.in) > 0 || !w.inBacklog && !w.m.AwaitsCalm() {
+	if !w.connected || len(w.in) > 0 || (!w.inBacklog && !w.m.AwaitsCalm()) {
 		return false
 	}
 	w.inBacklog = false
@@ -216,12 +221,13 @@ func (w *world) compareNeeds() bool {
 func (w *world) shows() bool { return w.there != 0 && (!w.hides || !w.isOurs) }
 
 func (w *world) nextPhase() bool {
-	if !w.connected || len(w.in) > 0 || w.inBacklog || w.awaitsAck() && w.m.Phase() != Draining {
+	if !w.connected || len(w.in) > 0 || w.inBacklog || (w.awaitsAck() && w.m.Phase() != Draining) {
 		return false
 	}
 	switch w.m.Phase() {
 	case Draining:
-		if w.m.Subscribe(true); w.shows() {
+		w.m.Subscribe(true)
+		if w.shows() {
 			w.in = append(w.in, packet{sum: w.there, isCopy: true, afterAck: w.awaitsAck()})
 		}
 	case Snapshot:
@@ -230,7 +236,8 @@ func (w *world) nextPhase() bool {
 		if slices.ContainsFunc(w.out, func(p packet) bool { return p.isCopy }) {
 			return false
 		}
-		if w.m.BeginScan(); !w.m.Differs(both, w.here) || !w.execute(w.m.Compare(both, w.local(), true)) {
+		w.m.BeginScan()
+		if !w.m.Differs(both, w.here) || !w.execute(w.m.Compare(both, w.local(), true)) {
 			w.m.EndScan()
 		}
 	default:

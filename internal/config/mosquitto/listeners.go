@@ -79,7 +79,8 @@ func (t *translator) listenersInUse() (all []*block, localOnly bool) {
 	if len(t.flags.Ports) > 0 {
 		t.warn(entry{from: "-p"}, "ignored, because the file defines its own listeners")
 	}
-	if l.head = cmp.Or(port, address, opensDefaultListener(l)); l.head.value == "" {
+	l.head = cmp.Or(port, address, opensDefaultListener(l))
+	if l.head.value == "" {
 		t.warnUnused(l, nil, "it precedes the first listener line of its file, and there is no default listener")
 		return t.listeners, false
 	}

@@ -86,7 +86,8 @@ func (t *translator) parseFile(path string, main bool) {
 		t.errs = append(t.errs, err)
 		return
 	}
-	if text, err = textfile.Decode(path, text); err != nil {
+	text, err = textfile.Decode(path, text)
+	if err != nil {
 		t.errs = append(t.errs, err)
 		return
 	}
@@ -141,7 +142,8 @@ func (t *translator) parseLine(at *position, e entry) {
 		return
 	}
 	var ok bool
-	if e.value, ok = t.normalize(d.syntax, e); !ok {
+	e.value, ok = t.normalize(d.syntax, e)
+	if !ok {
 		return
 	}
 	switch {
@@ -163,7 +165,8 @@ func (t *translator) addToBlock(at *position, d *directive, e entry) {
 	case perListener:
 		b = at.listener
 	case perBridge:
-		if b = at.bridge; b == nil {
+		b = at.bridge
+		if b == nil {
 			t.fail(e, "it must follow a connection line in the same file")
 			return
 		}
@@ -249,7 +252,7 @@ func (t *translator) reportUnknown(e entry) {
 		hint = "; did you mean " + nearest + "?"
 		d := t.directives[nearest]
 		// A lost listener or connection line would attach the lines after it to another block.
-		sensitive = sensitive || d.scope != global && d.treatment != ignored || d.sensitive
+		sensitive = sensitive || (d.scope != global && d.treatment != ignored) || d.sensitive
 	}
 	if sensitive {
 		t.fail(e, "unknown directive, which may affect security%s", hint)

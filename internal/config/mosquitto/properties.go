@@ -22,7 +22,7 @@ func (t *Translation) Properties(file string) string {
 			from = s.From
 			b.WriteString(Comment(from))
 		}
-		if file == "" && (k.Secret || k.Redact != nil && k.Redact(s.Value) != s.Value) {
+		if file == "" && (k.Secret || (k.Redact != nil && k.Redact(s.Value) != s.Value)) {
 			b.WriteString(Comment(s.Key + " is not shown, because it contains a secret"))
 			continue
 		}

@@ -103,7 +103,8 @@ func (t *translator) setDirect(prefix string, b *block, of scope) {
 		}
 		if d.convert != nil {
 			var err error
-			if e.value, err = d.convert(e.value); err != nil {
+			e.value, err = d.convert(e.value)
+			if err != nil {
 				t.fail(e, "%v", err)
 			}
 		}

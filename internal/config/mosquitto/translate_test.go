@@ -249,7 +249,8 @@ func TestEveryDirectiveHasOneRow(t *testing.T) {
 			t.Errorf("%s: there is no key %s", d.name(), d.fullKey())
 		}
 	}
-	if slices.Sort(ours); !slices.Equal(ours, strings.Fields(string(text))) {
+	slices.Sort(ours)
+	if !slices.Equal(ours, strings.Fields(string(text))) {
 		t.Errorf("the table has %q", ours)
 	}
 }

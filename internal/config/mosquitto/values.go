@@ -30,7 +30,8 @@ func (t *translator) normalize(s syntax, e entry) (value string, ok bool) {
 	first, _ := cutWord(e.value)
 	switch s {
 	case boolean:
-		if value, ok = map[string]string{"true": "true", "1": "true", "false": "false", "0": "false"}[first]; !ok {
+		value, ok = map[string]string{"true": "true", "1": "true", "false": "false", "0": "false"}[first]
+		if !ok {
 			t.fail(e, "want true or false")
 		}
 		return value, ok
@@ -96,7 +97,7 @@ func expiration(s string) (string, error) {
 	unit, known := map[string]int64{"s": 1, "h": 60 * 60, "d": day, "w": 7 * day, "m": 30 * day, "y": 365 * day}[s[len(digits):]]
 	total := atoi(digits) * unit
 	switch {
-	case strings.Trim(digits, "+-") == "" || !known && (digits != s || atoi(digits) > 0):
+	case strings.Trim(digits, "+-") == "" || (!known && (digits != s || atoi(digits) > 0)):
 		return "", errors.New("want a number followed by h (hours), d (days), w (weeks), m (months) or y (years)")
 	case total <= 0 || total >= math.MaxUint32:
 		return "never", nil

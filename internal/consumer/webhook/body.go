@@ -38,7 +38,8 @@ func newBody(w *Config, posts []*consumer.Message, maxKept int, signer io.Writer
 	}
 	e.buf = make([]byte, 0, estimate)
 	b := &body{config: w, posts: posts}
-	if w.writeBody(&e, posts); e.flushed == 0 {
+	w.writeBody(&e, posts)
+	if e.flushed == 0 {
 		b.whole = e.buf
 	}
 	e.flush()

@@ -27,7 +27,8 @@ func build(t *testing.T, w *Config, posts []*consumer.Message, maxKept int) (hea
 	var req http.Request
 	defer w.fill(&req, posts, maxKept).close()
 	sent, err := io.ReadAll(req.Body)
-	if testutil.Must(t, err); req.ContentLength != int64(len(sent)) {
+	testutil.Must(t, err)
+	if req.ContentLength != int64(len(sent)) {
 		t.Errorf("announced %d bytes, and sent %d", req.ContentLength, len(sent))
 	}
 	return req.Header, sent
@@ -50,7 +51,8 @@ func FuzzJSONMatchesReference(f *testing.F) {
 				*field = []byte(name)
 			}
 		}
-		if p.HasPayloadFormat, p.PayloadFormat = bits&4 != 0, bits>>3&1; bits&0x80 != 0 {
+		p.HasPayloadFormat, p.PayloadFormat = bits&4 != 0, bits>>3&1
+		if bits&0x80 != 0 {
 			for i, key := range strings.Split(name, ",") {
 				p.User = append(p.User, mqtt.UserProperty{Key: []byte(key), Value: []byte{byte('0' + i%64)}})
 			}
@@ -62,7 +64,8 @@ func FuzzJSONMatchesReference(f *testing.F) {
 			h, got := build(t, w, posts, maxKept)
 			id, want := encodePosts(posts, w.BatchSize > 1)
 			s := newSigner(w.Keys, id, h.Get(headerTimestamp))
-			if _, _ = s.Write(want); !bytes.Equal(got, want) || h.Get(headerID) != id || h.Get(headerSignature) != s.header() {
+			_, _ = s.Write(want)
+			if !bytes.Equal(got, want) || h.Get(headerID) != id || h.Get(headerSignature) != s.header() {
 				t.Fatalf("got %v with\n%.2000s, want\n%.2000s", h, got, want)
 			}
 		}
@@ -80,7 +83,7 @@ func FuzzRawRequest(f *testing.F) {
 		escaped := h.Get("Mqtt-Topic")
 		name, _ := url.PathUnescape(escaped)
 		omitted := escaped == "" && 3*len(s) > 2048
-		if string(got) != s || name != s && !omitted || len(escaped) > 2048 || strings.ContainsAny(escaped, "\r\n +") {
+		if string(got) != s || (name != s && !omitted) || len(escaped) > 2048 || strings.ContainsAny(escaped, "\r\n +") {
 			t.Errorf("got %q with %v", got, h)
 		}
 		h, got = build(t, &Config{Format: FormatRaw, BatchSize: 2}, posts, chunkBytes)

@@ -35,7 +35,7 @@ func (c *connections) roundTrip(req *http.Request, limit int) (*http.Response, e
 	}
 	files := c.config.TLSFiles()
 	op, isOp := errors.AsType[*net.OpError](err)
-	unreachable := isOp && op.Op == "dial" || req.Context().Err() != nil
+	unreachable := (isOp && op.Op == "dial") || req.Context().Err() != nil
 	// In TLS 1.3 the server refuses a certificate after our handshake has ended, so the transport
 	// often reports a failed write instead of the alert.
 	if c.wasAsked.Load() && !unreachable && files.Advice(err) == "" {
@@ -70,7 +70,8 @@ func (c *connections) newTLSConfig() *tls.Config {
 	secure := c.config.TLSFiles().ClientConfig(u.Hostname())
 	present := secure.GetClientCertificate
 	secure.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if c.wasAsked.Store(true); present == nil {
+		c.wasAsked.Store(true)
+		if present == nil {
 			return new(tls.Certificate), nil
 		}
 		return present(request)

@@ -87,15 +87,20 @@ func (e *encoder) escapePiece(b []byte) (n int) {
 	for n < len(piece) {
 		r, size, letter := rune(piece[n]), 1, byte('u')
 		if r < utf8.RuneSelf {
-			if letter = escapes[r]; letter == '.' {
+			letter = escapes[r]
+			if letter == '.' {
 				n++
 				continue
 			}
-		} else if r, size = utf8.DecodeRune(b[n:]); size > 1 && r != '\u2028' && r != '\u2029' {
-			n += size
-			continue
+		} else {
+			r, size = utf8.DecodeRune(b[n:])
+			if size > 1 && r != '\u2028' && r != '\u2029' {
+				n += size
+				continue
+			}
 		}
-		if buf = append(append(buf, b[copied:n]...), '\\', letter); letter == 'u' {
+		buf = append(append(buf, b[copied:n]...), '\\', letter)
+		if letter == 'u' {
 			buf = append(buf, digits[r>>12&15], digits[r>>8&15], digits[r>>4&15], digits[r&15])
 		}
 		n += size

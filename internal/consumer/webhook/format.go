@@ -24,7 +24,8 @@ func (w *Config) writeBody(e *encoder, posts []*consumer.Message) {
 	switch {
 	case w.Format == FormatRaw:
 		for _, p := range posts {
-			if e.raw(p.Payload); w.BatchSize > 1 && !bytes.HasSuffix(p.Payload, []byte("\n")) {
+			e.raw(p.Payload)
+			if w.BatchSize > 1 && !bytes.HasSuffix(p.Payload, []byte("\n")) {
 				e.literal("\n")
 			}
 		}
@@ -126,7 +127,8 @@ func (w *Config) describeBody(h http.Header, first *consumer.Message) {
 		h["Content-Type"] = []string{"application/json"}
 		return
 	}
-	if h.Set("Content-Type", "application/octet-stream"); w.BatchSize > 1 {
+	h.Set("Content-Type", "application/octet-stream")
+	if w.BatchSize > 1 {
 		return
 	}
 	setEscaped(h, "Mqtt-Topic", first.Topic)
@@ -143,7 +145,8 @@ func setEscaped(h http.Header, name, text string) {
 	if text == "" || len(text) > maxBytes {
 		return
 	}
-	if text = strings.ReplaceAll(strings.ReplaceAll(url.QueryEscape(text), "+", "%20"), "%2F", "/"); len(text) <= maxBytes {
+	text = strings.ReplaceAll(strings.ReplaceAll(url.QueryEscape(text), "+", "%20"), "%2F", "/")
+	if len(text) <= maxBytes {
 		h.Set(name, text)
 	}
 }

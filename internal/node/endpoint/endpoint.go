@@ -49,14 +49,16 @@ func Find(cfg *config.Config, secure bool) (e Endpoint, err error) {
 		return e, errors.New("the configuration has no listener: specify the broker's address")
 	}
 	l := slices.MinFunc(all, func(a, b *config.Listener) int { return rank(a) - rank(b) })
-	if e.Addr, e.Socket = "localhost:0", l.Socket; l.Socket == "" {
+	e.Addr, e.Socket = "localhost:0", l.Socket
+	if l.Socket == "" {
 		e.Addr = net.JoinHostPort(Host(l.BindAddress), l.Port.String())
 	}
 	e.Balancers = l.Balancers
 	if l.Protocol == config.ProtocolWebSocket {
 		e.WebSocket = "/mqtt"
 	}
-	if e.QUIC = l.IsQUIC(); l.TLS.Enabled {
+	e.QUIC = l.IsQUIC()
+	if l.TLS.Enabled {
 		e.TLS, err = PinCertificate(l)
 	}
 	return e, err

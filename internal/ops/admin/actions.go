@@ -91,7 +91,8 @@ func (a *Admin) Publish(m *Message) (Published, error) {
 	var done Published
 	err = a.await(context.Background(), func(context.Context) error {
 		var refusal *Error
-		if done, refusal = a.publish(msg); refusal != nil {
+		done, refusal = a.publish(msg)
+		if refusal != nil {
 			return refusal
 		}
 		return nil
@@ -109,10 +110,12 @@ func (a *Admin) publish(msg *store.Message) (done Published, _ *Error) {
 		at.origin, at.time = msg.Origin, a.opts.Sessions.Now().UnixMilli()
 	}
 	var fault *mqtt.Error
-	if at.Position, fault = a.opts.Sessions.PublishAt(msg); fault != nil {
+	at.Position, fault = a.opts.Sessions.PublishAt(msg)
+	if fault != nil {
 		return done, publishError(fault)
 	}
-	if done.Retained = msg.Retain; at.Offset >= 0 {
+	done.Retained = msg.Retain
+	if at.Offset >= 0 {
 		done.Position = at.String()
 	}
 	return done, nil

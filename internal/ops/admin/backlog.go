@@ -151,7 +151,8 @@ func (c *backlogCount) addImported(ctx context.Context, missed *session.Missed, 
 				c.add(&rec, 0)
 			}
 		}
-		if b.From = next; ctx.Err() != nil {
+		b.From = next
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

@@ -153,7 +153,8 @@ func TestClientsByBacklog(t *testing.T) {
 		for _, c := range page.Clients {
 			got = append(got, fmt.Sprint(c.ID, "=", c.Backlog.Messages))
 		}
-		if q.After = page.Next; q.After == "" {
+		q.After = page.Next
+		if q.After == "" {
 			break
 		}
 	}

@@ -59,7 +59,8 @@ func (a *Admin) Bans(after string, limit int) BanPage {
 	bans, more := a.opts.Bans.Page(ban.Key{Kind: ban.Kind(kind), Value: value}, limit)
 	page := BanPage{Bans: make([]Ban, len(bans))}
 	for i, b := range bans {
-		if page.Bans[i] = a.banOf(b); more {
+		page.Bans[i] = a.banOf(b)
+		if more {
 			page.Next = string(b.Kind) + ":" + b.Value
 		}
 	}
@@ -94,7 +95,8 @@ func (a *Admin) Ban(ctx context.Context, b NewBan) (Ban, error) {
 		return out, err
 	}
 	purged, err := a.purge(ctx)
-	if out.Purged = &purged; err != nil {
+	out.Purged = &purged
+	if err != nil {
 		return out, &Error{
 			Kind: Unavailable, Title: "the ban is in effect, but its purge is incomplete", Detail: err.Error(),
 			Hint: "the node keeps trying for as long as the ban lasts",

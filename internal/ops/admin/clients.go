@@ -95,7 +95,8 @@ func parseClientCursor(order, cursor string) (k clientKey, err error) {
 		return clientKey{unranked, cursor}, nil
 	}
 	rank, id, found := strings.Cut(cursor, ":")
-	if k.rank, err = strconv.ParseInt(rank, 36, 64); err != nil || !found {
+	k.rank, err = strconv.ParseInt(rank, 36, 64)
+	if err != nil || !found {
 		return k, errBadCursor("after")
 	}
 	return clientKey{k.rank, id}, nil
@@ -130,16 +131,19 @@ func (a *Admin) Clients(q *ClientQuery) (*ClientPage, error) {
 		return nil, errInvalidClientQuery("sort", order, "use id, backlog, lag, unacknowledged, received, sent, traffic, newest or oldest")
 	}
 	var err error
-	if l.clientMatcher, err = a.newClientMatcher(&q.ClientFilter); err != nil {
+	l.clientMatcher, err = a.newClientMatcher(&q.ClientFilter)
+	if err != nil {
 		return nil, err
 	}
-	if l.after, err = parseClientCursor(order, q.After); err != nil {
+	l.after, err = parseClientCursor(order, q.After)
+	if err != nil {
 		return nil, err
 	}
 	a.listings.mu.Lock()
 	defer a.listings.mu.Unlock()
 	if order == ByBacklog {
-		if l.backlogs, err = a.rankBacklogsLocked(q.After == ""); err != nil {
+		l.backlogs, err = a.rankBacklogsLocked(q.After == "")
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -170,7 +174,8 @@ func (l *clientListing) addOnline(rank func(*session.State) int64) (matches int)
 	for _, c := range all {
 		l.connected[c.ID()] = true
 		var ok bool
-		if s, ok = l.matchOnline(c); !ok {
+		s, ok = l.matchOnline(c)
+		if !ok {
 			continue
 		}
 		matches++
@@ -197,7 +202,7 @@ func (l *clientListing) needsStore() bool { return l.allows(Offline) || l.allows
 // addStored adds the first matching clients that are not connected to this node. If it runs out of
 // time, it returns the last client ID that it has examined.
 func (l *clientListing) addStored() (stoppedAt string, err error) {
-	if !l.needsStore() || len(l.rows) > l.limit && l.rows[l.limit].key.rank != unranked {
+	if !l.needsStore() || (len(l.rows) > l.limit && l.rows[l.limit].key.rank != unranked) {
 		return "", nil
 	}
 	after := ""
@@ -235,7 +240,8 @@ func (l *clientListing) scanStored(after string, batch int, limit time.Duration,
 			if l.connected[found[i].Client] || !strings.Contains(found[i].Client, l.substring) {
 				continue
 			}
-			if e = l.a.storedEntry(&found[i]); l.matchesStored(&e, &found[i]) && !visit(&e) {
+			e = l.a.storedEntry(&found[i])
+			if l.matchesStored(&e, &found[i]) && !visit(&e) {
 				return "", nil
 			}
 		}

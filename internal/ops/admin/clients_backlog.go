@@ -41,8 +41,8 @@ func (a *Admin) rankBacklogsLocked(firstPage bool) (*backlogRanking, error) {
 	if a.opts.Backlogs == nil {
 		return nil, nil
 	}
-	if r := a.listings.backlogs; r != nil && (!firstPage && time.Since(r.at) < rankingLifetime ||
-		r.took > searchTime && time.Since(r.at) < 10*r.took) {
+	if r := a.listings.backlogs; r != nil && ((!firstPage && time.Since(r.at) < rankingLifetime) ||
+		(r.took > searchTime && time.Since(r.at) < 10*r.took)) {
 		return r, nil
 	}
 	began := time.Now()
@@ -51,7 +51,8 @@ func (a *Admin) rankBacklogsLocked(firstPage bool) (*backlogRanking, error) {
 		return nil, storeError(err)
 	}
 	r := &backlogRanking{byClient: map[string]BacklogSize{}, at: time.Now(), took: time.Since(began)}
-	if r.complete = complete && len(all) < maxRankedBacklogs; !complete {
+	r.complete = complete && len(all) < maxRankedBacklogs
+	if !complete {
 		r.notes = append(r.notes, "The log could not be read in time, so only the oldest part of each backlog is counted.")
 	} else if !r.complete {
 		r.notes = append(r.notes, fmt.Sprintf("Only the %d largest backlogs are shown.", maxRankedBacklogs))

@@ -44,7 +44,8 @@ func (a *Admin) newClientMatcher(f *ClientFilter) (m *clientMatcher, err error) 
 		return nil, errInvalidClientQuery("state", f.State, "use connected, online, elsewhere, offline or persistent")
 	}
 	if f.Address != "" {
-		if m.network, err = ban.ParseNetwork(f.Address); err != nil {
+		m.network, err = ban.ParseNetwork(f.Address)
+		if err != nil {
 			return nil, errInvalidClientQuery("address", f.Address, "use an IP address without a port, or a network such as 10.0.0.0/8")
 		}
 	}
@@ -54,7 +55,7 @@ func (a *Admin) newClientMatcher(f *ClientFilter) (m *clientMatcher, err error) 
 	// Ruling out states here saves scans of the store.
 	onlyHere := f.Address != "" || f.Listener != "" || f.Node == m.self
 	m.states = slices.DeleteFunc(m.states, func(s ClientState) bool {
-		return onlyHere && s != Online || s == Elsewhere && a.opts.Peers == nil || f.Node != "" && f.Node != m.self && s != Elsewhere
+		return (onlyHere && s != Online) || (s == Elsewhere && a.opts.Peers == nil) || (f.Node != "" && f.Node != m.self && s != Elsewhere)
 	})
 	return m, nil
 }
@@ -105,7 +106,7 @@ func (m *clientMatcher) matchesFilter(client, filter string) bool {
 		return topic.Addressee(m.Subscription) == client
 	}
 	inner := unshared(filter)
-	return filter == m.Subscription || inner == m.Subscription || !topic.HasWildcard(m.Subscription) && topic.Match(inner, m.Subscription)
+	return filter == m.Subscription || inner == m.Subscription || (!topic.HasWildcard(m.Subscription) && topic.Match(inner, m.Subscription))
 }
 
 // clientNotes says which clients a query could not examine.

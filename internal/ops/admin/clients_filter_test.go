@@ -32,7 +32,8 @@ func listClients(t *testing.T, a *admin.Admin, q admin.ClientQuery) string {
 			ids = append(ids, c.ID)
 		}
 		totals = append(totals, p.Total)
-		if q.After = p.Next; q.After == "" {
+		q.After = p.Next
+		if q.After == "" {
 			break
 		}
 	}

@@ -47,7 +47,8 @@ func TestClients(t *testing.T) {
 					t.Errorf("%+v", c)
 				}
 			}
-			if after = p.Next; after == "" {
+			after = p.Next
+			if after == "" {
 				break
 			}
 		}

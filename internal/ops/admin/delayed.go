@@ -72,7 +72,8 @@ func parseDelayedID(id string) (key string, ok bool) {
 func (a *Admin) scanDelayed(matches delayedFilter, after string, visit func(*store.Delayed) (more bool)) (next string, err error) {
 	scanned, more := 0, true
 	err = a.opts.Store.EachDelayed(store.DelayedQuery{After: after}, func(d *store.Delayed) bool {
-		if scanned++; !more || scanned > maxDelayedScanned {
+		scanned++
+		if !more || scanned > maxDelayedScanned {
 			next = after
 			return false
 		}
@@ -150,7 +151,8 @@ func (a *Admin) eachDelayedKeys(ctx context.Context, matches delayedFilter, f fu
 		if err == nil {
 			err = errors.Join(f(keys), ctx.Err())
 		}
-		if after = next; err != nil || next == "" {
+		after = next
+		if err != nil || next == "" {
 			return err
 		}
 	}

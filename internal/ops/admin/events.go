@@ -245,8 +245,10 @@ func (ev *events) countRepeat(key *repetition, subject string) bool {
 	same := ev.findRepeatLocked(key, now)
 	if first := same; first != nil && first.details.subject() != subject {
 		key.subject = subject
-		if same = ev.findRepeatLocked(key, now); same == nil {
-			if first.variants++; first.variants > maxVariants {
+		same = ev.findRepeatLocked(key, now)
+		if same == nil {
+			first.variants++
+			if first.variants > maxVariants {
 				key.subject = "\x00" // not a valid topic
 				same = ev.findRepeatLocked(key, now)
 			}

@@ -20,7 +20,8 @@ type details struct {
 func detailsOf(e *mqtt.Error) (d details) {
 	for i := 0; i+1 < len(e.LogFields); i += 2 {
 		value, _ := e.LogFields[i+1].(string)
-		switch value = truncate(value); e.LogFields[i] {
+		value = truncate(value)
+		switch e.LogFields[i] {
 		case "topic":
 			d.topic = value
 		case "filter":

@@ -42,7 +42,8 @@ const foldStep = 2 * chunkSize
 // events instead of everyone else's. It runs once per foldStep events, and only copies the ring if
 // that frees enough space. Repeats can therefore occupy at most about a fifth of a full ring.
 func (ev *events) makeRoomLocked(r *eventRing) {
-	if r.sinceFold++; r == &ev.actions || r.length < r.capacity || r.sinceFold < foldStep {
+	r.sinceFold++
+	if r == &ev.actions || r.length < r.capacity || r.sinceFold < foldStep {
 		return
 	}
 	r.sinceFold = 0

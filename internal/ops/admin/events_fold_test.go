@@ -29,15 +29,17 @@ func TestFlappingIsFolded(t *testing.T) {
 			p := a.Events(q)
 			for _, e := range p.Events {
 				got[e.Client] += e.Count
-				if rows++; e.Count > 1 && e.Last.Before(*e.First) {
+				rows++
+				if e.Count > 1 && e.Last.Before(*e.First) {
 					t.Errorf("%+v ends before it begins", e)
 				}
 			}
-			if q.Before = p.Next; q.Before == 0 {
+			q.Before = p.Next
+			if q.Before == 0 {
 				break
 			}
 		}
-		if !maps.Equal(got, want) || q.Fold && rows != len(want) {
+		if !maps.Equal(got, want) || (q.Fold && rows != len(want)) {
 			t.Errorf("fold %v: %d rows for %d clients, and %d flaps", q.Fold, rows, len(got), got["flapper"])
 		}
 	}

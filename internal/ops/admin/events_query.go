@@ -43,7 +43,8 @@ func (a *Admin) Events(q EventQuery) EventPage {
 			continue
 		}
 		if q.Before == 0 || e.ID < q.Before {
-			if row = len(p.Events); row == q.Limit {
+			row = len(p.Events)
+			if row == q.Limit {
 				p.Next = p.Events[row-1].ID
 				if q.Fold {
 					continue // older events may still be repeats of those on the page
@@ -58,7 +59,8 @@ func (a *Admin) Events(q EventQuery) EventPage {
 	}
 	for i := range p.Events {
 		e := &p.Events[i]
-		if e.format(); e.Count > 1 {
+		e.format()
+		if e.Count > 1 {
 			e.First, e.Last = new(e.first), new(e.last)
 		}
 	}

@@ -79,7 +79,8 @@ func TestEventsAreBounded(t *testing.T) {
 	for {
 		p := n.Admin.Events(admin.EventQuery{Limit: 1000, Before: before})
 		count += len(p.Events)
-		if before = p.Next; before == 0 {
+		before = p.Next
+		if before == 0 {
 			if last := p.Events[len(p.Events)-1]; last.Client != "important" {
 				t.Errorf("the oldest event is %+v", last)
 			}
@@ -119,7 +120,8 @@ func TestMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if w, err = n.Admin.Messages("a/#"); err != nil || w.Count != 0 {
+	w, err = n.Admin.Messages("a/#")
+	if err != nil || w.Count != 0 {
 		t.Errorf("the watch was not restarted: %+v, %v", w, err)
 	}
 }

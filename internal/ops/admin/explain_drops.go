@@ -29,7 +29,7 @@ func (e *explainer) noteDrops(recipient, called string) {
 		text := fmt.Sprintf("%s dropped for %s %s: %s", what, called, e.ago(when), why)
 		e.step("delivery", "%s", text)
 		switch {
-		case recipient == "" || e.last != nil && when.Before(*e.last.Time):
+		case recipient == "" || (e.last != nil && when.Before(*e.last.Time)):
 		case name == "":
 			e.unknown("the dropped messages may have included this topic; " + why.Remedy())
 		default:

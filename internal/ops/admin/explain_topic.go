@@ -25,13 +25,14 @@ func (e *explainer) checkPublishes() bool {
 	} else {
 		e.step("topic", "the last message arrived %s with QoS %d", e.ago(*e.last.Time), e.last.QoS)
 		// Both topics are in use, so only a difference that is hard to see is worth a mention.
-		if similar = slices.DeleteFunc(similar, func(s string) bool { return normalize(s) != normalize(e.topic) }); len(similar) > 0 {
+		similar = slices.DeleteFunc(similar, func(s string) bool { return normalize(s) != normalize(e.topic) })
+		if len(similar) > 0 {
 			e.step("topic", "messages are also published to %s", describeSimilar(e.topic, similar))
 		}
 	}
 	e.noteDelayed()
 	refused := e.a.opts.History.events.newest(func(ev *Event) bool {
-		return e.isRecent(ev) && (ev.What == session.ReportPublishRefused || ev.details.topic != "" && ev.What == disconnected) &&
+		return e.isRecent(ev) && (ev.What == session.ReportPublishRefused || (ev.details.topic != "" && ev.What == disconnected)) &&
 			(ev.details.topic == truncate(e.topic) || lacksRocketMQTopic(ev, e.topic))
 	})
 	switch {
@@ -142,7 +143,8 @@ func (e *explainer) checkSpelling() bool {
 			e.step("filter", "this node has seen no message on %q, but messages are published to %s",
 				f.Filter, describeSimilar(f.Filter, similar))
 		}
-		if scans++; scans == maxScans {
+		scans++
+		if scans == maxScans {
 			break
 		}
 	}

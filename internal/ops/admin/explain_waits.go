@@ -35,7 +35,8 @@ func (e *explainer) checkReads() bool {
 			}
 		}
 	}
-	if all = slices.DeleteFunc(all, func(d store.ReadDelay) bool { return !slices.Contains(queues, d.Queue) }); len(all) == 0 {
+	all = slices.DeleteFunc(all, func(d store.ReadDelay) bool { return !slices.Contains(queues, d.Queue) })
+	if len(all) == 0 {
 		return true
 	}
 	p := describeReads(all, e.now)
@@ -50,10 +51,12 @@ func (e *explainer) checkWaits() bool {
 		if !e.concerns(t) {
 			continue
 		}
-		if t = ws.recheck(e.a.opts.Sessions, t, e.now); t == nil {
+		t = ws.recheck(e.a.opts.Sessions, t, e.now)
+		if t == nil {
 			continue
 		}
-		if examined++; examined > maxExplained {
+		examined++
+		if examined > maxExplained {
 			e.unknown("more subscribers have waiting messages; run the check with a client ID")
 			break
 		}
@@ -72,11 +75,11 @@ func (e *explainer) checkWaits() bool {
 // concerns reports whether a reader's wait may be what the operator is asking about.
 func (e *explainer) concerns(t *trackedWait) bool {
 	if !t.isGroup {
-		return t.name == e.id || e.id == "" && e.subscribes(t.name)
+		return t.name == e.id || (e.id == "" && e.subscribes(t.name))
 	}
 	isMember := e.id == "" || slices.ContainsFunc(e.client.Filters, func(f Filter) bool { return f.Filter == t.name })
 	if e.topic == "" { // another member's fault is not this client's
-		return t.Client == e.id || isMember && t.Client == ""
+		return t.Client == e.id || (isMember && t.Client == "")
 	}
 	return isMember && (&Filter{Filter: t.name}).matches(e.topic, "")
 }
@@ -116,7 +119,7 @@ func (e *explainer) narrow(ws *waits, t *trackedWait) *trackedWait {
 func (e *explainer) checkConsumers() bool {
 	for _, b := range e.a.Bridges() {
 		c := e.a.opts.Sessions.Client(b.Session)
-		if c == nil || b.Session != e.id && (e.id != "" || e.last == nil || !e.subscribes(b.Session)) {
+		if c == nil || (b.Session != e.id && (e.id != "" || e.last == nil || !e.subscribes(b.Session))) {
 			continue
 		}
 		if h := c.Holdup(e.topic); h != nil && h.Failing {

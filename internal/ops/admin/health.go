@@ -37,7 +37,7 @@ func (a *Admin) problems(now *sample) []Problem {
 	}
 	h, reported := a.opts.History, a.opts.Problems()
 	for _, alert := range metrics.Active(now.s, h.hourAgo()) {
-		if !isCurrent(alert.Name, reported) || len(all) > 0 && all[0].Name == alert.Name {
+		if !isCurrent(alert.Name, reported) || (len(all) > 0 && all[0].Name == alert.Name) {
 			continue
 		}
 		all = append(all, Problem{Name: alert.Name, Text: alert.Text, Hint: alert.Hint, Link: alertLink(alert.Name)})

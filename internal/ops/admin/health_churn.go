@@ -78,7 +78,8 @@ func (c *churn) problems(now time.Time) []Problem {
 		if !s.isFlapping(now) {
 			continue
 		}
-		if n++; s.connects > worst.connects || s.connects == worst.connects && o.host.Less(from.host) {
+		n++
+		if s.connects > worst.connects || (s.connects == worst.connects && o.host.Less(from.host)) {
 			from, worst = o, s
 		}
 	}

@@ -101,7 +101,8 @@ func (f *flapping) problems(now time.Time) []Problem {
 		if !s.isFlapping(now) {
 			continue
 		}
-		if n++; s.connects > worst.connects || s.connects == worst.connects && client < id {
+		n++
+		if s.connects > worst.connects || (s.connects == worst.connects && client < id) {
 			id, worst = client, s
 		}
 	}

@@ -105,7 +105,8 @@ func (rs *refusals) observe(r *session.Report, d *details, now time.Time) {
 		c, key.client = &refusedClient{last: now}, cloneTruncated(key.client)
 		set.all[key] = c
 	}
-	if c.count++; now.After(c.until) {
+	c.count++
+	if now.After(c.until) {
 		c.first = now
 	}
 	c.until, c.last = now.Add(min(max(2*now.Sub(c.last), minRefusalHold), maxRefusalHold)), now
@@ -150,7 +151,7 @@ func (rs *refusals) purge(now time.Time) {
 	for i := range rs.byKind {
 		set := &rs.byKind[i]
 		maps.DeleteFunc(set.all, func(_ refusedKey, c *refusedClient) bool {
-			return now.Sub(c.last) > maxRefusalHold || set.untracked > 0 && now.After(c.until)
+			return now.Sub(c.last) > maxRefusalHold || (set.untracked > 0 && now.After(c.until))
 		})
 		set.untracked = 0
 	}

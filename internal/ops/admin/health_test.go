@@ -47,7 +47,8 @@ func TestFlappingProblem(t *testing.T) {
 	if n := len(h.flapping.streaks); n != maxStreaks {
 		t.Errorf("%d clients are tracked", n)
 	}
-	if h.flapping.purge(start.Add(time.Hour)); len(h.flapping.streaks) != 0 {
+	h.flapping.purge(start.Add(time.Hour))
+	if len(h.flapping.streaks) != 0 {
 		t.Errorf("%d clients are left after a purge", len(h.flapping.streaks))
 	}
 }
@@ -84,7 +85,8 @@ func TestShortConnectionsProblem(t *testing.T) {
 			if c.want != "" && (len(rows) != flappingConnects || rows[0].Count != connects-flappingConnects+1 || rows[0].Hint == "") {
 				t.Errorf("%d rows, the first %+v", len(rows), rows[0])
 			}
-			if h.churn.purge(now.Add(time.Minute)); len(h.churn.series) != 0 {
+			h.churn.purge(now.Add(time.Minute))
+			if len(h.churn.series) != 0 {
 				t.Errorf("%d series are left after a purge", len(h.churn.series))
 			}
 		})
@@ -170,7 +172,7 @@ func TestDropProblem(t *testing.T) {
 	}
 	wantProblem(t, tick(), "", "")
 	series := New(Options{History: h}).Series(false).Values
-	if len(series["cpu"]) != 8 || slices.Min(series["cpu"]) < 0 || runtime.GOOS == "linux" && slices.Min(series["memory"]) < 1<<20 {
+	if len(series["cpu"]) != 8 || slices.Min(series["cpu"]) < 0 || (runtime.GOOS == "linux" && slices.Min(series["memory"]) < 1<<20) {
 		t.Errorf("cpu %v, memory %v", series["cpu"], series["memory"])
 	}
 }

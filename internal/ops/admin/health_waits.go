@@ -23,7 +23,8 @@ func (a *Admin) waitProblems(now time.Time) (all []Problem) {
 	ws, counts, last := a.opts.History.waits.Load(), map[kind]int{}, map[kind]int{}
 	blamed := map[[2]string]bool{} // groups and their members
 	for _, t := range ws.ranked[:min(len(ws.ranked), maxRanked)] {
-		if t = ws.recheck(a.opts.Sessions, t, now); t == nil || t.Holdup != nil && t.Holdup.Silent {
+		t = ws.recheck(a.opts.Sessions, t, now)
+		if t == nil || (t.Holdup != nil && t.Holdup.Silent) {
 			continue
 		}
 		// All members of a group that is behind have old messages, and the group speaks for them.
@@ -37,7 +38,8 @@ func (a *Admin) waitProblems(now time.Time) (all []Problem) {
 		if t.Holdup != nil {
 			k.consumer = t.name
 		}
-		if counts[k]++; counts[k] <= maxNamed {
+		counts[k]++
+		if counts[k] <= maxNamed {
 			last[k], all = len(all), append(all, p)
 		}
 	}
@@ -177,7 +179,8 @@ func describeReads(all []store.ReadDelay, now time.Time) Problem {
 
 // roughly formats a duration in one unit.
 func roughly(d time.Duration) string {
-	switch d = max(d, 0); {
+	d = max(d, 0)
+	switch {
 	case d < 2*time.Minute:
 		return fmt.Sprintf("%d s", int(d.Seconds()))
 	case d < 2*time.Hour:

@@ -30,7 +30,8 @@ func withWaitingNode(t *testing.T, o admintest.Options, test func(*testing.T, wa
 	synctest.Test(t, func(t *testing.T) {
 		change := o.Session
 		o.Session = func(so *session.Options) {
-			if so.Limits.ProgressInterval = time.Second; change != nil {
+			so.Limits.ProgressInterval = time.Second
+			if change != nil {
 				change(so)
 			}
 		}

@@ -185,7 +185,8 @@ func (h *History) Record(s *metrics.Snapshot, at time.Time) {
 			h.sums[i] += values[i]
 		}
 		h.fine.put(at, values)
-		if h.summed++; h.summed == finePerCoarse {
+		h.summed++
+		if h.summed == finePerCoarse {
 			for i := range h.sums {
 				values[i], h.sums[i] = h.sums[i]/finePerCoarse, 0
 			}

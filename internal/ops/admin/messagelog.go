@@ -40,7 +40,8 @@ func (a *Admin) Logged(filter, before string, limit int) (*LoggedPage, error) {
 	}
 	defer a.opts.Store.Unwatch(filter)
 	if before != "" {
-		if ends, err = a.decodeCursor(filter, before); err != nil {
+		ends, err = a.decodeCursor(filter, before)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -154,7 +155,8 @@ func (s *logSearch) run(ctx context.Context) (err error) {
 	defer s.query.Cancel()
 	for span := int64(firstLogSpan); err == nil && s.end.Offset > 0 && len(s.found) < s.limit; {
 		from := max(0, s.end.Offset-span)
-		if err = s.readSpan(ctx, from); errors.Is(err, errSpanTooDense) {
+		err = s.readSpan(ctx, from)
+		if errors.Is(err, errSpanTooDense) {
 			span, err = max((s.end.Offset-from)/8, 1), nil
 		} else {
 			span *= 4
@@ -174,7 +176,7 @@ func (s *logSearch) readSpan(ctx context.Context, from int64) error {
 	var found []logged
 	expired, bytes := false, 0
 	for at := from; at < s.end.Offset; {
-		if len(found) > max(firstLogSpan, 2*s.limit) || len(found) > 1 && bytes > maxSpanBytes {
+		if len(found) > max(firstLogSpan, 2*s.limit) || (len(found) > 1 && bytes > maxSpanBytes) {
 			return errSpanTooDense
 		}
 		recs, next, missed, err := s.read(ctx, store.Position{Queue: s.end.Queue, Offset: at})

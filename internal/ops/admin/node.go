@@ -104,7 +104,8 @@ func (a *Admin) Storage() Storage {
 	if now.s.Store != nil {
 		st.Log = logOf(now.s)
 		st.Log.InMemory = a.setting("persistence") == "false"
-		if st.Log.Wait = syncSeconds(now.s, before.s); st.Log.Wait == 0 {
+		st.Log.Wait = syncSeconds(now.s, before.s)
+		if st.Log.Wait == 0 {
 			st.Log.Wait = syncSeconds(now.s, nil)
 		}
 	}

@@ -127,7 +127,8 @@ func (a *Admin) purgeWills(ctx context.Context, targets []ban.Key) error {
 				err = a.opts.Sessions.DiscardPurgedWill(c.Client)
 			}
 		}
-		if err = cmp.Or(err, ctx.Err()); err != nil {
+		err = cmp.Or(err, ctx.Err())
+		if err != nil {
 			return fmt.Errorf("discard the wills of banned users: %w", err)
 		}
 		q.After, hasUser = next, next != ""

@@ -54,7 +54,7 @@ func (p position) String() string {
 func parsePosition(text string) (p position, err error) {
 	// An error leaves fields unset, which the comparison notices.
 	_, _ = fmt.Sscanf(text, positionFormat, &p.Queue, &p.Offset, &p.origin, &p.time)
-	if p.String() != text || p.Offset < 0 || p.time < 0 || p.origin != 0 && receipt.IDOf(p.origin) == (receipt.ID{}) {
+	if p.String() != text || p.Offset < 0 || p.time < 0 || (p.origin != 0 && receipt.IDOf(p.origin) == (receipt.ID{})) {
 		return p, &Error{
 			Kind: Invalid, Title: "invalid position", Detail: fmt.Sprintf("%.100q", text),
 			Hint: "pass the position that the publish returned",

@@ -130,12 +130,14 @@ func (a *Admin) newCall(r *Request) (c *call, err error) {
 	}
 	if strings.Contains(r.ResponseTopic, IDPlaceholder) {
 		fill := func(text string) string { return strings.Replace(text, IDPlaceholder, c.id, 1) }
-		if r.Topic, r.ResponseTopic, r.AnyReply = fill(r.Topic), fill(r.ResponseTopic), true; r.IDInPayload {
+		r.Topic, r.ResponseTopic, r.AnyReply = fill(r.Topic), fill(r.ResponseTopic), true
+		if r.IDInPayload {
 			r.Payload = []byte(fill(string(r.Payload)))
 		}
 	}
 	r.Retain, r.correlationData = false, []byte(c.id)
-	if c.command, err = a.encodeMessage(&r.Message); err != nil {
+	c.command, err = a.encodeMessage(&r.Message)
+	if err != nil {
 		return nil, err
 	}
 	c.command.Origin = receipt.NewOrigin(r.Receipt)
@@ -169,7 +171,8 @@ func checkRequestTopics(r *Request) error {
 // done, but not before the store has answered, so that an outage cannot pile up goroutines.
 func (a *Admin) send(ctx context.Context, c *call) {
 	var err error
-	if c.start, err = a.opts.Store.Watch(c.ResponseTopic); err != nil {
+	c.start, err = a.opts.Store.Watch(c.ResponseTopic)
+	if err != nil {
 		a.replies.release(c)
 		c.failed <- c.fail(false, errStoreUnavailable(err))
 		return

@@ -39,7 +39,8 @@ func TestClaimsEnd(t *testing.T) {
 		expect("a", "lamp", errClaimed)
 		expect("a", "", errClaimed)
 		time.Sleep(claimTimeout + 2*time.Second) // the other node has died
-		if expect("a", "", nil); len(here.others) > 0 {
+		expect("a", "", nil)
+		if len(here.others) > 0 {
 			t.Errorf("claims remain: %v", here.others)
 		}
 	})

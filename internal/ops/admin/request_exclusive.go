@@ -41,7 +41,8 @@ func (rs *reservations) add(name, client string) bool {
 func (rs *reservations) remove(name, client string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if delete(rs.clients[name], client); len(rs.clients[name]) == 0 {
+	delete(rs.clients[name], client)
+	if len(rs.clients[name]) == 0 {
 		delete(rs.clients, name)
 	}
 }
@@ -77,7 +78,8 @@ func (a *Admin) useClaims(ctx context.Context, operation func(context.Context) e
 	limited, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	err := a.await(limited, operation)
-	if isClaimed = errors.Is(err, errClaimed); err != nil && !isClaimed && ctx.Err() == nil {
+	isClaimed = errors.Is(err, errClaimed)
+	if err != nil && !isClaimed && ctx.Err() == nil {
 		a.claims.log.Warn("failed to coordinate an anyReply request with the other nodes", "err", err,
 			"hint", "send the anyReply requests for a device to one node, or one at a time")
 	}

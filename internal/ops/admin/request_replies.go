@@ -76,7 +76,8 @@ func (rs *replies) expect(c *call) {
 		rs.topics[c.ResponseTopic] = t
 		rs.router.Add(&t.sub)
 	}
-	if t.correlated[c.id] = c; c.AnyReply {
+	t.correlated[c.id] = c
+	if c.AnyReply {
 		t.uncorrelated[c.id] = c
 	}
 }
@@ -87,7 +88,8 @@ func (rs *replies) release(c *call) {
 	rs.bytes -= c.bytes
 	rs.stats().RequestsWaiting.Add(-1)
 	if t := rs.topics[c.ResponseTopic]; t != nil {
-		if t.forgetLocked(c); len(t.correlated) == 0 {
+		t.forgetLocked(c)
+		if len(t.correlated) == 0 {
 			delete(rs.topics, c.ResponseTopic)
 			rs.router.Remove(&t.sub)
 		}
@@ -131,7 +133,8 @@ func (t *responseTopic) offerLocked(c *call, rec *store.Record) {
 		}
 		return
 	}
-	if t.forgetLocked(c); t.bytes > t.limit {
+	t.forgetLocked(c)
+	if t.bytes > t.limit {
 		t.stats().RequestsRefused.Add(1)
 		c.replied <- nil
 		return

@@ -37,7 +37,8 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 	p, clock, ends, next := &RetainedPage{Messages: []Seen{}}, a.clock(), a.logEnds(filter), string(cursor)
 	for left := min(max(limit, 1), MaxPageSize); left > 0; {
 		var recs []store.Record
-		if recs, next, err = a.opts.Store.FindRetained(filter, next, ends, left*minRetainedWeight); err != nil {
+		recs, next, err = a.opts.Store.FindRetained(filter, next, ends, left*minRetainedWeight)
+		if err != nil {
 			return nil, storeError(err)
 		}
 		if err := a.addPublishers(recs); err != nil {
@@ -46,7 +47,8 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 		for i := range recs {
 			p.Messages = append(p.Messages, seenOf(clock, &recs[i], RetainedID, maxShownPayload))
 		}
-		if left -= len(recs); next == "" {
+		left -= len(recs)
+		if next == "" {
 			break
 		}
 	}
@@ -91,7 +93,8 @@ func (a *Admin) eachRetained(filter string, f func(page []store.Record) error) e
 		if len(page) > 0 {
 			err = f(page)
 		}
-		if after = next; err != nil || next == "" {
+		after = next
+		if err != nil || next == "" {
 			return err
 		}
 	}
@@ -125,7 +128,8 @@ func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error
 	}
 	var done clearing
 	err = a.eachRetained(filter, func(page []store.Record) error {
-		if a.clearAll(page, &done); done.err != nil {
+		a.clearAll(page, &done)
+		if done.err != nil {
 			return storeError(fmt.Errorf("cleared only %d of %d messages: %w", done.cleared, n, done.err))
 		}
 		return nil

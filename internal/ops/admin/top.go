@@ -62,7 +62,7 @@ func (a *Admin) Top(by string, limit int) []Busy {
 	first := make([]Busy, 0, limit+1)
 	for _, b := range a.scanClients() {
 		v := value(&b)
-		if v <= 0 || len(first) == limit && (limit == 0 || v <= value(&first[limit-1])) {
+		if v <= 0 || (len(first) == limit && (limit == 0 || v <= value(&first[limit-1]))) {
 			continue
 		}
 		at, _ := slices.BinarySearchFunc(first, v, func(b Busy, v float64) int { return cmp.Compare(v, value(&b)) })

@@ -143,7 +143,7 @@ type BranchQuery struct {
 func (a *Admin) Branches(queries ...BranchQuery) ([]TopicBranch, error) {
 	pages := make([]topictree.Page, len(queries))
 	for i, q := range queries {
-		if q.Prefix != "" && !strings.HasSuffix(q.Prefix, "/") || strings.ContainsAny(q.Prefix, "+#") {
+		if (q.Prefix != "" && !strings.HasSuffix(q.Prefix, "/")) || strings.ContainsAny(q.Prefix, "+#") {
 			return nil, &Error{
 				Kind: Invalid, Title: "not a branch of the topic tree", Detail: fmt.Sprintf("%.100q", q.Prefix),
 				Hint: "a prefix ends with a slash and has no wildcards, as in fleet/7/",

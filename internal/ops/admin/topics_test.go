@@ -98,7 +98,8 @@ func TestLogged(t *testing.T) {
 	}
 	var got []string
 	for _, m := range slices.Backward(all) {
-		if got = append(got, strings.TrimSpace(*m.Payload)); m.Time == nil || time.Since(*m.Time).Abs() > time.Hour {
+		got = append(got, strings.TrimSpace(*m.Payload))
+		if m.Time == nil || time.Since(*m.Time).Abs() > time.Hour {
 			t.Fatalf("the time of %+v is wrong", m)
 		}
 	}

@@ -59,7 +59,8 @@ func (a *Admin) Users(search, after string, limit int) (UserPage, error) {
 	found, more := a.opts.Users.Page(search, after, limit)
 	page := UserPage{Users: make([]User, len(found)), Total: a.opts.Users.Count()}
 	for i := range found {
-		if page.Users[i] = a.userOf(&found[i]); more {
+		page.Users[i] = a.userOf(&found[i])
+		if more {
 			page.Next = found[i].Name
 		}
 	}
@@ -113,7 +114,8 @@ func (a *Admin) CheckUsers(changes []users.Change) error {
 		if first, repeated := seen[c.Name]; repeated {
 			err = fmt.Errorf("item %d has the same name", first+1)
 		}
-		if seen[c.Name] = i; err != nil {
+		seen[c.Name] = i
+		if err != nil {
 			return invalidUser(nameItem(c.Name, i, len(changes)), err)
 		}
 		if where := a.opts.ShadowOf(c.Name); where != "" {

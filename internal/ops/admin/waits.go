@@ -60,7 +60,8 @@ func (t trackedWait) advance(w waiting.Wait, now time.Time) *trackedWait {
 	} else if t.Since.Before(w.Since) { // the timeline forgets
 		w.Since = t.Since
 	}
-	if t.Wait = w; w.Lag > t.peakLag {
+	t.Wait = w
+	if w.Lag > t.peakLag {
 		t.peakLag, t.grew = w.Lag, now
 	}
 	return &t
@@ -88,7 +89,7 @@ func (t *trackedWait) pileUp() int64 {
 
 func (t *trackedWait) isOverdue(now time.Time) bool {
 	return t.age(now) >= maxWait ||
-		t.Holdup == nil && t.pileUp() >= minPileUp && now.Sub(t.began) >= trendTime && (t.isStalled(now) || t.isGrowing(now))
+		(t.Holdup == nil && t.pileUp() >= minPileUp && now.Sub(t.began) >= trendTime && (t.isStalled(now) || t.isGrowing(now)))
 }
 
 // waits is the result of one RecordWaits. It is immutable.
@@ -151,7 +152,8 @@ func compareWaits(a, b *trackedWait) int {
 // therefore ends as soon as the reader recovers.
 func (ws *waits) recheck(m *session.Manager, t *trackedWait, now time.Time) *trackedWait {
 	w, found := t.find(m, &waiting.Query{Timeline: ws.timeline})
-	if t = t.advance(w, now); found && t.isOverdue(now) {
+	t = t.advance(w, now)
+	if found && t.isOverdue(now) {
 		return t
 	}
 	return nil

@@ -84,7 +84,8 @@ func (w *watch) Deliver(rec *store.Record, _ []*router.Subscription) {
 	if now.Unix() != w.second {
 		w.second, w.inSecond, w.copiedInSecond = now.Unix(), 0, 0
 	}
-	if w.inSecond++; w.inSecond > watchedPerSecond {
+	w.inSecond++
+	if w.inSecond > watchedPerSecond {
 		w.skipped++
 		return
 	}
@@ -153,14 +154,15 @@ func (a *Admin) watch(filter string) (*watch, error) {
 	ws := &a.watches
 	ws.mu.Lock()
 	if w := ws.all[filter]; w != nil {
-		if w.viewed = time.Now(); w.timer != nil {
+		w.viewed = time.Now()
+		if w.timer != nil {
 			w.timer.Reset(watchIdle)
 		}
 		ws.mu.Unlock()
 		<-w.started
 		return w, w.err
 	}
-	if ws.closed || len(ws.all) >= maxWatches && !a.endStalestWatchLocked() {
+	if ws.closed || (len(ws.all) >= maxWatches && !a.endStalestWatchLocked()) {
 		ws.mu.Unlock()
 		return nil, &Error{Kind: Unavailable, Title: "too many filters are being watched", Hint: "try again in a moment"}
 	}
@@ -219,7 +221,7 @@ func (a *Admin) startWatch(w *watch) error {
 // not in the log.
 func (a *Admin) addLastValue(w *watch) {
 	t := a.opts.Topics.Get(w.sub.Filter)
-	if t == nil || t.QoS > 0 || a.opts.Brokers != nil && !strings.HasPrefix(t.Name, "$SYS/") {
+	if t == nil || t.QoS > 0 || (a.opts.Brokers != nil && !strings.HasPrefix(t.Name, "$SYS/")) {
 		return
 	}
 	rec := store.Record{Position: store.Position{Offset: -1}, Topic: t.Name, Payload: t.Value, Retain: t.Retain}

@@ -149,7 +149,7 @@ func checkLocal(r *http.Request, from netip.Addr) *Fault {
 		host = host[:i]
 	}
 	addr, err := netip.ParseAddr(host)
-	local := strings.EqualFold(host, "localhost") || err == nil && addr.IsLoopback()
+	local := strings.EqualFold(host, "localhost") || (err == nil && addr.IsLoopback())
 	switch {
 	case !from.IsLoopback():
 		return &Fault{Title: "without a login, only local requests are allowed", Status: http.StatusForbidden, Hint: hint}

@@ -48,7 +48,8 @@ func Debug(metrics http.Handler, log *slog.Logger) http.Handler {
 }
 
 func parseProfileRequest(r *http.Request) (p profile.Request, fault *Fault) {
-	if p.Name = r.PathValue("name"); !slices.Contains(profile.Names(), p.Name) {
+	p.Name = r.PathValue("name")
+	if !slices.Contains(profile.Names(), p.Name) {
 		return p, &Fault{
 			Title: "there is no such profile", Status: http.StatusNotFound, Hint: "use one of " + strings.Join(profile.Names(), ", "),
 		}

@@ -65,7 +65,8 @@ func TestRecordingEndsWithItsRequest(t *testing.T) {
 	testutil.Eventually(t, "the recording begins", isSampling)
 	s.awaitStatus(path, http.StatusConflict)
 	cancel()
-	if s.awaitStatus(path, http.StatusOK); isSampling() {
+	s.awaitStatus(path, http.StatusOK)
+	if isSampling() {
 		t.Error("sampling is still on")
 	}
 }

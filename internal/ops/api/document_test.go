@@ -99,7 +99,7 @@ func TestDocumentedErrors(t *testing.T) {
 		for method, op := range operations {
 			check := func(query, body string, change ...func(*http.Request)) {
 				status, b := s.request(strings.ToUpper(method), path+"?"+query, "", body, change...)
-				if _, listed := op.Responses[fmt.Sprint(status)]; !listed || status >= 400 && goSyntax.Match(b) {
+				if _, listed := op.Responses[fmt.Sprint(status)]; !listed || (status >= 400 && goSyntax.Match(b)) {
 					t.Errorf("%s %s?%s %.50s: %d (documented: %v) %.300s", method, path, query, body, status, listed, b)
 				}
 			}

@@ -25,7 +25,7 @@ func readPlusSigns(ctx huma.Context, next func(huma.Context)) {
 		isFilter := name == "filter" || name == "subscription"
 		isTopic := name == "topic" || name == "name" || name == "prefix"
 		levels := strings.Split(value, "/")
-		if !isFilter && !isTopic || !slices.Contains(levels, "+") {
+		if (!isFilter && !isTopic) || !slices.Contains(levels, "+") {
 			continue
 		}
 		if isTopic || r.Method != http.MethodGet {

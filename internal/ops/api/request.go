@@ -75,7 +75,8 @@ func (api *API) request(ctx context.Context, in *command) (*admin.Reply, error) 
 		Timeout: time.Duration(b.Timeout * float64(time.Second)), Client: b.Client, AnyReply: b.AnyReply,
 		IDInPayload: b.Encoding != "base64", Park: func() bool { return listen.Park(ctx) },
 	})
-	if api.auditPublish(ctx, "request", b.Topic, err); err != nil {
+	api.auditPublish(ctx, "request", b.Topic, err)
+	if err != nil {
 		return nil, err
 	}
 	if !StillValid(ctx) {

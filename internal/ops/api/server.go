@@ -103,7 +103,8 @@ func (s *Server) Listen(ctx context.Context, addr string) (net.Addr, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the console on %s: %w; see consoleAddress and consolePort", addr, err)
 	}
-	if l = s.portLimit.Listener(l); s.TLS != nil {
+	l = s.portLimit.Listener(l)
+	if s.TLS != nil {
 		l = tls.NewListener(l, s.TLS)
 	}
 	s.serve(s.port, l)

@@ -101,7 +101,8 @@ func (s *stream) Write(p []byte) (written int, err error) {
 	for written < len(p) {
 		_ = s.control.SetWriteDeadline(time.Now().Add(stallTimeout))
 		n, err := s.w.Write(p[written:min(written+streamChunk, len(p))])
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			return written, err
 		}
 	}

@@ -133,7 +133,8 @@ func (api *API) setUsers(ctx context.Context, in *rawRequest) (any, error) {
 	}
 	defer budget.Release(size)
 	results, err := api.admin.SetUsers(ctx, changes)
-	if api.audit(ctx, "set user", admin.SummarizeUsers(names), err); err != nil {
+	api.audit(ctx, "set user", admin.SummarizeUsers(names), err)
+	if err != nil {
 		return nil, err
 	}
 	if isArray {

@@ -54,7 +54,8 @@ func (api *API) readUsers(w http.ResponseWriter, r *http.Request) (changes []use
 func decodeUsers(body []byte) (changes []users.Change, isArray bool, problem *Fault) {
 	items := make([]json.RawMessage, 1)
 	var into any = &items[0]
-	if isArray = bytes.HasPrefix(bytes.TrimSpace(body), []byte("[")); isArray {
+	isArray = bytes.HasPrefix(bytes.TrimSpace(body), []byte("["))
+	if isArray {
 		into = &items
 	}
 	if err := json.Unmarshal(body, into); err != nil || !utf8.Valid(body) {

@@ -23,7 +23,7 @@ func FuzzDecodeUsers(f *testing.F) {
 			t.Fatalf("%d items and %d changes: %v", len(items), len(changes), err)
 		}
 		for i, c := range changes {
-			if password, given := items[i]["password"]; given != (c.Password != "") || given && password != c.Password || c.Name == "" {
+			if password, given := items[i]["password"]; given != (c.Password != "") || (given && password != c.Password) || c.Name == "" {
 				t.Errorf("%v became %+v", items[i], c)
 			}
 		}

@@ -44,7 +44,8 @@ func TestUnusualUserNames(t *testing.T) {
 	names := []string{"00:1a:2b:3c:4d:5e", "a/+/b", "a,b", "a+b", "a b", " a", "+", `<b>"&'`, "%2F", "../x", "#", "温度"}
 	for _, name := range names {
 		r := provision[admin.UserResult](s, http.MethodPost, "/users", map[string]any{"user_id": name, "is_superuser": false})
-		if s.checkSecret(r.Password); r.Username != name || r.Result != "created" {
+		s.checkSecret(r.Password)
+		if r.Username != name || r.Result != "created" {
 			t.Errorf("%q: %+v", name, r)
 		}
 	}
@@ -53,7 +54,8 @@ func TestUnusualUserNames(t *testing.T) {
 	after := ""
 	for _, name := range names {
 		page := provision[admin.UserPage](s, http.MethodGet, "/users?limit=1&after="+url.QueryEscape(after), nil)
-		if after = page.Next; page.Users[0].Username != name || page.Total != len(names) {
+		after = page.Next
+		if page.Users[0].Username != name || page.Total != len(names) {
 			t.Errorf("got %+v, want %q", page, name)
 		}
 	}
@@ -217,7 +219,7 @@ func TestProvisionerRoutes(t *testing.T) {
 		for method, op := range operations {
 			forUsers := strings.HasPrefix(path, "/user")
 			if slices.Contains(op.Roles, "provisioner") != forUsers ||
-				forUsers && slices.Contains(op.Roles, "viewer") != (method == "get") {
+				(forUsers && slices.Contains(op.Roles, "viewer") != (method == "get")) {
 				t.Errorf("%s %s admits %v", method, path, op.Roles)
 			}
 		}

@@ -63,7 +63,7 @@ func Local(socket string) *Client {
 // system's CAs. password is used if the URL has none.
 func Remote(console, caFile, password string) (*Client, error) {
 	base, err := url.Parse(strings.TrimSuffix(console, "/"))
-	if err != nil || base.Scheme != "http" && base.Scheme != "https" || base.Host == "" {
+	if err != nil || (base.Scheme != "http" && base.Scheme != "https") || base.Host == "" {
 		// the URL is not quoted, because it may contain a password
 		return nil, errors.New("--console: want http://host:port or https://host; in a password, write special characters as %XX")
 	}

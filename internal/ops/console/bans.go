@@ -58,7 +58,8 @@ func (c *Console) banChoices(id string) []banChoice {
 		address = events[0].Address
 	}
 	if one, err := c.Admin.Client(id); err == nil {
-		if user = one.User; one.Connection != nil {
+		user = one.User
+		if one.Connection != nil {
 			address = one.Connection.Address
 		}
 	}

@@ -35,7 +35,8 @@ func (c *Console) clients(r *http.Request) (page, error) {
 		Sort: cmp.Or(q.Get("sort"), admin.SortByID), After: q.Get("after"), Limit: pageRows,
 	}}
 	var err error
-	if p.ClientPage, err = c.Admin.Clients(&p.ClientQuery); errors.As(err, &p.Fault) && p.Fault.Kind == admin.Invalid {
+	p.ClientPage, err = c.Admin.Clients(&p.ClientQuery)
+	if errors.As(err, &p.Fault) && p.Fault.Kind == admin.Invalid {
 		err = nil
 	}
 	return p, err
@@ -73,16 +74,18 @@ func (c *Console) client(r *http.Request) (page, error) {
 	id, user := r.URL.Query().Get("id"), ""
 	p := &clientPage{RequestedID: id, Events: c.Admin.Events(admin.EventQuery{Client: id, Limit: pageRows, Fold: true}).Events}
 	var err error
-	if p.Client, err = c.Admin.Client(id); err == nil {
+	p.Client, err = c.Admin.Client(id)
+	if err == nil {
 		user = p.User
 	}
 	p.Ban = c.Admin.FindBan(id, user)
 	var fault *admin.Error
-	if isGone := errors.As(err, &fault) && fault.Kind == admin.NotFound; err != nil && (!isGone || len(p.Events) == 0 && p.Ban == nil) {
+	if isGone := errors.As(err, &fault) && fault.Kind == admin.NotFound; err != nil && (!isGone || (len(p.Events) == 0 && p.Ban == nil)) {
 		return nil, err
 	}
 	if p.Client != nil && p.State == admin.Offline {
-		if p.Backlog, p.BacklogFault = c.Admin.Backlog(id, backlogRows); p.Backlog != nil && len(p.Backlog.Messages) > 0 {
+		p.Backlog, p.BacklogFault = c.Admin.Backlog(id, backlogRows)
+		if p.Backlog != nil && len(p.Backlog.Messages) > 0 {
 			api.GuardContent(r.Context(), c.payloadLog, "backlog of "+id, api.EachMessage(p.Backlog.Messages)...)
 		}
 	}

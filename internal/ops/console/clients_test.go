@@ -50,7 +50,8 @@ func TestQuestions(t *testing.T) {
 	if page := b.confirm("/bans/lift?kind=client&value=" + query); !strings.Contains(page, "No client, user or address is banned.") {
 		t.Errorf("after lifting the ban:\n%s", page)
 	}
-	if b.confirm("/client/delete?id=" + query); b.node.Admin.IsClient(id) {
+	b.confirm("/client/delete?id=" + query)
+	if b.node.Admin.IsClient(id) {
 		t.Error("the session still exists")
 	}
 }

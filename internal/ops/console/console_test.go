@@ -167,12 +167,12 @@ func checkPolicy(t *testing.T, path, page string) {
 	document, err := html.Parse(strings.NewReader(page))
 	testutil.Must(t, err)
 	for n := range document.Descendants() {
-		if n.Type == html.ElementNode && (n.Data == "style" || n.Data == "script" && n.FirstChild != nil) {
+		if n.Type == html.ElementNode && (n.Data == "style" || (n.Data == "script" && n.FirstChild != nil)) {
 			t.Errorf("%s has an inline %s", path, n.Data)
 		}
 		for _, a := range n.Attr {
 			isLink := a.Key == "href" || a.Key == "src" || a.Key == "action"
-			if a.Key == "style" || strings.HasPrefix(a.Key, "on") || isLink && !localLink.MatchString(a.Val) {
+			if a.Key == "style" || strings.HasPrefix(a.Key, "on") || (isLink && !localLink.MatchString(a.Val)) {
 				t.Errorf("%s has <%s %s=%q>", path, n.Data, a.Key, a.Val)
 			}
 		}
@@ -240,8 +240,8 @@ func TestActions(t *testing.T) {
 func TestLogin(t *testing.T) {
 	b := open(t, true)
 	b.node.Connect("pump-7").PublishRetained("a", "secret payload", 1)
-	if _, at, page := b.get("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || strings.Contains(page,
-		"node-1 ·") && strings.Contains(page, "secret") {
+	if _, at, page := b.get("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || (strings.Contains(page,
+		"node-1 ·") && strings.Contains(page, "secret")) {
 		t.Fatalf("without a login: %s", at)
 	}
 	if status, _, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"x"}}); status != http.StatusUnauthorized ||

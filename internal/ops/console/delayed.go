@@ -24,7 +24,8 @@ func delayedSelector(r *http.Request) admin.DelayedSelector {
 func (c *Console) delayed(r *http.Request) (page, error) {
 	p := &delayedPage{DelayedSelector: delayedSelector(r), After: r.FormValue("after")}
 	var err error
-	if p.DelayedPage, err = c.Admin.Delayed(p.DelayedSelector, p.After, pageRows); err != nil {
+	p.DelayedPage, err = c.Admin.Delayed(p.DelayedSelector, p.After, pageRows)
+	if err != nil {
 		return nil, err
 	}
 	var messages []*admin.Seen

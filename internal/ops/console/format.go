@@ -17,7 +17,7 @@ import (
 // page goes through it, so that one name cannot pass for another.
 func showText(s string) string {
 	hidden := func(r rune) bool {
-		return r == utf8.RuneError || !unicode.IsPrint(r) && r != ' ' || unicode.Is(unicode.Bidi_Control, r) ||
+		return r == utf8.RuneError || (!unicode.IsPrint(r) && r != ' ') || unicode.Is(unicode.Bidi_Control, r) ||
 			unicode.Is(unicode.Variation_Selector, r)
 	}
 	if !strings.ContainsFunc(s, hidden) {

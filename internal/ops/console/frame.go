@@ -96,7 +96,7 @@ func (f *frame) navigation(current string) node {
 			el("kbd", attr("aria-hidden", "true"), "/"))),
 		when(f.Login, el("form.who", postTo("/logout"), el("span", f.Who.Name), " ", el("button.quiet", "Log out"))),
 		el("nav", attr("aria-label", "Pages"), each(menu, func(e *menuEntry) node {
-			return when(mayView || e.path == usersPath && f.Who.Role.May(operator.ViewUsers),
+			return when(mayView || (e.path == usersPath && f.Who.Role.May(operator.ViewUsers)),
 				el("a", href(e.path), when(e.path == current, attr("aria-current", "page")), e.title))
 		})),
 	)

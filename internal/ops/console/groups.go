@@ -21,7 +21,7 @@ func (c *Console) groups(r *http.Request) (page, error) {
 	q := r.URL.Query()
 	p := &groupsPage{Name: q.Get("name"), After: q.Get("after"), Clustered: len(c.Admin.Nodes()) > 1}
 	p.Incomplete = len(all) == admin.MaxPageSize
-	p.Groups = slices.DeleteFunc(all, func(g admin.Group) bool { return g.Name <= p.After || p.Name != "" && g.Name != p.Name })
+	p.Groups = slices.DeleteFunc(all, func(g admin.Group) bool { return g.Name <= p.After || (p.Name != "" && g.Name != p.Name) })
 	if len(p.Groups) > pageRows {
 		p.Groups, p.Next = p.Groups[:pageRows], p.Groups[pageRows-1].Name
 	}

@@ -26,7 +26,8 @@ func TestCitedPagesResolve(t *testing.T) {
 		path, anchor, _ := strings.Cut(link, "#")
 		if pages[path] == "" {
 			status, _, page := b.get(path)
-			if pages[path] = page; status != http.StatusOK {
+			pages[path] = page
+			if status != http.StatusOK {
 				t.Errorf("%s cites %s: status %d", from, link, status)
 			}
 			_, article, _ := strings.Cut(page, "<article")

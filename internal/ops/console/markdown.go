@@ -54,7 +54,8 @@ var notInAnchor = regexp.MustCompile(`[^\pL\pN_ -]`)
 // Generate implements parser.IDs.
 func (a anchors) Generate(heading []byte, _ ast.NodeKind) []byte {
 	name := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(string(heading)), ""), " ", "-")
-	if a[name]++; a[name] > 1 {
+	a[name]++
+	if a[name] > 1 {
 		return fmt.Appendf(nil, "%s-%d", name, a[name]-1)
 	}
 	return []byte(name)

@@ -96,7 +96,8 @@ func (f *flattener) readMembers(path string, isObject bool, depth int) (ok bool)
 }
 
 func (f *flattener) add(path, value string) {
-	if f.overflow = f.overflow || len(f.fields) == maxFields; !f.overflow {
+	f.overflow = f.overflow || len(f.fields) == maxFields
+	if !f.overflow {
 		f.fields = append(f.fields, field{path, value})
 	}
 }
@@ -201,7 +202,7 @@ func plotField(newestFirst []admin.Seen, wanted string) (names []string, plotted
 			// Many devices send numbers as strings. The limit keeps the range of the axis finite.
 			value, err := strconv.ParseFloat(strings.Trim(f.value, `"`), 64)
 			name := cmp.Or(f.path, "value")
-			if err != nil || math.IsNaN(value) || math.Abs(value) > math.MaxFloat32 || points[name] == nil && len(points) == maxFields {
+			if err != nil || math.IsNaN(value) || math.Abs(value) > math.MaxFloat32 || (points[name] == nil && len(points) == maxFields) {
 				continue
 			}
 			points[name] = append(points[name], point{float64(m.Time.UnixMilli()) / 1000, value})

@@ -91,7 +91,8 @@ type topicPage struct {
 
 func (c *Console) topic(r *http.Request, name string) (_ page, err error) {
 	p := &topicPage{Info: c.Admin.Topic(name), Receivers: c.Admin.Receivers(name)}
-	if p.messagesPage, err = c.loadMessages(r, name); err != nil {
+	p.messagesPage, err = c.loadMessages(r, name)
+	if err != nil {
 		return nil, err
 	}
 	if p.Info == nil && len(p.Messages) == 0 {
@@ -134,7 +135,7 @@ func (c *Console) selectMessage(p *topicPage, id string) {
 
 // withLongPayload returns a listed message with as much of its content as the node can show.
 func (c *Console) withLongPayload(m admin.Seen) *admin.Seen {
-	if m.ID != "" && (m.Truncated || m.Properties != nil && m.Properties.Omitted) {
+	if m.ID != "" && (m.Truncated || (m.Properties != nil && m.Properties.Omitted)) {
 		// otherwise the message stays marked as cut
 		if long, err := c.Admin.MessageDetail(m.Topic, m.ID); err == nil {
 			long.Time = m.Time
@@ -168,7 +169,8 @@ type clearPage struct {
 
 func (c *Console) confirmClear(r *http.Request) (_ page, err error) {
 	p := &clearPage{Filter: r.URL.Query().Get("filter")}
-	if p.Count, err = c.Admin.CountRetained(p.Filter); err != nil {
+	p.Count, err = c.Admin.CountRetained(p.Filter)
+	if err != nil {
 		return nil, err
 	}
 	first, err := c.Admin.Retained(p.Filter, "", fewRows)

@@ -67,7 +67,8 @@ func (c *Console) setUser(r *http.Request) (page, error) {
 	}
 	change := users.Change{Name: name, Password: r.PostFormValue("password"), KeepOld: time.Duration(seconds) * time.Second}
 	results, err := c.Admin.SetUsers(r.Context(), []users.Change{change})
-	if c.audit(r, "set user", admin.SummarizeUsers([]string{name}), err); err != nil {
+	c.audit(r, "set user", admin.SummarizeUsers([]string{name}), err)
+	if err != nil {
 		return nil, err
 	}
 	if results[0].Password == "" {
@@ -89,7 +90,8 @@ func (c *Console) deleteUser(r *http.Request) (page, error) {
 	if err == nil && out.Deleted == 0 {
 		err = c.Admin.UserNotFound(names[0])
 	}
-	if c.audit(r, "delete user", admin.SummarizeUsers(names), err); err != nil {
+	c.audit(r, "delete user", admin.SummarizeUsers(names), err)
+	if err != nil {
 		return nil, err
 	}
 	return nil, &redirect{address(usersPath, "note", "user-deleted")}

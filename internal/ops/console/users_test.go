@@ -39,7 +39,8 @@ func TestUserFormsWorkOnce(t *testing.T) {
 	} {
 		action := b.formOn(c[0] + query)
 		_, at, page := b.post(action, url.Values{"password": {c[1]}, "keep": {"3600"}})
-		if checkPolicy(t, at, page); !strings.Contains(page, c[2]) || strings.Contains(at+page, "s3cret") {
+		checkPolicy(t, at, page)
+		if !strings.Contains(page, c[2]) || strings.Contains(at+page, "s3cret") {
 			t.Errorf("%q: %s", c, page)
 		}
 		revision := b.node.Admin.UserRevision(name)

@@ -139,7 +139,7 @@ func TestNamesAndPayloadsStayText(t *testing.T) {
 	} {
 		for _, asJSON := range []bool{false, true} {
 			out := n.output(ctl.Env{JSON: asJSON, Terminal: true}, args...)
-			if !strings.Contains(out, `\`) || asJSON && !json.Valid([]byte(out)) ||
+			if !strings.Contains(out, `\`) || (asJSON && !json.Valid([]byte(out))) ||
 				strings.ContainsFunc(out, func(r rune) bool { return r != '\n' && !unicode.IsGraphic(r) }) {
 				t.Errorf("%q printed %q", args, out)
 			}
@@ -195,7 +195,8 @@ func TestPurge(t *testing.T) {
 	_, fault := n.Sessions.Publish(&store.Message{
 		Topic: "old", Payload: []byte("x"), QoS: 1, Retain: true, Origin: store.OriginOf("stolen"),
 	})
-	if n.AwaitEnd("offline"); fault != nil {
+	n.AwaitEnd("offline")
+	if fault != nil {
 		t.Fatal(fault)
 	}
 	for target, want := range map[[2]string]string{

@@ -66,7 +66,8 @@ func (c *eventsList) Execute(ctx context.Context, e *Env) error {
 	}
 	out := listing[admin.Event]{view: eventView(), env: e, endless: true}
 	for err == nil {
-		if err = out.print(events); err != nil || !wait(ctx, pollInterval) {
+		err = out.print(events)
+		if err != nil || !wait(ctx, pollInterval) {
 			break
 		}
 		// IDs start again when the node restarts, but times do not.

@@ -40,7 +40,8 @@ type listing[T any] struct {
 func (l *listing[T]) print(entries []object[T]) error {
 	var b strings.Builder
 	for i := range entries {
-		if l.count++; !l.env.JSON {
+		l.count++
+		if !l.env.JSON {
 			if l.count == 1 {
 				l.table.add(strings.Fields(l.header)...)
 			}
@@ -151,7 +152,8 @@ func eachPage[T any](ctx context.Context, e *Env, p pages, visit func([]object[T
 			}
 		}
 		cursor, next := cmp.Or(p.cursor, "after"), info.cursor()
-		if seen += uint(len(entries)); err != nil || next == "" || p.limit > 0 && seen >= p.limit {
+		seen += uint(len(entries))
+		if err != nil || next == "" || (p.limit > 0 && seen >= p.limit) {
 			e.notes(notes)
 			return nil
 		}

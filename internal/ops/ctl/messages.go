@@ -160,7 +160,8 @@ func (c *outgoing) readPayload(stdin io.Reader) ([]byte, error) {
 
 // buildBody returns the fields that POST /publish and POST /request have in common.
 func (c *outgoing) buildBody(e *Env) (body map[string]any, payload []byte, err error) {
-	if payload, err = c.readPayload(e.Stdin); err != nil {
+	payload, err = c.readPayload(e.Stdin)
+	if err != nil {
 		return nil, nil, err
 	}
 	body = map[string]any{

@@ -64,7 +64,7 @@ func (c *settingsList) Execute(ctx context.Context, e *Env) error {
 	all = slices.DeleteFunc(all, func(s object[admin.Setting]) bool {
 		// a reason may follow the word
 		isDefault := strings.HasPrefix(s.value.Source, "default") && !s.value.RestartRequired
-		return !strings.Contains(strings.ToLower(s.value.Key), strings.ToLower(c.Search)) || c.Changed && isDefault
+		return !strings.Contains(strings.ToLower(s.value.Key), strings.ToLower(c.Search)) || (c.Changed && isDefault)
 	})
 	return view[admin.Setting]{"KEY SOURCE VALUE", func(s *admin.Setting) []string {
 		return []string{s.Key, s.Source + when(s.RestartRequired, " (until restart)"), s.Value}

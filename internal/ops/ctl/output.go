@@ -103,7 +103,8 @@ func (e *Env) describe(response any, d details) error {
 
 // visible escapes s, and quotes it if it begins or ends with a space, which would go unnoticed.
 func visible(s string) string {
-	if s = termtext.Escape(s); s != strings.TrimSpace(s) {
+	s = termtext.Escape(s)
+	if s != strings.TrimSpace(s) {
 		return `"` + s + `"`
 	}
 	return s
@@ -122,7 +123,8 @@ type table struct {
 func (t *table) add(cells ...string) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {
-		if row[i] = visible(cell); cell == "" {
+		row[i] = visible(cell)
+		if cell == "" {
 			row[i] = "-"
 		}
 		if i < len(cells)-1 {

@@ -46,7 +46,8 @@ func (c *messagesRequest) Execute(ctx context.Context, e *Env) error {
 	}
 	payload = []byte(reply.value.Payload)
 	if reply.value.Encoding == "base64" {
-		if payload, err = base64.StdEncoding.DecodeString(reply.value.Payload); err != nil {
+		payload, err = base64.StdEncoding.DecodeString(reply.value.Payload)
+		if err != nil {
 			return err
 		}
 	}

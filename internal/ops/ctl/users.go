@@ -115,7 +115,8 @@ func (c *usersSet) send(ctx context.Context, e *Env, names []string, password st
 	}
 	body := make([]map[string]any, len(names))
 	for i, name := range names {
-		if body[i] = (map[string]any{"username": name, "keepOldSeconds": c.KeepOld.in(time.Second)}); c.AskPassword {
+		body[i] = (map[string]any{"username": name, "keepOldSeconds": c.KeepOld.in(time.Second)})
+		if c.AskPassword {
 			body[i]["password"] = password
 		}
 	}
@@ -193,7 +194,7 @@ func (c *usersDelete) deleteMany(ctx context.Context, e *Env, names []string) er
 		}
 		// A name in a password file, or a disconnected node, must not spare the remaining users.
 		p, ok := errors.AsType[*apiclient.Problem](err)
-		if !ok || p.Status != http.StatusConflict && p.Status != http.StatusServiceUnavailable {
+		if !ok || (p.Status != http.StatusConflict && p.Status != http.StatusServiceUnavailable) {
 			break
 		}
 	}

@@ -30,7 +30,8 @@ func (n *userNames) read(e *Env) (names []string, err error) {
 		return nil, UsageError("specify either user names or --file")
 	}
 	if fromFile {
-		if all, err = n.readLines(e); err != nil {
+		all, err = n.readLines(e)
+		if err != nil {
 			return nil, err
 		}
 		unit = "line"
@@ -62,8 +63,11 @@ func (n *userNames) readLines(e *Env) (lines []string, err error) {
 	var text []byte
 	if n.File != "-" {
 		text, err = textfile.Read(n.File, maxNamesBytes)
-	} else if text, err = io.ReadAll(io.LimitReader(e.Stdin, maxNamesBytes+1)); len(text) > maxNamesBytes {
-		err = fmt.Errorf("standard input is larger than the limit of %d bytes", maxNamesBytes)
+	} else {
+		text, err = io.ReadAll(io.LimitReader(e.Stdin, maxNamesBytes+1))
+		if len(text) > maxNamesBytes {
+			err = fmt.Errorf("standard input is larger than the limit of %d bytes", maxNamesBytes)
+		}
 	}
 	if err == nil {
 		text, err = textfile.Decode(n.File, text)

@@ -112,7 +112,7 @@ func (s *Snapshot) Value(name string, labels ...string) (sum int64) {
 		}
 		sum += one.value
 	}
-	if !known || len(labels) > 0 && len(all) > 0 {
+	if !known || (len(labels) > 0 && len(all) > 0) {
 		panic(fmt.Sprintf("no metric %s with the labels %q", name, labels))
 	}
 	return sum

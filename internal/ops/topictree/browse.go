@@ -129,7 +129,7 @@ func (p *collector) add(c *clock, e *entry, rest string) {
 // childFor returns the child for a level, or nil if the level belongs to another page.
 func (p *collector) childFor(level string) *child {
 	full := len(p.children) > p.Limit
-	if full && CompareLevels(level, p.children[p.Limit].level) > 0 || p.From != "" && CompareLevels(level, p.From) < 0 {
+	if (full && CompareLevels(level, p.children[p.Limit].level) > 0) || (p.From != "" && CompareLevels(level, p.From) < 0) {
 		return nil
 	}
 	if known := p.byLevel[level]; known != nil {
@@ -164,7 +164,7 @@ func CompareLevels(a, b string) int {
 		i++
 	}
 	digitsA, digitsB := countDigits(a[i:]), countDigits(b[i:])
-	inNumber := digitsA > 0 && digitsB > 0 || i > 0 && isDigit(a[i-1])
+	inNumber := (digitsA > 0 && digitsB > 0) || (i > 0 && isDigit(a[i-1]))
 	if inNumber && digitsA != digitsB {
 		return cmp.Compare(digitsA, digitsB)
 	}

@@ -44,7 +44,8 @@ func TestMatchesModel(t *testing.T) {
 			for _, c := range b.Children {
 				want, below := model[prefix+c.Level], c.Topics
 				if got := c.Topic; got != nil {
-					if below--; want == nil || got.Messages != want.Messages || string(got.Value) != string(want.Value) ||
+					below--
+					if want == nil || got.Messages != want.Messages || string(got.Value) != string(want.Value) ||
 						got.QoS != want.QoS || got.Size != want.Size || got.Retained != want.Retained {
 						t.Fatalf("got %+v, want %+v", got, want)
 					}

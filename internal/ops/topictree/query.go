@@ -118,7 +118,8 @@ func (t *Tree) Search(text, after string, limit int) (page []*Topic, more bool, 
 				return
 			}
 		}
-		if total++; e.name() > after {
+		total++
+		if e.name() > after {
 			r.offer(c, e, 0)
 		}
 	})
@@ -170,7 +171,7 @@ func (t *Tree) Similar(name string, limit int) []*Topic {
 func normalize(name []byte) []byte {
 	out := name[:0]
 	for _, b := range name {
-		if b > ' ' && (b != '/' || len(out) > 0 && out[len(out)-1] != '/') {
+		if b > ' ' && (b != '/' || (len(out) > 0 && out[len(out)-1] != '/')) {
 			out = append(out, b)
 		}
 	}

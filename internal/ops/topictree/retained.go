@@ -60,7 +60,8 @@ func (s *shard) addRetained(tag uint32, rec *store.Record, at int64) bool {
 		fits := e != nil && valueLen <= int(e.valueCap)
 		hasRoom := !fits && s.makeRoom(entryBytes(len(name), s.valueCapacity(valueLen)))
 		var slot int
-		if e, slot = s.find(tag, name); hasRoom { // makeRoom may have moved the entry and its slot
+		e, slot = s.find(tag, name)
+		if hasRoom { // makeRoom may have moved the entry and its slot
 			e = s.resize(e, slot, tag, name, valueLen, at)
 		}
 		if e == nil {

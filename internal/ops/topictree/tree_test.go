@@ -80,11 +80,13 @@ func TestRates(t *testing.T) {
 			math.Abs(top[2].Rate*tree.Stats().RateSeconds-1) > 1e-9 || time.Since(top[2].Time) != 30*time.Second {
 			t.Errorf("by messages: %+v, %+v", top[0], top[len(top)-1])
 		}
-		if top = tree.Busiest(true, 1); len(top) != 1 || top[0].Name != "camera" || top[0].ByteRate != 4000 {
+		top = tree.Busiest(true, 1)
+		if len(top) != 1 || top[0].Name != "camera" || top[0].ByteRate != 4000 {
 			t.Errorf("by bytes: %+v", top[0])
 		}
 		time.Sleep(time.Minute)
-		if top = tree.Busiest(false, 10); len(top) != 0 || tree.Get("busy").Messages != 500 {
+		top = tree.Busiest(false, 10)
+		if len(top) != 0 || tree.Get("busy").Messages != 500 {
 			t.Errorf("after a quiet minute: %q", namesOf(top))
 		}
 	})

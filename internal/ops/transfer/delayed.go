@@ -29,7 +29,8 @@ func (e *exporter) writeDelayed() error {
 			page, size = append(page, d), size+d.Size()+overhead
 			return size < cursor.PageBytes
 		})
-		if err = errors.Join(err, e.ctx.Err()); err != nil || len(page) == 0 {
+		err = errors.Join(err, e.ctx.Err())
+		if err != nil || len(page) == 0 {
 			return err
 		}
 		for _, d := range page {

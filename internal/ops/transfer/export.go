@@ -62,7 +62,8 @@ func (e *exporter) writeSessions() error {
 				return fmt.Errorf("session %.200q: %w", c.Client, err)
 			}
 		}
-		if q.After = next; next == "" {
+		q.After = next
+		if next == "" {
 			return nil
 		}
 	}
@@ -122,14 +123,16 @@ func (e *exporter) writeRetained() error {
 	var end []store.Position
 	if e.Cluster == nil {
 		var err error
-		if end, err = e.Store.Watch("#"); err != nil {
+		end, err = e.Store.Watch("#")
+		if err != nil {
 			return err
 		}
 		e.Store.Unwatch("#")
 	}
 	for after := ""; ; {
 		recs, next, err := e.Store.FindRetained(store.AllRetained, after, end, cursor.PageBytes)
-		if err = errors.Join(err, e.Store.AddPublishers(recs), e.ctx.Err()); err != nil {
+		err = errors.Join(err, e.Store.AddPublishers(recs), e.ctx.Err())
+		if err != nil {
 			return err
 		}
 		for i := range recs {
@@ -141,7 +144,8 @@ func (e *exporter) writeRetained() error {
 				return fmt.Errorf("retained message %.200q: %w", recs[i].Topic, err)
 			}
 		}
-		if after = next; next == "" {
+		after = next
+		if next == "" {
 			return nil
 		}
 	}

@@ -69,7 +69,7 @@ func (e *exporter) writeResend(r *session.Stored, in store.Inflight, p exportfil
 	if err == nil && r.MayReceive(rec.Topic, in.Group) {
 		_, retain, _ := r.Unsent(&rec)
 		// A group's message was imported with the flag that it was published with.
-		p.Retain = in.Retained || imported && in.Group == "" && rec.Retain || retain
+		p.Retain = in.Retained || (imported && in.Group == "" && rec.Retain) || retain
 		err = e.writePending(p, &rec)
 		written = err == nil
 	}

@@ -131,8 +131,11 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 	im.clock = t.importClock(r.Header.Created)
 	if im.NoJournal {
 		im.journal = new(journal)
-	} else if im.journal, err = openJournal(im.Dir, r.Header.ID, o.Again); err != nil {
-		return nil, err
+	} else {
+		im.journal, err = openJournal(im.Dir, r.Header.ID, o.Again)
+		if err != nil {
+			return nil, err
+		}
 	}
 	im.journal.budget = im.WriteJournal
 	defer func() { err = errors.Join(err, im.journal.close()) }()
@@ -315,7 +318,8 @@ func (im *importer) leaveOut(what, name, reason string) {
 func (im *importer) reportProgress() {
 	var counts Report
 	im.count(func(r *Report) { counts = *r })
-	if counts.LeftOut = nil; im.Progress != nil {
+	counts.LeftOut = nil
+	if im.Progress != nil {
 		im.Progress(counts)
 	}
 }

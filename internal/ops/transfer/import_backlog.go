@@ -131,7 +131,8 @@ func (b *backlog) append(log store.Log, wrapped *store.Message, p *exportfile.Pe
 	// If RocketMQ stores a carrier twice, readers use the first copy, whose position Append does
 	// not report. The range therefore begins at the previous end of the queue.
 	if b.added == 0 {
-		if b.ends, err = log.Watch(b.Topic); err != nil {
+		b.ends, err = log.Watch(b.Topic)
+		if err != nil {
 			return err
 		}
 		log.Unwatch(b.Topic)

@@ -44,7 +44,8 @@ func (w *sessionWriter) join(sub *store.Subscription, filter string) error {
 	}}
 	if b := w.groups[sub.Filter]; b != nil && b.added > 0 {
 		exists, err := w.groupExists(sub.Filter)
-		if err = errors.Join(err, b.wait()); err != nil {
+		err = errors.Join(err, b.wait())
+		if err != nil {
 			return err
 		}
 		if exists {
@@ -88,7 +89,7 @@ func (im *importer) groupExists(filter string) (bool, error) {
 		return im.Groups.Exists(filter), nil
 	}
 	whole, err := im.Cluster.WholeShare(filter)
-	if err != nil || whole != nil && (whole.Members > 0 || len(whole.Redo) > 0) {
+	if err != nil || (whole != nil && (whole.Members > 0 || len(whole.Redo) > 0)) {
 		return true, err
 	}
 	groups, err := im.Store.Groups()

@@ -150,7 +150,8 @@ func (w *sessionWriter) fill() error {
 	w.change(progress)
 	w.change(store.Change{Kind: store.Subscribe, Subscription: b.Subscription()})
 	err := w.writeSubscriptions()
-	if err = cmp.Or(err, w.flush()); err != nil {
+	err = cmp.Or(err, w.flush())
+	if err != nil {
 		// If this fails too, the session is still marked as incomplete.
 		_, _ = await(func(done store.Completion) {
 			w.Store.Change(&store.Change{Kind: store.Remove, Client: b.owner}, done, 0)
@@ -243,7 +244,8 @@ func (w *sessionWriter) writeSubscriptions() error {
 // startNow makes a subscription begin at the end of the log, after the session's carriers.
 func (w *sessionWriter) startNow(sub *store.Subscription, filter string) (err error) {
 	sub.Since = w.clock.Now().UnixMilli()
-	if sub.Start, err = w.Store.Watch(filter); err == nil {
+	sub.Start, err = w.Store.Watch(filter)
+	if err == nil {
 		w.Store.Unwatch(filter)
 	}
 	return err

@@ -49,7 +49,8 @@ func readUsers(file io.ReaderAt, failed *error) iter.Seq[users.Record] {
 		r, err := exportfile.NewReader(io.NewSectionReader(file, 0, math.MaxInt64))
 		for err == nil {
 			var rec *exportfile.Record
-			if rec, err = r.Next(); err == nil && (rec.User == nil || !yield(rec.User.Stored())) {
+			rec, err = r.Next()
+			if err == nil && (rec.User == nil || !yield(rec.User.Stored())) {
 				return
 			}
 		}

@@ -50,7 +50,8 @@ type UserNames struct {
 }
 
 func (n *UserNames) add(name string) {
-	if n.Count++; n.Count <= maxUserNames {
+	n.Count++
+	if n.Count <= maxUserNames {
 		n.Names = append(n.Names, name)
 	}
 }
@@ -107,7 +108,8 @@ func changeOf(u userfile.User) users.Change {
 func (im *usersImporter) check(ctx context.Context, file *userfile.Reader) error {
 	refusal := im.list.Check(ctx, func(yield func(users.Change) bool) {
 		for u := range file.Users {
-			if im.report.Total++; ctx.Err() != nil || !yield(changeOf(u)) {
+			im.report.Total++
+			if ctx.Err() != nil || !yield(changeOf(u)) {
 				return
 			}
 		}
@@ -126,7 +128,8 @@ func (im *usersImporter) apply(ctx context.Context, file *userfile.Reader) error
 			}
 			batch, passwords = batch[:0], 0
 		}
-		if batch = append(batch, u); u.Password != "" {
+		batch = append(batch, u)
+		if u.Password != "" {
 			passwords++
 		}
 	}

@@ -76,7 +76,7 @@ func dialWebSocket(ctx context.Context, dial func(context.Context, string, strin
 	defer transport.CloseIdleConnections() // left by a failed upgrade
 	checkRedirect := func(next *http.Request, via []*http.Request) error {
 		const maxRedirects = 10
-		if len(via) >= maxRedirects || o.TLS != nil && next.URL.Scheme != "https" {
+		if len(via) >= maxRedirects || (o.TLS != nil && next.URL.Scheme != "https") {
 			return errors.New("the server redirects too often, or to an address without TLS")
 		}
 		return nil

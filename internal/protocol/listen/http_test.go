@@ -31,7 +31,7 @@ func TestForwardedClient(t *testing.T) {
 		{"10.0.0.1", []string{"192.0.2.7, unknown"}, ""},
 	} {
 		got, ok := trusted.Client(netip.AddrPortFrom(netip.MustParseAddr(tt.peer), 1), http.Header{"X-Forwarded-For": tt.header})
-		if ok != (tt.want != "") || ok && got.Addr().String() != tt.want {
+		if ok != (tt.want != "") || (ok && got.Addr().String() != tt.want) {
 			t.Errorf("%+v: %v, %v", tt, got, ok)
 		}
 	}

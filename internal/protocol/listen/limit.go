@@ -65,7 +65,8 @@ func (l *HTTPLimit) update(c *limitedConn, change func(*limitedConn)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	change(c)
-	if delete(l.idle, c); c.parked && !c.busy {
+	delete(l.idle, c)
+	if c.parked && !c.busy {
 		l.idle[c] = struct{}{}
 	}
 	l.clock++
@@ -138,7 +139,7 @@ func (l *HTTPLimit) victimLocked() (victim *limitedConn) {
 		if l.isInGraceLocked(c, now) {
 			continue
 		}
-		if rank(c) > 0 && (victim == nil || rank(c) > rank(victim) || rank(c) == rank(victim) && c.since < victim.since) {
+		if rank(c) > 0 && (victim == nil || rank(c) > rank(victim) || (rank(c) == rank(victim) && c.since < victim.since)) {
 			victim = c
 		}
 	}

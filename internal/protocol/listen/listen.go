@@ -68,10 +68,14 @@ func (p *Port) Open(ctx context.Context) (absent error) {
 		addrs, err := addresses(ctx, host)
 		if err != nil {
 			err = absentError{err}
-		} else if err = p.host(host, addrs); err != nil && !errors.Is(err, ErrAbsent) {
-			return err
+		} else {
+			err = p.host(host, addrs)
+			if err != nil && !errors.Is(err, ErrAbsent) {
+				return err
+			}
 		}
-		if absent = cmp.Or(absent, err); err != nil || isInterface(host) {
+		absent = cmp.Or(absent, err)
+		if err != nil || isInterface(host) {
 			remaining = append(remaining, host)
 		}
 	}

@@ -73,7 +73,8 @@ func (l *HTTPLimit) removeLocked(c *limitedConn) {
 		}
 		l.failures, l.lastFailure = min(l.failures+1, l.limit), time.Now()
 	}
-	if delete(l.conns, c); c.parked {
+	delete(l.conns, c)
+	if c.parked {
 		c.parked = false
 		l.lender.Return()
 	}

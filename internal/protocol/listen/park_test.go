@@ -25,7 +25,8 @@ func (l loans) Borrow() bool {
 
 func serveParking(t *testing.T, lent loans, grace time.Duration) (limit *HTTPLimit, dial func(send string) net.Conn) {
 	dial = serveHTTP(t, 4, func(w http.ResponseWriter, r *http.Request) {
-		if Authenticated(r.Context()); !Park(r.Context()) {
+		Authenticated(r.Context())
+		if !Park(r.Context()) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	}, func(l *HTTPLimit) {

@@ -50,7 +50,7 @@ func (r *reader) code(t Type) ReasonCode {
 // capacity.
 func (a *Ack) Append(dst []byte, v Version) []byte {
 	props := a.Reason != "" || len(a.User) > 0
-	if v < V5 || a.Code == Success && !props { // the common case
+	if v < V5 || (a.Code == Success && !props) { // the common case
 		return append(dst, byte(a.Type)<<4|wantFlags(a.Type), 2, byte(a.PacketID>>8), byte(a.PacketID))
 	}
 	start := len(dst)

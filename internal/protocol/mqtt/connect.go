@@ -159,10 +159,12 @@ func (w *Will) properties(r *reader) {
 // before these fields is therefore valid and has no credentials.
 func (c *Connect) credentials(r *reader) {
 	missing := func() bool { return c.Version == V31 && r.err == nil && len(r.b) == 0 }
-	if c.HasUsername = c.HasUsername && !missing(); c.HasUsername {
+	c.HasUsername = c.HasUsername && !missing()
+	if c.HasUsername {
 		c.Username = r.string() // [MQTT-3.1.3-12]
 	}
-	if c.HasPassword = c.HasPassword && !missing(); c.HasPassword {
+	c.HasPassword = c.HasPassword && !missing()
+	if c.HasPassword {
 		c.Password = r.binary()
 	}
 }

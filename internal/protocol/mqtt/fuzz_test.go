@@ -78,7 +78,7 @@ func checkDecode(t *testing.T, typ Type, v Version, flags byte, body []byte) {
 	}
 	if err != nil {
 		var e *Error
-		if !errors.As(err, &e) || e.Code < UnspecifiedError || !e.Code.allowedIn(DISCONNECT) && !e.Code.allowedIn(CONNACK) ||
+		if !errors.As(err, &e) || e.Code < UnspecifiedError || (!e.Code.allowedIn(DISCONNECT) && !e.Code.allowedIn(CONNACK)) ||
 			e.Reason == "" {
 			t.Fatalf("error cannot be sent to a peer: %#v", err)
 		}
@@ -233,7 +233,7 @@ func FuzzFraming(f *testing.F) {
 	f.Fuzz(func(t *testing.T, stream, cuts []byte) {
 		want, wantErr := parseAtOnce(stream)
 		got, gotErr := parseInPieces(stream, cuts)
-		if (gotErr == nil) != (wantErr == nil) || gotErr != nil && gotErr.Error() != wantErr.Error() {
+		if (gotErr == nil) != (wantErr == nil) || (gotErr != nil && gotErr.Error() != wantErr.Error()) {
 			t.Fatalf("in pieces: %v, at once: %v", gotErr, wantErr)
 		}
 		if len(got) != len(want) {

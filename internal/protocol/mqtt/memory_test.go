@@ -19,7 +19,8 @@ func decodeCost(t Type, v Version, flags byte, body []byte) (cost uint64, err er
 		runtime.ReadMemStats(&before)
 		err = p.Decode(v, flags, body)
 		runtime.ReadMemStats(&after)
-		if cost = min(cost, after.TotalAlloc-before.TotalAlloc); cost <= allocLimit(body) {
+		cost = min(cost, after.TotalAlloc-before.TotalAlloc)
+		if cost <= allocLimit(body) {
 			break
 		}
 	}

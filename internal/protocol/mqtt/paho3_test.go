@@ -138,8 +138,8 @@ func strict3(p codec, body []byte) bool {
 	}
 	flags := body[9]
 	// In MQTT 3.1, the remaining length takes precedence over the flags.
-	return !c.HasUsername && flags&connectUsername != 0 ||
-		!c.HasPassword && flags&connectPassword != 0
+	return (!c.HasUsername && flags&connectUsername != 0) ||
+		(!c.HasPassword && flags&connectPassword != 0)
 }
 
 // FuzzPaho3 compares our decoder with Paho's on arbitrary bodies. Both must accept the same packets
@@ -149,7 +149,7 @@ func FuzzPaho3(f *testing.F) {
 	f.Fuzz(func(t *testing.T, v, which, flags byte, body []byte) {
 		typ := kinds3[int(which)%len(kinds3)]
 		version := V31 + Version(v)%2
-		if typ == CONNECT && bytes.HasPrefix(body, wire("0004'MQTT' 05")) || typ == CONNACK && version == V31 {
+		if (typ == CONNECT && bytes.HasPrefix(body, wire("0004'MQTT' 05"))) || (typ == CONNACK && version == V31) {
 			// This decoder does not support MQTT 5, and it reads a 3.1 CONNACK, which has no
 			// Session Present flag, as 3.1.1.
 			return

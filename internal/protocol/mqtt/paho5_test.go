@@ -241,7 +241,7 @@ type leniency struct {
 
 func listed(list []leniency, t Type, err error) bool {
 	return slices.ContainsFunc(list, func(l leniency) bool {
-		return (l.reason == err.Error() || l.reason[0] == ' ' && strings.HasSuffix(err.Error(), l.reason)) &&
+		return (l.reason == err.Error() || (l.reason[0] == ' ' && strings.HasSuffix(err.Error(), l.reason))) &&
 			(l.only == nil || slices.Contains(l.only, t))
 	})
 }

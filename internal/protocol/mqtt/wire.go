@@ -65,7 +65,8 @@ func (r *reader) end() error {
 // sufficed. Callers charge even when a reused slice has spare capacity, because whether a packet is
 // rejected must depend only on that packet.
 func (r *reader) charge(n int) bool {
-	if r.budget -= n; r.budget < 0 {
+	r.budget -= n
+	if r.budget < 0 {
 		r.fail(&Error{Code: QuotaExceeded, Reason: "too many properties or topic filters for the size of the packet"})
 		return false
 	}

@@ -25,7 +25,8 @@ func Dial(ctx context.Context, addr, from string, config *tls.Config) (net.Conn,
 		return nil, err
 	}
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	if config = config.Clone(); config.ServerName == "" {
+	config = config.Clone()
+	if config.ServerName == "" {
 		config.ServerName = host
 	}
 	if len(config.NextProtos) == 0 {

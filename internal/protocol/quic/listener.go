@@ -184,7 +184,8 @@ func (l *Listener) offer(c *Conn) {
 	ctx, cancel := context.WithDeadline(l.accepting, who.deadline)
 	defer cancel()
 	var err error
-	if c.stream, err = c.conn.AcceptStream(ctx); err == nil {
+	c.stream, err = c.conn.AcceptStream(ctx)
+	if err == nil {
 		select {
 		case l.ready <- c:
 			who.endHandshake()

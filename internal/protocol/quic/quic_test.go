@@ -131,7 +131,8 @@ func TestExtraStreamFailsTheReader(t *testing.T) {
 			client, server := f.connect(f.Addr())
 			for i := range count {
 				extra, err := open(client)
-				if testutil.Must(t, err); i == count-1 {
+				testutil.Must(t, err)
+				if i == count-1 {
 					_, err = extra.Write([]byte{0})
 					testutil.Must(t, err)
 				}
@@ -159,7 +160,8 @@ func TestCloseDeliversWhatWasWritten(t *testing.T) {
 	f := start(t, 10, 10)
 	for _, serverCloses := range []bool{true, false} {
 		var from, to net.Conn
-		if from, to = f.connect(f.Addr()); serverCloses {
+		from, to = f.connect(f.Addr())
+		if serverCloses {
 			from, to = to, from
 		}
 		go func() {

@@ -140,13 +140,15 @@ func (c *Client) submit(addr string, link Link, cmd *command, p *pending) (*conn
 		if err != nil {
 			c.leavePath(key)
 		} else {
-			if p.borrowed = nil; isPooled(key) {
+			p.borrowed = nil
+			if isPooled(key) {
 				if own, exclusive := c.borrow(cn); exclusive {
 					cn, p.borrowed = own, own
 				}
 			}
 			var opaque int32
-			if opaque, err = cn.enqueue(cmd, p); err == nil {
+			opaque, err = cn.enqueue(cmd, p)
+			if err == nil {
 				return cn, opaque
 			}
 			if err == errDead { //nolint:errorlint // do returns it as it is

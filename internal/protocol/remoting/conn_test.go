@@ -62,7 +62,8 @@ func TestPipelinedSendsAreInOrder(t *testing.T) {
 func TestRepliesInAnyOrder(t *testing.T) {
 	var held []*remotingtest.Request
 	s := remotingtest.Start(t, func(r *remotingtest.Request) {
-		if held = append(held, r); len(held) == 3 {
+		held = append(held, r)
+		if len(held) == 3 {
 			for _, i := range []int{2, 0, 1} {
 				okSend(held[i])
 			}
@@ -306,7 +307,8 @@ func TestCallbackMaySendAgain(t *testing.T) {
 	left := 100
 	var again func(SendResult, error)
 	again = func(_ SendResult, err error) {
-		if left--; left == 0 || err != nil {
+		left--
+		if left == 0 || err != nil {
 			done <- err
 			return
 		}

@@ -48,7 +48,8 @@ func (f *frameReader) next() (header, []byte, error) {
 	if _, err := f.r.Discard(frameHead); err != nil {
 		return header{}, nil, err
 	}
-	if f.head, err = f.bytes(f.head, n); err != nil {
+	f.head, err = f.bytes(f.head, n)
+	if err != nil {
 		return header{}, nil, unexpected(err)
 	}
 	h, err := decodeHeader(kind, f.head)
@@ -80,7 +81,8 @@ func (f *frameReader) bytes(dst []byte, n int) ([]byte, error) {
 	dst = make([]byte, min(n, 10*f.r.Size()))
 	for got := 0; ; {
 		m, err := io.ReadFull(f.r, dst[got:])
-		if got += m; err != nil || got == n {
+		got += m
+		if err != nil || got == n {
 			return dst, err
 		}
 		dst = append(make([]byte, 0, min(n, 2*got)), dst...)

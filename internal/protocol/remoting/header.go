@@ -88,7 +88,8 @@ func (p pairs) cut() (name, value []byte, rest pairs, ok bool) {
 func (p pairs) check() error {
 	for len(p) > 0 {
 		var ok bool
-		if _, _, p, ok = p.cut(); !ok {
+		_, _, p, ok = p.cut()
+		if !ok {
 			return fmt.Errorf("%w: a field extends past the end of the header", errHeader)
 		}
 	}

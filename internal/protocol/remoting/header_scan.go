@@ -104,7 +104,7 @@ func (s *scanner) number(to *int32) bool {
 		n = 10*n + int64((*s)[digits]-'0')
 		digits++
 	}
-	if digits == 0 || digits > 1 && (*s)[0] == '0' || n > math.MaxInt32 {
+	if digits == 0 || (digits > 1 && (*s)[0] == '0') || n > math.MaxInt32 {
 		return false
 	}
 	if minus {

@@ -55,7 +55,7 @@ func (c *Client) borrow(first *conn) (cn *conn, exclusive bool) {
 func (c *Client) giveBack(cn *conn) {
 	c.mu.Lock()
 	p := c.peers[cn.peerKey]
-	keep := cn == p.conn || len(p.idle) < maxIdlePulls && slices.Contains(p.extra, cn)
+	keep := cn == p.conn || (len(p.idle) < maxIdlePulls && slices.Contains(p.extra, cn))
 	if keep {
 		p.idle = append(p.idle, cn)
 	}

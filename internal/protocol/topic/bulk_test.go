@@ -85,7 +85,7 @@ func TestSetIsAMap(t *testing.T) {
 				s.check(t, hash, want, same)
 				root := s.root.Load()
 				sharded := root != nil && root.shard != nil
-				if sharded && len(want) < joinBelow || !sharded && len(want) > shardAbove {
+				if (sharded && len(want) < joinBelow) || (!sharded && len(want) > shardAbove) {
 					t.Fatalf("%d items, sharded %v", len(want), sharded)
 				}
 			}

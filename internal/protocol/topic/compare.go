@@ -14,7 +14,7 @@ func Covers(a, b []string) bool {
 		switch {
 		case want == "#":
 			return true
-		case i >= len(b) || b[i] == "#" || want != "+" && want != b[i]:
+		case i >= len(b) || b[i] == "#" || (want != "+" && want != b[i]):
 			return false
 		}
 	}

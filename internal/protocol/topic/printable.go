@@ -16,7 +16,7 @@ func Printable(name string) bool {
 			continue
 		}
 		r, n := utf8.DecodeRuneInString(name[i:])
-		if r < 0xA0 || r >= 0xFDD0 && r <= 0xFDEF || r&0xFFFE == 0xFFFE {
+		if r < 0xA0 || (r >= 0xFDD0 && r <= 0xFDEF) || r&0xFFFE == 0xFFFE {
 			return false
 		}
 		i += n

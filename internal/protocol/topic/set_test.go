@@ -66,7 +66,7 @@ func (t *table[T]) check(tt *testing.T) {
 	if (live+dead)*4 > len(t.tags)*3 {
 		tt.Fatalf("table is too full: %d live and %d dead of %d slots", live, dead, len(t.tags))
 	}
-	if live == 0 || len(t.tags) > minTable && live*8 < len(t.tags) {
+	if live == 0 || (len(t.tags) > minTable && live*8 < len(t.tags)) {
 		tt.Fatalf("table should have shrunk: %d live of %d slots", live, len(t.tags))
 	}
 }

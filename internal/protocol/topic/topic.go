@@ -70,7 +70,7 @@ func ValidFilter[T text](f T) bool {
 				return false
 			}
 		case '+': // [MQTT-4.7.1-2]
-			if !begins || !last && f[i+1] != '/' {
+			if !begins || (!last && f[i+1] != '/') {
 				return false
 			}
 		case '/':
@@ -88,7 +88,7 @@ func HasWildcard(filter string) bool {
 	}
 	for pos := 0; pos <= len(filter); {
 		l, next := level(filter, pos)
-		if l == "+" || l == "#" && next > len(filter) {
+		if l == "+" || (l == "#" && next > len(filter)) {
 			return true
 		}
 		pos = next

@@ -94,13 +94,14 @@ func TestUpdateSeesOldAndKeepsNew(t *testing.T) {
 			t.Helper()
 			calls := 0
 			tr.Update(filter, func(old string, ok bool) (string, bool) {
-				if calls++; old != wantOld || ok != wantOK {
+				calls++
+				if old != wantOld || ok != wantOK {
 					t.Errorf("Update(%q) passed %q, %v, want %q, %v", filter, old, ok, wantOld, wantOK)
 				}
 				return v, keep
 			})
 			got, ok := tr.Get(filter)
-			if calls != 1 || ok != keep || keep && got != v || tr.Len() != wantLen {
+			if calls != 1 || ok != keep || (keep && got != v) || tr.Len() != wantLen {
 				t.Errorf("after Update(%q) with %d callback calls: %q, %v, Len %d; want %q, %v, %d",
 					filter, calls, got, ok, tr.Len(), v, keep, wantLen)
 			}
@@ -231,7 +232,7 @@ func FuzzText(f *testing.F) {
 			t.Errorf("joining the levels of %q does not reproduce it", filter)
 		}
 		if group, inner, shared, err := ParseShare(filter); err == nil && shared {
-			if filter != "$share/"+group+"/"+inner || !ValidName(group+"x") && ValidFilter(filter) || strings.Contains(group, "/") {
+			if filter != "$share/"+group+"/"+inner || (!ValidName(group+"x") && ValidFilter(filter)) || strings.Contains(group, "/") {
 				t.Errorf("%q was parsed as share name %q and filter %q", filter, group, inner)
 			}
 		} else if err == nil && inner != filter {
@@ -279,7 +280,8 @@ func TestRangeEndsEarlyAndMayUpdate(t *testing.T) {
 	for stop := 1; stop <= 200; stop += 33 {
 		n := 0
 		for range tr.Range {
-			if n++; n == stop {
+			n++
+			if n == stop {
 				break
 			}
 		}

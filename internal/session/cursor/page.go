@@ -77,7 +77,8 @@ func isGone(log store.Log, q store.Queue) bool {
 func ReadPage(log store.Log, from []Cursor, q *store.Query, bytes int) (p *Page, at store.Position, err error) {
 	p = new(Page)
 	for _, c := range from {
-		if at, err = Locate(log, c); err != nil {
+		at, err = Locate(log, c)
+		if err != nil {
 			return nil, at, err
 		}
 		p.From = append(p.From, at)

@@ -87,7 +87,8 @@ func TestPagesOfSeveralQueuesAreInOrder(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, r := range pg.Records {
-					if place++; r.Order.LogOffset != place {
+					place++
+					if r.Order.LogOffset != place {
 						t.Fatalf("got message %d, want %d", r.Order.LogOffset, place)
 					}
 				}

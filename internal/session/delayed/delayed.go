@@ -70,7 +70,8 @@ type Scheduler struct {
 func New(opts Options) *Scheduler {
 	s := &Scheduler{opts: opts}
 	s.written.L = &s.mu
-	if s.added = make([]int64, 1); opts.Store.Clustered() {
+	s.added = make([]int64, 1)
+	if opts.Store.Clustered() {
 		s.added = make([]int64, clusterPartitions)
 	}
 	s.sequence.Store(rand.Uint64() >> 1) // differs between nodes, and leaves room to count
@@ -106,7 +107,8 @@ func (s *Scheduler) Parse(name string) (inner string, due int64, err error) {
 func (s *Scheduler) Accept(m *store.Message, publisher, user string, done store.Completion, token uint64) {
 	d := &store.Delayed{Message: *m, Publisher: publisher, User: user, Received: s.opts.Now().UnixMilli()}
 	var err error
-	if d.Message.Topic, d.Due, err = s.Parse(m.Topic); err != nil {
+	d.Message.Topic, d.Due, err = s.Parse(m.Topic)
+	if err != nil {
 		done.Appended(token, store.Position{Offset: -1}, fmt.Errorf("%w: %w", store.ErrTopic, err))
 		return
 	}

@@ -307,7 +307,8 @@ func TestListCancelAndBan(t *testing.T) {
 		for after := ""; ; {
 			page, err := n.Admin.Delayed(admin.DelayedSelector{}, after, 5)
 			testutil.Must(t, err)
-			if all, after = append(all, page.Messages...), page.Next; after == "" {
+			all, after = append(all, page.Messages...), page.Next
+			if after == "" {
 				break
 			}
 		}

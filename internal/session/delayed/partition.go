@@ -81,7 +81,7 @@ func (p *partition) isLeftBehind(d *store.Delayed) bool {
 	if !seen && len(p.spent) < maxSkipped {
 		p.spent[d.Key] = p.opts.Now()
 	}
-	return len(p.added) == 1 || seen && p.opts.Now().Sub(since) >= retryInterval
+	return len(p.added) == 1 || (seen && p.opts.Now().Sub(since) >= retryInterval)
 }
 
 // takeEarliest is store.Delays.TakeEarliest, with a separate result for each partition.
@@ -166,7 +166,8 @@ func (p *partition) publishDue() {
 	var err error
 	for more := true; more && !p.isStopped(); {
 		var page []*store.Delayed
-		if page, err = p.readPage(maxPage); err != nil {
+		page, err = p.readPage(maxPage)
+		if err != nil {
 			p.opts.Log.Error("failed to list delayed messages; will retry", "err", err)
 		}
 		p.publishPage(page)
@@ -185,7 +186,8 @@ func (p *partition) readPage(limit int) (page []*store.Delayed, err error) {
 		if d.Due <= now && (d.Awaited || !p.contains(d)) {
 			return true
 		}
-		if first = min(first, d.Due); d.Due > now {
+		first = min(first, d.Due)
+		if d.Due > now {
 			return false
 		}
 		if d.Spent && !p.isLeftBehind(d) {
@@ -205,7 +207,8 @@ func (p *partition) readPage(limit int) (page []*store.Delayed, err error) {
 		return nil, err
 	}
 	added := p.takeEarliest()
-	if p.next = min(first, added); added < from {
+	p.next = min(first, added)
+	if added < from {
 		return nil, nil // the page may lack a predecessor, so the next tick reads it again
 	}
 	return page, nil
@@ -273,7 +276,7 @@ func (p *partition) publishBatch(batch []*store.Delayed) (spent []*store.Delayed
 		}
 		switch {
 		// without an error, another node has claimed it, or an earlier message is still pending
-		case err != nil || after != nil && !after.Spent:
+		case err != nil || (after != nil && !after.Spent):
 			p.hold(d, err)
 		case after != nil:
 			outcomes[i].Add(1)

@@ -39,7 +39,7 @@ func TestReceiptsAgainstMap(t *testing.T) {
 				if len(given) > 0 && rnd.IntN(2) == 0 {
 					id = given[rnd.IntN(len(given))]
 				}
-				if got := r.Get(id); (got != nil) != (model[id] != 0) || got != nil && *got != model[id] {
+				if got := r.Get(id); (got != nil) != (model[id] != 0) || (got != nil && *got != model[id]) {
 					t.Fatalf("seed %d step %d: packet ID %d has %v, want %v", seed, step, id, got, model[id])
 				}
 			}

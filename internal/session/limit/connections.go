@@ -102,7 +102,8 @@ func evictIdle[K comparable](all map[K]*usage) {
 			delete(all, key)
 			return
 		}
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			return
 		}
 	}

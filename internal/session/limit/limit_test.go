@@ -114,7 +114,8 @@ func TestOldTakeoversAreForgotten(t *testing.T) {
 	now := time.Now()
 	tw.Record("old", now)
 	tw.Record("recent", now.Add(takeoverWindow/2))
-	if tw.Record("new", now.Add(takeoverWindow)); len(tw.last) != 2 {
+	tw.Record("new", now.Add(takeoverWindow))
+	if len(tw.last) != 2 {
 		t.Errorf("remembered: %v", tw.last)
 	}
 }

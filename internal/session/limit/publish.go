@@ -32,7 +32,8 @@ type Bucket struct {
 
 // Take counts a message and reports whether it has to wait until Due.
 func (b *Bucket) Take(cost time.Duration, clock func() time.Time) (wait bool) {
-	if b.uncounted += cost; b.uncounted < clockInterval {
+	b.uncounted += cost
+	if b.uncounted < clockInterval {
 		return false
 	}
 	now := clock()

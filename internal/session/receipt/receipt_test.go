@@ -27,7 +27,8 @@ func TestOnlyTheAPIAsksForReceipts(t *testing.T) {
 	if !IsMarked(&rec) || IDOf(rec.Origin) == (ID{}) || IDOf(NewOrigin(false)) != (ID{}) {
 		t.Errorf("origin %x", rec.Origin)
 	}
-	if rec.Publisher.Client = "pump-7"; IsMarked(&rec) {
+	rec.Publisher.Client = "pump-7"
+	if IsMarked(&rec) {
 		t.Error("the message of a client is marked")
 	}
 }
@@ -37,7 +38,8 @@ func TestLostReceiptsAreCounted(t *testing.T) {
 	stored := map[Kind]int{}
 	w := Writer{Dropped: new(atomic.Int64), Append: func(m *store.Message, done store.Completion, _ uint64) {
 		var err error
-		if stored[Kind(m.Payload[0])]++; Kind(m.Payload[0]) == Refused {
+		stored[Kind(m.Payload[0])]++
+		if Kind(m.Payload[0]) == Refused {
 			close(blocked)
 			testutil.Hold(t, release)
 			err = store.ErrFull
@@ -52,7 +54,8 @@ func TestLostReceiptsAreCounted(t *testing.T) {
 		}
 	}
 	close(release)
-	if w.Flush(t.Context()); w.Dropped.Load() != 3 || stored[Acknowledged] != maxWaiting/2 {
+	w.Flush(t.Context())
+	if w.Dropped.Load() != 3 || stored[Acknowledged] != maxWaiting/2 {
 		t.Errorf("dropped %d, stored %v", w.Dropped.Load(), stored)
 	}
 }

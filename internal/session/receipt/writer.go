@@ -37,7 +37,7 @@ func (w *Writer) Add(id ID, client string, kind Kind) {
 	e := entry{keyOf(id, client), kind}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.waiting) >= maxWaiting || kind == Sent && len(w.waiting) >= maxWaiting/2 {
+	if len(w.waiting) >= maxWaiting || (kind == Sent && len(w.waiting) >= maxWaiting/2) {
 		w.Dropped.Add(1)
 		return
 	}
@@ -54,7 +54,8 @@ func (w *Writer) run() {
 	for {
 		w.mu.Lock()
 		entries, stored := w.waiting, w.stored
-		if w.waiting = nil; len(entries) == 0 {
+		w.waiting = nil
+		if len(entries) == 0 {
 			w.stored = nil
 			w.mu.Unlock()
 			return

@@ -124,7 +124,8 @@ func (d *byTopic) balanceLocked() {
 		if _, present := load[l.owner]; !present {
 			l.owner = nil
 		}
-		if l.target = nil; len(d.seats) > 0 && !d.g.part.share.Give.Has(u) {
+		l.target = nil
+		if len(d.seats) > 0 && !d.g.part.share.Give.Has(u) {
 			l.target, kept = l.owner, append(kept, l)
 			load[l.owner]++
 		} else if l.inflight > 0 {
@@ -179,7 +180,8 @@ func (d *byTopic) deliverLocked(rec *store.Record) {
 		return
 	}
 	d.g.dirty = true // the cursors of the other lanes pass the message too
-	if d.addQueueLocked(rec.Queue); l == nil {
+	d.addQueueLocked(rec.Queue)
+	if l == nil {
 		return
 	}
 	switch c := l.cursors.Find(rec.Queue); {
@@ -198,7 +200,7 @@ func (d *byTopic) deliverLocked(rec *store.Record) {
 func (d *byTopic) advanceLocked(l *lane, rec *store.Record) bool {
 	switch _, begun := d.g.qos2Started[rec.Position]; {
 	case !d.g.sub.Wants(rec.Position) || cursor.Below(rec.Position, d.g.part.share.At[store.UnitOf(rec.Position)]):
-	case rec.QoS == 0 && (!l.inherited && rec.Offset < d.g.pastQoS0[rec.Queue] || cursor.Below(rec.Position, l.pastQoS0)):
+	case rec.QoS == 0 && ((!l.inherited && rec.Offset < d.g.pastQoS0[rec.Queue]) || cursor.Below(rec.Position, l.pastQoS0)):
 	case begun:
 		d.holdStartedLocked(l, rec.Position)
 	default:
@@ -220,7 +222,8 @@ func (d *byTopic) offerLocked(rec *store.Record) Answer {
 		first = l.target
 	}
 	if first != nil {
-		if result = d.offerToLocked(first, l, rec); result != Denied && result != TooLarge {
+		result = d.offerToLocked(first, l, rec)
+		if result != Denied && result != TooLarge {
 			return result
 		}
 	}
@@ -272,13 +275,15 @@ func (d *byTopic) ackLocked(at store.Position) {
 
 // endFlightLocked ends a delivery, and lets its lane move if it was the last one.
 func (d *byTopic) endFlightLocked(at store.Position) (f flight, found bool) {
-	if f, found = d.flights[at]; !found {
+	f, found = d.flights[at]
+	if !found {
 		return f, false
 	}
 	delete(d.flights, at)
 	l := f.lane
 	if f.qos1 != nil {
-		if *f.qos1--; *f.qos1 == 0 {
+		*f.qos1--
+		if *f.qos1 == 0 {
 			d.g.Resume()
 		}
 	}
@@ -287,7 +292,8 @@ func (d *byTopic) endFlightLocked(at store.Position) (f flight, found bool) {
 		l.held--
 		d.g.schedule()
 	}
-	if l.inflight--; l.inflight == 0 && (l.owner != l.target || l.target == nil) {
+	l.inflight--
+	if l.inflight == 0 && (l.owner != l.target || l.target == nil) {
 		l.owner, l.stuck = l.target, false
 		d.balanceLocked()
 		d.g.scheduleSync()

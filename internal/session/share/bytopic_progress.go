@@ -136,7 +136,8 @@ func (d *byTopic) rewindLocked(to []store.Position, skip func(store.Position) bo
 // ended, so that a topic is never with two members.
 func (d *byTopic) moveLanesLocked(to []store.Position) {
 	for _, l := range d.each {
-		if l.cursors, l.stuck, l.inherited = cursorsAt(to), false, false; l.inflight > 0 {
+		l.cursors, l.stuck, l.inherited = cursorsAt(to), false, false
+		if l.inflight > 0 {
 			l.owner = nil
 		}
 	}

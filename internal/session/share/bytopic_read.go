@@ -100,7 +100,8 @@ func (d *byTopic) wakeLocked() {
 
 // markUnavailableLocked makes all lanes wait for a queue that could not be read.
 func (d *byTopic) markUnavailableLocked(q store.Queue) {
-	if d.down = append(d.down, q); len(d.down) == 1 && !d.g.ended {
+	d.down = append(d.down, q)
+	if len(d.down) == 1 && !d.g.ended {
 		time.AfterFunc(cursor.RetryAfter, func() {
 			d.g.mu.Lock()
 			defer d.g.mu.Unlock()
@@ -212,7 +213,7 @@ func keepLowest(list cursor.List, c cursor.Cursor) cursor.List {
 	switch old := list.Find(c.Queue); {
 	case old == nil:
 		return append(list, c)
-	case !c.Live && (old.Live || c.Since != 0 || old.Since == 0 && c.Next < old.Next):
+	case !c.Live && (old.Live || c.Since != 0 || (old.Since == 0 && c.Next < old.Next)):
 		*old = c
 	}
 	return list
@@ -225,7 +226,7 @@ func (d *byTopic) addLanesLocked(plan *pagePlan) {
 	for u, l := range d.each {
 		if !l.wantsPage() || slices.ContainsFunc(plan.from, func(from cursor.Cursor) bool {
 			c := l.cursors.Find(from.Queue)
-			return c.Live || l.owner != plan.seat && (c.Since != from.Since || c.Next < from.Next || c.Next > from.Next+maxLead)
+			return c.Live || (l.owner != plan.seat && (c.Since != from.Since || c.Next < from.Next || c.Next > from.Next+maxLead))
 		}) {
 			continue
 		}
@@ -301,7 +302,8 @@ func (l *lane) beginPage(pg *cursor.Page) (covered bool) {
 func (d *byTopic) countMissedLocked(pg *cursor.Page) {
 	from := slices.MinFunc(pg.From, func(a, b store.Position) int { return cmp.Compare(a.Queue, b.Queue) })
 	end := from.Offset + pg.Missed
-	if from.Offset = max(from.Offset, d.missed[from.Queue]); from.Offset < end {
+	from.Offset = max(from.Offset, d.missed[from.Queue])
+	if from.Offset < end {
 		d.missed[from.Queue] = end
 		d.g.noteMissed(from, end-from.Offset)
 	}

@@ -116,7 +116,8 @@ func (d *byTopic) readEach(list *[]store.Position, handleLocked func(at store.Po
 		d.g.mu.Unlock()
 		rec, ok := d.fetch(at)
 		d.g.mu.Lock()
-		if i = slices.Index(*list, at); ok && i >= 0 && d.isCurrentLocked() {
+		i = slices.Index(*list, at)
+		if ok && i >= 0 && d.isCurrentLocked() {
 			*list = removeNearFront(*list, i)
 			handleLocked(at, rec)
 		}
@@ -195,7 +196,8 @@ func (d *byTopic) redeliver() {
 		isReady := func() bool { return d.isCurrentLocked() && d.lanes[u] == l && l.redoDue && l.isOpen() && !l.stuck }
 		for isReady() {
 			i := slices.IndexFunc(l.redo, isAvailable)
-			if l.redoDue = i >= 0; i < 0 {
+			l.redoDue = i >= 0
+			if i < 0 {
 				break
 			}
 			d.g.waiting.Store(true)
@@ -208,7 +210,8 @@ func (d *byTopic) redeliver() {
 			d.g.mu.Lock()
 			// An older message may have been returned during the read.
 			if ok && isReady() && l.redo[i].at == at {
-				if l.stuck = !d.redeliverLocked(l, at, rec); !l.stuck {
+				l.stuck = !d.redeliverLocked(l, at, rec)
+				if !l.stuck {
 					l.redo, d.g.dirty = removeNearFront(l.redo, i), true
 				}
 			}
@@ -224,7 +227,8 @@ func (d *byTopic) redeliverLocked(l *lane, at store.Position, rec *store.Record)
 	case begun:
 		d.holdStartedLocked(l, at)
 	default:
-		if delete(d.g.outstanding, at); !d.g.dispatchLocked(rec) {
+		delete(d.g.outstanding, at)
+		if !d.g.dispatchLocked(rec) {
 			d.g.outstanding[at] = struct{}{}
 			return false
 		}

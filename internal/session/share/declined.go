@@ -82,7 +82,8 @@ func (g *Group) declineLocked(rec *store.Record, why drop.Reason, lineup uint64)
 		Position: rec.Position, Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Origin: rec.Origin, Expires: rec.Expires,
 	}}
 	if g.groups.clustered {
-		if m.barrier, g.relay.news = g.part.reports+1, true; g.part.report != nil {
+		m.barrier, g.relay.news = g.part.reports+1, true
+		if g.part.report != nil {
 			m.barrier++
 		}
 	}
@@ -109,7 +110,7 @@ func (g *Group) hasOfflineMembersLocked() bool {
 // reviewSoonLocked schedules a review, and a report if the other nodes need one.
 func (g *Group) reviewSoonLocked() {
 	d := &g.declined
-	if d.timerSet || g.ended || len(d.list) == 0 && !g.relay.news {
+	if d.timerSet || g.ended || (len(d.list) == 0 && !g.relay.news) {
 		return
 	}
 	d.timerSet = true
@@ -129,7 +130,7 @@ func (g *Group) reviewDeclined() {
 		g.mu.Unlock()
 		return
 	}
-	g.dirty = g.dirty || g.groups.clustered && d.reviewed != lineup
+	g.dirty = g.dirty || (g.groups.clustered && d.reviewed != lineup)
 	d.due, d.reviewed = false, lineup
 	g.resumed.Store(true)
 	g.retryDeclinedLocked(lineup)
@@ -200,7 +201,8 @@ func (g *Group) dropUnreadable(refused []*declinedMessage, asked map[uint64]bool
 	for _, m := range refused {
 		g.dropDeclinedLocked(m, m.why)
 	}
-	if g.removeSettledLocked(); len(d.list) >= maxDeclined || d.bytes >= maxDeclinedBytes {
+	g.removeSettledLocked()
+	if len(d.list) >= maxDeclined || d.bytes >= maxDeclinedBytes {
 		g.opts.Log.Warn("a shared subscription waits for a member that may read its messages", "group", g.name, "client", awaited,
 			"messages", len(d.list), "hint", "connect that client, or delete its session")
 	}

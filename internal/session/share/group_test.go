@@ -154,7 +154,8 @@ func TestMembersTakeTurns(t *testing.T) {
 			t.Errorf("after a left: %+v, returned messages %v", s, g.returned)
 		}
 		g.Leave(b, true)
-		if gs.EndUnused([]*Group{g}); len(gs.States()) != 0 {
+		gs.EndUnused([]*Group{g})
+		if len(gs.States()) != 0 {
 			t.Errorf("remaining groups: %+v", gs.States())
 		}
 	})

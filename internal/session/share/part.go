@@ -50,7 +50,8 @@ func (g *Group) checkEpochLocked() {
 		g.resumed.Store(true)
 		g.schedule()
 	}
-	if p.suspended = !certain; epoch == p.epoch {
+	p.suspended = !certain
+	if epoch == p.epoch {
 		return
 	}
 	p.epoch = epoch
@@ -100,7 +101,8 @@ func (g *Group) syncShare() bool {
 	}
 	queues := g.opts.Store.Queues(g.sub.Filter)
 	g.mu.Lock()
-	if g.checkEpochLocked(); g.part.epoch != epoch || g.part.reports != made {
+	g.checkEpochLocked()
+	if g.part.epoch != epoch || g.part.reports != made {
 		// the result is stale
 		g.part.changed.Store(true)
 		g.mu.Unlock()
@@ -170,7 +172,7 @@ func (g *Group) redispatchLocked(at store.Position) {
 // isReportDueLocked reports whether the other nodes need a report immediately.
 func (g *Group) isReportDueLocked() bool {
 	sh := &g.part.share
-	return len(g.members) > 0 && (sh.Members == 0 || (sh.Give&g.dispatcher.releasableLocked()|sh.Take) != 0) || g.isLeavingLocked()
+	return (len(g.members) > 0 && (sh.Members == 0 || (sh.Give&g.dispatcher.releasableLocked()|sh.Take) != 0)) || g.isLeavingLocked()
 }
 
 // isLeavingLocked reports whether the node is still leaving the group. That is the case if its last
@@ -194,7 +196,8 @@ func (g *Group) sendReport() {
 		g.mu.Unlock()
 		return
 	}
-	if g.checkEpochLocked(); g.part.report == nil || g.part.report.Epoch != g.part.epoch {
+	g.checkEpochLocked()
+	if g.part.report == nil || g.part.report.Epoch != g.part.epoch {
 		g.part.report = g.newReportLocked()
 	}
 	g.part.reporting = true

@@ -38,7 +38,8 @@ type relay struct {
 func (g *Group) readPeersLocked() {
 	r, lineup := &g.relay, g.declined.lineup.Load()
 	mine, theirs, members := map[uint64]bool{}, map[uint64]bool{}, map[uint64][]uint64{}
-	if r.inbox = nil; r.reports != g.part.reports { // messages may have passed their barrier
+	r.inbox = nil
+	if r.reports != g.part.reports { // messages may have passed their barrier
 		g.reviewSoonLocked()
 	}
 	for _, p := range g.part.share.Peers {
@@ -54,7 +55,8 @@ func (g *Group) readPeersLocked() {
 		for _, ticket := range p.Relay.Refused {
 			theirs[ticket] = false
 		}
-		if members[p.Relay.Lineup] = p.Relay.Members; p.Relay.Members == nil {
+		members[p.Relay.Lineup] = p.Relay.Members
+		if p.Relay.Members == nil {
 			members[p.Relay.Lineup] = r.members[p.Relay.Lineup]
 		}
 		for _, o := range p.Relay.Offers {
@@ -64,7 +66,7 @@ func (g *Group) readPeersLocked() {
 				r.inbox = append(r.inbox, o)
 			}
 		}
-		g.dirty = g.dirty || p.Relay.Waiting && len(g.members) > 0
+		g.dirty = g.dirty || (p.Relay.Waiting && len(g.members) > 0)
 	}
 	r.answers, r.members, r.reports = mine, members, g.part.reports
 	g.applyAnswersLocked(theirs)
@@ -77,7 +79,7 @@ func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
 		_, valid := g.relay.members[m.offer.Lineup]
 		_, begun := g.qos2Started[m.rec.Position] // by a node that died before it could answer
 		switch {
-		case m.offer.Ticket == 0 || !answered && (valid || g.part.share.Unsettled):
+		case m.offer.Ticket == 0 || (!answered && (valid || g.part.share.Unsettled)):
 			continue
 		case taken || begun:
 			g.settleLocked(m)
@@ -88,7 +90,8 @@ func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
 		}
 		m.offer, g.relay.news = store.ShareOffer{}, true
 	}
-	if g.removeSettledLocked(); g.relay.news && g.part.report == nil {
+	g.removeSettledLocked()
+	if g.relay.news && g.part.report == nil {
 		g.reviewSoonLocked()
 	}
 }
@@ -97,7 +100,8 @@ func (g *Group) applyAnswersLocked(answers map[uint64]bool) {
 // returns the messages that all connected members have declined, and the hashes of their IDs.
 func (g *Group) offerToPeersLocked() (refused []*declinedMessage, asked map[uint64]bool) {
 	r := &g.relay
-	if r.waiting = false; len(g.declined.list) == 0 {
+	r.waiting = false
+	if len(g.declined.list) == 0 {
 		return nil, nil
 	}
 	var lineups []uint64
@@ -178,7 +182,8 @@ func (g *Group) answerOffer(o store.ShareOffer, rec *store.Record, deleted bool)
 	case deleted:
 		g.opts.Dropped.DropUnread(g.name, o.At, 1, drop.Deleted)
 	default:
-		if answer = g.offerLocked(rec); answer == Full {
+		answer = g.offerLocked(rec)
+		if answer == Full {
 			g.waiting.Store(true)
 			answer = g.offerLocked(rec) // a member may have gained room before g.waiting was set
 		}

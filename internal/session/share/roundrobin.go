@@ -93,7 +93,7 @@ func (d *roundRobin) cursorLocked(q store.Queue) *cursor.Cursor {
 // message that it has already seen, because a store that keeps QoS 0 messages can supply them
 // through both live delivery and catch-up.
 func (d *roundRobin) dispatchQoS0Locked(rec *store.Record) {
-	if rec.Offset >= 0 && rec.Offset < d.g.pastQoS0[rec.Queue] || !d.isMineLocked(rec) {
+	if (rec.Offset >= 0 && rec.Offset < d.g.pastQoS0[rec.Queue]) || !d.isMineLocked(rec) {
 		return
 	}
 	d.g.skipQoS0Locked(rec.Queue, rec.Offset+1)

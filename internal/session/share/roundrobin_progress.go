@@ -138,8 +138,8 @@ func (d *roundRobin) fillReportLocked(r *store.ShareReport) {
 func (d *roundRobin) trimAheadLocked(u int, next []store.Position) []store.Position {
 	v := &d.ahead[u]
 	*v = slices.DeleteFunc(*v, func(p store.Position) bool {
-		return !d.g.part.units.Has(u) || cursor.Has(next, p.Queue) && !slices.ContainsFunc(next,
-			func(c store.Position) bool { return c.Queue == p.Queue && c.Offset < p.Offset })
+		return !d.g.part.units.Has(u) || (cursor.Has(next, p.Queue) && !slices.ContainsFunc(next,
+			func(c store.Position) bool { return c.Queue == p.Queue && c.Offset < p.Offset }))
 	})
 	if len(*v) == 0 {
 		*v = nil

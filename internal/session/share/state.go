@@ -93,8 +93,11 @@ func (g *Group) appendReaders(all []store.Reader) []store.Reader {
 		if !c.Live {
 			r.Filters = []string{g.sub.Filter}
 			r.From = store.Position{Queue: c.Queue, Offset: c.Next}
-		} else if r.From = (store.Position{Queue: c.Queue, Offset: g.opts.Store.Next(c.Queue)}); len(pending) == 0 {
-			continue
+		} else {
+			r.From = (store.Position{Queue: c.Queue, Offset: g.opts.Store.Next(c.Queue)})
+			if len(pending) == 0 {
+				continue
+			}
 		}
 		all = append(all, r)
 	}

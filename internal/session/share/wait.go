@@ -51,7 +51,7 @@ func (g *Group) explainUnsentLocked(s *waiting.Search, takers ...member) {
 	switch {
 	case g.part.suspended:
 		s.Cause = waiting.Assignment
-	case g.readErr != nil && g.readErrAt == s.At || !g.dispatcher.isAvailableLocked(s.At):
+	case (g.readErr != nil && g.readErrAt == s.At) || !g.dispatcher.isAvailableLocked(s.At):
 		s.Cause, s.Err = waiting.Store, g.readErr
 	default:
 		s.Cause = waiting.CatchUp
@@ -96,7 +96,8 @@ func (d *byTopic) findWaitLocked(s *waiting.Search) {
 	case l.inflight == 0: // the node is releasing it
 		s.Cause = waiting.Assignment
 	default: // it moves once its messages are acknowledged
-		if s.Cause = waiting.Acknowledgment; l.owner != nil {
+		s.Cause = waiting.Acknowledgment
+		if l.owner != nil {
 			s.Client = l.owner.ID()
 		}
 	}

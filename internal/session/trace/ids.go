@@ -23,7 +23,7 @@ func ParseTraceParent(value string) SpanContext {
 	const fields = 4
 	f := strings.SplitN(value, "-", fields+1)
 	// Only later versions may have more fields.
-	if len(f) < fields || !isHex(f[0], 1) || f[0] == "ff" || f[0] == "00" && len(f) > fields || !isHex(f[3], 1) {
+	if len(f) < fields || !isHex(f[0], 1) || f[0] == "ff" || (f[0] == "00" && len(f) > fields) || !isHex(f[3], 1) {
 		return SpanContext{}
 	}
 	if !isHex(f[1], traceIDSize) || !isHex(f[2], spanIDSize) || strings.Trim(f[1], "0") == "" || strings.Trim(f[2], "0") == "" {

@@ -96,7 +96,8 @@ func TestFlushAtShutdown(t *testing.T) {
 		s.Add(&Step{Kind: Dropped})
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if s.Run(ctx); outcomes.Load() == 0 {
+		s.Run(ctx)
+		if outcomes.Load() == 0 {
 			t.Error("the span vanished")
 		}
 	})

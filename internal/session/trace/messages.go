@@ -41,7 +41,8 @@ func (f *Tracer) Messages(limit int) []Message {
 		}
 		k := key{at: at}
 		if at.Offset < 0 {
-			if k.publish = s.Publish; s.Publish == 0 {
+			k.publish = s.Publish
+			if s.Publish == 0 {
 				k.alone = i + 1
 			}
 		}

@@ -87,7 +87,8 @@ func (s *Exporter) Run(ctx context.Context) {
 		case <-ctx.Done():
 			continue
 		case step := <-s.steps:
-			if add(step); len(batch) < spanBatch {
+			add(step)
+			if len(batch) < spanBatch {
 				continue
 			}
 		case <-tick.C:

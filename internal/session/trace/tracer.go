@@ -84,7 +84,7 @@ type rule struct {
 }
 
 func (r *rule) wants(name, client string, origin uint64) bool {
-	return (r.Client == "" || r.Client == client || r.origin == origin) && (r.Filter == "" || name != "" && topic.Match(r.Filter, name))
+	return (r.Client == "" || r.Client == client || r.origin == origin) && (r.Filter == "" || (name != "" && topic.Match(r.Filter, name)))
 }
 
 // Tracer holds the active rules and the recorded steps. On a nil Tracer, Enabled returns false.

@@ -53,7 +53,7 @@ func (s *Search) Unlogged(since time.Time, progress int64) bool {
 // consider breaks ties by position, so that the result changes only when the reader advances.
 func (s *Search) consider(since time.Time, at store.Position, inFlight bool) bool {
 	if since.IsZero() ||
-		s.Found() && cmp.Or(since.Compare(s.Since), cmp.Compare(at.Queue, s.At.Queue), cmp.Compare(at.Offset, s.At.Offset)) >= 0 {
+		(s.Found() && cmp.Or(since.Compare(s.Since), cmp.Compare(at.Queue, s.At.Queue), cmp.Compare(at.Offset, s.At.Offset)) >= 0) {
 		return false
 	}
 	s.Wait = Wait{Since: since, At: at, InFlight: inFlight}

@@ -49,7 +49,8 @@ func (p *Publisher) Await(client string) error {
 		case earlier[0].Busy:
 			again = time.After(poll)
 		default:
-			if w = p.beginWillForConnect(earlier[0]); w == nil {
+			w = p.beginWillForConnect(earlier[0])
+			if w == nil {
 				return ErrStopping
 			}
 			done = w.done

@@ -126,7 +126,8 @@ func (p *Publisher) end(client string, w *willInFlight, err error) {
 	if len(p.inFlight[client]) == 0 {
 		delete(p.inFlight, client)
 	}
-	if w.err = err; err == nil {
+	w.err = err
+	if err == nil {
 		p.finished.Add(1)
 	}
 	close(w.done)
@@ -172,7 +173,7 @@ func (p *Publisher) publishPendingWills(end <-chan struct{}) (more bool) {
 			}
 			select {
 			case p.slots <- struct{}{}:
-				more = p.beginPendingWill(o) && len(list) >= maxListed || more
+				more = (p.beginPendingWill(o) && len(list) >= maxListed) || more
 			case <-end:
 				return false
 			}

@@ -54,7 +54,8 @@ func newFlakyPublisher(clients int, latency time.Duration) (*Publisher, *flakySt
 			<-time.After(latency)
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if s.attempts++; s.down {
+			s.attempts++
+			if s.down {
 				return store.ErrUnavailable
 			}
 			delete(s.due, m.Client)
@@ -71,12 +72,14 @@ func TestRefusedWillsAreRetried(t *testing.T) {
 		end := make(chan struct{})
 		defer time.AfterFunc(time.Minute, func() { close(end) }).Stop()
 		p.PublishDue(end)
-		if p.Wait(); s.attempts != maxListed {
+		p.Wait()
+		if s.attempts != maxListed {
 			t.Errorf("one sweep made %d attempts, want %d", s.attempts, maxListed)
 		}
 		s.down = false
 		p.PublishDue(nil)
-		if p.Wait(); len(s.due) > 0 {
+		p.Wait()
+		if len(s.due) > 0 {
 			t.Errorf("%d wills were not published after the store had recovered", len(s.due))
 		}
 	})

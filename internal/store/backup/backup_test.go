@@ -109,7 +109,7 @@ func TestRoundTrip(t *testing.T) {
 		for name, want := range map[string]bool{
 			"bans.jsonl": true, "notes/größe.txt": true, "rocketmq": false, "replaced-1": false, "index": false, stagingDir: false,
 		} {
-			if content, found := files[name]; found != want || found && content != name {
+			if content, found := files[name]; found != want || (found && content != name) {
 				t.Errorf("%s: restored is %t, with the content %q", name, found, content)
 			}
 		}

@@ -46,7 +46,8 @@ type countingReader struct {
 // Read implements io.Reader.
 func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
-	if c.n += int64(n); err != nil && !errors.Is(err, io.EOF) {
+	c.n += int64(n)
+	if err != nil && !errors.Is(err, io.EOF) {
 		c.err = err
 	}
 	return n, err
@@ -161,7 +162,8 @@ type member struct{ r *Reader }
 // Read implements io.Reader.
 func (m member) Read(p []byte) (int, error) {
 	n, err := m.r.tar.Read(p)
-	if m.r.done += int64(n); m.r.Progress != nil {
+	m.r.done += int64(n)
+	if m.r.Progress != nil {
 		m.r.Progress(m.r.done)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -179,7 +181,8 @@ func (r *Reader) finish(size int64) error {
 	}
 	for line := range bytes.Lines(r.sums) {
 		var found bool
-		if listed, found = bytes.CutPrefix(listed, line); !found {
+		listed, found = bytes.CutPrefix(listed, line)
+		if !found {
 			_, name, _ := strings.Cut(strings.TrimSuffix(string(line), "\n"), "  ")
 			return fmt.Errorf("%w: %s does not match %s", ErrDamaged, name, sumsName)
 		}

@@ -146,7 +146,8 @@ func createFile(root *os.Root, name string, content io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if _, err = io.Copy(f, content); err == nil {
+	_, err = io.Copy(f, content)
+	if err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
@@ -164,7 +165,8 @@ func install(dir string, old []string) (replaced string, err error) {
 	}
 	if len(old) > 0 {
 		replaced = filepath.Join(dir, replacedPrefix+time.Now().UTC().Format("20060102T150405.000Z"))
-		if err = os.Mkdir(replaced, 0o700); err == nil {
+		err = os.Mkdir(replaced, 0o700)
+		if err == nil {
 			err = errors.Join(inheritOwner(replaced), moveEntries(dir, replaced, old))
 		}
 	}

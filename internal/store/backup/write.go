@@ -100,7 +100,7 @@ func write(w io.Writer, snap *local.Snapshot, dir string, m Manifest) error {
 func listOtherFiles(dir string, m *Manifest) (names []string, err error) {
 	fsys := os.DirFS(dir)
 	err = fs.WalkDir(fsys, ".", func(name string, d fs.DirEntry, err error) error {
-		if local.Owns(name) || name == RocketMQDir || staysInPlace(name) && filepath.Dir(name) == "." {
+		if local.Owns(name) || name == RocketMQDir || (staysInPlace(name) && filepath.Dir(name) == ".") {
 			if d.IsDir() {
 				return fs.SkipDir
 			}

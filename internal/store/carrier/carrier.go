@@ -143,7 +143,8 @@ func cutField(b []byte) (field, rest []byte) {
 
 // Get is like store.Log.Get, but unwraps the record if it is a carrier.
 func Get(log Getter, at store.Position) (rec store.Record, imported bool, err error) {
-	if rec, err = log.Get(at); err != nil || !store.IsReservedTopic(rec.Topic) {
+	rec, err = log.Get(at)
+	if err != nil || !store.IsReservedTopic(rec.Topic) {
 		return rec, false, err
 	}
 	rec, err = Unwrap(log, &rec)

@@ -36,7 +36,7 @@ func (exactRule) checkKey(x *txn, r *record, h *head, o *outcome) (bool, error) 
 		}
 	}
 	accepted := h.isBase(r) || x.endsFork(r, h)
-	o.forked = o.forked || accepted && x.isAlive(r.node) && r.kind == kindState && o.before != nil && !o.before.isBase(r)
+	o.forked = o.forked || (accepted && x.isAlive(r.node) && r.kind == kindState && o.before != nil && !o.before.isBase(r))
 	return accepted, nil
 }
 
@@ -53,7 +53,7 @@ func (x *txn) isHistoryLost(r *record, prev *head) bool {
 	}
 	origin, _ := x.OriginOf(r.node)
 	return !x.MayBeKnown(prev.last, r.node) ||
-		r.kind != kindWill && origin > 0 && r.baseTime > prev.since && !x.MayBeKnown(origin-1, r.node) && x.AllSupportRules(1)
+		(r.kind != kindWill && origin > 0 && r.baseTime > prev.since && !x.MayBeKnown(origin-1, r.node) && x.AllSupportRules(1))
 }
 
 // discardHistory removes the session or group of a key, and resets its head h.

@@ -373,7 +373,8 @@ func (w *writer) sendChanges(ch *chain, e *effects) {
 		size += len(ch.queued[n].body) + 4
 	}
 	items := ch.queued[:n:n]
-	if ch.queued = ch.queued[n:]; len(ch.queued) == 0 {
+	ch.queued = ch.queued[n:]
+	if len(ch.queued) == 0 {
 		ch.queued = nil
 	}
 	body := make([]byte, 0, size)

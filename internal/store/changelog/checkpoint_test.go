@@ -42,7 +42,7 @@ func TestCheckpointGenerations(t *testing.T) {
 	at := func(n int64) []store.Position { return []store.Position{{Offset: n}} }
 	expect := func(step string, want int64) {
 		t.Helper()
-		if got := v.current; want == 0 && got != nil || want != 0 && !slices.Equal(got, at(want)) {
+		if got := v.current; (want == 0 && got != nil) || (want != 0 && !slices.Equal(got, at(want))) {
 			t.Errorf("%s: the current checkpoint is %v, want %d", step, got, want)
 		}
 	}

@@ -32,7 +32,8 @@ func (c *Changelog) IncomingState(client string, id uint16) (pending store.Recei
 		return pending, false, err
 	}
 	defer done()
-	if pending, received, err = view.IncomingState(c.db, client, id); err != nil {
+	pending, received, err = view.IncomingState(c.db, client, id)
+	if err != nil {
 		return pending, false, err
 	}
 	return pending, received, c.checkReady(client)

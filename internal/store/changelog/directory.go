@@ -34,7 +34,8 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, nex
 		if store.IsDelayedKey(dbKey[1:]) { // these keys sort after all client IDs
 			return kv.Stop
 		}
-		if scanned++; q.ShouldStop(len(found), scanned) {
+		scanned++
+		if q.ShouldStop(len(found), scanned) {
 			next = last
 			return kv.Stop
 		}

@@ -130,7 +130,8 @@ func (n *node) Append(q int, record []byte) {
 		return
 	}
 	if n.legacy {
-		if record = asLegacyRecord(record); record == nil {
+		record = asLegacyRecord(record)
+		if record == nil {
 			return
 		}
 	}
@@ -186,8 +187,9 @@ func (w *world) read(n *node) bool {
 			return true
 		}
 		check(w.t, err)
-		n.reloads[q] = n.reloads[q] || wasAtEnd && !n.c.queues[q].atEnd
-		if next, _ = n.c.Next(q); n.reloads[q] && next == end {
+		n.reloads[q] = n.reloads[q] || (wasAtEnd && !n.c.queues[q].atEnd)
+		next, _ = n.c.Next(q)
+		if n.reloads[q] && next == end {
 			n.reloads[q] = false
 			check(w.t, n.c.Begin(q))
 		}

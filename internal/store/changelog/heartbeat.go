@@ -159,7 +159,8 @@ func (qu *queue) resetDeadlinesLocked(now time.Time) {
 func (qu *queue) extendDeadlinesLocked(d time.Duration, now time.Time) {
 	for _, p := range qu.peers {
 		for _, at := range []*time.Time{&p.lastSeen, &p.lastAccepted} {
-			if *at = at.Add(d); at.After(now) {
+			*at = at.Add(d)
+			if at.After(now) {
 				*at = now
 			}
 		}

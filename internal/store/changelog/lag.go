@@ -7,7 +7,8 @@ func (w *writer) Lag(q int) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := &w.local[q]
-	if l.trimSent(); len(l.sent) == 0 {
+	l.trimSent()
+	if len(l.sent) == 0 {
 		return 0
 	}
 	return w.opts.Now().Sub(l.sent[0].at)

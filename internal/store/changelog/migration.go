@@ -156,7 +156,8 @@ func (qu *queue) checkMigrationLocked(now time.Time) error {
 		if filter, ok := shareFilter(key); ok {
 			key = filter
 		}
-		if unknown++; unknown <= maxListedKeys {
+		unknown++
+		if unknown <= maxListedKeys {
 			listed = append(listed, key)
 		}
 		return nil

@@ -28,7 +28,8 @@ func TestOversizedChangesFailAlone(t *testing.T) {
 	w := startWorld(&world{t: t, maxRecord: smallLimit}, 1)
 	a := w.nodes[0]
 	refused := a.connect("c", store.Change{Expiry: 1000, Will: &store.Will{ID: 1, Topic: "t", Payload: make([]byte, smallLimit)}})
-	if w.settle(); !errors.Is(refused.err, store.ErrTooLarge) {
+	w.settle()
+	if !errors.Is(refused.err, store.ErrTooLarge) {
 		t.Errorf("a CONNECT with a large will: %v", refused.err)
 	}
 	w.mustConnect(a, "c")

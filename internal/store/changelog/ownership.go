@@ -229,7 +229,7 @@ func (v *localView) loadOwn(key, principal string) (*store.Session, error) {
 // has been updated.
 func (w *writer) onAccepted(ch *chain, rec *readRecord, e *effects) {
 	r, me := &rec.record, w.local[ch.q].nodeID
-	if rec.disconnected || r.kind == kindConnect && !rec.mine {
+	if rec.disconnected || (r.kind == kindConnect && !rec.mine) {
 		ch.restore = nil
 	}
 	switch {

@@ -60,7 +60,7 @@ func (qs queueSet) isPartlyFencedLocked(f func(q int, node uint64, p *peer)) (fo
 	for q := range qs {
 		for _, node := range slices.Sorted(maps.Keys(qs[q].peers)) {
 			p := qs[q].peers[node]
-			if p.fenced || p.process != 0 && !dead[p.process] {
+			if p.fenced || (p.process != 0 && !dead[p.process]) {
 				continue
 			}
 			found = true

@@ -28,7 +28,8 @@ func (c *Changelog) Read(q int, entries []Entry, next int64, note []byte) error 
 		// A snapshot describes the state right after the message that contains its begin record, so
 		// the batch is split there.
 		n, partNext, partNote := countThroughBegin(entries), next, note
-		if more = n < len(entries); more {
+		more = n < len(entries)
+		if more {
 			partNext, partNote = entries[n].Offset, nil
 		}
 		jumped, err := c.queues[q].readPart(entries[:n], partNext, partNote)
@@ -156,10 +157,10 @@ func (qu *queue) applyLocked(entries []Entry, next int64, note []byte) ([]readRe
 		if err := qu.applyRecordLocked(x, &rec); err != nil {
 			return nil, fmt.Errorf("apply the record at offset %d of queue %d: %w", en.Offset, qu.number, err)
 		}
-		writes = writes || rec.beginsSnapshot && rec.mine
+		writes = writes || (rec.beginsSnapshot && rec.mine)
 		read = append(read, rec)
 		// While no node serves clients, a migration keeps the keys that it cannot recover.
-		if qu.snapshots.status != migrating || rec.kind != kindHeartbeat && rec.kind != kindFence {
+		if qu.snapshots.status != migrating || (rec.kind != kindHeartbeat && rec.kind != kindFence) {
 			purgeAt = qu.clock
 		}
 	}

@@ -60,7 +60,7 @@ func (w *writer) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 	if own {
 		w.onReadBack(ch, &rec.outcome, e)
 	} else if h := rec.currentHead(); h != nil && h.owner == w.local[q].nodeID &&
-		(rec.kind == kindConnect && rec.accepted || rec.kind == kindState) {
+		((rec.kind == kindConnect && rec.accepted) || rec.kind == kindState) {
 		w.releaseStray(rec.key, h, e)
 	}
 	if ch != nil && rec.accepted && w.chains[rec.key] == ch {
@@ -73,7 +73,7 @@ func (w *writer) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 // nil.
 func (w *writer) notifySuperseded(q int, rec *readRecord, ch *chain, e *effects) {
 	switch {
-	case w.opts.Superseded == nil || rec.mine || !rec.accepted || rec.kind != kindConnect && rec.kind != kindWill:
+	case w.opts.Superseded == nil || rec.mine || !rec.accepted || (rec.kind != kindConnect && rec.kind != kindWill):
 	case rec.after.owner == w.local[q].nodeID:
 	// an announced connection is served before its record is read, so it may be the newer one
 	case ch != nil && ch.role == roleConnecting && ch.request.done == nil:

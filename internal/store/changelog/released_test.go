@@ -81,7 +81,7 @@ func checkSampleSessions(t *testing.T, c *Changelog) {
 			continue
 		}
 		if s == nil || len(s.Subscriptions) != 1 || s.Subscriptions[0].Filter != fmt.Sprint("f/", i) ||
-			i%2 == 0 && s.Cursor[0] != at(7, int64(10+i)) {
+			(i%2 == 0 && s.Cursor[0] != at(7, int64(10+i))) {
 			t.Errorf("c%d: %+v", i, s)
 		}
 	}

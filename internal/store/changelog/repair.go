@@ -42,7 +42,7 @@ func (r *savedState) decode(b []byte) error {
 // are compared only if the times are equal, because the offsets may belong to different logs.
 func (r *savedState) isNeeded(h *head) bool {
 	at := h.versionTime()
-	return h.last == none || at < r.time || at == r.time && h.sourceTime == 0 && h.last < r.last
+	return h.last == none || at < r.time || (at == r.time && h.sourceTime == 0 && h.last < r.last)
 }
 
 const (
@@ -241,7 +241,8 @@ func (w *writer) repairSomeLocked(q int, e *effects) error {
 	var obsolete [][]byte
 	err := kv.Range(w.view.db, repairKey(uint16(q), r.next), kv.PrefixEnd(prefix), func(dbKey, value []byte) error {
 		key := string(dbKey[len(prefix):])
-		if scanned++; scanned > maxRepairs {
+		scanned++
+		if scanned > maxRepairs {
 			next = key
 			return kv.Stop
 		}
@@ -260,7 +261,8 @@ func (w *writer) repairSomeLocked(q int, e *effects) error {
 	if err != nil {
 		return err
 	}
-	if r.next = next; next == "" {
+	r.next = next
+	if next == "" {
 		r.active, r.incomplete, r.nextRound = r.incomplete, false, now.Add(repairInterval)
 	}
 	return x.Apply()
@@ -297,7 +299,8 @@ func (w *writer) newChainLocked(key string, q int, h *head) *chain {
 // chain restore it before anything else. Otherwise a returning client could find its session
 // missing. mu must be held, and the database must be open.
 func (w *writer) findLostLocked(ch *chain) {
-	if ch.lostState = nil; !w.local[ch.q].repair.active {
+	ch.lostState = nil
+	if !w.local[ch.q].repair.active {
 		return
 	}
 	r, err := w.view.savedStateOf(ch.q, ch.key)

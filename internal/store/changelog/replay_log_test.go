@@ -69,7 +69,8 @@ func (l *fileLog) add(q int, record []byte) (offset, time int64) {
 	qu := &l.queues[q]
 	qu.body = view.AppendBytes(qu.body, record)
 	offset, time = qu.next, qu.time
-	if qu.n++; qu.n == replayRecords {
+	qu.n++
+	if qu.n == replayRecords {
 		l.end(q)
 	}
 	return offset, time

@@ -213,7 +213,8 @@ func TestSharesDeadNode(t *testing.T) {
 	if sh.Mine != store.AllUnits {
 		t.Fatalf("units %016b", sh.Mine)
 	}
-	if slices.SortFunc(b.redeliveries, func(p, q store.Position) int { return int(p.Offset - q.Offset) }); !slices.Equal(b.redeliveries,
+	slices.SortFunc(b.redeliveries, func(p, q store.Position) int { return int(p.Offset - q.Offset) })
+	if !slices.Equal(b.redeliveries,
 		a.outstanding) {
 		t.Errorf("redeliveries: %v", b.redeliveries)
 	}
@@ -247,14 +248,16 @@ func TestSharesEnd(t *testing.T) {
 	for range int(idleRecheckInterval/time.Second) + 5 {
 		w.tick()
 	}
-	if sh = a.part(t); sh != nil {
+	sh = a.part(t)
+	if sh != nil {
 		t.Fatalf("Share = %+v, want nil", sh)
 	}
 	a.members, a.seen = 1, 0
 	a.report(func(r *store.ShareReport) { r.Start = []store.Position{at(7, 900)} })
 	w.settle()
 	w.rebalance(t, a)
-	if sh = a.part(t); sh.At[0][0].Offset != 900 {
+	sh = a.part(t)
+	if sh.At[0][0].Offset != 900 {
 		t.Fatalf("Share = %+v, want a group that starts at 900", sh)
 	}
 	w.mustAgree(shareName(jobs))

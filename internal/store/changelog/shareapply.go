@@ -71,7 +71,8 @@ func (x *txn) shareChanges(r *record, filter string) error {
 		if d.Err != nil || len(b) == 0 {
 			break
 		}
-		if s, err = x.shareChange(s, r.node, filter, b); err != nil {
+		s, err = x.shareChange(s, r.node, filter, b)
+		if err != nil {
 			return err
 		}
 	}
@@ -92,7 +93,8 @@ func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*shar
 		return s, nil // written by a later version
 	}
 	if s == nil {
-		if s = newShare(&rep, x.rec.Offset); s == nil {
+		s = newShare(&rep, x.rec.Offset)
+		if s == nil {
 			return nil, nil
 		}
 	}

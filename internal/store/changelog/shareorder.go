@@ -48,7 +48,8 @@ func (s *share) isSwitching() bool {
 func (s *share) settleOrder() {
 	o, held := &s.order, store.AllUnits&^s.unitsOf(0)
 	o.wantedBy = slices.DeleteFunc(o.wantedBy, func(id uint64) bool { return s.node(id) == nil })
-	if o.held &= held; o.active {
+	o.held &= held
+	if o.active {
 		held = o.held // a node of version 0.3 would not release its units
 	}
 	if held == 0 && s.isSwitching() {
@@ -89,7 +90,8 @@ func (s *share) progressByTopic(id uint64, r *store.ShareReport) {
 	}
 	byTopic, mine := new(store.UnitCursors), s.unitsOf(id)&r.Units
 	for u := range byTopic {
-		if byTopic[u] = s.order.byTopic.Of(u); mine.Has(u) {
+		byTopic[u] = s.order.byTopic.Of(u)
+		if mine.Has(u) {
 			byTopic[u] = maxPositions(byTopic[u], r.Ordered.ByTopic[u])
 		}
 	}
@@ -143,7 +145,8 @@ func (s *share) balancedUnits(me uint64) (assigned store.Units) {
 		quota[neediest]++
 	}
 	assign := func(u, i int) {
-		if quota[i]--; s.nodes[i].id == me {
+		quota[i]--
+		if s.nodes[i].id == me {
 			assigned = assigned.With(u)
 		}
 	}
@@ -174,7 +177,7 @@ func appendFlags(b []byte, first, second bool) []byte {
 
 // appendReportOrder appends the fields that follow the relay of a report.
 func appendReportOrder(b []byte, r *store.ShareReport) []byte {
-	if r.Relay.Lineup == 0 || !r.WantsOrder && r.Ordered == nil {
+	if r.Relay.Lineup == 0 || (!r.WantsOrder && r.Ordered == nil) {
 		return b
 	}
 	return view.AppendOrderedProgress(appendFlags(b, r.WantsOrder, r.Ordered != nil), r.Ordered)

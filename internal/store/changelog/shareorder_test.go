@@ -58,7 +58,8 @@ func TestOrderWaitsForAllNodes(t *testing.T) {
 	current, old := newShare(&r, 1), newShare(&r, 1)
 	current.applyEncoded(t, 1, r, false)
 	r.Relay.Lineup = 0 // omits all that 0.3 ignores
-	if old.applyEncoded(t, 1, r, false); !bytes.Equal(current.encode(nil), old.encode(nil)) {
+	old.applyEncoded(t, 1, r, false)
+	if !bytes.Equal(current.encode(nil), old.encode(nil)) {
 		t.Errorf("the states differ: %+v and %+v", current.order, old.order)
 	}
 }
@@ -80,7 +81,8 @@ func TestOldNodeJoinsOrderedGroup(t *testing.T) {
 	}
 	s.applyEncoded(t, 2, store.ShareReport{Members: 1, Take: 1}, false)
 	r.Give = s.part(1, jobs, 0).Give
-	if s.applyEncoded(t, 1, r, false); s.order.active || !reflect.DeepEqual(s.order.byTopic, &r.Ordered.ByTopic) {
+	s.applyEncoded(t, 1, r, false)
+	if s.order.active || !reflect.DeepEqual(s.order.byTopic, &r.Ordered.ByTopic) {
 		t.Errorf("after the units were released: %+v", s.order)
 	}
 }
@@ -96,7 +98,8 @@ func TestOrderedFormat(t *testing.T) {
 	var r store.ShareReport
 	report, _ := hex.DecodeString("03" + cursors + "010702" + "010704")
 	want := &store.OrderedProgress{ByTopic: byTopic, Claimed: []store.Position{at(7, 1)}, Finished: []store.Position{at(7, 2)}}
-	if parseReportOrder(report, &r); !r.WantsOrder || !reflect.DeepEqual(r.Ordered, want) {
+	parseReportOrder(report, &r)
+	if !r.WantsOrder || !reflect.DeepEqual(r.Ordered, want) {
 		t.Errorf("report: %+v", r.Ordered)
 	}
 	if a, b := store.TopicUnitOf("a"), store.TopicUnitOf("abc"); a != 1 || b != 5 {

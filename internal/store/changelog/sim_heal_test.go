@@ -63,7 +63,7 @@ func (s *sim) calm(d time.Duration, closeUnused bool) {
 		s.drain()
 		for _, n := range s.nodes {
 			for _, conn := range n.conns {
-				if conn != nil && conn.state == simLive && (conn.taken || closeUnused && conn.client.conn != conn) {
+				if conn != nil && conn.state == simLive && (conn.taken || (closeUnused && conn.client.conn != conn)) {
 					s.finish(conn, s.oneIn(2))
 				}
 			}
@@ -305,7 +305,8 @@ func (s *sim) same(n, m *simNode, q int) {
 func (s *sim) sameRecord(n, m *simNode, key string) {
 	a, err := n.c.headOf(key)
 	b, err2 := m.c.headOf(key)
-	if err = errors.Join(err, err2); err != nil {
+	err = errors.Join(err, err2)
+	if err != nil {
 		s.failf("%v", err)
 	}
 	if a.last != b.last && a.last != none && b.last != none {

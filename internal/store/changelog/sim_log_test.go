@@ -76,7 +76,8 @@ func (n *simNode) Append(q int, data []byte) {
 		return
 	}
 	if n.legacy {
-		if data = asLegacyRecord(data); data == nil {
+		data = asLegacyRecord(data)
+		if data == nil {
 			return
 		}
 	}
@@ -90,7 +91,7 @@ func (n *simNode) Append(q int, data []byte) {
 		return
 	}
 	// a will record without a body changes nothing
-	if isShare(r.key) || r.kind == kindWill && len(r.body) == 0 {
+	if isShare(r.key) || (r.kind == kindWill && len(r.body) == 0) {
 		return
 	}
 	c := n.s.client(r.key)
@@ -139,7 +140,8 @@ func (s *sim) deliver() {
 		if len(n.net[q]) > 0 {
 			break
 		}
-		if q = (q + 1) % simQueues; q == 0 {
+		q = (q + 1) % simQueues
+		if q == 0 {
 			n = s.nodes[(n.slot+1)%len(s.nodes)]
 		}
 	}
@@ -318,7 +320,8 @@ func (s *sim) drain() {
 	const maxRounds = 1000 // a healthy exchange of records ends after a few rounds
 	rounds := 0
 	for more := true; more; {
-		if rounds++; rounds > maxRounds {
+		rounds++
+		if rounds > maxRounds {
 			s.failf("the nodes never stop appending records")
 		}
 		more = false

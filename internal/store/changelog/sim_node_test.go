@@ -205,7 +205,8 @@ func (s *sim) read(n *simNode, q, limit int) bool {
 	entries = entries[:countThroughBegin(entries)]
 	if len(entries) > 0 {
 		s.readEntries(n, q, entries, qu.meta[next-qu.first:][:len(entries)])
-		if next += int64(len(entries)); s.followJump(n, q, next) {
+		next += int64(len(entries))
+		if s.followJump(n, q, next) {
 			return true
 		}
 		s.checkState(n, q, next%4 == 0)

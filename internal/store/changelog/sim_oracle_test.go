@@ -80,7 +80,7 @@ func (r *register) observe(value, seq int64, by *Changelog) {
 func (r *register) keep(list []simWrite, by *Changelog) []simWrite {
 	var out []simWrite
 	for _, w := range list {
-		if w.stays || by != nil && w.by == by || w.removesWill != 0 && r.allows(w.removesWill) {
+		if w.stays || (by != nil && w.by == by) || (w.removesWill != 0 && r.allows(w.removesWill)) {
 			out = append(out, w)
 		}
 	}
@@ -316,7 +316,8 @@ func (c *simClient) joined(conn *simConn, old *store.Session) bool {
 		c.checkExclusive(o, t)
 		stale = stale || o.connectSeq > t.connectSeq
 	}
-	if c.tenures = append(c.tenures, t); len(c.tenures) > 16 {
+	c.tenures = append(c.tenures, t)
+	if len(c.tenures) > 16 {
 		c.tenures = c.tenures[1:]
 	}
 	// a change that this node has not read has been acknowledged
@@ -401,7 +402,7 @@ func (c *simClient) checkPositions(conn *simConn, old *store.Session) {
 	if at := offsetIn(old.Sent2, simData2); at < c.sent2 {
 		c.s.failf("%s: Sent2 is %d, but the delivery of %d has started", c.name, at, c.sent2)
 	}
-	if at := offsetIn(old.Cursor, simData); at < c.cursor || at > c.cursorMax && c.taintSeq == 0 {
+	if at := offsetIn(old.Cursor, simData); at < c.cursor || (at > c.cursorMax && c.taintSeq == 0) {
 		c.s.failf("%s: the cursor is %d, want between %d and %d", c.name, at, c.cursor, c.cursorMax)
 	}
 	if before := c.previousTenure(conn.tenure); before != nil && !old.UncleanDisconnect && offsetIn(old.SentUpTo, simData) < before.sent1 {

@@ -43,7 +43,8 @@ func (r simReported) Appended(_ uint64, _ store.Position, err error) {
 	if !r.sh.pending {
 		r.n.s.failf("node %d: a report completed twice", r.n.slot)
 	}
-	if r.sh.pending = false; err == nil {
+	r.sh.pending = false
+	if err == nil {
 		r.sh.report = nil
 	} else if !errors.Is(err, store.ErrTakenOver) && !errors.Is(err, store.ErrUnavailable) {
 		r.n.s.failf("node %d: a report failed: %v", r.n.slot, err)
@@ -115,7 +116,8 @@ func (s *sim) checkShare(n *simNode, sh *store.Share) {
 func (s *sim) checkUnitsAssigned() {
 	rounds := 0
 	for unstable, quiet := true, 0; quiet < 3; {
-		if quiet++; unstable {
+		quiet++
+		if unstable {
 			quiet = 0
 		}
 		unstable = false
@@ -126,7 +128,8 @@ func (s *sim) checkUnitsAssigned() {
 			}
 		}
 		s.calm(1100*time.Millisecond, true)
-		if rounds++; rounds > 50 {
+		rounds++
+		if rounds > 50 {
 			s.failf("the assignment of units did not stabilize")
 		}
 	}

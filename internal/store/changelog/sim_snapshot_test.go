@@ -83,7 +83,7 @@ func (s *sim) checkState(n *simNode, q int, keep bool) {
 		return
 	}
 	qu := &n.c.queues[q]
-	if snap := &qu.snapshots; snap.status != synced || snap.latest.reset && qu.next <= snap.latest.end {
+	if snap := &qu.snapshots; snap.status != synced || (snap.latest.reset && qu.next <= snap.latest.end) {
 		return // a reset takes effect at its end record
 	}
 	first, known := s.states[n.seen[q]]
@@ -121,7 +121,7 @@ func (c *Changelog) describeState(q int) (string, error) {
 	err = kv.Each(c.db, []byte{keyHead}, func(dbKey, value []byte) (err error) {
 		var h head
 		key := string(dbKey[1:])
-		if err := h.decode(value); err != nil || c.queueOf(key) != q || h.tombstone && qu.clock-h.time > tombstoneTTL {
+		if err := h.decode(value); err != nil || c.queueOf(key) != q || (h.tombstone && qu.clock-h.time > tombstoneTTL) {
 			return err // an expired tombstone counts as absent, whether or not it was purged yet
 		}
 		var body []byte
@@ -229,8 +229,8 @@ func (s *sim) awaitSnapshots() {
 	}
 	s.await("every queue has a recent snapshot", func(q int) bool {
 		qu, old := &s.log[q], s.now.Add(-simRetention*3/4).UnixMilli()
-		return qu.snapshots.latest.begin >= qu.first && qu.snapshots.latest.time > old ||
-			qu.first == 0 && (len(qu.entries) == 0 || qu.entries[0].Time > old)
+		return (qu.snapshots.latest.begin >= qu.first && qu.snapshots.latest.time > old) ||
+			(qu.first == 0 && (len(qu.entries) == 0 || qu.entries[0].Time > old))
 	})
 }
 

@@ -248,7 +248,8 @@ func (s *sim) step() {
 	s.now = s.now.Add(time.Duration(s.rng.IntN(12)) * time.Millisecond)
 	at := s.rng.IntN(s.odds.sum)
 	for i := range s.odds.weights {
-		if at -= s.odds.weights[i]; at < 0 {
+		at -= s.odds.weights[i]
+		if at < 0 {
 			simActions[i].do(s)
 			return
 		}

@@ -73,7 +73,7 @@ func (t *simTrace) format(failure string) string {
 	var b strings.Builder
 	for i := max(0, t.n-len(t.ring)); i < t.n; i++ {
 		e := &t.ring[i%len(t.ring)]
-		if i >= t.n-last || e.name != "" && strings.Contains(failure, strings.Trim(strconv.Quote(e.name), `"`)) || e.affectsManyClients() {
+		if i >= t.n-last || (e.name != "" && strings.Contains(failure, strings.Trim(strconv.Quote(e.name), `"`))) || e.affectsManyClients() {
 			e.format(&b)
 		}
 	}

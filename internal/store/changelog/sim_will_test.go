@@ -115,7 +115,8 @@ func (n *simNode) sweep() {
 			}
 			n.publishWill(n.s.willOf(o.Will))
 		}
-		if from = next; from == "" {
+		from = next
+		if from == "" {
 			return
 		}
 	}
@@ -290,7 +291,7 @@ func (o simSentWill) Appended(_ uint64, _ store.Position, err error) {
 	if !x.n.up || x.n.c != x.by {
 		return // the process has ended
 	}
-	if x.n.sending[x.will.id] != x || err != nil && !errors.Is(err, store.ErrUnavailable) {
+	if x.n.sending[x.will.id] != x || (err != nil && !errors.Is(err, store.ErrUnavailable)) {
 		x.n.s.failf("node %d: WillSent for will %d completed twice or failed: %v", x.n.slot, x.will.id, err)
 	}
 	delete(x.n.sending, x.will.id)

@@ -89,7 +89,8 @@ func (w *simWill) forbid(why string) {
 func (w *simWill) publishedOnce() {
 	s := w.client.s
 	s.count.wills++
-	if w.published++; w.relaxed {
+	w.published++
+	if w.relaxed {
 		return
 	}
 	if w.published > 1 {
@@ -101,7 +102,7 @@ func (w *simWill) publishedOnce() {
 	// A third node's connect record ends the wait for a handoff, as a take record does.
 	others := slices.DeleteFunc(slices.Clone(w.successors), func(node uint64) bool { return w.nodeIDs[node] })
 	displaced := len(slices.Compact(others)) > 1
-	if s.connects[w.refused] == 1 || w.abandoned && !w.unanswered && !displaced {
+	if s.connects[w.refused] == 1 || (w.abandoned && !w.unanswered && !displaced) {
 		s.failf("%s: will %d was published although its CONNECT was refused", w.client.name, w.id)
 	}
 	if w.superseded && s.droppedWills() == 0 {
@@ -245,7 +246,7 @@ func (s *sim) willsAtRecord(q int, r *record) {
 		s.noteWithdrawals(r)
 	case kindTake:
 		for _, w := range s.client(r.key).wills {
-			w.unanswered = w.unanswered || !w.nodeIDs[r.node] || w.restoredBy != 0 && w.restoredBy != r.node
+			w.unanswered = w.unanswered || !w.nodeIDs[r.node] || (w.restoredBy != 0 && w.restoredBy != r.node)
 		}
 	case kindFence:
 		node := binary.BigEndian.Uint64([]byte(r.key))
@@ -256,7 +257,7 @@ func (s *sim) willsAtRecord(q int, r *record) {
 					// A node that dies while it waits for a handoff ends the wait, as a take record
 					// does.
 					w.unanswered = w.unanswered || w.nodeIDs[node] || w.restoredBy == node ||
-						w.abandoned && slices.Contains(w.successors, node)
+						(w.abandoned && slices.Contains(w.successors, node))
 				}
 			}
 		}
@@ -362,7 +363,7 @@ func (s *sim) checkAllPublished(list []*simWill) {
 	dropped := s.droppedWills()
 	for _, w := range list {
 		certain := w.admitted && !w.discarded && !w.withdrawn && !w.relaxed && w.forbidden == "" &&
-			(w.delay == 0 && !w.stops || !w.disturbed)
+			((w.delay == 0 && !w.stops) || !w.disturbed)
 		if certain && w.published == 0 && dropped == 0 {
 			s.failf("%s: will %d is due but was not published", w.client.name, w.id)
 		}

@@ -377,7 +377,7 @@ func (conn *simConn) moveTo(at int64) {
 func (n *simNode) checkpoint() {
 	at := n.s.pos
 	for _, conn := range n.conns {
-		if conn == nil || !conn.follows && conn.holds == 0 {
+		if conn == nil || (!conn.follows && conn.holds == 0) {
 			continue
 		}
 		if conn.client.conn != conn || conn.holds > 0 || conn.state != simLive {
@@ -424,7 +424,7 @@ func (s *sim) finishAs(conn *simConn, how simEnd) {
 	e := c.expiry()
 	// the session must last at least until its will is due
 	stops := how == simStops && conn.will != nil
-	if conn.announced || !conn.stored || !stops && (e == 0 || s.rng.IntN(10) == 0) {
+	if conn.announced || !conn.stored || (!stops && (e == 0 || s.rng.IntN(10) == 0)) {
 		ch = conn.ch(store.Remove)
 		if conn.will.endsWith(how, true) != 0 {
 			ch.WillAt = store.Immediately

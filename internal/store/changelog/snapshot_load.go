@@ -78,7 +78,8 @@ func (qu *queue) seekLocked(entries []Entry, next int64) {
 			s.found = max(s.found, r.base)
 		}
 	}
-	switch qu.next = max(qu.next, next); {
+	qu.next = max(qu.next, next)
+	switch {
 	case qu.next < s.limit:
 	case !s.conclusive && s.limit-s.window > s.first:
 		qu.widenSearch(8 * s.window)
@@ -256,7 +257,7 @@ func (qu *queue) adoptLocked() error {
 	case s.prevStatus == migrating && latest.reset:
 		keep = keepMissing
 	}
-	if s.served || latest.reset && qu.atEnd {
+	if s.served || (latest.reset && qu.atEnd) {
 		qu.stats.Resets.Add(1)
 		qu.log.Warn("replacing this node's sessions with a snapshot of another history", "queue", qu.number,
 			"offset", latest.begin, "sessions", latest.keys,

@@ -39,11 +39,12 @@ type SnapshotLimits struct {
 // readMu must be held.
 func (qu *queue) beginSnapshotLocked(now time.Time, e *effects) {
 	s := &qu.snapshots
-	if qu.writer.isLeaving() || now.Sub(s.progressed) < qu.opts.FenceAfter && (s.attempt.offset != none || s.beginning) ||
+	if qu.writer.isLeaving() || (now.Sub(s.progressed) < qu.opts.FenceAfter && (s.attempt.offset != none || s.beginning)) ||
 		!qu.mayBeginSnapshotLocked(now) {
 		return
 	}
-	if qu.admission.refusal = qu.checkMigrationLocked(now); qu.admission.refusal != nil {
+	qu.admission.refusal = qu.checkMigrationLocked(now)
+	if qu.admission.refusal != nil {
 		return
 	}
 	s.progressed, s.beginning = now, true
@@ -66,13 +67,13 @@ func (qu *queue) mayBeginSnapshotLocked(now time.Time) bool {
 	}
 	for node, a := range s.others {
 		p := qu.peers[node]
-		if now.Sub(a.readAt) > qu.opts.FenceAfter || p != nil && p.fenced || a.synced != (s.status == synced) {
+		if now.Sub(a.readAt) > qu.opts.FenceAfter || (p != nil && p.fenced) || a.synced != (s.status == synced) {
 			continue
 		}
 		// Prefer the node that has read the most. Break ties with a rendezvous hash, which spreads
 		// the queues over the nodes.
 		salt := string(rune(qu.number))
-		if a.origin < qu.origin || a.origin == qu.origin && rendezvousWeight(salt, node) > rendezvousWeight(salt, me) {
+		if a.origin < qu.origin || (a.origin == qu.origin && rendezvousWeight(salt, node) > rendezvousWeight(salt, me)) {
 			return false
 		}
 	}
@@ -146,7 +147,8 @@ func (qu *queue) startWriterLocked() error {
 		q: qu.number, queues: qu.opts.Queues, begin: s.attempt, lineage: s.lineage, chunkBytes: chunkBytes,
 		view: qu.view.db.NewSnapshot(), from: []byte{keyHead},
 	}
-	if s.writer = w; s.status != synced {
+	s.writer = w
+	if s.status != synced {
 		w.lineage = s.attempt.lineage()
 	}
 	w.addItem(binary.AppendVarint(binary.AppendVarint([]byte{itemClock}, qu.firstTime), qu.clock))
@@ -207,7 +209,7 @@ func (qu *queue) nextSnapshotRecord(now time.Time) ([]byte, error) {
 	case w == nil:
 		return nil, nil
 	// the attempt is over, or a synced node has returned
-	case s.attempt.offset != w.begin.offset || s.status != synced && s.heartbeatsAlone == 0:
+	case s.attempt.offset != w.begin.offset || (s.status != synced && s.heartbeatsAlone == 0):
 		s.closeWriter()
 		return nil, nil
 	case s.attempt.chunks < w.sent && (w.last == nil || now.Sub(w.appendedAt) < qu.opts.FenceAfter/2):

@@ -54,7 +54,7 @@ func (c *Changelog) Chosen(key string) bool {
 func (qu *queue) isChosenLocked(key string, me uint64) bool {
 	best, bestWeight := me, rendezvousWeight(key, me)
 	for node, p := range qu.peers {
-		if w := rendezvousWeight(key, node); !p.fenced && (w > bestWeight || w == bestWeight && node > best) {
+		if w := rendezvousWeight(key, node); !p.fenced && (w > bestWeight || (w == bestWeight && node > best)) {
 			best, bestWeight = node, w
 		}
 	}

@@ -74,8 +74,8 @@ type admission struct {
 // held.
 func (qu *queue) admitLocked() {
 	a := &qu.admission
-	a.granted = a.granted || a.refusal == nil && (qu.serving && !qu.hasLegacyPeersLocked() ||
-		time.Duration(a.heartbeats)*qu.opts.HeartbeatInterval >= qu.opts.FenceAfter)
+	a.granted = a.granted || (a.refusal == nil && ((qu.serving && !qu.hasLegacyPeersLocked()) ||
+		time.Duration(a.heartbeats)*qu.opts.HeartbeatInterval >= qu.opts.FenceAfter))
 }
 
 // checkVersionLocked is called for every heartbeat. supported is false for a legacy node's

@@ -56,7 +56,8 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 		o.accepted, err = x.applyFence(r)
 		return o, err
 	}
-	if o.before, err = x.head(r.key); err != nil {
+	o.before, err = x.head(r.key)
+	if err != nil {
 		return o, err
 	}
 	h := x.newHead()
@@ -95,7 +96,8 @@ func (x *txn) newHead() head { return head{last: none, guess: migrate.Certain(),
 // updateTombstone marks h as a tombstone if the key has no owner, session, group or pending will,
 // and clears the mark otherwise.
 func (x *txn) updateTombstone(key string, h *head) error {
-	if h.tombstone = false; h.owner != 0 {
+	h.tombstone = false
+	if h.owner != 0 {
 		return nil
 	}
 	if filter, ok := shareFilter(key); ok {
@@ -122,7 +124,8 @@ func (x *txn) applyOwnerRecord(r *record, h *head, o *outcome) error {
 		o.accepted = true
 		if h.shutdownWill { // this may be the record from cancelShutdownWill
 			var err error
-			if o.canceled, err = x.Will(r.key); err != nil {
+			o.canceled, err = x.Will(r.key)
+			if err != nil {
 				return err
 			}
 		}
@@ -146,8 +149,8 @@ func (x *txn) applyConnect(r *record, h *head, o *outcome) error {
 		return err
 	}
 	expired := session != nil && x.isExpired(session)
-	if session != nil && !expired && session.Principal != c.Principal || session == nil && x.isAlive(h.owner) &&
-		h.principal != c.Principal {
+	if (session != nil && !expired && session.Principal != c.Principal) || (session == nil && x.isAlive(h.owner) &&
+		h.principal != c.Principal) {
 		o.refused = true
 		return nil
 	}
@@ -168,7 +171,8 @@ func (x *txn) applyConnect(r *record, h *head, o *outcome) error {
 		h.unclean = true
 	}
 	h.owner, h.principal, h.tombstone, h.shutdownWill = r.node, c.Principal, false, false
-	if o.transient = !o.sessionPresent && c.Expiry == 0 && c.Will == nil; o.transient {
+	o.transient = !o.sessionPresent && c.Expiry == 0 && c.Will == nil
+	if o.transient {
 		return nil
 	}
 	c.Clean = false
@@ -208,7 +212,7 @@ func (x *txn) skipHandoff(h *head, o *outcome) {
 // isExpired reports whether a session has expired. A session with an expiry interval of 0 ended
 // with its connection, whether or not that was recorded [MQTT-3.1.2-23].
 func (x *txn) isExpired(s *view.Head) bool {
-	return s.Expiry == 0 || s.ExpiresAt != 0 && s.ExpiresAt <= x.rec.Time
+	return s.Expiry == 0 || (s.ExpiresAt != 0 && s.ExpiresAt <= x.rec.Time)
 }
 
 // removeAll removes the session or group of a key.
@@ -254,7 +258,7 @@ var errMisplaced = errors.New("change does not belong in this record")
 // later version. All nodes skip such a change, so that one writer cannot stop the cluster.
 func (x *txn) parse(b []byte, client string, k store.ChangeKind) (c store.Change, ok bool) {
 	c, err := view.ParseChange(b)
-	if err == nil && (c.Client != client || k != 0 && c.Kind != k || k == 0 && !allowedInChanges(c.Kind)) {
+	if err == nil && (c.Client != client || (k != 0 && c.Kind != k) || (k == 0 && !allowedInChanges(c.Kind))) {
 		err = errMisplaced
 	}
 	if err == nil {

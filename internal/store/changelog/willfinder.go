@@ -34,7 +34,8 @@ func (f *willFinder) PendingWills(now time.Time, from string, max int) (list []s
 	}
 	defer done()
 	if from == "" {
-		if list, err = f.dueWillsInSessions(now, max); err != nil {
+		list, err = f.dueWillsInSessions(now, max)
+		if err != nil {
 			return nil, "", err
 		}
 		from = string(keyDueWills)
@@ -86,7 +87,8 @@ func (f *willFinder) collectPendingWills(key string, now time.Time, list []store
 		}
 		mine, other := f.claimStatus(key, w.claimant)
 		if !mine && !other {
-			if mine, err = f.mayClaim(key, w.dueAt, now); err != nil {
+			mine, err = f.mayClaim(key, w.dueAt, now)
+			if err != nil {
 				return nil, err
 			}
 		}

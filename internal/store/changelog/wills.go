@@ -222,7 +222,7 @@ func (x *txn) settleWillAtChange(c *store.Change, h *head) error {
 		}
 	case store.Remove:
 		session, err := x.Head(c.Client)
-		if err != nil || session == nil || session.WillDue == 0 && c.WillAt == 0 {
+		if err != nil || session == nil || (session.WillDue == 0 && c.WillAt == 0) {
 			return err
 		}
 		return x.moveSessionWill(c.Client, h, false)
@@ -239,7 +239,8 @@ func (x *txn) applyWills(r *record, h *head, o *outcome) error {
 	d := newDecoder(r.body)
 	for len(d.B) > 0 {
 		var s willStep
-		if s.read(&d); d.Err != nil {
+		s.read(&d)
+		if d.Err != nil {
 			return nil
 		}
 		if err := x.applyWillStep(r, h, &s); err != nil {
@@ -268,7 +269,7 @@ func (x *txn) applyWillStep(r *record, h *head, s *willStep) error {
 	switch w := &list[i]; {
 	case s.op == willSent:
 		list = slices.Delete(list, i, i+1)
-	case w.Since != s.prevSince || w.claimant != r.node && mayPublish(x.peers, w.claimant):
+	case w.Since != s.prevSince || (w.claimant != r.node && mayPublish(x.peers, w.claimant)):
 	case s.op == willClaim:
 		w.claimant, w.Claim = r.node, s.claim
 	case s.op == willRelease:

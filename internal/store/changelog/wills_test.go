@@ -49,7 +49,8 @@ func (w *world) wantPending(want ...uint64) {
 		}
 	}
 	slices.Sort(got)
-	if got = slices.Compact(got); !slices.Equal(got, want) {
+	got = slices.Compact(got)
+	if !slices.Equal(got, want) {
 		w.t.Errorf("pending wills = %v, want %v", got, want)
 	}
 	w.mustAgree("c")

@@ -50,7 +50,7 @@ func (w *writer) noteWills(ch *chain, f *inFlightRecord, o *outcome) {
 	if f.withdraws {
 		// A rejected record is retried if another record came first. After a final record, the
 		// wills that it did not cover must still be withdrawn.
-		if o.accepted && f.kind == kindWill || !o.accepted && f.base == ch.head.last {
+		if (o.accepted && f.kind == kindWill) || (!o.accepted && f.base == ch.head.last) {
 			ch.withdraw = nil
 		}
 		return
@@ -79,7 +79,7 @@ func (w *writer) sendWithdrawal(ch *chain, e *effects) bool {
 	for _, id := range ch.withdraw {
 		i := slices.IndexFunc(ch.head.wills, func(w pendingWill) bool { return w.will.ID == id })
 		switch {
-		case i < 0 || !ch.head.wills[i].undecided && ch.head.wills[i].claimant == 0:
+		case i < 0 || (!ch.head.wills[i].undecided && ch.head.wills[i].claimant == 0):
 			steps = (&willStep{op: willClaim, id: id}).append(steps)
 			steps = (&willStep{op: willSent, id: id}).append(steps)
 		case ch.head.wills[i].undecided && ch.head.prevOwner == w.local[ch.q].nodeID:

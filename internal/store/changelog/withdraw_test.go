@@ -85,7 +85,7 @@ func TestWillGraceAfterACrash(t *testing.T) {
 				w.connectWithWill(a, willOf(1, 0), expiry)
 				a.stop(t)
 				w.advance(c.after)
-				if expired, err := b.c.Expired(w.now, 10); err != nil || len(expired) > 0 && c.want == nil {
+				if expired, err := b.c.Expired(w.now, 10); err != nil || (len(expired) > 0 && c.want == nil) {
 					t.Errorf("the session expired during the grace period, which would make its will due (error: %v)", err)
 				}
 				if c.returns {

@@ -100,7 +100,8 @@ func (x *Index) runBackfill(q store.Queue, b *backfill) {
 		x.mu.Lock()
 		woken := x.removeSatisfiedLocked(q, b, served)
 		var gap Range
-		if served = b.choose(); served == nil {
+		served = b.choose()
+		if served == nil {
 			delete(x.backfills, q)
 		} else {
 			gap = x.covered.gap(q, served.From)

@@ -66,7 +66,8 @@ func (x *Index) writeRun(id runID, level uint64, inputs []*input, size int64) (r
 func (x *Index) createRun(id runID, level uint64, inputs []*input) (_ *run, err error) {
 	r := &run{id: id, footer: footer{hasher: x.hasher, nonce: rand.Uint64(), level: level}}
 	r.spans = joinSpans(r, inputs)
-	if r.file, err = x.opts.FS.OpenReadWrite(x.path(id), "rocketmqtt-index"); err != nil {
+	r.file, err = x.opts.FS.OpenReadWrite(x.path(id), "rocketmqtt-index")
+	if err != nil {
 		return nil, err
 	}
 	var lists uint64
@@ -105,7 +106,7 @@ func (x *Index) compactLocked() {
 		}
 	}
 	full := false
-	for len(x.runs) > maxRuns || x.opts.MaxBytes > 0 && x.bytes > x.opts.MaxBytes && len(x.runs) > 0 {
+	for len(x.runs) > maxRuns || (x.opts.MaxBytes > 0 && x.bytes > x.opts.MaxBytes && len(x.runs) > 0) {
 		full = true
 		for _, s := range x.runs[0].spans {
 			x.floors[s.queue] = max(x.floors[s.queue], s.To)

@@ -117,7 +117,8 @@ func (x *Index) Find(q store.Queue, from, end int64, query *store.Query) Step {
 	f := p.found[q]
 	if from < f.From || from >= f.To {
 		var gapEnd int64
-		if f, gapEnd = x.lookUp(p, q, from, end); f.To == from {
+		f, gapEnd = x.lookUp(p, q, from, end)
+		if f.To == from {
 			return x.stepOverGap(p, q, Range{from, min(gapEnd, end)})
 		}
 		p.found[q] = f

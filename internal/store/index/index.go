@@ -147,7 +147,7 @@ func (x *Index) loadRun(id runID) bool {
 		r.size = info.Size()
 		err = r.readFooter()
 	}
-	if err != nil || len(x.runs) > 0 && r.hasher != x.hasher || slices.ContainsFunc(r.spans, x.covered.overlaps) {
+	if err != nil || (len(x.runs) > 0 && r.hasher != x.hasher) || slices.ContainsFunc(r.spans, x.covered.overlaps) {
 		_ = file.Close() // nothing was written to the file
 		return false
 	}
@@ -188,7 +188,8 @@ func (x *Index) retireLocked(r *run) {
 }
 
 func (x *Index) releaseLocked(r *run) {
-	if r.users--; r.users == 0 && r.retired {
+	r.users--
+	if r.users == 0 && r.retired {
 		x.toClose = append(x.toClose, r)
 	}
 }

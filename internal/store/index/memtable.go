@@ -121,7 +121,8 @@ func (m *memtable) add(key uint64, p posting) *slot {
 	s := m.slot(key)
 	if s.n == 0 {
 		*s = slot{key: key, n: 1, inline: [1]posting{p}}
-		if m.used++; m.used > len(m.slots)/4*3 {
+		m.used++
+		if m.used > len(m.slots)/4*3 {
 			m.grow()
 			return m.slot(key)
 		}
@@ -167,7 +168,8 @@ func (m *memtable) addTopic(s *slot, t term) {
 // appendTopics appends the topics of the list in s, in the format of listHead.topics.
 func (m *memtable) appendTopics(dst []byte, s *slot) []byte {
 	for node := &s.topics; node.length() > 0 && node.length() <= maxTopics; node = &m.topics[node.next] {
-		if dst = appendTerm(dst, node.term()); node.length() == 1 {
+		dst = appendTerm(dst, node.term())
+		if node.length() == 1 {
 			break
 		}
 	}

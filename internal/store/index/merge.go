@@ -76,7 +76,8 @@ func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) 
 	// minimum needs no branches, which would be mispredicted on random terms.
 	front := make([]uint64, len(inputs))
 	for i, in := range inputs {
-		if front[i], err = in.refill(i); err != nil {
+		front[i], err = in.refill(i)
+		if err != nil {
 			return err
 		}
 	}
@@ -89,7 +90,8 @@ func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) 
 			i := int(lowest & 0xFF)
 			in := inputs[i]
 			pieces = append(pieces, piece{in.targets[in.heads[0].span], in, &in.heads[0]})
-			if in.heads = in.heads[1:]; len(in.heads) > 0 {
+			in.heads = in.heads[1:]
+			if len(in.heads) > 0 {
 				front[i] = uint64(in.heads[0].term)<<8 | uint64(i)
 			} else {
 				front[i], drained = endOfInput, append(drained, i)
@@ -102,7 +104,8 @@ func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) 
 			if stopped() {
 				return store.ErrClosed
 			}
-			if front[i], err = inputs[i].refill(i); err != nil {
+			front[i], err = inputs[i].refill(i)
+			if err != nil {
 				return err
 			}
 			lowest = min(lowest, front[i])
@@ -116,7 +119,8 @@ const endOfInput = math.MaxUint64
 // refill reads more list heads, and returns the input's new entry for the front slice in
 // mergeLists.
 func (in *input) refill(number int) (front uint64, err error) {
-	if in.heads, err = in.next(); err != nil || len(in.heads) == 0 {
+	in.heads, err = in.next()
+	if err != nil || len(in.heads) == 0 {
 		return endOfInput, err
 	}
 	return uint64(in.heads[0].term)<<8 | uint64(number), nil

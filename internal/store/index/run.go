@@ -189,7 +189,8 @@ func (r *run) readBucket(dst []listHead, bucket uint64, directory, data *window)
 		return nil, err
 	}
 	entry := binary.LittleEndian.Uint64(b)
-	if b, err = data.read(int64(entry>>24), int64(entry&0xFFFFFF)); err != nil {
+	b, err = data.read(int64(entry>>24), int64(entry&0xFFFFFF))
+	if err != nil {
 		return nil, err
 	}
 	if len(b) < 4 || binary.LittleEndian.Uint32(b) != r.bucketSum(bucket, b[4:]) {
@@ -251,7 +252,8 @@ func decodePostings(dst []posting, b []byte) ([]posting, error) {
 		if v&1 != 0 {
 			length = min(d.uvarint(), math.MaxUint32) + 2
 		}
-		if end = from + length; end > maxSpan {
+		end = from + length
+		if end > maxSpan {
 			return nil, errDamaged
 		}
 		dst = append(dst, posting{uint32(from), uint32(end)})
@@ -325,7 +327,8 @@ func (s *runScanner) next() (heads []listHead, err error) {
 
 func (s *runScanner) copyList(h *listHead, w *runWriter, shift uint32) (err error) {
 	for block := range h.blocks() {
-		if s.postings, err = s.run.readPostings(s.postings, h, block, &s.lists); err != nil {
+		s.postings, err = s.run.readPostings(s.postings, h, block, &s.lists)
+		if err != nil {
 			return s.run.blame(err)
 		}
 		w.addPostings(s.postings, shift)

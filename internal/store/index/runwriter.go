@@ -38,7 +38,8 @@ type output struct {
 func (o *output) end() int64 { return o.pos + int64(len(o.buf)) }
 
 func (o *output) write(b []byte) {
-	if o.buf = append(o.buf, b...); len(o.buf) >= 128<<10 {
+	o.buf = append(o.buf, b...)
+	if len(o.buf) >= 128<<10 {
 		o.flush()
 	}
 }

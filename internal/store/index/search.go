@@ -56,7 +56,8 @@ func (s *search) searchSpan(sp *span, f *found) error {
 	bounds := posting{uint32(f.To - sp.From), uint32(sp.To - sp.From)}
 	for _, clauses := range s.plan.filters {
 		var err error
-		if bounds.to, err = s.searchFilter(sp, clauses, bounds); err != nil {
+		bounds.to, err = s.searchFilter(sp, clauses, bounds)
+		if err != nil {
 			return sp.run.blame(err)
 		}
 		if len(s.hits) > 2*s.limit {
@@ -119,10 +120,12 @@ func (s *search) intersect(sp *span, clauses []clause, bounds posting, mayYield 
 		}
 		c := &s.cursors[i]
 		if i == opened {
-			if clauses[i].postings, err = s.open(c, sp, clauses[i].term); err != nil {
+			clauses[i].postings, err = s.open(c, sp, clauses[i].term)
+			if err != nil {
 				return 0, nil, err
 			}
-			if opened++; mayYield && c.head != nil && c.head.isNarrow() {
+			opened++
+			if mayYield && c.head != nil && c.head.isNarrow() {
 				return 0, c.head, nil
 			}
 		}
@@ -135,7 +138,8 @@ func (s *search) intersect(sp *span, clauses []clause, bounds posting, mayYield 
 			continue
 		}
 		candidate = posting{max(candidate.from, p.from), min(candidate.to, p.to)}
-		if i++; i == len(clauses) {
+		i++
+		if i == len(clauses) {
 			s.hits = append(s.hits, candidate)
 			i, candidate = 0, posting{candidate.to, bounds.to}
 		}
@@ -158,7 +162,8 @@ func (s *search) readTopics(sp *span, clauses []clause, narrow *listHead, bounds
 	for d := (decoder{b: narrow.topics}); len(d.b) > 0 && err == nil; {
 		whole := d.term()
 		var matches bool
-		if matches, err = s.topicMatches(sp, clauses, narrow.term, whole); matches {
+		matches, err = s.topicMatches(sp, clauses, narrow.term, whole)
+		if matches {
 			bounds.to, _, err = s.intersect(sp, []clause{{term: whole}}, bounds, false)
 		}
 	}
@@ -231,7 +236,8 @@ func (s *search) findHeads(r *run, t term) (heads []listHead, err error) {
 	if heads, ok := cache[key]; ok {
 		return heads, nil
 	}
-	if s.heads, err = r.readBucket(s.heads[:0], r.bucketOf(t), &s.data, &s.data); err != nil {
+	s.heads, err = r.readBucket(s.heads[:0], r.bucketOf(t), &s.data, &s.data)
+	if err != nil {
 		return nil, err
 	}
 	for _, h := range s.heads {
@@ -284,7 +290,8 @@ func (c *cursor) findBlock(offset uint32, data *window) (err error) {
 		if try < 3 && offset < highOffset {
 			block = c.next + int64(offset-c.passed)*(high-c.next)/int64(highOffset-c.passed)
 		}
-		if c.buffer, err = data.run.readPostings(c.buffer, c.head, block, data); err != nil {
+		c.buffer, err = data.run.readPostings(c.buffer, c.head, block, data)
+		if err != nil {
 			return err
 		}
 		first, last := c.buffer[0].from, c.buffer[len(c.buffer)-1].to

@@ -41,7 +41,7 @@ func (a *Anchor) Check() error {
 	}
 	now, err := os.Stat(a.path)
 	missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ESTALE)
-	if missing || err == nil && a.file != nil && !os.SameFile(a.file, now) {
+	if missing || (err == nil && a.file != nil && !os.SameFile(a.file, now)) {
 		return fmt.Errorf("%s %w", a.path, ErrFileGone)
 	}
 	return nil

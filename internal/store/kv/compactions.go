@@ -76,7 +76,8 @@ func (c *Compactions) AwaitIdle(timeout time.Duration) {
 }
 
 func (c *Compactions) endLocked() {
-	if c.running = false; c.ended != nil {
+	c.running = false
+	if c.ended != nil {
 		close(c.ended)
 		c.ended = nil
 	}
@@ -96,7 +97,8 @@ func (c *Compactions) Compact(db *pebble.DB, start, end []byte) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	c.mu.Lock()
-	if c.cancel = cancel; c.paused {
+	c.cancel = cancel
+	if c.paused {
 		cancel()
 	}
 	c.mu.Unlock()
@@ -119,7 +121,8 @@ func (c *Compactions) pause() {
 }
 
 func (c *Compactions) pauseLocked() {
-	if c.paused = true; c.cancel != nil {
+	c.paused = true
+	if c.cancel != nil {
 		c.cancel()
 	}
 }
@@ -211,7 +214,8 @@ func (f compactionFile) Write(p []byte) (int, error) {
 	fits := true
 	err := f.fs.do(func() error {
 		err := f.compactions.Write(int64(len(p)), func() error { _, err := f.File.Write(p); return tableError(err) })
-		if fits = !errors.Is(err, ErrNoRoom); !fits {
+		fits = !errors.Is(err, ErrNoRoom)
+		if !fits {
 			return nil
 		}
 		return err

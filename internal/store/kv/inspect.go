@@ -39,7 +39,8 @@ func Inspect(fsys vfs.FS, dir string, load func(db pebble.Reader) error) error {
 	if err != nil {
 		return err
 	}
-	if err = verifyTables(fsys, dir, db, opts.MakeReaderOptions()); err == nil {
+	err = verifyTables(fsys, dir, db, opts.MakeReaderOptions())
+	if err == nil {
 		err = load(db)
 	}
 	return errors.Join(err, db.Close(), keeper.Failed())

@@ -60,7 +60,8 @@ func openLocked(o *OpenOptions, lock *pebble.Lock) (*pebble.DB, error) {
 	opts.Lock, opts.Cache = lock, cache
 	db, err := pebble.Open(o.Dir, opts)
 	if err == nil {
-		if err = o.Failed(); err != nil {
+		err = o.Failed()
+		if err != nil {
 			err = errors.Join(err, db.Close())
 		}
 	}

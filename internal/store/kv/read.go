@@ -46,7 +46,8 @@ func Scan(it *pebble.Iterator, f func(key, value []byte) error) error {
 	var err error
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var value []byte
-		if value, err = it.ValueAndErr(); err == nil {
+		value, err = it.ValueAndErr()
+		if err == nil {
 			err = f(it.Key(), value)
 		}
 	}
@@ -65,7 +66,8 @@ var Stop = errors.New("stop") //nolint:errname,revive,staticcheck // a sentinel,
 func PrefixEnd(prefix []byte) []byte {
 	end := bytes.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {
-		if end[i]++; end[i] != 0 {
+		end[i]++
+		if end[i] != 0 {
 			return end[:i+1]
 		}
 	}

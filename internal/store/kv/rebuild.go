@@ -56,7 +56,8 @@ func OpenOrRebuild(o *OpenOptions, load func(db *pebble.DB) error) (rebuilt, err
 	if !IsDamage(rebuilt) || o.Failed() != nil {
 		return nil, errors.Join(rebuilt, err)
 	}
-	if err = errors.Join(err, o.FS.RemoveAll(o.Dir)); err != nil {
+	err = errors.Join(err, o.FS.RemoveAll(o.Dir))
+	if err != nil {
 		return nil, fmt.Errorf("remove the damaged view in %s: %w", o.Dir, err)
 	}
 	if err := MakeDir(o.FS, o.Dir); err != nil {

@@ -69,7 +69,7 @@ func TestDamagedViewIsRebuilt(t *testing.T) {
 				if again && rebuilt != nil {
 					t.Errorf("the view was rebuilt a second time: %v", rebuilt)
 				}
-				if value, err := Get(db, []byte("key")); err != nil || !again && rebuilt != nil && value != nil {
+				if value, err := Get(db, []byte("key")); err != nil || (!again && rebuilt != nil && value != nil) {
 					t.Errorf("after a rebuild because of %v, the view has %q, error %v", rebuilt, value, err)
 				}
 				if err := db.Close(); err != nil {
@@ -86,7 +86,8 @@ func TestViewThatDoesNotLoad(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "view")
 	tries, errShort := 0, errors.New("truncated value")
 	db, rebuilt := diskView(t, dir, func(*pebble.DB) error {
-		if tries++; tries == 1 {
+		tries++
+		if tries == 1 {
 			return errShort
 		}
 		return nil

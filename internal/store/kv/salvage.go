@@ -73,7 +73,8 @@ func ReadRemains(fsys vfs.FS, dir string, bulk byte, progress func(int64) error)
 		}
 		t := &TableRemains{Path: fsys.PathJoin(dir, name)}
 		size, err := r.survey(t, bounds)
-		if err = cmp.Or(err, progress(size)); err != nil {
+		err = cmp.Or(err, progress(size))
+		if err != nil {
 			return nil, err
 		}
 		r.Tables = append(r.Tables, t)
@@ -142,7 +143,8 @@ func (r *Remains) survey(t *TableRemains, bounds Gap) (size int64, err error) {
 	const sampleSize = 64
 	inGap, last := false, bounds.First
 	err = eachBlock(r.fs, t.Path, func(h block.Handle, entries []entry) error {
-		if size = int64(h.Offset + h.Length + block.TrailerLen); entries == nil {
+		size = int64(h.Offset + h.Length + block.TrailerLen)
+		if entries == nil {
 			if !inGap {
 				t.Gaps = append(t.Gaps, Gap{First: last, Last: bounds.Last, From: int64(h.Offset)})
 			}
@@ -154,7 +156,8 @@ func (r *Remains) survey(t *TableRemains, bounds Gap) (size int64, err error) {
 		}
 		inGap, last = false, entries[len(entries)-1].key
 		if !hasPrefix(entries[0].key, r.bulk) || !hasPrefix(last, r.bulk) {
-			if t.blocks = append(t.blocks, h); t.first == nil {
+			t.blocks = append(t.blocks, h)
+			if t.first == nil {
 				t.first = entries[0].key
 			}
 		}
@@ -220,7 +223,8 @@ func (t *Table) CopyBulk(path string) error {
 	if err != nil || w == nil {
 		return err
 	}
-	if t.w, err = nil, w.Close(); err == nil {
+	t.w, err = nil, w.Close()
+	if err == nil {
 		err = t.db.Ingest(context.Background(), []string{t.o.newTablePath()})
 	}
 	return errors.Join(tableError(err), t.o.Failed())

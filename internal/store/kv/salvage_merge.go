@@ -24,7 +24,8 @@ func (r *Remains) Each(f func(key, value []byte) error) error {
 	for len(open) > 0 {
 		c := open[0]
 		if e := &c.entries[0]; e.trailer != notLoaded && !bytes.Equal(e.key, last) {
-			if last = e.key; e.isSet() && !hasPrefix(e.key, r.bulk) {
+			last = e.key
+			if e.isSet() && !hasPrefix(e.key, r.bulk) {
 				if err := f(e.key, e.value); err != nil {
 					return err
 				}
@@ -52,14 +53,16 @@ type tableCursor struct {
 }
 
 func (r *Remains) advance(c *tableCursor) error {
-	if c.entries = c.entries[1:]; len(c.entries) > 0 || len(c.blocks) == 0 {
+	c.entries = c.entries[1:]
+	if len(c.entries) > 0 || len(c.blocks) == 0 {
 		return nil
 	}
 	path, h := r.Tables[c.table].Path, c.blocks[0]
 	file := OpenWindow(r.fs, path)
 	file.Size = min(file.Size, int64(h.Offset+h.Length+block.TrailerLen))
 	entries, intact := decodeBlock(file.At(int64(h.Offset), file.Size))
-	if c.entries, c.blocks = entries, c.blocks[1:]; !intact {
+	c.entries, c.blocks = entries, c.blocks[1:]
+	if !intact {
 		return errors.Join(fmt.Errorf("%s has new damage at byte %d; repeat the repair", path, h.Offset), file.Close())
 	}
 	return file.Close()

@@ -27,7 +27,8 @@ func TestRemainsOfReleasedViews(t *testing.T) {
 		testutil.Must(t, Inspect(vfs.Default, dir, func(db pebble.Reader) error { return Range(db, nil, nil, collect(&want)) }))
 		remains, err := ReadRemains(vfs.Default, dir, 0, func(int64) error { return nil })
 		testutil.Must(t, err)
-		if testutil.Must(t, remains.Each(collect(&got))); len(want) == 0 || !slices.Equal(got, want) {
+		testutil.Must(t, remains.Each(collect(&got)))
+		if len(want) == 0 || !slices.Equal(got, want) {
 			t.Errorf("%s: salvaged %d keys, which differ from Pebble's %d", sample, len(got)/2, len(want)/2)
 		}
 	}

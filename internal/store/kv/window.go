@@ -44,7 +44,8 @@ func OpenWindow(fsys vfs.FS, path string) *Window {
 	if err == nil {
 		w.file, err = fsys.Open(path)
 	}
-	if w.note(err); err == nil {
+	w.note(err)
+	if err == nil {
 		w.Size = info.Size()
 	} else {
 		w.file = nil
@@ -65,7 +66,8 @@ func (w *Window) note(err error) {
 // At returns n bytes from the position pos, or fewer at the end of the file. They are valid until
 // the next call.
 func (w *Window) At(pos, n int64) []byte {
-	if n = min(n, w.Size-pos); n <= 0 {
+	n = min(n, w.Size-pos)
+	if n <= 0 {
 		return nil
 	}
 	if pos < w.pos || pos+n > w.pos+int64(len(w.buf)) {

@@ -108,8 +108,8 @@ func (s *Store) classOfChange(c *store.Change) space.Class {
 // which may be the only reader that can empty the disk.
 func (s *Store) editsConsumer(c *store.Change) bool {
 	if sub := &c.Subscription; !store.KindOf(c.Client).IsConsumer() ||
-		sub.Kind() == store.KindFact && sub.Filter != store.Fact(store.StaleFact).Filter &&
-			sub.Filter != store.Fact(store.RolledBackFact).Filter {
+		(sub.Kind() == store.KindFact && sub.Filter != store.Fact(store.StaleFact).Filter &&
+			sub.Filter != store.Fact(store.RolledBackFact).Filter) {
 		return false
 	}
 	return s.mayExist(func() (bool, error) {

@@ -26,8 +26,11 @@ func (s *Store) appendMessage(m *store.Message, done store.Completion, token uin
 	var err error
 	if m.QoS == 0 {
 		err = s.appendQoS0(m)
-	} else if err = cmp.Or(s.checkSize(m), s.checkImportSize(m)); err == nil {
-		err = s.write(m, s.classOfMessage(m), done, token)
+	} else {
+		err = cmp.Or(s.checkSize(m), s.checkImportSize(m))
+		if err == nil {
+			err = s.write(m, s.classOfMessage(m), done, token)
+		}
 	}
 	if err != nil || m.QoS == 0 {
 		completeUnwritten(done, token, err)
@@ -41,7 +44,7 @@ func (s *Store) AppendBatch(messages []store.Message, done store.BatchCompletion
 	for ; n < len(messages); n++ {
 		m := &messages[n]
 		bound := recordSize(m)
-		if bound > min(maxSlabRecord, s.opts.MaxRecord) || m.Will || m.QoS == 0 && m.Retain || store.IsReservedTopic(m.Topic) {
+		if bound > min(maxSlabRecord, s.opts.MaxRecord) || m.Will || (m.QoS == 0 && m.Retain) || store.IsReservedTopic(m.Topic) {
 			break
 		}
 		size, inView = size+int(bound), inView+sizeInView(m, int(bound))
@@ -158,7 +161,8 @@ func (s *Store) putLocked(f *messageLayout, m *store.Message, class space.Class,
 
 // Change implements store.Sessions.
 func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
-	if s.change(c, s.classOfChange(c), done, token); isUrgent(c.Kind) {
+	s.change(c, s.classOfChange(c), done, token)
+	if isUrgent(c.Kind) {
 		s.hurry()
 	}
 }
@@ -236,7 +240,8 @@ func (s *Store) assignOffsetsLocked(b *batch, n int) int64 {
 	s.tail.Store(offset + int64(n))
 	if len(b.items) == 0 {
 		// Read the clock only once per batch, because that costs more than encoding a record.
-		if b.first, b.since = offset, time.Now(); s.opts.CommitDelay > 0 {
+		b.first, b.since = offset, time.Now()
+		if s.opts.CommitDelay > 0 {
 			s.startCommitDelayLocked()
 		}
 	}

@@ -65,7 +65,8 @@ func (s *Store) searchKept(end, ms int64) (int64, error) {
 	for low < high {
 		middle, older := low+(high-low)/2, false
 		err := s.kept.each(middle, high, func(h *header, _ []byte) error {
-			if older = h.time < ms; older {
+			older = h.time < ms
+			if older {
 				low = h.offset + 1
 			}
 			return kv.Stop

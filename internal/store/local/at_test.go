@@ -20,7 +20,7 @@ func TestAt(t *testing.T) {
 	}
 	for range 2 {
 		for i, ms := range since {
-			if at, err := k.store.At(0, ms); err != nil || at > k.at[17*i] || i > 0 && at <= k.at[17*i-1] {
+			if at, err := k.store.At(0, ms); err != nil || at > k.at[17*i] || (i > 0 && at <= k.at[17*i-1]) {
 				t.Errorf("at minute %d: offset %d, error %v, want %d", i, at, err, k.at[17*i])
 			}
 		}

@@ -16,7 +16,8 @@ type ranking struct {
 }
 
 func (r *ranking) add(b store.Backlog) {
-	if r.all = append(r.all, b); len(r.all) > 2*r.limit {
+	r.all = append(r.all, b)
+	if len(r.all) > 2*r.limit {
 		r.all = r.top(r.limit)
 	}
 }

@@ -143,7 +143,7 @@ func TestCatchUpReadsWhatMatches(t *testing.T) {
 		{[]string{"never/+", "rare", "rare/1", "rare/1/x/y", "rare/+", "common/+/x"}, 0},
 	} {
 		got, read := a.catchUp(t, c.filters...)
-		if int64(len(got)) != c.rare || c.rare > 0 && !slices.Equal(got, a.rare) {
+		if int64(len(got)) != c.rare || (c.rare > 0 && !slices.Equal(got, a.rare)) {
 			t.Errorf("%v: read %d messages, want %d", c.filters, len(got), c.rare)
 		}
 		if read > c.rare*perMessage || read < c.rare*body {

@@ -102,7 +102,8 @@ func (s *Store) resumeClock(last int64) error {
 	}
 	err := s.view.load(keyClock, func(b []byte) error {
 		d := view.Decoder{B: b}
-		if c.savedAhead = d.Int(); len(d.B) > 0 { // version 0.4 saved only the difference
+		c.savedAhead = d.Int()
+		if len(d.B) > 0 { // version 0.4 saved only the difference
 			last = max(last, d.Int())
 		}
 		return d.Err
@@ -122,7 +123,7 @@ func (s *Store) resumeClock(last int64) error {
 func (s *Store) checkClock() error {
 	c := &s.clock
 	jump := time.Duration(c.Ahead()-c.savedAhead) * time.Millisecond
-	if c.fixed != nil || jump == 0 && s.now()-c.savedAt < clockSaveInterval.Milliseconds() {
+	if c.fixed != nil || (jump == 0 && s.now()-c.savedAt < clockSaveInterval.Milliseconds()) {
 		return nil
 	}
 	if jump.Abs() >= minClockJump {

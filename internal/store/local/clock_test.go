@@ -101,7 +101,8 @@ func TestSystemClockJumps(t *testing.T) {
 					opts.FS = disk
 				}
 				clock.add(downtime + by)
-				if s, err = local.Open(opts); err != nil {
+				s, err = local.Open(opts)
+				if err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -131,12 +132,14 @@ func TestIdleTimeSurvivesRestart(t *testing.T) {
 			s, err := local.Open(opts)
 			testutil.Must(t, err)
 			want := s.Now().Add(time.Minute)
-			if time.Sleep(time.Minute); crash {
+			time.Sleep(time.Minute)
+			if crash {
 				time.Sleep(24 * time.Hour)
 				want = s.Now().Add(-time.Minute)
 				disk.Crash()
 			}
-			if _ = s.Close(); crash {
+			_ = s.Close()
+			if crash {
 				opts.FS = disk.Restart()
 			}
 			clock.set(time.Unix(5, 0))

@@ -73,7 +73,7 @@ func (s *Store) commit() {
 		if b == nil && reqs == 0 {
 			return
 		}
-		if reqs&requestRoll != 0 || reqs&requestRollIfOld != 0 && s.isOld() {
+		if reqs&requestRoll != 0 || (reqs&requestRollIfOld != 0 && s.isOld()) {
 			s.failOnWriteError(s.rollNow())
 		}
 		if b != nil {

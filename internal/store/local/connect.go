@@ -66,7 +66,7 @@ func connectChange(c *store.Change, exists, resumes bool) *store.Change {
 // isSessionExpired reports whether a session has expired. A session with an expiry interval of 0
 // ended with its connection, even if that was never recorded.
 func (s *Store) isSessionExpired(sess *store.Session) bool {
-	return sess.Expiry == 0 || sess.ExpiresAt != 0 && s.now() >= sess.ExpiresAt
+	return sess.Expiry == 0 || (sess.ExpiresAt != 0 && s.now() >= sess.ExpiresAt)
 }
 
 // changeSync writes c and waits until it is durable.

@@ -207,7 +207,7 @@ func (h *history) readFrom(first int64) (out []string) {
 	h.t.Helper()
 	for from := (store.Position{Offset: first}); ; {
 		recs, next, missed, err := h.store.Read(from, &store.Query{Filters: []string{"#"}, Match: func(string) bool { return true }}, 1000)
-		if err != nil || missed > 0 && h.opts.RetentionBytes == 0 {
+		if err != nil || (missed > 0 && h.opts.RetentionBytes == 0) {
 			h.t.Fatalf("read from %d: missed %d, error %v", from.Offset, missed, err)
 		}
 		for i := range recs {

@@ -42,12 +42,14 @@ func (s *Store) examine(seg *segment, seen *segmentMap, cause error) error {
 	if s.noteHoles(seg, m) {
 		s.publishDamage()
 	}
-	if s.setMap(seg, m); len(m.holes) == 0 {
+	s.setMap(seg, m)
+	if len(m.holes) == 0 {
 		return nil
 	}
 	// Startup verifies the last segment and replays what the view has not flushed. It should not
 	// refuse damage whose loss has already been reported.
-	if s.flushSoon(); seg == segs[len(segs)-1] {
+	s.flushSoon()
+	if seg == segs[len(segs)-1] {
 		s.request(requestRoll)
 	}
 	return nil
@@ -106,7 +108,8 @@ func (s *Store) eachIntact(r *scanner, from int64, visit func(h *header, body []
 	for from < r.end {
 		err := s.seek(r, from)
 		for err == nil {
-			if h, body, err = r.next(); err == nil {
+			h, body, err = r.next()
+			if err == nil {
 				if err := visit(&h, body); err != nil {
 					return err
 				}

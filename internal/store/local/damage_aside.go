@@ -75,7 +75,8 @@ func createSynced(fsys vfs.FS, dir, name string, write func(io.Writer) error) er
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(write(f), f.Sync(), f.Close()); err != nil {
+	err = errors.Join(write(f), f.Sync(), f.Close())
+	if err != nil {
 		return errors.Join(err, fsys.Remove(fsys.PathJoin(dir, name)))
 	}
 	return nil

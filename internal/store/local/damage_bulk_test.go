@@ -54,7 +54,7 @@ func TestTornTail(t *testing.T) {
 		t.Parallel()
 		for at := 3; at < size; at += 53 {
 			err := w.checkPrefix(t, path, flip(at), w.begin)
-			if err == nil != (at >= lastRecordPos) || err != nil && checkCorruptError(err, path) != nil {
+			if err == nil != (at >= lastRecordPos) || (err != nil && checkCorruptError(err, path) != nil) {
 				t.Errorf("bit flipped in byte %d of %d, last record at byte %d: %v", at, size, lastRecordPos, err)
 			}
 		}
@@ -63,7 +63,7 @@ func TestTornTail(t *testing.T) {
 		t.Parallel()
 		for at := 64; at < size; at += 71 {
 			err := w.checkPrefix(t, path, zero(at, at+16), w.begin)
-			if err == nil != (at >= lastRecordPos) || err != nil && checkCorruptError(err, path) != nil {
+			if err == nil != (at >= lastRecordPos) || (err != nil && checkCorruptError(err, path) != nil) {
 				t.Errorf("zeros at byte %d of %d, last record at byte %d: %v", at, size, lastRecordPos, err)
 			}
 		}

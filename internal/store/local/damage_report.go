@@ -243,7 +243,8 @@ func (l *nameList) add(name string) {
 	}
 	name = fmt.Sprintf("%.200s", name)
 	if i, found := slices.BinarySearch(l.Names, name); !found {
-		if l.Count++; len(l.Names) < maxNamedSessions {
+		l.Count++
+		if len(l.Names) < maxNamedSessions {
 			l.Names = slices.Insert(l.Names, i, name)
 		}
 	}
@@ -296,7 +297,8 @@ func (s *Store) DamageProblems() []health.Problem {
 func (s *Store) AfterRepair(apply func() error) error {
 	release := s.damage.acquire()
 	rolledBack := s.damage.report.RolledBack
-	if release(); !rolledBack {
+	release()
+	if !rolledBack {
 		return nil
 	}
 	if err := apply(); err != nil {

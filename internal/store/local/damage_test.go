@@ -132,11 +132,15 @@ func (w *sampleLog) damage(t *testing.T, path string, what func(b []byte) []byte
 		t.Fatal(err)
 	}
 	f.Close() //nolint:errcheck,gosec // read-only
-	if b = what(b); b == nil {
+	b = what(b)
+	if b == nil {
 		err = disk.Remove(path)
-	} else if f, err = disk.Create(path, vfs.WriteCategoryUnspecified); err == nil {
-		_, err = f.Write(b)
-		err = errors.Join(err, f.Close())
+	} else {
+		f, err = disk.Create(path, vfs.WriteCategoryUnspecified)
+		if err == nil {
+			_, err = f.Write(b)
+			err = errors.Join(err, f.Close())
+		}
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -68,7 +68,8 @@ func TestCheckpointSharesASync(t *testing.T) {
 		checkpoint(1)
 		d.pass(500 * time.Millisecond)
 		_, err := publish(d.Store, message(1))
-		if testutil.Must(d.T, err); d.syncs() != before+1 {
+		testutil.Must(d.T, err)
+		if d.syncs() != before+1 {
 			d.Errorf("%d syncs, want 1", d.syncs()-before)
 		}
 		expect(1)

@@ -17,7 +17,8 @@ import (
 func (s *Store) Clients(q *store.ClientQuery) (found []store.ClientInfo, next string, err error) {
 	err = s.withView(func() error {
 		// A will only moves out of its session, so this order misses none.
-		if found, next, err = view.Clients(s.view.db, q); err == nil && store.KindOf(q.Prefix) == store.KindEvent {
+		found, next, err = view.Clients(s.view.db, q)
+		if err == nil && store.KindOf(q.Prefix) == store.KindEvent {
 			found, err = s.appendWillOwners(found, q)
 		}
 		return err

@@ -79,7 +79,7 @@ func (s *Store) Err() error { return s.failure.get() }
 // ballast, so a full disk rules it out only if that was why the last one failed.
 func IsWorthOpening(fsys vfs.FS, dir string, failed error) bool {
 	err := probeDisk(fsys, fsys.PathJoin(dir, probeFile))
-	return err == nil || kv.IsNoSpace(err) && !kv.IsNoSpace(failed)
+	return err == nil || (kv.IsNoSpace(err) && !kv.IsNoSpace(failed))
 }
 
 func probeDisk(fsys vfs.FS, path string) error {

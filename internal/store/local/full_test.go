@@ -177,7 +177,8 @@ func TestChangesOnAFullDisk(t *testing.T) {
 		t.Errorf("RoomToRetain for a QoS 0 message returned %v, want ErrFull", err)
 	}
 	will := *picture
-	if will.Will = true; s.RoomToRetain(&will) != nil {
+	will.Will = true
+	if s.RoomToRetain(&will) != nil {
 		t.Error("a will or a delayed message loses its RETAIN flag, although it could be tried again")
 	}
 	if _, err := publish(s, none); err != nil || s.RoomToRetain(none) != nil {
@@ -234,7 +235,8 @@ func TestDiskFilledByOthers(t *testing.T) {
 	}
 	s.Close() //nolint:errcheck,gosec // the store has failed
 	disk.Limit(1 << 30)
-	if s, err = local.Open(opts); err != nil {
+	s, err = local.Open(opts)
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()

@@ -59,7 +59,7 @@ func FuzzMessage(f *testing.F) {
 		}
 		form := layOutMessage(&m)
 		// An optional part is present but empty, or a varint is padded.
-		if form.h.flags != flags || form.h.hasPublisher != hasPublisher || hasPublisher && form.h.length < h.length {
+		if form.h.flags != flags || form.h.hasPublisher != hasPublisher || (hasPublisher && form.h.length < h.length) {
 			return
 		}
 		rec := make([]byte, form.h.size())

@@ -78,7 +78,7 @@ func mapSegment(fsys vfs.FS, seg *segment, end int64) (*segmentMap, error) {
 	size := max(seg.size.Load(), segmentHeader)
 	m.file.Size = min(m.file.Size, size)
 	at := location{seg.base, segmentHeader}
-	for m.starts = []location{at}; at.offset < end || m.guessed != nil && at.pos < size; {
+	for m.starts = []location{at}; at.offset < end || (m.guessed != nil && at.pos < size); {
 		h, ok := m.headerAt(at.pos)
 		next := location{at.offset + 1, at.pos + h.size()}
 		switch {
@@ -109,7 +109,8 @@ func bodyVerifies(file *kv.Window, pos int64, h *header, salt uint32) bool {
 }
 
 func (m *mapper) addRecord(at location, h *header) {
-	if m.time = h.time; h.lag == 0 {
+	m.time = h.time
+	if h.lag == 0 {
 		m.synced = at.pos
 	}
 	m.firstTime, m.watermark = cmp.Or(m.firstTime, h.time), max(m.watermark, h.offset-int64(h.lag))

@@ -23,7 +23,8 @@ func (s *Store) BeginImport() (end func() error) {
 	}}
 	s.surveyor.importing.Store(im)
 	return func() error {
-		if s.surveyor.importing.Store(nil); im.lost.Load() > 0 {
+		s.surveyor.importing.Store(nil)
+		if im.lost.Load() > 0 {
 			return fmt.Errorf("%w: %d imported messages were deleted to stay within retentionBytes", store.ErrFull, im.lost.Load())
 		}
 		return nil

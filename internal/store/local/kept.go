@@ -164,7 +164,8 @@ func (r *reader) readKept(part index.Range) (next int64, err error) {
 	stopped := false
 	err = r.s.kept.each(part.From, part.To, func(h *header, value []byte) error {
 		next = h.offset
-		if stopped = r.budget <= 0 || !r.fits(len(value)); stopped {
+		stopped = r.budget <= 0 || !r.fits(len(value))
+		if stopped {
 			return kv.Stop
 		}
 		r.budget -= int64(len(value))

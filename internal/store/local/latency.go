@@ -83,11 +83,13 @@ func (l *latency) measure() (speed store.DiskSpeed, total, longest time.Duration
 			continue
 		}
 		// Messages are still accepted during a sync in the background.
-		if running = max(running, now-began); now-began >= stalledOperation && op != syncing {
+		running = max(running, now-began)
+		if now-began >= stalledOperation && op != syncing {
 			return store.DiskStalled, running, running
 		}
 	}
-	if total, longest = l.seriesLocked(now, running); running > 0 || total >= slowTotal {
+	total, longest = l.seriesLocked(now, running)
+	if running > 0 || total >= slowTotal {
 		speed = store.DiskSlow
 	}
 	return speed, total, longest
@@ -106,7 +108,8 @@ func (s *Store) SlowDisk() *health.Problem {
 		return nil
 	}
 	p := &health.Problem{Name: "SlowDisk", Hint: store.SlowDiskHint, Link: "/storage", Critical: speed == store.DiskStalled}
-	if longest = longest.Round(100 * time.Millisecond); p.Critical {
+	longest = longest.Round(100 * time.Millisecond)
+	if p.Critical {
 		p.Text = fmt.Sprintf("the disk has stalled: a write or sync has not returned for %v", longest)
 	} else {
 		p.Text = fmt.Sprintf("the disk is slow: a write or sync has taken %v", longest)

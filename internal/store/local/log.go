@@ -154,7 +154,8 @@ func Open(o Options) (*Store, error) {
 // it has acquired.
 func (s *Store) open() (err error) {
 	fs := s.opts.FS
-	if s.lock, err = lockDir(fs, s.opts.Dir); err != nil {
+	s.lock, err = lockDir(fs, s.opts.Dir)
+	if err != nil {
 		return err
 	}
 	defer func() {
@@ -162,7 +163,8 @@ func (s *Store) open() (err error) {
 			s.release() //nolint:errcheck // err is the original error
 		}
 	}()
-	if err = fs.RemoveAll(s.path(snapshotDir)); err != nil { // left by a crash
+	err = fs.RemoveAll(s.path(snapshotDir))
+	if err != nil { // left by a crash
 		return err
 	}
 	s.openLedger()
@@ -170,7 +172,8 @@ func (s *Store) open() (err error) {
 	if err != nil {
 		return err
 	}
-	if err = s.openKept(); err != nil {
+	err = s.openKept()
+	if err != nil {
 		return err
 	}
 	s.delivered.Store(s.next.Load())
@@ -189,7 +192,8 @@ func (s *Store) open() (err error) {
 	s.tasks.Go(s.finish)
 	s.tasks.Go(s.logSlowDisk)
 	s.tasks.Go(s.housekeep)
-	if err = s.beginRun(); err == nil {
+	err = s.beginRun()
+	if err == nil {
 		err = s.finishRepair(lossy)
 	}
 	if err == nil { // the ledger does not know what the replay has added to the view

@@ -34,7 +34,8 @@ type multiQueueStore struct {
 func queueOf(i int) store.Queue { return store.Queue(i+1) << 62 }
 
 func (s *multiQueueStore) at(q store.Queue) (log store.Store, i int, err error) {
-	if i = int(q>>62) - 1; i < 0 || q != queueOf(i) {
+	i = int(q>>62) - 1
+	if i < 0 || q != queueOf(i) {
 		return nil, 0, errors.New("there is no such queue")
 	}
 	return s.logs[i], i, nil
@@ -48,7 +49,8 @@ type queueCompletion struct {
 }
 
 func (p queueCompletion) Appended(token uint64, at store.Position, err error) {
-	if at.Queue = queueOf(p.i); p.qos == 0 {
+	at.Queue = queueOf(p.i)
+	if p.qos == 0 {
 		at = store.Position{Offset: -1}
 	}
 	p.done.Appended(token, at, err)
@@ -110,7 +112,8 @@ func (s *multiQueueStore) appendWill(m *store.Message, log store.Store, inner *s
 	if !m.Withdrawn {
 		log.Append(inner, w, 0)
 		a := <-w
-		if at, err = a.at, a.err; err != nil {
+		at, err = a.at, a.err
+		if err != nil {
 			return at, err
 		}
 	}
@@ -122,7 +125,7 @@ func (s *multiQueueStore) appendWill(m *store.Message, log store.Store, inner *s
 
 func (s *multiQueueStore) hasWill(m *store.Message) (bool, error) {
 	session, err := s.Store.Load(m.Client)
-	if err != nil || session != nil && session.Will != nil && session.Will.ID == m.WillID {
+	if err != nil || (session != nil && session.Will != nil && session.Will.ID == m.WillID) {
 		return err == nil, err
 	}
 	list, _, err := s.PendingWills(time.Time{}, "", 100)
@@ -191,7 +194,8 @@ func (s *multiQueueStore) Watch(filter string) ([]store.Position, error) {
 func (s *multiQueueStore) Unwatch(filter string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.watched[filter]--; s.watched[filter] == 0 {
+	s.watched[filter]--
+	if s.watched[filter] == 0 {
 		delete(s.watched, filter)
 	}
 }
@@ -275,7 +279,8 @@ func multiQueueBackend(changelog storetest.Backend, places []storetest.Backend) 
 		s := &multiQueueStore{Store: sessions, watched: map[string]int{}}
 		for i := 0; i < len(places) && err == nil; i++ {
 			var log store.Store
-			if log, err = places[i].Open(); err == nil {
+			log, err = places[i].Open()
+			if err == nil {
 				err = errors.Join(appendUnrelated(log), appendUnrelated(log))
 				s.logs = append(s.logs, log)
 			}

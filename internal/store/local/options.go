@@ -127,7 +127,7 @@ func (o Options) withDefaults() (Options, error) {
 	setDefault(&o.ViewBytes, 12<<20)
 	setDefault(&o.FlushInterval, 500*time.Millisecond)
 	setDefault(&o.CheckInterval, time.Second)
-	if o.SegmentSize != 0 && o.SegmentSize < 4096 || o.SegmentSize > maxSegmentSize {
+	if (o.SegmentSize != 0 && o.SegmentSize < 4096) || o.SegmentSize > maxSegmentSize {
 		return o, fmt.Errorf("open store: Options.SegmentSize is %d; it must be between 4096 and %d bytes",
 			o.SegmentSize, int64(maxSegmentSize))
 	}

@@ -117,7 +117,8 @@ func (r *reclaimer) dropPending(reason string, need, before int64, segs segments
 	}
 	k, end, anyKept := *r.kept.Load(), int64(0), false
 	err = r.kept.each(0, k.first, func(h *header, _ []byte) error {
-		if anyKept = true; freed >= need || h.time >= before {
+		anyKept = true
+		if freed >= need || h.time >= before {
 			return kv.Stop
 		}
 		end, freed = h.offset+1, freed+h.size()
@@ -128,7 +129,7 @@ func (r *reclaimer) dropPending(reason string, need, before int64, segs segments
 	found := &survey{end: end, deleting: true, each: func(b store.Backlog) { lost = append(lost, b) }}
 	var l *recordList
 	switch all := r.log.allSegments(); {
-	case err != nil || freed == 0 && (anyKept || len(segs) == 0):
+	case err != nil || (freed == 0 && (anyKept || len(segs) == 0)):
 		return 0, err
 	case anyKept:
 		l = r.kept.list(index.Range{To: end})

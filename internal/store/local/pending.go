@@ -95,7 +95,8 @@ func (in *interest) count(h *header, rec *store.Record) (pending bool) {
 		r.first = cmp.Or(r.first, h.offset)
 		r.Messages, r.Bytes = r.Messages-in.messages, r.Bytes-in.totalBytes // see finish
 	}
-	if pending = in.begun > 0; pending {
+	pending = in.begun > 0
+	if pending {
 		in.messages, in.totalBytes = in.messages+1, in.totalBytes+h.size()
 	}
 	limited, anyAtLimit := !store.IsReservedTopic(rec.Topic), false
@@ -108,7 +109,8 @@ func (in *interest) count(h *header, rec *store.Record) (pending bool) {
 			anyAtLimit = true
 		case limited && r.until != 0 && h.time > r.until:
 		case c.wants == nil || c.wants(rec):
-			if pending = true; r.take(h) && limited && h.offset > r.started {
+			pending = true
+			if r.take(h) && limited && h.offset > r.started {
 				r.queued, r.limitAt = r.queued+1, h.offset
 			}
 			if r.missed != nil && h.flags&flagRetain != 0 {
@@ -173,7 +175,8 @@ func (set *pendingSet) interestIn(c *claim) (in *interest) {
 		return set.p2p[client]
 	}
 	set.filters.Update(c.filter, func(old *interest, ok bool) (*interest, bool) {
-		if in = old; !ok {
+		in = old
+		if !ok {
 			in = create(c.filter)
 		}
 		return in, true

@@ -119,7 +119,8 @@ func (s *Store) seekByMarks(r *scanner, offset int64) (err error) {
 	}
 	base, block := r.segs[max(r.segs.find(offset), 0)].base, offset>>blockShift
 	if r.marks.block != block || r.marks.positions[0] == 0 {
-		if r.marks, err = s.view.findMarks(base>>blockShift, block); err != nil {
+		r.marks, err = s.view.findMarks(base>>blockShift, block)
+		if err != nil {
 			return err
 		}
 	}

@@ -66,7 +66,7 @@ func (r *reclaimer) nextRewrite(tables []*recordList, e space.Effort) (n int, wo
 		l := tables[n]
 		wasteful := e.IsWorthwhile(l.extent())
 		// Tables without pending messages are removed by themselves, because that needs no room.
-		if !wasteful && l.size > limit/4 || size == 0 && worthwhile && l.bytes > 0 {
+		if (!wasteful && l.size > limit/4) || (size == 0 && worthwhile && l.bytes > 0) {
 			break
 		}
 		size, worthwhile = size+l.bytes, worthwhile || wasteful

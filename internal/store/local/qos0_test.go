@@ -107,7 +107,8 @@ func TestPublisherWaitsWhenTooMuchIsHeld(t *testing.T) {
 				returned <- true
 			}
 		}()
-		if d.expect(""); len(returned) != 1 {
+		d.expect("")
+		if len(returned) != 1 {
 			d.Errorf("%d messages are held, want 1", len(returned))
 		}
 		d.put("sensor", "t", 0, "other")

@@ -58,7 +58,8 @@ func TestQuota(t *testing.T) {
 		d.disk.Quota(0)
 		d.pass(2 * time.Second)
 		d.send("t", 1)
-		if d.crash(); d.Stats().DiskFree < 1<<39 {
+		d.crash()
+		if d.Stats().DiskFree < 1<<39 {
 			d.Errorf("the quota is back: %+v", d.Stats())
 		}
 	})
@@ -147,7 +148,8 @@ func TestBallastIsRestoredBeforeAQuotaEnds(t *testing.T) {
 		d.sendUntilFull("t")
 		d.disk.Set(crashfs.Fault{At: 1, Err: syscall.ENOSPC, Lasts: true, Only: func(name string) bool { return name == last }})
 		d.disk.Quota(0)
-		if d.pass(10 * time.Second); d.Accepting() == nil {
+		d.pass(10 * time.Second)
+		if d.Accepting() == nil {
 			d.Error("messages are accepted")
 		}
 		d.disk.Clear()
@@ -162,7 +164,8 @@ func TestIncompleteBallastIsNotTakenForAnotherProgram(t *testing.T) {
 		testutil.Must(d.T, err)
 		_, err = f.Write(noise())
 		testutil.Must(d.T, errors.Join(err, f.Close(), d.Close()))
-		if d.open(); d.Stats().DiskReserve != 8<<20 {
+		d.open()
+		if d.Stats().DiskReserve != 8<<20 {
 			d.Errorf("the reserve is %d", d.Stats().DiskReserve)
 		}
 	})

@@ -58,7 +58,8 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 				next = floor
 			}
 			if next < base {
-				if recs, next, err = s.readKept(next, base, q, maxBytes); errors.Is(err, store.ErrCorrupt) && next > from.Offset {
+				recs, next, err = s.readKept(next, base, q, maxBytes)
+				if errors.Is(err, store.ErrCorrupt) && next > from.Offset {
 					return nil, next, missed + 1, s.kept.skipDamaged(next - 1)
 				}
 				return recs, next, missed, err
@@ -156,7 +157,8 @@ func (r *reader) run(x *index.Index, from, end int64, read func(index.Range) (in
 			continue
 		}
 		for _, part := range step.Ranges {
-			if next, err = read(part); err != nil || next < part.To {
+			next, err = read(part)
+			if err != nil || next < part.To {
 				return next, err
 			}
 		}

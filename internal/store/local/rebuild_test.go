@@ -118,7 +118,7 @@ func TestDamagedViewWithAnIncompleteLog(t *testing.T) {
 			s, err := local.Open(opts)
 			testutil.Must(t, err)
 			checkSession(t, s, "new")
-			if session, err := s.Load("resumed"); err != nil || session != nil && len(session.Subscriptions) == 0 {
+			if session, err := s.Load("resumed"); err != nil || (session != nil && len(session.Subscriptions) == 0) {
 				t.Errorf("a session without its subscriptions can be resumed: %+v, %v", session, err)
 			}
 			testutil.Must(t, s.Close())

@@ -89,13 +89,15 @@ func (r *reclaimer) run() error {
 // attempt may free more.
 func (r *reclaimer) makeRoom() (again bool, err error) {
 	a := r.ledger.BeginAttempt()
-	if a.Shortage, err = r.measureShortage(a.Demand.Bytes); err != nil {
+	a.Shortage, err = r.measureShortage(a.Demand.Bytes)
+	if err != nil {
 		return false, err
 	}
 	r.resumeCompactions()
 	began := time.Now()
 	a.BackingOff = began.Before(r.nextReclaim)
-	if a, err = r.takeSteps(a); r.tolerate(err) != nil {
+	a, err = r.takeSteps(a)
+	if r.tolerate(err) != nil {
 		return false, err
 	}
 	if a.Step == space.Exhausted || a.Step == space.AwaitProgress {
@@ -111,16 +113,19 @@ func (r *reclaimer) makeRoom() (again bool, err error) {
 func (r *reclaimer) takeSteps(a space.Attempt) (_ space.Attempt, err error) {
 	var found *survey
 	for u := r.ledger.Usage(); err == nil; u = r.ledger.Measure() {
-		switch a = space.Next(u, a); a.Step {
+		a = space.Next(u, a)
+		switch a.Step {
 		case space.DeleteUnneeded:
-			if a.HasFreed, found, err = r.deleteUnneeded(a.Shortage, a.Effort); found != nil {
+			a.HasFreed, found, err = r.deleteUnneeded(a.Shortage, a.Effort)
+			if found != nil {
 				a.Unconfirmed = found.unconfirmed
 				r.holders.Store(new(found.largest.top(namedHolders)))
 			}
 		case space.ProbeQuota:
 			a.HasFreed = a.MayBeginRefusing() && r.ledger.ProbeQuota(true, r.stop)
 		case space.CompactView:
-			if a.HasFreed, err = r.compactView(); err == nil && !a.HasFreed && a.MayBeginRefusing() {
+			a.HasFreed, err = r.compactView()
+			if err == nil && !a.HasFreed && a.MayBeginRefusing() {
 				err = r.settleView()
 			}
 		case space.DropRemoved:
@@ -233,7 +238,7 @@ func (r *reclaimer) compactView() (freed bool, err error) {
 	last, began := &r.compacted, time.Now()
 	size, applied, live := r.ledger.Usage().View, r.view.appliedBytes.Load(), r.liveInView()
 	obsolete := applied - last.applied + last.live - live
-	if size < minGain || obsolete < max(minGain, size/16) && (applied == last.applied || began.Before(last.next)) {
+	if size < minGain || (obsolete < max(minGain, size/16) && (applied == last.applied || began.Before(last.next))) {
 		return false, nil
 	}
 	r.view.opts.Compactions.Resume()

@@ -222,7 +222,8 @@ type messageParts struct {
 // parseMessage decodes a body whose checksum has been verified. The result aliases body.
 func parseMessage(h *header, body []byte) (p messageParts, err error) {
 	var ok bool
-	if p.client, p.packetID, ok = decodeMessage(&p.rec, h, body); !ok {
+	p.client, p.packetID, ok = decodeMessage(&p.rec, h, body)
+	if !ok {
 		err = fmt.Errorf("message at offset %d: its fields exceed the body of %d bytes: %w", h.offset, len(body), store.ErrCorrupt)
 	}
 	return p, err
@@ -262,7 +263,8 @@ func decodeMessage(rec *store.Record, h *header, b []byte) (client string, packe
 	rec.Forward, b = b[:forwardLen:forwardLen], b[forwardLen:]
 	client, b = unsafeString(b[:clientLen]), b[clientLen:]
 	if h.hasPublisher {
-		if rec.Publisher, b, ok = cutPublisher(b); !ok {
+		rec.Publisher, b, ok = cutPublisher(b)
+		if !ok {
 			return "", 0, false
 		}
 		if h.flags&flagOrigin == 0 {

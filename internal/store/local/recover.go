@@ -37,10 +37,12 @@ func (s *Store) recover() (lossy bool, err error) {
 }
 
 func (s *Store) recoverFrom(list segments) (lossy bool, err error) {
-	if lossy, err = s.prepareView(list); err != nil {
+	lossy, err = s.prepareView(list)
+	if err != nil {
 		return false, err
 	}
-	if s.view, err = openView(s); err != nil {
+	s.view, err = openView(s)
+	if err != nil {
 		return false, err
 	}
 	if len(list) == 0 {

@@ -21,7 +21,8 @@ func (r *reclaimer) dropRemoved(last *survey, e space.Effort) (freed bool, err e
 	if err != nil {
 		return false, err
 	}
-	if freed, err = r.rewriteKept(found, e); err != nil {
+	freed, err = r.rewriteKept(found, e)
+	if err != nil {
 		return freed, err
 	}
 	n, _ := r.pick(found.segments, math.MaxInt64, e)
@@ -30,5 +31,5 @@ func (r *reclaimer) dropRemoved(last *survey, e space.Effort) (freed bool, err e
 
 func (r *reclaimer) canReportDrops() bool {
 	events := r.surveyor.events.Load()
-	return !r.opts.AwaitStart || events != nil && events.Dropped != nil
+	return !r.opts.AwaitStart || (events != nil && events.Dropped != nil)
 }

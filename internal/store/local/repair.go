@@ -66,18 +66,20 @@ func (s *Store) recoverOrRepair() (lossy bool, err error) {
 	if s.opts.Repair != RepairNow && !s.isRepairUnfinished() {
 		lossy, err = s.recover()
 		// RebuildView accepts a greater loss than salvaging the view causes.
-		allowed := s.opts.Repair == RepairIfNeeded || s.opts.RebuildView && errors.Is(err, ErrViewDamaged)
+		allowed := s.opts.Repair == RepairIfNeeded || (s.opts.RebuildView && errors.Is(err, ErrViewDamaged))
 		if !allowed || !errors.Is(err, ErrNeedsRepair) {
 			return lossy, err
 		}
-		if err = s.writer.close(); s.view != nil {
+		err = s.writer.close()
+		if s.view != nil {
 			err, s.view = errors.Join(err, s.view.db.Close()), nil
 		}
 		if err != nil {
 			return false, err
 		}
 	}
-	if err = s.repair(); errors.Is(err, kv.ErrNoRoom) {
+	err = s.repair()
+	if errors.Is(err, kv.ErrNoRoom) {
 		err = syscall.ENOSPC // for which a node waits instead of exiting
 	}
 	if kv.IsNoSpace(err) {
@@ -145,7 +147,8 @@ func (t *txn) changeDuringRepair(r *repairState, h *header, c *store.Change) (er
 		}
 	case c.Kind == store.Subscribe, c.Kind == store.Progress, c.Kind == store.Detach:
 		var head *view.Head
-		if head, err = t.Head(c.Client); head == nil {
+		head, err = t.Head(c.Client)
+		if head == nil {
 			r.Sessions.add(c.Client)
 		}
 	}
@@ -232,7 +235,8 @@ func (s *Store) newProgress(step string, totalBytes int64) *progress {
 // add counts n bytes. It logs after each tenth of a large step, and every few seconds of a slow
 // one. It returns an error if the repair should stop.
 func (p *progress) add(n int64) error {
-	if p.done += n; p.done-p.logged >= max(p.total/10, 1<<20) || time.Since(p.at) > 5*time.Second {
+	p.done += n
+	if p.done-p.logged >= max(p.total/10, 1<<20) || time.Since(p.at) > 5*time.Second {
 		p.logged, p.at = p.done, time.Now()
 		p.s.log.Info("repair in progress", "step", p.step, "percent", min(100*p.done/p.total, 100), "bytes", p.done)
 	}

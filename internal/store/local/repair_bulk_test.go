@@ -96,7 +96,8 @@ func TestCrashAtEveryOperationOfARepair(t *testing.T) {
 			disk := copyWith(t, damaged, testutil.Seed(t)+uint64(op), nil)
 			disk.Set(crashfs.Fault{At: op})
 			s, err := g.open(disk, local.RepairNow)
-			if crashed = disk.Crashed(); err == nil {
+			crashed = disk.Crashed()
+			if err == nil {
 				_ = s.Close() // it may crash too
 			}
 			if lost := g.survive(t, disk.Restart(), h, local.RepairNever); lost != want {
@@ -120,7 +121,8 @@ func TestRepairOnANearlyFullDisk(t *testing.T) {
 		disk := copyWith(t, damaged, 0, nil)
 		disk.Limit(used + free)
 		s, err := g.open(disk, local.RepairNow)
-		if disk.Limit(0); err == nil {
+		disk.Limit(0)
+		if err == nil {
 			_ = s.Close() // the disk may have been full
 		} else if free > used*7/16 || !strings.Contains(err.Error(), "free") {
 			t.Errorf("with %d bytes used and %d free: %v", used, free, err)

@@ -55,7 +55,8 @@ func newGateway(t *testing.T, kept, logged int, crashed bool) *gateway {
 			g.messages[at.Offset] = m
 		}
 	}
-	if fill(kept); kept > 0 {
+	fill(kept)
+	if kept > 0 {
 		testutil.Eventually(t, "all messages are in the view", func() bool {
 			if s.Stats().Segments == 1 && s.Stats().Kept == int64(kept) {
 				return true
@@ -69,7 +70,8 @@ func newGateway(t *testing.T, kept, logged int, crashed bool) *gateway {
 	g.opts.RetentionTime, g.opts.CheckInterval = -1, time.Hour
 	s = g.mustOpen(t, disk, local.RepairNever)
 	fill(logged / 2)
-	if g.first, g.next = s.Stats().First, s.Stats().Next; crashed {
+	g.first, g.next = s.Stats().First, s.Stats().Next
+	if crashed {
 		disk.Crash()
 	}
 	_ = s.Close() // fails after a crash
@@ -174,7 +176,7 @@ func (g *gateway) harmTo(disk vfs.FS) harm {
 		})
 	}
 	for _, path := range filesIn(g.disk, "data/view") {
-		h.view = h.view || strings.HasSuffix(path, ".sst") && !bytes.Equal(contentOf(g.disk, path), contentOf(disk, path))
+		h.view = h.view || (strings.HasSuffix(path, ".sst") && !bytes.Equal(contentOf(g.disk, path), contentOf(disk, path)))
 	}
 	for (g.crashed || h.view) && h.records[h.tornFrom-1] {
 		h.tornFrom--
@@ -225,7 +227,7 @@ func (g *gateway) check(t *testing.T, s *local.Store, disk vfs.FS, h harm) (lost
 		if offset < g.first {
 			return h.view && strings.Contains(problems, kind)
 		}
-		return offset >= h.tornFrom || h.records[offset] && report.covers(offset) && problems != "[]"
+		return offset >= h.tornFrom || (h.records[offset] && report.covers(offset) && problems != "[]")
 	}
 	var retained int64
 	reader, _ := s.Load(client(0))
@@ -245,11 +247,13 @@ func (g *gateway) check(t *testing.T, s *local.Store, disk vfs.FS, h harm) (lost
 			lost++
 		}
 		recs, _, err := s.FindRetained(m.Topic, "", nil, 1<<20)
-		switch retained += int64(len(recs)); {
+		retained += int64(len(recs))
+		switch {
 		case err != nil, len(recs) > 0 && !bytes.Equal(recs[0].Payload, m.Payload):
 			t.Fatalf("retained message %d is altered: %v", offset, err)
 		case len(recs) == 0 && m.Retain:
-			if lost++; !isExcused(offset, "retained") {
+			lost++
+			if !isExcused(offset, "retained") {
 				t.Fatalf("retained message %d is lost; problems: %s", offset, problems)
 			}
 		}
@@ -259,17 +263,18 @@ func (g *gateway) check(t *testing.T, s *local.Store, disk vfs.FS, h harm) (lost
 	}
 	for id, at := range g.sessions {
 		sess, err := s.Load(id)
-		if err != nil || sess == nil && !isExcused(at, "sessions, ") && !isExcused(at-1, "sessions, ") ||
-			sess != nil && len(sess.Subscriptions) != 1 && at < h.tornFrom {
+		if err != nil || (sess == nil && !isExcused(at, "sessions, ") && !isExcused(at-1, "sessions, ")) ||
+			(sess != nil && len(sess.Subscriptions) != 1 && at < h.tornFrom) {
 			t.Fatalf("session %s from offset %d is %+v, %v; problems: %s", id, at, sess, err, problems)
 		}
 	}
 	groups, err := s.Groups()
-	if err != nil || !h.view && g.first > 0 && (len(groups) != 1 || groups[0].Cursor[0].Offset != g.sessions[client(10)]-1) {
+	if err != nil || (!h.view && g.first > 0 && (len(groups) != 1 || groups[0].Cursor[0].Offset != g.sessions[client(10)]-1)) {
 		t.Fatalf("the groups are %+v, %v", groups, err)
 	}
 	at, err := publish(s, message(0))
-	if read, _ = readThrough(t, s, min(at.Offset, g.next)); err != nil || at.Offset < h.tornFrom || read[at.Offset] == "" {
+	read, _ = readThrough(t, s, min(at.Offset, g.next))
+	if err != nil || at.Offset < h.tornFrom || read[at.Offset] == "" {
 		t.Fatalf("a new message got the offset %d after %d, or cannot be read: %v", at.Offset, g.next, err)
 	}
 	return lost
@@ -285,7 +290,8 @@ func (g *gateway) survive(t *testing.T, disk vfs.FS, h harm, mode local.RepairMo
 	}
 	testutil.Must(t, err)
 	defer s.Close()
-	if lost = g.check(t, s, disk, h); lost > 0 && s.DamageProblems() == nil && h.tornFrom == g.next {
+	lost = g.check(t, s, disk, h)
+	if lost > 0 && s.DamageProblems() == nil && h.tornFrom == g.next {
 		t.Errorf("%d messages were lost without a problem", lost)
 	}
 	testutil.Must(t, s.Close())

@@ -58,7 +58,7 @@ func (l *logRepair) standIn(base int64) *segment {
 
 // link fills the gaps in the list, and makes each segment refer to its predecessor.
 func (l *logRepair) link(v *viewRepair) {
-	if len(l.list) == 0 && (v.state.next > 0 || v.damage != nil) || len(l.list) > 0 && v.isExact && v.first < l.list[0].base {
+	if (len(l.list) == 0 && (v.state.next > 0 || v.damage != nil)) || (len(l.list) > 0 && v.isExact && v.first < l.list[0].base) {
 		l.list = slices.Insert(l.list, 0, l.standIn(v.first))
 	}
 	for i := 1; i < len(l.list); i++ {
@@ -75,17 +75,20 @@ func (l *logRepair) link(v *viewRepair) {
 // verify maps all segments, and adds their damage to the report.
 func (l *logRepair) verify(v *viewRepair) (err error) {
 	s := l.s
-	if l.link(v); len(l.list) == 0 {
+	l.link(v)
+	if len(l.list) == 0 {
 		return nil
 	}
-	if s.salt, err = l.findSalt(v); err != nil {
+	s.salt, err = l.findSalt(v)
+	if err != nil {
 		return err
 	}
 	p := s.newProgress("verify the log", l.list.bytes())
 	for i, seg := range l.list {
 		seg.salt = s.salt
 		m, err := mapSegment(s.opts.FS, seg, l.list.end(i, unknownEnd))
-		if err = cmp.Or(err, p.add(seg.size.Load())); err != nil {
+		err = cmp.Or(err, p.add(seg.size.Load()))
+		if err != nil {
 			return err
 		}
 		seg.created = cmp.Or(seg.created, m.firstTime)
@@ -113,7 +116,8 @@ func (l *logRepair) verify(v *viewRepair) (err error) {
 
 // findEnd decides where the last segment ends, and removes the holes from m that are torn writes.
 func (l *logRepair) findEnd(last *segment, m *segmentMap, durable int64) {
-	if durable = max(durable, m.watermark); l.headless[last] {
+	durable = max(durable, m.watermark)
+	if l.headless[last] {
 		// The header was synced, so whatever destroyed it is no torn write.
 		durable = max(durable, last.base+1)
 	}
@@ -123,7 +127,8 @@ func (l *logRepair) findEnd(last *segment, m *segmentMap, durable int64) {
 	if n > 0 {
 		l.tail.synced = max(l.tail.synced, m.holes[n-1].to.pos)
 	}
-	if l.lostEnd = h.from.offset < durable; l.lostEnd {
+	l.lostEnd = h.from.offset < durable
+	if l.lostEnd {
 		h.to.offset, l.tail.offset, l.tail.synced = durable, durable, h.from.pos
 		n++
 	}
@@ -226,10 +231,11 @@ func searchSalt(file *kv.Window, base int64) (salt uint32, found bool) {
 	budget := 16 * file.Size // keeps payloads that resemble headers from taking quadratic time
 	for pos := int64(segmentHeader); pos+recordHeader <= file.Size && budget > 0; pos++ {
 		b := file.At(pos, recordHeader)
-		if h.decode(b); h.offset < base || h.offset-base > math.MaxUint32 || h.kind == 0 || h.kind > kindRetainedExpired {
+		h.decode(b)
+		if h.offset < base || h.offset-base > math.MaxUint32 || h.kind == 0 || h.kind > kindRetainedExpired {
 			continue
 		}
-		if candidate := saltOf(b); found && candidate == salt || bodyVerifies(file, pos, &h, candidate) {
+		if candidate := saltOf(b); (found && candidate == salt) || bodyVerifies(file, pos, &h, candidate) {
 			salt, found, pos = candidate, true, pos+h.size()-1
 		} else if pos+h.size() <= file.Size {
 			budget -= h.size()

@@ -61,7 +61,8 @@ func (s *Store) withNewView(f func(*pebble.DB, *kv.OpenOptions) error) error {
 	if err != nil {
 		return err
 	}
-	if err = f(db, o); err == nil {
+	err = f(db, o)
+	if err == nil {
 		err = db.Flush()
 	}
 	err = errors.Join(err, db.Close())
@@ -125,7 +126,8 @@ func (s *Store) installSalvagedView() error {
 	}
 	_, err := fsys.Stat(s.path(ViewDir))
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = s.withNewView(s.moveKept); err == nil {
+		err = s.withNewView(s.moveKept)
+		if err == nil {
 			err = s.renameEntry(newViewDir, ViewDir)
 		}
 	}

@@ -168,7 +168,8 @@ func TestDamageWhileRunning(t *testing.T) {
 		after := disk.Restart()
 		s = g.mustOpen(t, after, local.RepairNever)
 		g.check(t, s, after, h)
-		if testutil.Must(t, after.RemoveAll("data/damaged")); s.DamageProblems() != nil {
+		testutil.Must(t, after.RemoveAll("data/damaged"))
+		if s.DamageProblems() != nil {
 			t.Error("the problem outlasts its report")
 		}
 	})
@@ -212,11 +213,13 @@ func TestDamageWhileRunning(t *testing.T) {
 		testutil.Must(t, disk.Remove(log[1]))
 		h := harm{records: g.harmTo(disk).records, tornFrom: g.next}
 		skipped.Add(int64(2 * time.Hour))
-		if time.Sleep(5 * time.Minute); s.Err() != nil || contentOf(disk, log[0]) != nil || s.Stats().Dropped < 2 {
+		time.Sleep(5 * time.Minute)
+		if s.Err() != nil || contentOf(disk, log[0]) != nil || s.Stats().Dropped < 2 {
 			t.Fatalf("retention is stuck: %v", s.Err())
 		}
 		g.check(t, s, disk, h)
-		if skipped.Add(int64(8 * 24 * time.Hour)); s.DamageProblems() != nil {
+		skipped.Add(int64(8 * 24 * time.Hour))
+		if s.DamageProblems() != nil {
 			t.Error("the problem does not end")
 		}
 	})
@@ -324,7 +327,8 @@ func TestAfterARepair(t *testing.T) {
 	report := contentOf(disk, "data/damaged/report.json")
 	s := g.mustOpen(t, disk, local.RepairNow)
 	want, _ := readThrough(t, s, 0)
-	if testutil.Must(t, s.Close()); !bytes.Equal(report, contentOf(disk, "data/damaged/report.json")) {
+	testutil.Must(t, s.Close())
+	if !bytes.Equal(report, contentOf(disk, "data/damaged/report.json")) {
 		t.Error("the second repair changed the report")
 	}
 	snap, err := local.SnapshotOfStopped(disk, "data")

@@ -41,14 +41,17 @@ type viewRepair struct {
 func (v *viewRepair) inspect(list segments) (err error) {
 	s, dir := v.s, v.s.path(ViewDir)
 	var extent *sessionView
-	if extent, v.damage, err = s.inspectView(dir, list, v.readIntact); err != nil {
+	extent, v.damage, err = s.inspectView(dir, list, v.readIntact)
+	if err != nil {
 		return err
 	}
 	// What looks like a missing segment can also be a manifest that has lost its last entries.
-	if v.isExact = v.damage == nil && (len(list) == 0 || extent.first >= list[0].base); v.isExact {
+	v.isExact = v.damage == nil && (len(list) == 0 || extent.first >= list[0].base)
+	if v.isExact {
 		return nil
 	}
-	if v.remains, err = kv.ReadRemains(s.opts.FS, dir, keyKept, s.newProgress("verify the view", s.tableBytes(dir)).add); err != nil {
+	v.remains, err = kv.ReadRemains(s.opts.FS, dir, keyKept, s.newProgress("verify the view", s.tableBytes(dir)).add)
+	if err != nil {
 		return err
 	}
 	for _, t := range v.remains.Tables {
@@ -62,7 +65,7 @@ func (v *viewRepair) inspect(list segments) (err error) {
 	}))
 	v.retained = 0
 	err = v.remains.Each(v.readKey)
-	if !v.remains.Listed && (v.retained < v.state.retained || len(list) > 0 && v.state.next < list[0].base) && len(v.gaps) == 0 {
+	if !v.remains.Listed && (v.retained < v.state.retained || (len(list) > 0 && v.state.next < list[0].base)) && len(v.gaps) == 0 {
 		v.gaps = []kv.Gap{{Last: []byte{0xFF}}} // a table has left no trace
 	}
 	v.isExact = v.remains.Listed && len(v.gaps) == 0 && (len(list) == 0 || v.state.next >= list[0].base)
@@ -92,7 +95,8 @@ func (v *viewRepair) readKey(key, value []byte) error {
 	case keyClock:
 		v.clockAhead = d.Int()
 	case keyRetained, keyKept:
-		if v.retained++; v.sample == nil && len(value) >= recordHeader {
+		v.retained++
+		if v.sample == nil && len(value) >= recordHeader {
 			v.sample = bytes.Clone(value[:recordHeader])
 		}
 	}
@@ -127,7 +131,8 @@ func (v *viewRepair) plan(list segments) {
 	if list.isComplete() && list.nextHole(0) == nil {
 		v.remains = nil // recovery rebuilds it without any loss
 	}
-	if v.replayFrom = v.state.next; v.remains == nil {
+	v.replayFrom = v.state.next
+	if v.remains == nil {
 		return
 	}
 	if !v.isExact {

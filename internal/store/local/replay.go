@@ -70,7 +70,8 @@ func (r *replayer) apply(h *header, body []byte) error {
 func (r *replayer) commit(next int64) error {
 	v := r.s.view
 	err := r.t.commit(max(next, v.state.next), v.state.durable)
-	if r.t.Close(); err == nil && r.repair != nil {
+	r.t.Close()
+	if err == nil && r.repair != nil {
 		err = r.progress.add(r.bytes)
 	}
 	r.t, r.records, r.bytes = v.txn(), 0, 0
@@ -88,7 +89,8 @@ func (r *replayer) examine(seg *segment, _ *segmentMap, _ error) error {
 	if h := m.nextHole(s.view.state.next); h != nil {
 		return needsRepair(h.describe(seg, "the record is damaged or missing, and the view needs it"))
 	}
-	if s.setMap(seg, m); s.noteHoles(seg, m) {
+	s.setMap(seg, m)
+	if s.noteHoles(seg, m) {
 		s.publishDamage()
 	}
 	return nil

@@ -88,7 +88,8 @@ func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes
 		if !h.bodyOK(value[recordHeader:], s.salt) {
 			return false, errStored
 		}
-		if *rec = p.rec; rec.QoS == 0 {
+		*rec = p.rec
+		if rec.QoS == 0 {
 			rec.Offset = -1 // QoS 0 messages are delivered without an offset
 		}
 		return true, nil
@@ -171,7 +172,8 @@ func (s *Store) expiredRetained(from string) (expired []store.Record, next strin
 	}
 	now, n := s.now(), 0
 	err = kv.Scan(it, func(key, value []byte) error {
-		if n++; n > sweepLimit {
+		n++
+		if n > sweepLimit {
 			next = string(key[1:])
 			return kv.Stop
 		}

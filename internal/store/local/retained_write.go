@@ -32,7 +32,8 @@ type retainedChange struct {
 
 func (c *retainedChanges) reset() {
 	clear(c.list)
-	if c.list, c.data = c.list[:0], c.data[:0]; cap(c.data) > 4*slabSize {
+	c.list, c.data = c.list[:0], c.data[:0]
+	if cap(c.data) > 4*slabSize {
 		*c = retainedChanges{}
 	}
 }
@@ -45,7 +46,8 @@ func (c *retainedChanges) add(name string, offset, only int64, size int) (value 
 	start := len(c.data)
 	c.data = append(retaindb.AppendTopicKey(c.data, keyRetained, name), name...)
 	middle, end := len(c.data)-len(name), len(c.data)
-	if c.data = c.data[:end+size]; size > 0 {
+	c.data = c.data[:end+size]
+	if size > 0 {
 		value = c.data[end:]
 	}
 	c.list = append(c.list, retainedChange{c.data[start:middle], value, unsafeString(c.data[middle:end]), offset, only})
@@ -122,7 +124,8 @@ func (t *txn) writeTopic(it *pebble.Iterator, changes []retainedChange) error {
 	b := t.writeOnly()
 	if old.offset >= 0 {
 		t.state.retained, t.state.retainedBytes = t.state.retained-1, t.state.retainedBytes-old.size()
-		if err = b.Delete(view.NumberKey(keyRetainedAt, old.offset, ""), nil); last.value == nil {
+		err = b.Delete(view.NumberKey(keyRetainedAt, old.offset, ""), nil)
+		if last.value == nil {
 			err = errors.Join(err, b.Delete(last.key, nil))
 		}
 	}

@@ -30,7 +30,8 @@ func TestRetainedChangesInOneBatch(t *testing.T) {
 		messages := make([]store.Message, 2+rng.IntN(10))
 		for i := range messages {
 			name, payload := names[rng.IntN(len(names))], ""
-			if delete(want, name); rng.IntN(3) > 0 {
+			delete(want, name)
+			if rng.IntN(3) > 0 {
 				payload = fmt.Sprint(round, i)
 				want[name] = payload
 			}

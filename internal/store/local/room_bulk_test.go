@@ -82,7 +82,8 @@ func TestUnneededMessagesAreDeletedToFreeSpace(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if s, err = local.Open(opts); err != nil {
+	s, err = local.Open(opts)
+	if err != nil {
 		t.Fatal(err)
 	}
 	check()
@@ -229,7 +230,8 @@ func TestCrashWhileKeepingPendingMessages(t *testing.T) {
 			fs = fs.Restart()
 			opts.FS = fs
 		}
-		if s, err = local.Open(opts); err != nil {
+		s, err = local.Open(opts)
+		if err != nil {
 			t.Fatalf("operation %d: %v", n, err)
 		}
 		check := func() {
@@ -273,7 +275,8 @@ func TestSpaceOfKeptMessagesIsReclaimed(t *testing.T) {
 		if i%3 == 0 {
 			name = "full"
 		}
-		if _, err = publish(s, &store.Message{Topic: name, QoS: 1, Payload: payload}); err != nil {
+		_, err = publish(s, &store.Message{Topic: name, QoS: 1, Payload: payload})
+		if err != nil {
 			break
 		}
 		if name == "full" {

@@ -89,7 +89,8 @@ func (r *scanner) explain(err error) error {
 		return err
 	}
 	seg := r.segs[r.seg]
-	if r.close(); seg.lostAt(r.offset) == nil {
+	r.close()
+	if seg.lostAt(r.offset) == nil {
 		if err := r.examiner.examine(seg, r.damage, err); err != nil {
 			return err
 		}
@@ -116,7 +117,8 @@ func (r *scanner) seek(offset, nearOffset, near int64) error {
 			return err
 		}
 	}
-	if r.damage = r.segs[i].damage.Load(); r.damage != nil {
+	r.damage = r.segs[i].damage.Load()
+	if r.damage != nil {
 		at := r.damage.nearest(offset)
 		nearOffset, near = at.offset, at.pos
 	}
@@ -139,7 +141,8 @@ func (r *scanner) seek(offset, nearOffset, near int64) error {
 
 // next returns the next record, or io.EOF at the end. body is valid until the next call.
 func (r *scanner) next() (h header, body []byte, err error) {
-	if h, err = r.peek(); err == nil {
+	h, err = r.peek()
+	if err == nil {
 		body, err = r.body(&h)
 	}
 	return h, body, err
@@ -148,7 +151,7 @@ func (r *scanner) next() (h header, body []byte, err error) {
 // peek returns the header of the next record, or io.EOF at the end.
 func (r *scanner) peek() (h header, err error) {
 	for r.file == nil || r.offset >= min(r.segs.end(r.seg, r.end), r.end) {
-		if r.file != nil && r.seg+1 == len(r.segs) || r.offset >= r.end {
+		if (r.file != nil && r.seg+1 == len(r.segs)) || r.offset >= r.end {
 			return h, io.EOF
 		}
 		if err := r.open(r.seg + 1); err != nil {

@@ -107,7 +107,8 @@ func (s *segment) parseHeader(b []byte) error {
 	if string(b[:8]) != segmentMagic {
 		return errSegmentHeader
 	}
-	if s.version = le.Uint32(b[8:]); s.version < oldestSegmentVersion || s.version > segmentVersion {
+	s.version = le.Uint32(b[8:])
+	if s.version < oldestSegmentVersion || s.version > segmentVersion {
 		return fmt.Errorf("unsupported format version %d (this program reads versions %d to %d); use the release that wrote it",
 			s.version, oldestSegmentVersion, segmentVersion)
 	}
@@ -129,8 +130,10 @@ func createSegment(fs vfs.FS, dir string, s *segment) (vfs.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open segment %s: %w", s.path, err)
 	}
-	if _, err = f.WriteAt(s.appendHeader(nil), 0); err == nil {
-		if err = f.Sync(); err == nil {
+	_, err = f.WriteAt(s.appendHeader(nil), 0)
+	if err == nil {
+		err = f.Sync()
+		if err == nil {
 			err = kv.SyncDir(fs, dir)
 		}
 	}

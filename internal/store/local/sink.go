@@ -65,14 +65,16 @@ func (s *Store) deliverBatch(b *batch) {
 			held = d.flushWithHeld(*sink, held, offset)
 		}
 		rec := b.items[i].rec
-		if h.decode(rec); h.kind != kindMessage {
+		h.decode(rec)
+		if h.kind != kindMessage {
 			continue
 		}
 		body := rec[recordHeader:]
 		if len(rec) <= maxSlabRecord && (h.flags&flagQoS == 2 || !s.lends(len(body))) {
 			body = d.copy(body)
 		}
-		if d.records = appendOwnMessage(d.records, &h, body); len(d.records) == sinkRecords {
+		d.records = appendOwnMessage(d.records, &h, body)
+		if len(d.records) == sinkRecords {
 			d.flush(*sink)
 		}
 	}
@@ -84,7 +86,8 @@ func (s *Store) deliverBatch(b *batch) {
 func (d *sinkBuffer) flushWithHeld(sink func([]store.Record), held []heldMessage, end int64) []heldMessage {
 	d.flush(sink)
 	for ; len(held) > 0 && held[0].end <= end; held = held[1:] {
-		if d.records = append(d.records, held[0].rec); len(d.records) == sinkRecords {
+		d.records = append(d.records, held[0].rec)
+		if len(d.records) == sinkRecords {
 			d.flush(sink)
 		}
 	}

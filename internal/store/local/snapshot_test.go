@@ -112,7 +112,8 @@ func TestSnapshotErrorsAreHarmless(t *testing.T) {
 	for at, failed := int64(1), true; failed; at++ {
 		disk.Set(crashfs.Fault{At: at, Err: syscall.ENOSPC, Only: func(name string) bool { return strings.Contains(name, "snapshot") }})
 		snap, err := s.Snapshot()
-		if failed = disk.Clear(); !failed {
+		failed = disk.Clear()
+		if !failed {
 			testutil.Must(t, err)
 			if n := openCopy(t, snap).CountSessions(); n != 1 {
 				t.Errorf("the copy has %d sessions", n)

@@ -245,7 +245,8 @@ func TestDeliveriesContinueWhileProgressIsAwaited(t *testing.T) {
 		d.pass(time.Second)
 		done := make(result, 1)
 		go d.Change(&store.Change{Kind: store.Send2, Client: "online", Inflight: []store.Inflight{{PacketID: 1, QoS: 2}}}, done, 0)
-		if synctest.Wait(); len(done) == 0 {
+		synctest.Wait()
+		if len(done) == 0 {
 			d.Error("the start of a QoS 2 delivery is waiting")
 		}
 		testutil.Must(d.T, <-done)

@@ -138,7 +138,8 @@ func (v *survey) connectedReaders(events *store.Events) map[store.Backlog]*holde
 // subscribe makes the messages that match the filters pending for h, starting at an offset. wants
 // may be nil.
 func (v *survey) subscribe(h *holder, from int64, wants func(*store.Record) bool, filters ...string) {
-	if v.lowest = min(v.lowest, from); from >= v.end {
+	v.lowest = min(v.lowest, from)
+	if from >= v.end {
 		return
 	}
 	for _, filter := range filters {
@@ -152,7 +153,8 @@ func (v *survey) describeSession(h *holder, sess *store.Session, events *store.E
 	cursor := offsetIn(sess.Cursor, 0)
 	h.connected, h.started = h.connected || sess.Connected, offsetIn(sess.ValidSent2(), -1)
 	if at := sess.RemovedAt(); at != 0 {
-		if v.removed = append(v.removed, h); v.omitsRemoved {
+		v.removed = append(v.removed, h)
+		if v.omitsRemoved {
 			h.until = at
 		}
 	}
@@ -201,7 +203,8 @@ func (v *survey) add(h *holder, events *store.Events) error {
 			v.lowest = min(v.lowest, at.Offset)
 		}
 	}
-	if v.set.add(h); v.set.size <= maxPendingSetSize {
+	v.set.add(h)
+	if v.set.size <= maxPendingSetSize {
 		return nil
 	}
 	return v.scan()
@@ -210,7 +213,8 @@ func (v *survey) add(h *holder, events *store.Events) error {
 // scan marks the messages of the readers that have been added since the last scan.
 func (v *survey) scan() error {
 	set := v.set
-	if v.set = newPendingSet(v.end); set.size == 0 {
+	v.set = newPendingSet(v.end)
+	if set.size == 0 {
 		return nil
 	}
 	for _, l := range slices.Concat(v.kept, v.segments) {
@@ -226,7 +230,8 @@ func (v *survey) scan() error {
 		}
 	}
 	for _, h := range set.finish() {
-		if v.largest.add(h.Backlog); v.each != nil {
+		v.largest.add(h.Backlog)
+		if v.each != nil {
 			v.each(h.Backlog)
 		}
 		if h.connected {

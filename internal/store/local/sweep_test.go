@@ -48,7 +48,7 @@ func TestSweepRetained(t *testing.T) {
 		advance(2 * time.Hour)
 		before := s.tail.Load()
 		next := s.sweepRetained("")
-		if n := s.tail.Load() - before; leave && (n != 0 || next != "") || !leave && (n != sweepLimit || next == "") {
+		if n := s.tail.Load() - before; (leave && (n != 0 || next != "")) || (!leave && (n != sweepLimit || next == "")) {
 			t.Errorf("leave %v: %d records were written, next is %q", leave, n, next)
 		}
 	}
@@ -69,7 +69,8 @@ func BenchmarkRetained(b *testing.B) {
 					if err != nil {
 						b.Fatal(err)
 					}
-					if found += len(recs); next == "" {
+					found += len(recs)
+					if next == "" {
 						break
 					}
 					after = next

@@ -61,7 +61,8 @@ type piece struct {
 func (p *piece) records(h *header, from, to int64) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for b := p.data; len(b) > 0; b = b[h.size():] {
-			if h.decode(b); h.offset >= to || h.offset >= from && !yield(b[:h.size()]) {
+			h.decode(b)
+			if h.offset >= to || (h.offset >= from && !yield(b[:h.size()])) {
 				return
 			}
 		}
@@ -110,7 +111,8 @@ func (c *tailCache) evictLocked(now time.Time) {
 		// Slabs are filled in order, so the first piece of one slab proves that the previous slab
 		// has none left.
 		if s := c.oldest; p.slab != nil && p.slab != s {
-			if c.oldest = p.slab; s != nil && !s.shared && (!c.lent || p.first <= c.lentAt) {
+			c.oldest = p.slab
+			if s != nil && !s.shared && (!c.lent || p.first <= c.lentAt) {
 				s.data = s.data[:0]
 				cacheSlabs.Put(s)
 			}
@@ -178,7 +180,8 @@ func (c *tailCache) get(offset int64) (rec store.Record, found bool) {
 	var h header
 	for _, p := range c.share(make([]piece, 0, 1), offset, offset+1) {
 		for encoded := range p.records(&h, offset, offset+1) {
-			if found = h.kind == kindMessage; found {
+			found = h.kind == kindMessage
+			if found {
 				decodeMessage(&rec, &h, encoded[recordHeader:])
 			}
 		}

@@ -42,7 +42,8 @@ func TestTailCacheKeepsWhatItGaveOut(t *testing.T) {
 			f.write(rec, &m, 0)
 			b.add(rec, nil, 0)
 		}
-		if c.add(b); c.bytes > c.limit || !c.has(b.first) {
+		c.add(b)
+		if c.bytes > c.limit || !c.has(b.first) {
 			t.Fatalf("the cache has %d bytes, and the newest batch: %v", c.bytes, c.has(b.first))
 		}
 		switch from := next - 1 - rng.Int64N(60); rng.IntN(40) {

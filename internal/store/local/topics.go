@@ -62,10 +62,12 @@ func (s *Store) openIndexes() (err error) {
 	if o.MaxBytes < 0 {
 		return o.FS.RemoveAll(o.Dir)
 	}
-	if x.log, err = index.Open(o); err != nil {
+	x.log, err = index.Open(o)
+	if err != nil {
 		return err
 	}
-	if x.kept, err = index.Open(kept); err != nil {
+	x.kept, err = index.Open(kept)
+	if err != nil {
 		return err
 	}
 	s.trimIndexes()

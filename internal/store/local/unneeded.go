@@ -20,7 +20,8 @@ import (
 // nothing, it returns a survey of the whole store.
 func (r *reclaimer) deleteUnneeded(need int64, e space.Effort) (freed bool, found *survey, err error) {
 	if !time.Now().Before(r.nextPrune) {
-		if freed, err = r.pruneKept(e); freed || err != nil {
+		freed, err = r.pruneKept(e)
+		if freed || err != nil {
 			return freed, nil, err
 		}
 	}
@@ -31,10 +32,11 @@ func (r *reclaimer) deleteUnneeded(need int64, e space.Effort) (freed bool, foun
 		if whole && e != space.InAdvance && r.log.sealLastSegment() {
 			segs = r.log.droppable()
 		}
-		if found, err = r.surveySegments(segs, whole); err != nil {
+		found, err = r.surveySegments(segs, whole)
+		if err != nil {
 			return false, nil, err
 		}
-		if n, gain := r.pick(found.segments, need, e); gain >= need || whole && n > 0 {
+		if n, gain := r.pick(found.segments, need, e); gain >= need || (whole && n > 0) {
 			return true, nil, r.dropSegments(found, n)
 		}
 		if whole {
@@ -47,7 +49,8 @@ func (r *reclaimer) deleteUnneeded(need int64, e space.Effort) (freed bool, foun
 // covering returns the shortest prefix of l that has at least the given size, or all of l.
 func (l segments) covering(size int64) segments {
 	for i, seg := range l {
-		if size -= seg.size.Load(); size <= 0 {
+		size -= seg.size.Load()
+		if size <= 0 {
 			return l[:i+1]
 		}
 	}
@@ -132,7 +135,8 @@ func (r *reclaimer) surveySegments(segs segments, withKept bool) (*survey, error
 func (r *reclaimer) surveyWith(found *survey, segs segments, withKept bool) (_ *survey, err error) {
 	found.end, found.largest = r.kept.Load().first, ranking{limit: namedHolders}
 	if withKept {
-		if found.kept, err = r.kept.lists(); err != nil {
+		found.kept, err = r.kept.lists()
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -90,7 +90,8 @@ func openView(s *Store) (*sessionView, error) {
 		return nil, err
 	}
 	v.db = db
-	if err = errors.Join(v.readExtent(db), v.tally.Load(db)); err != nil {
+	err = errors.Join(v.readExtent(db), v.tally.Load(db))
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read the view in %s: %w", dir, err), db.Close())
 	}
 	v.publish()

@@ -85,7 +85,8 @@ func (s *Store) hasWill(client string, id uint64) (exists bool, err error) {
 		if err != nil {
 			return err
 		}
-		if exists = sess != nil && sess.Will != nil && sess.Will.ID == id; exists {
+		exists = sess != nil && sess.Will != nil && sess.Will.ID == id
+		if exists {
 			return nil
 		}
 		value, err := kv.Get(s.view.db, detachedWillKey(client, id))
@@ -99,7 +100,8 @@ func (s *Store) hasWill(client string, id uint64) (exists bool, err error) {
 func (s *Store) PendingWills(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
 	err = s.withView(func() error {
 		if from == "" {
-			if list, err = s.willsOfSessions(now, max); err != nil {
+			list, err = s.willsOfSessions(now, max)
+			if err != nil {
 				return err
 			}
 			from = string([]byte{keyDetachedWill})
@@ -152,7 +154,7 @@ func (t *txn) deleteWill(client string, number uint16) error {
 		return err
 	}
 	// Older versions wrote the number 0. They never detached a will from its session.
-	if number == 0 || w != nil && willNumber(w.ID) == number {
+	if number == 0 || (w != nil && willNumber(w.ID) == number) {
 		return t.WillDone(client)
 	}
 	var ended []byte

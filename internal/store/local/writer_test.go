@@ -43,7 +43,8 @@ func TestWritesOfOneBatch(t *testing.T) {
 		for _, it := range b.items {
 			want = append(want, it.rec...)
 		}
-		if want = append(want, zeroBlock[:k.zeros]...); !bytes.Equal(f.data, want) || len(f.sizes) != k.writes+min(k.zeros, 1) {
+		want = append(want, zeroBlock[:k.zeros]...)
+		if !bytes.Equal(f.data, want) || len(f.sizes) != k.writes+min(k.zeros, 1) {
 			t.Errorf("%+v: the writes had the sizes %v, or the wrong content", k, f.sizes)
 		}
 	}

@@ -22,7 +22,7 @@ const (
 // time, both in Unix milliseconds. keep is the maximum lifetime of a retained message in
 // milliseconds, or 0 for no limit.
 func HasExpired(rec *store.Record, published, now, keep int64) bool {
-	return rec.Expires != 0 && now > rec.Expires || keep > 0 && now-published > keep
+	return (rec.Expires != 0 && now > rec.Expires) || (keep > 0 && now-published > keep)
 }
 
 // DecodeRetained decodes a retained message into rec, which may alias value. It returns false for a

@@ -24,7 +24,8 @@ func TestCountersMatchEntries(t *testing.T) {
 		if rng.IntN(5) == 0 {
 			rec = rewritten(rec)
 		}
-		if w.append(rec); rng.IntN(3) == 0 && len(w.log) > 1 { // append a duplicate
+		w.append(rec)
+		if rng.IntN(3) == 0 && len(w.log) > 1 { // append a duplicate
 			w.append(w.log[len(w.log)-1-rng.IntN(2)].Data)
 		}
 		w.read(v)
@@ -43,7 +44,8 @@ func TestCountersMatchEntries(t *testing.T) {
 	}
 	n := 0
 	check(t, kv.Range(v.db, []byte{keyPosition}, []byte{keyPosition + 1}, func(key, value []byte) error {
-		if n++; positions[string(key)] != string(value) {
+		n++
+		if positions[string(key)] != string(value) {
 			t.Errorf("the index wrongly lists %q at position %x", value, key[1:])
 		}
 		return nil

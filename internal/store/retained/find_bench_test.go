@@ -42,7 +42,8 @@ func fill(b *testing.B, v *View, round int64) {
 		rec := AppendRecord(nil, m, 1)
 		SetPosition(rec, store.Position{Queue: 1, Offset: round*benchMessages + i})
 		q := v.QueueOf(m.Topic)
-		if waits[q] = append(waits[q], view.Entry{Offset: round*benchMessages + i, Time: 1, Data: rec}); len(waits[q]) == 100 {
+		waits[q] = append(waits[q], view.Entry{Offset: round*benchMessages + i, Time: 1, Data: rec})
+		if len(waits[q]) == 100 {
 			read(q)
 		}
 	}

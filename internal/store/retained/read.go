@@ -224,7 +224,8 @@ func (t *txn) purgeTombstones(before int64) error {
 	var names []string
 	err := kv.Range(t.v.db, []byte{keyTombstoneTime}, tombstoneTimeKey(before, ""), func(key, _ []byte) error {
 		_, name := view.SplitNumber(key)
-		if names = append(names, string(name)); len(names) == maxPurge {
+		names = append(names, string(name))
+		if len(names) == maxPurge {
 			return kv.Stop
 		}
 		return nil
@@ -237,7 +238,8 @@ func (t *txn) purgeTombstones(before int64) error {
 			continue
 		}
 		var e *entry
-		if e, err = t.get(name); err == nil && e != nil && e.kind() == keyTombstone && e.stored < before && e.offset != lost {
+		e, err = t.get(name)
+		if err == nil && e != nil && e.kind() == keyTombstone && e.stored < before && e.offset != lost {
 			err = t.drop(e)
 		}
 	}
@@ -394,7 +396,8 @@ const (
 func scanEntries(r pebble.Reader, from []byte, kind byte, limit int, want func(e *entry) bool) (batch []*entry, next []byte, err error) {
 	steps, size := 0, 0
 	err = kv.Range(r, from, []byte{kind + 1}, func(key, value []byte) error {
-		if steps++; steps > limit || len(batch) == maxScanEntries || size >= maxScanBytes {
+		steps++
+		if steps > limit || len(batch) == maxScanEntries || size >= maxScanBytes {
 			next = bytes.Clone(key)
 			return kv.Stop
 		}

@@ -74,7 +74,8 @@ func (s *sim) truncate() {
 	for to < l.end() && (to < l.first || l.entries[to-l.first].Time < s.now.Add(-10*time.Second).UnixMilli()) {
 		to++
 	}
-	if s.sync(q, to); l.synced >= l.end() {
+	s.sync(q, to)
+	if l.synced >= l.end() {
 		return
 	}
 	cut := l.synced + s.rng.Int64N(l.end()-l.synced)
@@ -209,8 +210,8 @@ func (s *sim) checkAgreement(nodes []*simNode) {
 	for i := range simTopics {
 		known := &s.known[i]
 		at, exists := simOffset(payloads[simTopic(i)])
-		ok := !exists && (known.payload == "" || s.ended[i] > known.offset) || exists && at >= known.offset &&
-			at <= s.seen[i] && (at > known.offset || known.payload != "")
+		ok := (!exists && (known.payload == "" || s.ended[i] > known.offset)) || (exists && at >= known.offset &&
+			at <= s.seen[i] && (at > known.offset || known.payload != ""))
 		if !ok {
 			s.failf("%s retains message %d; last durable message %+v, last stored %d, last deletion %d",
 				simTopic(i), at, *known, s.seen[i], s.ended[i])

@@ -88,8 +88,9 @@ func newSim(t *testing.T, seed uint64) *sim {
 
 func (s *sim) note(format string, args ...any) {
 	const maxSteps = 60
-	if s.steps = append(s.steps, fmt.Sprintf("%8.1fs ",
-		s.now.Sub(time.UnixMilli(1_700_000_000_000)).Seconds())+fmt.Sprintf(format, args...)); len(s.steps) > maxSteps {
+	s.steps = append(s.steps, fmt.Sprintf("%8.1fs ",
+		s.now.Sub(time.UnixMilli(1_700_000_000_000)).Seconds())+fmt.Sprintf(format, args...))
+	if len(s.steps) > maxSteps {
 		s.steps = s.steps[1:]
 	}
 }
@@ -193,7 +194,8 @@ func (s *sim) read(n *simNode, q, limit int) bool {
 		next, _ = n.v.Next(q)
 	}
 	entries := l.entries[next-l.first:]
-	if entries = entries[:min(limit, len(entries))]; len(entries) > 0 {
+	entries = entries[:min(limit, len(entries))]
+	if len(entries) > 0 {
 		to := next + int64(len(entries))
 		s.check(n.v.Read(q, entries, to, binary.BigEndian.AppendUint64(nil, uint64(l.seqs[to-1-l.first]))))
 		next = to
@@ -237,7 +239,8 @@ func (s *sim) renew(n *simNode, before time.Time) {
 		for _, rec := range recs {
 			n.net = append(n.net, simPacket{rec.Data, s.now})
 		}
-		if after = next; next == "" {
+		after = next
+		if next == "" {
 			return
 		}
 	}

@@ -95,7 +95,8 @@ func listRetained(t *testing.T, v *View) string {
 		for _, r := range recs {
 			all = append(all, r.Topic+"="+string(r.Payload))
 		}
-		if after = next; next == "" {
+		after = next
+		if next == "" {
 			return strings.Join(all, " ")
 		}
 	}
@@ -175,7 +176,8 @@ func TestAllNodesAgree(t *testing.T) {
 		for at := 0; at < len(w.log); {
 			end := min(at+1+rng.IntN(20), len(w.log))
 			check(t, parts.Read(0, w.log[at:end], int64(end), nil))
-			if at = end; rng.IntN(5) == 0 {
+			at = end
+			if rng.IntN(5) == 0 {
 				check(t, parts.Close())
 				parts = w.node(Options{FS: fs})
 			}
@@ -236,7 +238,8 @@ func (w *world) renew(v *View, chosen bool, dropped int64) [][]byte {
 		for _, rec := range recs {
 			all = append(all, rec.Data)
 		}
-		if after = next; next == "" {
+		after = next
+		if next == "" {
 			return all
 		}
 	}
@@ -345,7 +348,7 @@ func TestQuota(t *testing.T) {
 		ok      bool
 	}{"a/1": {"y", true}, "a/3": {"y", false}, "a/4": {"", true}, "b/1": {"y", true}, "c": {strings.Repeat("x", 400), false}} {
 		err := v.CheckQuota(&store.Message{Topic: topic, Payload: []byte(c.payload)})
-		if (err == nil) != c.ok || err != nil && !errors.Is(err, store.ErrQuota) {
+		if (err == nil) != c.ok || (err != nil && !errors.Is(err, store.ErrQuota)) {
 			t.Errorf("%s: %v", topic, err)
 		}
 	}

@@ -89,7 +89,8 @@ func (bs *barriers) add(topic string, b *barrier) (isFirst bool) {
 func (bs *barriers) take(topic string) (round []*barrier, topics int) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	if round, bs.waiting[topic] = bs.waiting[topic], nil; len(round) == 0 {
+	round, bs.waiting[topic] = bs.waiting[topic], nil
+	if len(round) == 0 {
 		delete(bs.waiting, topic)
 	}
 	return round, len(bs.waiting)

@@ -31,11 +31,13 @@ func TestAfterDelivery(t *testing.T) {
 		for n := 1; n <= 5; n++ {
 			writer.publish("t/a", "x", done, uint64(n))
 			done.WaitAppended(n)
-			if testutil.Eventually(t, "AfterDelivery succeeds", succeeds); delivered.Load() != int64(n) {
+			testutil.Eventually(t, "AfterDelivery succeeds", succeeds)
+			if delivered.Load() != int64(n) {
 				t.Fatalf("the sink has %d of %d messages", delivered.Load(), n)
 			}
 		}
-		if testkit.StopBroker(t, reader.client, f.Brokers[0]); succeeds() {
+		testkit.StopBroker(t, reader.client, f.Brokers[0])
+		if succeeds() {
 			t.Error("AfterDelivery succeeded without the broker")
 		}
 		f.Brokers[0].Server.Restart()

@@ -45,7 +45,8 @@ func (s *Store) notesLost(q *cluster.Queue) {
 
 func (s *Store) shareBansPeriodically() {
 	for s.opts.Bans != nil {
-		if cluster.Pause(s.ctx, banInterval); s.ctx.Err() != nil {
+		cluster.Pause(s.ctx, banInterval)
+		if s.ctx.Err() != nil {
 			return
 		}
 		if err := s.ShareBans(s.ctx); err != nil && s.ctx.Err() == nil {

@@ -148,14 +148,16 @@ func TestPromotionStrandsNoMessage(t *testing.T) {
 				s := startStore(t, f, Options{})
 				var q *cluster.Queue
 				for i := 0; q == nil || q.Name != (cluster.QueueName{Topic: "t", Broker: b.Name, ID: 3}); i++ {
-					if q = s.queue(t, fmt.Sprint("t/", i)).Queue; !c.deleted {
+					q = s.queue(t, fmt.Sprint("t/", i)).Queue
+					if !c.deleted {
 						testutil.Must(t, publishAndWait(t, s, fmt.Sprint("t/", i)).Err)
 					}
 				}
 				if c.restart {
 					testutil.Must(t, s.Close())
 				}
-				if b.Promote(t, c.queues); c.restart {
+				b.Promote(t, c.queues)
+				if c.restart {
 					s = startStore(t, f, Options{})
 				}
 				time.Sleep(8 * time.Second)

@@ -148,7 +148,7 @@ func TestResendIsRetainedUnlessItWasStoredBefore(t *testing.T) {
 			f := testkit.StartFakeCluster(t, 2, "t")
 			var recovered atomic.Bool
 			f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
-				return testkit.Reply{Lost: !recovered.Load(), Append: recovered.Load() || stored && n == 0}
+				return testkit.Reply{Lost: !recovered.Load(), Append: recovered.Load() || (stored && n == 0)}
 			}
 			s := startStore(t, f, Options{QueueFailover: time.Second, Retained: &retain.Limits{}})
 			beginSession(t, s)

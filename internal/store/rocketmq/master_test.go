@@ -44,7 +44,7 @@ func TestSlaveIsBehind(t *testing.T) {
 				return r.Code == testkit.CodeGetClusterInfo
 			})
 			got, err := s.logs.CompareCheckpoint(t.Context(), q, read)
-			if c.truncated && (err != nil || got.Truncated != 0) || !c.truncated && !errors.Is(err, store.ErrUnavailable) {
+			if (c.truncated && (err != nil || got.Truncated != 0)) || (!c.truncated && !errors.Is(err, store.ErrUnavailable)) {
 				t.Errorf("%s: truncated at %d, %v", c.what, got.Truncated, err)
 			}
 		}

@@ -20,7 +20,8 @@ func topicOn(t *testing.T, s *testStore, broker string, n int) string {
 	for i := range 1000 {
 		topic := fmt.Sprint("t/", i)
 		if s.queue(t, topic).Name.Broker == broker {
-			if n--; n < 0 {
+			n--
+			if n < 0 {
 				return topic
 			}
 		}

@@ -163,10 +163,10 @@ func (s *Store) awaitRocketMQ(ctx context.Context) error {
 		}
 		// Retrying cannot fix a configuration error.
 		if ctx.Err() != nil || errors.Is(err, changelog.ErrUpgrade) ||
-			errors.Is(err, store.ErrTopic) && !errors.Is(err, cluster.ErrRefused) && !cluster.IsForbidden(err) {
+			(errors.Is(err, store.ErrTopic) && !errors.Is(err, cluster.ErrRefused) && !cluster.IsForbidden(err)) {
 			return errors.Join(err, ctx.Err())
 		}
-		if ago := time.Since(loggedAt); ago >= waitLogInterval || ago >= waitLogMinInterval && err.Error() != reason {
+		if ago := time.Since(loggedAt); ago >= waitLogInterval || (ago >= waitLogMinInterval && err.Error() != reason) {
 			reason, loggedAt = err.Error(), time.Now()
 			s.opts.Logger.Warn("waiting for RocketMQ", "err", err)
 		}
@@ -196,7 +196,8 @@ func (s *Store) tryOpen(ctx context.Context) error {
 	}
 	if s.opts.Retained != nil && s.Messages == nil {
 		var err error
-		if s.Messages, err = s.openRetained(ctx); err != nil {
+		s.Messages, err = s.openRetained(ctx)
+		if err != nil {
 			return err
 		}
 	}

@@ -137,7 +137,7 @@ func (a *arrivals) take(batch []store.Record) {
 		a.received[name] = r.Position
 		n, err := strconv.Atoi(strings.TrimSpace(string(r.Payload)))
 		key := fmt.Sprint(r.Queue, r.Topic)
-		if last, any := a.last[key]; err != nil || any && n <= last {
+		if last, any := a.last[key]; err != nil || (any && n <= last) {
 			a.t.Errorf("%s arrived after %d", name, last)
 		}
 		a.last[key] = n

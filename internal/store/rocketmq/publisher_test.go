@@ -30,7 +30,8 @@ func TestRetainedPublishersReachOtherNodes(t *testing.T) {
 		other := startStore(t, f, Options{Retained: &retain.Limits{}})
 		recs, _, err := other.FindRetained("#", "", nil, 1<<20)
 		testutil.Must(t, err)
-		if testutil.Must(t, other.AddPublishers(recs)); len(recs) != n {
+		testutil.Must(t, other.AddPublishers(recs))
+		if len(recs) != n {
 			t.Fatalf("found %d retained messages", len(recs))
 		}
 		for _, rec := range recs {

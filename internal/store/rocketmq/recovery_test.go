@@ -91,7 +91,7 @@ func TestWaitsEndWhenQueueIsGone(t *testing.T) {
 			leaveUnfinished(t, s, at)
 			check := func(what string, err, ifGone error) {
 				t.Helper()
-				if c.gone && !errors.Is(err, ifGone) || !c.gone && !errors.Is(err, store.ErrUnavailable) {
+				if (c.gone && !errors.Is(err, ifGone)) || (!c.gone && !errors.Is(err, store.ErrUnavailable)) {
 					t.Errorf("%s: %v", what, err)
 				}
 			}
@@ -102,7 +102,7 @@ func TestWaitsEndWhenQueueIsGone(t *testing.T) {
 			beginSession(t, s)
 			s.publishQoS2(1, "x", a, 1)
 			check("resent QoS 2 message", a.Wait(2)[1].Err, nil)
-			if n := len(f.Brokers[0].Appended()) - c.messages; c.gone && n != 2 || !c.gone && n != 0 {
+			if n := len(f.Brokers[0].Appended()) - c.messages; (c.gone && n != 2) || (!c.gone && n != 0) {
 				t.Errorf("%d messages were stored", n)
 			}
 			_, err := s.Get(at)

@@ -209,7 +209,8 @@ func sendBare(b *testing.B, s *openedStore, inFlight, size int) {
 	if size > 1 {
 		req.Batch, req.Properties, req.Body = true, "", nil
 		for range size {
-			if req.Body, err = message.AppendBatchEntry(req.Body, 0, out.Body, out.Props); err != nil {
+			req.Body, err = message.AppendBatchEntry(req.Body, 0, out.Body, out.Props)
+			if err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -84,7 +84,8 @@ func writeHeartbeats(b *testing.B, s *openedStore, heartbeats int) {
 		for k := range size {
 			heartbeat := append([]byte{1, 1, 0, 0, 0, 0, 0, 0, 0, 7}, byte(k), 1, 0, 0)
 			var err error
-			if req.Body, err = message.AppendBatchEntry(req.Body, 0, append([]byte{byte(len(heartbeat))}, heartbeat...), nil); err != nil {
+			req.Body, err = message.AppendBatchEntry(req.Body, 0, append([]byte{byte(len(heartbeat))}, heartbeat...), nil)
+			if err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -76,7 +76,7 @@ func TestUnbatchedBadMessageFailsAlone(t *testing.T) {
 			s.publish("t/a", payload, a, uint64(i))
 		}
 		for i, one := range a.Wait(5) {
-			if one.Token != uint64(i) || (one.Err != nil) != (i%2 == 1) || one.Err != nil && !errors.Is(one.Err, store.ErrTooLarge) {
+			if one.Token != uint64(i) || (one.Err != nil) != (i%2 == 1) || (one.Err != nil && !errors.Is(one.Err, store.ErrTooLarge)) {
 				t.Errorf("result %d: append %d, %v", i, one.Token, one.Err)
 			}
 		}

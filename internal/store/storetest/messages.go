@@ -271,7 +271,8 @@ func testMixedQoS(f *fixture) {
 	answers := &recorder{}
 	for i := range n {
 		m := store.Message{Topic: "t", Payload: []byte(fmt.Sprint(i)), Origin: store.OriginOf("c"), Publisher: store.NewPublisher("c", "")}
-		if m.Retain = i%50 == 3 && !f.backend.NoRetained; i%100 == 0 {
+		m.Retain = i%50 == 3 && !f.backend.NoRetained
+		if i%100 == 0 {
 			m.QoS, m.Client, m.PacketID = 2, "c", uint16(i+1)
 		} else if i%7 == 2 {
 			m.QoS = 1

@@ -27,7 +27,8 @@ func (p *prefixed) strip(recs []store.Record) []store.Record {
 	var out []store.Record
 	for _, r := range recs {
 		var ours bool
-		if r.Topic, ours = strings.CutPrefix(r.Topic, p.level); ours {
+		r.Topic, ours = strings.CutPrefix(r.Topic, p.level)
+		if ours {
 			out = append(out, r)
 		}
 	}

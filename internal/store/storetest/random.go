@@ -75,7 +75,8 @@ func (s *Script) fill(c *store.Change) {
 		}
 		c.WillAt = s.randomWillAt()
 	case store.Detach:
-		if c.Expiry = s.expiry(); c.Expiry != 0xFFFFFFFF {
+		c.Expiry = s.expiry()
+		if c.Expiry != 0xFFFFFFFF {
 			c.ExpiresAt = s.Now().UnixMilli() + int64(c.Expiry)*1000
 		}
 		c.Cursor, c.Inflight, c.SentUpTo = s.positions(), s.list(1), s.positions()
@@ -257,7 +258,8 @@ func compareChangelog(s store.Store, m *Model, now time.Time) error {
 		if _, shared := s.(undated); shared {
 			continue
 		}
-		if got, err = willsOf(s, now.Add(d)); err != nil {
+		got, err = willsOf(s, now.Add(d))
+		if err != nil {
 			return err
 		}
 		if want := m.PendingWills(now.Add(d).UnixMilli()); !slices.Equal(got, want) {
@@ -316,7 +318,8 @@ func compareRetained(s store.Store, m *Model) error {
 		for i := range recs {
 			got[recs[i].Topic] = string(recs[i].Payload)
 		}
-		if after = next; next == "" {
+		after = next
+		if next == "" {
 			break
 		}
 	}

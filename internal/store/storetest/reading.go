@@ -34,7 +34,7 @@ func filterMatches(filter, topic string) bool {
 		if l == "#" {
 			return true // "#" also matches the parent level [MQTT-4.7.1-2]
 		}
-		if i >= len(ts) || l != "+" && l != ts[i] {
+		if i >= len(ts) || (l != "+" && l != ts[i]) {
 			return false
 		}
 	}
@@ -46,7 +46,8 @@ func (f *fixture) readAll(q *store.Query, maxBytes, n int) []store.Record {
 	f.Helper()
 	var all []store.Record
 	f.expectConsistent(fmt.Sprintf("read %q in steps of %d bytes", q.Filters, maxBytes), func() error {
-		if all = f.readOnce(q, maxBytes); len(all) != n {
+		all = f.readOnce(q, maxBytes)
+		if len(all) != n {
 			return fmt.Errorf("%d records, want %d", len(all), n)
 		}
 		return nil
@@ -79,7 +80,7 @@ func (f *fixture) readOnce(q *store.Query, maxBytes int) []store.Record {
 // checkStep checks the offsets that one Read returned.
 func (f *fixture) checkStep(from store.Position, next int64, recs []store.Record) {
 	f.Helper()
-	if next < from.Offset || len(recs) > 0 && next == from.Offset {
+	if next < from.Offset || (len(recs) > 0 && next == from.Offset) {
 		f.Fatalf("read from %v returned next %d with %d records", from, next, len(recs))
 	}
 	at := from.Offset
@@ -159,7 +160,8 @@ func testReadSteps(f *fixture) {
 			f.Errorf("asked for 2,000 bytes: %d records of 100 bytes, error %v", len(recs), err)
 		}
 		middle := positions[n/2]
-		if recs, _, _, err = f.store.Read(middle, everything(), 1); err != nil || len(recs) != 1 || recs[0].Position != middle {
+		recs, _, _, err = f.store.Read(middle, everything(), 1)
+		if err != nil || len(recs) != 1 || recs[0].Position != middle {
 			f.Errorf("read from %v: %v, error %v", middle, recs, err)
 		}
 		end := store.Position{Queue: first.Queue, Offset: f.store.Next(first.Queue)}

@@ -22,7 +22,8 @@ func (f *fixture) retained(filter string) []store.Record {
 			f.Fatalf("find retained messages for %q: %v", filter, err)
 		}
 		all = append(all, recs...)
-		if after = next; next == "" {
+		after = next
+		if next == "" {
 			return all
 		}
 	}
@@ -37,7 +38,8 @@ func (f *fixture) expectRetained(step string, want ...string) {
 			f.Errorf("%s: the record for %s does not have Retain set", step, rec.Topic)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		f.Errorf("%s: retained messages are %q, want %q", step, got, want)
 	}
 }
@@ -163,7 +165,8 @@ func testRetainedFilters(f *fixture) {
 			got = append(got, rec.Topic)
 		}
 		slices.Sort(want)
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			f.Fatalf("filter %q finds %q, want %q", filter, got, want)
 		}
 	}

@@ -73,7 +73,8 @@ func testShares(f *fixture) {
 	}
 	s.observe(sh)
 	s.report(func(r *store.ShareReport) { r.Take = sh.Take })
-	if sh = s.part(); sh.Mine != store.AllUnits || sh.Take|sh.Give != 0 || !slices.Equal(sh.At[3], atAll(40)) {
+	sh = s.part()
+	if sh.Mine != store.AllUnits || sh.Take|sh.Give != 0 || !slices.Equal(sh.At[3], atAll(40)) {
 		f.Fatalf("after acquiring all units: %+v", sh)
 	}
 	s.observe(sh)
@@ -89,7 +90,8 @@ func testShares(f *fixture) {
 	s.observe(sh)
 	s.next.Members = 0
 	s.report(func(r *store.ShareReport) { r.Give, r.Outstanding = r.Units, nil })
-	if sh = s.part(); sh.Mine|sh.Take|sh.Give != 0 || sh.Members != 0 || len(sh.Redo) != 0 {
+	sh = s.part()
+	if sh.Mine|sh.Take|sh.Give != 0 || sh.Members != 0 || len(sh.Redo) != 0 {
 		f.Fatalf("after releasing all units: %+v", sh)
 	}
 	if !f.wasNotifiedOf(filter) {

@@ -56,7 +56,7 @@ func testWatch(f *fixture) {
 				at, err := w.await()
 				p := slices.IndexFunc(from, func(p store.Position) bool { return p.Queue == at.Queue })
 				// With many queues, Watch may not list the queue yet.
-				if err != nil || p < 0 && !f.backend.ManyQueues || p >= 0 && at.Offset < from[p].Offset {
+				if err != nil || (p < 0 && !f.backend.ManyQueues) || (p >= 0 && at.Offset < from[p].Offset) {
 					f.Errorf("append %d went to %v, error %v; Watch returned %v", i, at, err, from)
 					return
 				}

@@ -25,7 +25,8 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.ClientInfo, n
 	}
 	m := clientMerge{it: it, q: q}
 	found, next, err = m.readPage()
-	if err = errors.Join(err, m.err, it.Close()); err != nil {
+	err = errors.Join(err, m.err, it.Close())
+	if err != nil {
 		return nil, "", fmt.Errorf("list clients: %w", err)
 	}
 	return found, next, nil

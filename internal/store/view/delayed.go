@@ -42,7 +42,8 @@ func ParseDelayed(key, principal string, w *store.Will) (*store.Delayed, error) 
 	m := &d.Message
 	m.Expires, m.Origin = in.Int(), in.Uint()
 	flags := in.Uint()
-	if m.Will, m.PacketID, m.WillID = flags&2 != 0, in.uint16(), in.Uint(); flags&1 != 0 {
+	m.Will, m.PacketID, m.WillID = flags&2 != 0, in.uint16(), in.Uint()
+	if flags&1 != 0 {
 		m.Client = d.Publisher
 	}
 	if in.Err != nil {
@@ -54,7 +55,8 @@ func ParseDelayed(key, principal string, w *store.Will) (*store.Delayed, error) 
 
 // SetDelayedContent fills in the fields of d that its will holds.
 func SetDelayedContent(d *store.Delayed, w *store.Will) {
-	if d.Spent = w == nil; w != nil {
+	d.Spent = w == nil
+	if w != nil {
 		m := &d.Message
 		m.Topic, m.Payload, m.QoS, m.Retain, m.Forward = w.Topic, w.Payload, w.QoS, w.Retain, w.Forward
 	}

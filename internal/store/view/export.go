@@ -68,7 +68,8 @@ func (t *Txn) ImportCheckpoint(run int64, b []byte) error {
 		return nil
 	}
 	d := Decoder{B: b}
-	if new(checkpoint).read(&d); d.end() != nil {
+	new(checkpoint).read(&d)
+	if d.end() != nil {
 		return fmt.Errorf("checkpoint: %w", store.ErrCorrupt)
 	}
 	return t.Set(NumberKey(keyCheckpoint, run, ""), b)

@@ -91,7 +91,8 @@ func (t *Txn) leave(client, filter string) error {
 	if was, err := t.Has(key); err != nil || !was {
 		return err
 	}
-	if g.members--; g.members <= 0 {
+	g.members--
+	if g.members <= 0 {
 		return t.DeleteAll(namePrefix(nil, keyGroup, filter))
 	}
 	if err := t.Delete(key); err != nil {

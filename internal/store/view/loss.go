@@ -35,7 +35,7 @@ func (l Loss) EachAffected(r pebble.Reader, f func(name string)) error {
 	return EachSession(r, func(s *store.Session) error {
 		affected, err := l.MayHaveChanged(r, s)
 		for sub := range s.Filters() {
-			affected = affected || sub.QoS > 0 && isBehind(s.Cursor) && isBehind(sub.Start)
+			affected = affected || (sub.QoS > 0 && isBehind(s.Cursor) && isBehind(sub.Start))
 		}
 		if imported, ok := s.Imported(); ok && imported.From < l.MessagesBelow {
 			affected = true

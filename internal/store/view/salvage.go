@@ -43,7 +43,8 @@ func (s *Salvage) Add(key, value []byte) error {
 	}
 	if prefix := key[:len(key)-len(rest)]; !bytes.Equal(prefix, s.prefix) {
 		s.prefix, s.name, s.hasHead = bytes.Clone(prefix), string(name), rest[0] == partHead
-		if s.doubtful = !s.hasHead || s.MayLack(prefix, kv.PrefixEnd(prefix)); s.doubtful {
+		s.doubtful = !s.hasHead || s.MayLack(prefix, kv.PrefixEnd(prefix))
+		if s.doubtful {
 			s.Affected(s.name)
 		}
 	}

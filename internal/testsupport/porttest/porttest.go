@@ -36,7 +36,8 @@ func Reserve(n int) (*Range, error) {
 	var err error
 	for range tries {
 		r := &Range{First: firstPort + rand.IntN(lastPort-firstPort-n)}
-		if err = r.lock(n); err == nil {
+		err = r.lock(n)
+		if err == nil {
 			return r, nil
 		}
 		r.Close()

@@ -108,7 +108,7 @@ func (c *Cluster) Master() (*Broker, error) {
 		if addr := masterAddr.FindSubmatch(a.body); addr != nil {
 			master = c.runningBroker(string(addr[1]))
 		}
-		return master != nil && (c.opts.Group != Controlled || c.inSync(ctx) && c.knowsSlaves(ctx, master)), nil
+		return master != nil && (c.opts.Group != Controlled || (c.inSync(ctx) && c.knowsSlaves(ctx, master))), nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("no broker became master within %s", time.Duration(startTimeout))

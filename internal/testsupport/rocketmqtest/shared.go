@@ -34,7 +34,8 @@ func Shared(t testing.TB) *Cluster {
 	}
 	if process.shared == nil {
 		var err error
-		if process.shared, err = openShared(); err != nil {
+		process.shared, err = openShared()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -41,7 +41,8 @@ func TestScale(t *testing.T) {
 	for _, text := range []string{"0", "-1", "many", "NaN", "Inf"} {
 		t.Setenv(ScaleEnv, text)
 		r := &recorder{TB: t}
-		if Scale(r, 10); !strings.Contains(r.failure, ScaleEnv) {
+		Scale(r, 10)
+		if !strings.Contains(r.failure, ScaleEnv) {
 			t.Errorf("invalid scale %q was accepted", text)
 		}
 	}
@@ -64,7 +65,8 @@ func TestChannelWaitsEnd(t *testing.T) {
 		go func() { Hold(t, never); close(released) }()
 		t.Cleanup(func() { Receive(t, released) })
 		r := &recorder{TB: t}
-		if Receive(r, released); r.failure == "" {
+		Receive(r, released)
+		if r.failure == "" {
 			t.Error("Receive did not time out, or Hold returned before the test ended")
 		}
 	})

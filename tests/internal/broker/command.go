@@ -51,7 +51,8 @@ func (b *Broker) command(subcommand string) (*exec.Cmd, error) {
 	bin := b.opts.Program
 	if bin == "" {
 		var err error
-		if bin, err = binary(raceEnabled && !b.opts.NoRace); err != nil {
+		bin, err = binary(raceEnabled && !b.opts.NoRace)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -51,10 +51,12 @@ func (f *Fleet) Start(t testing.TB) {
 			if conn == nil {
 				return
 			}
-			if drain(conn); dies(i) {
+			drain(conn)
+			if dies(i) {
 				return
 			}
-			if conn = f.connect(i, f.Fallbacks); conn != nil {
+			conn = f.connect(i, f.Fallbacks)
+			if conn != nil {
 				go drain(conn)
 			}
 		})

@@ -94,7 +94,8 @@ func (p *Presence) run(d *device) {
 			continue
 		}
 		closeConn(old)
-		if old, connected = conn, true; last {
+		old, connected = conn, true
+		if last {
 			break
 		}
 		ended := make(chan struct{})
@@ -143,7 +144,8 @@ func (p *Presence) connect(d *device, n int) (*wire.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = p.handshake(d, n, conn, hello, birth); err != nil {
+	err = p.handshake(d, n, conn, hello, birth)
+	if err != nil {
 		_ = conn.Close()
 		return nil, err
 	}
@@ -177,7 +179,8 @@ func (p *Presence) handshake(d *device, n int, conn *wire.Conn, hello *mqtt.Conn
 		if ack.Code >= mqtt.UnspecifiedError {
 			return &mqtttest.RefusedError{Code: ack.Code}
 		}
-		if after = nil; ack.Type == mqtt.PUBREC {
+		after = nil
+		if ack.Type == mqtt.PUBREC {
 			after = append(after, &mqtt.Ack{Type: mqtt.PUBREL, PacketID: ack.PacketID})
 		}
 	}
@@ -249,7 +252,7 @@ func (p *Presence) awaitRetained(addr string, isDead func(*device) bool) {
 	}
 	testutil.Eventually(p.t, "the devices reconnect or die", func() bool {
 		return check(func(d *device) (bool, string) {
-			return isDead(d) && d.dead.Load() || !isDead(d) && d.online.Load() != 0, ""
+			return (isDead(d) && d.dead.Load()) || (!isDead(d) && d.online.Load() != 0), ""
 		})
 	}, describe)
 
@@ -264,7 +267,7 @@ func (p *Presence) awaitRetained(addr string, isDead func(*device) bool) {
 		latest := inbox.Latest()
 		return check(func(d *device) (bool, string) {
 			state := latest[p.topic(d)]
-			return isDead(d) && strings.HasPrefix(state, "offline") || state == fmt.Sprint("online ", d.online.Load()), state
+			return (isDead(d) && strings.HasPrefix(state, "offline")) || state == fmt.Sprint("online ", d.online.Load()), state
 		})
 	}, describe, inbox.State)
 }

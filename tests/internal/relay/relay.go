@@ -173,7 +173,8 @@ func (r *Relay) Mute() { r.stall(true) }
 func (r *Relay) stall(responsesOnly bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.muted = responsesOnly; r.stalled == nil {
+	r.muted = responsesOnly
+	if r.stalled == nil {
 		r.stalled = make(chan struct{})
 	}
 }

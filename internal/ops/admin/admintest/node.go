@@ -58,9 +58,10 @@ func Start(t testing.TB, o Options) *Node {
 	log := slog.New(slog.DiscardHandler)
 	n := &Node{t: t}
 	var err error
-	if n.Store, err = local.Open(local.Options{
+	n.Store, err = local.Open(local.Options{
 		Dir: "data", FS: vfs.NewMem(), DiskReserve: -1, RetentionTime: -1, Logger: log,
-	}); err != nil {
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	n.History = admin.NewHistory()
@@ -77,7 +78,8 @@ func Start(t testing.TB, o Options) *Node {
 	if o.Session != nil {
 		o.Session(&so)
 	}
-	if n.Sessions, err = session.New(so); err != nil {
+	n.Sessions, err = session.New(so)
+	if err != nil {
 		t.Fatal(err)
 	}
 	n.server, err = server.New(server.Options{

@@ -55,7 +55,7 @@ func pluginAllows(c *config, name string, filters []string) (write, read bool) {
 		_, inner, _, _ := topic.ParseShare(f)
 		return topic.Match(inner, name) && firstMatch(c.Roles, d.Subscribe, func(e entry) bool {
 			// In a pattern, wildcards also match $.
-			return e.Topic == f || e.ACLType == "subscribePattern" && coveredBy([]string{"x/" + e.Topic}, "x/"+f)
+			return e.Topic == f || (e.ACLType == "subscribePattern" && coveredBy([]string{"x/" + e.Topic}, "x/"+f))
 		}, "subscribeLiteral", "subscribePattern")
 	})
 	return firstMatch(c.Roles, d.PublishClientSend, matches, "publishClientSend"),
@@ -92,7 +92,7 @@ func TestNeverGrantsMore(t *testing.T) {
 			// A client that subscribes to the topic by name must not lose access silently either.
 			_, byName := pluginAllows(&c, name, []string{name})
 			mayWrite, mayRead := may.MayPublish(name).Allowed, may.MayRead(name).Allowed
-			if mayWrite && !write || mayRead && !read || !reported && name[0] != '$' && (write && !mayWrite || byName && !mayRead) {
+			if (mayWrite && !write) || (mayRead && !read) || (!reported && name[0] != '$' && ((write && !mayWrite) || (byName && !mayRead))) {
 				t.Fatalf("%s: the plugin allows writing %v and reading %v\n%s\n%s", name, write, read, text, r.ACL)
 			}
 			var shared []string
@@ -102,7 +102,8 @@ func TestNeverGrantsMore(t *testing.T) {
 			_, read = pluginAllows(&c, name, shared)
 			_, byName = pluginAllows(&c, name, []string{"$share/g/" + name})
 			d, only := may.MaySubscribe("$share/g/" + name)
-			if mayRead = d.Allowed && (only == nil || only(name)); mayRead && !read || !reported && name[0] != '$' && byName && !mayRead {
+			mayRead = d.Allowed && (only == nil || only(name))
+			if (mayRead && !read) || (!reported && name[0] != '$' && byName && !mayRead) {
 				t.Fatalf("%s: the plugin allows reading through a group: %v\n%s\n%s", name, read, text, r.ACL)
 			}
 		}

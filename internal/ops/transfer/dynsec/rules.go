@@ -151,13 +151,14 @@ func generalize(filter string) string {
 	levels := strings.Split(filter, "/")
 	for i, l := range levels {
 		last := i == len(levels)-1
-		if strings.ContainsAny(l, "+#") && (l != "#" || !last) || strings.ContainsFunc(l, unicode.IsControl) ||
+		if (strings.ContainsAny(l, "+#") && (l != "#" || !last)) || strings.ContainsFunc(l, unicode.IsControl) ||
 			strings.Contains(l, "%c") || strings.Contains(l, "%u") || filter == "" ||
-			i == 0 && strings.HasPrefix(l, " ") || last && strings.HasSuffix(l, " ") {
+			(i == 0 && strings.HasPrefix(l, " ")) || (last && strings.HasSuffix(l, " ")) {
 			levels[i] = "+"
 		}
 	}
-	if filter = strings.Join(levels, "/"); !topic.ValidFilter(filter) {
+	filter = strings.Join(levels, "/")
+	if !topic.ValidFilter(filter) {
 		return "#"
 	}
 	return filter

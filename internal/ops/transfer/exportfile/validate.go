@@ -111,7 +111,7 @@ func (s *Session) validate() error {
 // Validate returns an error unless MQTT allows the subscription.
 func (s *Subscription) Validate() error {
 	shared, err := validateFilter(s.Filter)
-	if err == nil && (s.QoS > 2 || s.RetainHandling > 2 || s.ID > mqtt.MaxLength || shared && s.NoLocal) {
+	if err == nil && (s.QoS > 2 || s.RetainHandling > 2 || s.ID > mqtt.MaxLength || (shared && s.NoLocal)) {
 		return fmt.Errorf("invalid options for the subscription %.80q", s.Filter)
 	}
 	return err

@@ -41,7 +41,8 @@ func (w *Writer[K]) Write(r Record) error {
 // that message yet, it calls load and writes the message first. An error from load is returned, but
 // does not affect the Writer.
 func (w *Writer[K]) WritePending(p Pending, key K, load func() (Content, error)) error {
-	if p.Message = w.ids[key]; p.Message == 0 {
+	p.Message = w.ids[key]
+	if p.Message == 0 {
 		c, err := load()
 		if err != nil {
 			return err

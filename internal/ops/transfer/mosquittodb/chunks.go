@@ -164,7 +164,8 @@ func (d *decoder) message() (m message) {
 	m.topic, m.payload = d.text(topicSize), d.bytes(payloadSize)
 	if len(d.b) > 0 { // MQTT's variable byte integer is a Uvarint
 		size, n := binary.Uvarint(d.b)
-		if m.properties = d.b[max(n, 0):]; n <= 0 || size != uint64(len(m.properties)) {
+		m.properties = d.b[max(n, 0):]
+		if n <= 0 || size != uint64(len(m.properties)) {
 			d.err = errShortChunk
 		}
 	}

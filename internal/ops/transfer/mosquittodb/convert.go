@@ -94,11 +94,11 @@ func (c *converter) route(m *message) {
 		d := delivery{id: m.id, state: stateQueued}
 		for _, s := range subscriber.subscriptions {
 			_, filter, shared, err := topic.ParseShare(s.Filter)
-			if err != nil || s.QoS == 0 || served[s.Filter] || s.NoLocal && subscriber.id == m.source || !topic.Match(filter, m.topic) {
+			if err != nil || s.QoS == 0 || served[s.Filter] || (s.NoLocal && subscriber.id == m.source) || !topic.Match(filter, m.topic) {
 				continue
 			}
 			served[s.Filter] = shared
-			d.qos, d.retain = max(d.qos, s.QoS), d.retain || s.RetainAsPublished && m.retain
+			d.qos, d.retain = max(d.qos, s.QoS), d.retain || (s.RetainAsPublished && m.retain)
 		}
 		if d.qos > 0 {
 			subscriber.deliveries = append(subscriber.deliveries, d)
@@ -264,10 +264,12 @@ func (c *converter) load(id storeID) (m message, content exportfile.Content, err
 	if l == nil {
 		return m, content, errUnusable
 	}
-	if m, err = c.read(l); err != nil {
+	m, err = c.read(l)
+	if err != nil {
 		return m, content, err
 	}
-	if content, err = exportfile.NewContent(m.topic, m.payload, m.properties, m.expires); err != nil || content.Validate() != nil {
+	content, err = exportfile.NewContent(m.topic, m.payload, m.properties, m.expires)
+	if err != nil || content.Validate() != nil {
 		return m, content, errUnusable
 	}
 	content.SetPublisher(m.source, m.user)

@@ -30,7 +30,7 @@ func sample(t testing.TB, release string) []byte {
 func describe(t testing.TB, db []byte, o Options) (lines []string, err error) {
 	var out bytes.Buffer
 	if err := Convert(&out, io.NewSectionReader(bytes.NewReader(db), 0, int64(len(db))), o); err != nil {
-		if out.Len() > 0 || !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrIncomplete) {
+		if out.Len() > 0 || (!errors.Is(err, ErrInvalid) && !errors.Is(err, ErrIncomplete)) {
 			t.Fatalf("wrote %d bytes before the error %v", out.Len(), err)
 		}
 		return nil, err

@@ -79,7 +79,8 @@ func scan(file *io.SectionReader) (*database, error) {
 	case err != nil:
 		return nil, truncated(file.Size())
 	}
-	if db.version = binary.BigEndian.Uint32(header[headerSize-4:]); db.version < oldestVersion || db.version > newestVersion {
+	db.version = binary.BigEndian.Uint32(header[headerSize-4:])
+	if db.version < oldestVersion || db.version > newestVersion {
 		return nil, fmt.Errorf("%w: it has database version %d, and only versions %d to %d are supported",
 			ErrInvalid, db.version, oldestVersion, newestVersion)
 	}
@@ -103,7 +104,8 @@ func (db *database) readChunks(in io.Reader) error {
 	head, end := make([]byte, typeSize+4), db.file.Size()
 	var body []byte
 	for at := int64(headerSize); at < end; at += int64(len(body)) {
-		if at += int64(len(head)); at > end {
+		at += int64(len(head))
+		if at > end {
 			return truncated(end)
 		}
 		if _, err := io.ReadFull(in, head); err != nil {
@@ -133,7 +135,8 @@ func (db *database) readChunks(in io.Reader) error {
 
 func (db *database) addChunk(kind uint32, at int64, body []byte) error {
 	d := decoder{b: body, version: db.version}
-	switch db.lastChunk = kind; kind {
+	db.lastChunk = kind
+	switch kind {
 	case chunkConfig:
 		db.hasConfig, db.autosave = true, d.isAutosave()
 	case chunkMessage:
@@ -182,7 +185,8 @@ func (db *database) addClient(c clientChunk) {
 	if overrun || !exportfile.ValidString(name) || name == db.staleUser {
 		c.user = ""
 	}
-	if db.staleUser = ""; overrun {
+	db.staleUser = ""
+	if overrun {
 		db.staleUser = name
 	}
 	db.client(c.id).clientChunk = c

@@ -145,7 +145,8 @@ func (c *csvRows) split(rest string) (err error) {
 	at, size := position{line: c.lines.number}, len(rest)
 	nextLine := func() (string, error) {
 		line, err := c.lines.next()
-		if size += len(line) + 1; size > maxRow || errors.Is(err, io.EOF) {
+		size += len(line) + 1
+		if size > maxRow || errors.Is(err, io.EOF) {
 			err = invalid("%v: a quotation mark is not closed", at)
 		}
 		return line, err
@@ -154,7 +155,8 @@ func (c *csvRows) split(rest string) (err error) {
 		var quoted, bare string
 		inside, isQuoted := strings.CutPrefix(strings.TrimLeft(rest, " "), `"`)
 		if isQuoted {
-			if quoted, rest, err = unquote(inside, nextLine); err != nil {
+			quoted, rest, err = unquote(inside, nextLine)
+			if err != nil {
 				return err
 			}
 		}

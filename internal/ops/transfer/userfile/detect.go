@@ -32,7 +32,8 @@ var (
 func Matches(start []byte) bool {
 	for r := NewReader(bytes.NewReader(start)); r.err == nil; {
 		var next row
-		if next, r.err = r.next(); next.Name != "" {
+		next, r.err = r.next()
+		if next.Name != "" {
 			return true
 		}
 	}

@@ -24,7 +24,8 @@ type jsonRows struct {
 
 func newJSONRows(in io.Reader, isArray bool, ignore func(string)) *jsonRows {
 	j := &jsonRows{in: in, isArray: isArray, ignore: ignore, room: maxRow}
-	if j.decoder = json.NewDecoder(j); isArray {
+	j.decoder = json.NewDecoder(j)
+	if isArray {
 		_, _ = j.decoder.Token() // the caller has seen the bracket
 	}
 	return j

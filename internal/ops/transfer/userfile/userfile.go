@@ -80,11 +80,13 @@ func NewReader(in io.Reader) *Reader {
 func (r *Reader) Users(yield func(User) bool) {
 	for r.err == nil {
 		var next row
-		if next, r.err = r.next(); r.err != nil {
+		next, r.err = r.next()
+		if r.err != nil {
 			return
 		}
 		if err := r.check(&next); err != nil {
-			if r.invalid++; r.invalid <= maxProblems {
+			r.invalid++
+			if r.invalid <= maxProblems {
 				r.problems = append(r.problems, fmt.Sprintf("%v: %v", next.at, err))
 			}
 		} else if !yield(next.User) {

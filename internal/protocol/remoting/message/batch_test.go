@@ -88,7 +88,8 @@ func TestUnwrap(t *testing.T) {
 	}
 	for _, e := range entries {
 		var err error
-		if batch, err = AppendBatchEntry(batch, e.Flag, e.Body, e.Properties); err != nil {
+		batch, err = AppendBatchEntry(batch, e.Flag, e.Body, e.Properties)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -101,7 +102,8 @@ func TestUnwrap(t *testing.T) {
 	i := 0
 	for rest := m.Body; len(rest) > 0; i++ {
 		var e BatchEntry
-		if e, rest, err = DecodeBatchEntry(rest); err != nil {
+		e, rest, err = DecodeBatchEntry(rest)
+		if err != nil {
 			t.Fatal(err)
 		}
 		if !reflect.DeepEqual(e, entries[i]) {

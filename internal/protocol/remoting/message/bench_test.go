@@ -88,10 +88,12 @@ func BenchmarkDecode32AndCheckCRC(b *testing.B) {
 		for rest := body; len(rest) > 0; {
 			var m Message
 			var err error
-			if m, rest, err = Decode(rest); err != nil {
+			m, rest, err = Decode(rest)
+			if err != nil {
 				b.Fatal(err)
 			}
-			if err = m.CheckCRC(); err != nil {
+			err = m.CheckCRC()
+			if err != nil {
 				b.Fatal(err)
 			}
 		}

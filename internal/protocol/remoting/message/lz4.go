@@ -106,7 +106,8 @@ func appendLZ4Block(dst, src []byte, limit int) ([]byte, error) {
 			return dst, errLZ4
 		}
 		var err error
-		if dst, err = appendLimited(dst, rest[:literals], limit); err != nil {
+		dst, err = appendLimited(dst, rest[:literals], limit)
+		if err != nil {
 			return dst, err
 		}
 		src = rest[literals:]
@@ -122,7 +123,8 @@ func appendLZ4Block(dst, src []byte, limit int) ([]byte, error) {
 			return dst, errLZ4
 		}
 		src = rest
-		if dst, err = appendMatch(dst, back, match+lz4MinMatch, limit); err != nil {
+		dst, err = appendMatch(dst, back, match+lz4MinMatch, limit)
+		if err != nil {
 			return dst, err
 		}
 	}

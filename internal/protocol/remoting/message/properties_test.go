@@ -54,7 +54,8 @@ func TestAppendProperty(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, err = AppendProperty(b, "c", []byte("\u00e4")); err != nil {
+	b, err = AppendProperty(b, "c", []byte("\u00e4"))
+	if err != nil {
 		t.Fatal(err)
 	}
 	if string(b) != "a\x01b\x02c\x01\u00e4\x02" {

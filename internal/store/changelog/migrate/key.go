@@ -37,8 +37,8 @@ func (g *Guess) addCandidate(offset int64) {
 // IsUncertain reports whether the replay cannot know the state of the record's key. prev is nil if
 // the key has not appeared yet.
 func (s *Step) IsUncertain(prev *Key) bool {
-	if prev != nil && !prev.Uncertain && !s.predatesOrigin(prev) && !s.correctsGuess(prev) ||
-		prev == nil && (s.Origin == 0 || s.Base == none && !s.nearOrigin()) {
+	if (prev != nil && !prev.Uncertain && !s.predatesOrigin(prev) && !s.correctsGuess(prev)) ||
+		(prev == nil && (s.Origin == 0 || (s.Base == none && !s.nearOrigin()))) {
 		return false
 	}
 	// a later base was lost in a truncation, so the record is rejected whatever the key's state was
@@ -89,7 +89,7 @@ func (s *Step) GuessBase(k *Key) Decision {
 		s.NoteAccepted(&k.Guess)
 		return Accept
 	case s.isBaseLost(k):
-	case s.IsState && (s.Base > k.MaxBase || s.Base == k.MaxBase && k.Last == none):
+	case s.IsState && (s.Base > k.MaxBase || (s.Base == k.MaxBase && k.Last == none)):
 		k.Guess = Guess{Uncertain: s.nearOrigin() || s.Base == k.MaxBase, MaxBase: s.Base}
 		if k.Uncertain {
 			k.addCandidate(s.Offset)
@@ -112,7 +112,7 @@ func (s *Step) isBaseLost(k *Key) bool {
 	if s.Base < s.Origin || s.Time-s.BaseTime >= maxDelay || slices.Contains(k.Candidates, s.Base) {
 		return false
 	}
-	return k.MaxBase == none && len(k.Candidates) < maxCandidates || len(k.Candidates) > 0 && k.Candidates[0] < s.Base
+	return (k.MaxBase == none && len(k.Candidates) < maxCandidates) || (len(k.Candidates) > 0 && k.Candidates[0] < s.Base)
 }
 
 // NoteAccepted updates g for a record whose base is known to be valid.

@@ -203,11 +203,11 @@ func (f *FS) decide(op Op, name string) outcome {
 	}
 	f.count++
 	for i, fault := range f.faults {
-		if fault.Ops&op == 0 || fault.Only != nil && !fault.Only(name) {
+		if fault.Ops&op == 0 || (fault.Only != nil && !fault.Only(name)) {
 			continue
 		}
 		f.seen[i]++
-		if f.seen[i] < fault.At || f.seen[i] > fault.At && !fault.Lasts {
+		if f.seen[i] < fault.At || (f.seen[i] > fault.At && !fault.Lasts) {
 			continue
 		}
 		if fault.Err != nil {

@@ -139,7 +139,8 @@ func (l *Ledger) growBallastLocked(stop <-chan struct{}) error {
 	defer l.Measure()
 	// The piece is counted first, or a measurement during the write would take it for used space.
 	if _, err := b.fillLocked(b.path(b.pieces.Add(1)-1), ballastPiece, stop); err != nil {
-		if b.shedLocked(); kv.IsNoSpace(err) {
+		b.shedLocked()
+		if kv.IsNoSpace(err) {
 			l.noteFullLocked(ballastPiece)
 		}
 		return err
@@ -177,7 +178,8 @@ func (l *Ledger) Maintain(stop <-chan struct{}, interval time.Duration) {
 func (l *Ledger) try(n int64, mayShed bool, write func() error) (again bool, err error) {
 	b := &l.ballast
 	releases := b.releases.Load()
-	if err = write(); err == nil || !kv.IsNoSpace(err) || !b.exists() {
+	err = write()
+	if err == nil || !kv.IsNoSpace(err) || !b.exists() {
 		return false, err
 	}
 	b.lock()

@@ -107,7 +107,8 @@ func (l *Ledger) Measure() Usage {
 }
 
 func (l *Ledger) measureLocked() {
-	if l.written = 0; l.opts.Reserve < 0 {
+	l.written = 0
+	if l.opts.Reserve < 0 {
 		return
 	}
 	free := l.reportedFree()
@@ -163,7 +164,8 @@ func (l *Ledger) Reserve(r *Request) (Reservation, Verdict) {
 		if verdict == Wait || next.Demand != l.state.Demand {
 			l.opts.Reclaim()
 		}
-		switch l.state = next; {
+		l.state = next
+		switch {
 		case verdict == Go:
 			return Reservation(r.Bytes), Go
 		case verdict == Refuse, l.closed:
@@ -200,7 +202,8 @@ func (l *Ledger) Commit(r Reservation) (measured bool) {
 	// The write may have taken no new space, or have been measured already. That must not be the
 	// reason why messages stop.
 	mayCross := u.Lacks(0) && u.Available()+u.Promised-u.Unflushed >= u.Reserve
-	if l.written += int64(r); !mayCross && l.written < min(measureEvery, u.Reserve/8, u.Spare()/8) {
+	l.written += int64(r)
+	if !mayCross && l.written < min(measureEvery, u.Reserve/8, u.Spare()/8) {
 		l.free.Add(-int64(r))
 		return false
 	}
@@ -276,7 +279,8 @@ func (l *Ledger) EndAttempt(a Attempt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var wake bool
-	if l.state, wake = l.state.end(l.Usage(), a); wake {
+	l.state, wake = l.state.end(l.Usage(), a)
+	if wake {
 		l.wakeLocked()
 	}
 }

@@ -31,7 +31,8 @@ func TestConcurrentWritersNeverShareSpace(t *testing.T) {
 			}
 		})
 	}
-	if wg.Wait(); l.Usage().Spare() != size {
+	wg.Wait()
+	if l.Usage().Spare() != size {
 		t.Errorf("space has leaked: %+v", l.Usage())
 	}
 }

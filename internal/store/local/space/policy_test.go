@@ -55,17 +55,20 @@ func (s *simulation) reclaim(frees bool, unconfirmed int64) Step {
 		s.attempt.Shortage, s.attempt.BackingOff = s.u.Shortage(s.attempt.Demand.Bytes, s.u.Segment), s.IntN(2) == 0
 	}
 	a := Next(s.u, *s.attempt)
-	if s.seen[a.Step] = true; a.Step == DropOverdue && !s.u.Lacks(a.Demand.Bytes) {
+	s.seen[a.Step] = true
+	if a.Step == DropOverdue && !s.u.Lacks(a.Demand.Bytes) {
 		s.Fatalf("pending messages are deleted although there is room: %+v", s.u)
 	}
 	if a.Step < Skipped {
-		if a.HasFreed, a.Unconfirmed, s.attempt = frees, unconfirmed, &a; frees {
+		a.HasFreed, a.Unconfirmed, s.attempt = frees, unconfirmed, &a
+		if frees {
 			s.u.Free += s.size(22)
 		}
 		return a.Step
 	}
 	next, wake := s.st.end(s.u, a)
-	if s.st, s.attempt = next, nil; wake {
+	s.st, s.attempt = next, nil
+	if wake {
 		waiting := s.waiting
 		s.waiting = nil
 		for _, r := range waiting {

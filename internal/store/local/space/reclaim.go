@@ -22,7 +22,7 @@ type Extent struct{ Size, Pending int64 }
 func Pick(u Usage, segments []Extent, need int64, e Effort) (n int, gain int64) {
 	var size, sum int64
 	for i, x := range segments {
-		if gain >= need || x.Pending > 0 && !Copy.fits(u, State{}, x.Pending-sum) {
+		if gain >= need || (x.Pending > 0 && !Copy.fits(u, State{}, x.Pending-sum)) {
 			break
 		}
 		size, sum = size+x.Size, sum+x.Size-x.Pending
@@ -75,18 +75,20 @@ type Attempt struct {
 // Next advances an attempt to its next step.
 func Next(u Usage, a Attempt) Attempt {
 	if a.Step == Begin {
-		if a.Effort = InAdvance; u.Lacks(a.Demand.Bytes) {
+		a.Effort = InAdvance
+		if u.Lacks(a.Demand.Bytes) {
 			a.Effort = max(LastResort, a.Demand.Effort)
 		}
 	}
 	isAwaited := a.Effort == AtAnyCost || a.MayBeginRefusing()
 	switch {
-	case a.Step == Begin && (a.Shortage <= 0 || a.BackingOff && !isAwaited):
+	case a.Step == Begin && (a.Shortage <= 0 || (a.BackingOff && !isAwaited)):
 		a.Step = Skipped
 	case a.HasFreed:
 		a.Step = Freed
 	case a.Step == CompactView && a.Phase == Accepting && a.Unconfirmed > u.Reserve/8:
-		if a.Step = Exhausted; a.isUrgent(u) {
+		a.Step = Exhausted
+		if a.isUrgent(u) {
 			a.Step = AwaitProgress
 		}
 	case a.Step == DropRemoved && !a.isUrgent(u), a.Step == DropOverdue:
@@ -119,14 +121,15 @@ func (st State) end(u Usage, a Attempt) (_ State, wake bool) {
 		return st, false
 	}
 	before := st.Phase
-	if st.Phase = Accepting; a.isUrgent(u) && (a.Step == Exhausted || a.Phase == Refusing) {
+	st.Phase = Accepting
+	if a.isUrgent(u) && (a.Step == Exhausted || a.Phase == Refusing) {
 		st.Phase = Refusing
 	}
 	spare, limit := u.lasting(), u.Reserve+u.lasting()-u.Available() // messages stop at the limit
 	st.favoredFloor = min(st.favoredFloor, limit-u.Reserve/2)
 	if spare >= limit {
 		st.favoredFloor, st.favoredBytes = limit-u.Reserve/2, 0
-	} else if a.Step == Exhausted && (spare < st.favoredFloor/2 || spare < st.favoredFloor+lastBytes && st.favoredBytes < spare/2) {
+	} else if a.Step == Exhausted && (spare < st.favoredFloor/2 || (spare < st.favoredFloor+lastBytes && st.favoredBytes < spare/2)) {
 		// Another program has taken the share of the favored writes, so they get half of the rest.
 		st.favoredFloor, st.favoredBytes = spare/2, 0
 	}
@@ -136,7 +139,8 @@ func (st State) end(u Usage, a Attempt) (_ State, wake bool) {
 	if wasYieldedTo || before == Accepting || st.Phase == Accepting {
 		st.recheckAt = min(spare, limit) - min(spare, u.Reserve)/8
 	}
-	if st.round++; wasYieldedTo {
+	st.round++
+	if wasYieldedTo {
 		st.Demand.Effort = 0
 	}
 	return st, true

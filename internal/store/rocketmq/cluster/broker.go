@@ -91,7 +91,8 @@ func (c *Cluster) MarkFailed(b *Broker) {
 	b.mu.Lock()
 	b.failedAt = time.Now()
 	b.mu.Unlock()
-	if c.note(b, writes, errDown); b.failed.Swap(true) {
+	c.note(b, writes, errDown)
+	if b.failed.Swap(true) {
 		return
 	}
 	c.stats.BrokersFailed.Add(1)
@@ -111,7 +112,7 @@ func (b *Broker) mayRecover() bool {
 	r := b.health.of(writes)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return !b.IsDown() && !b.probing.Load() && (r.suspectedAt.IsZero() || r.probeErr == nil && r.succeededAt.After(b.failedAt)) &&
+	return !b.IsDown() && !b.probing.Load() && (r.suspectedAt.IsZero() || (r.probeErr == nil && r.succeededAt.After(b.failedAt))) &&
 		min(time.Since(b.failedAt), time.Since(b.returnedAt), time.Since(r.recoveredAt)) >= probeInterval
 }
 

@@ -81,7 +81,8 @@ func (c *checker) checkBroker(b *Broker, h *health) {
 		return
 	case err != nil:
 		c.cluster.NoteFailure(b, err)
-		if h.failures++; h.failures > 1 || !h.answered {
+		h.failures++
+		if h.failures > 1 || !h.answered {
 			hint := hintFor(err)
 			if hint == "" && c.cluster.Client.IsProxied() {
 				hint = "check that the proxy and the broker are running, and that the proxy can reach the broker"
@@ -96,7 +97,7 @@ func (c *checker) checkBroker(b *Broker, h *health) {
 	h.answered, h.failures = true, 0
 	h.hasTopicTypes = !strings.HasPrefix(version, "V4")
 	t.resolve(brokerUnreachable, h.addr)
-	if passed := time.Since(h.clockAsked); passed >= clockCheckInterval || passed >= clockRetryInterval && !h.clockKnown.Load() {
+	if passed := time.Since(h.clockAsked); passed >= clockCheckInterval || (passed >= clockRetryInterval && !h.clockKnown.Load()) {
 		h.clockAsked = time.Now()
 		h.clockKnown.Store(false)
 		c.cluster.Tasks.Go(func() { c.checkClock(b, h) })

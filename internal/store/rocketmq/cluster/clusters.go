@@ -45,7 +45,7 @@ func (c *Cluster) ownRoute(topic string, r remoting.Route) (remoting.Route, erro
 func (c *Cluster) noteClusters(clusters map[string][]string) {
 	names := slices.Sorted(maps.Keys(clusters))
 	found := slices.Contains(names, c.opts.Name)
-	suspicious := len(names) > 1 && c.opts.Name == "" || len(names) > 0 && c.opts.Name != "" && !found
+	suspicious := (len(names) > 1 && c.opts.Name == "") || (len(names) > 0 && c.opts.Name != "" && !found)
 	if c.warnedClusters.Swap(suspicious) || !suspicious {
 		return
 	}

@@ -46,7 +46,8 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 		case errors.Is(err, ErrRefused):
 		case errors.Is(err, remoting.ErrTopicNotExist) && created == nil:
 			var e error
-			if created, e = c.createTopic(ctx, t.Name, c.opts.QueuesOf(t.Name)); e != nil {
+			created, e = c.createTopic(ctx, t.Name, c.opts.QueuesOf(t.Name))
+			if e != nil {
 				err = e
 			}
 			routeDeadline = time.Now().Add(createTimeout)
@@ -54,7 +55,8 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 		if errors.Is(err, ErrRefused) {
 			return err
 		}
-		if Pause(ctx, wait); ctx.Err() != nil {
+		Pause(ctx, wait)
+		if ctx.Err() != nil {
 			if len(t.Writable()) > 0 {
 				return nil
 			}

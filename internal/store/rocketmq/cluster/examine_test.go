@@ -22,7 +22,7 @@ func TestExamineDurability(t *testing.T) {
 		{map[string]string{}, ""},
 	} {
 		found := examineDurability("b", parseDurability(tt.conf))
-		if (len(found) == 0) != (tt.hint == "") || len(found) > 0 && !strings.Contains(found[0].Hint, tt.hint) {
+		if (len(found) == 0) != (tt.hint == "") || (len(found) > 0 && !strings.Contains(found[0].Hint, tt.hint)) {
 			t.Errorf("%v: %+v, want the hint %q", tt.conf, found, tt.hint)
 		}
 	}

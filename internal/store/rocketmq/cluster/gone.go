@@ -89,12 +89,12 @@ func (c *Cluster) confirmGone(name QueueName) bool {
 	ctx, cancel := c.QueryContext()
 	defer cancel()
 	route, err := c.Client.Route(ctx, name.Topic)
-	if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) ||
+	if (err != nil && !errors.Is(err, remoting.ErrTopicNotExist)) ||
 		slices.ContainsFunc(route.Queues, func(d remoting.QueueData) bool { return d.Broker == b.Name && name.ID < d.ReadQueues }) {
 		return false
 	}
 	// The address of a broker that is not registered may belong to another broker by now.
-	if c.FetchBrokers(ctx) != nil || !b.Listed.Load() && !c.listDenied.Load() || b.Addr() != addr {
+	if c.FetchBrokers(ctx) != nil || (!b.Listed.Load() && !c.listDenied.Load()) || b.Addr() != addr {
 		return false
 	}
 	has, err := c.hasMessages(ctx, addr, name.Topic, name.ID)

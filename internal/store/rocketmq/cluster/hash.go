@@ -29,7 +29,7 @@ func ChooseQueue(topic string, qs []*Queue) *Queue {
 	for _, q := range qs {
 		binary.LittleEndian.PutUint64(in[8:], uint64(q.Key))
 		score := xxhash.Sum64(in[:])
-		if best == nil || score > limit || score == limit && q.Name.isBefore(best.Name) {
+		if best == nil || score > limit || (score == limit && q.Name.isBefore(best.Name)) {
 			best, limit = q, score
 		}
 	}

@@ -177,7 +177,7 @@ type Health struct {
 // Health returns the health of the brokers that have a master.
 func (c *Cluster) Health() (all []Health) {
 	for _, b := range c.allBrokers() {
-		if !b.Listed.Load() && !c.listDenied.Load() || b.IsRetired() {
+		if (!b.Listed.Load() && !c.listDenied.Load()) || b.IsRetired() {
 			continue
 		}
 		h := Health{Broker: b, WorkedAt: time.Now()}

@@ -101,7 +101,7 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 			h.droppedAt = now
 		}
 	}
-	changed = changed || !t.present && len(r.Queues) > 0
+	changed = changed || (!t.present && len(r.Queues) > 0)
 	t.present = len(r.Queues) > 0
 	t.publishQueuesLocked(now, c.opts.QueueFailover)
 	if first && len(t.hosts) > 0 {
@@ -121,7 +121,7 @@ func (c *Cluster) withAbsentBrokersLocked(t *Topic, queues []remoting.QueueData)
 		return queues
 	}
 	for _, b := range c.allBrokers() {
-		absent := b.Addr() == "" || b.everListed.Load() && !b.Listed.Load()
+		absent := b.Addr() == "" || (b.everListed.Load() && !b.Listed.Load())
 		if absent && !c.IsReplaced(b) && t.hostOnLocked(b) == nil &&
 			!slices.ContainsFunc(queues, func(d remoting.QueueData) bool { return d.Broker == b.Name }) {
 			assumed := queues[0]

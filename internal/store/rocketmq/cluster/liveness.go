@@ -107,7 +107,7 @@ func (c *Cluster) Outages(failing map[*Broker]error) (all []nodehealth.Problem) 
 			continue
 		case c.opts.Problems.has(brokerUnreachable, b.Addr()): // that problem names the broker
 			continue
-		case b.IsDown() || err != nil && IsUnreachable(err):
+		case b.IsDown() || (err != nil && IsUnreachable(err)):
 		case b.HasFailed() || err != nil:
 			what = "is rejecting requests"
 		default:

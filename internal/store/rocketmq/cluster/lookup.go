@@ -74,7 +74,8 @@ func (c *Cluster) findName(key store.Queue) (name QueueName, found bool) {
 		}
 		for _, b := range brokers {
 			for id := range ids {
-				if name = (QueueName{topic, b.Name, id}); name.Key() == key {
+				name = (QueueName{topic, b.Name, id})
+				if name.Key() == key {
 					return name, true
 				}
 			}

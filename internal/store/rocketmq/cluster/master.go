@@ -46,7 +46,7 @@ func (c *Cluster) ConfirmEnd(ctx context.Context, q *Queue, end, expected int64)
 		return nil
 	}
 	res, err := c.AwaitPull(ctx, q, c.StartPull(q, expected, 1, 0))
-	if err != nil || res.Status == remoting.OffsetIllegal && res.MaxOffset < expected {
+	if err != nil || (res.Status == remoting.OffsetIllegal && res.MaxOffset < expected) {
 		return err
 	}
 	return fmt.Errorf("%w: the proxy has read from a slave of broker %s that does not have all messages",
@@ -73,7 +73,7 @@ func (c *Cluster) checkUniqueAddr(q *Queue, addr string, info remoting.ClusterIn
 func (c *Cluster) refreshMasters() {
 	unresponsive := false
 	for _, b := range c.allBrokers() {
-		unresponsive = b.unresponsive.Swap(false) && !b.HasLeft() || unresponsive
+		unresponsive = (b.unresponsive.Swap(false) && !b.HasLeft()) || unresponsive
 	}
 	if !unresponsive {
 		return

@@ -68,7 +68,7 @@ func TestProblems(t *testing.T) {
 		before := out.Count("\n")
 		tr.ObserveError(&tt.e)
 		tr.ObserveError(&tt.e)
-		if n := out.Count("\n") - before; n != min(len(tt.want), 1) || !out.HasLine(tt.want...) && n > 0 {
+		if n := out.Count("\n") - before; n != min(len(tt.want), 1) || (!out.HasLine(tt.want...) && n > 0) {
 			t.Errorf("%v: %d lines, want one with %v\n%s", &tt.e, n, tt.want, out.String())
 		}
 	}
@@ -110,7 +110,7 @@ func TestClockOf(t *testing.T) {
 		"forever": -1,
 	} {
 		got, err := clockOf(map[string]string{"bootTimestamp": "1767323045000", "runtime": runtime})
-		if want < 0 && err == nil || want >= 0 && !got.Equal(boot.Add(want)) {
+		if (want < 0 && err == nil) || (want >= 0 && !got.Equal(boot.Add(want))) {
 			t.Errorf("%s: %v, %v", runtime, got, err)
 		}
 	}

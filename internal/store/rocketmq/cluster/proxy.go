@@ -69,13 +69,14 @@ func ExamineProxy(ctx context.Context, client *remoting.Client, need Resources) 
 			return []Finding{{Level: LevelError, Text: "the proxy does not provide routes: " + err.Error()}}
 		}
 		brokers := slices.DeleteFunc(route.Brokers, func(b remoting.Broker) bool {
-			return b.Addrs[0] == "" || need.Cluster != "" && b.Cluster != need.Cluster
+			return b.Addrs[0] == "" || (need.Cluster != "" && b.Cluster != need.Cluster)
 		})
 		if len(brokers) == 0 {
 			missing = append(missing, topic)
 		}
 		for _, b := range brokers {
-			if topicOn[b.Addrs[0]], where = topic, b.Cluster; topic == need.Registry {
+			topicOn[b.Addrs[0]], where = topic, b.Cluster
+			if topic == need.Registry {
 				withRegistry = append(withRegistry, b.Name)
 			}
 		}

@@ -21,7 +21,7 @@ func TestExamineRetention(t *testing.T) {
 	} {
 		found := examineRetention("broker a", map[string]string{"fileReservedTime": c.reserved}, c.expiry)
 		if (len(found) == 0) != (c.want == "") ||
-			len(found) > 0 && (found[0].Level != LevelWarning || !strings.Contains(found[0].Text, c.want)) {
+			(len(found) > 0 && (found[0].Level != LevelWarning || !strings.Contains(found[0].Text, c.want))) {
 			t.Errorf("fileReservedTime=%s, session expiry %v: %+v, want %q", c.reserved, c.expiry, found, c.want)
 		}
 	}

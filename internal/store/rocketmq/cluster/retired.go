@@ -107,7 +107,8 @@ func (c *Cluster) RequireTopicOn(ctx context.Context, b *Broker, topic string, q
 	addr, attributes := b.Addr(), ""
 	if c.Client.IsProxied() {
 		// A proxy answers from its cache, and only then refreshes an old entry.
-		if Pause(ctx, RetryDelay); isListed() {
+		Pause(ctx, RetryDelay)
+		if isListed() {
 			return nil
 		}
 		addr, attributes = "ADDRESS_OF_"+b.Name, " -a +message.type=NORMAL"

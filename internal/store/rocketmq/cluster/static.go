@@ -40,7 +40,7 @@ func (c *Cluster) checkStaticLocked(ctx context.Context, t *Topic, r remoting.Ro
 // topic is static. A static topic that has only ever had one broker is left alone, because that
 // broker has all of its logical queues, so it works like an ordinary topic.
 func (c *Cluster) isHiddenStaticLocked(ctx context.Context, t *Topic, r remoting.Route) bool {
-	if !c.Client.IsProxied() || t.isOrdinary || topic.Reserved(t.Name) || len(r.Brokers) < 2 && !t.warnedStatic {
+	if !c.Client.IsProxied() || t.isOrdinary || topic.Reserved(t.Name) || (len(r.Brokers) < 2 && !t.warnedStatic) {
 		return false
 	}
 	for _, b := range r.Brokers {

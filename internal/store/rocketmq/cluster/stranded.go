@@ -84,7 +84,8 @@ func (c *Cluster) placementOf(m missingTopic) (p placement, suspect bool) {
 	if h == nil {
 		return p, true
 	}
-	if p.known = int32(len(h.queues)); !h.droppedAt.IsZero() {
+	p.known = int32(len(h.queues))
+	if !h.droppedAt.IsZero() {
 		return p, true
 	}
 	p.listed = h.readable

@@ -29,7 +29,8 @@ func (t *Tasks) Go(f func()) {
 func (t *Tasks) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.n--; t.n == 0 && t.none != nil {
+	t.n--
+	if t.n == 0 && t.none != nil {
 		close(t.none)
 		t.none = nil
 	}

@@ -33,7 +33,8 @@ func (d *Decoder) readApsaraTopic(f *fields, first []byte) (name []byte, shownAs
 	hasReal := validTopic(f.realTopic)
 	if f.secondTopic == nil {
 		// Like mqttTopic, it selects the recipients if it belongs to this RocketMQ topic.
-		if name = first; hasReal && FirstLevel(string(f.realTopic)) == string(first) {
+		name = first
+		if hasReal && FirstLevel(string(f.realTopic)) == string(first) {
 			name = f.realTopic
 		}
 	} else {
@@ -52,7 +53,8 @@ func (e *Encoder) putApsara(m *store.Message) {
 		return
 	}
 	putPlain(e, propApsaraQoS, "012"[m.QoS:][:1])
-	if e.scratch = append(e.scratch[:0], m.Topic...); !isPlain(e.scratch) {
+	e.scratch = append(e.scratch[:0], m.Topic...)
+	if !isPlain(e.scratch) {
 		return
 	}
 	putPlain(e, extRealTopic, m.Topic)

@@ -29,7 +29,8 @@ func TestApsaraPropertiesAreRead(t *testing.T) {
 		m.Topic, m.Properties = []byte("ns%t"), []byte(strings.NewReplacer("=", "\x01", " ", "\x02").Replace(props))
 		got := ""
 		if s, err := d.Decode(m); err == nil {
-			if got = fmt.Sprint(s.Record.Topic, " ", s.Record.QoS); s.Record.ShownAs != nil {
+			got = fmt.Sprint(s.Record.Topic, " ", s.Record.QoS)
+			if s.Record.ShownAs != nil {
 				got += " as " + *s.Record.ShownAs
 			}
 			for _, name := range []string{propSecondTopic, propApsaraQoS, extRealTopic} {

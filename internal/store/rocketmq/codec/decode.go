@@ -141,10 +141,16 @@ func (f *fields) readAll(props []byte) {
 	for name, value, rest, ok := message.Next(props); ok; name, value, rest, ok = message.Next(rest) {
 		if to := f.field(name); to != nil {
 			*to = value
-		} else if to = f.fieldOfPublisher(name); to != nil {
-			*to = value
-		} else if to = f.fieldOfApsara(name); to != nil {
-			*to = value
+		} else {
+			to = f.fieldOfPublisher(name)
+			if to != nil {
+				*to = value
+			} else {
+				to = f.fieldOfApsara(name)
+				if to != nil {
+					*to = value
+				}
+			}
 		}
 	}
 	if f.qos == nil {

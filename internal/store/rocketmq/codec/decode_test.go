@@ -161,7 +161,8 @@ func TestBodies(t *testing.T) {
 	}
 	m = storedMessage(z.Bytes(), "")
 	m.SysFlag = message.Compressed
-	if got, err = d.Decode(m); err != nil || string(got.Record.Payload) != "payload" {
+	got, err = d.Decode(m)
+	if err != nil || string(got.Record.Payload) != "payload" {
 		t.Errorf("compressed: %q, %v", got.Record.Payload, err)
 	}
 	m = storedMessage([]byte("not zlib"), "")

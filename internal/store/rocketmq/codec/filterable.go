@@ -29,12 +29,14 @@ func (e *Encoder) putFilterable(users []mqtt.UserProperty) {
 			continue
 		}
 		var ok bool
-		if e.scratch, ok = appendFilterableName(e.scratch[:0], u.Key); !ok || hasProperty(e.props[from:], e.scratch) {
+		e.scratch, ok = appendFilterableName(e.scratch[:0], u.Key)
+		if !ok || hasProperty(e.props[from:], e.scratch) {
 			continue
 		}
 		e.props = append(append(e.props, e.scratch...), 1)
 		e.props = append(append(e.props, u.Value...), 2)
-		if copies++; copies == maxFilterable {
+		copies++
+		if copies == maxFilterable {
 			return
 		}
 	}

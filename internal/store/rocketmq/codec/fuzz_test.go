@@ -53,7 +53,7 @@ func checkKnownProperties(t *testing.T, props []byte) {
 	for name, value, rest, ok := message.Next(props); ok; name, value, rest, ok = message.Next(rest) {
 		n := string(name)
 		var f fields
-		if n != propTags && n != propRetries && f.field(name) == nil && !bytes.HasPrefix(name, []byte(filterablePrefix)) || seen[n] {
+		if (n != propTags && n != propRetries && f.field(name) == nil && !bytes.HasPrefix(name, []byte(filterablePrefix))) || seen[n] {
 			t.Fatalf("property %q: %q", name, value)
 		}
 		seen[n] = true

@@ -58,7 +58,8 @@ func readUsers(dst []mqtt.UserProperty, b []byte) []mqtt.UserProperty {
 	out := dst
 	r := jsonReader{b: b}
 	r.list('[', ']', func() { out = append(out, r.user()) })
-	if r.end(); r.bad {
+	r.end()
+	if r.bad {
 		return dst
 	}
 	return out
@@ -114,7 +115,8 @@ func (r *jsonReader) members(f func(name, value []byte)) {
 // list reads a comma-separated list that is enclosed in the given delimiters. It calls the callback
 // once to read each element.
 func (r *jsonReader) list(first, last byte, one func()) {
-	if r.expect(first); r.next(last) {
+	r.expect(first)
+	if r.next(last) {
 		return
 	}
 	for one(); r.next(','); {
@@ -150,7 +152,8 @@ func (r *jsonReader) space() {
 
 // string reads a JSON string and returns a slice of the input, or nil after an error.
 func (r *jsonReader) string() []byte {
-	if r.expect('"'); r.bad {
+	r.expect('"')
+	if r.bad {
 		return nil
 	}
 	b, to := r.b, 0
@@ -197,7 +200,8 @@ func unescape(b []byte) (char rune, n int) {
 	case 't':
 		return '\t', 2
 	}
-	switch char = unit(b); {
+	char = unit(b)
+	switch {
 	case char < 0:
 		return 0, 0
 	case !utf16.IsSurrogate(char):
@@ -205,7 +209,8 @@ func unescape(b []byte) (char rune, n int) {
 	case len(b) < 12:
 		return 0, 0
 	}
-	if char = utf16.DecodeRune(char, unit(b[6:])); char == utf8.RuneError {
+	char = utf16.DecodeRune(char, unit(b[6:]))
+	if char == utf8.RuneError {
 		return 0, 0
 	}
 	return char, 12

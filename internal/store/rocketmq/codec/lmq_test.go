@@ -149,7 +149,7 @@ func FuzzDispatch(f *testing.F) {
 		if n == 0 {
 			names = nil
 		}
-		if len(names) != n || n > 0 && len(value)+n*offsetOverhead > room {
+		if len(names) != n || (n > 0 && len(value)+n*offsetOverhead > room) {
 			t.Fatalf("%d names in %q, limit %d bytes", n, value, room)
 		}
 		seen := map[string]bool{}

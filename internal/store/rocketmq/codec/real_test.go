@@ -58,7 +58,8 @@ func TestRoundTripThroughRealBroker(t *testing.T) {
 	after := ResentAfter{Offset: math.MaxInt64, Since: math.MaxInt64}
 	for _, m := range awkwardMessages() {
 		out := mustEncode(t, &e, m, []byte(testKey))
-		if batch, err = message.AppendBatchEntry(batch, 0, out.Body, AppendResentAfter(out.Props, after)); err != nil {
+		batch, err = message.AppendBatchEntry(batch, 0, out.Body, AppendResentAfter(out.Props, after))
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -95,7 +96,8 @@ func pullAll(ctx context.Context, t *testing.T, client *remoting.Client, addr st
 		}
 		for rest := res.Body; len(rest) > 0; {
 			var m message.Message
-			if m, rest, err = message.Decode(rest); err != nil {
+			m, rest, err = message.Decode(rest)
+			if err != nil {
 				t.Fatal(err)
 			}
 			all = append(all, m)

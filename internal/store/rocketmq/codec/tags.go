@@ -33,7 +33,8 @@ func (e *Encoder) findRule(name string) *store.TagRule {
 }
 
 func (e *Encoder) applyRule(rule *store.TagRule, m *store.Message) {
-	if e.scratch = rule.Tag.Append(e.scratch[:0], m); len(e.scratch) > 0 {
+	e.scratch = rule.Tag.Append(e.scratch[:0], m)
+	if len(e.scratch) > 0 {
 		putChecked(e, propTags, e.scratch)
 	} else {
 		e.props = append(e.props, commonProps...)
@@ -41,7 +42,8 @@ func (e *Encoder) applyRule(rule *store.TagRule, m *store.Message) {
 	e.scratch = e.scratch[:0]
 	for _, key := range rule.Keys {
 		before := len(e.scratch)
-		if e.scratch = key.Append(e.scratch, m); len(e.scratch) > before {
+		e.scratch = key.Append(e.scratch, m)
+		if len(e.scratch) > before {
 			e.scratch = append(e.scratch, ' ')
 		}
 	}

@@ -64,7 +64,7 @@ func FuzzTagRule(f *testing.F) {
 		}
 		m := &store.Message{Topic: name, Publisher: store.NewPublisher(client, "")}
 		tag, keys := tagAndKeys(t, &Encoder{TagRules: []store.TagRule{rule}}, m)
-		if tag == "" || strings.ContainsAny(tag, " |*") || keys != "" && strings.Count(keys, " ") >= len(rule.Keys) {
+		if tag == "" || strings.ContainsAny(tag, " |*") || (keys != "" && strings.Count(keys, " ") >= len(rule.Keys)) {
 			t.Errorf("got the tag %q and the keys %q", tag, keys)
 		}
 	})

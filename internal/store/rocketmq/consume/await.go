@@ -84,8 +84,11 @@ func (f *tailer) awaitFinished(offset int64, timeout time.Duration) bool {
 		cluster.Pause(ctx, step)
 		if now := f.finished.Load(); now != at {
 			at, stalled = now, 0
-		} else if stalled += step; stalled%orderStep == 0 {
-			urge(f.input.overdue)
+		} else {
+			stalled += step
+			if stalled%orderStep == 0 {
+				urge(f.input.overdue)
+			}
 		}
 	}
 	return true

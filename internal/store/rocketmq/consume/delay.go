@@ -37,7 +37,7 @@ func (d *delay) noteEnd(now time.Time, end int64) {
 	defer d.mu.Unlock()
 	// The queue may have been truncated.
 	d.unread = slices.DeleteFunc(d.unread, func(s sighting) bool { return s.end > end })
-	if n := len(d.unread); n == 0 || n < maxSightings && now.Sub(d.unread[n-1].at) >= sightingInterval {
+	if n := len(d.unread); n == 0 || (n < maxSightings && now.Sub(d.unread[n-1].at) >= sightingInterval) {
 		d.unread = append(d.unread, sighting{now, end})
 	}
 }

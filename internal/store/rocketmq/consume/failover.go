@@ -112,7 +112,8 @@ func (o *failoverOrder) findOlderLocked(f *tailer, rec *store.Record) (p *progre
 		if b := qs[0].Broker; b == f.q.Broker || b.IsDown() {
 			continue
 		}
-		if p = o.queues[cluster.ChooseQueue(rec.Topic, qs)]; p == nil || p.waited >= orderSteps {
+		p = o.queues[cluster.ChooseQueue(rec.Topic, qs)]
+		if p == nil || p.waited >= orderSteps {
 			continue
 		}
 		for i := range p.pending {
@@ -141,7 +142,8 @@ func (o *failoverOrder) waitLocked(ctx context.Context, p *progress, step <-chan
 		o.mu.Lock()
 	case <-step:
 		urge(p.overdue)
-		if o.mu.Lock(); p.waited == waited { // concurrent waiters count a step only once
+		o.mu.Lock()
+		if p.waited == waited { // concurrent waiters count a step only once
 			p.waited++
 		}
 	}

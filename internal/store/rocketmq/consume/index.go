@@ -116,7 +116,7 @@ func (c *Consumer) hasMessage(ctx context.Context, q *queuelog.Log, logical int6
 		return true, nil
 	}
 	err = cluster.EachMessage(res.Body, func(m *message.Message) error {
-		matches = matches || m.QueueOffset == offset && messageSum(m.PhysicalOffset, m.StoreTimestamp) == sum
+		matches = matches || (m.QueueOffset == offset && messageSum(m.PhysicalOffset, m.StoreTimestamp) == sum)
 		return nil
 	})
 	return matches && err == nil, nil

@@ -42,7 +42,7 @@ func (c *Consumer) LeaveIdle(now time.Time) {
 // RouteChanged starts tailing it.
 func (c *Consumer) isNeededLocked(name string) bool {
 	return c.tail.literalWatches[name] > 0 ||
-		c.isWatchedLocked(name) && (name == c.opts.DefaultTopic || c.registry.Knows(name) || c.cluster.KnownTopic(name) != nil)
+		(c.isWatchedLocked(name) && (name == c.opts.DefaultTopic || c.registry.Knows(name) || c.cluster.KnownTopic(name) != nil))
 }
 
 // findIdle returns the topics that have had no watch for Linger.

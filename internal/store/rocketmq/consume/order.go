@@ -70,7 +70,7 @@ func newOrdering(c *Consumer, otherWriters *atomic.Bool) *ordering {
 // broker that is down stands alone, so that no other broker's queue waits for it.
 func (c *Consumer) Spread(key store.Queue) []store.Queue {
 	switch q := c.cluster.FindQueue(key); {
-	case q == nil || !q.HasOtherWriters() && (len(q.SiblingsByBroker()) < 2 || q.Broker.IsDown()):
+	case q == nil || (!q.HasOtherWriters() && (len(q.SiblingsByBroker()) < 2 || q.Broker.IsDown())):
 	case !q.Broker.IsDown():
 		return q.SiblingKeys()
 	default:
@@ -142,7 +142,8 @@ func (o *ordering) await(ctx context.Context, in *mergeInput, physical []int64) 
 		case <-step.C:
 			o.mu.Lock()
 			o.urgeInputsLocked()
-			if steps++; steps%orderSteps == 0 {
+			steps++
+			if steps%orderSteps == 0 {
 				o.giveUpLocked(in, physical[0])
 			}
 		case <-ctx.Done():

@@ -92,7 +92,8 @@ func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, mi
 			continue
 		}
 		r.examined += lookupWeight
-		if next, err = r.readStep(next, &step); next < step.End {
+		next, err = r.readStep(next, &step)
+		if next < step.End {
 			break
 		}
 	}
@@ -143,12 +144,14 @@ func (r *reading) readStep(next int64, step *index.Step) (int64, error) {
 		}
 		r.countSkipped(next, f.From)
 		var ok bool
-		if next, ok = r.readRecent(f.Range); !ok {
+		next, ok = r.readRecent(f.Range)
+		if !ok {
 			if err := r.startFetches(fetches[i:]); err != nil {
 				return f.From, err
 			}
 			var err error
-			if next, err = r.pull(f, step.Kind == index.Exact); err != nil {
+			next, err = r.pull(f, step.Kind == index.Exact)
+			if err != nil {
 				return next, err
 			}
 		}

@@ -46,7 +46,7 @@ func (c *tailCache) add(from, to int64, recs []store.Record, bytes int64, now ti
 	// A cache evicts only its own batches. Its newest one may exceed the limit by half, so that
 	// queues that have fallen silent do not leave a busy queue without any cache.
 	k, limit := 0, c.pressure.CacheLimit(c.limit)
-	for k < len(c.batches)-1 && c.total.Load() > limit || k < len(c.batches) && c.total.Load()-limit > limit/2 {
+	for (k < len(c.batches)-1 && c.total.Load() > limit) || (k < len(c.batches) && c.total.Load()-limit > limit/2) {
 		k++
 		c.total.Add(-c.batches[k-1].bytes)
 		c.batches[k-1].bytes = 0

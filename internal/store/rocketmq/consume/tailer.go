@@ -169,10 +169,14 @@ func (f *tailer) run(ctx context.Context) {
 		began := time.Now()
 		if !f.hasBegun() {
 			err = f.beginSince(ctx)
-		} else if err = f.c.verifyIndex(f.q); err == nil {
-			err = f.pollOnce(ctx)
+		} else {
+			err = f.c.verifyIndex(f.q)
+			if err == nil {
+				err = f.pollOnce(ctx)
+			}
 		}
-		if f.delay.noteAttempt(began, f.checkpoint.Offset, err); err != nil && ctx.Err() == nil {
+		f.delay.noteAttempt(began, f.checkpoint.Offset, err)
+		if err != nil && ctx.Err() == nil {
 			f.noteUnavailable(err)
 			f.restart()
 			cluster.Pause(ctx, cluster.RetryDelay)

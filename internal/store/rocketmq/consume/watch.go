@@ -51,7 +51,8 @@ func (t *tail) countWatch(filter string, delta int, now int64) (wildcardSince in
 		t.wildcardWatches += delta
 		return wildcardSince
 	}
-	if t.literalWatches[first] += delta; t.literalWatches[first] == 0 {
+	t.literalWatches[first] += delta
+	if t.literalWatches[first] == 0 {
 		delete(t.literalWatches, first)
 	}
 	return wildcardSince
@@ -61,7 +62,7 @@ func (t *tail) countWatch(filter string, delta int, now int64) (wildcardSince in
 // caller must hold tail.mu.
 func (c *Consumer) isWatchedLocked(topic string) bool {
 	t := &c.tail
-	return t.wildcardWatches > 0 || t.literalWatches[topic] > 0 || topic == c.opts.DefaultTopic && len(t.literalWatches) > 0
+	return t.wildcardWatches > 0 || t.literalWatches[topic] > 0 || (topic == c.opts.DefaultTopic && len(t.literalWatches) > 0)
 }
 
 // tailAll starts tailing the topics, and returns the start positions of the queues that are
@@ -106,7 +107,8 @@ func (c *Consumer) tailTopic(topic string, since, wildcardSince int64) ([]store.
 		return nil, store.ErrClosed
 	}
 	if created {
-		if f.err = c.setUpTopic(f, wildcardSince); f.err != nil {
+		f.err = c.setUpTopic(f, wildcardSince)
+		if f.err != nil {
 			c.tail.removeTopic(c, f)
 		}
 		close(f.ready)
@@ -254,7 +256,8 @@ func (c *Consumer) setUpTopic(f *topicTail, wildcardSince int64) error {
 	case errors.Is(err, remoting.ErrTopicNotExist):
 		return nil // RouteChanged starts the tailers once the topic exists.
 	default:
-		if r = c.cluster.KnownTopic(f.topic); r == nil {
+		r = c.cluster.KnownTopic(f.topic)
+		if r == nil {
 			return errors.Join(store.ErrUnavailable, err)
 		}
 	}

@@ -91,7 +91,7 @@ func TestUnresponsiveBrokerIsSkipped(t *testing.T) {
 	} {
 		now = now.Add(step.after)
 		query := b.mayQuery(now)
-		if query != step.ask || query && b.noteResult(step.err, now) != step.log {
+		if query != step.ask || (query && b.noteResult(step.err, now) != step.log) {
 			t.Errorf("%+v: mayQuery = %v", step, query)
 		}
 	}

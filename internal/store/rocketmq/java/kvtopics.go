@@ -95,7 +95,8 @@ func (l *kvTopics) readNames(value string) map[string]bool {
 		}
 	}
 	if all := strings.Join(unusable, ","); all != l.ignored {
-		if l.ignored = all; all != "" {
+		l.ignored = all
+		if all != "" {
 			l.p.log.Warn("ignoring some first-level topics listed by the name servers", "key", kvNamespace+"/"+kvFirstTopics,
 				"topics", all[:min(len(all), 1000)],
 				"hint", "they are not valid client topic names, or they exceed maxFirstTopics")

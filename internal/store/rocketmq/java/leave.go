@@ -218,7 +218,8 @@ func (p *Proxies) eachEntry(ctx context.Context, l lmqRef, from, to int64, f fun
 		}
 		at := from
 		err = cluster.EachMessage(res.Body, func(m *message.Message) error {
-			if at++; at > to {
+			at++
+			if at > to {
 				return cluster.ErrStop
 			}
 			return f(at-1, m)
@@ -282,7 +283,8 @@ func (p *Proxies) findOtherSpelling(ctx context.Context, filter string, l lmqRef
 			first = at
 			return cluster.ErrStop
 		}
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			return cluster.ErrStop
 		}
 		return nil

@@ -45,7 +45,8 @@ func (p *Proxies) findUnacknowledgedOn(ctx context.Context, b *cluster.Broker, g
 		case len(found) == maxRetries:
 			more = true
 		default:
-			if mapErr = p.logs.EnsureCurrent(ctx, q); mapErr == nil {
+			mapErr = p.logs.EnsureCurrent(ctx, q)
+			if mapErr == nil {
 				found = append(found, store.Position{Queue: q.Key, Offset: q.Offsets.Logical(m.QueueOffset)})
 			}
 		}

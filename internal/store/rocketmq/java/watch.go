@@ -74,7 +74,8 @@ func (p *Proxies) updateLMQs(ctx context.Context) error {
 	p.checkBrokers(ctx)
 	var members []string
 	if p.opts.Dispatch == Auto {
-		if members = p.findProxies(ctx); len(members) == 0 {
+		members = p.findProxies(ctx)
+		if len(members) == 0 {
 			p.findLastProxies(ctx)
 		}
 		if !p.needsLMQs(members) {
@@ -118,7 +119,8 @@ func (p *Proxies) findLastProxies(ctx context.Context) {
 	answered := map[string]bool{}
 	var query []*cluster.Broker
 	for _, b := range p.cluster.Masters() {
-		if answered[b.Name] = w.answered[b.Name]; !answered[b.Name] {
+		answered[b.Name] = w.answered[b.Name]
+		if !answered[b.Name] {
 			query = append(query, b)
 		}
 	}
@@ -221,7 +223,8 @@ func (p *Proxies) checkBroker(ctx context.Context, b *cluster.Broker) bool {
 func (p *Proxies) warnBrokers() {
 	warned := map[string]bool{}
 	for _, b := range p.cluster.Masters() {
-		if warned[b.Name] = p.watching.checked[b.Name]; !warned[b.Name] || p.watching.warned[b.Name] {
+		warned[b.Name] = p.watching.checked[b.Name]
+		if !warned[b.Name] || p.watching.warned[b.Name] {
 			continue
 		}
 		if !p.stateOf(b).keepsEntries.Load() {

@@ -43,7 +43,8 @@ func (r *Reader) compare(ctx context.Context) error {
 // compareCheckpoint compares the segment that contains the checkpoint, and returns its end.
 func (r *Reader) compareCheckpoint(ctx context.Context, known bool) (end int64, err error) {
 	s, at := r.segment, r.checkpoint
-	if at.Offset -= s.base; at.Offset == 0 {
+	at.Offset -= s.base
+	if at.Offset == 0 {
 		at = queuelog.Checkpoint{} // The last message read, if any, is the previous segment's seal.
 	}
 	c, err := r.log.opts.Logs.CompareCheckpoint(ctx, s.Log, &at)

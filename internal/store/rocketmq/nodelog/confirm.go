@@ -111,7 +111,8 @@ func (w *Writer) watchStored() {
 	l := w.log
 	for {
 		w.mu.Lock()
-		if w.watching = slices.ContainsFunc(w.stored, (*storedBatch).isAwaited); !w.watching {
+		w.watching = slices.ContainsFunc(w.stored, (*storedBatch).isAwaited)
+		if !w.watching {
 			w.mu.Unlock()
 			return
 		}

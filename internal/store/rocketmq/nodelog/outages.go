@@ -38,7 +38,8 @@ func (o *outages) end(q *cluster.Queue, writing bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	of := outage{q.Name.Topic, q.Name.Broker, writing}
-	if o.queues[of]--; o.queues[of] <= 0 {
+	o.queues[of]--
+	if o.queues[of] <= 0 {
 		delete(o.queues, of)
 	}
 }

@@ -153,7 +153,8 @@ func (r *Reader) run() {
 		}
 		r.setReadErr(err)
 		if r.down == nil {
-			if r.down = r.failingQueue(); r.log.outages.noteOutage(r.down, false) {
+			r.down = r.failingQueue()
+			if r.log.outages.noteOutage(r.down, false) {
 				r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name,
 					"topic", r.down.Name.Topic, "broker", r.down.Name.Broker, "err", err, "hint", r.log.opts.Impact+" until it responds")
 			}
@@ -172,7 +173,8 @@ func (e *viewError) Error() string { return e.err.Error() }
 
 // step processes one pull response.
 func (r *Reader) step(ctx context.Context) error {
-	if r.adoptChain(); !r.compared {
+	r.adoptChain()
+	if !r.compared {
 		if err := r.compare(ctx); err != nil {
 			return err
 		}
@@ -208,7 +210,7 @@ func (r *Reader) step(ctx context.Context) error {
 	r.generation = cmp.Or(r.generation, res.Generation)
 	seal := r.chain.sealOf(r.segment)
 	next, end := r.chain.offsetOf(r.segment, next), r.chain.offsetOf(r.segment, res.MaxOffset)
-	if res.Generation != r.generation || outcome == remoting.Truncated || seal != nil && res.MaxOffset <= seal.Offset {
+	if res.Generation != r.generation || outcome == remoting.Truncated || (seal != nil && res.MaxOffset <= seal.Offset) {
 		r.compared = false // The broker may now be serving a different log.
 		return nil
 	}
@@ -239,7 +241,7 @@ func (r *Reader) step(ctx context.Context) error {
 // than the previous one.
 func (r *Reader) needsAnotherRound() bool {
 	took := time.Since(r.endFetchedAt)
-	if took < time.Second || r.round != 0 && took >= r.round {
+	if took < time.Second || (r.round != 0 && took >= r.round) {
 		r.round = 0
 		return false
 	}
@@ -323,11 +325,13 @@ func (r *Reader) handleMessages(ctx context.Context, res *remoting.PullResult) e
 	var found *seal
 	n, next := int64(0), queuelog.Checkpoint{Offset: r.pull.Next}
 	err := cluster.EachMessage(res.Body, func(m *message.Message) error {
-		if n++; m.QueueOffset < next.Offset {
+		n++
+		if m.QueueOffset < next.Offset {
 			return nil
 		}
 		next = queuelog.CheckpointAfter(m)
-		if found = s.sealIn(m); move == nil && found != nil || move != nil && m.QueueOffset >= move.Offset {
+		found = s.sealIn(m)
+		if (move == nil && found != nil) || (move != nil && m.QueueOffset >= move.Offset) {
 			return cluster.ErrStop
 		}
 		r.q.Writer.noteRead(next.Key, m.QueueOffset)
@@ -348,7 +352,8 @@ func (r *Reader) handleMessages(ctx context.Context, res *remoting.PullResult) e
 	case move == nil:
 		r.jump()
 		err := r.q.findSeal(ctx, r.chain, found.After, next.Offset)
-		if r.adoptChain(); err != nil || !r.compared || r.chain.sealOf(s) == nil {
+		r.adoptChain()
+		if err != nil || !r.compared || r.chain.sealOf(s) == nil {
 			return err
 		}
 		return r.handleMessages(ctx, res) // The end of the segment is known now.
@@ -357,7 +362,8 @@ func (r *Reader) handleMessages(ctx context.Context, res *remoting.PullResult) e
 		return nil
 	}
 	next.Offset = r.chain.offsetOf(s, next.Offset)
-	if r.checkpoint = next; r.chain.at(next.Offset) != s {
+	r.checkpoint = next
+	if r.chain.at(next.Offset) != s {
 		r.jump()
 	}
 	return r.apply(entries)

@@ -92,7 +92,8 @@ func (w *Writer) takeBatchLocked() []Record {
 	if w.inFlight {
 		return nil
 	}
-	if w.requeueIgnoredLocked(); len(w.waiting) == 0 {
+	w.requeueIgnoredLocked()
+	if len(w.waiting) == 0 {
 		return nil
 	}
 	n, size, annotations := 0, 0, 0
@@ -107,7 +108,8 @@ func (w *Writer) takeBatchLocked() []Record {
 	}
 	batch := slices.Clone(w.waiting[:n])
 	clear(w.waiting[:n])
-	if w.waiting = w.waiting[n:]; len(w.waiting) == 0 {
+	w.waiting = w.waiting[n:]
+	if len(w.waiting) == 0 {
 		w.waiting = nil
 	}
 	w.inFlight = true
@@ -169,7 +171,8 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 	w.log.cluster.Write(w.q.Broker, &remoting.SendRequest{
 		Topic: w.q.Name.Topic, QueueID: w.q.Name.ID, BrokerName: w.q.Name.Broker, Born: r.sentAt, Properties: string(props), Body: body,
 	}, func(res remoting.SendResult, err error) {
-		if r.noteAnswer(res.Status, err); r.take() == nil {
+		r.noteAnswer(res.Status, err)
+		if r.take() == nil {
 			return
 		}
 		if err == nil {
@@ -280,7 +283,7 @@ func (w *Writer) noteFailure(now time.Duration, err error) error {
 func (w *Writer) partition(batch []Record, now time.Duration, err error) (retry, failed []Record) {
 	permanent := produce.IsPermanent(err)
 	for _, r := range batch {
-		if r.Deadline <= now || permanent && len(batch) == 1 {
+		if r.Deadline <= now || (permanent && len(batch) == 1) {
 			failed = append(failed, r)
 		} else {
 			retry = append(retry, r)

@@ -34,7 +34,8 @@ func (o *Outbox) announceLocked(a announced) {
 
 // uncountLocked must be called for each message that leaves o.announced.
 func (o *Outbox) uncountLocked(s stream) {
-	if o.announcedIn[s]--; o.announcedIn[s] == 0 {
+	o.announcedIn[s]--
+	if o.announcedIn[s] == 0 {
 		delete(o.announcedIn, s)
 	}
 }

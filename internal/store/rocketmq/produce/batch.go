@@ -83,7 +83,7 @@ func (b *batch) hasRoomFor(size int64, upper, limit int, lmq bool) bool {
 	if lmq || b.lmq {
 		limit = min(limit, unbatchedMessages)
 	}
-	return len(b.items) == 0 || len(b.items) < limit && int64(b.bytes)+size <= int64(upper)
+	return len(b.items) == 0 || (len(b.items) < limit && int64(b.bytes)+size <= int64(upper))
 }
 
 // add encodes a message into the batch.

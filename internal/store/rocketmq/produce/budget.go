@@ -89,7 +89,8 @@ func (b *Budget) grantLocked() {
 		if !closing && !b.try(t.n) {
 			break
 		}
-		if n++; closing {
+		n++
+		if closing {
 			t.ok <- store.ErrClosed
 		} else {
 			t.ok <- nil

@@ -27,7 +27,8 @@ func (w *unbatched) resendToExistingLMQs(i int) {
 	one, b := &w.list[i], w.o.Log.Broker
 	has := func(name string) (bool, error) { return w.o.producer.hasLMQ(b, name) }
 	// The broker rejected LMQs that existed a moment ago, so drop all of them.
-	if one.lmqRetries++; one.lmqRetries > 1 {
+	one.lmqRetries++
+	if one.lmqRetries > 1 {
 		has = func(string) (bool, error) { return false, nil }
 	}
 	entry, _, err := message.DecodeBatchEntry(w.b.raw(i))

@@ -325,7 +325,7 @@ func (p *Producer) notify(e *Item, at store.Position, err error) {
 	if err != nil {
 		at = store.Position{}
 	}
-	maybeStored := e.MaybeStored || err != nil && isAppended(err)
+	maybeStored := e.MaybeStored || (err != nil && isAppended(err))
 	switch {
 	// The message may have been stored after newer ones, so it must not be retained.
 	case e.Sender != nil && err == nil && p.isSuperseded(e):

@@ -101,7 +101,8 @@ func (b *batch) markResent(after codec.ResentAfter) error {
 			buf = append(buf, raw...)
 		} else {
 			var err error
-			if buf, err = appendMarked(buf, raw, after); err != nil {
+			buf, err = appendMarked(buf, raw, after)
+			if err != nil {
 				return err
 			}
 		}
@@ -175,7 +176,8 @@ func (o *Outbox) resumeBatch(b *batch) {
 	o.mu.Lock()
 	o.expireMessagesLocked(now, refusal)
 	next := b
-	if o.requested = len(b.items) > 0; !o.requested {
+	o.requested = len(b.items) > 0
+	if !o.requested {
 		p.recycleBatch(b)
 		o.inFlight = nil
 		next = o.takeNextBatchLocked()

@@ -110,7 +110,7 @@ func (p *Producer) isSuperseded(e *Item) bool {
 }
 
 func (p *Producer) isStale(e *Item) bool {
-	return e.Sequence.HasFailed() || p.isSuperseded(e) || e.willBeResent() && p.cutoffs.covers(e.stream(), e.Accepted)
+	return e.Sequence.HasFailed() || p.isSuperseded(e) || (e.willBeResent() && p.cutoffs.covers(e.stream(), e.Accepted))
 }
 
 // refuseStale fails the stale messages of b, which must be the in-flight batch. It reports whether

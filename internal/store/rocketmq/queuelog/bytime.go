@@ -88,7 +88,8 @@ func FirstSince(ms, first, near int64, pull func(at int64) (remoting.PullResult,
 			return max(first, high), nil
 		}
 		middle := low + (high-low)/2
-		if at = min(middle, low+step-1); !older {
+		at = min(middle, low+step-1)
+		if !older {
 			at = max(middle, high-step)
 		}
 	}
@@ -97,7 +98,8 @@ func FirstSince(ms, first, near int64, pull func(at int64) (remoting.PullResult,
 // skipMissing pulls the entry at the given offset, or the next entry that exists.
 func skipMissing(at int64, pull func(at int64) (remoting.PullResult, error)) (res remoting.PullResult, next int64, err error) {
 	for outcome := remoting.Missing; outcome == remoting.Missing; at = next {
-		if res, err = pull(at); err != nil {
+		res, err = pull(at)
+		if err != nil {
 			return res, 0, err
 		}
 		outcome, next = res.Outcome(at)

@@ -157,7 +157,8 @@ func (d *Duplicates) lookBack(ctx context.Context, since, lowest int64) error {
 	all := &d.Q.resends
 	all.lookbackMu.Lock()
 	defer all.lookbackMu.Unlock()
-	if d.Share(); d.read.since <= since || d.read.from <= lowest {
+	d.Share()
+	if d.read.since <= since || d.read.from <= lowest {
 		return nil
 	}
 	first, err := d.L.FindByTime(ctx, d.Q, since)

@@ -153,5 +153,5 @@ func (o *Offsets) Raise(at *Checkpoint, epoch int64) bool {
 	if epoch != o.Epoch() {
 		return false
 	}
-	return at.Offset < last.Offset || at.Offset == last.Offset && at.Time == 0 || o.last.CompareAndSwap(last, at)
+	return at.Offset < last.Offset || (at.Offset == last.Offset && at.Time == 0) || o.last.CompareAndSwap(last, at)
 }

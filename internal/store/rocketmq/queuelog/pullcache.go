@@ -62,7 +62,7 @@ func (r *pullCache) start(l *Logs, q *Log, offset, limit int64) (*sharedPull, <-
 	key := blockKey{q, q.Offsets.Epoch(), offset / pullBlockSize}
 	r.mu.Lock()
 	i := slices.IndexFunc(r.known[key], func(p *sharedPull) bool {
-		return p.offset == offset || p.offset < offset && offset < p.response.NextOffset
+		return p.offset == offset || (p.offset < offset && offset < p.response.NextOffset)
 	})
 	if i < 0 {
 		p := &sharedPull{key: key, offset: offset, limit: limit, waiting: []chan<- cluster.PullResponse{response}}
@@ -138,7 +138,8 @@ func (r *pullCache) evictLocked(shouldEvict func(*sharedPull) bool) {
 		r.bytes -= p.size
 		p.size = 0
 		r.removeLocked(p)
-		if r.cached = r.cached[1:]; len(r.cached) == 0 {
+		r.cached = r.cached[1:]
+		if len(r.cached) == 0 {
 			r.cached = nil
 		}
 	}

@@ -122,7 +122,8 @@ func (p *Puller) Each(ctx context.Context, d *codec.Decoder, visit func(*Message
 			missed += min(next, p.Limit) - p.Next
 			p.Jump(min(next, p.Limit))
 		default:
-			if more, err = p.visitResponse(&res, d, visit); err != nil {
+			more, err = p.visitResponse(&res, d, visit)
+			if err != nil {
 				return missed, err
 			}
 		}
@@ -142,7 +143,8 @@ func (p *Puller) visitResponse(res *remoting.PullResult, d *codec.Decoder, visit
 			p.Jump(p.Limit)
 			return false, nil
 		}
-		if more, err = visit(m); err == nil {
+		more, err = visit(m)
+		if err == nil {
 			next = m.Offset + 1
 		}
 		if !more || err != nil {

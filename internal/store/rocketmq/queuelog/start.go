@@ -28,7 +28,8 @@ func (l *Logs) Locate(ctx context.Context, q *Log, ms int64) (int64, error) {
 	s := q.start.Load()
 	if s == nil || s.epoch != q.Offsets.Epoch() || time.Since(s.fetchedAt) > startTTL {
 		var err error
-		if s, err = l.fetchStart(ctx, q); err != nil {
+		s, err = l.fetchStart(ctx, q)
+		if err != nil {
 			return 0, err
 		}
 		q.start.Store(s)

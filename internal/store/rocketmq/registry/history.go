@@ -75,7 +75,7 @@ func mergeMoves(a, b []Move) (merged []Move) {
 		m.Complete = m.Complete || b[0].Complete
 		merged = append(merged, m)
 	}
-	if len(a) == 0 || len(b) > 0 && b[0].beats(&a[0]) {
+	if len(a) == 0 || (len(b) > 0 && b[0].beats(&a[0])) {
 		a = b
 	}
 	return append(merged, a...)

@@ -73,7 +73,8 @@ func (r *Registry) LayoutOf(ctx context.Context, topic string) ([]cluster.QueueN
 	defer cancel()
 	l, err := r.readLayout(ctx, topic)
 	if err == nil && l == nil {
-		if err = r.proposeLayout(ctx, topic); err == nil {
+		err = r.proposeLayout(ctx, topic)
+		if err == nil {
 			l, err = r.readLayout(ctx, topic)
 		}
 	}
@@ -236,7 +237,8 @@ func (r *Registry) writeLayout(ctx context.Context, l *layout, minBrokers int) e
 // writeLayoutTo writes l, with its latest history, to the registry on one broker.
 func (r *Registry) writeLayoutTo(ctx context.Context, q *cluster.Queue, l *layout) error {
 	latest := *l
-	if latest.history = r.stateOf(l.Topic).history; !latest.isEmpty() {
+	latest.history = r.stateOf(l.Topic).history
+	if !latest.isEmpty() {
 		latest.Queues = append(slices.Clone(l.Queues), upgradeMarker)
 	}
 	body, err := json.Marshal(latest)
@@ -258,7 +260,7 @@ func (r *Registry) renewLayouts(ctx context.Context) {
 	}
 	for _, l := range r.layouts {
 		for _, q := range registry.Queues() {
-			if at := r.notes.layoutAt(q, l.Topic); q.Broker.IsRetired() || at > 0 && !r.IsOld(q.Key, at) {
+			if at := r.notes.layoutAt(q, l.Topic); q.Broker.IsRetired() || (at > 0 && !r.IsOld(q.Key, at)) {
 				continue
 			}
 			if err := r.writeLayoutTo(ctx, q, &l); err != nil {
@@ -319,7 +321,7 @@ func (r *Registry) Scan(ctx context.Context, q *cluster.Queue, from, to int64, f
 				return f(m)
 			})
 		}
-		if err != nil || outcome != remoting.Messages && outcome != remoting.Missing || next <= from {
+		if err != nil || (outcome != remoting.Messages && outcome != remoting.Missing) || next <= from {
 			// Stop after an error, at the end of the queue, or at messages that the broker cannot
 			// read.
 			return err

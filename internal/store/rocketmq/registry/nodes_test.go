@@ -319,7 +319,7 @@ func TestBrokerInternalTopicsAreReserved(t *testing.T) {
 		"SELF_TEST_TOPIC", "rmq_sys_wheel_timer", "DefaultCluster", c.Broker(0).Name, "RMQ_SYS_TRANS_HALF_TOPIC",
 	} {
 		reserved, known := s.cluster.IsReserved(name)
-		if _, exists := all[name]; !exists || !known || !reserved && !topic.Reserved(name) {
+		if _, exists := all[name]; !exists || !known || (!reserved && !topic.Reserved(name)) {
 			t.Errorf("%s: exists %t, reserved %t %t", name, exists, reserved, topic.Reserved(name))
 		}
 	}

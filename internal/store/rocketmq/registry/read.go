@@ -126,7 +126,8 @@ func (r *noteReader) readAll(ctx context.Context) (added []string, err error) {
 	for r.next < end {
 		before := r.next
 		more, err := r.step(ctx, 0)
-		if added = append(added, more...); err != nil {
+		added = append(added, more...)
+		if err != nil {
 			return added, err
 		}
 		if r.next == before {

@@ -222,7 +222,8 @@ func (r *Registry) ensureOwnTopicExclusive(ctx context.Context, f string, t *clu
 			return false, cluster.ErrRefused
 		}
 	}
-	if isNew, err = r.register(ctx, f); err != nil {
+	isNew, err = r.register(ctx, f)
+	if err != nil {
 		return false, err
 	}
 	r.getOrAddFirstLevel(f).own.Store(t)
@@ -314,7 +315,7 @@ func (r *Registry) TopicsOf(filter string) []string {
 // is off on this node.
 func (r *Registry) canHoldClientMessages(f string) bool {
 	reserved, _ := r.cluster.IsReserved(f)
-	return r.LegalTopic(f) && !reserved || (*r.firstTopics.Load())[f] != nil
+	return (r.LegalTopic(f) && !reserved) || (*r.firstTopics.Load())[f] != nil
 }
 
 // Knows reports whether filters that begin with a wildcard cover a first-level topic. It takes no

@@ -102,7 +102,8 @@ func (r *Registry) register(ctx context.Context, f string) (isNew bool, err erro
 	}
 	e := entry{}
 	if !r.isWriteSuspended() {
-		if e, err = r.writeFirstLevel(ctx, f); cluster.IsForbidden(err) || errors.Is(err, cluster.ErrRefused) {
+		e, err = r.writeFirstLevel(ctx, f)
+		if cluster.IsForbidden(err) || errors.Is(err, cluster.ErrRefused) {
 			r.SuspendWrites(err)
 		} else if err != nil {
 			return false, fmt.Errorf("failed to register %q in topic %s: %w", f, r.topic, err)
@@ -142,7 +143,8 @@ func (r *Registry) writeFirstLevel(ctx context.Context, f string) (entry, error)
 		if err == nil || cluster.IsForbidden(err) {
 			return e, err
 		}
-		if cluster.Pause(ctx, wait); ctx.Err() != nil {
+		cluster.Pause(ctx, wait)
+		if ctx.Err() != nil {
 			return entry{}, err
 		}
 	}

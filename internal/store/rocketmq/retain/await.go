@@ -19,7 +19,8 @@ func (l *Messages) AwaitRetained() error {
 	errs := make([]error, len(l.queues))
 	var all sync.WaitGroup
 	for i, q := range l.queues {
-		if errs[i] = store.ErrUnavailable; q.Reader.IsReachable() {
+		errs[i] = store.ErrUnavailable
+		if q.Reader.IsReachable() {
 			all.Go(func() { errs[i] = l.awaitEnd(ctx, q) })
 		}
 	}

@@ -77,7 +77,8 @@ func (l *Messages) findOriginals(q *queuelog.Log, d *originalFinder) {
 func (d *originalFinder) takeNext() (c ackedResend, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.busy = len(d.waiting) > 0; !d.busy {
+	d.busy = len(d.waiting) > 0
+	if !d.busy {
 		d.waiting = nil
 		return c, false
 	}

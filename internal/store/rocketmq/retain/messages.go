@@ -204,7 +204,8 @@ func (l *Messages) RenewRetained() {
 		if l.rewrite(recs) != nil {
 			l.registry.RenewLater()
 		}
-		if after = next; next == "" {
+		after = next
+		if next == "" {
 			return
 		}
 	}

@@ -22,7 +22,8 @@ func (l *Messages) CarryRetained(offsets []int64, rewrite bool) (done bool, err 
 		recs, next, err := l.view.RecordsBelow(after, offsets)
 		// A view that is being rebuilt may have messages that have been deleted since.
 		isStale := slices.ContainsFunc(l.queues, func(q *queue) bool { return q.MovedAt() < offsets[q.Number] })
-		if done = done && len(recs) == 0; err != nil || isStale || !done && !rewrite {
+		done = done && len(recs) == 0
+		if err != nil || isStale || (!done && !rewrite) {
 			return false, err
 		}
 		l.view.Stats().Renewed.Add(int64(len(recs)))

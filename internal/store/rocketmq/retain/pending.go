@@ -36,7 +36,8 @@ func (u *pendingSet) begin() *generation {
 func (u *pendingSet) end(s *generation) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if s.n--; s.n > 0 || s == u.current {
+	s.n--
+	if s.n > 0 || s == u.current {
 		return
 	}
 	close(s.done)

@@ -74,10 +74,11 @@ func (c *retainedCarrier) step(r *Retirer) {
 		return
 	}
 	at := r.commandedAt.Load()
-	rewrite := at != nil && time.Since(*at) < takeoverDelay || time.Since(c.since) > takeoverDelay
+	rewrite := (at != nil && time.Since(*at) < takeoverDelay) || time.Since(c.since) > takeoverDelay
 	done, err := r.Retained.CarryRetained(offsets, rewrite)
 	r.carryErr.Store(&err)
-	if c.done = done; done {
+	c.done = done
+	if done {
 		for i, q := range queues {
 			q.CompleteMove(offsets[i])
 		}

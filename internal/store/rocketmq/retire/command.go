@@ -61,7 +61,8 @@ func (r *Retirer) Retire(ctx context.Context, broker, target string) (Status, er
 		return Status{State: Safe, Detail: broker + " is retired and has been stopped"}, nil
 	}
 	b, err := r.findMaster(broker)
-	if err = cmp.Or(err, r.checkNodes()); err != nil {
+	err = cmp.Or(err, r.checkNodes())
+	if err != nil {
 		return Status{}, err
 	}
 	if target != "" || r.hasQueuesOn(b) {
@@ -117,7 +118,8 @@ func (r *Retirer) examine(ctx context.Context, b *cluster.Broker) (Status, error
 		}, err
 	}
 	// The search may have taken a while, and has not covered what arrived in the meantime.
-	if _, status, err = r.checkDrained(ctx, b); err != nil || status.State != "" {
+	_, status, err = r.checkDrained(ctx, b)
+	if err != nil || status.State != "" {
 		return status, err
 	}
 	return Status{State: Safe, Detail: b.Name + " is safe to stop"}, nil

@@ -157,7 +157,8 @@ func pass(d time.Duration) { testutil.WaitUntil(time.Now().Add(d)) }
 func (w *world) reach(n *node, from, to string, state retire.State) (status retire.Status) {
 	w.t.Helper()
 	w.eventually(func() (err error) {
-		if status, err = n.Retire(w.t.Context(), from, to); status.State == retire.Safe && state != retire.Safe {
+		status, err = n.Retire(w.t.Context(), from, to)
+		if status.State == retire.Safe && state != retire.Safe {
 			w.t.Fatalf("safe to stop, want %s", state)
 		}
 		if err == nil && status.State != state {

@@ -34,7 +34,8 @@ func (r *Retirer) move(ctx context.Context, from *cluster.Broker, target string)
 		return err
 	}
 	_, err = r.askAll(ctx, question{Broker: from.Name, To: to.Name})
-	if err = cmp.Or(err, r.checkNodes()); err != nil {
+	err = cmp.Or(err, r.checkNodes())
+	if err != nil {
 		return err
 	}
 	r.Cluster.Log.Info("moving the system logs to another broker", "broker", from.Name, "to", to.Name)

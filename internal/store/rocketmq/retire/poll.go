@@ -114,7 +114,8 @@ func (r *Retirer) handleQuestion(n registry.Note) bool {
 	p.answering++
 	r.Cluster.Tasks.Go(func() {
 		var err error
-		if a.Waiters, err = r.answer(r.Cluster.Context, &q); err != nil {
+		a.Waiters, err = r.answer(r.Cluster.Context, &q)
+		if err != nil {
 			a.Error = err.Error()
 		}
 		_ = r.broadcast(r.Cluster.Context, answerTag, a) // The asking node reports the silence.

@@ -257,7 +257,8 @@ func TestUsersLeaveTheBroker(t *testing.T) {
 		w.Add("c")
 		w.retire(n, "b", "c")
 		n.crash()
-		if _, list = start(); list.Count() != 1 {
+		_, list = start()
+		if list.Count() != 1 {
 			t.Errorf("a new node has %d users", list.Count())
 		}
 	})

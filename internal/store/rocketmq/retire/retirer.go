@@ -88,7 +88,8 @@ func (r *Retirer) awaitView(ctx context.Context) error {
 	start := time.Now()
 	for q := range r.SystemLogs[0].Queues {
 		for r.Sessions.CaughtUpAt(q).Before(start) {
-			if cluster.Pause(ctx, cluster.MinBackoff); ctx.Err() != nil {
+			cluster.Pause(ctx, cluster.MinBackoff)
+			if ctx.Err() != nil {
 				return errors.New("this node has not read the session log to its end")
 			}
 		}

@@ -51,7 +51,8 @@ func (r *Retirer) newSearch(ctx context.Context, held []heldQueue) *search {
 		holds: map[store.Queue]*heldQueue{}, byTopic: map[string][]*heldQueue{}, watched: map[string]bool{}, starts: map[startKey]int64{},
 	}
 	for _, q := range held {
-		if s.holds[q.Key] = &q; q.end > 0 {
+		s.holds[q.Key] = &q
+		if q.end > 0 {
 			s.byTopic[q.Name.Topic] = append(s.byTopic[q.Name.Topic], &q)
 		}
 	}
@@ -62,11 +63,13 @@ func (s *search) fail(err error) { s.err = cmp.Or(s.err, err, s.ctx.Err()) }
 
 // add adds w if it has something on the broker.
 func (s *search) add(w Waiter) {
-	if s.fail(nil); s.err != nil || w.Has == "" {
+	s.fail(nil)
+	if s.err != nil || w.Has == "" {
 		return
 	}
 	// Answers must fit into a RocketMQ message, and a client ID can have 65,535 bytes.
-	if w.Name = fmt.Sprintf("%.1024s", w.Name); !slices.Contains(s.waiters, w) {
+	w.Name = fmt.Sprintf("%.1024s", w.Name)
+	if !slices.Contains(s.waiters, w) {
 		s.waiters = append(s.waiters, w)
 	}
 	if len(s.waiters) == MaxWaiters {
@@ -115,7 +118,8 @@ func (s *search) startOf(q *heldQueue, since int64, positions ...[]store.Positio
 	if !known {
 		var err error
 		from, err = s.Consumer.At(q.Key, key.second*1000)
-		if s.fail(err); len(s.starts) == maxStarts {
+		s.fail(err)
+		if len(s.starts) == maxStarts {
 			clear(s.starts)
 		}
 		s.starts[key] = from
@@ -133,10 +137,14 @@ func (s *search) hasMessage(q *heldQueue, from int64, query *store.Query, wants 
 				return true
 			}
 		}
-		if s.fail(err); next > from {
+		s.fail(err)
+		if next > from {
 			from, progressed = next, time.Now()
-		} else if cluster.Pause(s.ctx, cluster.MinBackoff); time.Since(progressed) > stallTimeout {
-			s.fail(fmt.Errorf("this node has not read %s to its end", q.Name))
+		} else {
+			cluster.Pause(s.ctx, cluster.MinBackoff)
+			if time.Since(progressed) > stallTimeout {
+				s.fail(fmt.Errorf("this node has not read %s to its end", q.Name))
+			}
 		}
 	}
 	return false
@@ -148,25 +156,26 @@ func (s *search) watch(name string) {
 		return
 	}
 	_, err := s.Consumer.Watch(name)
-	if s.fail(err); err == nil {
+	s.fail(err)
+	if err == nil {
 		s.watched[name] = true
 	}
 }
 
 // needsMessage reports whether the message at a position could not be resent without the broker.
 func (s *search) needsMessage(at store.Position) bool {
-	if s.err != nil || s.holds[at.Queue] == nil && !s.hasBodies {
+	if s.err != nil || (s.holds[at.Queue] == nil && !s.hasBodies) {
 		return false
 	}
 	if _, isRetained := s.Retained.GetRetained(at); isRetained {
 		return false
 	}
 	rec, err := s.Consumer.Get(at)
-	if errors.Is(err, store.ErrExpired) || s.holds[at.Queue] == nil && s.Cluster.IsGone(at.Queue, err) {
+	if errors.Is(err, store.ErrExpired) || (s.holds[at.Queue] == nil && s.Cluster.IsGone(at.Queue, err)) {
 		return false
 	}
 	s.fail(err)
-	return s.holds[at.Queue] != nil || store.IsReservedTopic(rec.Topic) && s.holds[carrier.ContentAt(&rec).Queue] != nil
+	return s.holds[at.Queue] != nil || (store.IsReservedTopic(rec.Topic) && s.holds[carrier.ContentAt(&rec).Queue] != nil)
 }
 
 // holdsAttempt reports whether the broker has stored the message of a receipt. Without the broker,

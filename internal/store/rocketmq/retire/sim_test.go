@@ -42,7 +42,8 @@ func (w *world) restart(nodes []*node, keepDirs bool) {
 		n.host.Unplug()
 	}
 	for i, n := range nodes {
-		if n.crash(); keepDirs {
+		n.crash()
+		if keepDirs {
 			nodes[i] = w.start(n.sameDir)
 		} else {
 			nodes[i] = w.start()

@@ -127,7 +127,8 @@ func (s *search) hasBacklog(session *store.Session, sub *store.Subscription) boo
 func (s *search) checkGroup(name string) string {
 	_, filter, _, parseErr := topic.ParseShare(name)
 	g, err := s.Sessions.WholeShare(name)
-	if s.fail(cmp.Or(parseErr, err)); s.err != nil || g == nil {
+	s.fail(cmp.Or(parseErr, err))
+	if s.err != nil || g == nil {
 		return ""
 	}
 	if slices.ContainsFunc(g.Redo, s.needsMessage) {

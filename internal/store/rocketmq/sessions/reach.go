@@ -116,10 +116,13 @@ func (r *reach) step(brokers []cluster.Health, now time.Time) (doubted []*cluste
 		}
 		if !r.anyPeer(func(p peerReach) bool { return slices.Contains(p.failing, id) }) {
 			b.doubtedAt = time.Time{}
-		} else if doubted = append(doubted, h.Broker); b.doubtedAt.IsZero() {
-			b.doubtedAt = now
-		} else if h.WorkedAt.After(b.doubtedAt) && now.Sub(h.WorkedAt) < r.timeout/2 && now.Sub(b.usableSince) >= r.timeout {
-			r.status.working = append(r.status.working, id)
+		} else {
+			doubted = append(doubted, h.Broker)
+			if b.doubtedAt.IsZero() {
+				b.doubtedAt = now
+			} else if h.WorkedAt.After(b.doubtedAt) && now.Sub(h.WorkedAt) < r.timeout/2 && now.Sub(b.usableSince) >= r.timeout {
+				r.status.working = append(r.status.working, id)
+			}
 		}
 		r.usable[id] = b
 	}

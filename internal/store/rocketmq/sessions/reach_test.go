@@ -28,7 +28,8 @@ func runReach(nodes int, outages []outage) string {
 			}
 			for _, o := range outages {
 				if o.node == n && o.from <= second && second < o.to {
-					if health[o.broker].WorkedAt = at(o.from); second >= o.noticed {
+					health[o.broker].WorkedAt = at(o.from)
+					if second >= o.noticed {
 						health[o.broker].FailingSince = at(o.from)
 					}
 				}

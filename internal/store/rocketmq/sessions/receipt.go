@@ -129,7 +129,8 @@ func (rs *receipts) findStored(r *receipt, m *store.Message) bool {
 		if q := rs.k.cluster.FindQueue(r.durable.At.Queue); q != nil && q.Broker.IsDown() && !q.IsWritable() {
 			break
 		}
-		if cluster.Pause(ctx, wait); ctx.Err() != nil {
+		cluster.Pause(ctx, wait)
+		if ctx.Err() != nil {
 			break
 		}
 		at, ok, err = rs.k.findAttempt(ctx, r.topic, r.durable.Key, r.durable.At, r.durable.Since)
@@ -176,7 +177,8 @@ func (r *receipt) sendTo(o *produce.Outbox, e *produce.Item, out codec.Encoded, 
 		return store.ErrClosed
 	}
 	var after codec.ResentAfter
-	if e.MaybeStored = r.durable.Key != "" && r.durable.At.Queue == o.Log.Key; e.MaybeStored {
+	e.MaybeStored = r.durable.Key != "" && r.durable.At.Queue == o.Log.Key
+	if e.MaybeStored {
 		// The search did not find the message, but an earlier request may still be in flight.
 		after = codec.ResentAfter{Offset: o.Log.Offsets.Broker(r.durable.At.Offset), Since: r.durable.Since}
 	}
@@ -279,7 +281,8 @@ func (c receiptedCompletion) Appended(uint64, store.Position, error) {
 	p := c.r.set
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.r.logged = true; !c.r.loaded && c.r.stored {
+	c.r.logged = true
+	if !c.r.loaded && c.r.stored {
 		p.removeLocked(c.r)
 	}
 }

@@ -75,7 +75,8 @@ func (rs *receipts) putLocked(r *receipt) {
 // removeLocked removes r if it is still the current receipt for its packet ID.
 func (rs *receipts) removeLocked(r *receipt) {
 	if ids := rs.clients[r.client]; ids[r.id] == r {
-		if delete(ids, r.id); len(ids) == 0 {
+		delete(ids, r.id)
+		if len(ids) == 0 {
 			delete(rs.clients, r.client)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // Change appends a change to the session log; see store.Store.
 func (k *Keeper) Change(c *store.Change, done store.Completion, token uint64) {
 	switch {
-	case c.Kind == store.Remove || c.Kind == store.Connect && c.Clean:
+	case c.Kind == store.Remove || (c.Kind == store.Connect && c.Clean):
 		k.receipts.forgetClient(c.Client)
 	case c.Kind == store.Release:
 		k.receipts.noteRelease(c.Client, c.PacketID)
@@ -110,7 +110,8 @@ func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 		r := k.cluster.KnownTopic(t)
 		if r == nil { // This process has not fetched the topic's route yet.
 			var err error
-			if r, err = k.cluster.FetchTopicOnce(ctx, t); err != nil {
+			r, err = k.cluster.FetchTopicOnce(ctx, t)
+			if err != nil {
 				continue
 			}
 		}

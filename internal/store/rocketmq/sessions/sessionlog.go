@@ -98,7 +98,7 @@ func (l *sessionLog) awaitSnapshots(ctx context.Context) {
 	defer cancel()
 	for n, q := range l.queues {
 		for ctx.Err() == nil && l.failure() == nil &&
-			(l.AwaitsSnapshot(n) || (q.Reader.CatchUpErr() != nil || !l.IsAdmitted(n)) && q.Reader.IsReachable()) {
+			(l.AwaitsSnapshot(n) || ((q.Reader.CatchUpErr() != nil || !l.IsAdmitted(n)) && q.Reader.IsReachable())) {
 			cluster.Pause(ctx, tickInterval)
 		}
 	}
@@ -209,7 +209,8 @@ func (l *sessionLog) fail(err error) { l.failView("the session log", l.dir, err)
 // corrupt view is rebuilt when the node restarts.
 func (l *sessionLog) failView(log, dir string, err error) {
 	l.failing.Do(func() {
-		if l.err = err; !errors.Is(err, changelog.ErrUpgrade) { // a refusal leaves the view intact
+		l.err = err
+		if !errors.Is(err, changelog.ErrUpgrade) { // a refusal leaves the view intact
 			l.err = fmt.Errorf("the view of %s in %s failed; %w", log, dir, prepareRestart(dir, err))
 		}
 		l.k.log.Error("the store has failed", "err", l.err)

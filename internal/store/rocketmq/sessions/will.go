@@ -134,7 +134,8 @@ func (w *willSend) encode(m *store.Message) error {
 		return err
 	}
 	w.outbox, w.switched = k.producer.OutboxOf(q), q.LastSwitch()
-	if w.isRetry = q.Key == w.claim.At.Queue; !w.isRetry {
+	w.isRetry = q.Key == w.claim.At.Queue
+	if !w.isRetry {
 		at := store.Position{Queue: q.Key, Offset: w.outbox.Log.Offsets.Logical(w.outbox.LastAcked())}
 		w.claim = changelog.Claim{At: at, Since: k.now()}
 	}
@@ -144,7 +145,8 @@ func (w *willSend) encode(m *store.Message) error {
 			after = codec.ResentAfter{Offset: w.outbox.Log.Offsets.Broker(w.claim.At.Offset), Since: w.claim.Since}
 		}
 		var err error
-		if w.raw, err = produce.EncodeEntry(out, w.isRetry, after); err != nil {
+		w.raw, err = produce.EncodeEntry(out, w.isRetry, after)
+		if err != nil {
 			return err
 		}
 		size := int64(produce.EntrySize(out))
@@ -159,7 +161,8 @@ func (w *willSend) encode(m *store.Message) error {
 // Appended implements store.Completion for the claim.
 func (w *willSend) Appended(_ uint64, _ store.Position, err error) {
 	got, claimedHere, ok, failed := w.k.sessionLog.WillStatus(w.client, w.id)
-	switch err = errors.Join(err, failed); {
+	err = errors.Join(err, failed)
+	switch {
 	case err != nil:
 		w.fail(err)
 	case !ok: // The will has been published or withdrawn.

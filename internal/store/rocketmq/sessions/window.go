@@ -62,7 +62,8 @@ func (w *connectWindow) enter(lag time.Duration, timeout <-chan time.Time) bool 
 func (w *connectWindow) leave(lag time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.active--; lag > maxLag {
+	w.active--
+	if lag > maxLag {
 		w.limit = max(w.active, minConnects)
 	} else if len(w.waiting) > 0 {
 		w.limit++

@@ -29,7 +29,8 @@ func TestConnectWindow(t *testing.T) {
 			for synctest.Wait(); len(admitted) > 0; {
 				got = append(got, <-admitted)
 			}
-			if slices.Sort(got); !slices.Equal(got, want) {
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
 				t.Errorf("%s: admitted %v, want %v", when, got, want)
 			}
 		}

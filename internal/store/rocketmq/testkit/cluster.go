@@ -163,7 +163,7 @@ func (f *FakeCluster) handle(r *remotingtest.Request) {
 // Handle serves the requests to the broker.
 func (b *FakeBroker) Handle(r *remotingtest.Request) {
 	r.Version = b.Cluster.versionOrdinal()
-	if b.Hook != nil && b.Hook(r) || b.refusePull(r) || b.handleAfterPromotion(r) {
+	if (b.Hook != nil && b.Hook(r)) || b.refusePull(r) || b.handleAfterPromotion(r) {
 		return
 	}
 	switch key := r.Fields["topic"] + "/" + r.Fields["queueId"]; r.Code {
@@ -236,7 +236,8 @@ func (b *FakeBroker) send(r *remotingtest.Request) {
 	for rest := r.Body; len(rest) > 0; {
 		var e message.BatchEntry
 		var err error
-		if e, rest, err = message.DecodeBatchEntry(rest); err != nil {
+		e, rest, err = message.DecodeBatchEntry(rest)
+		if err != nil {
 			r.Reply(1, err.Error(), nil, nil)
 			return
 		}

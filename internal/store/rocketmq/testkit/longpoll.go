@@ -38,7 +38,7 @@ func (b *FakeBroker) AnswerPulls() {
 	var due []parkedPull
 	b.Mu.Lock()
 	b.parked = slices.DeleteFunc(b.parked, func(p parkedPull) bool {
-		if p.key == b.held || p.offset == len(b.Log[p.key]) && time.Now().Before(p.expires) {
+		if p.key == b.held || (p.offset == len(b.Log[p.key]) && time.Now().Before(p.expires)) {
 			return false
 		}
 		due = append(due, p)

@@ -48,7 +48,7 @@ func (p *Peer) On(hook func(*remotingtest.Request) bool) { p.hook.Store(&hook) }
 // empty topic matches every topic.
 func (p *Peer) Deny(code int32, topic string) {
 	p.On(func(r *remotingtest.Request) bool {
-		if r.Code != code || topic != "" && r.Fields["topic"] != topic {
+		if r.Code != code || (topic != "" && r.Fields["topic"] != topic) {
 			return false
 		}
 		r.Reply(16, "no permission", nil, nil)

@@ -94,7 +94,8 @@ func (s *SystemBroker) WillSteps(client string, id uint64) (steps []string, clai
 			if will != id {
 				continue
 			}
-			if steps = append(steps, op); op == "claimed" {
+			steps = append(steps, op)
+			if op == "claimed" {
 				claim = c
 			}
 		}

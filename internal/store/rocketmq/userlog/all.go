@@ -40,7 +40,8 @@ func onAll[T any](
 			pending--
 		}
 		if err != nil {
-			if err = r.err; err == nil {
+			err = r.err
+			if err == nil {
 				timer.Reset(linger)
 			}
 		}

@@ -47,7 +47,8 @@ func (l *Log) announceOn(ctx context.Context, q *cluster.Queue) error {
 func (l *Log) noteAnnouncement(broker string, at int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.announcedAt[broker] = max(l.announcedAt[broker], at); !l.announced.Swap(true) {
+	l.announcedAt[broker] = max(l.announcedAt[broker], at)
+	if !l.announced.Swap(true) {
 		signal(l.wake)
 	}
 }

@@ -168,7 +168,8 @@ func (c *brokerCopy) keepRenewing() {
 			after = 0
 		}
 		err := c.renew(ctx, after)
-		if renewed = cutoff; err != nil {
+		renewed = cutoff
+		if err != nil {
 			renewed = 0
 		}
 		c.mu.Lock()

@@ -95,7 +95,7 @@ func (l *Log) Start(ctx context.Context) {
 func (l *Log) inUse() bool { return l.announced.Load() || l.List.Len() > 0 }
 
 // HasList implements users.Cluster.
-func (l *Log) HasList() bool { return l.complete.Load() || l.searched.Load() && !l.inUse() }
+func (l *Log) HasList() bool { return l.complete.Load() || (l.searched.Load() && !l.inUse()) }
 
 // HasOldNodes implements users.Cluster.
 func (l *Log) HasOldNodes() bool { return l.OldNodes() }
@@ -131,7 +131,7 @@ func (l *Log) read(ctx context.Context, linger time.Duration) (all bool, err err
 	for _, c := range copies {
 		// The copy that has been read may be new, or may have missed changes during an outage.
 		err := c.lastError()
-		if errors.Is(err, errUnread) || err != nil && c.q.Broker.Listed.Load() && l.announced.Load() && l.List.Len() == 0 {
+		if errors.Is(err, errUnread) || (err != nil && c.q.Broker.Listed.Load() && l.announced.Load() && l.List.Len() == 0) {
 			return false, fmt.Errorf("broker %s: %w", c.q.Broker.Name, err)
 		}
 	}

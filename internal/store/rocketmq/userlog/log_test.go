@@ -29,7 +29,8 @@ func TestChangesSpread(t *testing.T) {
 		pass(3 * time.Second)
 		before := w.countNotes("a")
 		w.start("").requireUsers("pump")
-		if pass(10 * time.Second); w.countNotes("a") != before {
+		pass(10 * time.Second)
+		if w.countNotes("a") != before {
 			t.Errorf("an idle list has grown from %d notes to %d", before, w.countNotes("a"))
 		}
 		third.requireProblems()
@@ -119,7 +120,8 @@ func TestChangesThatMissEachOther(t *testing.T) {
 		testutil.Must(t, errors.Join(setErr, deleteErr))
 		w.heal()
 		pass(time.Second)
-		if n.requireUsers("leaked", "same"); slices.Contains(n.Hashes("leaked"), leaked) || n.Hashes("same")[0] != same {
+		n.requireUsers("leaked", "same")
+		if slices.Contains(n.Hashes("leaked"), leaked) || n.Hashes("same")[0] != same {
 			t.Error("a replaced password is valid")
 		}
 	})

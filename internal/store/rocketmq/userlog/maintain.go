@@ -69,7 +69,8 @@ func (l *Log) setProblem(name, key string, err error, text, hint string) {
 func (l *Log) maintain() {
 	var retryAt time.Time
 	for ctx := l.Cluster.Context; ctx.Err() == nil; {
-		if cluster.Pause(ctx, maintainInterval); !l.complete.Load() || l.List.Len() == 0 {
+		cluster.Pause(ctx, maintainInterval)
+		if !l.complete.Load() || l.List.Len() == 0 {
 			continue
 		}
 		l.setProblem(notSaved, "disk", l.List.Save(), "changes of users apply, but are not saved on this node",
@@ -100,7 +101,8 @@ func renewalError(copies []*brokerCopy, unannounced error) (err error) {
 		if c.isFailing() {
 			continue
 		}
-		if err = c.renewalError(); err == nil {
+		err = c.renewalError()
+		if err == nil {
 			return unannounced
 		}
 	}

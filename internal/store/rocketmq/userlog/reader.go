@@ -35,7 +35,8 @@ func (r *reader) readToEnd(ctx context.Context) error {
 	ahead := map[int64]<-chan cluster.PullResponse{}
 	for end := res.MaxOffset; err == nil && r.next < end; {
 		from := r.next
-		if err = r.apply(&res); err != nil || r.next >= end {
+		err = r.apply(&res)
+		if err != nil || r.next >= end {
 			break
 		}
 		// Guess that the next responses are as long as this one. Be cautious after a wrong guess.
@@ -67,7 +68,8 @@ func (r *reader) resume(ctx context.Context) (remoting.PullResult, error) {
 		return res, err
 	}
 	unchanged := res.Generation == r.conn && res.MaxOffset == r.next && time.Since(r.verified) < verifyInterval
-	if r.conn = res.Generation; unchanged || r.next == 0 {
+	r.conn = res.Generation
+	if unchanged || r.next == 0 {
 		return res, nil
 	}
 	r.verified = time.Now()
@@ -95,7 +97,8 @@ func (r *reader) apply(res *remoting.PullResult) error {
 	}
 	for body := res.Body; len(body) > 0; {
 		m, rest, err := message.Decode(body)
-		if body = rest; len(body) == 0 {
+		body = rest
+		if len(body) == 0 {
 			r.last = idOf(&m)
 		}
 		tags, _ := message.Property(m.Properties, "TAGS")
