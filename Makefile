@@ -15,7 +15,7 @@ PORT             ?= 1884
 
 export TESTFLAGS WITHOUT
 
-.PHONY: build test test-all test-long cluster check tools tools-long lint fuzz sim bench bench-fleet capacity microbench pgo dist dist-test clean
+.PHONY: build test test-all test-long cluster check tools tools-long lint fmt fuzz sim bench bench-fleet capacity microbench pgo dist dist-test clean
 
 build: ## builds the static binary bin/rocketmqtt
 	packaging/compile bin/rocketmqtt
@@ -47,6 +47,7 @@ tools-long: ## installs the missing dependencies of "make test-long"
 
 # The linters run with the tag "long" (.golangci.yml), and go vet checks the files without it.
 lint: $(GOLANGCI) ## runs go vet, also for Windows and macOS, and the linters, and checks formatting and go.mod
+	go run ./tests/plain
 	go vet ./...
 	go -C tests/crossvet run . windows/amd64 darwin/arm64
 	$(GOLANGCI) run --allow-serial-runners ./...
@@ -59,6 +60,10 @@ lint: $(GOLANGCI) ## runs go vet, also for Windows and macOS, and the linters, a
 	go -C examples/go mod tidy -diff
 	go -C tests/console mod tidy -diff
 	go -C tests/crossvet mod tidy -diff
+
+fmt: $(GOLANGCI) ## rewrites dense statements, and formats the code
+	go run ./tests/plain -w
+	$(GOLANGCI) fmt
 
 $(GOLANGCI):
 	GOBIN=$(CURDIR)/.tools/install go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)

@@ -245,7 +245,8 @@ func replaceAtomically(path string, b []byte) error {
 		return err
 	}
 	err = writeReplacement(f, path, b)
-	if closed := f.Close(); err == nil {
+	closed := f.Close()
+	if err == nil {
 		err = closed
 	}
 	if err == nil {

@@ -355,7 +355,8 @@ func (r *relay) checkProgress() {
 		r.dropBorrowed()
 	}
 	r.Update(func(c *consumer.Condition) { c.Stalled, c.Rate = r.stalled, int(r.pacer.currentRate()) })
-	if lagging := r.Tick(r.now, r.outbox.oldest()); r.phase == consumer.Connected {
+	lagging := r.Tick(r.now, r.outbox.oldest())
+	if r.phase == consumer.Connected {
 		r.Session.Queue.Apply(lagging || r.stalled)
 		r.Session.LimitQueue(false)
 	}

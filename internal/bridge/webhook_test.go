@@ -171,7 +171,8 @@ func TestWebhookDropsOnlyTheRejectedMessage(t *testing.T) {
 	b.await("the next batch is waiting", func(s *admin.Bridge) bool { return s.Lag == 4 })
 	first.status <- http.StatusUnauthorized
 	for _, batch := range []string{"0", "1X3", "1", "X3", "X", "3"} {
-		if req := r.expect(batch); strings.Contains(batch, "X") {
+		req := r.expect(batch)
+		if strings.Contains(batch, "X") {
 			req.status <- http.StatusUnprocessableEntity
 		} else {
 			req.status <- http.StatusOK

@@ -47,7 +47,8 @@ func (l *loader) checkQUICName() {
 
 // checkNamedQUIC rejects the settings that a named QUIC listener cannot have.
 func (l *loader) checkNamedQUIC(one *Listener) {
-	switch protocol := l.withSource(one.Key("protocol")); {
+	protocol := l.withSource(one.Key("protocol"))
+	switch {
 	case !one.IsQUIC():
 	case one.Socket != "":
 		l.fail("%s: QUIC needs a port instead of a Unix socket", protocol)

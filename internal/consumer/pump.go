@@ -173,7 +173,8 @@ func (p *pump) fillBatch(l *lane, now time.Time) bool {
 	if count == 0 {
 		count, limit = p.BatchSize, p.limit.bytes
 	}
-	for l.batch, l.bytes = 0, 0; l.batch < min(count, len(l.queue)); {
+	l.batch, l.bytes = 0, 0
+	for l.batch < min(count, len(l.queue)) {
 		m := l.queue[l.batch]
 		if l.batch > 0 && (l.bytes+m.size() > limit || m.Unloaded) {
 			break

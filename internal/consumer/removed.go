@@ -80,7 +80,8 @@ func (s *Set) Problems() (all []health.Problem) {
 		return all
 	}
 	for _, c := range s.findUnowned() {
-		if name := strings.TrimPrefix(c.Client, store.ConsumerPrefix); c.ExpiresAt != 0 {
+		if c.ExpiresAt != 0 {
+			name := strings.TrimPrefix(c.Client, store.ConsumerPrefix)
 			all = append(all, health.Problem{
 				Name: "BridgeRemoved", Link: "/clients", Hint: removedHint(c.Client),
 				Text: "bridge " + name + " is no longer configured, but keeps its backlog and collects messages for up to 7 days",

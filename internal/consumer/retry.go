@@ -71,7 +71,8 @@ func (p *pump) noteSuccess() {
 
 func (p *pump) handleFailure(l *lane) {
 	f, first, now := &Failure{Err: l.result}, l.queue[0], time.Now()
-	switch responded := errors.As(l.result, &f); {
+	responded := errors.As(l.result, &f)
+	switch {
 	case f.Rejected && l.batch > 1: // find the message that the receiver objects to
 		l.batch /= 2
 		if f.TooLarge {

@@ -77,11 +77,13 @@ func (sv *supervisor) run(wait func()) {
 	a, err := sv.attach()
 	sv.firstErr = err
 	close(sv.tried)
-	for wait(); ; a, _ = sv.attach() {
+	wait()
+	for ; ; a, _ = sv.attach() {
 		// The jitter makes it unlikely that two nodes try at once. If they do, the later one takes
 		// the session over, and the other then stays on standby.
 		delay := attachInterval/2 + rand.N(attachInterval)
-		if began := time.Now(); a != nil {
+		began := time.Now()
+		if a != nil {
 			sv.serve(a)
 			if time.Since(began) >= attachInterval {
 				delay = reattachDelay

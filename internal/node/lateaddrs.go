@@ -82,7 +82,8 @@ func (n *Node) awaitAddresses(ctx context.Context) {
 					return
 				case <-time.After(addressRetry):
 				}
-				if err := p.Open(ctx); ctx.Err() == nil {
+				err := p.Open(ctx)
+				if ctx.Err() == nil {
 					n.noteAddresses(p, err)
 				}
 			}

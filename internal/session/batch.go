@@ -40,7 +40,8 @@ func (b *inputBatch) add(p *mqtt.Publish) *store.Message {
 	b.messages, b.ids = slices.Grow(b.messages, 1)[:n+1], append(b.ids, p.PacketID)
 	m := &b.messages[n]
 	m.Payload, m.QoS, m.Retain = p.Payload, p.QoS, p.Retain
-	if start := len(b.forward); len(p.Forward) > 0 { // decoding the next packet may overwrite them
+	if len(p.Forward) > 0 { // decoding the next packet may overwrite them
+		start := len(b.forward)
 		b.forward = append(b.forward, p.Forward...)
 		m.Forward = slices.Clip(b.forward[start:])
 	}

@@ -131,7 +131,8 @@ func (o *ordering) noteSentQoS2Locked(rec *store.Record, d *delivery) {
 	s := o.state.edit()
 	wasFull := s.unsentBytes > maxUnsentBytes
 	s.unsentBytes -= heldSize(rec)
-	for t.sent++; len(t.held) > 0 && t.held[0].after <= t.sent; t.held = t.held[1:] {
+	t.sent++
+	for ; len(t.held) > 0 && t.held[0].after <= t.sent; t.held = t.held[1:] {
 		h := &t.held[0]
 		s.unsentBytes -= heldSize(&h.rec)
 		e := o.out.window.Get(h.id)

@@ -133,7 +133,8 @@ func TestWillOfAConnectThatTimesOut(t *testing.T) {
 			withWill(0, func(w *mqtt.Will) { w.Payload = []byte("second") })(p)
 			s.during = func() { cl.c.ConnectExpired() }
 			cl.packet(p)
-			if ack := new(mqtt.Connack); delay == 0 {
+			if delay == 0 {
+				ack := new(mqtt.Connack)
 				cl.next(mqtt.CONNACK, ack)
 				if ack.Code != mqtt.ServerUnavailable {
 					t.Fatalf("CONNACK has %v", ack.Code)

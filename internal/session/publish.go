@@ -219,7 +219,8 @@ func (a appended1) Appended(token uint64, at store.Position, err error) {
 	defer a.in.mu.Unlock()
 	a.in.noteStoredLocked(&a.in.qos1, token, at, err)
 	a.in.noteResultLocked(&a.in.qos1, err)
-	if code := a.in.publishCode(err); !a.in.delayRefusalLocked(err) {
+	code := a.in.publishCode(err)
+	if !a.in.delayRefusalLocked(err) {
 		a.in.qos1.Complete(token, code)
 	}
 	a.in.acknowledge1Locked()
@@ -245,7 +246,8 @@ func (a appended2) Appended(token uint64, at store.Position, err error) {
 	defer a.in.mu.Unlock()
 	a.in.noteStoredLocked(&a.in.qos2.edit().acks, token, at, err)
 	a.in.noteResultLocked(&a.in.qos2.edit().acks, err)
-	if code := a.in.publishCode(err); !a.in.delayRefusalLocked(err) {
+	code := a.in.publishCode(err)
+	if !a.in.delayRefusalLocked(err) {
 		a.in.qos2.edit().acks.Complete(token, code)
 	}
 	a.in.acknowledge2Locked()

@@ -30,7 +30,8 @@ const (
 func (d *delivery) apply(rec *store.Record, subs []*router.Subscription, origin uint64, sent []earlyRetained) (result selection) {
 	d.p2p = true
 	for _, s := range subs {
-		switch qos := min(s.QoS, rec.QoS); { // [MQTT-3.8.4-8]
+		qos := min(s.QoS, rec.QoS) // [MQTT-3.8.4-8]
+		switch {
 		case s.Ended || !s.Precedes(rec) || (s.NoLocal && rec.Origin == origin): // [MQTT-3.8.3-3]
 		case rec.Retain && slices.Contains(sent, earlyRetained{s, rec.Position}):
 		case !s.MayRead(rec.Topic):

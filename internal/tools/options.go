@@ -110,7 +110,8 @@ func (o *options) resolve() error {
 }
 
 func (o *options) parse(words []string) error {
-	for o.args = words; len(o.args) > 0; {
+	o.args = words
+	for len(o.args) > 0 {
 		word, _ := o.pop()
 		// The subcommands also take --version as the long name of -V.
 		if value, attached := strings.CutPrefix(word, "--version="); !o.Mosquitto && attached {
@@ -299,7 +300,8 @@ func (o *options) setRepeatDelay(value string) error {
 
 func (o *options) setWait(value string) error {
 	d, ok := ParseTime(value)
-	if n := atoi(value); o.Mosquitto {
+	if o.Mosquitto {
+		n := atoi(value)
 		d, ok, value = seconds(float64(n)), n > 0, strconv.FormatInt(n, 10)
 	}
 	o.wait = d

@@ -237,7 +237,8 @@ func receivedProperties(m *mqtt.Publish, body []byte) (all propertyList) {
 		return uint32(n)
 	}
 	sized := func() []byte { return take(int(binary.BigEndian.Uint16(take(2)))) }
-	for varint(); len(b) > 0; {
+	varint()
+	for len(b) > 0 {
 		id := varint()
 		p := property{propertyKind: propertyKinds[slices.IndexFunc(propertyKinds, func(k propertyKind) bool { return uint32(k.id) == id })]}
 		switch p.dataType {

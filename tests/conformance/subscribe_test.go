@@ -105,7 +105,8 @@ func subscriptionReplaced(r *run) {
 		pub.Publish(r.topic, "m", 2)
 		pub.Publish(r.topic, "end", 2)
 		for _, payload := range []string{"m", "end"} {
-			if p := sub.ReceiveMessage(r.topic, payload, qos); r.isV5() {
+			p := sub.ReceiveMessage(r.topic, payload, qos)
+			if r.isV5() {
 				wantIDs(r, p, uint32(i+1))
 			}
 		}

@@ -189,7 +189,8 @@ func (w *world) breakLink(s step) {
 		return
 	}
 	w.linkFaults = append(w.linkFaults, since(w.now()))
-	if l := w.links[max(slices.Index(w.brokers, w.broker(s))-1, 0)]; s.number("packet") == 0 {
+	l := w.links[max(slices.Index(w.brokers, w.broker(s))-1, 0)]
+	if s.number("packet") == 0 {
 		l.host.Unplug()
 	} else {
 		l.setFuse(newFuse(s))

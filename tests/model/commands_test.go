@@ -62,7 +62,8 @@ func (g *generator) addCommands(seed uint64, with, without []string) {
 		if s.declares() || !own.chance(25) {
 			continue
 		}
-		switch node, topic := own.with("rocketmq", 50, "node=1"), own.oneOf(own.topics); own.IntN(5) {
+		node, topic := own.with("rocketmq", 50, "node=1"), own.oneOf(own.topics)
+		switch own.IntN(5) {
 		case 0:
 			own.add("request", own.client(), node, topic, own.maybe(50, "named"), own.maybe(30, "silent"), "expiry="+own.pick(1, 3),
 				own.with("bridge", 40, "site=1"))

@@ -41,7 +41,8 @@ func (b *broker) breakBroker(s step) {
 		b.w.skip("the broker is standalone")
 		return
 	}
-	switch target := b.rocketmq.broker(s); s.verb() {
+	target := b.rocketmq.broker(s)
+	switch s.verb() {
 	case "break-slave":
 		target.LoseSlave(cmp.Or(s.seconds("for"), 3*time.Second))
 		b.repairs = append(b.repairs, b.w.record(&b.faults), target.Repair)
@@ -51,7 +52,8 @@ func (b *broker) breakBroker(s step) {
 	case "break-path":
 		b.repairs = append(b.repairs, b.node(s).host.Cut(target.Server.Addr()), b.w.record(&b.node(s).pathCuts))
 		// If no client insists on that node, the fault excuses nothing after the grace period.
-		if end := b.w.record(&b.faults, &b.outages, &b.unreachable); s.has("avoided") {
+		end := b.w.record(&b.faults, &b.outages, &b.unreachable)
+		if s.has("avoided") {
 			end()
 		} else {
 			b.repairs = append(b.repairs, end)

@@ -60,7 +60,8 @@ func (w *world) perform(s step) {
 }
 
 func (w *world) dispatch(s step) {
-	switch b := w.broker(s); s.verb() {
+	b := w.broker(s)
+	switch s.verb() {
 	case "wait":
 		w.sleep(s.seconds("for"))
 	case "diagnose":

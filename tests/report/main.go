@@ -84,7 +84,8 @@ func summarize(in io.Reader, out io.Writer, verbose bool) bool {
 }
 
 func (r *report) addPackageEvent(e event) {
-	if name := strings.TrimPrefix(e.Package, module); e.Action == "fail" {
+	name := strings.TrimPrefix(e.Package, module)
+	if e.Action == "fail" {
 		r.printUnfinished(name + " ")
 		r.failed = append(r.failed, name)
 	}

@@ -151,7 +151,8 @@ func (f *fleet) compareRates(c *comparison, r *admin.Rates, asked, answered time
 		}
 		c.between(name+" in the interval", math.Round(rate*r.Seconds), float64(surely), float64(possibly))
 	}
-	if in, out := f.traffic(); latest.Equal(f.began) {
+	in, out := f.traffic()
+	if latest.Equal(f.began) {
 		c.equal("bytes in the interval", []float64{
 			math.Round(r.ReceivedBytes * r.Seconds), math.Round(r.SentBytes * r.Seconds),
 		},

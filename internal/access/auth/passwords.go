@@ -59,7 +59,8 @@ func SalvagePasswords(b []byte) (p *Passwords, invalid []*LineError) {
 		if u != nil && p.users[u.name] != nil {
 			err = errors.New("the user already appears on an earlier line: delete one of the two")
 		}
-		switch name, _, named := strings.Cut(line, ":"); {
+		name, _, named := strings.Cut(line, ":")
+		switch {
 		case err != nil:
 			if named {
 				excluded[strings.TrimSpace(name)] = true

@@ -433,7 +433,8 @@ func TestOnlyListedResponsesAllow(t *testing.T) {
 			}
 			r.body = "{" + strings.Join(fields, ",") + "}"
 		}
-		switch cut := random.IntN(len(r.body) + 1); random.IntN(8) {
+		cut := random.IntN(len(r.body) + 1)
+		switch random.IntN(8) {
 		case 0:
 			r.body = r.body[:cut]
 		case 1:

@@ -32,7 +32,8 @@ func (a *amount) add(b amount, sign int64) {
 }
 
 func amountOf(e entry) amount {
-	switch size := int64(len(e)) + entryOverhead; {
+	size := int64(len(e)) + entryOverhead
+	switch {
 	case e == "":
 		return amount{}
 	case e.isLive():

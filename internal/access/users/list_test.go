@@ -223,7 +223,8 @@ func TestConcurrentChangesAreDurable(t *testing.T) {
 	var group errgroup.Group
 	for i := range 100 {
 		group.Go(func() (err error) {
-			if name := fmt.Sprint(i % 7); i%5 == 4 {
+			name := fmt.Sprint(i % 7)
+			if i%5 == 4 {
 				_, err = n.Delete(t.Context(), []string{name})
 			} else {
 				_, err = n.Set(t.Context(), []Change{{Name: name}})

@@ -120,7 +120,8 @@ func (w *Watcher) add(s *set) error {
 // implies that the files are complete.
 func (w *Watcher) ReloadAll() (results []Result) {
 	for _, s := range w.sets {
-		if err := w.loadNow(s); len(s.files) > 0 {
+		err := w.loadNow(s)
+		if len(s.files) > 0 {
 			results = append(results, Result{s.files[0].path, err})
 		}
 	}

@@ -280,7 +280,8 @@ func eventOf(r *session.Report) Event {
 	}
 	var about []string
 	for i := 0; i+1 < len(r.Error.LogFields); i += 2 {
-		switch text := cloneTruncated(fmt.Sprint(r.Error.LogFields[i+1])); r.Error.LogFields[i] {
+		text := cloneTruncated(fmt.Sprint(r.Error.LogFields[i+1]))
+		switch r.Error.LogFields[i] {
 		case "hint":
 			e.Hint = text
 		case "user":

@@ -98,7 +98,8 @@ func (w *watch) appendLocked(rec *store.Record, arrived time.Time) {
 	if m.seen.Time == nil {
 		m.seen.Time = new(arrived.Truncate(time.Millisecond))
 	}
-	if size := len(rec.Payload) + len(rec.Forward); rec.Offset >= 0 {
+	size := len(rec.Payload) + len(rec.Forward)
+	if rec.Offset >= 0 {
 		m.seen.ID = logID(rec.Position)
 	} else if w.copiedInSecond+size <= maxWatchedBytes {
 		whole := *rec

@@ -209,7 +209,8 @@ func TestCommandMayArriveThroughAnotherSubscriber(t *testing.T) {
 		}
 		result := s.startRequest(t.Context(), "", fmt.Sprintf(`{"topic":%q,"client":%[1]q,"timeout":2}`, name))
 		if tt.subscriber != "none" {
-			if command := other.Receive(); tt.subscriber == "replies" {
+			command := other.Receive()
+			if tt.subscriber == "replies" {
 				reply(other, command, "done")
 			}
 		}

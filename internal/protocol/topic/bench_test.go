@@ -141,7 +141,8 @@ func BenchmarkTrieUpdate(b *testing.B) {
 			}
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				if f := filters[i%len(filters)]; i/len(filters)%2 == 0 {
+				f := filters[i%len(filters)]
+				if i/len(filters)%2 == 0 {
 					t.unset(f)
 				} else {
 					t.set(f, v)

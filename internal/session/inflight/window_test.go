@@ -21,7 +21,8 @@ func TestWindowAgainstMap(t *testing.T) {
 		model := map[uint16]int64{}
 		var order []uint16
 		for step := range int64(3000) {
-			switch limit := 1 + rnd.IntN(200); {
+			limit := 1 + rnd.IntN(200)
+			switch {
 			case rnd.IntN(2) == 0:
 				id := w.Add(entry(step), limit)
 				if full := len(model) >= limit; full != (id == 0) {

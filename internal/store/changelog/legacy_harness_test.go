@@ -29,7 +29,8 @@ func asLegacyRecord(data []byte) []byte {
 		d := newDecoder(r.body)
 		d.Positions()
 		positions := r.body[:len(r.body)-len(d.B)]
-		if version := d.Int(); d.Err == nil {
+		version := d.Int()
+		if d.Err == nil {
 			r.body = binary.AppendVarint(slices.Clone(positions), min(version, snapshotRules-1))
 			return r.append(nil)
 		}

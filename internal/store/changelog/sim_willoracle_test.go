@@ -232,7 +232,8 @@ func (s *sim) willsAtRecord(q int, r *record) {
 			}
 		}
 	case kindChanges:
-		if d := newDecoder(r.body); !isShare(r.key) {
+		d := newDecoder(r.body)
+		if !isShare(r.key) {
 			switch ch, _ := view.ParseChange(d.Bytes()); ch.Kind {
 			case store.WillDone:
 				s.client(r.key).shutdownWillCanceled()

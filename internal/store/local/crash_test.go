@@ -197,7 +197,8 @@ func (h *history) read() []string {
 	h.t.Helper()
 	for {
 		first := h.store.Stats().First
-		if out := h.readFrom(first); h.store.Stats().First == first {
+		out := h.readFrom(first)
+		if h.store.Stats().First == first {
 			return out
 		}
 	}

@@ -96,7 +96,8 @@ func (r *reclaimer) shrink() error {
 			continue
 		}
 		r.nextShrink = after(began, 4)
-		for excess -= found.unconfirmed; excess > 0; {
+		excess -= found.unconfirmed
+		for excess > 0 {
 			n, err := r.dropPending(reasonSizeLimit, excess, math.MaxInt64, r.log.droppable())
 			if err != nil || n == 0 {
 				return err
@@ -128,7 +129,8 @@ func (r *reclaimer) dropPending(reason string, need, before int64, segs segments
 	var lost []store.Backlog
 	found := &survey{end: end, deleting: true, each: func(b store.Backlog) { lost = append(lost, b) }}
 	var l *recordList
-	switch all := r.log.allSegments(); {
+	all := r.log.allSegments()
+	switch {
 	case err != nil || (freed == 0 && (anyKept || len(segs) == 0)):
 		return 0, err
 	case anyKept:

@@ -145,7 +145,8 @@ func (r *reader) fits(size int) bool {
 // callback until the result is full. Both run and the callback return the offset at which to
 // continue.
 func (r *reader) run(x *index.Index, from, end int64, read func(index.Range) (int64, error)) (next int64, err error) {
-	for next = from; next < end && r.left > 0 && r.budget > 0; {
+	next = from
+	for next < end && r.left > 0 && r.budget > 0 {
 		step := x.Find(0, next, end, r.q)
 		if step.Kind == index.Gap && !r.s.recent.has(next) {
 			if next > from && r.q.Ready != nil {
@@ -203,7 +204,8 @@ func (r *reader) readSegments(part index.Range) (next int64, err error) {
 	if err := r.s.seek(&r.scan, part.From); err != nil {
 		return part.From, err
 	}
-	for next = part.From; next < part.To && r.budget > 0; {
+	next = part.From
+	for next < part.To && r.budget > 0 {
 		h, err := r.scan.peek()
 		switch {
 		// The remaining offsets were lost before they were synced.

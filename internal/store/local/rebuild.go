@@ -110,7 +110,8 @@ func (s *Store) removeOldDamagedViews() error {
 	const maxDamagedViews = 3
 	names, err := s.opts.FS.List(s.opts.Dir)
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, damagedViewPrefix) })
-	for slices.Sort(names); len(names) >= maxDamagedViews && err == nil; names = names[1:] {
+	slices.Sort(names)
+	for ; len(names) >= maxDamagedViews && err == nil; names = names[1:] {
 		err = s.opts.FS.RemoveAll(s.path(names[0]))
 	}
 	return err

@@ -45,7 +45,8 @@ func newGateway(t *testing.T, kept, logged int, crashed bool) *gateway {
 	s := g.mustOpen(t, disk, local.RepairNever)
 	fill := func(n int) {
 		for i := range n {
-			if id := client(len(g.messages)); i%10 == 0 {
+			id := client(len(g.messages))
+			if i%10 == 0 {
 				g.sessions[id] = subscribeOffline(t, s, id, []string{"#", "$share/g/#"}[i/10%2]).Offset + 1
 			}
 			m := &store.Message{Topic: fmt.Sprint("t/", len(g.messages)), QoS: 1, Retain: i%3 == 0, Payload: make([]byte, 600)}

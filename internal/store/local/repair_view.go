@@ -185,7 +185,8 @@ func (v *viewRepair) report(list segments) {
 
 // keptOffset returns the lowest offset whose keptKey is not below key, but at most end.
 func keptOffset(key []byte, end int64) int64 {
-	switch offset, rest := view.SplitNumber(key); {
+	offset, rest := view.SplitNumber(key)
+	switch {
 	case len(key) == 0 || key[0] < keyKept:
 		return 0
 	case key[0] == keyKept:

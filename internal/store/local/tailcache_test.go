@@ -46,7 +46,8 @@ func TestTailCacheKeepsWhatItGaveOut(t *testing.T) {
 		if c.bytes > c.limit || !c.has(b.first) {
 			t.Fatalf("the cache has %d bytes, and the newest batch: %v", c.bytes, c.has(b.first))
 		}
-		switch from := next - 1 - rng.Int64N(60); rng.IntN(40) {
+		from := next - 1 - rng.Int64N(60)
+		switch rng.IntN(40) {
 		case 0:
 			shared = append(shared, c.share(make([]piece, 0, 4), from, next)...)
 		case 1:

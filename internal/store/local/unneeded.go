@@ -93,7 +93,8 @@ func (r *reclaimer) dropOldest(found *survey, l *recordList, keep bool) error {
 		return err
 	}
 	k := keptState{first: first, floor: first}
-	if before := r.kept.Load(); keep {
+	if keep {
+		before := r.kept.Load()
 		k.floor, k.count, k.bytes = max(before.floor, min(found.lowest, first)), before.count+l.count, before.bytes+l.bytes
 	}
 	if keep && l.count > 0 {

@@ -30,7 +30,8 @@ func Annotation(p store.Publisher) []byte {
 // that later versions can add fields.
 func parseAnnotation(b []byte) store.Publisher {
 	d := view.Decoder{B: b}
-	if p := store.NewPublisher(d.String(), d.String()); d.Err == nil {
+	p := store.NewPublisher(d.String(), d.String())
+	if d.Err == nil {
 		return p
 	}
 	return store.Publisher{}

@@ -92,7 +92,8 @@ func TestNeverGrantsMore(t *testing.T) {
 			// A client that subscribes to the topic by name must not lose access silently either.
 			_, byName := pluginAllows(&c, name, []string{name})
 			mayWrite, mayRead := may.MayPublish(name).Allowed, may.MayRead(name).Allowed
-			if (mayWrite && !write) || (mayRead && !read) || (!reported && name[0] != '$' && ((write && !mayWrite) || (byName && !mayRead))) {
+			if (mayWrite && !write) || (mayRead && !read) ||
+				(!reported && name[0] != '$' && ((write && !mayWrite) || (byName && !mayRead))) {
 				t.Fatalf("%s: the plugin allows writing %v and reading %v\n%s\n%s", name, write, read, text, r.ACL)
 			}
 			var shared []string

@@ -74,7 +74,8 @@ func examineBroker(ctx context.Context, client *remoting.Client, name, addr stri
 	}
 	began := time.Now()
 	state, err := client.BrokerRuntime(ctx, addr)
-	switch took := time.Since(began); {
+	took := time.Since(began)
+	switch {
 	case err != nil && IsUnreachable(err):
 		return []Finding{
 			{

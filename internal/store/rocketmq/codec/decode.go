@@ -139,18 +139,15 @@ type fields struct {
 // Java. Values are never empty.
 func (f *fields) readAll(props []byte) {
 	for name, value, rest, ok := message.Next(props); ok; name, value, rest, ok = message.Next(rest) {
-		if to := f.field(name); to != nil {
-			*to = value
-		} else {
+		to := f.field(name)
+		if to == nil {
 			to = f.fieldOfPublisher(name)
-			if to != nil {
-				*to = value
-			} else {
-				to = f.fieldOfApsara(name)
-				if to != nil {
-					*to = value
-				}
-			}
+		}
+		if to == nil {
+			to = f.fieldOfApsara(name)
+		}
+		if to != nil {
+			*to = value
 		}
 	}
 	if f.qos == nil {

@@ -106,7 +106,8 @@ func (r *jsonReader) members(f func(name, value []byte)) {
 	r.list('{', '}', func() {
 		name := r.string()
 		r.expect(':')
-		if value := r.string(); !r.bad {
+		value := r.string()
+		if !r.bad {
 			f(name, value)
 		}
 	})
@@ -119,7 +120,8 @@ func (r *jsonReader) list(first, last byte, one func()) {
 	if r.next(last) {
 		return
 	}
-	for one(); r.next(','); {
+	one()
+	for r.next(',') {
 		one()
 	}
 	r.expect(last)

@@ -97,7 +97,8 @@ func (f *tailer) awaitFinished(offset int64, timeout time.Duration) bool {
 // noteFinished records that the tailer has no undelivered message below its checkpoint.
 func (f *tailer) noteFinished() {
 	// After a truncation, the checkpoint has no logical offset until the tailer restarts.
-	if at := f.q.Offsets.LogicalBefore(f.checkpoint.Offset); f.q.Offsets.Epoch() == f.puller.Epoch {
+	at := f.q.Offsets.LogicalBefore(f.checkpoint.Offset)
+	if f.q.Offsets.Epoch() == f.puller.Epoch {
 		f.finished.Store(at)
 	}
 }

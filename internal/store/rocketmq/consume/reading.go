@@ -82,7 +82,8 @@ func (r *reading) isFull() bool { return r.left <= 0 || r.examined >= maxExamine
 // read reads records up to the given logical offset. It uses the index, which may be nil, to skip
 // unwanted messages.
 func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, missed int64, err error) {
-	for next = r.from; next < end && !r.isFull() && err == nil; {
+	next = r.from
+	for next < end && !r.isFull() && err == nil {
 		step := x.Find(r.q.Key, next, end, r.query)
 		if step.Kind == index.Gap && !r.recent.has(next) {
 			if next > r.from && r.query.Ready != nil {

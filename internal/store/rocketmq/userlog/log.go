@@ -109,7 +109,8 @@ func (l *Log) CatchUp(ctx context.Context, toAdd bool) (current bool, err error)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if !toAdd && !l.inUse() {
-		if all, err := l.search(ctx, l.Registry.ReadNotes); !l.inUse() {
+		all, err := l.search(ctx, l.Registry.ReadNotes)
+		if !l.inUse() {
 			return all, err
 		}
 	}
