@@ -111,7 +111,7 @@ func connectFleet(t *testing.T, addr string, devices, inFlight int) float64 {
 }
 
 func tryConnect(t *testing.T, addr string, hello *mqtt.Connect) error {
-	conn, err := wire.Dial(addr, hello.Version)
+	conn, err := mqtttest.DialConn(addr, hello.Version)
 	if err != nil {
 		return err
 	}

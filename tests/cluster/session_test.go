@@ -75,7 +75,7 @@ func (s *session) noteFaultLocked(format string, args ...any) {
 // connect opens a connection to the node at addr. The previous connection is abandoned but not
 // closed.
 func (s *session) connect(addr string) (*link, error) {
-	conn, err := wire.Dial(addr, s.version)
+	conn, err := mqtttest.DialConn(addr, s.version)
 	if err != nil {
 		return nil, err
 	}

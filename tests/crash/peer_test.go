@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 )
 
@@ -88,7 +87,7 @@ func (p *peer) connect(h sessionMode) (l *link, present belief, err error) {
 }
 
 func (p *peer) attempt(h sessionMode, epoch int64) (*link, *mqtt.Connack, error) {
-	c, err := wire.Dial(p.tr.b.TCP, p.version)
+	c, err := mqtttest.DialConn(p.tr.b.TCP, p.version)
 	if err != nil {
 		return nil, nil, err
 	}

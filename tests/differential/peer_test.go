@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 )
 
 // peer is one client of one broker. side.mu guards its fields, except for link and next, which only
@@ -59,7 +60,7 @@ const (
 // dial connects and waits for CONNACK. It also waits for the broker to close the client's previous
 // connection [MQTT-3.1.4-3].
 func (p *peer) dial(o connectStep) error {
-	w, err := wire.Dial(p.side.broker.TCP, p.version)
+	w, err := mqtttest.DialConn(p.side.broker.TCP, p.version)
 	if err != nil {
 		return err
 	}

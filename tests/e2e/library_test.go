@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
@@ -154,10 +155,7 @@ func (s stream[T]) put(item T) {
 	s.state.mu.Lock()
 	s.state.items = append(s.state.items, item)
 	s.state.mu.Unlock()
-	select {
-	case s.state.arrived <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(s.state.arrived)
 }
 
 func (s stream[T]) take() (item T, ok bool) {

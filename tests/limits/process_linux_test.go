@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
@@ -156,7 +155,7 @@ func TestNoDescriptors(t *testing.T) {
 		_ = c.Close()
 	}
 	testutil.Eventually(t, "new clients are accepted again", func() bool {
-		c, err := wire.Dial(b.TCP, mqtt.V5)
+		c, err := mqtttest.DialConn(b.TCP, mqtt.V5)
 		if err != nil {
 			return false
 		}

@@ -264,7 +264,7 @@ func (c *consumer) acknowledge(t mqtt.Type, id uint16) {
 // resume reconnects, and checks that the session is present.
 func (c *consumer) resume() (err error) {
 	_ = c.conn.Close()
-	c.conn, err = wire.Dial(c.addr, mqtt.V5)
+	c.conn, err = mqtttest.DialConn(c.addr, mqtt.V5)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -84,12 +83,9 @@ func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, se
 	expectNotReady(t, path, nodeOptions(c, account("no-create", []string{"Pub", "Sub", "Get"}, sub)...).Settings(), "right=Create")
 	expectNotReady(t, path, nodeOptions(c, account("no-get", []string{"Pub", "Sub", "Create"}, sub)...).Settings(), "right=Get")
 
-	names, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}, TLS: c.ClientTLS()})
-	testutil.Must(t, err)
-	defer names.Close()
 	// Make it look as if Java proxies once ran here, so that the node also queries the brokers
 	// about them.
-	testutil.Must(t, names.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "TBW102"))
+	testutil.Must(t, c.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "TBW102"))
 	n := node(t, c, account("documented", []string{"Pub", "Sub", "Get", "Create"}, sub)...)
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "rights", &box, mqtttest.Persistent)

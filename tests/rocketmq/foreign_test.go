@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -84,7 +85,7 @@ func (p produced) send(t *testing.T, rmq *remoting.Client, addr, topic string, q
 		r.Body, r.SysFlag = b.Bytes(), int32(message.Compressed)
 	}
 	testutil.Eventually(t, "the broker accepts the message", func() bool {
-		_, err := rmq.SendSync(t.Context(), addr, r)
+		_, err := remotingtest.SendSync(rmq.Send, addr, r)
 		var refused *remoting.ResponseError
 		// nothing was appended, so it is safe to retry
 		if errors.As(err, &refused) && refused.Outcome() == remoting.Busy {

@@ -73,7 +73,7 @@ func (s *lmqSite) maxOffset(lmq string) int64 {
 // checkNeverDispatch checks that lmqDispatch=never writes nothing to LMQs.
 func (s *lmqSite) checkNeverDispatch() {
 	t := s.t
-	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "never", "never/+"))
+	testutil.Must(t, s.c.PutKV(t.Context(), "LMQ", "never", "never/+"))
 	n := s.node("lmqDispatch=never")
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "never", &box)
@@ -98,7 +98,7 @@ func (s *lmqSite) checkPoison() {
 	t := s.t
 	filters := manyFilters()
 	testutil.Must(t,
-		s.rmq.PutKV(t.Context(), "LMQ", "poison", "poison/ok/+,poison/ok/+/,poison/a,b/#,poison/#,"+strings.Join(filters, ",")))
+		s.c.PutKV(t.Context(), "LMQ", "poison", "poison/ok/+,poison/ok/+/,poison/a,b/#,poison/#,"+strings.Join(filters, ",")))
 	n := s.node("lmqDispatch=always")
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "poison", &box)
@@ -210,7 +210,7 @@ func (s *lmqSite) checkJavaFormats() {
 // on: the offset in each LMQ, and the topic that they use to notify each other.
 func (s *lmqSite) checkGolden() {
 	t := s.t
-	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "golden", "golden/+,golden/#"))
+	testutil.Must(t, s.c.PutKV(t.Context(), "LMQ", "golden", "golden/+,golden/#"))
 	n := s.node("lmqDispatch=always")
 	client := mqtttest.ConnectAsync(t, n.TCP, "golden", &mqtttest.Inbox{}, mqtttest.V311)
 	const lmqs = "%LMQ%golden%a%,%LMQ%golden%+%,%LMQ%golden%#%"
@@ -273,8 +273,8 @@ func properties(m *message.Message) map[string]string {
 func (s *lmqSite) checkJavaReaders() *javaNode {
 	const publishers, messages = 64, 64 * 32
 	t := s.t
-	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "java"))
-	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "java", "java/+,java/#"))
+	testutil.Must(t, s.c.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "java"))
+	testutil.Must(t, s.c.PutKV(t.Context(), "LMQ", "java", "java/+,java/#"))
 	nodes := []*broker.Broker{s.node(), s.node()}
 	testutil.Must(t, mqtttest.ConnectAsync(t, nodes[0].TCP, "before", &mqtttest.Inbox{}).Publish("java/before", "before", 1))
 	reader := startJava(t, s.c, "java")

@@ -29,7 +29,7 @@ func (s *lmqSite) checkMixed(java *javaNode) {
 			remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
 		testutil.Eventually(t, "the topic has a route", func() bool { _, err := s.rmq.Route(t.Context(), topic); return err == nil })
 	}
-	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "mixed", "mixed/+,mixed/#"))
+	testutil.Must(t, s.c.PutKV(t.Context(), "LMQ", "mixed", "mixed/+,mixed/#"))
 	set := []string{"staticFirstTopics=mixed", "clientRetryTopic=mqtt_client_retry"}
 	m := &mixedSite{lmqSite: s, java: java, nodes: [2]*broker.Broker{s.node(set...), s.node(set...)}}
 	m.pub = mqtttest.ConnectAsync(t, m.nodes[1].TCP, "mixed-pub", &mqtttest.Inbox{})

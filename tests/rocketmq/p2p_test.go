@@ -23,7 +23,7 @@ func TestP2P(t *testing.T) {
 	testutil.Must(t, rmq.CreateTopic(t.Context(), addr,
 		remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
 	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
-	testutil.Must(t, rmq.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", topic))
+	testutil.Must(t, c.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", topic))
 	a, b := node(t, c, "enableMetaModule=true"), node(t, c, "staticFirstTopics="+topic)
 
 	var live, kept mqtttest.Inbox

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
@@ -79,7 +80,7 @@ func spread(t *testing.T, client *remoting.Client, broker, topic string, payload
 		testutil.Must(t, err)
 		props, err = message.AppendProperty(props, "mqttTopic", []byte(topic))
 		testutil.Must(t, err)
-		_, err = client.SendSync(t.Context(), broker, &remoting.SendRequest{
+		_, err = remotingtest.SendSync(client.Send, broker, &remoting.SendRequest{
 			Topic: first, QueueID: int32(i % queues), Properties: string(props), Body: []byte(payload),
 		})
 		testutil.Must(t, err)

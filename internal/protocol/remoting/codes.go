@@ -2,31 +2,27 @@ package remoting
 
 // Request codes (class RequestCode).
 const (
-	codePullMessage        int32 = 11
-	codeQueryOffset        int32 = 14
-	codeUpdateOffset       int32 = 15
-	codeCreateTopic        int32 = 17
-	codeAllTopicConfig     int32 = 21
-	codeBrokerConfig       int32 = 26
-	codeBrokerRuntime      int32 = 28
-	codeSearchOffset       int32 = 29
-	codeMaxOffset          int32 = 30
-	codeMinOffset          int32 = 31
-	codeHeartbeat          int32 = 34
-	codeConsumerList       int32 = 38
-	codeAllOffsets         int32 = 43
-	codePutKV              int32 = 100
-	codeGetKV              int32 = 101
-	codeDeleteKV           int32 = 102
-	codeRoute              int32 = 105
-	codeClusterInfo        int32 = 106
-	codeConsumeStats       int32 = 208
-	codeDeleteTopic        int32 = 215
-	codeDeleteTopicNamesrv int32 = 216
-	codeListKV             int32 = 219
-	codeSendMessageV2      int32 = 310
-	codeSendBatch          int32 = 320
-	codeTopicConfig        int32 = 351 // since 5.0
+	codePullMessage    int32 = 11
+	codeQueryOffset    int32 = 14
+	codeUpdateOffset   int32 = 15
+	codeCreateTopic    int32 = 17
+	codeAllTopicConfig int32 = 21
+	codeBrokerConfig   int32 = 26
+	codeBrokerRuntime  int32 = 28
+	codeSearchOffset   int32 = 29
+	codeMaxOffset      int32 = 30
+	codeMinOffset      int32 = 31
+	codeHeartbeat      int32 = 34
+	codeConsumerList   int32 = 38
+	codeAllOffsets     int32 = 43
+	codeGetKV          int32 = 101
+	codeRoute          int32 = 105
+	codeClusterInfo    int32 = 106
+	codeConsumeStats   int32 = 208
+	codeListKV         int32 = 219
+	codeSendMessageV2  int32 = 310
+	codeSendBatch      int32 = 320
+	codeTopicConfig    int32 = 351 // since 5.0
 )
 
 // Response codes (classes RemotingSysResponseCode and ResponseCode).

@@ -68,8 +68,6 @@ func requiredPermission(request int32) string {
 		return "Sub"
 	case codeCreateTopic:
 		return "Create"
-	case codeDeleteTopic:
-		return "Delete"
 	}
 	return "Get" // offsets, messages by offset, and topic configurations
 }

@@ -20,27 +20,6 @@ func (c *Client) KV(ctx context.Context, namespace, key string) (string, error) 
 	return string(r.ext.get("value")), nil
 }
 
-// PutKV writes a key to every name server. Name servers do not replicate to each other, so after an
-// error some of them may have the new value.
-func (c *Client) PutKV(ctx context.Context, namespace, key, value string) error {
-	return wrapKV("put", namespace, key, c.invokeAllNamesrv(ctx, func(cmd *command) {
-		cmd.code = codePutKV
-		cmd.str("namespace", namespace)
-		cmd.str("key", key)
-		cmd.str("value", value)
-	}))
-}
-
-// DeleteKV deletes a key from every name server. Deleting a key that does not exist is not an
-// error.
-func (c *Client) DeleteKV(ctx context.Context, namespace, key string) error {
-	return wrapKV("delete", namespace, key, c.invokeAllNamesrv(ctx, func(cmd *command) {
-		cmd.code = codeDeleteKV
-		cmd.str("namespace", namespace)
-		cmd.str("key", key)
-	}))
-}
-
 // ListKV returns all keys and values of a namespace. It returns ErrNotFound if the namespace does
 // not exist.
 func (c *Client) ListKV(ctx context.Context, namespace string) (map[string]string, error) {

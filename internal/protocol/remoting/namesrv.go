@@ -63,18 +63,3 @@ func isDefinitive(err error) bool {
 	}
 	return true
 }
-
-// invokeAllNamesrv sends a request to every name server, because they do not replicate to each
-// other. It tries all of them, and joins the errors.
-func (c *Client) invokeAllNamesrv(ctx context.Context, build func(*command)) error {
-	if len(c.opts.Namesrv) == 0 {
-		return notSent("name server", errNoNamesrv)
-	}
-	var errs []error
-	for i, addr := range c.opts.Namesrv {
-		if _, err := c.invokeOneNamesrv(ctx, addr, len(c.opts.Namesrv)-i, build); err != nil {
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
-}

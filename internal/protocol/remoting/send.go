@@ -2,7 +2,6 @@ package remoting
 
 import (
 	"bytes"
-	"context"
 	"time"
 )
 
@@ -59,16 +58,6 @@ func (c *Client) Send(addr string, r *SendRequest, deadline time.Time, done func
 	var cmd command
 	r.fill(&cmd)
 	c.submit(addr, LinkSend, &cmd, &pending{deadline: deadline, keepalive: r.Keepalive, send: done})
-}
-
-// SendSync is the blocking form of Send. It uses the deadline of ctx, but waits no longer than
-// Options.RequestTimeout.
-func (c *Client) SendSync(ctx context.Context, addr string, r *SendRequest) (SendResult, error) {
-	return await(ctx, addr, func(done func(SendResult, error)) (*conn, int32) {
-		var cmd command
-		r.fill(&cmd)
-		return c.submit(addr, LinkSend, &cmd, &pending{deadline: c.deadline(ctx, 0), send: done})
-	})
 }
 
 // noDefaultTopic is sent in the field where Java producers name the template for automatically

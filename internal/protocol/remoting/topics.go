@@ -104,22 +104,6 @@ func (c *Client) TopicConfigs(ctx context.Context, addr string) (map[string]Topi
 	return out, nil
 }
 
-// DeleteTopic deletes a topic from a broker. Its route remains until DeleteTopicRoute is called.
-func (c *Client) DeleteTopic(ctx context.Context, addr, topic string) error {
-	cmd := command{code: codeDeleteTopic}
-	cmd.str("topic", topic)
-	_, err := c.invoke(ctx, addr, &cmd)
-	return wrapTopic("delete", topic, err)
-}
-
-// DeleteTopicRoute deletes a topic from every name server.
-func (c *Client) DeleteTopicRoute(ctx context.Context, topic string) error {
-	return wrapTopic("delete route", topic, c.invokeAllNamesrv(ctx, func(cmd *command) {
-		cmd.code = codeDeleteTopicNamesrv
-		cmd.str("topic", topic)
-	}))
-}
-
 func wrapTopic(what, topic string, err error) error {
 	if err == nil {
 		return nil

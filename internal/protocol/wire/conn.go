@@ -38,19 +38,9 @@ type Ping struct{}
 func (Ping) Append(dst []byte, _ mqtt.Version) []byte { return mqtt.AppendPingreq(dst) }
 
 const (
-	dialTimeout  = 5 * time.Second
 	writeTimeout = 30 * time.Second
 	bufferSize   = 2048 // in bytes; larger packets bypass the buffer
 )
-
-// Dial opens a TCP connection to addr (host:port). It does not send CONNECT.
-func Dial(addr string, v mqtt.Version) (*Conn, error) {
-	nc, err := net.DialTimeout("tcp", addr, dialTimeout)
-	if err != nil {
-		return nil, err
-	}
-	return New(nc, v), nil
-}
 
 // New returns a Conn that takes ownership of nc.
 func New(nc net.Conn, v mqtt.Version) *Conn {

@@ -150,7 +150,7 @@ func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 			now = now.Add(time.Hour)
 			s.consumer.LeaveIdle(now)
 		}
-		return s.consumer.CountTailers()
+		return s.countTailedQueues()
 	}
 	queues := len(s.Queues("sleeping/#"))
 	if got := followersAfterLinger(); got != queues {
@@ -161,7 +161,7 @@ func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 	s, err = p.open()
 	testutil.Must(t, err)
 	s.Start(store.Events{})
-	testutil.Eventually(t, "the topic is consumed again", func() bool { return s.consumer.CountTailers() == queues })
+	testutil.Eventually(t, "the topic is consumed again", func() bool { return s.countTailedQueues() == queues })
 	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "sleeper", Clean: true})
 	testutil.Must(t, err)
 	testutil.Eventually(t, "consuming stops when the session ends", func() bool { return followersAfterLinger() == 0 })

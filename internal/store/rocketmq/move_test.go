@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -137,10 +138,7 @@ func TestNewRouteDoesNotReorderMessages(t *testing.T) {
 		}
 		waiting := make(chan struct{}, 1)
 		s := startStore(t, f, Options{RouteInterval: time.Hour, BeforeWait: func() {
-			select {
-			case waiting <- struct{}{}:
-			default:
-			}
+			syncutil.Wake(waiting)
 		}})
 		topic := topicOn(t, s, "broker-a", 0)
 		a := testkit.NewResults(t)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
@@ -110,7 +111,7 @@ func checkSearchByTime(t *testing.T, s *Store, q *queuelog.Log) {
 			body, err = message.AppendBatchEntry(body, 0, []byte("x"), nil)
 			testutil.Must(t, err)
 		}
-		_, err := s.client.SendSync(t.Context(), q.Broker.Addr(),
+		_, err := remotingtest.SendSync(s.client.Send, q.Broker.Addr(),
 			&remoting.SendRequest{Topic: q.Name.Topic, QueueID: q.Name.ID, Body: body, Batch: true})
 		testutil.Must(t, err)
 	}

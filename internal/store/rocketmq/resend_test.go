@@ -47,9 +47,13 @@ func publishTwoBatches(
 
 func TestBusyBrokerGetsRetriesAndSmallerBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		release := make(chan struct{})
 		f, s, a := publishTwoBatches(t, Options{}, 6, func(n int, _ []testkit.Sent) testkit.Reply {
 			if n < 3 {
 				return testkit.Reply{Code: 2, Remark: "[TIMEOUT_CLEAN_QUEUE]broker busy"}
+			}
+			if n == 4 {
+				testutil.Hold(t, release)
 			}
 			return testkit.Reply{Append: true}
 		})
@@ -62,12 +66,26 @@ func TestBusyBrokerGetsRetriesAndSmallerBatches(t *testing.T) {
 				t.Errorf("message %s is marked as a resend: %s", m.Payload, m.After)
 			}
 		}
-		// The limit was halved three times and then doubled once.
-		if got, want := s.producer.BatchLimit(s.queue(t, "t/a").Queue), produce.MaxBatchMessages/8*2; got != want {
-			t.Errorf("batches of %d messages, want %d", got, want)
-		}
 		if n := s.stats.Resent.Load(); n != 3 {
 			t.Errorf("resent %d times", n)
+		}
+
+		// The limit was halved three times and then doubled once. It applies to the messages that
+		// arrive while the broker holds the next request.
+		const want, total = produce.MaxBatchMessages / 8 * 2, 7 + produce.MaxBatchMessages
+		s.publish("t/a", "6", a, 6)
+		synctest.Wait()
+		for i := 7; i < total; i++ {
+			s.publish("t/a", fmt.Sprint(i), a, uint64(i))
+		}
+		close(release)
+		a.WaitAppended(total)
+		largest := 0
+		for _, batch := range f.Brokers[0].Requests() {
+			largest = max(largest, len(batch))
+		}
+		if largest != want {
+			t.Errorf("batches of %d messages, want %d", largest, want)
 		}
 	})
 }

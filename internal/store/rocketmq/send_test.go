@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -104,14 +105,16 @@ func TestPublishersWaitBeyondMaxPendingBytes(t *testing.T) {
 		s := startStore(t, f, Options{MaxPendingBytes: limit})
 		results := testkit.NewResults(t)
 		var wg sync.WaitGroup
+		var finished atomic.Int32
 		for p := range 8 {
 			wg.Go(func() {
+				defer finished.Add(1)
 				for i := range messages {
 					s.publish(fmt.Sprint("t/", p), strings.Repeat("x", size), results, uint64(p*messages+i))
 				}
 			})
 		}
-		testutil.Eventually(t, "publishers wait", func() bool { return s.producer.WaitingPublishers() == 8 })
+		testutil.WhenIdle(t, "all publishers wait", func() bool { return finished.Load() == 0 && s.producer.PendingBytes() > limit/2 })
 		if used := s.producer.PendingBytes(); used > limit {
 			t.Errorf("%d bytes are pending, the limit is %d", used, limit)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -76,7 +77,7 @@ func sendAsApp(t *testing.T, s *Store, to, name, payload string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = s.client.SendSync(t.Context(), r.Queues()[0].Broker.Addr(), &remoting.SendRequest{
+	_, err = remotingtest.SendSync(s.client.Send, r.Queues()[0].Broker.Addr(), &remoting.SendRequest{
 		Topic: to, Born: time.Now(), Properties: "mqttTopic\x01" + name + "\x02", Body: []byte(payload),
 	})
 	if err != nil {

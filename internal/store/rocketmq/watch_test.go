@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
@@ -64,7 +65,7 @@ func TestWatchAgain(t *testing.T) {
 		s.Unwatch("again/+")
 		s.consumer.LeaveIdle(time.Now())
 		s.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
-		if n := s.consumer.CountTailers(); n != 0 {
+		if n := s.countTailedQueues(); n != 0 {
 			t.Fatalf("%d queues are still being tailed", n)
 		}
 		// A few of these may be delivered as if they had been published after the next watch.
@@ -97,7 +98,7 @@ func TestNewQueuesAreTailed(t *testing.T) {
 		}
 	}
 	send := func(q int32, text string) {
-		if _, err := s.client.SendSync(t.Context(), broker,
+		if _, err := remotingtest.SendSync(s.client.Send, broker,
 			&remoting.SendRequest{Topic: topic, QueueID: q, Born: time.Now(), Body: []byte(text)}); err != nil {
 			t.Fatal(err)
 		}
@@ -147,3 +148,10 @@ type resultFunc func(store.Position, error)
 
 // Appended implements store.Completion.
 func (f resultFunc) Appended(_ uint64, at store.Position, err error) { f(at, err) }
+
+func (s *testStore) countTailedQueues() (n int) {
+	for _, name := range s.consumer.Subscribed() {
+		n += len(s.consumer.Queues(name + "/#"))
+	}
+	return n
+}

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // SocketBuffer is the number of bytes that a connection holds in each direction.
@@ -263,10 +265,7 @@ func (s *Socket) waitLocked(deadline time.Time) bool {
 
 func (s *Socket) notifyLocked() {
 	s.changed.Broadcast()
-	select {
-	case s.host.Readable <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(s.host.Readable)
 }
 
 func (s *Socket) closeLocked() {

@@ -63,9 +63,19 @@ func IsClosed(err error) bool {
 		errors.Is(err, io.ErrClosedPipe) // from setting a deadline on a pipe that the broker closed
 }
 
+// DialConn opens a TCP connection, and sends nothing. The caller closes the connection.
+func DialConn(addr string, v mqtt.Version) (*wire.Conn, error) {
+	const timeout = 5 * time.Second // short, so that a client of a paused node can try another one
+	nc, err := net.DialTimeout("tcp", addr, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return wire.New(nc, v), nil
+}
+
 // Open connects to addr and completes the handshake. The caller closes the connection.
 func Open(addr string, p *mqtt.Connect) (*wire.Conn, *mqtt.Connack, error) {
-	conn, err := wire.Dial(addr, p.Version)
+	conn, err := DialConn(addr, p.Version)
 	if err != nil {
 		return nil, nil, err
 	}

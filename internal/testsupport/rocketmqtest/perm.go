@@ -2,7 +2,6 @@ package rocketmqtest
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 )
 
@@ -25,9 +24,5 @@ func (b *Broker) SetWritableAtNameServer(ctx context.Context, write bool) error 
 	if write {
 		code = addWritePerm
 	}
-	a, err := b.c.request(ctx, b.c.Namesrv(), code, map[string]string{"brokerName": b.conf["brokerName"]}, nil)
-	if err == nil && a.Code != 0 {
-		err = fmt.Errorf("the name server returned code %d: %s", a.Code, a.Remark)
-	}
-	return err
+	return b.c.command(ctx, b.c.Namesrv(), code, map[string]string{"brokerName": b.conf["brokerName"]})
 }

@@ -140,7 +140,7 @@ func (p *Presence) connect(d *device, n int) (*wire.Conn, error) {
 		birth.PacketID = uint16(n) // a resumed session may still hold the previous packet ID
 	}
 	addrs := *p.addrs.Load()
-	conn, err := wire.Dial(addrs[(d.index+n)%len(addrs)], hello.Version)
+	conn, err := mqtttest.DialConn(addrs[(d.index+n)%len(addrs)], hello.Version)
 	if err != nil {
 		return nil, err
 	}

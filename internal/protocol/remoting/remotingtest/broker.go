@@ -257,17 +257,29 @@ func (b *Broker) group(r *Request) {
 	b.replyJSON(r, map[string]any{"consumerIdList": ids})
 }
 
+// SetKV sets a key of the name server. An empty value deletes the key.
+func (b *Broker) SetKV(space, key, value string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.setKVLocked(space, key, value)
+}
+
+func (b *Broker) setKVLocked(space, key, value string) {
+	if value == "" {
+		delete(b.kv[space], key)
+		return
+	}
+	table := maps.Clone(b.kv[space])
+	put(&table, key, value)
+	put(&b.kv, space, table)
+}
+
 func (b *Broker) keyValue(r *Request) {
 	space, key := r.Fields["namespace"], r.Fields["key"]
 	v, ok := b.kv[space][key]
 	switch {
-	case r.Code == 100:
-		table := maps.Clone(b.kv[space])
-		put(&table, key, r.Fields["value"])
-		put(&b.kv, space, table)
-		b.reply(r, 0, "", nil, nil)
-	case r.Code == 102:
-		delete(b.kv[space], key)
+	case r.Code == 100, r.Code == 102: // a request to delete has no value
+		b.setKVLocked(space, key, r.Fields["value"])
 		b.reply(r, 0, "", nil, nil)
 	case r.Code == 219 && b.kv[space] != nil:
 		b.replyJSON(r, map[string]any{"table": b.kv[space]})

@@ -25,7 +25,7 @@ type Broker struct {
 	retired        atomic.Bool  // see IsRetired
 	everListed     atomic.Bool  // whether any broker list has included this broker's master
 	failed         atomic.Bool  // see HasFailed
-	unresponsive   atomic.Bool  // see IsUnresponsive
+	unresponsive   atomic.Bool  // a request has timed out since the last refreshMasters
 	down           atomic.Bool  // see IsDown
 	maxMessageSize atomic.Int32 // the setting of that name; 0 if unknown
 	probing        atomic.Bool  // whether probeUntilAnswered is running
@@ -79,10 +79,6 @@ func (b *Broker) changedMasterWithin(d time.Duration) bool {
 
 // HasFailed reports whether the producer gave up on the broker and no write has succeeded since.
 func (b *Broker) HasFailed() bool { return b.failed.Load() }
-
-// IsUnresponsive reports whether any request to the broker has gone unanswered since the node last
-// checked for new masters.
-func (b *Broker) IsUnresponsive() bool { return b.unresponsive.Load() }
 
 // MarkFailed records that a broker accepted no messages for QueueFailover. Until the broker
 // accepts a write, its topics use their queues on other brokers, if they have any. The caller must

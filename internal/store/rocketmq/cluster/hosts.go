@@ -184,17 +184,6 @@ func (c *Cluster) registerQueue(q *Queue) (other *Queue, ok bool) {
 	return q, true
 }
 
-// DroppedAt returns the time at which the topic's routes stopped listing b or its master, or zero
-// if they list both.
-func (t *Topic) DroppedAt(b *Broker) time.Time {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if h := t.hostOnLocked(b); h != nil {
-		return h.droppedAt
-	}
-	return time.Time{}
-}
-
 // publishQueuesLocked makes the current queue list and writable set visible to lock-free readers.
 // The caller must hold t.mu.
 func (t *Topic) publishQueuesLocked(now time.Time, grace time.Duration) {

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -64,7 +65,7 @@ func TestRoundTripThroughRealBroker(t *testing.T) {
 		}
 	}
 	send := &remoting.SendRequest{Topic: "real", Born: time.Now(), Body: batch, Batch: true}
-	if _, err := client.SendSync(ctx, addr, send); err != nil {
+	if _, err := remotingtest.SendSync(client.Send, addr, send); err != nil {
 		t.Fatal(err)
 	}
 	got := pullAll(ctx, t, client, addr, len(awkwardMessages()))

@@ -94,6 +94,3 @@ func (c *Consumer) PutDecoder(d *codec.Decoder) { c.decoders.Put(d) }
 
 // StopTailing stops all goroutines that tail topics.
 func (c *Consumer) StopTailing() { c.tail.close() }
-
-// CountTailers returns the number of queues that are being tailed.
-func (c *Consumer) CountTailers() int { return len(c.tail.tailers()) }

@@ -40,9 +40,7 @@ func TestListedFirstTopics(t *testing.T) {
 		}
 		list := func(value string) {
 			t.Helper()
-			if err := client.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", value); err != nil {
-				t.Fatal(err)
-			}
+			p.SetKV("LMQ", "ALL_FIRST_TOPICS", value)
 			read()
 		}
 		want := func(step string, names ...string) {
@@ -75,9 +73,7 @@ func TestListedFirstTopics(t *testing.T) {
 			t.Errorf("%d warnings", n)
 		}
 		p.On(func(*remotingtest.Request) bool { return false })
-		if err := client.DeleteKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS"); err != nil {
-			t.Fatal(err)
-		}
+		p.SetKV("LMQ", "ALL_FIRST_TOPICS", "")
 		want("no topic is tailed after the list is deleted")
 	})
 }

@@ -255,21 +255,9 @@ func (p *Producer) IsClosed() bool { return p.closed.Load() }
 // PendingBytes returns the total size of the messages that RocketMQ has not acknowledged.
 func (p *Producer) PendingBytes() int64 { return p.budget.used.Load() }
 
-// WaitingPublishers returns the number of publishers that are blocked on the byte budget.
-func (p *Producer) WaitingPublishers() int32 { return p.budget.queued.Load() }
-
 // AcquireBytes takes size bytes from the budget of pending messages, blocking until they are
 // available.
 func (p *Producer) AcquireBytes(size int64) error { return p.budget.Acquire(size) }
 
 // ReleaseBytes returns size bytes to the budget of pending messages.
 func (p *Producer) ReleaseBytes(size int64) { p.budget.Release(size) }
-
-// BatchLimit returns the current maximum number of messages in a request to q. The limit is reduced
-// while the broker is busy.
-func (p *Producer) BatchLimit(q *cluster.Queue) int {
-	o := p.OutboxOf(q)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.limit
-}

@@ -74,7 +74,7 @@ func TestForeignEntriesOfTheRegistry(t *testing.T) {
 		return string(props)
 	}
 	send := func(body, props string) {
-		_, err := s.client.SendSync(t.Context(), q.Broker.Addr(), &remoting.SendRequest{
+		_, err := remotingtest.SendSync(s.client.Send, q.Broker.Addr(), &remoting.SendRequest{
 			Topic: DefaultPrefix.Registry(), QueueID: q.Name.ID, Born: time.Now(), Properties: props, Body: []byte(body),
 		})
 		if err != nil {
@@ -153,12 +153,7 @@ func TestDeletedTopicIsRecreated(t *testing.T) {
 	s := openNode(t, c.Namesrv(), nodeOptions{QueueFailover: 2 * time.Second, RouteInterval: 100 * time.Millisecond})
 	selectedTopic(t, s, "deleted/a")
 	r := s.cluster.KnownTopic("deleted")
-	if err := s.client.DeleteTopic(t.Context(), s.cluster.Masters()[0].Addr(), "deleted"); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.client.DeleteTopicRoute(t.Context(), "deleted"); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, c.Broker(0).DeleteTopic(t.Context(), "deleted"))
 	testutil.Eventually(t, "the topic has no writable queues", func() bool { return len(r.Writable()) == 0 })
 	testutil.Eventually(t, "the topic is recreated", func() bool {
 		_, err := s.SelectQueue("deleted/a")
@@ -182,11 +177,12 @@ func TestNameServerRestart(t *testing.T) {
 	}
 	testutil.Eventually(t, "the name server reports that the topic does not exist",
 		func() bool { return !s.cluster.KnownTopic("f").IsPresent() })
+	dropped := time.Now()
 	testutil.Eventually(t, "twice QueueFailover has passed", func() bool {
 		if got, err := s.SelectQueue("f/a"); err != nil || got != q {
 			t.Fatalf("SelectQueue returned %v, %v", got, err)
 		}
-		return droppedFor(s.cluster.KnownTopic("f"), q.Broker) > 2*time.Second
+		return !isRouted(s.cluster.KnownTopic("f"), q.Broker) && time.Since(dropped) > 2*time.Second
 	})
 	if err := c.Broker(0).Resume(); err != nil {
 		t.Fatal(err)
@@ -215,15 +211,23 @@ func TestTwoBrokers(t *testing.T) {
 
 func brokerKilled(t *testing.T, c *rocketmqtest.Cluster, s *testNode, r *cluster.Topic) {
 	killed := s.cluster.BrokerNamed(c.Broker(1).Name)
+	lastRouted := time.Now()
 	if err := c.Broker(1).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "the route drops the broker", func() bool { return droppedFor(r, killed) > 0 })
+	testutil.Eventually(t, "the route drops the broker", func() bool {
+		now := time.Now()
+		if !isRouted(r, killed) {
+			return true
+		}
+		lastRouted = now
+		return false
+	})
 	if n := len(r.Writable()); n != 4 {
 		t.Errorf("%d queues are writable right after the kill, want all 4 until QueueFailover has passed", n)
 	}
 	testutil.Eventually(t, "its topics move to the other broker", func() bool { return len(r.Writable()) == 2 })
-	if d := droppedFor(r, killed); d < 3*time.Second {
+	if d := time.Since(lastRouted); d < 3*time.Second {
 		t.Errorf("the topics moved after %v, want QueueFailover", d)
 	}
 	if n := len(r.Queues()); n != 4 {
@@ -275,14 +279,10 @@ func brokerPaused(t *testing.T, c *rocketmqtest.Cluster, s *testNode) {
 	}
 }
 
-// droppedFor returns how long a broker has been absent from the topic's routes.
-
-func droppedFor(r *cluster.Topic, b *cluster.Broker) time.Duration {
-	since := r.DroppedAt(b)
-	if since.IsZero() {
-		return 0
-	}
-	return time.Since(since)
+// isRouted reports whether the topic's routes list the broker.
+func isRouted(r *cluster.Topic, b *cluster.Broker) bool {
+	queues, _ := r.RouteTo(b)
+	return len(queues) > 0
 }
 
 // An account without any permissions gets clear errors and does not retry forever.
