@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/tools"
 )
@@ -203,7 +204,7 @@ func (l *benchRun) expected() (n int64) {
 // drain waits until all expected messages have arrived or none arrives for drainTimeout.
 func (l *benchRun) drain(ctx context.Context) {
 	last, since := int64(-1), time.Now()
-	for ; ; sleep(ctx, time.Millisecond) {
+	for ; ; syncutil.Sleep(ctx, time.Millisecond) {
 		got := l.distinct()
 		if got != last {
 			last, since = got, time.Now()

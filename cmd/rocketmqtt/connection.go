@@ -60,19 +60,6 @@ func (s *durationFlag) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// sleep waits for d. It returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // errUsage is wrapped by errors that the user can fix by changing the command line. Its text is
 // empty so that it adds nothing to the message.
 var errUsage = errors.New("")

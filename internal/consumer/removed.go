@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -27,10 +28,7 @@ func (s *Set) watchRemoved() {
 	var unowned []string
 	for s.running.Err() == nil {
 		unowned = s.expireRemoved(s.running, unowned)
-		select {
-		case <-s.running.Done():
-		case <-time.After(reviewInterval):
-		}
+		syncutil.Sleep(s.running, reviewInterval)
 	}
 }
 

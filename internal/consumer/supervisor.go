@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -89,10 +90,8 @@ func (sv *supervisor) run(wait func()) {
 				delay = reattachDelay
 			}
 		}
-		select {
-		case <-sv.running.Done():
+		if !syncutil.Sleep(sv.running, delay) {
 			return
-		case <-time.After(delay):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/filewatch"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
@@ -182,10 +183,7 @@ func (l *authenticators) newTokenMethod(c *config.Config, log *slog.Logger) (aut
 			return nil, err
 		}
 		removed := func() {
-			select {
-			case l.keyRemoved <- struct{}{}:
-			default:
-			}
+			syncutil.Wake(l.keyRemoved)
 		}
 		l.keySet = hook.NewKeySet(hook.KeySetOptions{
 			URL: c.JWT.KeysURL, Refresh: c.JWT.KeysRefresh, Log: log, TLS: secure, Removed: removed,

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
@@ -77,10 +78,8 @@ func (n *Node) awaitAddresses(ctx context.Context) {
 	for _, p := range n.late.ports {
 		n.late.running.Go(func() {
 			for p.waiting || p.FollowsInterface() {
-				select {
-				case <-ctx.Done():
+				if !syncutil.Sleep(ctx, addressRetry) {
 					return
-				case <-time.After(addressRetry):
 				}
 				err := p.Open(ctx)
 				if ctx.Err() == nil {

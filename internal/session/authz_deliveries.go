@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -98,10 +99,7 @@ func (az *authorizer) askAboutReads() {
 		more = az.storeReadAnswers(answers, err)
 		if err != nil && az.remote.ctx.Err() == nil {
 			az.report(msgNotSent, authzUnavailable(mqtt.Success, err))
-			select {
-			case <-az.remote.ctx.Done():
-			case <-time.After(minReadAnswerTime):
-			}
+			syncutil.Sleep(az.remote.ctx, minReadAnswerTime)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // reauthorizeLoop asks the authorization server about each connected client again after
@@ -34,10 +35,7 @@ func (m *Manager) reauthorizeLoop() {
 // ReauthorizeNow requests that all connected clients be reauthorized. It does not wait for the
 // result.
 func (m *Manager) ReauthorizeNow() {
-	select {
-	case m.reauthorizeNow <- struct{}{}:
-	default: // a request is already pending
-	}
+	syncutil.Wake(m.reauthorizeNow) // a request is already pending
 }
 
 // reauthorizeDue reauthorizes the clients that are due, or every client if all is set. It stops at

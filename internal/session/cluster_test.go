@@ -234,7 +234,7 @@ func (p *process) Append(m *store.Message, done store.Completion, token uint64) 
 		return
 	}
 	if m.Withdrawn {
-		p.log.WillSent(m.Client, m.WillID, waiter{make(chan error, 1)})
+		p.log.WillSent(m.Client, m.WillID, store.NewWaiter())
 		done.Appended(token, store.Position{}, nil)
 		return
 	}

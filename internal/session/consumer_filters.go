@@ -167,14 +167,14 @@ func (c *Consumer) addFilter(filter string) error {
 	if c.opts.Expiry == 0 {
 		return nil
 	}
-	w := waiter{make(chan error, 1)}
+	w := store.NewWaiter()
 	c.changeMu.Lock()
 	c.mu.Lock()
 	change := subscribing(c.id, s.stored())
 	c.mu.Unlock()
 	c.m.opts.Store.Change(&change, w, 0)
 	c.changeMu.Unlock()
-	return <-w.err
+	return w.Wait()
 }
 
 // removeFilters deletes the stored subscriptions that were not resumed, and counts their messages.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -108,10 +109,7 @@ func (c *Consumer) Fill(d *Delivery, rec *store.Record) {
 }
 
 func (in *consumerInbox) signal() {
-	select {
-	case in.wake <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(in.wake)
 }
 
 // noteMissed notes that a message that changes the retained message of a topic has been dropped,

@@ -85,9 +85,9 @@ func (c *Consumer) RecoverRetained(p *mqtt.Publish, name string) error {
 
 // RestoreRetained makes a message that has been delivered before the retained message again.
 func (c *Consumer) RestoreRetained(m *store.Message) error {
-	w := waiter{make(chan error, 1)}
+	w := store.NewWaiter()
 	c.m.opts.Store.SetRetained(m, w, 0)
-	return <-w.err
+	return w.Wait()
 }
 
 const maxScans = 64

@@ -76,42 +76,28 @@ func (e *env) append(msg *store.Message, delay bool) error {
 
 // appendAt is like append, but also returns the position that the store has reported.
 func (e *env) appendAt(msg *store.Message, delay bool) (store.Position, error) {
-	w := &positionWaiter{err: make(chan error, 1)}
+	w := store.NewWaiter()
 	if delay {
 		e.delays.Accept(msg, msg.Client, msg.Publisher.User, w, 0)
 	} else {
 		e.opts.Store.Append(msg, w, 0)
 	}
 	select {
-	case err := <-w.err:
-		return w.at, err
+	case r := <-w:
+		return r.At, r.Err
 	case <-e.stop:
 		return noPosition, will.ErrStopping
 	}
-}
-
-type positionWaiter struct {
-	at  store.Position
-	err chan error
-}
-
-func (w *positionWaiter) Appended(_ uint64, at store.Position, err error) {
-	w.at = at
-	w.err <- err
 }
 
 func (e *env) now() int64 { return e.opts.Now().UnixMilli() }
 
 // change appends ch to the session log and waits until it is durable.
 func (e *env) change(ch *store.Change) error {
-	w := waiter{make(chan error, 1)}
+	w := store.NewWaiter()
 	e.opts.Store.Change(ch, w, 0)
-	return <-w.err
+	return w.Wait()
 }
-
-type waiter struct{ err chan error }
-
-func (w waiter) Appended(_ uint64, _ store.Position, err error) { w.err <- err }
 
 // printable reports whether name is free of control characters. It always returns true if
 // Options.ControlCharacters is set.
@@ -171,12 +157,12 @@ func ruleSource(d acl.Decision) string { return cmp.Or(d.Source, "no matching ru
 
 // changeAll appends the changes to the session log, and waits for all of them.
 func (e *env) changeAll(changes []store.Change) (first error) {
-	w := waiter{make(chan error, len(changes))}
+	w := make(store.Waiter, len(changes))
 	for i := range changes {
 		e.opts.Store.Change(&changes[i], w, 0)
 	}
 	for range changes {
-		first = cmp.Or(first, <-w.err)
+		first = cmp.Or(first, w.Wait())
 	}
 	return first
 }

@@ -366,9 +366,9 @@ func TestSessionPresentFollowsStoreConnect(t *testing.T) {
 		sub.gone()
 
 		old := b.stored("sub")
-		w := waiter{make(chan error, 1)}
+		w := store.NewWaiter()
 		b.store.Change(&store.Change{Kind: store.Remove, Client: "sub"}, w, 0)
-		if err := <-w.err; err != nil {
+		if err := w.Wait(); err != nil {
 			t.Fatal(err)
 		}
 		s.set(func() { s.load = func(*store.Session) *store.Session { return old } })

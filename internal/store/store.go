@@ -162,14 +162,6 @@ func (o *Order) Before(other *Order) bool {
 	return o.Time < other.Time
 }
 
-// Completion receives the result of an asynchronous write. It is called exactly once per write, on
-// any goroutine. It must not block or call Log.Append.
-type Completion interface {
-	// Appended reports the position of the record, or an error. token is the value that the caller
-	// passed with the write.
-	Appended(token uint64, at Position, err error)
-}
-
 // Log stores messages. Messages are ordered within each queue.
 //
 // For example, Watch("a/#") returns {Queue: 0, Offset: 41}. The next message published to a/b gets

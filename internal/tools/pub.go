@@ -11,8 +11,8 @@ import (
 	"iter"
 	"os"
 	"strings"
-	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
@@ -120,12 +120,8 @@ func (o *options) readPayload() (payload []byte, err error) {
 func (o *options) repeated(ctx context.Context, payload []byte) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for i := range o.repeat {
-			if i > 0 && o.repeatDelay > 0 {
-				select {
-				case <-time.After(o.repeatDelay):
-				case <-ctx.Done():
-					return
-				}
+			if i > 0 && o.repeatDelay > 0 && !syncutil.Sleep(ctx, o.repeatDelay) {
+				return
 			}
 			if !yield(payload, nil) {
 				return

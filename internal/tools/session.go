@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
@@ -115,9 +116,7 @@ func (s *session) run(ctx context.Context, retry func(error) bool) error {
 		if !s.Mosquitto {
 			s.warn("rocketmqtt: %v; retrying\n", err)
 		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if !syncutil.Sleep(ctx, delay) {
 			return ctx.Err()
 		}
 		delay = min(2*delay, maxRetryDelay)

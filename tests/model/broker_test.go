@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -201,7 +202,7 @@ func (p *process) start() {
 		Reload:    p.reload, Ready: func(n *node.Node) {
 			p.running.Store(n)
 			p.reloading.Add(-1)
-			signal(p.w.host.Readable)
+			syncutil.Wake(p.w.host.Readable)
 			endStartup()
 		},
 	}

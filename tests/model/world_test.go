@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -239,7 +240,7 @@ func (w *world) block(what string, f func()) {
 	go func() {
 		f()
 		close(done)
-		signal(w.host.Readable)
+		syncutil.Wake(w.host.Readable)
 	}()
 	w.await(what, func() bool { return isClosed(done) })
 }
@@ -279,13 +280,6 @@ func (w *world) tracePacket(c *client, verb string, packet any) {
 		text = fmt.Sprintf("DISCONNECT %v %s", p.Code, p.Reason)
 	}
 	w.tracef("%s %s %s", c.name, verb, text)
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 func isClosed(c <-chan struct{}) bool {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/replica"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // List is one node's set of bans. It is safe for concurrent use.
@@ -138,17 +139,10 @@ func (l *List) index(old, b *Ban) {
 		l.mu.Unlock()
 	}
 	if b != nil && !b.Lifted {
-		signal(l.changed)
+		syncutil.Wake(l.changed)
 	}
 	if b != nil && b.Purge {
-		signal(l.purges)
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		syncutil.Wake(l.purges)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/httpclient"
 )
 
@@ -141,12 +142,10 @@ func (c *client) send(ctx context.Context, q call, req request) (*response, erro
 	if err == nil && (resp.status < http.StatusBadGateway || resp.status > http.StatusGatewayTimeout) {
 		return resp, nil
 	}
-	select {
-	case <-ctx.Done():
+	if !syncutil.Sleep(ctx, retryDelay) {
 		return resp, err
-	case <-time.After(retryDelay):
-		return c.roundTrip(ctx, q, req)
 	}
+	return c.roundTrip(ctx, q, req)
 }
 
 func (c *client) roundTrip(ctx context.Context, q call, req request) (*response, error) {

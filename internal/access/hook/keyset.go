@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 )
 
@@ -106,10 +107,7 @@ func (k *KeySet) requestLocked() {
 	if k.pending == nil {
 		k.pending = make(chan struct{})
 	}
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(k.wake)
 }
 
 // Err returns the error of the last fetch.

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"runtime/metrics"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 const (
@@ -77,10 +79,8 @@ func (p *Pressure) Watch(ctx context.Context, heap int64, meter Meter, changed f
 			changed(from, to, used)
 		}
 		wait := time.Duration((heap-used)/(fastestGrowth/1000)) * time.Millisecond
-		select {
-		case <-ctx.Done():
+		if !syncutil.Sleep(ctx, min(max(wait, 20*time.Millisecond), time.Second)) {
 			return
-		case <-time.After(min(max(wait, 20*time.Millisecond), time.Second)):
 		}
 	}
 }

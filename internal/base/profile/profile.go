@@ -16,6 +16,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // ErrBusy means that another recording of the same kind is running.
@@ -77,7 +79,7 @@ func record(ctx context.Context, w io.Writer, period time.Duration, start func(i
 		return fmt.Errorf("%w: %w", ErrBusy, err)
 	}
 	defer stop()
-	sleep(ctx, period)
+	syncutil.Sleep(ctx, period)
 	return nil
 }
 
@@ -90,7 +92,7 @@ func sampleContention(ctx context.Context, r Request) {
 		runtime.SetBlockProfileRate(int(100 * time.Microsecond))
 		defer runtime.SetBlockProfileRate(0) // the runtime does not reveal the previous rate
 	}
-	sleep(ctx, r.Period)
+	syncutil.Sleep(ctx, r.Period)
 }
 
 func (p *Writer) snapshot(ctx context.Context, w io.Writer, r Request) error {
@@ -104,11 +106,4 @@ func (p *Writer) snapshot(ctx context.Context, w io.Writer, r Request) error {
 		runtime.GC()
 	}
 	return pprof.Lookup(r.Name).WriteTo(w, r.Debug)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -210,10 +211,7 @@ type logReader struct {
 func newLogReader(log store.Log, q *store.Query) *logReader {
 	r := &logReader{store: log, query: q, ready: make(chan struct{}, 1)}
 	q.Ready = func() {
-		select {
-		case r.ready <- struct{}{}:
-		default:
-		}
+		syncutil.Wake(r.ready)
 	}
 	return r
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/receipt"
@@ -72,7 +73,7 @@ func (a *Admin) Receipt(ctx context.Context, client, at string) (Receipt, error)
 	ctx, cancel := context.WithTimeout(ctx, receiptSearchTime)
 	defer cancel()
 	r, err := a.findReceipt(ctx, client, p)
-	if (err != nil || r.State == ReceiptUnknown) && a.isClustered() && sleep(ctx, receiptLag) {
+	if (err != nil || r.State == ReceiptUnknown) && a.isClustered() && syncutil.Sleep(ctx, receiptLag) {
 		r, err = a.findReceipt(ctx, client, p)
 	}
 	if err != nil {
@@ -83,16 +84,6 @@ func (a *Admin) Receipt(ctx context.Context, client, at string) (Receipt, error)
 
 func (a *Admin) isClustered() bool { return a.opts.Brokers != nil }
 
-// sleep reports whether d has passed without ctx being done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // findReceipt examines the session before the receipts, because an acknowledgment moves from the
 // one to the other.
 func (a *Admin) findReceipt(ctx context.Context, client string, p position) (Receipt, error) {
@@ -101,7 +92,7 @@ func (a *Admin) findReceipt(ctx context.Context, client string, p position) (Rec
 	if stored {
 		standing, err = a.opts.Sessions.StandingOf(client, &rec)
 	}
-	if standing == session.Changing && sleep(ctx, receiptLag) {
+	if standing == session.Changing && syncutil.Sleep(ctx, receiptLag) {
 		standing, err = a.opts.Sessions.StandingOf(client, &rec)
 	}
 	kind, searchErr := a.searchReceipts(ctx, client, p)
@@ -184,7 +175,7 @@ func searchQueue(ctx context.Context, r *logReader, since int64, end store.Posit
 			kind = max(kind, receipt.KindOf(&recs[i]))
 		}
 		if next == at.Offset { // this node has not read its own latest write yet
-			sleep(ctx, tailerDelay)
+			syncutil.Sleep(ctx, tailerDelay)
 		}
 		at.Offset, err = next, failed
 	}

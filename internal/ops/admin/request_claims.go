@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/receipt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -119,24 +120,10 @@ func (l *claimLog) release(c claim) error {
 	return err
 }
 
-// claimWrite is the result of claimLog.write.
-type claimWrite struct {
-	at   store.Position
-	done chan error
-}
-
-// Appended implements store.Completion.
-func (w *claimWrite) Appended(_ uint64, at store.Position, err error) {
-	w.at = at
-	w.done <- err
-}
-
 func (l *claimLog) write(c claim) (store.Position, error) {
 	payload, _ := binary.Append(nil, binary.BigEndian, c) // cannot fail for a type of fixed size
-	w := &claimWrite{done: make(chan error, 1)}
-	l.store.Append(&store.Message{Topic: store.ClaimsTopic, Payload: payload, QoS: 1, Tag: receipt.Tag}, w, 0)
-	err := <-w.done
-	return w.at, err
+	m := &store.Message{Topic: store.ClaimsTopic, Payload: payload, QoS: 1, Tag: receipt.Tag}
+	return store.Await(func(done store.Completion) { l.store.Append(m, done, 0) })
 }
 
 // catchUp waits until this node has received the stored messages of a watched topic. It retries
@@ -148,7 +135,7 @@ func (l *claimLog) catchUp(ctx context.Context, name string) error {
 		l.store.AfterDelivery([]string{name}, func(err error) { done <- err })
 		select {
 		case err := <-done:
-			if err == nil || attempt == attempts || !sleep(ctx, pause) {
+			if err == nil || attempt == attempts || !syncutil.Sleep(ctx, pause) {
 				return err
 			}
 		case <-ctx.Done():

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -69,7 +70,7 @@ func (a *Admin) hasStayedOffline(ctx context.Context, was *store.Session) bool {
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 	for until := time.Now().Add(maxSkew); a.opts.CaughtUpAt(was.Client).Before(until); {
-		if !sleep(ctx, step) {
+		if !syncutil.Sleep(ctx, step) {
 			return false
 		}
 	}

@@ -113,13 +113,3 @@ func params(pairs ...string) url.Values {
 
 // pollInterval is the time between two requests of a command with --follow.
 const pollInterval = time.Second
-
-// wait reports whether d has passed without ctx being done.
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
@@ -67,7 +68,7 @@ func (c *eventsList) Execute(ctx context.Context, e *Env) error {
 	out := listing[admin.Event]{view: eventView(), env: e, endless: true}
 	for err == nil {
 		err = out.print(events)
-		if err != nil || !wait(ctx, pollInterval) {
+		if err != nil || !syncutil.Sleep(ctx, pollInterval) {
 			break
 		}
 		// IDs start again when the node restarts, but times do not.

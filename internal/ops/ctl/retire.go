@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
@@ -39,7 +40,7 @@ func (c *Retire) Execute(ctx context.Context, e *Env) error {
 			shown = s.Detail
 			e.note("%s", shown)
 		}
-		if !wait(ctx, 2*pollInterval) {
+		if !syncutil.Sleep(ctx, 2*pollInterval) {
 			return ExitStatus(1) // An interrupted command must not look like "safe to stop".
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
@@ -50,7 +51,7 @@ func (t *Top) Execute(ctx context.Context, e *Env) error {
 		case e.JSON:
 			return e.printJSON(found)
 		}
-		if err := e.write(when(live, home) + found.String()); err != nil || !live || !wait(ctx, topInterval) {
+		if err := e.write(when(live, home) + found.String()); err != nil || !live || !syncutil.Sleep(ctx, topInterval) {
 			return err
 		}
 	}

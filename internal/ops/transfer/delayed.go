@@ -103,7 +103,7 @@ func (im *importer) beginDelayed(r *exportfile.Delayed) {
 		return
 	}
 	stored := make(chan error, 1)
-	im.Store.Delay(d, completion(func(_ store.Position, err error) { stored <- err }), 0)
+	im.Store.Delay(d, store.ErrorFunc(func(err error) { stored <- err }), 0)
 	im.workers.Go(func() error {
 		switch err := <-stored; {
 		case errors.Is(err, store.ErrTooLarge):

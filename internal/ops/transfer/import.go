@@ -286,7 +286,7 @@ func (im *importer) retain(r *exportfile.Retained, m *store.Message) (reason str
 	if err := im.Store.RoomToRetain(m); err != nil {
 		return "", err
 	}
-	_, err = await(func(done store.Completion) { im.Store.SetRetained(m, done, 0) })
+	_, err = store.Await(func(done store.Completion) { im.Store.SetRetained(m, done, 0) })
 	return "", err
 }
 

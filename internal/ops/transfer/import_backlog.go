@@ -108,7 +108,7 @@ func (im *importer) carrierFor(b *backlog, m *message, d carrier.Delivery) (*sto
 		m.small = content
 	default:
 		body := carrier.Wrap(carrier.BodiesOf(b.Topic), carrier.Delivery{}, content)
-		at, err := await(func(done store.Completion) { im.Store.Append(body, done, 0) })
+		at, err := store.Await(func(done store.Completion) { im.Store.Append(body, done, 0) })
 		if err != nil {
 			return nil, err
 		}
@@ -143,7 +143,7 @@ func (b *backlog) append(log store.Log, wrapped *store.Message, p *exportfile.Pe
 		index = b.list(store.Inflight{PacketID: p.PacketID})
 	}
 	b.appending.Add(1)
-	log.Append(wrapped, completion(func(at store.Position, err error) {
+	log.Append(wrapped, store.CompletionFunc(func(at store.Position, err error) {
 		defer b.appending.Done()
 		b.mu.Lock()
 		defer b.mu.Unlock()

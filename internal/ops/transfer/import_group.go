@@ -109,7 +109,7 @@ func (w *sessionWriter) writeGroupBacklog(g *store.Group) error {
 		return err
 	}
 	report := func(r *store.ShareReport) error {
-		_, err := await(func(done store.Completion) { w.Store.Report(r, done, 0) })
+		_, err := store.Await(func(done store.Completion) { w.Store.Report(r, done, 0) })
 		return err
 	}
 	// Only a report with a connected member creates a group. The second report takes that member

@@ -153,7 +153,7 @@ func (w *sessionWriter) fill() error {
 	err = cmp.Or(err, w.flush())
 	if err != nil {
 		// If this fails too, the session is still marked as incomplete.
-		_, _ = await(func(done store.Completion) {
+		_, _ = store.Await(func(done store.Completion) {
 			w.Store.Change(&store.Change{Kind: store.Remove, Client: b.owner}, done, 0)
 		})
 		return err
@@ -257,7 +257,7 @@ func (w *sessionWriter) change(c store.Change) {
 		c.Client = w.backlog.owner
 	}
 	w.writing.Add(1)
-	w.Store.Change(&c, completion(func(_ store.Position, err error) {
+	w.Store.Change(&c, store.ErrorFunc(func(err error) {
 		if err != nil {
 			w.errOnce.Do(func() { w.err = err })
 		}

@@ -142,23 +142,6 @@ func (c clock) toStore(t time.Time) int64 {
 
 func (c clock) hasPassed(t time.Time) bool { return !t.IsZero() && c.Wall().After(t) }
 
-// completion adapts a function to store.Completion.
-type completion func(at store.Position, err error)
-
-// Appended implements store.Completion.
-func (f completion) Appended(_ uint64, at store.Position, err error) { f(at, err) }
-
-// await starts a write and waits for its result.
-func await(write func(done store.Completion)) (at store.Position, err error) {
-	finished := make(chan struct{})
-	write(completion(func(p store.Position, e error) {
-		at, err = p, e
-		close(finished)
-	}))
-	<-finished
-	return at, err
-}
-
 // Budget runs a write of the given size if the disk has room for it. It may repeat a failed one.
 type Budget func(bytes int64, write func() error) error
 

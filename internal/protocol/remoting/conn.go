@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // errDead means that the connection was lost before the request was queued. The caller should retry
@@ -81,10 +83,10 @@ func (c *conn) enqueue(req *command, p *pending) (opaque int32, err error) {
 	p.start, p.size = c.base+uint64(before), len(c.out)-before
 	c.pending[opaque] = *p
 	if c.scheduleLocked(p.pingDue(p.queuedAt)) {
-		notify(c.tick)
+		syncutil.Wake(c.tick)
 	}
 	if before == 0 {
-		notify(c.wake)
+		syncutil.Wake(c.wake)
 	}
 	return opaque, nil
 }
@@ -96,14 +98,6 @@ func (c *conn) newOpaqueLocked() int32 {
 		if _, used := c.pending[c.opaque]; !used {
 			return c.opaque
 		}
-	}
-}
-
-// notify signals ch without blocking.
-func notify(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
 	}
 }
 

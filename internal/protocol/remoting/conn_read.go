@@ -3,6 +3,8 @@ package remoting
 import (
 	"fmt"
 	"net"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // read reads responses and calls their callbacks until the connection is lost.
@@ -58,5 +60,5 @@ func (c *conn) rejectRequest(h *header) {
 		return
 	}
 	c.out = appendFrame(c.out, &cmd, h.opaque)
-	notify(c.wake)
+	syncutil.Wake(c.wake)
 }

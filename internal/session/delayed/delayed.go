@@ -207,18 +207,12 @@ func (s *Scheduler) remove(giveUp <-chan struct{}, spent []*store.Delayed) []err
 // errAbandoned is the result of a write that the caller has stopped waiting for.
 var errAbandoned = errors.New("stopped waiting for the store, so the write may still succeed")
 
-// result is the completion of one write.
-type result chan error
-
-// Appended implements store.Completion.
-func (r result) Appended(_ uint64, _ store.Position, err error) { r <- err }
-
 // await starts n writes in order, and waits for their results until the node stops or giveUp,
 // which may be nil, is closed.
 func (s *Scheduler) await(giveUp <-chan struct{}, n int, start func(i int, done store.Completion)) []error {
-	results := make([]result, n)
+	results := make([]store.Waiter, n)
 	for i := range results {
-		results[i] = make(result, 1)
+		results[i] = store.NewWaiter()
 		if !s.isStopped() {
 			start(i, results[i])
 		}
@@ -227,11 +221,12 @@ func (s *Scheduler) await(giveUp <-chan struct{}, n int, start func(i int, done 
 }
 
 // collect waits for the results of writes, like await.
-func (s *Scheduler) collect(giveUp <-chan struct{}, results []result) []error {
+func (s *Scheduler) collect(giveUp <-chan struct{}, results []store.Waiter) []error {
 	errs := make([]error, len(results))
 	for i := range results {
 		select {
-		case errs[i] = <-results[i]:
+		case r := <-results[i]:
+			errs[i] = r.Err
 		case <-s.opts.Stop:
 			errs[i] = errAbandoned
 		case <-giveUp:

@@ -232,7 +232,7 @@ func (p *partition) publishPage(page []*store.Delayed) {
 }
 
 // startBatch appends the messages that are not held, without waiting for the results.
-func (p *partition) startBatch(batch []*store.Delayed) (started []*store.Delayed, results []result, outcomes []*atomic.Int64) {
+func (p *partition) startBatch(batch []*store.Delayed) (started []*store.Delayed, results []store.Waiter, outcomes []*atomic.Int64) {
 	sequences := map[string]store.AppendFunc{}
 	for _, d := range batch {
 		stream := p.streamOf(d)
@@ -243,16 +243,16 @@ func (p *partition) startBatch(batch []*store.Delayed) (started []*store.Delayed
 			sequences[stream] = p.opts.Store.NewSequence()
 		}
 		m, outcome := p.decide(d)
-		done := make(result, 1)
+		done := store.NewWaiter()
 		sequences[stream](m, done, 0)
 		// A store that refuses a message at once might accept the next one, which could be smaller.
 		if len(done) > 0 {
-			err := <-done
-			if err != nil && !store.IsPermanent(err) {
-				p.hold(d, err)
+			r := <-done
+			if r.Err != nil && !store.IsPermanent(r.Err) {
+				p.hold(d, r.Err)
 				continue
 			}
-			done <- err
+			done <- r
 		}
 		started, results, outcomes = append(started, d), append(results, done), append(outcomes, outcome)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -49,9 +50,7 @@ func (gs *Groups) rewindInCluster(ctx context.Context, r *store.GroupRewind) (fo
 		if err := gs.opts.Store.RewindShare(r); err != nil {
 			return true, err
 		}
-		select {
-		case <-time.After(poll):
-		case <-ctx.Done():
+		if !syncutil.Sleep(ctx, poll) {
 			return true, ctx.Err()
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // Retries back off exponentially, as the OTLP specification requires. New steps wait in the queue
@@ -43,10 +45,8 @@ func (s *Exporter) sendRetrying(ctx context.Context, batch []span) error {
 		if time.Until(giveUp) < wait {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !syncutil.Sleep(ctx, wait) {
 			return err
-		case <-time.After(wait):
 		}
 	}
 }

@@ -71,9 +71,9 @@ func (s *Store) isSessionExpired(sess *store.Session) bool {
 
 // changeSync writes c and waits until it is durable.
 func (s *Store) changeSync(c *store.Change) error {
-	w := waiter{done: make(chan error, 1)}
-	s.Change(c, &w, 0)
-	return <-w.done
+	w := store.NewWaiter()
+	s.Change(c, w, 0)
+	return w.Wait()
 }
 
 // Announce does nothing, because there are no other nodes to notify.

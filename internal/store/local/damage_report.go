@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
@@ -189,10 +190,7 @@ func (s *Store) publishDamage() {
 		s.log.Warn("failed to write the damage report", "err", err)
 	}
 	s.raiseProblem(saved == nil)
-	select {
-	case s.damage.found <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(s.damage.found)
 }
 
 // DamageFound returns a channel that receives a value after the running store has found damage.

@@ -153,9 +153,9 @@ func tryLog(t *testing.T, file []byte) {
 		}
 		from = next
 	}
-	w := waiter{done: make(chan error, 1)}
-	s.Append(&store.Message{Topic: "t", QoS: 1}, &w, 0)
-	if err := <-w.done; err != nil {
+	w := store.NewWaiter()
+	s.Append(&store.Message{Topic: "t", QoS: 1}, w, 0)
+	if err := w.Wait(); err != nil {
 		t.Errorf("the log opened, but refused a message: %v", err)
 	}
 	if err := s.Close(); err != nil {

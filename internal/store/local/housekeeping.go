@@ -2,6 +2,8 @@ package local
 
 import (
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 // housekeep is the housekeeping goroutine. It triggers periodic syncs, flushes the view, detects
@@ -39,10 +41,7 @@ func (s *Store) housekeep() {
 // flushSoon schedules a flush of the view, which limits how much of the log has to be replayed
 // after a crash.
 func (s *Store) flushSoon() {
-	select {
-	case s.flushes <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(s.flushes)
 }
 
 func (s *Store) flushView() {

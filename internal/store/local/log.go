@@ -215,19 +215,13 @@ func (s *Store) open() (err error) {
 // beginRun writes the start record, whose offset identifies this run.
 func (s *Store) beginRun() error {
 	s.opened = s.tail.Load()
-	w := waiter{done: make(chan error, 1)}
-	if err := s.putBody(kindStart, nil, space.Concluding, &w, 0); err != nil {
+	w := store.NewWaiter()
+	if err := s.putBody(kindStart, nil, space.Concluding, w, 0); err != nil {
 		return err
 	}
 	s.hurry()
-	return <-w.done
+	return w.Wait()
 }
-
-// waiter is a store.Completion that sends its result to a channel.
-type waiter struct{ done chan error }
-
-// Appended implements store.Completion.
-func (w *waiter) Appended(_ uint64, _ store.Position, err error) { w.done <- err }
 
 // Start implements store.Store. Events.OwnerChanged, GroupChanged and RetainedLate never occur,
 // because no other node shares the store and FindRetained waits for all earlier appends.

@@ -1,6 +1,10 @@
 package local
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
+)
 
 // refCount counts the callers that are using a resource, so that closing the resource can wait for
 // them. It is reentrant, unlike a sync.RWMutex, which blocks new readers once a writer is waiting.
@@ -23,10 +27,7 @@ func (r *refCount) enter() bool {
 
 func (r *refCount) leave() {
 	if r.inside.Add(-1) == 0 && r.closed.Load() {
-		select {
-		case r.left <- struct{}{}:
-		default:
-		}
+		syncutil.Wake(r.left)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // batchWaiter is a waiter for AppendBatch.
-type batchWaiter struct{ waiter }
+type batchWaiter struct{ store.Waiter }
 
 func (w *batchWaiter) AppendedBatch(uint64, store.Position, int) { w.done <- nil }
 
@@ -37,11 +37,11 @@ func TestRetainedChangesInOneBatch(t *testing.T) {
 			}
 			messages[i] = store.Message{Topic: name, Payload: []byte(payload), QoS: 1, Retain: true}
 		}
-		w := batchWaiter{waiter{make(chan error, 1)}}
+		w := batchWaiter{store.NewWaiter()}
 		if n := s.AppendBatch(messages, &w, 0); n != len(messages) {
 			t.Fatalf("appended %d of %d messages", n, len(messages))
 		}
-		testutil.Must(t, <-w.done)
+		testutil.Must(t, w.Wait())
 		recs, _, err := s.FindRetained("#", "", nil, 1<<20)
 		testutil.Must(t, err)
 		got, counts, byOffset := map[string]string{}, map[string]int64{}, 0

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 )
 
@@ -35,10 +36,7 @@ func (s *Store) trim() {
 
 // trimSoon wakes the trim goroutine to check the log size and the free disk space.
 func (s *Store) trimSoon() {
-	select {
-	case s.trims <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(s.trims)
 }
 
 func (s *Store) allSegments() segments { return *s.segs.Load() }

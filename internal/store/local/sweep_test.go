@@ -26,14 +26,14 @@ func openForSweep(t testing.TB, o Options, n int) (s *Store, advance func(time.D
 			t.Error(err)
 		}
 	})
-	w := waiter{done: make(chan error, 1)}
+	w := store.NewWaiter()
 	for i := range n {
 		m := &store.Message{
 			Topic:   fmt.Sprintf("building/%d/room/%d/%s", i/1000, i/10%100, []string{"light", "heat"}[i%2]+fmt.Sprint(i%10)),
 			Payload: []byte("x"), QoS: 1, Retain: true,
 		}
-		s.Append(m, &w, 0)
-		if err := <-w.done; err != nil {
+		s.Append(m, w, 0)
+		if err := w.Wait(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -114,10 +115,7 @@ func (x *topicIndexes) noteBatch(b *batch) {
 		return
 	}
 	x.newRecords, x.newBytes = 0, 0
-	select {
-	case x.wake <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(x.wake)
 }
 
 // keepIndexed is the goroutine that keeps the topic index up to date with the log, starting with

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
@@ -68,7 +68,7 @@ func (s *Store) serveBarriers(topic string) {
 				b.done(b.err)
 			}
 		}
-		cluster.Pause(s.cluster.Context, time.Duration(topics)*barrierPause)
+		syncutil.Sleep(s.cluster.Context, time.Duration(topics)*barrierPause)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
@@ -45,7 +46,7 @@ func (s *Store) notesLost(q *cluster.Queue) {
 
 func (s *Store) shareBansPeriodically() {
 	for s.opts.Bans != nil {
-		cluster.Pause(s.ctx, banInterval)
+		syncutil.Sleep(s.ctx, banInterval)
 		if s.ctx.Err() != nil {
 			return
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -170,7 +171,7 @@ func (s *Store) awaitRocketMQ(ctx context.Context) error {
 			reason, loggedAt = err.Error(), time.Now()
 			s.opts.Logger.Warn("waiting for RocketMQ", "err", err)
 		}
-		cluster.Pause(ctx, openRetryDelay)
+		syncutil.Sleep(ctx, openRetryDelay)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
@@ -58,10 +59,7 @@ func (b *ballast) lock()   { b.busy <- struct{}{} }
 func (b *ballast) unlock() { <-b.busy }
 
 func (b *ballast) wakeMaintainer() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(b.wake)
 }
 
 // shedLocked removes one piece, and reports whether there was one.

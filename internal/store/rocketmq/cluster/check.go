@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -64,7 +65,7 @@ func (c *Cluster) WatchProblems() {
 		k.checkTopicTypes()
 		k.checkSharedPulls()
 		c.opts.Problems.resolveOld(addrs)
-		Pause(c.Context, wait)
+		syncutil.Sleep(c.Context, wait)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -55,7 +56,7 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 		if errors.Is(err, ErrRefused) {
 			return err
 		}
-		Pause(ctx, wait)
+		syncutil.Sleep(ctx, wait)
 		if ctx.Err() != nil {
 			if len(t.Writable()) > 0 {
 				return nil

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	nodehealth "github.com/rocketmqtt/rocketmqtt/internal/base/health"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 )
 
 const (
@@ -54,7 +56,7 @@ func (c *Cluster) Durability() (powerLoss bool, text string) {
 
 // WatchDurability calls CheckDurability periodically until the store closes.
 func (c *Cluster) WatchDurability() {
-	for Pause(c.Context, durabilityInterval); c.Context.Err() == nil; Pause(c.Context, durabilityInterval) {
+	for syncutil.Sleep(c.Context, durabilityInterval) {
 		c.CheckDurability(c.Context)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -106,7 +107,7 @@ func (c *Cluster) verify(b *Broker, kind requestKind) {
 func (c *Cluster) probeUntilSuccess(b *Broker, kind requestKind, after time.Time) {
 	quiet := min(c.opts.QueueFailover/4, maxSilence)
 	for wait := min(quiet, RetryDelay); ; wait = min(quiet, probeInterval) {
-		Pause(c.Context, wait)
+		syncutil.Sleep(c.Context, wait)
 		var last record
 		b.health.update(kind, func(r *record) {
 			r.probing = c.Context.Err() == nil && (r.succeededAt.Before(after) || !r.suspectedAt.IsZero())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	nodehealth "github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -60,7 +61,7 @@ func (c *Cluster) NoteFailure(b *Broker, err error) {
 
 func (c *Cluster) probeUntilAnswered(b *Broker) {
 	defer b.probing.Store(false)
-	for Pause(c.Context, RetryDelay); c.Context.Err() == nil; Pause(c.Context, RetryDelay) {
+	for syncutil.Sleep(c.Context, RetryDelay) {
 		switch addr := b.Addr(); {
 		case !b.HasLeft() && c.answers(addr):
 			c.setUp(b)

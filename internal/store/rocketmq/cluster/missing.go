@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
@@ -41,7 +42,7 @@ func (c *Cluster) RestoreIfMissing(q *Queue, err error) {
 	c.Tasks.Go(func() {
 		defer c.restoring.Delete(m)
 		if !topic.Reserved(q.Name.Topic) {
-			Pause(c.Context, deletionGrace)
+			syncutil.Sleep(c.Context, deletionGrace)
 		}
 		ctx, cancel := context.WithTimeout(c.Context, createTimeout)
 		defer cancel()
@@ -52,7 +53,7 @@ func (c *Cluster) RestoreIfMissing(q *Queue, err error) {
 		c.Log.Warn("topic is missing on a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err,
 			"hint", "create it on that broker with mqadmin updateTopic")
 		if IsDenied(err) {
-			Pause(c.Context, deniedBackoff)
+			syncutil.Sleep(c.Context, deniedBackoff)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -45,10 +46,7 @@ func (c *Cluster) refreshRoutes() {
 
 // refreshSoon refreshes the routes without waiting for RouteInterval.
 func (c *Cluster) refreshSoon() {
-	select {
-	case c.refreshNow <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(c.refreshNow)
 }
 
 // refreshOnce refreshes the broker list, the routes of all topics that exist or once existed, and

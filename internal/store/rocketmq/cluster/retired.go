@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -107,7 +108,7 @@ func (c *Cluster) RequireTopicOn(ctx context.Context, b *Broker, topic string, q
 	addr, attributes := b.Addr(), ""
 	if c.Client.IsProxied() {
 		// A proxy answers from its cache, and only then refreshes an old entry.
-		Pause(ctx, RetryDelay)
+		syncutil.Sleep(ctx, RetryDelay)
 		if isListed() {
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
@@ -38,7 +39,7 @@ type strandedCheck struct {
 // every broker serves every topic.
 func (c *Cluster) WatchStranded() {
 	checks := map[missingTopic]*strandedCheck{}
-	for Pause(c.Context, time.Second); c.Context.Err() == nil; Pause(c.Context, time.Second) {
+	for syncutil.Sleep(c.Context, time.Second) {
 		maps.DeleteFunc(checks, func(_ missingTopic, k *strandedCheck) bool { return time.Now().After(k.expires) })
 		topics := c.opts.RegisteredTopics()
 		for _, b := range c.Masters() {

@@ -1,9 +1,7 @@
 package cluster
 
 import (
-	"context"
 	"sync"
-	"time"
 )
 
 // Tasks tracks the goroutines of a store. Unlike sync.WaitGroup, it allows a goroutine to be
@@ -49,14 +47,4 @@ func (t *Tasks) Wait() {
 	none := t.none
 	t.mu.Unlock()
 	<-none
-}
-
-// Pause sleeps for d or until ctx is done.
-func Pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -81,13 +82,13 @@ func (f *tailer) awaitFinished(offset int64, timeout time.Duration) bool {
 		if stalled >= timeout || ctx.Err() != nil {
 			return false
 		}
-		cluster.Pause(ctx, step)
+		syncutil.Sleep(ctx, step)
 		if now := f.finished.Load(); now != at {
 			at, stalled = now, 0
 		} else {
 			stalled += step
 			if stalled%orderStep == 0 {
-				urge(f.input.overdue)
+				syncutil.Wake(f.input.overdue)
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
@@ -141,7 +142,7 @@ func (o *failoverOrder) waitLocked(ctx context.Context, p *progress, step <-chan
 	case <-ctx.Done():
 		o.mu.Lock()
 	case <-step:
-		urge(p.overdue)
+		syncutil.Wake(p.overdue)
 		o.mu.Lock()
 		if p.waited == waited { // concurrent waiters count a step only once
 			p.waited++

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -221,15 +222,8 @@ func (c *Consumer) endOrZero(ctx context.Context, q *cluster.Queue) int64 {
 func (o *ordering) urgeInputsLocked() {
 	for _, in := range o.inputs {
 		if in.hasUnread {
-			urge(in.overdue)
+			syncutil.Wake(in.overdue)
 		}
-	}
-}
-
-func urge(overdue chan<- struct{}) {
-	select {
-	case overdue <- struct{}{}:
-	default: // The tailer is not in a long poll.
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -179,7 +180,7 @@ func (f *tailer) run(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			f.noteUnavailable(err)
 			f.restart()
-			cluster.Pause(ctx, cluster.RetryDelay)
+			syncutil.Sleep(ctx, cluster.RetryDelay)
 		}
 	}
 	f.puller.Discard()
@@ -226,7 +227,7 @@ func (f *tailer) pollOnce(ctx context.Context) error {
 	case remoting.Missing:
 		f.skipTo(next)
 	case remoting.Unclear:
-		cluster.Pause(ctx, cluster.RetryDelay/10)
+		syncutil.Sleep(ctx, cluster.RetryDelay/10)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
@@ -46,7 +47,7 @@ func (p *Proxies) watchListed(ctx context.Context) {
 func (l *kvTopics) run() {
 	for l.p.ctx.Err() == nil {
 		l.refresh()
-		cluster.Pause(l.p.ctx, l.p.opts.RouteInterval)
+		syncutil.Sleep(l.p.ctx, l.p.opts.RouteInterval)
 	}
 }
 

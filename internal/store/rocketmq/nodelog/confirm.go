@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
@@ -118,7 +119,7 @@ func (w *Writer) watchStored() {
 		}
 		newest := w.stored[len(w.stored)-1]
 		w.mu.Unlock()
-		cluster.Pause(l.cluster.Context, confirmDelay)
+		syncutil.Sleep(l.cluster.Context, confirmDelay)
 		if c := w.queue.chain.Load(); c.fateOf(newest.segment, newest.offset) == undecided {
 			ctx, cancel := l.cluster.QueryContext()
 			// The Reader reports a broker that cannot be read.

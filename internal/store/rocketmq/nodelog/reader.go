@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -162,7 +163,7 @@ func (r *Reader) run() {
 		if !r.caughtUp {
 			r.setCatchUpErr(err)
 		}
-		cluster.Pause(ctx, cluster.RetryDelay)
+		syncutil.Sleep(ctx, cluster.RetryDelay)
 	}
 }
 
@@ -230,7 +231,7 @@ func (r *Reader) step(ctx context.Context) error {
 		// There are no more messages, despite the end offset that the broker reported.
 		r.end = r.checkpoint.Offset
 	case outcome == remoting.Unclear:
-		cluster.Pause(ctx, cluster.RetryDelay)
+		syncutil.Sleep(ctx, cluster.RetryDelay)
 	}
 	return nil
 }
@@ -251,10 +252,7 @@ func (r *Reader) needsAnotherRound() bool {
 
 // wake ends the long poll, because a broker that has missed or lost the seal would not answer it.
 func (r *Reader) wake() {
-	select {
-	case r.moved <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(r.moved)
 }
 
 // adoptChain switches to the queue's latest chain.

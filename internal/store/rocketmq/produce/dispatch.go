@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
@@ -105,7 +106,7 @@ func (w *dispatchWindow) probe(q *cluster.Queue, end int64) time.Duration {
 		if err != nil || readable >= end {
 			return time.Since(began)
 		}
-		cluster.Pause(ctx, poll)
+		syncutil.Sleep(ctx, poll)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
@@ -236,7 +237,7 @@ func (p *Producer) awaitEarlier(q *cluster.Queue, e *Item) (waited bool) {
 			break
 		}
 		p.cluster.BeforeWait()
-		cluster.Pause(p.cluster.Context, SwitchGap)
+		syncutil.Sleep(p.cluster.Context, SwitchGap)
 		waits, changed, waited = held, q.LastSwitch(), true
 	}
 	return waited

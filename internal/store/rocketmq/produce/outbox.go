@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -303,7 +304,7 @@ func (o *Outbox) ensureCurrent() {
 	defer cancel()
 	err := o.producer.logs.EnsureCurrent(ctx, o.Log)
 	for err != nil && !cluster.IsForbidden(err) && ctx.Err() == nil {
-		cluster.Pause(ctx, cluster.RetryDelay/10)
+		syncutil.Sleep(ctx, cluster.RetryDelay/10)
 		err = o.producer.logs.EnsureCurrent(ctx, o.Log)
 	}
 	// A node that is not allowed to read the queue has no positions to compare.

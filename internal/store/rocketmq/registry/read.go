@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -153,7 +154,7 @@ func (r *noteReader) run() {
 			if !r.down && !r.q.Broker.IsRetired() {
 				r.registry.logReadFailure(err)
 			}
-			cluster.Pause(r.registry.cluster.Context, readRetryDelay)
+			syncutil.Sleep(r.registry.cluster.Context, readRetryDelay)
 		}
 		r.down = err != nil
 	}
@@ -215,7 +216,7 @@ func (r *noteReader) step(ctx context.Context, hold time.Duration) (added []stri
 	case outcome == remoting.Missing:
 		r.next = next
 	case outcome == remoting.Unclear && hold > 0:
-		cluster.Pause(ctx, readRetryDelay)
+		syncutil.Sleep(ctx, readRetryDelay)
 	case r.rereading && outcome == remoting.CaughtUp:
 		r.rereading = false
 		r.registry.RenewNow() // Rewrite the notes that were not found again.

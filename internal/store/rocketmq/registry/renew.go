@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -59,10 +60,7 @@ func (r *renewal) init() {
 
 // RenewNow wakes Renew so that it rewrites lost records immediately.
 func (r *Registry) RenewNow() {
-	select {
-	case r.renewal.lost <- struct{}{}:
-	default:
-	}
+	syncutil.Wake(r.renewal.lost)
 }
 
 // RenewLater schedules Renew to retry failed rewrites after a delay.

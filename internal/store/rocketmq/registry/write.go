@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -143,7 +144,7 @@ func (r *Registry) writeFirstLevel(ctx context.Context, f string) (entry, error)
 		if err == nil || cluster.IsForbidden(err) {
 			return e, err
 		}
-		cluster.Pause(ctx, wait)
+		syncutil.Sleep(ctx, wait)
 		if ctx.Err() != nil {
 			return entry{}, err
 		}

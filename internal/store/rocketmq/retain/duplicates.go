@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
@@ -67,7 +68,7 @@ func (l *Messages) findOriginals(q *queuelog.Log, d *originalFinder) {
 				c.done(at, err)
 				break
 			}
-			cluster.Pause(l.ctx, cluster.RetryDelay)
+			syncutil.Sleep(l.ctx, cluster.RetryDelay)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
@@ -39,7 +40,7 @@ func (r *Retirer) runBackground() {
 
 func (r *Retirer) repeat(step func(context.Context)) {
 	r.Cluster.Tasks.Go(func() {
-		for ctx := r.Cluster.Context; ctx.Err() == nil; cluster.Pause(ctx, stepInterval) {
+		for ctx := r.Cluster.Context; ctx.Err() == nil; syncutil.Sleep(ctx, stepInterval) {
 			step(ctx)
 		}
 	})

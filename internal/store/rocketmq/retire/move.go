@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
 )
@@ -54,7 +55,7 @@ func (r *Retirer) checkTarget(ctx context.Context, to *cluster.Broker) error {
 	if err := r.Cluster.RequireTopicOn(ctx, to, r.Registry.Topic(), 1); err != nil {
 		return &RefusedError{to.Name + " lacks a topic", err.Error()}
 	}
-	for ; ; cluster.Pause(ctx, cluster.RetryDelay) { // The name servers learn of a new topic later.
+	for ; ; syncutil.Sleep(ctx, cluster.RetryDelay) { // The name servers learn of a new topic later.
 		t, err := r.Cluster.FetchTopic(ctx, r.Registry.Topic())
 		switch queues, writable := t.RouteTo(to); {
 		case err != nil:

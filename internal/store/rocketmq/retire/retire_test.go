@@ -115,7 +115,8 @@ func TestWaitersAreNamed(t *testing.T) {
 		w.reach(n, "b", "", retire.Safe)
 
 		// An application with an old route still writes, and then the operator reconsiders.
-		_, err := remotingtest.SendSync(n.opts.Client.Send, w.Broker("b").Server.Addr(), &remoting.SendRequest{Topic: "t", Body: []byte("x")})
+		_, err := remotingtest.SendSync(n.opts.Client.Send, w.Broker("b").Server.Addr(),
+			&remoting.SendRequest{Topic: "t", Body: []byte("x")})
 		testutil.Must(t, err)
 		w.reach(n, "b", "", retire.Settling)
 		w.SetDrained("b", false)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -88,7 +89,7 @@ func (r *Retirer) awaitView(ctx context.Context) error {
 	start := time.Now()
 	for q := range r.SystemLogs[0].Queues {
 		for r.Sessions.CaughtUpAt(q).Before(start) {
-			cluster.Pause(ctx, cluster.MinBackoff)
+			syncutil.Sleep(ctx, cluster.MinBackoff)
 			if ctx.Err() != nil {
 				return errors.New("this node has not read the session log to its end")
 			}

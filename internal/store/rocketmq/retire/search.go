@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/carrier"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -141,7 +142,7 @@ func (s *search) hasMessage(q *heldQueue, from int64, query *store.Query, wants 
 		if next > from {
 			from, progressed = next, time.Now()
 		} else {
-			cluster.Pause(s.ctx, cluster.MinBackoff)
+			syncutil.Sleep(s.ctx, cluster.MinBackoff)
 			if time.Since(progressed) > stallTimeout {
 				s.fail(fmt.Errorf("this node has not read %s to its end", q.Name))
 			}

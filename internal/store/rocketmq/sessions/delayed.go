@@ -68,7 +68,7 @@ func (k *Keeper) delayQoS2(key string, d *store.Delayed, notify func(error)) {
 	receipt := store.Receipt{PacketID: m.PacketID, Key: key, Sum: ^sumOf(m)}
 	// A message that is stored but not durable keeps its receipt, so that a resend finds it.
 	confirm := k.onceDurable(key, onSuccess(notify, func() {
-		log.Change(&store.Change{Kind: store.Receipted, Client: m.Client, PacketID: m.PacketID}, then(notify), 0)
+		log.Change(&store.Change{Kind: store.Receipted, Client: m.Client, PacketID: m.PacketID}, store.ErrorFunc(notify), 0)
 	}))
 	switch pending, received, err := log.IncomingState(m.Client, m.PacketID); {
 	// An earlier connection's attempt has ended since this connection loaded the session.
@@ -113,13 +113,13 @@ func (k *Keeper) delayWill(d *store.Delayed, notify func(error)) {
 			notify(err)
 			return
 		}
-		k.putDelayedOnce(key, d, onSuccess(notify, func() { log.WillSent(client, id, then(notify)) }))
+		k.putDelayedOnce(key, d, onSuccess(notify, func() { log.WillSent(client, id, store.ErrorFunc(notify)) }))
 	}))
 }
 
 // putDelayedOnce stores d unless its key exists. If two attempts race, the second record cannot
 // revive a published message, because a key never gets the same will back (head.lastMovedWill).
-func (k *Keeper) putDelayedOnce(key string, d *store.Delayed, done then) {
+func (k *Keeper) putDelayedOnce(key string, d *store.Delayed, done store.ErrorFunc) {
 	if stored, err := k.sessionLog.LoadDelayed(key); err != nil || stored != nil {
 		done(err)
 		return
@@ -129,7 +129,7 @@ func (k *Keeper) putDelayedOnce(key string, d *store.Delayed, done then) {
 
 // onceDurable returns the completion for the record of a delayed message. It counts and logs a send
 // status other than SEND_OK. With RequireSendOK, it also makes done wait for that status.
-func (k *Keeper) onceDurable(key string, done then) then {
+func (k *Keeper) onceDurable(key string, done store.ErrorFunc) store.ErrorFunc {
 	return onSuccess(done, func() {
 		q := k.sessionLog.queues[changelog.QueueOf(key, len(k.sessionLog.queues))]
 		q.Writer.AwaitStatus(func(status remoting.SendStatus, err error) {
@@ -149,14 +149,8 @@ func (k *Keeper) onceDurable(key string, done then) then {
 	})
 }
 
-// then adapts a function to store.Completion.
-type then func(error)
-
-// Appended implements store.Completion.
-func (f then) Appended(_ uint64, _ store.Position, err error) { f(err) }
-
 // onSuccess returns a completion that calls next, or passes its error to fail.
-func onSuccess(fail func(error), next func()) then {
+func onSuccess(fail func(error), next func()) store.ErrorFunc {
 	return func(err error) {
 		if err != nil {
 			fail(err)

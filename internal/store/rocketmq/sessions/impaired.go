@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
@@ -59,7 +60,7 @@ func (i *impairment) step(brokers []cluster.Health) (lost string, doubted []*clu
 // watchReach makes the node leave and rejoin the cluster, until the store closes.
 func (l *sessionLog) watchReach() {
 	c, interval := l.k.cluster, l.k.opts.Timers.HeartbeatInterval/4
-	for cluster.Pause(c.Context, interval); c.Context.Err() == nil; cluster.Pause(c.Context, interval) {
+	for syncutil.Sleep(c.Context, interval) {
 		lost, doubted := l.impairment.step(c.Health())
 		for _, b := range doubted {
 			c.Verify(b)
@@ -87,7 +88,7 @@ func (l *sessionLog) giveBackWork(broker string, e *store.Events) {
 	e.Impaired(true)
 	// The clients resend their messages elsewhere, and these copies would arrive after newer ones.
 	l.k.producer.SupersedeAll()
-	cluster.Pause(l.k.ctx, min(l.k.opts.Timers.HandoffTimeout, time.Second))
+	syncutil.Sleep(l.k.ctx, min(l.k.opts.Timers.HandoffTimeout, time.Second))
 	l.impairment.silent.Store(true)
 	for n, q := range l.queues {
 		q.Writer.Append(nodelog.Record{Data: l.OwnFence(n)})

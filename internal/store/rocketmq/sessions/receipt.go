@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
@@ -104,7 +105,7 @@ func (rs *receipts) awaitRetry(r *receipt) {
 	rs.mu.Lock()
 	inFlight, topic, o := r.inFlight, r.topic, r.outbox.Load()
 	if inFlight {
-		r.waiters = append(r.waiters, waiter{done: then(func(error) { close(ended) })})
+		r.waiters = append(r.waiters, waiter{done: store.ErrorFunc(func(error) { close(ended) })})
 	}
 	rs.mu.Unlock()
 	if !inFlight || o == nil {
@@ -129,7 +130,7 @@ func (rs *receipts) findStored(r *receipt, m *store.Message) bool {
 		if q := rs.k.cluster.FindQueue(r.durable.At.Queue); q != nil && q.Broker.IsDown() && !q.IsWritable() {
 			break
 		}
-		cluster.Pause(ctx, wait)
+		syncutil.Sleep(ctx, wait)
 		if ctx.Err() != nil {
 			break
 		}

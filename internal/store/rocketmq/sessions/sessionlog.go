@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
@@ -99,7 +100,7 @@ func (l *sessionLog) awaitSnapshots(ctx context.Context) {
 	for n, q := range l.queues {
 		for ctx.Err() == nil && l.failure() == nil &&
 			(l.AwaitsSnapshot(n) || ((q.Reader.CatchUpErr() != nil || !l.IsAdmitted(n)) && q.Reader.IsReachable())) {
-			cluster.Pause(ctx, tickInterval)
+			syncutil.Sleep(ctx, tickInterval)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -227,7 +228,7 @@ func (w *willSend) Ended(at store.Position, err error, maybeStored bool) {
 	// can go to the new queue as soon as this one is marked as sent.
 	case err == nil && (w.isRetry || !w.outbox.Log.LastSwitch().Equal(w.switched)):
 		w.k.cluster.Tasks.Go(func() {
-			cluster.Pause(w.k.ctx, produce.SwitchGap)
+			syncutil.Sleep(w.k.ctx, produce.SwitchGap)
 			w.recordSent(at, maybeStored)
 		})
 		return

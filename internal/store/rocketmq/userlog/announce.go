@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
@@ -49,7 +50,7 @@ func (l *Log) noteAnnouncement(broker string, at int64) {
 	defer l.mu.Unlock()
 	l.announcedAt[broker] = max(l.announcedAt[broker], at)
 	if !l.announced.Swap(true) {
-		signal(l.wake)
+		syncutil.Wake(l.wake)
 	}
 }
 
@@ -58,11 +59,4 @@ func (l *Log) RegistryLost(q *cluster.Queue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.announcedAt, q.Broker.Name)
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

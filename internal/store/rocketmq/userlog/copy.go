@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
@@ -94,7 +95,7 @@ func (c *brokerCopy) awaitRound(ctx context.Context) (end int64, err error) {
 	c.mu.Lock()
 	r := c.upcoming
 	c.mu.Unlock()
-	signal(c.wake)
+	syncutil.Wake(c.wake)
 	select {
 	case <-r.done:
 		return r.end, r.err
@@ -143,7 +144,7 @@ func (c *brokerCopy) readBack(ctx context.Context, offset int64) {
 		if end, err := c.awaitRound(ctx); err != nil || end > offset {
 			return
 		}
-		cluster.Pause(ctx, wait)
+		syncutil.Sleep(ctx, wait)
 	}
 }
 
@@ -158,7 +159,7 @@ func (c *brokerCopy) renew(ctx context.Context, after int64) error {
 func (c *brokerCopy) keepRenewing() {
 	var renewed int64 // the cutoff of the last complete renewal
 	for ctx := c.log.Cluster.Context; ctx.Err() == nil; {
-		cluster.Pause(ctx, renewInterval+rand.N(renewInterval))
+		syncutil.Sleep(ctx, renewInterval+rand.N(renewInterval))
 		if c.log.List.Len() == 0 || !c.log.complete.Load() || c.q.Broker.IsRetired() {
 			continue
 		}

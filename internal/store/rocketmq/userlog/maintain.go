@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
@@ -69,7 +70,7 @@ func (l *Log) setProblem(name, key string, err error, text, hint string) {
 func (l *Log) maintain() {
 	var retryAt time.Time
 	for ctx := l.Cluster.Context; ctx.Err() == nil; {
-		cluster.Pause(ctx, maintainInterval)
+		syncutil.Sleep(ctx, maintainInterval)
 		if !l.complete.Load() || l.List.Len() == 0 {
 			continue
 		}

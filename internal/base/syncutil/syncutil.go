@@ -1,0 +1,37 @@
+// Package syncutil has the two ways in which background loops wait and are woken.
+package syncutil
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep waits for d, and reports whether that time passed before ctx was done. It returns false at
+// once if ctx is already done, so it can be the condition of a loop.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	if d <= 0 {
+		return true
+	}
+
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Wake signals the goroutine that receives from c, and never blocks. If c has a capacity of one,
+// the signal waits for a receiver that is busy, and further signals merge with it. Without that
+// capacity, the signal reaches only a receiver that is already waiting. c may be nil.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
