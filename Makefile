@@ -6,16 +6,23 @@ GOLANGCI_VERSION := v2.15.0
 GOLANGCI         := .tools/golangci-lint-$(GOLANGCI_VERSION)
 FUZZTIME         ?= 60s
 BENCH            ?= .
-SIMMINUTES       ?= 10
+SEARCHMINUTES    ?= 10
+STRESSTIME       ?= 5m
+BASE             ?=
+FILES            ?=
 TESTFLAGS        ?=
 AREA             ?=
 WITHOUT          ?=
 META             ?= on
 PORT             ?= 1884
 
-export TESTFLAGS WITHOUT
+# The release has no cgo, and neither do the tests: with it, Pebble would use another allocator and
+# another zstd. Only the race detector needs cgo.
+CGO_ENABLED := $(if $(filter -race,$(TESTFLAGS)),1,0)
 
-.PHONY: build test test-all test-long cluster check tools tools-long lint fmt fuzz sim bench bench-fleet capacity microbench pgo dist dist-test clean
+export TESTFLAGS WITHOUT SEARCHMINUTES CGO_ENABLED
+
+.PHONY: build test test-all test-long stress search cluster check tools tools-long lint fmt fuzz bench bench-fleet capacity microbench pgo dist dist-test clean
 
 build: ## builds the static binary bin/rocketmqtt
 	packaging/compile bin/rocketmqtt
@@ -29,6 +36,13 @@ test-all: ## adds the race detector, mosquitto and a real RocketMQ, and installs
 
 test-long: ## runs all other tests, or one area of them: make test-long AREA=cluster
 	@tests/run long $(AREA)
+
+stress: ## repeats the tests in the changed files for STRESSTIME, to find flaky ones
+	@go build -o tests/.bin/ ./tests/stress
+	@exec tests/.bin/stress -time '$(STRESSTIME)' -base '$(BASE)' -build '$(TESTFLAGS)' $(FILES)
+
+search: ## looks for bugs with new seeds, in all areas or in one: make search AREA=model
+	@tests/run search $(AREA)
 
 # "go run" would not pass SIGTERM on to the program.
 cluster: ## runs RocketMQ and two nodes until Ctrl-C; META=off turns the meta module off
@@ -85,9 +99,6 @@ fuzz: ## runs every fuzz target for FUZZTIME
 		done; \
 	done
 
-sim: ## simulates the session log with new seeds for SIMMINUTES, and prints any seed that fails
-	go test -tags long -count=1 -timeout 0 -v -run '^TestSimulation$$' ./internal/store/changelog -sim.duration $(SIMMINUTES)m
-
 bench: ## compares with other brokers, measures the cost on RocketMQ, and writes bench/RESULTS.md
 	go -C bench run .
 
@@ -102,7 +113,7 @@ microbench: ## runs the Go benchmarks that match BENCH
 
 pgo: ## renews packaging/cpu.pgo, the profile that guides the compiler in the release build
 	set -eu; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
-	CGO_ENABLED=0 go build -trimpath -tags profile -o "$$dir" ./cmd/rocketmqtt; \
+	go build -trimpath -tags profile -o "$$dir" ./cmd/rocketmqtt; \
 	PROFILE_DIR=$$dir go -C bench run . -binary "$$dir/rocketmqtt" -brokers rocketmqtt \
 		-run 4to4,fanin-qos1,fanout,filters,retained,devices,backend -rounds 1 -measure 5500ms >/dev/null; \
 	go tool pprof -proto -output packaging/cpu.pgo "$$dir"/*.cpu

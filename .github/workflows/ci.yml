@@ -47,6 +47,18 @@ jobs:
       - uses: ./.github/actions/setup
       - run: make test-long AREA=${{ matrix.area }}
 
+  search:
+    name: make search
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    env:
+      ALLOW_UPGRADES: "1"
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/setup
+      - run: make search
+
   fuzz:
     name: make fuzz
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -42,10 +42,10 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// quickSeeds is the number of seeds in "make test".
+// quickSeeds is the number of seeds in "make test". TestMoreSeeds and the flag -for run more.
 const quickSeeds = 10
 
-func TestModel(t *testing.T) { runSeeds(t, testutil.Seeds(t, quickSeeds, 1000)) }
+func TestModel(t *testing.T) { runSeeds(t, testutil.Seeds(t, quickSeeds, quickSeeds)) }
 
 func TestQuickSeedsCoverBothStores(t *testing.T) {
 	clusters := 0

@@ -12,9 +12,14 @@ import (
 const (
 	// ScaleEnv multiplies the size of every workload: clients, messages, kills, seeds.
 	ScaleEnv = "ROCKETMQTT_TEST_SCALE"
-	// SeedEnv sets the seed of every randomized test, to reproduce a failure.
+	// SeedEnv sets the seed of every randomized test, to reproduce a failure. With the value
+	// NewSeeds, each test draws its own.
 	SeedEnv = "ROCKETMQTT_TEST_SEED"
 )
+
+// NewSeeds is the value of SeedEnv in "make search". No other suite draws seeds, so that a change
+// does not fail because of an old bug that nobody had met.
+const NewSeeds = "new"
 
 // Size returns the size of a workload. It picks the first size under "make test" or the second
 // under "make test-long", and multiplies it by the factor in ScaleEnv.
@@ -40,8 +45,8 @@ func Scale(t testing.TB, n int) int {
 	return int(math.Ceil(float64(n) * factor))
 }
 
-// Seed returns the seed for a randomized test. It is the value of SeedEnv if set, a random number
-// under "make test-long", and 1 otherwise. If the test fails, the log shows how to reproduce it.
+// Seed returns the seed for a randomized test. It is 1 unless SeedEnv is set. If the test fails,
+// the log shows how to reproduce it.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed, chosen := chosenSeed(t)
@@ -57,7 +62,7 @@ func Seed(t testing.TB) uint64 {
 }
 
 // Seeds returns consecutive seeds, starting with one that is chosen as in Seed. The number of seeds
-// is Size(t, quick, long). If SeedEnv is set, Seeds returns only that seed. The caller is
+// is Size(t, quick, long). If SeedEnv is a number, Seeds returns only that seed. The caller is
 // responsible for reporting which seed failed.
 func Seeds(t testing.TB, quick, long int) []uint64 {
 	t.Helper()
@@ -73,7 +78,7 @@ func Seeds(t testing.TB, quick, long int) []uint64 {
 }
 
 func defaultSeed() uint64 {
-	if Long {
+	if os.Getenv(SeedEnv) == NewSeeds {
 		return rand.Uint64() >> 16 // short enough to type
 	}
 	return 1
@@ -83,12 +88,12 @@ func defaultSeed() uint64 {
 func chosenSeed(t testing.TB) (seed uint64, ok bool) {
 	t.Helper()
 	text := os.Getenv(SeedEnv)
-	if text == "" {
+	if text == "" || text == NewSeeds {
 		return 0, false
 	}
 	seed, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		t.Fatalf("%s=%q: want a non-negative integer", SeedEnv, text)
+		t.Fatalf("%s=%q: want a non-negative integer or %q", SeedEnv, text, NewSeeds)
 	}
 	return seed, true
 }

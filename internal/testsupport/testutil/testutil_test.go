@@ -50,8 +50,12 @@ func TestScale(t *testing.T) {
 
 func TestSeed(t *testing.T) {
 	t.Setenv(SeedEnv, "")
-	if first, second := Seed(t), Seed(t); (first != second) != Long {
-		t.Errorf("got %d and %d; only the long tests draw new seeds", first, second)
+	if first, second := Seed(t), Seed(t); first != 1 || second != 1 {
+		t.Errorf("got %d and %d; only a search draws new seeds", first, second)
+	}
+	t.Setenv(SeedEnv, NewSeeds)
+	if first, second := Seeds(t, 2, 2), Seeds(t, 2, 2); len(first) != 2 || first[0] == second[0] {
+		t.Errorf("got %v and %v, want two new seeds each time", first, second)
 	}
 	t.Setenv(SeedEnv, "83764443318526")
 	if got := Seed(t); got != 83764443318526 {

@@ -23,7 +23,7 @@ var (
 const raceFlagsEnv = "RACEFLAGS"
 
 // BinaryEnv names the environment variable with the path of a binary to test, such as the release
-// build. By default, the tests build one as "go run" does, and so share its build cache.
+// build. By default, the tests build one from the packages that "make test" has already compiled.
 const BinaryEnv = "TESTBINARY"
 
 // Binary returns the path of rocketmqtt without the race detector, for tests that start the process
@@ -66,12 +66,14 @@ func build(race bool) (string, error) {
 	}
 	out := filepath.Join(dir, "rocketmqtt")
 	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "-o", out, "./cmd/rocketmqtt")
+	cgo := "CGO_ENABLED=0" // as in a release, where Pebble allocates on Go's heap
 	if race {
+		cgo = "CGO_ENABLED=1" // the race detector needs it
 		out += "-race"
 		flags := strings.Fields(cmp.Or(os.Getenv(raceFlagsEnv), "-race"))
 		cmd = exec.Command("go", slices.Concat([]string{"build"}, flags, []string{"-o", out, "./cmd/rocketmqtt"})...)
 	}
-	cmd.Dir = root
+	cmd.Dir, cmd.Env = root, append(os.Environ(), cgo)
 	if msg, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the broker: %w\n%s", err, msg)
 	}
