@@ -21,8 +21,9 @@ import (
 func TestClientsOfAnotherNode(t *testing.T) {
 	t.Parallel()
 	c, console := rocketmqtest.Shared(t), porttest.Addr(t)
-	broker.Start(t, nodeOptions(c, broker.NoFailover(), broker.ConsoleAt(console)))
+	first := broker.Start(t, nodeOptions(c, broker.NoFailover(), broker.ConsoleAt(console)))
 	other := broker.Start(t, nodeOptions(c, broker.NoFailover()))
+	broker.AwaitSettled(t, first, other)
 	get := func(path string, out any) {
 		testutil.Must(t, json.Unmarshal([]byte(broker.MustCall(t, console, http.MethodGet, path, "")), out))
 	}
@@ -38,7 +39,10 @@ func TestClientsOfAnotherNode(t *testing.T) {
 	}
 
 	var nodes []admin.Node
-	testutil.Eventually(t, "both nodes are known", func() bool { get("/nodes", &nodes); return len(nodes) == 2 })
+	get("/nodes", &nodes)
+	if len(nodes) != 2 {
+		t.Fatalf("the nodes are %+v, want two", nodes)
+	}
 	for parameters, want := range map[string]string{
 		"node=" + nodes[1].Name: "sender", "state=offline&subscription=backlogs/1/set": "asleep",
 	} {

@@ -34,7 +34,7 @@ func nodeOptions(c *rocketmqtest.Cluster, timers broker.Timers, set ...string) b
 	return broker.Options{Kind: broker.Rocketmqtt, Cluster: c, Timers: timers, Set: set}
 }
 
-// startNodes starts n nodes with the same options.
+// startNodes starts n nodes with the same options, and waits until they know each other.
 func startNodes(t *testing.T, n int, o broker.Options) []*broker.Broker {
 	t.Helper()
 	var all []*broker.Broker
@@ -42,13 +42,17 @@ func startNodes(t *testing.T, n int, o broker.Options) []*broker.Broker {
 		o.Dir = "" // each node gets its own directory
 		all = append(all, broker.Start(t, o))
 	}
+	broker.AwaitSettled(t, all...)
 	return all
 }
 
 // startWithRelay starts three nodes. The first one reaches RocketMQ through the relay.
 func startWithRelay(t *testing.T, r *relay.Relay, o broker.Options) []*broker.Broker {
 	t.Helper()
+	o.Dir = ""
 	relayed := o
 	relayed.Namesrv = r.Namesrv
-	return append(startNodes(t, 1, relayed), startNodes(t, 2, o)...)
+	nodes := []*broker.Broker{broker.Start(t, relayed), broker.Start(t, o), broker.Start(t, o)}
+	broker.AwaitSettled(t, nodes...)
+	return nodes
 }

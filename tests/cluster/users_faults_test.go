@@ -130,6 +130,7 @@ func TestUsersBeside04(t *testing.T) {
 	old := &userNode{Broker: broker.Start(t, previous), t: t}
 	o.Set = append(slices.Clip(o.Set), "login=file,users")
 	current := startUserNode(t, o)
+	broker.AwaitSettled(t, old.Broker, current.Broker)
 	_, err := current.trySet("early")
 	expectError(t, err, "409", "0.4")
 	exchangeMessages(old, current, device, "beside04")

@@ -46,6 +46,7 @@ func access(t *testing.T, o rocketmqtest.Options) {
 	}
 	right := with(o.ACL.SecretKey)
 	a, b := node(t, c, right...), node(t, c, right...)
+	broker.AwaitSettled(t, a, b)
 	var box mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "access", &box).Subscribe(2, "access/#", "+/any"))
 	publisher := mqtttest.ConnectAsync(t, a.TCP, "access-publisher", &mqtttest.Inbox{})

@@ -20,6 +20,7 @@ func TestDollarTopics(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	a, b := node(t, c, metaOn...), node(t, c, metaOn...)
+	broker.AwaitSettled(t, a, b)
 	var exact, group, wild, wildGroup mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "dollar-exact", &exact).Subscribe(1, "$oc/#"))
 	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "dollar-group", &group).Subscribe(1, "$share/dollar/$oc/+/7"))

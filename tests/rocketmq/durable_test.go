@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 // Messages for a persistent session are kept while its client is offline, and while its node is
@@ -20,6 +21,7 @@ func TestDurable(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	home, other := failoverNode(t, c), failoverNode(t, c)
+	broker.AwaitSettled(t, home, other)
 	const first = "durable"
 	var one, two, group mqtttest.Inbox
 	join := func() (clients []*mqtttest.Async) {
@@ -93,6 +95,7 @@ func TestManyMissed(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	home, other := node(t, c), node(t, c)
+	broker.AwaitSettled(t, home, other)
 	const missed, writers = 20_000, 4
 	var box mqtttest.Inbox
 	offline := mqtttest.ConnectAsync(t, home.TCP, "many", &box, mqtttest.Persistent)

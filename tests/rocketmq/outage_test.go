@@ -31,6 +31,7 @@ func TestOutages(t *testing.T) {
 // see no error.
 func shortOutages(t *testing.T, c *rocketmqtest.Cluster) {
 	a, b := node(t, c, "queueFailover=2m"), node(t, c, "queueFailover=2m")
+	broker.AwaitSettled(t, a, b)
 	var boxes [2]mqtttest.Inbox
 	var l load
 	defer l.end()

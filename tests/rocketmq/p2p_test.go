@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 // A message published to FIRST/p2p/CLIENT-ID reaches that client on any node without a SUBSCRIBE,
@@ -25,6 +26,7 @@ func TestP2P(t *testing.T) {
 	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
 	testutil.Must(t, c.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", topic))
 	a, b := node(t, c, "enableMetaModule=true"), node(t, c, "staticFirstTopics="+topic)
+	broker.AwaitSettled(t, a, b)
 
 	var live, kept mqtttest.Inbox
 	mqtttest.ConnectAsync(t, a.TCP, "p2p-live", &live)

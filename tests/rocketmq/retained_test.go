@@ -233,6 +233,7 @@ func TestRetainedDuringSubscribe(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	here, there := node(t, c, metaOn...), node(t, c, metaOn...)
+	broker.AwaitSettled(t, here, there)
 	pub := mqtttest.ConnectAsync(t, here.TCP, "meanwhile-pub", &mqtttest.Inbox{})
 	tries := testutil.Size(t, 100, 300)
 	for i := range tries {

@@ -127,6 +127,7 @@ func TestSharedOneMember(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	a, b := node(t, c), node(t, c)
+	broker.AwaitSettled(t, a, b)
 	for qos := byte(1); qos <= 2; qos++ {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			w := &shareGroup{t: t, name: fmt.Sprint("share", qos), qos: qos}
@@ -174,6 +175,7 @@ func TestSharedNodeKilled(t *testing.T) {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			c := rocketmqtest.Shared(t)
 			a, b := failoverNode(t, c), failoverNode(t, c)
+			broker.AwaitSettled(t, a, b)
 			w := &shareGroup{t: t, name: fmt.Sprint("killed", qos), qos: qos}
 			publisher := mqtttest.ConnectAsync(t, b.TCP, w.name+"-publisher", &mqtttest.Inbox{})
 			for range 2 {
@@ -199,6 +201,7 @@ func TestSharedMessageCrossesDisconnect(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	a, b := node(t, c), node(t, c)
+	broker.AwaitSettled(t, a, b)
 	w := &shareGroup{t: t, name: "crossing", qos: 2}
 	publisher := mqtttest.ConnectAsync(t, b.TCP, "crossing-publisher", &mqtttest.Inbox{})
 	leaving := mqtttest.Connect(t, a.TCP, mqtttest.Hello("crossing-leaves", mqtttest.Persistent))

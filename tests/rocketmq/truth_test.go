@@ -25,6 +25,7 @@ func TestSessionCountsAcrossNodes(t *testing.T) {
 	t.Parallel()
 	c, console := rocketmqtest.Shared(t), porttest.Addr(t)
 	a, b := node(t, c, "enableMetaModule=true", broker.ConsoleAt(console)), node(t, c, "enableMetaModule=true")
+	broker.AwaitSettled(t, a, b)
 	mqtttest.Connect(t, b.TCP, mqtttest.Hello("online", mqtttest.Persistent))
 	mqtttest.Connect(t, b.TCP, mqtttest.Hello("offline", mqtttest.Persistent)).Disconnect()
 	mqtttest.Connect(t, b.TCP, mqtttest.Hello("will", func(p *mqtt.Connect) {
