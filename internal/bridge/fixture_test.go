@@ -2,27 +2,24 @@ package bridge_test
 
 import (
 	"bufio"
-	"context"
 	"encoding/json"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/nodetest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -33,22 +30,19 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type broker struct {
 	t                  *testing.T
 	addr, console, dir string
-	stop               func()
-	reload             chan *config.Config
-	clients            []*mqtttest.Client
+	node               *nodetest.Node // nil until the first start
+	http               *http.Client
 }
 
 func newBroker(t *testing.T) *broker {
-	return &broker{t: t, addr: porttest.Addr(t), console: porttest.Addr(t), dir: t.TempDir(), stop: func() {}}
+	return &broker{t: t, addr: porttest.Addr(t), console: porttest.Addr(t), dir: t.TempDir(), http: memnet.HTTPClient(t)}
 }
 
 func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
 
 // configure returns a configuration. A setting that begins with a dot belongs to the bridge up.
 func (b *broker) configure(settings ...string) *config.Config {
-	set := []string{
-		"mqttPort=" + portOf(b.addr), "consolePort=" + portOf(b.console), "mqttWsPort=off", "exporterPort=off", "flushDiskType=ASYNC_FLUSH",
-	}
+	set := []string{"mqttPort=" + portOf(b.addr), "consolePort=" + portOf(b.console), "consoleAddress=127.0.0.1", "flushDiskType=ASYNC_FLUSH"}
 	if slices.ContainsFunc(settings, func(s string) bool { return s[0] == '.' }) {
 		settings = append([]string{".clientId=edge", ".reconnectMin=10ms", ".reconnectMax=30ms"}, settings...)
 	}
@@ -58,41 +52,21 @@ func (b *broker) configure(settings ...string) *config.Config {
 		}
 		set = append(set, s)
 	}
-	cfg, _, err := node.LoadConfig(config.Options{DataDir: b.dir, Set: set})
-	testutil.Must(b.t, err)
-	return cfg
+	return nodetest.Config(b.t, b.dir, set...)
 }
 
 // start starts or restarts the broker.
 func (b *broker) start(settings ...string) *broker {
 	b.t.Helper()
 	b.stop()
-	cfg := b.configure(settings...)
-	b.reload = make(chan *config.Config)
-	ctx, cancel := context.WithCancel(context.Background())
-	ready, done := make(chan struct{}), make(chan error, 1)
-	log := slog.New(slog.NewTextHandler(b.t.Output(), nil)).With("node", portOf(b.addr))
-	started := sync.OnceFunc(func() { close(ready) })
-	go func() {
-		done <- node.Run(ctx, cfg, log, node.Control{Reload: b.reload, Ready: func(*node.Node) { started() }})
-	}()
-	select {
-	case <-ready:
-	case err := <-done:
-		cancel()
-		b.t.Fatal(err)
-	}
-	b.stop = sync.OnceFunc(func() {
-		for _, c := range b.clients { // the node would wait for them to close
-			_ = c.Close()
-		}
-		cancel()
-		if err := <-done; err != nil {
-			b.t.Error(err)
-		}
-	})
-	b.t.Cleanup(b.stop)
+	b.node = nodetest.Start(b.t, b.configure(settings...), nodetest.Options{})
 	return b
+}
+
+func (b *broker) stop() {
+	if b.node != nil {
+		b.node.Stop()
+	}
 }
 
 func (b *broker) get(path string) string { return b.call(http.MethodGet, path) }
@@ -102,11 +76,13 @@ func (b *broker) call(method, path string) string {
 	r, err := http.NewRequestWithContext(b.t.Context(), method, "http://"+b.console+"/api/v1"+path, http.NoBody)
 	testutil.Must(b.t, err)
 	r.Close = true
-	resp, err := http.DefaultClient.Do(r)
+	testutil.Settle(b.t)
+	resp, err := b.http.Do(r)
 	testutil.Must(b.t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	testutil.Must(b.t, err)
+	testutil.Settle(b.t)
 	return string(body)
 }
 
@@ -129,9 +105,7 @@ func (b *broker) awaitState(state string) *admin.Bridge {
 
 func (b *broker) client(id string, options ...mqtttest.Option) *mqtttest.Client {
 	b.t.Helper()
-	c := mqtttest.Connect(b.t, b.addr, mqtttest.Hello(id, options...))
-	b.clients = append(b.clients, c)
-	return c
+	return b.node.Connect(id, options...)
 }
 
 func (b *broker) subscriber(id, filter string) *mqtttest.Client {
@@ -141,20 +115,17 @@ func (b *broker) subscriber(id, filter string) *mqtttest.Client {
 	return c
 }
 
-// script is a remote broker whose every packet the test decides. The bridge's timeouts run on the
-// real clock from the moment it connects, so a test does slow work before it starts the script.
+// script is a remote broker whose every packet the test decides.
 type script struct {
 	t        *testing.T
-	listener *net.TCPListener
+	listener net.Listener
 	addr     string
 }
 
 func newScript(t *testing.T) *script { return newScriptAt(t, "127.0.0.1:0") }
 
 func newScriptAt(t *testing.T, addr string) *script {
-	l, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(addr)))
-	testutil.Must(t, err)
-	t.Cleanup(func() { _ = l.Close() })
+	l := memnet.Listen(t, addr)
 	return &script{t, l, l.Addr().String()}
 }
 
@@ -178,8 +149,9 @@ type peer struct {
 // accept reads the next CONNECT, and answers it with a.
 func (s *script) accept(a *mqtt.Connack) *peer {
 	s.t.Helper()
-	testutil.Must(s.t, s.listener.SetDeadline(time.Now().Add(testutil.Timeout)))
+	timeout := time.AfterFunc(testutil.Timeout, func() { _ = s.listener.Close() })
 	nc, err := s.listener.Accept()
+	timeout.Stop()
 	testutil.Must(s.t, err)
 	s.t.Cleanup(func() { _ = nc.Close() })
 	p := &peer{t: s.t, nc: nc, in: bufio.NewReader(nc)}
@@ -194,13 +166,18 @@ func (p *peer) send(packet wire.Packet) {
 	p.t.Helper()
 	_, err := p.nc.Write(packet.Append(nil, p.connect.Version))
 	testutil.Must(p.t, err)
+	testutil.Settle(p.t)
 }
 
-func (p *peer) close() { _ = p.nc.Close() }
+func (p *peer) close() {
+	_ = p.nc.Close()
+	testutil.Settle(p.t)
+}
 
 // read returns the next packet other than PINGREQ, or false at the end of the connection.
 func (p *peer) read() (h mqtt.Header, body []byte, ok bool) {
 	p.t.Helper()
+	defer testutil.Settle(p.t)
 	testutil.Must(p.t, p.nc.SetReadDeadline(time.Now().Add(testutil.Timeout)))
 	for head := []byte(nil); ; {
 		b, err := p.in.ReadByte()
@@ -263,4 +240,12 @@ func (p *peer) grantSubscription(code mqtt.ReasonCode) {
 
 func message(topic, payload string, qos byte, id uint16) *mqtt.Publish {
 	return &mqtt.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: qos, PacketID: id}
+}
+
+// expectRefusal checks that the broker refuses a client ID.
+func (b *broker) expectRefusal(id string, code mqtt.ReasonCode) {
+	b.t.Helper()
+	if _, err := mqtttest.Handshake(b.node.Dial(mqtt.V5).Conn, mqtttest.Hello(id)); !mqtttest.IsRefused(err, code) {
+		b.t.Errorf("a client with the ID %s got %v, want %v", id, err, code)
+	}
 }

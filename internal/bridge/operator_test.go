@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -194,22 +195,24 @@ func TestUnknownPacketIDs(t *testing.T) {
 // The backup holds the ID of an incoming message, which the remote broker has reused since.
 func TestRestoredIncomingPacketID(t *testing.T) {
 	t.Parallel()
-	s := newScript(t)
-	edge := s.edge(".topics=t in 2")
-	p := s.accept(&mqtt.Connack{})
-	p.grantSubscription(mqtt.GrantedQoS2)
-	p.send(message("t", "on", 2, 7))
-	p.expectAck(mqtt.PUBREC, 7)
-	edge.stop()
-	var archive bytes.Buffer
-	testutil.Must(t, backup.WriteStopped(&archive, edge.dir, "test"))
-	r, err := backup.NewReader(&archive)
-	testutil.Must(t, err)
-	_, err = r.Restore(edge.dir, true)
-	testutil.Must(t, err)
-	sub := edge.start(s.settings(".topics=t in 2")...).subscriber("sub", "t")
-	s.accept(&mqtt.Connack{SessionPresent: true}).send(message("t", "on", 2, 7))
-	sub.ReceiveMessage("t", "on", 2)
+	synctest.Test(t, func(t *testing.T) {
+		s := newScript(t)
+		edge := s.edge(".topics=t in 2")
+		p := s.accept(&mqtt.Connack{})
+		p.grantSubscription(mqtt.GrantedQoS2)
+		p.send(message("t", "on", 2, 7))
+		p.expectAck(mqtt.PUBREC, 7)
+		edge.stop()
+		var archive bytes.Buffer
+		testutil.Must(t, backup.WriteStopped(&archive, edge.dir, "test"))
+		r, err := backup.NewReader(&archive)
+		testutil.Must(t, err)
+		_, err = r.Restore(edge.dir, true)
+		testutil.Must(t, err)
+		sub := edge.start(s.settings(".topics=t in 2")...).subscriber("sub", "t")
+		s.accept(&mqtt.Connack{SessionPresent: true}).send(message("t", "on", 2, 7))
+		sub.ReceiveMessage("t", "on", 2)
+	})
 }
 
 // The old subscription stays as it is while the remote session is sending its backlog.
@@ -265,10 +268,12 @@ func TestChangedInRule(t *testing.T) {
 
 func TestStatusValuesAreForwarded(t *testing.T) {
 	t.Parallel()
-	cloud := newBroker(t).start()
-	edge := newBroker(t).start()
-	edge.reload <- edge.configure(".address="+cloud.addr, `.topics=$SYS/broker/version out 0 "" site/`)
-	cloud.subscriber("sub", "site/#").Receive()
+	synctest.Test(t, func(t *testing.T) {
+		cloud := newBroker(t).start()
+		edge := newBroker(t).start()
+		edge.node.Reload(edge.configure(".address="+cloud.addr, `.topics=$SYS/broker/version out 0 "" site/`))
+		cloud.subscriber("sub", "site/#").Receive()
+	})
 }
 
 // rocketmqtt hides the bridge's own values from its snapshots.
@@ -277,32 +282,34 @@ func TestRestoreRecallsOwnValues(t *testing.T) {
 	for _, version := range []string{"3.1.1", "5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			hub := newBroker(t).start()
-			there := hub.subscriber("sub", "t/#")
-			settings := []string{".address=" + hub.addr, ".topics=t/# both 1", ".protocolVersion=" + version}
-			edge := newBroker(t)
-			set := func(name, value string) {
-				edge.awaitState("connected")
-				p := &mqtt.Publish{Topic: []byte(name), Payload: []byte(value), QoS: 1, PacketID: 1, Retain: true}
-				edge.client("device").PublishPacket(p)
-				there.ReceiveMessage(name, value, 1)
-			}
-			edge.start(settings...)
-			set("t/limit", "old")
-			edge.stop()
-			var archive bytes.Buffer
-			testutil.Must(t, backup.WriteStopped(&archive, edge.dir, "test"))
-			edge.start(settings...)
-			set("t/limit", "new")
-			edge.stop()
-			r, err := backup.NewReader(&archive)
-			testutil.Must(t, err)
-			_, err = r.Restore(edge.dir, true)
-			testutil.Must(t, err)
-			edge.start(settings...)
-			testutil.Eventually(t, "the value is back", func() bool { return strings.Contains(edge.get("/retained?filter=t/limit"), `"new"`) },
-				func() string { return edge.get("/retained?filter=t/limit") })
-			set("t/end", "nothing was sent again")
+			synctest.Test(t, func(t *testing.T) {
+				hub := newBroker(t).start()
+				there := hub.subscriber("sub", "t/#")
+				settings := []string{".address=" + hub.addr, ".topics=t/# both 1", ".protocolVersion=" + version}
+				edge := newBroker(t)
+				set := func(name, value string) {
+					edge.awaitState("connected")
+					p := &mqtt.Publish{Topic: []byte(name), Payload: []byte(value), QoS: 1, PacketID: 1, Retain: true}
+					edge.client("device").PublishPacket(p)
+					there.ReceiveMessage(name, value, 1)
+				}
+				edge.start(settings...)
+				set("t/limit", "old")
+				edge.stop()
+				var archive bytes.Buffer
+				testutil.Must(t, backup.WriteStopped(&archive, edge.dir, "test"))
+				edge.start(settings...)
+				set("t/limit", "new")
+				edge.stop()
+				r, err := backup.NewReader(&archive)
+				testutil.Must(t, err)
+				_, err = r.Restore(edge.dir, true)
+				testutil.Must(t, err)
+				edge.start(settings...)
+				testutil.Eventually(t, "the value is back", func() bool { return strings.Contains(edge.get("/retained?filter=t/limit"), `"new"`) },
+					func() string { return edge.get("/retained?filter=t/limit") })
+				set("t/end", "nothing was sent again")
+			})
 		})
 	}
 }

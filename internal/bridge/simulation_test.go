@@ -114,7 +114,7 @@ func (s *site) start(settings ...string) {
 			return map[string]*imitation{"a:1883": s.a, "b:1883": s.b}[addr].dial(ctx)
 		},
 	}, s.configure(settings...))
-	synctest.Wait()
+	testutil.Settle(s.t)
 }
 
 func (s *site) stop() {
@@ -135,6 +135,7 @@ func (s *site) Deliver(rec *store.Record, _ []*router.Subscription) {
 
 func (s *site) expectHeard(want ...string) {
 	s.t.Helper()
+	testutil.Settle(s.t)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.Equal(s.heard, want) {
@@ -147,12 +148,12 @@ func (s *site) publish(name string, qos byte, payloads ...string) {
 	for _, payload := range payloads {
 		s.store.Append(&store.Message{Topic: name, QoS: qos, Payload: []byte(payload)}, nil, 0)
 	}
-	synctest.Wait()
+	testutil.Settle(s.t)
 }
 
 func (s *site) retain(name string, qos byte, payload string) {
 	s.store.Append(&store.Message{Topic: name, QoS: qos, Payload: []byte(payload), Retain: true}, nil, 0)
-	synctest.Wait()
+	testutil.Settle(s.t)
 }
 
 func numbers(from, to int) (all []string) {
@@ -162,7 +163,10 @@ func numbers(from, to int) (all []string) {
 	return all
 }
 
-func (s *site) status() consumer.Status { return s.bridges.Status()[0] }
+func (s *site) status() consumer.Status {
+	testutil.Settle(s.t)
+	return s.bridges.Status()[0]
+}
 
 // within lets time pass until ok is true, and returns how long that took.
 func (s *site) within(limit time.Duration, what string, ok func() bool) time.Duration {
@@ -188,6 +192,7 @@ func (s *site) awaitAddress(address string) {
 
 func (s *site) expectReceived(b *imitation, want ...string) {
 	s.t.Helper()
+	testutil.Settle(s.t)
 	if got := b.received(); !slices.Equal(got, want) {
 		s.t.Fatalf("the remote broker got %q, want %q", got, want)
 	}

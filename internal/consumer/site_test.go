@@ -59,9 +59,13 @@ func (s *site) start(specs ...consumer.Spec) {
 	})
 	testutil.Must(s.t, err)
 	s.set = consumer.Start(s.t.Context(), consumer.Options{Sessions: s.sessions, Store: s.store, Log: log}, specs)
+	testutil.Settle(s.t)
 }
 
-func (s *site) reload(specs ...consumer.Spec) { s.set.Reload(s.t.Context(), specs) }
+func (s *site) reload(specs ...consumer.Spec) {
+	s.set.Reload(s.t.Context(), specs)
+	testutil.Settle(s.t)
+}
 
 func (s *site) stop() {
 	if s.store != nil {
@@ -74,6 +78,7 @@ func (s *site) stop() {
 
 // tryPublish publishes until a message is refused. It returns the texts of the others.
 func (s *site) tryPublish(name, label string, count, size int) (texts []string) {
+	defer testutil.Settle(s.t)
 	for i := range count {
 		text := fmt.Sprint(name, ":", label, i)
 		payload := append([]byte(text), make([]byte, size)...)
@@ -95,6 +100,7 @@ func (s *site) publish(name, label string, count, size int) []string {
 }
 
 func (s *site) hasProblem(name string) bool {
+	testutil.Settle(s.t)
 	return slices.ContainsFunc(s.set.Problems(), func(p health.Problem) bool { return p.Name == name })
 }
 

@@ -1,9 +1,7 @@
 package doctor
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -18,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/nodetest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -55,15 +54,7 @@ func configWithFreePorts(t *testing.T, set ...string) *config.Config {
 // responds with 200, and the API socket is open.
 func runUntilHealthy(t *testing.T, cfg *config.Config, path string) {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- node.Run(ctx, cfg, slog.New(slog.DiscardHandler), node.Control{}) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
+	nodetest.Launch(t, cfg, nodetest.Options{})
 	testutil.Eventually(t, "the health check succeeds", func() bool {
 		n := findLocalNode(t.Context(), cfg)
 		if cfg.Metrics.Port != config.Off {

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/certs"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -39,8 +40,8 @@ func TestCertificateLifetime(t *testing.T) {
 					}
 				}
 				gauge := fmt.Sprintf("certificate_expiry_timestamp_seconds{key=%q} %g\n", key, float64(served.NotAfter.Unix()))
-				if got != want || !strings.Contains(scrape(s.Node), gauge) {
-					t.Errorf("got %q and %v, want %q and %s", got, s.certificates.expiries(), want, gauge)
+				if got != want || !strings.Contains(node.Scrape(s.Node()), gauge) {
+					t.Errorf("got %q, want %q and %s in:\n%s", got, want, gauge, node.Scrape(s.Node()))
 				}
 			}
 			expect(0, certs.NotYetValid, old)
@@ -49,13 +50,13 @@ func TestCertificateLifetime(t *testing.T) {
 			expect(20*time.Second, certs.Expired, old)
 			renewed := root.Issue("renewed")
 			certtest.Write(t, dir, "c.pem", certtest.PEM(renewed))
-			if len(s.auth.identities) > 0 || s.console.identity != nil { // the key is still old
+			if s.Node().ReloadsKeyPairs() { // the key is still old
 				expect(20*time.Second, certs.Expired, old)
 			}
 			certtest.Write(t, dir, "k.pem", renewed.KeyPEM())
 			expect(10*time.Second, "", renewed)
-			if n := strings.Count(s.logged.String(), "a certificate expires soon"); n != 3 {
-				t.Errorf("got %d warnings, want one for each problem:\n%s", n, s.logged.String())
+			if n := strings.Count(s.Log(), "a certificate expires soon"); n != 3 {
+				t.Errorf("got %d warnings, want one for each problem:\n%s", n, s.Log())
 			}
 		})
 	}

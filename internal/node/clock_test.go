@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"bytes"
@@ -31,7 +31,7 @@ func TestTimesFollowTheSystemClock(t *testing.T) {
 	for name, boot := range map[string]time.Time{"forward": unsetClock, "back": rightClock.AddDate(2, 0, 0)} {
 		testutil.Simulate(t, name, func(t *testing.T) {
 			s := simulateAt(t, boot, "delayedPublish=true")
-			a, meter, pump := s.console.admin, s.connect("meter"), s.connect("pump", forAnHour)
+			a, meter, pump := s.admin(), s.Connect("meter"), s.Connect("pump", forAnHour)
 			pump.Subscribe("cmd", 1)
 			pump.Disconnect()
 			meter.Publish("cmd", "old", 1)
@@ -67,7 +67,7 @@ func TestTimesFollowTheSystemClock(t *testing.T) {
 			s.expectTime("due time", page.Messages[0].Due, time.Unix(rightClock.Unix()+10, 0).Sub(s.wall()))
 			meter.ReceiveMessage("cmd", "due", 1)
 			time.Sleep(time.Minute)
-			s.connect("rogue")
+			s.Connect("rogue")
 		})
 	}
 }
@@ -76,22 +76,22 @@ func TestImportWithAnUnsetClock(t *testing.T) {
 	for name, clocks := range map[string][2]time.Time{"source": {unsetClock, rightClock}, "target": {rightClock, unsetClock}} {
 		testutil.Simulate(t, name, func(t *testing.T) {
 			source, file := simulateAt(t, clocks[0], "delayedPublish=true"), new(bytes.Buffer)
-			pump := source.connect("pump", forAnHour)
+			pump := source.Connect("pump", forAnHour)
 			pump.Subscribe("cmd", 1)
 			pump.Publish("$delayed/70/cmd", "due", 1)
 			pump.Disconnect()
 			time.Sleep(time.Minute)
-			testutil.Must(t, source.console.admin.Export(t.Context(), file))
+			testutil.Must(t, source.admin().Export(t.Context(), file))
 			target := simulateAt(t, clocks[1], "delayedPublish=true")
-			_, err := target.console.admin.Import(t.Context(), file, transfer.ImportOptions{})
+			_, err := target.admin().Import(t.Context(), file, transfer.ImportOptions{})
 			testutil.Must(t, err)
 			target.setClock(rightClock)
-			page, err := target.console.admin.Delayed(admin.DelayedSelector{}, "", 1)
+			page, err := target.admin().Delayed(admin.DelayedSelector{}, "", 1)
 			testutil.Must(t, err)
 			if age := target.wall().Sub(*page.Messages[0].Message.Time); (age - time.Minute).Abs() > time.Second {
 				t.Errorf("the message is %v old, want a minute", age)
 			}
-			target.connect("pump", mqtttest.Persistent).ReceiveMessage("cmd", "due", 1)
+			target.Connect("pump", mqtttest.Persistent).ReceiveMessage("cmd", "due", 1)
 		})
 	}
 }

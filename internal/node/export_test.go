@@ -1,12 +1,24 @@
-//go:build long
-
 package node
 
-// rocketmq_test.go shares these helpers. It is outside the package because it imports doctor.
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/server"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+)
 
-type LogBuffer = logBuffer
+// The tests that run whole nodes are outside this package, because nodetest imports it. This file
+// gives them what they inspect.
 
 var (
-	RocketMQConfig = rocketmqConfig
-	Get            = get
+	RocketMQConfig      = rocketmqConfig
+	Get                 = get
+	Scrape              = scrape
+	ExpectProblemSeries = expectProblemSeries
 )
+
+func (n *Node) Admin() *admin.Admin        { return n.console.admin }
+func (n *Node) Server() *server.Server     { return n.server }
+func (n *Node) Sessions() *session.Manager { return n.sessions }
+
+// ReloadsKeyPairs reports whether the node replaces a certificate only together with its key.
+func (n *Node) ReloadsKeyPairs() bool { return len(n.auth.identities) > 0 || n.console.identity != nil }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
@@ -33,19 +32,6 @@ func expectProblemSeries(t *testing.T, n *Node, want ...string) {
 	if !slices.Equal(got, want) {
 		t.Errorf("the metrics have the problems %v, want %v", got, want)
 	}
-}
-
-// expectExportedProblems returns the problems of the overview, and checks that the metrics agree.
-func (s *simulated) expectExportedProblems() []health.Problem {
-	s.t.Helper()
-	synctest.Wait() // otherwise a problem can begin between the two readings
-	all := s.console.admin.Overview().Problems
-	var names []string
-	for _, p := range all {
-		names = append(names, p.Name)
-	}
-	expectProblemSeries(s.t, s.Node, names...)
-	return all
 }
 
 func TestProblemsAreExportedDuringStartup(t *testing.T) {

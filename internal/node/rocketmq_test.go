@@ -3,9 +3,7 @@
 package node_test
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
@@ -14,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/doctor"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/nodetest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -22,28 +21,15 @@ import (
 // testNode is a node that runs on RocketMQ.
 type testNode struct {
 	exporter string
-	log      *node.LogBuffer
+	*nodetest.Node
 }
 
 // startOnRocketMQ starts a node. At the end of the test it stops the node and checks that the
 // shutdown succeeds.
 func startOnRocketMQ(t *testing.T, namesrv string, set ...string) testNode {
 	t.Helper()
-	r := testNode{exporter: porttest.Addr(t), log: new(node.LogBuffer)}
-	cfg := node.RocketMQConfig(t, namesrv, r.exporter, set...)
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- node.Run(ctx, cfg, slog.New(slog.NewTextHandler(r.log, nil)), node.Control{}) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Errorf("shutdown failed: %v", err)
-		}
-		if t.Failed() {
-			t.Logf("log:\n%s", r.log)
-		}
-	})
-	return r
+	exporter := porttest.Addr(t)
+	return testNode{exporter, nodetest.Launch(t, node.RocketMQConfig(t, namesrv, exporter, set...), nodetest.Options{})}
 }
 
 func (r testNode) responds(t *testing.T, path string, code int, text string) bool {
@@ -76,9 +62,9 @@ func TestRealRocketMQ(t *testing.T) {
 	r := startOnRocketMQ(t, c.Namesrv(), append(secure, "rocketmqSecretKey=secret-of-proxy")...)
 	testutil.Eventually(t, "ready", func() bool { return r.responds(t, "/readyz", http.StatusOK, "ok") })
 	for _, want := range []string{"namesrv=" + c.Namesrv(), "flushDiskType=SYNC_FLUSH on all brokers"} {
-		testutil.Eventually(t, "the log contains "+want, func() bool { return strings.Contains(r.log.String(), want) })
+		testutil.Eventually(t, "the log contains "+want, func() bool { return strings.Contains(r.Log(), want) })
 	}
-	if strings.Contains(r.log.String(), "on demand") {
+	if strings.Contains(r.Log(), "on demand") {
 		t.Error("the log says that topics are consumed on demand, although staticFirstTopics is set")
 	}
 	if !r.responds(t, "/metrics", http.StatusOK, "\nrocketmqtt_store_survives_power_loss 1\n") {
@@ -116,6 +102,6 @@ func TestRealRocketMQ(t *testing.T) {
 	plain := startOnRocketMQ(t, c.Namesrv())
 	testutil.Eventually(t, "the node without TLS keeps waiting", func() bool {
 		return plain.responds(t, "/readyz", http.StatusServiceUnavailable, "starting: waiting for RocketMQ") &&
-			strings.Contains(plain.log.String(), "waiting for RocketMQ")
+			strings.Contains(plain.Log(), "waiting for RocketMQ")
 	})
 }

@@ -1,20 +1,12 @@
 package node
 
 import (
-	"context"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -82,40 +74,6 @@ func (s *site) shownSetting(key string) string {
 		}
 	}
 	return "-"
-}
-
-func TestShutdownUsesReloadedSettings(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		o := config.Options{DataDir: t.TempDir(), Set: strings.Fields(siteConf("a.port=1883 a.allowAnonymous=true"))}
-		cfg, _ := mustLoad(t, o)
-		o.Set = append(o.Set, "drainTime=1m", "serverReference=other:1883")
-		next, _ := mustLoad(t, o)
-		network, disk := memnet.New(), crashfs.New(1)
-		disk.Limit(10 << 30)
-		reloads, ready, exited := make(chan *config.Config, 1), make(chan *Node, 2), make(chan error, 1)
-		ctx, stop := context.WithCancel(t.Context())
-		defer stop()
-		go func() {
-			exited <- Run(ctx, cfg, slog.New(slog.DiscardHandler), Control{
-				Host: Host{Listen: network.NewHost().Listen, Disk: disk}, Reload: reloads, Ready: func(n *Node) { ready <- n },
-			})
-		}()
-		s := &simulated{Node: testutil.Receive(t, ready), t: t, clients: network.NewHost()}
-		clients := []*mqtttest.Client{s.connect("1"), s.connect("2"), s.connect("3")}
-		reloads <- next
-		stop()
-		synctest.Wait()
-		if len(s.sessions.Clients()) == 0 {
-			t.Error("all clients were disconnected at once")
-		}
-		for _, c := range clients {
-			if d := mqtttest.Expect[mqtt.Disconnect](c); d.ServerReference != "other:1883" {
-				t.Errorf("got %+v", d)
-			}
-		}
-		testutil.Must(t, <-exited)
-		time.Sleep(time.Minute)
-	})
 }
 
 func TestSuccessorShowsItsOwnSettings(t *testing.T) {

@@ -1,8 +1,6 @@
-package node
+package node_test
 
 import (
-	"context"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,20 +8,20 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
-	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/nodetest"
 )
 
-// simulated is a standalone node on a fake machine.
+// harness is the embedded node, whose own name would hide its method Node.
+type harness = nodetest.Node
+
+// simulated is a node with a fake disk and a system clock that can be set.
 type simulated struct {
-	*Node
-	t       *testing.T
-	clients *memnet.Host
-	logged  logBuffer
+	*harness
+	t *testing.T
 
 	slowOp, delay atomic.Int64 // see slowDown
 	clockAhead    atomic.Int64
@@ -41,13 +39,9 @@ func (s *simulated) setClock(to time.Time) { s.clockAhead.Store(int64(time.Until
 
 // simulateAt starts a node whose system clock shows the given time.
 func simulateAt(t *testing.T, boot time.Time, settings ...string) *simulated {
-	network := memnet.New()
-	s := &simulated{t: t, clients: network.NewHost()}
+	s := &simulated{t: t}
 	s.setClock(boot)
-	cfg, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{
-		"bindAddress=127.0.0.1", "mqttPort=1883", "mqttWsPort=off", "consolePort=off", "exporterPort=off",
-	}, settings...)})
-	testutil.Must(t, err)
+
 	files := crashfs.New(1)
 	files.Limit(10 << 30)
 	disk := errorfs.Wrap(files, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -58,22 +52,14 @@ func simulateAt(t *testing.T, boot time.Time, settings ...string) *simulated {
 		}
 		return nil
 	}))
-	machine := network.NewHost()
-	host := Host{Listen: machine.Listen, Dial: machine.Dial, Disk: disk, Wall: s.wall}
-	ready, exited := make(chan *Node, 1), make(chan error, 1)
-	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		exited <- Run(ctx, cfg, slog.New(slog.NewTextHandler(&s.logged, nil)), Control{Host: host, Ready: func(n *Node) { ready <- n }})
-	}()
-	t.Cleanup(func() {
-		s.delay.Store(0)
-		cancel()
-		testutil.Must(t, <-exited)
-		time.Sleep(time.Minute)
-	})
-	s.Node = testutil.Receive(t, ready)
+
+	control := node.Control{Host: node.Host{Disk: disk, Wall: s.wall}}
+	s.harness = nodetest.Start(t, nodetest.Config(t, "", settings...), nodetest.Options{Control: control})
+	t.Cleanup(func() { s.delay.Store(0) }) // before the node stops
 	return s
 }
+
+func (s *simulated) admin() *admin.Admin { return s.Node().Admin() }
 
 // slowDown delays one kind of operation on the log.
 func (s *simulated) slowDown(op errorfs.OpKind, by time.Duration) {
@@ -81,20 +67,14 @@ func (s *simulated) slowDown(op errorfs.OpKind, by time.Duration) {
 	s.delay.Store(int64(by))
 }
 
-// dial sends a CONNECT.
-func (s *simulated) dial(p *mqtt.Connect) *mqtttest.Client {
-	nc, err := s.clients.Dial(s.t.Context(), "tcp", "127.0.0.1:1883")
-	testutil.Must(s.t, err)
-	c := mqtttest.New(s.t, nc, p.Version)
-	c.MustSend(p)
-	return c
-}
-
-func (s *simulated) connect(id string, options ...mqtttest.Option) *mqtttest.Client {
+// expectExportedProblems returns the problems of the overview, and checks that the metrics agree.
+func (s *simulated) expectExportedProblems() []health.Problem {
 	s.t.Helper()
-	c := s.dial(mqtttest.Hello(id, options...))
-	if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.Success {
-		s.t.Fatalf("%s was refused: %v %s", id, a.Code, a.Reason)
+	all := s.admin().Overview().Problems
+	var names []string
+	for _, p := range all {
+		names = append(names, p.Name)
 	}
-	return c
+	node.ExpectProblemSeries(s.t, s.Node(), names...)
+	return all
 }

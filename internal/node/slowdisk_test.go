@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -21,7 +21,7 @@ func withWill(p *mqtt.Connect) {
 // expectHealth also checks that the problems, the log and the counters blame only the disk.
 func (s *simulated) expectHealth(want string) {
 	s.t.Helper()
-	o := s.console.admin.Overview()
+	o := s.admin().Overview()
 	if o.Health != want || (len(o.Problems) > 0 && o.Problems[0].Name != "SlowDisk") {
 		s.t.Errorf("the health is %q, want %q: %+v", o.Health, want, o.Problems)
 	}
@@ -30,12 +30,12 @@ func (s *simulated) expectHealth(want string) {
 			s.t.Errorf("unexpected problem: %+v", p)
 		}
 	}
-	for line := range strings.Lines(s.logged.String()) {
+	for line := range strings.Lines(s.Log()) {
 		if !strings.Contains(line, "level=INFO") && !strings.Contains(line, "disk is") {
 			s.t.Errorf("unexpected warning: %s", line)
 		}
 	}
-	if n := s.server.Stats().Timeouts; n != 0 {
+	if n := s.Node().Server().Stats().Timeouts; n != 0 {
 		s.t.Errorf("%d connections timed out", n)
 	}
 }
@@ -44,9 +44,9 @@ func TestSlowDisk(t *testing.T) {
 	for name, test := range map[string]func(*simulated, *mqtttest.Client){
 		"connect and takeover": func(s *simulated, meter *mqtttest.Client) {
 			_ = meter.Close()
-			s.connect("plug", withWill).MustSend(meter.Message("d/2", "x", 1))
+			s.Connect("plug", withWill).MustSend(meter.Message("d/2", "x", 1))
 			time.Sleep(time.Second)
-			s.connect("plug", withWill).Disconnect()
+			s.Connect("plug", withWill).Disconnect()
 		},
 		"keep-alive": func(_ *simulated, meter *mqtttest.Client) {
 			meter.ExpectCode(mqtt.PUBACK, mqtt.Success)
@@ -60,14 +60,14 @@ func TestSlowDisk(t *testing.T) {
 			_ = meter.Close()
 			for i := range 10 {
 				time.Sleep(time.Second)
-				s.connect("again")
-				_ = s.connect(fmt.Sprint("random", i)).Close()
+				s.Connect("again")
+				_ = s.Connect(fmt.Sprint("random", i)).Close()
 			}
 		},
 	} {
 		testutil.Simulate(t, name, func(t *testing.T) {
 			s := simulate(t, "flappingLimit=5")
-			meter := s.connect("meter", func(p *mqtt.Connect) { p.KeepAlive = 1 })
+			meter := s.Connect("meter", func(p *mqtt.Connect) { p.KeepAlive = 1 })
 			s.slowDown(errorfs.OpFileSyncData, 6*time.Second)
 			meter.MustSend(meter.Message("d/1", "x", 1))
 			time.Sleep(time.Second / 5)
@@ -89,7 +89,9 @@ func TestStalledDisk(t *testing.T) {
 			for range 2 { // before and after the node has noticed
 				var waiting []*mqtttest.Client
 				for i := range 4 {
-					waiting = append(waiting, s.dial(mqtttest.Hello(fmt.Sprint(i), withWill, mqtttest.V311)))
+					c := s.Dial(mqtt.V311)
+					c.MustSend(mqtttest.Hello(fmt.Sprint(i), withWill, mqtttest.V311))
+					waiting = append(waiting, c)
 				}
 				for _, c := range waiting {
 					if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.ServerUnavailable {
@@ -97,14 +99,14 @@ func TestStalledDisk(t *testing.T) {
 					}
 				}
 			}
-			watcher := s.connect("watcher") // needs no write
+			watcher := s.Connect("watcher") // needs no write
 			watcher.Subscribe("plug/state", 0)
 			s.expectHealth(admin.HealthCritical)
 			s.delay.Store(0)
 			time.Sleep(2 * time.Minute)
 			s.expectHealth(admin.HealthOK)
 			watcher.Ping() // a refused client has no will
-			s.connect("0", withWill)
+			s.Connect("0", withWill)
 		})
 	}
 }
@@ -113,9 +115,9 @@ func TestSlowSyncInBackground(t *testing.T) {
 	testutil.Simulate(t, "hangs", func(t *testing.T) {
 		s := simulate(t, "flushDiskType=ASYNC_FLUSH")
 		s.slowDown(errorfs.OpFileSyncData, time.Hour)
-		s.connect("meter").Publish("d/1", "x", 1)
+		s.Connect("meter").Publish("d/1", "x", 1)
 		time.Sleep(time.Minute)
-		s.connect("plug", withWill)
+		s.Connect("plug", withWill)
 		s.expectHealth(admin.HealthWarning)
 	})
 }
@@ -124,7 +126,7 @@ func TestOneSlowSyncIsNoProblem(t *testing.T) {
 	testutil.Simulate(t, "two seconds", func(t *testing.T) {
 		s := simulate(t)
 		s.slowDown(errorfs.OpFileSyncData, 2*time.Second)
-		s.connect("meter").Publish("d/1", "x", 1)
+		s.Connect("meter").Publish("d/1", "x", 1)
 		s.expectHealth(admin.HealthOK)
 	})
 }

@@ -51,6 +51,7 @@ func TestDeliveriesAreChecked(t *testing.T) {
 // A QoS 0 message that waits behind another topic is not overtaken on its own topic.
 func TestUncheckedQoS0KeepsItsOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		b := newBroker(t, checkedBy(func(_ context.Context, q *auth.AuthzRequest) (bool, error) {
 			if q.Topic == "unanswered" {
 				return false, errors.New("down")

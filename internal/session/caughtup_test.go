@@ -45,6 +45,7 @@ func TestMarkerNeedsNoPermission(t *testing.T) {
 // The order of the filters does not matter, and the marker waits for the end of a QoS 2 exchange.
 func TestMarkerFollowsRetainedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		b := newBroker(t, meta)
 		cl, _ := b.connect(mqtt.V5, "c", keep)
 		cl.publish("t", "m", 2, 1, retain)

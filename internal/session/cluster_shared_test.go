@@ -40,6 +40,7 @@ func (cl *client) join(filter string, qos byte, seen map[string]int) {
 // the unacknowledged messages of a departing member are redelivered.
 func TestClusterSharedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 		c := newCluster(t, 3)
 		pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
@@ -153,6 +154,7 @@ func TestClusterSharedNodeCrash(t *testing.T) {
 // acknowledging.
 func TestClusterSharedNoneLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 		const processes, filter = 4, "$share/g/jobs/#"
 		c := newCluster(t, processes)

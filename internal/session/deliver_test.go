@@ -335,6 +335,7 @@ func TestDeliverSubscribeWhileLagging(t *testing.T) {
 // [MQTT-3.8.4-3].
 func TestResubscribeDuringRouting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		b := newBroker(t)
 		sub, _ := b.connect(mqtt.V5, "sub")
 		done := make(chan struct{})

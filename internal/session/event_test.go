@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // eventRecorder collects client events.
@@ -110,6 +111,7 @@ func TestNoEventsOfRefusals(t *testing.T) {
 // consumer always knows whether the client is connected.
 func TestEventsAlternate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		d, record := recordEvents()
 		b := newBroker(t, record)
 		raceWithTick()

@@ -33,7 +33,8 @@ const tickInterval = 10 * time.Millisecond
 
 // raceWithTick sleeps until the instant of the next housekeeping, which then runs concurrently with
 // the caller's next steps. Without it, no timer fires for as long as a test keeps the broker busy.
-// The broker must have started at a multiple of tickInterval, such as the beginning of the test.
+// The broker must have started at a multiple of tickInterval, such as the beginning of the test,
+// and the test must have called testutil.AllowRaces.
 func raceWithTick() { testutil.WaitUntil(time.Now().Truncate(tickInterval).Add(tickInterval)) }
 
 // onRealClock lets a broker run outside synctest.Test. It is for tests in which a goroutine waits
@@ -166,6 +167,7 @@ func (b *broker) start() {
 		b.t.Fatal(err)
 	}
 	b.store, b.m = st, m
+	testutil.Settle(b.t)
 }
 
 // stop shuts the broker down gracefully. It is idempotent.
@@ -213,8 +215,15 @@ type client struct {
 	once    sync.Once
 	unread  chan struct{} // closed when the session stops reading
 	stop    sync.Once
-	driving sync.Mutex // serializes calls, like the server's reader goroutine
+	driving turn // serializes calls, like the server's reader goroutine
 }
+
+// turn is a lock with capacity one. Unlike the wait for a sync.Mutex, the wait for it counts as
+// idle, so a test can take further steps while it holds the lock.
+type turn chan struct{}
+
+func (t turn) Lock()   { t <- struct{}{} }
+func (t turn) Unlock() { <-t }
 
 // received is one packet from the broker.
 type received struct {
@@ -257,9 +266,10 @@ func (cl *client) take(b []byte) {
 // Full implements Conn.
 func (cl *client) Full() bool { return cl.full.Load() }
 
-// StopReading implements Conn.
+// Congested implements Conn.
 func (cl *client) Congested() bool { return cl.full.Load() }
 
+// StopReading implements Conn.
 func (cl *client) StopReading() { cl.stop.Do(func() { close(cl.unread) }) }
 
 // Waits implements Conn.
@@ -285,6 +295,7 @@ const maxUnread = 4096
 func (b *broker) dial(v mqtt.Version) *client {
 	cl := &client{
 		t: b.t, b: b, version: v, got: make(chan *received, maxUnread), closed: make(chan struct{}), unread: make(chan struct{}),
+		driving: make(turn, 1),
 	}
 	cl.c = b.m.Accept(cl, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:1"), Listener: "tcp"})
 	b.open.Go(func() {
@@ -307,6 +318,7 @@ func (cl *client) bytes(b []byte) {
 	if err != nil || n == 0 {
 		cl.t.Fatalf("the test sent an invalid packet: % x: %v", b, err)
 	}
+	defer testutil.Settle(cl.t)
 	cl.driving.Lock()
 	defer cl.driving.Unlock()
 	if !cl.c.Packet(h, b[n:]) {
@@ -341,6 +353,7 @@ func (cl *client) packetOf(t mqtt.Type) (r *received) {
 	case <-time.After(testutil.Timeout):
 		cl.t.Fatalf("timed out waiting for %v", t)
 	}
+	testutil.Settle(cl.t)
 	return r
 }
 
@@ -364,6 +377,7 @@ func (cl *client) wantClosed() {
 	case <-time.After(testutil.Timeout):
 		cl.t.Fatal("the connection was not closed")
 	}
+	testutil.Settle(cl.t)
 }
 
 // gone closes the connection without DISCONNECT, and waits until the disconnect has been stored.
@@ -375,6 +389,7 @@ func (cl *client) gone() {
 	case <-time.After(testutil.Timeout):
 		cl.t.Fatal("timed out waiting for the end of the connection to be stored")
 	}
+	testutil.Settle(cl.t)
 }
 
 // connect connects a client, and fails the test if it is refused.

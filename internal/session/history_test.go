@@ -85,6 +85,7 @@ func (s interruptedSearch) At(q store.Queue, _ int64) (int64, error) {
 // There is no gap between past and live messages, even in a queue without past messages.
 func TestSubscribeFromTimeDuringPublish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		var pub *client
 		publish := sync.OnceFunc(func() {
 			pub.send("a/b", "meanwhile", 1)

@@ -173,6 +173,7 @@ func TestQoS0ThatWaitedForASync(t *testing.T) {
 func TestQoS0ThatWaitsMissesLaterSubscriptions(t *testing.T) {
 	for _, prefix := range []string{"", "$share/group/"} {
 		synctest.Test(t, func(t *testing.T) {
+			testutil.AllowRaces(t)
 			b := newBroker(t, batchingStore)
 			pub, _ := b.connect(mqtt.V5, "pub")
 			early, _ := b.connect(mqtt.V5, "early")

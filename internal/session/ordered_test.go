@@ -139,6 +139,7 @@ func (p *process) awaitMode(ordered bool, units int) {
 // Each topic is processed once and in order, while members come and go with messages in flight.
 func TestOrderedChurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		c := newOrderedCluster(t, 3, 0)
 		for _, nodes := range [][]*broker{{newBroker(t, orderCrew)}, {c.nodes[0].broker, c.nodes[1].broker, c.nodes[2].broker}} {
 			r, w := rand.New(rand.NewPCG(testutil.Seed(t), 0)), newCrew(t)

@@ -227,6 +227,7 @@ func (cl *client) wantConnack(code mqtt.ReasonCode) {
 // disconnects while waiting gets neither a session nor a will. Clean sessions are not delayed.
 func TestAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		h, with := hooked()
 		b := newBroker(t, meta, with, func(b *broker) { b.limits.PendingConnects = 1 })
 		watch := b.watch()

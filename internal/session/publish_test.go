@@ -219,6 +219,7 @@ func TestPublishReceiveMaximum(t *testing.T) {
 // 3.1.1 client that exceeds the Receive Maximum is slowed down instead of disconnected.
 func TestPublishAckOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		b := newBroker(t, func(b *broker) { b.limits.ReceiveMaximum = 8 })
 		cl, _ := b.connect(mqtt.V311, "a")
 		const n = 500

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // lines collects log output for a test.
@@ -133,6 +134,7 @@ func TestDuplicateClientID(t *testing.T) {
 // still gets its CONNACK.
 func TestDuplicateClientIDsGetConnack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 			b := newBroker(t)
 			raceWithTick()

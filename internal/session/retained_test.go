@@ -95,6 +95,7 @@ func (s *afterWatch) FindRetained(filter, after string, at []store.Position, lim
 // added to the router, misses live delivery. The replay therefore waits for it, even at QoS 0.
 func TestRetainedWhileSubscribing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		var s *afterWatch
 		b := newBroker(t, meta, func(b *broker) {
 			b.wrap = func(under store.Store) store.Store {
@@ -372,6 +373,7 @@ func TestFinishedReplayIsNotRepeated(t *testing.T) {
 // an older one.
 func TestRetainedQoS0RacesSubscribe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		b := newBroker(t, meta)
 		pub, _ := b.connect(mqtt.V5, "pub")
 		for i := range 200 {
@@ -415,6 +417,7 @@ func TestMetaOffAndOn(t *testing.T) {
 // A client that subscribes repeatedly without reading does not accumulate replays.
 func TestRetainedSubscribeFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		b := newBroker(t, meta)
 		pub, _ := b.connect(mqtt.V5, "pub")
 		pub.send("t", "x", 0, retain)
@@ -439,6 +442,7 @@ func TestRetainedSubscribeFlood(t *testing.T) {
 // it before the subscription is added.
 func TestRetainedRacesSubscribe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		for qos := range byte(3) {
 			h, with := hooked()
 			b := newBroker(t, meta, with)

@@ -117,6 +117,7 @@ func (a groupAuthorizer) Authorize(_ context.Context, q *auth.AuthzRequest) (aut
 
 func TestServerDecidesAboutGroupsAndResends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		var revoked atomic.Bool
 		b := newBroker(t, authorizedBy(groupAuthorizer{&revoked}), func(b *broker) { b.checkDeliveries = true })
 		me, _ := b.connect(mqtt.V5, "me", keep)

@@ -7,9 +7,7 @@ package truth
 
 import (
 	"bytes"
-	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"strings"
@@ -17,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/nodetest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -96,25 +94,11 @@ func startFleet(t *testing.T) *fleet {
 		reported: map[string]bool{}, devices: map[string]*device{}, events: map[[2]string]int{}, counted: map[string][]occurrence{},
 	}
 	f.dataDir, f.launched = filepath.Join(dir, "data"), time.Now()
-	cfg, _, err := node.LoadConfig(config.Options{DataDir: f.dataDir, Set: []string{
-		"bindAddress=127.0.0.1", "mqttPort=" + port(f.mqtt), "mqttWsPort=off", "consolePort=" + port(f.console),
-		"exporterPort=" + port(f.exporter), "aclFile=" + f.acl, "passwordFile=" + writeFile(t, filepath.Join(dir, "users"), passwords(t)),
-		"flushDiskType=ASYNC_FLUSH", "diskReserve=1MB", "sysInterval=" + statusInterval.String(), "delayedPublish=true",
-	}})
-	testutil.Must(t, err)
-	ctx, stop := context.WithCancel(context.Background())
-	ready, done := make(chan struct{}), make(chan error, 1)
-	go func() {
-		done <- node.Run(ctx, cfg, slog.New(slog.DiscardHandler), node.Control{
-			Ready: func(*node.Node) { close(ready) }, WatchdogInterval: statusInterval, Watchdog: f.onUpdate,
-		})
-	}()
-	select {
-	case <-ready:
-	case err := <-done:
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stop(); testutil.Must(t, <-done) })
+	cfg := nodetest.Config(t, f.dataDir, "mqttPort="+port(f.mqtt), "consolePort="+port(f.console),
+		"exporterPort="+port(f.exporter), "aclFile="+f.acl, "passwordFile="+writeFile(t, filepath.Join(dir, "users"), passwords(t)),
+		"flushDiskType=ASYNC_FLUSH", "diskReserve=1MB", "sysInterval="+statusInterval.String(), "delayedPublish=true",
+	)
+	nodetest.Start(t, cfg, nodetest.Options{Control: node.Control{WatchdogInterval: statusInterval, Watchdog: f.onUpdate}})
 	f.began = time.Now()
 	f.afterUpdate <- func() {}
 	f.firstUpdate = time.Now()

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -19,11 +18,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/certtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/nodetest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
@@ -40,15 +39,9 @@ type monitored struct {
 
 func (m *monitored) start(t *testing.T) {
 	port := porttest.Port(t)
-	cfg, _, err := node.LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{
-		"bindAddress=127.0.0.1", "mqttPort=0", "mqttWsPort=off", "consolePort=off", "exporterPort=" + port,
-	}, m.set...)})
-	testutil.Must(t, err)
-	ready, exited := make(chan *node.Node, 1), make(chan error, 1)
-	control := node.Control{Host: node.Host{Disk: m.disk}, Ready: func(n *node.Node) { ready <- n }}
-	go func() { exited <- node.Run(t.Context(), cfg, slog.New(slog.DiscardHandler), control) }()
-	t.Cleanup(func() { testutil.Must(t, <-exited) })
-	m.mqtt, m.exporter = testutil.Receive(t, ready).Addr().String(), "127.0.0.1:"+port
+	cfg := nodetest.Config(t, "", append([]string{"exporterPort=" + port}, m.set...)...)
+	n := nodetest.Start(t, cfg, nodetest.Options{Control: node.Control{Host: node.Host{Disk: m.disk}}})
+	m.mqtt, m.exporter = n.Node().Addr().String(), "127.0.0.1:"+port
 }
 
 // startPrometheus scrapes each node as a job, with our rules and the default intervals of a minute.

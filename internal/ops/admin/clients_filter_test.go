@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -45,75 +46,77 @@ func listClients(t *testing.T, a *admin.Admin, q admin.ClientQuery) string {
 
 // Filters and orders combine, give the same list for any page size, and come with its total.
 func TestClientQueries(t *testing.T) {
-	n := admintest.Start(t, admintest.Options{})
-	asleep := n.Connect("b-asleep", asUser("ann"))
-	asleep.TrySubscribe(1, "fleet/+/set")
-	asleep.MustSend(&mqtt.Disconnect{})
-	n.AwaitEnd("b-asleep")
-	n.Connect("aa-gone", asUser("bob")).MustSend(&mqtt.Disconnect{})
-	n.AwaitEnd("aa-gone")
-	n.Connect("z", asUser("ann"), noSession).TrySubscribe(1, "$share/g/jobs/#")
-	n.Connect("stuck", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }).TrySubscribe(1, "fleet/7/set")
-	talker := n.Connect("talker", asUser("bob"))
-	for range 4 {
-		talker.Publish("fleet/7/set", "x", 1)
-	}
-	testutil.Eventually(t, "the client lags", func() bool {
-		c, err := n.Admin.Client("stuck")
-		return err == nil && c.Connection.Lag > 0
-	})
-	type filter = admin.ClientFilter
-	for q, want := range map[admin.ClientQuery]string{
-		{}:                                       "aa-gone b-asleep stuck talker z",
-		{ClientFilter: filter{State: "offline"}}: "aa-gone b-asleep",
-		{ClientFilter: filter{State: "connected"}}:                       "stuck talker z",
-		{ClientFilter: filter{State: "persistent"}}:                      "aa-gone b-asleep stuck talker",
-		{ClientFilter: filter{Address: "127.0.0.0/8", Listener: "tcp"}}:  "stuck talker z",
-		{ClientFilter: filter{Address: "::ffff:127.0.0.1", User: "ann"}}: "z",
-		{ClientFilter: filter{State: "elsewhere"}}:                       "",
-		{ClientFilter: filter{User: "ann"}}:                              "b-asleep z",
-		{ClientFilter: filter{User: "bob", State: "away"}}:               "aa-gone",
-		{ClientFilter: filter{Node: "node-1"}}:                           "stuck talker z",
-		{ClientFilter: filter{Node: "other"}}:                            "",
-		{ClientFilter: filter{Listener: "tls"}}:                          "",
-		{ClientFilter: filter{Address: "192.0.2.0/24"}}:                  "",
-		{ClientFilter: filter{Subscription: "fleet/7/set"}}:              "b-asleep stuck",
-		{ClientFilter: filter{Subscription: "fleet/+/set"}}:              "b-asleep",
-		{ClientFilter: filter{Subscription: "jobs/1"}}:                   "z",
-		{ClientFilter: filter{Subscription: "$share/g/jobs/#"}}:          "z",
-		{ClientFilter: filter{Search: "*l*"}, Sort: "received"}:          "talker b-asleep",
-		{Sort: "lag"}:     "stuck talker z aa-gone b-asleep",
-		{Sort: "traffic"}: "talker stuck z aa-gone b-asleep",
-		{ClientFilter: filter{State: "online"}, Sort: "sent"}:    "stuck talker z",
-		{ClientFilter: filter{State: "offline"}, Sort: "newest"}: "aa-gone b-asleep",
-	} {
-		for _, q.Limit = range []int{1, 2, 3, 50} {
-			if got := listClients(t, n.Admin, q); got != want {
-				t.Errorf("%+v: got %q, want %q", q, got, want)
+	synctest.Test(t, func(t *testing.T) {
+		n := admintest.Start(t, admintest.Options{})
+		asleep := n.Connect("b-asleep", asUser("ann"))
+		asleep.TrySubscribe(1, "fleet/+/set")
+		asleep.MustSend(&mqtt.Disconnect{})
+		n.AwaitEnd("b-asleep")
+		n.Connect("aa-gone", asUser("bob")).MustSend(&mqtt.Disconnect{})
+		n.AwaitEnd("aa-gone")
+		n.Connect("z", asUser("ann"), noSession).TrySubscribe(1, "$share/g/jobs/#")
+		n.Connect("stuck", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }).TrySubscribe(1, "fleet/7/set")
+		talker := n.Connect("talker", asUser("bob"))
+		for range 4 {
+			talker.Publish("fleet/7/set", "x", 1)
+		}
+		testutil.Eventually(t, "the client lags", func() bool {
+			c, err := n.Admin().Client("stuck")
+			return err == nil && c.Connection.Lag > 0
+		})
+		type filter = admin.ClientFilter
+		for q, want := range map[admin.ClientQuery]string{
+			{}:                                       "aa-gone b-asleep stuck talker z",
+			{ClientFilter: filter{State: "offline"}}: "aa-gone b-asleep",
+			{ClientFilter: filter{State: "connected"}}:                       "stuck talker z",
+			{ClientFilter: filter{State: "persistent"}}:                      "aa-gone b-asleep stuck talker",
+			{ClientFilter: filter{Address: "127.0.0.0/8", Listener: "tcp"}}:  "stuck talker z",
+			{ClientFilter: filter{Address: "::ffff:127.0.0.1", User: "ann"}}: "z",
+			{ClientFilter: filter{State: "elsewhere"}}:                       "",
+			{ClientFilter: filter{User: "ann"}}:                              "b-asleep z",
+			{ClientFilter: filter{User: "bob", State: "away"}}:               "aa-gone",
+			{ClientFilter: filter{Node: "node-1"}}:                           "stuck talker z",
+			{ClientFilter: filter{Node: "other"}}:                            "",
+			{ClientFilter: filter{Listener: "tls"}}:                          "",
+			{ClientFilter: filter{Address: "192.0.2.0/24"}}:                  "",
+			{ClientFilter: filter{Subscription: "fleet/7/set"}}:              "b-asleep stuck",
+			{ClientFilter: filter{Subscription: "fleet/+/set"}}:              "b-asleep",
+			{ClientFilter: filter{Subscription: "jobs/1"}}:                   "z",
+			{ClientFilter: filter{Subscription: "$share/g/jobs/#"}}:          "z",
+			{ClientFilter: filter{Search: "*l*"}, Sort: "received"}:          "talker b-asleep",
+			{Sort: "lag"}:     "stuck talker z aa-gone b-asleep",
+			{Sort: "traffic"}: "talker stuck z aa-gone b-asleep",
+			{ClientFilter: filter{State: "online"}, Sort: "sent"}:    "stuck talker z",
+			{ClientFilter: filter{State: "offline"}, Sort: "newest"}: "aa-gone b-asleep",
+		} {
+			for _, q.Limit = range []int{1, 2, 3, 50} {
+				if got := listClients(t, n.Admin(), q); got != want {
+					t.Errorf("%+v: got %q, want %q", q, got, want)
+				}
 			}
 		}
-	}
-	for order, sign := range map[string]int{"oldest": 1, "newest": -1} {
-		p, err := n.Admin.Clients(&admin.ClientQuery{Sort: order, Limit: 3})
-		testutil.Must(t, err)
-		if !slices.IsSortedFunc(p.Clients, func(a, b admin.ClientEntry) int {
-			return sign * a.Connection.Since.Compare(b.Connection.Since)
-		}) {
-			t.Errorf("%s: %+v", order, p.Clients)
+		for order, sign := range map[string]int{"oldest": 1, "newest": -1} {
+			p, err := n.Admin().Clients(&admin.ClientQuery{Sort: order, Limit: 3})
+			testutil.Must(t, err)
+			if !slices.IsSortedFunc(p.Clients, func(a, b admin.ClientEntry) int {
+				return sign * a.Connection.Since.Compare(b.Connection.Since)
+			}) {
+				t.Errorf("%s: %+v", order, p.Clients)
+			}
 		}
-	}
-	for _, q := range []admin.ClientQuery{
-		{Sort: "size"},
-		{Sort: "lag", After: "talker"},
-		{ClientFilter: filter{State: "asleep"}},
-		{ClientFilter: filter{Address: "10.0.0"}},
-		{ClientFilter: filter{Subscription: "a/#/b"}},
-	} {
-		var fault *admin.Error
-		if _, err := n.Admin.Clients(&q); !errors.As(err, &fault) || fault.Kind != admin.Invalid || fault.Hint == "" {
-			t.Errorf("%+v: %v", q, err)
+		for _, q := range []admin.ClientQuery{
+			{Sort: "size"},
+			{Sort: "lag", After: "talker"},
+			{ClientFilter: filter{State: "asleep"}},
+			{ClientFilter: filter{Address: "10.0.0"}},
+			{ClientFilter: filter{Subscription: "a/#/b"}},
+		} {
+			var fault *admin.Error
+			if _, err := n.Admin().Clients(&q); !errors.As(err, &fault) || fault.Kind != admin.Invalid || fault.Hint == "" {
+				t.Errorf("%+v: %v", q, err)
+			}
 		}
-	}
+	})
 }
 
 // written is a store.Completion that waits for many changes.
@@ -140,7 +143,7 @@ func storeSessions(t testing.TB, n *admintest.Node, count int) {
 			{Kind: store.Detach, Client: id, Expiry: 0xFFFFFFFF},
 		} {
 			w.Add(1)
-			n.Store.Change(&c, w, 0)
+			n.Store().Change(&c, w, 0)
 		}
 	}
 	w.Wait()
@@ -148,22 +151,24 @@ func storeSessions(t testing.TB, n *admintest.Node, count int) {
 
 // A large total is counted once, and marked as an estimate while it is reused.
 func TestLargeTotalIsMarked(t *testing.T) {
-	const sessions = 5100
-	n := admintest.Start(t, admintest.Options{})
-	storeSessions(t, n, sessions)
-	first, err := n.Admin.Clients(&admin.ClientQuery{Limit: 2})
-	testutil.Must(t, err)
-	n.Connect("new")
-	second, err := n.Admin.Clients(&admin.ClientQuery{Limit: 2, After: first.Next})
-	testutil.Must(t, err)
-	// On a slow machine, the count may run out of time or be too old to reuse.
-	for want, p := range map[int]*admin.ClientPage{sessions: first, sessions + 1: second} {
-		if !map[admin.Accuracy]bool{
-			admin.Exact: p.Total == want, admin.Estimate: p.Total == sessions, admin.Minimum: p.Total <= want,
-		}[p.TotalIs] {
-			t.Errorf("the total is %d (%s), want %d", p.Total, p.TotalIs, want)
+	synctest.Test(t, func(t *testing.T) {
+		const sessions = 5100
+		n := admintest.Start(t, admintest.Options{})
+		storeSessions(t, n, sessions)
+		first, err := n.Admin().Clients(&admin.ClientQuery{Limit: 2})
+		testutil.Must(t, err)
+		n.Connect("new")
+		second, err := n.Admin().Clients(&admin.ClientQuery{Limit: 2, After: first.Next})
+		testutil.Must(t, err)
+		// On a slow machine, the count may run out of time or be too old to reuse.
+		for want, p := range map[int]*admin.ClientPage{sessions: first, sessions + 1: second} {
+			if !map[admin.Accuracy]bool{
+				admin.Exact: p.Total == want, admin.Estimate: p.Total == sessions, admin.Minimum: p.Total <= want,
+			}[p.TotalIs] {
+				t.Errorf("the total is %d (%s), want %d", p.Total, p.TotalIs, want)
+			}
 		}
-	}
+	})
 }
 
 // BenchmarkClients lists 15,000 connected clients and 100,000 stored sessions. first-ms is the time
@@ -183,10 +188,10 @@ func BenchmarkClients(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			q.Limit = 50
 			start := time.Now()
-			p, err := n.Admin.Clients(&q)
+			p, err := n.Admin().Clients(&q)
 			first := time.Since(start)
 			for b.Loop() && err == nil {
-				_, err = n.Admin.Clients(&q)
+				_, err = n.Admin().Clients(&q)
 			}
 			testutil.Must(b, err)
 			b.ReportMetric(float64(first.Milliseconds()), "first-ms")

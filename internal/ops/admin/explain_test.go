@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
@@ -22,7 +23,7 @@ import (
 // explain calls Explain and returns the cause.
 func explain(t *testing.T, n *admintest.Node, topic, client string) (cause string) {
 	t.Helper()
-	e, err := n.Admin.Explain(topic, client)
+	e, err := n.Admin().Explain(topic, client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +147,7 @@ func TestExplain(t *testing.T) {
 		}, "the session was taken over 3 times within a minute"},
 		"client only": {"", "7", subscribed("a"), ""},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.Simulate(t, name, func(t *testing.T) {
 			n := admintest.Start(t, admintest.Options{Session: func(o *session.Options) {
 				o.Auth = refuseBob{}
 				rules, err := acl.Parse("acl.conf",
@@ -178,11 +179,13 @@ func publishQoS0(topic string) func(*admintest.Node) {
 
 // If the node would not have seen a QoS 0 message, it says so and names no cause.
 func TestExplainUnknown(t *testing.T) {
-	n := admintest.Start(t, admintest.Options{})
-	e, err := n.Admin.Explain(strings.Repeat("a", topictree.MaxName+1), "")
-	if err != nil || e.Cause != "" || !strings.Contains(e.Unknown, "QoS 0 messages are not stored") {
-		t.Errorf("%+v, %v", e, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := admintest.Start(t, admintest.Options{})
+		e, err := n.Admin().Explain(strings.Repeat("a", topictree.MaxName+1), "")
+		if err != nil || e.Cause != "" || !strings.Contains(e.Unknown, "QoS 0 messages are not stored") {
+			t.Errorf("%+v, %v", e, err)
+		}
+	})
 }
 
 func receiveMaximumOne(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
@@ -213,37 +216,43 @@ func tryPublish(c *mqtttest.Client, topic string) {
 
 // A store that accepts no messages is reported as the cause, regardless of the topic.
 func TestExplainFullDisk(t *testing.T) {
-	n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
-		o.Accepting = func() error {
-			return &health.Error{Problem: health.Problem{Text: "the disk is full: 1 byte is free", Hint: "free space"}}
+	synctest.Test(t, func(t *testing.T) {
+		n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
+			o.Accepting = func() error {
+				return &health.Error{Problem: health.Problem{Text: "the disk is full: 1 byte is free", Hint: "free space"}}
+			}
+		}})
+		n.Connect("back end").Publish("fleet/7/set", "on", 1)
+		e, err := n.Admin().Explain("fleet/7/set", "")
+		if err != nil || e.Cause != "this node is not accepting messages: the disk is full: 1 byte is free" || e.Remedy != "free space" {
+			t.Errorf("%+v, %v", e, err)
 		}
-	}})
-	n.Connect("back end").Publish("fleet/7/set", "on", 1)
-	e, err := n.Admin.Explain("fleet/7/set", "")
-	if err != nil || e.Cause != "this node is not accepting messages: the disk is full: 1 byte is free" || e.Remedy != "free space" {
-		t.Errorf("%+v, %v", e, err)
-	}
+	})
 }
 
 // Explain fails if neither a topic nor a client is given.
 func TestExplainNothing(t *testing.T) {
-	_, err := admintest.Start(t, admintest.Options{}).Admin.Explain("", "")
-	mustFail(t, err, admin.Invalid)
+	synctest.Test(t, func(t *testing.T) {
+		_, err := admintest.Start(t, admintest.Options{}).Admin().Explain("", "")
+		mustFail(t, err, admin.Invalid)
+	})
 }
 
 func TestExplainNamesADrop(t *testing.T) {
-	var ahead atomic.Int64
-	n := admintest.Start(t, admintest.Options{Session: func(o *session.Options) {
-		o.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-	}})
-	subscribeAndDisconnect(n, "7")
-	pub := n.Connect("back end")
-	p := pub.Message("fleet/7/set", "on", 1)
-	p.HasMessageExpiry, p.MessageExpiry = true, 1
-	pub.PublishPacket(p)
-	ahead.Store(int64(2 * time.Second))
-	n.Connect("7")
-	testutil.Eventually(t, "the expiry is the cause", func() bool {
-		return strings.HasSuffix(explain(t, n, "fleet/7/set", "7"), "the message has expired")
+	synctest.Test(t, func(t *testing.T) {
+		var ahead atomic.Int64
+		n := admintest.Start(t, admintest.Options{Session: func(o *session.Options) {
+			o.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		}})
+		subscribeAndDisconnect(n, "7")
+		pub := n.Connect("back end")
+		p := pub.Message("fleet/7/set", "on", 1)
+		p.HasMessageExpiry, p.MessageExpiry = true, 1
+		pub.PublishPacket(p)
+		ahead.Store(int64(2 * time.Second))
+		n.Connect("7")
+		testutil.Eventually(t, "the expiry is the cause", func() bool {
+			return strings.HasSuffix(explain(t, n, "fleet/7/set", "7"), "the message has expired")
+		})
 	})
 }

@@ -45,24 +45,20 @@ func (n waitingNode) pass(samples int, each func()) {
 	for range samples {
 		time.Sleep(admin.RecordInterval)
 		each()
-		synctest.Wait()
-		n.History.RecordWaits(n.Sessions, time.Now())
+		n.History().RecordWaits(n.Sessions(), time.Now())
 	}
 }
 
-// publish returns once the messages have been routed, which may be after their PUBACK.
 func (n waitingNode) publish(topic string, count int) {
 	for range count {
 		n.back.Publish(topic, "x", 1)
 	}
-	synctest.Wait()
 }
 
 // want matches each problem's name, link and text against a regular expression.
 func (n waitingNode) want(patterns ...string) {
 	n.t.Helper()
-	synctest.Wait()
-	got := n.Admin.Overview().Problems
+	got := n.Admin().Overview().Problems
 	if !slices.EqualFunc(got, patterns, func(p admin.Problem, pattern string) bool {
 		return regexp.MustCompile(pattern).MatchString(p.Name + " " + p.Link + " " + p.Text)
 	}) {

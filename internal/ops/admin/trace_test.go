@@ -3,6 +3,7 @@ package admin_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
@@ -10,29 +11,31 @@ import (
 
 // Tracing a topic records the steps of each message until the trace is stopped.
 func TestTrace(t *testing.T) {
-	n := admintest.Start(t, admintest.Options{})
-	sub, pub := n.Connect("sub"), n.Connect("pub")
-	pub.Publish("a/b", "before the trace", 1)
-	sub.TrySubscribe(1, "a/#")
-	if _, err := n.Admin.StartTrace("", "a/#", 0); err != nil {
-		t.Fatal(err)
-	}
-	pub.Publish("a/b", "on", 1)
-	got := n.Admin.Traces(10)
-	if len(got.Rules) != 1 || got.Rules[0].Filter != "a/#" || len(got.Messages) != 1 {
-		t.Fatalf("%+v", got)
-	}
-	m := got.Messages[0]
-	if m.Topic != "a/b" || m.From != "pub" || m.Place == "" || m.Steps[0].Kind != "received" || m.Steps[0].Client != "pub" {
-		t.Errorf("%+v", m)
-	}
-	n.Admin.StopTrace("", "a/#")
-	pub.Publish("a/b", "after the trace", 1)
-	if got := n.Admin.Traces(10); len(got.Rules) != 0 || len(got.Messages) != 1 {
-		t.Errorf("%+v", got)
-	}
-	var e *admin.Error
-	if _, err := n.Admin.StartTrace("", "a/#/b", 0); !errors.As(err, &e) || e.Kind != admin.Invalid {
-		t.Errorf("invalid filter: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := admintest.Start(t, admintest.Options{})
+		sub, pub := n.Connect("sub"), n.Connect("pub")
+		pub.Publish("a/b", "before the trace", 1)
+		sub.TrySubscribe(1, "a/#")
+		if _, err := n.Admin().StartTrace("", "a/#", 0); err != nil {
+			t.Fatal(err)
+		}
+		pub.Publish("a/b", "on", 1)
+		got := n.Admin().Traces(10)
+		if len(got.Rules) != 1 || got.Rules[0].Filter != "a/#" || len(got.Messages) != 1 {
+			t.Fatalf("%+v", got)
+		}
+		m := got.Messages[0]
+		if m.Topic != "a/b" || m.From != "pub" || m.Place == "" || m.Steps[0].Kind != "received" || m.Steps[0].Client != "pub" {
+			t.Errorf("%+v", m)
+		}
+		n.Admin().StopTrace("", "a/#")
+		pub.Publish("a/b", "after the trace", 1)
+		if got := n.Admin().Traces(10); len(got.Rules) != 0 || len(got.Messages) != 1 {
+			t.Errorf("%+v", got)
+		}
+		var e *admin.Error
+		if _, err := n.Admin().StartTrace("", "a/#/b", 0); !errors.As(err, &e) || e.Kind != admin.Invalid {
+			t.Errorf("invalid filter: %v", err)
+		}
+	})
 }

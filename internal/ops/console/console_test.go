@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
@@ -24,7 +25,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/console"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -70,13 +73,13 @@ func openWith(t *testing.T, login bool, change func(*admin.Options)) *browser {
 	access := api.NewAccessControl(accounts)
 	server := api.NewServer(access, console.Waiting(func() error { return io.ErrNoProgress }), slog.DiscardHandler)
 	server.Use(console.New(console.Options{
-		Admin: b.node.Admin, History: b.node.History, Access: access, Node: "node-1", Dial: b.node.Pipe, Log: log,
+		Admin: b.node.Admin(), History: b.node.History(), Access: access, Node: "node-1", Dial: b.node.Pipe, Log: log,
 	}))
-	addr, err := server.Listen(t.Context(), "127.0.0.1:0")
+	addr, err := server.Listen(listen.WithOpener(t.Context(), memnet.Opener(t)), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	transport := &http.Transport{}
+	transport := &http.Transport{DialContext: memnet.Dialer(t)}
 	t.Cleanup(func() {
 		transport.CloseIdleConnections()
 		if err := server.Shutdown(context.Background()); err != nil {
@@ -102,6 +105,7 @@ func (b *browser) read(resp *http.Response, err error) (status int, at, page str
 	if err != nil {
 		b.t.Fatal(err)
 	}
+	testutil.Settle(b.t)
 	return resp.StatusCode, resp.Request.URL.RequestURI(), string(body)
 }
 
@@ -119,45 +123,47 @@ var values = regexp.MustCompile(`value="[^"]*"`)
 
 // Strings that clients control are escaped on every page.
 func TestNamesAreEscaped(t *testing.T) {
-	b := open(t, false)
-	const evil = `"><img src=x onerror=alert(1)>'&` + "\u202e"
-	if _, err := b.node.Admin.StartTrace("", "#", 0); err != nil {
-		t.Fatal(err)
-	}
-	c := b.node.Connect(evil, func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte(evil) })
-	c.TrySubscribe(1, evil+"/#", "$share/g/"+evil)
-	c.PublishRetained(evil, evil, 1)
-	for range 64 {
-		c.Publish(evil+"/loud", evil, 1)
-	}
-	b.node.Connect(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
-	b.node.AwaitEnd(evil + "2")
-	_, err := b.node.Admin.Ban(t.Context(), admin.NewBan{Kind: "client", Value: evil + "2", Reason: evil, By: evil, Purge: true})
-	testutil.Must(t, err)
-	q := url.QueryEscape(evil)
-	for path, shows := range map[string]bool{
-		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true,
-		"/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true, "/topics?search=" + q: true,
-		"/topics?branch=" + q + "/": true, "/topics?open=" + q + "/": true, "/retained/clear?filter=" + q: true,
-		"/activity": true, "/activity?client=" + q: true, "/groups": true, "/settings": false, "/why": false,
-		"/bans": true, "/bans/add?client=" + q: true, "/bans/lift?kind=user&value=" + q: true, "/delayed?client=" + q: true,
-		"/client/disconnect?id=" + q: true, "/client/delete?id=" + q: true, "/clients?address=" + q: true, "/bridges": false,
-
-		"/rewind?kind=session&name=" + q: true, "/storage": false, "/groups?name=" + q: true,
-
-		"/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true,
-		"/no" + url.PathEscape(evil): true, "/login?to=" + q: false, "/try": false,
-	} {
-		_, _, page := b.get(path)
-		shown := values.ReplaceAllString(page, "") // form values must carry the exact name
-		if strings.Contains(page, "<img src=x") || strings.Contains(shown, "\u202e") {
-			t.Errorf("%s contains the name unescaped", path)
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, false)
+		const evil = `"><img src=x onerror=alert(1)>'&` + "\u202e"
+		if _, err := b.node.Admin().StartTrace("", "#", 0); err != nil {
+			t.Fatal(err)
 		}
-		checkPolicy(t, path, page)
-		if shows && !strings.Contains(page, "&lt;img src=x onerror=alert(1)&gt;&#39;&amp;") {
-			t.Errorf("%s does not show the escaped name:\n%s", path, page)
+		c := b.node.Connect(evil, func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte(evil) })
+		c.TrySubscribe(1, evil+"/#", "$share/g/"+evil)
+		c.PublishRetained(evil, evil, 1)
+		for range 64 {
+			c.Publish(evil+"/loud", evil, 1)
 		}
-	}
+		b.node.Connect(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
+		b.node.AwaitEnd(evil + "2")
+		_, err := b.node.Admin().Ban(t.Context(), admin.NewBan{Kind: "client", Value: evil + "2", Reason: evil, By: evil, Purge: true})
+		testutil.Must(t, err)
+		q := url.QueryEscape(evil)
+		for path, shows := range map[string]bool{
+			"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true,
+			"/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true, "/topics?search=" + q: true,
+			"/topics?branch=" + q + "/": true, "/topics?open=" + q + "/": true, "/retained/clear?filter=" + q: true,
+			"/activity": true, "/activity?client=" + q: true, "/groups": true, "/settings": false, "/why": false,
+			"/bans": true, "/bans/add?client=" + q: true, "/bans/lift?kind=user&value=" + q: true, "/delayed?client=" + q: true,
+			"/client/disconnect?id=" + q: true, "/client/delete?id=" + q: true, "/clients?address=" + q: true, "/bridges": false,
+
+			"/rewind?kind=session&name=" + q: true, "/storage": false, "/groups?name=" + q: true,
+
+			"/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true,
+			"/no" + url.PathEscape(evil): true, "/login?to=" + q: false, "/try": false,
+		} {
+			_, _, page := b.get(path)
+			shown := values.ReplaceAllString(page, "") // form values must carry the exact name
+			if strings.Contains(page, "<img src=x") || strings.Contains(shown, "\u202e") {
+				t.Errorf("%s contains the name unescaped", path)
+			}
+			checkPolicy(t, path, page)
+			if shows && !strings.Contains(page, "&lt;img src=x onerror=alert(1)&gt;&#39;&amp;") {
+				t.Errorf("%s does not show the escaped name:\n%s", path, page)
+			}
+		}
+	})
 }
 
 // checkPolicy fails if a page has inline styles or scripts, which the content security policy would
@@ -184,89 +190,93 @@ var localLink = regexp.MustCompile(`^(#|/$|/[^/\\])`)
 // The console's main actions work: search, publish, clear retained messages, trace, disconnect and
 // delete.
 func TestActions(t *testing.T) {
-	b := open(t, false)
-	c := b.node.Connect("pump-7")
-	c.TrySubscribe(1, "fleet/7/#")
-	if _, at, page := b.get("/search?search=pump-7"); at != "/client?id=pump-7" || !strings.Contains(page, "fleet/7/#") {
-		t.Errorf("the search for a client leads to %s", at)
-	}
-	if _, at, _ := b.get("/search?search=fleet/7/set"); at != "/topics?search=fleet%2F7%2Fset" {
-		t.Errorf("the search for a topic leads to %s", at)
-	}
-	_, _, page := b.post("/publish", url.Values{"topic": {"fleet/7/set"}, "payload": {"on"}, "qos": {"1"}, "retain": {"1"}})
-	if !strings.Contains(page, "The message was published.") || !strings.Contains(page, "pump-7") {
-		t.Errorf("after publishing:\n%s", page)
-	}
-	if p := mqtttest.Await[mqtt.Publish](c); string(p.Payload) != "on" {
-		t.Errorf("the subscriber received %+v", p)
-	}
-	if status, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"2"}}); status != http.StatusConflict ||
-		!strings.Contains(page, "Found 1, expected 2") {
-		t.Errorf("wrong count: %d\n%s", status, page)
-	}
-	if _, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"1"}}); !strings.Contains(page,
-		"No retained messages") {
-		t.Errorf("after clearing:\n%s", page)
-	}
-	// a new topic, because the earlier messages may still be in flight
-	follow := url.Values{"filter": {"fleet/7/light"}, "client": {"pump-7"}}
-	if _, at, page := b.post("/follow", follow); at != "/follow" || !strings.Contains(page, "No matching message has arrived yet.") {
-		t.Errorf("after starting the trace, at %s:\n%s", at, page)
-	}
-	b.post("/publish", url.Values{"topic": {"fleet/7/light"}, "payload": {"off"}, "qos": {"1"}})
-	testutil.Eventually(t, "the page shows that the message was sent", func() bool {
-		_, _, page := b.get("/follow")
-		return strings.Contains(page, ">fleet/7/light</a>") && strings.Contains(page, ">sent</td>")
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, false)
+		c := b.node.Connect("pump-7")
+		c.TrySubscribe(1, "fleet/7/#")
+		if _, at, page := b.get("/search?search=pump-7"); at != "/client?id=pump-7" || !strings.Contains(page, "fleet/7/#") {
+			t.Errorf("the search for a client leads to %s", at)
+		}
+		if _, at, _ := b.get("/search?search=fleet/7/set"); at != "/topics?search=fleet%2F7%2Fset" {
+			t.Errorf("the search for a topic leads to %s", at)
+		}
+		_, _, page := b.post("/publish", url.Values{"topic": {"fleet/7/set"}, "payload": {"on"}, "qos": {"1"}, "retain": {"1"}})
+		if !strings.Contains(page, "The message was published.") || !strings.Contains(page, "pump-7") {
+			t.Errorf("after publishing:\n%s", page)
+		}
+		if p := mqtttest.Await[mqtt.Publish](c); string(p.Payload) != "on" {
+			t.Errorf("the subscriber received %+v", p)
+		}
+		if status, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"2"}}); status != http.StatusConflict ||
+			!strings.Contains(page, "Found 1, expected 2") {
+			t.Errorf("wrong count: %d\n%s", status, page)
+		}
+		if _, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"1"}}); !strings.Contains(page,
+			"No retained messages") {
+			t.Errorf("after clearing:\n%s", page)
+		}
+		// a new topic, because the earlier messages may still be in flight
+		follow := url.Values{"filter": {"fleet/7/light"}, "client": {"pump-7"}}
+		if _, at, page := b.post("/follow", follow); at != "/follow" || !strings.Contains(page, "No matching message has arrived yet.") {
+			t.Errorf("after starting the trace, at %s:\n%s", at, page)
+		}
+		b.post("/publish", url.Values{"topic": {"fleet/7/light"}, "payload": {"off"}, "qos": {"1"}})
+		testutil.Eventually(t, "the page shows that the message was sent", func() bool {
+			_, _, page := b.get("/follow")
+			return strings.Contains(page, ">fleet/7/light</a>") && strings.Contains(page, ">sent</td>")
+		})
+		if _, _, page := b.post("/follow/end", follow); strings.Contains(page, "Until") {
+			t.Errorf("the trace is still active:\n%s", page)
+		}
+		if _, _, page := b.post("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page, "The client was disconnected.") {
+			t.Errorf("after disconnecting:\n%s", page)
+		}
+		testutil.Must(t, c.Close()) // otherwise the node waits for the client to read the DISCONNECT
+		b.node.AwaitEnd("pump-7")
+		if _, at, _ := b.post("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
+			t.Errorf("after deleting: %s", at)
+		}
+		if _, _, page := b.get("/client?id=pump-7"); !strings.Contains(page, "is not connected and has no session") ||
+			!strings.Contains(page, "disconnected by an operator") {
+			t.Errorf("the page does not explain why the client is gone:\n%s", page)
+		}
 	})
-	if _, _, page := b.post("/follow/end", follow); strings.Contains(page, "Until") {
-		t.Errorf("the trace is still active:\n%s", page)
-	}
-	if _, _, page := b.post("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page, "The client was disconnected.") {
-		t.Errorf("after disconnecting:\n%s", page)
-	}
-	testutil.Must(t, c.Close()) // otherwise the node waits for the client to read the DISCONNECT
-	b.node.AwaitEnd("pump-7")
-	if _, at, _ := b.post("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
-		t.Errorf("after deleting: %s", at)
-	}
-	if _, _, page := b.get("/client?id=pump-7"); !strings.Contains(page, "is not connected and has no session") ||
-		!strings.Contains(page, "disconnected by an operator") {
-		t.Errorf("the page does not explain why the client is gone:\n%s", page)
-	}
 }
 
 // After logging in, users reach the page that they asked for. A viewer cannot see payloads or
 // perform actions.
 func TestLogin(t *testing.T) {
-	b := open(t, true)
-	b.node.Connect("pump-7").PublishRetained("a", "secret payload", 1)
-	if _, at, page := b.get("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || (strings.Contains(page,
-		"node-1 ·") && strings.Contains(page, "secret")) {
-		t.Fatalf("without a login: %s", at)
-	}
-	if status, _, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"x"}}); status != http.StatusUnauthorized ||
-		!strings.Contains(page, "Wrong user name or password") {
-		t.Errorf("a wrong password: %d\n%s", status, page)
-	}
-	_, at, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}, "to": {"/topics?filter=a"}})
-	if at != "/topics?filter=a" || strings.Contains(page, "secret payload") || strings.Contains(page, `action="/publish"`) {
-		t.Errorf("the viewer's page at %s:\n%s", at, page)
-	}
-	if status, _, _ := b.post("/publish", url.Values{"topic": {"a"}}); status != http.StatusForbidden {
-		t.Errorf("publish by a viewer: %d", status)
-	}
-	if _, at, _ := b.post("/logout", nil); at != "/login" {
-		t.Errorf("after logging out: %s", at)
-	}
-	if _, at, _ := b.get("/"); !strings.HasPrefix(at, "/login") {
-		t.Errorf("the overview after logging out: %s", at)
-	}
-	for _, to := range []string{"https://example.com/", "//example.com", `/\example.com`, "javascript:alert(1)"} {
-		if _, at, _ := b.post("/login", url.Values{"name": {"alice"}, "password": {"alice"}, "to": {to}}); at != "/" {
-			t.Errorf("to=%s redirects to %s", to, at)
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, true)
+		b.node.Connect("pump-7").PublishRetained("a", "secret payload", 1)
+		if _, at, page := b.get("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || (strings.Contains(page,
+			"node-1 ·") && strings.Contains(page, "secret")) {
+			t.Fatalf("without a login: %s", at)
 		}
-		b.post("/logout", nil)
-	}
+		if status, _, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"x"}}); status != http.StatusUnauthorized ||
+			!strings.Contains(page, "Wrong user name or password") {
+			t.Errorf("a wrong password: %d\n%s", status, page)
+		}
+		_, at, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}, "to": {"/topics?filter=a"}})
+		if at != "/topics?filter=a" || strings.Contains(page, "secret payload") || strings.Contains(page, `action="/publish"`) {
+			t.Errorf("the viewer's page at %s:\n%s", at, page)
+		}
+		if status, _, _ := b.post("/publish", url.Values{"topic": {"a"}}); status != http.StatusForbidden {
+			t.Errorf("publish by a viewer: %d", status)
+		}
+		if _, at, _ := b.post("/logout", nil); at != "/login" {
+			t.Errorf("after logging out: %s", at)
+		}
+		if _, at, _ := b.get("/"); !strings.HasPrefix(at, "/login") {
+			t.Errorf("the overview after logging out: %s", at)
+		}
+		for _, to := range []string{"https://example.com/", "//example.com", `/\example.com`, "javascript:alert(1)"} {
+			if _, at, _ := b.post("/login", url.Values{"name": {"alice"}, "password": {"alice"}, "to": {to}}); at != "/" {
+				t.Errorf("to=%s redirects to %s", to, at)
+			}
+			b.post("/logout", nil)
+		}
+	})
 }
 
 // The static files create no inline styles or scripts, and do not refer to other origins.
@@ -308,42 +318,44 @@ func TestPageSources(t *testing.T) {
 // The test client is an ordinary MQTT client. Only operators can use it, and only from the
 // console's own origin.
 func TestTestClient(t *testing.T) {
-	b := open(t, true)
-	socket := func(origin string) (*websocket.Conn, error) {
-		ws, resp, err := websocket.Dial(t.Context(), b.url+"/mqtt",
-			&websocket.DialOptions{HTTPClient: &b.Client, Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"Origin": {origin}}})
-		if resp != nil && resp.Body != nil {
-			_ = resp.Body.Close()
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, true)
+		socket := func(origin string) (*websocket.Conn, error) {
+			ws, resp, err := websocket.Dial(t.Context(), b.url+"/mqtt",
+				&websocket.DialOptions{HTTPClient: &b.Client, Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"Origin": {origin}}})
+			if resp != nil && resp.Body != nil {
+				_ = resp.Body.Close()
+			}
+			return ws, err
 		}
-		return ws, err
-	}
-	b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}})
-	if _, err := socket(b.url); err == nil {
-		t.Error("a viewer can open the WebSocket")
-	}
-	b.post("/logout", nil)
-	b.post("/login", url.Values{"name": {"alice"}, "password": {"alice"}})
-	if _, err := socket("https://example.com"); err == nil {
-		t.Error("another origin can open the WebSocket")
-	}
-	ws, err := socket(b.url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
-	c.Handshake(mqtttest.Hello("page"))
-	if b.node.Sessions.Client("page") == nil {
-		t.Error("the test client is not connected to the node")
-	}
-	if err := c.Close(); err != nil {
-		t.Error(err)
-	}
-	testutil.Eventually(t, "the client has disconnected", func() bool { return b.node.Sessions.Client("page") == nil })
+		b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}})
+		if _, err := socket(b.url); err == nil {
+			t.Error("a viewer can open the WebSocket")
+		}
+		b.post("/logout", nil)
+		b.post("/login", url.Values{"name": {"alice"}, "password": {"alice"}})
+		if _, err := socket("https://example.com"); err == nil {
+			t.Error("another origin can open the WebSocket")
+		}
+		ws, err := socket(b.url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
+		c.Handshake(mqtttest.Hello("page"))
+		if b.node.Sessions().Client("page") == nil {
+			t.Error("the test client is not connected to the node")
+		}
+		if err := c.Close(); err != nil {
+			t.Error(err)
+		}
+		testutil.Eventually(t, "the client has disconnected", func() bool { return b.node.Sessions().Client("page") == nil })
 
-	ws, err = socket(b.url)
-	testutil.Must(t, err)
-	c = mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
-	c.Handshake(mqtttest.Hello("page"))
-	b.post("/logout", nil)
-	testutil.Eventually(t, "logging out has disconnected the client", func() bool { return b.node.Sessions.Client("page") == nil })
+		ws, err = socket(b.url)
+		testutil.Must(t, err)
+		c = mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
+		c.Handshake(mqtttest.Hello("page"))
+		b.post("/logout", nil)
+		testutil.Eventually(t, "logging out has disconnected the client", func() bool { return b.node.Sessions().Client("page") == nil })
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -18,75 +19,79 @@ const missingPage = "docs/" + "none.md"
 
 // Every page and anchor that the code cites can be opened, and so can all that those link to.
 func TestCitedPagesResolve(t *testing.T) {
-	b, sources := open(t, false), os.DirFS("../..")
-	cited, linked := regexp.MustCompile(`docs/[\w/-]+\.md(#[\w-]+)?`), regexp.MustCompile(`<a href="([^":]*)"`)
-	pages := map[string]string{}
-	var check func(from, link string)
-	check = func(from, link string) {
-		path, anchor, _ := strings.Cut(link, "#")
-		if pages[path] == "" {
-			status, _, page := b.get(path)
-			pages[path] = page
-			if status != http.StatusOK {
-				t.Errorf("%s cites %s: status %d", from, link, status)
+	synctest.Test(t, func(t *testing.T) {
+		b, sources := open(t, false), os.DirFS("../..")
+		cited, linked := regexp.MustCompile(`docs/[\w/-]+\.md(#[\w-]+)?`), regexp.MustCompile(`<a href="([^":]*)"`)
+		pages := map[string]string{}
+		var check func(from, link string)
+		check = func(from, link string) {
+			path, anchor, _ := strings.Cut(link, "#")
+			if pages[path] == "" {
+				status, _, page := b.get(path)
+				pages[path] = page
+				if status != http.StatusOK {
+					t.Errorf("%s cites %s: status %d", from, link, status)
+				}
+				_, article, _ := strings.Cut(page, "<article")
+				if strings.Contains(article, ` style="`) || strings.Contains(article, "<img") {
+					t.Errorf("%s has a style or an image that the console cannot show", path)
+				}
+				for _, m := range linked.FindAllStringSubmatch(article, -1) {
+					check(path, m[1])
+				}
 			}
-			_, article, _ := strings.Cut(page, "<article")
-			if strings.Contains(article, ` style="`) || strings.Contains(article, "<img") {
-				t.Errorf("%s has a style or an image that the console cannot show", path)
-			}
-			for _, m := range linked.FindAllStringSubmatch(article, -1) {
-				check(path, m[1])
+			if anchor != "" && !strings.Contains(pages[path], ` id="`+anchor+`"`) {
+				t.Errorf("%s cites %s: no such anchor", from, link)
 			}
 		}
-		if anchor != "" && !strings.Contains(pages[path], ` id="`+anchor+`"`) {
-			t.Errorf("%s cites %s: no such anchor", from, link)
-		}
-	}
-	testutil.Must(t, fs.WalkDir(sources, ".", func(name string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+		testutil.Must(t, fs.WalkDir(sources, ".", func(name string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+				return err
+			}
+			text, err := fs.ReadFile(sources, name)
+			for _, link := range cited.FindAllString(string(text), -1) {
+				check(name, "/"+link)
+			}
 			return err
+		}))
+		if len(pages) < 50 {
+			t.Errorf("only %d pages were reached", len(pages))
 		}
-		text, err := fs.ReadFile(sources, name)
-		for _, link := range cited.FindAllString(string(text), -1) {
-			check(name, "/"+link)
+		for _, path := range []string{"/" + missingPage, "/docs/guides", "/docs/embed.go"} {
+			if status, _, _ := b.get(path); status != http.StatusNotFound {
+				t.Errorf("%s: status %d", path, status)
+			}
 		}
-		return err
-	}))
-	if len(pages) < 50 {
-		t.Errorf("only %d pages were reached", len(pages))
-	}
-	for _, path := range []string{"/" + missingPage, "/docs/guides", "/docs/embed.go"} {
-		if status, _, _ := b.get(path); status != http.StatusNotFound {
-			t.Errorf("%s: status %d", path, status)
-		}
-	}
+	})
 }
 
 func TestOnlyRemediesLinkToTheManual(t *testing.T) {
-	const name = "docs/guides/quic.md" // as a client may call itself
-	b := openWith(t, false, func(o *admin.Options) {
-		o.Problems = func() []admin.Problem {
-			return []admin.Problem{{
-				Name: "Example", Text: "the client " + name + " is stuck",
-				Hint: `docs/guides/go.md explains <b>; allow "a\" ` + name + `" (docs/guides/security.md#bans), not ` + missingPage,
-			}}
-		}
-	})
-	b.node.Connect(name)
-	for path, wants := range map[string][]string{
-		"/": {`<a href="/docs/guides/go.md">docs/guides/go.md</a> explains &lt;b&gt;`, `#bans</a>), not ` + missingPage},
+	synctest.Test(t, func(t *testing.T) {
+		const name = "docs/guides/quic.md" // as a client may call itself
+		b := openWith(t, false, func(o *admin.Options) {
+			o.Problems = func() []admin.Problem {
+				return []admin.Problem{{
+					Name: "Example", Text: "the client " + name + " is stuck",
+					Hint: `docs/guides/go.md explains <b>; allow "a\" ` + name + `" (docs/guides/security.md#bans), not ` + missingPage,
+				}}
+			}
+		})
+		b.node.Connect(name)
+		for path, wants := range map[string][]string{
+			"/": {`<a href="/docs/guides/go.md">docs/guides/go.md</a> explains &lt;b&gt;`, `#bans</a>), not ` + missingPage},
 
-		"/settings": {`href="/docs/reference/configuration.md"`}, "/bridges": {`href="/docs/guides/bridges.md"`},
-		"/clients": nil, "/why?client=" + url.QueryEscape(name): nil,
-	} {
-		_, _, page := b.get(path)
-		if strings.Contains(page, `href="/`+name) {
-			t.Errorf("%s links a client's name to the manual", path)
-		}
-		for _, want := range wants {
-			if !strings.Contains(page, want) {
-				t.Errorf("%s lacks %s:\n%s", path, want, page)
+			"/settings": {`href="/docs/reference/configuration.md"`}, "/bridges": {`href="/docs/guides/bridges.md"`},
+			"/clients": nil, "/why?client=" + url.QueryEscape(name): nil,
+		} {
+			_, _, page := b.get(path)
+			if strings.Contains(page, `href="/`+name) {
+				t.Errorf("%s links a client's name to the manual", path)
+			}
+			for _, want := range wants {
+				if !strings.Contains(page, want) {
+					t.Errorf("%s lacks %s:\n%s", path, want, page)
+				}
 			}
 		}
-	}
+	})
 }

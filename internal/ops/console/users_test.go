@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -27,67 +28,73 @@ func (b *browser) formOn(path string) string {
 }
 
 func TestUserFormsWorkOnce(t *testing.T) {
-	const name = `00:1a/b,c+d "><img src=x onerror=alert(1)>`
-	b, query := open(t, true), "?username="+url.QueryEscape(name)
-	b.post("/login", url.Values{"name": {"factory"}, "password": {"factory"}})
-	var used []string
-	for _, c := range [][3]string{
-		{"/users/set", "", "The user was added"},
-		{"/users/set", "", "Copy the password now"},
-		{"/users/set", "s3cret", "The password was replaced"},
-		{"/users/delete", "", "The user was deleted"},
-	} {
-		action := b.formOn(c[0] + query)
-		_, at, page := b.post(action, url.Values{"password": {c[1]}, "keep": {"3600"}})
-		checkPolicy(t, at, page)
-		if !strings.Contains(page, c[2]) || strings.Contains(at+page, "s3cret") {
-			t.Errorf("%q: %s", c, page)
-		}
-		revision := b.node.Admin.UserRevision(name)
-		used = append(used, action)
-		for _, action := range used {
-			if status, _, _ := b.post(action, nil); status/100 != 4 || b.node.Admin.UserRevision(name) != revision {
-				t.Errorf("repeating %s: status %d", action, status)
+	synctest.Test(t, func(t *testing.T) {
+		const name = `00:1a/b,c+d "><img src=x onerror=alert(1)>`
+		b, query := open(t, true), "?username="+url.QueryEscape(name)
+		b.post("/login", url.Values{"name": {"factory"}, "password": {"factory"}})
+		var used []string
+		for _, c := range [][3]string{
+			{"/users/set", "", "The user was added"},
+			{"/users/set", "", "Copy the password now"},
+			{"/users/set", "s3cret", "The password was replaced"},
+			{"/users/delete", "", "The user was deleted"},
+		} {
+			action := b.formOn(c[0] + query)
+			_, at, page := b.post(action, url.Values{"password": {c[1]}, "keep": {"3600"}})
+			checkPolicy(t, at, page)
+			if !strings.Contains(page, c[2]) || strings.Contains(at+page, "s3cret") {
+				t.Errorf("%q: %s", c, page)
+			}
+			revision := b.node.Admin().UserRevision(name)
+			used = append(used, action)
+			for _, action := range used {
+				if status, _, _ := b.post(action, nil); status/100 != 4 || b.node.Admin().UserRevision(name) != revision {
+					t.Errorf("repeating %s: status %d", action, status)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestProvisionerSeesOnlyUsers(t *testing.T) {
-	b := open(t, true)
-	_, at, page := b.post("/login", url.Values{"name": {"factory"}, "password": {"factory"}, "to": {"/clients"}})
-	if _, home, _ := b.get("/"); at != "/users" || home != "/users" {
-		t.Errorf("the login leads to %s, and the start page to %s", at, home)
-	}
-	// The routes come from the source, so that a new page is covered too.
-	source, err := os.ReadFile("console.go")
-	testutil.Must(t, err)
-	routes := regexp.MustCompile(`(?i)\.handle(\w*)\("(GET |POST )?(/[a-z/]+)"`).FindAllStringSubmatch(string(source), -1)
-	if len(routes) < 25 {
-		t.Fatalf("found only %d routes", len(routes))
-	}
-	for _, route := range routes {
-		path := route[3]
-		if path == "/static/" || path == "/login" || path == "/logout" {
-			continue
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, true)
+		_, at, page := b.post("/login", url.Values{"name": {"factory"}, "password": {"factory"}, "to": {"/clients"}})
+		if _, home, _ := b.get("/"); at != "/users" || home != "/users" {
+			t.Errorf("the login leads to %s, and the start page to %s", at, home)
 		}
-		got, _, _ := b.get(path)
-		posted, _, _ := b.post(path, nil)
-		if min(got, posted) != http.StatusForbidden || max(got, posted) > http.StatusNotFound || strings.Contains(page, `"`+path+`"`) {
-			t.Errorf("%s is linked or allowed: GET %d, POST %d", path, got, posted)
+		// The routes come from the source, so that a new page is covered too.
+		source, err := os.ReadFile("console.go")
+		testutil.Must(t, err)
+		routes := regexp.MustCompile(`(?i)\.handle(\w*)\("(GET |POST )?(/[a-z/]+)"`).FindAllStringSubmatch(string(source), -1)
+		if len(routes) < 25 {
+			t.Fatalf("found only %d routes", len(routes))
 		}
-	}
+		for _, route := range routes {
+			path := route[3]
+			if path == "/static/" || path == "/login" || path == "/logout" {
+				continue
+			}
+			got, _, _ := b.get(path)
+			posted, _, _ := b.post(path, nil)
+			if min(got, posted) != http.StatusForbidden || max(got, posted) > http.StatusNotFound || strings.Contains(page, `"`+path+`"`) {
+				t.Errorf("%s is linked or allowed: GET %d, POST %d", path, got, posted)
+			}
+		}
+	})
 }
 
 func TestViewerCannotChangeUsers(t *testing.T) {
-	b := open(t, true)
-	status, _, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}, "to": {"/users"}})
-	if status != http.StatusOK || strings.Contains(page, "/users/set") {
-		t.Errorf("%d %s", status, page)
-	}
-	for _, path := range []string{"/users/set", "/users/delete"} {
-		if status, _, _ := b.post(path, url.Values{"username": {"a"}}); status != http.StatusForbidden {
-			t.Errorf("%s: %d", path, status)
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, true)
+		status, _, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}, "to": {"/users"}})
+		if status != http.StatusOK || strings.Contains(page, "/users/set") {
+			t.Errorf("%d %s", status, page)
 		}
-	}
+		for _, path := range []string{"/users/set", "/users/delete"} {
+			if status, _, _ := b.post(path, url.Values{"username": {"a"}}); status != http.StatusForbidden {
+				t.Errorf("%s: %d", path, status)
+			}
+		}
+	})
 }

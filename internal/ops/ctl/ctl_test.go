@@ -45,7 +45,7 @@ type node struct {
 func start(t *testing.T, o admintest.Options) *node {
 	t.Helper()
 	n := &node{Node: admintest.Start(t, o), t: t}
-	routes := api.New(n.Admin, n.History, slog.New(slog.DiscardHandler))
+	routes := api.New(n.Admin(), n.History(), slog.New(slog.DiscardHandler))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		routes.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), operator.Caller{Role: operator.Operator})))
 	}))
@@ -95,7 +95,7 @@ func TestListsHaveAllPages(t *testing.T) {
 	c := n.Connect("dev")
 	for i := range count {
 		c.PublishRetained(fmt.Sprintf("a/%d", i), "x", 1)
-		n.History.RecordAction(admin.Event{What: "test", About: fmt.Sprint(i)})
+		n.History().RecordAction(admin.Event{What: "test", About: fmt.Sprint(i)})
 	}
 	for _, line := range []string{"retained", "topics list a/", "topics tree a", "messages list a/+", "events"} {
 		args := strings.Fields(line)
@@ -123,8 +123,8 @@ func TestNamesAndPayloadsStayText(t *testing.T) {
 	c.Subscribe("other/"+name, 1)
 	c.PublishRetained("a/"+name, payload, 1)
 	c.PublishRetained("a/z ", strings.Repeat("p", 5000), 1)
-	n.History.RecordAction(admin.Event{What: "test", About: payload, User: payload})
-	testutil.Eventually(t, "the tree has the topic", func() bool { return n.Admin.Topic("a/"+name) != nil })
+	n.History().RecordAction(admin.Event{What: "test", About: payload, User: payload})
+	testutil.Eventually(t, "the tree has the topic", func() bool { return n.Admin().Topic("a/"+name) != nil })
 	for _, args := range [][]string{
 		{"clients"},
 		{"clients", "show", name},
@@ -192,7 +192,7 @@ func TestPurge(t *testing.T) {
 	connect("honest", "ann", 0).PublishRetained("shared", "closed", 1)
 	connect("stolen", "ann", 0).PublishRetained("$hidden/set", "open", 0)
 	// This is how f08bad05 stored a message.
-	_, fault := n.Sessions.Publish(&store.Message{
+	_, fault := n.Sessions().Publish(&store.Message{
 		Topic: "old", Payload: []byte("x"), QoS: 1, Retain: true, Origin: store.OriginOf("stolen"),
 	})
 	n.AwaitEnd("offline")
@@ -213,11 +213,11 @@ func TestPurge(t *testing.T) {
 		n.Connect(id, func(p *mqtt.Connect) { p.HasUsername, p.Username, p.CleanStart = true, []byte(user), true })
 	}
 	var left []string
-	recs, _, err := n.Store.FindRetained(store.AllRetained, "", nil, 1<<20)
+	recs, _, err := n.Store().FindRetained(store.AllRetained, "", nil, 1<<20)
 	for _, rec := range recs {
 		left = append(left, rec.Topic)
 	}
-	err = errors.Join(err, n.Store.EachDelayed(store.DelayedQuery{}, func(d *store.Delayed) bool {
+	err = errors.Join(err, n.Store().EachDelayed(store.DelayedQuery{}, func(d *store.Delayed) bool {
 		left = append(left, d.Message.Topic)
 		return true
 	}))
@@ -276,7 +276,7 @@ func TestStatusExitsByHealth(t *testing.T) {
 // --follow prints each event once and in order, even if more than a page arrives between two polls.
 func TestFollowEvents(t *testing.T) {
 	n := start(t, admintest.Options{})
-	record := func(i int) { n.History.RecordAction(admin.Event{What: "test", About: fmt.Sprint(i)}) }
+	record := func(i int) { n.History().RecordAction(admin.Event{What: "test", About: fmt.Sprint(i)}) }
 	record(0)
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()

@@ -36,7 +36,7 @@ func TestPublishedWhenDueAndInOrder(t *testing.T) {
 		n.awaitPending(count + 2)
 		n.expectNothing(sub, "t/a")
 
-		clients, err := n.Admin.Clients(&admin.ClientQuery{Limit: 100})
+		clients, err := n.Admin().Clients(&admin.ClientQuery{Limit: 100})
 		testutil.Must(t, err)
 		if sessions := n.opts.Store.CountSessions(); len(clients.Clients) != 3 || sessions != 2 {
 			t.Errorf("there are %d sessions, and the clients are %+v", sessions, clients.Clients)
@@ -104,7 +104,7 @@ func TestRefusals(t *testing.T) {
 		pub.Publish("$delayed/42949669/t", "", 1)
 		pub.Publish("$delayed/1000/t", "", 2)
 		expectRefusal(pub, "$delayed/1000/t", "", mqtt.QuotaExceeded)
-		if got := n.Sessions.Stats().Rejected[session.RejectedDelayed].Load(); got != 2 {
+		if got := n.Sessions().Stats().Rejected[session.RejectedDelayed].Load(); got != 2 {
 			t.Errorf("%d refusals were counted", got)
 		}
 		for name, want := range map[string]mqtt.ReasonCode{
@@ -305,7 +305,7 @@ func TestListCancelAndBan(t *testing.T) {
 		}
 		var all []admin.DelayedMessage
 		for after := ""; ; {
-			page, err := n.Admin.Delayed(admin.DelayedSelector{}, after, 5)
+			page, err := n.Admin().Delayed(admin.DelayedSelector{}, after, 5)
 			testutil.Must(t, err)
 			all, after = append(all, page.Messages...), page.Next
 			if after == "" {
@@ -318,20 +318,20 @@ func TestListCancelAndBan(t *testing.T) {
 			}
 		}
 		odd := admin.DelayedSelector{Filter: "+/1"}
-		if _, err := n.Admin.CancelAllDelayed(t.Context(), odd, count/2-1); err == nil {
+		if _, err := n.Admin().CancelAllDelayed(t.Context(), odd, count/2-1); err == nil {
 			t.Error("more messages than expected were canceled")
 		}
-		if done, err := n.Admin.CancelAllDelayed(t.Context(), odd, count/2); err != nil || done.Canceled != count/2 || done.Due != 0 {
+		if done, err := n.Admin().CancelAllDelayed(t.Context(), odd, count/2); err != nil || done.Canceled != count/2 || done.Due != 0 {
 			t.Errorf("canceled %+v, %v", done, err)
 		}
 		for i := 0; i < count-4; i += 2 {
-			_, err := n.Admin.CancelDelayed(t.Context(), all[i].ID)
+			_, err := n.Admin().CancelDelayed(t.Context(), all[i].ID)
 			testutil.Must(t, err)
 		}
-		if _, err := n.Admin.CancelDelayed(t.Context(), all[0].ID); err == nil {
+		if _, err := n.Admin().CancelDelayed(t.Context(), all[0].ID); err == nil {
 			t.Error("a message was canceled twice")
 		}
-		_, err := n.Admin.Ban(t.Context(), admin.NewBan{Kind: "client", Value: "pub8"})
+		_, err := n.Admin().Ban(t.Context(), admin.NewBan{Kind: "client", Value: "pub8"})
 		testutil.Must(t, err)
 		n.awaitPending(2)
 		n.advance(3000 * time.Second)
@@ -460,7 +460,7 @@ func TestWillAndCredentialRules(t *testing.T) {
 		})
 		sub := n.subscriber("t/#", 1)
 		revoked := n.Connect("revoked", withWill("$delayed/0/t/file"))
-		n.Sessions.SetRules(after)
+		n.Sessions().SetRules(after)
 		_ = revoked.Close()
 		n.AwaitEnd("revoked")
 		n.Connect("revoked") // waits for the earlier will

@@ -105,7 +105,7 @@ func (n *node) awaitPending(want int64) {
 }
 
 func (n *node) stats() *delayed.Stats {
-	s, _ := n.Sessions.Delays()
+	s, _ := n.Sessions().Delays()
 	return s.Stats()
 }
 

@@ -33,6 +33,7 @@ func (w *waiter) wait(t *testing.T) (store.Position, error) {
 	if errors.Is(err, errTimeout) {
 		t.Fatal(err)
 	}
+	testutil.Settle(t)
 	return at, err
 }
 

@@ -3,14 +3,19 @@ package mqtttest
 import (
 	"net"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Client is a connection that a test drives step by step. Its methods fail the test, so they must
 // be called on the test's goroutine. The connection is closed when the test ends.
+//
+// On the fake clock, each step returns only when the broker is idle; see testutil.Settle. To let
+// packets overlap without giving that up, pass them to one call of MustSend.
 type Client struct {
 	*wire.Conn
 
@@ -35,10 +40,10 @@ func New(t testing.TB, nc net.Conn, v mqtt.Version) *Client {
 	return &Client{Conn: wire.New(nc, v), t: t}
 }
 
-// Dial opens a TCP connection. It sends nothing.
+// Dial opens a TCP connection, which is in memory on the fake clock. It sends nothing.
 func Dial(t testing.TB, addr string, v mqtt.Version) *Client {
 	t.Helper()
-	nc, err := net.DialTimeout("tcp", addr, testutil.Timeout)
+	nc, err := memnet.Dialer(t)(t.Context(), "tcp", addr)
 	testutil.Must(t, err)
 	return New(t, nc, v)
 }
@@ -58,10 +63,30 @@ func (c *Client) Handshake(p *mqtt.Connect) *mqtt.Connack {
 	if err != nil {
 		c.t.Fatalf("connect %.100q: %v", p.ClientID, err)
 	}
+	testutil.Settle(c.t)
 	return ack
 }
 
-// MustSend sends packets in one write.
+// Send sends packets in one write.
+func (c *Client) Send(packets ...wire.Packet) error {
+	defer testutil.Settle(c.t)
+	return c.Conn.Send(packets...)
+}
+
+// Read returns the next packet from the connection; see wire.Conn.Read.
+func (c *Client) Read(timeout time.Duration) (any, error) {
+	defer testutil.Settle(c.t)
+	return c.Conn.Read(timeout)
+}
+
+// Close ends the connection without a DISCONNECT. On the real clock, use Drop to wait until the
+// broker has noticed.
+func (c *Client) Close() error {
+	defer testutil.Settle(c.t)
+	return c.Conn.Close()
+}
+
+// MustSend is like Send, but fails the test on error.
 func (c *Client) MustSend(packets ...wire.Packet) {
 	c.t.Helper()
 	if err := c.Send(packets...); err != nil {
@@ -75,6 +100,7 @@ func (c *Client) SendBytes(b []byte) {
 	if _, err := c.Net().Write(b); err != nil {
 		c.t.Fatalf("send % x: %v", b, err)
 	}
+	testutil.Settle(c.t)
 }
 
 // NextID returns a new packet identifier.
@@ -160,7 +186,7 @@ func (c *Client) Disconnect() {
 // Drop ends a TCP connection without a DISCONNECT, and waits until the broker has noticed.
 func (c *Client) Drop() {
 	c.t.Helper()
-	tcp, ok := c.Net().(*net.TCPConn)
+	tcp, ok := c.Net().(interface{ CloseWrite() error })
 	if !ok {
 		c.t.Fatalf("cannot half-close a %T", c.Net())
 	}

@@ -1,5 +1,5 @@
-// Package testutil has the helpers that all tests share: waiting for a condition, workload sizes
-// and seeds.
+// Package testutil has the helpers that all tests share: the fake clock, waiting for a condition,
+// workload sizes and seeds.
 package testutil
 
 import (
@@ -20,11 +20,15 @@ const (
 )
 
 // Eventually polls until the given condition is true. After Timeout it fails the test with a
-// message that includes the results of the state functions. It must be called on the test's
-// goroutine.
+// message that includes the results of the state functions. It settles before each poll, and
+// must be called on the test's goroutine.
 func Eventually(t testing.TB, what string, ok func() bool, state ...func() string) {
 	t.Helper()
-	if Within(Timeout, ok) {
+	settled := func() bool {
+		Settle(t)
+		return ok()
+	}
+	if Within(Timeout, settled) {
 		return
 	}
 	for _, describe := range state {
@@ -53,7 +57,7 @@ func Poll(ctx context.Context, ok func() bool) bool {
 }
 
 // Receive returns the next value from c, or the zero value if c is closed. After Timeout it fails
-// the test. It must be called on the test's goroutine.
+// the test. It settles before it returns, and must be called on the test's goroutine.
 func Receive[T any](t testing.TB, c <-chan T) (value T) {
 	t.Helper()
 	select {
@@ -61,6 +65,7 @@ func Receive[T any](t testing.TB, c <-chan T) (value T) {
 	case <-time.After(Timeout):
 		t.Fatalf("timed out after %v: nothing was received from the channel", Timeout)
 	}
+	Settle(t)
 	return value
 }
 

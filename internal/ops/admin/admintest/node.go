@@ -1,5 +1,8 @@
 // Package admintest runs a node inside a test process, with an in-memory embedded store, a session
 // manager, and clients that send individual packets. It opens no listening socket.
+//
+// It is for tests that replace a part of the node, such as its store or its list of problems. Other
+// tests use package nodetest.
 package admintest
 
 import (
@@ -29,12 +32,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Node is a running node.
+// Node is a running node. On the fake clock, its accessors wait until it is idle; see
+// testutil.Settle.
 type Node struct {
-	Admin    *admin.Admin
-	Sessions *session.Manager
-	Store    *local.Store
-	History  *admin.History
+	admin    *admin.Admin
+	sessions *session.Manager
+	store    *local.Store
+	history  *admin.History
 	t        testing.TB
 	server   *server.Server
 }
@@ -58,18 +62,18 @@ func Start(t testing.TB, o Options) *Node {
 	log := slog.New(slog.DiscardHandler)
 	n := &Node{t: t}
 	var err error
-	n.Store, err = local.Open(local.Options{
+	n.store, err = local.Open(local.Options{
 		Dir: "data", FS: vfs.NewMem(), DiskReserve: -1, RetentionTime: -1, Logger: log,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.History = admin.NewHistory()
+	n.history = admin.NewHistory()
 	bans, err := ban.Open(filepath.Join(t.TempDir(), "bans"), time.Now)
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, bans.Close()) })
 	so := session.Options{
-		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport,
+		Store: n.store, Router: router.New(), Event: n.history.OnEvent, Report: n.history.OnReport,
 		Tracer: trace.New(time.Now, func(*trace.Step) {}), Auth: acceptAll{},
 		Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
 		Bans: bans, Limits: session.Limits{ProgressInterval: 10 * time.Millisecond},
@@ -78,13 +82,13 @@ func Start(t testing.TB, o Options) *Node {
 	if o.Session != nil {
 		o.Session(&so)
 	}
-	n.Sessions, err = session.New(so)
+	n.sessions, err = session.New(so)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.server, err = server.New(server.Options{
-		Handler: handler{n.Sessions}, Log: log,
-		Stopping: func(ctx context.Context) { n.Sessions.Disconnect(ctx, 0) },
+		Handler: handler{n.sessions}, Log: log,
+		Stopping: func(ctx context.Context) { n.sessions.Disconnect(ctx, 0) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -97,38 +101,62 @@ func Start(t testing.TB, o Options) *Node {
 	testutil.Must(t, err)
 	ao := admin.Options{
 		Users: list, AcceptsUsers: func() bool { return true }, ShadowOf: func(string) string { return "" },
-		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Tracer: so.Tracer,
+		Node: "node-1", Started: time.Now(), Sessions: n.sessions, Store: n.store, Router: so.Router, History: n.history, Tracer: so.Tracer,
 		Bans: bans, Topics: topics, Log: log, LogLevel: new(loglevel.Override), RequestBytes: 1000 * admin.RequestSize,
 		Settings: func() []admin.Setting { return []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}} },
-		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting, Backlogs: n.Store.Backlogs,
+		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.store.Accepting, Backlogs: n.store.Backlogs,
 		Problems:   func() []admin.Problem { return nil },
 		Durability: func() (bool, string) { return true, "acknowledged messages survive a power loss" },
 	}
 	if o.Admin != nil {
 		o.Admin(&ao)
 	}
-	n.Admin = admin.New(ao)
+	n.admin = admin.New(ao)
 	return n
+}
+
+// Admin returns the node's Admin.
+func (n *Node) Admin() *admin.Admin {
+	testutil.Settle(n.t)
+	return n.admin
+}
+
+// Sessions returns the node's session manager.
+func (n *Node) Sessions() *session.Manager {
+	testutil.Settle(n.t)
+	return n.sessions
+}
+
+// Store returns the node's store.
+func (n *Node) Store() *local.Store {
+	testutil.Settle(n.t)
+	return n.store
+}
+
+// History returns the node's history of events and metrics.
+func (n *Node) History() *admin.History {
+	testutil.Settle(n.t)
+	return n.history
 }
 
 // snapshot returns the subset of the metrics that tests use.
 func (n *Node) snapshot() *metrics.Snapshot {
 	return metrics.Sources{
-		Store: &local.Stats{}, Sessions: n.Sessions.Stats(), Clients: n.Sessions.Snapshot(), StoredSessions: n.Store.CountSessions(),
+		Store: &local.Stats{}, Sessions: n.sessions.Stats(), Clients: n.sessions.Snapshot(), StoredSessions: n.store.CountSessions(),
 	}.Snapshot()
 }
 
 func (n *Node) stop() {
-	n.Admin.Close()
+	n.admin.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	if err := n.server.Shutdown(ctx); err != nil {
 		n.t.Error(err)
 	}
-	if err := n.Sessions.Close(ctx); err != nil {
+	if err := n.sessions.Close(ctx); err != nil {
 		n.t.Error(err)
 	}
-	if err := n.Store.Close(); err != nil {
+	if err := n.store.Close(); err != nil {
 		n.t.Error(err)
 	}
 }
@@ -181,6 +209,6 @@ func (n *Node) Connect(id string, change ...func(*mqtt.Connect)) *mqtttest.Clien
 func (n *Node) AwaitEnd(id string) {
 	n.t.Helper()
 	testutil.Eventually(n.t, id+" has disconnected", func() bool {
-		return n.Sessions.Client(id) == nil && len(n.Admin.Events(admin.EventQuery{Client: id, What: "disconnected", Limit: 1}).Events) > 0
+		return n.sessions.Client(id) == nil && len(n.admin.Events(admin.EventQuery{Client: id, What: "disconnected", Limit: 1}).Events) > 0
 	})
 }
