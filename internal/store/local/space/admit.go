@@ -28,6 +28,22 @@ const (
 	Report
 )
 
+const (
+	// maxCompactionFloor limits compactionFloor. The writes that continue are small, and any more
+	// would only make compactions fail that could have freed space.
+	maxCompactionFloor = 1 << 20
+	// viewCopies is how often the view's copy of a record is on the disk while it is compacted,
+	// once in the input and once in the output.
+	viewCopies = 2
+	// copyRoomSegments is the spare space, in segments, that writes leave to an attempt at any
+	// cost. It may have to copy a whole segment, and the second segment is a margin.
+	copyRoomSegments = 2
+)
+
+// compactionFloor returns the space that a compaction leaves to the writes that continue while it
+// runs. It is a small part of a small reserve, or no compaction would fit there.
+func (s Sizes) compactionFloor() int64 { return min(s.Reserve/8, maxCompactionFloor) }
+
 // floor returns the spare space that must be left after a write of n bytes.
 func (c Class) floor(u Usage, st State, n int64) int64 {
 	unavailable := u.Spare() - u.Available()
@@ -38,8 +54,8 @@ func (c Class) floor(u Usage, st State, n int64) int64 {
 		return unavailable + u.required(n) - n
 	case Favored:
 		return max(st.favoredFloor-u.Compacting, u.Ballast+lastBytes)
-	case Compaction: // other writes continue during a compaction
-		return min(u.Reserve/8, 1<<20)
+	case Compaction:
+		return u.compactionFloor()
 	case Copy, Draining:
 		return lastBytes
 	default:
@@ -69,7 +85,7 @@ type Request struct {
 
 func (r *Request) cost() int64 {
 	if r.Class == Ordinary {
-		return r.Bytes + 2*r.View // the copy also needs room for its compaction
+		return r.Bytes + viewCopies*r.View // the copy also needs room for its compaction
 	}
 	return r.Bytes + r.View
 }
@@ -124,23 +140,37 @@ func initialState() State { return State{favoredFloor: unlimited, recheckAt: -un
 // Admit decides whether a write may proceed, and returns the new state.
 func Admit(u Usage, st State, r Request) (Verdict, State) {
 	n := r.cost()
-	switch {
-	case n == 0, min(r.Class, Ordinary).fits(u, st, n), r.Class.isBackground() && r.Class.fits(u, st, n):
+
+	// While there is room for messages, the classes after Ordinary need no special treatment.
+	if n == 0 || min(r.Class, Ordinary).fits(u, st, n) {
 		return Go, st
-	case r.Class.isBackground():
+	}
+	if r.Class.isBackground() {
+		if r.Class.fits(u, st, n) {
+			return Go, st
+		}
 		return Refuse, st
-	case r.Class == Ordinary:
+	}
+	if r.Class == Ordinary {
 		return st.waitOrRefuse(n)
 	}
+
+	// The remaining classes may write into the reserve. Before they use it up, the reclaimer has to
+	// delete the records that they have made obsolete.
 	if u.lasting() < st.recheckAt {
 		st.Demand.Effort = AtAnyCost
 	}
+
+	// A round at any cost needs the remaining space, so a write that would take it yields. It does
+	// so for one round only, because these writes must not wait indefinitely.
 	withinShare := Favored.fits(u, st, n)
 	mayYield := r.waitedFor == 0 || r.waitedFor == st.round
-	switch {
-	// That round needs the remaining space, because it may have to copy a whole segment.
-	case st.Demand.Effort == AtAnyCost && mayYield && (!withinShare || u.Spare()-n < 2*u.Segment):
+	takesCopyRoom := !withinShare || u.Spare()-n < copyRoomSegments*u.Segment
+	if st.Demand.Effort == AtAnyCost && mayYield && takesCopyRoom {
 		return Wait, st
+	}
+
+	switch {
 	case withinShare:
 		st.favoredBytes += n
 		return Go, st

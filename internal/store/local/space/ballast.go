@@ -19,11 +19,21 @@ import (
 // admitted write finds the disk full. The pieces are small, because the other program may take what
 // is left of each.
 const (
+	// ballastPiece is the size of one file, which is enough for a startup.
 	ballastPiece = 256 << 10
-	maxBallast   = 8 << 20
-	// With more free space than this, the ballast grows only as the store is used.
+	// maxBallast covers Pebble's own limit on unflushed data. More would only cost writes.
+	maxBallast = 8 << 20
+	// With more free space than ballastFrom, the ballast grows only as the store is used. Such a
+	// disk is unlikely to fill up soon, so a broker that stores little is spared the writes.
 	ballastFrom = 512 << 20
+	// ballastPerWritten is how fast the ballast grows on such a disk. A flush of what has been
+	// written may count on only half of the ballast; see ballastShare.
+	ballastPerWritten = 2
 )
+
+// ballastShare returns how much of a ballast of the given size one kind of write may count on, such
+// as a flush or the messages in flight. The other half is left for draining.
+func ballastShare(size int64) int64 { return size / 2 }
 
 // ballast holds the pieces, which are numbered from 0.
 type ballast struct {
@@ -39,7 +49,11 @@ type ballast struct {
 
 // open finds the pieces of an earlier run.
 func (b *ballast) open(fsys vfs.FS, dir string) {
-	b.fs, b.dir, b.busy, b.wake = fsys, dir, make(chan struct{}, 1), make(chan struct{}, 1)
+	b.fs = fsys
+	b.dir = dir
+	b.busy = make(chan struct{}, 1)
+	b.wake = make(chan struct{}, 1)
+
 	for {
 		info, err := fsys.Stat(b.path(b.pieces.Load()))
 		if err != nil || info.Size() != ballastPiece {
@@ -88,13 +102,16 @@ func (b *ballast) fillLocked(path string, n int64, stop <-chan struct{}) (writte
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+
 	// This spares flash memory the writes that cannot fit. Success proves nothing, because some
 	// file systems ignore the call.
 	if err := f.Preallocate(0, n); kv.IsNoSpace(err) {
 		return 0, err
 	}
+
 	// A file system that compresses data would not store zeros.
-	content, random := make([]byte, ballastPiece), rand.NewChaCha8([32]byte{byte(b.pieces.Load())})
+	content := make([]byte, ballastPiece)
+	random := rand.NewChaCha8([32]byte{byte(b.pieces.Load())})
 	for ; written < n; written += ballastPiece {
 		select {
 		case <-stop:
@@ -116,13 +133,19 @@ func (l *Ledger) ballastTarget(u Usage) int64 {
 	if u.Free < ballastFrom {
 		return u.fullBallast()
 	}
-	return min(ballastPiece+2*l.expectedEarlier.Load(), u.fullBallast())
+	return min(ballastPiece+ballastPerWritten*l.expectedEarlier.Load(), u.fullBallast())
 }
 
 // lacksBallast reports whether a piece is missing that would leave the disk some free space.
 func (l *Ledger) lacksBallast() bool {
 	u := l.Usage()
-	return u.IsMeasured() && u.Ballast+ballastPiece <= l.ballastTarget(u) && u.Spare()-u.Ballast > 4*ballastPiece
+	if !u.IsMeasured() {
+		return false
+	}
+
+	isBelowTarget := u.Ballast+ballastPiece <= l.ballastTarget(u)
+	hasRoom := u.Spare()-u.Ballast > deferrableMargin*ballastPiece
+	return isBelowTarget && hasRoom
 }
 
 func (l *Ledger) growBallast(stop <-chan struct{}) error {
@@ -135,6 +158,7 @@ func (l *Ledger) growBallast(stop <-chan struct{}) error {
 func (l *Ledger) growBallastLocked(stop <-chan struct{}) error {
 	b := &l.ballast
 	defer l.Measure()
+
 	// The piece is counted first, or a measurement during the write would take it for used space.
 	if _, err := b.fillLocked(b.path(b.pieces.Add(1)-1), ballastPiece, stop); err != nil {
 		b.shedLocked()
@@ -152,16 +176,19 @@ func (l *Ledger) Maintain(stop <-chan struct{}, interval time.Duration) {
 	if !l.ballast.exists() {
 		return
 	}
+
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		l.ProbeQuota(false, stop)
+
 		wake := l.ballast.wake
 		for wake != nil && l.lacksBallast() {
 			if l.growBallast(stop) != nil {
 				wake = nil // or every write would repeat the error
 			}
 		}
+
 		select {
 		case <-stop:
 			return
@@ -180,6 +207,8 @@ func (l *Ledger) try(n int64, mayShed bool, write func() error) (again bool, err
 	if err == nil || !kv.IsNoSpace(err) || !b.exists() {
 		return false, err
 	}
+
+	// If a file was removed during the write, the error may already be out of date.
 	b.lock()
 	defer b.unlock()
 	if b.releases.Load() == releases {

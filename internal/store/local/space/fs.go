@@ -71,7 +71,7 @@ func (f ballastFile) Write(p []byte) (done int, err error) {
 // tryAllocating has not stopped it, the store fails instead, and is opened again without it.
 func (f ballastFile) WriteAt(p []byte, at int64) (n int, err error) {
 	size := int64(len(p))
-	mayShed := size <= max(f.ledger.ballast.size()/2, ballastPiece)
+	mayShed := size <= max(ballastShare(f.ledger.ballast.size()), ballastPiece)
 	for again := true; again; {
 		again, err = f.ledger.try(size, mayShed, func() error { n, err = f.File.WriteAt(p, at); return err })
 	}

@@ -11,8 +11,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// measureEvery is the most that is written between two measurements of the free space.
-const measureEvery = 8 << 20
+// A measurement of the free space is a system call, which is too slow for every write. In between,
+// the ledger cannot see what other programs write, so it measures more often when there is less
+// room for an error.
+const (
+	// measureEvery is the most that is written between two measurements of the free space.
+	measureEvery = 8 << 20
+	// expectsPerReserve and expectsPerBallast are how often Expect measures while writes of the
+	// size of the reserve or the ballast are admitted. Those writes have to fit if the disk has
+	// filled up in the meantime, and must leave most of the ballast for draining.
+	expectsPerReserve = 16
+	expectsPerBallast = 4
+	// commitsPerMargin is how often Commit measures while the smaller of the reserve and the spare
+	// space is written. The sizes of writes only approximate the space that they take.
+	commitsPerMargin = 8
+)
 
 // Options configures a Ledger.
 type Options struct {
@@ -66,10 +79,13 @@ func Open(o Options) *Ledger {
 		l.ballast.open(o.FS, o.BallastDir)
 		l.loadQuotaLocked()
 	}
-	if u, err := o.FS.GetDiskUsage(o.Dir); err == nil && u.TotalBytes > 0 && u.AvailBytes < 8*defaultReserve {
+
+	// The size of the disk matters only if it is small enough to lower the defaults.
+	if u, err := o.FS.GetDiskUsage(o.Dir); err == nil && u.TotalBytes > 0 && u.AvailBytes < largeDisk {
 		l.diskSize = int64(u.AvailBytes) + l.used()
 	}
 	l.setQuotaLocked(l.savedQuota)
+
 	l.free.Store(unlimited)
 	// The node has yet to create its socket.
 	if u := l.Measure(); u.Free-u.Ballast < lastBytes {
@@ -123,17 +139,18 @@ func (l *Ledger) reportedFree() int64 {
 	if err != nil {
 		return unlimited
 	}
-	return int64(min(u.AvailBytes, unlimited/2))
+	return int64(min(u.AvailBytes, unlimited/2)) // a known amount must not add up to unlimited
 }
 
 // Expect precedes a reservation of n bytes, and may use the disk. Another program can fill
 // the disk at any time, so the writes that are admitted on an old measurement have to fit into the
 // ballast.
 func (l *Ledger) Expect(n int64) {
-	limit := min(measureEvery, l.Sizes().Reserve/16)
+	limit := min(measureEvery, l.Sizes().Reserve/expectsPerReserve)
 	if l.ballast.exists() {
-		limit = min(limit, max(l.ballast.size(), ballastPiece)/4)
+		limit = min(limit, max(l.ballast.size(), ballastPiece)/expectsPerBallast)
 	}
+
 	if l.expected.Add(n) >= limit && l.free.Load() != unlimited {
 		l.expectedEarlier.Add(l.expected.Swap(0))
 		l.tryAllocating(l.Measure(), n)
@@ -150,21 +167,27 @@ type Reservation int64
 // Reserve sets space aside for a write, and never blocks. Request.View stays reserved until it is
 // passed to Flushed. After the verdict Wait, the caller calls Request.Await and asks again.
 func (l *Ledger) Reserve(r *Request) (Reservation, Verdict) {
-	if granted := l.granted.Load(); r.isRoomy(l.settled.Load()-granted+l.free.Load(), l.Sizes().Reserve) && l.grant(r, granted) {
+	// With plenty of room, the policy is not needed, and neither is its lock.
+	granted := l.granted.Load()
+	spare := l.settled.Load() - granted + l.free.Load()
+	if r.isRoomy(spare, l.Sizes().Reserve) && l.grant(r, granted) {
 		return Reservation(r.Bytes), Go
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for {
-		granted := l.granted.Load()
+		granted = l.granted.Load()
 		verdict, next := Admit(l.Usage(), l.state, *r)
 		if verdict == Go && !l.grant(r, granted) {
 			continue
 		}
+
 		if verdict == Wait || next.Demand != l.state.Demand {
 			l.opts.Reclaim()
 		}
 		l.state = next
+
 		switch {
 		case verdict == Go:
 			return Reservation(r.Bytes), Go
@@ -173,7 +196,8 @@ func (l *Ledger) Reserve(r *Request) (Reservation, Verdict) {
 		case l.changed == nil:
 			l.changed = make(chan struct{})
 		}
-		r.retry, r.waitedFor = l.changed, cmp.Or(r.waitedFor, next.round)
+		r.retry = l.changed
+		r.waitedFor = cmp.Or(r.waitedFor, next.round)
 		return 0, Wait
 	}
 }
@@ -195,18 +219,22 @@ func (l *Ledger) Commit(r Reservation) (measured bool) {
 	l.measureMu.Lock()
 	defer l.measureMu.Unlock()
 	defer l.Cancel(r)
+
 	u := l.Usage()
 	if !u.IsMeasured() {
 		return false
 	}
+
 	// The write may have taken no new space, or have been measured already. That must not be the
 	// reason why messages stop.
 	mayCross := u.Lacks(0) && u.Available()+u.Promised-u.Unflushed >= u.Reserve
 	l.written += int64(r)
-	if !mayCross && l.written < min(measureEvery, u.Reserve/8, u.Spare()/8) {
+	isDue := l.written >= min(measureEvery, u.Reserve/commitsPerMargin, u.Spare()/commitsPerMargin)
+	if !mayCross && !isDue {
 		l.free.Add(-int64(r))
 		return false
 	}
+
 	l.measureLocked()
 	return true
 }
@@ -226,6 +254,7 @@ func (l *Ledger) Write(class Class, n int64, write func() error) (err error) {
 	if verdict == Refuse {
 		return kv.ErrNoRoom
 	}
+
 	if class.mayUseBallast() {
 		err = l.insist(n, write)
 	} else {
@@ -235,6 +264,7 @@ func (l *Ledger) Write(class Class, n int64, write func() error) (err error) {
 		l.Cancel(reserved)
 		return err
 	}
+
 	l.Commit(reserved)
 	return nil
 }

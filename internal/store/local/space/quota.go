@@ -22,10 +22,21 @@ const (
 	probeName   = "probe"
 	trialName   = "trial"
 
-	probeMargin       = 2 << 20
-	probeInterval     = 30 * time.Second
+	// probeMargin is how far a probe exceeds the quota. The size of the directory only approximates
+	// what the file system counts, so a probe that barely exceeded it would prove nothing.
+	probeMargin = 2 << 20
+	// probeInterval is the time between probes while messages still fit. Nobody is waiting then,
+	// and each probe briefly takes all of the remaining space.
+	probeInterval = 30 * time.Second
+	// fullProbeInterval applies when publishes are refused or about to be, so that they resume soon
+	// after the quota has been raised.
 	fullProbeInterval = time.Second
-	probeRate         = 1 << 20 // bytes per second, on average
+	// probeRate limits the average rate of failing probes, in bytes per second. On a file system
+	// that cannot preallocate, they write real data, which wears out flash memory.
+	probeRate = 1 << 20
+	// nearQuotaReserves is the available space, in reserves, up to which the quota is probed
+	// periodically. That includes the headroom, at which the reclaimer begins to delete messages.
+	nearQuotaReserves = 2
 )
 
 // Quota returns the size at which the directory was found to be full although the file system
@@ -37,13 +48,15 @@ func (l *Ledger) used() int64 { return l.opts.Used() + l.ballast.size() }
 // tryAllocating looks for a quota before n more bytes are admitted, if the ballast could not take
 // the writes that would then be in flight.
 func (l *Ledger) tryAllocating(u Usage, n int64) {
-	b, inFlight := &l.ballast, u.Promised+n
+	b := &l.ballast
+	inFlight := u.Promised + n
 	if u.MaxUnflushed() == unlimited { // Pebble has flushed most of it, and the rest fits
 		inFlight -= u.Unflushed
 	}
-	if !b.exists() || inFlight <= u.fullBallast()/2 || u.Lacks(n) {
+	if !b.exists() || inFlight <= ballastShare(u.fullBallast()) || u.Lacks(n) {
 		return
 	}
+
 	path := b.fs.PathJoin(b.dir, trialName)
 	_, _ = l.try(inFlight, false, func() error { // the write itself reports any other error
 		f, err := b.fs.Create(path, vfs.WriteCategoryUnspecified)
@@ -57,6 +70,7 @@ func (l *Ledger) tryAllocating(u Usage, n int64) {
 // noteFullLocked is called when a write of n bytes has found the disk full. The caller must hold
 // the lock of the ballast, as for the following functions.
 func (l *Ledger) noteFullLocked(n int64) {
+	// Without the margin, a full disk with a few free blocks would be taken for a quota.
 	if l.reportedFree() > n+ballastPiece {
 		l.setQuotaLocked(max(l.used(), 1))
 	}
@@ -70,8 +84,11 @@ func (l *Ledger) setQuotaLocked(quota int64) {
 	sizes := l.opts.fit(size, l.opts.RetentionBytes)
 	l.sizes.Store(&sizes)
 	l.quota.Store(quota)
-	// The ballast of a large disk would leave no room for messages within a very small quota.
-	for quota > 0 && l.ballast.size() > max(quota/2, sizes.fullBallast()) {
+
+	// The ballast of a large disk would leave no room for messages within a very small quota, so it
+	// may take at most half of the quota.
+	ballastLimit := max(quota/2, sizes.fullBallast())
+	for quota > 0 && l.ballast.size() > ballastLimit {
 		l.ballast.shedLocked()
 	}
 }
@@ -82,9 +99,16 @@ func (l *Ledger) loadQuotaLocked() {
 	names, _ := b.fs.List(b.dir) // a quota that is missed here is found again
 	for _, name := range names {
 		digits, isQuota := strings.CutPrefix(name, quotaPrefix)
-		if quota, err := strconv.ParseInt(digits, 10, 64); isQuota && err == nil && quota > 0 && l.savedQuota == 0 {
+		quota, err := strconv.ParseInt(digits, 10, 64)
+		isValidQuota := isQuota && err == nil && quota > 0
+		if isValidQuota && l.savedQuota == 0 {
 			l.savedQuota = quota
-		} else if piece, err := strconv.ParseInt(name, 10, 64); err != nil || piece >= b.pieces.Load() {
+			continue
+		}
+
+		piece, err := strconv.ParseInt(name, 10, 64)
+		isCompletePiece := err == nil && piece < b.pieces.Load()
+		if !isCompletePiece {
 			b.removeLocked(b.fs.PathJoin(b.dir, name))
 		}
 	}
@@ -92,10 +116,13 @@ func (l *Ledger) loadQuotaLocked() {
 
 // saveQuotaLocked ignores errors, because ProbeQuota calls it again.
 func (l *Ledger) saveQuotaLocked() {
-	b, quota := &l.ballast, l.Quota()
+	b := &l.ballast
+	quota := l.Quota()
 	if quota == l.savedQuota {
 		return
 	}
+
+	// The new file is created first, so that a crash leaves at least one of the two.
 	path := func(quota int64) string { return b.fs.PathJoin(b.dir, quotaPrefix+strconv.FormatInt(quota, 10)) }
 	if quota > 0 {
 		f, err := b.fs.Create(path(quota), vfs.WriteCategoryUnspecified)
@@ -104,6 +131,7 @@ func (l *Ledger) saveQuotaLocked() {
 		}
 		_ = f.Close()
 	}
+
 	_ = b.fs.Remove(path(l.savedQuota))
 	_ = kv.SyncDir(b.fs, b.dir)
 	l.savedQuota = quota
@@ -115,6 +143,7 @@ func (l *Ledger) ProbeQuota(isAwaited bool, stop <-chan struct{}) bool {
 	if l.Quota() == 0 {
 		return false
 	}
+
 	b := &l.ballast
 	b.lock()
 	defer b.unlock()
@@ -122,17 +151,24 @@ func (l *Ledger) ProbeQuota(isAwaited bool, stop <-chan struct{}) bool {
 		return true
 	}
 	defer l.saveQuotaLocked()
-	u, interval := l.Usage(), probeInterval
+
+	u := l.Usage()
+	interval := probeInterval
 	if isAwaited || u.Lacks(0) {
 		interval = fullProbeInterval
 	}
+
+	// The probe takes the rest of the quota, the ballast that is missing without a quota, and a
+	// margin.
 	full := l.opts.fit(l.diskSize, 0).fullBallast()
 	n := u.Free + max(full-u.Ballast, 0) - u.Ballast + probeMargin
+
 	// Far from the quota, it does not matter, and the probe would have to be large.
-	isFar := !isAwaited && u.Available() > 2*u.Reserve+probeMargin
+	isFar := !isAwaited && u.Available() > nearQuotaReserves*u.Reserve+probeMargin
 	if time.Since(l.probed) < interval || isFar || l.reportedFree() < n+u.Reserve {
 		return false
 	}
+
 	path := b.fs.PathJoin(b.dir, probeName)
 	written, err := b.fillLocked(path, n, stop)
 	b.removeLocked(path)
@@ -145,6 +181,7 @@ func (l *Ledger) ProbeQuota(isAwaited bool, stop <-chan struct{}) bool {
 		l.probed = time.Now().Add(time.Duration(written/probeRate) * time.Second)
 		return false
 	}
+
 	l.setQuotaLocked(0)
 	l.probed = time.Time{}
 	l.NoteFreed()

@@ -6,9 +6,15 @@ type Effort int64
 
 // The levels of effort.
 const (
-	InAdvance  Effort = 8  // nobody is waiting yet
-	LastResort Effort = 64 // the alternative is to refuse publishes or to delete pending messages
-	AtAnyCost  Effort = 1 << 20
+	// InAdvance applies while nobody is waiting yet. Copying has to free an eighth of the data,
+	// because it competes with publishers for the disk, and the messages may soon be read anyway.
+	InAdvance Effort = 8
+	// LastResort applies if the alternative is to refuse publishes or to delete pending messages.
+	// It still has a limit, so that a disk full of pending messages is not copied over and over.
+	LastResort Effort = 64
+	// AtAnyCost applies if even the reserve is running out. Its ratio is so large that practically
+	// any gain is enough.
+	AtAnyCost Effort = 1 << 20
 )
 
 // IsWorthwhile reports whether it pays to copy the pending part of x in order to free the rest.
@@ -20,21 +26,39 @@ type Extent struct{ Size, Pending int64 }
 // Pick returns how many of the oldest segments should be deleted, and how much space that frees.
 // It stops at a segment whose pending messages cannot be copied for lack of space.
 func Pick(u Usage, segments []Extent, need int64, e Effort) (n int, gain int64) {
-	var size, sum int64
+	var size, freed int64 // of the segments so far
 	for i, x := range segments {
-		if gain >= need || (x.Pending > 0 && !Copy.fits(u, State{}, x.Pending-sum)) {
+		if gain >= need {
 			break
 		}
-		size, sum = size+x.Size, sum+x.Size-x.Pending
-		enough := size / int64(e)
-		if e == AtAnyCost {
-			enough = min(size/int64(LastResort), u.MinGain())
+		// The copy can use the space that the earlier segments have freed by then.
+		canCopy := x.Pending <= 0 || Copy.fits(u, State{}, x.Pending-freed)
+		if !canCopy {
+			break
 		}
-		if sum > max(gain, enough) && (n == 0 || min(e, LastResort).IsWorthwhile(x)) {
-			n, gain = i+1, sum
+
+		size += x.Size
+		freed += x.Size - x.Pending
+
+		// Segments are deleted in order, so the first pick may include segments that free nothing.
+		// A later segment extends the pick only if it is also worthwhile by itself.
+		paysOff := freed > max(gain, e.minGain(u, size))
+		mayExtend := n == 0 || min(e, LastResort).IsWorthwhile(x)
+		if paysOff && mayExtend {
+			n = i + 1
+			gain = freed
 		}
 	}
 	return n, gain
+}
+
+// minGain returns the gain that deleting segments of the given total size has to exceed. An attempt
+// at any cost accepts whatever LastResort would, and any other gain that is not negligible.
+func (e Effort) minGain(u Usage, size int64) int64 {
+	if e == AtAnyCost {
+		return min(size/int64(LastResort), u.MinGain())
+	}
+	return size / int64(e)
 }
 
 // Step is a stage of an attempt to free space.
@@ -80,17 +104,25 @@ func Next(u Usage, a Attempt) Attempt {
 			a.Effort = max(LastResort, a.Demand.Effort)
 		}
 	}
+
+	// The backoff saves useless work, but must not delay writers that wait for the result.
 	isAwaited := a.Effort == AtAnyCost || a.MayBeginRefusing()
+	maySkip := a.Shortage <= 0 || (a.BackingOff && !isAwaited)
+	// The steps after CompactView delete pending messages. That is premature if subscribers are
+	// about to confirm enough messages.
+	expectsProgress := a.Phase == Accepting && a.Unconfirmed > u.minAwaited()
+
 	switch {
-	case a.Step == Begin && (a.Shortage <= 0 || (a.BackingOff && !isAwaited)):
+	case a.Step == Begin && maySkip:
 		a.Step = Skipped
 	case a.HasFreed:
 		a.Step = Freed
-	case a.Step == CompactView && a.Phase == Accepting && a.Unconfirmed > u.Reserve/8:
+	case a.Step == CompactView && expectsProgress:
 		a.Step = Exhausted
 		if a.isUrgent(u) {
 			a.Step = AwaitProgress
 		}
+	// Overdue messages are still pending, so they are deleted only if messages do not fit.
 	case a.Step == DropRemoved && !a.isUrgent(u), a.Step == DropOverdue:
 		a.Step = Exhausted
 	default:
@@ -98,6 +130,11 @@ func Next(u Usage, a Attempt) Attempt {
 	}
 	return a
 }
+
+// minAwaited returns the size of the unconfirmed messages above which the reclaimer waits for them
+// to be confirmed. Busy subscribers always have a few, which would free too little to be worth
+// stalling the publishers.
+func (s Sizes) minAwaited() int64 { return s.Reserve / 8 }
 
 // MayBeginRefusing reports whether publishers wait for the attempt, and are refused if it fails.
 func (a *Attempt) MayBeginRefusing() bool { return a.Effort != InAdvance && a.Phase == Accepting }
@@ -120,28 +157,70 @@ func (st State) end(u Usage, a Attempt) (_ State, wake bool) {
 	if a.Step == AwaitProgress && !wasYieldedTo {
 		return st, false
 	}
-	before := st.Phase
+
+	// Refusing begins only when there is nothing left to free, but then lasts until messages fit
+	// again. Otherwise every small gain would make the publishers wait again.
+	wasRefusing := st.Phase != Accepting
 	st.Phase = Accepting
 	if a.isUrgent(u) && (a.Step == Exhausted || a.Phase == Refusing) {
 		st.Phase = Refusing
 	}
-	spare, limit := u.lasting(), u.Reserve+u.lasting()-u.Available() // messages stop at the limit
-	st.favoredFloor = min(st.favoredFloor, limit-u.Reserve/2)
-	if spare >= limit {
-		st.favoredFloor, st.favoredBytes = limit-u.Reserve/2, 0
-	} else if a.Step == Exhausted && (spare < st.favoredFloor/2 || (spare < st.favoredFloor+lastBytes && st.favoredBytes < spare/2)) {
-		// Another program has taken the share of the favored writes, so they get half of the rest.
-		st.favoredFloor, st.favoredBytes = spare/2, 0
-	}
-	if a.Step == Freed {
+
+	spare := u.lasting()
+	limit := u.Reserve + u.lasting() - u.Available() // messages stop at this much spare space
+	st = st.withFavoredFloor(u, a, spare, limit)
+
+	if a.Step == Freed { // the round continues
 		return st, true
 	}
-	if wasYieldedTo || before == Accepting || st.Phase == Accepting {
-		st.recheckAt = min(spare, limit) - min(spare, u.Reserve)/8
+
+	// Attempts repeat while messages are refused. If each of them lowered recheckAt, it would stay
+	// ahead of the shrinking space, and never be reached.
+	keepsRefusing := wasRefusing && st.Phase != Accepting
+	if wasYieldedTo || !keepsRefusing {
+		st.recheckAt = min(spare, limit) - recheckStep(min(spare, u.Reserve))
 	}
+
 	st.round++
 	if wasYieldedTo {
 		st.Demand.Effort = 0
 	}
 	return st, true
+}
+
+// recheckStep returns how much of the remaining reserve may be written between two attempts at any
+// cost. Such attempts are expensive and make clients wait, so they must not follow every write. A
+// much larger step would leave them no room for their copies.
+func recheckStep(remaining int64) int64 { return remaining / 8 }
+
+// withFavoredFloor returns the state with the floor of the Favored writes after an attempt. limit
+// is the spare space at which messages stop.
+func (st State) withFavoredFloor(u Usage, a Attempt, spare, limit int64) State {
+	usualFloor := limit - favoredShare(u.Reserve)
+	st.favoredFloor = min(st.favoredFloor, usualFloor)
+
+	switch {
+	case spare >= limit: // Messages fit, so the whole share is available again.
+		st.favoredFloor = usualFloor
+		st.favoredBytes = 0
+	case a.Step == Exhausted && st.hasLostFavoredShare(spare):
+		// The favored writes get half of the rest, so the floor is the other half.
+		st.favoredFloor = favoredShare(spare)
+		st.favoredBytes = 0
+	}
+	return st
+}
+
+// hasLostFavoredShare reports whether another program seems to have taken the share of the Favored
+// writes. If the store has used the share itself, the floor must stay, or those writes would take
+// the whole reserve half by half.
+func (st State) hasLostFavoredShare(spare int64) bool {
+	// Favored writes stop at the floor, so they cannot explain that half of it is gone too.
+	isFarBelowFloor := spare < st.favoredFloor/2
+
+	// The share is gone, although the store has used less of it than a new share would be.
+	isAtFloor := spare < st.favoredFloor+lastBytes
+	hasUsedLittle := st.favoredBytes < favoredShare(spare)
+
+	return isFarBelowFloor || (isAtFloor && hasUsedLittle)
 }
