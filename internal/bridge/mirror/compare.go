@@ -18,38 +18,61 @@ func (m *Mirror) isMissing(t Topic, r record, here Local) bool {
 	case r.seen || t.Filters == 0 || here.Sum == 0:
 		return false
 	case m.Doubts(Stale):
-		return t.TwoWay && (r.basis != Accepted || r.sum != here.Sum)
+		return t.TwoWay && !r.hasAccepted(here.Sum)
 	}
-	return m.overflows == 0 && (here.Incoming || (r.basis == Shown && r.sum == here.Sum))
+
+	// After an overflow, the topic may have been seen without leaving a record.
+	wasRemote := here.Incoming || r.hasShown(here.Sum)
+	return m.overflows == 0 && wasRemote
 }
 
 // mayLack reports whether the remote broker may have lost a value that was published here.
 func (m *Mirror) mayLack(t Topic, r record, here Local) bool {
-	return ((m.Doubts(Lost) && t.Out) || (m.Doubts(Stale) && t.TwoWay)) && here.Sum != 0 && !here.Incoming &&
-		(!t.TwoWay || !r.seen) && (r.basis != Accepted || r.sum != here.Sum)
+	isDoubted := (m.Doubts(Lost) && t.Out) || (m.Doubts(Stale) && t.TwoWay)
+	isFromHere := here.Sum != 0 && !here.Incoming
+	// If a two-way topic has come in, Receive has already decided which value wins.
+	isDecided := t.TwoWay && r.seen
+	return isDoubted && isFromHere && !isDecided && !r.hasAccepted(here.Sum)
 }
 
 // Compare returns Ignore, Copy, Adopt or Probe for a topic that has a Need or that Differs.
 func (m *Mirror) Compare(t Topic, here Local, canProbe bool) Action {
-	r, need, scans := m.get(t.Name), m.needs[t.Name], m.phase == Comparing
-	switch {
-	case here.Pending || here.Busy:
+	r := m.get(t.Name)
+	need := m.needs[t.Name]
+	scans := m.phase == Comparing
+
+	// The scan does not return to this topic, so a Need keeps the doubt about it.
+	if here.isChanging() {
 		if scans && m.mayLack(t, r, here) {
 			m.Mark(t.Name, Unsure)
 		}
 		return Ignore
-	case need == Unsure && t.TwoWay && m.phase < Comparing && !r.has(here.Sum):
+	}
+
+	// An Unsure value loses a conflict, so it waits until the snapshot has shown whether there is
+	// one.
+	awaitsSnapshot := need == Unsure && t.TwoWay && m.phase < Comparing
+	maySend := t.Out && !here.Incoming && !m.refused[here.Sum]
+	switch {
+	case awaitsSnapshot && !r.has(here.Sum):
 		return Ignore
-	case !t.Out || here.Incoming || m.refused[here.Sum] || (need == Unsure && r.has(here.Sum)):
+	case !maySend, need == Unsure && r.has(here.Sum):
 		m.forgetNeed(t.Name)
 	case need != 0:
 		return Copy
 	}
-	missing, isComplete := m.isMissing(t, r, here), m.seen < minTruncated && m.overflows == 0
-	switch {
-	case !scans || m.refused[here.Sum]:
+
+	// Without a Need, only a scan has a reason to act.
+	if !scans || m.refused[here.Sum] {
+		return Ignore
+	}
+
+	missing := m.isMissing(t, r, here)
+	isComplete := m.seen < minTruncated && m.overflows == 0
 	// Probes are slow, and a new bridge would need one for each of its values.
-	case missing && canProbe && (!m.Doubts(Stale) || here.Incoming || !isComplete):
+	isWorthProbing := !m.Doubts(Stale) || here.Incoming || !isComplete
+	switch {
+	case missing && canProbe && isWorthProbing:
 		return Probe
 	case missing && m.Doubts(Stale) && here.Incoming && isComplete:
 		return Adopt
@@ -86,11 +109,15 @@ func (m *Mirror) Adopted(name string) {
 // whether the caller has to store it as one that was published here.
 func (m *Mirror) Recall(t Topic, sum uint64, here Local) (store bool) {
 	r := m.get(t.Name)
-	changedSince := here.Pending || here.Busy || m.needs[t.Name] == Missed || r.acceptedAt != 0 || r.stage >= cameIn
+
+	// The recalled value is outdated if the topic has changed since, or if it is the known remote
+	// value and a local one has replaced it.
+	changedSince := here.isChanging() || m.needs[t.Name] == Missed || r.acceptedAt != 0 || r.remoteChangedLast()
 	changedBefore := r.sum == sum && here.Sum != sum && !here.Incoming
 	if !t.TwoWay || r.seen || changedSince || changedBefore {
 		return false
 	}
+
 	r.sum, r.basis = sum, Accepted
 	m.put(t.Name, r)
 	m.forgetNeed(t.Name)

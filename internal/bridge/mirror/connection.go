@@ -18,14 +18,20 @@ const (
 )
 
 // Connect starts a connection.
-func (m *Mirror) Connect(s Session) { m.session, m.phase = s, Draining }
+func (m *Mirror) Connect(s Session) {
+	m.session = s
+	m.phase = Draining
+}
 
 // Distrust adds a reason to compare every topic. Connect must follow.
 func (m *Mirror) Distrust(d Doubt) {
 	m.addDoubt(d)
-	if d&Moved != 0 && !m.Doubts(Stale) {
+
+	// The records describe the previous broker. A stale bridge still needs them for its comparison.
+	if d.includes(Moved) && !m.Doubts(Stale) {
 		clear(m.topics)
 	}
+
 	m.updateAll(func(r record) record {
 		// After a lost session, the snapshot decides about the values that were shown.
 		if r.basis == Accepted || (r.basis == Shown && d != Lost) {
@@ -35,9 +41,15 @@ func (m *Mirror) Distrust(d Doubt) {
 	})
 }
 
+// addDoubt also keeps the current scan from resolving any doubt, because the scan has already
+// passed some topics.
 func (m *Mirror) addDoubt(d Doubt) {
-	d |= m.doubt
-	m.doubt, m.resolving, m.Unsaved = d, 0, m.Unsaved || d != m.doubt
+	combined := m.doubt | d
+	if combined != m.doubt {
+		m.Unsaved = true
+	}
+	m.doubt = combined
+	m.resolving = 0
 }
 
 // Resync asks for another snapshot.
@@ -62,11 +74,17 @@ func (m *Mirror) Subscribe(drained bool) {
 	if drained {
 		m.snapshots = 1
 	}
-	m.phase, m.next, m.seen, m.overflows = Snapshot, Comparing, 0, 0
+
+	m.phase = Snapshot
+	m.next = Comparing
+	m.seen = 0
+	m.overflows = 0
 	// The session may be present only because an interrupted connection has created it.
-	m.hasData = m.session == Resumed && m.doubt == 0
+	m.hasData = m.session == Resumed && !m.isInDoubt()
+
 	m.updateAll(func(r record) record {
-		r.seen, r.copies = false, 0
+		r.seen = false
+		r.copies = 0
 		if r.stage == ahead && drained {
 			r.stage = settled
 		}
@@ -77,7 +95,8 @@ func (m *Mirror) Subscribe(drained bool) {
 // EndSnapshot notes that the snapshot is complete. If the remote broker may have lost its data, the
 // missing values no longer count as shown, so that they are not taken for deleted.
 func (m *Mirror) EndSnapshot() {
-	m.phase, m.snapshots = Comparing, 0
+	m.phase = Comparing
+	m.snapshots = 0
 	m.updateAll(func(r record) record {
 		if !m.hasData && !r.seen && r.basis == Shown {
 			r.basis = Assumed
@@ -98,10 +117,14 @@ func (m *Mirror) BeginScan() {
 // EndScan notes that the scan is complete, and that its probes and copies have been answered.
 func (m *Mirror) EndScan() {
 	m.Unsaved = m.Unsaved || m.resolving != 0
-	m.phase, m.doubt, m.resolving = m.next, m.doubt&^m.resolving, 0
-	if m.doubt != 0 {
+	m.phase = m.next
+	m.doubt = m.doubt.without(m.resolving)
+	m.resolving = 0
+	if m.isInDoubt() {
 		return
 	}
+
+	// Without a doubt, only a Need can cause a copy, so the other records that prevent one can go.
 	needed := map[uint64]bool{}
 	for name := range m.needs {
 		needed[xxhash.Sum64String(name)] = true
@@ -121,7 +144,9 @@ func (m *Mirror) elapsed(t time.Time) int64 {
 	if m.epoch.IsZero() {
 		m.epoch = t
 	}
-	const bias = 1 << 60 // t may precede the epoch
+
+	// t may precede the epoch. The bias, about 36 years, keeps the result positive.
+	const bias = 1 << 60
 	return bias + int64(t.Sub(m.epoch))
 }
 

@@ -1,5 +1,11 @@
 package mirror
 
+import "math"
+
+// maxCopies is where record.copies stops counting. If it wrapped around, the live messages of a
+// busy topic would be taken for a snapshot again.
+const maxCopies = math.MaxUint8
+
 // Message is an incoming message with the RETAIN flag.
 type Message struct {
 	Sum    uint64 // as in Local
@@ -18,24 +24,36 @@ func (m *Mirror) NeedsValue(in Message) bool {
 // Receive returns Ignore, Deliver, Retain or Displace for an incoming message.
 func (m *Mirror) Receive(t Topic, in Message, here Local) Action {
 	r := m.get(t.Name)
+
 	// A snapshot looks like live messages, but has at most one per topic and subscription.
 	expected := t.Filters * m.snapshots
-	stored := in.Sum != 0 && (in.Probed || int(r.copies) < expected || (expected > 0 && in.Resent))
+	mayBeSnapshot := int(r.copies) < expected || (expected > 0 && in.Resent)
+	stored := in.Sum != 0 && (in.Probed || mayBeSnapshot) // a deletion is always live
+
 	if t.TwoWay && !here.Pending && m.revealsChange(t, r, in, here, stored) {
 		m.Mark(t.Name, Missed)
 		here.Pending = true
 	}
-	loses := t.TwoWay && (here.Pending || m.needs[t.Name] == Missed || (r.stage == ahead && m.isUnconfirmed(r)))
+
+	// The message loses to a local change that has yet to replace it at the remote broker, or that
+	// has overtaken it while it was in the remote backlog.
+	willBeReplaced := here.Pending || m.needs[t.Name] == Missed
+	wasOvertaken := r.stage == ahead && m.isUnconfirmed(r)
+	loses := t.TwoWay && (willBeReplaced || wasOvertaken)
+
 	action := Ignore
 	if !stored || m.isNews(&r, in, here, loses) {
 		action = m.order(t, &r, in, here, loses)
 	}
+
 	// Before the SUBACK, a new value is a live message, so its stored copy is still to come.
 	if action == Ignore || !in.Early || m.session == NewSession {
-		r.copies = min(r.copies, 254) + 1
+		r.copies = min(r.copies, maxCopies-1) + 1
 	}
+
 	first := !r.seen
-	r.seen, r.outOnly = true, false
+	r.seen = true
+	r.outOnly = false
 	if m.put(t.Name, r) && first {
 		m.seen++
 	}
@@ -53,26 +71,36 @@ func (m *Mirror) revealsChange(t Topic, r record, in Message, here Local, stored
 	case stored && m.Doubts(Moved) && !m.Doubts(Stale):
 		return !r.seen
 	}
+
+	mayBeOld := stored || m.Doubts(Stale)
+	isKnownValue := r.sum == in.Sum && r.basis != Overruled
 	// A value that has just come in may not be stored yet.
-	return (stored || m.Doubts(Stale)) && r.sum == in.Sum && r.basis != Overruled && r.stage < cameIn
+	return mayBeOld && isKnownValue && !r.remoteChangedLast()
 }
 
 // isNews reports whether a message that may belong to a snapshot has to be delivered.
 func (m *Mirror) isNews(r *record, in Message, here Local, loses bool) bool {
-	isBeingReplaced := r.stage >= cameIn && r.basis == Shown && r.sum != in.Sum
-	switch {
-	case in.Sum == here.Sum && !isBeingReplaced:
-		m.hasData = m.hasData || (r.sum == in.Sum && r.basis == Shown && !here.Incoming)
+	// Both sides have the same value, unless a different one has come in and is still being stored.
+	isBeingReplaced := r.remoteChangedLast() && r.basis == Shown && r.sum != in.Sum
+	if in.Sum == here.Sum && !isBeingReplaced {
+		showsOwnValueAgain := r.hasShown(in.Sum) && !here.Incoming
+		m.hasData = m.hasData || showsOwnValueAgain
 		r.sum, r.basis = in.Sum, Shown
 		if r.stage == displaced {
 			r.stage = cameIn
 		}
 		return false
-	case in.Sum == r.sum && (loses || r.basis == Shown || (r.basis == Accepted && !here.Incoming)):
+	}
+
+	// The remote value has not changed, and subscribers here have already received it.
+	wasDelivered := r.basis == Shown || (r.basis == Accepted && !here.Incoming)
+	if in.Sum == r.sum && (loses || wasDelivered) {
 		return false
 	}
+
 	// A session that was kept must not lose a live message, so an old value is the lesser harm.
-	return !loses || (m.session != NewSession && (r.sum != 0 || !in.QoS0))
+	mayBeLive := m.session != NewSession && (r.sum != 0 || !in.QoS0)
+	return !loses || mayBeLive
 }
 
 // order decides whether a message that is delivered also becomes the local value.
@@ -82,29 +110,39 @@ func (m *Mirror) order(t Topic, r *record, in Message, here Local, loses bool) A
 		m.Resync()
 		return Deliver
 	}
+
 	unconfirmed := t.TwoWay && m.isUnconfirmed(*r)
 	if loses || unconfirmed || (t.TwoWay && here.Busy) {
 		m.Resync() // the remote broker may have ordered the two changes differently
 	}
+
 	if loses {
 		// No snapshot can show whether a deletion preceded an accepted change if No Local hides the
 		// bridge's own value. Sending the value again makes both sides agree either way.
-		if in.Sum == 0 && r.sum != 0 && r.stage == ahead && unconfirmed {
+		deletesValue := in.Sum == 0 && r.sum != 0
+		if deletesValue && r.stage == ahead && unconfirmed {
 			m.Mark(t.Name, Missed)
 		}
-		if here.Pending || r.basis != Accepted || m.needs[t.Name] != Unsure { // or it causes a copy
+
+		// Forgetting that an Unsure value was accepted would cause a needless copy.
+		preventsCopy := !here.Pending && r.basis == Accepted && m.needs[t.Name] == Unsure
+		if !preventsCopy {
 			r.sum, r.basis = in.Sum, Overruled
 		}
 		return Deliver
 	}
+
+	// The message wins, so it also replaces a local value that was still to be copied.
 	r.sum, r.basis = in.Sum, Shown
 	if t.TwoWay {
 		m.forgetNeed(t.Name)
 	}
+
+	isOwnValue := in.Sum == here.Sum && !here.Incoming && !r.remoteChangedLast()
 	switch {
 	case in.Sum == 0:
 		r.stage = cleared
-	case m.Doubts(Stale) && in.Sum == here.Sum && !here.Incoming && r.stage < cameIn:
+	case m.Doubts(Stale) && isOwnValue:
 		return Deliver // a new filter has brought it back, and it remains a value from here
 	case unconfirmed:
 		r.stage = displaced
@@ -118,6 +156,7 @@ func (m *Mirror) order(t Topic, r *record, in Message, here Local, loses bool) A
 // Forget notes that an incoming value could not be stored, so that it is news when it comes again.
 func (m *Mirror) Forget(name string) {
 	r := m.get(name)
-	r.sum, r.basis, m.Unsaved = 0, unknown, true
+	r.sum, r.basis = 0, unknown
+	m.Unsaved = true
 	m.put(name, r)
 }

@@ -33,6 +33,9 @@ type Local struct {
 	Busy     bool // a change or a copy is on its way, even if it has been accepted
 }
 
+// isChanging reports whether a local change is in flight, so that a comparison would be premature.
+func (l Local) isChanging() bool { return l.Pending || l.Busy }
+
 // Action is what the caller has to do after an event.
 type Action byte
 
@@ -71,6 +74,10 @@ const (
 	Restored                   // it may hide values from here that are newer than the backup
 )
 
+func (d Doubt) includes(other Doubt) bool { return d&other != 0 }
+
+func (d Doubt) without(other Doubt) Doubt { return d &^ other }
+
 // Need is a reason to send the current value of one topic.
 type Need byte
 
@@ -94,7 +101,7 @@ const (
 	Assumed         // it was shown or accepted, but may be gone
 )
 
-// stage says which side has changed a topic last.
+// stage says which side has changed a topic last. The stages from cameIn on are remote changes.
 type stage byte
 
 const (
@@ -126,7 +133,17 @@ type Limits struct {
 	Needs int
 }
 
-// maxRefused limits Mirror.refused. At the limit, a random entry is replaced.
+// crowdedAt returns the number of records from which the table counts as crowded. Records that only
+// prevent a copy are then no longer added, and pruning begins. That leaves the other half of the
+// table to the records that decide conflicts and deletions.
+func (l Limits) crowdedAt() int { return l.Topics / 2 }
+
+// cleanupBatch returns the number of new topics that justify a pass over the whole table. As a
+// fixed part of the table, it keeps the cost per topic constant. It is never 0.
+func (l Limits) cleanupBatch() int { return l.Topics/8 + 1 }
+
+// maxRefused limits Mirror.refused, which is part of the stored state. At the limit, a random entry
+// is replaced, so at worst a value is sent and refused once more.
 const maxRefused = 1000
 
 // Mirror is the state of one bridge.
@@ -162,7 +179,10 @@ type Mirror struct {
 func (m *Mirror) Phase() Phase { return m.phase }
 
 // Doubts reports whether one of the given reasons applies.
-func (m *Mirror) Doubts(d Doubt) bool { return m.doubt&d != 0 }
+func (m *Mirror) Doubts(d Doubt) bool { return m.doubt.includes(d) }
+
+// isInDoubt reports whether there is any reason to compare every topic.
+func (m *Mirror) isInDoubt() bool { return m.doubt != 0 }
 
 // Seen returns the number of topics on which a message has come in since the last Subscribe.
 func (m *Mirror) Seen() int { return m.seen }
@@ -171,7 +191,8 @@ func (m *Mirror) Seen() int { return m.seen }
 func (m *Mirror) get(name string) record {
 	r, found := m.topics[xxhash.Sum64String(name)]
 	if !found && m.overflows > 0 {
-		r.acceptedAt, r.stage = m.acceptedAt, cameIn
+		r.acceptedAt = m.acceptedAt
+		r.stage = cameIn
 	}
 	return r
 }
@@ -180,7 +201,7 @@ func (m *Mirror) get(name string) record {
 func (m *Mirror) put(name string, r record) bool {
 	key := xxhash.Sum64String(name)
 	if _, found := m.topics[key]; !found {
-		if r.outOnly && len(m.topics) >= m.Limits.Topics/2 {
+		if r.outOnly && len(m.topics) >= m.Limits.crowdedAt() {
 			return false
 		}
 		m.untilPrune = max(m.untilPrune-1, 0)
@@ -189,6 +210,7 @@ func (m *Mirror) put(name string, r record) bool {
 			return false
 		}
 	}
+
 	r.idle = false
 	m.topics[key] = r
 	return true
@@ -196,11 +218,16 @@ func (m *Mirror) put(name string, r record) bool {
 
 // makeRoom forgets the deleted topics. After a failure, it pauses to spread the cost of the search.
 func (m *Mirror) makeRoom() bool {
-	batch := m.Limits.Topics/8 + 1
+	batch := m.Limits.cleanupBatch()
 	if m.overflows%batch != 0 {
 		return false
 	}
-	maps.DeleteFunc(m.topics, func(_ uint64, r record) bool { return r.outOnly || (r.sum == 0 && !m.isUnconfirmed(r)) })
+
+	maps.DeleteFunc(m.topics, func(_ uint64, r record) bool {
+		// The record of an unconfirmed deletion is still needed to recognize a conflict.
+		isDeleted := r.sum == 0 && !m.isUnconfirmed(r)
+		return r.outOnly || isDeleted
+	})
 	return len(m.topics)+batch <= m.Limits.Topics
 }
 
@@ -216,5 +243,14 @@ func (m *Mirror) isUnconfirmed(r record) bool { return r.acceptedAt != 0 && r.ac
 
 // has reports whether the remote broker is known to have a value.
 func (r record) has(sum uint64) bool {
-	return r.sum == sum && (r.basis == Shown || r.basis == Accepted)
+	return r.hasShown(sum) || r.hasAccepted(sum)
 }
+
+// hasShown reports whether the remote broker is known to have a value because it has sent it.
+func (r record) hasShown(sum uint64) bool { return r.basis == Shown && r.sum == sum }
+
+// hasAccepted reports whether it is known to have a value because it has acknowledged it.
+func (r record) hasAccepted(sum uint64) bool { return r.basis == Accepted && r.sum == sum }
+
+// remoteChangedLast reports whether the topic's last change came from the remote broker.
+func (r record) remoteChangedLast() bool { return r.stage >= cameIn }

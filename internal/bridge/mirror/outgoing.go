@@ -12,8 +12,9 @@ func (m *Mirror) Mark(name string, n Need) {
 	switch was := m.needs[name]; {
 	case name == "" || was >= n:
 	case was != 0 || len(m.needs) < m.Limits.Needs:
-		m.needs[strings.Clone(name)], m.Unsaved = n, true
-	case n == Missed:
+		m.needs[strings.Clone(name)] = n
+		m.Unsaved = true
+	case n == Missed: // The table is full, so only a scan of all topics can find the change.
 		m.settle(name)
 		m.addDoubt(Lost)
 		m.Resync()
@@ -33,7 +34,7 @@ func (m *Mirror) forgetNeed(name string) {
 
 // settle notes that a local change has followed the last remote one.
 func (m *Mirror) settle(name string) {
-	if r := m.get(name); r.stage >= cameIn {
+	if r := m.get(name); r.remoteChangedLast() {
 		r.stage = settled
 		m.put(name, r)
 	}
@@ -52,14 +53,20 @@ func (m *Mirror) Repeat(t Topic, sum uint64, here Local, replayed bool) (retain 
 }
 
 // MayCross reports whether a change has to be passed to Cross before it is sent.
-func (m *Mirror) MayCross(name string) bool { return m.get(name).stage >= cameIn }
+func (m *Mirror) MayCross(name string) bool { return m.get(name).remoteChangedLast() }
 
 // Cross reports whether a change keeps its RETAIN flag. It does not if a remote change has replaced
 // it here before the bridge saw it, because the two sides would swap their values.
 func (m *Mirror) Cross(name string, sum uint64, here Local) (retain bool) {
-	if here.Incoming || (m.get(name).stage == cleared && here.Sum == 0 && sum != 0) {
+	if here.Incoming {
 		return false
 	}
+	// A remote deletion leaves no value that could be marked as Incoming.
+	wasCleared := m.get(name).stage == cleared && here.Sum == 0
+	if wasCleared && sum != 0 {
+		return false
+	}
+
 	m.settle(name)
 	return true
 }
@@ -75,12 +82,15 @@ type Change struct {
 
 // Accept notes that the remote broker has acknowledged a change.
 func (m *Mirror) Accept(t Topic, c Change, now time.Time) {
-	r, need := m.get(t.Name), m.needs[t.Name]
+	r := m.get(t.Name)
+	need := m.needs[t.Name]
 	if c.Current && c.IsCopy {
 		m.forgetNeed(t.Name)
 	} else if c.Current && need == Missed { // an older change in the backlog may still follow it
-		m.needs[strings.Clone(t.Name)], m.Unsaved = Unsure, true
+		m.needs[strings.Clone(t.Name)] = Unsure
+		m.Unsaved = true
 	}
+
 	switch {
 	case t.TwoWay:
 		if r.basis == Overruled && c.Resent { // the remote change may have been the later one
@@ -89,18 +99,23 @@ func (m *Mirror) Accept(t Topic, c Change, now time.Time) {
 				m.Mark(t.Name, Missed) // see order
 			}
 		}
+
+		// A topic stays ahead until it is confirmed, because the remote backlog may still follow.
 		if c.Ahead {
 			r.stage = ahead
 		} else if r.stage != ahead || !m.isUnconfirmed(r) {
 			r.stage = settled
 		}
-		r.acceptedAt, m.acceptedAt = m.elapsed(now), m.elapsed(now)
+		r.acceptedAt = m.elapsed(now)
+		m.acceptedAt = r.acceptedAt
 	case t.In: // the record describes the other remote topic
 		return
-	case need == 0 && m.doubt == 0 && r.basis == unknown:
+	case need == 0 && !m.isInDoubt() && r.basis == unknown: // there is no copy to prevent
 		return
 	}
-	r.sum, r.basis, r.outOnly = c.Sum, Accepted, !t.TwoWay
+
+	r.sum, r.basis = c.Sum, Accepted
+	r.outOnly = !t.TwoWay
 	m.put(t.Name, r)
 }
 
@@ -112,11 +127,14 @@ func (m *Mirror) Refuse(name string, c Change) {
 		}
 		return
 	}
+
+	// The order of a map is random, so this evicts a random entry.
 	for sum := range m.refused {
 		if len(m.refused) < maxRefused {
 			break
 		}
 		delete(m.refused, sum)
 	}
-	m.refused[c.Sum], m.Unsaved = true, true
+	m.refused[c.Sum] = true
+	m.Unsaved = true
 }

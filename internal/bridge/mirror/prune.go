@@ -10,7 +10,10 @@ import "github.com/cespare/xxhash/v2"
 // WantsPrune reports whether the caller should pass each topic that has a local value to Keep, and
 // then call Prune. The caller pauses while the result is false.
 func (m *Mirror) WantsPrune() bool {
-	return m.phase == Steady && m.doubt == 0 && m.untilPrune == 0 && len(m.topics) >= m.Limits.Topics/2
+	// A comparison needs the records of the values that are missing here.
+	isIdle := m.phase == Steady && !m.isInDoubt()
+	isWorthwhile := m.untilPrune == 0 && len(m.topics) >= m.Limits.crowdedAt()
+	return isIdle && isWorthwhile
 }
 
 // Keep exempts a topic from the next Prune.
@@ -28,6 +31,7 @@ func (m *Mirror) Prune() {
 	for name := range m.needs {
 		m.Keep(name)
 	}
+
 	for key, r := range m.topics {
 		if r.idle && !m.isUnconfirmed(r) {
 			delete(m.topics, key)
@@ -36,5 +40,6 @@ func (m *Mirror) Prune() {
 			m.topics[key] = r
 		}
 	}
-	m.untilPrune = m.Limits.Topics/8 + 1
+
+	m.untilPrune = m.Limits.cleanupBatch()
 }

@@ -27,6 +27,7 @@ func (m *Mirror) Save(offline bool) Saved {
 	if !offline && !m.Doubts(Stale) {
 		return s
 	}
+
 	for key, r := range m.topics {
 		if r.sum != 0 && !r.outOnly && (offline || r.basis == Assumed) {
 			s.Values = append(s.Values, Value{key, r.sum, r.basis})
@@ -49,15 +50,19 @@ const (
 // Load returns a Mirror that continues from s. The caller has to set its limits.
 func Load(s Saved, how Start) *Mirror {
 	m := &Mirror{doubt: s.Doubt, topics: map[uint64]record{}, needs: map[string]Need{}, refused: map[uint64]bool{}}
+
 	for name, need := range s.Needs {
 		m.needs[name] = need
 		if how == RolledBack {
 			m.needs[name] = Unsure
 		}
 	}
+
 	for _, sum := range s.Refused {
 		m.refused[sum] = true
 	}
+
+	// Unless the bridge stopped cleanly, the remote values may have changed since they were saved.
 	for _, v := range s.Values {
 		if how != Stopped && v.Basis != Overruled {
 			v.Basis = Assumed
