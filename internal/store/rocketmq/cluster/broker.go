@@ -8,8 +8,25 @@ import (
 )
 
 const (
-	probeInterval = time.Second     // interval between probes of failed brokers
-	probeTimeout  = 2 * time.Second // timeout for the broker list while a broker is unresponsive
+	// probeInterval is the interval between probes of failed brokers. It delays the end of a
+	// failover, but each write probe leaves a record in the registry.
+	probeInterval = time.Second
+	// probeTimeout is the timeout for the broker list while a broker is unresponsive. It is shorter
+	// than LookupTimeout, because no failover ends while watchBrokers waits.
+	probeTimeout = 2 * time.Second
+	// failbackDelay is how long a failed broker has to work before its topics return to it. That
+	// gives the readers a head start.
+	failbackDelay = probeInterval
+)
+
+// masterID is the broker ID that RocketMQ gives to a master, and thus its key among the addresses.
+const masterID = 0
+
+const (
+	maxFrameBytes = 16 << 20 // RocketMQ's default limit on a request
+	// frameHeaderBytes is the room that a frame needs for the header, which includes the properties
+	// of the message.
+	frameHeaderBytes = 64 << 10
 )
 
 // Broker represents the master that is registered in RocketMQ under one broker name. Slaves receive
@@ -51,7 +68,7 @@ func (b *Broker) Addr() string {
 // MaxMessageBytes returns a size above which the broker is certain to reject a message body. If its
 // settings cannot be read, that is the size of a frame, less room for the header.
 func (b *Broker) MaxMessageBytes() int {
-	const frame = 16<<20 - 64<<10
+	const frame = maxFrameBytes - frameHeaderBytes
 	return int(min(cmp.Or(b.maxMessageSize.Load(), frame), frame))
 }
 
@@ -91,25 +108,39 @@ func (c *Cluster) MarkFailed(b *Broker) {
 	if b.failed.Swap(true) {
 		return
 	}
+
 	c.stats.BrokersFailed.Add(1)
 	if c.opts.NeverFailOver {
 		c.Log.Warn("broker is not accepting messages; refusing publishes to its topics", "broker", b.Name, "address", b.Addr(),
 			"hint", "check that it is running, has free disk space and is reachable; queueFailover=never keeps its topics there")
 		return
 	}
+
 	c.Log.Warn("broker is not accepting messages; failing over to other brokers, if any", "broker", b.Name, "address", b.Addr(),
 		"hint", "check that it is running, has free disk space and is reachable")
 	c.updateWritable(true)
 }
 
-// mayRecover reports whether a failed broker works again. Its topics return a second later, which
-// gives the readers a head start.
+// mayRecover reports whether a failed broker has been working again for failbackDelay.
 func (b *Broker) mayRecover() bool {
 	r := b.health.of(writes)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return !b.IsDown() && !b.probing.Load() && (r.suspectedAt.IsZero() || (r.probeErr == nil && r.succeededAt.After(b.failedAt))) &&
-		min(time.Since(b.failedAt), time.Since(b.returnedAt), time.Since(r.recoveredAt)) >= probeInterval
+
+	if b.IsDown() || b.probing.Load() {
+		return false
+	}
+
+	// A suspicion that no probe has confirmed may be due to one topic, so it is ignored if the
+	// broker has accepted a write since it failed.
+	isSuspected := !r.suspectedAt.IsZero()
+	hasWrittenSince := r.probeErr == nil && r.succeededAt.After(b.failedAt)
+	if isSuspected && !hasWrittenSince {
+		return false
+	}
+
+	workingFor := min(time.Since(b.failedAt), time.Since(b.returnedAt), time.Since(r.recoveredAt))
+	return workingFor >= failbackDelay
 }
 
 // watchBrokers ends failovers and updates the writable queues of topics that have lost a
@@ -142,7 +173,10 @@ func (c *Cluster) recoverFailed() {
 // ForEachParallel calls f for each element of list with bounded concurrency, and waits for all
 // calls to return.
 func ForEachParallel[T any](list []T, f func(T)) {
+	// A few slow brokers must not hold up the others, but a refresh of thousands of topics must not
+	// flood the name servers either.
 	const concurrency = 8
+
 	var (
 		next atomic.Int64
 		wg   sync.WaitGroup

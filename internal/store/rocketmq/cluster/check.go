@@ -15,14 +15,34 @@ import (
 )
 
 const (
+	// checkInterval is the time between rounds of checks. A round costs one small request per
+	// broker, so problems can appear and clear within seconds.
 	checkInterval = 3 * time.Second
-	checkTimeout  = 3 * time.Second // timeout of one request
+	// firstCheckInterval doubles until it reaches checkInterval. The first rounds follow quickly,
+	// because the brokers may not be known yet while the store is opening.
+	firstCheckInterval = 250 * time.Millisecond
+	// checkTimeout is the timeout of one request. The request needs no disk, so a broker that takes
+	// this long is not merely busy.
+	checkTimeout = 3 * time.Second
+	// toleratedFailures is how many checks in a row may fail without a report, so that a single
+	// lost connection does not raise a problem.
+	toleratedFailures = 1
+
 	// Interval between clock checks, which are expensive; see remoting.Client.BrokerRuntime.
 	clockCheckInterval = 10 * time.Minute
-	clockRetryInterval = time.Minute // delay before a failed clock check is retried
-	maxClockSkew       = time.Minute // clock difference that is reported as a problem
-	typeCheckInterval  = time.Minute // interval between checks of one topic's message type
-	maxTypeChecks      = 32          // number of topics whose type is checked in one round
+	// clockRetryInterval is the delay before a failed clock check is retried. It is still long,
+	// because the account may simply lack the permission.
+	clockRetryInterval = time.Minute
+	// maxClockSkew is the clock difference that is reported as a problem. It is far above the error
+	// of the measurement, which includes the request's latency and a second of rounding.
+	maxClockSkew = time.Minute
+
+	// typeCheckInterval is the interval between checks of one topic's message type. Only an
+	// operator changes the type, so this is rare.
+	typeCheckInterval = time.Minute
+	// maxTypeChecks is the number of topics whose type is checked in one round. These checks run
+	// one after another, and delay the next check of the brokers.
+	maxTypeChecks = 32
 )
 
 // checker detects problems that do not show up in RocketMQ's responses to ordinary requests. It
@@ -51,7 +71,8 @@ type health struct {
 // until the store closes.
 func (c *Cluster) WatchProblems() {
 	k := checker{cluster: c, health: map[*Broker]*health{}, checked: map[string]time.Time{}}
-	for wait := 250 * time.Millisecond; c.Context.Err() == nil; wait = min(2*wait, checkInterval) {
+	for wait := firstCheckInterval; c.Context.Err() == nil; wait = min(2*wait, checkInterval) {
+		// What is known about a broker applies only to the address at which it was checked.
 		masters := slices.DeleteFunc(c.Masters(), (*Broker).IsRetired)
 		addrs := map[string]bool{}
 		for _, b := range masters {
@@ -61,10 +82,12 @@ func (c *Cluster) WatchProblems() {
 				k.health[b] = &health{addr: addr}
 			}
 		}
+
 		ForEachParallel(masters, func(b *Broker) { k.checkBroker(b, k.health[b]) })
 		k.checkTopicTypes()
 		k.checkSharedPulls()
 		c.opts.Problems.resolveOld(addrs)
+
 		syncutil.Sleep(c.Context, wait)
 	}
 }
@@ -76,6 +99,7 @@ func (c *checker) checkBroker(b *Broker, h *health) {
 	t := c.cluster.opts.Problems
 	ctx, cancel := context.WithTimeout(c.cluster.Context, checkTimeout)
 	defer cancel()
+
 	version, err := c.cluster.Client.BrokerVersion(ctx, h.addr, c.cluster.opts.ProbeTopic)
 	switch {
 	case c.cluster.Context.Err() != nil:
@@ -83,7 +107,7 @@ func (c *checker) checkBroker(b *Broker, h *health) {
 	case err != nil:
 		c.cluster.NoteFailure(b, err)
 		h.failures++
-		if h.failures > 1 || !h.answered {
+		if h.failures > toleratedFailures || !h.answered {
 			hint := hintFor(err)
 			if hint == "" && c.cluster.Client.IsProxied() {
 				hint = "check that the proxy and the broker are running, and that the proxy can reach the broker"
@@ -92,17 +116,29 @@ func (c *checker) checkBroker(b *Broker, h *health) {
 		}
 		return
 	}
+
 	if h.failures > 0 { // The broker may have restarted with a different clock.
 		h.clockAsked = time.Time{}
 	}
-	h.answered, h.failures = true, 0
+	h.answered = true
+	h.failures = 0
 	h.hasTopicTypes = !strings.HasPrefix(version, "V4")
 	t.resolve(brokerUnreachable, h.addr)
-	if passed := time.Since(h.clockAsked); passed >= clockCheckInterval || (passed >= clockRetryInterval && !h.clockKnown.Load()) {
+
+	if h.isClockCheckDue() {
 		h.clockAsked = time.Now()
 		h.clockKnown.Store(false)
 		c.cluster.Tasks.Go(func() { c.checkClock(b, h) })
 	}
+}
+
+// isClockCheckDue reports whether the last clock check is old, or has failed a while ago.
+func (h *health) isClockCheckDue() bool {
+	passed := time.Since(h.clockAsked)
+	if passed >= clockCheckInterval {
+		return true
+	}
+	return passed >= clockRetryInterval && !h.clockKnown.Load()
 }
 
 // checkClock compares a broker's clock with this node's clock.
@@ -112,10 +148,12 @@ func (c *checker) checkClock(b *Broker, h *health) {
 		return // The account may lack permission, or the broker may be busy.
 	}
 	h.clockKnown.Store(true)
+
 	found, err := clockOf(state)
 	if err != nil {
 		return // This broker version uses a different format.
 	}
+
 	t := c.cluster.opts.Problems
 	if ahead := found.Sub(c.cluster.opts.Clock()); ahead.Abs() >= maxClockSkew {
 		t.report(clockSkewed, h.addr, "", "broker", b.Name, "address", h.addr, "ahead", ahead.Round(time.Minute))
@@ -132,10 +170,13 @@ func clockOf(state map[string]string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
+
+	const runtimeWords = 10 // two brackets, and four numbers with their units
 	words := strings.Fields(state["runtime"])
-	if len(words) != 10 {
+	if len(words) != runtimeWords {
 		return time.Time{}, fmt.Errorf("runtime %q has an unexpected format", state["runtime"])
 	}
+
 	up := time.Duration(0)
 	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {
 		n, err := strconv.ParseInt(strings.ReplaceAll(words[1+2*i], ",", ""), 10, 32)
@@ -150,7 +191,8 @@ func clockOf(state map[string]string) (time.Time, error) {
 // checkTopicTypes checks the message type of a limited number of topics that have not been checked
 // recently. A topic that clients only subscribe to may have any type, so it is not checked.
 func (c *checker) checkTopicTypes() {
-	now, left := time.Now(), maxTypeChecks
+	now := time.Now()
+	left := maxTypeChecks
 	for _, topic := range c.cluster.opts.ClientTopics() {
 		if left == 0 || c.cluster.Context.Err() != nil {
 			return
@@ -158,11 +200,13 @@ func (c *checker) checkTopicTypes() {
 		if now.Sub(c.checked[topic]) < typeCheckInterval {
 			continue
 		}
+
 		r := c.cluster.KnownTopic(topic)
 		if r == nil || !r.IsPresent() {
 			c.cluster.opts.Problems.resolve(typeNotNormal, topic)
 			continue
 		}
+
 		if c.checkTopicType(topic, r.Queues()[0].Broker) {
 			c.checked[topic] = now
 		}
@@ -178,19 +222,30 @@ func (c *checker) checkTopicType(topic string, b *Broker) bool {
 	} else if !h.hasTopicTypes {
 		return true
 	}
+
 	ctx, cancel := context.WithTimeout(c.cluster.Context, checkTimeout)
 	defer cancel()
 	conf, err := c.cluster.Client.TopicConfig(ctx, b.Addr(), topic)
 	switch {
 	case err != nil:
 		return false
-	case conf.MessageType == "" || conf.MessageType == "NORMAL" || conf.MessageType == "MIXED" || conf.MessageType == "UNSPECIFIED":
+	case acceptsNormalMessages(conf.MessageType):
 		c.cluster.opts.Problems.resolve(typeNotNormal, topic)
 	default:
 		c.cluster.opts.Problems.report(typeNotNormal, topic, "", "topic", topic, "type", conf.MessageType,
 			"broker", b.Name, "address", b.Addr())
 	}
 	return true
+}
+
+// acceptsNormalMessages reports whether a topic of the given message type can take the messages of
+// devices. The other types are reserved for messages such as ordered or delayed ones.
+func acceptsNormalMessages(messageType string) bool {
+	switch messageType {
+	case "", "NORMAL", "MIXED", "UNSPECIFIED":
+		return true
+	}
+	return false
 }
 
 // noteNameServers reports or resolves two problems: that no name server responds, and that no
@@ -200,6 +255,7 @@ func (c *Cluster) noteNameServers(info remoting.ClusterInfo, err error) {
 	if err != nil && (errors.Is(err, context.Canceled) || c.Context.Err() != nil) {
 		return // A canceled request says nothing about the name servers.
 	}
+
 	if err != nil && IsUnreachable(err) {
 		c.opts.Problems.report(noNamesrv, where, hintFor(err), "err", err)
 		return
@@ -208,8 +264,9 @@ func (c *Cluster) noteNameServers(info remoting.ClusterInfo, err error) {
 	if err != nil {
 		return
 	}
+
 	for _, b := range info.Brokers {
-		if b.Addrs[0] != "" {
+		if b.Addrs[masterID] != "" {
 			c.opts.Problems.resolve(noBroker, where)
 			return
 		}

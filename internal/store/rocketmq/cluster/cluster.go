@@ -143,7 +143,8 @@ func (c *Cluster) KeepUpdated() {
 	c.Tasks.Go(c.watchBrokers)
 }
 
-// QueryTimeout is the timeout of a RocketMQ request that a client is waiting for.
+// QueryTimeout is the timeout of a RocketMQ request that a client is waiting for. It
+// outlasts a short stall of a broker, but ends before a client would typically give up by itself.
 const QueryTimeout = 5 * time.Second
 
 // QueryContext returns the context for a RocketMQ request that a client is waiting for.

@@ -45,10 +45,14 @@ func (c *Cluster) ownRoute(topic string, r remoting.Route) (remoting.Route, erro
 func (c *Cluster) noteClusters(clusters map[string][]string) {
 	names := slices.Sorted(maps.Keys(clusters))
 	found := slices.Contains(names, c.opts.Name)
-	suspicious := (len(names) > 1 && c.opts.Name == "") || (len(names) > 0 && c.opts.Name != "" && !found)
+	isAmbiguous := len(names) > 1 && c.opts.Name == ""
+	// If no cluster is registered at all, noteNameServers reports that instead.
+	isMissing := len(names) > 0 && c.opts.Name != "" && !found
+	suspicious := isAmbiguous || isMissing
 	if c.warnedClusters.Swap(suspicious) || !suspicious {
 		return
 	}
+
 	if c.opts.Name != "" {
 		c.Log.Warn("rocketmqCluster is not registered with the name servers", "rocketmqCluster", c.opts.Name,
 			"clusters", names, "hint", "start its brokers, or correct the name")

@@ -17,9 +17,15 @@ import (
 
 // Timing of topic creation.
 const (
-	createTimeout = 3 * time.Second       // timeout for creating a topic on one broker
-	MinBackoff    = 20 * time.Millisecond // first delay between retries; doubled after each attempt
-	MaxBackoff    = time.Second           // longest delay between retries
+	// createTimeout is the timeout for creating a topic on one broker, and for the name servers to
+	// list it. A publish waits for both, so a broker that takes longer is left to repairTopics.
+	createTimeout = 3 * time.Second
+	// MinBackoff is the first delay between retries, and doubles after each attempt. It is short,
+	// because a new route usually appears within moments.
+	MinBackoff = 20 * time.Millisecond
+	// MaxBackoff is the longest delay between retries, which bounds how late the end of an outage
+	// is noticed.
+	MaxBackoff = time.Second
 )
 
 // ErrRefused means that a topic does not exist and that every broker refuses to create it.
@@ -33,6 +39,7 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 	// Brokers that have the topic after its creation. The name servers learn of them one by one.
 	var created []string
 	var routeDeadline time.Time
+
 	for {
 		err := c.UpdateTopic(ctx, t)
 		switch {
@@ -56,6 +63,8 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 		if errors.Is(err, ErrRefused) {
 			return err
 		}
+
+		// When the time is up, a route with only some of the brokers is better than none.
 		syncutil.Sleep(ctx, wait)
 		if ctx.Err() != nil {
 			if len(t.Writable()) > 0 {
@@ -99,11 +108,19 @@ func (c *Cluster) mayBeInCreation(t *Topic) bool {
 	masters := c.Masters()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !topic.Reserved(t.Name) && time.Since(t.foundAt) < min(createTimeout, c.opts.QueueFailover/4) &&
-		slices.ContainsFunc(masters, func(b *Broker) bool {
-			return !b.IsDown() && !b.IsRetired() && t.hostOnLocked(b) == nil
-		})
+
+	if topic.Reserved(t.Name) || time.Since(t.foundAt) >= c.maxCreationWait() {
+		return false
+	}
+	// Nobody can create the topic on a broker that is down, and nobody should on a retired one.
+	return slices.ContainsFunc(masters, func(b *Broker) bool {
+		return !b.IsDown() && !b.IsRetired() && t.hostOnLocked(b) == nil
+	})
 }
+
+// maxCreationWait returns how long a publish waits for a topic to appear on the remaining brokers.
+// It may never appear there, so most of QueueFailover has to remain for the send.
+func (c *Cluster) maxCreationWait() time.Duration { return min(createTimeout, c.opts.QueueFailover/4) }
 
 // createTopic creates a topic on every broker that has a master and lacks the topic. It never
 // modifies an existing topic, because reducing the number of queues would make messages unreadable.
@@ -123,6 +140,7 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 		return nil, fmt.Errorf("cannot create topic %q: no master is registered with the name servers; check that the brokers are running",
 			topic)
 	}
+
 	var (
 		mu      sync.Mutex
 		errs    []error
@@ -144,6 +162,7 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 		}
 		errs = append(errs, err)
 	})
+
 	switch {
 	case len(have) > 0:
 		c.noteLacking(topic, lacking)
@@ -162,6 +181,7 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 func (c *Cluster) CreateTopicOn(ctx context.Context, b *Broker, topic string, queues int32) error {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
+
 	addr := b.Addr()
 	_, err := c.Client.TopicConfig(ctx, addr, topic)
 	if err == nil {
@@ -170,12 +190,14 @@ func (c *Cluster) CreateTopicOn(ctx context.Context, b *Broker, topic string, qu
 	if !errors.Is(err, remoting.ErrNotFound) {
 		return fmt.Errorf("broker %s: %w", b.Name, err)
 	}
+
 	err = c.Client.CreateTopic(ctx, addr, remoting.TopicConfig{
 		Topic: topic, ReadQueues: queues, WriteQueues: queues, Perm: remoting.PermRead | remoting.PermWrite,
 	})
 	if err != nil {
 		return fmt.Errorf("broker %s: %w", b.Name, err)
 	}
+
 	c.stats.TopicsCreated.Add(1)
 	c.Log.Info("topic created", "topic", topic, "broker", b.Name, "queues", queues)
 	return nil
@@ -192,6 +214,7 @@ func (c *Cluster) noteLacking(topic string, brokers []*Broker) {
 	if len(brokers) == 0 {
 		return
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	names := map[string]bool{}
@@ -208,6 +231,7 @@ func (c *Cluster) repairTopics() {
 	c.mu.RLock()
 	topics := slices.Collect(maps.Keys(c.lacking))
 	c.mu.RUnlock()
+
 	for _, topic := range topics {
 		for _, b := range c.Masters() {
 			if c.Context.Err() != nil {

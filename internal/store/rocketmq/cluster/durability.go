@@ -15,10 +15,17 @@ import (
 )
 
 const (
-	// Interval between checks of the broker settings, which can change at run time.
+	// durabilityInterval is the interval between checks of the broker settings. They can change at
+	// run time, but rarely do, and each check fetches all of them.
 	durabilityInterval = time.Minute
-	durabilityTimeout  = 3 * time.Second // timeout for fetching the settings of all brokers
+	// durabilityTimeout is the timeout for fetching the settings of all brokers. It can be short,
+	// because a broker that misses it keeps its last known settings.
+	durabilityTimeout = 3 * time.Second
 )
+
+// masterAndSlave is the least number of replicas that includes a slave, because RocketMQ's settings
+// count the master as a replica.
+const masterAndSlave = 2
 
 // durability describes the failures that acknowledged messages survive, given the settings of all
 // brokers.
@@ -67,17 +74,20 @@ func (c *Cluster) WatchDurability() {
 func (c *Cluster) CheckDurability(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, durabilityTimeout)
 	defer cancel()
+
 	masters := c.Masters()
 	if before := c.durability.Load(); before != nil && len(masters) == 0 {
 		// All brokers are unavailable. That does not affect durability, so keep the last result.
 		return
 	}
+
 	brokers := map[string]brokerDurability{}
 	var mu sync.Mutex
 	ForEachParallel(masters, func(b *Broker) {
 		conf, err := c.Client.BrokerConfig(ctx, b.Addr())
 		mu.Lock()
 		defer mu.Unlock()
+
 		before := c.brokerDurability[b.Name]
 		k := before
 		if err == nil || IsDenied(err) { // After any other error, keep the last known settings.
@@ -87,11 +97,13 @@ func (c *Cluster) CheckDurability(ctx context.Context) {
 			b.maxMessageSize.Store(int32(size))
 			b.storeWait.Store(int64(storeWaitOf(conf)))
 		}
+
 		if k.setting == dledger5 && before != k {
 			c.Log.Warn("DLedger brokers on RocketMQ 5 can lose messages after a crash", "broker", b.Name, "hint", dledger5Hint)
 		}
 		brokers[b.Name] = k
 	})
+
 	c.brokerDurability = brokers
 	p := durabilityOf(brokers, c.opts.RequireSendOK)
 	if before := c.durability.Swap(&p); before != nil && before.text != p.text {
@@ -118,11 +130,13 @@ func parseDurability(conf map[string]string) brokerDurability {
 		}
 		return brokerDurability{level: durabilityQuorum, setting: "enableDLegerCommitLog=true", replicated: true}
 	}
+
 	k := brokerDurability{level: durabilityPageCache, setting: "flushDiskType=ASYNC_FLUSH"}
 	if conf["brokerRole"] == "SYNC_MASTER" {
 		k.replicated = waitsForSlave(conf)
 		k.skipsSlave = !k.replicated
 	}
+
 	switch {
 	case conf["flushDiskType"] == "":
 		return brokerDurability{}
@@ -142,16 +156,16 @@ func parseDurability(conf map[string]string) brokerDurability {
 // message (CommitLog.handleHA). Brokers of version 4.9 have no inSyncReplicas setting and always
 // wait.
 func waitsForSlave(conf map[string]string) bool {
-	atLeastTwo := func(key string) bool { n, err := strconv.Atoi(conf[key]); return err == nil && n >= 2 }
+	includesSlave := func(key string) bool { n, err := strconv.Atoi(conf[key]); return err == nil && n >= masterAndSlave }
 	switch {
 	case conf["inSyncReplicas"] == "":
 		return true
 	// The in-sync set may consist of only the master.
 	case conf["enableControllerMode"] == "true" && conf["allAckInSyncStateSet"] == "true",
 		conf["enableSlaveActingMaster"] == "true" && conf["enableAutoInSyncReplicas"] == "true":
-		return atLeastTwo("minInSyncReplicas")
+		return includesSlave("minInSyncReplicas")
 	}
-	return atLeastTwo("inSyncReplicas")
+	return includesSlave("inSyncReplicas")
 }
 
 // durabilityText describes, for each level, the failures that acknowledged messages survive.
@@ -170,12 +184,15 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 	if len(brokers) == 0 {
 		worst = brokerDurability{}
 	}
+
+	// Find the weakest setting, and the brokers that have it.
 	replicated := len(brokers) > 0
 	var reason, skipsSlave []string // broker names
 	for _, name := range slices.Sorted(maps.Keys(brokers)) {
 		k := brokers[name]
 		if k.level < worst.level {
-			worst, reason = k, nil
+			worst = k
+			reason = nil
 		}
 		if k.level == worst.level && k.setting == worst.setting {
 			reason = append(reason, name)
@@ -185,6 +202,7 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 		}
 		replicated = replicated && k.replicated
 	}
+
 	where := strings.Join(reason, ", ")
 	switch worst.level {
 	case durabilityUnknown:
@@ -194,6 +212,7 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 	default:
 		where = worst.setting + " on " + where
 	}
+
 	text := durabilityText[worst.level] + " (" + where + ")"
 	if replicated && worst.level != durabilityQuorum {
 		text += "; they are also replicated to a slave"
@@ -201,7 +220,9 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 	if len(skipsSlave) > 0 {
 		text += "; the master does not wait for a slave with inSyncReplicas=1 (" + strings.Join(skipsSlave, ", ") + ")"
 	}
-	if !strict && (replicated || worst.level == durabilityDisk) && worst.level != durabilityQuorum {
+	// Only a broker that waits for its disk or a slave can report that the wait has timed out.
+	mayTimeOut := (replicated || worst.level == durabilityDisk) && worst.level != durabilityQuorum
+	if !strict && mayTimeOut {
 		text += "; with requireSendOk=false, messages are acknowledged even if a broker's flush or replication times out"
 	}
 	return durability{powerLoss: worst.level == durabilityDisk, text: text}
@@ -216,6 +237,7 @@ func (c *Cluster) Accepting() error {
 			return nil
 		}
 	}
+
 	p := nodehealth.Problem{
 		Name: "RocketMQUnavailable", Text: "no RocketMQ broker is accepting messages", Link: "/storage",
 		Hint: "run rocketmqtt doctor to find the cause",
@@ -225,9 +247,11 @@ func (c *Cluster) Accepting() error {
 	} else if causes := c.opts.Problems.List(); len(causes) > 0 {
 		var texts, hints []string
 		for _, cause := range causes {
-			texts, hints = append(texts, cause.Text), append(hints, cause.Hint)
+			texts = append(texts, cause.Text)
+			hints = append(hints, cause.Hint)
 		}
-		p.Text, p.Hint = p.Text+": "+strings.Join(texts, ", and "), strings.Join(slices.Compact(hints), "; ")
+		p.Text = p.Text + ": " + strings.Join(texts, ", and ")
+		p.Hint = strings.Join(slices.Compact(hints), "; ")
 	}
 	return &nodehealth.Error{Problem: p}
 }

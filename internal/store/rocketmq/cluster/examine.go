@@ -44,21 +44,25 @@ func Examine(ctx context.Context, client *remoting.Client, namesrv string) []Fin
 		}
 		return []Finding{{LevelError, fmt.Sprintf("name server %s does not answer: %v", namesrv, err), hint}}
 	}
+
 	all := []Finding{
 		{Text: fmt.Sprintf("name server %s: %v, %d brokers", namesrv, time.Since(began).Round(time.Millisecond), len(info.Brokers))},
 	}
 	if len(info.Brokers) == 0 {
 		return append(all, Finding{LevelError, noBroker.info().text, noBroker.info().hint})
 	}
+
+	// The brokers are queried in parallel, but reported in the order of their names.
 	var mu sync.Mutex
 	found := map[string][]Finding{}
 	names := slices.Sorted(maps.Keys(info.Brokers))
 	ForEachParallel(names, func(name string) {
-		f := examineBroker(ctx, client, name, info.Brokers[name].Addrs[0])
+		f := examineBroker(ctx, client, name, info.Brokers[name].Addrs[masterID])
 		mu.Lock()
 		defer mu.Unlock()
 		found[name] = f
 	})
+
 	for _, name := range names {
 		all = append(all, found[name]...)
 	}
@@ -72,6 +76,7 @@ func examineBroker(ctx context.Context, client *remoting.Client, name, addr stri
 			{LevelError, "broker " + name + " has no master, so it accepts no messages", "start its master, or promote a slave"},
 		}
 	}
+
 	began := time.Now()
 	state, err := client.BrokerRuntime(ctx, addr)
 	took := time.Since(began)

@@ -14,13 +14,15 @@ func ExamineGroup(ctx context.Context, client *remoting.Client, need Resources) 
 	if remoting.IsSystemGroup(need.Group) { // exempt from these settings
 		return nil
 	}
+
 	info, _ := client.ClusterInfo(ctx) // Examine reports the error.
 	for _, name := range slices.Sorted(maps.Keys(info.Brokers)) {
 		b := info.Brokers[name]
 		if need.Cluster != "" && b.Cluster != need.Cluster {
 			continue
 		}
-		conf, _ := client.BrokerConfig(ctx, b.Addrs[0]) // nil if the account may not read it
+
+		conf, _ := client.BrokerConfig(ctx, b.Addrs[masterID]) // nil if the account may not read it
 		if conf["rejectPullConsumerEnable"] == "true" {
 			found = append(found, pullsRejected(name, need.Group))
 		}

@@ -20,11 +20,13 @@ func examineWaits(name string, conf map[string]string) []Finding {
 	if conf[key] == "" { // Early 4.9 releases use one timeout for the disk and the slave.
 		key = "syncFlushTimeout"
 	}
+
 	ms, _ := strconv.Atoi(conf[key])
 	wait := time.Duration(ms) * time.Millisecond
 	if wait <= maxBrokerWait || !mayWaitForSlave(conf) {
 		return nil
 	}
+
 	return []Finding{{
 		LevelWarning, fmt.Sprintf("broker %s has %s=%d: each write can take %v while a slave is lost", name, key, ms, wait),
 		"set " + key + "=500; a slower write is acknowledged without being replicated, unless requireSendOk=true",
@@ -39,7 +41,7 @@ func mayWaitForSlave(conf map[string]string) bool {
 	case conf["enableDLegerCommitLog"] == "true":
 		return false
 	case conf["enableControllerMode"] == "true":
-		return replicas > 1 || conf["allAckInSyncStateSet"] == "true"
+		return replicas >= masterAndSlave || conf["allAckInSyncStateSet"] == "true"
 	}
-	return conf["brokerRole"] == "SYNC_MASTER" && (err != nil || replicas > 1) // 4.9 always waits
+	return conf["brokerRole"] == "SYNC_MASTER" && (err != nil || replicas >= masterAndSlave) // 4.9 always waits
 }

@@ -30,6 +30,7 @@ func renumber(res *remoting.PullResult, offset int64) (gap int64) {
 	if n != res.NextOffset-offset {
 		return 0
 	}
+
 	eachOffset(res.Body, func(field []byte) {
 		gap = max(gap, int64(binary.BigEndian.Uint64(field))-offset)
 		binary.BigEndian.PutUint64(field, uint64(offset))

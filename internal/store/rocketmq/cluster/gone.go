@@ -17,8 +17,12 @@ import (
 // confirms that it has no messages for it. A broker that does not answer proves nothing.
 
 const (
-	goneTTL       = time.Second // how long the result of a check is reused
-	maxGoneChecks = 1 << 14     // limit on the cached results; all are dropped when it is reached
+	// goneTTL is how long the result of a check is reused. Sessions retry once per second, so they
+	// share one check per retry, and none of them acts on an old result.
+	goneTTL = time.Second
+	// maxGoneChecks limits the cached results, because stored positions can name any number of
+	// queues. All are dropped when it is reached, which only costs new checks.
+	maxGoneChecks = 1 << 14
 )
 
 // goneChecks caches the results of IsGone, because all sessions ask about the same queues.
@@ -47,6 +51,7 @@ func (c *Cluster) IsGone(key store.Queue, err error) bool {
 	if c.RetiredBrokerOf(key) != nil {
 		return true
 	}
+
 	g := &c.gone
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -63,6 +68,8 @@ func (c *Cluster) IsGone(key store.Queue, err error) bool {
 	case time.Since(check.at) < goneTTL:
 		return check.gone
 	}
+
+	// The check sends requests, so it runs without the lock.
 	check.running = true
 	was := check.gone
 	g.mu.Unlock()
@@ -72,6 +79,7 @@ func (c *Cluster) IsGone(key store.Queue, err error) bool {
 		c.Log.Warn("a queue no longer exists; its undelivered messages are lost", "topic", name.Topic, "broker", name.Broker,
 			"queue", name.ID, "hint", "its broker was replaced, or the topic was deleted from it")
 	}
+
 	g.mu.Lock()
 	*check = goneCheck{gone: gone, at: time.Now()}
 	return gone
@@ -86,17 +94,23 @@ func (c *Cluster) confirmGone(name QueueName) bool {
 	if err != nil {
 		return false
 	}
+
 	ctx, cancel := c.QueryContext()
 	defer cancel()
 	route, err := c.Client.Route(ctx, name.Topic)
-	if (err != nil && !errors.Is(err, remoting.ErrTopicNotExist)) ||
-		slices.ContainsFunc(route.Queues, func(d remoting.QueueData) bool { return d.Broker == b.Name && name.ID < d.ReadQueues }) {
+	if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
 		return false
 	}
+	listsQueue := func(d remoting.QueueData) bool { return d.Broker == b.Name && name.ID < d.ReadQueues }
+	if slices.ContainsFunc(route.Queues, listsQueue) {
+		return false
+	}
+
 	// The address of a broker that is not registered may belong to another broker by now.
-	if c.FetchBrokers(ctx) != nil || (!b.Listed.Load() && !c.listDenied.Load()) || b.Addr() != addr {
+	if c.FetchBrokers(ctx) != nil || c.isKnownUnlisted(b) || b.Addr() != addr {
 		return false
 	}
+
 	has, err := c.hasMessages(ctx, addr, name.Topic, name.ID)
 	return err == nil && !has
 }

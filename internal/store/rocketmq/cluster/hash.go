@@ -24,6 +24,7 @@ import (
 func ChooseQueue(topic string, qs []*Queue) *Queue {
 	var in [16]byte
 	binary.LittleEndian.PutUint64(in[:8], xxhash.Sum64String(topic))
+
 	var best *Queue
 	var limit uint64
 	for _, q := range qs {

@@ -73,6 +73,7 @@ func (c *Cluster) note(b *Broker, kind requestKind, err error) {
 	if err != nil && (IsBusy(err) || errors.Is(err, remoting.ErrFull)) {
 		return
 	}
+
 	now := time.Now()
 	b.health.update(kind, func(r *record) {
 		switch {
@@ -80,11 +81,14 @@ func (c *Cluster) note(b *Broker, kind requestKind, err error) {
 			if r.probeErr != nil {
 				r.recoveredAt = now
 			}
-			r.succeededAt, r.suspectedAt, r.probeErr = now, time.Time{}, nil
+			r.succeededAt = now
+			r.suspectedAt = time.Time{}
+			r.probeErr = nil
 		case r.suspectedAt.IsZero():
 			r.suspectedAt = now
 		}
 	})
+
 	if err != nil {
 		c.verify(b, kind)
 	}
@@ -95,8 +99,13 @@ func (c *Cluster) verify(b *Broker, kind requestKind) {
 	if c.Context.Err() != nil {
 		return
 	}
-	running, now := false, time.Now()
-	b.health.update(kind, func(r *record) { running, r.probing = r.probing, true })
+
+	running := false
+	now := time.Now()
+	b.health.update(kind, func(r *record) {
+		running = r.probing
+		r.probing = true
+	})
 	if !running {
 		c.Tasks.Go(func() { c.probeUntilSuccess(b, kind, now) })
 	}
@@ -105,12 +114,14 @@ func (c *Cluster) verify(b *Broker, kind requestKind) {
 // probeUntilSuccess probes b until a request has succeeded after the given time, and no suspicion
 // remains. A write probe leaves a record, so the work gets the first chance to succeed.
 func (c *Cluster) probeUntilSuccess(b *Broker, kind requestKind, after time.Time) {
-	quiet := min(c.opts.QueueFailover/4, maxSilence)
+	quiet := c.probeAfter()
 	for wait := min(quiet, RetryDelay); ; wait = min(quiet, probeInterval) {
 		syncutil.Sleep(c.Context, wait)
+
 		var last record
 		b.health.update(kind, func(r *record) {
-			r.probing = c.Context.Err() == nil && (r.succeededAt.Before(after) || !r.suspectedAt.IsZero())
+			needsSuccess := r.succeededAt.Before(after) || !r.suspectedAt.IsZero()
+			r.probing = c.Context.Err() == nil && needsSuccess
 			last = *r
 		})
 		if !last.probing {
@@ -119,17 +130,32 @@ func (c *Cluster) probeUntilSuccess(b *Broker, kind requestKind, after time.Time
 		if time.Since(last.succeededAt) < quiet {
 			continue
 		}
+
 		err := c.probe(b, kind)
 		b.health.update(kind, func(r *record) {
+			// A success during the probe is newer evidence than the probe's error.
+			isStillSuspected := !r.suspectedAt.IsZero() && r.succeededAt.Equal(last.succeededAt)
 			switch {
 			case errors.Is(err, errNoProbe): // Only the work can tell, so it has to try again.
-				r.suspectedAt, r.probeErr, after = time.Time{}, nil, time.Time{}
-			case !r.suspectedAt.IsZero() && r.succeededAt.Equal(last.succeededAt) && !IsBusy(err):
+				r.suspectedAt = time.Time{}
+				r.probeErr = nil
+				after = time.Time{}
+			case isStillSuspected && !IsBusy(err):
 				r.probeErr = err
 			}
 		})
 	}
 }
+
+// probeAfter returns how long a suspected broker may go without a success before it is probed. It
+// is a small part of QueueFailover, so that several probes precede the decision to fail over.
+func (c *Cluster) probeAfter() time.Duration { return min(c.opts.QueueFailover/4, maxSilence) }
+
+// stoppedWritingAfter returns the time without a successful write after which the broker is blamed
+// for a timeout. It is well above probeAfter, so a working broker has answered a probe by then. It
+// is below QueueFailover, because the last success can be slightly later than the start of the
+// message's timeout.
+func (c *Cluster) stoppedWritingAfter() time.Duration { return c.opts.QueueFailover * 3 / 4 }
 
 // probe reads or writes the registry on b. Its result counts toward the health of b.
 func (c *Cluster) probe(b *Broker, kind requestKind) error {
@@ -141,6 +167,7 @@ func (c *Cluster) probe(b *Broker, kind requestKind) error {
 	if q == nil {
 		return errNoProbe
 	}
+
 	var err error
 	if kind == writes {
 		err = c.opts.WriteProbe(c.Context, q)
@@ -156,14 +183,18 @@ func (c *Cluster) probe(b *Broker, kind requestKind) error {
 // HasStoppedWriting reports whether b has stored nothing from this node during most of the last
 // QueueFailover. If it has, a message that timed out there has failed because of its topic.
 func (c *Cluster) HasStoppedWriting(b *Broker) bool {
-	return b.IsDown() || time.Since(b.health.of(writes).succeededAt) >= c.opts.QueueFailover*3/4
+	return b.IsDown() || time.Since(b.health.of(writes).succeededAt) >= c.stoppedWritingAfter()
 }
 
 // acceptsWrites reports whether this node can count on b for new messages.
 func (c *Cluster) acceptsWrites(b *Broker) bool {
 	r := b.health.of(writes)
-	return !b.HasFailed() && !c.opts.Problems.has(diskFull, b.Addr()) &&
-		(r.probeErr == nil || time.Since(r.failingSince()) < c.opts.QueueFailover)
+	if b.HasFailed() || c.opts.Problems.has(diskFull, b.Addr()) {
+		return false
+	}
+
+	// Messages are retried for QueueFailover, so a shorter failure only delays them.
+	return r.probeErr == nil || time.Since(r.failingSince()) < c.opts.QueueFailover
 }
 
 // Health summarizes the reads and writes of one broker, for a comparison with other nodes.
@@ -178,16 +209,20 @@ type Health struct {
 // Health returns the health of the brokers that have a master.
 func (c *Cluster) Health() (all []Health) {
 	for _, b := range c.allBrokers() {
-		if (!b.Listed.Load() && !c.listDenied.Load()) || b.IsRetired() {
+		if c.isKnownUnlisted(b) || b.IsRetired() {
 			continue
 		}
+
 		h := Health{Broker: b, WorkedAt: time.Now()}
 		for _, r := range []record{b.health.of(reads), b.health.of(writes)} {
 			// A topic that always fails must not make an idle broker look as if it were failing.
 			since := r.failingSince()
-			if (r.probeErr != nil || b.probing.Load()) && !since.IsZero() && (h.FailingSince.IsZero() || since.Before(h.FailingSince)) {
+			isFailing := (r.probeErr != nil || b.probing.Load()) && !since.IsZero()
+			isEarliest := h.FailingSince.IsZero() || since.Before(h.FailingSince)
+			if isFailing && isEarliest {
 				h.FailingSince = since
 			}
+
 			if r.succeededAt.Before(h.WorkedAt) {
 				h.WorkedAt = r.succeededAt
 			}

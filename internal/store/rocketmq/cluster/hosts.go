@@ -40,7 +40,7 @@ func (h *host) rank(now time.Time, grace time.Duration) hostRank {
 	switch {
 	case !h.writePerm, h.broker.HasLeft():
 		return rankClosed
-	case h.pinned && (!h.broker.Listed.Load() || h.broker.IsDown() || h.broker.ReturnedWithin(grace)):
+	case h.pinned && h.broker.isInOutage(grace):
 		return rankHealthy
 	case h.droppedAt.IsZero() || now.Sub(h.droppedAt) < grace:
 		if h.broker.HasFailed() && !h.pinned {
@@ -51,6 +51,12 @@ func (h *host) rank(now time.Time, grace time.Duration) hostRank {
 		return rankClosed // The broker is running without the topic, so the topic was deleted.
 	}
 	return rankLastResort
+}
+
+// isInOutage reports whether the broker is unavailable, or has returned so recently that routes may
+// still omit it. Its absence from a route then does not mean that the topic was deleted.
+func (b *Broker) isInOutage(grace time.Duration) bool {
+	return !b.Listed.Load() || b.IsDown() || b.ReturnedWithin(grace)
 }
 
 // writable returns the queues that publishes may use, which are those of the highest-ranked hosts.
@@ -64,6 +70,7 @@ func writable(hosts []*host, now time.Time, grace time.Duration) []*Queue {
 	if best == rankClosed {
 		return nil
 	}
+
 	var list []*Queue
 	for _, h := range hosts {
 		if h.rank(now, grace) == best {
@@ -80,19 +87,25 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 	defer t.mu.Unlock()
 	now := time.Now()
 	first := len(t.hosts) == 0
+
+	// Update the hosts that the route lists.
 	named := map[*host]bool{}
 	for _, d := range c.withAbsentBrokersLocked(t, r.Queues) {
 		h := c.findHostLocked(t, d.Broker)
 		more, e := c.addQueuesLocked(t, h, max(d.ReadQueues, d.WriteQueues))
 		changed = changed || more
 		err = cmp.Or(err, e)
-		h.writePerm, h.readable = d.Perm&remoting.PermWrite != 0, d.ReadQueues
+
+		h.writePerm = d.Perm&remoting.PermWrite != 0
+		h.readable = d.ReadQueues
 		h.usable = max(0, min(int(d.ReadQueues), int(d.WriteQueues), len(h.queues)))
 		if addr, ok := r.Master(d.Broker); ok {
 			c.setMaster(h.broker, addr)
 			named[h] = true
 		}
 	}
+
+	// The other hosts keep their queues, and their grace period begins.
 	for _, h := range t.hosts {
 		switch {
 		case named[h]:
@@ -101,6 +114,7 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 			h.droppedAt = now
 		}
 	}
+
 	changed = changed || (!t.present && len(r.Queues) > 0)
 	t.present = len(r.Queues) > 0
 	t.publishQueuesLocked(now, c.opts.QueueFailover)
@@ -120,10 +134,16 @@ func (c *Cluster) withAbsentBrokersLocked(t *Topic, queues []remoting.QueueData)
 	if !c.isPinned(t) || len(queues) == 0 {
 		return queues
 	}
+
 	for _, b := range c.allBrokers() {
 		absent := b.Addr() == "" || (b.everListed.Load() && !b.Listed.Load())
-		if absent && !c.IsReplaced(b) && t.hostOnLocked(b) == nil &&
-			!slices.ContainsFunc(queues, func(d remoting.QueueData) bool { return d.Broker == b.Name }) {
+		if !absent || c.IsReplaced(b) {
+			continue
+		}
+
+		isOnBroker := func(d remoting.QueueData) bool { return d.Broker == b.Name }
+		hasKnownQueues := t.hostOnLocked(b) != nil || slices.ContainsFunc(queues, isOnBroker)
+		if !hasKnownQueues {
 			assumed := queues[0]
 			assumed.Broker = b.Name
 			queues = append(slices.Clip(queues), assumed)
@@ -191,14 +211,18 @@ func (t *Topic) publishQueuesLocked(now time.Time, grace time.Duration) {
 	var byBroker [][]*Queue
 	for _, h := range t.hosts {
 		if len(h.queues) > 0 {
-			all, byBroker = append(all, h.queues...), append(byBroker, h.queues)
+			all = append(all, h.queues...)
+			byBroker = append(byBroker, h.queues)
 		}
 	}
+
+	// Queues are never removed, so the list has changed only if its length has.
 	if len(all) != len(t.Queues()) {
 		t.keys.Store(new(Keys(all)))
 		t.byBroker.Store(&byBroker)
 		t.all.Store(&all)
 	}
+
 	if open := writable(t.hosts, now, grace); !slices.Equal(open, t.Writable()) {
 		t.setWritableLocked(open)
 	}

@@ -114,6 +114,7 @@ func (c *Cluster) Outages(failing map[*Broker]error) (all []nodehealth.Problem) 
 		default:
 			continue
 		}
+
 		all = append(all, nodehealth.Problem{
 			Name: "RocketMQBrokerUnavailable", Link: "/storage",
 			Text: fmt.Sprintf("RocketMQ broker %s %s, so the clients that depend on it are refused or delayed", b.Name, what),

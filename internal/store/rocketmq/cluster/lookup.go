@@ -12,9 +12,15 @@ import (
 // resumes on a node that has never fetched the topic's route.
 
 const (
-	lookupTTL      = time.Second // minimum interval between two lookups of the same queue
-	maxLookups     = 1 << 14     // limit on remembered lookups; at the limit, all are dropped
-	searchedQueues = 64          // minimum number of queue IDs that findName tries
+	// lookupTTL is the minimum interval between two lookups of the same queue, so that the retries
+	// of many sessions cost the name servers one request.
+	lookupTTL = time.Second
+	// maxLookups limits the remembered lookups, because stored positions can name any number of
+	// queues. At the limit, all are dropped, which only costs new lookups.
+	maxLookups = 1 << 14
+	// searchedQueues is the minimum number of queue IDs that findName tries. An operator may have
+	// created more queues than this node would, but each ID costs a hash per topic and broker.
+	searchedQueues = 64
 )
 
 // lookups lets the sessions that ask about the same queue share one request.
@@ -34,6 +40,7 @@ func (c *Cluster) LookUpQueue(key store.Queue) *Queue {
 	if q := c.FindQueue(key); q != nil || c.refreshFailed.Load() {
 		return q
 	}
+
 	l := c.lookups.current(key)
 	l.once.Do(func() {
 		if name, found := c.findName(key); found {
@@ -66,12 +73,14 @@ func (c *Cluster) findName(key store.Queue) (name QueueName, found bool) {
 	if q := c.FindQueue(key); q != nil {
 		return q.Name, true
 	}
+
 	brokers := c.allBrokers()
 	for _, topic := range c.opts.MessageTopics() {
 		ids := max(searchedQueues, c.opts.QueuesOf(topic))
 		if t := c.KnownTopic(topic); t != nil {
 			ids = max(ids, int32(len(t.Queues())))
 		}
+
 		for _, b := range brokers {
 			for id := range ids {
 				name = (QueueName{topic, b.Name, id})

@@ -20,8 +20,9 @@ func (c *Cluster) CheckMaster(ctx context.Context, q *Queue, addr string) error 
 	if err != nil {
 		return c.ReadError(q, err)
 	}
+
 	known := info.Brokers[q.Broker.Name].Addrs
-	master := known[0]
+	master := known[masterID]
 	switch {
 	// A broker with no registered address is assumed to be a master that is about to register.
 	case master == addr, len(known) == 0:
@@ -30,6 +31,7 @@ func (c *Cluster) CheckMaster(ctx context.Context, q *Queue, addr string) error 
 		return fmt.Errorf("%w: broker %s has no master, and the slave at %s does not have all messages",
 			store.ErrUnavailable, q.Broker.Name, addr)
 	}
+
 	c.setMaster(q.Broker, master)
 	return fmt.Errorf("%w: the master of broker %s is now at %s, not at %s", store.ErrUnavailable, q.Broker.Name, master, addr)
 }
@@ -78,6 +80,7 @@ func (c *Cluster) refreshMasters() {
 	if !unresponsive {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(c.Context, probeTimeout)
 	defer cancel()
 	_ = c.FetchBrokers(ctx) // The error is ignored, because refreshRoutes logs name server outages.

@@ -20,7 +20,8 @@ import (
 // from the name servers. If routes still list the topic after this time, it is not being deleted.
 const deletionGrace = 3 * time.Second
 
-// deniedBackoff is how long to wait before retrying after a broker refuses to create a topic.
+// deniedBackoff is how long to wait before retrying after a broker refuses to create a topic. Only
+// an operator can change that, and each attempt logs a warning.
 const deniedBackoff = 3 * time.Minute
 
 // missingTopic identifies a topic that a broker lacks.
@@ -39,17 +40,20 @@ func (c *Cluster) RestoreIfMissing(q *Queue, err error) {
 	if _, inProgress := c.restoring.LoadOrStore(m, nil); inProgress {
 		return
 	}
+
 	c.Tasks.Go(func() {
 		defer c.restoring.Delete(m)
 		if !topic.Reserved(q.Name.Topic) {
 			syncutil.Sleep(c.Context, deletionGrace)
 		}
+
 		ctx, cancel := context.WithTimeout(c.Context, createTimeout)
 		defer cancel()
 		err := c.RestoreTopic(ctx, q, false)
 		if err == nil || errors.Is(err, remoting.ErrTopicNotExist) || c.Context.Err() != nil {
 			return
 		}
+
 		c.Log.Warn("topic is missing on a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err,
 			"hint", "create it on that broker with mqadmin updateTopic")
 		if IsDenied(err) {
@@ -67,6 +71,7 @@ func (c *Cluster) RestoreTopic(ctx context.Context, q *Queue, publish bool) erro
 	if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
 		return err
 	}
+
 	queues, named := t.queuesOn(q.Broker)
 	isSystem := topic.Reserved(q.Name.Topic)
 	switch {

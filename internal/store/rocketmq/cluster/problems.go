@@ -47,6 +47,22 @@ type problem struct {
 // topic names and could otherwise create any number of them.
 const maxProblemsPerCause = 20
 
+// Some problems have no event that ends them, so they expire when they are no longer observed. Each
+// lifetime has to exceed the time between two observations, or the problem would flap.
+const (
+	// diskFullTTL is short, because nodes write every second, so a full disk keeps being reported.
+	diskFullTTL = 5 * time.Second
+	// lessDurableTTL covers the slowest write, whose response is the next observation.
+	lessDurableTTL = MaxWriteTimeout
+	// messagesStrandedTTL outlasts a retry that is late, or that fails for another reason.
+	messagesStrandedTTL = 3 * strandedRetry
+	// permissionMissingTTL is long, because a denied request may be repeated only after
+	// deniedBackoff.
+	permissionMissingTTL = 10 * time.Minute
+	// accountRejectedTTL can be shorter, because every request fails, including the periodic ones.
+	accountRejectedTTL = 30 * time.Second
+)
+
 // cause is a kind of problem.
 type cause int
 
@@ -76,6 +92,12 @@ type causeInfo struct {
 	ttl time.Duration
 }
 
+// isAtBrokerAddress reports whether problems of this cause concern the broker at one address, so
+// that they no longer matter once no master has that address.
+func (c cause) isAtBrokerAddress() bool {
+	return c == brokerUnreachable || c == clockSkewed || c == diskFull
+}
+
 func (c cause) info() causeInfo {
 	switch c {
 	case noNamesrv:
@@ -100,21 +122,20 @@ func (c cause) info() causeInfo {
 	case diskFull:
 		return causeInfo{
 			name: "RocketMQDiskFull",
-			// Nodes write every second, so a full disk keeps being reported.
 			text: "a broker is rejecting messages because its disk is full", resolved: "the broker is accepting messages again",
-			ttl:  5 * time.Second,
+			ttl:  diskFullTTL,
 			hint: "free up space on the broker's store disk, or lower its fileReservedTime",
 		}
 	case lessDurable:
 		return causeInfo{
-			name: "RocketMQLessDurable", ttl: MaxWriteTimeout,
+			name: "RocketMQLessDurable", ttl: lessDurableTTL,
 			text:     "a broker is not flushing or replicating messages in time",
 			resolved: "the broker is flushing and replicating in time again",
 			hint:     "check its disk, and that its slave is running; until then, a write can take its slaveTimeout or syncFlushTimeout",
 		}
 	case messagesStranded:
 		return causeInfo{
-			name: "RocketMQMessagesStranded", ttl: 3 * strandedRetry,
+			name: "RocketMQMessagesStranded", ttl: messagesStrandedTTL,
 			text: "a broker has messages in queues that it does not serve", resolved: "the broker is serving all of its queues again",
 			hint: "create the topic that the log names on that broker, with mqadmin updateTopic and this number of queues",
 		}
@@ -126,11 +147,11 @@ func (c cause) info() causeInfo {
 			hint:     "synchronize both with NTP, because message expiry, wills and sessions depend on these clocks",
 		}
 	case permissionMissing:
-		return causeInfo{name: "RocketMQPermissionMissing", text: "the account lacks a permission in RocketMQ", ttl: 10 * time.Minute}
+		return causeInfo{name: "RocketMQPermissionMissing", text: "the account lacks a permission in RocketMQ", ttl: permissionMissingTTL}
 	case accountRejected:
 		return causeInfo{
 			name: AccountRejected,
-			text: "RocketMQ does not accept the account", ttl: 30 * time.Second,
+			text: "RocketMQ does not accept the account", ttl: accountRejectedTTL,
 			hint: "check rocketmqAccessKey and rocketmqSecretKey, and that the brokers have this account",
 		}
 	default:
@@ -164,6 +185,7 @@ func (t *Problems) report(c cause, where, hint string, fields ...any) {
 	hint = cmp.Or(hint, c.info().hint)
 	t.all[at] = &problem{seen: t.now(), hint: hint, fields: fields}
 	t.mu.Unlock()
+
 	if known == nil {
 		t.log.Warn(c.info().text, append(slices.Clone(fields), "hint", hint)...)
 	}
@@ -218,13 +240,14 @@ func (t *Problems) resolveOld(brokers map[string]bool) {
 	for at, tr := range t.all {
 		ttl := at.cause.info().ttl
 		switch {
-		case (at.cause == brokerUnreachable || at.cause == clockSkewed || at.cause == diskFull) && !brokers[at.where]:
+		case at.cause.isAtBrokerAddress() && !brokers[at.where]:
 			delete(t.all, at)
 		case ttl > 0 && t.now().Sub(tr.seen) > ttl:
 			over = append(over, at)
 		}
 	}
 	t.mu.Unlock()
+
 	for _, at := range over {
 		t.resolve(at.cause, at.where)
 	}
@@ -247,6 +270,7 @@ func (t *Problems) List() []nodehealth.Problem {
 	if derive := t.derived.Load(); derive != nil {
 		all = append(all, (*derive)()...)
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for at, tr := range t.all {
@@ -259,6 +283,7 @@ func (t *Problems) List() []nodehealth.Problem {
 		}
 		all = append(all, nodehealth.Problem{Name: at.cause.info().name, Text: line.String(), Hint: tr.hint, Link: "/storage"})
 	}
+
 	slices.SortFunc(all, func(a, b nodehealth.Problem) int { return cmp.Compare(a.Line(), b.Line()) })
 	return slices.Compact(all)
 }
@@ -270,6 +295,7 @@ func (t *Problems) ObserveError(e *remoting.ResponseError) {
 		t.report(diskFull, e.Addr, "", "address", e.Addr, "answer", e.Remark)
 		return
 	}
+
 	d, ok := e.Denied()
 	switch {
 	case !ok:

@@ -22,13 +22,16 @@ func (c *Cluster) listBrokers(ctx context.Context) (remoting.ClusterInfo, error)
 	if !errors.Is(err, remoting.ErrProxy) {
 		return info, err
 	}
+
 	route, err := c.Client.Route(ctx, c.opts.RegistryTopic)
 	if errors.Is(err, remoting.ErrTopicNotExist) {
 		return info, fmt.Errorf("RocketMQ's proxy cannot create topics; rocketmqtt doctor lists what to create: %w", err)
 	}
+
 	info = remoting.ClusterInfo{Brokers: map[string]remoting.Broker{}, Clusters: map[string][]string{}}
 	for _, b := range route.Brokers {
-		info.Brokers[b.Name], info.Clusters[b.Cluster] = b, append(info.Clusters[b.Cluster], b.Name)
+		info.Brokers[b.Name] = b
+		info.Clusters[b.Cluster] = append(info.Clusters[b.Cluster], b.Name)
 	}
 	return info, err
 }
@@ -42,7 +45,8 @@ func (c *Cluster) WarnAboutProxy() {
 
 func (c *checker) checkSharedPulls() {
 	// Waiting until the count has doubled keeps a lasting shortage from filling the log.
-	if n := c.cluster.Client.SharedPulls(); n > 2*c.sharedPulls {
+	const growthPerWarning = 2
+	if n := c.cluster.Client.SharedPulls(); n > growthPerWarning*c.sharedPulls {
 		c.sharedPulls = n
 		c.cluster.Log.Warn("too many concurrent pulls through RocketMQ's proxy; messages can be late", "pulls", n,
 			"hint", "use fewer first-level topics or queues, or raise memoryLimit and the open file limit")
@@ -68,26 +72,32 @@ func ExamineProxy(ctx context.Context, client *remoting.Client, need Resources) 
 		if err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
 			return []Finding{{Level: LevelError, Text: "the proxy does not provide routes: " + err.Error()}}
 		}
+
 		brokers := slices.DeleteFunc(route.Brokers, func(b remoting.Broker) bool {
-			return b.Addrs[0] == "" || (need.Cluster != "" && b.Cluster != need.Cluster)
+			return b.Addrs[masterID] == "" || (need.Cluster != "" && b.Cluster != need.Cluster)
 		})
 		if len(brokers) == 0 {
 			missing = append(missing, topic)
 		}
 		for _, b := range brokers {
-			topicOn[b.Addrs[0]], where = topic, b.Cluster
+			topicOn[b.Addrs[masterID]] = topic
+			where = b.Cluster
 			if topic == need.Registry {
 				withRegistry = append(withRegistry, b.Name)
 			}
 		}
 	}
+
+	// Unlike the other topics, the registry has to be on every broker.
 	if n := len(withRegistry); n > 0 && n < len(topicOn) {
 		missing = append(missing, need.Registry)
 	}
+
 	where = "-n NAMESRV -c " + cmp.Or(where, "CLUSTER")
 	found := []Finding{{LevelWarning, "the proxy hides the brokers' flush mode, retention time and clocks", proxyHint}}
 	for _, topic := range missing {
-		name, queues := client.FullName(topic), need.Queues[topic]
+		name := client.FullName(topic)
+		queues := need.Queues[topic]
 		found = append(found, Finding{
 			LevelError, "topic " + name + " has to be created",
 			fmt.Sprintf("mqadmin updateTopic %s -t %s -r %d -w %[3]d -a +message.type=NORMAL", where, name, queues),
@@ -103,6 +113,7 @@ func examinePulls(ctx context.Context, client *remoting.Client, topicOn map[stri
 	if len(topicOn) == 0 && group != PullGroup {
 		return []Finding{{LevelWarning, "group " + name + " is needed too, but cannot be checked without a topic", create}}
 	}
+
 	addrs := slices.Sorted(maps.Keys(topicOn))
 	found = make([]Finding, len(addrs))
 	ForEachParallel(addrs, func(addr string) {

@@ -15,7 +15,8 @@ import (
 // ErrStop is returned by a callback to stop an iteration over messages early.
 var ErrStop = errors.New("iteration stopped")
 
-// RetryDelay is how long to wait before retrying a broker that does not respond.
+// RetryDelay is how long to wait before retrying a broker that does not respond. Clients
+// notice this delay after an outage, but a refused connection must not be retried in a tight loop.
 const RetryDelay = 250 * time.Millisecond
 
 // PullGroup is the default consumer group. The Java proxy uses the same group, so existing ACL
@@ -28,11 +29,18 @@ func (c *Cluster) Group() string { return cmp.Or(c.opts.Group, PullGroup) }
 
 // Limits for pull requests.
 const (
-	// Messages per response; brokers apply their own limit, 32 by default.
+	// MaxPullMessages is the number of messages per response. Brokers apply their own limit, 32 by
+	// default, so this one is high enough to let an operator raise theirs.
 	MaxPullMessages = 1024
-	maxPullBytes    = 1 << 20          // bytes per response; only 5.x brokers honor this limit
-	pullTimeout     = 5 * time.Second  // timeout of a pull that is not a long poll
-	LongPollTimeout = 15 * time.Second // how long a broker may hold a long poll
+	// maxPullBytes limits the size of a response, and thus the memory of each pull in flight. Only
+	// 5.x brokers honor this limit.
+	maxPullBytes = 1 << 20
+	// pullTimeout is the timeout of a pull that is not a long poll. It allows for a read from the
+	// broker's disk, while a client may be waiting.
+	pullTimeout = 5 * time.Second
+	// LongPollTimeout is how long a broker may hold a long poll. Each idle queue costs one request
+	// per timeout, but a longer one would delay the replacement of a poll that was lost.
+	LongPollTimeout = 15 * time.Second
 	// Extra time for a long poll, because the broker checks for expired polls only every 5 s
 	// (PullRequestHoldService).
 	longPollSlack = 15 * time.Second
@@ -63,12 +71,14 @@ func (c *Cluster) Pull(q *Queue, offset int64, limit int32, hold time.Duration, 
 		answered(remoting.PullResult{}, err)
 		return
 	}
+
 	r := remoting.PullRequest{
 		Group: c.Group(), Topic: q.Name.Topic, QueueID: q.Name.ID, Offset: offset, MaxMsgs: limit, MaxBytes: maxPullBytes, Suspend: hold,
 	}
 	if hold > 0 {
 		r.Keepalive = remoting.Keepalive{Topic: c.opts.ProbeTopic, Silence: maxPollSilence}
 	}
+
 	c.Client.Pull(addr, &r, time.Now().Add(pullTimeoutFor(hold)), func(res remoting.PullResult, err error) {
 		switch {
 		case err != nil:

@@ -95,7 +95,8 @@ func (q *Queue) LastSwitch() time.Time {
 // IsMisplaced reports whether this node would send the messages of an MQTT topic to a broker other
 // than q's.
 func (q *Queue) IsMisplaced(topic string) bool {
-	if len(q.SiblingsByBroker()) < 2 {
+	hasOtherBroker := len(q.SiblingsByBroker()) > 1
+	if !hasOtherBroker {
 		return false
 	}
 	chosen := ChooseQueue(topic, q.topic.Writable())

@@ -15,10 +15,15 @@ import (
 
 // Limits for route lookups.
 const (
-	LookupTimeout       = 5 * time.Second // timeout of a routine request to the name servers
-	maxAbsentPerRefresh = 256             // nonexistent topics that are looked up in one refresh
+	// LookupTimeout is the timeout of a routine request to the name servers. They answer from
+	// memory, so a longer wait would only delay the next attempt.
+	LookupTimeout = 5 * time.Second
+	// maxAbsentPerRefresh limits the nonexistent topics that are looked up in one refresh. Clients
+	// choose these names, and must not be able to multiply the load on the name servers.
+	maxAbsentPerRefresh = 256
 	// Subscribers are waiting for the first message of a nonexistent topic, so such topics are also
 	// polled between refreshes: this many times per RouteInterval, and this many topics each time.
+	// Together, the polls cost less than the lookups of one refresh.
 	pollsPerRefresh  = 10
 	maxAbsentPerPoll = 16
 	pollTimeout      = time.Second // short, so that a poll does not delay the next refresh
@@ -30,6 +35,7 @@ func (c *Cluster) refreshRoutes() {
 	defer tick.Stop()
 	poll := time.NewTicker(c.opts.RouteInterval / pollsPerRefresh)
 	defer poll.Stop()
+
 	for {
 		select {
 		case <-tick.C:
@@ -60,7 +66,10 @@ func (c *Cluster) refreshOnce() {
 		c.LogRefreshFailure(err)
 		return
 	}
+
 	c.repairTopics()
+
+	// Once the name servers stop responding, each further lookup would only wait for its timeout.
 	var failed, gaveUp atomic.Bool
 	ForEachParallel(c.topicsToRefresh(maxAbsentPerRefresh), func(topic string) {
 		if gaveUp.Load() || c.Context.Err() != nil {
@@ -72,6 +81,7 @@ func (c *Cluster) refreshOnce() {
 			c.LogRefreshFailure(err)
 		}
 	})
+
 	if err == nil && !failed.Load() && c.refreshFailed.Swap(false) {
 		c.Log.Info("route refresh recovered")
 	}
@@ -128,6 +138,7 @@ func (c *Cluster) FetchBrokers(ctx context.Context) error {
 	} else {
 		c.listDenied.Store(false)
 	}
+
 	c.applyBrokerList(info)
 	return nil
 }
@@ -143,16 +154,18 @@ func (c *Cluster) applyBrokerList(info remoting.ClusterInfo) {
 	for name := range info.Brokers {
 		names[name] = struct{}{}
 	}
+
 	own := c.ownBrokers(info.Brokers)
 	for name, b := range own {
-		if addr := b.Addrs[0]; addr != "" {
+		if addr := b.Addrs[masterID]; addr != "" {
 			c.setMaster(c.BrokerNamed(name), addr)
 		}
 	}
 	for _, b := range c.allBrokers() {
 		names[b.Name] = struct{}{} // The name of an unavailable broker stays reserved.
-		c.noteListed(b, own[b.Name].Addrs[0] != "")
+		c.noteListed(b, own[b.Name].Addrs[masterID] != "")
 	}
+
 	if old := c.reservedNames.Load(); old == nil || !maps.Equal(*old, names) {
 		c.reservedNames.Store(&names)
 		c.opts.NamesReserved(names)
@@ -175,6 +188,10 @@ func (c *Cluster) noteListed(b *Broker, listed bool) {
 			"hint", "if it is gone permanently, see replacedBrokers")
 	}
 }
+
+// isKnownUnlisted reports whether the name servers are known to list no master for b. If this node
+// may not list the brokers, no broker is Listed, so that flag proves nothing.
+func (c *Cluster) isKnownUnlisted(b *Broker) bool { return !b.Listed.Load() && !c.listDenied.Load() }
 
 // Masters returns the brokers whose master is in the latest broker list, sorted by name.
 func (c *Cluster) Masters() []*Broker {

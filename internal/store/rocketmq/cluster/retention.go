@@ -33,13 +33,17 @@ func examineRetention(broker string, conf map[string]string, sessionExpiry time.
 	if sessionExpiry >= 0 && sessionExpiry <= retention {
 		return nil
 	}
-	setting, expiry := fmt.Sprintf("fileReservedTime=%.0f hours", retention.Hours()), "never expire"
+
+	setting := fmt.Sprintf("fileReservedTime=%.0f hours", retention.Hours())
 	if !known {
 		setting = "its fileReservedTime could not be read, and the default is 72 hours"
 	}
+	expiry := "never expire"
 	if sessionExpiry > 0 {
-		expiry = fmt.Sprintf("expire after %g hours", sessionExpiry.Round(6*time.Minute).Hours())
+		const precision = time.Hour / 10 // for one decimal place
+		expiry = fmt.Sprintf("expire after %g hours", sessionExpiry.Round(precision).Hours())
 	}
+
 	text := fmt.Sprintf("sessions can outlive their messages on %s: %s, but sessions %s", broker, setting, expiry)
 	return []Finding{{Level: LevelWarning, Text: text, Hint: retentionHint}}
 }
@@ -53,7 +57,7 @@ func ExamineRetention(ctx context.Context, client *remoting.Client, sessionExpir
 	}
 	for _, name := range slices.Sorted(maps.Keys(info.Brokers)) {
 		// conf is nil if the request fails.
-		conf, _ := client.BrokerConfig(ctx, info.Brokers[name].Addrs[0])
+		conf, _ := client.BrokerConfig(ctx, info.Brokers[name].Addrs[masterID])
 		found = append(found, examineRetention("broker "+name, conf, sessionExpiry)...)
 	}
 	return found

@@ -50,6 +50,7 @@ func (c *Cluster) brokerOf(key store.Queue) *Broker {
 	if q := c.FindQueue(key); q != nil {
 		return q.Broker
 	}
+
 	g := &c.gone
 	g.mu.Lock()
 	guess := g.guesses[key]
@@ -57,10 +58,12 @@ func (c *Cluster) brokerOf(key store.Queue) *Broker {
 	if guess.broker != nil || time.Since(guess.at) < goneTTL {
 		return guess.broker
 	}
+
 	if name, found := c.findName(key); found {
 		guess.broker = c.BrokerNamed(name.Broker)
 	}
 	guess.at = time.Now()
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.guesses == nil || len(g.guesses) >= maxGoneChecks {
@@ -101,18 +104,22 @@ func (c *Cluster) RequireTopicOn(ctx context.Context, b *Broker, topic string, q
 	if isListed() {
 		return nil
 	}
+
 	err := c.CreateTopicOn(ctx, b, topic, queues)
 	if err == nil {
 		return nil
 	}
-	addr, attributes := b.Addr(), ""
+
+	addr := b.Addr()
+	attributes := ""
 	if c.Client.IsProxied() {
 		// A proxy answers from its cache, and only then refreshes an old entry.
 		syncutil.Sleep(ctx, RetryDelay)
 		if isListed() {
 			return nil
 		}
-		addr, attributes = "ADDRESS_OF_"+b.Name, " -a +message.type=NORMAL"
+		addr = "ADDRESS_OF_" + b.Name
+		attributes = " -a +message.type=NORMAL"
 	}
 	return fmt.Errorf("failed to create a topic (%w); run: mqadmin updateTopic -n NAMESRV -b %s -t %s -r %d -w %[4]d%s",
 		err, addr, c.Client.FullName(topic), queues, attributes)

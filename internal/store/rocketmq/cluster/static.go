@@ -40,17 +40,24 @@ func (c *Cluster) checkStaticLocked(ctx context.Context, t *Topic, r remoting.Ro
 // topic is static. A static topic that has only ever had one broker is left alone, because that
 // broker has all of its logical queues, so it works like an ordinary topic.
 func (c *Cluster) isHiddenStaticLocked(ctx context.Context, t *Topic, r remoting.Route) bool {
-	if !c.Client.IsProxied() || t.isOrdinary || topic.Reserved(t.Name) || (len(r.Brokers) < 2 && !t.warnedStatic) {
+	if !c.Client.IsProxied() || t.isOrdinary || topic.Reserved(t.Name) {
 		return false
 	}
+	hasHadSeveralBrokers := len(r.Brokers) > 1 || t.warnedStatic
+	if !hasHadSeveralBrokers {
+		return false
+	}
+
 	for _, b := range r.Brokers {
 		addr, err := c.BrokerNamed(b.Name).LiveAddr()
 		if err != nil {
 			continue
 		}
+
 		ctx, cancel := context.WithTimeout(ctx, staticProbeTimeout)
 		_, err = c.Client.PullSync(ctx, addr, &remoting.PullRequest{Group: c.Group(), Topic: t.Name, QueueID: -1, MaxMsgs: 1})
 		cancel()
+
 		switch refused, answered := errors.AsType[*remoting.ResponseError](err); {
 		case answered && refused.Code == remoting.CodeNotLeaderForQueue:
 			return true

@@ -17,8 +17,14 @@ import (
 // case no reader knows that the queues exist.
 
 const (
-	maxStrandedChecks = 32               // topics that are checked per broker and second
-	strandedRetry     = 10 * time.Second // delay after a broker has refused
+	// strandedInterval is the time between rounds of checks. Stranded messages wait for the next
+	// round, and a round without a suspect topic sends no request.
+	strandedInterval = time.Second
+	// maxStrandedChecks limits the topics that are checked per broker and round. A check takes a
+	// request per queue, and a new master is already busy.
+	maxStrandedChecks = 32
+	// strandedRetry is the delay after a broker has refused, which only an operator can change.
+	strandedRetry = 10 * time.Second
 	// strandedTTL is how long a check stays valid on the same connection. A proxy can change to a
 	// new master without any sign.
 	strandedTTL = 10 * time.Minute
@@ -39,7 +45,7 @@ type strandedCheck struct {
 // every broker serves every topic.
 func (c *Cluster) WatchStranded() {
 	checks := map[missingTopic]*strandedCheck{}
-	for syncutil.Sleep(c.Context, time.Second) {
+	for syncutil.Sleep(c.Context, strandedInterval) {
 		maps.DeleteFunc(checks, func(_ missingTopic, k *strandedCheck) bool { return time.Now().After(k.expires) })
 		topics := c.opts.RegisteredTopics()
 		for _, b := range c.Masters() {
@@ -53,14 +59,19 @@ func (c *Cluster) checkStranded(b *Broker, topics []string, checks map[missingTo
 	for _, topic := range topics {
 		m := missingTopic{topic, b}
 		p, suspect := c.placementOf(m)
-		switch last := checks[m]; {
+		last := checks[m]
+		needsCheck := last == nil || last.placement != p
+		switch {
 		case !suspect:
 			delete(checks, m)
 			c.opts.Problems.resolve(messagesStranded, topic+" "+b.Name)
-		case (last == nil || last.placement != p) && len(due) < maxStrandedChecks:
-			due, checks[m] = append(due, m), &strandedCheck{placement: p}
+		case needsCheck && len(due) < maxStrandedChecks:
+			due = append(due, m)
+			checks[m] = &strandedCheck{placement: p}
 		}
 	}
+
+	// After any other error, the check has no expiry time, so the next round repeats it.
 	ForEachParallel(due, func(m missingTopic) {
 		switch err := c.restoreStranded(m); {
 		case err == nil:
@@ -79,16 +90,19 @@ func (c *Cluster) placementOf(m missingTopic) (p placement, suspect bool) {
 	if t == nil {
 		return p, true
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := t.hostOnLocked(m.broker)
 	if h == nil {
 		return p, true
 	}
+
 	p.known = int32(len(h.queues))
 	if !h.droppedAt.IsZero() {
 		return p, true
 	}
+
 	p.listed = h.readable
 	return p, p.listed < p.known && m.broker.changedMasterWithin(strandedTTL)
 }
@@ -105,20 +119,25 @@ func (c *Cluster) restoreStranded(m missingTopic) error {
 	if !suspect {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(c.Context, QueryTimeout)
 	defer cancel()
 	queues, err := c.countStranded(ctx, m, p)
 	if err != nil || queues == 0 {
 		return err
 	}
+
 	conf, err := c.Client.TopicConfig(ctx, m.broker.Addr(), m.topic)
+	// An existing topic is extended only if the route lists it and it has any permissions.
+	servesTooFew := err == nil && p.listed > 0 && conf.ReadQueues < queues && conf.Perm != 0
 	switch {
 	case errors.Is(err, remoting.ErrNotFound):
 		err = c.CreateTopicOn(ctx, m.broker, m.topic, queues)
-	case err == nil && p.listed > 0 && conf.ReadQueues < queues && conf.Perm != 0:
+	case servesTooFew:
 		conf.ReadQueues = queues
 		err = c.Client.CreateTopic(ctx, m.broker.Addr(), conf)
 	}
+
 	if IsDenied(err) {
 		c.opts.Problems.report(messagesStranded, m.topic+" "+m.broker.Name, "", "topic", m.topic, "broker", m.broker.Name, "queues", queues)
 	} else if err == nil {
@@ -140,13 +159,15 @@ func (c *Cluster) countStranded(ctx context.Context, m missingTopic, p placement
 		}
 		searched = usual
 	}
+
 	for id := p.listed; id < searched; id++ {
 		has, err := c.hasMessages(ctx, m.broker.Addr(), m.topic, id)
 		if err != nil {
 			return 0, err
 		}
 		if has {
-			queues, searched = max(usual, id+1), max(searched, id+1+usual) // there may be more
+			queues = max(usual, id+1)
+			searched = max(searched, id+1+usual) // there may be more
 		}
 	}
 	return queues, nil

@@ -19,8 +19,12 @@ import (
 )
 
 const (
-	maxAbsent = 4096    // limit on nonexistent topics that subscribers are waiting for
-	maxQueues = 1 << 14 // limit on queues per topic and broker; further queues are ignored
+	// maxAbsent limits the nonexistent topics that subscribers are waiting for. Clients choose
+	// these names, and each one takes memory and delays the lookups of the others.
+	maxAbsent = 4096
+	// maxQueues limits the queues per topic and broker, and further queues are ignored. Queues are
+	// never removed, so a route with an absurd count would otherwise exhaust the memory.
+	maxQueues = 1 << 14
 )
 
 // Topic is a RocketMQ topic. It tracks every queue that the topic has ever had, and the subset that
@@ -141,6 +145,7 @@ func (c *Cluster) UpdateTopic(ctx context.Context, t *Topic) error {
 		defer func() { <-t.fetchLock }()
 		return t.lastErr
 	}
+
 	changed, err := c.updateTopicLocked(ctx, t)
 	<-t.fetchLock
 	if changed && !topic.Reserved(t.Name) {
@@ -154,6 +159,7 @@ func (c *Cluster) UpdateTopic(ctx context.Context, t *Topic) error {
 func (c *Cluster) updateTopicLocked(ctx context.Context, t *Topic) (changed bool, err error) {
 	n := t.fetchesStarted.Add(1)
 	t.lastFetchAt.Store(time.Now().UnixNano())
+
 	r, err := c.fetchRouteLocked(ctx, t)
 	switch {
 	case err == nil:
@@ -169,6 +175,7 @@ func (c *Cluster) updateTopicLocked(ctx context.Context, t *Topic) (changed bool
 			return false, err
 		}
 	}
+
 	t.lastFetch, t.lastErr = n, err
 	return changed, err
 }
@@ -186,6 +193,7 @@ func (c *Cluster) HoldTopic(topic string, wanted bool) *Topic {
 		t = &Topic{Name: topic, fetchLock: make(chan struct{}, 1), CreateLock: make(chan struct{}, 1)}
 		c.absent[topic] = t
 	}
+
 	t.users++
 	t.wanted = t.wanted || wanted
 	return t
@@ -201,6 +209,7 @@ func (c *Cluster) ReleaseTopic(t *Topic) (forgotten bool) {
 	if len(c.absent) <= maxAbsent {
 		return false
 	}
+
 	for _, old := range c.absent {
 		if old.users == 0 {
 			delete(c.absent, old.Name)
@@ -271,6 +280,7 @@ func (c *Cluster) topicsToRefresh(limit int) []string {
 		topic string
 		asked int64
 	}
+
 	c.mu.RLock()
 	topics := slices.Collect(maps.Keys(c.existing))
 	absent := make([]waiting, 0, len(c.absent))
@@ -278,6 +288,7 @@ func (c *Cluster) topicsToRefresh(limit int) []string {
 		absent = append(absent, waiting{topic, t.lastFetchAt.Load()})
 	}
 	c.mu.RUnlock()
+
 	slices.SortFunc(absent, func(a, b waiting) int { return cmp.Compare(a.asked, b.asked) })
 	for _, w := range absent[:min(len(absent), limit)] {
 		topics = append(topics, w.topic)

@@ -10,14 +10,19 @@ import (
 )
 
 const (
-	// maxSilence is how long a broker may say nothing while a write is waiting for it.
+	// maxSilence is how long a broker may say nothing while a write is waiting for it. The client
+	// pings a quiet connection, so this can be shorter than the wait for a disk or a slave.
 	maxSilence = 3 * time.Second
+	// minSilence applies to a write that is close to its deadline. The ping needs time for its
+	// response, or the connection to a working broker would be given up.
+	minSilence = time.Second
 	// defaultStoreWait is the longest that a master with default settings holds a write while it
 	// waits for its disk (syncFlushTimeout) or its slave (slaveTimeout).
 	defaultStoreWait = 5 * time.Second
 	// storeWaitSlack is the time for everything else that a write involves.
 	storeWaitSlack = time.Second
-	// MaxWriteTimeout limits the timeout of a write, whatever the broker's settings are.
+	// MaxWriteTimeout limits the timeout of a write, whatever the broker's settings are, because
+	// later writes to the same queue wait behind it.
 	MaxWriteTimeout = 16 * time.Second
 )
 
@@ -30,10 +35,17 @@ func storeWaitOf(conf map[string]string) time.Duration {
 
 // PrepareWrite completes a request to b, and returns its deadline, which allows for the time that
 // the broker may wait for its disk or its slave. If the broker falls silent, the request already
-// fails after the given time, clamped to between one and three seconds.
+// fails after the given time, clamped to between minSilence and maxSilence.
 func (c *Cluster) PrepareWrite(b *Broker, r *remoting.SendRequest, silence time.Duration) (deadline time.Time) {
-	r.Keepalive = remoting.Keepalive{Topic: c.opts.ProbeTopic, Silence: min(max(silence, time.Second), maxSilence)}
-	return time.Now().Add(min(max(time.Duration(b.storeWait.Load()), defaultStoreWait)+storeWaitSlack, MaxWriteTimeout))
+	r.Keepalive = remoting.Keepalive{Topic: c.opts.ProbeTopic, Silence: min(max(silence, minSilence), maxSilence)}
+	return time.Now().Add(b.writeTimeout())
+}
+
+// writeTimeout returns the timeout of a write. It ends after the broker's own wait, so that the
+// broker's response tells whether the message was stored.
+func (b *Broker) writeTimeout() time.Duration {
+	storeWait := max(time.Duration(b.storeWait.Load()), defaultStoreWait)
+	return min(storeWait+storeWaitSlack, MaxWriteTimeout)
 }
 
 // Write sends r to b, and passes the result to NoteWrite and then to done. It does not block. The
@@ -56,12 +68,14 @@ func (c *Cluster) WriteSync(ctx context.Context, b *Broker, r *remoting.SendRequ
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
+
 	var offset int64
 	result := make(chan error, 1)
 	c.Write(b, r, func(res remoting.SendResult, err error) {
 		offset = res.QueueOffset
 		result <- err
 	})
+
 	select {
 	case err := <-result:
 		return offset, err
@@ -75,7 +89,9 @@ func (c *Cluster) NoteWrite(b *Broker, status remoting.SendStatus, err error) {
 	if err != nil {
 		c.NoteFailure(b, err)
 		// A client can provoke the other outcomes, and they say nothing about the broker.
-		if o, _ := OutcomeOf(err); o != remoting.Unexplained && o != remoting.MaybeAppended && o != remoting.Unavailable {
+		o, _ := OutcomeOf(err)
+		isBrokerFault := o == remoting.Unexplained || o == remoting.MaybeAppended || o == remoting.Unavailable
+		if !isBrokerFault {
 			return
 		}
 	} else if status != remoting.SendOK {
