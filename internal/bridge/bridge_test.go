@@ -114,7 +114,8 @@ func TestQueueLimitFreesSpace(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		down := script{addr: porttest.Addr(t)}
-		edge := newBroker(t).start(down.settings(".topics=t out 1", ".maxQueuedMessages=5", "persistence=false", "maxMemoryStoreBytes=32MB")...)
+		edge := newBroker(t).start(down.settings(".topics=t out 1", ".maxQueuedMessages=5",
+			"persistence=false", "maxMemoryStoreBytes=32MB")...)
 		device, padding := edge.client("device"), strings.Repeat(" ", 100_000)
 		const count = 400
 		for i := range count {

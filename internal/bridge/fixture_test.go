@@ -42,7 +42,9 @@ func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1
 
 // configure returns a configuration. A setting that begins with a dot belongs to the bridge up.
 func (b *broker) configure(settings ...string) *config.Config {
-	set := []string{"mqttPort=" + portOf(b.addr), "consolePort=" + portOf(b.console), "consoleAddress=127.0.0.1", "flushDiskType=ASYNC_FLUSH"}
+	set := []string{
+		"mqttPort=" + portOf(b.addr), "consolePort=" + portOf(b.console), "consoleAddress=127.0.0.1", "flushDiskType=ASYNC_FLUSH",
+	}
 	if slices.ContainsFunc(settings, func(s string) bool { return s[0] == '.' }) {
 		settings = append([]string{".clientId=edge", ".reconnectMin=10ms", ".reconnectMax=30ms"}, settings...)
 	}

@@ -306,7 +306,8 @@ func TestRestoreRecallsOwnValues(t *testing.T) {
 				_, err = r.Restore(edge.dir, true)
 				testutil.Must(t, err)
 				edge.start(settings...)
-				testutil.Eventually(t, "the value is back", func() bool { return strings.Contains(edge.get("/retained?filter=t/limit"), `"new"`) },
+				testutil.Eventually(t, "the value is back",
+					func() bool { return strings.Contains(edge.get("/retained?filter=t/limit"), `"new"`) },
 					func() string { return edge.get("/retained?filter=t/limit") })
 				set("t/end", "nothing was sent again")
 			})

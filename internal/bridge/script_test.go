@@ -37,7 +37,8 @@ func TestRemoteLimits(t *testing.T) {
 		if overview := edge.get("/overview"); !strings.Contains(overview, "BridgeDroppedMessages") {
 			t.Errorf("the overview does not report the drops: %s", overview)
 		}
-		if why := edge.get("/explain?topic=t&client=$bridge/" + status.Name); !strings.Contains(why, "the remote broker refused the message") {
+		why := edge.get("/explain?topic=t&client=$bridge/" + status.Name)
+		if !strings.Contains(why, "the remote broker refused the message") {
 			t.Errorf("explain does not report the drop: %s", why)
 		}
 	})

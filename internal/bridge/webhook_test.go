@@ -104,7 +104,8 @@ func TestWebhookRequest(t *testing.T) {
 			t.Errorf("got %s with %v", req.body, req.header)
 		}
 		for _, want := range []string{
-			`"qos":2,"flags":{"retain":true},"payload":"/w0K","payload_encoding":"base64"`, `"Correlation-Data":"/w==","User-Property":{"Host":"v"}`,
+			`"qos":2,"flags":{"retain":true},"payload":"/w0K","payload_encoding":"base64"`,
+			`"Correlation-Data":"/w==","User-Property":{"Host":"v"}`,
 		} {
 			if !strings.Contains(string(req.body), want) {
 				t.Errorf("%s lacks %s", req.body, want)

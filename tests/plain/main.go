@@ -48,7 +48,7 @@ func run(root string, write bool, out io.Writer) (reported int, err error) {
 
 		findings, err := visit(path, write)
 		for _, f := range findings {
-			_, _ = fmt.Fprintf(out, "%s: %s\n", f.position, f.rule) // the exit status reports them too
+			_, _ = fmt.Fprintf(out, "%s: %s\n", f.position, f.rule) // the exit status counts
 		}
 		reported += len(findings)
 		return err

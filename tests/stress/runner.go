@@ -21,8 +21,8 @@ const (
 	batchTime = 200 * time.Millisecond
 	// changedShare is how many times more time a test gets if its own file has changed.
 	changedShare = 4
-	// A batch counts as hung after hangFactor times its expected time, but at least minHangTime. That
-	// is longer than testutil.Timeout, so that a test can say what it was waiting for.
+	// A batch counts as hung after hangFactor times its expected time, but at least minHangTime.
+	// That is longer than testutil.Timeout, so that a test can say what it was waiting for.
 	hangFactor  = 10
 	minHangTime = 90 * time.Second
 )

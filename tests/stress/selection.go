@@ -100,7 +100,7 @@ func selectTests(ctx context.Context, o options) (tests []*test, excluded []stri
 			return nil, nil, err
 		}
 
-		whole := false
+		changed, whole := map[string]bool{}, false
 		for _, path := range o.paths {
 			name, ok := p.nameOf(filepath.Join(root, path))
 			switch {
@@ -109,14 +109,15 @@ func selectTests(ctx context.Context, o options) (tests []*test, excluded []stri
 				excluded = append(excluded, path)
 			case len(byFile[name]) == 0:
 				whole = true
+			default:
+				changed[name] = true
 			}
 		}
 
 		program := &binary{pkg: p}
 		for _, file := range slices.Concat(p.TestGoFiles, p.XTestGoFiles) {
-			changed := slices.ContainsFunc(o.paths, func(path string) bool { return filepath.Join(root, path) == filepath.Join(p.Dir, file) })
 			for _, name := range byFile[file] {
-				if changed {
+				if changed[file] {
 					tests = append(tests, &test{binary: program, name: name, changed: true})
 				} else if whole {
 					others = append(others, &test{binary: program, name: name})

@@ -30,7 +30,8 @@ func TestClient(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if one.State != admin.Online || one.User != "alice" || one.Session == nil || one.Session.Expiry != 3600 || one.Session.Expires != nil {
+		if one.State != admin.Online || one.User != "alice" ||
+			one.Session == nil || one.Session.Expiry != 3600 || one.Session.Expires != nil {
 			t.Errorf("connected: %+v %+v", one, one.Session)
 		}
 		at := one.Connection

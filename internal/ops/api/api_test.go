@@ -356,7 +356,8 @@ func TestRequests(t *testing.T) {
 		for path, want := range map[string]int{
 			"/client": http.StatusUnprocessableEntity, "/client?id=nobody": http.StatusNotFound,
 			"/clients?limit=0": http.StatusUnprocessableEntity, "/clients?find=x": http.StatusUnprocessableEntity,
-			"/nothing": http.StatusNotFound, "/retained?filter=a/%23/b": http.StatusBadRequest, "/retained?after=%C3%A9": http.StatusBadRequest,
+			"/nothing": http.StatusNotFound, "/retained?filter=a/%23/b": http.StatusBadRequest,
+			"/retained?after=%C3%A9": http.StatusBadRequest,
 		} {
 			if status, b := s.request(http.MethodGet, path, "", ""); status != want {
 				t.Errorf("%s: %d %s, want %d", path, status, b, want)
@@ -450,7 +451,8 @@ func TestBanPages(t *testing.T) {
 		if strings.Join(got, " ") != "c:1 c:2 c:3" {
 			t.Error(got)
 		}
-		if status, _ := s.request(http.MethodPost, "/bans", "", `{"kind":"address","value":"example.com"}`); status != http.StatusBadRequest {
+		status, _ := s.request(http.MethodPost, "/bans", "", `{"kind":"address","value":"example.com"}`)
+		if status != http.StatusBadRequest {
 			t.Error(status)
 		}
 		if status, _ := s.request(http.MethodDelete, "/bans?kind=user&value=nobody", "", ""); status != http.StatusNotFound {

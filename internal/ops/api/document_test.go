@@ -96,7 +96,8 @@ func TestDocumentedErrors(t *testing.T) {
 		s.node.AwaitEnd("offline")
 		bodies := []string{
 			"", "{", "[]", "null", "{}", `{"x":{"y":[1]}}`, `{"id":"nobody"}`, `{"id":7}`, `{"topic":"a/+"}`, `{"topic":"a","qos":1e0}`,
-			`{"topic":"a","expiry":5000000000}`, `{"topic":"a","userProperties":{"a":1}}`, `{"filter":"a/#/b"}`, `{"filter":"a","minutes":5.0}`,
+			`{"topic":"a","expiry":5000000000}`, `{"topic":"a","userProperties":{"a":1}}`,
+			`{"filter":"a/#/b"}`, `{"filter":"a","minutes":5.0}`,
 			`{"kind":"address","value":"x"}`, `{"kind":"user","value":"x","seconds":5000000000}`, "[" + strings.Repeat("1,", 5000) + "1]",
 		}
 		for path, operations := range parseDocument(t).Paths {

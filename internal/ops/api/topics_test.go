@@ -33,7 +33,8 @@ func TestTopicRoutes(t *testing.T) {
 		if status, _ := s.request(http.MethodGet, "/payload?topic=a/b", "bob", ""); status != http.StatusForbidden {
 			t.Errorf("a viewer's download: %d", status)
 		}
-		if status, b := s.request(http.MethodGet, "/payload?topic=a/b", "alice", ""); status != http.StatusOK || string(b) != "<html>secret" {
+		if status, b := s.request(http.MethodGet, "/payload?topic=a/b", "alice", ""); status != http.StatusOK ||
+			string(b) != "<html>secret" {
 			t.Errorf("an operator's download: %d %s", status, b)
 		}
 		if status, _ := s.request(http.MethodGet, "/payload?topic=a/c", "alice", ""); status != http.StatusNotFound {

@@ -148,7 +148,8 @@ func TestFullBatchOfUsers(t *testing.T) {
 		if out := provision[struct{ Users []admin.UserResult }](s, http.MethodPost, "/users", items); len(out.Users) != count {
 			t.Errorf("%d results", len(out.Users))
 		}
-		if out := provision[admin.DeletedUsers](s, http.MethodPost, "/users/delete", map[string]any{"usernames": names}); out.Deleted != count {
+		out := provision[admin.DeletedUsers](s, http.MethodPost, "/users/delete", map[string]any{"usernames": names})
+		if out.Deleted != count {
 			t.Errorf("%d deleted", out.Deleted)
 		}
 		if log := s.log.String(); len(log) > 3000 || strings.Count(log, "and 9,997 more") != 2 {

@@ -37,7 +37,8 @@ func TestQuestions(t *testing.T) {
 		if _, _, page := b.get("/client?id=" + query); strings.Contains(page, `method="post"`) {
 			t.Errorf("the client's page acts without asking:\n%s", page)
 		}
-		if _, _, page := b.post("/publish", url.Values{"topic": {"a"}, "retain": {"1"}}); !strings.Contains(page, "Clear 1 retained message?") {
+		if _, _, page := b.post("/publish", url.Values{"topic": {"a"}, "retain": {"1"}}); !strings.Contains(page,
+			"Clear 1 retained message?") {
 			t.Errorf("an empty retained message is published without asking:\n%s", page)
 		}
 		b.get("/client/delete?id=" + query)

@@ -228,7 +228,8 @@ func TestActions(t *testing.T) {
 		if _, _, page := b.post("/follow/end", follow); strings.Contains(page, "Until") {
 			t.Errorf("the trace is still active:\n%s", page)
 		}
-		if _, _, page := b.post("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page, "The client was disconnected.") {
+		if _, _, page := b.post("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page,
+			"The client was disconnected.") {
 			t.Errorf("after disconnecting:\n%s", page)
 		}
 		testutil.Must(t, c.Close()) // otherwise the node waits for the client to read the DISCONNECT

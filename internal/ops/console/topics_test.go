@@ -73,7 +73,8 @@ func TestTopicPage(t *testing.T) {
 			want              []string
 		}{
 			{`{"a":{"b":[1]},"gone":true}`, `{"a":{"b":[2.50]},"new":null}`, []string{
-				"\n    \"b\": [\n      2.50", `a.b[0]</dt><dd class="name"><del>1</del> <ins>2.50</ins>`, "<del>true</del>", `"values":[1,2.5]`,
+				"\n    \"b\": [\n      2.50", `a.b[0]</dt><dd class="name"><del>1</del> <ins>2.50</ins>`,
+				"<del>true</del>", `"values":[1,2.5]`,
 			}},
 			{"21.5", `"22"`, []string{`"label":"value","values":[21.5,22]`}},
 			{`{"a":1,"b":1e999,"c":"NaN"}`, `{"c":"NaN", "b":1e999, "a":1}`, []string{"No value has changed", `"label":"a"`}},

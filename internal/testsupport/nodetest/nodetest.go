@@ -41,7 +41,7 @@ type Options struct {
 	// Control can replace the disk, the system clock and the network. The harness sets its fields
 	// Ready and Reload.
 	Control node.Control
-	// Log replaces the logger. By default, the harness keeps the log, and prints it if the test fails.
+	// Log replaces the logger. By default, the log is kept, and printed if the test fails.
 	Log *slog.Logger
 }
 
@@ -108,7 +108,7 @@ func (n *Node) cleanUp() {
 		n.t.Logf("the log of a node:\n%s", n.Log())
 	}
 	if testutil.OnFakeClock() {
-		time.Sleep(time.Minute) // ends the goroutines that wait for a timer, which would fail the test
+		time.Sleep(time.Minute) // a goroutine that still waits for a timer would fail the test
 	}
 }
 

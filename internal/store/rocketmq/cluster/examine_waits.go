@@ -43,5 +43,6 @@ func mayWaitForSlave(conf map[string]string) bool {
 	case conf["enableControllerMode"] == "true":
 		return replicas >= masterAndSlave || conf["allAckInSyncStateSet"] == "true"
 	}
-	return conf["brokerRole"] == "SYNC_MASTER" && (err != nil || replicas >= masterAndSlave) // 4.9 always waits
+	// RocketMQ 4.9 lacks the setting, and always waits.
+	return conf["brokerRole"] == "SYNC_MASTER" && (err != nil || replicas >= masterAndSlave)
 }
