@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rocketmqtt/rocketmqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -152,14 +153,45 @@ func TestFromAnotherModule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v", ".")
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "version_test.go"), []byte(printVersion), 0o600))
+
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-timeout=2m", "-v", ".")
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off")
 	out, err := cmd.CombinedOutput()
 	if err != nil || strings.Count(string(out), "--- PASS: Example") != 4 {
 		t.Errorf("%v\n%s", err, out)
 	}
+	if want := "rocketmqtt version " + version.Source + "\n"; !strings.Contains(string(out), want) {
+		t.Errorf("the embedded broker does not report %q:\n%s", want, out)
+	}
 }
+
+// printVersion is a test for another module, which prints the version of its embedded broker.
+const printVersion = `package rocketmqtt_test
+
+import (
+	"testing"
+
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	"github.com/rocketmqtt/rocketmqtt"
+)
+
+func TestVersion(t *testing.T) {
+	broker, err := rocketmqtt.Start(t.Context(), rocketmqtt.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close()
+	client := mqtt.NewClient(mqtt.NewClientOptions().AddBroker("tcp://" + broker.Addr()))
+	client.Connect().Wait()
+	defer client.Disconnect(0)
+	received := make(chan []byte, 1)
+	client.Subscribe("$SYS/broker/version", 0, func(_ mqtt.Client, m mqtt.Message) { received <- m.Payload() })
+	t.Logf("%s", <-received)
+}
+`
 
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {

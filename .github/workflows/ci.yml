@@ -23,7 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the packages take their version from the tags
+          fetch-depth: 0 # packaging/version counts commits
       - uses: ./.github/actions/setup
       - run: .ci/run
         env:

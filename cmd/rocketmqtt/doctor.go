@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/doctor"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
@@ -45,7 +46,7 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 	if d.Bundle == "" {
 		return code
 	}
-	bundle := doctor.CollectBundle(context.Background(), cfg, report, version(), findings)
+	bundle := doctor.CollectBundle(context.Background(), cfg, report, version.String(), findings)
 	return max(code, reportError(stderr, d.saveBundle(bundle, stdout, stderr)))
 }
 

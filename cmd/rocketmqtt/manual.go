@@ -4,6 +4,7 @@ import (
 	"io"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/manual"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 	"github.com/rocketmqtt/rocketmqtt/internal/tools"
 )
@@ -82,6 +83,6 @@ func (*manCommand) run(stdout, stderr io.Writer) (code int) {
 		{Title: "See also", Entries: [][2]string{{"", "https://github.com/rocketmqtt/rocketmqtt/tree/main/docs"}}},
 	}
 	return printFromModel(stdout, stderr, func(model *manual.Command) (string, error) {
-		return model.ManPage("MQTT broker and its tools", version(), sections...), nil
+		return model.ManPage("MQTT broker and its tools", version.String(), sections...), nil
 	})
 }

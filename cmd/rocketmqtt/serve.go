@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/memory"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/systemd"
@@ -63,7 +64,7 @@ func (s *serveCommand) serve(stdout, stderr io.Writer, ready func()) (code int) 
 	if len(report.Ignored) > 0 {
 		log.Info("ignoring Java proxy keys that have no effect: " + strings.Join(report.Ignored, "; "))
 	}
-	log.Info("starting", "version", version())
+	log.Info("starting", "version", version.String())
 
 	service := systemd.New(os.Getenv, log)
 	reload := make(chan *config.Config, 1)

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	"github.com/rocketmqtt/rocketmqtt/internal/node/endpoint"
 	"github.com/rocketmqtt/rocketmqtt/internal/tools"
 )
@@ -58,7 +59,8 @@ func runTool(args []string, env tools.Env) (code int, ok bool) {
 func toolEnv(stdout, stderr io.Writer) tools.Env {
 	file, _ := stdout.(*os.File)
 	return tools.Env{
-		Version: version(), Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Terminal: file != nil && term.IsTerminal(int(file.Fd())),
+		Version: version.String(), Stdin: os.Stdin, Stdout: stdout, Stderr: stderr,
+		Terminal: file != nil && term.IsTerminal(int(file.Fd())),
 		FindNode: findNode, AskSecret: askSecret,
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
@@ -28,7 +28,7 @@ func (n *Node) backupWriter() func(io.Writer) error {
 	}
 	dir := n.cfg.Store.DataDir
 	return func(w io.Writer) error {
-		return explainBackupError(backup.WriteRunning(w, n.embedded, dir, metrics.Version()))
+		return explainBackupError(backup.WriteRunning(w, n.embedded, dir, version.String()))
 	}
 }
 
@@ -57,7 +57,7 @@ func BackUpStopped(w io.Writer, cfg *config.Config) error {
 	case was == config.StoreRocketMQ || cfg.Store.Type == config.StoreRocketMQ:
 		refusal = admin.ErrBackupOnRocketMQ
 	default:
-		return backup.WriteStopped(w, dir, metrics.Version())
+		return backup.WriteStopped(w, dir, version.String())
 	}
 	return fmt.Errorf("%w\n%s", refusal, refusal.Hint)
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	exporter "github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
@@ -92,7 +93,7 @@ func (st *status) values(s *exporter.Snapshot, now time.Time) map[string]string 
 	heap := heapBytes()
 	st.heap = max(st.heap, heap)
 	v := map[string]string{
-		"$SYS/broker/version": "rocketmqtt version " + exporter.Version(),
+		"$SYS/broker/version": "rocketmqtt version " + version.String(),
 		"$SYS/broker/uptime":  fmt.Sprintf("%d seconds", int64(now.Sub(st.began).Seconds())),
 	}
 	for name, n := range map[string]int64{

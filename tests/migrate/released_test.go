@@ -120,16 +120,23 @@ func (n *releasedNode) useRocketMQ(dump testkit.Dump) *testkit.FakeCluster {
 	return f
 }
 
-func (n *releasedNode) checkSnapshotsLoaded(want string) {
-	request, err := http.NewRequestWithContext(n.t.Context(), http.MethodGet, "http://"+n.node.Exporter+"/metrics", nil)
-	testutil.Must(n.t, err)
+// get returns the body of an HTTP response.
+func get(t *testing.T, url string) string {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	testutil.Must(t, err)
 	response, err := http.DefaultClient.Do(request)
-	testutil.Must(n.t, err)
+	testutil.Must(t, err)
 	defer func() { _ = response.Body.Close() }()
-	metrics, err := io.ReadAll(response.Body)
-	testutil.Must(n.t, err)
+	body, err := io.ReadAll(response.Body)
+	testutil.Must(t, err)
+	return string(body)
+}
+
+func (n *releasedNode) checkSnapshotsLoaded(want string) {
+	metrics := get(n.t, "http://"+n.node.Exporter+"/metrics")
 	for _, line := range []string{"snapshots_loaded_total " + want, "records_unreadable_total 0", "resets_total 0"} {
-		if !strings.Contains(string(metrics), "rocketmqtt_rocketmq_session_"+line+"\n") {
+		if !strings.Contains(metrics, "rocketmqtt_rocketmq_session_"+line+"\n") {
 			n.t.Errorf("the metrics of the session log lack %q", line)
 		}
 	}

@@ -3,7 +3,7 @@ package admin
 import (
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 )
 
 // Overview summarizes the health and load of the node.
@@ -66,7 +66,7 @@ func (a *Admin) takeSnapshots() (now, before sample) {
 func (a *Admin) Overview() Overview {
 	now, before := a.takeSnapshots()
 	started := a.clock().Correct(a.opts.Started)
-	o := Overview{Node: a.opts.Node, Version: metrics.Version(), Started: started, Store: "embedded", Problems: a.problems(&now)}
+	o := Overview{Node: a.opts.Node, Version: version.String(), Started: started, Store: "embedded", Problems: a.problems(&now)}
 	o.Health = healthOf(o.Problems)
 	if now.s == nil {
 		return o

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/version"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
@@ -88,7 +89,7 @@ func constHistogram(desc *prometheus.Desc, h local.Histogram) prometheus.Metric 
 func buildInfo() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Namespace: namespace, Name: "build_info", Help: "Always 1. The labels give the versions of the broker and of Go.",
-		ConstLabels: prometheus.Labels{"version": Version(), "go_version": runtime.Version()},
+		ConstLabels: prometheus.Labels{"version": version.String(), "go_version": runtime.Version()},
 	}, func() float64 { return 1 })
 }
 

@@ -3,6 +3,6 @@ name: rocketmqtt
 description: MQTT broker that runs standalone or as a cluster on Apache RocketMQ
 type: application
 home: https://github.com/rocketmqtt/rocketmqtt
-# "make dist" sets both fields to the release version.
+# "make dist" replaces both placeholders with the output of packaging/version.
 version: 0.0.0
 appVersion: 0.0.0
