@@ -56,18 +56,22 @@ func TestUpgrade(t *testing.T) {
 	c.report()
 }
 
-// A cluster of version 0.4 is upgraded node by node under load, and then partly rolled back.
-// Sessions move and nodes are killed while the versions are mixed.
-func TestUpgradeFrom04(t *testing.T) {
+func TestUpgradeFrom04(t *testing.T) { upgradeAndRollBack(t, "51a2f37e", "from04") }
+
+func TestUpgradeFrom05(t *testing.T) { upgradeAndRollBack(t, "e3e72807", "from05") }
+
+// upgradeAndRollBack upgrades a cluster of a release node by node under load, and then partly rolls
+// it back. Sessions move and nodes are killed while the versions are mixed.
+func upgradeAndRollBack(t *testing.T, commit, name string) {
 	const current = ""
-	previous := broker.Released(t, "51a2f37e")
+	previous := broker.Released(t, commit)
 	o := nodeOptions(nil, nil, "drainTime=500ms")
 	o.Program, o.NoRace = previous, true
 	o.Namesrv = rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540}).Namesrv()
 	nodes := startNodes(t, 3, o)
 	dirs := []string{nodes[0].Dir(), nodes[1].Dir(), nodes[2].Dir()}
 	c := newWorkload(t, addresses(nodes))
-	c.populate("from04", 4, 4)
+	c.populate(name, 4, 4)
 	c.publish(publishInterval, 1<<30)
 	c.awaitProgress("initially", 10)
 

@@ -20,8 +20,10 @@ import (
 // that the log can be trimmed at a chosen offset, and two versions can start from the same data.
 func TestSessionsOfReleases(t *testing.T) {
 	v1, v2, v3 := broker.Released(t, "48117b1"), broker.Released(t, "04ad1fd"), broker.Released(t, "f08bad05")
-	v4 := broker.Released(t, "51a2f37e")
-	for name, programs := range map[string][]string{"0.1": {v1}, "0.2": {v2}, "0.3": {v3}, "0.3 not finalized": {v2, v3}, "0.4": {v4}} {
+	v4, v5 := broker.Released(t, "51a2f37e"), broker.Released(t, "e3e72807")
+	for name, programs := range map[string][]string{
+		"0.1": {v1}, "0.2": {v2}, "0.3": {v3}, "0.3 not finalized": {v2, v3}, "0.4": {v4}, "0.5": {v5},
+	} {
 		for _, rewritten := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, ", rewritten ", rewritten), func(t *testing.T) {
 				t.Parallel()
