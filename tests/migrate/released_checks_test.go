@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// releasedNode is a current broker that runs on one of samples04.
+// releasedNode is a current broker that runs on a sample of a release.
 type releasedNode struct {
 	recording
 	t       *testing.T
@@ -40,6 +40,9 @@ func newReleasedNode(t *testing.T, r recording) *releasedNode {
 		"willGrace=0s", "showPublishersTo=*", "orderedGroups=workers", "clientEventTopic=events",
 		"webhook.app.url="+receiver.URL, "webhook.app.topics=t/data",
 		"bridge.cloud.address="+remote, "bridge.cloud.notifications=false", "bridge.cloud.topics=t/mirror out 0")
+	if n.hasUsers() {
+		n.options.Set = append(n.options.Set, "login=users,anonymous", "bindAddress=127.0.0.1")
+	}
 	return n
 }
 
@@ -70,20 +73,31 @@ func (n *releasedNode) expectText(got string, parts ...string) {
 }
 
 func (n *releasedNode) checkAll() {
+	monitor := resume(n.t, n.node.TCP, "monitor")
+	if n.repeatsConnect {
+		n.expectText(string(monitor.Receive().Payload), `"event":"connect"`, `"clientId":"panel"`)
+	}
 	// "panel" was connected at the crash, so its disconnect event was stored in advance.
-	n.expectText(string(resume(n.t, n.node.TCP, "monitor").Receive().Payload), `"clientId":"panel"`, "the node failed")
+	n.expectText(string(monitor.Receive().Payload), `"clientId":"panel"`, "the node failed")
 
 	n.checkMessages()
 	n.checkReceipts()
+	n.checkUsers()
 
-	if _, _, err := mqtttest.Open(n.node.TCP, mqtttest.Hello("stolen")); !mqtttest.IsRefused(err, mqtt.Banned) {
-		n.t.Errorf("the banned client got %v", err)
-	}
+	expectBanned(n.t, n.node.TCP, "stolen")
 	n.expectText(n.run("bans", "list", "--json"), `"purge":true`)
 
 	// A retained message was cleared while the bridge was down. Its rule has QoS 0 and thus no
 	// backlog, so only the bridge's state remembers the deletion.
 	n.remote.ReceiveMessage("t/mirror", "", 0)
+}
+
+func (r *recording) hasUsers() bool { return r.generated != "" }
+
+func (n *releasedNode) checkUsers() {
+	if n.hasUsers() {
+		checkUsers05(&userNode{Broker: n.node, t: n.t, options: n.options}, n.generated)
+	}
 }
 
 // checkMessages checks the pending and retained messages, which an export has too.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -15,81 +16,127 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// samples04 holds data that the binary of version 0.4 wrote. Do not regenerate it, because it
-// stands for the data that users have. record.sh in that directory ran one scenario on each store,
-// and ended it with kill -9. The backup and the export were taken just before that. The RocketMQ
-// brokers were in memory, and brokers.json in rocketmq.zip has their messages.
-//
-// No session, message or ban in the samples expires. The checks of releasedNode describe them.
-const samples04 = "testdata/51a2f37e/"
+// samples04 and samples05 hold data that the binaries of versions 0.4 and 0.5 wrote. Do not
+// regenerate it, because it stands for the data that users have. record.sh in each directory ran
+// one scenario on each store, and ended it with kill -9. The backup and the export were taken just
+// before that. The RocketMQ brokers were in memory, and brokers.json in rocketmq.zip has their
+// messages. The checks of releasedNode describe the samples, and hold on any later date.
+const (
+	samples04 = "testdata/51a2f37e/"
+	samples05 = "testdata/e3e72807/"
+)
 
 // recording holds the values that record.sh printed for one store.
 type recording struct {
+	release, dir          string
 	acknowledged, pending string // the positions of two commands
 	stalledJobs           []int  // the topics whose member of the ordered group had stalled
+	generated             string // the generated password of a user; empty if there are no users
+
+	// The following fields apply only to RocketMQ.
+	beforeSnapshot int  // an offset of the session log before its last snapshot
+	retainedInView int  // the number of records of the retained message log that the view has
+	repeatsConnect bool // the crash lost the acknowledgment of the last connect event
 }
 
-func standalone04() recording {
-	return recording{"log-0-48-fffe1297799a71c9-1a2bd5f1c49", "log-0-53-fffe750bcbe78974-1a2bd5f1ca0", []int{1, 4}}
+func standaloneRecordings() []recording {
+	return []recording{
+		{
+			release: "0.4", dir: samples04, stalledJobs: []int{1, 4},
+			acknowledged: "log-0-48-fffe1297799a71c9-1a2bd5f1c49", pending: "log-0-53-fffe750bcbe78974-1a2bd5f1ca0",
+		},
+		{
+			release: "0.5", dir: samples05, stalledJobs: []int{1, 4}, generated: "LR4YFK4Q3QQFXQXY66ZEVJTESM",
+			acknowledged: "log-0-56-fffeccb031d7daa0-1a2cd35a9a4", pending: "log-0-61-fffe49839d77cbc6-1a2cd35a9e7",
+		},
+	}
 }
 
-func rocketMQ04() recording {
+func rocketMQRecordings() []recording {
 	const queue = "log-78b8bb63b325ec21-"
-	return recording{queue + "5-fffea60303cdd76e-1a2bd5f2cd2", queue + "6-fffee4a0ccd29fb6-1a2bd5f2d73", []int{0, 2}}
+	return []recording{
+		{
+			release: "0.4", dir: samples04, stalledJobs: []int{0, 2}, beforeSnapshot: 55, retainedInView: 3,
+			acknowledged: queue + "5-fffea60303cdd76e-1a2bd5f2cd2", pending: queue + "6-fffee4a0ccd29fb6-1a2bd5f2d73",
+		},
+		{
+			release: "0.5", dir: samples05, stalledJobs: []int{1, 4}, beforeSnapshot: 65, retainedInView: 4,
+			acknowledged: queue + "5-fffe043330b7707d-1a2cd35c546", pending: queue + "6-fffe734f0a48c1a9-1a2cd35c5c7",
+			repeatsConnect: true, generated: "ZA5WOL737V57F62G2JBYMC5F4H",
+		},
+	}
+}
+
+// forEachRelease runs a subtest for each recording, with a node that has not started yet. The
+// subtests share one slot of -parallel, because on RocketMQ they mostly wait for nodeTimeout.
+func forEachRelease(t *testing.T, recordings []recording, test func(*testing.T, *releasedNode)) {
+	t.Parallel()
+	var running sync.WaitGroup
+	for _, r := range recordings {
+		running.Go(func() {
+			t.Run(r.release, func(t *testing.T) { test(t, newReleasedNode(t, r)) })
+		})
+	}
+	running.Wait()
 }
 
 func TestReleasedDataDirectory(t *testing.T) {
-	t.Parallel()
-	n := newReleasedNode(t, standalone04())
-	unzip(t, samples04+"standalone.zip", n.options.Dir)
-	n.start()
-	n.checkAll()
+	forEachRelease(t, standaloneRecordings(), func(t *testing.T, n *releasedNode) {
+		unzip(t, n.dir+"standalone.zip", n.options.Dir)
+		n.start()
+		n.checkAll()
+	})
 }
 
 func TestReleasedBackup(t *testing.T) {
-	t.Parallel()
-	n := newReleasedNode(t, standalone04())
-	n.run("restore", samples04+"backup.tar.gz")
-	n.start()
-	n.checkAll()
+	forEachRelease(t, standaloneRecordings(), func(_ *testing.T, n *releasedNode) {
+		out := n.run("restore", n.dir+"backup.tar.gz")
+		if n.hasUsers() {
+			n.expectText(out, "revoked since then can connect again")
+		}
+		n.start()
+		n.checkAll()
+	})
 }
 
 func TestReleasedExport(t *testing.T) {
-	t.Parallel()
-	n := newReleasedNode(t, standalone04())
-	importAll(t, n.options, samples04+"export.jsonl")
-	n.start()
-	n.checkMessages()
+	forEachRelease(t, standaloneRecordings(), func(t *testing.T, n *releasedNode) {
+		importAll(t, n.options, n.dir+"export.jsonl")
+		n.start()
+		n.checkMessages()
+		n.checkUsers()
+	})
 }
 
 // A new node needs only the last snapshot of the session log, and the records that follow it.
 func TestReleasedRocketMQLogs(t *testing.T) {
-	t.Parallel()
-	const beforeSnapshot = 55
-	n := newReleasedNode(t, rocketMQ04())
-	n.useRocketMQ(unzipRocketMQ(t, t.TempDir())).System.TrimSessionLog(beforeSnapshot)
-	n.start()
-	n.checkAll()
-	n.checkSnapshotsLoaded("1")
+	forEachRelease(t, rocketMQRecordings(), func(t *testing.T, n *releasedNode) {
+		n.useRocketMQ(unzipRocketMQ(t, n.dir+"rocketmq.zip", t.TempDir())).System.TrimSessionLog(n.beforeSnapshot)
+		n.start()
+		n.checkAll()
+		n.checkSnapshotsLoaded("1")
+	})
 }
 
 // An upgraded node continues from its views. It loads no snapshot, and has the retained messages
-// although their records can no longer be decoded.
+// although their records can no longer be decoded. Its users come from its own journal.
 func TestReleasedRocketMQViews(t *testing.T) {
-	t.Parallel()
-	n := newReleasedNode(t, rocketMQ04())
-	dump := unzipRocketMQ(t, n.options.Dir)
-	// The view ends before the last record, which only rewrites the retained message.
-	const queue, inView = "MQTT_SYS_RETAINED/0", 3
-	system := dump["broker-system"]
-	system[queue] = system[queue][:inView]
-	for _, m := range system[queue] {
-		clear(m.Body)
-	}
-	n.useRocketMQ(dump)
-	n.start()
-	n.checkAll()
-	n.checkSnapshotsLoaded("0")
+	forEachRelease(t, rocketMQRecordings(), func(t *testing.T, n *releasedNode) {
+		dump := unzipRocketMQ(t, n.dir+"rocketmq.zip", n.options.Dir)
+		// The view ends before the last record, which only rewrites the retained message.
+		const queue = "MQTT_SYS_RETAINED/0"
+		system := dump["broker-system"]
+		system[queue] = system[queue][:n.retainedInView]
+		for _, m := range system[queue] {
+			clear(m.Body)
+		}
+		delete(system, "MQTT_SYS_USERS/0")
+
+		n.useRocketMQ(dump)
+		n.start()
+		n.checkAll()
+		n.checkSnapshotsLoaded("0")
+	})
 }
 
 func unzip(t *testing.T, file, dir string) {
@@ -101,9 +148,9 @@ func unzip(t *testing.T, file, dir string) {
 }
 
 // unzipRocketMQ puts the node's data directory into dir, and returns the brokers' messages.
-func unzipRocketMQ(t *testing.T, dir string) (dump testkit.Dump) {
+func unzipRocketMQ(t *testing.T, file, dir string) (dump testkit.Dump) {
 	t.Helper()
-	unzip(t, samples04+"rocketmq.zip", dir)
+	unzip(t, file, dir)
 	b, err := os.ReadFile(filepath.Join(dir, "brokers.json"))
 	testutil.Must(t, err)
 	testutil.Must(t, json.Unmarshal(b, &dump))
