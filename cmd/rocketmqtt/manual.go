@@ -80,7 +80,10 @@ func (*manCommand) run(stdout, stderr io.Writer) (code int) {
 			{"/var/lib/rocketmqtt", "The data of the packaged service."},
 			{"/usr/share/rocketmqtt/conf", "Sample files that describe every configuration key."},
 		}},
-		{Title: "See also", Entries: [][2]string{{"", "https://github.com/rocketmqtt/rocketmqtt/tree/main/docs"}}},
+		{Title: "See also", Entries: [][2]string{
+			{"/usr/share/doc/rocketmqtt/docs/README.md", "The manual. An archive and the source tree have it in the directory docs."},
+			{"http://localhost:9091/docs/README.md", "The same manual, in the console of a running broker."},
+		}},
 	}
 	return printFromModel(stdout, stderr, func(model *manual.Command) (string, error) {
 		return model.ManPage("MQTT broker and its tools", version.String(), sections...), nil

@@ -8,6 +8,7 @@
 services:
   rocketmqtt:
     image: rocketmqtt
+    pull_policy: never # the image is not published
     restart: unless-stopped
     ports: ["1883:1883", "127.0.0.1:9090:9090"] # port 9090 has no authentication
     environment:

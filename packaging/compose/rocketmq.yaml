@@ -6,6 +6,7 @@
 # Devices connect to port 1883 of the host. You can stop either node and either name server.
 x-node: &node
   image: rocketmqtt
+  pull_policy: never # the image is not published
   restart: unless-stopped
   environment:
     ROCKETMQTT_NAMESRV_ADDR: namesrv-1:9876;namesrv-2:9876

@@ -4,6 +4,8 @@ fullnameOverride: ""
 # chart can also use the value "enabled" as the condition of its dependency.
 nameOverride: ""
 
+# The image is not published. Push the one from "make dist" to your own registry and name it here,
+# or load it on every node.
 image:
   repository: rocketmqtt
   tag: "" # defaults to the chart's appVersion
