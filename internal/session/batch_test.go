@@ -41,6 +41,7 @@ func (cl *client) batch(packets ...packet) {
 	for _, p := range packets {
 		input = p.Append(input, cl.version)
 	}
+	testutil.Settle(cl.t)
 	defer testutil.Settle(cl.t)
 	cl.driving.Lock()
 	defer cl.driving.Unlock()

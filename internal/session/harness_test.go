@@ -318,6 +318,7 @@ func (cl *client) bytes(b []byte) {
 	if err != nil || n == 0 {
 		cl.t.Fatalf("the test sent an invalid packet: % x: %v", b, err)
 	}
+	testutil.Settle(cl.t) // the timers that expired at the end of a sleep may still be running
 	defer testutil.Settle(cl.t)
 	cl.driving.Lock()
 	defer cl.driving.Unlock()
@@ -368,6 +369,7 @@ func (cl *client) nothing() {
 		cl.t.Fatalf("got %v % x, want nothing", r.h.Type, r.body)
 	case <-time.After(quiet):
 	}
+	testutil.Settle(cl.t)
 }
 
 func (cl *client) wantClosed() {

@@ -114,6 +114,7 @@ func (s *service) request(method, path, user, body string, change ...func(*http.
 	for _, f := range change {
 		f(r)
 	}
+	testutil.Settle(s.t)
 	resp, err := s.client.Do(r)
 	if err != nil {
 		s.t.Fatal(err)

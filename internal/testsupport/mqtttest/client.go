@@ -14,7 +14,7 @@ import (
 // Client is a connection that a test drives step by step. Its methods fail the test, so they must
 // be called on the test's goroutine. The connection is closed when the test ends.
 //
-// On the fake clock, each step returns only when the broker is idle; see testutil.Settle. To let
+// On the fake clock, each step begins and ends with an idle broker; see testutil.Settle. To let
 // packets overlap without giving that up, pass them to one call of MustSend.
 type Client struct {
 	*wire.Conn
@@ -59,6 +59,7 @@ func Connect(t testing.TB, addr string, p *mqtt.Connect) *Client {
 // Handshake sends CONNECT, which must be accepted.
 func (c *Client) Handshake(p *mqtt.Connect) *mqtt.Connack {
 	c.t.Helper()
+	testutil.Settle(c.t)
 	ack, err := Handshake(c.Conn, p)
 	if err != nil {
 		c.t.Fatalf("connect %.100q: %v", p.ClientID, err)
@@ -69,6 +70,7 @@ func (c *Client) Handshake(p *mqtt.Connect) *mqtt.Connack {
 
 // Send sends packets in one write.
 func (c *Client) Send(packets ...wire.Packet) error {
+	testutil.Settle(c.t) // the timers that expired at the end of a sleep may still be running
 	defer testutil.Settle(c.t)
 	return c.Conn.Send(packets...)
 }
@@ -82,6 +84,7 @@ func (c *Client) Read(timeout time.Duration) (any, error) {
 // Close ends the connection without a DISCONNECT. On the real clock, use Drop to wait until the
 // broker has noticed.
 func (c *Client) Close() error {
+	testutil.Settle(c.t)
 	defer testutil.Settle(c.t)
 	return c.Conn.Close()
 }
@@ -97,6 +100,7 @@ func (c *Client) MustSend(packets ...wire.Packet) {
 // SendBytes writes bytes that need not be a valid packet.
 func (c *Client) SendBytes(b []byte) {
 	c.t.Helper()
+	testutil.Settle(c.t)
 	if _, err := c.Net().Write(b); err != nil {
 		c.t.Fatalf("send % x: %v", b, err)
 	}
