@@ -92,7 +92,8 @@ func TestBacklog(t *testing.T) {
 		for i := range count {
 			device.Publish("t", strconv.Itoa(i), 1)
 		}
-		edge.await("the lag is reported", func(s *admin.Bridge) bool { return s.State == "disconnected" && s.Lag >= count && s.Error != "" })
+		edge.await("the lag is reported",
+			func(s *admin.Bridge) bool { return s.State == "disconnected" && s.Lag >= count && s.Error != "" })
 		if overview := edge.get("/overview"); !strings.Contains(overview, "BridgeDown") {
 			t.Errorf("the overview does not report the bridge: %s", overview)
 		}

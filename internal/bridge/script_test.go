@@ -33,7 +33,8 @@ func TestRemoteLimits(t *testing.T) {
 		p.expectAck(mqtt.PUBACK, 9) // the second message would have come first
 		p.send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID, Code: mqtt.NotAuthorized})
 		p.ack(mqtt.PUBACK, p.expectPublish("second").PacketID)
-		status := edge.await("the refusal is counted", func(s *admin.Bridge) bool { return s.Lag == 0 && s.Dropped == 2 && s.Connects == 1 })
+		status := edge.await("the refusal is counted",
+			func(s *admin.Bridge) bool { return s.Lag == 0 && s.Dropped == 2 && s.Connects == 1 })
 		if overview := edge.get("/overview"); !strings.Contains(overview, "BridgeDroppedMessages") {
 			t.Errorf("the overview does not report the drops: %s", overview)
 		}

@@ -214,7 +214,8 @@ func (l *listener) adviseCiphers(h *clientHello) string {
 	hint := "update the client, which must support AES or ChaCha20, and the curve P-256 or X25519"
 	for _, s := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
 		exchangesRSA, needsRSA := strings.HasPrefix(s.Name, "TLS_RSA_"), strings.Contains(s.Name, "RSA_WITH")
-		if !slices.Contains(h.CipherSuites, s.ID) || (!strings.Contains(s.Name, "_WITH_AES") && !strings.Contains(s.Name, "_WITH_CHACHA")) ||
+		if !slices.Contains(h.CipherSuites, s.ID) ||
+			(!strings.Contains(s.Name, "_WITH_AES") && !strings.Contains(s.Name, "_WITH_CHACHA")) ||
 			(!exchangesRSA && !hasCurve) {
 			continue
 		}

@@ -69,7 +69,8 @@ func (w *world) expectDiagnosis(s step, d *diagnosis) {
 	}
 	for _, option := range []string{"blocked", "free"} {
 		if topic := s.text(option); topic != "" {
-			if cause := w.brokers[0].node(s).explain(topic, ""); (option == "free" && cause != "") || (option == "blocked" && !says(cause)) {
+			if cause := w.brokers[0].node(s).explain(topic, ""); (option == "free" && cause != "") ||
+				(option == "blocked" && !says(cause)) {
 				w.abort("wrong explanation", "%v found %q for %s", s, cause, topic)
 			}
 		}

@@ -106,7 +106,8 @@ func (o *oracle) mayLeave(m *message, value string) bool {
 	return value == m.retainedValue() || !m.accepted || m.mayHaveExpired(o.end) || o.mayBePurged(m, o.end) ||
 		// While a rule had only the other direction, the other side's value was the valid one.
 		o.crossingQoS(m) == unmatched ||
-		(m.from.site == o.sites[0] && o.isTwoWay(m.topic) && (o.mayBeRenamed(o.crossing(m)) || (value != "" && o.mayLoseAfterRemoval(m)))) ||
+		(m.from.site == o.sites[0] && o.isTwoWay(m.topic) &&
+			(o.mayBeRenamed(o.crossing(m)) || (value != "" && o.mayLoseAfterRemoval(m)))) ||
 		// Only the backlog shows that a value is new, or that a missing value was deleted.
 		(!o.mustCross(m) && (m.size == 0 || m.from.site == o.sites[0]) && o.bridgeResets.overlaps(since(m.sent.from))) ||
 		(m.size == 0 && o.sites[0].rollbacks.overlaps(o.crossing(m).widen(checkpointDelay)))

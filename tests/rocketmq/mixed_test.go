@@ -184,7 +184,8 @@ func (m *mixedSite) checkMove(id, filter, lmq string) {
 	expectExactly(t, &box, missed)
 	news := slices.Concat(m.publish(own, 4), m.publish(p2p, 2))
 	expectExactly(t, &box, slices.Concat(missed, news))
-	if all := box.Deliveries(); (len(all) > len(missed) && !slices.Contains(news, all[len(missed)].Payload)) || all[0].Payload != missed[0] {
+	if all := box.Deliveries(); (len(all) > len(missed) && !slices.Contains(news, all[len(missed)].Payload)) ||
+		all[0].Payload != missed[0] {
 		t.Errorf("wrong order: %q arrived first, and %q arrived where the new messages should begin",
 			all[0].Payload, all[len(missed)].Payload)
 	}

@@ -39,7 +39,8 @@ func TestClients(t *testing.T) {
 		for _, limit := range []int{1, 7, 1000} {
 			var got []string
 			for after := ""; ; {
-				p, err := n.Admin().Clients(&admin.ClientQuery{ClientFilter: admin.ClientFilter{Search: "dev-"}, After: after, Limit: limit})
+				query := &admin.ClientQuery{ClientFilter: admin.ClientFilter{Search: "dev-"}, After: after, Limit: limit}
+				p, err := n.Admin().Clients(query)
 				if err != nil || len(p.Clients) > limit {
 					t.Fatalf("%d clients on a page of %d, %v", len(p.Clients), limit, err)
 				}

@@ -70,7 +70,8 @@ func TestTreeLoadsRetainedMessages(t *testing.T) {
 		c.PublishRetained("homeassistant/sensor/a/config", "{}", 1)
 		c.PublishRetained("$aws/things/a", "shadow", 1)
 		c.Publish("not/retained", "x", 1)
-		testutil.Eventually(t, "the retained messages are in the tree", func() bool { return n.Admin().SearchTopics("", "", 10).Total == 2 })
+		testutil.Eventually(t, "the retained messages are in the tree",
+			func() bool { return n.Admin().SearchTopics("", "", 10).Total == 2 })
 		got := n.Admin().Topic("$aws/things/a")
 		if !got.Retained || got.Messages != 0 || *got.Last.Payload != "shadow" || time.Since(*got.Last.Time).Abs() > time.Hour {
 			t.Errorf("%+v", got)

@@ -58,7 +58,8 @@ func TestDelayedRoutes(t *testing.T) {
 			{http.MethodDelete, "/delayed?expect=2", "alice", http.StatusOK, `"canceled":2`},
 		} {
 			status, body := s.request(c.method, c.path, c.user, "")
-			if status != c.status || !bytes.Contains(body, []byte(c.text)) || (c.user != "alice" && bytes.Contains(body, []byte("secret"))) {
+			if status != c.status || !bytes.Contains(body, []byte(c.text)) ||
+				(c.user != "alice" && bytes.Contains(body, []byte("secret"))) {
 				t.Errorf("%s %s as %s: %d %s", c.method, c.path, c.user, status, body)
 			}
 		}

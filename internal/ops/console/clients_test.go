@@ -44,7 +44,7 @@ func TestQuestions(t *testing.T) {
 		b.get("/client/delete?id=" + query)
 		c.Ping()
 		b.confirm("/client/disconnect?id=" + query)
-		testutil.Must(t, c.Close()) // otherwise the node waits for the client to read the DISCONNECT
+		testutil.Must(t, c.Close()) // or the node would wait for it to read the DISCONNECT
 		b.node.AwaitEnd(id)
 		b.post("/bans/add", url.Values{"key": {"client:" + query}, "seconds": {"60"}})
 		if _, _, page := b.get("/client?id=" + query); !strings.Contains(page, "This client ID is banned until") {

@@ -207,7 +207,8 @@ func TestActions(t *testing.T) {
 		if p := mqtttest.Await[mqtt.Publish](c); string(p.Payload) != "on" {
 			t.Errorf("the subscriber received %+v", p)
 		}
-		if status, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"2"}}); status != http.StatusConflict ||
+		wrongCount := url.Values{"filter": {"fleet/#"}, "expect": {"2"}}
+		if status, _, page := b.post("/retained/clear", wrongCount); status != http.StatusConflict ||
 			!strings.Contains(page, "Found 1, expected 2") {
 			t.Errorf("wrong count: %d\n%s", status, page)
 		}
@@ -232,7 +233,7 @@ func TestActions(t *testing.T) {
 			"The client was disconnected.") {
 			t.Errorf("after disconnecting:\n%s", page)
 		}
-		testutil.Must(t, c.Close()) // otherwise the node waits for the client to read the DISCONNECT
+		testutil.Must(t, c.Close()) // or the node would wait for it to read the DISCONNECT
 		b.node.AwaitEnd("pump-7")
 		if _, at, _ := b.post("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
 			t.Errorf("after deleting: %s", at)

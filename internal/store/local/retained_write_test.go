@@ -17,7 +17,7 @@ import (
 // batchWaiter is a waiter for AppendBatch.
 type batchWaiter struct{ store.Waiter }
 
-func (w *batchWaiter) AppendedBatch(uint64, store.Position, int) { w.done <- nil }
+func (w *batchWaiter) AppendedBatch(uint64, store.Position, int) { w.Waiter <- store.Result{} }
 
 // Several changes of a topic in one batch leave the same view as they would one by one.
 func TestRetainedChangesInOneBatch(t *testing.T) {

@@ -25,6 +25,7 @@ func TestFaults(t *testing.T) {
 }
 
 func runFaults(t *testing.T, seed uint64, lmq java.Dispatch) {
+	testutil.AllowRaces(t)
 	const publishers, each = 8, 150
 	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Version = "V5_4_0"

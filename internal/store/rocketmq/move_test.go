@@ -33,6 +33,7 @@ func topicOn(t *testing.T, s *testStore, broker string, n int) string {
 
 func TestMessagesOfADeadBrokerMoveInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		const publishers, each = 8, 60
 		f := testkit.StartFakeCluster(t, 2, "t")
 		s := startStore(t, f, Options{QueueFailover: 2 * time.Second})

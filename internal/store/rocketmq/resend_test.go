@@ -3,6 +3,7 @@ package rocketmq
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -75,17 +76,17 @@ func TestBusyBrokerGetsRetriesAndSmallerBatches(t *testing.T) {
 		const want, total = produce.MaxBatchMessages / 8 * 2, 7 + produce.MaxBatchMessages
 		s.publish("t/a", "6", a, 6)
 		synctest.Wait()
-		for i := 7; i < total; i++ {
-			s.publish("t/a", fmt.Sprint(i), a, uint64(i))
-		}
+		go func() { // publishers wait while the batch is full
+			for i := 7; i < total; i++ {
+				s.publish("t/a", fmt.Sprint(i), a, uint64(i))
+			}
+		}()
+		synctest.Wait()
 		close(release)
 		a.WaitAppended(total)
-		largest := 0
-		for _, batch := range f.Brokers[0].Requests() {
-			largest = max(largest, len(batch))
-		}
-		if largest != want {
-			t.Errorf("batches of %d messages, want %d", largest, want)
+		next := slices.IndexFunc(f.Brokers[0].Requests(), func(batch []testkit.Sent) bool { return batch[0].Payload == "7" })
+		if got := len(f.Brokers[0].Requests()[next]); got != want {
+			t.Errorf("batches of %d messages, want %d", got, want)
 		}
 	})
 }

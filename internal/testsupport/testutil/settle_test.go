@@ -64,24 +64,19 @@ func TestSettleReturnsAtOnce(t *testing.T) {
 	})
 }
 
-type errorCounter struct {
-	testing.TB
-	errors atomic.Int32
-}
-
-func (c *errorCounter) Error(...any) { c.errors.Add(1) }
-
-func TestConcurrentStepsNeedAllowRaces(t *testing.T) {
+// A second call of synctest.Wait would panic.
+func TestOnlyTheTestGoroutineSettles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		counter, done := &errorCounter{TB: t}, make(chan struct{})
-		go func() {
-			defer close(done)
-			Settle(counter)
-		}()
-		Settle(counter)
-		<-done
-		if n := counter.errors.Load(); n != 1 {
-			t.Errorf("%d errors, want 1", n)
+		var steps atomic.Int32
+		for range 10 {
+			go func() {
+				Settle(t)
+				steps.Add(1)
+			}()
+		}
+		Settle(t)
+		if n := steps.Load(); n != 10 {
+			t.Errorf("%d of 10 steps have ended", n)
 		}
 	})
 }

@@ -55,7 +55,8 @@ func (r *Retirer) checkTarget(ctx context.Context, to *cluster.Broker) error {
 	if err := r.Cluster.RequireTopicOn(ctx, to, r.Registry.Topic(), 1); err != nil {
 		return &RefusedError{to.Name + " lacks a topic", err.Error()}
 	}
-	for ; ; syncutil.Sleep(ctx, cluster.RetryDelay) { // The name servers learn of a new topic later.
+	// The name servers learn of a new topic later.
+	for ; ; syncutil.Sleep(ctx, cluster.RetryDelay) {
 		t, err := r.Cluster.FetchTopic(ctx, r.Registry.Topic())
 		switch queues, writable := t.RouteTo(to); {
 		case err != nil:
