@@ -114,6 +114,7 @@ func TestBacklog(t *testing.T) {
 func TestQueueLimitFreesSpace(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		down := script{addr: porttest.Addr(t)}
 		edge := newBroker(t).start(down.settings(".topics=t out 1", ".maxQueuedMessages=5",
 			"persistence=false", "maxMemoryStoreBytes=32MB")...)

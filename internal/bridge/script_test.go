@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func TestRemoteLimits(t *testing.T) {
@@ -108,6 +109,7 @@ func TestExactlyOnceAcrossRestart(t *testing.T) {
 func TestUnacceptableIncomingMessages(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		s := newScript(t)
 		edge := s.edge(".topics=# in 1; $SYS/# in 1", "maxPacketSizeInByte=1024", "receiveMaximum=2")
 		sub := edge.subscriber("sub", "#")

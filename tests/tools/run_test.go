@@ -69,7 +69,7 @@ func (i invocation) run(t *testing.T, v variant) result {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = i.dir, strings.NewReader(i.stdin), &stdout, &stderr
 	cmd.Env = append([]string{"HOME=" + i.dir, "TZ=UTC", "SSL_CERT_FILE=" + testdata("other-ca.crt")}, i.env...)
-	err := cmd.Run()
+	err = cmd.Run()
 	if cmd.ProcessState == nil || ctx.Err() != nil {
 		t.Fatalf("%s %q: %v (mosquitto's tools are in the Debian packages mosquitto and mosquitto-clients)\n%s",
 			program, args, err, &stderr)

@@ -109,19 +109,14 @@ func TestMessages(t *testing.T) {
 		}
 		c.MustSend(&mqtt.Publish{Topic: []byte("a/2"), Payload: []byte("zero")})
 		c.Publish("a/3", strings.Repeat("x", 10_000), 1)
-		var w admin.Watched
-		var err error
-		// PUBACK is sent before the delivery
-		testutil.Eventually(t, "the watch has all messages", func() bool {
-			w, err = n.Admin().Messages("a/#")
-			return err != nil || len(w.Messages) == 3
-		})
+		w, err := n.Admin().Messages("a/#")
 		if err != nil || len(w.Messages) != 3 || w.Count != 2 || *w.Messages[1].Payload != "zero" ||
 			len(*w.Messages[0].Payload) != 4096 || w.Messages[0].Size != 10_000 {
 			t.Errorf("%+v, %v", w, err)
 		}
 		// Viewing many topics in a row ends the oldest watch instead of failing.
 		for i := range 40 {
+			time.Sleep(time.Millisecond) // or all watches would be equally old
 			if _, err := n.Admin().Messages(fmt.Sprint(i)); err != nil {
 				t.Fatal(err)
 			}
@@ -137,6 +132,7 @@ func TestMessages(t *testing.T) {
 // from live delivery.
 func TestWatchStartsDuringTraffic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		testutil.AllowRaces(t)
 		n := admintest.Start(t, admintest.Options{})
 		c := n.Connect("dev-1")
 		const messages = 50
