@@ -207,11 +207,12 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 	case mqtt.SUBSCRIBE:
 		var s mqtt.Subscribe
 		_ = s.Decode(b.version, flags, body)
-		if b.noFilters {
+		switch {
+		case b.noFilters:
 			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.UnspecifiedError}})
-		} else if string(s.Filters[0].Filter) == b.forbidden {
+		case string(s.Filters[0].Filter) == b.forbidden:
 			_ = b.nc.Close()
-		} else if s.Filters[0].QoS < 2 || !b.noQoS2 {
+		case s.Filters[0].QoS < 2 || !b.noQoS2:
 			b.requests = append(b.requests, fmt.Sprintf("+%s %d", s.Filters[0].Filter, s.Filters[0].QoS))
 			b.filters = append(b.filters, string(s.Filters[0].Filter))
 			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.ReasonCode(s.Filters[0].QoS)}})

@@ -135,9 +135,10 @@ func (w *world) manageConsumer(s step) {
 		w.skip("the configuration would stay the same")
 	default:
 		p.omitted = verb == "remove"
-		if verb == "rename" {
+		switch verb {
+		case "rename":
 			p.consumer, p.other = p.other, p.consumer
-		} else if verb == "edit" {
+		case "edit":
 			p.rules = w.editedRules(p, s)
 		}
 		nodes := w.brokers[0].nodes

@@ -197,11 +197,12 @@ func (w *world) supervise() {
 func (b *broker) supervise() {
 	for _, p := range b.nodes {
 		p.runHandler()
-		if p.disk.Failing() {
+		switch {
+		case p.disk.Failing():
 			b.reprieve()
-		} else if p.lostPower() {
+		case p.lostPower():
 			p.restart(step{"crash"})
-		} else if isClosed(p.exited) {
+		case isClosed(p.exited):
 			b.w.abort("broker exited", "%v", p.err)
 		}
 	}

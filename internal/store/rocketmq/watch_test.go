@@ -149,7 +149,7 @@ type resultFunc func(store.Position, error)
 // Appended implements store.Completion.
 func (f resultFunc) Appended(_ uint64, at store.Position, err error) { f(at, err) }
 
-func (s *testStore) countTailedQueues() (n int) {
+func (s *openedStore) countTailedQueues() (n int) {
 	for _, name := range s.consumer.Subscribed() {
 		n += len(s.consumer.Queues(name + "/#"))
 	}
