@@ -106,6 +106,14 @@ func TestSlowTestsDoNotStarveQuickOnes(t *testing.T) {
 	}
 }
 
+func TestChangedTestsComeFirst(t *testing.T) {
+	untried, changed := &test{}, &test{changed: true, runs: 10, spent: headStart / 2}
+	r := &runner{options: options{runs: 200}, tests: []*test{untried, changed}}
+	if got, _ := r.next(); got != changed {
+		t.Error("a test in an unchanged file ran during the head start of a changed one")
+	}
+}
+
 func TestChangedTestWithoutARunIsAnError(t *testing.T) {
 	program := &binary{pkg: &goPackage{}}
 	for _, changed := range []bool{false, true} {

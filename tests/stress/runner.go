@@ -21,6 +21,9 @@ const (
 	batchTime = 200 * time.Millisecond
 	// changedShare is how many times more time a test gets if its own file has changed.
 	changedShare = 4
+	// headStart is how long such a test runs before any other, so that the hundreds of tests in a
+	// changed package cannot use up the time with their first runs.
+	headStart = 4 * time.Second
 	// A batch counts as hung after hangFactor times its expected time, but at least minHangTime.
 	// That is longer than testutil.Timeout, so that a test can say what it was waiting for.
 	hangFactor  = 10
@@ -100,7 +103,7 @@ func (r *runner) next() (next *test, count int) {
 
 func (t *test) used() time.Duration {
 	if t.changed {
-		return t.spent / changedShare
+		return (t.spent - headStart) / changedShare
 	}
 	return t.spent
 }
