@@ -157,7 +157,8 @@ func TestFromAnotherModule(t *testing.T) {
 
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-timeout=2m", "-v", ".")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off")
+	// Without cgo, the build shares the cache of "make test", even under the race detector.
+	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off", "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()
 	if err != nil || strings.Count(string(out), "--- PASS: Example") != 4 {
 		t.Errorf("%v\n%s", err, out)
