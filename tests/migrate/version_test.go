@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Wherever an operator looks up the version before an upgrade, it is that of the source.
+// Every place where an operator looks up the version before an upgrade shows the source version.
 func TestOneVersionEverywhere(t *testing.T) {
 	t.Parallel()
 	binary, err := broker.Binary()

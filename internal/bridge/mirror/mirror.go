@@ -138,7 +138,7 @@ type Limits struct {
 // table to the records that decide conflicts and deletions.
 func (l Limits) crowdedAt() int { return l.Topics / 2 }
 
-// cleanupBatch returns the number of new topics that justify a pass over the whole table. As a
+// cleanupBatch returns the number of new topics that justify a scan of the whole table. As a
 // fixed part of the table, it keeps the cost per topic constant. It is never 0.
 func (l Limits) cleanupBatch() int { return l.Topics/8 + 1 }
 

@@ -46,7 +46,7 @@ func TestWatchAgain(t *testing.T) {
 		for i := range each {
 			done.Add(1)
 			m := &store.Message{Topic: fmt.Sprint("again/", i), QoS: 1, Payload: fmt.Appendf(nil, "%s %d", what, i)}
-			s.Append(m, errFunc(func(err error) {
+			s.Append(m, store.ErrorFunc(func(err error) {
 				if err != nil {
 					t.Error(err)
 				}
@@ -80,12 +80,6 @@ func TestWatchAgain(t *testing.T) {
 		t.Error("all messages published before the first watch were delivered")
 	}
 }
-
-// errFunc adapts a function to store.Completion.
-type errFunc func(error)
-
-// Appended implements store.Completion.
-func (f errFunc) Appended(_ uint64, _ store.Position, err error) { f(err) }
 
 // When a tailed topic gains new queues, every message in those queues is delivered, although no
 // subscription has a start position in them.
@@ -127,7 +121,7 @@ func TestWatchRightAfterTopicCreation(t *testing.T) {
 		}
 		var at store.Position
 		logged := make(chan error)
-		s.Append(&store.Message{Topic: level + "/x", QoS: 1, Payload: []byte("x")}, resultFunc(func(p store.Position, err error) {
+		s.Append(&store.Message{Topic: level + "/x", QoS: 1, Payload: []byte("x")}, store.CompletionFunc(func(p store.Position, err error) {
 			at = p
 			logged <- err
 		}), 0)
@@ -142,12 +136,6 @@ func TestWatchRightAfterTopicCreation(t *testing.T) {
 		}
 	}
 }
-
-// resultFunc adapts a function to store.Completion.
-type resultFunc func(store.Position, error)
-
-// Appended implements store.Completion.
-func (f resultFunc) Appended(_ uint64, at store.Position, err error) { f(at, err) }
 
 func (s *openedStore) countTailedQueues() (n int) {
 	for _, name := range s.consumer.Subscribed() {

@@ -23,8 +23,8 @@ func Localhost(t testing.TB) *Host {
 	return h.(*Host)
 }
 
-// Dialer returns the function with which a test connects: that of Localhost on the fake clock, and
-// that of the operating system otherwise.
+// Dialer returns the test's dial function. It uses Localhost on the fake clock, and the operating
+// system's network otherwise.
 func Dialer(t testing.TB) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	if testutil.OnFakeClock() {
 		return Localhost(t).Dial

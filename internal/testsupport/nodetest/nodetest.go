@@ -38,11 +38,9 @@ func Config(t testing.TB, dataDir string, settings ...string) *config.Config {
 
 // Options configure a Node. The zero value is valid.
 type Options struct {
-	// Control can replace the disk, the system clock and the network. The harness sets its fields
-	// Ready and Reload.
+	// Control can replace the disk and the system clock. The harness sets its fields Ready and
+	// Reload, and on the fake clock also the network.
 	Control node.Control
-	// Log replaces the logger. By default, the log is kept, and printed if the test fails.
-	Log *slog.Logger
 }
 
 // Node is a running node. Its methods fail the test, so they must be called on the test's
@@ -86,17 +84,15 @@ func Launch(t testing.TB, cfg *config.Config, o Options) *Node {
 			close(n.ready)
 		}
 	}
-	if testutil.OnFakeClock() && control.Host.Listen == nil {
+	if testutil.OnFakeClock() {
 		host := memnet.Localhost(t)
 		control.Host.Listen, control.Host.Dial = host.Listen, host.Dial
 	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.NewTextHandler(&n.log, nil))
-	}
+	log := slog.New(slog.NewTextHandler(&n.log, nil))
 
 	go func() {
 		defer close(n.exited)
-		n.err = node.Run(ctx, cfg, o.Log, control)
+		n.err = node.Run(ctx, cfg, log, control)
 	}()
 	t.Cleanup(n.cleanUp)
 	return n
