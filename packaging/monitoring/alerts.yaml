@@ -8,116 +8,123 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A node is not responding."
-          description: "{{ $labels.instance }}: Check that it is running, and read the end of its log."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Check that it is running, and read the end of its log."
+      - alert: RocketmqttTargetMissing
+        expr: '(count by (job, namespace) (last_over_time(rocketmqtt_build_info[1d])) unless on (job, namespace) (up or rocketmqtt_build_info)) or absent(up{job=~".*rocketmqtt.*"} or last_over_time(rocketmqtt_build_info[1d]))'
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no target for a broker, so no other alert can fire for it."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Check that its pod is scheduled and has its volume, and that Prometheus discovers it."
       - alert: RocketmqttStoreFailed
         expr: 'rocketmqtt_store_failed == 1'
         for: 0m
         labels: {severity: critical}
         annotations:
           summary: "A node's store has failed."
-          description: "{{ $labels.instance }}: Check the node's log for the cause, and fix it."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Check the node's log for the cause, and fix it."
       - alert: RocketmqttStoreFull
         expr: 'rocketmqtt_store_full == 1'
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "A node is refusing messages because its disk is full."
-          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes."
       - alert: RocketmqttDiskNearlyFull
         expr: 'rocketmqtt_store_disk_free_bytes < 2 * rocketmqtt_store_disk_reserve_bytes'
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve."
-          description: "{{ $labels.instance }}: Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes."
       - alert: RocketmqttConnectionsNearLimit
         expr: 'rocketmqtt_connections_open > 0.9 * rocketmqtt_connections_limit'
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A node is close to its connection limit and will soon refuse clients."
-          description: "{{ $labels.instance }}: Raise maxConn and the process's open file limit."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Raise maxConn and the process's open file limit."
       - alert: RocketmqttAcceptErrors
-        expr: 'increase(rocketmqtt_accept_errors_total[10m]) > 0'
+        expr: 'increase(rocketmqtt_accept_errors_total[10m]) > 0 or (rocketmqtt_accept_errors_total > 0 unless rocketmqtt_accept_errors_total == last_over_time(rocketmqtt_accept_errors_total[1d] offset 10m)) or (rocketmqtt_accept_errors_total > 0 and on (job, instance) time() - process_start_time_seconds < 600)'
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "The operating system failed to accept a connection."
-          description: "{{ $labels.instance }}: Raise the process's open file limit (LimitNOFILE)."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Raise the process's open file limit (LimitNOFILE)."
       - alert: RocketmqttClientIDsShared
         expr: 'increase(rocketmqtt_connections_closed_total{reason="taken_over"}[10m]) > 100'
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Sessions are being taken over repeatedly."
-          description: "{{ $labels.instance }}: Two clients share a client ID, which the log names. Give each client a unique ID."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Two clients share a client ID, which the log names. Give each client a unique ID."
       - alert: RocketmqttSubscribersFallBehind
         expr: 'min_over_time(rocketmqtt_catch_up_lag_offsets[3h]) > 10000 and rocketmqtt_catch_up_lag_offsets > rocketmqtt_catch_up_lag_offsets offset 3h'
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "A subscriber has been lagging for hours and is falling further behind."
-          description: "{{ $labels.instance }}: Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, or split the load with a shared subscription."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, or split the load with a shared subscription."
       - alert: RocketmqttBridgeDown
         expr: 'rocketmqtt_bridge_down == 1'
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A bridge cannot connect to its remote broker."
-          description: "{{ $labels.instance }}: Run rocketmqtt doctor to find the cause. QoS 1 and 2 messages wait in the log meanwhile."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Run rocketmqtt doctor to find the cause. QoS 1 and 2 messages wait in the log meanwhile."
       - alert: RocketmqttBridgeDropsMessages
-        expr: 'increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped|queue_limit"}[10m]) > 0'
+        expr: 'increase(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped|queue_limit"}[10m]) > 0 or (rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped|queue_limit"} > 0 unless rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped|queue_limit"} == last_over_time(rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped|queue_limit"}[1d] offset 10m)) or (rocketmqtt_bridge_dropped_messages_total{reason=~"refused|too_large|unmapped|queue_limit"} > 0 and on (job, instance) time() - process_start_time_seconds < 600)'
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "A bridge is dropping messages that it cannot forward."
-          description: "{{ $labels.instance }}: Read the node's log, which names the topics."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Read the node's log, which names the topics."
       - alert: RocketmqttMessagesMissed
-        expr: 'increase(rocketmqtt_missed_offsets_total[10m]) > 0'
+        expr: 'increase(rocketmqtt_missed_offsets_total[10m]) > 0 or (rocketmqtt_missed_offsets_total > 0 unless rocketmqtt_missed_offsets_total == last_over_time(rocketmqtt_missed_offsets_total[1d] offset 10m)) or (rocketmqtt_missed_offsets_total > 0 and on (job, instance) time() - process_start_time_seconds < 600)'
         for: 0m
         labels: {severity: critical}
         annotations:
           summary: "Clients were offline for longer than messages are kept, or the log is damaged."
-          description: "{{ $labels.instance }}: Raise retentionTime, or on RocketMQ the brokers' fileReservedTime, unless the node reports DataDamaged."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Raise retentionTime, or on RocketMQ the brokers' fileReservedTime, unless the node reports DataDamaged."
       - alert: RocketmqttRocketMQUnavailable
         expr: 'rocketmqtt_rocketmq_unavailable > 0'
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "RocketMQ is not accepting messages."
-          description: "{{ $labels.instance }}: Run rocketmqtt doctor to find the cause."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Run rocketmqtt doctor to find the cause."
       - alert: RocketmqttRocketMQBrokerFailed
-        expr: 'increase(rocketmqtt_rocketmq_brokers_failed_total[10m]) > 0'
+        expr: 'increase(rocketmqtt_rocketmq_brokers_failed_total[10m]) > 0 or (rocketmqtt_rocketmq_brokers_failed_total > 0 unless rocketmqtt_rocketmq_brokers_failed_total == last_over_time(rocketmqtt_rocketmq_brokers_failed_total[1d] offset 10m)) or (rocketmqtt_rocketmq_brokers_failed_total > 0 and on (job, instance) time() - process_start_time_seconds < 600)'
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "A RocketMQ broker stopped responding, and its topics moved to another broker."
-          description: "{{ $labels.instance }}: Run rocketmqtt doctor to find the broker and the cause."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Run rocketmqtt doctor to find the broker and the cause."
       - alert: RocketmqttRocketMQLogWentBack
-        expr: 'increase(rocketmqtt_rocketmq_log_went_back_total[10m]) > 0'
+        expr: 'increase(rocketmqtt_rocketmq_log_went_back_total[10m]) > 0 or (rocketmqtt_rocketmq_log_went_back_total > 0 unless rocketmqtt_rocketmq_log_went_back_total == last_over_time(rocketmqtt_rocketmq_log_went_back_total[1d] offset 10m)) or (rocketmqtt_rocketmq_log_went_back_total > 0 and on (job, instance) time() - process_start_time_seconds < 600)'
         for: 0m
         labels: {severity: critical}
         annotations:
           summary: "A RocketMQ broker has lost messages that it had acknowledged."
-          description: "{{ $labels.instance }}: Check the broker's disk, and that it has flushDiskType=SYNC_FLUSH and a slave."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Check the broker's disk, and that it has flushDiskType=SYNC_FLUSH and a slave."
       - alert: RocketmqttRocketMQMessagesExpired
-        expr: 'increase(rocketmqtt_rocketmq_expired_offsets_total[10m]) > 0'
+        expr: 'increase(rocketmqtt_rocketmq_expired_offsets_total[10m]) > 0 or (rocketmqtt_rocketmq_expired_offsets_total > 0 unless rocketmqtt_rocketmq_expired_offsets_total == last_over_time(rocketmqtt_rocketmq_expired_offsets_total[1d] offset 10m)) or (rocketmqtt_rocketmq_expired_offsets_total > 0 and on (job, instance) time() - process_start_time_seconds < 600)'
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "RocketMQ deleted messages before a node had read them."
-          description: "{{ $labels.instance }}: Raise fileReservedTime, or give the brokers more disk space."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Raise fileReservedTime, or give the brokers more disk space."
       - alert: RocketmqttRocketMQMessagesUnreadable
-        expr: 'increase(rocketmqtt_rocketmq_unreadable_messages_total[10m]) > 0'
+        expr: 'increase(rocketmqtt_rocketmq_unreadable_messages_total[10m]) > 0 or (rocketmqtt_rocketmq_unreadable_messages_total > 0 unless rocketmqtt_rocketmq_unreadable_messages_total == last_over_time(rocketmqtt_rocketmq_unreadable_messages_total[1d] offset 10m)) or (rocketmqtt_rocketmq_unreadable_messages_total > 0 and on (job, instance) time() - process_start_time_seconds < 600)'
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "RocketMQ contains messages that cannot be read."
-          description: "{{ $labels.instance }}: Check the node's log for the queue and the offset."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Check the node's log for the queue and the offset."
       - alert: RocketmqttProblem
         expr: 'max_over_time(rocketmqtt_problem{name!~"BridgeDown|BridgeDroppedMessages|StoreFailed|StoreFull|RocketMQUnavailable|DiskNearlyFull|ConnectionsNearLimit|SubscribersFallBehind|AcceptErrors|MessagesMissed|RocketMQBrokerFailed|RocketMQLogWentBack|RocketMQMessagesExpired|RocketMQMessagesUnreadable"}[2m]) > 0'
         for: 5m
         labels: {severity: '{{ if match "^(NotReady|NotAcceptingClients|NodeImpaired|NodeStuck|CertificateExpired|CertificateNotYetValid)$" $labels.name }}critical{{ else }}warning{{ end }}'}
         annotations:
           summary: "A node reports the problem {{ $labels.name }}."
-          description: "{{ $labels.instance }}: Run rocketmqtt doctor on the node to see the cause and the remedy."
+          description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Run rocketmqtt doctor on the node to see the cause and the remedy."

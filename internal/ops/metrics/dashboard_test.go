@@ -25,6 +25,9 @@ type query struct{ expr, legend string }
 
 const selector = `{job=~"$job", instance=~"$instance"}`
 
+// dateUnit is Grafana's unit for a point in time. It takes milliseconds.
+const dateUnit = "dateTimeAsIso"
+
 // overview returns the panels at the top of the dashboard.
 func overview() []graph {
 	rate := func(name, by string) string {
@@ -110,7 +113,7 @@ func graphOf(f *family) graph {
 	g := graph{title: strings.ReplaceAll(strings.TrimSuffix(f.name, "_total"), "_", " "), help: f.help, unit: "short"}
 	switch {
 	case strings.Contains(f.name, "_timestamp_seconds"):
-		g.unit = "dateTimeAsIso"
+		g.unit = dateUnit
 	case strings.Contains(f.name, "_seconds"):
 		g.unit = "s"
 	case strings.Contains(f.name, "bytes"):
@@ -134,7 +137,7 @@ func graphOf(f *family) graph {
 		}
 	default:
 		g.queries = []query{{name + selector, legend}}
-		if f.name == "store_oldest_segment_timestamp_seconds" {
+		if g.unit == dateUnit {
 			g.queries[0].expr = "1000 * " + g.queries[0].expr
 		}
 	}
@@ -164,11 +167,15 @@ func (b *layout) place(graphs []graph, width, height int) list {
 				"refId": string(rune('A' + j)), "expr": q.expr, "legendFormat": q.legend, "datasource": prometheusSource,
 			})
 		}
+		defaults := object{"unit": g.unit, "custom": object{"fillOpacity": 10, "showPoints": "never"}}
+		if g.unit != dateUnit { // An axis of dates would start in 1970.
+			defaults["min"] = 0
+		}
 		panels = append(panels, object{
 			"id": b.id, "type": "timeseries", "title": g.title, "description": g.help, "datasource": prometheusSource, "targets": targets,
 			"gridPos": object{"x": x, "y": b.y, "w": width, "h": height},
 			"fieldConfig": object{
-				"defaults":  object{"unit": g.unit, "min": 0, "custom": object{"fillOpacity": 10, "showPoints": "never"}},
+				"defaults":  defaults,
 				"overrides": list{},
 			},
 			"options": object{
@@ -234,6 +241,11 @@ func TestDashboard(t *testing.T) {
 		name = strings.TrimSuffix(name, "_bucket")
 		if name != namespace+"_build_info" && !strings.Contains(strings.Join(names, " ")+" ", name+" ") {
 			t.Errorf("unknown metric %s", name)
+		}
+	}
+	for panel := range strings.Lines(text) {
+		if strings.Contains(panel, dateUnit) && (!strings.Contains(panel, `"expr":"1000 * `) || strings.Contains(panel, `"min":0`)) {
+			t.Errorf("a panel shows 1970: %s", panel)
 		}
 	}
 	checkFile(t, "packaging/monitoring/grafana.json", text)

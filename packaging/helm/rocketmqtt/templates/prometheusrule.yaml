@@ -10,5 +10,14 @@ metadata:
     {{- end }}
 spec:
   {{- /* The Prometheus Operator names the job after the Service. */}}
-  {{- .Files.Get "alerts.yaml" | replace ".*rocketmqtt.*" (printf ".*rocketmqtt.*|%s-nodes" (include "rocketmqtt.fullname" .)) | nindent 2 }}
+  {{- $job := print (include "rocketmqtt.fullname" .) "-nodes" }}
+  {{- $spec := .Files.Get "alerts.yaml" | replace ".*rocketmqtt.*" (print ".*rocketmqtt.*|" $job) | fromYaml }}
+  {{- range (first $spec.groups).rules }}
+    {{- if and (eq .alert "RocketmqttTargetMissing") $.Values.serviceMonitor.enabled }}
+      {{- /* The chart knows how many targets to expect. Without any, absent() is 1. */}}
+      {{- $up := printf "up{job=%q, namespace=%q}" $job $.Release.Namespace }}
+      {{- $_ := set . "expr" (printf "(count by (job, namespace) (%s) or absent(%s) - 1) < %d" $up $up (int $.Values.replicas)) }}
+    {{- end }}
+  {{- end }}
+  {{- toYaml $spec | nindent 2 }}
 {{- end }}
