@@ -9,6 +9,7 @@ rocketmqtt.config interprets the values, and returns a JSON object:
   args       the entries of config that are not secret, as arguments
   secrets    the other entries, by environment variable
   effective  every setting that the chart can see, as text, by normalized name
+  unseen     whether settings also come from sources that the chart cannot read
 */}}
 {{- define "rocketmqtt.config" -}}
 {{- $keys := .Files.Get "keys.yaml" | fromYaml }}
@@ -45,7 +46,8 @@ rocketmqtt.config interprets the values, and returns a JSON object:
   {{- end }}
   {{- $_ := set $effective (include "rocketmqtt.normalize" $key) $text }}
 {{- end }}
-{{- dict "args" $args "secrets" $secrets "effective" $effective | toJson }}
+{{- $unseen := or .Values.existingSecret .Values.extraEnvFrom $effective.CONF (has "unknown" (values $effective)) | empty | not }}
+{{- dict "args" $args "secrets" $secrets "effective" $effective "unseen" $unseen | toJson }}
 {{- end }}
 
 {{/* rocketmqtt.isTrue returns a nonempty text if the broker reads its argument as true. */}}
@@ -85,11 +87,35 @@ Each has a name and a number, and is open unless it requires TLS and TLS is off.
 {{- dict "clients" $clients "metrics" ($set.EXPORTERPORT | default "9090") | toJson }}
 {{- end }}
 
+{{/*
+rocketmqtt.servingProbe returns the action of the startup and readiness probes.
+
+A node on RocketMQ leaves its clients to the others while /readyz fails. A standalone broker has to
+stay in its Service, because a full disk fails /readyz until subscribers have drained it. It is
+ready once it has loaded its data and opened its MQTT port. If the kubelet might not reach that
+port, it is ready while it is alive.
+*/}}
+{{- define "rocketmqtt.servingProbe" -}}
+{{- $config := include "rocketmqtt.config" . | fromJson }}
+{{- $port := "" }}
+{{- range (include "rocketmqtt.ports" . | fromJson).clients }}
+  {{- /* An additional listener may use QUIC. */}}
+  {{- if and .open (not $port) (not (hasPrefix "tcp-" .name)) }}{{ $port = .name }}{{ end }}
+{{- end }}
+{{- $hasAddress := keys $config.effective | join " " | contains "BINDADDRESS" }}
+{{- if or $config.effective.NAMESRVADDR (gt (int .Values.replicas) 1) -}}
+httpGet: {path: /readyz, port: metrics}
+{{- else if and $port (not $hasAddress) (not $config.unseen) -}}
+tcpSocket: {port: {{ $port }}}
+{{- else -}}
+httpGet: {path: /healthz, port: metrics}
+{{- end }}
+{{- end }}
+
 {{/* rocketmqtt.validate fails if the values describe a broker that cannot start. */}}
 {{- define "rocketmqtt.validate" -}}
 {{- $set := (include "rocketmqtt.config" . | fromJson).effective }}
-{{- /* Settings can also come from sources that the chart cannot read. */}}
-{{- $unseen := or .Values.existingSecret .Values.extraEnvFrom $set.CONF (has "unknown" (values $set)) }}
+{{- $unseen := (include "rocketmqtt.config" . | fromJson).unseen }}
 {{- if gt (int .Values.replicas) 1 }}
   {{- if not (or $set.NAMESRVADDR $set.CONF) }}
     {{- fail "more than one replica requires RocketMQ; set config.NAMESRV_ADDR, or replicas=1" }}

@@ -90,12 +90,12 @@ spec:
             - {name: metrics, containerPort: {{ $ports.metrics }}}
           # The liveness probe starts only when the node has loaded its data and reached RocketMQ.
           startupProbe:
-            httpGet: {path: /readyz, port: metrics}
+            {{ include "rocketmqtt.servingProbe" . }}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: {{ div (add1 (.Values.startupTimeoutSeconds | default 3600)) 2 }}
           readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
+            {{ include "rocketmqtt.servingProbe" . }}
             periodSeconds: 5
             timeoutSeconds: 3
           livenessProbe:
