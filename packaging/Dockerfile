@@ -14,5 +14,7 @@ USER 65532:65532
 WORKDIR /data
 VOLUME /data
 EXPOSE 1883 8883 8888 9090 9091
+# Without this, Docker takes "docker kill -s HUP" for a stop, and cancels the restart policy.
+STOPSIGNAL SIGTERM
 ENTRYPOINT ["/rocketmqtt"]
 CMD ["serve"]

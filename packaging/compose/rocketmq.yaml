@@ -1,13 +1,15 @@
 # Runs two nodes on RocketMQ, behind a load balancer:
 #
 #   docker build -t rocketmqtt .
-#   docker compose -f packaging/compose/rocketmq.yaml up
+#   docker compose -p rocketmqtt-cluster -f packaging/compose/rocketmq.yaml up
+#
+# The volumes are named after the project (-p). If you first ran this without -p, keep omitting it.
 #
 # Devices connect to port 1883 of the host. You can stop either node and either name server.
 x-node: &node
   image: rocketmqtt
   pull_policy: never # the image is not published
-  restart: unless-stopped
+  restart: always # a reload with "docker kill -s HUP" would cancel unless-stopped
   environment:
     ROCKETMQTT_NAMESRV_ADDR: namesrv-1:9876;namesrv-2:9876
     ROCKETMQTT_PROXY_PROTOCOL_TRUSTED_IPS: &balancer 172.29.83.2
