@@ -12,7 +12,7 @@ import (
 
 // retireBroker implements admin.Options.Retire.
 func (n *Node) retireBroker(ctx context.Context, r *admin.Retire) (admin.Retirement, error) {
-	status, err := n.rocketmq.Retire(ctx, r.Broker, r.To)
+	status, err := n.rocketmq.Retire(ctx, retire.Request{Broker: r.Broker, To: r.To, IgnoreScheduled: r.IgnoreScheduled})
 	if err != nil {
 		return admin.Retirement{}, explainRetireError(err)
 	}

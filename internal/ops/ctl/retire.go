@@ -14,6 +14,8 @@ type Retire struct {
 	confirmation
 	Broker string `arg:"" help:"Name of the RocketMQ broker to retire."`
 	To     string `placeholder:"BROKER" help:"Broker that takes its sessions and retained messages."`
+
+	IgnoreScheduled bool `help:"Give up the timer, delay-level and half messages that applications have on the broker."`
 }
 
 // Execute implements Command. It waits while the retirement proceeds by itself.
@@ -26,9 +28,10 @@ func (c *Retire) Execute(ctx context.Context, e *Env) error {
 		e.note("After a retirement, %s.", noRollback)
 	}
 	e.API.AllowDeletion() // The node examines every session, which can take as long.
+	request := &admin.Retire{Broker: c.Broker, To: c.To, IgnoreScheduled: c.IgnoreScheduled}
 	for shown := ""; ; {
 		var status object[admin.Retirement]
-		if err := e.API.Post(ctx, "/retire", &admin.Retire{Broker: c.Broker, To: c.To}, &status); err != nil {
+		if err := e.API.Post(ctx, "/retire", request, &status); err != nil {
 			return err
 		}
 		switch s := &status.value; {

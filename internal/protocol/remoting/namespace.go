@@ -32,7 +32,9 @@ func (c *Client) addNamespace(cmd *command) {
 	for i := range cmd.fields[:cmd.n] {
 		switch f := &cmd.fields[i]; f.name {
 		case "topic", "b":
-			f.text = c.FullName(f.text)
+			if !isScheduleTopic(f.text) {
+				f.text = c.FullName(f.text)
+			}
 		case "consumerGroup", "a":
 			f.text = c.FullGroupName(f.text)
 		}

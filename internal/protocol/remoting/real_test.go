@@ -42,6 +42,7 @@ func TestReal(t *testing.T) {
 			t.Run("broker", r.info)
 			t.Run("groups", r.groups)
 			t.Run("offsets", r.offsets)
+			t.Run("scheduled", r.scheduled)
 			if o.ACL != nil {
 				t.Run("access", r.access)
 			}
@@ -427,4 +428,37 @@ func (r *realBroker) restart(t *testing.T) {
 	if got.Generation <= before {
 		t.Errorf("generation %d after %d", got.Generation, before)
 	}
+}
+
+func (r *realBroker) scheduled(t *testing.T) {
+	ctx := t.Context()
+	topic := TopicConfig{Topic: "later", ReadQueues: 1, WriteQueues: 1, Attributes: "+message.type=DELAY"}
+	testutil.Must(t, r.c.CreateTopic(ctx, r.addr, topic))
+	if got, err := r.c.TopicConfig(ctx, r.addr, "later"); err != nil || (!r.old && got.Attributes != topic.Attributes) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	send := func(properties string) {
+		_, err := r.send(t, &SendRequest{Topic: "later", Properties: properties, Body: []byte("x")})
+		testutil.Must(t, err)
+	}
+	await := func(want string) {
+		testutil.Eventually(t, "scheduled messages: "+want, func() bool {
+			return describeScheduled(r.c.ScheduledMessages(ctx, r.addr)) == want
+		})
+	}
+
+	// 4.9 has no timer, and delivers such a message at once.
+	send("TIMER_DELAY_SEC\x011\x02")
+	send("DELAY\x011\x02")
+	testutil.Eventually(t, "both messages are due", func() bool { n, _ := r.c.MaxOffset(ctx, r.addr, "later", 0); return n == 2 })
+	await("")
+
+	send("TIMER_DELAY_SEC\x013600\x02")
+	send("DELAY\x0118\x02")
+	send("TRAN_MSG\x01true\x02PGROUP\x01app\x02UNIQ_KEY\x01K\x02")
+	timers := "1 timer messages, "
+	if r.old {
+		timers = ""
+	}
+	await("1 half messages of transactions, " + timers + "1 messages with a delay level")
 }

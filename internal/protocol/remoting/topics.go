@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 )
 
 // TopicConfig is the configuration of a topic on a broker (class TopicConfig).
@@ -15,6 +17,10 @@ type TopicConfig struct {
 	// MessageType is the attribute message.type, such as NORMAL, FIFO, DELAY or TRANSACTION. It is
 	// empty if the attribute is not set, which means NORMAL. CreateTopic ignores it.
 	MessageType string
+	// Attributes has all attributes as mqadmin takes them: "+message.type=FIFO,+reserve.time=96".
+	// If it is empty, CreateTopic leaves those of an existing topic as they are.
+	Attributes string
+	Ordered    bool // the flag "order", which is older than the type FIFO
 }
 
 // topicConfigJSON is the wire format of class TopicConfig.
@@ -23,12 +29,21 @@ type topicConfigJSON struct {
 	Read  int32  `json:"readQueueNums"`
 	Write int32  `json:"writeQueueNums"`
 	Perm  int32  `json:"perm"`
+	Order bool   `json:"order"`
 
 	Attributes map[string]string `json:"attributes"` // since 5.0
 }
 
 func (j topicConfigJSON) config() TopicConfig {
-	return TopicConfig{j.Topic, j.Read, j.Write, j.Perm, j.Attributes["message.type"]}
+	var attributes []string
+	for key, value := range j.Attributes {
+		attributes = append(attributes, "+"+key+"="+value)
+	}
+	slices.Sort(attributes)
+	return TopicConfig{
+		Topic: j.Topic, ReadQueues: j.Read, WriteQueues: j.Write, Perm: j.Perm,
+		MessageType: j.Attributes["message.type"], Attributes: strings.Join(attributes, ","), Ordered: j.Order,
+	}
 }
 
 // CreateTopic creates a topic on a broker. If the topic exists, CreateTopic CHANGES it, and
@@ -46,7 +61,8 @@ func (c *Client) CreateTopic(ctx context.Context, addr string, t TopicConfig) er
 	cmd.num("perm", int64(t.Perm))
 	cmd.str("topicFilterType", "SINGLE_TAG")
 	cmd.num("topicSysFlag", 0)
-	cmd.boolean("order", false)
+	cmd.boolean("order", t.Ordered)
+	cmd.str("attributes", t.Attributes)
 	_, err := c.invoke(ctx, addr, &cmd)
 	return wrapTopic("create", t.Topic, err)
 }

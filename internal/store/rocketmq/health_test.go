@@ -3,6 +3,7 @@ package rocketmq
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -190,4 +191,33 @@ func TestFirstPublishWaitsForATopicInCreation(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRestoredTopicKeepsItsType(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const codeTopicConfig = 351
+		f := startProbedCluster(t)
+		f.Brokers[0].Hook = func(r *remotingtest.Request) bool {
+			asked := r.Code == codeTopicConfig && r.Fields["topic"] == "t"
+			if asked {
+				r.Reply(0, "", nil, []byte(`{"attributes":{"message.type":"MIXED"}}`))
+			}
+			return asked
+		}
+		var attributes atomic.Value
+		f.Brokers[1].Hook = func(r *remotingtest.Request) bool {
+			if r.Code == testkit.CodeCreateTopic && r.Fields["topic"] == "t" {
+				attributes.Store(r.Fields["attributes"])
+			}
+			return false
+		}
+		s := startStore(t, f, Options{})
+		testutil.Must(t, publishAndWait(t, s, topicOn(t, s, "broker-b", 0)).Err)
+
+		f.Brokers[1].Promote(t, 0)
+		testutil.Eventually(t, "the topic is restored", func() bool { return attributes.Load() != nil })
+		if got := attributes.Load(); got != "+message.type=MIXED" {
+			t.Errorf("the topic has the attributes %q", got)
+		}
+	})
 }

@@ -17,8 +17,8 @@ func (s *Store) newRetirer() *retire.Retirer {
 }
 
 // Retire advances the retirement of a broker; see retire.Retirer.Retire.
-func (s *Store) Retire(ctx context.Context, broker, target string) (retire.Status, error) {
-	return s.retirer.Retire(ctx, broker, target)
+func (s *Store) Retire(ctx context.Context, req retire.Request) (retire.Status, error) {
+	return s.retirer.Retire(ctx, req)
 }
 
 // copyLists implements retire.Options.CopyLists.

@@ -20,6 +20,9 @@ const (
 	// createTimeout is the timeout for creating a topic on one broker, and for the name servers to
 	// list it. A publish waits for both, so a broker that takes longer is left to repairTopics.
 	createTimeout = 3 * time.Second
+	// attributesTimeout limits the lookup of a lost topic on other brokers, so that most of
+	// createTimeout remains.
+	attributesTimeout = time.Second
 	// MinBackoff is the first delay between retries, and doubles after each attempt. It is short,
 	// because a new route usually appears within moments.
 	MinBackoff = 20 * time.Millisecond
@@ -179,6 +182,29 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 
 // CreateTopicOn creates a topic on one broker unless it already exists there.
 func (c *Cluster) CreateTopicOn(ctx context.Context, b *Broker, topic string, queues int32) error {
+	return c.createTopicLike(ctx, b, topic, queues, remoting.TopicConfig{})
+}
+
+// recreateTopicOn is CreateTopicOn for a broker that has lost a topic. An application may depend on
+// the topic's attributes, so they are copied from another broker. If none reports them, the topic
+// is created without, because its messages would otherwise stay unreadable.
+func (c *Cluster) recreateTopicOn(ctx context.Context, b *Broker, name string, queues int32) error {
+	lookup, cancel := context.WithTimeout(ctx, attributesTimeout)
+	defer cancel()
+	for _, other := range c.Masters() {
+		listed, _ := c.KnownTopic(name).RouteTo(other)
+		if len(listed) == 0 || other == b || other.IsDown() || topic.Reserved(name) {
+			continue
+		}
+		if original, err := c.Client.TopicConfig(lookup, other.Addr(), name); err == nil {
+			return c.createTopicLike(ctx, b, name, queues, original)
+		}
+	}
+	return c.CreateTopicOn(ctx, b, name, queues)
+}
+
+// createTopicLike is CreateTopicOn with the attributes of original.
+func (c *Cluster) createTopicLike(ctx context.Context, b *Broker, topic string, queues int32, original remoting.TopicConfig) error {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
 
@@ -193,6 +219,7 @@ func (c *Cluster) CreateTopicOn(ctx context.Context, b *Broker, topic string, qu
 
 	err = c.Client.CreateTopic(ctx, addr, remoting.TopicConfig{
 		Topic: topic, ReadQueues: queues, WriteQueues: queues, Perm: remoting.PermRead | remoting.PermWrite,
+		Attributes: original.Attributes, Ordered: original.Ordered,
 	})
 	if err != nil {
 		return fmt.Errorf("broker %s: %w", b.Name, err)

@@ -80,7 +80,7 @@ func (c *Cluster) RestoreTopic(ctx context.Context, q *Queue, publish bool) erro
 	case !named && !publish, errors.Is(err, errStaticTopic):
 		return fmt.Errorf("the route no longer lists the topic on this broker: %w", remoting.ErrTopicNotExist)
 	}
-	return c.CreateTopicOn(ctx, q.Broker, q.Name.Topic, queues)
+	return c.recreateTopicOn(ctx, q.Broker, q.Name.Topic, queues)
 }
 
 // queuesOn returns the number of queues that the topic has or had on a broker, and whether the last

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -95,8 +96,9 @@ func (t *Topic) RouteTo(b *Broker) (queues []*Queue, writable bool) {
 }
 
 // RequireTopicOn makes sure that a broker has a topic. If the node may not create it, the error
-// names the command that does.
-func (c *Cluster) RequireTopicOn(ctx context.Context, b *Broker, topic string, queues int32) error {
+// names the command that does. The topic gets the attributes that it has on source, which is nil
+// for a system topic.
+func (c *Cluster) RequireTopicOn(ctx context.Context, b *Broker, topic string, queues int32, source *Broker) error {
 	isListed := func() bool {
 		route, err := c.Client.Route(ctx, topic)
 		return err == nil && slices.ContainsFunc(route.Queues, func(d remoting.QueueData) bool { return d.Broker == b.Name })
@@ -105,13 +107,15 @@ func (c *Cluster) RequireTopicOn(ctx context.Context, b *Broker, topic string, q
 		return nil
 	}
 
-	err := c.CreateTopicOn(ctx, b, topic, queues)
+	original, err := c.fetchOriginal(ctx, source, topic)
+	if err == nil {
+		err = c.createTopicLike(ctx, b, topic, queues, original)
+	}
 	if err == nil {
 		return nil
 	}
 
 	addr := b.Addr()
-	attributes := ""
 	if c.Client.IsProxied() {
 		// A proxy answers from its cache, and only then refreshes an old entry.
 		syncutil.Sleep(ctx, RetryDelay)
@@ -119,8 +123,28 @@ func (c *Cluster) RequireTopicOn(ctx context.Context, b *Broker, topic string, q
 			return nil
 		}
 		addr = "ADDRESS_OF_" + b.Name
-		attributes = " -a +message.type=NORMAL"
+		original.Attributes = cmp.Or(original.Attributes, "+message.type=NORMAL")
+	}
+	options := ""
+	if original.Attributes != "" {
+		options = " -a " + original.Attributes
+	}
+	if original.Ordered {
+		options += " -o true"
 	}
 	return fmt.Errorf("failed to create a topic (%w); run: mqadmin updateTopic -n NAMESRV -b %s -t %s -r %d -w %[4]d%s",
-		err, addr, c.Client.FullName(topic), queues, attributes)
+		err, addr, c.Client.FullName(topic), queues, options)
+}
+
+// fetchOriginal returns the configuration of a topic on source, which may be nil. With an error, it
+// returns a placeholder for the operator to fill in, because a guessed type would break producers.
+func (c *Cluster) fetchOriginal(ctx context.Context, source *Broker, topic string) (remoting.TopicConfig, error) {
+	if source == nil {
+		return remoting.TopicConfig{}, nil
+	}
+	original, err := c.Client.TopicConfig(ctx, source.Addr(), topic)
+	if err != nil {
+		return remoting.TopicConfig{Attributes: "+message.type=TYPE_ON_" + source.Name}, fmt.Errorf("broker %s: %w", source.Name, err)
+	}
+	return original, nil
 }

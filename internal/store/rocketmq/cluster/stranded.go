@@ -132,8 +132,10 @@ func (c *Cluster) restoreStranded(m missingTopic) error {
 	servesTooFew := err == nil && p.listed > 0 && conf.ReadQueues < queues && conf.Perm != 0
 	switch {
 	case errors.Is(err, remoting.ErrNotFound):
-		err = c.CreateTopicOn(ctx, m.broker, m.topic, queues)
+		err = c.recreateTopicOn(ctx, m.broker, m.topic, queues)
 	case servesTooFew:
+		conf.Topic = m.topic // without the namespace
+		conf.Attributes = "" // A broker refuses an update that repeats an immutable attribute.
 		conf.ReadQueues = queues
 		err = c.Client.CreateTopic(ctx, m.broker.Addr(), conf)
 	}

@@ -19,9 +19,17 @@ const (
 	Moving   State = "moving"   // the system logs still need the broker
 	Writable State = "writable" // the operator has yet to make it read-only
 	Settling State = "settling" // producers may not have noticed that it is read-only
-	Waiting  State = "waiting"  // it holds pending messages
+	Waiting  State = "waiting"  // it holds pending messages, or may hold scheduled ones
 	Safe     State = "safe"     // it can be stopped
 )
+
+// Request is the argument of Retire.
+type Request struct {
+	Broker string
+	To     string // may be empty if no queue of a system log is left to move
+	// IgnoreScheduled gives up the messages that applications have scheduled or have not committed.
+	IgnoreScheduled bool
+}
 
 // Status is the result of Retire.
 type Status struct {
@@ -43,8 +51,8 @@ func (e *RefusedError) Error() string { return e.Reason + "; " + e.Hint }
 const moveTimeout = time.Minute
 
 // Retire takes all steps that are possible now to retire a broker, and reports what remains. It can
-// be repeated on any node. The target may be empty if no queue of a system log is left to move.
-func (r *Retirer) Retire(ctx context.Context, broker, target string) (Status, error) {
+// be repeated on any node.
+func (r *Retirer) Retire(ctx context.Context, req Request) (Status, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.Cluster.Context, cancel)()
@@ -57,20 +65,20 @@ func (r *Retirer) Retire(ctx context.Context, broker, target string) (Status, er
 	if err := r.Cluster.DiscoverBrokers(ctx); err != nil {
 		return Status{}, err
 	}
-	if b := r.Cluster.FindBroker(broker); b != nil && b.HasLeft() {
-		return Status{State: Safe, Detail: broker + " is retired and has been stopped"}, nil
+	if b := r.Cluster.FindBroker(req.Broker); b != nil && b.HasLeft() {
+		return Status{State: Safe, Detail: b.Name + " is retired and has been stopped"}, nil
 	}
-	b, err := r.findMaster(broker)
+	b, err := r.findMaster(req.Broker)
 	err = cmp.Or(err, r.checkNodes())
 	if err != nil {
 		return Status{}, err
 	}
-	if target != "" || r.hasQueuesOn(b) {
-		if err := r.move(ctx, b, target); err != nil {
+	if req.To != "" || r.hasQueuesOn(b) {
+		if err := r.move(ctx, b, req.To); err != nil {
 			return Status{}, err
 		}
 	}
-	status, err := r.examine(ctx, b)
+	status, err := r.examine(ctx, b, req.IgnoreScheduled)
 	if err != nil {
 		return Status{}, err
 	}
@@ -95,7 +103,7 @@ func (r *Retirer) checkNodes() error {
 }
 
 // examine finds out what keeps a broker from being stopped.
-func (r *Retirer) examine(ctx context.Context, b *cluster.Broker) (Status, error) {
+func (r *Retirer) examine(ctx context.Context, b *cluster.Broker, ignoreScheduled bool) (Status, error) {
 	if n := r.countNeeding(b); n > 0 {
 		r.commandedAt.Store(new(time.Now()))
 		if err := r.carryErr.Load(); err != nil && *err != nil {
@@ -117,12 +125,20 @@ func (r *Retirer) examine(ctx context.Context, b *cluster.Broker) (Status, error
 			Hint: "repeat this when they have been delivered, or discard them with: rocketmqtt rewind KIND NAME now",
 		}, err
 	}
-	// The search may have taken a while, and has not covered what arrived in the meantime.
+
+	detail := b.Name + " is safe to stop"
+	if ignoreScheduled {
+		detail += ", except for any scheduled messages"
+	} else if status, err := r.checkScheduled(ctx, b); err != nil || status.State != "" {
+		return status, err
+	}
+
+	// The search may have taken a while, and has not covered what arrived or became due since.
 	_, status, err = r.checkDrained(ctx, b)
 	if err != nil || status.State != "" {
 		return status, err
 	}
-	return Status{State: Safe, Detail: b.Name + " is safe to stop"}, nil
+	return Status{State: Safe, Detail: detail}, nil
 }
 
 // record tells all nodes, present and future, whether they can do without the broker.

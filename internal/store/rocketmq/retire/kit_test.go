@@ -157,7 +157,7 @@ func pass(d time.Duration) { testutil.WaitUntil(time.Now().Add(d)) }
 func (w *world) reach(n *node, from, to string, state retire.State) (status retire.Status) {
 	w.t.Helper()
 	w.eventually(func() (err error) {
-		status, err = n.Retire(w.t.Context(), from, to)
+		status, err = n.Retire(w.t.Context(), retire.Request{Broker: from, To: to})
 		if status.State == retire.Safe && state != retire.Safe {
 			w.t.Fatalf("safe to stop, want %s", state)
 		}

@@ -52,7 +52,7 @@ func (r *Retirer) move(ctx context.Context, from *cluster.Broker, target string)
 
 // checkTarget makes sure that a broker has the registry and is in service.
 func (r *Retirer) checkTarget(ctx context.Context, to *cluster.Broker) error {
-	if err := r.Cluster.RequireTopicOn(ctx, to, r.Registry.Topic(), 1); err != nil {
+	if err := r.Cluster.RequireTopicOn(ctx, to, r.Registry.Topic(), 1, nil); err != nil {
 		return &RefusedError{to.Name + " lacks a topic", err.Error()}
 	}
 	// The name servers learn of a new topic later.
@@ -80,12 +80,12 @@ func (r *Retirer) createTopics(ctx context.Context, from, to *cluster.Broker) er
 	var errs []error
 	for _, t := range topics {
 		if queues, _ := t.RouteTo(from); len(queues) > 0 && !isWritableElsewhere(t, from) {
-			errs = append(errs, r.Cluster.RequireTopicOn(ctx, to, t.Name, int32(len(queues))))
+			errs = append(errs, r.Cluster.RequireTopicOn(ctx, to, t.Name, int32(len(queues)), from))
 		}
 	}
 	for _, l := range r.SystemLogs {
 		for _, name := range l.SuccessorTopics(from) {
-			errs = append(errs, r.Cluster.RequireTopicOn(ctx, to, name, r.Registry.QueuesOfSuccessor(name)))
+			errs = append(errs, r.Cluster.RequireTopicOn(ctx, to, name, r.Registry.QueuesOfSuccessor(name), nil))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {

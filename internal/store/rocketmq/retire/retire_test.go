@@ -139,7 +139,7 @@ func TestRefusals(t *testing.T) {
 		}
 		refused := func(n *node, from, to, want string) {
 			t.Helper()
-			if _, err := n.Retire(t.Context(), from, to); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := n.Retire(t.Context(), retire.Request{Broker: from, To: to}); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s to %q: %v, want %q", from, to, err, want)
 			}
 		}
@@ -200,7 +200,7 @@ func TestRecordAfterSealIsWrittenAgain(t *testing.T) {
 		})
 		go func() { acked <- w.retain(n, "t/late", "kept") }()
 		synctest.Wait()
-		_, err := n.Retire(t.Context(), "b", "c")
+		_, err := n.Retire(t.Context(), retire.Request{Broker: "b", To: "c"})
 		close(sealed)
 		testutil.Must(t, cmp.Or(err, <-acked))
 		w.retire(n, "b", "c")

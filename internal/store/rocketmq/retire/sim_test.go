@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retire"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
@@ -26,7 +27,9 @@ func simFaults() []simFault {
 		{"all crash", func(w *world, nodes []*node) { w.restart(nodes, true) }},
 		{"all lose their disks", func(w *world, nodes []*node) { w.restart(nodes, false) }},
 		{"peer is disconnected", func(_ *world, nodes []*node) { nodes[2].host.Unplug() }},
-		{"second command", func(w *world, nodes []*node) { _, _ = nodes[1].Retire(w.t.Context(), "b", "a") }},
+		{"second command", func(w *world, nodes []*node) {
+			_, _ = nodes[1].Retire(w.t.Context(), retire.Request{Broker: "b", To: "a"})
+		}},
 		{"seals are lost", func(w *world, _ []*node) { loseSeals(w.Broker("b")) }},
 		{"seals are lost while a peer is down", func(w *world, nodes []*node) {
 			nodes[2].crash()
@@ -94,7 +97,7 @@ func simulate(t *testing.T, fault simFault, step int32) (isReached bool) {
 			}
 		})
 		if i == 0 {
-			working.Go(func() { _, _ = n.Retire(t.Context(), "b", "c") })
+			working.Go(func() { _, _ = n.Retire(t.Context(), retire.Request{Broker: "b", To: "c"}) })
 		}
 	}
 	select {
