@@ -124,6 +124,19 @@ func TestRemoved(t *testing.T) {
 			s.expect(r, early, late[deleted:])
 		})
 	}
+	simulate(t, "repeats messages after a rename", func(t *testing.T, s *site) {
+		old, renamed := new(receiver), new(receiver)
+		s.start(old.hook("app", "a"))
+		early := s.publish("a", "early", 3, 0)
+		s.reload(renamed.hook("other", "a"))
+		late := s.publish("a", "late", 3, 0)
+		s.expect(renamed, late)
+		if all := s.set.Problems(); len(all) != 1 || !strings.Contains(all[0].Hint, "after a rename, that repeats") {
+			t.Errorf("the problems are %v", all)
+		}
+		s.reload(old.hook("app", "a"))
+		s.expect(old, early, late)
+	})
 	simulate(t, "is deleted", func(t *testing.T, s *site) {
 		s.start(new(receiver).hook("app", "a"))
 		s.reload()

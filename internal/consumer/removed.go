@@ -54,8 +54,11 @@ func (s *Set) expireRemoved(ctx context.Context, before []string) (unowned []str
 	return unowned
 }
 
+// removedHint warns of duplicates, because nothing tells a rename from a removal, and the old name
+// also collects what the new one sends.
 func removedHint(client string) string {
-	return "configure it again to deliver its backlog, or delete the session " + client
+	return "configure it again to deliver its backlog (after a rename, that repeats the messages that the new name has sent, " +
+		"even at QoS 2), or delete the session " + client
 }
 
 // findUnowned lists the bridges and webhooks that are neither configured here nor run elsewhere.
