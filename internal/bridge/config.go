@@ -35,6 +35,7 @@ type Config struct {
 	KeepAlive          time.Duration
 	TryPrivate         bool
 	AttemptUnsubscribe bool
+	RemoteIsRocketmqtt bool
 	OutgoingRetain     bool
 	MaxPacket          int // 0 means no limit
 	MaxInflight        int

@@ -221,6 +221,7 @@ func (d *dialer) handshake(c *remote) error {
 		return &client.Refusal{What: "the remote broker refused the connection", Code: a.Code, Reason: a.Reason}
 	}
 	d.adoptLimits(c, &a)
+	c.isRocketmqtt = d.config.isRocketmqtt(&a)
 	return nil
 }
 

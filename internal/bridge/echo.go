@@ -169,7 +169,7 @@ func (r *relay) isEchoOverdue(x *echo) bool {
 		return r.wasCalm(since.Add(echoDelay))
 	case !c.hasNoLocal():
 		return r.wasCalm(since.Add(firstEchoDelay))
-	case c.calmAt.IsZero(): // the echo may be behind the backlog of an outage
+	case c.calmAt().IsZero(): // the echo may be behind the backlog of an outage
 		return r.wasCalm(since)
 	}
 	return r.hasAnswered(since)

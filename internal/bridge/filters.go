@@ -65,14 +65,24 @@ func (r *relay) resumeFilters() {
 // backlog has come in.
 func (r *relay) endObsoleteFilters() {
 	s := &r.setup
-	if len(s.obsolete) == 0 || len(s.refused) > 0 || s.awaits(requestSubscribe) || r.inbox.refusal != nil ||
-		!r.hasDrained(s.began.Add(minSnapshotDelay)) {
+	if len(s.obsolete) == 0 || len(s.refused) > 0 || s.awaits(requestSubscribe) || r.inbox.refusal != nil {
 		return
 	}
-	for _, filter := range s.obsolete {
-		r.unsubscribe(filter)
+	since := s.began.Add(minSnapshotDelay)
+	isLate := r.now.Sub(since) >= maxSnapshotDelay
+	if r.remote.isRocketmqtt { // until the new filters were granted, only the old ones collected
+		since = latest(since, s.subscribedAt.Add(calmInterval))
 	}
-	s.obsolete = nil
+	drained := r.hasDrained(since)
+
+	// A backlog that no rule can match would only be dropped here. It may be what fills the link.
+	s.obsolete = slices.DeleteFunc(s.obsolete, func(filter string) bool {
+		ends := drained || (isLate && !r.in.overlaps(filter))
+		if ends {
+			r.unsubscribe(filter)
+		}
+		return ends
+	})
 }
 
 // subscribe sends one packet per filter, because some brokers limit the filters per packet. Only

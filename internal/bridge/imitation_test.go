@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // answer is how an imitation treats a PUBLISH.
@@ -50,6 +51,12 @@ type imitation struct {
 	down  bool
 	rate  int // of the link, in bytes per second
 	delay time.Duration
+
+	marks bool // like rocketmqtt, it answers a SUBSCRIBE to session.CaughtUpTopic
+	// While its store is stalled, it still answers pings and subscriptions, but postpones markers,
+	// retained messages, and the handling of PUBLISH and PUBREL.
+	stalled   bool
+	postponed []func()
 
 	mu       sync.Mutex
 	nc       net.Conn
@@ -186,7 +193,7 @@ func (b *imitation) connect(nc net.Conn, flags byte, body []byte) {
 	if b.nc != nil { // all client IDs share one session [MQTT-3.1.4-3]
 		_ = b.nc.Close()
 	}
-	b.nc, b.lost = nc, false
+	b.nc, b.lost, b.postponed = nc, false, nil
 	if b.isLost(mqtt.CONNECT, true) {
 		return
 	}
@@ -208,6 +215,9 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 		var s mqtt.Subscribe
 		_ = s.Decode(b.version, flags, body)
 		switch {
+		case b.marks && string(s.Filters[0].Filter) == session.CaughtUpTopic:
+			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.Success}})
+			b.useStore(func() { b.send(message(session.CaughtUpTopic, "now", 0, 0)) })
 		case b.noFilters:
 			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.UnspecifiedError}})
 		case string(s.Filters[0].Filter) == b.forbidden:
@@ -216,7 +226,7 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 			b.requests = append(b.requests, fmt.Sprintf("+%s %d", s.Filters[0].Filter, s.Filters[0].QoS))
 			b.filters = append(b.filters, string(s.Filters[0].Filter))
 			b.send(&mqtt.Suback{Type: mqtt.SUBACK, PacketID: s.PacketID, Codes: []mqtt.ReasonCode{mqtt.ReasonCode(s.Filters[0].QoS)}})
-			b.sendRetained(string(s.Filters[0].Filter))
+			b.useStore(func() { b.sendRetained(string(s.Filters[0].Filter)) })
 		}
 	case mqtt.UNSUBSCRIBE:
 		var u mqtt.Unsubscribe
@@ -229,15 +239,38 @@ func (b *imitation) handle(kind mqtt.Type, flags byte, body []byte, unanswered m
 		if unanswered[p.PacketID] {
 			b.resends++
 		}
-		unanswered[p.PacketID] = !b.handlePublish(p) && p.QoS > 0
+		b.useStore(func() { unanswered[p.PacketID] = !b.handlePublish(p) && p.QoS > 0 })
 	case mqtt.PUBREL:
 		id := binary.BigEndian.Uint16(body)
-		if p := b.held[id]; p != nil {
-			delete(b.held, id)
-			b.publish(p)
-		}
-		b.send(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
+		b.useStore(func() {
+			if p := b.held[id]; p != nil {
+				delete(b.held, id)
+				b.publish(p)
+			}
+			b.send(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
+		})
 	}
+}
+
+func (b *imitation) useStore(work func()) {
+	if b.stalled {
+		b.postponed = append(b.postponed, work)
+	} else {
+		work()
+	}
+}
+
+func (b *imitation) stall() { b.do(func() { b.stalled = true }) }
+
+// resume ends a stall, and gives the bridge time to settle.
+func (b *imitation) resume() {
+	b.do(func() {
+		for _, work := range b.postponed {
+			work()
+		}
+		b.stalled, b.postponed = false, nil
+	})
+	time.Sleep(10 * time.Second)
 }
 
 func (b *imitation) sendRetained(filter string) {

@@ -101,6 +101,9 @@ func (r *relay) handlePublish(f *frame) error {
 	if p.TopicAlias != 0 { // [MQTT-3.1.2-27]
 		return errors.New("the bridge does not accept topic aliases")
 	}
+	if r.remote.marker.receive(p) {
+		return nil
+	}
 	key := reply{mqtt.PUBACK, p.PacketID}
 	if p.QoS == 2 {
 		key.kind = mqtt.PUBREC

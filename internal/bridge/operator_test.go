@@ -231,19 +231,10 @@ func TestChangedInRule(t *testing.T) {
 		{"a/+ out 1", "", "-a/+", false},
 	} {
 		simulate(t, c.rule, func(t *testing.T, s *site) {
-			expectRequests := func(want string) {
-				t.Helper()
-				s.a.do(func() {
-					if got := strings.Join(s.a.requests, ", "); got != want {
-						t.Errorf("the remote broker got %q, want %q", got, want)
-					}
-					s.a.requests = nil
-				})
-			}
 			s.a.delay = 100 * time.Millisecond
 			s.start("topics=a/+ in 1", "notifications=false")
 			s.awaitAddress("a")
-			expectRequests("+a/+ 1")
+			s.expectRequests("+a/+ 1")
 			const count = 60
 			for range 2 { // a restart interrupts the change
 				s.start("topics="+c.rule, "notifications=false")
@@ -259,9 +250,9 @@ func TestChangedInRule(t *testing.T) {
 					t.Errorf("%d messages were counted", n)
 				}
 			}
-			expectRequests(c.first)
+			s.expectRequests(c.first)
 			time.Sleep(5 * time.Second)
-			expectRequests(c.later)
+			s.expectRequests(c.later)
 		})
 	}
 }

@@ -43,7 +43,7 @@ func (r *relay) handlePong() {
 	p := c.pings[0]
 	c.pings, c.answeredAt, c.arrived = c.pings[1:], p.sent, max(c.arrived, p.end)
 	if p.activity == c.activity {
-		c.calmAt = p.sent
+		c.quietAt = p.sent
 	}
 	r.noteArrived(p.end)
 }
@@ -63,11 +63,11 @@ func (r *relay) hasAnswered(t time.Time) bool {
 	return false
 }
 
-// wasCalm reports whether the remote broker had no messages queued for the bridge at t or later.
-// That is the case if a whole round trip has passed without one. If not, it arranges for a test.
-func (r *relay) wasCalm(t time.Time) bool {
+// wasQuiet reports whether a whole round trip has passed without a QoS 1 or 2 message, at t or
+// later. If not, it arranges for a test.
+func (r *relay) wasQuiet(t time.Time) bool {
 	c := r.remote
-	if !c.calmAt.Before(t) {
+	if !c.quietAt.Before(t) {
 		return true
 	}
 	if !c.lastPing.sent.Before(t) {

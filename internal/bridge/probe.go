@@ -67,7 +67,7 @@ func (r *relay) awaitsProbes() bool {
 	p := &r.resync.probes
 	if len(p.active) > 0 && !r.setup.awaits(requestProbe) {
 		p.attempts = 0
-		if r.wasCalm(p.granted.Add(probeTime)) || r.hasAnswered(p.granted.Add(maxSnapshotGap)) {
+		if r.hasSentRetained(p.granted, probeTime) {
 			r.finishProbes()
 		}
 	}

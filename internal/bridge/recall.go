@@ -61,6 +61,7 @@ func (r *relay) recalledValues(ctx context.Context) <-chan *mqtt.Publish {
 	if c.values == nil {
 		config, t, address, filters := *r.config, r.remote.terms, r.address, r.twoWayFilters()
 		config.ClientID, config.Notifications, t.private = config.ClientID+"-"+rand.Text()[:6], NotifyNone, false
+		config.RemoteIsRocketmqtt = config.RemoteIsRocketmqtt && r.remote.isRocketmqtt
 		d, values := &dialer{config: &config, maxPacket: r.Options.MaxPacket, dialTCP: r.Options.Dial}, make(chan *mqtt.Publish)
 		c.values = values
 		r.workers.Go(func() {
@@ -128,8 +129,8 @@ func (d *dialer) connectAside(ctx context.Context, address int, t terms) (*remot
 	return d.connect(ctx, address, t)
 }
 
-// readRetained subscribes, passes on the retained messages until two pings in a row have brought
-// none, and closes the connection.
+// readRetained subscribes, passes on the retained messages, and closes the connection. They end
+// with the marker or, without one, when two pings in a row have brought none.
 func (c *remote) readRetained(ctx context.Context, filters []string, values chan<- *mqtt.Publish) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -137,16 +138,27 @@ func (c *remote) readRetained(ctx context.Context, filters []string, values chan
 	for i, filter := range filters {
 		c.send(&mqtt.Subscribe{PacketID: uint16(i + 1), Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter)}}})
 	}
-	for quiet := 0; quiet < 2; c.out = nil {
-		time.Sleep(time.Duration(quiet) * snapshotGap)
+	markerID := uint16(len(filters) + 1)
+	if c.isRocketmqtt {
+		c.askForMarker(markerID, time.Now())
+	}
+
+	for quiet := 0; c.marker.isPending() || (!c.isRocketmqtt && quiet < 2); c.out = nil {
+		if quiet > 0 {
+			time.Sleep(snapshotGap)
+		}
 		c.send(wire.Ping{})
 		quiet++
 		_, err := c.nc.Write(c.out)
 		for f := (frame{}); err == nil && f.Type != mqtt.PINGRESP; {
 			_ = c.nc.SetDeadline(time.Now().Add(c.timeout))
 			f, err = readFrame(c.in, c.limit)
-			p := new(mqtt.Publish)
-			if err == nil && f.Type == mqtt.PUBLISH && !f.truncated && p.Decode(c.version, f.Flags, f.body) == nil && p.Retain {
+			p, a := new(mqtt.Publish), &mqtt.Suback{Type: mqtt.SUBACK}
+			switch {
+			case err != nil || f.truncated:
+			case f.Type == mqtt.SUBACK && a.Decode(c.version, f.Flags, f.body) == nil && a.PacketID == markerID:
+				c.checkMarkerGrant(a)
+			case f.Type == mqtt.PUBLISH && p.Decode(c.version, f.Flags, f.body) == nil && !c.marker.receive(p) && p.Retain:
 				select {
 				case values <- p:
 					quiet = 0

@@ -237,6 +237,8 @@ func (r *relay) advance() {
 	}
 	if r.isReady() {
 		r.continueSweep()
+	}
+	if r.isReady() {
 		r.releaseAbandoned(false)
 		r.expireEchoes()
 		r.endObsoleteFilters()

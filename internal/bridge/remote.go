@@ -71,9 +71,12 @@ type remote struct {
 	pings      []ping
 	lastPing   ping
 	answeredAt time.Time // when the last ping that was answered was sent
-	calmAt     time.Time // likewise, for a ping during which activity did not change
+	quietAt    time.Time // likewise, for a ping during which activity did not change
 	activity   int64     // counts the incoming packets that belong to QoS 1 and 2 messages
 	lastAck    time.Time
+
+	isRocketmqtt bool // it sends markers, and answers every packet or closes the connection
+	marker       marker
 }
 
 func newRemote(nc net.Conn, socket *meter, t terms, limit int) *remote {

@@ -1,6 +1,10 @@
 package bridge
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+)
 
 // maxRemoteSessions limits the sessions that are remembered, unless more addresses are configured.
 // At the limit, the one that was used least recently is forgotten.
@@ -40,6 +44,15 @@ func newRemoteSession(address string, group int) *remoteSession {
 	return &remoteSession{
 		address: address, group: group, outgoing: map[uint16]exchange{}, incoming: map[uint16]receipt{}, filters: map[string]byte{},
 	}
+}
+
+func (s *remoteSession) hasSharedFilter() bool {
+	for filter := range s.filters {
+		if _, _, shared, _ := topic.ParseFilter(filter, true); shared {
+			return true
+		}
+	}
+	return false
 }
 
 // remoteSessions tracks the sessions at all addresses. The local session records the unfinished

@@ -8,10 +8,12 @@ import (
 )
 
 // MQTT marks neither the end of a session's backlog nor the end of the retained messages that a
-// SUBSCRIBE brings. This file infers both from pings, and moves the mirror through its phases.
+// SUBSCRIBE brings. This file learns both from markers or infers them from pings, and moves the
+// mirror through its phases.
 
 const (
 	// A session that was kept is subscribed to again once it is calm, but within these limits.
+	// maxSnapshotDelay and maxSnapshotGap do not end the wait for a marker.
 	minSnapshotDelay, maxSnapshotDelay = time.Second, time.Minute
 	// A snapshot is complete after snapshotGap without another message if the remote broker is
 	// calm, and otherwise once it has answered a ping after maxSnapshotGap.
@@ -78,9 +80,16 @@ func (r *relay) continueResync() {
 			r.requestSnapshot(true)
 		}
 	case mirror.Snapshot:
-		if !r.setup.awaits(requestSubscribe) && (r.wasCalm(y.lastSeen.Add(snapshotGap)) || r.hasAnswered(y.lastSeen.Add(maxSnapshotGap))) {
+		since := y.lastSeen
+		if r.remote.isRocketmqtt { // one marker covers the whole snapshot
+			since = r.setup.subscribedAt
+		}
+		if !r.setup.awaits(requestSubscribe) && r.hasSentRetained(since, snapshotGap) {
 			r.mirror.EndSnapshot()
 		}
+	}
+	if r.mirror.Phase() <= mirror.Snapshot && r.subscribesBeforeMarker() {
+		r.requestSnapshot(false)
 	}
 	if r.mirror.Phase() == mirror.Comparing && !r.mayAwaitValues() {
 		r.continueScan()
@@ -103,7 +112,35 @@ func (r *relay) mayAwaitValues() bool {
 // hasDrained reports whether the wait for the remote backlog, which began at the given time, is
 // over.
 func (r *relay) hasDrained(since time.Time) bool {
-	return r.wasCalm(since) || r.now.Sub(since) >= maxSnapshotDelay
+	if r.remote.isRocketmqtt {
+		// The marker does not cover the backlog of a shared subscription.
+		if calm := r.wasCalm(since); !calm || !r.sessions.current.hasSharedFilter() {
+			return calm
+		}
+	}
+	return r.wasQuiet(since) || r.now.Sub(since) >= maxSnapshotDelay
+}
+
+// hasSentRetained reports whether the retained messages of a subscription have come in. They have
+// had at least gap to follow the last sign of them.
+func (r *relay) hasSentRetained(lastSign time.Time, gap time.Duration) bool {
+	return r.wasCalm(lastSign.Add(gap)) || (!r.remote.isRocketmqtt && r.hasAnswered(lastSign.Add(maxSnapshotGap)))
+}
+
+// subscribesBeforeMarker reports whether to request the snapshot although the backlog may not have
+// ended. A marker waits for as long as one of RocketMQ's brokers is unavailable, and a subscription
+// that was lost or refused must not stay missing for that long.
+func (r *relay) subscribesBeforeMarker() bool {
+	s, m := &r.setup, &r.remote.marker
+	switch {
+	case !m.isSlow(r.now) || s.awaits(requestSubscribe) || r.hasUnreleasedChange():
+		return false
+	case r.mirror.Doubts(mirror.Stale) && slices.ContainsFunc(r.in, func(one route) bool { return one.qos == 0 }):
+		return false // an edit may have lowered the QoS, so subscribing would drop the backlog
+	case len(s.refused) > 0:
+		return s.retryAt.IsZero() // it is cleared when it is due
+	}
+	return r.mirror.Phase() == mirror.Draining && r.wasQuiet(m.askedAt.Add(slowMarker))
 }
 
 func (r *relay) requestSnapshot(drained bool) {
@@ -125,7 +162,7 @@ func (r *relay) confirmChanges() {
 			return
 		}
 		y.inBacklog = false
-		r.mirror.Calm(r.remote.calmAt)
+		r.mirror.Calm(r.remote.calmAt())
 	}
 	for ; r.mirror.AwaitsCalm(); y.confirmAt = (time.Time{}) {
 		if y.confirmAt.IsZero() {
@@ -134,7 +171,7 @@ func (r *relay) confirmChanges() {
 		if !r.wasCalm(y.confirmAt) {
 			return
 		}
-		r.mirror.Calm(r.remote.calmAt)
+		r.mirror.Calm(r.remote.calmAt())
 	}
 }
 

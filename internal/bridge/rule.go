@@ -160,6 +160,15 @@ func (rs routes) subscriptions() map[string]byte {
 	return all
 }
 
+// overlaps reports whether a route can match a message of the given subscription.
+func (rs routes) overlaps(subscription string) bool {
+	_, filter, _, _ := topic.ParseFilter(subscription, true)
+	return slices.ContainsFunc(rs, func(r route) bool {
+		_, found := topic.Overlap(strings.Split(filter, "/"), strings.Split(r.filter, "/"))
+		return found
+	})
+}
+
 // qosOf returns the highest QoS of the routes that match a topic.
 func (rs routes) qosOf(name string) (qos byte) {
 	for i := range rs {

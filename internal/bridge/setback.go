@@ -38,7 +38,19 @@ const (
 	// short timeout applies if there is other evidence that the remote broker discards messages.
 	ackTimeout      = time.Second
 	shortAckTimeout = 500 * time.Millisecond
+	// hungTimeout replaces both for rocketmqtt, which ignores no packet, and is late only if its
+	// store is slow. The limit lets the bridge leave a node whose store hangs.
+	hungTimeout = 30 * time.Second
 )
+
+// extendTimeout returns how long to wait for an answer that another broker would have sent within
+// the given time, or not at all.
+func (c *remote) extendTimeout(timeout time.Duration) time.Duration {
+	if c.isRocketmqtt {
+		return max(timeout, hungTimeout)
+	}
+	return timeout
+}
 
 var errNoAck = errors.New("the remote broker does not acknowledge a message")
 
@@ -142,7 +154,8 @@ func (r *relay) isOverdue(m *message) bool {
 		timeout = shortAckTimeout
 	}
 	const maxDoublings = 4
-	return r.hasAnswered(since.Add(max(timeout<<min(m.failures, maxDoublings), 2*r.setbacks.slowestAck)))
+	timeout = max(timeout<<min(m.failures, maxDoublings), 2*r.setbacks.slowestAck)
+	return r.hasAnswered(since.Add(c.extendTimeout(timeout)))
 }
 
 // failFlight takes back the messages in flight after a setback, and returns err with details.

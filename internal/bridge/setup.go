@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 const (
@@ -41,6 +42,7 @@ const (
 	requestSubscribe
 	requestUnsubscribe
 	requestProbe
+	requestMarker
 	requestRelease // a PUBREL for an abandoned exchange
 	requestMessage // a copy of a retained message
 	requestKinds
@@ -56,6 +58,7 @@ type request struct {
 type setup struct {
 	step          step
 	began         time.Time
+	subscribedAt  time.Time          // when the last SUBACK for the filter of a rule arrived
 	requests      map[uint16]request // the unanswered ones, by packet ID
 	pending       [requestKinds]int  // their number, except for requestMessage
 	lastID        uint16
@@ -98,6 +101,9 @@ func (r *relay) continueSetup() {
 	}
 	if len(s.requests) > s.pending[requestNotify] {
 		return
+	}
+	if r.remote.isRocketmqtt && r.remote.hasNoLocal() {
+		r.setEchoBehavior(echoNever)
 	}
 	s.step, s.isTidy = stepReady, true
 	r.enter(consumer.Connected, nil)
@@ -152,6 +158,9 @@ func (r *relay) resumeSession() {
 	s.mustRelease = true
 	r.releaseAbandoned(!s.isTidy)
 	r.resumeFilters()
+	if c.isRocketmqtt && r.config.RemoteIsRocketmqtt { // the SUBACK shows whether that still holds
+		c.askForMarker(r.newRequest(requestMarker, session.CaughtUpTopic), r.now)
+	}
 }
 
 func (r *relay) notifyRemote() {
@@ -171,7 +180,7 @@ func (r *relay) repeatNotification() {
 		return
 	}
 	for id, q := range s.requests {
-		if q.kind == requestNotify && r.hasAnswered(q.sent.Add(ackTimeout)) {
+		if q.kind == requestNotify && r.hasAnswered(q.sent.Add(r.remote.extendTimeout(ackTimeout))) {
 			s.finish(id, requestNotify)
 			r.notifyRemote()
 			return
@@ -233,10 +242,20 @@ func (r *relay) isIDBusy(id uint16) bool {
 // handleSuback handles a SUBACK or an UNSUBACK.
 func (r *relay) handleSuback(a *mqtt.Suback) {
 	s, current := &r.setup, r.sessions.current
-	q, requested := s.finish(a.PacketID, requestSubscribe, requestUnsubscribe, requestProbe)
+	q, requested := s.finish(a.PacketID, requestSubscribe, requestUnsubscribe, requestProbe, requestMarker)
 	refused := len(a.Codes) > 0 && a.Codes[0] >= mqtt.UnspecifiedError
 	switch {
 	case !requested:
+		return
+	case q.kind == requestMarker:
+		r.remote.checkMarkerGrant(a)
+		if !r.remote.isRocketmqtt {
+			r.Log.Info("the remote broker does not mark the end of a backlog", "bridge", r.config.Name,
+				"hint", "set remoteIsRocketmqtt only for rocketmqtt 0.4 or later")
+			if !refused && r.config.AttemptUnsubscribe {
+				r.unsubscribe(q.subject)
+			}
+		}
 		return
 	case q.kind == requestUnsubscribe:
 		delete(current.filters, q.subject)
@@ -247,6 +266,7 @@ func (r *relay) handleSuback(a *mqtt.Suback) {
 		}
 	default:
 		current.filters[q.subject], r.resync.lastSeen = r.in.subscriptions()[q.subject], r.now
+		s.subscribedAt = r.now
 		if refused {
 			// The cause may be temporary. The interval doubles, because each attempt is a snapshot.
 			const maxInterval = 15 * time.Minute

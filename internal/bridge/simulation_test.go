@@ -197,3 +197,13 @@ func (s *site) expectReceived(b *imitation, want ...string) {
 		s.t.Fatalf("the remote broker got %q, want %q", got, want)
 	}
 }
+
+// expectRequests checks the subscriptions that the imitation a has seen since the last call.
+func (s *site) expectRequests(want string) {
+	s.t.Helper()
+	var got string
+	s.a.do(func() { got, s.a.requests = strings.Join(s.a.requests, ", "), nil })
+	if got != want {
+		s.t.Errorf("the remote broker got %q, want %q", got, want)
+	}
+}

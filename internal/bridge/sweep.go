@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"time"
@@ -17,7 +18,7 @@ const (
 	// The batches double in size, so that the sweep also makes progress on a bad link. They stay
 	// small, because messages queue behind them.
 	minSweepBatch, maxSweepBatch = 16, 1024
-	// sweepTimeout is the silence after which a broker is taken to ignore unknown IDs.
+	// sweepTimeout is the silence after which another broker is taken to ignore unknown IDs.
 	sweepTimeout = 5 * time.Second
 	// maxSweepWait is how long retained changes wait for the sweep on a slow link.
 	maxSweepWait = 10 * time.Second
@@ -69,10 +70,15 @@ func (r *relay) sweepHoldsRetained() bool {
 	return r.setup.sweep.active && r.now.Sub(r.setup.began) < maxSweepWait
 }
 
-// continueSweep sends the next batch once the last one has been answered.
+// continueSweep sends the next batch once the last one has been answered. It may end the
+// connection.
 func (r *relay) continueSweep() {
 	w := &r.setup.sweep
-	if !w.active || (w.awaited > 0 && !r.hasAnswered(w.lastSign.Add(sweepTimeout))) {
+	if !w.active || (w.awaited > 0 && !r.hasAnswered(w.lastSign.Add(r.remote.extendTimeout(sweepTimeout)))) {
+		return
+	}
+	if w.awaited > 0 && r.remote.isRocketmqtt { // it may still hold the IDs, so they are sent again
+		r.lose(errors.New("the remote broker does not confirm the release of packet IDs"), false)
 		return
 	}
 	address := r.sessions.current.address

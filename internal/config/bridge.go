@@ -98,6 +98,9 @@ func bridgeSessionFields(s instance[Bridge]) []Key {
 		field(s, "attemptUnsubscribe", "true", bools(), func(b *Bridge) *bool { return &b.AttemptUnsubscribe },
 			"Whether the bridge unsubscribes from the remote topics that it no longer needs. Without this, it cannot check "+
 				"whether a retained message was deleted on the remote broker during an outage."),
+		field(s, "remoteIsRocketmqtt", "false", bools(), func(b *Bridge) *bool { return &b.RemoteIsRocketmqtt },
+			"Whether all addresses lead to rocketmqtt 0.4 or later, which the bridge can ask where its backlog ends. With MQTT 5, "+
+				"the bridge recognizes version 0.6 and later by itself."),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -13,6 +14,15 @@ import (
 // everything that was due when it subscribed to this topic. Such a SUBSCRIBE is a request for one
 // marker on the current connection. It is neither routed nor stored, and needs no permission.
 const CaughtUpTopic = "$SYS/caught-up"
+
+// This user property of CONNACK tells a client that it can ask for a marker. Every MQTT 5 client
+// gets it, because a bridge must not send a request for it to a broker that it does not know.
+const serverProperty, serverName = "server", "rocketmqtt"
+
+// IsServerProperty reports whether a user property of CONNACK identifies the broker as rocketmqtt.
+func IsServerProperty(u mqtt.UserProperty) bool {
+	return string(u.Key) == serverProperty && string(u.Value) == serverName
+}
 
 // markerStage is what a markerRequest waits for. Each stage fixes its goal when it begins, so that
 // a steady flow of newer messages cannot postpone the marker forever.
