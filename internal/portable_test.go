@@ -10,7 +10,9 @@ import (
 
 // On Windows, an error never equals one of these constants. Package base/errno has portable ones.
 func TestErrorsAreComparedPortably(t *testing.T) {
-	comparison := regexp.MustCompile(`errors\.Is\([^,]+, syscall\.E(CONN\w+|ADDR\w+|AFNOSUPPORT|MFILE)\)`)
+	const sockets = `CONN\w+|ADDR\w+|AFNOSUPPORT|MFILE`
+	const files = `IO|BADMSG|UCLEAN|NOSPC|DQUOT|BUSY|TXTBSY|NAMETOOLONG`
+	comparison := regexp.MustCompile(`(errors\.Is\([^,]+,|[=!]=|case) syscall\.E(` + sockets + `|` + files + `)\b`)
 	for _, f := range sources(t) {
 		text := readFile(t, f.name)
 		portable := !strings.HasPrefix(text, "//go:build ") && !strings.HasSuffix(f.name, "_linux.go")

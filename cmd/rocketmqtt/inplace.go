@@ -3,10 +3,9 @@ package main
 import (
 	"errors"
 	"io"
-	"io/fs"
 	"os"
-	"slices"
-	"syscall"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
 // Commands replace a file by renaming a new one. That is impossible for a single file that is
@@ -16,9 +15,8 @@ import (
 // mustWriteInPlace reports whether the file at path exists, and err means that it cannot be
 // replaced by another file.
 func mustWriteInPlace(path string, err error) bool {
-	causes := []error{fs.ErrPermission, syscall.EROFS, syscall.EBUSY, syscall.ENAMETOOLONG}
 	_, missing := os.Stat(path)
-	return missing == nil && slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+	return missing == nil && (errno.IsHeld(err) || errno.IsReadOnly(err) || errno.IsNameTooLong(err))
 }
 
 // writeInPlace overwrites an existing file. It truncates the file last, so that a full disk cannot

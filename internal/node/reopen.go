@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -40,7 +41,7 @@ func isDiskError(err error) bool {
 // that is read-only or forbidden from the start is more likely a mistake in the configuration.
 func (n *Node) outlives(err error) bool {
 	return n.control.AwaitDisk && n.cfg.Store.Type == config.StoreEmbedded && n.cfg.Store.Persistence && isDiskError(err) &&
-		((n.embedded != nil && errors.Is(err, store.ErrFailed)) || kv.IsNoSpace(err) || errors.Is(err, syscall.EIO))
+		((n.embedded != nil && errors.Is(err, store.ErrFailed)) || kv.IsNoSpace(err) || errno.IsIOFailure(err))
 }
 
 // reopen stops n, and returns a new node whose store is open. It returns no node if ctx ends first,
@@ -116,8 +117,11 @@ func (n *Node) reportUnwritable(cause error) health.Problem {
 	if kv.IsNoSpace(cause) {
 		remedy = "free space on the disk, delete snapshots of it, or raise its quota"
 	}
-	if errno, ok := errors.AsType[syscall.Errno](cause); ok && !errors.Is(cause, local.ErrInUse) {
-		cause = errno // the log has the details
+	if errno.IsCorrupt(cause) {
+		remedy = kv.AdviseFsck
+	}
+	if number, ok := errors.AsType[syscall.Errno](cause); ok && !errors.Is(cause, local.ErrInUse) {
+		cause = number // the log has the details
 	}
 	p := health.Problem{
 		Name: "StoreFailed", Critical: true, Text: fmt.Sprintf("cannot write to %s: %v", n.cfg.Store.DataDir, cause),

@@ -1,5 +1,5 @@
-// Package errno names the errors of sockets portably, for use with errors.Is.
+// Package errno recognizes the errors of sockets and files portably.
 //
-// Package syscall defines constants such as ECONNREFUSED on Windows too, but with invented values
-// that no system call returns. A comparison with one of those compiles, and is always false.
+// Package syscall defines constants such as EIO on Windows too, but with invented values that no
+// system call returns. A comparison with one of those compiles, and is always false.
 package errno

@@ -2,7 +2,6 @@ package index
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // Options configures an Index. FS, Dir, Logger and Fill are required.
@@ -156,13 +156,7 @@ func (x *Index) loadRun(id runID) bool {
 	return true
 }
 
-func (x *Index) syncDir() error {
-	dir, err := x.opts.FS.OpenDir(x.opts.Dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
+func (x *Index) syncDir() error { return kv.SyncDir(x.opts.FS, x.opts.Dir) }
 
 func (x *Index) insertLocked(r *run) {
 	i, _ := slices.BinarySearchFunc(x.runs, r, func(a, b *run) int { return cmp.Compare(a.id.first, b.id.first) })

@@ -5,13 +5,37 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
-// SyncDir makes the entries of a directory durable.
+// directory is an open directory. Some file systems have no operation for syncing one, such as
+// squashfs and the shared folders of some virtual machines. Their refusal is no failed write.
+type directory struct{ vfs.File }
+
+func openDir(fs vfs.FS, path string) (vfs.File, error) {
+	d, err := fs.OpenDir(path)
+	if err != nil {
+		return nil, err
+	}
+	return directory{d}, nil
+}
+
+// Sync implements vfs.File.
+func (d directory) Sync() error {
+	err := d.File.Sync()
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	return err
+}
+
+// SyncDir makes the entries of a directory durable, if the file system has a way to do so.
 func SyncDir(fs vfs.FS, dir string) error {
-	d, err := fs.OpenDir(dir)
+	d, err := openDir(fs, dir)
 	if err != nil {
 		return fmt.Errorf("open directory %s: %w", dir, err)
 	}
@@ -36,9 +60,9 @@ func MakeDir(fs vfs.FS, dir string) error {
 		}
 		dir = fs.PathDir(dir)
 	}
-	if err := SyncDir(fs, fs.PathDir(dir)); err != nil && !errors.Is(err, os.ErrPermission) {
-		// A permission error is ignored, because a long-standing parent directory that belongs to
-		// another user may not be readable.
+	// A long-standing parent may belong to another user, or to a read-only file system on which dir
+	// is mounted. No earlier call can have added an entry to it.
+	if err := SyncDir(fs, fs.PathDir(dir)); err != nil && !errors.Is(err, os.ErrPermission) && !errno.IsReadOnly(err) {
 		return err
 	}
 	for _, d := range slices.Backward(missing) {

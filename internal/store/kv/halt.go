@@ -136,7 +136,7 @@ func (f *haltingFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCatego
 
 // OpenDir implements vfs.FS.
 func (f *haltingFS) OpenDir(name string) (vfs.File, error) {
-	return f.file(name, func() (vfs.File, error) { return f.FS.OpenDir(name) })
+	return f.file(name, func() (vfs.File, error) { return openDir(f.FS, name) })
 }
 
 // Link implements vfs.FS.
@@ -159,7 +159,10 @@ func (f *haltingFS) Remove(name string) error {
 	if f.PathBase(name) == newTableName { // see Link
 		return nil
 	}
-	return f.change(name, func() error { return f.FS.Remove(name) })
+	if f.inCheckpoint(name) {
+		return f.FS.Remove(name)
+	}
+	return f.do(func() error { return f.o.held.remove(f.FS, name) })
 }
 
 // RemoveAll implements vfs.FS.
@@ -183,6 +186,16 @@ func (f *haltingFS) Lock(name string) (io.Closer, error) {
 		return discardFile{}, nil
 	}
 	return f.FS.Lock(name)
+}
+
+// GetDiskUsage implements vfs.FS. Pebble uses the result only to size its compactions, but treats
+// any error except vfs.ErrUnsupported as a failure.
+func (f *haltingFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+	u, err := f.FS.GetDiskUsage(path)
+	if err != nil || u.TotalBytes == 0 {
+		return u, vfs.ErrUnsupported
+	}
+	return u, nil
 }
 
 // Unwrap implements vfs.FS.

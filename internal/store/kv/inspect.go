@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
 // ErrDamaged means that Pebble found a corrupt or missing file in an open database.
@@ -115,8 +117,12 @@ func RemoveOptionsFiles(fsys vfs.FS, dir string) error {
 		return nil
 	}
 	for _, name := range names {
-		if err == nil && isOptionsFile(name) {
-			err = fsys.Remove(fsys.PathJoin(dir, name))
+		if !isOptionsFile(name) {
+			continue
+		}
+		// A file that is in use can stay, because it is almost certainly intact.
+		if err := fsys.Remove(fsys.PathJoin(dir, name)); err != nil && !errno.IsHeld(err) {
+			return err
 		}
 	}
 	return err

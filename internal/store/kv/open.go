@@ -36,6 +36,8 @@ type OpenOptions struct {
 	Failed func() error
 	Fail   func(error)
 	Warn   func(text string)
+
+	held heldFiles
 }
 
 // format is the Pebble format version to write. It is pinned so that upgrading the library does not

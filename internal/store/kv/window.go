@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
 const (
@@ -17,10 +18,12 @@ const (
 	DiskBlock = 4096
 )
 
-// IsUnreadable reports whether a read failed because of the medium. Some file systems report a
-// mismatch of their own checksums as EBADMSG.
+// AdviseFsck is the remedy for an error that errno.IsCorrupt recognizes.
+const AdviseFsck = "the file system is damaged, so unmount it and run fsck (xfs_repair for XFS, chkdsk on Windows)"
+
+// IsUnreadable reports whether a read failed because the medium or the file system is damaged.
 func IsUnreadable(err error) bool {
-	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+	return errno.IsIOFailure(err) || errno.IsCorrupt(err)
 }
 
 // Window reads a file that may be damaged. Unreadable blocks appear as zeros, so that checksums

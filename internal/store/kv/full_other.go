@@ -1,5 +1,0 @@
-//go:build !windows
-
-package kv
-
-func isDiskFull(error) bool { return false }
