@@ -81,6 +81,9 @@ type Log struct {
 	Retained    int64     `json:"retained" doc:"The number of retained messages."`
 }
 
+// IsFreeSpaceKnown is false if the file system reports no size, or the store does not check it.
+func (l *Log) IsFreeSpaceKnown() bool { return l.Full || l.DiskFree > 0 || l.DiskReserve > 0 }
+
 // Broker describes a RocketMQ broker.
 type Broker struct {
 	Name    string `json:"name" doc:"The name of the RocketMQ broker."`

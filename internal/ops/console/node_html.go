@@ -32,7 +32,8 @@ func logFigures(l *admin.Log) node {
 				"on average, until a publish is acknowledged"),
 			figure("Log", size(l.Bytes), count(l.Messages), " records, including session changes"),
 			figure("Log reaches back", ago(l.Oldest), deleted),
-			figure(either(l.InMemory, "Free store memory", "Free disk space"), size(l.DiskFree), size(l.DiskReserve), " reserved"),
+			figure(either(l.InMemory, "Free store memory", "Free disk space"), either(l.IsFreeSpaceKnown(), size(l.DiskFree), "–"),
+				size(l.DiskReserve), " reserved"),
 			figure("Retained", count(l.Retained), "messages")))
 }
 

@@ -98,8 +98,12 @@ func (*storageShow) Execute(ctx context.Context, e *Env) error {
 		if l.InMemory {
 			medium = "Memory"
 		}
-		d.addf(medium, "%s free, %s reserved%s",
-			byteSize(l.DiskFree), byteSize(l.DiskReserve), when(l.Full, "; full, publishes are refused"))
+		if l.IsFreeSpaceKnown() {
+			d.addf(medium, "%s free, %s reserved%s",
+				byteSize(l.DiskFree), byteSize(l.DiskReserve), when(l.Full, "; full, publishes are refused"))
+		} else {
+			d.add(medium, "the free space is unknown")
+		}
 		d.addf("Write latency", "%.2f ms", l.Wait*1000)
 	} else {
 		d.add("Resent", termtext.Plural(s.Resent, "request")+" since startup")

@@ -44,9 +44,7 @@ func Alerts() []Alert {
 		{
 			Name: "DiskNearlyFull", Text: "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.",
 			Hint: "Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
-			Firing: func(now, _ *Snapshot) bool {
-				return now.Store != nil && !now.Store.Full && now.Store.DiskFree < 2*now.Store.DiskReserve
-			},
+			Firing: func(now, _ *Snapshot) bool { return now.Store != nil && now.Store.NearlyFull && !now.Store.Full },
 		},
 		{
 			Name: "ConnectionsNearLimit", Text: "A node is close to its connection limit and will soon refuse clients.",

@@ -11,7 +11,7 @@ import (
 // A healthy node has no alerts, and each alert has the same text as its Prometheus rule.
 func TestAlerts(t *testing.T) {
 	healthy := Sources{
-		Store: &local.Stats{DiskFree: 100 << 30, DiskReserve: 1 << 30}, RocketMQ: &RocketMQ{}, Server: server.Stats{Limit: 100, Open: 1},
+		Store: &local.Stats{DiskFree: 3 << 29, DiskReserve: 1 << 30}, RocketMQ: &RocketMQ{}, Server: server.Stats{Limit: 100, Open: 1},
 	}
 	if active := Active(healthy.Snapshot(), healthy.Snapshot()); len(active) != 0 {
 		t.Errorf("a healthy node has alerts: %+v", active)
@@ -20,7 +20,7 @@ func TestAlerts(t *testing.T) {
 		t.Error("alerts are active without a snapshot")
 	}
 	failing, _ := numberedSources()
-	failing.Server.Limit, failing.Store.DiskReserve = failing.Server.Open, failing.Store.DiskFree
+	failing.Server.Limit, failing.Store.NearlyFull = failing.Server.Open, true
 	failing.Clients.MaxLag = 1 << 30
 	before := Sources{Store: &local.Stats{}, RocketMQ: &RocketMQ{}, Clients: session.Snapshot{MaxLag: 1 << 20}}
 	// StoreFull and DiskNearlyFull exclude each other

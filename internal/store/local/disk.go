@@ -22,6 +22,7 @@ func (s *Store) openLedger() {
 	}
 	links := fsys.PathJoin(s.path(snapshotDir), ViewDir)
 	o.Used = func() int64 { return int64(bytesBelow(fsys, o.Dir, o.BallastDir, links)) }
+	o.SizeOf = func(path string) int64 { return int64(bytesBelow(fsys, path)) }
 	s.ledger = space.Open(o)
 	s.plainFS, s.opts.FS = fsys, s.ledger.FS()
 	s.compactions.Write = func(n int64, write func() error) error { return s.ledger.Write(space.Compaction, n, write) }

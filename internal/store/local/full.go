@@ -3,9 +3,11 @@ package local
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 // namedHolders is the number of backlogs that the report of a full disk names.
@@ -42,6 +44,10 @@ func (r *reclaimer) fullError() error {
 
 // explainFull says what takes up the space, and what the operator can do.
 func (r *reclaimer) explainFull() (cause, hint string) {
+	if e := r.returning.blame.Load(); e != nil {
+		return e.cause, e.hint
+	}
+
 	var parts []string
 	for _, b := range *r.holders.Load() {
 		parts = append(parts, fmt.Sprintf("%.100q (%d bytes in %d messages)", b.Recipient, b.Bytes, b.Messages))
@@ -65,6 +71,44 @@ func (r *reclaimer) explainFull() (cause, hint string) {
 		return fmt.Sprintf("delayed messages take %d bytes", delayed), "cancel delayed messages, or " + enlarge
 	}
 	return fmt.Sprintf("retained messages take %d bytes", retained), "delete retained messages, or " + enlarge
+}
+
+// forecastInterval is the least time between two surveys for a forecast.
+const forecastInterval = 3 * time.Second
+
+// forecast decides whether refusals are near. Little free space does not show that, because the log
+// is meant to fill the disk with messages that are deleted once their space is needed.
+func (r *reclaimer) forecast() error {
+	need, began := r.ledger.Usage().BelowWarning(), time.Now()
+	if need <= 0 || r.ledger.IsFull() {
+		r.nearlyFull.Store(false)
+		return nil
+	}
+	if began.Before(r.nextForecast) {
+		return nil
+	}
+
+	canFree, err := r.canFree(need - r.ledger.Returning().Bytes)
+	r.nearlyFull.Store(!canFree || r.returning.isStuck())
+	r.nextForecast = after(began, 20).Add(forecastInterval)
+	return err
+}
+
+// canFree reports whether deleting unneeded messages would free the given number of bytes. Like
+// deleteUnneeded, it looks at as few segments as possible.
+func (r *reclaimer) canFree(need int64) (bool, error) {
+	all := r.log.droppable()
+	for size := need; need > 0; size *= 4 {
+		segs := all.covering(size)
+		found, err := r.surveySegments(segs, false)
+		if err != nil {
+			return false, err
+		}
+		if _, gain := r.pick(found.segments, need, space.LastResort); gain >= need || len(segs) == len(all) {
+			return gain+found.unconfirmed >= need, nil
+		}
+	}
+	return true, nil
 }
 
 // logDiskLevel logs when the store starts to refuse messages, and when it accepts them again.

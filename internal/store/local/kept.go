@@ -110,14 +110,13 @@ func (m *keptMessages) newTable() *kv.Table { return kv.NewTable(m.view.db, m.vi
 // lie below the start of the log as recorded in the view.
 func (s *Store) removeDroppedSegments() error {
 	segs := *s.segs.Load()
+	s.obsolete = obsoleteSegments{fs: s.opts.FS, snapshots: &s.snapshots}
 	for len(segs) > 1 && segs[0].base < s.view.first {
-		if err := s.removeSegment(segs[0].path); err != nil {
-			return err
-		}
+		s.obsolete.waiting = append(s.obsolete.waiting, segs[0])
 		segs = segs[1:]
 	}
 	s.segs.Store(&segs)
-	return nil
+	return s.obsolete.removeWaiting()
 }
 
 // each calls f for each kept record with an offset in [from, end), until f returns an error.

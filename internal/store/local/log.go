@@ -82,6 +82,7 @@ type Store struct {
 	plainFS       vfs.FS // unlike opts.FS, it never draws on the ballast
 	compactions   kv.Compactions
 	kept          keptMessages
+	obsolete      obsoleteSegments
 	surveyor      surveyor
 	reclaimer     *reclaimer
 	segmentAnchor atomic.Pointer[kv.Anchor] // detects the deletion of the last segment
@@ -163,11 +164,15 @@ func (s *Store) open() (err error) {
 			s.release() //nolint:errcheck // err is the original error
 		}
 	}()
-	err = fs.RemoveAll(s.path(snapshotDir))
+	err = removeLeftover(fs, s.path(snapshotDir))
 	if err != nil { // left by a crash
 		return err
 	}
 	s.openLedger()
+	err = replaceUnreadableFiles(&s.opts)
+	if err != nil {
+		return err
+	}
 	lossy, err := s.recoverOrRepair()
 	if err != nil {
 		return err

@@ -69,7 +69,7 @@ func (s *Store) prepareView(list segments) (lossy bool, err error) {
 	if err := s.removeOldDamagedViews(); err != nil {
 		return false, err
 	}
-	aside := s.path(damagedViewPrefix + s.opts.Wall().UTC().Format("20060102T150405.000Z"))
+	aside := s.path(damagedViewPrefix + s.opts.Wall().UTC().Format(asideTimeFormat))
 	if err := fsys.Rename(dir, aside); errors.Is(err, fs.ErrNotExist) {
 		aside = "none"
 	} else if err != nil {
@@ -112,7 +112,7 @@ func (s *Store) removeOldDamagedViews() error {
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, damagedViewPrefix) })
 	slices.Sort(names)
 	for ; len(names) >= maxDamagedViews && err == nil; names = names[1:] {
-		err = s.opts.FS.RemoveAll(s.path(names[0]))
+		err = removeLeftover(s.opts.FS, s.path(names[0]))
 	}
 	return err
 }

@@ -32,14 +32,16 @@ type reclaimer struct {
 	kept       *keptMessages
 	surveyor   *surveyor
 	snapshots  *snapshots
+	returning  *returningSpace
 	opts       *Options
 	stats      *counters
 	limitedLog *throttle.Logger
-	again      func() // schedules another run
+	again      func()      // schedules another run
+	poll       *time.Timer // calls again; nil until it is needed
 	stop       <-chan struct{}
 
 	// the earliest times to repeat the scans of each kind
-	nextExpiry, nextReclaim, nextShrink, nextPrune, nextRoutinePrune time.Time
+	nextExpiry, nextReclaim, nextShrink, nextPrune, nextRoutinePrune, nextForecast time.Time
 
 	recent    []logGrowth // see settled
 	pausedAt  int64       // the spare space when compactions were found to be paused, or 0
@@ -50,6 +52,7 @@ type reclaimer struct {
 
 	holders    atomic.Pointer[[]store.Backlog] // the largest, as of the last complete survey
 	refusal    atomic.Pointer[fullError]       // a cache, which each attempt clears
+	nearlyFull atomic.Bool                     // see forecast
 	loggedFull bool
 }
 
@@ -57,6 +60,7 @@ func newReclaimer(s *Store) *reclaimer {
 	r := &reclaimer{
 		log: s, ledger: s.ledger, view: s.view, kept: &s.kept, surveyor: &s.surveyor, snapshots: &s.snapshots,
 		opts: &s.opts, stats: &s.stats, limitedLog: s.limitedLog, again: s.trimSoon, stop: s.stop,
+		returning: &returningSpace{ledger: s.ledger, segments: &s.obsolete, view: s.view.opts, opts: &s.opts},
 	}
 	r.holders.Store(new([]store.Backlog))
 	r.compacted.live = max(r.liveInView(), int64(r.view.db.Metrics().DiskSpaceUsage())-r.kept.Load().bytes)
@@ -82,17 +86,24 @@ func (r *reclaimer) run() error {
 	if again {
 		r.again()
 	}
-	return err
+	if again || err != nil {
+		return err
+	}
+	return r.tolerate(r.forecast())
 }
 
 // makeRoom makes one attempt to free disk space if any is needed, and reports whether another
 // attempt may free more.
 func (r *reclaimer) makeRoom() (again bool, err error) {
 	a := r.ledger.BeginAttempt()
-	a.Shortage, err = r.measureShortage(a.Demand.Bytes)
+	a.Returning, err = r.returning.measure()
+	if err == nil {
+		a.Shortage, err = r.measureShortage(a.Demand.Bytes)
+	}
 	if err != nil {
 		return false, err
 	}
+	a.HasWaited = r.returning.hasWaited(&a)
 	r.resumeCompactions()
 	began := time.Now()
 	a.BackingOff = began.Before(r.nextReclaim)
@@ -103,10 +114,20 @@ func (r *reclaimer) makeRoom() (again bool, err error) {
 	if a.Step == space.Exhausted || a.Step == space.AwaitProgress {
 		r.nextReclaim = time.Now().Add(max(time.Second, 10*time.Since(began)))
 	}
+	if a.Step == space.AwaitProgress && a.Returning.Certain > 0 {
+		r.pollSoon()
+	}
 	r.refusal.Store(nil)
 	r.ledger.EndAttempt(a)
 	r.logDiskLevel()
 	return a.Step == space.Freed, nil
+}
+
+func (r *reclaimer) pollSoon() {
+	if r.poll != nil {
+		r.poll.Stop()
+	}
+	r.poll = time.AfterFunc(returnPoll, r.again)
 }
 
 // takeSteps runs an attempt to its end.
@@ -127,6 +148,9 @@ func (r *reclaimer) takeSteps(a space.Attempt) (_ space.Attempt, err error) {
 			a.HasFreed, err = r.compactView()
 			if err == nil && !a.HasFreed && a.MayBeginRefusing() {
 				err = r.settleView()
+			}
+			if err == nil { // the steps so far may have removed files
+				a.Returning, err = r.returning.measure()
 			}
 		case space.DropRemoved:
 			a.HasFreed, err = r.dropRemoved(found, a.Effort)

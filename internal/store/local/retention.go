@@ -2,8 +2,6 @@ package local
 
 import (
 	"errors"
-	"fmt"
-	"io/fs"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
@@ -138,13 +136,7 @@ func (s *Store) advanceLogStart(old *segment, k *keptState) error {
 	s.segs.Store(&rest)
 	s.segMu.Unlock()
 	s.trimIndexes()
-	if s.snapshots.adoptLocked(old) {
-		return nil
-	}
-	if err := ignore(s.opts.FS.Remove(old.path), fs.ErrNotExist); err != nil {
-		return fmt.Errorf("remove %s: %w", old.path, err)
-	}
-	return nil
+	return s.obsolete.addLocked(old)
 }
 
 // addSegment appends a new segment to the list of segments.

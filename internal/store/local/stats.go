@@ -25,8 +25,9 @@ type Stats struct {
 	Lost         int64     // pending messages that were deleted to free space
 	Damaged      int64     // records that were lost to damage; a lower bound
 	DiskFree     int64     // free bytes, measured at most a second ago
-	DiskReserve  int64
-	Full, Failed bool // messages are refused for lack of space (Full) or permanently (Failed)
+	DiskReserve  int64     // 0, like DiskFree, if the free space is unknown
+	NearlyFull   bool      // little space is free, and deleting unneeded messages would not help
+	Full, Failed bool      // messages are refused for lack of space (Full) or permanently (Failed)
 
 	IndexBytes      int64 // size of the topic index on disk
 	IndexEvictions  int64 // times that the topic index reached its size limit
@@ -55,14 +56,14 @@ func (s *Store) Stats() Stats {
 		First: segs[0].base, Next: s.next.Load(), Segments: len(segs), Oldest: s.clock.ToWall(segs[0].created),
 		Dropped: s.stats.dropped.Load(), DroppedBytes: s.stats.droppedBytes.Load(),
 		Lost: s.stats.lost.Load(), Freed: s.stats.freed.Load(), Kept: s.kept.Load().count, KeptBytes: s.kept.Load().bytes,
-		DiskReserve:    max(s.ledger.Sizes().Reserve, 0),
+		NearlyFull:     s.reclaimer.nearlyFull.Load(),
 		IndexBytes:     s.topics.log.Bytes() + s.topics.kept.Bytes(),
 		IndexEvictions: s.topics.stats.Evictions.Load(), IndexBackfilled: s.topics.stats.Backfilled.Load(),
 		Full: s.ledger.IsFull(), Failed: s.failure.get() != nil, Damaged: s.damage.records.Load(),
 		Retained: s.view.retained.Load(), RetainedBytes: s.view.retainedBytes.Load(),
 	}
-	if u := s.ledger.Usage(); u.IsMeasured() {
-		st.DiskFree = max(u.Free, 0)
+	if u := s.ledger.Usage(); u.HasLimit() {
+		st.DiskFree, st.DiskReserve = max(u.Free, 0), u.Reserve
 	}
 	for _, seg := range segs {
 		st.LogBytes += seg.size.Load()

@@ -51,12 +51,12 @@ func (s *Store) openIndexes() (err error) {
 	x := &s.topics
 	x.wake = make(chan struct{}, 1)
 	o := index.Options{
-		FS: s.plainFS, Dir: s.opts.FS.PathJoin(s.opts.Dir, "index"), Logger: s.limitedLog, Stats: &x.stats,
+		FS: s.plainFS, Dir: s.path(indexDir), Logger: s.limitedLog, Stats: &x.stats,
 		MemtableBytes: s.opts.IndexMemoryBytes,
 		MaxBytes:      s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Write: s.Writer(space.Optional),
 	}
 	kept := o
-	kept.Dir, kept.Fill = o.Dir+"-kept", s.fillKeptIndex
+	kept.Dir, kept.Fill = s.path(keptIndexDir), s.fillKeptIndex
 	if err := o.FS.RemoveAll(kept.Dir); err != nil {
 		return err
 	}

@@ -14,9 +14,11 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -67,6 +69,16 @@ type FS struct {
 	quota   int64 // likewise
 	used    int64
 	sizes   map[string]int64
+
+	freeAfter time.Duration
+	deferred  []deferredFree // still part of used
+	held      func(name string) bool
+}
+
+// deferredFree is the space of a removed file that has yet to return.
+type deferredFree struct {
+	due   time.Time
+	bytes int64
 }
 
 // New returns an empty file system whose random choices are determined by seed.
@@ -121,6 +133,39 @@ func (f *FS) Quota(bytes int64) {
 	f.quota = bytes
 }
 
+// DeferFreeing makes the space of the files that are removed from now on return only after a delay,
+// as on ZFS. A restart returns it at once.
+func (f *FS) DeferFreeing(delay time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.freeAfter = delay
+}
+
+func (f *FS) freeDueLocked() {
+	f.deferred = slices.DeleteFunc(f.deferred, func(d deferredFree) bool {
+		isDue := !time.Now().Before(d.due)
+		if isDue {
+			f.used -= d.bytes
+		}
+		return isDue
+	})
+}
+
+// Hold makes Remove fail with EBUSY for the matching files, as it does on Windows while another
+// program has them open. nil releases them, and so does a restart.
+func (f *FS) Hold(matches func(name string) bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.held = matches
+}
+
+func (f *FS) isHeld(name string) bool {
+	f.mu.Lock()
+	matches := f.held
+	f.mu.Unlock()
+	return matches != nil && matches(name)
+}
+
 // Failing reports whether a lasting fault has begun.
 func (f *FS) Failing() bool {
 	f.mu.Lock()
@@ -173,7 +218,7 @@ func (f *FS) Restart() *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := wrap(f.image, f.rng.Uint64())
-	n.limit, n.quota = f.limit, f.quota
+	n.limit, n.quota, n.freeAfter = f.limit, f.quota, f.freeAfter
 	for name := range f.sizes {
 		if info, err := f.image.Stat(name); err == nil {
 			n.sizes[name] = info.Size()
@@ -256,6 +301,7 @@ func (f *FS) intn(n int) int {
 func (f *FS) checkSpace(_ string, n int, op Op) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.freeDueLocked()
 	if op == OpWrite && f.limit > 0 && f.used+int64(n) > f.limit {
 		return syscall.ENOSPC
 	}
@@ -279,7 +325,8 @@ func (f *FS) recordSize(name string, size int64) {
 func (f *FS) recordRemoval(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.used -= f.sizes[name]
+	f.deferred = append(f.deferred, deferredFree{time.Now().Add(f.freeAfter), f.sizes[name]})
+	f.freeDueLocked()
 	delete(f.sizes, name)
 	delete(f.lost, name)
 }
@@ -346,6 +393,9 @@ func (f *FS) Link(oldname, newname string) error {
 // Remove implements vfs.FS.
 func (f *FS) Remove(name string) error {
 	return f.do(OpMeta, name, 0, func(int) error {
+		if f.isHeld(name) {
+			return &os.PathError{Op: "remove", Path: name, Err: syscall.EBUSY}
+		}
 		f.recordRemoval(name)
 		return f.mem.Remove(name)
 	})
@@ -367,6 +417,8 @@ func (f *FS) Rename(oldname, newname string) error {
 	return f.do(OpMeta, oldname, 0, func(int) error {
 		f.mu.Lock()
 		size := f.sizes[oldname]
+		f.used -= size // the space moves with the file, so none of it is deferred
+		delete(f.sizes, oldname)
 		for name, n := range f.sizes {
 			if rest, ok := strings.CutPrefix(name, oldname+"/"); ok {
 				delete(f.sizes, name)
@@ -418,6 +470,7 @@ func (f *FS) PathDir(path string) string { return f.mem.PathDir(path) }
 func (f *FS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.freeDueLocked()
 	if f.limit == 0 {
 		return vfs.DiskUsage{}, vfs.ErrUnsupported
 	}

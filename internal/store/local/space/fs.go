@@ -44,7 +44,13 @@ func (f ballastFS) Rename(oldname, newname string) error {
 
 // Remove implements vfs.FS. On a copy-on-write file system, even that takes space.
 func (f ballastFS) Remove(name string) error {
-	return f.ledger.insist(0, func() error { return f.FS.Remove(name) })
+	remove := func() error { return f.FS.Remove(name) }
+	return f.ledger.insist(0, func() error { return f.ledger.watchRemoval(name, remove) })
+}
+
+// RemoveAll implements vfs.FS.
+func (f ballastFS) RemoveAll(name string) error {
+	return f.ledger.watchRemoval(name, func() error { return f.FS.RemoveAll(name) })
 }
 
 // MkdirAll implements vfs.FS.

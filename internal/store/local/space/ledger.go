@@ -2,6 +2,7 @@ package space
 
 import (
 	"cmp"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,6 +38,8 @@ type Options struct {
 	BallastDir string
 	// Used returns the size of the files in Dir, without BallastDir.
 	Used func() int64
+	// SizeOf returns the size of a file or a directory tree.
+	SizeOf func(path string) int64
 	// Compacting returns Usage.Compacting.
 	Compacting func() int64
 	// Reclaim asks the reclaimer for an attempt. It must not block.
@@ -50,6 +53,7 @@ type Ledger struct {
 	diskSize   int64 // that the store could use at startup, so without the files of other programs
 	sizes      atomic.Pointer[Sizes]
 	ballast    ballast
+	deferred   deferredSpace
 	quota      atomic.Int64 // see quota.go; 0 if none is known
 	savedQuota int64        // guarded by the lock of the ballast
 	probed     time.Time    // likewise; the interval between probes counts from then
@@ -136,10 +140,15 @@ func (l *Ledger) measureLocked() {
 
 func (l *Ledger) reportedFree() int64 {
 	u, err := l.opts.FS.GetDiskUsage(l.opts.Dir)
-	if err != nil {
+	switch {
+	// ramfs, a tmpfs with size=0 and many FUSE file systems have no size to report. If they have a
+	// limit, it is discovered like a quota.
+	case errors.Is(err, errors.ErrUnsupported), err == nil && u.TotalBytes == 0 && u.AvailBytes == 0:
+		return vast
+	case err != nil:
 		return unlimited
 	}
-	return int64(min(u.AvailBytes, unlimited/2)) // a known amount must not add up to unlimited
+	return int64(min(u.AvailBytes, vast))
 }
 
 // Expect precedes a reservation of n bytes, and may use the disk. Another program can fill

@@ -17,6 +17,9 @@ type simulation struct {
 	attempt *Attempt // nil between attempts
 	waiting []Request
 	seen    map[any]bool
+
+	returning Returning
+	hasWaited bool
 }
 
 // size returns a number of any magnitude below 1<<bits.
@@ -54,7 +57,11 @@ func (s *simulation) reclaim(frees bool, unconfirmed int64) Step {
 		s.st, *s.attempt = s.st.begin()
 		s.attempt.Shortage, s.attempt.BackingOff = s.u.Shortage(s.attempt.Demand.Bytes, s.u.Segment), s.IntN(2) == 0
 	}
+	s.attempt.Returning, s.attempt.HasWaited = s.returning, s.hasWaited
 	a := Next(s.u, *s.attempt)
+	if a.Step == DropRemoved && s.returning.Bytes > 0 {
+		s.Fatalf("pending messages are deleted although space is returning: %+v", a)
+	}
 	s.seen[a.Step] = true
 	if a.Step == DropOverdue && !s.u.Lacks(a.Demand.Bytes) {
 		s.Fatalf("pending messages are deleted although there is room: %+v", s.u)
@@ -102,10 +109,13 @@ func (s *simulation) step() {
 		u.Ballast, u.Compacting = s.size(23)&^(ballastPiece-1), s.Int64N(u.View+1)
 		u.Free = u.Ballast + s.Int64N(4*u.Reserve)>>s.IntN(6)
 	case 2, 3, 4:
+		n := s.size(26) * s.Int64N(2)
+		s.returning, s.hasWaited = Returning{Bytes: n, Certain: s.Int64N(n + 1)}, false
 		s.reclaim(s.IntN(5) == 0, s.size(26))
 	case 5: // the reclaimer waits for progress, which these classes record
 		s.expectNoWaiters(Draining, 2, u.Reserve)
 	case 6:
+		s.hasWaited = true
 		s.expectNoWaiters(Optional, 3+len(s.waiting), 0)
 	default:
 		s.ask(Request{Class: Class(s.IntN(int(Report) + 1)), Bytes: s.size(23), View: s.size(20) * s.Int64N(2)})

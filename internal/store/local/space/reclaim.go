@@ -76,7 +76,7 @@ const (
 
 	Skipped       // there is enough space, or another attempt would be a waste
 	Freed         // another attempt follows at once
-	AwaitProgress // publishers keep waiting until the subscribers have recorded their progress
+	AwaitProgress // publishers keep waiting for the subscribers' progress, or for returning space
 	Exhausted
 )
 
@@ -94,34 +94,40 @@ type Attempt struct {
 	// Unconfirmed is the size of the messages that may turn out to be unneeded within a moment. A
 	// fast publisher can fill a small disk before its subscribers have recorded their progress.
 	Unconfirmed int64
+	Returning   Returning
+	// HasWaited means that publishers have waited long enough for Returning, and are now refused.
+	HasWaited bool
 }
 
 // Next advances an attempt to its next step.
 func Next(u Usage, a Attempt) Attempt {
 	if a.Step == Begin {
 		a.Effort = InAdvance
+		expected := a.Returning.Bytes
 		if u.Lacks(a.Demand.Bytes) {
 			a.Effort = max(LastResort, a.Demand.Effort)
+			expected = a.Returning.Certain
 		}
+		a.Shortage -= expected
 	}
 
 	// The backoff saves useless work, but must not delay writers that wait for the result.
 	isAwaited := a.Effort == AtAnyCost || a.MayBeginRefusing()
 	maySkip := a.Shortage <= 0 || (a.BackingOff && !isAwaited)
 	// The steps after CompactView delete pending messages. That is premature if subscribers are
-	// about to confirm enough messages.
+	// about to confirm enough messages, or if earlier deletions have yet to take effect.
 	expectsProgress := a.Phase == Accepting && a.Unconfirmed > u.minAwaited()
+	expectsSpace := a.Returning.Bytes > 0
 
 	switch {
+	case a.Step == Begin && a.Shortage <= 0 && expectsSpace && a.isUrgent(u):
+		a.Step = a.await(u, !a.HasWaited)
 	case a.Step == Begin && maySkip:
 		a.Step = Skipped
 	case a.HasFreed:
 		a.Step = Freed
-	case a.Step == CompactView && expectsProgress:
-		a.Step = Exhausted
-		if a.isUrgent(u) {
-			a.Step = AwaitProgress
-		}
+	case a.Step == CompactView && (expectsProgress || expectsSpace):
+		a.Step = a.await(u, expectsProgress || !a.HasWaited)
 	// Overdue messages are still pending, so they are deleted only if messages do not fit.
 	case a.Step == DropRemoved && !a.isUrgent(u), a.Step == DropOverdue:
 		a.Step = Exhausted
@@ -129,6 +135,14 @@ func Next(u Usage, a Attempt) Attempt {
 		a.Step++
 	}
 	return a
+}
+
+// await returns the end of an attempt that expects space to appear without further deletions.
+func (a *Attempt) await(u Usage, mayWait bool) Step {
+	if mayWait && a.Phase == Accepting && a.isUrgent(u) {
+		return AwaitProgress
+	}
+	return Exhausted
 }
 
 // minAwaited returns the size of the unconfirmed messages above which the reclaimer waits for them
@@ -155,6 +169,7 @@ func (st State) end(u Usage, a Attempt) (_ State, wake bool) {
 	// be woken, however, because they include the progress that is awaited.
 	wasYieldedTo := a.Demand.Effort == AtAnyCost
 	if a.Step == AwaitProgress && !wasYieldedTo {
+		st.Demand.Bytes = max(st.Demand.Bytes, a.Demand.Bytes) // the writer is still waiting
 		return st, false
 	}
 

@@ -50,6 +50,8 @@ const (
 	// unlimited stands for an amount of space that is not known. It is far enough below the largest
 	// int64 that sums with it do not overflow.
 	unlimited = math.MaxInt64 / 4
+	// vast is the most free space that a measurement yields. It must not add up to unlimited.
+	vast = unlimited / 2
 	// maxCompaction is the most space that is set aside for a compaction. A small view is compacted
 	// as a whole, but a large one has several levels, and is compacted a few tables at a time.
 	maxCompaction = 512 << 20
@@ -159,6 +161,12 @@ type Usage struct {
 
 // IsMeasured reports whether the free space is known. If not, it counts as unlimited.
 func (u Usage) IsMeasured() bool { return u.Free != unlimited }
+
+// HasLimit reports whether Free is a real amount, which is worth showing to an operator.
+func (u Usage) HasLimit() bool { return u.Free < vast/2 }
+
+// BelowWarning returns how far the free space is below the level at which operators are warned.
+func (u Usage) BelowWarning() int64 { return 2*u.Reserve - u.Free }
 
 // Spare returns the space that has not been promised to any writer.
 func (u Usage) Spare() int64 { return u.Free - u.Promised }
