@@ -142,12 +142,15 @@ func (n *Node) openSocket(ctx context.Context) {
 	for _, path := range socketPaths(n.cfg) {
 		err := n.console.server.ListenOnSocket(ctx, path)
 		if err == nil {
+			if failures != nil && n.cfg.Store.Persistence {
+				n.log.Info("dataDir cannot hold the API socket; using another directory", "socket", path, "err", failures[0])
+			}
 			return
 		}
 		failures = append(failures, err)
 	}
 	n.log.Info("failed to open the API socket; local commands cannot query this node", "err", errors.Join(failures...),
-		"hint", "set dataDir to a writable directory with a short path, or use --console")
+		"hint", "set TMPDIR to a writable directory that can hold a Unix socket, also for the commands, or use --console")
 }
 
 // makeHandlerOnDemand defers creating a handler until its first request. The schemas of the API

@@ -37,6 +37,10 @@ const (
 // ErrNoLocalNode means that a request failed because the local node's socket is unreachable.
 var ErrNoLocalNode = errors.New("cannot connect to a node")
 
+const hintNoSocket = "run this command as the broker's user, with the same --conf, --data-dir and --set; " +
+	"rocketmqtt doctor checks whether the broker is running; " +
+	"if dataDir cannot hold the API socket (FAT, a bind mount from macOS; the broker logs that), use --console"
+
 // Client calls the API of one node.
 type Client struct {
 	// Timeout limits each request, except for streams and deletions.
@@ -51,8 +55,7 @@ func Local(socket string) *Client {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		nc, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 		if err != nil {
-			return nil, fmt.Errorf("%w at %s: %w\nrun this command as the broker's user, with the same --conf, --data-dir and --set; "+
-				"rocketmqtt doctor checks whether the broker is running", ErrNoLocalNode, socket, errors.Unwrap(err))
+			return nil, fmt.Errorf("%w at %s: %w\n%s", ErrNoLocalNode, socket, errors.Unwrap(err), hintNoSocket)
 		}
 		return nc, nil
 	}
