@@ -19,6 +19,7 @@ import (
 var notMetrics = []string{
 	".Clients.Persistent", ".Store.Failed", ".Bridges.Since", ".Bridges.Rate", ".Bridges.SetAside", ".Bridges.Webhook",
 	".Sessions.Commands",
+	".Store.NearlyFull", // exported as the problem DiskNearlyFull
 	".TopicTree.Since", ".TopicTree.MaxBytes", ".TopicTree.TooLong", ".TopicTree.RetainedOmitted", ".TopicTree.RateSeconds",
 }
 
