@@ -96,7 +96,7 @@ func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter, stderr i
 	if replaced != "" {
 		_, _ = fmt.Fprintf(meter.w, "its previous files are in %s; delete them when you no longer need them\n", replaced)
 	}
-	warnAboutRestoredUsers(stderr, dir, replaced)
+	warnAboutRestoredLists(stderr, dir, replaced)
 	return nil
 }
 

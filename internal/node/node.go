@@ -176,9 +176,6 @@ func (n *Node) start(ctx context.Context) (err error) {
 		return fmt.Errorf("load sessions: %w", err)
 	}
 	n.users.OnRevoked(n.sessions.RecheckUser)
-	if err := n.finishRestore(ctx); err != nil {
-		return err
-	}
 	n.server, err = server.New(n.serverOptions())
 	if err != nil {
 		return err

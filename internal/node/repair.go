@@ -42,7 +42,7 @@ func (n *Node) openLists() error {
 		return err
 	}
 	for _, l := range []storedList{
-		{"bans", bansFile, openBans, ban.Repair, "bans may have been lifted or restored"},
+		{"bans", BansFile, openBans, ban.Repair, "bans may have been lifted or restored"},
 		{"users", users.FileName, n.openUsers, users.Repair, "users may be missing, and recently revoked passwords may have returned"},
 	} {
 		if err := n.openList(l); err != nil {
@@ -88,7 +88,7 @@ func (n *Node) damageFound() <-chan struct{} {
 // resyncBridges makes the bridges compare their retained messages, because they may have skipped a
 // damaged record that changed one.
 func (n *Node) resyncBridges(ctx context.Context) {
-	if err := n.markBridges(ctx, store.StaleFact); err != nil {
+	if err := n.markBridges(ctx); err != nil {
 		n.log.Warn("failed to notify the bridges of damage", "err", err)
 	}
 }

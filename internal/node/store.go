@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
@@ -24,10 +25,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 )
 
-const (
-	bansFile          = "bans.jsonl" // in dataDir
-	listSweepInterval = time.Minute
-)
+// BansFile is the journal of the bans, in dataDir.
+const BansFile = "bans.jsonl"
+
+const listSweepInterval = time.Minute
 
 // storage is the interface that the node needs from either store.
 type storage interface {
@@ -85,6 +86,9 @@ func (n *Node) openStore(ctx context.Context) error {
 			return err
 		}
 		n.store = n.embedded
+		if err := backup.AfterRestore(n.cfg.Store.DataDir, n.embedded.NoteRollback); err != nil {
+			return fmt.Errorf("finish the restore: %w", err)
+		}
 	}
 	if err := n.openLists(); err != nil {
 		return err

@@ -40,6 +40,7 @@ func (n *Node) newTransfer(groups *share.Groups) *transfer.Transfer {
 		o.Imported, o.AcceptsUsers = n.finishImport, n.acceptsUsers
 	} else {
 		o.Stored = session.StoredWithoutNode(n.loadPermissions())
+		o.Stopped = n.rocketmq == nil || len(n.rocketmq.SessionLog().Nodes()) == 0
 	}
 	if n.rocketmq == nil {
 		o.Store, o.BeginImport = n.embedded, n.embedded.BeginImport

@@ -156,13 +156,10 @@ func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 func ruleSource(d acl.Decision) string { return cmp.Or(d.Source, "no matching rule") }
 
 // changeAll appends the changes to the session log, and waits for all of them.
-func (e *env) changeAll(changes []store.Change) (first error) {
-	w := make(store.Waiter, len(changes))
+func (e *env) changeAll(changes []store.Change) error {
+	var writes store.WriteGroup
 	for i := range changes {
-		e.opts.Store.Change(&changes[i], w, 0)
+		e.opts.Store.Change(&changes[i], writes.Add(), 0)
 	}
-	for range changes {
-		first = cmp.Or(first, w.Wait())
-	}
-	return first
+	return writes.Wait()
 }

@@ -1,5 +1,7 @@
 package store
 
+import "sync"
+
 // Completion receives the result of an asynchronous write. It is called exactly once per write, on
 // any goroutine. It must not block or call Log.Append.
 type Completion interface {
@@ -47,4 +49,28 @@ func Await(write func(done Completion)) (Position, error) {
 	write(w)
 	r := <-w
 	return r.At, r.Err
+}
+
+// WriteGroup waits for any number of writes. The zero value is ready to use.
+type WriteGroup struct {
+	pending sync.WaitGroup
+	once    sync.Once
+	err     error
+}
+
+// Add returns the Completion for one more write.
+func (g *WriteGroup) Add() Completion {
+	g.pending.Add(1)
+	return ErrorFunc(func(err error) {
+		if err != nil {
+			g.once.Do(func() { g.err = err })
+		}
+		g.pending.Done()
+	})
+}
+
+// Wait waits for the writes so far, and returns the error of the first one that failed.
+func (g *WriteGroup) Wait() error {
+	g.pending.Wait()
+	return g.err
 }

@@ -118,7 +118,10 @@ func (f fleet) unreleased() *mqtt.Publish {
 	return &mqtt.Publish{Topic: []byte(f.first + "/x/a"), Payload: []byte("unreleased"), QoS: 2, PacketID: 99}
 }
 
-func (f fleet) verifyUnfinished(t *testing.T, ids []uint16, addrs ...string) {
+// How often a QoS 2 message arrives whose publisher resends it after an import.
+const fromStopped, fromRunning = 1, 2
+
+func (f fleet) verifyUnfinished(t *testing.T, ids []uint16, copies int, addrs ...string) {
 	pub, again := resume(t, addrs[0], "sender"), f.unreleased()
 	again.Dup = true
 	pub.PublishPacket(again)
@@ -136,7 +139,9 @@ func (f fleet) verifyUnfinished(t *testing.T, ids []uint16, addrs ...string) {
 		"true [7] text/plain [0 255] [{k 2} {k 1}]" || p.MessageExpiry == 0 || p.MessageExpiry > 3001 {
 		t.Fatalf("received %s with the expiry interval %d", got, p.MessageExpiry)
 	}
-	c.ReceiveMessage(f.first+"/x/a", "unreleased", 2)
+	for range copies {
+		c.ReceiveMessage(f.first+"/x/a", "unreleased", 2)
+	}
 	c.Publish(f.first+"/x/a", "No Local hides this", 1)
 	finish(c, pub, f.first+"/x/a")
 	pub.Disconnect()

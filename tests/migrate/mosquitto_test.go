@@ -34,7 +34,7 @@ func TestFromMosquitto(t *testing.T) {
 	moveTo(single, filepath.Join(old.Dir(), "mosquitto.db"), "from mosquitto")
 	file := export(t, single)
 	addr := broker.Start(t, single).TCP
-	f.verifyUnfinished(t, ids, addr)
+	f.verifyUnfinished(t, ids, fromStopped, addr)
 	f.verify(t, addr)
 	if !testutil.Long {
 		return
@@ -45,13 +45,13 @@ func TestFromMosquitto(t *testing.T) {
 	began := time.Now()
 	file = export(t, node)
 	t.Logf("export from the cluster in %v", time.Since(began))
-	f.verifyUnfinished(t, ids, addrs...)
+	f.verifyUnfinished(t, ids, fromStopped, addrs...)
 	f.verify(t, addrs...)
 
 	single = standalone(t)
 	addr = broker.Start(t, single).TCP
 	moveTo(single, file, "from the cluster")
-	f.verifyUnfinished(t, ids, addr)
+	f.verifyUnfinished(t, ids, fromRunning, addr)
 	f.verify(t, addr)
 }
 

@@ -34,7 +34,7 @@ func TestStoppedNodeOnRocketMQ(t *testing.T) {
 		t.Fatalf("imported %+v, but exported %+v", imported, r)
 	}
 	addr := broker.Start(t, node).TCP
-	f.verifyUnfinished(t, ids, addr)
+	f.verifyUnfinished(t, ids, fromStopped, addr)
 	f.verify(t, addr)
 }
 

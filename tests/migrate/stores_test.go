@@ -66,7 +66,7 @@ func TestOnlyImportedSessionsReceiveTheirMessages(t *testing.T) {
 		stored := resume(t, addrs[0], "stored")
 		stored.ReceiveMessage(f.first+"/end", "new", 1)
 		finish(stored, pub, f.first+"/end")
-		f.verifyUnfinished(t, ids, addrs...)
+		f.verifyUnfinished(t, ids, fromRunning, addrs...)
 		f.verify(t, addrs...)
 
 		// An imported retained message can be resent like any other.

@@ -33,6 +33,7 @@ func (t *Transfer) Export(ctx context.Context, w io.Writer) error {
 	}
 	clock := t.clock()
 	header := exportfile.Header{ID: rand.Text(), Created: clock.Wall().UTC().Truncate(time.Second), Source: source}
+	header.Stopped = t.opts.Stopped
 	e := &exporter{Options: t.opts, ctx: ctx, clock: clock}
 	if err := e.begin(w, header); err != nil {
 		return err

@@ -53,6 +53,8 @@ type importer struct {
 	clock   clock
 	run     string // see carrier.Topic
 	workers *errgroup.Group
+	// the clients may have used their sessions since the export, at its source or after an import
+	rolledBack bool
 
 	// Only the reading goroutine uses these fields.
 	messages []message // by ID, starting with 1
@@ -129,6 +131,7 @@ func (t *Transfer) Import(ctx context.Context, file io.ReaderAt, o ImportOptions
 	}
 	im := &importer{Options: t.opts, ImportOptions: o, file: file, run: rand.Text()[:12], groups: map[string]*backlog{}}
 	im.clock = t.importClock(r.Header.Created)
+	im.rolledBack = !r.Header.Stopped || o.Again
 	if im.NoJournal {
 		im.journal = new(journal)
 	} else {

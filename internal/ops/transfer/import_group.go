@@ -105,7 +105,7 @@ func (w *sessionWriter) writeGroupBacklog(g *store.Group) error {
 		return nil
 	}
 	// The membership must be durable first, because a cluster deletes groups without members.
-	if err := w.flush(); err != nil {
+	if err := w.writes.Wait(); err != nil {
 		return err
 	}
 	report := func(r *store.ShareReport) error {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
@@ -116,9 +115,7 @@ type sessionWriter struct {
 	subscriptions int64
 	joined        []joinedGroup
 
-	writing sync.WaitGroup
-	errOnce sync.Once
-	err     error // of the first change that failed
+	writes store.WriteGroup
 }
 
 // create replaces any remains of an earlier import with an empty session that this node owns.
@@ -150,7 +147,7 @@ func (w *sessionWriter) fill() error {
 	w.change(progress)
 	w.change(store.Change{Kind: store.Subscribe, Subscription: b.Subscription()})
 	err := w.writeSubscriptions()
-	err = cmp.Or(err, w.flush())
+	err = cmp.Or(err, w.writes.Wait())
 	if err != nil {
 		// If this fails too, the session is still marked as incomplete.
 		_, _ = store.Await(func(done store.Completion) {
@@ -166,7 +163,7 @@ func (w *sessionWriter) fill() error {
 	w.change(store.Change{
 		Kind: store.Detach, Expiry: w.expiry, ExpiresAt: w.expiresAt(), Cursor: progress.Cursor, Inflight: progress.Inflight,
 	})
-	return w.flush()
+	return w.writes.Wait()
 }
 
 // expiresAt returns when the session expires, by the store's clock, or 0 if it never does.
@@ -194,6 +191,10 @@ func (w *sessionWriter) writeQoS2State() (qos1 []store.Inflight) {
 		case in.QoS == 2:
 			w.change(store.Change{Kind: store.Send2, Inflight: []store.Inflight{in}})
 		}
+	}
+	// See store.Session.AfterRollback. An imported bridge has no facts, so it sweeps in any case.
+	if w.rolledBack {
+		return qos1
 	}
 	for _, id := range w.backlog.session.Received {
 		w.change(store.Change{Kind: store.Receive, Receipt: store.Receipt{PacketID: id}})
@@ -256,19 +257,7 @@ func (w *sessionWriter) change(c store.Change) {
 	if c.Kind != store.GroupProgress {
 		c.Client = w.backlog.owner
 	}
-	w.writing.Add(1)
-	w.Store.Change(&c, store.ErrorFunc(func(err error) {
-		if err != nil {
-			w.errOnce.Do(func() { w.err = err })
-		}
-		w.writing.Done()
-	}), 0)
-}
-
-// flush waits until all changes are durable.
-func (w *sessionWriter) flush() error {
-	w.writing.Wait()
-	return w.err
+	w.Store.Change(&c, w.writes.Add(), 0)
 }
 
 // finish records a session that has been imported completely.

@@ -43,6 +43,8 @@ type Options struct {
 	AcceptsUsers func() bool
 	// Reserve is session.Manager.Reserve, or nil if no clients can connect to this process.
 	Reserve func(client string) (release func())
+	// Stopped says that no client can connect, either to this process or to another node.
+	Stopped bool
 	// Imported, if set, is called after each import.
 	Imported func(context.Context)
 	// Stored is session.Manager.Stored. If it is nil, every session may read every topic.

@@ -45,7 +45,7 @@ type damageReport struct {
 	Note     string   `json:"note,omitempty"`
 
 	Repair *repairState `json:"unfinishedRepair,omitempty"`
-	// RolledBack is set from a repair until AfterRepair has succeeded.
+	// RolledBack is set from a repair until NoteRollback has succeeded.
 	RolledBack bool `json:"rolledBack,omitempty"`
 }
 
@@ -289,20 +289,4 @@ func (s *Store) DamageProblems() []health.Problem {
 		return nil
 	}
 	return []health.Problem{p.Problem}
-}
-
-// AfterRepair calls apply if there has been a repair since the last successful call.
-func (s *Store) AfterRepair(apply func() error) error {
-	release := s.damage.acquire()
-	rolledBack := s.damage.report.RolledBack
-	release()
-	if !rolledBack {
-		return nil
-	}
-	if err := apply(); err != nil {
-		return err
-	}
-	defer s.damage.acquire()()
-	s.damage.report.RolledBack = false
-	return s.saveReport()
 }

@@ -161,14 +161,27 @@ func (t *txn) changeDuringRepair(r *repairState, h *header, c *store.Change) (er
 // finishRepair performs step 6. It needs a store that accepts changes. lossy is the result of
 // recover.
 func (s *Store) finishRepair(lossy bool) error {
+	report := &s.damage.report
+	var err error
 	if lossy {
-		return s.withdrawUnsafeState(&repairState{ReplayAll: true, ChangesFrom: unknownEnd})
+		err = s.removeEmptiedSessions(&repairState{ReplayAll: true, ChangesFrom: unknownEnd})
+	} else if report.Repair != nil {
+		err = s.concludeReport()
 	}
+	if err != nil || (!lossy && !report.RolledBack) {
+		return err
+	}
+	if err := s.NoteRollback(); err != nil || !report.RolledBack {
+		return err
+	}
+	report.RolledBack = false
+	return s.saveReport()
+}
+
+// concludeReport ends the repair that the report describes.
+func (s *Store) concludeReport() error {
 	report := &s.damage.report
 	r := report.Repair
-	if r == nil {
-		return nil
-	}
 	if err := s.nameAffected(); err != nil {
 		return err
 	}
@@ -178,7 +191,7 @@ func (s *Store) finishRepair(lossy bool) error {
 		if err := s.saveReport(); err != nil {
 			return err
 		}
-		if err := s.withdrawUnsafeState(r); err != nil {
+		if err := s.removeEmptiedSessions(r); err != nil {
 			return err
 		}
 	}
@@ -191,20 +204,13 @@ func (s *Store) finishRepair(lossy bool) error {
 	return s.saveReport()
 }
 
-// withdrawUnsafeState removes the state that would lose future messages if a change is missing:
-//
-//   - If a PUBREL is lost, the client's next QoS 2 message with that packet ID would be taken for a
-//     duplicate.
-//   - If the subscriptions of a session are lost, and its client is told that the session is
-//     present [MQTT-3.2.2-3], the client would not subscribe again.
-func (s *Store) withdrawUnsafeState(r *repairState) error {
+// removeEmptiedSessions removes the sessions that may have lost all their subscriptions. A client
+// that is told that its session is present [MQTT-3.2.2-3] would not subscribe again.
+func (s *Store) removeEmptiedSessions(r *repairState) error {
 	snap := s.view.db.NewSnapshot()
 	defer snap.Close() //nolint:errcheck // read-only
 	loss := view.Loss{ChangesFrom: r.ChangesFrom}
 	err := view.EachSession(snap, func(sess *store.Session) error {
-		for _, id := range sess.Received {
-			s.Change(&store.Change{Kind: store.Release, Client: sess.Client, PacketID: id}, nil, 0)
-		}
 		if len(sess.Subscriptions) > 0 || sess.Expiry == 0 || store.KindOf(sess.Client) == store.KindEvent {
 			return nil
 		}

@@ -35,6 +35,8 @@ type Header struct {
 	Created time.Time `json:"created,omitzero"`
 	Source  string    `json:"source,omitempty"`
 	Secrets string    `json:"secrets,omitempty"` // a notice for whoever finds the file
+	// Stopped says that no node of the source was running, so that the sessions are final.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // Record is any other line. Exactly one field is set.

@@ -47,6 +47,7 @@ func Convert(w io.Writer, file *io.SectionReader, o Options) error {
 		return err
 	}
 	header := exportfile.Header{ID: hex.EncodeToString(db.sum), Source: fmt.Sprintf("mosquitto.db, version %d", db.version)}
+	header.Stopped = !db.autosave
 	c := converter{database: db, Options: o, w: exportfile.NewWriter[storeID](w, header)}
 	// The Writer keeps its first error, so only Finish has to be checked.
 	for _, kind := range db.unknownChunks {
