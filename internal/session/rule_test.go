@@ -83,7 +83,7 @@ func TestPermissionsOfOfflineSessions(t *testing.T) {
 		"open listener":            {"me", &auth.Certificate{}, nil, "abc"},
 		"two files":                {"me", &auth.Certificate{}, rulesOf(t, "pattern read b"), "ab"},
 		"credentials with rules":   {"me", everybody{}, rulesOf(t), "abc"},
-		"no listener":              {"", &auth.Certificate{}, rulesOf(t), "abc"},
+		"no listener":              {"", &auth.Certificate{}, rulesOf(t, "pattern read b"), "ab"},
 		"bridge":                   {store.ConsumerPrincipal, &auth.Anonymous{}, nil, "abc"},
 		"imported":                 {store.AnyUser, &auth.Anonymous{}, nil, "abc"},
 	} {
@@ -103,6 +103,26 @@ func TestPermissionsOfOfflineSessions(t *testing.T) {
 		if limit := m.queueLimits()(s.Session); (limit == 5) != (tt.want == "a") {
 			t.Errorf("%s: the store may apply the queue limit %d", name, limit)
 		}
+	}
+}
+
+// The session of a deleted user keeps the permissions and the queue limit that it had.
+func TestSessionOfADeletedUserStaysBounded(t *testing.T) {
+	m := new(Manager)
+	m.opts = Options{
+		Rules: rulesOf(t, "pattern read a"), Listeners: map[string]*Listener{"local": {}}, Limits: Limits{QueuedMessages: 5},
+		Chains: map[string]*auth.Chain{
+			"tcp":   auth.NewChain(auth.Method{Name: auth.LoginUsers, Authenticator: &auth.Signature{Username: "other"}}),
+			"local": auth.NewChain(auth.Method{Name: auth.LoginAnonymous, Authenticator: &auth.Anonymous{}}),
+		},
+	}
+	m.policies = newPolicies(&m.opts)
+	s := m.Stored(&store.Session{Client: "c", Principal: "deleted", Subscriptions: []store.Subscription{{Filter: "#", QoS: 1}}})
+	if !s.MayReceive("a", "") || s.MayReceive("b", "") {
+		t.Error("the ACL file no longer applies")
+	}
+	if limit := m.queueLimits()(s.Session); limit != 5 {
+		t.Errorf("the queue limit is %d", limit)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -56,36 +57,54 @@ func (e *env) possiblePermissions(s *store.Session) (anyOf []*acl.Permissions) {
 	if s.Principal == store.ConsumerPrincipal || s.Principal == store.AnyUser || s.Principal == store.Importing {
 		return nil
 	}
-	for listener, chain := range e.opts.Chains {
-		admits, withRules := chain.MayAdmit(s.Principal)
-		switch rules := e.policies.of(listener).rules.Load(); {
-		case !admits:
-		case withRules || rules == nil:
+	for _, rules := range e.possibleRules(s.Principal) {
+		if rules == nil {
 			return nil
-		case !slices.ContainsFunc(anyOf, func(p *acl.Permissions) bool { return p.BuiltFrom(rules) }):
-			anyOf = append(anyOf, rules.For(s.Client, s.Principal, nil))
 		}
+		anyOf = append(anyOf, rules.For(s.Client, s.Principal, nil))
 	}
 	return anyOf
+}
+
+// possibleRules returns the distinct ACL files of the listeners on which a user can return, with
+// nil for a listener that has none. The result is empty if credentials can bring their own rules.
+//
+// A user whom no listener admits has been deleted, for example, but its session stays and must
+// stay bounded. It can return where it can be enrolled again or, failing that, anywhere.
+func (e *env) possibleRules(principal string) []*acl.Rules {
+	var admitting, enrolling, others []*acl.Rules
+	for listener, chain := range e.opts.Chains {
+		admits, withRules := chain.MayAdmit(principal)
+		if withRules {
+			return nil
+		}
+		list := &others
+		if admits || principal == store.AnyUser {
+			list = &admitting
+		} else if chain.Method(auth.LoginUsers) != nil || chain.Method(auth.LoginFile) != nil {
+			list = &enrolling
+		}
+		if rules := e.policies.of(listener).rules.Load(); !slices.Contains(*list, rules) {
+			*list = append(*list, rules)
+		}
+	}
+	switch {
+	case admitting != nil:
+		return admitting
+	case enrolling != nil:
+		return enrolling
+	}
+	return others
 }
 
 // knowsPermissions reports whether the session has the same permissions wherever its client
 // returns, and whether they are those of possiblePermissions.
 func (e *env) knowsPermissions(s *store.Session) bool {
-	if e.opts.Authorizer != nil {
+	if e.opts.Authorizer != nil || s.Principal == store.Importing {
 		return false
 	}
-	possible := map[*acl.Rules]bool{}
-	for listener, chain := range e.opts.Chains {
-		admits, withRules := chain.MayAdmit(s.Principal)
-		if withRules {
-			return false
-		}
-		if admits || s.Principal == store.AnyUser {
-			possible[e.policies.of(listener).rules.Load()] = true
-		}
-	}
-	return len(possible) == 1 && (possible[nil] || e.possiblePermissions(s) != nil)
+	possible := e.possibleRules(s.Principal)
+	return len(possible) == 1 && (possible[0] == nil || e.possiblePermissions(s) != nil)
 }
 
 // storedSubscription returns a subscription that may read what any of the permissions allow.
