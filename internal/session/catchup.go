@@ -19,13 +19,12 @@ type backlog struct {
 	lastRead  store.Queue // the queue that was read last
 	returning bool        // the session was resumed and has not caught up yet
 	pause     cursor.Pause
+	queued    int32        // the number of messages before queuedBelow that this connection has read
 	query     *store.Query // the query for catch-up reads; nil while the session is live
 	queryOf   *subIndex    // the subscriptions that query was built from
 	// the end of the log when the session was resumed; for Limits.QueuedMessages
 	queuedBelow []store.Position
-	// the number of messages before queuedBelow that this connection has read
-	queued int
-	tries  int // see cursor.List.Join
+	tries       int // see cursor.List.Join
 }
 
 func (b *backlog) noteReturningLocked() { b.returning = true }
@@ -207,7 +206,7 @@ func (b *backlog) deliverMissed(rec *store.Record, read readState) {
 
 // limitQueueLocked applies the queue limit to the messages below ends. The count starts at queued.
 func (b *backlog) limitQueueLocked(ends []store.Position, queued int) {
-	b.queuedBelow, b.queued = ends, queued
+	b.queuedBelow, b.queued = ends, int32(queued)
 }
 
 // readsQueuedLocked reports whether catch-up has yet to reach the ends from limitQueueLocked.
@@ -228,14 +227,15 @@ func (b *backlog) countQueuedLocked(rec *store.Record) bool {
 		return true
 	}
 	b.queued++
-	if own != nil && b.queued > limit {
+	queued := int(b.queued)
+	if own != nil && queued > limit {
 		own.Queue.NoteCompleted(1) // or the store would report it again
 		own.noteExcess(1)
-	} else if b.queued == limit+1 {
+	} else if queued == limit+1 {
 		b.report(msgNotSent, &mqtt.Error{
 			Reason:    "too many messages were queued while the client was offline",
 			LogFields: []any{"limit", limit, "key", "maxQueuedMessages"},
 		})
 	}
-	return b.queued <= limit
+	return queued <= limit
 }

@@ -34,6 +34,9 @@ func (c *Client) Closed(reason string) {
 	willAt, inGrace := c.willAtEnd()
 	c.changeMu.Lock()
 	defer c.changeMu.Unlock()
+	if c.unresumed == nil {
+		c.out.retireEnded()
+	}
 	ch := c.lastChange(willAt, inGrace)
 	if ch == nil {
 		if c.holding() >= holdsOwnership {

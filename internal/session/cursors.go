@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
@@ -20,14 +21,15 @@ type logCursors struct {
 
 // resume sets the cursors to the stored positions. In a queue without one, catch-up begins at the
 // start of the earliest subscription.
-func (cs *logCursors) resume(subs []*subscription, stored []store.Position) {
-	for _, s := range subs {
+func (cs *logCursors) resume(subs *subscriptionSet, stored []store.Position) {
+	for _, s := range subs.all {
 		if s.share != "" {
 			continue
 		}
-		cs.Resume(s.Start, s.since, cs.env.opts.Store.Queues(s.Filter))
-		if cs.offlineSince == 0 || s.since < cs.offlineSince {
-			cs.offlineSince = s.since
+		start, since := subs.ended.BacklogStart(s.Start, s.Since)
+		cs.Resume(start, since, cs.env.opts.Store.Queues(s.Filter))
+		if cs.offlineSince == 0 || s.Since < cs.offlineSince {
+			cs.offlineSince = s.Since
 		}
 	}
 	for _, at := range stored {
@@ -54,8 +56,8 @@ func (cs *logCursors) add(q store.Queue, subs []*subscription) *cursor.Cursor {
 	var since int64
 	for i := 0; i < len(subs) && cs.isResumed(); i++ {
 		s := subs[i]
-		if s.share == "" && (since == 0 || s.since < since) && slices.Contains(cs.env.opts.Store.Queues(s.Filter), q) {
-			since = s.since
+		if s.share == "" && (since == 0 || s.Since < since) && slices.Contains(cs.env.opts.Store.Queues(s.Filter), q) {
+			since = s.Since
 		}
 	}
 	cs.List = append(cs.List, cursor.Cursor{Queue: q, Live: !cs.isResumed(), Since: cmp.Or(since, cs.offlineSince)})
@@ -107,6 +109,30 @@ func (cs *logCursors) fallBehind(p *cursor.Cursor, offset int64) {
 // fallBackWith ends live delivery in the queues whose messages must stay in order with those of q.
 func (cs *logCursors) fallBackWith(q store.Queue) {
 	cs.FallBack(cs.env.opts.Store.Spread(q), cs.env.opts.Router.Done)
+}
+
+// leaveLiveDelivery makes catch-up find the messages of q that are on their way to a subscription
+// that is about to end. The router may have matched its current batch without the newer ones.
+func (cs *logCursors) leaveLiveDelivery(q store.Queue, subs []*subscription) {
+	if p := cs.Find(q); p != nil && p.Live {
+		cs.fallBehind(p, cs.nextIn(q))
+	} else if p == nil && cs.isResumed() {
+		cs.add(q, subs)
+	}
+}
+
+// nextIn returns the lowest offset that the session may still read from q.
+func (cs *logCursors) nextIn(q store.Queue) int64 {
+	switch p := cs.Find(q); {
+	case p == nil && cs.isResumed(): // none of its subscriptions has a start in q
+		return math.MaxInt64
+	case p == nil:
+		return cs.env.opts.Router.Done(q)
+	case p.Live:
+		return max(p.Next, cs.env.opts.Router.Done(q))
+	default:
+		return p.Next // 0 if only Since is known
+	}
 }
 
 // rewind makes catch-up begin at or before the given position. If that moves an existing cursor

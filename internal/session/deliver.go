@@ -91,7 +91,7 @@ func (out *sender) denyLiveLocked(rec *store.Record, qos byte) {
 // merge applies the rule to rec and the subscriptions that match it.
 func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d delivery, result selection) {
 	d.ids = out.ids[:0]
-	result = d.apply(rec, subs, out.origin, out.retained.sentEarly)
+	result = d.apply(rec, subs, out.subs.ended, out.origin, out.retained.sentEarly)
 	out.ids = d.ids
 	return d, result
 }

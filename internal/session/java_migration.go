@@ -100,6 +100,7 @@ func (c *Client) rewindLocked(s *subscription) {
 		if !moved {
 			continue
 		}
+		c.subs.beginEndedAt(store.Position{Queue: at.Queue, Offset: was})
 		for _, other := range c.subs.all {
 			if other != s && other.share == "" && other.beginAtLocked(store.Position{Queue: at.Queue, Offset: was}) {
 				s.moved = append(s.moved, other)
@@ -147,6 +148,9 @@ func (c *Client) storeRewind(s *subscription) {
 	changes := []*store.Change{c.out.progress.buildChangeLocked()}
 	for _, other := range s.moved {
 		changes = append(changes, &store.Change{Kind: store.Subscribe, Client: c.id, Subscription: other.stored()})
+	}
+	for _, e := range c.subs.ended.All() {
+		changes = append(changes, new(subscribing(c.id, e.Subscription())))
 	}
 	s.moved, s.rewindTo = nil, nil
 	c.mu.Unlock()

@@ -114,7 +114,7 @@ func (m *member) Adopt(group string) (adopted []store.Position) {
 
 // joinGroup makes the client a connected member of the group that s subscribes to.
 func (m *member) joinGroup(s *subscription) *share.Group {
-	return m.env.groups.Join(m, s.share, &s.Subscription, s.since)
+	return m.env.groups.Join(m, s.share, &s.Subscription, s.Since)
 }
 
 // leaveGroup removes the client from the group that s subscribes to. Deliveries that are in flight

@@ -40,7 +40,8 @@ func newMissed(log store.Log, s *Stored) (*Missed, error) {
 			p.Close()
 			return nil, err
 		}
-		p.cursors.Resume(sub.Start, sub.since, p.store.Queues(sub.Filter))
+		start, since := p.subs.ended.BacklogStart(sub.Start, sub.Since)
+		p.cursors.Resume(start, since, p.store.Queues(sub.Filter))
 	}
 	for _, at := range s.Cursor {
 		c := p.cursors.At(at.Queue)

@@ -20,7 +20,8 @@ func (c *Client) beginP2P() error {
 	if !c.receivesP2P() || c.subs.find(store.P2P) != nil {
 		return nil
 	}
-	s := &subscription{since: c.m.now(), retainHandling: retainNever}
+	s := &subscription{retainHandling: retainNever}
+	s.Since = c.m.now()
 	s.Filter, s.QoS = store.P2P, 2
 	var err error
 	s.Start, err = c.m.opts.Store.Watch(store.P2P)

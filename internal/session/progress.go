@@ -72,12 +72,16 @@ func (pr *progressRecorder) noteReadLocked() { pr.stale = true }
 // stored session.
 func (pr *progressRecorder) leaveCheckpointsLocked() { pr.follows = false }
 
-// save calls addToCheckpoint and stores the resulting change, if any.
+// save calls addToCheckpoint and stores the resulting change, if any. It also deletes the records
+// of the ended filters that the session has passed.
 func (pr *progressRecorder) save(v []store.Position, now int64) {
 	pr.out.changeMu.Lock()
 	defer pr.out.changeMu.Unlock()
 	if ch := pr.addToCheckpoint(v, now); ch != nil {
 		pr.out.env.opts.Store.Change(ch, nil, 0)
+	}
+	if pr.out.isLive() {
+		pr.out.retireEnded()
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 // filters. This must happen before the session can switch to live delivery. The unroute method
 // undoes it.
 func (c *Client) watchSubscriptions(old *store.Session) error {
-	var subs subscriptionSet
+	subs := subscriptionSet{ended: old.Ended()}
 	var queuedBelow []store.Position
 	for sub := range old.Filters() {
 		s := subscriptionOf(sub)

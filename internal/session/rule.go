@@ -27,12 +27,20 @@ const (
 // hash of its client ID. It merges them into d, with the highest QoS and all subscription
 // identifiers [MQTT-3.3.4-2] [MQTT-3.3.4-4]. For a forbidden message, d.qos is the QoS that it
 // would have had. sent lists the messages that a subscription has already received.
-func (d *delivery) apply(rec *store.Record, subs []*router.Subscription, origin uint64, sent []earlyRetained) (result selection) {
+func (d *delivery) apply(
+	rec *store.Record, subs []*router.Subscription, ended *store.EndedFilters, origin uint64, sent []earlyRetained,
+) (result selection) {
 	d.p2p = true
 	for _, s := range subs {
 		qos := min(s.QoS, rec.QoS) // [MQTT-3.8.4-8]
+		asks := s.Precedes(rec)
+		if !asks {
+			// The QoS does not rise, or store.Session.Sent2 could make the delivery look started.
+			qos = min(qos, ended.InheritedQoS(rec, s.Since, origin))
+			asks = qos > 0
+		}
 		switch {
-		case s.Ended || !s.Precedes(rec) || (s.NoLocal && rec.Origin == origin): // [MQTT-3.8.3-3]
+		case s.Ended || !asks || (s.NoLocal && rec.Origin == origin): // [MQTT-3.8.3-3]
 		case rec.Retain && slices.Contains(sent, earlyRetained{s, rec.Position}):
 		case !s.MayRead(rec.Topic):
 			result, d.forbiddenQoS = max(result, forbidden), max(d.forbiddenQoS, qos)
@@ -107,5 +115,5 @@ func (s *subscription) narrow(origin uint64, anyOf ...*acl.Permissions) (filters
 		return filters, nil
 	}
 	subs := []*router.Subscription{{NoLocal: s.NoLocal, Only: s.Only}}
-	return filters, func(rec *store.Record) bool { return new(delivery).apply(rec, subs, origin, nil) == selected }
+	return filters, func(rec *store.Record) bool { return new(delivery).apply(rec, subs, nil, origin, nil) == selected }
 }

@@ -52,7 +52,7 @@ func (out *sender) init(l *link, subs *subscriptionSet, authz *authorizer, retai
 func (out *sender) resumeLocked(old *store.Session) {
 	out.resend.resumeLocked(old)
 	out.qos2.resumeLocked(old.ValidSent2())
-	out.cursors.resume(out.subs.all, old.Cursor)
+	out.cursors.resume(out.subs, old.Cursor)
 	out.imported = newImportedBacklog(out, old)
 }
 

@@ -36,7 +36,7 @@ func StoredWithoutNode(o Options) func(*store.Session) *Stored {
 
 func newStored(s *store.Session, anyOf []*acl.Permissions) *Stored {
 	p := &Stored{Session: s, origin: xxhash.Sum64String(s.Client), anyOf: anyOf, inflight: map[store.Position]bool{}}
-	p.sent2 = s.ValidSent2()
+	p.sent2, p.subs.ended = s.ValidSent2(), s.Ended()
 	for sub := range s.Filters() {
 		p.subs.put(storedSubscription(s.Client, sub, anyOf))
 	}
@@ -134,7 +134,7 @@ func (p *Stored) Query() *store.Query {
 func (p *Stored) Unsent(rec *store.Record) (qos byte, retain, ok bool) {
 	var room [4]*router.Subscription
 	var d delivery
-	result := d.apply(rec, p.subs.index.match(room[:0], rec.Topic), p.origin, nil)
+	result := d.apply(rec, p.subs.index.match(room[:0], rec.Topic), p.subs.ended, p.origin, nil)
 	return d.qos, d.retain, result == selected && !p.inflight[rec.Position] && waitsInLog(rec.Position, d.qos, p.sent2)
 }
 

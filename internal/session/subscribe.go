@@ -99,7 +99,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 // route activates s, replacing any existing subscription with the same filter [MQTT-3.8.4-3]. It
 // may block on the store.
 func (c *Client) route(s *subscription) mqtt.ReasonCode {
-	s.since = c.m.now()
+	s.Since = c.m.now()
 	start, err := c.m.opts.Store.Watch(s.Filter)
 	if err != nil {
 		if code := c.storeCode(err, msgSubscriptionRefused); code != mqtt.TopicNameInvalid {
@@ -140,7 +140,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) *mqtt.
 	if old := c.subs.find(s.name()); old != nil {
 		s.replaces = true
 		// messages that were pending for the old subscription stay pending
-		s.Start, s.since = old.Start, old.since
+		s.Start, s.Since = old.Start, old.Since
 		old.takeOptionsLocked(s)
 		c.subs.index = nil
 		c.retained.requestReplayLocked(s, old)
@@ -149,7 +149,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) *mqtt.
 	if fault := c.checkSubscriptionQuotaLocked(s); fault != nil {
 		return fault
 	}
-	s.Start = start
+	s.Start, s.Since = start, c.subs.ended.After(s.Since)
 	c.authz.limitToReadableLocked(s)
 	c.subs.put(s)
 	if n := c.subs.countFiltersLocked(); n == 2 {
@@ -303,11 +303,17 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 
 // unsubscribeOne removes the subscription with the given filter, and reports whether it existed.
 func (c *Client) unsubscribeOne(filter string, w *suback, i uint64) bool {
-	c.changeMu.Lock()
-	defer c.changeMu.Unlock()
 	s := c.subscription(filter)
 	if s == nil || s.p2p() {
 		return false
+	}
+	if err := c.handOverBacklog(s); err != nil {
+		w.failed(int(i), err)
+	}
+	c.changeMu.Lock()
+	defer c.changeMu.Unlock()
+	if !c.isLive() { // the subscription stays, because its backlog may not have been handed over
+		return true
 	}
 	c.unrouteOne(s)
 	c.migrates = false // a second SUBSCRIBE for the filter must not migrate again

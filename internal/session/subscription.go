@@ -11,7 +11,6 @@ type subscription struct {
 	router.Subscription
 	share          string // "$share/name/filter", or empty if the subscription is not shared
 	pendingReplay  *replay
-	since          int64 // store.Subscription.Since
 	retainHandling byte
 	replaces       bool // an existing subscription with this filter took over these options
 	replay         bool // store.Subscription.Replay; link.mu guards it
@@ -58,7 +57,7 @@ func (s *subscription) stored() store.Subscription {
 		RetainHandling:    s.retainHandling,
 		ID:                s.ID,
 		Start:             s.Start,
-		Since:             s.since,
+		Since:             s.Since,
 		Replay:            s.replay,
 	}
 }
@@ -74,7 +73,7 @@ func subscriptionOf(from *store.Subscription) *subscription {
 	s.RetainAsPublished = from.RetainAsPublished
 	s.WithPublisher = from.WithPublisher
 	s.ID = from.ID
-	s.Start, s.since = from.Start, from.Since
+	s.Start, s.Since = from.Start, from.Since
 	s.replay = from.Replay
 	return s
 }

@@ -1,6 +1,10 @@
 package session
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
 
 // subscriptionSet holds the subscriptions of a client. link.mu guards it.
 type subscriptionSet struct {
@@ -9,6 +13,7 @@ type subscriptionSet struct {
 	// because even the smallest map is as large as a subscription.
 	places map[string]int
 	index  *subIndex // built on demand, and reset by every change
+	ended  *store.EndedFilters
 }
 
 const fewSubscriptions = 8

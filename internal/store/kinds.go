@@ -117,6 +117,7 @@ const (
 	ClaimsTopic = ReceiptPrefix + "claims"
 	factPrefix  = ReservedLevel + "/bridge/"
 	voidPrefix  = ReservedLevel + "/rewind/"
+	endedPrefix = ReservedLevel + "/ended/"
 )
 
 // IsReservedTopic reports whether a message was stored without being published. It is a carrier of
@@ -132,6 +133,7 @@ const (
 	KindImported                         // see Imported
 	KindFact                             // see Fact
 	KindVoid                             // see VoidSent2
+	KindEnded                            // see EndedFilter
 )
 
 // Kind returns what s stands for.
@@ -143,6 +145,8 @@ func (s *Subscription) Kind() SubscriptionKind {
 		return KindFact
 	case strings.HasPrefix(s.Filter, voidPrefix):
 		return KindVoid
+	case strings.HasPrefix(s.Filter, endedPrefix):
+		return KindEnded
 	}
 	return KindImported
 }

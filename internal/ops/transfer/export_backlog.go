@@ -22,6 +22,7 @@ func (e *exporter) writeBacklog(r *session.Stored) error {
 	}
 	s := scan{owner: r.Client, query: r.Query()}
 	defer s.unwatch(e.Store)
+	ended := r.Ended()
 	for sub := range r.Filters() {
 		if strings.HasPrefix(sub.Filter, "$share/") || sub.QoS == 0 {
 			continue
@@ -29,7 +30,8 @@ func (e *exporter) writeBacklog(r *session.Stored) error {
 		if err := s.watch(e.Store, sub.Filter); err != nil {
 			return err
 		}
-		s.cursors.Resume(sub.Start, sub.Since, e.Store.Queues(sub.Filter))
+		start, since := ended.BacklogStart(sub.Start, sub.Since)
+		s.cursors.Resume(start, since, e.Store.Queues(sub.Filter))
 	}
 	for _, at := range r.Cursor {
 		if c := s.cursors.Find(at.Queue); c != nil {

@@ -41,6 +41,7 @@ type Subscription struct {
 	WithPublisher     bool             // store.Subscription.WithPublisher
 	ID                uint32           // subscription identifier, or 0 for none
 	Start             []store.Position // records below these positions predate the subscription
+	Since             int64            // store.Subscription.Since
 	// Only reports whether the target may read a matching topic. It is nil if the target may read
 	// all of them.
 	Only func(name string) bool

@@ -90,6 +90,9 @@ func (s *Store) classOfChange(c *store.Change) space.Class {
 		}
 		return space.Favored
 	case store.Subscribe: // most clients subscribe again after each CONNECT
+		if c.Subscription.Kind() == store.KindEnded { // part of an UNSUBSCRIBE
+			return space.Concluding
+		}
 		if filter == store.P2P || s.mayExist(func() (bool, error) { return view.HasSubscription(s.view.db, c.Client, filter) }) ||
 			s.editsConsumer(c) {
 			return space.Draining

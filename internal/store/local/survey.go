@@ -164,8 +164,10 @@ func (v *survey) describeSession(h *holder, sess *store.Session, events *store.E
 			h.claims = append(h.claims, claim{holder: h, filter: carrier.BodiesOf(imported.Topic)})
 		}
 	}
+	ended := sess.Ended()
 	for sub := range sess.Filters() {
-		from := max(cursor, offsetIn(sub.Start, 0))
+		start, _ := ended.BacklogStart(sub.Start, sub.Since)
+		from := max(cursor, offsetIn(start, 0))
 		switch _, _, shared, _ := topic.ParseShare(sub.Filter); {
 		case shared:
 		case sub.QoS == 0 || from >= v.end: // QoS 0 is only delivered live, so it has no backlog.
@@ -174,7 +176,7 @@ func (v *survey) describeSession(h *holder, sess *store.Session, events *store.E
 			v.subscribe(h, from, nil, sub.Filter)
 		default:
 			filters, wants := events.Narrow(sess, sub)
-			v.subscribe(h, from, wants, filters...)
+			v.subscribe(h, from, ended.Condition(sess.Client, sub, wants), filters...)
 		}
 	}
 	for i := range sess.Inflight {

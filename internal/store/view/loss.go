@@ -34,8 +34,10 @@ func (l Loss) EachAffected(r pebble.Reader, f func(name string)) error {
 	}
 	return EachSession(r, func(s *store.Session) error {
 		affected, err := l.MayHaveChanged(r, s)
+		ended := s.Ended()
 		for sub := range s.Filters() {
-			affected = affected || (sub.QoS > 0 && isBehind(s.Cursor) && isBehind(sub.Start))
+			start, _ := ended.BacklogStart(sub.Start, sub.Since)
+			affected = affected || (sub.QoS > 0 && isBehind(s.Cursor) && isBehind(start))
 		}
 		if imported, ok := s.Imported(); ok && imported.From < l.MessagesBelow {
 			affected = true

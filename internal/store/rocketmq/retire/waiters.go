@@ -96,25 +96,27 @@ func (s *search) checkSession(session *store.Session) string {
 	if b, ok := session.Imported(); ok && b.From < b.To && (s.holds[b.Queue] != nil || s.hasBodies) {
 		return reasonImported
 	}
+	ended := session.Ended()
 	for sub := range session.Filters() {
-		if sub.QoS > 0 && !strings.HasPrefix(sub.Filter, "$share/") && s.hasBacklog(session, sub) {
+		if sub.QoS > 0 && !strings.HasPrefix(sub.Filter, "$share/") && s.hasBacklog(session, sub, ended) {
 			return reasonUnread
 		}
 	}
 	return ""
 }
 
-func (s *search) hasBacklog(session *store.Session, sub *store.Subscription) bool {
+func (s *search) hasBacklog(session *store.Session, sub *store.Subscription, ended *store.EndedFilters) bool {
+	start, since := ended.BacklogStart(sub.Start, sub.Since)
 	var query *store.Query
 	var wants func(*store.Record) bool
 	for _, q := range s.queuesOf(sub.Filter, session.Cursor) {
-		from := s.startOf(q, sub.Since, session.Cursor, sub.Start)
+		from := s.startOf(q, since, session.Cursor, start)
 		if from < q.end && query == nil {
 			filters := []string{sub.Filter}
 			if s.events.Narrow != nil {
 				filters, wants = s.events.Narrow(session, sub)
 			}
-			query = queryFor(session.Client, filters)
+			query, wants = queryFor(session.Client, filters), ended.Condition(session.Client, sub, wants)
 		}
 		if s.hasMessage(q, from, query, wants) {
 			return true
