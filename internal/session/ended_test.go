@@ -166,3 +166,30 @@ func TestHistoryDoesNotRepeatAnEndedFilter(t *testing.T) {
 		sub.drain("a/2", "b")
 	})
 }
+
+func TestInheritedMessageOutlivesRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const day = 24 * time.Hour
+		b := newBroker(t, func(b *broker) { b.retains = true })
+		week := func(p *mqtt.Connect) { p.CleanStart, p.SessionExpiry = false, uint32(7*day/time.Second) }
+		name := "a/"
+		for queueOf(name) != 0 { // the embedded store knows only this queue
+			name += "x"
+		}
+		pub, _ := b.connect(mqtt.V5, "pub")
+		sub, _ := b.connect(mqtt.V5, "sub", week)
+		sub.full.Store(true)
+		sub.edit(pub, "++/+ "+name+" a/only/new b/old +a/# -+/+")
+		sub.gone()
+		for range 6 {
+			b.clock.move(day)
+			pub.send("telemetry", "from another client", 1)
+		}
+		testutil.Eventually(t, "retention has deleted the first segments", func() bool { return b.store.Stats().Dropped >= 2 })
+		if kept := b.store.Stats().Kept; kept != 1 {
+			t.Errorf("%d messages were kept, want only the inherited one", kept)
+		}
+		sub, _ = b.connect(mqtt.V5, "sub", week)
+		sub.drain(name)
+	})
+}

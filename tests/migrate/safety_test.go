@@ -75,7 +75,8 @@ func writeBacklogs(t *testing.T, name string, sessions, messages int) string {
 }
 
 // TestSampleOfVersion1 imports the committed sample, which has every kind of record and field, and
-// expects an export to reproduce it.
+// expects an export to reproduce it. The sample does not say that its broker was stopped, so the
+// packet IDs of its publishers are released.
 func TestSampleOfVersion1(t *testing.T) {
 	t.Parallel()
 	to := standalone(t, "maxSessionExpiry=never")
@@ -84,7 +85,11 @@ func TestSampleOfVersion1(t *testing.T) {
 		lines := strings.Split(string(readFile(t, file)), "\n")
 		return slices.DeleteFunc(lines[1:len(lines)-2], func(l string) bool { return strings.HasPrefix(l, `{"leftOut"`) })
 	}
-	if got, want := records(export(t, to)), records(sampleExport); !slices.Equal(got, want) {
+	want := records(sampleExport)
+	for i := range want {
+		want[i] = strings.Replace(want[i], `,"received":[17]`, "", 1)
+	}
+	if got := records(export(t, to)); !slices.Equal(got, want) {
 		t.Fatalf("exported\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }

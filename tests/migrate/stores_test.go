@@ -183,3 +183,36 @@ func TestQoS2BacklogSurvivesAKill(t *testing.T) {
 		b.Start()
 	}
 }
+
+// widenAndLeave leaves the session "site" with three messages from a filter that it has replaced.
+// Only the first one is in flight.
+func widenAndLeave(t *testing.T, addr, first string) {
+	t.Helper()
+	c := connect(t, addr, "site", mqtttest.Persistent, func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+	c.Subscribe(first+"/+", 1)
+	pub := publisher(t, addr)
+	for i := range 3 {
+		pub.Publish(first+"/1", number(i), 1)
+	}
+	pub.Publish(first+"/1/2", "only the new filter matches this", 1)
+	c.ExpectMessage(first+"/1", number(0), 1)
+	c.Subscribe(first+"/#", 1)
+	c.Unsubscribe(first + "/+")
+	c.Disconnect()
+}
+
+func TestInheritedBacklogMovesWithItsSession(t *testing.T) {
+	onStores(t, func(t *testing.T, start start) {
+		from, addrs := start(t)
+		first, to := newFleet(0, 0).first, standalone(t)
+		widenAndLeave(t, addrs[len(addrs)-1], first)
+		importAll(t, to, export(t, from))
+		for _, addr := range []string{addrs[0], broker.Start(t, to).TCP} {
+			c := resume(t, addr, "site")
+			for i := range 3 {
+				c.ReceiveMessage(first+"/1", number(i), 1)
+			}
+			finish(c, publisher(t, addr), first+"/1")
+		}
+	})
+}
