@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/drop"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -221,7 +222,11 @@ func (p *pump) completeBatch(l *lane) {
 
 // drop disposes of a message that is in no lane, or is about to leave its lane.
 func (p *pump) drop(m *Message, why Drop) {
-	p.CountDrop(&m.Record, why)
+	if p.about.kind() == store.KindProgram && m.IsExpired(time.Now()) {
+		p.Session.Drop(&m.Record, drop.Expired) // a subscription has no metrics of its own
+	} else {
+		p.CountDrop(&m.Record, why)
+	}
 	p.Session.Ack(&m.Delivery)
 	p.Counters.Held.Add(-1)
 }

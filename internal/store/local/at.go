@@ -41,15 +41,16 @@ func (s *Store) searchSegment(segs segments, i int, end, ms int64) (int64, error
 	defer r.release()
 	low, high := segs[i].base, segs.end(i, end)
 	for low < high {
-		middle := low + (high-low)/2
-		if err := s.seek(&r, middle); err != nil {
-			return low, ignoreCorruption(err)
-		}
-		h, err := r.header()
+		// If the middle is in a hole, the next intact record stands in for it.
+		middle, older := low+(high-low)/2, false
+		err := s.eachIntact(&r, middle, func(h *header, _ []byte) error {
+			older = h.time < ms
+			return kv.Stop
+		})
 		switch {
-		case err != nil:
+		case ignore(err, kv.Stop) != nil:
 			return low, ignoreCorruption(err)
-		case h.time < ms:
+		case older:
 			low = middle + 1
 		default:
 			high = middle
