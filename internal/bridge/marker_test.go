@@ -184,7 +184,7 @@ func newSlowLink(b *broker) string {
 // The backlog of a real hub takes over a minute to arrive. Its ACL does not allow $SYS topics.
 func TestEditKeepsLongBacklog(t *testing.T) {
 	t.Parallel()
-	for _, setting := range []string{declared} {
+	for _, setting := range []string{declared, "protocolVersion=5"} {
 		for _, rule := range []string{"a/# in 2", "a/1 in 2", "a/+ in 0"} {
 			testutil.Simulate(t, fmt.Sprint(rule, " ", setting), func(t *testing.T) {
 				const count = 22

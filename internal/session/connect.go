@@ -278,6 +278,9 @@ func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (acc
 		}
 		a := c.connack(p, c.expiry)
 		a.SessionPresent = old != nil // [MQTT-3.2.2-2] [MQTT-3.2.2-3]
+		if c.version == mqtt.V5 {     // omitted if it does not fit [MQTT-3.2.2-20]
+			a.User = []mqtt.UserProperty{{Key: []byte(serverProperty), Value: []byte(serverName)}}
+		}
 		superseded := c.phase() == phaseSuperseded
 		// set before CONNACK is sent, so that Manager.Client finds every client that has received
 		// one

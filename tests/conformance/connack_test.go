@@ -22,6 +22,7 @@ func connackTests() []test {
 		{"", "3.2.2-14", retainRefused},
 		{"", "3.2.2-15", packetTooLarge},
 		{"", "3.2.2-19", connackFits},
+		{"", "3.2.2-20", connackPropertyFits},
 		{"", "3.2.0-1", noRoomForConnack},
 	}
 }
@@ -170,6 +171,26 @@ func connackFits(r *run) {
 	c.MustSend(r.hello("", packetSize(limit), func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("X") }))
 	if first, body := c.frame(); first != 0x20 || !bytes.Equal(body, []byte{0, byte(mqtt.BadAuthMethod), 0}) {
 		r.Errorf("CONNACK is %#x % x", first, body)
+	}
+}
+
+// The CONNACK omits its user property if it would exceed the client's Maximum Packet Size.
+func connackPropertyFits(r *run) {
+	connect := func(limit uint32) (size uint32, hasProperty bool) {
+		c := r.rawClient()
+		c.MustSend(r.hello("", packetSize(limit)))
+		first, body := c.frame()
+		if first != 0x20 || body[1] != byte(mqtt.Success) {
+			r.Fatalf("CONNACK is %#x % x", first, body)
+		}
+		return uint32(2 + len(body)), bytes.Contains(body, []byte("\x00\x06server\x00\x0arocketmqtt"))
+	}
+	full, hasProperty := connect(1000)
+	if !hasProperty {
+		r.Fatalf("CONNACK has no user property although it fits")
+	}
+	if size, kept := connect(full - 1); kept || size >= full {
+		r.Errorf("CONNACK has %d bytes, want less than %d", size, full)
 	}
 }
 

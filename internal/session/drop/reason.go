@@ -67,7 +67,7 @@ var texts = [Reasons]struct{ field, text, remedy string }{
 	BridgeIncoming: {"", "this broker cannot accept the message from the remote broker", "see the reason in the log"},
 	BridgeRemoved: {
 		"removed bridge", "the bridge or webhook is no longer configured, and the store needed the space",
-		"configure it again, or delete its session",
+		"configure it again, which after a rename repeats what the new name has sent, or delete its session",
 	},
 }
 
