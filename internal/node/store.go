@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
@@ -16,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
@@ -63,11 +65,15 @@ func NewClient(c *config.Config, troubles *cluster.Problems, dial dialFunc) (*re
 }
 
 // openStore opens the embedded log or the RocketMQ store. It waits for RocketMQ until ctx is done.
-func (n *Node) openStore(ctx context.Context) error {
+func (n *Node) openStore(ctx context.Context) (err error) {
 	if !n.cfg.Store.Persistence {
 		return n.openMemoryStore()
 	}
-	var err error
+	defer func() {
+		if errno.IsCorrupt(err) {
+			err = fmt.Errorf("%w; %s", err, kv.AdviseFsck)
+		}
+	}()
 	if n.client != nil {
 		err = checkReservedTopics(n.cfg)
 		if err != nil {

@@ -376,7 +376,8 @@ func storeLog() []family {
 func storeDisk() []family {
 	return []family{
 		embedded(gauge, "store_disk_free_bytes", func(s *local.Stats) int64 { return s.DiskFree },
-			"Free space on the disk that holds dataDir. Alert before it falls to store_disk_reserve_bytes."),
+			"Free space on the disk that holds dataDir, or 0 if it is unknown. Old messages may fill the disk by design, "+
+				"so alert on the problem DiskNearlyFull instead."),
 		embedded(gauge, "store_disk_reserve_bytes", func(s *local.Stats) int64 { return s.DiskReserve },
 			"The diskReserve setting. With less free space, publishes are refused unless deleting old messages makes room."),
 		embedded(gauge, "store_full", func(s *local.Stats) int64 { return boolValue(s.Full) },

@@ -75,7 +75,7 @@ func metricRules() []rule {
 			"Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
 		},
 		{
-			"DiskNearlyFull", `rocketmqtt_store_disk_free_bytes < 2 * rocketmqtt_store_disk_reserve_bytes`, "10m",
+			"DiskNearlyFull", `rocketmqtt_problem{name="DiskNearlyFull"} > 0`, "10m",
 			warning, "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.",
 			"Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
 		},

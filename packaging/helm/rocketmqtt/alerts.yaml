@@ -31,7 +31,7 @@ groups:
           summary: "A node is refusing messages because its disk is full."
           description: "{{ or $labels.instance $labels.job `rocketmqtt` }}: Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes."
       - alert: RocketmqttDiskNearlyFull
-        expr: 'rocketmqtt_store_disk_free_bytes < 2 * rocketmqtt_store_disk_reserve_bytes'
+        expr: 'rocketmqtt_problem{name="DiskNearlyFull"} > 0'
         for: 10m
         labels: {severity: warning}
         annotations:
