@@ -68,6 +68,7 @@ func TestBacklogSurvivesUnsubscribe(t *testing.T) {
 		"no overlap":       {"+a/+ a/1 +b/+ -a/+", "", 0},
 		"heir with QoS 0":  {"+a/+ a/1 0a/# -a/+", "", 0},
 		"ended with QoS 0": {"+b b 0a/+ a/1 +a/# -a/+", "b", 0},
+		"lowered to QoS 0": {"+a/+ a/1 +a/# 0a/+", "a/1", 1},
 		"shared heir":      {"+a/+ a/1 +$share/g/a/# -a/+", "", 0},
 		"heir too late":    {"+a/+ a/1 a/2 +a/1 -a/+ +a/2", "a/1", 1},
 		"heir ends":        {"+b +a/+ a/1 +a/# -a/+ -a/# +#", "", 1},

@@ -99,6 +99,11 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 // route activates s, replacing any existing subscription with the same filter [MQTT-3.8.4-3]. It
 // may block on the store.
 func (c *Client) route(s *subscription) mqtt.ReasonCode {
+	if old := c.subscription(s.name()); old != nil && s.QoS == 0 { // that ends its backlog too
+		if err := c.handOverBacklog(old); err != nil {
+			return c.storeCode(err, msgSubscriptionRefused)
+		}
+	}
 	s.Since = c.m.now()
 	start, err := c.m.opts.Store.Watch(s.Filter)
 	if err != nil {
