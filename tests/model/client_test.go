@@ -263,6 +263,7 @@ func (c *client) subscribe(s step) {
 	for _, old := range c.subscriptionsNamed(sub.name) {
 		// An identical subscription must not interrupt the flow of messages [MQTT-3.8.4-4].
 		sub.renews = true
+		sub.inherit(old.inherits)
 		if old.qos != sub.qos {
 			old.certain.end(now)
 		}
@@ -279,7 +280,14 @@ func (c *client) unsubscribe(s step) {
 	name, _ := filterOf(s)
 	r := c.begin(&request{unsubscribe: c.subscriptionsNamed(name)})
 	for _, sub := range r.unsubscribe {
+		sub.unsubscribed = sub.unsubscribed || sub.certain.to == never
 		sub.certain.end(c.w.now())
+		for _, heir := range c.session.subscriptions {
+			if sub.hasBacklog() && heir.hasBacklog() && heir.name != name && heir.possible.to == never {
+				heir.inherit(sub.inherits)
+				heir.inherit([]*subscription{sub})
+			}
+		}
 	}
 	c.send(&mqtt.Unsubscribe{PacketID: r.id, Filters: [][]byte{[]byte(name)}})
 }

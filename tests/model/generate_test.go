@@ -112,6 +112,7 @@ func runGenerator(seed uint64, with, without []string) *generator {
 	if on["clock"] {
 		g.addClockSteps()
 	}
+	g.addPast(seed, with, without)
 	g.addUsers(seed, with, without)
 	g.addDiagnoses(seed, with, without)
 	g.enabled["ordered"] = g.script.declaration("broker").text("orderedGroups") != ""

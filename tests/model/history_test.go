@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -150,9 +151,19 @@ type subscription struct {
 	refused   bool
 	possible  span
 	certain   span
+
+	unsubscribed bool            // an UNSUBSCRIBE ended the span certain
+	inherits     []*subscription // the ended subscriptions whose backlogs it may have taken over
 }
 
 func (s *subscription) shared() bool { return s.name != s.filter }
+
+// hasBacklog reports whether messages wait for s in its own session.
+func (s *subscription) hasBacklog() bool { return s.qos > 0 && !s.shared() }
+
+func (s *subscription) inherit(ended []*subscription) {
+	s.inherits = append(s.inherits, where(ended, func(e *subscription) bool { return !slices.Contains(s.inherits, e) })...)
+}
 
 type message struct {
 	id     int

@@ -87,8 +87,19 @@ func (b *broker) migrate(s step) {
 	if !bytes.Contains(report, []byte(`"done":true`)) {
 		w.abort("failed to import", "%s", report)
 	}
+	if s.has("late") {
+		b.completeExchanges()
+	}
 	if w.hasUsers && b.clustered { // a node that lost RocketMQ now would keep its empty list
 		w.sleep(b.lag())
+	}
+}
+
+// completeExchanges leaves the publishers as if the old broker had answered their PUBRELs after the
+// export. They then reuse packet IDs that the export holds.
+func (b *broker) completeExchanges() {
+	for _, c := range b.clients() {
+		c.requests = slices.DeleteFunc(c.requests, func(r *request) bool { return r.released })
 	}
 }
 

@@ -34,6 +34,11 @@ func (s *subscription) mayCover(m *message) bool {
 
 // mayGet reports whether s can explain a delivery of m other than as a retained message.
 func (s *subscription) mayGet(m *message) bool {
+	return s.mayMatch(m) || (s.mayCover(m) && slices.ContainsFunc(s.inherits, func(ended *subscription) bool { return ended.mayMatch(m) }))
+}
+
+// mayMatch is like mayGet, without the backlogs that s has inherited.
+func (s *subscription) mayMatch(m *message) bool {
 	window := s.possible
 	if s.shared() {
 		window.from = 0 // the group may have a backlog
@@ -71,6 +76,13 @@ func (o *oracle) hasRetention(s *site) bool {
 		(s == o.sites[0] && o.settings.text("retentionBytes")+o.settings.text("retentionTime")+o.setup.text("disk") != "")
 }
 
+// isNamedBy reports whether the identifiers include that of s, or of an heir to its backlog.
+func (s *subscription) isNamedBy(ids []uint32) bool {
+	return slices.ContainsFunc(s.session.subscriptions, func(named *subscription) bool {
+		return slices.Contains(ids, named.id) && (named == s || slices.Contains(named.inherits, s))
+	})
+}
+
 // checkDeliveries checks that the session was entitled to everything that it received.
 func (o *oracle) checkDeliveries(s *session) {
 	name, site := s.device.name, s.device.site
@@ -78,7 +90,7 @@ func (o *oracle) checkDeliveries(s *session) {
 		m := d.message
 		d.routes = where(s.subscriptions, func(sub *subscription) bool {
 			// A resent message loses the identifier of a subscription that has ended.
-			identified := s.device.version != mqtt.V5 || d.dup || len(d.ids) == 0 || slices.Contains(d.ids, sub.id)
+			identified := s.device.version != mqtt.V5 || d.dup || len(d.ids) == 0 || sub.isNamedBy(d.ids)
 			return identified && sub.possible.from <= d.sent.to && ((d.retained && sub.mayGetRetained(m)) || (!d.retained && sub.mayGet(m)))
 		})
 		switch {
@@ -104,7 +116,7 @@ func (o *oracle) checkDeliveries(s *session) {
 		}
 		replays := where(s.subscriptions, func(sub *subscription) bool { return sub.replay > 0 && sub.mayGet(d.message) })
 		seen[d.message]++
-		if seen[d.message] > 1+len(replays) && !site.rewindsOf("session "+name).mayRepeat(d.message, site) {
+		if seen[d.message] > (1+len(replays))*(1+d.message.extraCopies()) && !site.rewindsOf("session "+name).mayRepeat(d.message, site) {
 			o.report("QoS 2 delivered twice", "%s received %v again at %v", name, d.message, d.sent.to)
 		}
 	}
@@ -188,6 +200,38 @@ func (o *oracle) mayEndWithBacklog(s *session, m *message, pending span) bool {
 	})
 }
 
+// passesTo reports whether next certainly took over the pending message m when s ended. After an
+// UNSUBSCRIBE, any matching subscription does. Otherwise, next has to be the renewal that ended s.
+func (s *subscription) passesTo(next *subscription, m *message) bool {
+	end := s.certain.to
+	switch {
+	case m.qos == 0 || !s.hasBacklog() || !next.hasBacklog() || !next.covers(m) || next.certain.to <= max(end, next.certain.from):
+		return false
+	case s.unsubscribed:
+		return next.certain.from < end
+	}
+	all := s.session.subscriptions
+	later := where(all[slices.Index(all, s)+1:], func(sub *subscription) bool { return sub.name == s.name && sub.qos != s.qos })
+	return len(later) > 0 && next == later[0] && next.requested.from == end
+}
+
+// holders returns s and the subscriptions that kept m after it, until some time after t. It returns
+// nil if the session may have had no subscription for m by then.
+func (s *subscription) holders(m *message, t instant) []*subscription {
+	if t < s.certain.to {
+		return []*subscription{s}
+	}
+	heirs := where(s.session.subscriptions, func(next *subscription) bool { return s.passesTo(next, m) })
+	if heirs == nil {
+		return nil
+	}
+	longest := slices.MaxFunc(heirs, func(a, b *subscription) int { return cmp.Compare(a.certain.to, b.certain.to) })
+	if rest := longest.holders(m, t); rest != nil {
+		return append(rest, s)
+	}
+	return nil
+}
+
 // checkCompleteness checks that the session received every message that it was entitled to, as soon
 // as both its client and the broker were able.
 func (o *oracle) checkCompleteness(s *session) {
@@ -195,14 +239,21 @@ func (o *oracle) checkCompleteness(s *session) {
 	for _, m := range o.messages {
 		for _, sub := range where(s.subscriptions, func(sub *subscription) bool { return !sub.shared() && o.mustGet(sub, m) }) {
 			pending := span{m.published.from, d.deadline(max(m.published.to, sub.certain.from))}
-			qos := min(m.qos, sub.qos)
-			if pending.to >= min(sub.certain.to, o.end) || (qos == 0 && (d.absences.overlaps(pending) || d.site.disturbed(pending))) {
+			qos, holders := min(m.qos, sub.qos), sub.holders(m, pending.to)
+			if holders == nil || pending.to >= o.end || m.published.to >= sub.certain.to ||
+				(qos == 0 && (d.absences.overlaps(pending) || d.site.disturbed(pending))) {
 				continue
 			}
+			var reasons reason
+			skipped := false
+			for _, holder := range holders {
+				qos = min(qos, holder.qos)
+				reasons |= o.reasonsToDrop(holder, m, pending)
+				skipped = skipped || holder.rewinds().maySkip(m, pending.to)
+			}
 			got := where(s.deliveriesOf(m), func(d *delivery) bool { return d.qos >= qos || sub.replay > 0 || d.retained })
-			reasons := o.reasonsToDrop(sub, m, pending)
 			switch {
-			case sub.rewinds().maySkip(m, pending.to):
+			case skipped:
 			case reasons != 0 && len(s.deliveriesOf(m)) == 0:
 				o.noteMiss(miss{m, s, reasons, pending.to})
 			case reasons != 0:
@@ -285,6 +336,7 @@ func (o *oracle) checkGroupOnce(name string, members []*subscription, got []*del
 			!slices.ContainsFunc(d.routes, func(sub *subscription) bool { return sub.name != name })
 	})
 	slices.SortFunc(got, func(a, b *delivery) int { return cmp.Compare(a.sent.from, b.sent.from) })
+	repeats := 0
 	for i := 1; i < len(got); i++ {
 		first, between := got[i-1], span{got[i-1].sent.from, got[i].sent.to}
 		site := first.session.device.site
@@ -292,6 +344,9 @@ func (o *oracle) checkGroupOnce(name string, members []*subscription, got []*del
 			return sub.session.expiry > 0 && sub.certain.surrounds(between)
 		}))
 		if recorded || !site.outages.overlaps(between) {
+			repeats++
+		}
+		if repeats > first.message.extraCopies() {
 			o.report("QoS 2 delivered twice in a group", "%s received %v at %v and %v", name, first.message, between.from, between.to)
 		}
 	}

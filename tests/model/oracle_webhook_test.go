@@ -60,7 +60,7 @@ func (o *oracle) checkIDs(postings []*posting) {
 		}
 		// A restore publishes wills and delayed messages again, and an import stores copies.
 		if q := previous[m]; q != nil && q.ID != p.ID && m.qos == 2 && m.willOf == nil && !m.delayed() && !m.recurs &&
-			!m.from.site.migrations.overlaps(span{m.sent.from, p.at}) {
+			m.extraCopies() == 0 && !m.from.site.migrations.overlaps(span{m.sent.from, p.at}) {
 			o.report("webhook ID changed", "%v at %v", m, p.at)
 		}
 		previous[m], byID[p.ID] = p, m

@@ -3,6 +3,7 @@ package model
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"path/filepath"
 	"slices"
 	"time"
@@ -20,7 +21,7 @@ type archive struct {
 	taken          instant
 	userChanges    int
 	clockAhead     time.Duration
-	idle           map[*session]bool // the sessions without unanswered requests
+	received       map[*session]map[uint16]string // client.received, for each session that existed
 	banned, purged map[*client]bool
 	revisions      map[*consumer][]*revision
 }
@@ -32,11 +33,12 @@ func (b *broker) backUp() {
 	}
 	w := b.w
 	a := &archive{
-		taken: w.now(), idle: map[*session]bool{}, banned: map[*client]bool{}, purged: map[*client]bool{},
+		taken: w.now(), received: map[*session]map[uint16]string{}, banned: map[*client]bool{}, purged: map[*client]bool{},
 		revisions: map[*consumer][]*revision{}, clockAhead: b.clock.ahead, userChanges: len(w.userChanges),
 	}
 	for _, c := range b.clients() {
-		a.idle[c.session], a.banned[c], a.purged[c] = len(c.requests) == 0, c.bans.overlaps(at(never)), c.mayPurge(at(never))
+		a.received[c.session] = maps.Clone(c.received)
+		a.banned[c], a.purged[c] = c.bans.overlaps(at(never)), c.mayPurge(at(never))
 	}
 	for _, c := range w.consumers {
 		a.revisions[c] = c.revisions
@@ -107,16 +109,21 @@ func (b *broker) rollBack(a *archive) {
 	}
 }
 
-// rollBack makes the client start a clean session, unless the restored one still fits its own.
+// rollBack makes the client start a clean session, unless the restored one still fits its own. In
+// that case, the client continues its open exchanges.
 func (c *client) rollBack(a *archive, lost span) {
-	hasChanged := func(sub *subscription) bool { return sub.requested.overlaps(lost) || at(sub.certain.to).overlaps(lost) }
-	if s := c.session; s == nil || !a.idle[s] || s.expiry < time.Hour || slices.ContainsFunc(s.subscriptions, hasChanged) {
+	hasChanged := func(sub *subscription) bool {
+		return spans{sub.requested, at(sub.certain.to), at(sub.possible.to)}.overlaps(lost)
+	}
+	received, existed := a.received[c.session]
+	if s := c.session; s == nil || !existed || s.expiry < time.Hour || slices.ContainsFunc(s.subscriptions, hasChanged) {
 		c.giveUpSession()
 		if c.name == witnessOf(c.site) {
 			c.w.unwitnessed = append(c.w.unwitnessed, since(lost.to))
 		}
 	}
-	c.requests, c.received = nil, map[uint16]string{}
+	// The broker cannot know the packet IDs of the deliveries that began after the backup.
+	maps.DeleteFunc(c.received, func(id uint16, name string) bool { return received[id] != name })
 	for i, p := range c.purges {
 		if p.overlaps(lost) {
 			c.purges[i].confirmed = never
@@ -142,11 +149,21 @@ func (o *oracle) applyRollbacks(m *message) {
 		if m.delayed() && m.accepted && m.arrived.to < lost.from && lost.to < m.published.from {
 			continue
 		}
+		if m.copies > 1 && m.sent.to > lost.to {
+			continue // its publisher has sent it to the restored broker
+		}
 		m.accepted = false
 		if waited {
 			m.rejected, m.recurs, m.published = false, true, since(min(m.published.from, lost.to))
 		}
 	}
+}
+
+// extraCopies returns how often a QoS 2 message may have been stored again, because the broker
+// released its packet ID between two transmissions.
+func (m *message) extraCopies() int {
+	site := m.from.site
+	return min(max(m.copies-1, 0), len(where(slices.Concat(site.restores, site.migrations), m.sent.overlaps)))
 }
 
 // mayForget reports whether a restore by t may have undone the acknowledgment of a delivery.

@@ -20,6 +20,7 @@ import (
 //	restore [older]                       restore a new or the previous backup on a new machine
 //	migrate                               export, import into an empty broker, add the consumers
 //	migrate running [for=SECONDS]         start the consumers first, and give them a MESSAGE
+//	migrate late                          publishers end their QoS 2 exchanges after the export
 //	set [KIND] KEY=VALUE... [HOW]         change settings of the broker or of a consumer
 //	edit KIND [filter=FILTER,...] [HOW]   for the bridge, also [direction=in|out|both] [qos=N]
 //	rename|remove|add KIND [HOW]          a second rename brings the first name back
