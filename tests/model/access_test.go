@@ -57,7 +57,9 @@ func (a *access) writeFiles() {
 	a.w.must("hash the password", err)
 	users := "bridge:" + hash + "\n"
 	for _, d := range a.w.devices {
-		users += d.name + ":" + hash + "\n"
+		if !d.stored {
+			users += d.name + ":" + hash + "\n"
+		}
 	}
 	a.replaceFile("passwords", users)
 	a.writeACL()

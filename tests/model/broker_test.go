@@ -20,7 +20,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
-const willGrace = 3 * time.Second
+const (
+	willGrace   = 3 * time.Second
+	segmentSize = mb
+)
 
 // A broker runs the nodes of one site.
 type broker struct {
@@ -45,6 +48,7 @@ type process struct {
 	disk    *crashfs.FS
 	doomed  func() // ends the outage that began when a power loss was scheduled; may be nil
 
+	needsRepair  bool   // the next startup has the flag --repair
 	restoreOrder func() // not nil while the node runs without orderedGroups
 
 	host   *memnet.Host
@@ -123,7 +127,7 @@ func (b *broker) beginOutage() (end func()) { return b.w.record(&b.faults, &b.ou
 // breakMemory makes the nodes believe that they are close to memoryLimit.
 func (b *broker) breakMemory(s step) {
 	b.heapUsed.Store(int64(cmp.Or(s.number("percent"), 95)))
-	b.repairs = append(b.repairs, b.w.record(&b.faults), func() { b.heapUsed.Store(0) })
+	b.repairs = append(b.repairs, b.w.record(&b.faults, &b.shortages), func() { b.heapUsed.Store(0) })
 }
 
 func (b *broker) breakRocketMQ(s step) {
@@ -163,7 +167,8 @@ func (p *process) loadConfig() *config.Config {
 		"bindAddress=127.0.0.1", fmt.Sprint("mqttPort=", p.port), "mqttWsPort=off",
 		"consoleAddress=127.0.0.1", fmt.Sprint("consolePort=", p.port+1),
 		"exporterAddress=127.0.0.1", fmt.Sprint("exporterPort=", p.port+2),
-		"memoryLimit=8GB", "delayedPublish=true", "segmentSize=1MB", "maxPacketSizeInByte=512KB", fmt.Sprint("willGrace=", willGrace),
+		"memoryLimit=8GB", "delayedPublish=true", "maxPacketSizeInByte=512KB",
+		fmt.Sprint("segmentSize=", segmentSize), fmt.Sprint("willGrace=", willGrace),
 	}, p.settings...)
 	if p.site == p.w.sites[0] {
 		set = append(set, p.w.consumerSettings()...)
@@ -198,6 +203,7 @@ func (p *process) start() {
 	control := node.Control{
 		Host:      node.Host{Listen: p.host.Listen, Dial: p.host.Dial, Disk: p.disk, Wall: p.clock.now},
 		Memory:    func(bool) int64 { return cfg.MemoryBudget().Heap / 100 * p.heapUsed.Load() },
+		Repair:    p.needsRepair,
 		AwaitDisk: p.w.hasDiskErrors, // in other scripts, any failure of a store is a finding
 		Reload:    p.reload, Ready: func(n *node.Node) {
 			p.running.Store(n)
@@ -215,6 +221,7 @@ func (p *process) start() {
 	if isClosed(p.exited) {
 		p.w.must("start", p.err)
 	}
+	p.needsRepair = false
 	p.starts = append(p.starts, at(p.w.now()))
 	p.runHandler()
 }

@@ -98,6 +98,10 @@ func (c *client) connect(s step) {
 		HasUsername: true, Username: []byte(c.name), HasPassword: true, Password: []byte(password), RequestProblem: true,
 		ReceiveMaximum: uint16(cmp.Or(c.window, 65535)), MaximumPacketSize: uint32(c.maxPacket),
 	}
+	if c.stored {
+		conn.login = &login{user: c.name, password: c.w.passwordsOf(c.name)[0], node: &c.node.machine}
+		p.Password = []byte(conn.login.password)
+	}
 	if s.has("will") {
 		m := c.w.newMessage(c.device, s)
 		m.willOf, conn.will = conn, m
@@ -306,7 +310,9 @@ func (m *message) address() string {
 
 // payload returns the message's ID, followed by noise that the store cannot compress.
 func (m *message) payload() []byte {
-	return bytes.Join([][]byte{fmt.Appendf(nil, "%0*d", idDigits, m.id), noise()[m.id:][:m.size]}, nil)[:m.size]
+	return bytes.Join([][]byte{m.label(), noise()[m.id:][:m.size]}, nil)[:m.size]
 }
+
+func (m *message) label() []byte { return fmt.Appendf(nil, "%0*d", idDigits, m.id) }
 
 func wholeSeconds(d time.Duration) uint32 { return uint32(d / time.Second) }

@@ -31,6 +31,9 @@ func (p *process) readCounters() (ok bool) {
 		p.w.tracef("%s %s", series, value)
 		next.series[series], err = strconv.Atoi(value)
 		p.w.must("parse a counter", err)
+		if next.series[series] != p.counters.series[series] {
+			p.drops = append(p.drops, span{p.counters.readAt, next.readAt})
+		}
 		p.dropped[series] += next.series[series] - p.counters.series[series]
 	}
 	p.counters = next

@@ -86,6 +86,7 @@ func (w *world) listProblems() *diagnosis {
 			return nil
 		}
 		w.tracef("node %d has the problems %v", p.port, overview.Problems)
+		p.readCounters()
 		d.problems = append(d.problems, overview.Problems...)
 	}
 	d.to, w.diagnoses = w.now(), append(w.diagnoses, d)

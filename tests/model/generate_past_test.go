@@ -11,6 +11,8 @@ func (g *generator) addPast(seed uint64, with, without []string) {
 	for i, f := range []feature{
 		{"refilter", 20, 0, (*generator).addFilterChanges},
 		{"open-exchanges", 40, 0, (*generator).addOpenExchanges},
+		{"damage", 15, 0, (*generator).addDamage},
+		{"stored-users", 20, 0, (*generator).addStoredUsers},
 	} {
 		g.Rand = rand.New(rand.NewPCG(seed, 0x70617374+uint64(i)))
 		g.enable([]feature{f}, with, without)

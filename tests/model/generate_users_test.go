@@ -1,6 +1,10 @@
 package model
 
-import "math/rand/v2"
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+)
 
 // addUsers weaves the feature "users" into a finished script. It has its own random numbers and
 // separates no steps that race, so the rest of the script is the same with and without it.
@@ -60,3 +64,25 @@ func (g *generator) provision(user string) {
 }
 
 func (g *generator) anyNode() string { return g.with("rocketmq", 50, "node=1") }
+
+// addStoredUsers makes the clients log in as stored users, which are deleted, created again and
+// given new passwords while their sessions have backlogs.
+func (g *generator) addStoredUsers() {
+	var users []string
+	for i, s := range g.script {
+		if s.verb() == "client" {
+			g.script[i] = append(slices.Clip(s), "stored")
+			users = append(users, "user="+s.client())
+		}
+	}
+	deleted := ""
+	g.weave(5, func() {
+		if deleted == "" && g.chance(75) {
+			deleted = g.pick(users[0], g.oneOf(users)) // the sleeper is the first
+			g.add("delete-user", deleted, g.anyNode(), g.with("races", 40, "&"))
+		} else {
+			g.add("set-user", cmp.Or(deleted, g.oneOf(users)), g.anyNode(), g.maybe(30, "keep=", 1, 20))
+			deleted = ""
+		}
+	})
+}

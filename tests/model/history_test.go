@@ -52,16 +52,20 @@ type site struct {
 	outages     spans // a node was down, or could not reach RocketMQ
 	unreachable spans // no node could reach RocketMQ
 	fills       spans // another program had filled its disk
+	shortages   spans // its nodes were close to memoryLimit
 	crashes     spans // a node was found to have lost power
 	starts      spans // a node became ready
 	migrations  spans
 	restores    spans
 	rollbacks   spans // from an older backup to its restore
+	damages     spans // its disk was damaged, and then repaired
+	relapses    spans // a restore or a repair undid the acknowledgments of this time
 	unordered   spans // a node ran without orderedGroups
 	cancels     spans // the operator canceled all delayed messages
 	rewinds     rewinds
 
 	dropped   map[string]int // the broker's counters, summed over all of its processes
+	drops     spans          // between two readings, one of these counters rose
 	uncounted spans          // from the last reading of some counters until they vanished
 
 	retained map[string]string // the start of each topic's value, at the end of a run with a bridge
@@ -83,6 +87,7 @@ type device struct {
 	window    int           // Receive Maximum
 	maxPacket int
 	noLocal   bool
+	stored    bool // it logs in as the stored user of its name, instead of through the password file
 
 	grants      []grant
 	bans        spans
@@ -112,6 +117,7 @@ type connection struct {
 	resumes *session      // the session that the client asked for
 	clean   bool
 	will    *message
+	login   *login // nil unless the device has a stored user
 	markers []*marker
 
 	ended  span // contains the moment at which the broker saw the end
@@ -182,6 +188,8 @@ type message struct {
 	answered instant
 	code     mqtt.ReasonCode
 
+	damaged      bool // one of its records was in a damaged block
+	mayReappear  bool // it is a will or a delayed message, and the record of its end was damaged
 	beforeImport bool // it was published on a new broker, which did not have the sessions yet
 
 	receipt     bool

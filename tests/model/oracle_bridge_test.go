@@ -84,7 +84,7 @@ func (o *oracle) crossingQoS(m *message) int {
 // need not fetch messages from the second.
 func (o *oracle) mustCross(m *message) bool {
 	if m.from.site == o.sites[0] {
-		return slices.ContainsFunc(o.consumersOf(bridgeKind), func(c *consumer) bool { return o.dutyOf(c, m) == mustDeliver })
+		return slices.ContainsFunc(o.consumersOf(bridgeKind), func(c *consumer) bool { return o.mustDeliver(c, m) })
 	}
 	crossing := o.crossing(m)
 	return m.from.site == o.sites[1] && m.accepted && m.qos > 0 && o.lowestRuleQoS(m, m.published.to) > 0 &&
@@ -150,7 +150,7 @@ func (o *oracle) mayResend(first *delivery) bool {
 func (o *oracle) operatorMayRepeat(m *message) bool {
 	local, crossing := o.sites[0], o.crossing(m)
 	unrecorded := span{crossing.from, crossing.to + checkpointDelay}
-	if m.recurs || slices.Concat(local.rollbacks, local.restores, local.migrations).overlaps(unrecorded) {
+	if m.recurs || slices.Concat(local.relapses, local.restores, local.migrations, local.damages).overlaps(unrecorded) {
 		return true
 	}
 	// The old and the new filter overlap, and a new name lacks the packet IDs.

@@ -119,7 +119,7 @@ func (o *oracle) checkInquiry(q inquiry) {
 	}
 	switch {
 	// A restore gives positions to other messages, and brings back sessions that had ended.
-	case site.rollbacks.overlaps(span{min(m.sent.from, q.device.lastAccepted(q.from)), q.to}) && q.state != "acknowledged":
+	case site.relapses.overlaps(span{min(m.sent.from, q.device.lastAccepted(q.from)), q.to}) && q.state != "acknowledged":
 	case q.state == "acknowledged":
 		if !has(func(h *handover) bool { return h.to <= q.to }) {
 			o.report("acknowledgment invented", "%s had not acknowledged %v at %v", q.device.name, m, q.to)
@@ -132,7 +132,7 @@ func (o *oracle) checkInquiry(q inquiry) {
 		o.report("inquiry failed without cause", "%v at %v", m, q.to)
 	case q.state == "pending" && !o.mayBePending(q):
 		o.report("finished delivery pending", "%v for %s at %v", m, q.device.name, q.to)
-	case has(recorded) && !o.hasRetention(site) && !site.fills.overlaps(span{m.sent.from, q.to}):
+	case has(recorded) && !o.mayBeReclaimed(m, q.to) && !m.damaged:
 		o.report("acknowledgment forgotten", "%v was %s for %s at %v", m, q.state, q.device.name, q.to)
 	case has(open) && (q.state == "pending" || (q.state == "unknown" && !site.clustered)) && !o.impaired(site, span{m.sent.from, q.to}):
 		o.report("delivery in flight denied", "%v was %s for %s at %v", m, q.state, q.device.name, q.to)

@@ -83,45 +83,35 @@ func (o *oracle) mayCollect(c *consumer, m *message) bool {
 	return highest != unmatched
 }
 
-// A duty is what a consumer has to do with a local message.
-type duty string
-
-const (
-	noDuty      duty = ""
-	mustDeliver duty = "deliver"
-	// With these duties, the consumer may count the message under that reason instead.
-	mayUnmap  duty = "unmapped"
-	mayRemove duty = "deleted"
-)
-
-func (o *oracle) dutyOf(c *consumer, m *message) duty {
+// dutyOf reports whether c has to deliver a local message, or else count it under one of the
+// returned reasons.
+func (o *oracle) dutyOf(c *consumer, m *message) (reasons reason, due bool) {
 	local := o.sites[0]
 	if qos, _ := o.ruleQoS(c, m, m.publishedAt(local).to); qos <= 0 || m.qos == 0 || !m.accepted || m.from.site != local {
-		return noDuty
+		return 0, false
 	}
 	pending := o.pendingFor(c, m)
 	removed := c.removals.overlaps(m.published)
-	switch lowest, _ := o.ruleQoS(c, m, pending.to); {
-	case pending.to >= never && c.isRemoved(), m.beforeImport && removed:
-		return noDuty
-	case o.mayDiscard(c, m, pending), local.rewindsOf(c.String()).maySkip(m, pending.to):
-		return noDuty
-	case removed && c.kind != handlerKind && !local.clustered && o.mayLackSpace(pending):
-		if lowest == unmatched {
-			return noDuty // either counter may have it
-		}
-		return mayRemove
-	case lowest == unmatched:
-		return mayUnmap
+	if (pending.to >= never && c.isRemoved()) || (m.beforeImport && removed) || local.rewindsOf(c.String()).maySkip(m, pending.to) {
+		return 0, false
 	}
-	return mustDeliver
+	lowest, _ := o.ruleQoS(c, m, pending.to)
+	yields := removed && c.kind != handlerKind && !local.clustered && o.mayLackSpace(pending)
+	return o.reasonsToDiscard(c, m, pending) | deleted.when(yields) | unmapped.when(lowest == unmatched), true
 }
 
-// mayDiscard reports whether m may have expired or exceeded a limit while it was pending.
-func (o *oracle) mayDiscard(c *consumer, m *message, pending span) bool {
-	return m.mayHaveExpired(pending.to) || o.retentionMayDelete(m, pending) ||
-		(c.kind == bridgeKind && (o.exceedsRemoteLimit(m) || o.mayExceedBridgeQueue(c, m, pending))) ||
-		slices.ContainsFunc(o.rejections, func(p *posting) bool { return p.message == m && p.consumer == c.String() })
+func (o *oracle) mustDeliver(c *consumer, m *message) bool {
+	reasons, due := o.dutyOf(c, m)
+	return due && reasons == 0
+}
+
+// reasonsToDiscard is reasonsToDrop for a consumer.
+func (o *oracle) reasonsToDiscard(c *consumer, m *message, pending span) reason {
+	return expired.when(m.mayHaveExpired(pending.to)) |
+		deleted.when(o.retentionMayDelete(m, pending)) |
+		tooLarge.when(c.kind == bridgeKind && o.exceedsRemoteLimit(m)) |
+		queueLimit.when(c.kind == bridgeKind && o.mayExceedBridgeQueue(c, m, pending)) |
+		refused.when(slices.ContainsFunc(o.rejections, func(p *posting) bool { return p.message == m && p.consumer == c.String() }))
 }
 
 // mayLackSpace reports whether the local broker may have had to free space.
@@ -137,28 +127,60 @@ func (o *oracle) mayLackSpace(during span) bool {
 
 // checkDuties requires that c has delivered or counted its messages.
 func (o *oracle) checkDuties(c *consumer, finding string, arrived func(*message) bool) {
-	local, dropped := o.sites[0], map[duty][]*message{}
+	local := o.sites[0]
+	var misses []miss
 	for _, m := range o.messages {
 		if m.size == 0 || m.published.to+local.grace() > o.end || arrived(m) {
 			continue
 		}
-		switch duty := o.dutyOf(c, m); {
-		case duty == mustDeliver:
+		switch reasons, due := o.dutyOf(c, m); {
+		case !due:
+		case reasons == 0:
 			o.report(finding, "%v by %v", m, c)
-		case duty != noDuty && !slices.Concat(local.uncounted, local.migrations, local.rollbacks).overlaps(o.pendingFor(c, m)):
-			dropped[duty] = append(dropped[duty], m)
+		case reasons&unmapped != 0 && (c.kind == handlerKind || local.rollbacks.overlaps(o.pendingFor(c, m))):
+		// A handler only logs these messages, and a restore may bring back the other rules.
+		default:
+			misses = append(misses, miss{m, c, reasons, o.pendingFor(c, m).to})
 		}
 	}
-	for why, all := range dropped {
-		counted := local.dropped[fmt.Sprintf("rocketmqtt_bridge_dropped_messages_total{bridge=%q,reason=%q}", c.label(), why)]
-		if why == mayRemove {
-			counted = local.counted(deleted)
-		}
-		if counted < len(all) && c.kind != handlerKind && *compareCounters { // it has no metrics
-			o.report("consumer's drop not counted", "%v counted %d as %s, but dropped %d, such as %v", c, counted, why, len(all), all[0])
-		}
+	if misses != nil && *compareCounters {
+		o.checkConsumerCounters(c, o.countable(local, misses))
 	}
 	if slices.Contains(o.unreported, c) {
 		o.report("removed consumer not reported", "%v", c)
 	}
+}
+
+// checkConsumerCounters is checkCounters for a consumer. What its session or the store drops is in
+// the node's counters, which also have to cover the misses of the clients.
+func (o *oracle) checkConsumerCounters(c *consumer, misses []miss) {
+	const byNode, byConsumer = expired | queueLimit | deleted, expired | tooLarge | refused | unmapped
+	local := o.sites[0]
+	ofClients := o.countable(local, o.missing)
+	for set := reason(1); set <= allReasons; set++ {
+		if set&^(byNode|byConsumer) != 0 {
+			continue
+		}
+		counted := max(local.counted(set&byNode)-len(explainedBy(set&byNode, ofClients)), 0)
+		for _, label := range (set & byConsumer).labels() {
+			counted += local.dropped[fmt.Sprintf("rocketmqtt_bridge_dropped_messages_total{bridge=%q,reason=%q}", c.label(), label)]
+		}
+		if set&tooLarge != 0 { // MQTT 3 does not tell the bridge why the message is refused
+			counted += o.setAsideAtEnd(c)
+		}
+		if only := explainedBy(set, misses); counted < len(only) {
+			o.report("consumer's drop not counted", "%v counted %d as %v, but dropped %d, such as %v",
+				c, counted, set, len(only), only[0].message)
+		}
+	}
+}
+
+// setAsideAtEnd returns the number of messages that a bridge says it is still keeping.
+func (o *oracle) setAsideAtEnd(c *consumer) (n int) {
+	for _, p := range o.diagnoses[len(o.diagnoses)-1].problems {
+		if _, err := fmt.Sscanf(p.Text, c.subject()+"has set messages aside (%d)", &n); err == nil {
+			break
+		}
+	}
+	return n
 }

@@ -67,13 +67,7 @@ func (o *oracle) mustGet(s *subscription, m *message) bool {
 	}
 	return s.certain.from < m.published.from ||
 		(s.replay > 0 && !s.renews && m.qos > 0 && s.certain.from-s.replay < m.published.from &&
-			!o.hasRetention(site) && !site.migrations.overlaps(span{m.published.from, s.certain.from}))
-}
-
-// hasRetention reports whether a site may have deleted the messages that were not pending.
-func (o *oracle) hasRetention(s *site) bool {
-	return len(s.fills) > 0 ||
-		(s == o.sites[0] && o.settings.text("retentionBytes")+o.settings.text("retentionTime")+o.setup.text("disk") != "")
+			!o.mayBeReclaimed(m, s.certain.from) && !site.migrations.overlaps(span{m.published.from, s.certain.from}))
 }
 
 // isNamedBy reports whether the identifiers include that of s, or of an heir to its backlog.
@@ -289,6 +283,7 @@ func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
 	var got []*delivery
 	var exists, hasReader spans
 	var ofAny, ofAssignee reason
+	mayBeLost := false
 	for _, sub := range members {
 		for _, d := range sub.session.deliveriesOf(m) {
 			if !d.repeat && slices.Contains(d.routes, sub) && !slices.Contains(got, d) {
@@ -308,7 +303,8 @@ func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
 		ofAny |= reasons
 		switch min(m.qos, sub.qos) {
 		case 0:
-			return // at most once
+			mayBeLost = mayBeLost || o.mayLoseInTransit(sub, members, m, m.published)
+			ofAssignee |= reasons & full
 		case 2:
 			ofAssignee |= reasons & (sharedGone | denied) // [MQTT-4.8.2-5]
 		}
@@ -317,7 +313,7 @@ func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
 		o.checkGroupOnce(name, members, got)
 	}
 	switch {
-	case members[0].rewinds().maySkip(m, o.end):
+	case mayBeLost || members[0].rewinds().maySkip(m, o.end):
 	case len(got) > 0 || !m.accepted || m.published.to+m.from.site.grace() > o.end || exists.afterGap(m.published.from, 0) < o.end:
 	case hasReader.afterGap(m.published.from, 0) < o.end:
 		o.noteMiss(miss{m, name, ofAny, o.end})
@@ -326,6 +322,26 @@ func (o *oracle) checkGroup(name string, members []*subscription, m *message) {
 	default:
 		o.report("group message lost", "no member of %s received %v", name, m)
 	}
+}
+
+// mayLoseInTransit reports whether a QoS 0 member lost its connection while its group may have been
+// dispatching m, which had become due at the given time.
+func (o *oracle) mayLoseInTransit(sub *subscription, members []*subscription, m *message, due span) bool {
+	d, site := sub.session.device, m.from.site
+	waits := slices.Concat(site.faults.extend(site.grace()), d.absences, spans{{0, sub.certain.from}})
+	for _, other := range members { // a stalled member may hold m, and give it back later
+		for _, c := range other.session.connections {
+			waits = append(waits, other.session.device.absences.intersect(spans{{c.opened.to, c.ended.to}})...)
+		}
+	}
+	dispatching := span{max(due.from, sub.possible.from), waits.afterGap(due.to, site.lag()+timerSlack)}
+	if !o.mayRead(sub, m, dispatching).always { // m may wait for the permission
+		dispatching.to = o.end
+	}
+	dispatching.end(sub.possible.to)
+	return slices.ContainsFunc(d.connections, func(c *connection) bool {
+		return dispatching.overlaps(span{c.ended.from, c.ended.to + site.lag()})
+	})
 }
 
 // checkGroupOnce allows the exception in the page of guarantees: only persistent members keep a

@@ -25,7 +25,7 @@ func (o *oracle) checkDiagnoses() {
 	for _, d := range o.diagnoses {
 		for _, p := range d.problems {
 			if !o.hasCause(d, p) {
-				o.report("problem without cause", "%v at %v", p, d.from)
+				o.report(p.Name+" without cause", "%v at %v", p, d.from)
 			}
 		}
 		if minute := (span{d.from - time.Minute, d.to}); d.causes != nil {
@@ -141,7 +141,7 @@ func (o *oracle) checkWaitingConsumers(d *diagnosis, minute span) {
 		}
 		i := slices.IndexFunc(o.messages, func(m *message) bool {
 			arrival := o.firstArrival(c, m)
-			return m.published.to < minute.from && minute.to < arrival && arrival < never && o.dutyOf(c, m) == mustDeliver &&
+			return m.published.to < minute.from && minute.to < arrival && arrival < never && o.mustDeliver(c, m) &&
 				!m.recurs && !m.retain
 		})
 		if i < 0 {
@@ -178,33 +178,9 @@ func (o *oracle) checkRefusedClients(d *diagnosis, minute span) {
 		}
 		if !slices.ContainsFunc(d.problems, func(p problem) bool { return p.Name == "ConnectsRefused" }) {
 			o.report("refused client not reported", "%s at %v, with %v", dev.name, d.from, d.problems)
-		} else if cause := d.causes[dev.name]; !strings.Contains(cause, "refused") {
+		} else if cause := d.causes[dev.name]; !strings.Contains(cause, "refused") &&
+			(!strings.Contains(cause, "was deleted") || !o.mayBeRevoked(attempts[len(attempts)-1])) {
 			o.report("explain disagrees", "it says %q about %s at %v", cause, dev.name, d.from)
 		}
 	}
-}
-
-// hasCause reports whether the subject of a problem had a reason to wait, or to be refused.
-func (o *oracle) hasCause(d *diagnosis, p problem) bool {
-	local := o.sites[0]
-	if p.Name == "ConnectsRefused" {
-		recently := span{d.from - 15*time.Minute, d.to}
-		return len(o.logins) > 0 || slices.ContainsFunc(o.devices, func(dev *device) bool {
-			return slices.ContainsFunc(dev.connections, func(c *connection) bool { return c.session == nil && c.opened.overlaps(recently) })
-		})
-	}
-	if !slices.Contains(waitProblems, p.Name) || o.impaired(local, d.span) {
-		return true
-	}
-	for _, c := range o.consumers {
-		if strings.Contains(p.Text, c.subject()) {
-			return o.stalls[c.kind].overlaps(d.span) || (c.kind == bridgeKind && o.setup.number("rate") > 0 && d.from < o.drained)
-		}
-	}
-	return slices.ContainsFunc(o.subscriptionsAt(local), func(sub *subscription) bool {
-		dev := sub.session.device
-		blamed := strings.Contains(p.Text, strconv.Quote(dev.name)) ||
-			(strings.Contains(p.Text, "for a member") && strings.Contains(p.Text, strconv.Quote(sub.name)))
-		return blamed && dev.absences.overlaps(d.widen(local.lag()))
-	})
 }

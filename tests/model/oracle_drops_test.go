@@ -22,21 +22,33 @@ const (
 	denied
 	noReader
 	deleted    // by retention
+	refused    // only for consumers
+	unmapped   // likewise
 	allReasons = 1<<iota - 1
 )
 
-var reasonLabels = []string{"full", "expired", "too_large", "queue_limit", "shared_gone", "denied", "no_reader", "deleted"}
+var reasonLabels = []string{
+	"full", "expired", "too_large", "queue_limit", "shared_gone", "denied", "no_reader", "deleted", "refused", "unmapped",
+}
 
-func (r reason) String() string {
-	return strings.Join(where(reasonLabels, func(label string) bool { return r&(1<<slices.Index(reasonLabels, label)) != 0 }), " or ")
+func (r reason) String() string { return strings.Join(r.labels(), " or ") }
+
+func (r reason) labels() []string {
+	return where(reasonLabels, func(label string) bool { return r&(1<<slices.Index(reasonLabels, label)) != 0 })
+}
+
+// when returns r if it applies, and otherwise the empty set.
+func (r reason) when(applies bool) reason {
+	if applies {
+		return r
+	}
+	return 0
 }
 
 // counted returns the sum of a site's counters for a set of reasons.
 func (s *site) counted(set reason) (n int) {
-	for i, label := range reasonLabels {
-		if set&(1<<i) != 0 {
-			n += s.dropped[`rocketmqtt_messages_dropped_total{reason="`+label+`"}`]
-		}
+	for _, label := range set.labels() {
+		n += s.dropped[`rocketmqtt_messages_dropped_total{reason="`+label+`"}`]
 	}
 	return n
 }
@@ -44,19 +56,14 @@ func (s *site) counted(set reason) (n int) {
 // reasonsToDrop returns the reasons that may have applied while m was pending for sub.
 func (o *oracle) reasonsToDrop(sub *subscription, m *message, pending span) (r reason) {
 	d, qos := sub.session.device, min(m.qos, sub.qos)
-	add := func(why reason, applies bool) {
-		if applies {
-			r |= why
-		}
-	}
-	add(full, qos == 0 && o.mayBeCongested(sub.session, pending))
-	add(expired, m.mayHaveExpired(pending.to))
-	add(tooLarge, d.maxPacket > 0 && m.size > d.maxPacket/2)
-	add(queueLimit, qos > 0 && !sub.shared() && o.mayExceedQueue(sub.session, m, pending))
-	add(sharedGone, qos == 2 && sub.shared() && sub.session != d.sessions[len(d.sessions)-1])
-	add(denied, !o.mayRead(sub, m, pending).always)
-	add(noReader, sub.shared() && r&denied != 0)
-	add(deleted, d.site == o.sites[0] && o.retentionMayDelete(m, pending))
+	r |= full.when(qos == 0 && o.mayBeCongested(sub.session, pending))
+	r |= expired.when(m.mayHaveExpired(pending.to))
+	r |= tooLarge.when(d.maxPacket > 0 && m.size > d.maxPacket/2)
+	r |= queueLimit.when(qos > 0 && !sub.shared() && o.mayExceedQueue(sub.session, m, pending))
+	r |= sharedGone.when(qos == 2 && sub.shared() && sub.session != d.sessions[len(d.sessions)-1])
+	r |= denied.when(!o.mayRead(sub, m, pending).always)
+	r |= noReader.when(sub.shared() && r&denied != 0)
+	r |= deleted.when(d.site == o.sites[0] && o.retentionMayDelete(m, pending))
 	return r
 }
 
@@ -107,7 +114,7 @@ const checkpointDelay = 5 * time.Second
 // A miss is a message that a recipient did not get, with the reasons that can explain it.
 type miss struct {
 	message   *message
-	recipient any // a session, or the name of a group
+	recipient any // a session, a consumer, or the name of a group
 	reasons   reason
 	until     instant // it had been dropped by then
 }
@@ -120,25 +127,35 @@ func (o *oracle) noteMiss(m miss) {
 	}
 }
 
+// explainedBy returns the misses that have no reason outside a set.
+func explainedBy(set reason, all []miss) []miss {
+	return where(all, func(m miss) bool { return m.reasons&^set == 0 })
+}
+
+// countable returns the misses that must be in the counters that were read at a site.
+func (o *oracle) countable(s *site, all []miss) []miss {
+	return where(all, func(m miss) bool {
+		reclaimed := m.reasons&(expired|denied) != 0 && o.mayBeReclaimed(m.message, m.until)
+		pending := span{m.message.sent.from, m.until}
+		// An export leaves out the messages that nobody will receive, and retention does not even
+		// look at the topics that a session may not read.
+		leftOut := (m.reasons&(expired|denied|unmapped) != 0 && s.migrations.overlaps(pending)) || (m.reasons&denied != 0 && reclaimed)
+		// A shutdown ends sessions, and retention continues, after the counters have been read.
+		unseen := (m.reasons&(sharedGone|noReader|deleted) != 0 || reclaimed) && s.outages.overlaps(pending)
+		return m.message.from.site == s && !unseen && !leftOut && !s.uncounted.overlaps(pending)
+	})
+}
+
 // checkCounters compares the broker's counters with the oracle's own count. A miss can have several
 // explanations, so each set of counters has to cover the misses that no other counter explains.
 func (o *oracle) checkCounters(s *site) {
 	if !*compareCounters {
 		return
 	}
-	misses := where(o.missing, func(m miss) bool {
-		// An export leaves out the messages that nobody will receive, and retention does not even
-		// look at the topics that a session may not read.
-		leftOut := (m.reasons&(expired|denied) != 0 && s.migrations.overlaps(since(m.message.sent.from))) ||
-			(m.reasons&denied != 0 && o.hasRetention(s))
-		// A shutdown ends sessions, and retention continues, after the counters have been read.
-		unseen := (m.reasons&(sharedGone|noReader|deleted) != 0 || (m.reasons&expired != 0 && o.hasRetention(s))) &&
-			s.outages.overlaps(since(m.message.sent.from))
-		return m.message.from.site == s && !unseen && !leftOut && !s.uncounted.overlaps(span{m.message.sent.from, m.until})
-	})
-	for set := reason(1); set <= allReasons; set++ {
+	misses := o.countable(s, o.missing)
+	for set := reason(1); set < refused; set++ {
 		counted := s.counted(set)
-		if only := where(misses, func(m miss) bool { return m.reasons&^set == 0 }); counted < len(only) {
+		if only := explainedBy(set, misses); counted < len(only) {
 			o.report("drop not counted", "%d counted as %v, but %d dropped, such as %v", counted, set, len(only), only[0].message)
 		}
 		if bits.OnesCount(uint(set)) == 1 && set != deleted && counted > 0 && len(o.sites) == 1 && counted > o.maxDrops(s, set) {

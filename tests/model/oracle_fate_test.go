@@ -30,15 +30,16 @@ func (o *oracle) decideFates() {
 		}
 		o.applyPurges(m)
 		o.applyRollbacks(m)
+		m.applyDamage()
 		m.recurs = m.recurs || o.mayReturn(m)
 	}
 }
 
 func (o *oracle) fateOfPublish(m *message) (f fate) {
-	site, refused := m.from.site, isFailure(m.code)
+	site, wasRefused := m.from.site, isFailure(m.code)
 	f.arrived = span{m.sent.from, m.answered}
 	// RocketMQ may still store a copy whose publisher has given up on it.
-	inDoubt := site.clustered && (refused || m.copies > 1) && site.disturbed(f.arrived)
+	inDoubt := site.clustered && (wasRefused || m.copies > 1) && site.disturbed(f.arrived)
 	if m.answered == never {
 		f.arrived.to = o.settled(site, m.sent.to)
 	} else if inDoubt {
@@ -49,13 +50,13 @@ func (o *oracle) fateOfPublish(m *message) (f fate) {
 		f.arrived.to = o.settled(site, m.answered)
 	}
 	f.published = f.arrived
-	f.accepted = m.answered != never && !refused
+	f.accepted = m.answered != never && !wasRefused
 	if m.qos == 0 {
 		f.accepted = (m.via == nil || f.arrived.to < m.via.ended.from) && !o.impaired(site, f.arrived)
 	}
 	write := o.mayWrite(m, f.arrived) // MQTT 3 acknowledges a forbidden message
 	f.accepted = f.accepted && write.always
-	f.rejected = !write.ever || (refused && m.copies == 1 && !inDoubt)
+	f.rejected = !write.ever || (wasRefused && m.copies == 1 && !inDoubt)
 	return f
 }
 
@@ -87,7 +88,7 @@ func (o *oracle) fateOfWill(m *message) (f fate) {
 	if blind || delay > 0 {
 		f.published.to = o.settled(d.site, d.site.faults.afterGap(f.published.to+delay, willGrace+timerSlack))
 	}
-	kicked := slices.Concat(d.kicks, d.bans).overlaps(c.ended.widen(time.Second))
+	kicked := slices.Concat(d.kicks, d.bans).overlaps(c.ended.widen(time.Second)) || o.mayBeRevoked(c)
 	f.accepted = c.ending != disconnected && c.ended.to != never && !d.site.migrations.overlaps(span{c.ended.from, f.published.to})
 	f.rejected = c.ending == disconnected && !blind && !kicked && c.ended.from == c.ended.to
 	for _, next := range d.connections[slices.Index(d.connections, c)+1:] {

@@ -37,7 +37,8 @@ func (o *oracle) applyPurges(m *message) {
 		// The end of the connection is concurrent with a ban that causes it.
 		isPlainBan := func(ban span) bool { return ban.from > c.opened.from && ban.from <= c.ended.to && !d.isPurge(ban) }
 		causedEnd := c.ending == closed && !d.kicks.overlaps(c.ended.widen(time.Second)) && c.ended.from == c.ended.to &&
-			!slices.ContainsFunc(d.bans, isPlainBan) && d.purgedBetween(span{c.opened.to, c.ended.to + 1}) && !d.site.disturbed(c.ended)
+			!o.mayBeRevoked(c) && !slices.ContainsFunc(d.bans, isPlainBan) &&
+			d.purgedBetween(span{c.opened.to, c.ended.to + 1}) && !d.site.disturbed(c.ended)
 		m.rejected = m.rejected || causedEnd || d.purgedBetween(span{c.opened.to + d.site.lag(), m.published.from})
 	}
 }

@@ -41,8 +41,9 @@ func (o *oracle) findCrowding() (crowded spans) {
 	changes := map[instant]int{}
 	for _, m := range o.messages {
 		if canceled := m.delayed() && m.from.site.cancels.overlaps(since(m.sent.from)); !m.rejected || canceled {
+			o.needed[m] = o.neededUntil(m)
 			changes[m.sent.from] += m.footprint()
-			changes[max(o.neededUntil(m), m.sent.from)+1] -= m.footprint()
+			changes[max(o.needed[m], m.sent.from)+1] -= m.footprint()
 		}
 	}
 	total, times := 0, slices.Sorted(maps.Keys(changes))
@@ -65,7 +66,7 @@ func (o *oracle) findCrowding() (crowded spans) {
 // neededUntil returns the last time at which the local broker may have had to keep m.
 func (o *oracle) neededUntil(m *message) instant {
 	local, until := o.sites[0], m.published.to
-	if local.rewinds.mayRepeat(m, local) || local.rollbacks.overlaps(since(m.sent.from)) {
+	if local.rewinds.mayRepeat(m, local) || local.relapses.overlaps(since(m.sent.from)) {
 		return never
 	}
 	for _, sub := range o.subscriptionsAt(local) {
@@ -77,7 +78,9 @@ func (o *oracle) neededUntil(m *message) instant {
 		if sub.shared() || m.from.site != local {
 			return never
 		}
-		until = max(until, min(sub.session.device.deadline(m.published.to), sub.possible.to))
+		if !o.exceedsOfflineQueue(sub, m) {
+			until = max(until, min(sub.session.device.deadline(m.published.to), sub.possible.to))
+		}
 	}
 	for _, c := range o.consumers {
 		if o.mayCollect(c, m) && !o.mustYield(c, m) {
@@ -85,6 +88,30 @@ func (o *oracle) neededUntil(m *message) instant {
 		}
 	}
 	return until
+}
+
+// exceedsOfflineQueue reports whether m was certainly beyond maxQueuedMessages for a session that
+// stayed offline until the script ended. That also applies if its user has been deleted.
+func (o *oracle) exceedsOfflineQueue(sub *subscription, m *message) bool {
+	d, limit := sub.session.device, o.settings.number("maxQueuedMessages")
+	knowsPermissions := o.setup.text("acl") == "" || o.setup.text("acl") == "file"
+	if limit == 0 || len(o.valuesOf("broker", "maxQueuedMessages", since(0))) > 1 || !knowsPermissions || sub.certain.to < o.repaired {
+		return false
+	}
+	var left instant
+	for _, c := range d.connections {
+		if c.opened.from < o.repaired && (c.connack == nil || c.session != nil) {
+			left = c.ended.to
+		}
+	}
+	if d.site.migrations.overlaps(since(left)) { // the limit does not apply to imported messages
+		return false
+	}
+	ahead := where(o.messages, func(n *message) bool {
+		return span{max(left, sub.certain.from), m.published.from}.surrounds(n.published) && n.qos > 0 && n.expiry == 0 &&
+			o.mustGet(sub, n) && o.mayRead(sub, n, since(left)).always && !sub.rewinds().maySkip(n, o.end)
+	})
+	return len(ahead) >= limit
 }
 
 // mustYield reports whether the broker has to delete m from the backlog of c instead of refusing a
@@ -129,6 +156,30 @@ func (o *oracle) abandonedBytes() (n int) {
 		}
 	}
 	return n
+}
+
+// mayBeReclaimed reports whether its broker may have deleted m by t, if it was not pending.
+func (o *oracle) mayBeReclaimed(m *message, t instant) bool {
+	site, stored := m.from.site, span{m.sent.from, t}
+	keep, err := time.ParseDuration(o.settings.text("retentionTime"))
+	switch {
+	case site.fills.extend(timerSlack).overlaps(stored):
+		return true
+	case site != o.sites[0]:
+		return false
+	case err == nil && m.sent.from+keep <= t:
+		return true
+	case o.room() <= 0 || !o.mayLackSpace(stored):
+		return false
+	}
+	// The oldest messages go first, unless they are still needed or share a segment with m.
+	bytes := segmentSize
+	for _, n := range o.messages {
+		if n.sent.from <= t && (n.retain || n.from.site != site || o.needed[n]+checkpointDelay >= m.sent.from) {
+			bytes += n.footprint()
+		}
+	}
+	return bytes > o.usableRoom()
 }
 
 // retentionMayDelete reports whether the local broker may have deleted m although it was pending:

@@ -14,13 +14,14 @@ import (
 type oracle struct {
 	*history
 	found   []finding
-	crowded spans            // the messages that were still needed may have filled the store
-	stalls  map[string]spans // by kind of consumer
+	crowded spans                // the messages that were still needed may have filled the store
+	stalls  map[string]spans     // by kind of consumer
+	needed  map[*message]instant // the results of neededUntil, if the store has a limit
 	missing []miss
 }
 
 func check(h *history) []finding {
-	o := &oracle{history: h}
+	o := &oracle{history: h, needed: map[*message]instant{}}
 	o.decideFates()
 	o.crowded = o.findCrowding()
 	if o.crowded != nil {
@@ -164,16 +165,17 @@ func matches(filter, topic string) bool {
 // sessions survive.
 func (o *oracle) checkConnections(d *device) {
 	for i, c := range d.connections {
-		banned := d.bans.overlaps(c.ended.widen(d.site.lag()))
+		barred := d.bans.overlaps(c.ended.widen(d.site.lag())) || o.mayBeRevoked(c)
 		switch {
 		case c.session != nil:
 			o.checkSessionPresent(d, c, d.connections[:i])
 			o.checkBans(d, c)
+			o.checkStoredUser(c)
 			stalled := c.ended.from < c.ended.to
-			if c.ending == closed && !banned && !stalled && !d.kicks.overlaps(c.ended.widen(d.site.lag())) && !o.impaired(d.site, c.ended) {
+			if c.ending == closed && !barred && !stalled && !d.kicks.overlaps(c.ended.widen(d.site.lag())) && !o.impaired(d.site, c.ended) {
 				o.report("disconnected without cause", "%s at %v", d.name, c.ended.to)
 			}
-		case c.ending != closed || banned || d.site.mayRefuse(c):
+		case c.ending != closed || barred || d.site.mayRefuse(c):
 		case c.will == nil || o.mayWrite(c.will, c.opened).always:
 			o.report("connection refused without cause", "%s at %v", d.name, c.opened.from)
 		}
@@ -208,7 +210,7 @@ func (o *oracle) checkSessionPresent(d *device, c *connection, earlier []*connec
 		return
 	}
 	if !c.connack.SessionPresent {
-		if c.resumes != nil && c.opened.to+d.site.lag() < c.resumes.mayExpire() {
+		if c.resumes != nil && c.opened.to+d.site.lag() < c.resumes.mayExpire() && !c.resumes.mayBeWithdrawn(c.opened.to) {
 			o.report("session lost", "%s at %v", d.name, c.opened.to)
 		}
 		return

@@ -178,6 +178,24 @@ func (o *oracle) checkUsers() {
 	}
 }
 
+// checkStoredUser requires that a client is served only while its password is valid.
+func (o *oracle) checkStoredUser(c *connection) {
+	l := c.login
+	if l == nil {
+		return
+	}
+	l.opened, l.ended = o.windowOf(c.opened), c.ended.from
+	if !o.validity(l, l.opened).ever {
+		o.report("revoked password admitted", "%v", l)
+	}
+	o.checkRevocation(l)
+}
+
+// mayBeRevoked reports whether a client's password may have been invalid when its connection ended.
+func (o *oracle) mayBeRevoked(c *connection) bool {
+	return c.login != nil && !o.validity(c.login, o.windowOf(span{max(c.opened.from, c.ended.from-userLag), c.ended.to})).always
+}
+
 // mayLackList reports whether a node was rightly unavailable while it read the very first user.
 func (o *oracle) mayLackList(l *login) bool {
 	first := slices.IndexFunc(o.userChanges, func(c *userChange) bool { return !c.deletes && c.acknowledged() })

@@ -38,7 +38,7 @@ func (o *oracle) checkPostings(c *consumer, postings []*posting) {
 		}
 		passed := func(q *posting) bool { return m.precedes(q.message) && !isStoredValue(q.message) && !q.message.recurs }
 		// A message that was rightly left out can still come with a rewind or after a crash.
-		if last[m] == 0 && slices.ContainsFunc(postings[:i], passed) && (o.dutyOf(c, m) == mustDeliver || (m.qos == 0 && !m.retain)) {
+		if last[m] == 0 && slices.ContainsFunc(postings[:i], passed) && (o.mustDeliver(c, m) || (m.qos == 0 && !m.retain)) {
 			o.report("webhook out of order", "%v received %v late, at %v", c, m, p.at)
 		}
 		last[m] = p.at

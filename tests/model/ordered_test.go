@@ -100,7 +100,7 @@ func (g *orderedGroup) isOrdered(d *delivery) bool {
 	if d.qos == 2 && d.dup && g.site.migrations.overlaps(pending) {
 		return false
 	}
-	return d.qos > 0 && !d.message.recurs && !g.site.rollbacks.overlaps(pending) &&
+	return d.qos > 0 && !d.message.recurs && !g.site.relapses.overlaps(pending) &&
 		exists.afterGap(pending.from, 0) > pending.to &&
 		!g.members[0].rewinds().mayRepeat(d.message, g.site) &&
 		!g.site.unordered.overlaps(span{pending.from - g.site.grace(), pending.to}) &&

@@ -15,13 +15,13 @@ type pair struct{ step, with string }
 
 // Lists of steps, features and faults, for the table of impossible pairs.
 const (
-	standaloneSteps = "backup,restore,restore older,doom,set-clock"
+	standaloneSteps = "backup,restore,restore older,doom,damage,set-clock"
 	clusterFaults   = "break-rocketmq,break-slave,break-writes,break-path"
 )
 
 var impossiblePairs = []struct{ steps, with, why string }{
 	{standaloneSteps, "rocketmq,half-failures," + clusterFaults, "a node on RocketMQ has no log of its own"},
-	{clusterFaults + ",promote,lose-users", "disk,retention", "these features limit the embedded log"},
+	{clusterFaults + ",promote,lose-users", "disk,retention,damage", "these features need the embedded log"},
 	{clusterFaults + ",promote,lose-users", "clock", "the clocks of a cluster must be synchronized"},
 	{"migrate,migrate running", clusterFaults, "an export needs RocketMQ, and the last state of the sessions in it"},
 	{"deny,break-http", "events", "the oracle cannot count the events that a client may not read"},

@@ -89,7 +89,7 @@ func (b *broker) restore(s step) {
 // rollBack records that the broker has forgotten everything since a backup.
 func (b *broker) rollBack(a *archive) {
 	lost := span{a.taken, b.w.now()}
-	b.rollbacks = append(b.rollbacks, lost)
+	b.rollbacks, b.relapses = append(b.rollbacks, lost), append(b.relapses, lost)
 	for _, r := range b.rewinds {
 		r.confirmed = r.confirmed && !r.overlaps(lost)
 	}
@@ -163,13 +163,13 @@ func (o *oracle) applyRollbacks(m *message) {
 // released its packet ID between two transmissions.
 func (m *message) extraCopies() int {
 	site := m.from.site
-	return min(max(m.copies-1, 0), len(where(slices.Concat(site.restores, site.migrations), m.sent.overlaps)))
+	return min(max(m.copies-1, 0), len(where(slices.Concat(site.restores, site.migrations, site.damages), m.sent.overlaps)))
 }
 
-// mayForget reports whether a restore by t may have undone the acknowledgment of a delivery.
+// mayForget reports whether a restore or repair by t may have undone a delivery's acknowledgment.
 func (d *delivery) mayForget(t instant) bool {
 	device := d.session.device
-	return slices.ContainsFunc(device.site.rollbacks, func(lost span) bool {
+	return slices.ContainsFunc(device.site.relapses, func(lost span) bool {
 		return lost.to <= t && lost.overlaps(span{d.sent.from, device.deadline(d.sent.to) + checkpointDelay})
 	})
 }

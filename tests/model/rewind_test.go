@@ -115,8 +115,8 @@ func (all rewinds) exclude(m *message, t instant) bool {
 
 // mustRepeat returns the last rewind if it has certainly gone back to m, and otherwise nil.
 func (o *oracle) mustRepeat(all rewinds, m *message) *rewind {
-	if site := m.from.site; len(all) > 0 && m.accepted && m.qos > 0 && m.size > 0 && !o.hasRetention(site) {
-		if r := all[len(all)-1]; r.confirmed && (span{r.time.to, r.from}).surrounds(m.published) &&
+	if site := m.from.site; len(all) > 0 && m.accepted && m.qos > 0 && m.size > 0 {
+		if r := all[len(all)-1]; r.confirmed && (span{r.time.to, r.from}).surrounds(m.published) && !o.mayBeReclaimed(m, r.to) &&
 			!m.mayBeImported(site, span{0, r.from}) { // an export has only the pending messages
 			return r
 		}
@@ -131,7 +131,7 @@ func (o *oracle) mustRepeatFor(c *consumer, m *message) *rewind {
 		return nil
 	}
 	pending := span{r.from, o.caughtUp(c.kind, r.to, c.removals...)}
-	if qos, _ := o.ruleQoS(c, m, pending.to); qos <= 0 || o.mayDiscard(c, m, pending) {
+	if qos, _ := o.ruleQoS(c, m, pending.to); qos <= 0 || o.reasonsToDiscard(c, m, pending) != 0 {
 		return nil
 	}
 	return r
@@ -146,7 +146,7 @@ func (o *oracle) checkRewinds(sub *subscription) {
 	members := where(o.subscriptionsAt(d.site), func(other *subscription) bool {
 		return other.name == sub.name && (sub.shared() || other.session == sub.session)
 	})
-	if slices.ContainsFunc(members, func(member *subscription) bool { return member.qos == 0 }) {
+	if !sub.shared() && slices.ContainsFunc(members, func(member *subscription) bool { return member.qos == 0 }) {
 		return
 	}
 	for _, m := range where(o.messages, func(m *message) bool { return m.from.site == d.site && sub.covers(m) }) {
@@ -165,6 +165,7 @@ func (o *oracle) checkRewinds(sub *subscription) {
 		r := o.mustRepeat(all, m)
 		if r != nil && !slices.ContainsFunc(members, func(member *subscription) bool {
 			return o.reasonsToDrop(member, m, span{m.published.from, o.end}) != 0 ||
+				(member.qos == 0 && o.mayLoseInTransit(member, members, m, r.span)) ||
 				slices.ContainsFunc(member.session.deliveriesOf(m), func(got *delivery) bool {
 					unfinished := sub.shared() && got.qos == 2 && member.session.device.deadline(got.sent.to) >= r.from
 					return got.sent.to >= r.from || unfinished

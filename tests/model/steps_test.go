@@ -15,6 +15,9 @@ import (
 //	restart toggleOrder                   also for crash: remove or restore the node's orderedGroups
 //	doom operation=N                      lose power at the Nth disk operation from now
 //	doom operation=N eio                  make the disk fail for a while instead
+//	damage [back=N] [size=SIZE] [crash]   stop, overwrite the block of the Nth record from the end
+//	                                      of the log, and start with --repair
+//	damage view                           overwrite a block of the view instead
 //	set-clock days=N|1970 [stopped]       put the system clock that far from the true time
 //	backup
 //	restore [older]                       restore a new or the previous backup on a new machine
@@ -73,6 +76,8 @@ func (w *world) dispatch(s step) {
 		b.node(s).doom(s)
 	case "restore":
 		b.restore(s)
+	case "damage":
+		b.nodes[0].damage(s)
 	case "set-clock":
 		b.setClock(s)
 	case "backup":
@@ -90,7 +95,7 @@ func (w *world) dispatch(s step) {
 	case "set-user", "delete-user":
 		b.node(s).changeUser(s)
 	case "login":
-		b.node(s).logIn(userOf(s), 4)
+		b.node(s).logIn(w.userOf(s), 4)
 	case "lose-users":
 		b.loseUsers(s)
 	case "fill":
@@ -247,6 +252,7 @@ func (w *world) drain() {
 			c.unban()
 		}
 	}
+	w.enroll(where(w.clients, func(c *client) bool { return c.stored && !c.online() }))
 	// A full store disconnects MQTT 3 publishers until the subscribers have read their backlog.
 	serve := func(waits ...time.Duration) {
 		for _, wait := range waits {

@@ -15,8 +15,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/memnet"
 )
 
-// The steps in this file manage the users of the local broker. The other clients are in a password
-// file, so no change of a user may disconnect them.
+// The steps in this file manage the users of the local broker. Clients without the option stored
+// are in a password file, so no change of a user may disconnect them.
 
 // provisioning is the part of the history that concerns users.
 type provisioning struct {
@@ -85,10 +85,26 @@ func (l *login) String() string {
 	return fmt.Sprintf("%s with the password %.6s on node %d at %v", l.user, l.password, l.node.port, l.opened.from)
 }
 
-func userOf(s step) string { return "02:00:" + cmp.Or(s.text("user"), "a") }
+// userOf returns the name of a client with a stored user, or else one like a MAC address.
+func (w *world) userOf(s step) string {
+	if c := w.client(s.text("user")); c != nil && c.stored {
+		return c.name
+	}
+	return "02:00:" + cmp.Or(s.text("user"), "a")
+}
+
+// enroll gives clients new passwords, and waits until all nodes know them.
+func (w *world) enroll(clients []*client) {
+	for _, c := range clients {
+		c.node.changeUser(stepf("set-user user=%s &", c.name))
+	}
+	if clients != nil {
+		w.sleep(userLag + pause)
+	}
+}
 
 func (s step) concernsUsers() bool {
-	return slices.Contains([]string{"set-user", "delete-user", "login", "lose-users"}, s.verb())
+	return s.has("stored") || slices.Contains([]string{"set-user", "delete-user", "login", "lose-users"}, s.verb())
 }
 
 // passwordsOf returns the passwords that were set for a user, the latest first.
@@ -104,7 +120,7 @@ func (h *provisioning) passwordsOf(user string) (all []string) {
 // changeUser sets or deletes a user, and tries its latest passwords on that node at once.
 func (p *process) changeUser(s step) {
 	w := p.w
-	c := &userChange{span: since(w.now()), user: userOf(s), node: &p.machine, deletes: s.verb() == "delete-user", undone: never}
+	c := &userChange{span: since(w.now()), user: w.userOf(s), node: &p.machine, deletes: s.verb() == "delete-user", undone: never}
 	if known := w.passwordsOf(c.user); s.text("reuse") != "" && known != nil {
 		c.password = known[s.number("reuse")%len(known)]
 	} else if s.has("chosen") {

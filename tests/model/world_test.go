@@ -107,11 +107,12 @@ func runAndList(t *testing.T, s script, trace io.Writer) (found []finding, ran [
 //	remote KEY=VALUE...
 //	bridge KEY=VALUE...
 //	client NAME [version=3|4|5] [expiry=SECONDS] [window=N] [maxPacket=SIZE] [noLocal] [site=N]
+//	      [stored]
 //
 // With nodes, the broker runs on RocketMQ. spread then puts the system logs on the brokers that
 // have the messages, and pinned sets queueFailover=never. With remotes, the broker has a bridge
 // with that many addresses, whose links carry rate bytes per second. The keys are the ones in
-// docs/reference/configuration.md.
+// docs/reference/configuration.md. A client with the option stored logs in as a stored user.
 func newWorld(t *testing.T, s script, dir string, trace io.Writer) *world {
 	w := &world{t: t, began: time.Now(), trace: trace, dir: dir, net: memnet.New(), plans: map[string]*plan{}}
 	w.setup, w.settings = s.declaration("world"), s.declaration("broker")
@@ -145,6 +146,7 @@ func (w *world) addClient(s step) {
 		name: s.client(), site: w.broker(s).site, version: cmp.Or(mqtt.Version(s.number("version")), mqtt.V5),
 		expiry: s.seconds("expiry"), grants: fullAccess(), absences: spans{since(0)},
 	}
+	d.stored = s.has("stored") && d.site == w.sites[0]
 	if d.version == mqtt.V5 {
 		d.window, d.maxPacket, d.noLocal = s.number("window"), s.number("maxPacket"), s.has("noLocal")
 	} else if d.expiry > 0 {
@@ -178,6 +180,7 @@ func (w *world) start() {
 	}
 	w.sleep(pause)
 	w.connectWitnesses()
+	w.enroll(where(w.clients, func(c *client) bool { return c.stored }))
 }
 
 func (w *world) close() {
