@@ -129,20 +129,33 @@ func readTogether(log store.Log, p *Page, q *store.Query, bytes int) (*Page, sto
 		if round > pageRounds {
 			break
 		}
-		if at, err := readHeads(log, heads, round, q, bytes/len(heads)+1); err != nil {
+		at, err := readHeads(log, heads, round, q, bytes/len(heads)+1)
+		// The progress up to a gap in the index is kept. If the gap cannot be filled, only a read
+		// that begins there gets the error, and any other would be repeated without a pause.
+		if errors.Is(err, store.ErrPending) && !slices.Equal(nextPositions(heads), p.From) {
+			break
+		}
+		if err != nil {
 			return nil, at, err
 		}
 		round++
 	}
 	for i := range heads {
-		h := &heads[i]
-		p.Missed += h.missed
+		p.Missed += heads[i].missed
+	}
+	p.Next = nextPositions(heads)
+	return p, store.Position{}, nil
+}
+
+// nextPositions returns where each queue continues after the records that are in the page.
+func nextPositions(heads []head) (next []store.Position) {
+	for _, h := range heads {
 		if len(h.recs) > 0 {
 			h.at.Offset = h.recs[0].Offset
 		}
-		p.Next = append(p.Next, h.at)
+		next = append(next, h.at)
 	}
-	return p, store.Position{}, nil
+	return next
 }
 
 // readHeads concurrently reads the queues that have no buffered records.
@@ -162,12 +175,15 @@ func readHeads(log store.Log, heads []head, round int, q *store.Query, bytes int
 		}
 	}
 	reading.Wait()
-	for i := range heads {
-		if h := &heads[i]; h.err != nil {
-			return h.at, h.err
+	// A queue that waits for the index must not hide the failure of another one, because the caller
+	// pauses only after a failure.
+	var failed head
+	for _, h := range heads {
+		if h.err != nil && (failed.err == nil || errors.Is(failed.err, store.ErrPending)) {
+			failed = h
 		}
 	}
-	return store.Position{}, nil
+	return failed.at, failed.err
 }
 
 // oldest returns the index of the head with the oldest buffered record, or -1 if there is none.

@@ -1,6 +1,7 @@
 package cursor
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -104,4 +105,42 @@ func TestPagesOfSeveralQueuesAreInOrder(t *testing.T) {
 			}
 		})
 	}
+}
+
+// unindexedLog has an index for the start of each queue, and cannot read the rest. As with the real
+// index, a read at the gap first waits, and only the next one gets the error.
+type unindexedLog struct {
+	store.Log
+	gaps   [2]int64
+	waited [2]bool
+}
+
+// Read implements store.Log.
+func (l *unindexedLog) Read(from store.Position, _ *store.Query, _ int) (recs []store.Record, next, missed int64, err error) {
+	gap, waited := l.gaps[from.Queue], l.waited[from.Queue]
+	l.waited[from.Queue] = false
+	switch {
+	case from.Offset < gap:
+		return nil, gap, 0, nil
+	case waited:
+		return nil, gap, 0, store.ErrUnavailable
+	}
+	l.waited[from.Queue] = true
+	return nil, gap, 0, store.ErrPending
+}
+
+// A reader retries at once after ErrPending, so it would spin if it never got the error.
+func TestFailureBehindGapInIndexIsReported(t *testing.T) {
+	log := &unindexedLog{gaps: [2]int64{3, 7}}
+	from := []Cursor{{Queue: 0}, {Queue: 1}}
+	for range 5 {
+		p, _, err := ReadPage(log, from, nil, PageBytes)
+		if errors.Is(err, store.ErrUnavailable) {
+			return
+		}
+		if p != nil {
+			from[0].Next, from[1].Next = p.Next[0].Offset, p.Next[1].Offset
+		}
+	}
+	t.Error("the reader keeps waiting for the index")
 }
