@@ -129,24 +129,25 @@ func (d damage) lossOf(r logRecord) func() {
 	}
 	change, err := view.ParseChange(r.body)
 	d.w.must("parse a change", err)
+	d.w.tracef("the block has a change of kind %d for %q", change.Kind, change.Client)
 	c := d.w.client(change.Client)
 	switch {
 	case change.Kind == store.Release, change.Kind == store.Checkpoint:
 		return func() {}
 	case change.Kind == store.Progress, change.Kind == store.GroupProgress:
-		if d.rewinds == nil && d.migrations == nil && (c != nil || change.Client == "") { // it only holds acknowledgments
+		// Unless a rewind or an import wrote it, such a record holds only acknowledgments.
+		if d.rewinds == nil && d.migrations == nil && (c != nil || change.Client == "") {
 			return func() {}
 		}
 	case c != nil && c.name != witnessOf(c.site):
-		return func() { c.loseChange(change.Kind) }
+		return c.loseChange
 	}
 	return nil
 }
 
 // loseChange records that the client's session lacks a change. The client starts a clean session,
 // as its operator would make it do.
-func (c *client) loseChange(kind store.ChangeKind) {
-	c.w.tracef("a change of the kind %d of %s is damaged", kind, c.name)
+func (c *client) loseChange() {
 	c.hangUp(closed)
 	c.giveUpSession()
 	for _, s := range c.sessions {

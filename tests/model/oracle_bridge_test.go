@@ -150,7 +150,7 @@ func (o *oracle) mayResend(first *delivery) bool {
 func (o *oracle) operatorMayRepeat(m *message) bool {
 	local, crossing := o.sites[0], o.crossing(m)
 	unrecorded := span{crossing.from, crossing.to + checkpointDelay}
-	if m.recurs || slices.Concat(local.relapses, local.restores, local.migrations, local.damages).overlaps(unrecorded) {
+	if m.recurs || slices.Concat(local.relapses, local.recoveries(), local.migrations).overlaps(unrecorded) {
 		return true
 	}
 	// The old and the new filter overlap, and a new name lacks the packet IDs.

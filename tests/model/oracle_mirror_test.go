@@ -135,7 +135,7 @@ func (o *oracle) mayLoseAfterRemoval(m *message) bool {
 			crashed := slices.ContainsFunc(local.crashes, func(crash span) bool {
 				return crash.from <= removed.from+timerSlack && removed.from <= o.caughtUp(bridgeKind, crash.to)
 			})
-			restored := slices.ContainsFunc(local.restores, func(s span) bool {
+			restored := slices.ContainsFunc(local.recoveries(), func(s span) bool {
 				return removed.overlaps(span{s.from, o.caughtUp(bridgeKind, s.to)})
 			})
 			return removed.overlaps(o.crossing(m)) && (crashed || restored)

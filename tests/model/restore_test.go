@@ -159,11 +159,14 @@ func (o *oracle) applyRollbacks(m *message) {
 	}
 }
 
+// recoveries returns the restores and the repairs. The broker treats both as a step back.
+func (s *site) recoveries() spans { return slices.Concat(s.restores, s.damages) }
+
 // extraCopies returns how often a QoS 2 message may have been stored again, because the broker
 // released its packet ID between two transmissions.
 func (m *message) extraCopies() int {
 	site := m.from.site
-	return min(max(m.copies-1, 0), len(where(slices.Concat(site.restores, site.migrations, site.damages), m.sent.overlaps)))
+	return min(max(m.copies-1, 0), len(where(slices.Concat(site.recoveries(), site.migrations), m.sent.overlaps)))
 }
 
 // mayForget reports whether a restore or repair by t may have undone a delivery's acknowledgment.
@@ -191,7 +194,7 @@ func copyDurably(to vfs.FS, dir string) error {
 // maxQoS returns the highest QoS that m can have at t. A restored bridge does not learn the QoS of
 // the values that it reads back, and publishes them at QoS 1.
 func (o *oracle) maxQoS(m *message, t instant) byte {
-	if m.retain && m.recurs && o.sites[0].restores.overlaps(span{0, t}) {
+	if m.retain && m.recurs && o.sites[0].recoveries().overlaps(span{0, t}) {
 		return max(m.qos, 1)
 	}
 	return m.qos
@@ -199,7 +202,7 @@ func (o *oracle) maxQoS(m *message, t instant) byte {
 
 // mayRecall reports whether a restored bridge may have connected at t to read back its values.
 func (o *oracle) mayRecall(t instant) bool {
-	return slices.ContainsFunc(o.sites[0].restores, func(s span) bool { return s.to <= t && t <= o.caughtUp(bridgeKind, s.to) })
+	return slices.ContainsFunc(o.sites[0].recoveries(), func(s span) bool { return s.to <= t && t <= o.caughtUp(bridgeKind, s.to) })
 }
 
 // mayMissRecall reports whether the operator may have replaced a restored bridge before it had read
