@@ -11,13 +11,14 @@ import (
 	"syscall"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
 )
 
 type restoreCommand struct {
 	source
 	File       string `arg:"" help:"Archive to read, or - for standard input. It may be compressed with gzip."`
-	VerifyOnly bool   `xor:"mode" aliases:"verify" help:"Only check that the archive is complete and matches its checksums."`
+	VerifyOnly bool   `xor:"mode" aliases:"verify" help:"Only check that the archive is intact and can be restored."`
 	Force      bool   `xor:"mode" help:"Restore into a directory that is not empty. Its files are kept in a subdirectory."`
 	Quiet      bool   `short:"q" help:"Print only warnings and errors."`
 }
@@ -59,15 +60,31 @@ func (c *restoreCommand) read(ctx context.Context, meter *archiveMeter, stderr i
 		return err
 	}
 	meter.follow(r)
-	if !c.VerifyOnly {
-		return c.restore(r, meter, stderr)
+	r.Lists = node.StoppedLists()
+	if c.VerifyOnly {
+		return verifyArchive(r, meter, stderr)
 	}
-	err = r.Verify()
-	if err == nil {
-		meter.clear()
-		meter.printSummary("verified", &r.Manifest)
+	return c.restore(r, meter, stderr)
+}
+
+func verifyArchive(r *backup.Reader, meter *archiveMeter, stderr io.Writer) error {
+	err := r.Rehearse(node.ScratchDir(&config.Config{}))
+	meter.clear()
+	switch {
+	case errors.Is(err, backup.ErrNotRehearsed):
+		printError(stderr, fmt.Errorf("warning: %w\nto check that too, set TMPDIR (TMP on Windows) to a directory with free space", err))
+		return nil
+	case err == nil:
+		summarizeArchive(meter, "verified", r)
 	}
 	return err
+}
+
+func summarizeArchive(meter *archiveMeter, verb string, r *backup.Reader) {
+	meter.printSummary(verb, &r.Manifest)
+	if r.LostRecords > 0 {
+		_, _ = fmt.Fprintf(meter.w, "records of the log that were damaged before the backup: %d\n", r.LostRecords)
+	}
 }
 
 func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter, stderr io.Writer) error {
@@ -91,7 +108,7 @@ func (c *restoreCommand) restore(r *backup.Reader, meter *archiveMeter, stderr i
 		return err
 	}
 	meter.clear()
-	meter.printSummary("restored", &r.Manifest)
+	summarizeArchive(meter, "restored", r)
 	_, _ = fmt.Fprintf(meter.w, "the data directory is %s\n", dir)
 	if replaced != "" {
 		_, _ = fmt.Fprintf(meter.w, "its previous files are in %s; delete them when you no longer need them\n", replaced)

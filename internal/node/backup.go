@@ -28,7 +28,7 @@ func (n *Node) backupWriter() func(io.Writer) error {
 	}
 	dir := n.cfg.Store.DataDir
 	return func(w io.Writer) error {
-		return explainBackupError(backup.WriteRunning(w, n.embedded, dir, version.String()))
+		return explainBackupError(backup.WriteRunning(w, n.embedded, dir, version.String(), n.runningLists()...))
 	}
 }
 
@@ -57,7 +57,7 @@ func BackUpStopped(w io.Writer, cfg *config.Config) error {
 	case was == config.StoreRocketMQ || cfg.Store.Type == config.StoreRocketMQ:
 		refusal = admin.ErrBackupOnRocketMQ
 	default:
-		return backup.WriteStopped(w, dir, version.String())
+		return backup.WriteStopped(w, dir, version.String(), StoppedLists()...)
 	}
 	return fmt.Errorf("%w\n%s", refusal, refusal.Hint)
 }

@@ -124,6 +124,7 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 }
 
 func (n *Node) sweepLists() {
+	n.checkLists()
 	if err := n.bans.Sweep(); err != nil {
 		n.log.Warn("failed to compact the list of bans", "err", err)
 	}

@@ -146,7 +146,7 @@ func TestDamageToOtherFiles(t *testing.T) {
 				}
 				return err
 			}))
-			if name == "zeroed" || name == "flipped" {
+			if name != "deleted" { // the witness of the bans is deleted too
 				if log := broker.ExpectRefusal(t, broker.Options{Dir: b.Dir()}); !strings.Contains(log, "serve --repair") {
 					t.Fatal(log)
 				}

@@ -56,7 +56,7 @@ func (n *node) unshared(after int64) [][]byte { return slices.Collect(n.Unshared
 func (n *node) lines() int {
 	data, err := os.ReadFile(n.path)
 	testutil.Must(n.t, err)
-	return strings.Count(string(data), "\n")
+	return strings.Count(string(data), "\n") - 1 // without the header
 }
 
 func TestCheck(t *testing.T) {

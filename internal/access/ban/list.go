@@ -34,7 +34,7 @@ func Open(path string, now func() time.Time) (l *List, err error) {
 	l = &List{now: now, changed: make(chan struct{}, 1), purges: make(chan struct{}, 1), networks: map[netip.Prefix]*Ban{}}
 	l.List, err = replica.Open(path, replica.Schema[Key, *Ban]{
 		Key: func(b *Ban) Key { return b.Key }, Compare: (*Ban).compare, Encode: (*Ban).encode, Parse: parse,
-		Obsolete: l.isObsolete, Changed: l.index, MaxMerged: 2 * MaxEntries,
+		Format: Format(), Obsolete: l.isObsolete, Changed: l.index, MaxMerged: 2 * MaxEntries,
 	})
 	if err != nil {
 		return nil, err

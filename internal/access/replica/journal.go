@@ -3,7 +3,6 @@ package replica
 import (
 	"bufio"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"iter"
@@ -11,87 +10,134 @@ import (
 	"path/filepath"
 )
 
-// ErrDamaged is part of the error of Open for a journal that has a damaged line.
-var ErrDamaged = errors.New("correct or delete that line, or give up the damaged lines by starting once with rocketmqtt serve --repair")
+// newSuffix marks the file that is about to replace a journal.
+const newSuffix = ".new"
 
-// maxLine is far above the size of any entry, in bytes.
-const maxLine = 1 << 20
-
-// journal is a file with one entry per line. It is created when the first entry is added.
+// journal writes the file that scan.go describes. The file exists only if it has entries.
 type journal struct {
-	path  string
-	file  *os.File // nil until something is appended
-	size  int64    // the total size of the complete lines
-	lines int
+	path   string
+	format Format
+	layout
 }
 
-// load passes each line to apply, which reports whether it is valid. An incomplete last line comes
-// from a write that was interrupted and never acknowledged. Any other damage is an error, because
-// skipping a line could lift a ban or revive a user.
-func (j *journal) load(apply func(line []byte) bool) error {
-	if j.path == "" {
-		return nil
+// write writes lines to w, and adds them to l.
+func (l *layout) write(w io.Writer, lines iter.Seq[string]) error {
+	var b []byte
+	buffered := bufio.NewWriter(w)
+	for line := range lines {
+		b = append(append(b[:0], line...), '\n')
+		_, _ = buffered.Write(b) // Flush returns the error
+		l.add(b)
+	}
+	return buffered.Flush()
+}
+
+// isUntouched reports whether the file still has the size and the header that j expects. Otherwise
+// it has to be replaced before anything can be appended.
+func (j *journal) isUntouched() bool {
+	if j.end() == 0 {
+		return true
 	}
 	f, err := os.Open(j.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
+	if err != nil {
+		return false
 	}
 	defer f.Close() //nolint:errcheck // read-only
-	for r := bufio.NewReaderSize(f, maxLine); ; j.lines++ {
-		line, err := r.ReadSlice('\n')
-		atEnd := errors.Is(err, io.EOF)
-		if err != nil && !atEnd && !errors.Is(err, bufio.ErrBufferFull) {
-			return err
-		}
-		switch valid := len(line) > 0 && apply(line[:len(line)-1]); {
-		case atEnd && !valid: // if it is valid, its line feed was overwritten
-			return nil
-		case err != nil || !valid:
-			return fmt.Errorf("%s: line %d is damaged: %w", j.path, j.lines+1, ErrDamaged)
-		}
-		j.size += int64(len(line))
+	header := make([]byte, len(j.header))
+	if _, err := io.ReadFull(f, header); err != nil || string(header) != j.header {
+		return false
 	}
+	info, err := f.Stat()
+	return err == nil && info.Size() == j.end()+j.torn
 }
 
 func (j *journal) append(lines iter.Seq[string], sync bool) error {
-	if j.file == nil {
-		f, err := os.OpenFile(j.path, os.O_WRONLY|os.O_CREATE, 0o600)
-		if err != nil {
-			return err
-		}
-		if err := f.Truncate(j.size); err != nil { // discards the remains of an interrupted write
-			return errors.Join(err, f.Close())
-		}
-		syncDir(j.path)
-		j.file = f
+	if j.end() == 0 {
+		return j.replace(lines)
 	}
-	w, size, count := bufio.NewWriter(io.NewOffsetWriter(j.file, j.size)), j.size, j.lines
-	for line := range lines {
-		_, _ = w.WriteString(line) // Flush returns the error
-		_ = w.WriteByte('\n')
-		size, count = size+int64(len(line))+1, count+1
-	}
-	err := w.Flush()
-	if err == nil && sync {
-		err = j.file.Sync()
-	}
+	f, err := os.OpenFile(j.path, os.O_WRONLY, 0)
 	if err != nil {
-		// A refused change should not take effect at the next startup.
-		_, _ = j.file.Truncate(j.size), j.close()
 		return err
 	}
-	j.size, j.lines = size, count
+	defer f.Close() //nolint:errcheck // Sync reports the errors that matter
+	if j.torn > 0 {
+		if err := f.Truncate(j.end()); err != nil {
+			return err
+		}
+		j.torn = 0
+	}
+
+	next := j.layout
+	err = next.write(io.NewOffsetWriter(f, j.end()), lines)
+	if err == nil && sync {
+		err = f.Sync()
+	}
+	if err != nil {
+		_ = f.Truncate(j.end()) // a refused change should not take effect at the next startup
+		return err
+	}
+	j.layout = next
+	if sync {
+		// The lines are durable and can no longer be refused. List.Sweep retries and reports this.
+		_ = j.writeHeader(f)
+	}
 	return nil
 }
 
-// Rewrite atomically replaces a journal that is not open.
-func Rewrite(path string, lines iter.Seq[string]) error { return (&journal{path: path}).replace(lines) }
+// writeHeader seals all lines. If f is in use as the journal, they must have been synced.
+func (j *journal) writeHeader(f *os.File) error {
+	if j.header == "" {
+		return nil
+	}
+	header := j.format.Header(j.header, j.written.encode()) + "\n"
+	if _, err := f.WriteAt([]byte(header), 0); err != nil {
+		return err
+	}
+	j.header = header
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	j.sealed = j.written
+	return nil
+}
 
+// sync syncs and seals the lines that are not sealed yet.
+func (j *journal) sync() error {
+	if j.sealed == j.written || !j.isUntouched() {
+		return nil
+	}
+	f, err := os.OpenFile(j.path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	err = f.Sync()
+	if err == nil {
+		err = j.writeHeader(f)
+	}
+	return errors.Join(err, f.Close())
+}
+
+// Rewrite atomically replaces a journal that is not open.
+func (f Format) Rewrite(path string, lines iter.Seq[string]) error {
+	return (&journal{path: path, format: f}).replace(lines)
+}
+
+// replace rewrites the file. It reads the first of the lines twice.
 func (j *journal) replace(lines iter.Seq[string]) error {
-	next := &journal{path: j.path + ".new"}
-	err := errors.Join(next.append(lines, true), next.close(), j.close())
+	next := &journal{path: j.path + newSuffix, format: j.format}
+	for first := range lines {
+		next.header = j.format.Header(first, seal{}.encode()) + "\n"
+		break
+	}
+	if next.header == "" {
+		err := Remove(j.path)
+		if err == nil {
+			j.layout = layout{}
+		}
+		return err
+	}
+
+	err := next.create(lines)
 	if err == nil {
 		err = os.Rename(next.path, j.path)
 	}
@@ -100,16 +146,32 @@ func (j *journal) replace(lines iter.Seq[string]) error {
 		return err
 	}
 	syncDir(j.path)
-	j.size, j.lines = next.size, next.lines
+	j.layout = next.layout
+	_ = witnessOf(j.path).reset() // List.Sweep retries and reports this
 	return nil
 }
 
-func (j *journal) close() error {
-	if j.file == nil {
-		return nil
+func (j *journal) create(lines iter.Seq[string]) error {
+	f, err := os.OpenFile(j.path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
 	}
-	defer func() { j.file = nil }()
-	return j.file.Close()
+	err = j.write(io.NewOffsetWriter(f, j.end()), lines)
+	if err == nil {
+		err = j.writeHeader(f)
+	}
+	return errors.Join(err, f.Close())
+}
+
+// Remove deletes a journal in such a way that it does not count as lost.
+func Remove(path string) error {
+	for _, file := range []string{string(witnessOf(path)), path} {
+		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		syncDir(path)
+	}
+	return nil
 }
 
 // syncDir makes the directory entry of a file durable, on systems that can sync a directory.

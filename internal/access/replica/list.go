@@ -18,6 +18,7 @@ type Schema[K, E comparable] struct {
 	// Encode and Parse convert between an entry and a line without its line feed.
 	Encode func(E) string
 	Parse  func(line []byte) (e E, ok bool)
+	Format Format
 	// Obsolete reports whether an entry can be forgotten. If it is nil, none can.
 	Obsolete func(E) bool
 	// Changed is called after e has replaced old, by one goroutine at a time. Either may be zero.
@@ -34,6 +35,7 @@ type List[K, E comparable] struct {
 	schema          Schema[K, E]
 	urgent, routine Budget
 	size            atomic.Int64 // len(slots)
+	discarded       int64
 
 	write   sync.Mutex // guards the journal, and is the only lock that is held during I/O
 	journal journal
@@ -49,15 +51,19 @@ type List[K, E comparable] struct {
 	waiting [numModes]*batch[E]
 }
 
-// Open loads the journal at path, which need not exist. With an empty path, nothing is stored.
+// Open loads the journal at path, which need not exist. With an empty path, nothing is stored. The
+// error for a journal that is lost or damaged wraps ErrDamaged. Open may rewrite the file.
 func Open[K, E comparable](path string, schema Schema[K, E]) (*List[K, E], error) {
 	l := &List[K, E]{
-		schema: schema, urgent: unlimited, routine: unlimited, journal: journal{path: path},
+		schema: schema, urgent: unlimited, routine: unlimited, journal: journal{path: path, format: schema.Format},
 		slots: map[K]int32{}, shared: map[string]*[]int64{},
+	}
+	if path == "" {
+		return l, nil
 	}
 	// The last line wins. Its version may be lower than a forgotten entry's, if the system clock
 	// was set back in between.
-	err := l.journal.load(func(line []byte) bool {
+	found, err := schema.Format.load(path, func(line []byte) bool {
 		e, ok := schema.Parse(line)
 		if ok {
 			l.set(e)
@@ -67,8 +73,15 @@ func Open[K, E comparable](path string, schema Schema[K, E]) (*List[K, E], error
 	if err != nil {
 		return nil, err
 	}
+	l.journal.layout, l.discarded = found, found.torn
+	// The file may come from version 0.5 or a backup, and then lacks a seal or a witness. A full
+	// disk must not keep the node from starting, so Sweep retries and reports this.
+	_ = l.tidy(0)
 	return l, nil
 }
+
+// Discarded returns the size of the interrupted write that Open has ignored, in bytes.
+func (l *List[K, E]) Discarded() int64 { return l.discarded }
 
 // Len returns the number of entries, including tombstones. It takes no lock.
 func (l *List[K, E]) Len() int { return int(l.size.Load()) }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"iter"
 	"slices"
 )
@@ -60,7 +61,9 @@ func (l *List[K, E]) commit(entries []E, mode Mode) error {
 	// The last line of each key has to be its newest version.
 	entries = slices.DeleteFunc(entries, func(e E) bool { return l.order(e) <= 0 })
 	slices.SortFunc(entries, l.schema.Compare)
-	if err := l.append(entries, mode); err != nil {
+	var none E
+	replaces := slices.ContainsFunc(entries, func(e E) bool { return l.Get(l.schema.Key(e)) != none })
+	if err := l.append(entries, mode, replaces || mode == Urgent); err != nil {
 		return err
 	}
 	l.changing.Lock()
@@ -109,14 +112,15 @@ func (l *List[K, E]) Save(mode Mode) error {
 	}
 	l.unsaved = nil
 	l.mu.Unlock()
-	err := l.append(entries, mode)
+	err := l.append(entries, mode, true)
 	if err != nil {
 		l.markUnsaved(slots...)
 	}
 	return err
 }
 
-func (l *List[K, E]) append(entries []E, mode Mode) error {
+// append writes entries to the journal and, if they may take access away, to its witness.
+func (l *List[K, E]) append(entries []E, mode Mode, mayRevoke bool) error {
 	if len(entries) == 0 || l.journal.path == "" {
 		return nil
 	}
@@ -124,7 +128,25 @@ func (l *List[K, E]) append(entries []E, mode Mode) error {
 	if mode == Urgent {
 		budget = l.urgent
 	}
-	return budget(sizeOf(lines), func() error { return l.journal.append(lines, mode != Unsynced) })
+	if !l.journal.isUntouched() {
+		if err := l.rewrite(budget); err != nil {
+			return err
+		}
+	}
+
+	size, isFirst := sizeOf(lines), l.journal.lines == 0
+	err := budget(size, func() error { return l.journal.append(lines, mode != Unsynced) })
+	if err == nil && mayRevoke && mode != Unsynced && !isFirst {
+		// A revocation must not fail for the lack of a second copy.
+		_ = budget(size, func() error { return witnessOf(l.journal.path).append(lines) })
+	}
+	return err
+}
+
+// rewrite replaces the journal with the entries in memory.
+func (l *List[K, E]) rewrite(budget Budget) error {
+	lines := l.lines(l.All())
+	return budget(sizeOf(lines), func() error { return l.journal.replace(lines) })
 }
 
 func (l *List[K, E]) lines(entries iter.Seq[E]) iter.Seq[string] {
@@ -146,16 +168,47 @@ func (l *List[K, E]) Sweep(slack int) error {
 	l.write.Lock()
 	defer l.write.Unlock()
 	l.forgetObsolete()
-	if l.journal.lines <= l.Len()+slack {
-		return nil
-	}
-	lines := l.lines(l.All())
-	return l.routine(sizeOf(lines), func() error { return l.journal.replace(lines) })
+	return l.tidy(slack)
 }
 
-// Close closes the journal.
+// tidy compacts the journal if needed, and brings its seal and its witness up to date.
+func (l *List[K, E]) tidy(slack int) error {
+	j := &l.journal
+	l.mu.RLock()
+	replaced, allSaved := j.lines-l.Len(), len(l.unsaved) == 0
+	l.mu.RUnlock()
+	switch w := witnessOf(j.path); {
+	case j.lines == 0:
+		return nil
+	case replaced > slack || j.header == "" || j.torn > 0:
+		return errors.Join(l.rewrite(l.routine), j.sync())
+	case (replaced == 0 && allSaved) || !w.exists():
+		return errors.Join(w.reset(), j.sync())
+	}
+	return j.sync()
+}
+
+// CheckJournal returns the error that Open would now return, but reads the file only if its size or
+// its header has changed unexpectedly.
+func (l *List[K, E]) CheckJournal() error {
+	l.write.Lock()
+	defer l.write.Unlock()
+	if l.journal.isUntouched() {
+		return nil
+	}
+	return l.schema.Format.Check(l.journal.path)
+}
+
+// RewriteJournal replaces a journal that was damaged after Open with the entries in memory.
+func (l *List[K, E]) RewriteJournal() error {
+	l.write.Lock()
+	defer l.write.Unlock()
+	return l.rewrite(l.routine)
+}
+
+// Close syncs the journal.
 func (l *List[K, E]) Close() error {
 	l.write.Lock()
 	defer l.write.Unlock()
-	return l.journal.close()
+	return l.journal.sync()
 }

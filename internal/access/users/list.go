@@ -78,7 +78,7 @@ func Open(o Options) (l *List, err error) {
 	l = &List{opts: o, hashing: semaphore.NewWeighted(int64(hashers()) + 1)}
 	l.List, err = replica.Open(o.Path, replica.Schema[string, entry]{
 		Key: entry.name, Compare: entry.compare, Encode: func(e entry) string { return string(e) }, Parse: parseEntry,
-		Changed: l.changed, MaxMerged: 2 * maxBytes / entryOverhead,
+		Format: Format(), Changed: l.changed, MaxMerged: 2 * maxBytes / entryOverhead,
 	})
 	if err != nil {
 		return nil, err
@@ -191,8 +191,8 @@ func (l *List) Save() error { return l.List.Save(replica.Synced) }
 
 // Sweep compacts the journal. One goroutine calls it about once a minute.
 //
-// A revoked hash that stays in the file would become valid again if a later line were lost to
-// damage. Sweep therefore removes even a single one, at a rate that spares flash storage.
+// A revoked hash that stays in the file would become valid again if damage hit both a later line
+// and the witness. Sweep therefore removes even a single one, at a rate that spares flash storage.
 func (l *List) Sweep() error {
 	const linesPerSweep = 1000
 	slack := l.Len()

@@ -3,6 +3,7 @@ package users
 import (
 	"bytes"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,11 +14,14 @@ import (
 //
 // A damaged line may have been a revocation, so a user whose name can still be read there loses its
 // earlier lines too. It gets no tombstone, so RocketMQ or an export can bring back its last state.
+// The journal's witness supplies the deletions and rotations of which nothing is left.
 func Repair(path string, data []byte) error {
 	lines := map[string]string{}
 	for line := range bytes.SplitSeq(data, []byte("\n")) {
 		if e, ok := parseEntry(line); ok {
-			lines[e.name()] = string(e)
+			if _, isHeader := cutSeal(string(e)); !isHeader {
+				lines[e.name()] = string(e)
+			}
 			continue
 		}
 		delete(lines, entry(line).name())
@@ -28,5 +32,11 @@ func Repair(path string, data []byte) error {
 			}
 		}
 	}
-	return replica.Rewrite(path, maps.Values(lines))
+	for line := range bytes.SplitSeq(replica.Witnessed(path), []byte("\n")) {
+		e, ok := parseEntry(line)
+		if old := entry(lines[e.name()]); ok && e.compare(old) > 0 && (old.isLive() || !e.isLive()) {
+			lines[e.name()] = string(e)
+		}
+	}
+	return Format().Rewrite(path, slices.Values(slices.Sorted(maps.Values(lines))))
 }

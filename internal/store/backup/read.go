@@ -28,6 +28,10 @@ type Reader struct {
 	Manifest Manifest
 	// Progress, if not nil, is called with the number of bytes of data files that have been read.
 	Progress func(done int64)
+	// Lists are checked by Restore and Rehearse, in addition to the store.
+	Lists []List
+	// LostRecords is set by Restore and Rehearse. The log lacked that many before the backup.
+	LostRecords int64
 
 	source *countingReader // the input, before decompression
 	plain  *countingReader

@@ -58,11 +58,11 @@ func (r *Reader) Restore(dir string, replace bool) (replaced string, err error) 
 	if err := r.unpack(staging); err != nil {
 		return "", err
 	}
-	if _, err := local.SnapshotOfStopped(vfs.Default, staging); errors.Is(err, local.ErrNeedsRepair) {
-		return "", fmt.Errorf("the store in the archive was already damaged and cannot be opened; "+
-			"to repair it, unpack it with tar and use its directory data as dataDir: %w", err)
-	} else if err != nil {
-		return "", fmt.Errorf("the archive matches its checksums, but the store in it cannot be opened: %w", err)
+	if err := r.checkUnpacked(local.NewUnpacked(vfs.Default, staging), staging); err != nil {
+		return "", err
+	}
+	if err := inheritOwner(filepath.Join(staging, local.HolesFile)); err != nil {
+		return "", err
 	}
 	return install(dir, old)
 }
@@ -120,11 +120,11 @@ func (r *Reader) unpack(staging string) error {
 		return err
 	}
 	defer root.Close() //nolint:errcheck // read-only
-	if err := r.each(func(name string, content io.Reader) error { return createFile(root, name, content) }); err != nil {
+	if err := r.each(func(name string, content io.Reader) error { return createFile(root, name, content, true) }); err != nil {
 		return err
 	}
 	// The archive has the mark already if it was made right after another restore.
-	if err := createFile(root, restoredMark, strings.NewReader("")); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := createFile(root, restoredMark, strings.NewReader(""), true); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return filepath.WalkDir(staging, func(path string, d fs.DirEntry, err error) error {
@@ -138,7 +138,7 @@ func (r *Reader) unpack(staging string) error {
 	})
 }
 
-func createFile(root *os.Root, name string, content io.Reader) error {
+func createFile(root *os.Root, name string, content io.Reader, sync bool) error {
 	if err := root.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func createFile(root *os.Root, name string, content io.Reader) error {
 		return err
 	}
 	_, err = io.Copy(f, content)
-	if err == nil {
+	if err == nil && sync {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())

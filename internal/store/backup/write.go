@@ -26,20 +26,20 @@ const (
 )
 
 // WriteRunning writes an archive of the data directory dir, whose store s is open. version is
-// recorded in the manifest.
-func WriteRunning(w io.Writer, s *local.Store, dir, version string) error {
+// recorded in the manifest. If it finds new damage, it fails and leaves the archive incomplete.
+func WriteRunning(w io.Writer, s *local.Store, dir, version string, lists ...List) error {
 	began := time.Now()
 	snap, err := s.Snapshot()
 	if err != nil {
 		return err
 	}
 	defer snap.Close()
-	return write(w, snap, dir, Manifest{Version: version, Created: began})
+	return write(w, snap, dir, lists, Manifest{Version: version, Created: began})
 }
 
 // WriteStopped is like WriteRunning for a directory that no process is using. It returns
 // ErrInUse otherwise.
-func WriteStopped(w io.Writer, dir, version string) error {
+func WriteStopped(w io.Writer, dir, version string, lists ...List) error {
 	if _, err := os.Stat(filepath.Join(dir, local.LogDir)); err != nil {
 		return fmt.Errorf("%s holds no standalone store: %w", dir, err)
 	}
@@ -56,10 +56,10 @@ func WriteStopped(w io.Writer, dir, version string) error {
 	if err != nil {
 		return err
 	}
-	return write(w, snap, dir, Manifest{Version: version, Created: time.Now()})
+	return write(w, snap, dir, lists, Manifest{Version: version, Created: time.Now()})
 }
 
-func write(w io.Writer, snap *local.Snapshot, dir string, m Manifest) error {
+func write(w io.Writer, snap *local.Snapshot, dir string, lists []List, m Manifest) error {
 	m.Format, m.Created, m.Sessions, m.Retained = format, m.Created.UTC().Truncate(time.Second), snap.Sessions, snap.Retained
 	others, err := listOtherFiles(dir, &m)
 	if err != nil {
@@ -79,13 +79,18 @@ func write(w io.Writer, snap *local.Snapshot, dir string, m Manifest) error {
 	if err := a.addBytes(manifestName, append(manifest, '\n')); err != nil {
 		return err
 	}
-	for _, name := range others {
+	for _, l := range lists {
+		if err := l.Copy(dir, a.addData); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.DeleteFunc(others, func(name string) bool { return isInList(lists, name) }) {
 		if err := a.addFile(dir, name); err != nil {
 			return err
 		}
 	}
 	for _, f := range snap.Files {
-		if err := a.add(dataPrefix+f.Name, f.Size, func(w io.Writer) error { return snap.Copy(w, f) }); err != nil {
+		if err := a.addData(f.Name, f.Size, func(w io.Writer) error { return snap.Copy(w, f) }); err != nil {
 			return err
 		}
 	}
@@ -145,6 +150,10 @@ func (a *writer) add(name string, size int64, content func(io.Writer) error) err
 	return nil
 }
 
+func (a *writer) addData(name string, size int64, content func(io.Writer) error) error {
+	return a.add(dataPrefix+name, size, content)
+}
+
 func appendSum(sums, sum []byte, name string) []byte { return fmt.Appendf(sums, "%x  %s\n", sum, name) }
 
 func (a *writer) addBytes(name string, content []byte) error {
@@ -155,7 +164,7 @@ func (a *writer) addBytes(name string, content []byte) error {
 }
 
 // addFile adds a file up to the length that it has when it is opened. That is consistent for files
-// that are appended to or replaced by renaming, as the broker's own files are.
+// that are appended to or replaced by renaming, as the broker's other files are.
 func (a *writer) addFile(dir, name string) error {
 	f, err := os.Open(filepath.Join(dir, name)) //nolint:gosec // it is in the operator's data directory
 	if errors.Is(err, fs.ErrNotExist) {
@@ -169,7 +178,7 @@ func (a *writer) addFile(dir, name string) error {
 	if err != nil {
 		return err
 	}
-	return a.add(dataPrefix+name, info.Size(), func(w io.Writer) error {
+	return a.addData(name, info.Size(), func(w io.Writer) error {
 		_, err := io.CopyN(w, f, info.Size())
 		if errors.Is(err, io.EOF) {
 			return fmt.Errorf("%s was truncated during the backup; try again", f.Name())

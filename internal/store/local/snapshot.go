@@ -40,6 +40,12 @@ type Snapshot struct {
 
 	s       *Store
 	viewDir string
+
+	segs       segments
+	tailPos    int64 // where the records of the last segment end
+	replayFrom int64 // the first offset that the view does not reflect
+	accepted   acceptedHoles
+
 	// size of each segment that is still needed, by path; guarded by snapshots.mu
 	unread   map[string]int64
 	adopted  atomic.Int64          // total size of the segments in snapshotDir
@@ -51,7 +57,8 @@ type SnapshotFile struct {
 	Name string // relative to the store's directory, with slashes
 	Size int64
 
-	path string
+	path    string
+	segment *segment // nil for a file of the view
 }
 
 // snapshots holds the one snapshot that a store may have at a time.
@@ -66,7 +73,11 @@ type snapshots struct {
 // cancels it.
 func (s *Store) Snapshot() (*Snapshot, error) {
 	snap := &Snapshot{s: s, viewDir: s.opts.FS.PathJoin(s.path(snapshotDir), ViewDir)}
-	err := s.withView(func() error {
+	err := s.withView(func() (err error) {
+		snap.accepted, _, err = loadAcceptedHoles(s)
+		if err != nil {
+			return err
+		}
 		if err := s.snapshots.begin(snap); err != nil {
 			return err
 		}
@@ -104,34 +115,66 @@ func (s *Store) checkpointView(to string) error {
 	if err := errors.Join(fsys.RemoveAll(dir), fsys.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
-	probe := fsys.PathJoin(dir, "probe")
-	if fsys.Link(s.path(LockFile), probe) == nil {
-		return cmp.Or(fsys.Remove(probe), s.view.db.Checkpoint(to))
+	canLink, err := supportsLinks(fsys, dir)
+	if err != nil {
+		return err
 	}
-	err := s.ledger.Write(space.Optional, int64(s.view.db.Metrics().DiskSpaceUsage()), func() error { return s.view.db.Checkpoint(to) })
+	if canLink {
+		return s.view.db.Checkpoint(to)
+	}
+	err = s.ledger.Write(space.Optional, int64(s.view.db.Metrics().DiskSpaceUsage()), func() error { return s.view.db.Checkpoint(to) })
 	if errors.Is(err, kv.ErrNoRoom) {
 		return ErrSnapshotSpace
 	}
 	return err
 }
 
-func (snap *Snapshot) addSegments(list segments) {
-	snap.unread = map[string]int64{}
-	for _, seg := range list {
-		size := seg.size.Load()
-		snap.Files = append(snap.Files, SnapshotFile{Name: path.Join(LogDir, segmentName(seg.base)), Size: size, path: seg.path})
-		snap.unread[seg.path] = size
+// supportsLinks reports whether dir can hold hard links. It tries that with a file of its own,
+// because Windows may refuse to delete any link to an open file, such as LockFile.
+func supportsLinks(fsys vfs.FS, dir string) (bool, error) {
+	probe, link := fsys.PathJoin(dir, "probe"), fsys.PathJoin(dir, "link")
+	f, err := fsys.Create(probe, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return false, err
 	}
+	if err := f.Close(); err != nil {
+		return false, err
+	}
+	if fsys.Link(probe, link) != nil {
+		return false, fsys.Remove(probe)
+	}
+	return true, errors.Join(fsys.Remove(link), fsys.Remove(probe))
+}
+
+func (snap *Snapshot) addSegments(list segments) {
+	snap.segs, snap.unread = list, map[string]int64{}
+	for _, seg := range list {
+		name, size := path.Join(LogDir, segmentName(seg.base)), seg.size.Load()
+		snap.Files = append(snap.Files, SnapshotFile{Name: name, Size: size, path: seg.path, segment: seg})
+		snap.unread[seg.path], snap.tailPos = size, size
+	}
+}
+
+// verifyView checks the files of the view, and that it fits the start of the log.
+func (snap *Snapshot) verifyView() (*sessionView, error) {
+	v := new(sessionView)
+	err := kv.Inspect(snap.s.opts.FS, snap.viewDir, func(db pebble.Reader) error { return errors.Join(v.readExtent(db), v.tally.Load(db)) })
+	switch {
+	case kv.IsDamage(err):
+		return nil, fmt.Errorf("%w (%w); the next startup rebuilds it from the log, or says why it cannot", kv.ErrDamaged, err)
+	case err != nil:
+		return nil, err
+	case v.state.next < snap.segs[0].base:
+		return nil, refuseRebuild(snap.viewDir, errors.New("it ends before the start of the log"), snap.segs)
+	}
+	return v, snap.s.checkLogStart(v, snap.segs[0])
 }
 
 // addView verifies the view and adds its files, so that a backup is never made of a view that Open
 // would reject. If check is not nil, it must accept the view too.
 func (snap *Snapshot) addView(check func(v *sessionView) error) error {
-	fsys, v := snap.s.opts.FS, new(sessionView)
-	err := kv.Inspect(fsys, snap.viewDir, func(db pebble.Reader) error { return errors.Join(v.readExtent(db), v.tally.Load(db)) })
-	if kv.IsDamage(err) {
-		return fmt.Errorf("%w (%w); the next startup rebuilds it from the log, or says why it cannot", kv.ErrDamaged, err)
-	}
+	fsys := snap.s.opts.FS
+	v, err := snap.verifyView()
 	if err == nil && check != nil {
 		err = check(v)
 	}
@@ -139,6 +182,7 @@ func (snap *Snapshot) addView(check func(v *sessionView) error) error {
 		return err
 	}
 	snap.Sessions, snap.Retained = v.tally.Persistent(), v.state.retained
+	snap.replayFrom = v.state.next
 	names, err := fsys.List(snap.viewDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -185,13 +229,13 @@ func SnapshotOfStopped(fsys vfs.FS, dir string) (*Snapshot, error) {
 		return nil, err
 	}
 	snap := &Snapshot{s: s, viewDir: s.path(ViewDir)}
+	snap.accepted, _, err = loadAcceptedHoles(s)
+	if err != nil {
+		return nil, err
+	}
 	snap.addSegments(list)
-	return snap, snap.addView(func(v *sessionView) error {
-		if v.state.next < list[0].base {
-			return refuseRebuild(snap.viewDir, errors.New("it ends before the start of the log"), list)
-		}
-		return errors.Join(s.checkLogStart(v, list[0]), checkLogEnd(v, last, tail))
-	})
+	snap.tailPos = tail.pos
+	return snap, snap.addView(func(v *sessionView) error { return checkLogEnd(v, last, tail) })
 }
 
 // readOnlyFS keeps loadSegments from removing an incomplete segment.
@@ -205,23 +249,49 @@ const snapshotChunk = 256 << 10
 
 // Copy writes one of the snapshot's files to w. Each file can be copied only once. No file is open
 // while w blocks, so canceling the snapshot frees its space immediately.
+//
+// Copy fails if a segment has new damage. The view is verified again with its last file.
 func (snap *Snapshot) Copy(w io.Writer, f SnapshotFile) error {
+	var unreadable []int64
+	var err error
 	buf := make([]byte, min(snapshotChunk, f.Size))
 	for pos := int64(0); pos < f.Size; pos += int64(len(buf)) {
-		buf = buf[:min(int64(len(buf)), f.Size-pos)]
-		err := snap.readAt(f.path, buf, pos)
-		if errors.Is(err, fs.ErrNotExist) {
-			err = snap.readAt(snap.adoptedPath(f.path), buf, pos)
+		buf = buf[:min(int64(cap(buf)), f.Size-pos)]
+		err = snap.read(f, buf, pos)
+		if kv.IsUnreadable(err) { // the hole of a repair may still have a bad block
+			buf = buf[:min(len(buf), kv.DiskBlock)]
+			err = snap.read(f, buf, pos)
+		}
+		if kv.IsUnreadable(err) && f.segment != nil {
+			clear(buf)
+			unreadable, err = append(unreadable, pos), nil
 		}
 		if err != nil {
-			return snap.explain(fmt.Errorf("read %s at byte %d: %w", f.path, pos, err))
+			err = fmt.Errorf("read %s at byte %d: %w", f.path, pos, err)
+			break
 		}
 		if _, err := w.Write(buf); err != nil {
 			return err
 		}
 	}
-	snap.releaseSegment(f)
-	return snap.explain(nil)
+
+	var damage error
+	switch {
+	case f.segment != nil:
+		damage = snap.verifySegment(snap.segs.find(f.segment.base), unreadable)
+		snap.releaseSegment(f)
+	case f == snap.Files[len(snap.Files)-1]:
+		_, damage = snap.verifyView()
+	}
+	return snap.explain(cmp.Or(damage, err))
+}
+
+func (snap *Snapshot) read(f SnapshotFile, buf []byte, pos int64) error {
+	err := snap.readAt(f.path, buf, pos)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = snap.readAt(snap.adoptedPath(f.path), buf, pos)
+	}
+	return err
 }
 
 func (snap *Snapshot) readAt(path string, buf []byte, pos int64) error {

@@ -1,0 +1,170 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/replica"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/backup"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
+)
+
+// storedList describes a journal of package replica.
+type storedList struct {
+	name, file string
+	format     replica.Format
+	open       func(n *Node, path string) error
+	of         func(n *Node) journaled // the list that open has loaded
+	repair     func(path string, data []byte) error
+	loss       string // what a repair may have done
+}
+
+// journaled has the methods of replica.List that concern its file.
+type journaled interface {
+	Discarded() int64
+	Copy(add replica.AddFile) error
+	CheckJournal() error
+	RewriteJournal() error
+}
+
+func storedLists() []storedList {
+	return []storedList{
+		{
+			name: "bans", file: BansFile, format: ban.Format(), open: (*Node).openBans, repair: ban.Repair,
+			of:   func(n *Node) journaled { return n.bans },
+			loss: "bans may have been lifted or restored",
+		},
+		{
+			name: "users", file: users.FileName, format: users.Format(), open: (*Node).openUsers, repair: users.Repair,
+			of:   func(n *Node) journaled { return n.users },
+			loss: "users may be missing, and recently revoked passwords may have returned",
+		},
+	}
+}
+
+func (n *Node) openBans(path string) (err error) {
+	n.bans, err = ban.Open(path, time.Now)
+	return err
+}
+
+// openLists loads the bans and the users. The data directory must be locked.
+func (n *Node) openLists() error {
+	n.acceptHoles()
+	for _, l := range storedLists() {
+		if err := n.openList(l); err != nil {
+			return fmt.Errorf("load %s: %w", l.name, err)
+		}
+		if size := l.of(n).Discarded(); size > 0 {
+			n.log.Warn("discarding an incomplete write at the end of a list", "file", l.file, "bytes", size)
+		}
+	}
+	return nil
+}
+
+// openList loads a list, and repairs its journal if that is allowed.
+func (n *Node) openList(l storedList) error {
+	path := filepath.Join(n.cfg.Store.DataDir, l.file)
+	err := l.open(n, path)
+	switch onRocketMQ := n.embedded == nil; {
+	case !isListDamage(err):
+		return err
+	case onRocketMQ && errors.Is(err, replica.ErrMissing):
+		// The node is then like a new one, which admits no user until it has read all of them.
+		n.log.Warn("the file of a list is missing; reading the list from RocketMQ", "file", path)
+		err = replica.Remove(path)
+	case n.repairMode() != local.RepairNever:
+		err = n.repairList(l, path)
+	case onRocketMQ:
+		return fmt.Errorf("%w; if another node is running, you can also move the file away, and this node reads the list from RocketMQ",
+			refuseList(err))
+	default:
+		return refuseList(err)
+	}
+	if err != nil {
+		return err
+	}
+	return l.open(n, path)
+}
+
+func isListDamage(err error) bool { return errors.Is(err, replica.ErrDamaged) || kv.IsUnreadable(err) }
+
+// refuseList adds the remedies to the error of a damaged list.
+func refuseList(damage error) error {
+	if kv.IsUnreadable(damage) {
+		damage = fmt.Errorf("%w: %w", store.ErrCorrupt, damage) // a node does not wait for this
+	}
+	return fmt.Errorf("%w; put back an intact copy of the file, or keep what is left of it by starting once with rocketmqtt serve --repair",
+		damage)
+}
+
+func (n *Node) repairList(l storedList, path string) error {
+	file := kv.OpenWindow(vfs.Default, path)
+	data := file.At(0, file.Size)
+	if err := file.Close(); err != nil {
+		return err
+	}
+	n.log.Warn("removing the damaged lines from a list", "file", path, "hint", "check the list, because "+l.loss)
+	if n.embedded == nil {
+		return l.repair(path, data)
+	}
+	n.embedded.ReportDamage(l.file, l.loss, 1)
+	// Subscribers cannot drain a full disk until the node has started, so this may use the ballast.
+	return n.embedded.Writer(space.Report)(file.Size, func() error { return l.repair(path, data) })
+}
+
+// checkLists rewrites the journals that have been deleted or shortened while the node is running.
+func (n *Node) checkLists() {
+	for _, l := range storedLists() {
+		if damage := l.of(n).CheckJournal(); isListDamage(damage) {
+			_ = n.rewriteList(l, damage) // the next call tries again
+		}
+	}
+}
+
+// rewriteList replaces a damaged journal. That loses nothing, because the list is in memory.
+func (n *Node) rewriteList(l storedList, damage error) error {
+	err := l.of(n).RewriteJournal()
+	n.log.Warn("rewriting the damaged file of a list from memory", "why", damage, "err", err, "hint", "check the disk")
+	return err
+}
+
+// runningLists returns the lists for the backup of a running node.
+func (n *Node) runningLists() (all []backup.List) {
+	for _, l := range storedLists() {
+		all = append(all, backup.List{Files: replica.FileNames(l.file), Copy: func(_ string, add backup.AddFile) error {
+			damage := l.of(n).Copy(add)
+			if !isListDamage(damage) {
+				return damage
+			}
+			if err := n.rewriteList(l, damage); err != nil {
+				return fmt.Errorf("%w; rewriting it failed too (%w), so check the disk, and repeat the backup before you stop the broker",
+					damage, err)
+			}
+			return fmt.Errorf("%w; the broker has rewritten it from memory, so check the disk and repeat the backup", damage)
+		}})
+	}
+	return all
+}
+
+// StoppedLists returns the lists for backing up or restoring a directory that no node is using.
+func StoppedLists() (all []backup.List) {
+	for _, l := range storedLists() {
+		all = append(all, backup.List{Files: replica.FileNames(l.file), Copy: func(dir string, add backup.AddFile) error {
+			err := l.format.Copy(filepath.Join(dir, l.file), add)
+			if isListDamage(err) {
+				return refuseList(err)
+			}
+			return err
+		}})
+	}
+	return all
+}
