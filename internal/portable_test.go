@@ -11,7 +11,7 @@ import (
 // On Windows, an error never equals one of these constants. Package base/errno has portable ones.
 func TestErrorsAreComparedPortably(t *testing.T) {
 	const sockets = `CONN\w+|ADDR\w+|AFNOSUPPORT|MFILE`
-	const files = `IO|BADMSG|UCLEAN|NOSPC|DQUOT|BUSY|TXTBSY|NAMETOOLONG`
+	const files = `IO|BADMSG|UCLEAN|NOSPC|DQUOT|ROFS|BUSY|TXTBSY|NAMETOOLONG`
 	comparison := regexp.MustCompile(`(errors\.Is\([^,]+,|[=!]=|case) syscall\.E(` + sockets + `|` + files + `)\b`)
 	for _, f := range sources(t) {
 		text := readFile(t, f.name)

@@ -58,7 +58,6 @@ func (n *Node) openBans(path string) (err error) {
 
 // openLists loads the bans and the users. The data directory must be locked.
 func (n *Node) openLists() error {
-	n.acceptHoles()
 	for _, l := range storedLists() {
 		if err := n.openList(l); err != nil {
 			return fmt.Errorf("load %s: %w", l.name, err)

@@ -18,9 +18,6 @@ func (n *Node) repairMode() local.RepairMode {
 
 // acceptHoles records which damage does not fail a backup. Serving clients does not depend on that.
 func (n *Node) acceptHoles() {
-	if n.embedded == nil {
-		return
-	}
 	if err := local.UpdateHolesFile(n.embedded); err != nil {
 		n.log.Warn("failed to write the damage report", "err", err)
 	}

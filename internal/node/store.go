@@ -92,6 +92,7 @@ func (n *Node) openStore(ctx context.Context) (err error) {
 			return err
 		}
 		n.store = n.embedded
+		n.acceptHoles()
 		if err := backup.AfterRestore(n.cfg.Store.DataDir, n.embedded.NoteRollback); err != nil {
 			return fmt.Errorf("finish the restore: %w", err)
 		}

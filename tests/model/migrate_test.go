@@ -80,6 +80,7 @@ func (b *broker) migrate(s step) {
 		p.stop(false)
 		p.dataDir, p.disk = oldDir, oldDisk
 		w.must("lift the bans", os.RemoveAll(filepath.Join(oldDir, "bans.jsonl")))
+		w.must("lift the bans", os.RemoveAll(filepath.Join(oldDir, "bans.jsonl.witness")))
 		p.start()
 		return
 	}

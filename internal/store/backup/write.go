@@ -12,11 +12,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
@@ -49,7 +49,7 @@ func WriteStopped(w io.Writer, dir, version string, lists ...List) error {
 	switch lock, err := lockDir(dir); {
 	case err == nil:
 		defer lock.Close() //nolint:errcheck // nothing was written
-	case !errors.Is(err, syscall.EROFS): // no broker can run on a read-only file system
+	case !errno.IsReadOnly(err): // no broker can run on a read-only file system
 		return err
 	}
 	snap, err := local.SnapshotOfStopped(vfs.Default, dir)

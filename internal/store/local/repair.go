@@ -198,6 +198,9 @@ func (s *Store) concludeReport() error {
 	if err := s.view.flush(); err != nil {
 		return err
 	}
+	if err := acceptKnownHoles(s); err != nil {
+		return err
+	}
 	report.Repair, report.RolledBack = nil, true
 	s.log.Warn("repaired the data directory", "lost_records", s.damage.records.Load(), "report", s.reportPath(), "hint", sideEffects)
 	s.raiseProblem(true)
