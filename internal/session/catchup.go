@@ -19,7 +19,7 @@ type backlog struct {
 	lastRead  store.Queue // the queue that was read last
 	returning bool        // the session was resumed and has not caught up yet
 	pause     cursor.Pause
-	queued    int32        // the number of messages before queuedBelow that this connection has read
+	queued    int32        // how many messages before queuedBelow this connection has read
 	query     *store.Query // the query for catch-up reads; nil while the session is live
 	queryOf   *subIndex    // the subscriptions that query was built from
 	// the end of the log when the session was resumed; for Limits.QueuedMessages

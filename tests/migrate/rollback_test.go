@@ -1,6 +1,7 @@
 package migrate_test
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,6 +32,9 @@ func TestPacketIDsOfACopy(t *testing.T) {
 	meter.MustSend(reading("old"))
 	meter.ExpectAck(mqtt.PUBREC, 7)
 	must(t, from, "backup", archive)
+	if !bytes.Contains(readFile(t, archive), []byte("data/restore.done")) {
+		t.Error("a directory that is unpacked with tar would keep the packet IDs")
+	}
 	running := export(t, from)
 	source.Stop()
 	stopped, restored := export(t, from), standalone(t)

@@ -123,7 +123,7 @@ func (r *Reader) unpack(staging string) error {
 	if err := r.each(func(name string, content io.Reader) error { return createFile(root, name, content, true) }); err != nil {
 		return err
 	}
-	// The archive has the mark already if it was made right after another restore.
+	// The archives of version 0.5 and earlier lack the mark.
 	if err := createFile(root, restoredMark, strings.NewReader(""), true); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}

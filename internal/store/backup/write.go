@@ -79,6 +79,12 @@ func write(w io.Writer, snap *local.Snapshot, dir string, lists []List, m Manife
 	if err := a.addBytes(manifestName, append(manifest, '\n')); err != nil {
 		return err
 	}
+	// The state also goes back if an operator unpacks the archive with tar.
+	if !slices.Contains(others, restoredMark) {
+		if err := a.addBytes(dataPrefix+restoredMark, nil); err != nil {
+			return err
+		}
+	}
 	for _, l := range lists {
 		if err := l.Copy(dir, a.addData); err != nil {
 			return err
