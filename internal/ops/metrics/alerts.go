@@ -43,7 +43,7 @@ func Alerts() []Alert {
 		},
 		{
 			Name: "DiskNearlyFull", Text: "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.",
-			Hint: "Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
+			Hint:   "Free up disk space, or lower retentionTime. With persistence=false, raise maxMemoryStoreBytes.",
 			Firing: func(now, _ *Snapshot) bool { return now.Store != nil && now.Store.NearlyFull && !now.Store.Full },
 		},
 		{

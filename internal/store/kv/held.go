@@ -22,7 +22,7 @@ type heldFiles struct {
 
 // remove removes a file now or later, and retries the earlier ones.
 func (h *heldFiles) remove(fsys vfs.FS, path string) error {
-	h.retry(fsys)
+	_, _ = h.retry(fsys) // RemoveHeldFiles reports the files that stay
 	err := fsys.Remove(path)
 
 	h.mu.Lock()
