@@ -255,12 +255,12 @@ func (out *sender) mayReceiveLocked(rec *store.Record, group string) bool {
 
 // checkAssignedLocked is mayReceiveLocked for a message that this connection has not checked yet,
 // so it also consults the authorization server. why is the reason for readDenied.
-func (out *sender) checkAssignedLocked(rec *store.Record, group string, imported bool) (read readState, why drop.Reason) {
+func (out *sender) checkAssignedLocked(rec *store.Record, group string) (read readState, why drop.Reason) {
 	if !out.mayReceiveLocked(rec, group) {
 		return readDenied, drop.Denied
 	}
-	if imported && out.authz.remote != nil {
-		// no answer about a subscription has ever covered this topic
+	if out.authz.remote != nil {
+		// After an import or an UNSUBSCRIBE, no answer about a subscription may cover this topic.
 		if _, matched := out.subs.mayReadLocked(out.id, rec.Topic, group); !matched {
 			return out.authz.lookUpReadLocked(rec.Topic), drop.DeniedByServer
 		}

@@ -152,7 +152,7 @@ func (b *importedBacklog) deliverLocked(rec *store.Record) bool {
 	if rec.QoS == 2 && !waitsInLog(rec.Position, rec.QoS, b.out.qos2.resumedLocked()) {
 		return true
 	}
-	read, why := b.out.checkAssignedLocked(rec, "", true)
+	read, why := b.out.checkAssignedLocked(rec, "")
 	if read == readDenied {
 		b.out.drop(rec, why)
 		return true

@@ -190,7 +190,7 @@ func (r *resender) sendOne(e *inflight.Entry) bool {
 		r.out.mu.Unlock()
 		return r.out.readFailed(e.At, err)
 	}
-	read, why := r.out.checkAssignedLocked(&rec, e.Group, imported)
+	read, why := r.out.checkAssignedLocked(&rec, e.Group)
 	if read == readPending || !r.out.holdPayloadLocked(&rec, false) {
 		r.out.awaitRoomLocked()
 		s := r.state.edit()
