@@ -32,6 +32,9 @@ type clock struct {
 	// The view's record of the clock: Clock.Ahead, and the store time at which it was saved. After
 	// startup, only the housekeeping goroutine uses them.
 	savedAhead, savedAt int64
+	// recordLost is set if the view is being rebuilt. An earlier step of the system clock would
+	// then look like a downtime, and expire sessions early.
+	recordLost bool
 }
 
 const (
@@ -94,7 +97,7 @@ func (s *Store) beginClock() error {
 }
 
 // resumeClock restarts the clock at startup, given the time of the last record. A downtime that is
-// negative or implausibly long is not added, and counts as a jump of the system clock instead.
+// unknown, negative or implausibly long is not added, and counts as a jump of the system clock.
 func (s *Store) resumeClock(last int64) error {
 	c := &s.clock
 	if c.fixed != nil {
@@ -112,7 +115,7 @@ func (s *Store) resumeClock(last int64) error {
 		return fmt.Errorf("read the clock offset: %w", err)
 	}
 	c.set(c.savedAhead)
-	if downtime := s.now() - last; downtime < 0 || downtime > maxDowntime.Milliseconds() {
+	if downtime := s.now() - last; c.recordLost || downtime < 0 || downtime > maxDowntime.Milliseconds() {
 		c.set(c.savedAhead + downtime)
 	}
 	c.savedAt = s.now()
