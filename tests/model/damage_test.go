@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -57,7 +58,6 @@ func (p *process) damage(s step) {
 	defer w.record(&p.faults, &p.outages, &p.damages, &w.bridgeResets)()
 	crashes := len(p.crashes)
 	p.stop(s.has("crash"))
-	w.sleep(pause)
 
 	// The model cannot tell what a block of the view holds, so the log must be able to replace it.
 	d := damage{p, s, len(p.crashes) > crashes || p.err != nil}
@@ -66,6 +66,7 @@ func (p *process) damage(s step) {
 	if tables := p.files("view", ".sst"); s.has("view") && isIntact && isComplete && tables != nil && p.repairs == nil && w.room() <= 0 {
 		d.overwrite(tables[s.number("back")%len(tables)], 0, d.blockSize())
 	} else {
+		w.sleep(pause) // without its view, the broker could not measure this downtime
 		hasLost = d.damageLog()
 	}
 
@@ -139,7 +140,12 @@ func (d damage) lossOf(r logRecord) func() {
 		if d.rewinds == nil && d.migrations == nil && (c != nil || change.Client == "") {
 			return func() {}
 		}
-	case c != nil && c.name != witnessOf(c.site):
+	case c == nil || c.name == witnessOf(c.site):
+	case change.Kind == store.Pubrec, change.Kind == store.Done2:
+		return func() {}
+	case change.Kind == store.Detach && c.expiry > time.Hour && d.rewinds == nil && d.migrations == nil:
+		return c.loseWills
+	default:
 		return c.loseChange
 	}
 	return nil
@@ -155,6 +161,11 @@ func (c *client) loseChange() {
 			sub.certain.end(sub.certain.from) // the group may have begun only with its next member
 		}
 	}
+	c.loseWills()
+}
+
+// loseWills records that the broker may have forgotten how a connection began or ended.
+func (c *client) loseWills() {
 	for _, conn := range c.connections {
 		if conn.will != nil {
 			conn.will.damaged, conn.will.mayReappear = true, true

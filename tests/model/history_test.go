@@ -87,7 +87,7 @@ type device struct {
 	window    int           // Receive Maximum
 	maxPacket int
 	noLocal   bool
-	stored    bool // it logs in as the stored user of its name, instead of through the password file
+	stored    bool // its user is a stored one, and is not in the password file
 
 	grants      []grant
 	bans        spans

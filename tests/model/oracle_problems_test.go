@@ -49,7 +49,8 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 		return local.shortages.overlaps(now)
 	case "RestartRequired":
 		return slices.ContainsFunc(o.values, func(s *setting) bool {
-			return s.verb() == "broker" && s.from > 0 && s.from <= d.to && (local.clustered || !local.starts.overlaps(span{s.from + 1, d.from}))
+			return s.verb() == "broker" && s.from > 0 && s.from <= d.to &&
+				(local.clustered || !local.starts.overlaps(span{s.from + 1, d.from}))
 		})
 	case "BridgeRemoved":
 		return slices.ContainsFunc(o.consumers, func(c *consumer) bool {
