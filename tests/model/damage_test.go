@@ -58,15 +58,15 @@ func (p *process) damage(s step) {
 	defer w.record(&p.faults, &p.outages, &p.damages, &w.bridgeResets)()
 	crashes := len(p.crashes)
 	p.stop(s.has("crash"))
+	w.sleep(pause)
 
 	// The model cannot tell what a block of the view holds, so the log must be able to replace it.
 	d := damage{p, s, len(p.crashes) > crashes || p.err != nil}
 	isComplete := filepath.Base(p.files("log", ".log")[0]) == "00000000000000000000.log"
 	hasLost := false
-	if tables := p.files("view", ".sst"); s.has("view") && isIntact && isComplete && tables != nil && p.repairs == nil && w.room() <= 0 {
-		d.overwrite(tables[s.number("back")%len(tables)], 0, d.blockSize())
+	if s.has("view") && isIntact && isComplete && p.repairs == nil && w.room() <= 0 {
+		d.damageView()
 	} else {
-		w.sleep(pause) // without its view, the broker could not measure this downtime
 		hasLost = d.damageLog()
 	}
 
@@ -80,6 +80,15 @@ func (p *process) damage(s step) {
 }
 
 func (d damage) blockSize() int { return cmp.Or(d.step.number("size"), 4*kb) }
+
+// damageView overwrites the start of a table. Without its view, the broker cannot tell how much
+// time has passed since its last record, so a short run first adds a record.
+func (d damage) damageView() {
+	d.start()
+	d.stop(false)
+	tables := d.files("view", ".sst")
+	d.overwrite(tables[d.step.number("back")%len(tables)], 0, d.blockSize())
+}
 
 // damageLog overwrites one block, and reports whether that has destroyed a record.
 func (d damage) damageLog() (hasLost bool) {
