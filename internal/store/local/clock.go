@@ -32,9 +32,6 @@ type clock struct {
 	// The view's record of the clock: Clock.Ahead, and the store time at which it was saved. After
 	// startup, only the housekeeping goroutine uses them.
 	savedAhead, savedAt int64
-	// recordLost is set if the view is being rebuilt. An earlier step of the system clock would
-	// then look like a downtime, and expire sessions early.
-	recordLost bool
 }
 
 const (
@@ -103,7 +100,11 @@ func (s *Store) resumeClock(last int64) error {
 	if c.fixed != nil {
 		return nil
 	}
+	// A view that was rebuilt or salvaged may lack the record. An earlier step of the system clock
+	// would then look like a downtime, and expire sessions early.
+	known := false
 	err := s.view.load(keyClock, func(b []byte) error {
+		known = true
 		d := view.Decoder{B: b}
 		c.savedAhead = d.Int()
 		if len(d.B) > 0 { // version 0.4 saved only the difference
@@ -115,7 +116,7 @@ func (s *Store) resumeClock(last int64) error {
 		return fmt.Errorf("read the clock offset: %w", err)
 	}
 	c.set(c.savedAhead)
-	if downtime := s.now() - last; c.recordLost || downtime < 0 || downtime > maxDowntime.Milliseconds() {
+	if downtime := s.now() - last; !known || downtime < 0 || downtime > maxDowntime.Milliseconds() {
 		c.set(c.savedAhead + downtime)
 	}
 	c.savedAt = s.now()

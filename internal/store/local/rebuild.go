@@ -75,7 +75,6 @@ func (s *Store) prepareView(list segments) (lossy bool, err error) {
 	} else if err != nil {
 		return false, fmt.Errorf("move the damaged view aside: %w", err)
 	}
-	s.clock.recordLost = true
 	if lossy {
 		s.log.Warn("rebuilding a damaged view from an incomplete log", "why", damage.Error(), "lost", describeLoss(list),
 			"damaged_copy", aside,
