@@ -16,6 +16,7 @@ func (b *broker) fillDisk(s step) {
 	limit := p.disk.Limit
 	if s.has("quota") {
 		limit = p.disk.Quota
+		b.repairs = append(b.repairs, b.w.record(&b.quotas))
 	}
 	limit(min(int64(usage.UsedBytes)+int64(cmp.Or(s.number("free"), 3*mb)), b.diskSize))
 	b.repairs = append(b.repairs, b.w.record(&b.faults, &b.fills), func() { p.disk.Limit(b.diskSize); p.disk.Quota(0) })

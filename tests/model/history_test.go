@@ -52,6 +52,7 @@ type site struct {
 	outages     spans // a node was down, or could not reach RocketMQ
 	unreachable spans // no node could reach RocketMQ
 	fills       spans // another program had filled its disk
+	quotas      spans // the fills that were quotas
 	shortages   spans // its nodes were close to memoryLimit
 	crashes     spans // a node was found to have lost power
 	starts      spans // a node became ready

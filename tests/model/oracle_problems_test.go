@@ -42,7 +42,8 @@ func (o *oracle) hasCause(d *diagnosis, p problem) bool {
 	case "StoreFull":
 		return local.fills.overlaps(now) || o.crowded.overlaps(now)
 	case "DiskNearlyFull":
-		return o.mayLackSpace(now)
+		const quotaProbe = 30 * time.Second // only a probe shows that a quota has been raised
+		return o.mayLackSpace(now) || local.quotas.overlaps(last(quotaProbe+timerSlack))
 	case "StoreFailed":
 		return local.outages.overlaps(now)
 	case "MemoryShort", "NotAcceptingClients":
