@@ -88,6 +88,9 @@ func stress(ctx context.Context, o options, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
+	if err := os.Chmod(scratch, 0o711); err != nil { //nolint:gosec // a test may switch to another user
+		return err
+	}
 
 	r := &runner{options: o, scratch: scratch, threads: threadsPerCore * max(runtime.NumCPU(), 2), printf: printf, tests: tests}
 	printf("Repeating %d tests up to %d times on %d threads, for at most %v\n", len(tests), o.runs, r.threads, o.limit)
