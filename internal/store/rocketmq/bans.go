@@ -7,7 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 )
 
 // Bans are distributed as notes (small records) in the registry, a system topic that every node
@@ -29,18 +29,8 @@ type Bans interface {
 
 func (s *Store) readBans() {
 	if bans := s.opts.Bans; bans != nil {
-		s.registry.OnNote(banTag, func(n registry.Note) bool { return bans.Merge(n.Broker(), n.Body, n.StoredAt) })
-	}
-}
-
-// notesLost is called when a queue of the registry may have lost its notes.
-func (s *Store) notesLost(q *cluster.Queue) {
-	s.logs.NotesLost(q)
-	if s.users != nil {
-		s.users.RegistryLost(q)
-	}
-	if s.opts.Bans != nil {
-		s.opts.Bans.Lost(q.Broker.Name)
+		s.registry.Notes.OnNote(banTag, func(n notes.Note) bool { return bans.Merge(n.Queue.Broker.Name, n.Body, n.StoredAt) })
+		s.registry.Notes.OnLost(func(q *cluster.Queue) { bans.Lost(q.Broker.Name) })
 	}
 }
 
@@ -63,13 +53,13 @@ func (s *Store) ShareBans(ctx context.Context) error {
 	if s.opts.Bans.Len() == 0 {
 		return nil
 	}
-	return s.registry.OnEachBroker(func(q *cluster.Queue) error { return s.shareBansWith(ctx, q) })
+	return notes.OnAll(ctx, s.registry.Notes.LiveQueues(), notes.Stragglers{}, s.shareBansWith).Err()
 }
 
 func (s *Store) shareBansWith(ctx context.Context, q *cluster.Queue) error {
 	for note := range s.opts.Bans.Unshared(q.Broker.Name, s.registry.RenewalCutoff(q.Broker).Before) {
 		now := s.opts.Clock().UnixMilli()
-		if err := s.registry.WriteNote(ctx, q, banTag, note); err != nil {
+		if _, err := s.registry.Notes.Write(ctx, q, banTag, note); err != nil {
 			return err
 		}
 		s.opts.Bans.Merge(q.Broker.Name, note, now)

@@ -9,7 +9,6 @@
 // Sessions are stored in the session log, a system topic that every node reads (see packages
 // sessions and changelog), so a session can resume on any node.
 //
-// The work is done by the subpackages cluster, registry, queuelog, produce, consume, java, nodelog,
-// sessions, retain and codec. This package wires them together, and opens and closes them in the
-// right order.
+// The work is done by the subpackages, which ARCHITECTURE.md lists. This package wires them
+// together, and opens and closes them in the right order.
 package rocketmq

@@ -94,7 +94,6 @@ func (s *Store) build() {
 		Choose:     func(topic string, qs []*cluster.Queue) *cluster.Queue { return s.java.ChooseQueue(topic, qs) },
 		Changed:    func(first string) { s.consumer.RouteChanged(first) },
 		Subscribed: func() []string { return s.consumer.Subscribed() },
-		Lost:       s.notesLost,
 		BusyQueue:  func(b *cluster.Broker) *cluster.Queue { return s.BusyQueue(b) },
 	})
 	s.logs = queuelog.New(queuelog.Options{

@@ -54,7 +54,7 @@ func TestRocketMQInternalTopics(t *testing.T) {
 	before := &inbox{}
 	s.Start(store.Events{Records: before.take})
 	// Register the topic as an earlier version would have.
-	if err := s.registry.WriteNote(t.Context(), s.cluster.KnownTopic(s.registry.Topic()).Queues()[0], "MQTT_SYS", []byte(own)); err != nil {
+	if _, err := s.registry.Notes.Write(t.Context(), s.registry.Notes.LiveQueues()[0], "MQTT_SYS", []byte(own)); err != nil {
 		t.Fatal(err)
 	}
 	testutil.Eventually(t, "the topic is known", func() bool { return slices.Contains(s.registry.TopicsOf(own+"/#"), own) })

@@ -46,7 +46,7 @@ func newLogWithHandler(t *testing.T, p *testkit.Peer, o Options, handler slog.Ha
 		Prefix:  registry.DefaultPrefix,
 		Cluster: o.Cluster, IDs: o.IDs, Stats: &registry.Stats{}, Clock: time.Now, MaxFirstTopics: 10, QueueFailover: failover,
 		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil },
-		Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
+		BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
 	})
 	o.Logs = queuelog.New(queuelog.Options{Cluster: o.Cluster, Registry: o.Registry, Stats: &queuelog.Stats{}, QueueFailover: failover})
 	o.Producer = produce.New(produce.Options{

@@ -50,6 +50,7 @@ type Stats struct {
 func New(o Options) *Logs {
 	l := &Logs{opts: o, cluster: o.Cluster, registry: o.Registry, stats: o.Stats}
 	l.pulls.limit, l.pulls.pressure = o.CacheBytes, o.Pressure
-	o.Registry.OnNote(truncationTag, l.truncations.read)
+	o.Registry.Notes.OnNote(truncationTag, l.truncations.read)
+	o.Registry.Notes.OnLost(l.notesLost)
 	return l
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 )
 
 // A session keeps its positions when it moves to another node, so all nodes must assign the same
@@ -65,7 +65,7 @@ func (b *truncations) applyNote(e *truncationNote, at int64, generation uint64) 
 }
 
 // read is the registry handler for truncation notes.
-func (b *truncations) read(n registry.Note) bool {
+func (b *truncations) read(n notes.Note) bool {
 	e := parseTruncationNote(n.Body)
 	if e != nil {
 		b.applyNote(e, n.StoredAt, n.Generation)
@@ -91,11 +91,11 @@ func (b *truncations) lost(which func(store.Queue) bool) {
 	}
 }
 
-// NotesLost is called when a queue of the registry may have lost its notes.
-func (l *Logs) NotesLost(notes *cluster.Queue) {
+// notesLost is called when a queue of the registry may have lost its notes.
+func (l *Logs) notesLost(noteQueue *cluster.Queue) {
 	l.truncations.lost(func(of store.Queue) bool {
 		written := l.cluster.FindQueue(of)
-		return written != nil && written.Broker == notes.Broker
+		return written != nil && written.Broker == noteQueue.Broker
 	})
 }
 
@@ -167,18 +167,18 @@ func (l *Logs) noteTruncationLocked(ctx context.Context, q *Log, truncatedAt, ne
 
 // shareTruncation writes a note that q was truncated, unless the registry already has one.
 func (l *Logs) shareTruncation(ctx context.Context, q *Log, list []truncation) error {
-	notes := l.registry.QueueOn(q.Broker)
-	if notes == nil {
+	noteQueue := l.registry.Notes.QueueOn(q.Broker)
+	if noteQueue == nil {
 		return nil
 	}
 	for written := false; ; written = true {
-		if err := l.registry.ReadNotes(ctx, notes); err != nil && !cluster.IsForbidden(err) {
-			return l.cluster.ReadError(notes, err)
+		if err := l.registry.ReadNotes(ctx, noteQueue); err != nil && !cluster.IsForbidden(err) {
+			return l.cluster.ReadError(noteQueue, err)
 		}
 		if written || epochOf(l.truncations.of(q.Key).list) >= epochOf(list) {
 			return nil
 		}
-		err := l.writeTruncation(ctx, notes, &truncationNote{q.Key, q.Name.String(), list})
+		err := l.writeTruncation(ctx, noteQueue, &truncationNote{q.Key, q.Name.String(), list})
 		if cluster.IsForbidden(err) {
 			l.registry.SuspendWrites(err)
 			return nil
@@ -189,12 +189,13 @@ func (l *Logs) shareTruncation(ctx context.Context, q *Log, list []truncation) e
 	}
 }
 
-func (l *Logs) writeTruncation(ctx context.Context, notes *cluster.Queue, e *truncationNote) error {
+func (l *Logs) writeTruncation(ctx context.Context, noteQueue *cluster.Queue, e *truncationNote) error {
 	body, err := json.Marshal(e)
 	if err != nil {
 		return err
 	}
-	return l.registry.WriteNote(ctx, notes, truncationTag, body)
+	_, err = l.registry.Notes.Write(ctx, noteQueue, truncationTag, body)
+	return err
 }
 
 // RenewNotes rewrites the truncation notes that brokers are about to delete or have lost.
@@ -204,11 +205,11 @@ func (l *Logs) RenewNotes(ctx context.Context) {
 		if q == nil || q.Broker.IsRetired() {
 			continue // This node does not use the queue.
 		}
-		notes := l.registry.QueueOn(q.Broker)
-		if notes == nil {
+		noteQueue := l.registry.Notes.QueueOn(q.Broker)
+		if noteQueue == nil {
 			continue
 		}
-		if err := l.writeTruncation(ctx, notes, &e); err != nil {
+		if err := l.writeTruncation(ctx, noteQueue, &e); err != nil {
 			l.cluster.Log.Warn("failed to rewrite the record of a queue truncation; retrying later",
 				"topic", l.opts.Registry.Topic(), "queue", e.Name, "err", err)
 			l.registry.RenewLater()
@@ -225,9 +226,9 @@ func (l *Logs) EnsureMapped(ctx context.Context, q *Log, at int64) error {
 	if EpochAt(at) <= q.Offsets.Epoch() {
 		return nil
 	}
-	if notes := l.registry.QueueOn(q.Broker); notes != nil {
-		if err := l.registry.ReadNotes(ctx, notes); err != nil {
-			return l.cluster.ReadError(notes, err)
+	if noteQueue := l.registry.Notes.QueueOn(q.Broker); noteQueue != nil {
+		if err := l.registry.ReadNotes(ctx, noteQueue); err != nil {
+			return l.cluster.ReadError(noteQueue, err)
 		}
 	}
 	q.Offsets.mu.Lock()

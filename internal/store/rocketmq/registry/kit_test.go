@@ -78,7 +78,7 @@ func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: cmp.Or(o.MaxFirstTopics, 10_000),
 		QueueFailover: failover, PercentFirstTopics: o.PercentFirstTopics,
 		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil },
-		Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
+		BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
 	})
 	t.Cleanup(func() {
 		cancel()

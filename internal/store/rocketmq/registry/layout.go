@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 )
 
 // The session log and the retained message log are topics whose set of queues must never change,
@@ -245,9 +246,10 @@ func (r *Registry) writeLayoutTo(ctx context.Context, q *cluster.Queue, l *layou
 	if err != nil {
 		return err
 	}
-	written, err := r.writeTo(ctx, q, layoutTag, body)
+	now := time.Now().UnixMilli()
+	_, err = r.Notes.Write(ctx, q, layoutTag, body)
 	if err == nil {
-		r.notes.recordLayout(q, &latest, written.at)
+		r.state.recordLayout(q, &latest, now)
 	}
 	return err
 }
@@ -260,7 +262,7 @@ func (r *Registry) renewLayouts(ctx context.Context) {
 	}
 	for _, l := range r.layouts {
 		for _, q := range registry.Queues() {
-			if at := r.notes.layoutAt(q, l.Topic); q.Broker.IsRetired() || (at > 0 && !r.IsOld(q.Key, at)) {
+			if at := r.state.layoutAt(q, l.Topic); q.Broker.IsRetired() || (at > 0 && !r.IsOld(q.Key, at)) {
 				continue
 			}
 			if err := r.writeLayoutTo(ctx, q, &l); err != nil {
@@ -280,24 +282,24 @@ type layoutKey struct {
 
 // layoutAt returns the store time, in Unix milliseconds, of the newest layout of a topic in a
 // registry queue, or 0 if there is none.
-func (n *notes) layoutAt(q *cluster.Queue, topic string) int64 {
+func (n *noteState) layoutAt(q *cluster.Queue, topic string) int64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.layouts[layoutKey{q.Key, topic}]
 }
 
 // handleLayout is the handler for notes tagged with layoutTag.
-func (r *Registry) handleLayout(one Note) bool {
+func (r *Registry) handleLayout(one notes.Note) bool {
 	l := parseLayout(one.Body)
 	if l != nil && l.Settled {
 		r.adopt(l)
-		r.notes.recordLayout(one.queue, l, one.StoredAt)
+		r.state.recordLayout(one.Queue, l, one.StoredAt)
 	}
 	return l != nil
 }
 
 // recordLayout records that q holds l, unless l lacks a part of the history.
-func (n *notes) recordLayout(q *cluster.Queue, l *layout, at int64) {
+func (n *noteState) recordLayout(q *cluster.Queue, l *layout, at int64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if key := (layoutKey{q.Key, l.Topic}); l.equal(n.logs[l.Topic].history) {

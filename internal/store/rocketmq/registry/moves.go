@@ -19,7 +19,7 @@ import (
 // history, but refuses the layout because this is not the name of a queue, and logs the text.
 const upgradeMarker = "a broker was retired, so this node must be upgraded"
 
-// logState is what the registry says about one system log. notes.mu guards it.
+// logState is what the registry says about one system log. noteState.mu guards it.
 type logState struct {
 	history
 	queues  int    // 0 until a layout has been read
@@ -27,9 +27,9 @@ type logState struct {
 }
 
 func (r *Registry) stateOf(topic string) logState {
-	r.notes.mu.Lock()
-	defer r.notes.mu.Unlock()
-	return r.notes.logs[topic]
+	r.state.mu.Lock()
+	defer r.state.mu.Unlock()
+	return r.state.logs[topic]
 }
 
 // adopt merges a settled layout into this node's state. A layout without queues adds only history.
@@ -37,7 +37,7 @@ func (r *Registry) adopt(l *layout) {
 	if l.Topic != r.opts.Prefix.Sessions() && l.Topic != r.opts.Prefix.Retained() {
 		return
 	}
-	n := &r.notes
+	n := &r.state
 	n.mu.Lock()
 	s := n.logs[l.Topic]
 	merged := s.merge(l.history)
@@ -58,7 +58,7 @@ func (r *Registry) adopt(l *layout) {
 }
 
 // HasHistory returns a channel that is closed once a queue has moved or a broker was retired.
-func (r *Registry) HasHistory() <-chan struct{} { return r.notes.hasHistory }
+func (r *Registry) HasHistory() <-chan struct{} { return r.state.hasHistory }
 
 // HasRetainedLog reports whether some node keeps retained messages.
 func (r *Registry) HasRetainedLog() bool { return r.stateOf(r.opts.Prefix.Retained()).queues > 0 }
@@ -76,11 +76,11 @@ func (r *Registry) QueuesOfSuccessor(topic string) int32 {
 
 // WatchMoves sets the function that is called, on any goroutine, when MovesOf may have changed.
 func (r *Registry) WatchMoves(topic string, changed func()) {
-	r.notes.mu.Lock()
-	defer r.notes.mu.Unlock()
-	s := r.notes.logs[topic]
+	r.state.mu.Lock()
+	defer r.state.mu.Unlock()
+	s := r.state.logs[topic]
 	s.changed = changed
-	r.notes.logs[topic] = s
+	r.state.logs[topic] = s
 }
 
 // MovesOf returns the moves of queue q of a system log. The caller must not modify the slice.
@@ -105,23 +105,13 @@ func (r *Registry) SetRetired(broker string, retired bool) error {
 	return nil
 }
 
-// LiveQueues returns the registry's queues on the registered brokers.
-func (r *Registry) LiveQueues() (queues []*cluster.Queue) {
-	for _, b := range r.cluster.Masters() {
-		if q := r.QueueOn(b); q != nil {
-			queues = append(queues, q)
-		}
-	}
-	return queues
-}
-
 // PublishHistory writes the layouts to each registered broker that lacks their latest version.
 func (r *Registry) PublishHistory(ctx context.Context) error {
-	queues := r.LiveQueues()
+	queues := r.Notes.LiveQueues()
 	errs := make([]error, len(queues))
 	cluster.ForEachParallel(queues, func(q *cluster.Queue) {
 		for _, l := range r.layouts {
-			if i := slices.Index(queues, q); errs[i] == nil && r.notes.layoutAt(q, l.Topic) == 0 {
+			if i := slices.Index(queues, q); errs[i] == nil && r.state.layoutAt(q, l.Topic) == 0 {
 				errs[i] = r.writeLayoutTo(ctx, q, &l)
 			}
 		}
@@ -133,7 +123,7 @@ func (r *Registry) PublishHistory(ctx context.Context) error {
 func (r *Registry) CopyFirstTopics(ctx context.Context, from *cluster.Broker, q *cluster.Queue) error {
 	for f, known := range *r.firstTopics.Load() {
 		if at := r.cluster.FindQueue(r.newestOf(known).queue); known.registered.Load() && (at == nil || at.Broker == from) {
-			if err := r.WriteNote(ctx, q, firstLevelTag, []byte(f)); err != nil {
+			if _, err := r.Notes.Write(ctx, q, firstLevelTag, []byte(f)); err != nil {
 				return err
 			}
 		}
@@ -155,7 +145,7 @@ func (r *Registry) forgetRetiredNotes() {
 
 // MayAdmitOldNodes reports whether a broker may still have a layout without upgradeMarker.
 func (r *Registry) MayAdmitOldNodes(ctx context.Context) bool {
-	queues := r.LiveQueues()
+	queues := r.Notes.LiveQueues()
 	return len(queues) == 0 || slices.ContainsFunc(queues, func(q *cluster.Queue) bool {
 		l, err := r.readLayoutFrom(ctx, q, r.opts.Prefix.Sessions())
 		return err != nil || l == nil || l.isEmpty()

@@ -7,16 +7,21 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 )
 
 // Registry maps first-level topics to RocketMQ topics, and reads and writes the notes that nodes
 // share. Its tables are copy-on-write, so a publish to a known first-level topic takes no lock.
 type Registry struct {
+	// Notes is the registry topic. Other packages add their handlers to it before Open.
+	Notes *notes.Topic
+
 	opts    Options
 	topic   string // name of the registry topic
 	cluster *cluster.Cluster
 	stats   *Stats
-	notes   notes
+	state   noteState
+	found   foundTopics
 	renewal renewal
 
 	// Known first-level topics that have, or will get, their own RocketMQ topic.
@@ -69,8 +74,6 @@ type Options struct {
 	Changed func(first string)
 	// Subscribed returns the topics that this node consumes or is waiting for.
 	Subscribed func() []string
-	// Lost is called when a queue of the registry may have lost its notes.
-	Lost func(q *cluster.Queue)
 	// BusyQueue returns a queue on the broker that is written to constantly, or nil.
 	BusyQueue func(b *cluster.Broker) *cluster.Queue
 }
@@ -91,9 +94,18 @@ func New(o Options) *Registry {
 		topics[f] = &firstLevel{static: true}
 	}
 	t.firstTopics.Store(&topics)
-	t.notes.init()
-	t.OnNote(layoutTag, t.handleLayout)
+	t.found.entries = map[string]entry{}
+	t.state.init()
 	t.renewal.init()
+
+	t.Notes = notes.New(notes.Options{
+		Cluster: o.Cluster, IDs: o.IDs, Name: t.topic, Skipped: &o.Stats.NotRegistered, AfterRead: t.afterRead,
+		RereadOnReconnect: true,        // This is cheap, because there are few notes.
+		DeniedBackoff:     notes.Never, // After a refusal, the operator decides where topics are.
+	})
+	t.Notes.OnNote(firstLevelTag, t.handleFirstLevel)
+	t.Notes.OnNote(layoutTag, t.handleLayout)
+	t.Notes.OnLost(t.beginReread)
 	return t
 }
 
@@ -118,7 +130,3 @@ func (r *Registry) PublishedTopics() (topics []string) {
 
 // SetListed sets the first-level topics that the name servers list for Java proxies.
 func (r *Registry) SetListed(topics []string) { r.listed.Store(&topics) }
-
-// OnNote registers a handler for all notes with the given tag, including those that this node
-// wrote. The handler returns false if the note is malformed. OnNote must be called before Open.
-func (r *Registry) OnNote(tag string, read func(Note) bool) { r.notes.handlers[tag] = read }

@@ -36,6 +36,7 @@ type renewal struct {
 	// this fraction of the retention period left. Each node picks a random fraction, so usually one
 	// node starts first and does the work for all.
 	fraction float64
+	queues   int // number of registry queues when extend last copied the layouts
 
 	mu      sync.Mutex
 	brokers map[string]*retention // keyed by broker name
@@ -74,7 +75,6 @@ func (r *Registry) RenewLater() { r.renewal.retryAt.Store(r.now() + renewRetryDe
 // Renew starts once the store is open, but waits briefly before its first check. This gives nodes
 // that start together time to discover each other, so that only one of them rewrites the records.
 func (r *Registry) Renew(others func(expiring bool)) {
-	var extended extension
 	for r.cluster.Context.Err() == nil {
 		wait := time.NewTimer(retentionCheckInterval + rand.N(retentionCheckInterval/2))
 		lost := false
@@ -86,7 +86,7 @@ func (r *Registry) Renew(others func(expiring bool)) {
 			return
 		}
 		wait.Stop()
-		r.extend(r.cluster.Context, &extended)
+		r.extend(r.cluster.Context)
 		expiring, retryAt := r.checkRetention(r.cluster.Context, r.now()), r.renewal.retryAt.Load()
 		if !expiring && !lost && (retryAt == 0 || r.now() < retryAt) {
 			continue
@@ -151,7 +151,7 @@ func (r *Registry) retentionProbeQueue(b *cluster.Broker) *cluster.Queue {
 	if q := r.opts.BusyQueue(b); q != nil {
 		return q
 	}
-	return r.QueueOn(b)
+	return r.Notes.QueueOn(b)
 }
 
 // storedAt returns the store time of the first message of q at or after a broker offset, or the

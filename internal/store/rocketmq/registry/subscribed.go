@@ -33,6 +33,6 @@ func (r *Registry) registerAllSubscribed() {
 // Refresh starts reading new registry queues and registers subscribed topics that now exist. The
 // cluster calls it after each route refresh.
 func (r *Registry) Refresh() {
-	r.startNoteReaders()
+	r.followQueues()
 	r.registerAllSubscribed()
 }

@@ -48,8 +48,8 @@ func (r *Registry) Open(ctx context.Context) error {
 	if err := r.checkTopics(); err != nil {
 		return err
 	}
-	r.readAllNotes(ctx)
-	r.startNoteReaders()
+	r.loadNotes(ctx)
+	r.followQueues()
 	r.cluster.KeepUpdated()
 	r.opened = true
 	return nil

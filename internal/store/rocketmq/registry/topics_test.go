@@ -128,7 +128,7 @@ func TestCreationDenied(t *testing.T) {
 		}
 		// Once access is granted, the topic is registered.
 		p.Deny(0, "")
-		s.notes.suspendedUntil.Store(0)
+		s.state.suspendedUntil.Store(0)
 		s.renewFirstTopics(t.Context())
 		if got := p.Queue(DefaultPrefix.Registry(), 0); len(got) != 1 || string(got[0]) != "there" {
 			t.Errorf("the registry has %q", got)

@@ -13,10 +13,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
 // The registry is a system topic (see Prefix) with one queue on each broker. A node registers a
@@ -31,21 +29,17 @@ const (
 	writeSuspension = 10 * time.Minute
 )
 
-// notes holds this node's state for reading and writing registry notes.
-type notes struct {
+// noteState holds this node's state for reading and writing registry notes.
+type noteState struct {
 	// End of the write suspension after an access denial, in Unix milliseconds.
 	suspendedUntil   atomic.Int64
 	warnedReadDenied atomic.Bool  // whether the denial of read access has been logged
-	behind           atomic.Int32 // the number of readers that have yet to recover from an outage
-	// Queues that have a running reader; used while opening the store, and then only by Refresh.
-	tailed map[store.Queue]struct{}
-	// Readers that are not started yet; used while opening the store, and then only by Refresh.
-	readers map[store.Queue]*noteReader
+	behind           atomic.Int32 // the number of followers that have yet to recover from an outage
 
-	handlers map[string]func(Note) bool // keyed by tag; see OnNote
+	progress cluster.Table[progress] // by queue
 
 	mu sync.Mutex
-	// Brokers whose existing notes have been read; the background readers pick up newer ones.
+	// Brokers whose existing notes have been read; the followers pick up newer ones.
 	read map[*cluster.Broker]bool
 	// Store time of the newest layout for each key, in Unix milliseconds.
 	layouts map[layoutKey]int64
@@ -55,34 +49,20 @@ type notes struct {
 	historyOnce sync.Once
 }
 
-// Note is a record that a node has written to the registry.
-type Note struct {
-	queue      *cluster.Queue // the registry queue that holds the note
-	Body       []byte         // valid only until the handler returns
-	StoredAt   int64          // Unix milliseconds
-	Generation uint64         // generation of the connection on which the note was read
-}
-
-// Broker returns the name of the broker that holds the note.
-func (n Note) Broker() string { return n.queue.Broker.Name }
-
 // setRead records that this node has read the existing notes on a broker.
-func (n *notes) setRead(of *cluster.Broker) {
+func (n *noteState) setRead(of *cluster.Broker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.read[of] = true
 }
 
-func (n *notes) wasRead(of *cluster.Broker) bool {
+func (n *noteState) wasRead(of *cluster.Broker) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.read[of]
 }
 
-func (n *notes) init() {
-	n.tailed = map[store.Queue]struct{}{}
-	n.readers = map[store.Queue]*noteReader{}
-	n.handlers = map[string]func(Note) bool{}
+func (n *noteState) init() {
 	n.read = map[*cluster.Broker]bool{}
 	n.layouts = map[layoutKey]int64{}
 	n.logs, n.hasHistory = map[string]logState{}, make(chan struct{})
@@ -120,12 +100,12 @@ func (r *Registry) newestOf(f *firstLevel) entry {
 }
 
 func (r *Registry) isWriteSuspended() bool {
-	return time.Now().UnixMilli() < r.notes.suspendedUntil.Load()
+	return time.Now().UnixMilli() < r.state.suspendedUntil.Load()
 }
 
 // SuspendWrites stops writing notes for a while, because access control denied a write.
 func (r *Registry) SuspendWrites(err error) {
-	r.notes.suspendedUntil.Store(time.Now().Add(writeSuspension).UnixMilli())
+	r.state.suspendedUntil.Store(time.Now().Add(writeSuspension).UnixMilli())
 	r.cluster.Log.Warn("not allowed to register first-level topics", "topic", r.topic, "err", err,
 		"hint", "allow the account to create, write and read the topic; until then, "+
 			"filters that begin with + or # on other nodes match only staticFirstTopics and topics that those nodes have published to")
@@ -158,7 +138,8 @@ func (r *Registry) tryBrokers(ctx context.Context, t *cluster.Topic, f string) (
 	rand.Shuffle(len(queues), func(i, j int) { queues[i], queues[j] = queues[j], queues[i] })
 	var worst error
 	for _, q := range queues {
-		e, err := r.writeTo(ctx, q, firstLevelTag, []byte(f))
+		e := entry{at: time.Now().UnixMilli(), queue: q.Key}
+		_, err := r.Notes.Write(ctx, q, firstLevelTag, []byte(f))
 		if err == nil {
 			return e, nil
 		}
@@ -169,53 +150,11 @@ func (r *Registry) tryBrokers(ctx context.Context, t *cluster.Topic, f string) (
 	return entry{}, cmp.Or(worst, errors.New("no broker accepts messages for the topic"))
 }
 
-// WriteNote writes a note to one queue of the registry.
-func (r *Registry) WriteNote(ctx context.Context, q *cluster.Queue, tag string, body []byte) error {
-	_, err := r.writeTo(ctx, q, tag, body)
-	return err
-}
-
-// Broadcast writes a note to every registered broker, and succeeds if one of them stores it.
-func (r *Registry) Broadcast(ctx context.Context, tag string, body []byte) error {
-	return r.OnEachBroker(func(q *cluster.Queue) error { return r.WriteNote(ctx, q, tag, body) })
-}
-
-// OnEachBroker calls write for all LiveQueues concurrently, and succeeds if one call does.
-func (r *Registry) OnEachBroker(write func(*cluster.Queue) error) error {
-	queues := r.LiveQueues()
-	errs := make([]error, len(queues))
-	var writes sync.WaitGroup
-	for i, q := range queues {
-		writes.Go(func() { errs[i] = write(q) })
-	}
-	writes.Wait()
-	if slices.Contains(errs, nil) {
-		return nil
-	}
-	return errors.Join(fmt.Errorf("no broker accepts writes to %s: %w", r.topic, store.ErrUnavailable), errors.Join(errs...))
-}
-
 // WriteProbe implements cluster.Options.WriteProbe. It writes the layout of no topic, which every
 // version ignores without counting it as malformed.
 func (r *Registry) WriteProbe(ctx context.Context, q *cluster.Queue) error {
-	return r.WriteNote(ctx, q, layoutTag, []byte(`{"probe":true}`))
-}
-
-// writeTo is like WriteNote, but also returns where and when the note was stored.
-func (r *Registry) writeTo(ctx context.Context, q *cluster.Queue, tag string, body []byte) (entry, error) {
-	now := time.Now()
-	props, err := codec.SystemProperties(r.opts.IDs, tag)
-	if err != nil {
-		return entry{}, err
-	}
-	_, err = r.cluster.WriteSync(ctx, q.Broker, &remoting.SendRequest{
-		Topic: r.topic, QueueID: q.Name.ID, BrokerName: q.Name.Broker, Born: now, Properties: string(props), Body: body,
-	})
-	if err != nil {
-		r.cluster.RestoreIfMissing(q, err)
-		return entry{}, fmt.Errorf("broker %s: %w", q.Name.Broker, err)
-	}
-	return entry{at: now.UnixMilli(), queue: q.Key}, nil
+	_, err := r.Notes.Write(ctx, q, layoutTag, []byte(`{"probe":true}`))
+	return err
 }
 
 // renewFirstTopics re-registers first-level topics whose notes are old, were lost, or could not be
@@ -264,20 +203,7 @@ func (r *Registry) markNotesLost(q *cluster.Queue) {
 		}
 	}
 	r.mu.Unlock()
-	r.notes.mu.Lock()
-	maps.DeleteFunc(r.notes.layouts, func(at layoutKey, _ int64) bool { return at.queue == q.Key })
-	r.notes.mu.Unlock()
-	r.opts.Lost(q)
-}
-
-// QueueOn returns the registry's queue on a broker, or nil if it has none there.
-func (r *Registry) QueueOn(b *cluster.Broker) *cluster.Queue {
-	if t := r.cluster.KnownTopic(r.topic); t != nil {
-		for _, q := range t.Queues() {
-			if q.Broker == b {
-				return q
-			}
-		}
-	}
-	return nil
+	r.state.mu.Lock()
+	maps.DeleteFunc(r.state.layouts, func(at layoutKey, _ int64) bool { return at.queue == q.Key })
+	r.state.mu.Unlock()
 }

@@ -149,7 +149,7 @@ func (r *Retirer) record(ctx context.Context, b *cluster.Broker, state State) er
 	case Writable, Waiting:
 		return r.Registry.SetRetired(b.Name, false)
 	}
-	others := slices.DeleteFunc(r.Registry.LiveQueues(), func(q *cluster.Queue) bool { return q.Broker == b })
+	others := slices.DeleteFunc(r.Registry.Notes.LiveQueues(), func(q *cluster.Queue) bool { return q.Broker == b })
 	if len(others) == 0 {
 		return fmt.Errorf("no other broker has the topic %s", r.Registry.Topic())
 	}

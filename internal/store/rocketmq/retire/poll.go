@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 )
 
 // Only a node itself knows whether it can reach a broker, and what its clients without a stored
@@ -93,10 +93,10 @@ func (r *Retirer) broadcast(ctx context.Context, tag string, note any) error {
 	if err != nil {
 		return err
 	}
-	return r.Registry.Broadcast(ctx, tag, body)
+	return r.Registry.Notes.Broadcast(ctx, tag, body)
 }
 
-func (r *Retirer) handleQuestion(n registry.Note) bool {
+func (r *Retirer) handleQuestion(n notes.Note) bool {
 	var q question
 	if err := json.Unmarshal(n.Body, &q); err != nil || !r.started.Load() {
 		return err == nil
@@ -126,7 +126,7 @@ func (r *Retirer) handleQuestion(n registry.Note) bool {
 	return true
 }
 
-func (r *Retirer) handleAnswer(n registry.Note) bool {
+func (r *Retirer) handleAnswer(n notes.Note) bool {
 	var a answer
 	if json.Unmarshal(n.Body, &a) != nil {
 		return false

@@ -67,8 +67,8 @@ func New(o Options) *Retirer {
 	r := &Retirer{Options: o, running: make(chan struct{}, 1)}
 	r.events.Store(new(store.Events))
 	r.polls.seen = map[uint64]bool{}
-	o.Registry.OnNote(questionTag, r.handleQuestion)
-	o.Registry.OnNote(answerTag, r.handleAnswer)
+	o.Registry.Notes.OnNote(questionTag, r.handleQuestion)
+	o.Registry.Notes.OnNote(answerTag, r.handleAnswer)
 	return r
 }
 

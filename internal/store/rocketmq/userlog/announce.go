@@ -6,28 +6,29 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 )
 
 // announceInterval keeps the announcement about as young as the newest user, so that RocketMQ does
 // not delete it much earlier while no node is running.
 const announceInterval = time.Hour
 
-func (l *Log) onRegistry(ctx context.Context, f func(context.Context, *cluster.Queue) error) (all bool, err error) {
-	return onAll(ctx, l.Registry.LiveQueues(), stragglerTimeout, func(q *cluster.Queue) bool { return q.Broker.IsDown() }, f)
+func (l *Log) onRegistry(ctx context.Context, f func(context.Context, *cluster.Queue) error) notes.Results {
+	isDown := func(q *cluster.Queue) bool { return q.Broker.IsDown() }
+	return notes.OnAll(ctx, l.Registry.Notes.LiveQueues(), notes.Stragglers{Timeout: stragglerTimeout, Ignore: isDown}, f)
 }
 
 // search looks for an announcement, using a function that reads a queue of the registry.
 func (l *Log) search(ctx context.Context, read func(context.Context, *cluster.Queue) error) (all bool, err error) {
-	all, err = l.onRegistry(ctx, read)
-	if err == nil {
+	results := l.onRegistry(ctx, read)
+	if results.Err() == nil {
 		l.searched.Store(true)
 	}
-	return all, err
+	return results.AllSucceeded(), results.Err()
 }
 
 func (l *Log) announce(ctx context.Context) error {
-	_, err := l.onRegistry(ctx, l.announceOn)
-	return err
+	return l.onRegistry(ctx, l.announceOn).Err()
 }
 
 // announceOn writes the announcement to a queue of the registry, unless it has a recent one.
@@ -38,14 +39,14 @@ func (l *Log) announceOn(ctx context.Context, q *cluster.Queue) error {
 	if last > max(now-announceInterval.Milliseconds(), l.Registry.RenewalCutoff(q.Broker).Before) {
 		return nil
 	}
-	err := l.Registry.WriteNote(ctx, q, tag, []byte(l.Topic))
+	_, err := l.Registry.Notes.Write(ctx, q, tag, []byte(l.Topic))
 	if err == nil {
-		l.noteAnnouncement(q.Broker.Name, now)
+		l.recordAnnouncement(q.Broker.Name, now)
 	}
 	return err
 }
 
-func (l *Log) noteAnnouncement(broker string, at int64) {
+func (l *Log) recordAnnouncement(broker string, at int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.announcedAt[broker] = max(l.announcedAt[broker], at)
@@ -54,8 +55,8 @@ func (l *Log) noteAnnouncement(broker string, at int64) {
 	}
 }
 
-// RegistryLost is called when a queue of the registry may have lost its notes.
-func (l *Log) RegistryLost(q *cluster.Queue) {
+// forgetAnnouncement is called when a queue of the registry may have lost its notes.
+func (l *Log) forgetAnnouncement(q *cluster.Queue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.announcedAt, q.Broker.Name)

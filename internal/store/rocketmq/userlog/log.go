@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
@@ -28,15 +28,19 @@ const (
 	startTimeout   = time.Minute // for the first read, before the node serves clients
 	catchUpTimeout = 5 * time.Second
 	writeTimeout   = 15 * time.Second
+	// stragglerTimeout is how long a call waits for the other brokers once one has answered.
+	stragglerTimeout = 500 * time.Millisecond
+
+	// pollInterval bounds the delay of a revocation, which a long poll would not.
+	pollInterval = 250 * time.Millisecond
+	// renewInterval is how often a copy is compared with the list. Up to as much jitter is added.
+	renewInterval = time.Second
 )
 
 // List is this node's list of users. See packages users and replica for the methods.
 type List interface {
-	Len() int
+	notes.List
 	Count() int
-	Merge(broker string, note []byte, storedAt int64) bool
-	Unshared(broker string, after int64) iter.Seq[[]byte]
-	Lost(broker string)
 	Save() error
 }
 
@@ -58,24 +62,46 @@ type Log struct {
 	problems health.Registry
 	wake     chan struct{} // signaled by an announcement
 
+	notes  *notes.Topic
+	keeper *notes.Keeper
+
 	searched  atomic.Bool // the registry has been read, so an announcement would be known
 	announced atomic.Bool
 	complete  atomic.Bool // the whole list has been read, in this run or an earlier one
 
 	mu          sync.Mutex
-	copies      []*brokerCopy    // only appended to
 	announcedAt map[string]int64 // by broker, in Unix milliseconds
 }
 
 // New returns a Log. It must be called before the registry is opened.
 func New(o Options) *Log {
 	l := &Log{Options: o, wake: make(chan struct{}, 1), announcedAt: map[string]int64{}}
-	l.complete.Store(o.List.Len() > 0) // an incomplete list is never saved
-	o.Registry.OnNote(tag, func(n registry.Note) bool {
-		l.noteAnnouncement(n.Broker(), n.StoredAt)
+	l.notes = notes.New(notes.Options{
+		Cluster: o.Cluster, IDs: o.IDs, Name: o.Topic, Skipped: o.Skipped,
+		PollInterval: pollInterval, InUse: l.inUse, DeniedBackoff: deniedBackoff,
+		AcceptDamaged: true, // Each entry has its own checksum, and may be a revocation.
+	})
+	l.keeper = l.notes.Keep(o.List, notes.KeepOptions{
+		Tag: tag, Interval: renewInterval, Jitter: renewInterval,
+		Cutoff: func(b *cluster.Broker) int64 { return o.Registry.RenewalCutoff(b).Before },
+	})
+	if o.List.Len() > 0 { // An incomplete list is never saved.
+		l.markComplete()
+	}
+
+	o.Registry.Notes.OnNote(tag, func(n notes.Note) bool {
+		l.recordAnnouncement(n.Queue.Broker.Name, n.StoredAt)
 		return true
 	})
+	o.Registry.Notes.OnLost(l.forgetAnnouncement)
 	return l
+}
+
+// markComplete records that this node has the whole list. A part of it could lack a revocation, so
+// it must not be copied to other brokers.
+func (l *Log) markComplete() {
+	l.complete.Store(true)
+	l.keeper.StartRenewing()
 }
 
 // Start reads the list, so that a node does not admit users that were revoked while it was down. If
@@ -121,27 +147,32 @@ func (l *Log) CatchUp(ctx context.Context, toAdd bool) (current bool, err error)
 // for at most linger.
 func (l *Log) read(ctx context.Context, linger time.Duration) (all bool, err error) {
 	copies, err := l.findCopies(ctx)
-	if err == nil {
-		all, err = onAll(ctx, copies, linger, (*brokerCopy).isFailing, func(ctx context.Context, c *brokerCopy) error {
-			return c.catchUp(ctx)
-		})
+	if err != nil {
+		return false, err
 	}
-	if err != nil || l.complete.Load() {
-		return all, err
+
+	catchUp := func(ctx context.Context, q *cluster.Queue) error { return l.notes.Follow(q).CatchUp(ctx) }
+	results := notes.OnAll(ctx, copies, notes.Stragglers{Timeout: linger, Ignore: l.isUnreadable}, catchUp)
+	if err := results.Err(); err != nil || l.complete.Load() {
+		return results.AllSucceeded(), err
 	}
-	for _, c := range copies {
+
+	for _, q := range copies {
 		// The copy that has been read may be new, or may have missed changes during an outage.
-		err := c.lastError()
-		if errors.Is(err, errUnread) || (err != nil && c.q.Broker.Listed.Load() && l.announced.Load() && l.List.Len() == 0) {
-			return false, fmt.Errorf("broker %s: %w", c.q.Broker.Name, err)
+		err := l.notes.Follow(q).Err()
+		if errors.Is(err, notes.ErrUnread) || (err != nil && q.Broker.Listed.Load() && l.announced.Load() && l.List.Len() == 0) {
+			return false, fmt.Errorf("broker %s: %w", q.Broker.Name, err)
 		}
 	}
-	l.complete.Store(true)
-	return all, nil
+	l.markComplete()
+	return results.AllSucceeded(), nil
 }
 
-// findCopies returns the copies on all brokers that are in service. It creates the topic if needed.
-func (l *Log) findCopies(ctx context.Context) ([]*brokerCopy, error) {
+func (l *Log) isUnreadable(q *cluster.Queue) bool { return l.notes.Follow(q).IsFailing() }
+
+// findCopies returns the queues that hold the copies on all brokers that are in service, and makes
+// sure that they are followed. It creates the topic if needed.
+func (l *Log) findCopies(ctx context.Context) (copies []*cluster.Queue, err error) {
 	t := l.Cluster.HoldTopic(l.Topic, false)
 	defer l.Cluster.ReleaseTopic(t)
 	if len(t.Queues()) == 0 {
@@ -150,19 +181,19 @@ func (l *Log) findCopies(ctx context.Context) ([]*brokerCopy, error) {
 				l.Topic, err)
 		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+
 	for _, q := range t.Queues() {
-		if q.Name.ID == 0 && copyOn(l.copies, q.Broker) == nil && l.Cluster.Context.Err() == nil {
-			l.copies = append(l.copies, l.startCopy(q))
+		if q.Name.ID == 0 && !q.Broker.IsRetired() {
+			l.notes.Follow(q)
+			copies = append(copies, q)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(l.copies), func(c *brokerCopy) bool { return c.q.Broker.IsRetired() }), nil
+	return copies, nil
 }
 
 // Write implements users.Cluster. It writes to every broker, and succeeds if one stores all notes.
 // Renewal completes the other copies.
-func (l *Log) Write(ctx context.Context, notes iter.Seq[[]byte]) error {
+func (l *Log) Write(ctx context.Context, changes iter.Seq[[]byte]) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	copies, err := l.findCopies(ctx)
@@ -172,10 +203,9 @@ func (l *Log) Write(ctx context.Context, notes iter.Seq[[]byte]) error {
 	if err != nil {
 		return err
 	}
-	_, err = onAll(ctx, copies, stragglerTimeout, (*brokerCopy).isFailing, func(ctx context.Context, c *brokerCopy) error {
-		return c.write(ctx, notes)
-	})
-	return err
+
+	write := func(ctx context.Context, q *cluster.Queue) error { return l.keeper.Write(ctx, q, changes) }
+	return notes.OnAll(ctx, copies, notes.Stragglers{Timeout: stragglerTimeout, Ignore: l.isUnreadable}, write).Err()
 }
 
 // CopyTo returns once a broker has the whole list, so that another one can be retired. q is the
@@ -184,13 +214,13 @@ func (l *Log) CopyTo(ctx context.Context, q *cluster.Queue) error {
 	if _, err := l.CatchUp(ctx, false); err != nil || l.List.Len() == 0 {
 		return err
 	}
-	copies, err := l.findCopies(ctx)
-	c := copyOn(copies, q.Broker)
+
+	target := l.notes.QueueOn(q.Broker)
 	switch {
 	case q.Broker.IsRetired():
 		return nil
-	case c == nil:
-		return errors.Join(fmt.Errorf("broker %s does not have the topic %s yet", q.Broker.Name, l.Topic), err)
+	case target == nil:
+		return fmt.Errorf("broker %s does not have the topic %s yet", q.Broker.Name, l.Topic)
 	}
-	return errors.Join(l.announceOn(ctx, q), c.renew(ctx, 0))
+	return errors.Join(l.announceOn(ctx, q), l.keeper.CopyTo(ctx, target))
 }

@@ -68,7 +68,6 @@ func (l *Log) setProblem(name, key string, err error, text, hint string) {
 // maintain keeps the list in the journal and on every broker. It is separate from watch, because it
 // waits for the disk.
 func (l *Log) maintain() {
-	var retryAt time.Time
 	for ctx := l.Cluster.Context; ctx.Err() == nil; {
 		syncutil.Sleep(ctx, maintainInterval)
 		if !l.complete.Load() || l.List.Len() == 0 {
@@ -81,12 +80,10 @@ func (l *Log) maintain() {
 		}
 		round, cancel := context.WithTimeout(ctx, catchUpTimeout)
 		copies, _ := l.findCopies(round) // watch reports the error
-		l.setProblem(notSaved, "rocketmq", renewalError(copies, l.announce(round)),
+		l.setProblem(notSaved, "rocketmq", l.renewalError(copies, l.announce(round)),
 			"RocketMQ lacks changes of users, or is about to delete them",
 			"keep this node and its dataDir, and check that RocketMQ accepts writes to the topic "+l.Topic)
-		if time.Now().After(retryAt) && cluster.IsDenied(l.extend(round, copies)) {
-			retryAt = time.Now().Add(deniedBackoff)
-		}
+		l.notes.Extend(round, l.usableBrokers())
 		cancel()
 		var old error
 		if l.List.Count() > 0 && l.OldNodes() {
@@ -97,12 +94,12 @@ func (l *Log) maintain() {
 }
 
 // renewalError returns why no copy that can be read is complete and announced.
-func renewalError(copies []*brokerCopy, unannounced error) (err error) {
-	for _, c := range copies {
-		if c.isFailing() {
+func (l *Log) renewalError(copies []*cluster.Queue, unannounced error) (err error) {
+	for _, q := range copies {
+		if l.isUnreadable(q) {
 			continue
 		}
-		err = c.renewalError()
+		err = l.keeper.RenewalError(q)
 		if err == nil {
 			return unannounced
 		}
@@ -110,17 +107,12 @@ func renewalError(copies []*brokerCopy, unannounced error) (err error) {
 	return err
 }
 
-// extend creates the topic on the brokers that have joined the registry since it was created.
-func (l *Log) extend(ctx context.Context, copies []*brokerCopy) (failed error) {
-	for _, q := range l.Registry.LiveQueues() {
-		if b := q.Broker; b.IsRetired() || b.IsDown() || copyOn(copies, b) != nil {
-			continue
+// usableBrokers returns the brokers that have the registry and can take a copy now.
+func (l *Log) usableBrokers() (brokers []*cluster.Broker) {
+	for _, q := range l.Registry.Notes.LiveQueues() {
+		if b := q.Broker; !b.IsRetired() && !b.IsDown() {
+			brokers = append(brokers, b)
 		}
-		err := l.Cluster.CreateTopicOn(ctx, q.Broker, l.Topic, 1)
-		if err == nil {
-			_, err = l.Cluster.FetchTopic(ctx, l.Topic)
-		}
-		failed = errors.Join(failed, err)
 	}
-	return failed
+	return brokers
 }
