@@ -112,7 +112,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 		o.ReadDelays = n.rocketmq.ReadDelays
 		o.PeerID = n.rocketmq.SessionLog().Self
 		o.CaughtUpAt = n.rocketmq.SessionLog().CaughtUpWith
-		o.ShareBans, o.Retire = n.rocketmq.ShareBans, n.retireBroker
+		o.ShareBans, o.Retire = n.rocketmq.Bans().Share, n.retireBroker
 	}
 	o.Transfer = n.newTransfer(n.sessions.SharedGroups())
 	// Waiting requests are connections, so they use the half of the heap that has no other share.

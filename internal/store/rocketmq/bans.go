@@ -1,11 +1,8 @@
 package rocketmq
 
 import (
-	"context"
-	"iter"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 )
@@ -19,50 +16,18 @@ const (
 	banInterval = 5 * time.Second
 )
 
-// Bans is the list of banned clients. See package replica for the methods.
-type Bans interface {
-	Len() int
-	Unshared(broker string, after int64) iter.Seq[[]byte]
-	Merge(broker string, note []byte, storedAt int64) bool
-	Lost(broker string)
-}
-
-func (s *Store) readBans() {
-	if bans := s.opts.Bans; bans != nil {
-		s.registry.Notes.OnNote(banTag, func(n notes.Note) bool { return bans.Merge(n.Queue.Broker.Name, n.Body, n.StoredAt) })
-		s.registry.Notes.OnLost(func(q *cluster.Queue) { bans.Lost(q.Broker.Name) })
-	}
-}
-
-func (s *Store) shareBansPeriodically() {
-	for s.opts.Bans != nil {
-		syncutil.Sleep(s.ctx, banInterval)
-		if s.ctx.Err() != nil {
-			return
-		}
-		if err := s.ShareBans(s.ctx); err != nil && s.ctx.Err() == nil {
-			s.log.Warn("failed to share bans with the other nodes; retrying", "err", err)
-		}
-	}
-}
-
-// ShareBans writes to RocketMQ the bans that are not stored there or are about to be deleted. It
-// writes to every broker, so that a node that starts during an outage still finds the bans. It
-// succeeds if at least one broker stores them.
-func (s *Store) ShareBans(ctx context.Context) error {
-	if s.opts.Bans.Len() == 0 {
+// keepBans returns nil if the store was opened without a list of bans.
+func (s *Store) keepBans() *notes.Keeper {
+	if s.opts.Bans == nil {
 		return nil
 	}
-	return notes.OnAll(ctx, s.registry.Notes.LiveQueues(), notes.Stragglers{}, s.shareBansWith).Err()
+	return s.registry.Notes.Keep(s.opts.Bans, notes.KeepOptions{
+		Tag: banTag, Interval: banInterval,
+		Cutoff: func(b *cluster.Broker) int64 { return s.registry.RenewalCutoff(b).Before },
+		Failed: func(err error) { s.log.Warn("failed to share bans with the other nodes; retrying", "err", err) },
+	})
 }
 
-func (s *Store) shareBansWith(ctx context.Context, q *cluster.Queue) error {
-	for note := range s.opts.Bans.Unshared(q.Broker.Name, s.registry.RenewalCutoff(q.Broker).Before) {
-		now := s.opts.Clock().UnixMilli()
-		if _, err := s.registry.Notes.Write(ctx, q, banTag, note); err != nil {
-			return err
-		}
-		s.opts.Bans.Merge(q.Broker.Name, note, now)
-	}
-	return nil
-}
+// Bans returns the component that shares Options.Bans with the other nodes. It keeps them on every
+// broker, so that a node that starts during an outage still finds them.
+func (s *Store) Bans() *notes.Keeper { return s.bans }

@@ -43,7 +43,7 @@ func Open(o Options) (*Store, error) {
 	s := &Store{opts: o, client: o.Client, ids: ids, node: hex.EncodeToString(node[:]), log: throttle.New(o.Logger, time.Second, o.Clock)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.build()
-	s.readBans()
+	s.bans = s.keepBans()
 	s.retirer, s.users = s.newRetirer(), s.newUserLog()
 	s.cluster.Tasks.Go(s.cluster.WatchProblems)
 	if err := s.awaitRocketMQ(o.Context); err != nil {
@@ -58,8 +58,10 @@ func Open(o Options) (*Store, error) {
 	s.cluster.Tasks.Go(s.cluster.WatchStranded)
 	s.cluster.Tasks.Go(s.runMaintenance)
 	s.cluster.Tasks.Go(s.consumer.ResumeIndexing)
-	s.cluster.Tasks.Go(s.shareBansPeriodically)
 	s.cluster.Tasks.Go(func() { s.registry.Renew(s.renewOthers) })
+	if s.bans != nil {
+		s.bans.StartRenewing()
+	}
 	if s.users != nil {
 		s.users.Start(o.Context)
 	}

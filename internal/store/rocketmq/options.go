@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/userlog"
@@ -91,7 +92,7 @@ type Options struct {
 	Address netip.Addr
 	Clock   func() time.Time
 
-	Bans  Bans         // the ban list to share with the other nodes [none]
+	Bans  notes.List   // the ban list to share with the other nodes [none]
 	Users userlog.List // may be nil
 
 	Java java.Settings // coexistence with Java proxies

@@ -24,8 +24,8 @@ func (s *Store) Retire(ctx context.Context, req retire.Request) (retire.Status, 
 // copyLists implements retire.Options.CopyLists.
 func (s *Store) copyLists(ctx context.Context, q *cluster.Queue) error {
 	var bans, users error
-	if s.opts.Bans != nil {
-		bans = s.shareBansWith(ctx, q)
+	if s.bans != nil {
+		bans = s.bans.CopyTo(ctx, q)
 	}
 	if s.users != nil {
 		users = s.users.CopyTo(ctx, q)

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/notes"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
@@ -39,6 +40,7 @@ type Store struct {
 	logs     *queuelog.Logs    // reads queues and maps their offsets
 	nodeLogs []*nodelog.Log    // the system logs; constant once the store is open
 	retirer  *retire.Retirer   // takes brokers out of service
+	bans     *notes.Keeper     // nil without Options.Bans
 	users    *userlog.Log      // nil without Options.Users
 	losses   losses            // data losses that have been logged
 	barriers barriers          // the callers of AfterDelivery
