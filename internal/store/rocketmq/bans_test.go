@@ -3,6 +3,7 @@ package rocketmq
 import (
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -71,4 +73,38 @@ func TestUnreadBanIsWrittenAgain(t *testing.T) {
 		testutil.WaitUntil(time.Now().Add(banInterval + time.Second))
 		other.checkBanned("lost")
 	})
+}
+
+// Behind a proxy, a broker can lose the end of the registry and store other notes at the same
+// offsets, while the connection stays open.
+func TestReplacedRegistryIsNoticed(t *testing.T) {
+	for name, growth := range map[string]int{"same length": 0, "longer": 1} {
+		testutil.Simulate(t, name, func(t *testing.T) {
+			c, elsewhere := testkit.StartElasticCluster(t, "a"), testkit.StartElasticCluster(t, "a")
+			n := startBanNode(t, c)
+			selectedQueue(t, n.store, "t/x")
+			n.ban("lost")
+			startBanNode(t, elsewhere).ban("hidden")
+
+			const queue = "MQTT_SYS_TOPIC/0"
+			from, to := elsewhere.Broker("a"), c.Broker("a")
+			from.Mu.Lock()
+			log := slices.Clone(from.Log[queue])
+			from.Mu.Unlock()
+			to.Mu.Lock()
+			for len(log) < len(to.Log[queue])+growth {
+				log = append(log, log[0])
+			}
+			to.Log[queue] = log
+			to.Mu.Unlock()
+
+			testutil.WaitUntil(time.Now().Add(cluster.LongPollTimeout + banInterval + time.Second))
+			n.checkBanned("hidden")
+			fresh := startBanNode(t, c)
+			fresh.checkBanned("lost")
+			if !fresh.store.registry.Knows("t") {
+				t.Error("the first-level topic was not registered again")
+			}
+		})
+	}
 }

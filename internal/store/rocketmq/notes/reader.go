@@ -107,8 +107,6 @@ func (r *reader) verify(ctx context.Context, res *remoting.PullResult) (intact b
 	switch {
 	case res.MaxOffset < r.next, reconnected && r.topic.opts.RereadOnReconnect:
 		return false, nil
-	case r.topic.opts.RereadOnReconnect:
-		return true, nil
 	case r.next == 0, idle && time.Since(r.verifiedAt) < verifyInterval:
 		return true, nil
 	}
