@@ -41,7 +41,7 @@ func isDiskError(err error) bool {
 // that is read-only or forbidden from the start is more likely a mistake in the configuration.
 func (n *Node) outlives(err error) bool {
 	return n.control.AwaitDisk && n.cfg.Store.Type == config.StoreEmbedded && n.cfg.Store.Persistence && isDiskError(err) &&
-		((n.embedded != nil && errors.Is(err, store.ErrFailed)) || kv.IsNoSpace(err) || errno.IsIOFailure(err))
+		((n.embedded != nil && errors.Is(err, store.ErrFailed)) || errno.IsNoSpace(err) || errno.IsIOFailure(err))
 }
 
 // reopen stops n, and returns a new node whose store is open. It returns no node if ctx ends first,
@@ -114,7 +114,7 @@ func (n *Node) successor() *Node {
 
 func (n *Node) reportUnwritable(cause error) health.Problem {
 	remedy := "check the disk and the kernel log"
-	if kv.IsNoSpace(cause) {
+	if errno.IsNoSpace(cause) {
 		remedy = "free space on the disk, delete snapshots of it, or raise its quota"
 	}
 	if errno.IsCorrupt(cause) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
@@ -58,7 +58,7 @@ func (r *Reader) Rehearse(scratch string) error {
 	if err == nil && failed == nil {
 		failed = r.checkUnpacked(unpacked, dir)
 	}
-	if err != nil || kv.IsNoSpace(failed) {
+	if err != nil || errno.IsNoSpace(failed) {
 		return notRehearsed(err, failed)
 	}
 	return failed

@@ -9,16 +9,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
 // ErrNoRoom means that a compaction or a new table did not fit on the disk. The database is
 // unchanged.
 var ErrNoRoom = errors.New("not enough free disk space")
-
-// IsNoSpace reports whether err means that the disk or the user's quota is full.
-func IsNoSpace(err error) bool { return errno.IsNoSpace(err) }
 
 // compactionCategory is the label under which Pebble creates the output of a compaction.
 const compactionCategory = "pebble-compaction"

@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
 // Bulk data bypasses Pebble's memtables and compactions. Its keys start with OpenOptions.Bulk, and
@@ -97,7 +99,7 @@ func tableError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case IsNoSpace(err):
+	case errno.IsNoSpace(err):
 		return ErrNoRoom
 	}
 	return fmt.Errorf("write a table: %w", err)

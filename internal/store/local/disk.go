@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
@@ -33,7 +34,7 @@ func (s *Store) openLedger() {
 func (s *Store) Writer(class space.Class) func(bytes int64, write func() error) error {
 	return func(bytes int64, write func() error) error {
 		err := s.ledger.Write(class, bytes, write)
-		if errors.Is(err, kv.ErrNoRoom) || kv.IsNoSpace(err) {
+		if errors.Is(err, kv.ErrNoRoom) || errno.IsNoSpace(err) {
 			return s.reclaimer.fullError()
 		}
 		return err

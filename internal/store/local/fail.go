@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
@@ -40,7 +41,7 @@ func (f *failure) get() error {
 // success.
 func (s *Store) fail(what string, cause error) error {
 	advice := "check the disk and the kernel log; acknowledged messages are safe"
-	if kv.IsNoSpace(cause) {
+	if errno.IsNoSpace(cause) {
 		advice = "free space on the disk; acknowledged messages are safe"
 	}
 	switch {
@@ -79,7 +80,7 @@ func (s *Store) Err() error { return s.failure.get() }
 // ballast, so a full disk rules it out only if that was why the last one failed.
 func IsWorthOpening(fsys vfs.FS, dir string, failed error) bool {
 	err := probeDisk(fsys, fsys.PathJoin(dir, probeFile))
-	return err == nil || (kv.IsNoSpace(err) && !kv.IsNoSpace(failed))
+	return err == nil || (errno.IsNoSpace(err) && !errno.IsNoSpace(failed))
 }
 
 func probeDisk(fsys vfs.FS, path string) error {

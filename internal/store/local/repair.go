@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -82,7 +83,7 @@ func (s *Store) recoverOrRepair() (lossy bool, err error) {
 	if errors.Is(err, kv.ErrNoRoom) {
 		err = syscall.ENOSPC // for which a node waits instead of exiting
 	}
-	if kv.IsNoSpace(err) {
+	if errno.IsNoSpace(err) {
 		err = fmt.Errorf("repair: %w; free some space on the disk and repeat the repair, which continues where it stopped", err)
 	}
 	return false, err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 )
 
 // writer appends to the last segment. Only the goroutine that has set Store.committing may use it.
@@ -65,7 +65,7 @@ func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
 		n, err := w.file.WriteAt(chunk, pos)
 		if err != nil {
 			// Recovery needs the space, and would discard the incomplete batch anyway.
-			if kv.IsNoSpace(err) && w.file.Fd() != vfs.InvalidFd {
+			if errno.IsNoSpace(err) && w.file.Fd() != vfs.InvalidFd {
 				_ = os.Truncate(w.segment.path, b.at)
 			}
 			return fmt.Errorf("write %d bytes at byte %d of %s: %w", len(chunk), pos, w.segment.path, err)

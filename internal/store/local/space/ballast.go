@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
@@ -105,7 +106,7 @@ func (b *ballast) fillLocked(path string, n int64, stop <-chan struct{}) (writte
 
 	// This spares flash memory the writes that cannot fit. Success proves nothing, because some
 	// file systems ignore the call.
-	if err := f.Preallocate(0, n); kv.IsNoSpace(err) {
+	if err := f.Preallocate(0, n); errno.IsNoSpace(err) {
 		return 0, err
 	}
 
@@ -162,7 +163,7 @@ func (l *Ledger) growBallastLocked(stop <-chan struct{}) error {
 	// The piece is counted first, or a measurement during the write would take it for used space.
 	if _, err := b.fillLocked(b.path(b.pieces.Add(1)-1), ballastPiece, stop); err != nil {
 		b.shedLocked()
-		if kv.IsNoSpace(err) {
+		if errno.IsNoSpace(err) {
 			l.noteFullLocked(ballastPiece)
 		}
 		return err
@@ -204,7 +205,7 @@ func (l *Ledger) try(n int64, mayShed bool, write func() error) (again bool, err
 	b := &l.ballast
 	releases := b.releases.Load()
 	err = write()
-	if err == nil || !kv.IsNoSpace(err) || !b.exists() {
+	if err == nil || !errno.IsNoSpace(err) || !b.exists() {
 		return false, err
 	}
 
