@@ -22,7 +22,7 @@ func (n *Node) problems() []health.Problem {
 	all := append(n.publicProblems(), n.status.problems.List()...)
 	all = slices.Concat(all, n.bridgeProblems(), n.usersProblems(), certs.Problems(n.certificates.list(), time.Now()))
 	if n.started.Load() && n.embedded != nil {
-		all = append(all, n.embedded.DamageProblems()...)
+		all = append(all, n.embedded.Damage().Problems()...)
 	}
 	for _, risk := range n.cfg.Risks {
 		all = append(all, health.ParseLine("InsecureConfiguration", risk))

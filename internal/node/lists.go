@@ -115,7 +115,7 @@ func (n *Node) repairList(l storedList, path string) error {
 	if n.embedded == nil {
 		return l.repair(path, data)
 	}
-	n.embedded.ReportDamage(l.file, l.loss, 1)
+	n.embedded.Damage().ReportLoss(l.file, l.loss, 1)
 	// Subscribers cannot drain a full disk until the node has started, so this may use the ballast.
 	return n.embedded.Writer(space.Report)(file.Size, func() error { return l.repair(path, data) })
 }

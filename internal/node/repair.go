@@ -18,7 +18,7 @@ func (n *Node) repairMode() local.RepairMode {
 
 // acceptHoles records which damage does not fail a backup. Serving clients does not depend on that.
 func (n *Node) acceptHoles() {
-	if err := local.UpdateHolesFile(n.embedded); err != nil {
+	if err := n.embedded.Damage().UpdateHolesFile(); err != nil {
 		n.log.Warn("failed to write the damage report", "err", err)
 	}
 }
@@ -28,7 +28,7 @@ func (n *Node) damageFound() <-chan struct{} {
 	if n.embedded == nil {
 		return nil
 	}
-	return n.embedded.DamageFound()
+	return n.embedded.Damage().Found()
 }
 
 // resyncBridges makes the bridges compare their retained messages, because they may have skipped a

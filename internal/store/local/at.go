@@ -43,7 +43,7 @@ func (s *Store) searchSegment(segs segments, i int, end, ms int64) (int64, error
 	for low < high {
 		// If the middle is in a hole, the next intact record stands in for it.
 		middle, older := low+(high-low)/2, false
-		err := s.eachIntact(&r, middle, func(h *header, _ []byte) error {
+		err := r.eachIntact(middle, func(h *header, _ []byte) error {
 			older = h.time < ms
 			return kv.Stop
 		})

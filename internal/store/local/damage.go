@@ -3,22 +3,81 @@ package local
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 )
 
 // unreadableGrace is how long a segment has to be unreadable or missing before its records are
 // given up. Unlike a checksum mismatch, an I/O error can be temporary.
 const unreadableGrace = 10 * time.Second
 
+// damageEnv is what a DamageTracker needs from the store. A tracker that only reads the files of
+// earlier runs needs nothing but dir.
+type damageEnv struct {
+	dir        dataDir
+	plainFS    vfs.FS // unlike dir.fs, it never draws on the ballast
+	ledger     *space.Ledger
+	log        *slog.Logger
+	limitedLog *throttle.Logger
+	now        func() time.Time // the store time
+	repairMode RepairMode
+
+	// The log and the view. They are valid once recovery has opened them, and are only read.
+	segs     *atomic.Pointer[segments]
+	next     *atomic.Int64 // the end of the visible records
+	readView func() *pebble.Snapshot
+
+	flushSoon func() // schedules a flush of the view
+	rollSoon  func() // schedules the start of a new segment
+}
+
+// DamageTracker knows what is damaged in a store's directory. It maps the holes that readers run
+// into, keeps the report for the operator (damage_report.go) and copies of the damaged bytes
+// (damage_aside.go), and records which losses were accepted (damage_accepted.go). It never writes
+// to a segment or the view. Its exported methods may be called concurrently.
+type DamageTracker struct {
+	damageEnv
+
+	// turn has a capacity of 1. Its holder may examine a segment, and use report and fresh. Only
+	// the readers of damaged data wait for it. Open uses those fields without taking a turn.
+	turn   chan struct{}
+	report damageReport
+	fresh  int // the number of findings since the last publish
+
+	records    atomic.Int64 // see Stats.Damaged
+	holesBelow atomic.Int64 // the end of the last known hole
+	problem    atomic.Pointer[damageProblem]
+	found      chan struct{} // see Found
+}
+
+// openDamageTracker returns a tracker that knows the findings of earlier runs.
+func openDamageTracker(env damageEnv) (*DamageTracker, error) {
+	d := &DamageTracker{damageEnv: env, turn: make(chan struct{}, 1), found: make(chan struct{}, 1)}
+	if err := d.loadReport(); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func (d *DamageTracker) acquire() (release func()) {
+	d.turn <- struct{}{}
+	return func() { <-d.turn }
+}
+
 // examine maps and reports the holes of a segment in which a scanner has failed. seen is the map
 // that the scanner knew.
-func (s *Store) examine(seg *segment, seen *segmentMap, cause error) error {
-	defer s.damage.acquire()()
-	end, segs := s.next.Load(), *s.segs.Load()
+func (d *DamageTracker) examine(seg *segment, seen *segmentMap, cause error) error {
+	defer d.acquire()()
+	end, segs := d.next.Load(), *d.segs.Load()
 	switch {
 	case seg.base < segs[0].base:
 		return fmt.Errorf("retention has deleted %s: %w", seg.path, fs.ErrNotExist)
@@ -27,7 +86,8 @@ func (s *Store) examine(seg *segment, seen *segmentMap, cause error) error {
 	case time.Since(seg.unreadableSince) < unreadableGrace:
 		return errReadAgain(cause)
 	}
-	m, err := mapSegment(s.opts.FS, seg, segs.end(segs.find(seg.base), end))
+
+	m, err := mapSegment(d.dir.fs, seg, segs.end(segs.find(seg.base), end))
 	switch {
 	case err != nil:
 		return err
@@ -37,20 +97,22 @@ func (s *Store) examine(seg *segment, seen *segmentMap, cause error) error {
 		seg.unreadableSince = time.Now()
 		return errReadAgain(m.unreadable)
 	}
+
 	// The report comes first. With the map, other readers skip the holes and store their progress,
 	// so a crash in between would leave a loss that nobody finds again.
-	if s.noteHoles(seg, m) {
-		s.publishDamage()
+	if d.noteHoles(seg, m) {
+		d.publish()
 	}
-	s.setMap(seg, m)
+	d.setMap(seg, m)
 	if len(m.holes) == 0 {
 		return nil
 	}
+
 	// Startup verifies the last segment and replays what the view has not flushed. It should not
 	// refuse damage whose loss has already been reported.
-	s.flushSoon()
+	d.flushSoon()
 	if seg == segs[len(segs)-1] {
-		s.request(requestRoll)
+		d.rollSoon()
 	}
 	return nil
 }
@@ -64,70 +126,18 @@ func errReadAgain(cause error) error {
 	return fmt.Errorf("the disk returned an error or inconsistent data: %w", cause)
 }
 
-// lostAt returns the error for an offset that is in a known hole, or else nil.
-func (s *segment) lostAt(offset int64) *corruption {
-	if h := s.damage.Load().nextHole(offset); h != nil && h.from.offset <= offset {
-		lost := h.describe(s, "the record is damaged or missing")
-		lost.offset = offset
-		return lost
-	}
-	return nil
-}
-
 // nextHole is segments.nextHole, without the cost of looking at each segment of an intact log.
-func (s *Store) nextHole(segs segments, offset int64) *hole {
-	if offset >= s.damage.holesBelow.Load() {
+func (d *DamageTracker) nextHole(segs segments, offset int64) *hole {
+	if offset >= d.holesBelow.Load() {
 		return nil
 	}
 	return segs.nextHole(offset)
 }
 
 // setMap makes readers use the map of a segment.
-func (s *Store) setMap(seg *segment, m *segmentMap) {
+func (d *DamageTracker) setMap(seg *segment, m *segmentMap) {
 	if n := len(m.holes); n > 0 {
-		s.damage.holesBelow.Store(max(s.damage.holesBelow.Load(), m.holes[n-1].to.offset))
+		d.holesBelow.Store(max(d.holesBelow.Load(), m.holes[n-1].to.offset))
 	}
 	seg.damage.Store(m)
-}
-
-// nextHole is segmentMap.nextHole for the whole log.
-func (l segments) nextHole(offset int64) *hole {
-	for _, seg := range l[max(l.find(offset), 0):] {
-		if h := seg.damage.Load().nextHole(offset); h != nil {
-			return h
-		}
-	}
-	return nil
-}
-
-// eachIntact calls visit for the records from an offset up to the end of r, except for those in
-// holes. Any error from visit ends the iteration and is returned.
-func (s *Store) eachIntact(r *scanner, from int64, visit func(h *header, body []byte) error) error {
-	var h header
-	var body []byte
-	for from < r.end {
-		err := s.seek(r, from)
-		for err == nil {
-			h, body, err = r.next()
-			if err == nil {
-				if err := visit(&h, body); err != nil {
-					return err
-				}
-			}
-		}
-		bad, ok := err.(*corruption) //nolint:errorlint // a refusal wraps the corruption that it is about
-		if !ok {
-			return ignore(err, io.EOF)
-		}
-		from = bad.next
-	}
-	return nil
-}
-
-// ignore returns err, unless it is the expected error.
-func ignore(err, expected error) error {
-	if errors.Is(err, expected) {
-		return nil
-	}
-	return err
 }

@@ -22,17 +22,17 @@ var errAsideLimit = errors.New("the directory has reached its limit")
 
 // setAside copies the bytes [from, to) of a file to damagedDir, as far as there is room. The copy
 // is only evidence, so nothing fails without it.
-func (s *Store) setAside(path string, from, to int64) {
-	file := kv.OpenWindow(s.opts.FS, path)
+func (d *DamageTracker) setAside(path string, from, to int64) {
+	file := kv.OpenWindow(d.dir.fs, path)
 	defer file.Close() //nolint:errcheck // the copy is known to be damaged
 	size := min(to, file.Size) - from
 	if size <= 0 {
 		return
 	}
 	var err error
-	n := min(size, s.roomAside())
+	n := min(size, d.roomAside())
 	if n > 0 {
-		err = s.writeAside(fmt.Sprintf("%s.at-%d", s.opts.FS.PathBase(path), from), space.Optional, n, func(w io.Writer) (err error) {
+		err = d.writeAside(fmt.Sprintf("%s.at-%d", d.dir.fs.PathBase(path), from), space.Optional, n, func(w io.Writer) (err error) {
 			file.Each(from, from+n, func(b []byte) {
 				if err == nil {
 					_, err = w.Write(b)
@@ -42,14 +42,14 @@ func (s *Store) setAside(path string, from, to int64) {
 		})
 	}
 	if err != nil || n < size {
-		s.limitedLog.Info("not all damaged bytes were set aside", "file", path, "byte", from, "why", cmp.Or(err, errAsideLimit))
+		d.limitedLog.Info("not all damaged bytes were set aside", "file", path, "byte", from, "why", cmp.Or(err, errAsideLimit))
 	}
 }
 
 // roomAside returns how many more bytes damagedDir may hold.
-func (s *Store) roomAside() int64 {
-	fsys, dir, room := s.opts.FS, s.path(damagedDir), int64(maxAsideBytes)
-	if reserve := s.ledger.Sizes().Reserve; reserve > 0 {
+func (d *DamageTracker) roomAside() int64 {
+	fsys, dir, room := d.dir.fs, d.dir.path(damagedDir), int64(maxAsideBytes)
+	if reserve := d.ledger.Sizes().Reserve; reserve > 0 {
 		room = min(room, reserve/4)
 	}
 	names, _ := fsys.List(dir) // it may not exist yet
@@ -57,14 +57,14 @@ func (s *Store) roomAside() int64 {
 		return 0
 	}
 	for _, name := range names {
-		room -= s.fileSize(fsys.PathJoin(dir, name))
+		room -= d.dir.fileSize(fsys.PathJoin(dir, name))
 	}
 	return room
 }
 
 // writeAside creates and syncs a file of the given size in damagedDir.
-func (s *Store) writeAside(name string, class space.Class, size int64, write func(io.Writer) error) error {
-	return s.ledger.Write(class, size, func() error { return createSynced(s.plainFS, s.path(damagedDir), name, write) })
+func (d *DamageTracker) writeAside(name string, class space.Class, size int64, write func(io.Writer) error) error {
+	return d.ledger.Write(class, size, func() error { return createSynced(d.plainFS, d.dir.path(damagedDir), name, write) })
 }
 
 func createSynced(fsys vfs.FS, dir, name string, write func(io.Writer) error) error {

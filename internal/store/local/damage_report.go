@@ -9,7 +9,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/health"
@@ -74,39 +73,20 @@ func (f *finding) ranges() string {
 	return strings.Join(list, ",")
 }
 
-// damageState is what the store knows about damage.
-type damageState struct {
-	// turn has a capacity of 1. Its holder may examine a segment and use report. Only the readers
-	// of damaged data wait for it.
-	turn    chan struct{}
-	report  damageReport
-	fresh   int          // the number of findings since the last publishDamage
-	records atomic.Int64 // see Stats.Damaged
-	problem atomic.Pointer[damageProblem]
-	found   chan struct{} // see DamageFound
-
-	holesBelow atomic.Int64 // the end of the last known hole
-}
-
 type damageProblem struct {
 	health.Problem
 	until time.Time
 	saved bool // reportFile was written
 }
 
-func (d *damageState) acquire() (release func()) {
-	d.turn <- struct{}{}
-	return func() { <-d.turn }
+func (d *DamageTracker) reportPath() string {
+	return d.dir.fs.PathJoin(d.dir.path(damagedDir), reportFile)
 }
-
-func (s *Store) reportPath() string { return s.opts.FS.PathJoin(s.path(damagedDir), reportFile) }
 
 // loadReport reads the report of earlier runs. If the report is damaged itself, the holes are
 // simply reported again.
-func (s *Store) loadReport() error {
-	d := &s.damage
-	d.turn, d.found = make(chan struct{}, 1), make(chan struct{}, 1)
-	file := kv.OpenWindow(s.opts.FS, s.reportPath())
+func (d *DamageTracker) loadReport() error {
+	file := kv.OpenWindow(d.dir.fs, d.reportPath())
 	if json.Unmarshal(file.At(0, maxReportBytes), &d.report) != nil {
 		d.report = damageReport{}
 	}
@@ -114,50 +94,87 @@ func (s *Store) loadReport() error {
 		d.records.Store(r.Records)
 		d.fresh = r.Findings
 	}
-	s.raiseProblem(true)
+	d.raiseProblem(true)
 	return file.Close()
 }
 
-func (s *Store) saveReport() error {
-	fsys, dir, d := s.opts.FS, s.path(damagedDir), &s.damage
+func (d *DamageTracker) saveReport() error {
+	fsys, dir := d.dir.fs, d.dir.path(damagedDir)
 	if r := d.report.Repair; r != nil {
 		r.Records, r.Findings = d.records.Load(), d.fresh
 	}
 	text, err := json.MarshalIndent(&d.report, "", " ")
 	if err == nil {
-		err = s.writeAside(reportFile+".tmp", space.Report, int64(len(text)), func(w io.Writer) error {
+		err = d.writeAside(reportFile+".tmp", space.Report, int64(len(text)), func(w io.Writer) error {
 			_, err := w.Write(append(text, '\n'))
 			return err
 		})
 	}
 	if err == nil {
-		err = fsys.Rename(s.reportPath()+".tmp", s.reportPath())
+		err = fsys.Rename(d.reportPath()+".tmp", d.reportPath())
 	}
 	if err != nil {
-		return fmt.Errorf("write %s: %w", s.reportPath(), err)
+		return fmt.Errorf("write %s: %w", d.reportPath(), err)
 	}
 	return kv.SyncDir(fsys, dir)
 }
 
+func (d *DamageTracker) isRepairUnfinished() bool {
+	_, err := d.dir.fs.Stat(d.dir.path(oldViewDir))
+	return err == nil || d.report.Repair != nil
+}
+
+// beginRepair returns the state of the unfinished repair, or else adds a new one to the report.
+// Every saveReport stores the changes that the repair has made to it.
+func (d *DamageTracker) beginRepair() *repairState {
+	if d.report.Repair == nil {
+		d.report.Repair = &repairState{ChangesFrom: unknownEnd}
+	}
+	return d.report.Repair
+}
+
+// cancelRepair forgets a repair that has not been saved.
+func (d *DamageTracker) cancelRepair() { d.report.Repair = nil }
+
+// endRepair accepts the losses of a repair, and records that only its rollback remains to be done.
+func (d *DamageTracker) endRepair() error {
+	if err := d.acceptKnownHoles(); err != nil {
+		return err
+	}
+
+	d.report.Repair, d.report.RolledBack = nil, true
+	d.log.Warn("repaired the data directory", "lost_records", d.records.Load(), "report", d.reportPath(), "hint", sideEffects)
+	d.raiseProblem(true)
+	return d.saveReport()
+}
+
+// endRollback records that the rollback after a repair is done, if one was due.
+func (d *DamageTracker) endRollback() error {
+	if !d.report.RolledBack {
+		return nil
+	}
+	d.report.RolledBack = false
+	return d.saveReport()
+}
+
 // addFinding logs and counts a finding. known is how many of its records were counted before.
-func (s *Store) addFinding(f finding, known int64) {
-	d := &s.damage
+func (d *DamageTracker) addFinding(f finding, known int64) {
 	d.report.Findings = append(d.report.Findings[max(len(d.report.Findings)+1-maxFindings, 0):], f)
 	d.fresh++
 	d.records.Add(f.Records - known)
-	s.log.Error("found damage in the data directory", "file", f.File, "what", f.What, "lost_offsets", f.ranges(),
+	d.log.Error("found damage in the data directory", "file", f.File, "what", f.What, "lost_offsets", f.ranges(),
 		"lost_records", f.Records, "hint", "all records that still verify are kept; check the disk")
 }
 
 // noteHoles adds the holes of a segment to the report, and reports whether any of them is new.
-func (s *Store) noteHoles(seg *segment, m *segmentMap) bool {
+func (d *DamageTracker) noteHoles(seg *segment, m *segmentMap) bool {
 	f := finding{File: path.Join(LogDir, segmentName(seg.base)), What: "records are damaged or missing"}
 	for _, h := range m.holes {
 		f.addRange(h.from.offset, h.to.offset)
 		f.Records += h.to.offset - h.from.offset
 	}
 	var known int64
-	for _, old := range s.damage.report.Findings {
+	for _, old := range d.report.Findings {
 		if old.File == f.File {
 			known = max(known, old.Records)
 		}
@@ -165,48 +182,48 @@ func (s *Store) noteHoles(seg *segment, m *segmentMap) bool {
 	if f.Records <= known {
 		return false
 	}
-	s.addFinding(f, known)
+	d.addFinding(f, known)
 	for _, h := range m.holes[:min(len(m.holes), maxRanges)] {
-		s.setAside(seg.path, h.from.pos, h.to.pos)
+		d.setAside(seg.path, h.from.pos, h.to.pos)
 	}
 	return true
 }
 
-// ReportDamage reports the loss of records in a file of the data directory that the store does not
+// ReportLoss reports the loss of records in a file of the data directory that the store does not
 // manage, and sets a copy of the file aside.
-func (s *Store) ReportDamage(name, what string, records int64) {
-	defer s.damage.acquire()()
-	s.addFinding(finding{File: name, What: what, Records: records}, 0)
-	s.setAside(s.path(name), 0, maxAsideBytes)
-	s.publishDamage()
+func (d *DamageTracker) ReportLoss(name, what string, records int64) {
+	defer d.acquire()()
+	d.addFinding(finding{File: name, What: what, Records: records}, 0)
+	d.setAside(d.dir.path(name), 0, maxAsideBytes)
+	d.publish()
 }
 
-// publishDamage concludes a series of findings. Readers must get past damage even if the report
-// cannot be completed.
-func (s *Store) publishDamage() {
-	named := s.nameAffected()
-	saved := s.saveReport()
+// publish concludes a series of findings. Readers must get past damage even if the report cannot be
+// completed.
+func (d *DamageTracker) publish() {
+	named := d.nameAffected()
+	saved := d.saveReport()
 	if err := errors.Join(named, saved); err != nil {
-		s.log.Warn("failed to write the damage report", "err", err)
+		d.log.Warn("failed to write the damage report", "err", err)
 	}
-	s.raiseProblem(saved == nil)
-	syncutil.Wake(s.damage.found)
+	d.raiseProblem(saved == nil)
+	syncutil.Wake(d.found)
 }
 
-// DamageFound returns a channel that receives a value after the running store has found damage.
-func (s *Store) DamageFound() <-chan struct{} { return s.damage.found }
+// Found returns a channel that receives a value after the running store has found damage.
+func (d *DamageTracker) Found() <-chan struct{} { return d.found }
 
 // nameAffected adds the sessions and groups that the fresh findings may affect to the report.
-func (s *Store) nameAffected() error {
-	d, r := &s.damage, &s.damage.report
+func (d *DamageTracker) nameAffected() error {
+	r := &d.report
 	old := len(r.Findings) - min(max(d.fresh, 0), len(r.Findings))
-	if s.DamageProblems() == nil {
+	if d.Problems() == nil {
 		r.Sessions, r.Affected, r.Note = nil, 0, ""
 		for i := range old {
 			r.Findings[i].Past = true
 		}
 	}
-	r.Time, d.fresh = s.Now().UTC().Truncate(time.Second), 0
+	r.Time, d.fresh = d.now().UTC().Truncate(time.Second), 0
 	loss := view.Loss{ChangesFrom: unknownEnd}
 	for _, f := range r.Findings[old:] {
 		for _, offsets := range f.Offsets {
@@ -217,11 +234,11 @@ func (s *Store) nameAffected() error {
 	if r.Repair != nil {
 		names, loss.ChangesFrom, r.Note = r.Repair.Sessions, r.Repair.ChangesFrom, sideEffects
 	}
-	snap := s.view.db.NewSnapshot()
+	snap := d.readView()
 	defer snap.Close() //nolint:errcheck // read-only
 	err := loss.EachAffected(snap, names.add)
-	s.log.Warn("sessions may be affected by the damage", "count", names.Count,
-		"sessions", strings.Join(names.Names[:min(len(names.Names), maxLoggedSessions)], ", "), "report", s.reportPath())
+	d.log.Warn("sessions may be affected by the damage", "count", names.Count,
+		"sessions", strings.Join(names.Names[:min(len(names.Names), maxLoggedSessions)], ", "), "report", d.reportPath())
 	for _, name := range r.Sessions {
 		names.add(name)
 	}
@@ -249,9 +266,9 @@ func (l *nameList) add(name string) {
 }
 
 // raiseProblem derives the problem from the report.
-func (s *Store) raiseProblem(saved bool) {
+func (d *DamageTracker) raiseProblem(saved bool) {
 	const shown = 5
-	r := &s.damage.report
+	r := &d.report
 	var parts []string
 	for _, f := range slices.Backward(r.Findings) {
 		switch {
@@ -272,20 +289,20 @@ func (s *Store) raiseProblem(saved bool) {
 	if r.Note != "" {
 		text += ". After the repair, " + r.Note
 	}
-	s.damage.problem.Store(&damageProblem{until: r.Time.Add(damageProblemTime), saved: saved, Problem: health.Problem{
+	d.problem.Store(&damageProblem{until: r.Time.Add(damageProblemTime), saved: saved, Problem: health.Problem{
 		Name: "DataDamaged", Text: text, Link: "/storage",
 		Hint: fmt.Sprintf("check or replace the disk, and read %s; this problem ends when you delete that directory, or after 7 days",
-			s.reportPath()),
+			d.reportPath()),
 	}})
 }
 
-// DamageProblems returns the problem that describes recent damage, if there is any.
-func (s *Store) DamageProblems() []health.Problem {
-	p := s.damage.problem.Load()
-	if p == nil || s.Now().After(p.until) {
+// Problems returns the problem that describes recent damage, if there is any.
+func (d *DamageTracker) Problems() []health.Problem {
+	p := d.problem.Load()
+	if p == nil || d.now().After(p.until) {
 		return nil
 	}
-	if _, err := s.opts.FS.Stat(s.reportPath()); p.saved && errors.Is(err, fs.ErrNotExist) {
+	if _, err := d.dir.fs.Stat(d.reportPath()); p.saved && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return []health.Problem{p.Problem}

@@ -19,13 +19,14 @@ func (s *Store) openLedger() {
 		RetentionBytes: s.opts.RetentionBytes, Compacting: s.compactions.Written, Reclaim: s.trimSoon,
 	}
 	if _, inMemory := fsys.(*memoryFS); !inMemory {
-		o.BallastDir = s.path(ballastDir)
+		o.BallastDir = s.dir.path(ballastDir)
 	}
-	links := fsys.PathJoin(s.path(snapshotDir), ViewDir)
+	links := fsys.PathJoin(s.dir.path(snapshotDir), ViewDir)
 	o.Used = func() int64 { return int64(bytesBelow(fsys, o.Dir, o.BallastDir, links)) }
 	o.SizeOf = func(path string) int64 { return int64(bytesBelow(fsys, path)) }
 	s.ledger = space.Open(o)
 	s.plainFS, s.opts.FS = fsys, s.ledger.FS()
+	s.dir.fs = s.opts.FS
 	s.compactions.Write = func(n int64, write func() error) error { return s.ledger.Write(space.Compaction, n, write) }
 }
 

@@ -55,6 +55,33 @@ func (m *segmentMap) nextHole(offset int64) *hole {
 	return nil
 }
 
+// nextHole is segmentMap.nextHole for the whole log.
+func (l segments) nextHole(offset int64) *hole {
+	for _, seg := range l[max(l.find(offset), 0):] {
+		if h := seg.damage.Load().nextHole(offset); h != nil {
+			return h
+		}
+	}
+	return nil
+}
+
+// lostAt returns the error for an offset that is in a known hole, or else nil.
+func (s *segment) lostAt(offset int64) *corruption {
+	if h := s.damage.Load().nextHole(offset); h != nil && h.from.offset <= offset {
+		lost := h.describe(s, "the record is damaged or missing")
+		lost.offset = offset
+		return lost
+	}
+	return nil
+}
+
+func countLost(holes []hole) (records int64) {
+	for _, h := range holes {
+		records += h.to.offset - h.from.offset
+	}
+	return records
+}
+
 // nearest returns the last known location at or before offset.
 func (m *segmentMap) nearest(offset int64) location {
 	return m.starts[max(sort.Search(len(m.starts), func(i int) bool { return m.starts[i].offset > offset })-1, 0)]

@@ -45,8 +45,6 @@ func Owns(name string) bool {
 	return strings.HasPrefix(name, damagedViewPrefix)
 }
 
-func (s *Store) path(name string) string { return s.opts.FS.PathJoin(s.opts.Dir, name) }
-
 // removeLeftover removes a directory that only takes up space. A file in it that is in use or
 // damaged stays behind, because it must not keep the store from starting.
 func removeLeftover(fsys vfs.FS, dir string) error {

@@ -28,6 +28,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
@@ -41,7 +42,7 @@ type Store struct {
 	opts       Options
 	log        *slog.Logger
 	limitedLog *throttle.Logger // rate-limited, for log messages that clients can trigger
-	logDir     string
+	dir        dataDir
 	salt       uint32 // initial value of all record checksums in this log
 	lock       closer // the directory's lock file
 
@@ -99,7 +100,7 @@ type Store struct {
 
 	snapshots snapshots
 	latency   latency
-	damage    damageState
+	damage    *DamageTracker
 
 	changeBufs sync.Pool // *[]byte
 
@@ -131,7 +132,7 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("open store in %s: %w", o.Dir, err)
 	}
 	s := &Store{
-		opts: o, log: o.Logger, logDir: o.FS.PathJoin(o.Dir, LogDir),
+		opts: o, log: o.Logger, dir: newDataDir(&o),
 		pending: new(batch), toFinish: make(chan *batch, 2), free: make(chan *batch, 3),
 		users: refCount{left: make(chan struct{}, 1)},
 		stop:  make(chan struct{}), flushes: make(chan struct{}, 1), trims: make(chan struct{}, 1),
@@ -164,7 +165,7 @@ func (s *Store) open() (err error) {
 			s.release() //nolint:errcheck // err is the original error
 		}
 	}()
-	err = removeLeftover(fs, s.path(snapshotDir))
+	err = removeLeftover(fs, s.dir.path(snapshotDir))
 	if err != nil { // left by a crash
 		return err
 	}
@@ -173,7 +174,14 @@ func (s *Store) open() (err error) {
 	if err != nil {
 		return err
 	}
-	lossy, err := s.recoverOrRepair()
+	s.damage, err = openDamageTracker(s.damageEnv())
+	if err != nil {
+		return err
+	}
+	repair := repairer{repairEnv: repairEnv{
+		dir: s.dir, opts: &s.opts, damage: s.damage, ledger: s.ledger, wall: s.clock.Wall, writeCompaction: s.compactions.Write,
+	}}
+	err = repair.recoverOrRepair(s)
 	if err != nil {
 		return err
 	}
@@ -191,7 +199,7 @@ func (s *Store) open() (err error) {
 			"hint", "no message is lost, but returning sessions catch up more slowly")
 	}
 	s.anchorSegment(s.writer.segment)
-	anchors := []*kv.Anchor{kv.NewAnchor(fs, s.path(LockFile)), kv.NewAnchor(fs, s.path(ViewDir))}
+	anchors := []*kv.Anchor{kv.NewAnchor(fs, s.dir.path(LockFile)), kv.NewAnchor(fs, s.dir.path(ViewDir))}
 	s.tasks.Go(func() { s.watchFiles(anchors) })
 	s.tasks.Go(s.commit)
 	s.tasks.Go(s.finish)
@@ -199,7 +207,7 @@ func (s *Store) open() (err error) {
 	s.tasks.Go(s.housekeep)
 	err = s.beginRun()
 	if err == nil {
-		err = s.finishRepair(lossy)
+		err = repair.finish(s, s.view)
 	}
 	if err == nil { // the ledger does not know what the replay has added to the view
 		err = s.view.flush()
@@ -216,6 +224,19 @@ func (s *Store) open() (err error) {
 	s.tasks.Go(s.keepIndexed)
 	return nil
 }
+
+func (s *Store) damageEnv() damageEnv {
+	return damageEnv{
+		dir: s.dir, plainFS: s.plainFS, ledger: s.ledger, log: s.log, limitedLog: s.limitedLog, now: s.clock.now,
+		repairMode: s.opts.Repair, segs: &s.segs, next: &s.next,
+		readView:  func() *pebble.Snapshot { return s.view.db.NewSnapshot() },
+		flushSoon: s.flushSoon,
+		rollSoon:  func() { s.request(requestRoll) },
+	}
+}
+
+// Damage returns the tracker of the damage in the store's directory.
+func (s *Store) Damage() *DamageTracker { return s.damage }
 
 // beginRun writes the start record, whose offset identifies this run.
 func (s *Store) beginRun() error {

@@ -105,25 +105,25 @@ func (v *sessionView) findMarks(low, high int64) (m marks, err error) {
 }
 
 // seek moves r to the record at offset.
-func (s *Store) seek(r *scanner, offset int64) error {
-	err := s.seekByMarks(r, offset)
+func (r *scanner) seek(offset int64) error {
+	err := r.seekByMarks(offset)
 	if err != nil && r.damage != r.segs[r.seg].damage.Load() { // the damage may be before offset
-		return r.seek(offset, -1, 0)
+		return r.seekFrom(offset, -1, 0)
 	}
 	return err
 }
 
-func (s *Store) seekByMarks(r *scanner, offset int64) (err error) {
+func (r *scanner) seekByMarks(offset int64) (err error) {
 	if r.file != nil && offset >= r.offset && offset-r.offset < markStride {
-		return r.seek(offset, -1, 0)
+		return r.seekFrom(offset, -1, 0)
 	}
 	base, block := r.segs[max(r.segs.find(offset), 0)].base, offset>>blockShift
 	if r.marks.block != block || r.marks.positions[0] == 0 {
-		r.marks, err = s.view.findMarks(base>>blockShift, block)
+		r.marks, err = r.view.findMarks(base>>blockShift, block)
 		if err != nil {
 			return err
 		}
 	}
 	near, pos := r.marks.nearest(base, offset)
-	return r.seek(offset, near, pos)
+	return r.seekFrom(offset, near, pos)
 }

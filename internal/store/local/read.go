@@ -24,7 +24,7 @@ var scanBufs = sync.Pool{New: func() any { b := make([]byte, 0, scanChunk); retu
 // newScanner returns a scanner that reads segs up to the offset end. The caller must release it.
 func (s *Store) newScanner(segs segments, end int64) scanner {
 	buf := scanBufs.Get().(*[]byte)
-	return scanner{fs: s.opts.FS, salt: s.salt, examiner: s, segs: segs, end: end, buf: (*buf)[:0]}
+	return scanner{fs: s.opts.FS, salt: s.salt, view: s.view, examiner: s.damage, segs: segs, end: end, buf: (*buf)[:0]}
 }
 
 // release closes the scanner and returns its buffer to the pool, unless a large record has inflated
@@ -82,7 +82,7 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 // readLog implements Read for offsets that are still in the segments.
 func (s *Store) readLog(segs segments, from, end int64, q *store.Query, maxBytes int) ([]store.Record, int64, error) {
 	// The topic index may not know what a hole held, so it must not lead a reader past one.
-	known := s.nextHole(segs, from)
+	known := s.damage.nextHole(segs, from)
 	if known != nil && !s.recent.has(from) {
 		if lost := segs[segs.find(from)].lostAt(from); lost != nil {
 			return nil, from, lost
@@ -93,7 +93,7 @@ func (s *Store) readLog(segs segments, from, end int64, q *store.Query, maxBytes
 	r.scan = s.newScanner(segs, end)
 	next, err := r.run(s.topics.log, from, end, r.readRange)
 	r.scan.release()
-	if s.nextHole(segs, from) != known { // the indexer may have found it during this read
+	if s.damage.nextHole(segs, from) != known { // the indexer may have found it during this read
 		return s.readLog(segs, from, end, q, maxBytes)
 	}
 	if recs := r.records(); len(recs) > 0 {
@@ -201,7 +201,7 @@ func (r *reader) readRecent(pieces []piece, part index.Range) (next int64) {
 func (r *reader) readSegments(part index.Range) (next int64, err error) {
 	const typicalRecord = 256
 	r.scan.ahead = int(max(min(min(part.To-part.From, scanChunk)*typicalRecord, int64(r.left)), minReadAhead))
-	if err := r.s.seek(&r.scan, part.From); err != nil {
+	if err := r.scan.seek(part.From); err != nil {
 		return part.From, err
 	}
 	next = part.From
@@ -303,7 +303,7 @@ func (s *Store) Get(p store.Position) (store.Record, error) {
 func (s *Store) getFromSegment(segs segments, offset, end int64) (store.Record, error) {
 	r := s.newScanner(segs, end)
 	defer r.release()
-	if err := s.seek(&r, offset); err != nil {
+	if err := r.seek(offset); err != nil {
 		return store.Record{}, err
 	}
 	h, err := r.peek()

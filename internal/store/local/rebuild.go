@@ -22,29 +22,11 @@ import (
 // view.
 var ErrViewDamaged = kv.ErrDamaged
 
-// inspectView reads the extent of the view in dir without changing the view. The result has no
-// database. The damage result says why the view cannot be used with the given log.
-func (s *Store) inspectView(dir string, list segments, load func(pebble.Reader) error) (v *sessionView, damage, err error) {
-	v = new(sessionView)
-	err = kv.Inspect(s.opts.FS, dir, func(db pebble.Reader) error { return errors.Join(v.readExtent(db), load(db)) })
-	switch {
-	case kv.IsDamage(err), kv.IsUnreadable(err):
-		return v, err, nil
-	case err != nil:
-		return nil, nil, fmt.Errorf("read the view in %s: %w", dir, err)
-	case len(list) > 0 && v.state.next == 0 && list[0].base > 0:
-		damage = errors.New("it is missing or empty")
-	case len(list) > 0 && v.state.next < list[0].base:
-		damage = fmt.Errorf("it ends at offset %d, before the start of the log", v.state.next)
-	}
-	return v, damage, nil
-}
-
 // prepareView moves a damaged view aside, so that recovery builds a new one. It reports whether
 // that loses data.
 func (s *Store) prepareView(list segments) (lossy bool, err error) {
-	fsys, dir := s.opts.FS, s.path(ViewDir)
-	v, damage, err := s.inspectView(dir, list, func(pebble.Reader) error { return nil })
+	fsys, dir := s.opts.FS, s.dir.path(ViewDir)
+	v, damage, err := s.dir.inspectView(list, func(pebble.Reader) error { return nil })
 	if err != nil {
 		return false, err
 	}
@@ -69,7 +51,7 @@ func (s *Store) prepareView(list segments) (lossy bool, err error) {
 	if err := s.removeOldDamagedViews(); err != nil {
 		return false, err
 	}
-	aside := s.path(damagedViewPrefix + s.opts.Wall().UTC().Format(asideTimeFormat))
+	aside := s.dir.path(damagedViewPrefix + s.opts.Wall().UTC().Format(asideTimeFormat))
 	if err := fsys.Rename(dir, aside); errors.Is(err, fs.ErrNotExist) {
 		aside = "none"
 	} else if err != nil {
@@ -112,7 +94,7 @@ func (s *Store) removeOldDamagedViews() error {
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, damagedViewPrefix) })
 	slices.Sort(names)
 	for ; len(names) >= maxDamagedViews && err == nil; names = names[1:] {
-		err = removeLeftover(s.opts.FS, s.path(names[0]))
+		err = removeLeftover(s.opts.FS, s.dir.path(names[0]))
 	}
 	return err
 }

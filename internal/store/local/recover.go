@@ -8,7 +8,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
@@ -29,7 +30,7 @@ const adviseRestore = "restore a backup with rocketmqtt restore"
 // recover opens the view and the log. lossy reports that the view was rebuilt from an incomplete
 // log (rebuild.go).
 func (s *Store) recover() (lossy bool, err error) {
-	list, err := s.loadSegments()
+	list, err := s.dir.loadSegments()
 	if err != nil {
 		return false, err
 	}
@@ -56,10 +57,20 @@ func (s *Store) recoverFrom(list segments) (lossy bool, err error) {
 	return lossy, s.recoverLog(list)
 }
 
+// abandonRecovery closes what a failed recovery has opened, so that another one can begin.
+func (s *Store) abandonRecovery() error {
+	err := s.writer.close()
+	if s.view != nil {
+		err = errors.Join(err, s.view.db.Close())
+		s.view = nil
+	}
+	return err
+}
+
 // recoverLog brings the view up to date with the log, and makes the log ready for writing.
 func (s *Store) recoverLog(list segments) error {
 	// A crash may have left a segment whose directory entry is not yet durable.
-	if err := kv.SyncDir(s.opts.FS, s.logDir); err != nil {
+	if err := kv.SyncDir(s.opts.FS, s.dir.path(LogDir)); err != nil {
 		return err
 	}
 	s.salt = list[0].salt
@@ -76,7 +87,7 @@ func (s *Store) recoverLog(list segments) error {
 		s.log.Warn("discarding an incomplete, unacknowledged write at the end of the log",
 			"segment", last.path, "byte", t.pos, "offset", t.offset, "bytes", t.torn)
 	}
-	if err := s.repairTail(last, t); err != nil {
+	if err := s.writer.repairTail(s.opts.FS, last, t); err != nil {
 		return err
 	}
 	if err := s.resumeClock(t.time); err != nil {
@@ -109,7 +120,8 @@ func (s *Store) recoverLog(list segments) error {
 // create starts an empty log.
 func (s *Store) create() error {
 	if n := s.view.state.next; n > 0 {
-		return needsRepair(fmt.Errorf("%s has no segments, but its view reflects %d records; put them back if you have them", s.logDir, n))
+		return needsRepair(fmt.Errorf("%s has no segments, but its view reflects %d records; put them back if you have them",
+			s.dir.path(LogDir), n))
 	}
 	s.salt = newSalt()
 	if err := s.beginClock(); err != nil {
@@ -122,57 +134,6 @@ func newSalt() uint32 {
 	var salt [4]byte
 	_, _ = rand.Read(salt[:]) // never fails
 	return binary.LittleEndian.Uint32(salt[:])
-}
-
-// loadSegments reads and cross-checks the segment headers. It removes the last segment if a crash
-// interrupted its creation.
-func (s *Store) loadSegments() (segments, error) {
-	bases, err := listSegments(s.opts.FS, s.logDir)
-	if err != nil {
-		return nil, err
-	}
-	var list segments
-	for i, base := range bases {
-		seg, err := s.loadSegment(base, i == len(bases)-1)
-		switch {
-		case err != nil || seg == nil:
-			return list, err
-		case i > 0 && seg.salt != list[i-1].salt:
-			return nil, errForeignSegment(seg, list[i-1])
-		case i > 0 && !seg.follows(list[i-1]):
-			return nil, needsRepair(fmt.Errorf("segment %s is missing between %s and %s; put it back if you have it",
-				s.opts.FS.PathJoin(s.logDir, segmentName(seg.prevBase)), list[i-1].path, seg.path))
-		}
-		list = append(list, seg)
-	}
-	return list, nil
-}
-
-// loadSegment reads one header. It returns nil if it has removed the segment.
-func (s *Store) loadSegment(base int64, isLast bool) (*segment, error) {
-	path := s.opts.FS.PathJoin(s.logDir, segmentName(base))
-	seg, err := readSegment(s.opts.FS, path, base)
-	switch {
-	// A header is synced before the file grows, so a longer file has had a valid one.
-	case errors.Is(err, errSegmentHeader) && isLast && seg.size.Load() <= segmentHeader:
-		s.log.Info("removed an incomplete segment left by a crash", "segment", path)
-		return nil, s.removeSegment(path)
-	case errors.Is(err, errSegmentHeader), kv.IsUnreadable(err):
-		return nil, needsRepair(err)
-	}
-	return seg, err
-}
-
-func errForeignSegment(a, b *segment) error {
-	return fmt.Errorf("segments %s and %s belong to different logs; move the files of the other log elsewhere: %w",
-		a.path, b.path, store.ErrCorrupt)
-}
-
-func (s *Store) removeSegment(path string) error {
-	if err := s.opts.FS.Remove(path); err != nil {
-		return fmt.Errorf("remove %s: %w", path, err)
-	}
-	return kv.SyncDir(s.opts.FS, s.logDir)
 }
 
 // logTail describes the end of the log.
@@ -221,19 +182,19 @@ func (s *Store) checkLogStart(v *sessionView, first *segment) error {
 		return needsRepair(fmt.Errorf(
 			"segment %s is missing: the log starts with %s at offset %d, but according to the view, "+
 				"retention has not deleted anything from offset %d on; put the file back if you have it",
-			s.opts.FS.PathJoin(s.logDir, segmentName(v.first)), first.path, first.base, v.first))
+			s.dir.segmentPath(v.first), first.path, first.base, v.first))
 	}
 	return nil
 }
 
 // repairTail rewrites and syncs the end of the last segment, so that the disk holds exactly the
 // valid records followed by zeros. It leaves the segment open for writing.
-func (s *Store) repairTail(last *segment, t logTail) error {
-	f, err := s.opts.FS.OpenReadWrite(last.path, writeCategory)
+func (w *writer) repairTail(fsys vfs.FS, last *segment, t logTail) error {
+	f, err := fsys.OpenReadWrite(last.path, writeCategory)
 	if err != nil {
 		return fmt.Errorf("open segment %s: %w", last.path, err)
 	}
-	s.writer.segment, s.writer.file = last, f
+	w.segment, w.file = last, f
 	buf := make([]byte, scanChunk)
 	for pos := t.synced; pos < t.size; {
 		b := buf[:min(int64(len(buf)), t.size-pos)]
@@ -252,6 +213,6 @@ func (s *Store) repairTail(last *segment, t logTail) error {
 		return fmt.Errorf("sync segment %s: %w", last.path, err)
 	}
 	last.size.Store(t.pos)
-	s.writer.filled = t.size
+	w.filled = t.size
 	return nil
 }

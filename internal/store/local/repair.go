@@ -3,13 +3,17 @@ package local
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"syscall"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/base/errno"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local/space"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -52,84 +56,108 @@ type repairState struct {
 	Salvaging bool     `json:"salvaging"`
 	Sessions  nameList `json:"sessions"` // whose state is lost or incomplete
 
-	// Copies of damageState.records and fresh
+	// Copies of DamageTracker.records and fresh
 	Records  int64 `json:"records"`
 	Findings int   `json:"findings"`
 }
 
 func (r *repairState) hasLostState() bool { return r.ReplayAll || r.ChangesFrom != unknownEnd }
 
-// recoverOrRepair is recover, with a repair if the options ask for one.
-func (s *Store) recoverOrRepair() (lossy bool, err error) {
-	if err := s.loadReport(); err != nil {
-		return false, err
-	}
-	if s.opts.Repair != RepairNow && !s.isRepairUnfinished() {
-		lossy, err = s.recover()
+// repairEnv is what the steps of a repair need from the store.
+type repairEnv struct {
+	dir             dataDir
+	opts            *Options
+	damage          *DamageTracker
+	ledger          *space.Ledger
+	wall            func() time.Time                            // the system clock
+	writeCompaction func(bytes int64, write func() error) error // see kv.Compactions.Write
+}
+
+// recovery opens the log and the view (recover.go).
+type recovery interface {
+	recover() (lossy bool, err error)
+	recoverFrom(list segments) (lossy bool, err error)
+	abandonRecovery() error
+}
+
+// sessionWriter takes the changes of step 6.
+type sessionWriter interface {
+	Change(c *store.Change, done store.Completion, token uint64)
+	awaitAppended() error
+	NoteRollback() error
+}
+
+// repairer decides whether Open repairs the directory, and takes the steps. Open calls
+// recoverOrRepair, starts to accept changes, and then calls finish.
+type repairer struct {
+	repairEnv
+	state *repairState // nil unless the report has an unfinished repair
+	lossy bool         // recovery has rebuilt the view from an incomplete log, without a repair
+}
+
+// recoverOrRepair runs the recovery, with a repair if the options ask for one.
+func (r *repairer) recoverOrRepair(rec recovery) error {
+	if r.opts.Repair != RepairNow && !r.damage.isRepairUnfinished() {
+		lossy, err := rec.recover()
 		// RebuildView accepts a greater loss than salvaging the view causes.
-		allowed := s.opts.Repair == RepairIfNeeded || (s.opts.RebuildView && errors.Is(err, ErrViewDamaged))
+		allowed := r.opts.Repair == RepairIfNeeded || (r.opts.RebuildView && errors.Is(err, ErrViewDamaged))
 		if !allowed || !errors.Is(err, ErrNeedsRepair) {
-			return lossy, err
+			r.lossy = lossy
+			return err
 		}
-		err = s.writer.close()
-		if s.view != nil {
-			err, s.view = errors.Join(err, s.view.db.Close()), nil
-		}
-		if err != nil {
-			return false, err
+		if err := rec.abandonRecovery(); err != nil {
+			return err
 		}
 	}
-	err = s.repair()
+
+	list, err := r.repairFiles()
+	if err == nil {
+		_, err = rec.recoverFrom(list)
+	}
+
 	if errors.Is(err, kv.ErrNoRoom) {
 		err = syscall.ENOSPC // for which a node waits instead of exiting
 	}
 	if errno.IsNoSpace(err) {
 		err = fmt.Errorf("repair: %w; free some space on the disk and repeat the repair, which continues where it stopped", err)
 	}
-	return false, err
+	return err
 }
 
-func (s *Store) isRepairUnfinished() bool {
-	_, err := s.opts.FS.Stat(s.path(oldViewDir))
-	return err == nil || s.damage.report.Repair != nil
-}
+// repairFiles performs steps 1 to 4, and returns the segments to recover from.
+func (r *repairer) repairFiles() (segments, error) {
+	r.opts.Logger.Info("checking the data directory for damage", "dir", r.dir.root)
+	resumed := r.damage.isRepairUnfinished()
+	r.state = r.damage.beginRepair()
+	l, v := &logRepair{repairEnv: r.repairEnv}, &viewRepair{repairEnv: r.repairEnv}
+	if err := v.installSalvaged(); err != nil {
+		return nil, err
+	}
 
-// repair performs steps 1 to 5.
-func (s *Store) repair() error {
-	s.log.Info("checking the data directory for damage", "dir", s.opts.Dir)
-	report, resumed := &s.damage.report, s.isRepairUnfinished()
-	if report.Repair == nil {
-		report.Repair = &repairState{ChangesFrom: unknownEnd}
-	}
-	if err := s.installSalvagedView(); err != nil {
-		return err
-	}
-	l, v := &logRepair{s: s}, &viewRepair{s: s}
 	if err := l.readHeaders(); err != nil {
-		return err
+		return nil, err
 	}
 	if err := v.inspect(l.list); err != nil {
-		return err
+		return nil, err
 	}
 	if err := l.verify(v); err != nil {
-		return err
+		return nil, err
 	}
-	v.plan(l.list)
-	l.planEnd(v)
-	if !resumed && s.damage.fresh == 0 && v.remains == nil && !report.Repair.hasLostState() {
-		report.Repair = nil
-		s.log.Info("found no new loss of data")
-	} else if err := s.saveReport(); err != nil {
-		return err
+	v.plan(r.state, l.list)
+	l.planEnd(r.state, v)
+
+	if !resumed && r.damage.fresh == 0 && v.remains == nil && !r.state.hasLostState() {
+		r.state = nil
+		r.damage.cancelRepair()
+		r.opts.Logger.Info("found no new loss of data")
+	} else if err := r.damage.saveReport(); err != nil {
+		return nil, err
 	}
+
 	if err := l.write(); err != nil {
-		return err
+		return nil, err
 	}
-	if err := v.salvage(l.list); err != nil {
-		return err
-	}
-	_, err := s.recoverFrom(l.list)
-	return err
+	return l.list, v.salvage(r.state, l.list)
 }
 
 // changeDuringRepair is change for a view that may lack earlier changes, or reflect later ones.
@@ -159,59 +187,54 @@ func (t *txn) changeDuringRepair(r *repairState, h *header, c *store.Change) (er
 	return t.change(h, c)
 }
 
-// finishRepair performs step 6. It needs a store that accepts changes. lossy is the result of
-// recover.
-func (s *Store) finishRepair(lossy bool) error {
-	report := &s.damage.report
-	var err error
-	if lossy {
-		err = s.removeEmptiedSessions(&repairState{ReplayAll: true, ChangesFrom: unknownEnd})
-	} else if report.Repair != nil {
-		err = s.concludeReport()
+// finish performs step 6 on the recovered view v. A lossy recovery needs that step too.
+func (r *repairer) finish(w sessionWriter, v *sessionView) (err error) {
+	switch {
+	case r.lossy:
+		err = removeEmptiedSessions(w, v.db, &repairState{ReplayAll: true, ChangesFrom: unknownEnd})
+	case r.state != nil:
+		err = r.concludeReport(w, v)
+	case !r.damage.report.RolledBack: // no earlier repair has stopped before its rollback either
+		return nil
 	}
-	if err != nil || (!lossy && !report.RolledBack) {
+	if err != nil {
 		return err
 	}
-	if err := s.NoteRollback(); err != nil || !report.RolledBack {
+
+	if err := w.NoteRollback(); err != nil {
 		return err
 	}
-	report.RolledBack = false
-	return s.saveReport()
+	return r.damage.endRollback()
 }
 
 // concludeReport ends the repair that the report describes.
-func (s *Store) concludeReport() error {
-	report := &s.damage.report
-	r := report.Repair
-	if err := s.nameAffected(); err != nil {
+func (r *repairer) concludeReport(w sessionWriter, v *sessionView) error {
+	if err := r.damage.nameAffected(); err != nil {
 		return err
 	}
-	if r.hasLostState() {
+
+	if r.state.hasLostState() {
 		// The report has to name the sessions before any of them is removed.
-		r.Sessions = nameList{slices.Clone(report.Sessions), report.Affected}
-		if err := s.saveReport(); err != nil {
+		report := &r.damage.report
+		r.state.Sessions = nameList{slices.Clone(report.Sessions), report.Affected}
+		if err := r.damage.saveReport(); err != nil {
 			return err
 		}
-		if err := s.removeEmptiedSessions(r); err != nil {
+		if err := removeEmptiedSessions(w, v.db, r.state); err != nil {
 			return err
 		}
 	}
-	if err := s.view.flush(); err != nil {
+
+	if err := v.flush(); err != nil {
 		return err
 	}
-	if err := acceptKnownHoles(s); err != nil {
-		return err
-	}
-	report.Repair, report.RolledBack = nil, true
-	s.log.Warn("repaired the data directory", "lost_records", s.damage.records.Load(), "report", s.reportPath(), "hint", sideEffects)
-	s.raiseProblem(true)
-	return s.saveReport()
+	return r.damage.endRepair()
 }
 
 // removeEmptiedSessions removes the sessions that may have lost all their subscriptions. A client
 // that is told that its session is present [MQTT-3.2.2-3] would not subscribe again.
-func (s *Store) removeEmptiedSessions(r *repairState) error {
-	snap := s.view.db.NewSnapshot()
+func removeEmptiedSessions(w sessionWriter, db *pebble.DB, r *repairState) error {
+	snap := db.NewSnapshot()
 	defer snap.Close() //nolint:errcheck // read-only
 	loss := view.Loss{ChangesFrom: r.ChangesFrom}
 	err := view.EachSession(snap, func(sess *store.Session) error {
@@ -220,26 +243,27 @@ func (s *Store) removeEmptiedSessions(r *repairState) error {
 		}
 		changed, err := loss.MayHaveChanged(snap, sess)
 		if changed || r.ReplayAll {
-			s.Change(&store.Change{Kind: store.Remove, Client: sess.Client, WillAt: store.Immediately}, nil, 0)
+			w.Change(&store.Change{Kind: store.Remove, Client: sess.Client, WillAt: store.Immediately}, nil, 0)
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return s.awaitVisible(s.tail.Load())
+	return w.awaitAppended()
 }
 
 // progress logs how far a step of a repair has come.
 type progress struct {
-	s                   *Store
+	log                 *slog.Logger
+	interrupted         func() error // may be nil
 	step                string
 	done, logged, total int64
 	at                  time.Time
 }
 
-func (s *Store) newProgress(step string, totalBytes int64) *progress {
-	return &progress{s: s, step: step, total: max(totalBytes, 1), at: time.Now()}
+func newProgress(o *Options, step string, totalBytes int64) *progress {
+	return &progress{log: o.Logger, interrupted: o.Interrupted, step: step, total: max(totalBytes, 1), at: time.Now()}
 }
 
 // add counts n bytes. It logs after each tenth of a large step, and every few seconds of a slow
@@ -248,10 +272,10 @@ func (p *progress) add(n int64) error {
 	p.done += n
 	if p.done-p.logged >= max(p.total/10, 1<<20) || time.Since(p.at) > 5*time.Second {
 		p.logged, p.at = p.done, time.Now()
-		p.s.log.Info("repair in progress", "step", p.step, "percent", min(100*p.done/p.total, 100), "bytes", p.done)
+		p.log.Info("repair in progress", "step", p.step, "percent", min(100*p.done/p.total, 100), "bytes", p.done)
 	}
-	if interrupted := p.s.opts.Interrupted; interrupted != nil {
-		return interrupted()
+	if p.interrupted != nil {
+		return p.interrupted()
 	}
 	return nil
 }

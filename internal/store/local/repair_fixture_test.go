@@ -223,7 +223,7 @@ func readThrough(t *testing.T, s *local.Store, from int64) (payloads map[int64]s
 func (g *gateway) check(t *testing.T, s *local.Store, disk vfs.FS, h harm) (lost int) {
 	t.Helper()
 	read, _ := readThrough(t, s, 0)
-	report, problems := reportOn(disk), fmt.Sprint(s.DamageProblems())
+	report, problems := reportOn(disk), fmt.Sprint(s.Damage().Problems())
 	isExcused := func(offset int64, kind string) bool {
 		if offset < g.first {
 			return h.view && strings.Contains(problems, kind)
@@ -292,7 +292,7 @@ func (g *gateway) survive(t *testing.T, disk vfs.FS, h harm, mode local.RepairMo
 	testutil.Must(t, err)
 	defer s.Close()
 	lost = g.check(t, s, disk, h)
-	if lost > 0 && s.DamageProblems() == nil && h.tornFrom == g.next {
+	if lost > 0 && s.Damage().Problems() == nil && h.tornFrom == g.next {
 		t.Errorf("%d messages were lost without a problem", lost)
 	}
 	testutil.Must(t, s.Close())

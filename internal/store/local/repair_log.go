@@ -15,7 +15,7 @@ import (
 // logRepair is the part of a repair that concerns the segments. It writes only segment headers. A
 // missing segment is replaced by a header alone, so that its records form a hole like any other.
 type logRepair struct {
-	s        *Store
+	repairEnv
 	list     segments
 	headless map[*segment]bool // the segments whose header is damaged or missing
 	tail     logTail           // of the last segment
@@ -25,15 +25,14 @@ type logRepair struct {
 
 // readHeaders lists the segments that exist.
 func (l *logRepair) readHeaders() error {
-	s := l.s
-	bases, err := listSegments(s.opts.FS, s.logDir)
+	bases, err := listSegments(l.dir.fs, l.dir.path(LogDir))
 	if err != nil {
 		return err
 	}
 	l.headless = map[*segment]bool{}
 	var intact *segment
 	for i, base := range bases {
-		seg, err := s.loadSegment(base, i == len(bases)-1)
+		seg, err := l.dir.loadSegment(base, i == len(bases)-1)
 		switch {
 		case errors.Is(err, ErrNeedsRepair):
 			seg = l.standIn(base)
@@ -50,15 +49,15 @@ func (l *logRepair) readHeaders() error {
 }
 
 func (l *logRepair) standIn(base int64) *segment {
-	seg := l.s.newSegment(base, base)
-	seg.size.Store(l.s.fileSize(seg.path))
+	seg := l.dir.newSegment(base, base)
+	seg.size.Store(l.dir.fileSize(seg.path))
 	l.headless[seg] = true
 	return seg
 }
 
 // link fills the gaps in the list, and makes each segment refer to its predecessor.
 func (l *logRepair) link(v *viewRepair) {
-	if (len(l.list) == 0 && (v.state.next > 0 || v.damage != nil)) || (len(l.list) > 0 && v.isExact && v.first < l.list[0].base) {
+	if (len(l.list) == 0 && (v.state.next > 0 || v.defect != nil)) || (len(l.list) > 0 && v.isExact && v.first < l.list[0].base) {
 		l.list = slices.Insert(l.list, 0, l.standIn(v.first))
 	}
 	for i := 1; i < len(l.list); i++ {
@@ -73,20 +72,19 @@ func (l *logRepair) link(v *viewRepair) {
 }
 
 // verify maps all segments, and adds their damage to the report.
-func (l *logRepair) verify(v *viewRepair) (err error) {
-	s := l.s
+func (l *logRepair) verify(v *viewRepair) error {
 	l.link(v)
 	if len(l.list) == 0 {
 		return nil
 	}
-	s.salt, err = l.findSalt(v)
+	salt, err := l.findSalt(v)
 	if err != nil {
 		return err
 	}
-	p := s.newProgress("verify the log", l.list.bytes())
+	p := newProgress(l.opts, "verify the log", l.list.bytes())
 	for i, seg := range l.list {
-		seg.salt = s.salt
-		m, err := mapSegment(s.opts.FS, seg, l.list.end(i, unknownEnd))
+		seg.salt = salt
+		m, err := mapSegment(l.dir.fs, seg, l.list.end(i, unknownEnd))
 		err = cmp.Or(err, p.add(seg.size.Load()))
 		if err != nil {
 			return err
@@ -96,17 +94,17 @@ func (l *logRepair) verify(v *viewRepair) (err error) {
 			l.findEnd(seg, m, v.state.durable)
 		}
 		if len(m.holes) > 0 || m.unreadable != nil {
-			s.setMap(seg, m)
+			l.damage.setMap(seg, m)
 		}
-		if !s.noteHoles(seg, m) && l.headless[seg] {
-			s.addFinding(finding{File: path.Join(LogDir, segmentName(seg.base)), What: "the header is damaged"}, 0)
+		if !l.damage.noteHoles(seg, m) && l.headless[seg] {
+			l.damage.addFinding(finding{File: path.Join(LogDir, segmentName(seg.base)), What: "the header is damaged"}, 0)
 		}
 		if l.headless[seg] {
-			s.setAside(seg.path, 0, segmentHeader)
+			l.damage.setAside(seg.path, 0, segmentHeader)
 		}
 	}
 	// A segment of unknown age counts as young, so that retention deletes nothing early.
-	created := cmp.Or(l.tail.time, s.clock.Wall().UnixMilli()-v.clockAhead)
+	created := cmp.Or(l.tail.time, l.wall().UnixMilli()-v.clockAhead)
 	for _, seg := range slices.Backward(l.list) {
 		seg.created = cmp.Or(seg.created, created)
 		created = seg.created
@@ -136,11 +134,11 @@ func (l *logRepair) findEnd(last *segment, m *segmentMap, durable int64) {
 }
 
 // planEnd decides where the log continues, and from where on the view lacks changes.
-func (l *logRepair) planEnd(v *viewRepair) {
+func (l *logRepair) planEnd(r *repairState, v *viewRepair) {
 	if len(l.list) == 0 {
 		return
 	}
-	r, last := l.s.damage.report.Repair, l.list[len(l.list)-1]
+	last := l.list[len(l.list)-1]
 	if h := l.list.nextHole(v.replayFrom); h != nil {
 		r.ChangesFrom = min(r.ChangesFrom, h.from.offset)
 	}
@@ -149,26 +147,26 @@ func (l *logRepair) planEnd(v *viewRepair) {
 	case l.lostEnd, v.remains != nil && v.mayLackState():
 		// Nothing says how far the log went. Sessions, webhooks and the API may refer to the lost
 		// offsets, so skip as many as a segment can hold.
-		base += max(l.s.ledger.Sizes().Segment, last.size.Load()) / recordHeader
+		base += max(l.ledger.Sizes().Segment, last.size.Load()) / recordHeader
 		r.ChangesFrom = min(r.ChangesFrom, l.tail.offset)
 	case last.damage.Load() == nil && v.state.next <= l.tail.offset:
 		return
 	}
-	l.next = l.s.newSegment(base, l.tail.offset)
-	l.next.prevBase, l.next.created = last.base, max(l.tail.time, last.created)
+	l.next = l.dir.newSegment(base, l.tail.offset)
+	l.next.salt, l.next.prevBase, l.next.created = last.salt, last.base, max(l.tail.time, last.created)
 }
 
 // write makes the segments acceptable to recovery. The new segment comes first, because a damaged
 // header may be the only evidence that the end of the log is lost.
 func (l *logRepair) write() error {
-	s := l.s
 	if l.next != nil {
 		if l.tail.synced < l.tail.pos {
-			if err := errors.Join(s.repairTail(l.list[len(l.list)-1], l.tail), s.writer.close()); err != nil {
+			var w writer
+			if err := errors.Join(w.repairTail(l.dir.fs, l.list[len(l.list)-1], l.tail), w.close()); err != nil {
 				return err
 			}
 		}
-		f, err := createSegment(s.opts.FS, s.logDir, l.next)
+		f, err := createSegment(l.dir.fs, l.dir.path(LogDir), l.next)
 		if err != nil {
 			return err
 		}
@@ -181,22 +179,22 @@ func (l *logRepair) write() error {
 		if !l.headless[seg] {
 			continue
 		}
-		if err := s.rewriteHeader(seg); err != nil {
+		if err := l.rewriteHeader(seg); err != nil {
 			return fmt.Errorf("write header of segment %s: %w", seg.path, err)
 		}
 	}
-	return kv.SyncDir(s.opts.FS, s.logDir)
+	return kv.SyncDir(l.dir.fs, l.dir.path(LogDir))
 }
 
 // rewriteHeader writes the whole first block, because a part of an unreadable block cannot be
 // written.
-func (s *Store) rewriteHeader(seg *segment) error {
-	old := kv.OpenWindow(s.opts.FS, seg.path)
+func (l *logRepair) rewriteHeader(seg *segment) error {
+	old := kv.OpenWindow(l.dir.fs, seg.path)
 	block := append(seg.appendHeader(nil), old.At(segmentHeader, kv.DiskBlock-segmentHeader)...)
 	if err := old.Close(); err != nil {
 		return err
 	}
-	f, err := s.opts.FS.OpenReadWrite(seg.path, writeCategory)
+	f, err := l.dir.fs.OpenReadWrite(seg.path, writeCategory)
 	if err != nil {
 		return err
 	}
@@ -215,7 +213,7 @@ func (l *logRepair) findSalt(v *viewRepair) (uint32, error) {
 		return saltOf(v.sample), nil
 	}
 	for _, seg := range l.list {
-		file := kv.OpenWindow(l.s.opts.FS, seg.path)
+		file := kv.OpenWindow(l.dir.fs, seg.path)
 		salt, found := searchSalt(file, seg.base)
 		if err := file.Close(); err != nil || found {
 			return salt, err

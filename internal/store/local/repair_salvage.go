@@ -19,42 +19,35 @@ import (
 // are then moved over one table at a time, and the new view takes its place.
 
 // salvage replaces the view with its remains, if it is damaged.
-func (v *viewRepair) salvage(list segments) error {
+func (v *viewRepair) salvage(r *repairState, list segments) error {
 	if v.remains == nil {
 		return nil
 	}
-	s, fsys := v.s, v.s.opts.FS
-	if err := s.withNewView(func(db *pebble.DB, _ *kv.OpenOptions) error { return v.copyTo(db, list[0].base) }); err != nil {
-		return errors.Join(err, fsys.RemoveAll(s.path(newViewDir)))
+	fsys := v.dir.fs
+	if err := v.withNewView(func(db *pebble.DB, _ *kv.OpenOptions) error { return v.copyTo(db, r, list[0]) }); err != nil {
+		return errors.Join(err, fsys.RemoveAll(v.dir.path(newViewDir)))
 	}
-	if err := errors.Join(s.saveReport(), kv.MakeDir(fsys, s.path(ViewDir))); err != nil {
+	if err := errors.Join(v.damage.saveReport(), kv.MakeDir(fsys, v.dir.path(ViewDir))); err != nil {
 		return err
 	}
-	if err := s.renameEntry(ViewDir, oldViewDir); err != nil {
+	if err := v.dir.renameEntry(ViewDir, oldViewDir); err != nil {
 		return err
 	}
 	for _, t := range v.remains.Tables {
 		if t.Bulk == 0 { // this only frees space sooner
-			_ = fsys.Remove(fsys.PathJoin(s.path(oldViewDir), fsys.PathBase(t.Path)))
+			_ = fsys.Remove(fsys.PathJoin(v.dir.path(oldViewDir), fsys.PathBase(t.Path)))
 		}
 	}
-	return s.installSalvagedView()
-}
-
-func (s *Store) renameEntry(from, to string) error {
-	if err := s.opts.FS.Rename(s.path(from), s.path(to)); err != nil {
-		return err
-	}
-	return kv.SyncDir(s.opts.FS, s.opts.Dir)
+	return v.installSalvaged()
 }
 
 // withNewView opens the database in newViewDir, and flushes it after f has succeeded.
-func (s *Store) withNewView(f func(*pebble.DB, *kv.OpenOptions) error) error {
+func (v *viewRepair) withNewView(f func(*pebble.DB, *kv.OpenOptions) error) error {
 	keeper := kv.Keeper{OnFailure: func(error) {}}
 	o := &kv.OpenOptions{
-		Bulk: keyKept, Dir: s.path(newViewDir), FS: s.opts.FS, Locked: true, Files: ViewFiles,
-		Compactions: &kv.Compactions{Write: s.compactions.Write},
-		CacheBytes:  s.opts.ViewBytes, MemTableBytes: uint64(s.opts.ViewBytes / 3),
+		Bulk: keyKept, Dir: v.dir.path(newViewDir), FS: v.dir.fs, Locked: true, Files: ViewFiles,
+		Compactions: &kv.Compactions{Write: v.writeCompaction},
+		CacheBytes:  v.opts.ViewBytes, MemTableBytes: uint64(v.opts.ViewBytes / 3),
 		Failed: keeper.Failed, Fail: keeper.Fail, Warn: func(string) {},
 	}
 	db, err := kv.Open(o)
@@ -69,11 +62,11 @@ func (s *Store) withNewView(f func(*pebble.DB, *kv.OpenOptions) error) error {
 	return cmp.Or(keeper.Failed(), err)
 }
 
-// copyTo writes everything but the kept messages to db. base is the start of the log.
-func (v *viewRepair) copyTo(db *pebble.DB, base int64) error {
-	s, t := v.s, view.Begin(db)
+// copyTo writes everything but the kept messages to db. oldest is the first segment of the log.
+func (v *viewRepair) copyTo(db *pebble.DB, r *repairState, oldest *segment) error {
+	base, t := oldest.base, view.Begin(db)
 	defer t.Close()
-	sessions := view.Salvage{Txn: t, MayLack: v.mayLack, Affected: s.damage.report.Repair.Sessions.add}
+	sessions := view.Salvage{Txn: t, MayLack: v.mayLack, Affected: r.Sessions.add}
 	first := max(base, v.first)
 	state := viewState{next: v.replayFrom, durable: v.state.durable, run: v.state.run}
 	if !v.isExact && (state.run >= base || v.mayLackState()) {
@@ -81,12 +74,12 @@ func (v *viewRepair) copyTo(db *pebble.DB, base int64) error {
 		// sessions of another run.
 		state.run = max(base-1, 0)
 	}
-	p := s.newProgress("copy the view", v.bytes)
+	p := newProgress(v.opts, "copy the view", v.bytes)
 	err := v.remains.Each(func(key, value []byte) (err error) {
 		switch key[0] {
 		case keyRetainedCount, keyRetainedAt:
 		case keyRetained:
-			err = s.salvageRetained(t, &state, key, value)
+			err = v.salvageRetained(t, &state, oldest.salt, key, value)
 		default:
 			err = sessions.Add(key, value)
 		}
@@ -104,10 +97,10 @@ func (v *viewRepair) copyTo(db *pebble.DB, base int64) error {
 }
 
 // salvageRetained writes a retained message, and the keys and counts that derive from it.
-func (s *Store) salvageRetained(t *view.Txn, state *viewState, key, value []byte) error {
-	h, p, err := s.parseStored(value)
-	if err != nil || !h.bodyOK(value[recordHeader:], s.salt) {
-		s.damage.records.Add(1)
+func (v *viewRepair) salvageRetained(t *view.Txn, state *viewState, salt uint32, key, value []byte) error {
+	h, p, err := parseStored(value, salt)
+	if err != nil || !h.bodyOK(value[recordHeader:], salt) {
+		v.damage.records.Add(1)
 		return nil //nolint:nilerr // a repair drops what does not verify
 	}
 	state.retained, state.retainedBytes = state.retained+1, state.retainedBytes+h.size()
@@ -115,42 +108,42 @@ func (s *Store) salvageRetained(t *view.Txn, state *viewState, key, value []byte
 		t.Count(retainedCountKey(topic.First(p.rec.Topic)), 1))
 }
 
-// installSalvagedView completes a salvage that has been committed, and discards any other.
-func (s *Store) installSalvagedView() error {
-	fsys := s.opts.FS
-	if _, err := fsys.Stat(s.path(oldViewDir)); err != nil {
+// installSalvaged completes a salvage that has been committed, and discards any other.
+func (v *viewRepair) installSalvaged() error {
+	fsys := v.dir.fs
+	if _, err := fsys.Stat(v.dir.path(oldViewDir)); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			return fsys.RemoveAll(s.path(newViewDir))
+			return fsys.RemoveAll(v.dir.path(newViewDir))
 		}
 		return err
 	}
-	_, err := fsys.Stat(s.path(ViewDir))
+	_, err := fsys.Stat(v.dir.path(ViewDir))
 	if errors.Is(err, fs.ErrNotExist) {
-		err = s.withNewView(s.moveKept)
+		err = v.withNewView(v.moveKept)
 		if err == nil {
-			err = s.renameEntry(newViewDir, ViewDir)
+			err = v.dir.renameEntry(newViewDir, ViewDir)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(fsys.RemoveAll(s.path(oldViewDir)), fsys.RemoveAll(s.path(newViewDir)), kv.SyncDir(fsys, s.opts.Dir))
+	return errors.Join(fsys.RemoveAll(v.dir.path(oldViewDir)), fsys.RemoveAll(v.dir.path(newViewDir)), kv.SyncDir(fsys, v.dir.root))
 }
 
 // moveKept moves the kept messages from oldViewDir to db, and counts them.
-func (s *Store) moveKept(db *pebble.DB, o *kv.OpenOptions) error {
-	fsys, dir := s.opts.FS, s.path(oldViewDir)
+func (v *viewRepair) moveKept(db *pebble.DB, o *kv.OpenOptions) error {
+	fsys, dir := v.dir.fs, v.dir.path(oldViewDir)
 	names, err := kv.ListTables(fsys, dir)
 	if err != nil {
 		return err
 	}
-	p := s.newProgress("move the kept messages", s.tableBytes(dir))
+	p := newProgress(v.opts, "move the kept messages", v.dir.tableBytes(dir))
 	for _, name := range names {
 		path := fsys.PathJoin(dir, name)
 		if err := kv.NewTable(db, o, new(sync.Mutex)).CopyBulk(path); err != nil {
 			return err
 		}
-		if err := errors.Join(p.add(s.fileSize(path)), fsys.Remove(path)); err != nil {
+		if err := errors.Join(p.add(v.dir.fileSize(path)), fsys.Remove(path)); err != nil {
 			return err
 		}
 	}

@@ -97,7 +97,8 @@ func TestRepairOfLostChanges(t *testing.T) {
 		if other, err := s.Load("publisher"); other == nil {
 			t.Errorf("the loss of change %d removed another session: %v", lost, err)
 		}
-		if text := s.DamageProblems()[0].Text; !strings.Contains(text, `["c"]`) || !strings.Contains(text, "QoS 2") || s.Stats().Damaged != 1 {
+		text := s.Damage().Problems()[0].Text
+		if !strings.Contains(text, `["c"]`) || !strings.Contains(text, "QoS 2") || s.Stats().Damaged != 1 {
 			t.Errorf("without change %d, the counter is %d, and the problem is %s", lost, s.Stats().Damaged, text)
 		}
 	}
@@ -169,7 +170,7 @@ func TestDamageWhileRunning(t *testing.T) {
 		s = g.mustOpen(t, after, local.RepairNever)
 		g.check(t, s, after, h)
 		testutil.Must(t, after.RemoveAll("data/damaged"))
-		if s.DamageProblems() != nil {
+		if s.Damage().Problems() != nil {
 			t.Error("the problem outlasts its report")
 		}
 	})
@@ -219,7 +220,7 @@ func TestDamageWhileRunning(t *testing.T) {
 		}
 		g.check(t, s, disk, h)
 		skipped.Add(int64(8 * 24 * time.Hour))
-		if s.DamageProblems() != nil {
+		if s.Damage().Problems() != nil {
 			t.Error("the problem does not end")
 		}
 	})
@@ -278,8 +279,8 @@ func TestZeroedSegmentIsNotTorn(t *testing.T) {
 	if _, err := g.open(disk, local.RepairNever); !errors.Is(err, local.ErrNeedsRepair) {
 		t.Fatalf("Open returned %v", err)
 	}
-	if s := g.mustOpen(t, disk, local.RepairIfNeeded); s.Next(0) <= g.next || s.DamageProblems() == nil {
-		t.Errorf("the log continues at %d after %d, with the problems %v", s.Next(0), g.next, s.DamageProblems())
+	if s := g.mustOpen(t, disk, local.RepairIfNeeded); s.Next(0) <= g.next || s.Damage().Problems() == nil {
+		t.Errorf("the log continues at %d after %d, with the problems %v", s.Next(0), g.next, s.Damage().Problems())
 	}
 }
 

@@ -18,8 +18,8 @@ import (
 // viewRepair is the part of a repair that concerns the view. This file assesses the damage, and
 // repair_salvage.go writes the new view.
 type viewRepair struct {
-	s       *Store
-	damage  error       // why the view cannot be used as it is
+	repairEnv
+	defect  error       // why the view cannot be used as it is
 	remains *kv.Remains // nil unless the view has to be salvaged
 	gaps    []kv.Gap    // sorted and disjoint; without those among the kept messages
 	// isExact is set if nothing but kept messages is lost. Otherwise any of the following values
@@ -39,18 +39,18 @@ type viewRepair struct {
 
 // inspect reads the view without changing it.
 func (v *viewRepair) inspect(list segments) (err error) {
-	s, dir := v.s, v.s.path(ViewDir)
+	dir := v.dir.path(ViewDir)
 	var extent *sessionView
-	extent, v.damage, err = s.inspectView(dir, list, v.readIntact)
+	extent, v.defect, err = v.dir.inspectView(list, v.readIntact)
 	if err != nil {
 		return err
 	}
 	// What looks like a missing segment can also be a manifest that has lost its last entries.
-	v.isExact = v.damage == nil && (len(list) == 0 || extent.first >= list[0].base)
+	v.isExact = v.defect == nil && (len(list) == 0 || extent.first >= list[0].base)
 	if v.isExact {
 		return nil
 	}
-	v.remains, err = kv.ReadRemains(s.opts.FS, dir, keyKept, s.newProgress("verify the view", s.tableBytes(dir)).add)
+	v.remains, err = kv.ReadRemains(v.dir.fs, dir, keyKept, newProgress(v.opts, "verify the view", v.dir.tableBytes(dir)).add)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (v *viewRepair) inspect(list segments) (err error) {
 		v.gaps = []kv.Gap{{Last: []byte{0xFF}}} // a table has left no trace
 	}
 	v.isExact = v.remains.Listed && len(v.gaps) == 0 && (len(list) == 0 || v.state.next >= list[0].base)
-	if v.isExact && v.damage == nil {
+	if v.isExact && v.defect == nil {
 		v.remains = nil
 	}
 	return err
@@ -126,8 +126,7 @@ func (v *viewRepair) mayLackState() bool { return v.mayLack([]byte{keyState}, []
 
 // plan decides how to restore the view from its remains and the verified log, and adds its damage
 // to the report.
-func (v *viewRepair) plan(list segments) {
-	r := v.s.damage.report.Repair
+func (v *viewRepair) plan(r *repairState, list segments) {
 	if list.isComplete() && list.nextHole(0) == nil {
 		v.remains = nil // recovery rebuilds it without any loss
 	}
@@ -148,11 +147,11 @@ func (v *viewRepair) plan(list segments) {
 }
 
 func (v *viewRepair) report(list segments) {
-	s, f := v.s, finding{File: ViewDir}
+	f := finding{File: ViewDir}
 	if len(v.remains.Tables) == 0 && list[0].base > 0 {
 		f.addRange(0, list[0].base)
 		f.Records, f.What = 1, "lost "+describeLoss(list)
-		s.addFinding(f, 0)
+		v.damage.addFinding(f, 0)
 		return
 	}
 	lostKept := v.kept.count
@@ -160,7 +159,7 @@ func (v *viewRepair) report(list segments) {
 		lostKept -= t.Bulk
 		for _, g := range t.Gaps {
 			f.Records++
-			s.setAside(t.Path, g.From, g.To)
+			v.damage.setAside(t.Path, g.From, g.To)
 			if from, end := keptOffset(g.First, list[0].base), keptOffset(append(slices.Clip(g.Last), 0), list[0].base); from < end {
 				f.addRange(from, end)
 			}
@@ -174,11 +173,11 @@ func (v *viewRepair) report(list segments) {
 	}
 	f.Records = max(f.Records, lostKept)
 	f.What = v.describe(len(f.Offsets) > 0)
-	s.addFinding(f, 0)
-	names, _ := s.opts.FS.List(s.path(ViewDir)) // see setAside
+	v.damage.addFinding(f, 0)
+	names, _ := v.dir.fs.List(v.dir.path(ViewDir)) // see setAside
 	for _, name := range names {
 		if !v.remains.Listed && strings.HasPrefix(name, "MANIFEST") {
-			s.setAside(s.opts.FS.PathJoin(s.path(ViewDir), name), 0, maxAsideBytes)
+			v.damage.setAside(v.dir.fs.PathJoin(v.dir.path(ViewDir), name), 0, maxAsideBytes)
 		}
 	}
 }
@@ -211,21 +210,4 @@ func (v *viewRepair) describe(lacksKept bool) string {
 		return "was rebuilt, and no loss is known"
 	}
 	return fmt.Sprintf("may have lost %s from before the start of the log", strings.Join(lost, ", "))
-}
-
-// tableBytes estimates the size of the tables in dir, for showing progress.
-func (s *Store) tableBytes(dir string) (total int64) {
-	names, _ := kv.ListTables(s.opts.FS, dir)
-	for _, name := range names {
-		total += s.fileSize(s.opts.FS.PathJoin(dir, name))
-	}
-	return total
-}
-
-// fileSize returns 0 for a file that is missing.
-func (s *Store) fileSize(path string) int64 {
-	if info, err := s.opts.FS.Stat(path); err == nil {
-		return info.Size()
-	}
-	return 0
 }

@@ -33,10 +33,10 @@ func (s *Store) replay(list segments, end int64) error {
 		return nil
 	}
 	r := &replayer{s: s, scan: s.newScanner(list, end), t: v.txn(), repair: s.damage.report.Repair}
-	r.scan.examiner, r.progress = r, s.newProgress("replay the log", list[list.find(from):].bytes())
+	r.scan.examiner, r.progress = r, newProgress(&s.opts, "replay the log", list[list.find(from):].bytes())
 	defer r.scan.release()
 	defer func() { r.t.Close() }()
-	if err := s.eachIntact(&r.scan, from, r.apply); err != nil {
+	if err := r.scan.eachIntact(from, r.apply); err != nil {
 		return err
 	}
 	return r.t.commit(max(end, v.state.next), max(end, v.state.durable))
@@ -78,8 +78,8 @@ func (r *replayer) commit(next int64) error {
 	return err
 }
 
-// examine is Store.examine for a replay, which refuses a hole that the view does not reflect. A
-// repair has mapped the holes that it accepts beforehand.
+// examine is DamageTracker.examine for a replay, which refuses a hole that the view does not
+// reflect. A repair has mapped the holes that it accepts beforehand.
 func (r *replayer) examine(seg *segment, _ *segmentMap, _ error) error {
 	s, list := r.s, r.scan.segs
 	m, err := mapSegment(s.opts.FS, seg, list.end(list.find(seg.base), r.scan.end))
@@ -89,9 +89,9 @@ func (r *replayer) examine(seg *segment, _ *segmentMap, _ error) error {
 	if h := m.nextHole(s.view.state.next); h != nil {
 		return needsRepair(h.describe(seg, "the record is damaged or missing, and the view needs it"))
 	}
-	s.setMap(seg, m)
-	if s.noteHoles(seg, m) {
-		s.publishDamage()
+	s.damage.setMap(seg, m)
+	if s.damage.noteHoles(seg, m) {
+		s.damage.publish()
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes
 	defer s.users.leave()
 	now := s.now()
 	return retaindb.FindRetained(s.view.db, keyRetained, filter, after, maxBytes, func(value []byte, rec *store.Record) (bool, error) {
-		h, p, err := s.parseStored(value)
+		h, p, err := parseStored(value, s.salt)
 		if err != nil || s.hasExpired(&h, &p.rec, now) {
 			return false, err
 		}
@@ -103,7 +103,7 @@ func (s *Store) AddPublishers([]store.Record) error { return nil }
 // value.
 func (s *Store) storedRecord(value []byte) (rec store.Record, err error) {
 	value = bytes.Clone(value)
-	h, p, err := s.parseStored(value)
+	h, p, err := parseStored(value, s.salt)
 	if err == nil && !h.bodyOK(value[recordHeader:], s.salt) {
 		err = errStored
 	}
@@ -114,8 +114,8 @@ var errStored = fmt.Errorf("checksum mismatch in a message in the view: %w", sto
 
 // parseStored decodes a record that is stored in the view, without verifying the checksum of its
 // body. The result aliases value.
-func (s *Store) parseStored(value []byte) (h header, p messageParts, err error) {
-	h, ok := parseHeader(value, s.salt)
+func parseStored(value []byte, salt uint32) (h header, p messageParts, err error) {
+	h, ok := parseHeader(value, salt)
 	if !ok {
 		return h, p, errStored
 	}
@@ -177,7 +177,7 @@ func (s *Store) expiredRetained(from string) (expired []store.Record, next strin
 			next = string(key[1:])
 			return kv.Stop
 		}
-		h, p, err := s.parseStored(value)
+		h, p, err := parseStored(value, s.salt)
 		if err != nil || !s.hasExpired(&h, &p.rec, now) {
 			return err
 		}
@@ -214,6 +214,9 @@ func (w *notifier) wakeWaiters() {
 
 // awaitVisible waits until every record below offset is visible.
 func (s *Store) awaitVisible(offset int64) error { return s.awaitOffset(&s.next, &s.onVisible, offset) }
+
+// awaitAppended waits until every record that has been appended so far is visible.
+func (s *Store) awaitAppended() error { return s.awaitVisible(s.tail.Load()) }
 
 // awaitOffset waits until progress has reached offset. advanced is notified whenever it grows.
 func (s *Store) awaitOffset(progress *atomic.Int64, advanced *notifier, offset int64) error {

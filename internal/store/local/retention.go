@@ -99,7 +99,7 @@ func (s *Store) eachRecord(segs segments, end int64, ranges []index.Range, visit
 		for at < part.To {
 			var h header
 			var body []byte
-			err := s.seek(&r, at)
+			err := r.seek(at)
 			if err == nil {
 				h, body, err = r.next()
 			}

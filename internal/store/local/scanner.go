@@ -25,7 +25,8 @@ type scanner struct {
 	fs   vfs.FS
 	salt uint32
 	segs segments
-	end  int64 // offset at which to stop
+	end  int64        // offset at which to stop
+	view *sessionView // has the file positions for seek
 	// examiner is asked to map a segment in which a read has failed.
 	examiner interface {
 		examine(seg *segment, seen *segmentMap, cause error) error
@@ -101,10 +102,10 @@ func (r *scanner) explain(err error) error {
 	return errReadAgain(err)
 }
 
-// seek moves the scanner to the record at offset. The other two arguments are a hint: nearOffset is
-// the offset of that record or of an earlier one in the same segment, and near is its file
-// position. A nearOffset below the start of the segment means that there is no hint.
-func (r *scanner) seek(offset, nearOffset, near int64) error {
+// seekFrom moves the scanner to the record at offset. The other two arguments are a hint:
+// nearOffset is the offset of that record or of an earlier one in the same segment, and near is its
+// file position. A nearOffset below the start of the segment means that there is no hint.
+func (r *scanner) seekFrom(offset, nearOffset, near int64) error {
 	i := max(r.segs.find(offset), 0)
 	if i+1 < len(r.segs) && offset >= r.segs[i+1].prevEnd { // no record has this offset
 		return r.open(i + 1)
@@ -146,6 +147,30 @@ func (r *scanner) next() (h header, body []byte, err error) {
 		body, err = r.body(&h)
 	}
 	return h, body, err
+}
+
+// eachIntact calls visit for the records from an offset up to the end of r, and skips the holes.
+// Any error from visit ends the iteration and is returned.
+func (r *scanner) eachIntact(from int64, visit func(h *header, body []byte) error) error {
+	var h header
+	var body []byte
+	for from < r.end {
+		err := r.seek(from)
+		for err == nil {
+			h, body, err = r.next()
+			if err == nil {
+				if err := visit(&h, body); err != nil {
+					return err
+				}
+			}
+		}
+		bad, ok := err.(*corruption) //nolint:errorlint // a refusal wraps the corruption that it is about
+		if !ok {
+			return ignore(err, io.EOF)
+		}
+		from = bad.next
+	}
+	return nil
 }
 
 // peek returns the header of the next record, or io.EOF at the end.
@@ -251,4 +276,12 @@ func (r *scanner) malformed(h *header, err error) error {
 
 func (r *scanner) corrupt(what string) error {
 	return r.explain(&corruption{path: r.segs[r.seg].path, pos: r.pos, offset: r.offset, reason: what})
+}
+
+// ignore returns err, unless it is the expected error.
+func ignore(err, expected error) error {
+	if errors.Is(err, expected) {
+		return nil
+	}
+	return err
 }

@@ -56,13 +56,7 @@ type segment struct {
 	size atomic.Int64
 
 	damage          atomic.Pointer[segmentMap] // nil unless a read has failed
-	unreadableSince time.Time                  // guarded by damageState.turn
-}
-
-// newSegment returns a segment without a predecessor, a creation time or a file.
-func (s *Store) newSegment(base, prevEnd int64) *segment {
-	path := s.opts.FS.PathJoin(s.logDir, segmentName(base))
-	return &segment{path: path, base: base, prevBase: -1, prevEnd: prevEnd, salt: s.salt, version: segmentVersion}
+	unreadableSince time.Time                  // guarded by DamageTracker.turn
 }
 
 func (s *segment) follows(prev *segment) bool {

@@ -72,9 +72,9 @@ type snapshots struct {
 // Snapshot takes a snapshot without blocking appends. The caller must close it. Closing the store
 // cancels it.
 func (s *Store) Snapshot() (*Snapshot, error) {
-	snap := &Snapshot{s: s, viewDir: s.opts.FS.PathJoin(s.path(snapshotDir), ViewDir)}
+	snap := &Snapshot{s: s, viewDir: s.opts.FS.PathJoin(s.dir.path(snapshotDir), ViewDir)}
 	err := s.withView(func() (err error) {
-		snap.accepted, _, err = loadAcceptedHoles(s)
+		snap.accepted, _, err = s.damage.loadAcceptedHoles()
 		if err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (all *snapshots) begin(snap *Snapshot) error {
 // checkpointView empties snapshotDir, and takes a checkpoint in it. On a file system without hard
 // links, a checkpoint is a copy, which needs space.
 func (s *Store) checkpointView(to string) error {
-	fsys, dir := s.opts.FS, s.path(snapshotDir)
+	fsys, dir := s.opts.FS, s.dir.path(snapshotDir)
 	if err := errors.Join(fsys.RemoveAll(dir), fsys.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
@@ -208,19 +208,20 @@ func SnapshotOfStopped(fsys vfs.FS, dir string) (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{opts: o, log: o.Logger, logDir: fsys.PathJoin(dir, LogDir)}
-	if err := s.loadReport(); err != nil {
+	s := &Store{opts: o, log: o.Logger, dir: newDataDir(&o)}
+	s.damage, err = openDamageTracker(damageEnv{dir: s.dir})
+	if err != nil {
 		return nil, err
 	}
-	if s.isRepairUnfinished() {
+	if s.damage.isRepairUnfinished() {
 		return nil, needsRepair(errors.New("a repair was interrupted"))
 	}
-	list, err := s.loadSegments()
+	list, err := s.dir.loadSegments()
 	if err != nil {
 		return nil, err
 	}
 	if len(list) == 0 {
-		return nil, fmt.Errorf("%s has no segments: %w", s.logDir, store.ErrCorrupt)
+		return nil, fmt.Errorf("%s has no segments: %w", s.dir.path(LogDir), store.ErrCorrupt)
 	}
 	s.salt = list[0].salt
 	last := list[len(list)-1]
@@ -228,8 +229,8 @@ func SnapshotOfStopped(fsys vfs.FS, dir string) (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	snap := &Snapshot{s: s, viewDir: s.path(ViewDir)}
-	snap.accepted, _, err = loadAcceptedHoles(s)
+	snap := &Snapshot{s: s, viewDir: s.dir.path(ViewDir)}
+	snap.accepted, _, err = s.damage.loadAcceptedHoles()
 	if err != nil {
 		return nil, err
 	}
@@ -319,7 +320,7 @@ func (snap *Snapshot) explain(err error) error {
 
 func (snap *Snapshot) adoptedPath(segment string) string {
 	fsys := snap.s.opts.FS
-	return fsys.PathJoin(snap.s.path(snapshotDir), fsys.PathBase(segment))
+	return fsys.PathJoin(snap.s.dir.path(snapshotDir), fsys.PathBase(segment))
 }
 
 // releaseSegment frees the space of a file that has been read, if retention has deleted it.
@@ -346,7 +347,7 @@ func (snap *Snapshot) end(reason error) {
 func (snap *Snapshot) endLocked(reason error) {
 	if snap.s.snapshots.current.CompareAndSwap(snap, nil) {
 		snap.canceled.Store(&reason)
-		snap.s.opts.FS.RemoveAll(snap.s.path(snapshotDir)) //nolint:errcheck // retried by the next snapshot and by Open
+		snap.s.opts.FS.RemoveAll(snap.s.dir.path(snapshotDir)) //nolint:errcheck // retried by the next snapshot and by Open
 	}
 }
 
@@ -379,7 +380,7 @@ func (snap *Snapshot) heldBytes() int64 {
 	fsys, held := snap.s.opts.FS, snap.adopted.Load()
 	names, _ := fsys.List(snap.viewDir) // the directory is gone if the snapshot has just ended
 	for _, name := range names {
-		if _, err := fsys.Stat(fsys.PathJoin(snap.s.path(ViewDir), name)); err == nil {
+		if _, err := fsys.Stat(fsys.PathJoin(snap.s.dir.path(ViewDir), name)); err == nil {
 			continue
 		}
 		if info, err := fsys.Stat(fsys.PathJoin(snap.viewDir, name)); err == nil {

@@ -39,7 +39,7 @@ func (snap *Snapshot) verifySegment(i int, unreadable []int64) error {
 		damage := holes[len(holes)-1].describe(seg, "the record is damaged or missing")
 		if s := snap.s; s.snapshots.current.Load() == snap {
 			// A running store reports the damage like any other. The backup fails either way.
-			_ = s.withView(func() error { return s.examine(seg, seg.damage.Load(), damage) })
+			_ = s.withView(func() error { return s.damage.examine(seg, seg.damage.Load(), damage) })
 		}
 		return fmt.Errorf("%w; %w", damage, ErrNewDamage)
 	}
@@ -99,13 +99,6 @@ func (snap *Snapshot) findHoles(fsys vfs.FS, i int, file string) ([]hole, error)
 // needsRecordsIn reports whether startup would have to replay a record in one of the holes.
 func (snap *Snapshot) needsRecordsIn(holes []hole) bool {
 	return len(holes) > 0 && holes[len(holes)-1].to.offset > snap.replayFrom
-}
-
-func countLost(holes []hole) (records int64) {
-	for _, h := range holes {
-		records += h.to.offset - h.from.offset
-	}
-	return records
 }
 
 // Unpacked checks that Open accepts the files of a snapshot, which are being written to a

@@ -30,7 +30,7 @@ func backUp(snap *local.Snapshot, err error) error {
 func (g *gateway) start(t *testing.T, disk vfs.FS, mode local.RepairMode) *local.Store {
 	t.Helper()
 	s := g.mustOpen(t, disk, mode)
-	testutil.Must(t, local.UpdateHolesFile(s))
+	testutil.Must(t, s.Damage().UpdateHolesFile())
 	return s
 }
 
@@ -78,7 +78,7 @@ func TestDamageFailsSnapshotsUntilARepair(t *testing.T) {
 
 			overwrite(t, disk, log[0], 16384, 100)
 			expectNewDamage(t, backUp(s.Snapshot()))
-			if s.DamageProblems() == nil {
+			if s.Damage().Problems() == nil {
 				t.Error("the damage is not reported")
 			}
 			testutil.Must(t, s.Close())

@@ -51,12 +51,12 @@ func (s *Store) openIndexes() (err error) {
 	x := &s.topics
 	x.wake = make(chan struct{}, 1)
 	o := index.Options{
-		FS: s.plainFS, Dir: s.path(indexDir), Logger: s.limitedLog, Stats: &x.stats,
+		FS: s.plainFS, Dir: s.dir.path(indexDir), Logger: s.limitedLog, Stats: &x.stats,
 		MemtableBytes: s.opts.IndexMemoryBytes,
 		MaxBytes:      s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Write: s.Writer(space.Optional),
 	}
 	kept := o
-	kept.Dir, kept.Fill = s.path(keptIndexDir), s.fillKeptIndex
+	kept.Dir, kept.Fill = s.dir.path(keptIndexDir), s.fillKeptIndex
 	if err := o.FS.RemoveAll(kept.Dir); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (s *Store) hasRecord(offset int64, sum uint64) (bool, error) {
 	}
 	r := s.newScanner(segs, end)
 	defer r.release()
-	if err := s.seek(&r, offset); err != nil {
+	if err := r.seek(offset); err != nil {
 		return false, ignoreCorruption(err)
 	}
 	h, err := r.header()
@@ -185,7 +185,7 @@ func (s *Store) fillFromSegments(segs segments, gap index.Range) error {
 	var m marks
 	r.end, r.ahead = min(gap.To, (gap.From+fillRecords)&^blockMask), fillReadAhead
 	next := gap.From
-	err := s.eachIntact(&r, next, func(h *header, body []byte) error {
+	err := r.eachIntact(next, func(h *header, body []byte) error {
 		if h.offset >= r.end { // the offsets before it were lost before they were synced
 			return nil
 		}

@@ -102,8 +102,8 @@ func TestRepairOfDamagedInodes(t *testing.T) {
 func TestDamagedInodeOfTheLastSegment(t *testing.T) {
 	g := newGateway(t, 0, 110, true)
 	disk := uncleanDisk{copyWith(t, g.disk, 0, damages{slices.Max(filesIn(g.disk, "data/log")): damageInode})}
-	if s := g.mustOpen(t, disk, local.RepairIfNeeded); s.Next(0) <= g.next || s.DamageProblems() == nil {
-		t.Errorf("the log continues at %d after %d, with the problems %v", s.Next(0), g.next, s.DamageProblems())
+	if s := g.mustOpen(t, disk, local.RepairIfNeeded); s.Next(0) <= g.next || s.Damage().Problems() == nil {
+		t.Errorf("the log continues at %d after %d, with the problems %v", s.Next(0), g.next, s.Damage().Problems())
 	}
 }
 

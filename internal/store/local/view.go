@@ -73,10 +73,10 @@ const ViewFiles = 200
 // openView opens the view in the store's directory, creating it if necessary.
 func openView(s *Store) (*sessionView, error) {
 	v := &sessionView{s: s}
-	dir := s.path(ViewDir)
+	dir := s.dir.path(ViewDir)
 	v.opts = &kv.OpenOptions{
 		Bulk: keyKept, Compactions: &s.compactions,
-		Dir: dir, FS: s.opts.FS, Locked: true, Checkpoints: s.path(snapshotDir), Files: ViewFiles,
+		Dir: dir, FS: s.opts.FS, Locked: true, Checkpoints: s.dir.path(snapshotDir), Files: ViewFiles,
 		// Pebble charges its two memtables to the cache, which leaves a third for blocks.
 		CacheBytes: s.opts.ViewBytes, MemTableBytes: uint64(s.opts.ViewBytes / 3),
 		Failed: s.failure.get,

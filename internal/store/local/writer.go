@@ -164,13 +164,13 @@ func (s *Store) roll(offset int64) error {
 // beginSegment creates a segment that starts at base and makes it the last one.
 func (s *Store) beginSegment(base, prevEnd int64) error {
 	seg := &segment{
-		path: s.opts.FS.PathJoin(s.logDir, segmentName(base)),
+		path: s.dir.segmentPath(base),
 		base: base, prevBase: -1, prevEnd: prevEnd, created: s.now(), salt: s.salt, version: segmentVersion,
 	}
 	if s.writer.segment != nil {
 		seg.prevBase = s.writer.segment.base
 	}
-	f, err := createSegment(s.opts.FS, s.logDir, seg)
+	f, err := createSegment(s.opts.FS, s.dir.path(LogDir), seg)
 	if err != nil {
 		return err
 	}

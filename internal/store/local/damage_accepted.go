@@ -28,19 +28,19 @@ func (a acceptedHoles) add(segment string, records int64) {
 
 // loadAcceptedHoles reads HolesFile. Version 0.5 did not write it, so if it is not found, the
 // result has the holes in the damage report.
-func loadAcceptedHoles(s *Store) (a acceptedHoles, found bool, err error) {
-	file := kv.OpenWindow(s.opts.FS, s.path(HolesFile))
+func (d *DamageTracker) loadAcceptedHoles() (a acceptedHoles, found bool, err error) {
+	file := kv.OpenWindow(d.dir.fs, d.dir.path(HolesFile))
 	found = json.Unmarshal(file.At(0, maxReportBytes), &a) == nil && a != nil
 	if !found {
-		a = reportedHoles(s)
+		a = d.reportedHoles()
 	}
 	return a, found, file.Close()
 }
 
-func reportedHoles(s *Store) acceptedHoles {
-	defer s.damage.acquire()()
+func (d *DamageTracker) reportedHoles() acceptedHoles {
+	defer d.acquire()()
 	a := acceptedHoles{}
-	for _, f := range s.damage.report.Findings {
+	for _, f := range d.report.Findings {
 		a.add(f.File, f.Records)
 	}
 	return a
@@ -48,18 +48,18 @@ func reportedHoles(s *Store) acceptedHoles {
 
 // UpdateHolesFile creates HolesFile for a store that has just been opened. If Options.Repair allows
 // giving up damaged records, it also accepts all holes that are known by now.
-func UpdateHolesFile(s *Store) error {
-	if _, found, err := loadAcceptedHoles(s); err != nil || (found && s.opts.Repair == RepairNever) {
+func (d *DamageTracker) UpdateHolesFile() error {
+	if _, found, err := d.loadAcceptedHoles(); err != nil || (found && d.repairMode == RepairNever) {
 		return err
 	}
-	return acceptKnownHoles(s)
+	return d.acceptKnownHoles()
 }
 
 // acceptKnownHoles adds the known holes to HolesFile, and removes those of deleted segments.
-func acceptKnownHoles(s *Store) error {
-	old, found, err := loadAcceptedHoles(s)
-	reported, a := reportedHoles(s), acceptedHoles{}
-	for _, seg := range *s.segs.Load() {
+func (d *DamageTracker) acceptKnownHoles() error {
+	old, found, err := d.loadAcceptedHoles()
+	reported, a := d.reportedHoles(), acceptedHoles{}
+	for _, seg := range *d.segs.Load() {
 		name := path.Join(LogDir, segmentName(seg.base))
 		a.add(name, max(old[name], reported[name]))
 		if m := seg.damage.Load(); m != nil { // the report has only the latest findings
@@ -69,7 +69,7 @@ func acceptKnownHoles(s *Store) error {
 	if err != nil || (found && maps.Equal(a, old)) {
 		return err
 	}
-	return s.ledger.Write(space.Report, kv.DiskBlock, func() error { return a.save(s.plainFS, s.opts.Dir) })
+	return d.ledger.Write(space.Report, kv.DiskBlock, func() error { return a.save(d.plainFS, d.dir.root) })
 }
 
 func (a acceptedHoles) save(fsys vfs.FS, dir string) error {
