@@ -32,7 +32,7 @@ func (s *Store) Brokers() []BrokerState {
 	all := make([]BrokerState, 0, len(masters))
 	for _, b := range masters {
 		all = append(all, BrokerState{
-			Name: b.Name, Address: b.Addr(), Unavailable: b.HasFailed(), Full: s.opts.Problems.HasFullDisk(b.Addr()),
+			Name: b.Name, Address: b.Addr(), Unavailable: !b.MayWrite(), Full: s.opts.Problems.HasFullDisk(b.Addr()),
 		})
 	}
 	return all

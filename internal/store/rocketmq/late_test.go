@@ -131,7 +131,7 @@ func TestNeverFailOver(t *testing.T) {
 			}
 		}
 		broken.Store(false)
-		testutil.Eventually(t, "the broker recovers", func() bool { return !home.HasFailed() })
+		testutil.Eventually(t, "the broker recovers", func() bool { return home.MayWrite() })
 		s.publish(topic, "stored", a, 2)
 		testutil.Must(t, a.Wait(3)[2].Err)
 		if moved := f.Brokers[1].Appended(); len(moved) > 0 {

@@ -50,7 +50,7 @@ func TestOutageOfARealBroker(t *testing.T) {
 	testutil.Eventually(t, "messages have moved or timed out", func() bool { return s.stats.Moved.Load()+s.stats.Refused.Load() > over })
 	load.advance(t, 2000)
 	testutil.Must(t, b.Start())
-	testutil.Eventually(t, "the broker is used again", func() bool { return !s.cluster.BrokerNamed(b.Name).HasFailed() })
+	testutil.Eventually(t, "the broker is used again", func() bool { return s.cluster.BrokerNamed(b.Name).MayWrite() })
 	load.advance(t, 2000)
 
 	stored := load.end()

@@ -47,7 +47,7 @@ func TestBrokerRecoversWithoutTraffic(t *testing.T) {
 		broken.Store(true)
 		testutil.Eventually(t, "reads fail without a request", func() bool {
 			_, err := s.Get(store.Position{Queue: q.Key})
-			return q.Broker.IsDown() && errors.Is(err, remoting.ErrNotSent)
+			return !q.Broker.MayRead() && errors.Is(err, remoting.ErrNotSent)
 		})
 		// A session that falls behind on broker-a has to leave live delivery on broker-b too, or
 		// the messages after broker-b's return would overtake its backlog.

@@ -212,7 +212,7 @@ func TestMessagesTimeOutUntilBrokerRecovers(t *testing.T) {
 				t.Errorf("append %d: %v", one.Token, one.Err)
 			}
 		}
-		if !s.queue(t, "t/a").Broker.HasFailed() {
+		if s.queue(t, "t/a").Broker.MayWrite() {
 			t.Error("the broker is not marked as failed")
 		}
 		s.publish("t/a", "11", a, 11)
@@ -235,7 +235,7 @@ func TestBusyBrokerIsNotMarkedFailed(t *testing.T) {
 				t.Errorf("append %d: %v", one.Token, one.Err)
 			}
 		}
-		if s.queue(t, "t/a").Broker.HasFailed() {
+		if !s.queue(t, "t/a").Broker.MayWrite() {
 			t.Error("the busy broker is marked as failed")
 		}
 	})

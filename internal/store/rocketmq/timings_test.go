@@ -140,10 +140,10 @@ func watchReactions(s *testStore, b *cluster.Broker, d time.Duration) (first, la
 }
 
 func reactionsTo(s *testStore, b *cluster.Broker) (names []string) {
-	if b.IsDown() {
+	if !b.MayRead() {
 		names = append(names, "down")
 	}
-	if b.HasFailed() {
+	if !b.MayWrite() {
 		names = append(names, "failed over")
 	}
 	for _, h := range s.cluster.Health() {

@@ -24,9 +24,6 @@ const (
 	// checkTimeout is the timeout of one request. The request needs no disk, so a broker that takes
 	// this long is not merely busy.
 	checkTimeout = 3 * time.Second
-	// toleratedFailures is how many checks in a row may fail without a report, so that a single
-	// lost connection does not raise a problem.
-	toleratedFailures = 1
 
 	// Interval between clock checks, which are expensive; see remoting.Client.BrokerRuntime.
 	clockCheckInterval = 10 * time.Minute
@@ -46,44 +43,31 @@ const (
 )
 
 // checker detects problems that do not show up in RocketMQ's responses to ordinary requests. It
-// runs on one goroutine, which starts while the store is opening and ends when the store closes. It
-// checks the brokers in parallel.
+// runs on one goroutine, which starts while the store is opening and ends when the store closes.
 type checker struct {
 	cluster *Cluster
-	health  map[*Broker]*health
+	clocks  map[*Broker]*clockCheck
 	checked map[string]time.Time // when each topic's message type was last checked
 
 	sharedPulls int64 // at the last warning
 }
 
-// health is the checker's state for one broker.
-type health struct {
-	addr          string // address at which the broker is checked
-	answered      bool   // whether the broker has ever responded at this address
-	failures      int    // number of consecutive failed checks
-	hasTopicTypes bool   // whether the broker is 5.x, where topics have a message type
-
-	clockAsked time.Time   // when the broker's clock was last requested
-	clockKnown atomic.Bool // whether that clock request succeeded
+// clockCheck is the last request for a broker's clock.
+type clockCheck struct {
+	askedAt  time.Time
+	answered atomic.Bool
 }
 
 // WatchProblems periodically checks for problems that RocketMQ's ordinary responses do not reveal,
 // until the store closes.
 func (c *Cluster) WatchProblems() {
-	k := checker{cluster: c, health: map[*Broker]*health{}, checked: map[string]time.Time{}}
+	k := checker{cluster: c, clocks: map[*Broker]*clockCheck{}, checked: map[string]time.Time{}}
 	for wait := firstCheckInterval; c.Context.Err() == nil; wait = min(2*wait, checkInterval) {
-		// What is known about a broker applies only to the address at which it was checked.
-		masters := slices.DeleteFunc(c.Masters(), (*Broker).IsRetired)
 		addrs := map[string]bool{}
-		for _, b := range masters {
-			addr := b.Addr()
-			addrs[addr] = true
-			if h := k.health[b]; h == nil || h.addr != addr {
-				k.health[b] = &health{addr: addr}
-			}
+		for _, b := range slices.DeleteFunc(c.Masters(), (*Broker).IsRetired) {
+			addrs[b.Addr()] = true
+			k.checkBroker(b)
 		}
-
-		ForEachParallel(masters, func(b *Broker) { k.checkBroker(b, k.health[b]) })
 		k.checkTopicTypes()
 		k.checkSharedPulls()
 		c.opts.Problems.resolveOld(addrs)
@@ -92,62 +76,39 @@ func (c *Cluster) WatchProblems() {
 	}
 }
 
-// checkBroker checks that a broker responds, and occasionally checks its clock. A broker that has
-// never responded at its address is reported as unreachable at once; any other broker is reported
-// after two failed checks.
-func (c *checker) checkBroker(b *Broker, h *health) {
-	t := c.cluster.opts.Problems
-	ctx, cancel := context.WithTimeout(c.cluster.Context, checkTimeout)
-	defer cancel()
+// checkBroker has a broker pinged, so that its judge has evidence even without traffic, and
+// occasionally checks its clock.
+func (c *checker) checkBroker(b *Broker) {
+	b.tell(func(j *judge, now time.Time) { j.verify(pings, now) })
 
-	version, err := c.cluster.Client.BrokerVersion(ctx, h.addr, c.cluster.opts.ProbeTopic)
-	switch {
-	case c.cluster.Context.Err() != nil:
-		return
-	case err != nil:
-		c.cluster.NoteFailure(b, err)
-		h.failures++
-		if h.failures > toleratedFailures || !h.answered {
-			hint := hintFor(err)
-			if hint == "" && c.cluster.Client.IsProxied() {
-				hint = "check that the proxy and the broker are running, and that the proxy can reach the broker"
-			}
-			t.report(brokerUnreachable, h.addr, hint, "broker", b.Name, "address", h.addr, "err", err)
-		}
-		return
-	}
-
-	if h.failures > 0 { // The broker may have restarted with a different clock.
-		h.clockAsked = time.Time{}
-	}
-	h.answered = true
-	h.failures = 0
-	h.hasTopicTypes = !strings.HasPrefix(version, "V4")
-	t.resolve(brokerUnreachable, h.addr)
-
-	if h.isClockCheckDue() {
-		h.clockAsked = time.Now()
-		h.clockKnown.Store(false)
-		c.cluster.Tasks.Go(func() { c.checkClock(b, h) })
+	if j := b.ask(); j.isAnswering() && c.clocks[b].isOutdated(j) {
+		check := &clockCheck{askedAt: time.Now()}
+		c.clocks[b] = check
+		c.cluster.Tasks.Go(func() { c.checkClock(b, check) })
 	}
 }
 
-// isClockCheckDue reports whether the last clock check is old, or has failed a while ago.
-func (h *health) isClockCheckDue() bool {
-	passed := time.Since(h.clockAsked)
-	if passed >= clockCheckInterval {
+// isOutdated reports whether the check, which may be nil, has to be repeated.
+func (k *clockCheck) isOutdated(j *judge) bool {
+	switch {
+	case k == nil:
 		return true
+	case j.movedAt.After(k.askedAt), j.of[pings].recoveredAt.After(k.askedAt):
+		return true // The broker may have restarted with a different clock.
+	case k.answered.Load():
+		return time.Since(k.askedAt) >= clockCheckInterval
 	}
-	return passed >= clockRetryInterval && !h.clockKnown.Load()
+	return time.Since(k.askedAt) >= clockRetryInterval
 }
 
 // checkClock compares a broker's clock with this node's clock.
-func (c *checker) checkClock(b *Broker, h *health) {
-	state, err := c.cluster.Client.BrokerRuntime(c.cluster.Context, h.addr)
+func (c *checker) checkClock(b *Broker, check *clockCheck) {
+	addr := b.Addr()
+	state, err := c.cluster.Client.BrokerRuntime(c.cluster.Context, addr)
 	if err != nil {
 		return // The account may lack permission, or the broker may be busy.
 	}
-	h.clockKnown.Store(true)
+	check.answered.Store(true)
 
 	found, err := clockOf(state)
 	if err != nil {
@@ -156,9 +117,9 @@ func (c *checker) checkClock(b *Broker, h *health) {
 
 	t := c.cluster.opts.Problems
 	if ahead := found.Sub(c.cluster.opts.Clock()); ahead.Abs() >= maxClockSkew {
-		t.report(clockSkewed, h.addr, "", "broker", b.Name, "address", h.addr, "ahead", ahead.Round(time.Minute))
+		t.report(clockSkewed, addr, "", "broker", b.Name, "address", addr, "ahead", ahead.Round(time.Minute))
 	} else {
-		t.resolve(clockSkewed, h.addr)
+		t.resolve(clockSkewed, addr)
 	}
 }
 
@@ -217,9 +178,10 @@ func (c *checker) checkTopicTypes() {
 // checkTopicType checks that a topic accepts normal messages. It reports whether the check could be
 // completed.
 func (c *checker) checkTopicType(topic string, b *Broker) bool {
-	if h := c.health[b]; h == nil || !h.answered || h.failures > 0 {
+	if !b.ask().isAnswering() {
 		return false
-	} else if !h.hasTopicTypes {
+	}
+	if b.isVersion4.Load() { // Its topics have no type.
 		return true
 	}
 

@@ -136,11 +136,10 @@ func (c *Cluster) DiscoverBrokers(ctx context.Context) error {
 	return c.FetchBrokers(ctx)
 }
 
-// KeepUpdated starts the goroutines that refresh all routes and probe failed brokers until the
-// store closes.
+// KeepUpdated starts the goroutines that refresh all routes and masters until the store closes.
 func (c *Cluster) KeepUpdated() {
 	c.Tasks.Go(c.refreshRoutes)
-	c.Tasks.Go(c.watchBrokers)
+	c.Tasks.Go(c.followMasters)
 }
 
 // QueryTimeout is the timeout of a RocketMQ request that a client is waiting for. It

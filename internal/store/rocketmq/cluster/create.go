@@ -117,7 +117,7 @@ func (c *Cluster) mayBeInCreation(t *Topic) bool {
 	}
 	// Nobody can create the topic on a broker that is down, and nobody should on a retired one.
 	return slices.ContainsFunc(masters, func(b *Broker) bool {
-		return !b.IsDown() && !b.IsRetired() && t.hostOnLocked(b) == nil
+		return b.MayRead() && !b.IsRetired() && t.hostOnLocked(b) == nil
 	})
 }
 
@@ -193,7 +193,7 @@ func (c *Cluster) recreateTopicOn(ctx context.Context, b *Broker, name string, q
 	defer cancel()
 	for _, other := range c.Masters() {
 		listed, _ := c.KnownTopic(name).RouteTo(other)
-		if len(listed) == 0 || other == b || other.IsDown() || topic.Reserved(name) {
+		if len(listed) == 0 || other == b || !other.MayRead() || topic.Reserved(name) {
 			continue
 		}
 		if original, err := c.Client.TopicConfig(lookup, other.Addr(), name); err == nil {

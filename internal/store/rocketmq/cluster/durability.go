@@ -233,7 +233,7 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 func (c *Cluster) Accepting() error {
 	masters := c.Masters()
 	for _, b := range masters {
-		if c.acceptsWrites(b) && !b.IsRetired() {
+		if b.ask().isReady(time.Now()) && !c.opts.Problems.HasFullDisk(b.Addr()) && !b.IsRetired() {
 			return nil
 		}
 	}

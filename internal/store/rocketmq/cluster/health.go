@@ -1,200 +1,130 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
-	"sync"
+	"fmt"
 	"time"
 
+	nodehealth "github.com/rocketmqtt/rocketmqtt/internal/base/health"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/syncutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// The health of a broker is judged by the requests that this node makes to it, separately for reads
-// and writes. A failed request raises a suspicion, and any successful request of the same kind ends
-// it. If the work provides no such request, a probe on a system topic does. So a broker with a full
-// disk does not recover by answering reads, and the errors of one topic never fail a broker.
-//
-// Failover, readiness, health problems and the comparison with other nodes all use this judgment.
+// This file has what the store tells the judge of a broker, and what it may ask.
 
-// requestKind is either reads or writes.
-type requestKind int
-
-const (
-	reads requestKind = iota
-	writes
+var (
+	errNoMaster = fmt.Errorf("no route lists a master: %w", remoting.ErrNotSent)
+	errDown     = fmt.Errorf("the broker is not responding: %w", remoting.ErrNotSent)
 )
 
-// errNoProbe means that a broker has no system topic that this node may use.
-var errNoProbe = errors.New("the broker cannot be probed")
+// tell applies an event to the judge of b, and returns the states before and after it. It does not
+// block.
+func (b *Broker) tell(event func(j *judge, now time.Time)) (before, after state) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 
-// record is the recent history of one kind of request to a broker.
-type record struct {
-	succeededAt time.Time
-	// suspectedAt is when the first request failed after the last success. It is zero if none has.
-	suspectedAt time.Time
-	// probeErr is the error of a probe after the last success. It confirms the suspicion.
-	probeErr    error
-	recoveredAt time.Time // when a success last ended a confirmed suspicion
-	probing     bool      // whether probeUntilSuccess is running
-}
-
-// failingSince returns when the requests stopped working, or the zero time if they do work. The
-// first failure may have taken a timeout to show.
-func (r record) failingSince() time.Time {
-	if r.suspectedAt.IsZero() {
-		return time.Time{}
+	tick := b.judge.nextTick()
+	event(&b.judge, time.Now())
+	if !b.judge.nextTick().Equal(tick) {
+		syncutil.Wake(b.rescheduled)
 	}
-	if began := r.suspectedAt.Add(-maxSilence); began.After(r.succeededAt) {
-		return began
+
+	after = b.judge.state()
+	return state(b.state.Swap(int32(after))), after
+}
+
+// ask returns a copy of the judge of b.
+func (b *Broker) ask() *judge {
+	b.mu.Lock()
+	j := b.judge
+	b.mu.Unlock()
+	return &j
+}
+
+// noteResult records the result of a read or a write. An overloaded broker or connection is not
+// failing.
+func (b *Broker) noteResult(kind requestKind, err error) {
+	if err == nil {
+		b.tell(func(j *judge, now time.Time) { j.of[kind].succeed(now) })
+	} else if !IsBusy(err) && !errors.Is(err, remoting.ErrFull) {
+		b.tell(func(j *judge, now time.Time) { j.noteFailure(kind, now) })
 	}
-	return r.succeededAt
 }
 
-// brokerHealth holds the records of a broker. Its lock is a leaf.
-type brokerHealth struct {
-	mu     sync.Mutex
-	byKind [2]record
+// NoteFailure must be called with the error of a request to b. It does not block.
+func (b *Broker) NoteFailure(err error) {
+	if IsUnreachable(err) {
+		b.tell((*judge).noteSilence)
+	}
 }
 
-func (h *brokerHealth) update(kind requestKind, change func(*record)) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	change(&h.byKind[kind])
+// Verify makes sure that b is read and written soon, even if there is no work for it.
+func (b *Broker) Verify() {
+	b.tell(func(j *judge, now time.Time) {
+		j.verify(reads, now)
+		j.verify(writes, now)
+	})
 }
 
-func (h *brokerHealth) of(kind requestKind) record {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.byKind[kind]
-}
-
-// note records the result of a request. An overloaded broker or connection is not failing.
-func (c *Cluster) note(b *Broker, kind requestKind, err error) {
-	if err != nil && (IsBusy(err) || errors.Is(err, remoting.ErrFull)) {
+// FailOver records that a broker accepted no messages for QueueFailover. Until the broker accepts a
+// write, its topics use their queues on other brokers, if they have any. The caller must not hold a
+// lock.
+func (c *Cluster) FailOver(b *Broker) {
+	before, _ := b.tell((*judge).failOver)
+	if before.isFailedOver() {
 		return
 	}
 
-	now := time.Now()
-	b.health.update(kind, func(r *record) {
-		switch {
-		case err == nil:
-			if r.probeErr != nil {
-				r.recoveredAt = now
-			}
-			r.succeededAt = now
-			r.suspectedAt = time.Time{}
-			r.probeErr = nil
-		case r.suspectedAt.IsZero():
-			r.suspectedAt = now
-		}
-	})
-
-	if err != nil {
-		c.verify(b, kind)
-	}
-}
-
-// verify makes sure that requests of one kind are made to b until one of them succeeds.
-func (c *Cluster) verify(b *Broker, kind requestKind) {
-	if c.Context.Err() != nil {
+	c.stats.BrokersFailed.Add(1)
+	if c.opts.NeverFailOver {
+		c.Log.Warn("broker is not accepting messages; refusing publishes to its topics", "broker", b.Name, "address", b.Addr(),
+			"hint", "check that it is running, has free disk space and is reachable; queueFailover=never keeps its topics there")
 		return
 	}
 
-	running := false
-	now := time.Now()
-	b.health.update(kind, func(r *record) {
-		running = r.probing
-		r.probing = true
-	})
-	if !running {
-		c.Tasks.Go(func() { c.probeUntilSuccess(b, kind, now) })
-	}
+	c.Log.Warn("broker is not accepting messages; failing over to other brokers, if any", "broker", b.Name, "address", b.Addr(),
+		"hint", "check that it is running, has free disk space and is reachable")
+	c.updateWritable(true)
 }
 
-// probeUntilSuccess probes b until a request has succeeded after the given time, and no suspicion
-// remains. A write probe leaves a record, so the work gets the first chance to succeed.
-func (c *Cluster) probeUntilSuccess(b *Broker, kind requestKind, after time.Time) {
-	quiet := c.probeAfter()
-	for wait := min(quiet, RetryDelay); ; wait = min(quiet, probeInterval) {
-		syncutil.Sleep(c.Context, wait)
+// MayRead reports whether the broker's responses are worth waiting for, which is the case unless it
+// is down.
+func (b *Broker) MayRead() bool { return !state(b.state.Load()).isDown() }
 
-		var last record
-		b.health.update(kind, func(r *record) {
-			needsSuccess := r.succeededAt.Before(after) || !r.suspectedAt.IsZero()
-			r.probing = c.Context.Err() == nil && needsSuccess
-			last = *r
-		})
-		if !last.probing {
-			return
-		}
-		if time.Since(last.succeededAt) < quiet {
-			continue
-		}
+// MayWrite reports whether messages may be queued for the broker, which is the case unless it has
+// failed over. During a shorter outage they wait for it, and thus stay in order.
+func (b *Broker) MayWrite() bool { return !state(b.state.Load()).isFailedOver() }
 
-		err := c.probe(b, kind)
-		b.health.update(kind, func(r *record) {
-			// A success during the probe is newer evidence than the probe's error.
-			isStillSuspected := !r.suspectedAt.IsZero() && r.succeededAt.Equal(last.succeededAt)
-			switch {
-			case errors.Is(err, errNoProbe): // Only the work can tell, so it has to try again.
-				r.suspectedAt = time.Time{}
-				r.probeErr = nil
-				after = time.Time{}
-			case isStillSuspected && !IsBusy(err):
-				r.probeErr = err
-			}
-		})
-	}
+// ShouldFailOver reports whether a message that has timed out on b calls for Cluster.FailOver.
+func (b *Broker) ShouldFailOver() bool { return b.ask().shouldFailOver(time.Now()) }
+
+// ReturnedWithin reports whether the broker has stopped being down within the last d.
+func (b *Broker) ReturnedWithin(d time.Duration) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return time.Since(b.judge.of[pings].recoveredAt) < d
 }
 
-// probeAfter returns how long a suspected broker may go without a success before it is probed. It
-// is a small part of QueueFailover, so that several probes precede the decision to fail over.
-func (c *Cluster) probeAfter() time.Duration { return min(c.opts.QueueFailover/4, maxSilence) }
-
-// stoppedWritingAfter returns the time without a successful write after which the broker is blamed
-// for a timeout. It is well above probeAfter, so a working broker has answered a probe by then. It
-// is below QueueFailover, because the last success can be slightly later than the start of the
-// message's timeout.
-func (c *Cluster) stoppedWritingAfter() time.Duration { return c.opts.QueueFailover * 3 / 4 }
-
-// probe reads or writes the registry on b. Its result counts toward the health of b.
-func (c *Cluster) probe(b *Broker, kind requestKind) error {
-	if _, err := b.LiveAddr(); err != nil {
-		c.note(b, kind, err)
-		return err
+// LiveAddr returns the address to send requests to. If the broker is down or has no known address,
+// it returns an error that wraps remoting.ErrNotSent.
+func (b *Broker) LiveAddr() (string, error) {
+	addr, err := b.knownAddr()
+	if err == nil && !b.MayRead() {
+		return "", errDown
 	}
-	q := c.FindQueue(QueueName{Topic: c.opts.RegistryTopic, Broker: b.Name}.Key())
-	if q == nil {
-		return errNoProbe
-	}
-
-	var err error
-	if kind == writes {
-		err = c.opts.WriteProbe(c.Context, q)
-	} else {
-		_, err = c.AwaitPull(c.Context, q, c.StartPull(q, 0, 1, 0))
-	}
-	if IsMissing(err) || IsForbidden(err) {
-		return errNoProbe
-	}
-	return err
+	return addr, err
 }
 
-// HasStoppedWriting reports whether b has stored nothing from this node during most of the last
-// QueueFailover. If it has, a message that timed out there has failed because of its topic.
-func (c *Cluster) HasStoppedWriting(b *Broker) bool {
-	return b.IsDown() || time.Since(b.health.of(writes).succeededAt) >= c.stoppedWritingAfter()
-}
-
-// acceptsWrites reports whether this node can count on b for new messages.
-func (c *Cluster) acceptsWrites(b *Broker) bool {
-	r := b.health.of(writes)
-	if b.HasFailed() || c.opts.Problems.has(diskFull, b.Addr()) {
-		return false
+func (b *Broker) knownAddr() (string, error) {
+	addr := b.Addr()
+	switch {
+	case b.HasLeft(): // Its address may belong to another broker by now.
+		return "", errRetired
+	case addr == "":
+		return "", errNoMaster
 	}
-
-	// Messages are retried for QueueFailover, so a shorter failure only delays them.
-	return r.probeErr == nil || time.Since(r.failingSince()) < c.opts.QueueFailover
+	return addr, nil
 }
 
 // Health summarizes the reads and writes of one broker, for a comparison with other nodes.
@@ -209,31 +139,38 @@ type Health struct {
 // Health returns the health of the brokers that have a master.
 func (c *Cluster) Health() (all []Health) {
 	for _, b := range c.allBrokers() {
-		if c.isKnownUnlisted(b) || b.IsRetired() {
-			continue
+		if !c.isKnownUnlisted(b) && !b.IsRetired() {
+			failingSince, workedAt := b.ask().summary(time.Now())
+			all = append(all, Health{Broker: b, FailingSince: failingSince, WorkedAt: workedAt})
 		}
-
-		h := Health{Broker: b, WorkedAt: time.Now()}
-		for _, r := range []record{b.health.of(reads), b.health.of(writes)} {
-			// A topic that always fails must not make an idle broker look as if it were failing.
-			since := r.failingSince()
-			isFailing := (r.probeErr != nil || b.probing.Load()) && !since.IsZero()
-			isEarliest := h.FailingSince.IsZero() || since.Before(h.FailingSince)
-			if isFailing && isEarliest {
-				h.FailingSince = since
-			}
-
-			if r.succeededAt.Before(h.WorkedAt) {
-				h.WorkedAt = r.succeededAt
-			}
-		}
-		all = append(all, h)
 	}
 	return all
 }
 
-// Verify makes sure that b is read and written soon, even if there is no work for it.
-func (c *Cluster) Verify(b *Broker) {
-	c.verify(b, reads)
-	c.verify(b, writes)
+// Outages returns a problem for each broker because of which this node refuses or delays clients.
+// failing has the errors of the brokers whose system logs cannot be read or written. The result is
+// derived from the state that causes the refusals, so it ends with them.
+func (c *Cluster) Outages(failing map[*Broker]error) (all []nodehealth.Problem) {
+	for _, b := range c.allBrokers() {
+		j := b.ask()
+		what := "is not responding"
+		switch err := cmp.Or(failing[b], j.refusal()); {
+		case b.IsRetired() && failing[b] == nil:
+			continue
+		case c.opts.Problems.has(brokerUnreachable, b.Addr()): // that problem names the broker
+			continue
+		case j.state().isDown() || (err != nil && IsUnreachable(err)):
+		case j.state().isFailedOver() || err != nil:
+			what = "is rejecting requests"
+		default:
+			continue
+		}
+
+		all = append(all, nodehealth.Problem{
+			Name: "RocketMQBrokerUnavailable", Link: "/storage",
+			Text: fmt.Sprintf("RocketMQ broker %s %s, so the clients that depend on it are refused or delayed", b.Name, what),
+			Hint: "check that it is running, reachable and writable; if it is lost permanently, see replacedBrokers",
+		})
+	}
+	return all
 }

@@ -43,7 +43,7 @@ func (h *host) rank(now time.Time, grace time.Duration) hostRank {
 	case h.pinned && h.broker.isInOutage(grace):
 		return rankHealthy
 	case h.droppedAt.IsZero() || now.Sub(h.droppedAt) < grace:
-		if h.broker.HasFailed() && !h.pinned {
+		if !h.broker.MayWrite() && !h.pinned {
 			return rankFailed
 		}
 		return rankHealthy
@@ -56,7 +56,7 @@ func (h *host) rank(now time.Time, grace time.Duration) hostRank {
 // isInOutage reports whether the broker is unavailable, or has returned so recently that routes may
 // still omit it. Its absence from a route then does not mean that the topic was deleted.
 func (b *Broker) isInOutage(grace time.Duration) bool {
-	return !b.Listed.Load() || b.IsDown() || b.ReturnedWithin(grace)
+	return !b.Listed.Load() || !b.MayRead() || b.ReturnedWithin(grace)
 }
 
 // writable returns the queues that publishes may use, which are those of the highest-ranked hosts.

@@ -28,7 +28,7 @@ func hostsOf(now time.Time, words string) []*host {
 			d, _ := time.ParseDuration(ago)
 			switch what {
 			case "failed":
-				b.failed.Store(true)
+				b.tell((*judge).failOver)
 			case "readonly":
 				h.writePerm = false
 			case "dropped":
@@ -103,7 +103,7 @@ const readWrite = remoting.PermRead | remoting.PermWrite
 // Queues are never forgotten, new queues are reported as a change, and queues are sorted by name
 // regardless of their order in the route.
 func TestApplyRoutes(t *testing.T) {
-	s := New(Options{QueueFailover: 10 * time.Second})
+	s := New(Options{Context: t.Context(), QueueFailover: 10 * time.Second})
 	r := s.HoldTopic("t", false)
 	defer s.ReleaseTopic(r)
 	steps := []struct {
@@ -161,7 +161,7 @@ func TestApplyRoutes(t *testing.T) {
 
 // A broker without a master counts as dropped from the route, even if its slave is still listed.
 func TestRouteWithoutMaster(t *testing.T) {
-	s := New(Options{QueueFailover: 10 * time.Second})
+	s := New(Options{Context: t.Context(), QueueFailover: 10 * time.Second})
 	r := s.HoldTopic("t", false)
 	defer s.ReleaseTopic(r)
 	route := routeOf(remoting.QueueData{Broker: "a", ReadQueues: 1, WriteQueues: 1, Perm: readWrite})
@@ -177,7 +177,7 @@ func TestRouteWithoutMaster(t *testing.T) {
 // With queueFailover=never, a node that starts during an outage leaves the absent broker its share
 // of the MQTT topics, unless the broker was replaced or turns out not to have the topic.
 func TestAbsentBrokerKeepsItsTopics(t *testing.T) {
-	s := New(Options{NeverFailOver: true, ReplacedBrokers: map[string]string{"c": "a"}})
+	s := New(Options{Context: t.Context(), NeverFailOver: true, ReplacedBrokers: map[string]string{"c": "a"}})
 	b, r := s.BrokerNamed("b"), s.HoldTopic("t", false)
 	defer s.ReleaseTopic(r)
 	for _, want := range []int{4, 2} {

@@ -3,9 +3,18 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+const (
+	// masterInterval is how often a node looks for the new master of a broker that does not respond.
+	masterInterval = time.Second
+	// masterTimeout is shorter than LookupTimeout, so that the next attempt follows soon.
+	masterTimeout = 2 * time.Second
 )
 
 // CheckMaster returns an error unless addr is the master of q's broker. A slave responds like a
@@ -69,19 +78,35 @@ func (c *Cluster) checkUniqueAddr(q *Queue, addr string, info remoting.ClusterIn
 	return nil
 }
 
-// refreshMasters fetches the broker list if any broker is unresponsive, because that broker may
-// have a new master. All nodes must learn of a new master at about the same time. A node that
-// learns of it late cannot write its heartbeats, so the other nodes would declare that node dead.
-func (c *Cluster) refreshMasters() {
-	unresponsive := false
-	for _, b := range c.allBrokers() {
-		unresponsive = (b.unresponsive.Swap(false) && !b.HasLeft()) || unresponsive
+// followMasters looks for new masters, and updates the writable queues of topics that have lost a
+// broker, until the store closes.
+func (c *Cluster) followMasters() {
+	tick := time.NewTicker(masterInterval)
+	defer tick.Stop()
+
+	last := time.Now()
+	for {
+		select {
+		case now := <-tick.C:
+			c.refreshMasters(last)
+			c.updateWritable(false)
+			last = now
+		case <-c.Context.Done():
+			return
+		}
 	}
-	if !unresponsive {
+}
+
+// refreshMasters fetches the broker list if a request has gone unanswered since the given time,
+// because its broker may have a new master. All nodes must learn of a new master at about the same
+// time. A node that learns of it late cannot write its heartbeats, and would be declared dead.
+func (c *Cluster) refreshMasters(since time.Time) {
+	wasSilent := func(b *Broker) bool { return !b.ask().missedAt.Before(since) && !b.HasLeft() }
+	if !slices.ContainsFunc(c.allBrokers(), wasSilent) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(c.Context, probeTimeout)
+	ctx, cancel := context.WithTimeout(c.Context, masterTimeout)
 	defer cancel()
 	_ = c.FetchBrokers(ctx) // The error is ignored, because refreshRoutes logs name server outages.
 }

@@ -87,7 +87,7 @@ func (c *Cluster) Pull(q *Queue, offset int64, limit int32, hold time.Duration, 
 		case hold == 0: // A long poll is simply repeated.
 			err = checkReadable(addr, offset, &res)
 		}
-		c.note(q.Broker, reads, err)
+		q.Broker.noteResult(reads, err)
 		answered(res, err)
 	})
 }
@@ -146,7 +146,7 @@ func (c *Cluster) ReadError(q *Queue, err error) error {
 		return store.ErrClosed
 	}
 	c.RestoreIfMissing(q, err)
-	c.NoteFailure(q.Broker, err)
+	q.Broker.NoteFailure(err)
 	return q.unavailable(err)
 }
 

@@ -104,7 +104,7 @@ func (c *Cluster) placementOf(m missingTopic) (p placement, suspect bool) {
 	}
 
 	p.listed = h.readable
-	return p, p.listed < p.known && m.broker.changedMasterWithin(strandedTTL)
+	return p, p.listed < p.known && time.Since(m.broker.ask().movedAt) < strandedTTL
 }
 
 // restoreStranded makes a broker serve all queues of a topic in which it has messages.

@@ -255,8 +255,12 @@ func (c *Cluster) BrokerNamed(name string) *Broker {
 	defer c.mu.Unlock()
 	b := c.brokers[name]
 	if b == nil {
-		b = &Broker{Name: name, Number: len(c.brokers), LogID: xxhash.Sum64String(name)}
+		b = &Broker{
+			Name: name, Number: len(c.brokers), LogID: xxhash.Sum64String(name),
+			judge: judge{failover: c.opts.QueueFailover}, rescheduled: make(chan struct{}, 1),
+		}
 		c.brokers[name] = b
+		c.Tasks.Go(func() { c.runProbes(b) })
 	}
 	return b
 }

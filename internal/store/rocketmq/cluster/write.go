@@ -87,7 +87,7 @@ func (c *Cluster) WriteSync(ctx context.Context, b *Broker, r *remoting.SendRequ
 // NoteWrite must be called with the result of each write to b. It does not block.
 func (c *Cluster) NoteWrite(b *Broker, status remoting.SendStatus, err error) {
 	if err != nil {
-		c.NoteFailure(b, err)
+		b.NoteFailure(err)
 		// A client can provoke the other outcomes, and they say nothing about the broker.
 		o, _ := OutcomeOf(err)
 		isBrokerFault := o == remoting.Unexplained || o == remoting.MaybeAppended || o == remoting.Unavailable
@@ -97,7 +97,7 @@ func (c *Cluster) NoteWrite(b *Broker, status remoting.SendStatus, err error) {
 	} else if status != remoting.SendOK {
 		c.opts.Problems.report(lessDurable, b.Name, "", "broker", b.Name, "status", DescribeStatus(status))
 	}
-	c.note(b, writes, err)
+	b.noteResult(writes, err)
 }
 
 // DescribeStatus explains a status other than SEND_OK.

@@ -110,7 +110,7 @@ func (o *failoverOrder) await(ctx context.Context, f *tailer, recs []store.Recor
 // or nil. needsEnd is true if the end offset of that queue would settle the question.
 func (o *failoverOrder) findOlderLocked(f *tailer, rec *store.Record) (p *progress, needsEnd bool) {
 	for _, qs := range f.q.SiblingsByBroker() {
-		if b := qs[0].Broker; b == f.q.Broker || b.IsDown() {
+		if b := qs[0].Broker; b == f.q.Broker || !b.MayRead() {
 			continue
 		}
 		p = o.queues[cluster.ChooseQueue(rec.Topic, qs)]

@@ -71,8 +71,8 @@ func newOrdering(c *Consumer, otherWriters *atomic.Bool) *ordering {
 // broker that is down stands alone, so that no other broker's queue waits for it.
 func (c *Consumer) Spread(key store.Queue) []store.Queue {
 	switch q := c.cluster.FindQueue(key); {
-	case q == nil || (!q.HasOtherWriters() && (len(q.SiblingsByBroker()) < 2 || q.Broker.IsDown())):
-	case !q.Broker.IsDown():
+	case q == nil || (!q.HasOtherWriters() && (len(q.SiblingsByBroker()) < 2 || !q.Broker.MayRead())):
+	case q.Broker.MayRead():
 		return q.SiblingKeys()
 	default:
 		for _, qs := range q.SiblingsByBroker() {
@@ -212,7 +212,7 @@ func (c *Consumer) endOrZero(ctx context.Context, q *cluster.Queue) int64 {
 	}
 	end, err := c.cluster.Client.MaxOffset(ctx, addr, q.Name.Topic, q.Name.ID)
 	if err != nil {
-		c.cluster.NoteFailure(q.Broker, err)
+		q.Broker.NoteFailure(err)
 		return 0
 	}
 	return end

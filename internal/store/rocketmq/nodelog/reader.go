@@ -104,9 +104,9 @@ func (r *Reader) CatchUpErr() error {
 	return r.catchUpErr
 }
 
-// IsReachable reports whether the queue's broker is responding. If it is not, the outage has been
-// logged, and callers should not wait for records in this queue.
-func (r *Reader) IsReachable() bool { return !r.IsFailing() && r.outageErr() == nil }
+// IsReadable reports whether the queue can be read. If it cannot, the outage has been logged, and
+// callers should not wait for records in this queue.
+func (r *Reader) IsReadable() bool { return !r.IsFailing() && r.outageErr() == nil }
 
 // IsFailing reports whether the last read attempt failed.
 func (r *Reader) IsFailing() bool {

@@ -22,7 +22,7 @@ func (p *Producer) FailOver(br *cluster.Broker) {
 	boxes := p.findOutboxes(func(o *Outbox) bool { return o.Log.Broker == br })
 	p.barrier.close()
 	defer p.barrier.open()
-	p.cluster.MarkFailed(br)
+	p.cluster.FailOver(br)
 	for _, o := range boxes {
 		p.moveFrom(o)
 	}

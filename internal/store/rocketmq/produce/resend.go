@@ -168,9 +168,9 @@ func (o *Outbox) resumeBatch(b *batch) {
 	o.mu.Unlock()
 	switch br := o.Log.Broker; {
 	case finished:
-	case expired && !br.HasFailed() && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused) && p.cluster.HasStoppedWriting(br):
+	case expired && !cluster.IsBusy(b.err) && !errors.Is(b.err, ErrPaused) && br.ShouldFailOver():
 		p.FailOver(br)
-	case br.HasFailed() || !o.Log.IsWritable():
+	case !br.MayWrite() || !o.Log.IsWritable():
 		p.moveMessages(o)
 	}
 	o.mu.Lock()

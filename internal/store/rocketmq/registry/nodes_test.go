@@ -259,7 +259,7 @@ func brokerPaused(t *testing.T, c *rocketmqtest.Cluster, s *testNode) {
 		t.Errorf("the topic has %d queues, want the 2 of the responsive broker", n)
 	}
 	b := s.cluster.BrokerNamed(c.Broker(1).Name)
-	s.cluster.MarkFailed(b)
+	s.cluster.FailOver(b)
 	if n := len(s.cluster.KnownTopic("f").Writable()); n != 2 {
 		t.Errorf("%d queues are writable, want only those of the other broker", n)
 	}
@@ -267,7 +267,7 @@ func brokerPaused(t *testing.T, c *rocketmqtest.Cluster, s *testNode) {
 		t.Fatal(err)
 	}
 	testutil.Eventually(t, "the broker has recovered", func() bool {
-		return !b.HasFailed() && len(s.cluster.KnownTopic("f").Writable()) == 4
+		return b.MayWrite() && len(s.cluster.KnownTopic("f").Writable()) == 4
 	})
 	testutil.Eventually(t, "the topic is created on the recovered broker",
 		func() bool { return len(slow.cluster.KnownTopic("made-half").Writable()) == 4 })

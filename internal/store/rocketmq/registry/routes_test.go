@@ -69,15 +69,15 @@ func TestFailedBrokerIsProbed(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.Server.Stop()
-		s.cluster.MarkFailed(q.Broker)
-		s.cluster.MarkFailed(q.Broker)
-		if !q.Broker.HasFailed() || s.stats.BrokersFailed.Load() != 1 {
-			t.Errorf("failed %t, %d times", q.Broker.HasFailed(), s.stats.BrokersFailed.Load())
+		s.cluster.FailOver(q.Broker)
+		s.cluster.FailOver(q.Broker)
+		if q.Broker.MayWrite() || s.stats.BrokersFailed.Load() != 1 {
+			t.Errorf("failed %t, %d times", !q.Broker.MayWrite(), s.stats.BrokersFailed.Load())
 		}
 		if got, err := s.SelectQueue("f/x"); err != nil || got != q {
 			t.Errorf("with no other broker, SelectQueue returned %v, %v", got, err)
 		}
 		p.Server.Restart()
-		testutil.Eventually(t, "the broker has recovered", func() bool { return !q.Broker.HasFailed() })
+		testutil.Eventually(t, "the broker has recovered", func() bool { return q.Broker.MayWrite() })
 	})
 }

@@ -20,7 +20,7 @@ func (l *Messages) AwaitRetained() error {
 	var all sync.WaitGroup
 	for i, q := range l.queues {
 		errs[i] = store.ErrUnavailable
-		if q.Reader.IsReachable() {
+		if q.Reader.IsReadable() {
 			all.Go(func() { errs[i] = l.awaitEnd(ctx, q) })
 		}
 	}

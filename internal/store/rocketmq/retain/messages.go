@@ -266,7 +266,7 @@ func (l *Messages) wait(filter string) {
 }
 
 func (l *Messages) waitFor(ctx context.Context, q *queue) {
-	if !q.Reader.IsReachable() {
+	if !q.Reader.IsReadable() {
 		l.opts.Stats.RetainedUnread.Add(1)
 		return
 	}
@@ -297,7 +297,7 @@ func (l *Messages) RoomToRetain(m *store.Message) error {
 	ctx, cancel := l.cluster.QueryContext()
 	defer cancel()
 	for _, q := range l.queues {
-		if q.Reader.IsReachable() {
+		if q.Reader.IsReadable() {
 			if err := l.view.Wait(ctx, q.Number, q.Writer.Written()); err != nil {
 				break // Decide based on what has been read so far.
 			}

@@ -29,7 +29,7 @@ func (l *Messages) warnUnwritable(q *cluster.Queue, err error) {
 // checkWritable returns an error if writes to this queue have been failing for at least the given
 // timeout. New retained messages whose records belong in this queue should then be rejected.
 func (q *queue) checkWritable(now, timeout time.Duration) error {
-	if _, err := q.Current().MasterAddr(); err != nil && q.Current().Broker.HasFailed() {
+	if _, err := q.Current().MasterAddr(); err != nil && !q.Current().Broker.MayWrite() {
 		return fmt.Errorf("cannot store retained messages: %w", err)
 	}
 	since, err := q.Writer.Failure()

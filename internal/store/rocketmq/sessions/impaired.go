@@ -63,7 +63,7 @@ func (l *sessionLog) watchReach() {
 	for syncutil.Sleep(c.Context, interval) {
 		lost, doubted := l.impairment.step(c.Health())
 		for _, b := range doubted {
-			c.Verify(b)
+			b.Verify()
 		}
 		switch e, impaired := l.events.Load(), l.impairment.problem.Load() != nil; {
 		case e == nil || e.Impaired == nil: // nobody would disconnect the clients

@@ -127,7 +127,7 @@ func (rs *receipts) findStored(r *receipt, m *store.Message) bool {
 	defer cancel()
 	at, ok, err := rs.k.findAttempt(ctx, r.topic, r.durable.Key, r.durable.At, r.durable.Since)
 	for wait := cluster.MinBackoff; errors.Is(err, store.ErrUnavailable); wait = min(2*wait, cluster.MaxBackoff) {
-		if q := rs.k.cluster.FindQueue(r.durable.At.Queue); q != nil && q.Broker.IsDown() && !q.IsWritable() {
+		if q := rs.k.cluster.FindQueue(r.durable.At.Queue); q != nil && !q.Broker.MayRead() && !q.IsWritable() {
 			break
 		}
 		syncutil.Sleep(ctx, wait)

@@ -150,7 +150,7 @@ func TestQoS2ResendSearchesAfterUnknownOutcome(t *testing.T) {
 			if _, err := s.Load("c"); err != nil {
 				t.Fatal(err)
 			}
-			testutil.Eventually(t, "the broker recovers", func() bool { return !s.SelectQueue(t, "t/a").Broker.HasFailed() })
+			testutil.Eventually(t, "the broker recovers", func() bool { return s.SelectQueue(t, "t/a").Broker.MayWrite() })
 			again := testkit.NewResults(t)
 			publishQoS2(s, 1, "x", again, 0)
 			if one := again.WaitAppended(1)[0]; one.At.Offset != 0 {
@@ -239,7 +239,7 @@ func TestQoS2WaitsForQueueToRecover(t *testing.T) {
 		a := testkit.NewResults(t)
 		var sent sync.WaitGroup
 		sent.Go(func() { publishQoS2(s, 1, "x", a, 0) })
-		testutil.Eventually(t, "the broker is found to be down", q.Broker.IsDown)
+		testutil.Eventually(t, "the broker is found to be down", func() bool { return !q.Broker.MayRead() })
 		f.Brokers[0].Server.Restart()
 		a.WaitAppended(1)
 		sent.Wait()
@@ -264,7 +264,7 @@ func TestQoS2PacketIDReuseAfterUnknownOutcome(t *testing.T) {
 			t.Fatalf("the first publish completed with %v", one.Err)
 		}
 		lost.Store(false)
-		testutil.Eventually(t, "the broker responds again", func() bool { return !q.Broker.IsDown() && !q.Broker.HasFailed() })
+		testutil.Eventually(t, "the broker responds again", func() bool { return q.Broker.MayRead() && q.Broker.MayWrite() })
 		publishQoS2(s, 1, "another", a, 1)
 		if two := a.Wait(2)[1]; two.Err != nil {
 			t.Fatalf("the second publish completed with %v", two.Err)

@@ -99,7 +99,7 @@ func (l *sessionLog) awaitSnapshots(ctx context.Context) {
 	defer cancel()
 	for n, q := range l.queues {
 		for ctx.Err() == nil && l.failure() == nil &&
-			(l.AwaitsSnapshot(n) || ((q.Reader.CatchUpErr() != nil || !l.IsAdmitted(n)) && q.Reader.IsReachable())) {
+			(l.AwaitsSnapshot(n) || ((q.Reader.CatchUpErr() != nil || !l.IsAdmitted(n)) && q.Reader.IsReadable())) {
 			syncutil.Sleep(ctx, tickInterval)
 		}
 	}

@@ -153,7 +153,7 @@ func TestWillOfADeadNode(t *testing.T) {
 				t.Errorf("after an unknown outcome, the will was %v, want %v", steps, want)
 			}
 			lost.Store(false)
-			testutil.Eventually(t, "the broker recovers", func() bool { return !s.SelectQueue(t, "t/a").Broker.HasFailed() })
+			testutil.Eventually(t, "the broker recovers", func() bool { return s.SelectQueue(t, "t/a").Broker.MayWrite() })
 			testutil.Must(t, s.Close())
 			again := storekit.Open(t, f, rocketmq.Options{}) // another node
 			b := testkit.NewResults(t)

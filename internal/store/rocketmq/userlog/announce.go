@@ -14,7 +14,7 @@ import (
 const announceInterval = time.Hour
 
 func (l *Log) onRegistry(ctx context.Context, f func(context.Context, *cluster.Queue) error) notes.Results {
-	isDown := func(q *cluster.Queue) bool { return q.Broker.IsDown() }
+	isDown := func(q *cluster.Queue) bool { return !q.Broker.MayRead() }
 	return notes.OnAll(ctx, l.Registry.Notes.LiveQueues(), notes.Stragglers{Timeout: stragglerTimeout, Ignore: isDown}, f)
 }
 

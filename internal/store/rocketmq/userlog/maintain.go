@@ -110,7 +110,7 @@ func (l *Log) renewalError(copies []*cluster.Queue, unannounced error) (err erro
 // usableBrokers returns the brokers that have the registry and can take a copy now.
 func (l *Log) usableBrokers() (brokers []*cluster.Broker) {
 	for _, q := range l.Registry.Notes.LiveQueues() {
-		if b := q.Broker; !b.IsRetired() && !b.IsDown() {
+		if b := q.Broker; !b.IsRetired() && b.MayRead() {
 			brokers = append(brokers, b)
 		}
 	}
