@@ -58,6 +58,7 @@ func (c *Config) Describe() consumer.Description {
 	out, _ := routesOf(c.Rules)
 	d := consumer.Description{ClientID: c.ClientID, Sockets: 2, FirstState: consumer.Connecting, ConsumerOptions: session.ConsumerOptions{
 		Name: c.Name, Filters: out.subscriptions(), Window: c.window(), MaxQueued: c.MaxQueued, Expiry: math.MaxUint32,
+		WantsMissed: true, // to mirror retained messages
 	}}
 	if len(c.Addresses) > 0 { // an invalid configuration may have none
 		d.Address = c.Addresses[0].String()

@@ -106,6 +106,7 @@ func TestWebhookRequest(t *testing.T) {
 		for _, want := range []string{
 			`"qos":2,"flags":{"retain":true},"payload":"/w0K","payload_encoding":"base64"`,
 			`"Correlation-Data":"/w==","User-Property":{"Host":"v"}`,
+			`"timestamp":946684`, // the fake clock starts in the year 2000
 		} {
 			if !strings.Contains(string(req.body), want) {
 				t.Errorf("%s lacks %s", req.body, want)

@@ -38,6 +38,7 @@ type handler struct {
 func (h *handler) Describe() Description {
 	return Description{FirstState: Idle, ConsumerOptions: session.ConsumerOptions{
 		Name: store.ProgramPrefix + h.Name, Filters: map[string]byte{h.Filter: 1}, Replay: true, Window: programWindow, Expiry: h.Expiry,
+		WantsRetainedPublishers: true,
 	}}
 }
 

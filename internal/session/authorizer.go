@@ -18,11 +18,10 @@ import (
 // first, and then asks the authorization server if there is one.
 type authorizer struct {
 	*link
-	subs   *subscriptionSet
-	policy *listenerPolicy // of the client's listener
+	subs *subscriptionSet
 
 	perms atomic.Pointer[acl.Permissions] // nil allows everything
-	// nil without Options.Authorizer; set during authentication
+	// set during authentication, if there is an Options.Authorizer
 	remote *remoteAuthz
 
 	lastPublish rare[publishGrant] // only the reader goroutine uses it
@@ -72,9 +71,6 @@ func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decisi
 
 // applyRules rebuilds the client's permissions if its listener's rules have changed.
 func (az *authorizer) applyRules() {
-	if az.trusted {
-		return
-	}
 	az.mu.Lock()
 	defer az.mu.Unlock()
 	rules, may := az.policy.rules.Load(), az.perms.Load()

@@ -50,16 +50,13 @@ type readAnswer struct {
 // checkReadLocked returns whether the client may receive messages on a topic. If it returns
 // readPending, linkOwner.permissionsChangedLocked is called when new answers arrive.
 func (az *authorizer) checkReadLocked(topic string) readState {
-	if !az.env.opts.CheckDeliveries {
+	if !az.policy.checkDeliveries {
 		return readAllowed
 	}
 	return az.lookUpReadLocked(topic)
 }
 
 func (az *authorizer) lookUpReadLocked(topic string) readState {
-	if az.trusted {
-		return readAllowed
-	}
 	r := &az.remote.reads
 	if a, found := r.answers[topic]; found && time.Until(a.until) > 0 {
 		return a.state

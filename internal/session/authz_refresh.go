@@ -46,7 +46,7 @@ func (m *Manager) reauthorizeDue(all bool) {
 	slots := make(chan struct{}, maxParallelChecks)
 	start := m.opts.Now()
 	for _, c := range m.allClients() {
-		if !c.isLive() || c.trusted || (!all && start.Before(c.authz.remote.nextCheck)) {
+		if !c.isLive() || c.authz.remote == nil || (!all && start.Before(c.authz.remote.nextCheck)) {
 			continue
 		}
 		slots <- struct{}{}

@@ -219,7 +219,7 @@ func (b *backlog) readsQueuedLocked() bool {
 // countQueuedLocked counts rec if it arrived while the client was offline, and reports whether it
 // is within Limits.QueuedMessages.
 func (b *backlog) countQueuedLocked(rec *store.Record) bool {
-	limit, own := b.env.opts.Limits.QueuedMessages, b.consumer()
+	limit, own := b.policy.queuedMessages, b.consumer()
 	if own != nil {
 		limit = own.Queue.limit
 	}

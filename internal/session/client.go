@@ -39,11 +39,12 @@ type Client struct {
 	gone chan struct{} // created by whenGone
 }
 
-func newClient(m *Manager, conn Conn, peer Peer) *Client {
+func newClient(m *Manager, conn Conn, peer Peer, policy *clientPolicy) *Client {
 	c := &Client{m: m}
 	l := &c.link
 	l.env, l.owner, l.conn, l.peer, l.opened = &m.env, c, conn, peer, m.now()
-	c.authz.link, c.authz.subs, c.authz.policy = l, &c.subs, m.policies.of(peer.Listener)
+	l.policy = policy
+	c.authz.link, c.authz.subs = l, &c.subs
 	c.login.link, c.login.authz = l, &c.authz
 	c.in.link, c.in.authz = l, &c.authz
 	c.out.init(l, &c.subs, &c.authz, &c.retained)
@@ -56,7 +57,7 @@ func newClient(m *Manager, conn Conn, peer Peer) *Client {
 // newPlaceholder returns a Client without a connection. While it is in Manager.clients, no client
 // can connect with its ID.
 func newPlaceholder(m *Manager, id string) *Client {
-	c := newClient(m, nil, Peer{})
+	c := newClient(m, nil, Peer{}, m.policies.of(""))
 	c.id = id
 	c.setPhaseLocked(phaseEnded)
 	return c
@@ -136,5 +137,5 @@ func (c *Client) Run(in pool.TaskQueue) (next pool.TaskQueue) {
 // Accept returns the Client for a new connection. See the interface named driven for the methods
 // that the caller must then call.
 func (m *Manager) Accept(conn Conn, peer Peer) *Client {
-	return newClient(m, conn, peer)
+	return newClient(m, conn, peer, m.policies.of(peer.Listener))
 }

@@ -93,15 +93,16 @@ func (out *sender) noteSending(rec *store.Record) {
 // isForwarderLocked reports whether the subscriber is a consumer or looks like a bridge. MQTT 5 has
 // no flag for bridges, but it has two subscription options for them, which the MQTT 3 flag implies.
 func (out *sender) isForwarderLocked() bool {
-	return out.trusted || slices.ContainsFunc(out.subs.all, func(s *subscription) bool { return s.NoLocal || s.RetainAsPublished })
+	return out.consumer() != nil ||
+		slices.ContainsFunc(out.subs.all, func(s *subscription) bool { return s.NoLocal || s.RetainAsPublished })
 }
 
 // expectReceiptLocked makes the acknowledgment of a packet ID write a receipt, if rec asks for one.
-// A trusted session writes none, because it also acknowledges the messages that it drops. Neither
+// A consumer writes none, because it also acknowledges the messages that it drops. Neither
 // does the delivery of a retained message, whose record may lack its publisher.
 func (out *sender) expectReceiptLocked(rec *store.Record, id uint16) {
 	e := out.window.Get(id)
-	if e == nil || e.At != rec.Position || e.Retained || out.trusted {
+	if e == nil || e.At != rec.Position || e.Retained || out.consumer() != nil {
 		return
 	}
 	e.Receipt = receipt.IDOf(rec.Origin)

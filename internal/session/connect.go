@@ -77,7 +77,7 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	if fault := c.identify(p); fault != nil {
 		return fault
 	}
-	if fault := cmp.Or(c.m.opts.Policy.checkConnect(c.id, p), c.authz.policy.checkConnect(p)); fault != nil {
+	if fault := cmp.Or(c.m.opts.Policy.checkConnect(c.id, p), c.policy.checkConnect(p)); fault != nil {
 		return fault
 	}
 	if fault := c.login.checkAuthMethod(p); fault != nil {
@@ -90,7 +90,7 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	if limit := limits.KeepAlive / time.Second; limit > 0 && (c.keepAlive == 0 || time.Duration(c.keepAlive) > limit) {
 		c.keepAlive = uint16(min(limit, math.MaxUint16))
 	}
-	c.out.writer.allowAliases(min(int(p.TopicAliasMaximum), c.authz.policy.TopicAliases))
+	c.out.writer.allowAliases(min(int(p.TopicAliasMaximum), c.policy.TopicAliases))
 	c.out.window.setLimit(min(int(p.ReceiveMaximum), limits.SendWindow))
 	if p.Version != mqtt.V5 {
 		c.out.window.setLimit(limits.SendWindow)
@@ -106,7 +106,7 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 		}
 	}
 	knownID := c.id
-	if c.authz.policy.Binding == auth.BindReplace {
+	if c.policy.Binding == auth.BindReplace {
 		knownID = ""
 	}
 	// avoid the cost of authenticating a banned client
@@ -126,7 +126,7 @@ func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
 		}
 		var random [12]byte
 		_, _ = rand.Read(random[:]) // never fails
-		c.id = c.authz.policy.AssignedIDPrefix + hex.EncodeToString(random[:])
+		c.id = c.policy.AssignedIDPrefix + hex.EncodeToString(random[:])
 	} else {
 		c.id = string(p.ClientID)
 	}
@@ -162,7 +162,7 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	}
 	w := will.FromConnect(p, c.principal)
 	if w != nil {
-		w.Delayed, w.Listener = c.m.isDelayed(w.Topic), c.authz.policy.tag
+		w.Delayed, w.Listener = c.m.isDelayed(w.Topic), c.policy.tag
 		w.Granted = c.authz.perms.Load().MayPublish(c.m.realTopic(w.Topic)).FromAuth
 	}
 	old, err := c.connect(p, early, w)
@@ -306,8 +306,8 @@ func (c *Client) connack(p *mqtt.Connect, expiry uint32) *mqtt.Connack {
 	limits := &c.m.opts.Limits
 	a.ReceiveMaximum = new(uint16(limits.ReceiveMaximum))
 	a.MaximumPacketSize = new(uint32(limits.MaxPacket))
-	a.TopicAliasMaximum = new(uint16(c.authz.policy.TopicAliases))
-	if qos := c.authz.policy.MaxQoS; qos < 2 {
+	a.TopicAliasMaximum = new(uint16(c.policy.TopicAliases))
+	if qos := c.policy.MaxQoS; qos < 2 {
 		a.MaximumQoS = &qos // [MQTT-3.2.2-9]
 	}
 	if !c.m.opts.Capabilities.Retain {

@@ -16,7 +16,7 @@ import (
 // A consumer is a named position in the log that the broker reads itself: a bridge, a webhook or a
 // subscription of the embedding program. It is stored as a persistent session. The operator has
 // configured it, so it is trusted: authentication, permissions, bans, quotas and the limit on
-// session expiry do not apply to it.
+// session expiry do not apply to it. See newConsumerPolicy.
 
 // ConsumerOptions describe a consumer's session.
 type ConsumerOptions struct {
@@ -28,6 +28,11 @@ type ConsumerOptions struct {
 	Expiry    uint32          // the Session Expiry Interval
 	// Holdup implements Client.Holdup. It may be nil, and is called with no lock held.
 	Holdup func(topic string) *waiting.Holdup
+
+	// Each of these has a cost per message, so a consumer asks only for what it uses.
+	WantsStoredAt           bool // set Delivery.StoredAt
+	WantsMissed             bool // collect the topics for Consumer.TakeMissed
+	WantsRetainedPublishers bool // look up who published the retained messages of a replay
 }
 
 // Consumer is the attached session of a consumer. Only one goroutine may use it, except for State.
@@ -54,8 +59,9 @@ func (m *Manager) Attach(ctx context.Context, o ConsumerOptions) (*Consumer, err
 	c := &Consumer{opts: o, Queue: QueueLimit{limit: o.MaxQueued}}
 	c.Queue.applies.Store(true)
 	c.inbox = consumerInbox{owner: c, wake: make(chan struct{}, 1), ended: make(chan struct{})}
-	c.Client = newClient(m, &c.inbox, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:0"), Listener: store.ConsumerPrincipal})
-	c.trusted, c.version = true, mqtt.V5
+	peer := Peer{Addr: netip.MustParseAddrPort("127.0.0.1:0"), Listener: store.ConsumerPrincipal}
+	c.Client = newClient(m, &c.inbox, peer, newConsumerPolicy(&m.opts))
+	c.version = mqtt.V5
 	c.out.window.setLimit(o.Window)
 	c.id, c.principal = store.ConsumerPrefix+o.Name, store.ConsumerPrincipal
 	c.origin = xxhash.Sum64String(c.id)
@@ -110,10 +116,10 @@ func (c *Consumer) findEnds() (all []store.Position) {
 
 // consumer returns the consumer that the session belongs to, or nil for a network client.
 func (l *link) consumer() *Consumer {
-	if !l.trusted {
-		return nil
+	if inbox, ok := l.conn.(*consumerInbox); ok {
+		return inbox.owner
 	}
-	return l.conn.(*consumerInbox).owner
+	return nil
 }
 
 // Ready is signaled when Take may return something, or Load may succeed.

@@ -19,7 +19,7 @@ var ErrBacklogPending = errors.New("it has to deliver its current backlog first;
 func AddImported(ctx context.Context, st store.Store, now func() time.Time, before *store.Session, b store.Imported) error {
 	e := &env{opts: Options{Store: st, Now: now}}
 	return e.editDetached(before, func(s *store.Session) ([]store.Change, error) {
-		changes := markRolledBack(s)
+		changes := s.RolledBackMarks()
 		if earlier, ok := s.Imported(); ok {
 			isOpen := func(in store.Inflight) bool {
 				return !in.Released && in.At.Queue == earlier.Queue && in.At.Offset < earlier.To

@@ -28,7 +28,7 @@ type Delivery struct {
 	// Unloaded means that the payload and the properties are missing until Consumer.Load succeeds.
 	Unloaded bool
 	Length   int       // of the payload, also while it is unloaded
-	StoredAt int64     // in Unix milliseconds, by the system clock
+	StoredAt int64     // in Unix milliseconds, by the system clock; see WantsStoredAt
 	Deadline time.Time // zero if the message does not expire
 
 	Reply mqtt.Type // PUBACK, PUBREC, PUBREL or PUBCOMP
@@ -100,7 +100,7 @@ func (in *consumerInbox) deliver(rec *store.Record, how *delivery, id uint16) {
 func (c *Consumer) Fill(d *Delivery, rec *store.Record) {
 	d.Record, d.Length, d.Unloaded, d.Deadline = *rec, len(rec.Payload), false, time.Time{}
 	d.content = d.Length + len(rec.Forward)
-	if store.KindOf(c.id) == store.KindWebhook { // the others save the cost of reading the clocks
+	if c.opts.WantsStoredAt {
 		d.StoredAt = c.env.opts.Clock.ToWall(cmp.Or(rec.Order.Time, c.env.now())).UnixMilli()
 	}
 	if rec.Expires != 0 {
@@ -115,7 +115,7 @@ func (in *consumerInbox) signal() {
 // noteMissed notes that a message that changes the retained message of a topic has been dropped,
 // or is at risk of that.
 func (in *consumerInbox) noteMissed(name string) {
-	if store.KindOf(in.owner.id) != store.KindBridge { // only a bridge mirrors retained messages
+	if !in.owner.opts.WantsMissed {
 		return
 	}
 	in.mu.Lock()

@@ -73,7 +73,7 @@ func (e *env) editDetached(before *store.Session, edit func(*store.Session) ([]s
 // discardBacklog moves a consumer to the end of the log.
 func (m *Manager) discardBacklog(before *store.Session) error {
 	return m.editDetached(before, func(s *store.Session) ([]store.Change, error) {
-		changes := markStale(s)
+		changes := s.StaleMarks()
 		for sub := range s.Filters() {
 			since := m.now() // applies to a queue that is unavailable
 			ends, err := m.opts.Store.Watch(sub.Filter)
@@ -118,7 +118,7 @@ func (m *Manager) ExpireConsumer(ctx context.Context, name string, after time.Du
 	}
 	err = m.editDetached(old, func(s *store.Session) ([]store.Change, error) {
 		s.Expiry, s.ExpiresAt = uint32(after/time.Second), 0
-		return markRolledBack(s), nil // the store may delete its messages, and it may be renamed
+		return s.RolledBackMarks(), nil // the store may delete its messages, and it may be renamed
 	})
 	return err == nil, err
 }

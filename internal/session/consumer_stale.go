@@ -27,19 +27,3 @@ func (m *Manager) MarkBridge(ctx context.Context, id, fact string) error {
 	}
 	return err
 }
-
-// markStale returns the change, if any, that tells a bridge to distrust its other facts.
-func markStale(s *store.Session) []store.Change {
-	if s.Kind() != store.KindBridge {
-		return nil
-	}
-	return []store.Change{subscribing(s.Client, store.Fact(store.StaleFact))}
-}
-
-// markRolledBack is like markStale, for a bridge whose remote session may be used without it.
-func markRolledBack(s *store.Session) []store.Change {
-	if s.Kind() != store.KindBridge {
-		return nil
-	}
-	return append(markStale(s), subscribing(s.Client, store.Fact(store.RolledBackFact)))
-}

@@ -128,7 +128,7 @@ func (out *sender) sendQoS0(rec *store.Record, d *delivery) {
 }
 
 func (out *sender) writeQoS0Locked(rec *store.Record, d *delivery) {
-	if !out.dropIfExpired(rec) && out.writer.fits(rec, d) && (!out.env.opts.CheckDeliveries || out.order.passesReadCheckLocked(rec, d)) {
+	if !out.dropIfExpired(rec) && out.writer.fits(rec, d) && (!out.policy.checkDeliveries || out.order.passesReadCheckLocked(rec, d)) {
 		out.order.writeLocked(rec, d, 0)
 	}
 }

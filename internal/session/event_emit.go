@@ -7,7 +7,7 @@ import (
 // emitConnected emits the Connected event. Only the reader goroutine calls it. connectedAt is the
 // result of storeEventWill.
 func (c *Client) emitConnected(clean, present bool, connectedAt int64) {
-	if c.m.opts.Event == nil {
+	if c.policy.event == nil {
 		return
 	}
 	if connectedAt != 0 {
@@ -17,13 +17,13 @@ func (c *Client) emitConnected(clean, present bool, connectedAt int64) {
 	}
 	e := c.event(Connected)
 	e.Clean, e.Present = clean, present
-	c.m.opts.Event(e)
+	c.policy.event(e)
 }
 
 // emitDisconnected emits the Disconnected event if the CONNECT was accepted. reason is used if
 // neither the client nor the server gave one.
 func (c *Client) emitDisconnected(reason string) {
-	if c.connectedAt == 0 || c.trusted || c.m.opts.Event == nil {
+	if c.connectedAt == 0 || c.policy.event == nil {
 		return
 	}
 	e := c.event(Disconnected)
@@ -37,11 +37,11 @@ func (c *Client) emitDisconnected(reason string) {
 		if c.m.opts.EventWills != nil { // a single log keeps the two writes in order
 			e.Then = c.discardEventWill
 		}
-		c.m.opts.Event(e)
+		c.policy.event(e)
 		return
 	}
 	e.Stored = make(chan struct{})
-	c.m.opts.Event(e)
+	c.policy.event(e)
 	select {
 	case <-e.Stored:
 	case <-time.After(eventTimeout):

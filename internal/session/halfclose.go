@@ -18,7 +18,7 @@ func (c *Client) InputEnded() (acksPending bool) {
 }
 
 func (c *Client) beginLastAcksLocked() bool {
-	if !c.isLive() || c.trusted || !c.in.hasPendingAcksLocked() {
+	if !c.isLive() || c.consumer() != nil || !c.in.hasPendingAcksLocked() {
 		return false
 	}
 	c.stopLocked(phaseEnded)

@@ -34,7 +34,7 @@ func newImportedBacklog(out *sender, old *store.Session) *importedBacklog {
 		return nil
 	}
 	query := b.Query()
-	if out.trusted { // its own messages may lie between the carriers; see AddImported
+	if out.consumer() != nil { // its own messages may lie between the carriers; see AddImported
 		own := out.subs.indexLocked(out.id)
 		query.Filters = append(query.Filters, own.filters()...)
 		query.Match = func(name string) bool { return name == b.Topic || own.matches(name) }

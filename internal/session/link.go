@@ -20,6 +20,7 @@ import (
 type link struct {
 	lifecycle
 	env    *env
+	policy *clientPolicy
 	owner  linkOwner
 	conn   Conn
 	peer   Peer
@@ -31,7 +32,6 @@ type link struct {
 	version         mqtt.Version
 	slot            limit.Slot
 	wantsReasons    bool   // Request Problem Information: the client accepts reason strings
-	trusted         bool   // the session of a Consumer
 	clientMaxPacket uint32 // the client's Maximum Packet Size, or 0 for no limit
 	// When CONNECT was accepted, or 0; written with mu held. acceptedAt is a store time, and
 	// connectedAt is the wall time of that moment, which identifies the connection in events.
@@ -84,13 +84,10 @@ func (l *link) schedule() { l.env.work.ScheduleIn(l.taskQueue(false), l.owner) }
 
 // taskQueue returns where the task runs. returning means that it catches up after being offline.
 func (l *link) taskQueue(returning bool) pool.TaskQueue {
-	switch {
-	case l.trusted:
-		return pool.Consumers
-	case returning:
-		return pool.Backlog
+	if returning {
+		return l.policy.backlogQueue
 	}
-	return pool.Live
+	return l.policy.liveQueue
 }
 
 // stopLocked stops deliveries and moves the connection to the given phase, which must be
@@ -305,8 +302,8 @@ const slowConnect = 500 * time.Millisecond
 // checkBans returns an error if clientID, the user or the address is banned. The reason for the ban
 // is meant for operators, so it is logged but not sent to the client.
 func (l *link) checkBans(clientID string) *mqtt.Error {
-	b := l.env.opts.Bans.Check(clientID, l.principal, l.peer.Addr.Addr())
-	if b == nil || l.trusted {
+	b := l.policy.bans.Check(clientID, l.principal, l.peer.Addr.Addr())
+	if b == nil {
 		return nil
 	}
 	return &mqtt.Error{
@@ -323,7 +320,7 @@ func (l *link) authRequest(user string, hasUser bool) *auth.Request {
 }
 
 // receivesP2P reports whether the client gets the implicit p2p subscription. See p2p.go.
-func (l *link) receivesP2P() bool { return l.env.opts.P2P && !l.trusted && topic.Addressable(l.id) }
+func (l *link) receivesP2P() bool { return l.policy.p2p && topic.Addressable(l.id) }
 
 // continuesAfterLocked handles the result of a store change, and ends the connection if the change
 // failed. It reports whether the connection is still open.

@@ -2,8 +2,6 @@ package session
 
 import (
 	"cmp"
-	"hash/crc32"
-	"sync/atomic"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
@@ -27,37 +25,27 @@ type Listener struct {
 	AssignedIDPrefix string // defaults to "auto-"
 }
 
-// listenerPolicy is a Listener in use.
-type listenerPolicy struct {
-	Listener
-	tag   uint32                    // see store.Will.Listener
-	rules atomic.Pointer[acl.Rules] // replaces Listener.Rules; see Manager.SetRules
+func (o *Options) defaultListener() Listener {
+	return Listener{Rules: o.Rules, Binding: o.Binding, MaxQoS: 2, TopicAliases: o.Limits.TopicAliases}
 }
 
 // policies holds the policy of each listener by name. The entry for "" applies to all others.
-type policies map[string]*listenerPolicy
+type policies map[string]*clientPolicy
 
 func newPolicies(o *Options) policies {
-	all := policies{}
-	add := func(name string, l Listener) {
-		p := &listenerPolicy{Listener: l, tag: crc32.ChecksumIEEE([]byte(name))} // 0 for ""
-		p.rules.Store(l.Rules)
-		p.Rules, p.AssignedIDPrefix = nil, cmp.Or(l.AssignedIDPrefix, "auto-")
-		all[name] = p
-	}
-	add("", Listener{Rules: o.Rules, Binding: o.Binding, MaxQoS: 2, TopicAliases: o.Limits.TopicAliases})
+	all := policies{"": newListenerPolicy(o, "", o.defaultListener())}
 	for name, l := range o.Listeners {
-		add(name, *l)
+		all[name] = newListenerPolicy(o, name, *l)
 	}
 	return all
 }
 
-func (all policies) of(listener string) *listenerPolicy { return cmp.Or(all[listener], all[""]) }
+func (all policies) of(listener string) *clientPolicy { return cmp.Or(all[listener], all[""]) }
 
 // mayPublishWill applies the current rules of the listener that accepted a will. If this node has
 // no such listener, the rules of every listener must allow the will.
 func (all policies) mayPublishWill(client, principal string, w *store.Will) (d acl.Decision) {
-	var own, others []*listenerPolicy
+	var own, others []*clientPolicy
 	for _, p := range all {
 		if p.tag == w.Listener {
 			own = append(own, p)
@@ -78,7 +66,7 @@ func (all policies) mayPublishWill(client, principal string, w *store.Will) (d a
 }
 
 // checkConnect refuses a CONNECT that exceeds the limits of the listener.
-func (p *listenerPolicy) checkConnect(c *mqtt.Connect) *mqtt.Error {
+func (p *clientPolicy) checkConnect(c *mqtt.Connect) *mqtt.Error {
 	switch {
 	case p.RequireClientID && len(c.ClientID) == 0:
 		return &mqtt.Error{
@@ -90,7 +78,7 @@ func (p *listenerPolicy) checkConnect(c *mqtt.Connect) *mqtt.Error {
 	return nil
 }
 
-func (p *listenerPolicy) qosTooHigh() *mqtt.Error {
+func (p *clientPolicy) qosTooHigh() *mqtt.Error {
 	return &mqtt.Error{
 		Code: mqtt.QoSNotSupported, Reason: "the QoS exceeds the listener's maximum", LogFields: []any{"limit", p.MaxQoS, "key", "maxQos"},
 	}

@@ -49,7 +49,7 @@ func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Conne
 	if result != auth.Allowed {
 		return li.loginFault(who, result, p)
 	}
-	id, err := li.authz.policy.Binding.ClientID(&who, li.id, len(p.ClientID) == 0)
+	id, err := li.policy.Binding.ClientID(&who, li.id, len(p.ClientID) == 0)
 	if err != nil {
 		return &mqtt.Error{
 			Code: mqtt.ClientIDNotValid, Reason: "the client ID does not belong to the user",
@@ -60,7 +60,7 @@ func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Conne
 	if fault := li.checkBans(li.id); fault != nil {
 		return fault
 	}
-	li.authz.perms.Store(li.authz.policy.rules.Load().For(li.id, li.principal, who.Rules))
+	li.authz.perms.Store(li.policy.rules.Load().For(li.id, li.principal, who.Rules))
 	li.authz.initRemote(who.Tags)
 	return nil
 }

@@ -208,7 +208,7 @@ func TestP2PInACluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		for _, p := range c.nodes {
-			p.m.opts.P2P = true
+			p.m.policies.of("").p2p = true
 		}
 		a, b := c.nodes[0], c.nodes[1]
 		me, _ := a.connect(mqtt.V5, "me", keep)

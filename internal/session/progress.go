@@ -62,7 +62,7 @@ func (pr *progressRecorder) buildChangeBeforeLocked(next *inflight.Entry) *store
 func (pr *progressRecorder) notePubackLocked(recorded bool) {
 	// A consumer does not wait for the checkpoint, which any slow client can delay. What a bridge
 	// repeats after a crash can undo a later change of a retained message.
-	pr.due, pr.stale = true, pr.stale || recorded || pr.out.trusted
+	pr.due, pr.stale = true, pr.stale || recorded || pr.out.consumer() != nil
 }
 
 // noteReadLocked notes that the session has read messages from the log.

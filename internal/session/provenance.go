@@ -76,8 +76,9 @@ func (set *subscriptionSet) asksForPublisherLocked(client, name string) bool {
 
 // addPublishers completes a page of retained messages for s. It may block on the store.
 func (rd *retainedDelivery) addPublishers(s *subscription, recs []store.Record) error {
+	own := rd.consumer()
 	rd.mu.Lock()
-	asks := s.WithPublisher || store.KindOf(rd.id) == store.KindProgram
+	asks := s.WithPublisher || (own != nil && own.opts.WantsRetainedPublishers)
 	rd.mu.Unlock()
 	if !asks {
 		return nil

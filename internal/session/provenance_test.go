@@ -122,7 +122,7 @@ func BenchmarkAddPublisher(b *testing.B) {
 func TestRecordTimeFollowsTheSystemClock(t *testing.T) {
 	now, wall, c, d := time.Unix(1000, 0), time.Unix(90_000, 0), &Consumer{Client: new(Client)}, new(Delivery)
 	clock := store.NewClock(func() time.Time { return now }, func() time.Time { return wall })
-	c.id, c.env = "$bridge/webhook/app", &env{opts: Options{Now: clock.Now, Clock: clock}}
+	c.opts.WantsStoredAt, c.env = true, &env{opts: Options{Now: clock.Now, Clock: clock}}
 	c.Fill(d, &store.Record{Order: store.Order{Time: now.Add(-time.Minute).UnixMilli()}})
 	if want := wall.Add(-time.Minute).UnixMilli(); d.StoredAt != want {
 		t.Errorf("the message was stored at %v, want %v", d.StoredAt, want)

@@ -18,8 +18,8 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	if len(p.SubscriptionIDs) > 0 {
 		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBLISH from a client contains a subscription identifier"} // [MQTT-3.3.4-6]
 	}
-	if p.QoS > in.authz.policy.MaxQoS { // [MQTT-3.2.2-11]
-		return in.authz.policy.qosTooHigh()
+	if p.QoS > in.policy.MaxQoS { // [MQTT-3.2.2-11]
+		return in.policy.qosTooHigh()
 	}
 	name, err := in.topicOf(p)
 	if err != nil {
@@ -96,7 +96,7 @@ func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	i := int(p.TopicAlias) - 1
-	if i >= in.authz.policy.TopicAliases {
+	if i >= in.policy.TopicAliases {
 		return "", &mqtt.Error{Code: mqtt.TopicAliasInvalid, Reason: "the topic alias exceeds the Topic Alias Maximum"}
 	}
 	aliases := in.aliases.edit()
@@ -150,7 +150,7 @@ func (in *receiver) awaitQuotaLocked() error {
 	return nil
 }
 
-func (in *receiver) knowsQuota() bool { return in.version == mqtt.V5 && !in.trusted }
+func (in *receiver) knowsQuota() bool { return in.version == mqtt.V5 && in.policy.announcesQuota }
 
 // freeQuotaLocked returns how many more QoS 1 and 2 messages the client may have in flight.
 func (in *receiver) freeQuotaLocked() int {
@@ -290,7 +290,7 @@ func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 		return mqtt.SessionTakenOver
 	}
 	in.env.stats.Rejected[rejection(err)].Add(1)
-	if in.trusted && errors.Is(err, store.ErrTooLarge) {
+	if in.consumer() != nil && errors.Is(err, store.ErrTooLarge) {
 		// a bridge retries after Quota exceeded, but not after this code
 		return mqtt.TopicNameInvalid
 	}

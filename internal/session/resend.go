@@ -259,7 +259,7 @@ func (r *resender) redeliveryLocked(rec *store.Record, e *inflight.Entry, import
 	}
 	d.qos, d.dup = e.QoS, true
 	// A consumer's subscription may have been replaced by one that starts after the message.
-	d.retain = d.retain || e.Retained || (r.out.trusted && rec.Retain)
+	d.retain = d.retain || e.Retained || (rec.Retain && r.out.consumer() != nil)
 	return d
 }
 

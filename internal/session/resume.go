@@ -26,7 +26,7 @@ func (c *Client) watchSubscriptions(old *store.Session) error {
 		}
 		subs.put(s)
 		for _, end := range ends {
-			if c.m.opts.Limits.QueuedMessages > 0 && !c.trusted && !cursor.Has(queuedBelow, end.Queue) {
+			if c.policy.queuedMessages > 0 && !cursor.Has(queuedBelow, end.Queue) {
 				queuedBelow = append(queuedBelow, end)
 			}
 		}

@@ -130,7 +130,7 @@ func (m *Manager) takeAndRewind(ctx context.Context, id string, t *rewindTarget)
 	// full disk refuses, so it precedes the others.
 	err = t.locate(ctx, filtersToRewind(s))
 	if err == nil {
-		err = m.changeAll(append(voidSent2From(s, slices.Concat(slices.Collect(maps.Values(t.byFilter))...)), markStale(s)...))
+		err = m.changeAll(append(voidSent2From(s, slices.Concat(slices.Collect(maps.Values(t.byFilter))...)), s.StaleMarks()...))
 	}
 	var changes []store.Change
 	if err == nil {

@@ -11,8 +11,7 @@ import (
 // be room. With force, it charges the payload even if that exceeds the budget.
 // releasePayloadsLocked must be called afterwards.
 func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
-	// A consumer has its own budget. While it is down, it would keep this one from the clients.
-	if len(rec.Payload) < minBudgetedPayload || rec.Offset < 0 || out.hasEnded() || out.trusted {
+	if len(rec.Payload) < minBudgetedPayload || rec.Offset < 0 || out.hasEnded() || !out.policy.budgetsPayloads {
 		return true
 	}
 	shared, ok := out.env.payloads.hold(out.link, rec, force)

@@ -98,7 +98,7 @@ func (m *Manager) queueLimits() func(*store.Session) int {
 
 // missedRetainedOf is the store.Events.MissedRetained callback.
 func (m *Manager) missedRetainedOf(recipient string) func(string) {
-	if c := m.Client(recipient); c != nil && c.trusted {
+	if c := m.Client(recipient); c != nil && c.consumer() != nil {
 		return c.consumer().inbox.noteMissed
 	}
 	return nil
@@ -116,7 +116,7 @@ func (m *Manager) dropUnread(recipient string, n int64, cause store.DropCause) {
 		why = drop.Expired
 	case store.DropBeyondLimit:
 		why = drop.QueueLimit
-		if c := m.Client(recipient); c != nil && c.trusted {
+		if c := m.Client(recipient); c != nil && c.consumer() != nil {
 			c.consumer().noteExcess(n)
 		}
 	}

@@ -79,7 +79,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	}
 	s := &subscription{retainHandling: f.RetainHandling}
 	s.Filter = inner
-	s.QoS = min(f.QoS, c.authz.policy.MaxQoS) // [MQTT-3.2.2-10]
+	s.QoS = min(f.QoS, c.policy.MaxQoS) // [MQTT-3.2.2-10]
 	s.NoLocal = f.NoLocal
 	s.RetainAsPublished = f.RetainAsPublished
 	// a bridge must not get its own messages back, and needs the original RETAIN flag in order to
@@ -173,15 +173,14 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) *mqtt.
 }
 
 func (c *Client) checkSubscriptionQuotaLocked(s *subscription) *mqtt.Error {
-	switch n, opts := c.subs.countFiltersLocked(), &c.m.opts; {
-	case c.trusted:
-	case n >= opts.Limits.Subscriptions:
+	switch n := c.subs.countFiltersLocked(); {
+	case n >= c.policy.subscriptions:
 		return &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: "the client has too many subscriptions",
-			LogFields: []any{"filter", s.Filter, "limit", opts.Limits.Subscriptions, "key", "maxSubscriptions"},
+			LogFields: []any{"filter", s.Filter, "limit", c.policy.subscriptions, "key", "maxSubscriptions"},
 		}
 	// A device that was admitted gets its first few, because many ignore a refusal.
-	case n >= fewSubscriptions && opts.Memory.Level() >= memory.Refuse:
+	case n >= fewSubscriptions && c.policy.memory.Level() >= memory.Refuse:
 		return &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: "the broker is short of memory", LogFields: []any{"filter", s.Filter, "key", "memoryLimit"},
 		}

@@ -20,8 +20,8 @@ const (
 // calls it.
 func (in *receiver) throttle(size int) error {
 	opts := &in.env.opts
-	cost := limit.PublishCost(size, opts.Limits.PublishRate, opts.Limits.PublishBytes)
-	if cost == 0 || in.trusted || !in.bucket.edit().Take(cost, opts.Now) || in.phase() != phaseLive {
+	cost := limit.PublishCost(size, in.policy.publishRate, in.policy.publishBytes)
+	if cost == 0 || !in.bucket.edit().Take(cost, opts.Now) || in.phase() != phaseLive {
 		return nil
 	}
 	if err := in.flush(); err != nil { // the earlier messages were within the limit

@@ -12,8 +12,22 @@ func (s *Session) AfterRollback() (changes []Change) {
 	for _, id := range s.Received {
 		changes = append(changes, Change{Kind: Release, Client: s.Client, PacketID: id})
 	}
-	if s.Kind() == KindBridge {
-		changes = append(changes, Change{Kind: Subscribe, Client: s.Client, Subscription: Fact(RolledBackFact)})
+	return append(changes, s.markBridge(RolledBackFact)...)
+}
+
+// StaleMarks returns the change, if any, that tells a bridge to distrust its other facts.
+func (s *Session) StaleMarks() []Change { return s.markBridge(StaleFact) }
+
+// RolledBackMarks is like StaleMarks, for a bridge whose remote session may be used without it.
+func (s *Session) RolledBackMarks() []Change { return s.markBridge(StaleFact, RolledBackFact) }
+
+// markBridge returns the changes that add facts to the session. Only a bridge has facts.
+func (s *Session) markBridge(facts ...string) (changes []Change) {
+	if s.Kind() != KindBridge {
+		return nil
+	}
+	for _, fact := range facts {
+		changes = append(changes, Change{Kind: Subscribe, Client: s.Client, Subscription: Fact(fact)})
 	}
 	return changes
 }

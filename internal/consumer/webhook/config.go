@@ -60,7 +60,7 @@ func (w *Config) Describe() consumer.Description {
 	const minWindow, maxWindow = 256, 2048
 	o := session.ConsumerOptions{
 		Name: store.WebhookPrefix + w.Name, Filters: map[string]byte{}, Expiry: math.MaxUint32,
-		Window: min(max(2*lanes*w.BatchSize, minWindow), maxWindow),
+		Window: min(max(2*lanes*w.BatchSize, minWindow), maxWindow), WantsStoredAt: true,
 	}
 	for _, filter := range w.Filters {
 		o.Filters[filter] = 1
