@@ -1,0 +1,72 @@
+package console_test
+
+import (
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"testing/synctest"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// findForms returns the paths that take a POST. It reads the source, because a ServeMux cannot list
+// its patterns.
+func findForms(t *testing.T) (paths []string) {
+	t.Helper()
+	registration := regexp.MustCompile(`(?:handleAction\("|handleDestructive\("|\("POST )(/[^"]*)"`)
+	files, err := filepath.Glob("*.go")
+	testutil.Must(t, err)
+	for _, name := range files {
+		source, err := os.ReadFile(name)
+		testutil.Must(t, err)
+		for _, m := range registration.FindAllStringSubmatch(string(source), -1) {
+			if m[1] != "/login" && m[1] != "/logout" {
+				paths = append(paths, m[1])
+			}
+		}
+	}
+	return paths
+}
+
+// Every form leaves one record, with the same words as its counterpart in the API.
+func TestEveryFormIsAudited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, false)
+		cases := map[string]struct{ form, action, about string }{
+			"/publish":           {"topic=a", "publish", "a"},
+			"/follow":            {"filter=a", "follow", "a"},
+			"/follow/end":        {"client=c", "follow no longer", "c"},
+			"/client/disconnect": {"id=c", "disconnect", "c"},
+			"/client/delete":     {"id=c", "delete session", "c"},
+			"/rewind":            {"kind=session&name=c&to=1h", "rewind", `session "c" to "1h"`},
+			"/bans/add":          {"key=user:u&seconds=0", "ban user", "u"},
+			"/bans/lift":         {"kind=user&value=u", "lift ban of user", "u"},
+			"/delayed/cancel":    {"id=7", "cancel delayed message", "7"},
+			"/retained/clear":    {"filter=a&expect=2", "clear retained messages", "a (2)"},
+			"/users/set":         {"username=u&revision=" + b.node.Admin().UserRevision("u"), "set user", "u"},
+			"/users/delete":      {"username=v", "delete user", "v"},
+		}
+		paths := findForms(t)
+		if len(paths) != len(cases) {
+			t.Fatalf("each of these forms needs exactly one case: %q", paths)
+		}
+
+		for i, path := range paths {
+			c := cases[path]
+			form, err := url.ParseQuery(c.form)
+			testutil.Must(t, err)
+			b.post(path, form)
+
+			events := b.node.Admin().Events(admin.EventQuery{Limit: 100}).Events
+			if len(events) != i+1 {
+				t.Fatalf("%s left %d records", path, len(events)-i)
+			}
+			if e := events[0]; e.What != c.action || e.About != c.about || e.Address != "127.0.0.1" {
+				t.Errorf("%s recorded %+v, want %q about %q", path, e, c.action, c.about)
+			}
+		}
+	})
+}
