@@ -121,9 +121,9 @@ func (n *Node) activateConsole(ctx context.Context) {
 	c.admin = admin.New(o)
 	c.active.Store(c.admin)
 	mux := http.NewServeMux()
-	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, c.history, n.log) }))
+	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, n.log) }))
 	mux.Handle("/", makeHandlerOnDemand(func() http.Handler {
-		return pages.New(pages.Options{Admin: c.admin, History: c.history, Access: c.access, Node: o.Node, Dial: n.Dial, Log: n.log})
+		return pages.New(pages.Options{Admin: c.admin, Access: c.access, Node: o.Node, Dial: n.Dial, Log: n.log})
 	}))
 	c.server.Use(mux)
 	if c.accounts != nil && n.cfg.Console.UsersFile != "" {

@@ -9,13 +9,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// Caller identifies the sender of a console or API request.
-type Caller struct {
-	Name string // empty if no login was required
-	Role Role
-	From string // the IP address, or "this machine" for the Unix socket
-}
-
 // Accounts authenticates console users against the most recently loaded users file, and rate limits
 // failed logins by address. It is safe for concurrent use.
 type Accounts struct {

@@ -15,7 +15,13 @@ import (
 )
 
 // Disconnect closes a client's connection to this node. A persistent session is kept.
-func (a *Admin) Disconnect(id string) error {
+func (a *Admin) Disconnect(ctx context.Context, id string) error {
+	err := a.disconnect(id)
+	a.audit(ctx, "disconnect", id, err)
+	return err
+}
+
+func (a *Admin) disconnect(id string) error {
 	if c := a.opts.Sessions.Client(id); c != nil {
 		c.Disconnect()
 		return nil
@@ -43,7 +49,9 @@ func errOnOtherNode() *Error {
 // EndSession disconnects a client and deletes its session, including its subscriptions and pending
 // messages.
 func (a *Admin) EndSession(ctx context.Context, id string) error {
-	return a.await(ctx, func(ctx context.Context) error { return a.endSession(ctx, id) })
+	err := a.await(ctx, func(ctx context.Context) error { return a.endSession(ctx, id) })
+	a.audit(ctx, "delete session", id, err)
+	return err
 }
 
 func (a *Admin) endSession(ctx context.Context, id string) error {
@@ -82,8 +90,14 @@ type Published struct {
 	Position string `json:"position,omitempty" doc:"Where the message is stored. Pass it to GET /receipt unchanged. Absent for QoS 0 and for a delayed message."`
 }
 
-// Publish publishes a message and waits until it is durable.
-func (a *Admin) Publish(m *Message) (Published, error) {
+// Publish publishes a message and waits until it is durable, even if ctx is canceled.
+func (a *Admin) Publish(ctx context.Context, m *Message) (Published, error) {
+	done, err := a.publishWithTimeout(m)
+	a.auditPublish(ctx, "publish", m.Topic, err)
+	return done, err
+}
+
+func (a *Admin) publishWithTimeout(m *Message) (Published, error) {
 	msg, err := a.encodeMessage(m)
 	if err != nil {
 		return Published{}, err

@@ -27,7 +27,7 @@ func TestDisconnect(t *testing.T) {
 		n := admintest.Start(t, admintest.Options{})
 		c := n.Connect("dev-1")
 		c.TrySubscribe(1, "a")
-		if err := n.Admin().Disconnect("dev-1"); err != nil {
+		if err := n.Admin().Disconnect(t.Context(), "dev-1"); err != nil {
 			t.Fatal(err)
 		}
 		if d := mqtttest.Await[mqtt.Disconnect](c); d.Code != mqtt.AdministrativeAction {
@@ -37,8 +37,8 @@ func TestDisconnect(t *testing.T) {
 		if err != nil || one.State != admin.Offline || len(one.Filters) != 1 {
 			t.Errorf("after the disconnect: %+v, %v", one, err)
 		}
-		mustFail(t, n.Admin().Disconnect("dev-1"), admin.Conflict)
-		mustFail(t, n.Admin().Disconnect("dev-2"), admin.NotFound)
+		mustFail(t, n.Admin().Disconnect(t.Context(), "dev-1"), admin.Conflict)
+		mustFail(t, n.Admin().Disconnect(t.Context(), "dev-2"), admin.NotFound)
 	})
 }
 
@@ -75,7 +75,7 @@ func TestPublish(t *testing.T) {
 		n := admintest.Start(t, admintest.Options{})
 		c := n.Connect("dev-1")
 		c.TrySubscribe(1, "a/#")
-		done, err := n.Admin().Publish(&admin.Message{
+		done, err := n.Admin().Publish(t.Context(), &admin.Message{
 			Topic: "a/b", Payload: []byte("on"), QoS: 1, Retain: true, Expiry: 100, ContentType: "text/plain",
 			ResponseTopic: "r", UserProperties: map[string]string{"k": "v"},
 		})
@@ -92,7 +92,7 @@ func TestPublish(t *testing.T) {
 			t.Errorf("the subscriber received %+v %+v", p, of)
 		}
 		for _, topic := range []string{"", "a/+", "$SYS/x", "a\x01b", "a\xff"} {
-			if _, err := n.Admin().Publish(&admin.Message{Topic: topic}); err == nil {
+			if _, err := n.Admin().Publish(t.Context(), &admin.Message{Topic: topic}); err == nil {
 				t.Errorf("the topic %q was accepted", topic)
 			}
 		}
@@ -116,9 +116,9 @@ func TestRetained(t *testing.T) {
 		if b, err := n.Admin().Retained("b", "", 1); err != nil || *b.Messages[0].Payload != "ff00" || b.Messages[0].Encoding != "hex" {
 			t.Errorf("binary payload: %+v, %v", b, err)
 		}
-		_, err = n.Admin().ClearRetained("a/#", 4)
+		_, err = n.Admin().ClearRetained(t.Context(), "a/#", 4)
 		mustFail(t, err, admin.Conflict)
-		if cleared, err := n.Admin().ClearRetained("a/#", 5); err != nil || cleared != 5 {
+		if cleared, err := n.Admin().ClearRetained(t.Context(), "a/#", 5); err != nil || cleared != 5 {
 			t.Errorf("%d cleared, %v", cleared, err)
 		}
 		if all, err := n.Admin().Retained("#", "", 100); err != nil || len(all.Messages) != 1 {

@@ -5,6 +5,9 @@
 // that the caller saw. Apart from History and the topic tree, nothing is counted or stored until
 // someone asks for it.
 //
+// Every method that changes something or hands out a download writes its own audit record, whether
+// or not it succeeds. It takes the caller from its context; see operator.WithCaller.
+//
 // The names of the result types are also the schema names in the OpenAPI document, so renaming one
 // changes the API.
 package admin
@@ -20,6 +23,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/loglevel"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/topictree"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
@@ -115,7 +119,8 @@ type Store interface {
 
 // Admin inspects and manages one node. It is safe for concurrent use.
 type Admin struct {
-	opts Options
+	opts       Options
+	publishLog *throttle.Logger // see auditPublish
 
 	scanMu sync.Mutex // serializes scans of all clients
 	scan   scan       // guarded by scanMu
@@ -136,7 +141,7 @@ type Admin struct {
 
 // New returns an Admin for a running node. The caller must call Close.
 func New(o Options) *Admin {
-	a := &Admin{opts: o, replies: newReplies(&o), claims: newClaimLog(&o)}
+	a := &Admin{opts: o, publishLog: throttle.New(o.Log, time.Minute, time.Now), replies: newReplies(&o), claims: newClaimLog(&o)}
 	a.reserved.clients = map[string]map[string]bool{}
 	a.startPurging()
 	return a

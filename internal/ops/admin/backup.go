@@ -1,6 +1,9 @@
 package admin
 
-import "io"
+import (
+	"context"
+	"io"
+)
 
 // ErrBackupOnRocketMQ explains why a node on RocketMQ has no backup.
 var ErrBackupOnRocketMQ = &Error{
@@ -11,9 +14,11 @@ var ErrBackupOnRocketMQ = &Error{
 }
 
 // Backup writes an archive of the node's data directory to w.
-func (a *Admin) Backup(w io.Writer) error {
-	if a.opts.Backup == nil {
-		return ErrBackupOnRocketMQ
+func (a *Admin) Backup(ctx context.Context, w io.Writer) error {
+	var err error = ErrBackupOnRocketMQ
+	if a.opts.Backup != nil {
+		err = a.opts.Backup(w)
 	}
-	return a.opts.Backup(w)
+	a.audit(ctx, "backup", "data directory", err)
+	return err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
 // Ban is a ban that is in effect.
@@ -25,13 +26,13 @@ type Ban struct {
 // NewBan is a request to add a ban.
 type NewBan struct {
 	Kind, Value string
-	Reason, By  string
+	Reason      string
 	Duration    time.Duration // 0 makes the ban permanent
 	Purge       bool
 }
 
-// Action describes the request for the audit log.
-func (b *NewBan) Action() string {
+// action describes the request for the audit log.
+func (b *NewBan) action() string {
 	if b.Purge {
 		return "ban and purge " + b.Kind
 	}
@@ -78,6 +79,12 @@ func (a *Admin) FindBan(client, user string) *Ban {
 // Ban adds a ban, or replaces the one with the same kind and value. With Purge, it returns once the
 // messages have been removed.
 func (a *Admin) Ban(ctx context.Context, b NewBan) (Ban, error) {
+	added, err := a.addBan(ctx, b)
+	a.audit(ctx, b.action(), b.Value, err)
+	return added, err
+}
+
+func (a *Admin) addBan(ctx context.Context, b NewBan) (Ban, error) {
 	key, err := ban.NewKey(ban.Kind(b.Kind), b.Value)
 	if err != nil {
 		return Ban{}, banError(err)
@@ -86,7 +93,7 @@ func (a *Admin) Ban(ctx context.Context, b NewBan) (Ban, error) {
 	if b.Purge {
 		add = a.opts.Bans.AddWithPurge
 	}
-	added, err := add(key, b.Reason, b.By, b.Duration)
+	added, err := add(key, b.Reason, operator.CallerOf(ctx).Name, b.Duration)
 	if err != nil {
 		return Ban{}, banError(err)
 	}
@@ -107,6 +114,12 @@ func (a *Admin) Ban(ctx context.Context, b NewBan) (Ban, error) {
 
 // LiftBan ends a ban.
 func (a *Admin) LiftBan(ctx context.Context, kind, value string) error {
+	err := a.liftBan(ctx, kind, value)
+	a.audit(ctx, "lift ban of "+kind, value, err)
+	return err
+}
+
+func (a *Admin) liftBan(ctx context.Context, kind, value string) error {
 	key, err := ban.NewKey(ban.Kind(kind), value)
 	if err == nil {
 		err = a.opts.Bans.Lift(key)

@@ -48,6 +48,12 @@ type BridgeDiscard struct {
 
 // DiscardSetAside discards the messages that a bridge has set aside. filter may be empty.
 func (a *Admin) DiscardSetAside(ctx context.Context, name, filter string) (BridgeDiscard, error) {
+	done, err := a.discardSetAside(ctx, name, filter)
+	a.audit(ctx, "discard bridge messages", fmt.Sprintf("%d of %q with filter %q", done.Discarded, name, filter), err)
+	return done, err
+}
+
+func (a *Admin) discardSetAside(ctx context.Context, name, filter string) (BridgeDiscard, error) {
 	if filter != "" && !topic.ValidFilter(filter) {
 		return BridgeDiscard{}, &Error{
 			Kind: Invalid, Title: "invalid topic filter", Detail: fmt.Sprintf("%.100q", filter), Hint: "omit it to select all messages",

@@ -175,6 +175,7 @@ func (a *Admin) CancelDelayed(ctx context.Context, id string) (done DelayedCance
 	if err == nil && done.Canceled == 0 {
 		err = errNoDelayed(id)
 	}
+	a.audit(ctx, "cancel delayed message", id, err)
 	return done, err
 }
 
@@ -182,6 +183,12 @@ func (a *Admin) CancelDelayed(ctx context.Context, id string) (done DelayedCance
 // as expected. There may be fewer, because messages keep becoming due. A message that arrives after
 // the count may be canceled too.
 func (a *Admin) CancelAllDelayed(ctx context.Context, s DelayedSelector, expect int) (done DelayedCancellation, err error) {
+	done, err = a.cancelAllDelayed(ctx, s, expect)
+	a.audit(ctx, "cancel delayed messages", fmt.Sprintf("%d with filter %q and client %q", done.Canceled, s.Filter, s.Client), err)
+	return done, err
+}
+
+func (a *Admin) cancelAllDelayed(ctx context.Context, s DelayedSelector, expect int) (done DelayedCancellation, err error) {
 	n, err := a.CountDelayed(ctx, s)
 	if err != nil {
 		return done, err

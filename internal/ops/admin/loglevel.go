@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"time"
@@ -16,11 +17,14 @@ type LogLevel struct {
 // RaiseLogLevel makes the node log the given level for d, in place of any earlier call.
 func (a *Admin) RaiseLogLevel(ctx context.Context, level slog.Level, d time.Duration) LogLevel {
 	until := a.opts.LogLevel.Set(level, d)
+	// Both actions are recorded while the level is raised, so logLevel=warn does not hide them.
+	a.audit(ctx, "raise log level", fmt.Sprintf("%s for %v", strings.ToLower(level.String()), d), nil)
 	return LogLevel{Level: a.currentLogLevel(ctx), Until: &until}
 }
 
 // ResetLogLevel returns to the configured level.
 func (a *Admin) ResetLogLevel(ctx context.Context) LogLevel {
+	a.audit(ctx, "reset log level", "logLevel", nil)
 	a.opts.LogLevel.Clear()
 	return LogLevel{Level: a.currentLogLevel(ctx)}
 }

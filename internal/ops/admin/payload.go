@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"encoding/hex"
 	"fmt"
 	"maps"
@@ -136,13 +137,14 @@ func logID(p store.Position) string { return fmt.Sprintf(logIDFormat, uint64(p.Q
 
 // Payload returns the whole payload of a message, given its topic and Seen.ID. The caller must not
 // modify the result.
-func (a *Admin) Payload(name, id string) ([]byte, error) {
+func (a *Admin) Payload(ctx context.Context, name, id string) ([]byte, error) {
 	rec, err := a.findRecord(name, id)
+	a.audit(ctx, "download payload", name, err)
 	return rec.Payload, err
 }
 
-// MessageDetail is like Payload, but prepares the message for display. It includes much more of the
-// payload than a list does.
+// MessageDetail prepares a message for display, given its topic and Seen.ID. It includes much more
+// of the payload than a list does.
 func (a *Admin) MessageDetail(name, id string) (Seen, error) {
 	rec, err := a.findRecord(name, id)
 	return seenOf(a.clock(), &rec, id, maxDetailPayload), err

@@ -71,6 +71,13 @@ type call struct {
 // Request publishes a command and waits for its reply. The command expires at the timeout. Its
 // resources are held until ctx is done, which has to happen once the result has been passed on.
 func (a *Admin) Request(ctx context.Context, r *Request) (*Reply, error) {
+	requested := r.Topic // before its placeholder is filled in
+	reply, err := a.sendAndAwaitReply(ctx, r)
+	a.auditPublish(ctx, "request", requested, err)
+	return reply, err
+}
+
+func (a *Admin) sendAndAwaitReply(ctx context.Context, r *Request) (*Reply, error) {
 	c, err := a.newCall(r)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"strings"
@@ -115,7 +116,13 @@ func (a *Admin) CountRetained(filter string) (n int, err error) {
 //
 // It works page by page, so its memory does not depend on the number of messages. A message that is
 // retained after the count may therefore be cleared too.
-func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error) {
+func (a *Admin) ClearRetained(ctx context.Context, filter string, expect int) (cleared int, err error) {
+	cleared, err = a.clearRetained(filter, expect)
+	a.audit(ctx, "clear retained messages", fmt.Sprintf("%s (%d)", filter, expect), err)
+	return cleared, err
+}
+
+func (a *Admin) clearRetained(filter string, expect int) (cleared int, err error) {
 	n, err := a.CountRetained(filter)
 	if err != nil {
 		return 0, err

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 )
 
 // Retire names a RocketMQ broker that is to be taken out of service.
@@ -28,9 +30,17 @@ type Waiter struct {
 }
 
 // Retire takes the next steps to retire a RocketMQ broker, and reports what remains.
-func (a *Admin) Retire(ctx context.Context, r *Retire) (Retirement, error) {
+func (a *Admin) Retire(ctx context.Context, r *Retire) (status Retirement, err error) {
 	if a.opts.Retire == nil {
-		return Retirement{}, &Error{Kind: Invalid, Title: "this node does not run on RocketMQ", Hint: "it has no broker to retire"}
+		err = &Error{Kind: Invalid, Title: "this node does not run on RocketMQ", Hint: "it has no broker to retire"}
+	} else {
+		status, err = a.opts.Retire(ctx, r)
 	}
-	return a.opts.Retire(ctx, r)
+
+	outcome := cmp.Or(status.State, "failed")
+	if r.IgnoreScheduled {
+		outcome += ", ignoring scheduled messages"
+	}
+	a.audit(ctx, "retire broker", fmt.Sprintf("%q to %q: %s", r.Broker, r.To, outcome), err)
+	return status, err
 }

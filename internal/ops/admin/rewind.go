@@ -18,7 +18,7 @@ type Rewind struct {
 	To   string `json:"to" minLength:"1" doc:"now, beginning, a duration before now such as 90m or 2d, or an RFC 3339 time."`
 }
 
-// String describes the request for the audit log.
+// String describes the request, for the audit log and for the command's confirmation.
 func (r *Rewind) String() string { return fmt.Sprintf("%.20s %.200q to %.50q", r.Kind, r.Name, r.To) }
 
 // Rewound is the result of a Rewind.
@@ -28,6 +28,12 @@ type Rewound struct {
 
 // Rewind makes a recipient get the stored messages from a time on, and skip the earlier ones.
 func (a *Admin) Rewind(ctx context.Context, r *Rewind) (Rewound, error) {
+	done, err := a.rewind(ctx, r)
+	a.audit(ctx, "rewind", r.String(), err)
+	return done, err
+}
+
+func (a *Admin) rewind(ctx context.Context, r *Rewind) (Rewound, error) {
 	move, name := a.opts.Sessions.RewindSession, r.Name
 	switch r.Kind {
 	case "session":

@@ -27,7 +27,7 @@ func appendAll(t *testing.T, n *admintest.Node, count int, message func(i int) s
 	}
 	// the second message is acknowledged after the batch of the first has been delivered
 	for range 2 {
-		_, err := n.Admin().Publish(&admin.Message{Topic: "barrier", QoS: 1})
+		_, err := n.Admin().Publish(t.Context(), &admin.Message{Topic: "barrier", QoS: 1})
 		testutil.Must(t, err)
 	}
 }
@@ -145,14 +145,14 @@ func TestPayloadsAndProperties(t *testing.T) {
 				p.CorrelationData != "00" || len(p.User) != 2 {
 				t.Errorf("%s: %+v", m.ID, p)
 			}
-			if whole, err := n.Admin().Payload("a", m.ID); err != nil || string(whole) != long {
+			if whole, err := n.Admin().Payload(t.Context(), "a", m.ID); err != nil || string(whole) != long {
 				t.Errorf("%s: %d bytes, %v", m.ID, len(whole), err)
 			}
-			_, err := n.Admin().Payload("b", m.ID)
+			_, err := n.Admin().Payload(t.Context(), "b", m.ID)
 			mustFail(t, err, admin.NotFound)
 		}
 		for _, id := range []string{"", "log-0-0", "log-0--5", "log-7-1", "log-0-999999", "live-999"} {
-			_, err := n.Admin().Payload("a", id)
+			_, err := n.Admin().Payload(t.Context(), "a", id)
 			mustFail(t, err, admin.NotFound)
 		}
 	})
@@ -174,7 +174,7 @@ func TestClearLargeBranch(t *testing.T) {
 			}
 			listed, after = listed+len(page.Messages), page.Next
 		}
-		if cleared, err := n.Admin().ClearRetained("a/#", listed); err != nil || cleared != count {
+		if cleared, err := n.Admin().ClearRetained(t.Context(), "a/#", listed); err != nil || cleared != count {
 			t.Fatalf("cleared %d: %v", cleared, err)
 		}
 		testutil.Eventually(t, "the branch is gone", func() bool {

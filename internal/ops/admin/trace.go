@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"strconv"
 	"strings"
 	"time"
@@ -41,7 +42,13 @@ type FollowedStep struct {
 
 // StartTrace starts tracing the matching messages for the given number of minutes. 0 selects the
 // default duration.
-func (a *Admin) StartTrace(client, filter string, minutes int) (FollowRule, error) {
+func (a *Admin) StartTrace(ctx context.Context, client, filter string, minutes int) (FollowRule, error) {
+	rule, err := a.startTrace(client, filter, minutes)
+	a.audit(ctx, "follow", describeTrace(client, filter), err)
+	return rule, err
+}
+
+func (a *Admin) startTrace(client, filter string, minutes int) (FollowRule, error) {
 	r := trace.Rule{Client: client, Filter: filter}
 	if minutes > 0 {
 		r.Until = time.Now().Add(time.Duration(minutes) * time.Minute)
@@ -57,7 +64,12 @@ func (a *Admin) StartTrace(client, filter string, minutes int) (FollowRule, erro
 }
 
 // StopTrace removes the trace rule with the given client and filter.
-func (a *Admin) StopTrace(client, filter string) { a.opts.Tracer.Stop(client, filter) }
+func (a *Admin) StopTrace(ctx context.Context, client, filter string) {
+	a.opts.Tracer.Stop(client, filter)
+	a.audit(ctx, "follow no longer", describeTrace(client, filter), nil)
+}
+
+func describeTrace(client, filter string) string { return strings.TrimSpace(client + " " + filter) }
 
 // Traces returns the active trace rules and up to limit of the most recently traced messages.
 func (a *Admin) Traces(limit int) Following {

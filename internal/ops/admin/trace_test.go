@@ -16,7 +16,7 @@ func TestTrace(t *testing.T) {
 		sub, pub := n.Connect("sub"), n.Connect("pub")
 		pub.Publish("a/b", "before the trace", 1)
 		sub.TrySubscribe(1, "a/#")
-		if _, err := n.Admin().StartTrace("", "a/#", 0); err != nil {
+		if _, err := n.Admin().StartTrace(t.Context(), "", "a/#", 0); err != nil {
 			t.Fatal(err)
 		}
 		pub.Publish("a/b", "on", 1)
@@ -28,13 +28,13 @@ func TestTrace(t *testing.T) {
 		if m.Topic != "a/b" || m.From != "pub" || m.Place == "" || m.Steps[0].Kind != "received" || m.Steps[0].Client != "pub" {
 			t.Errorf("%+v", m)
 		}
-		n.Admin().StopTrace("", "a/#")
+		n.Admin().StopTrace(t.Context(), "", "a/#")
 		pub.Publish("a/b", "after the trace", 1)
 		if got := n.Admin().Traces(10); len(got.Rules) != 0 || len(got.Messages) != 1 {
 			t.Errorf("%+v", got)
 		}
 		var e *admin.Error
-		if _, err := n.Admin().StartTrace("", "a/#/b", 0); !errors.As(err, &e) || e.Kind != admin.Invalid {
+		if _, err := n.Admin().StartTrace(t.Context(), "", "a/#/b", 0); !errors.As(err, &e) || e.Kind != admin.Invalid {
 			t.Errorf("invalid filter: %v", err)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer/exportfile"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -21,14 +22,30 @@ var errNoTransfer = &Error{Kind: NotFound, Title: "this node can neither export 
 
 // Export writes all users, persistent sessions, pending messages and retained messages to w.
 func (a *Admin) Export(ctx context.Context, w io.Writer) error {
-	if a.opts.Transfer == nil {
-		return errNoTransfer
+	var err error = errNoTransfer
+	if a.opts.Transfer != nil {
+		err = ExplainTransferError(a.opts.Transfer.Export(ctx, w))
 	}
-	return ExplainTransferError(a.opts.Transfer.Export(ctx, w))
+	a.audit(ctx, "export", "users, sessions and retained messages", err)
+	return err
 }
 
 // Import reads an export, and adds the sessions and retained messages that do not exist yet.
 func (a *Admin) Import(ctx context.Context, in io.Reader, o transfer.ImportOptions) (*transfer.Report, error) {
+	report, err := a.importFrom(ctx, in, o)
+
+	about := "sessions and retained messages"
+	if err == nil {
+		about = termtext.Plural(report.Sessions, "session") + " and " + termtext.Plural(report.Retained, "retained message")
+		if changed := report.Users + report.Revocations; changed > 0 {
+			about = termtext.Plural(changed, "user") + ", " + about
+		}
+	}
+	a.audit(ctx, "import", about, err)
+	return report, err
+}
+
+func (a *Admin) importFrom(ctx context.Context, in io.Reader, o transfer.ImportOptions) (*transfer.Report, error) {
 	if a.opts.Transfer == nil {
 		return nil, errNoTransfer
 	}

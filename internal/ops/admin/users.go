@@ -77,13 +77,13 @@ func (a *Admin) User(name string) (User, error) {
 	}
 	u, known := a.opts.Users.Find(name)
 	if !known || u.Revoked {
-		return User{}, a.UserNotFound(name)
+		return User{}, a.userNotFound(name)
 	}
 	return a.userOf(&u), nil
 }
 
-// UserNotFound returns the error for a name that is unknown or deleted.
-func (a *Admin) UserNotFound(name string) error {
+// userNotFound returns the error for a name that is unknown or deleted.
+func (a *Admin) userNotFound(name string) error {
 	e := &Error{Kind: NotFound, Title: "user not found", Detail: quoteUser(name), Hint: "GET /api/v1/users lists all users"}
 	if where := a.opts.ShadowOf(name); where != "" {
 		e.Detail += " is defined only by " + where
@@ -131,6 +131,17 @@ func (a *Admin) CheckUsers(changes []users.Change) error {
 // SetUsers creates users or replaces their passwords. If one change is invalid, none is applied.
 // Hashing a batch of chosen passwords can take minutes.
 func (a *Admin) SetUsers(ctx context.Context, changes []users.Change) ([]UserResult, error) {
+	names := make([]string, len(changes))
+	for i := range changes {
+		names[i] = changes[i].Name
+	}
+
+	results, err := a.setUsers(ctx, changes)
+	a.audit(ctx, "set user", SummarizeUsers(names), err)
+	return results, err
+}
+
+func (a *Admin) setUsers(ctx context.Context, changes []users.Change) ([]UserResult, error) {
 	if err := a.CheckUsers(changes); err != nil {
 		return nil, err
 	}
@@ -146,8 +157,24 @@ func (a *Admin) SetUsers(ctx context.Context, changes []users.Change) ([]UserRes
 }
 
 // DeleteUsers deletes users, and disconnects their clients. It returns an error if one of the names
-// can still connect afterward.
+// can still connect afterward, or if none of the users exists.
 func (a *Admin) DeleteUsers(ctx context.Context, names []string) (DeletedUsers, error) {
+	out, err := a.deleteUsers(ctx, names)
+	if err == nil && out.Deleted == 0 && len(names) > 0 {
+		err = a.userNotFound(names[0])
+	}
+	a.audit(ctx, "delete user", SummarizeUsers(names), err)
+	return out, err
+}
+
+// DeleteUsersIfPresent is like DeleteUsers, but also succeeds if none of the users exists.
+func (a *Admin) DeleteUsersIfPresent(ctx context.Context, names []string) (DeletedUsers, error) {
+	out, err := a.deleteUsers(ctx, names)
+	a.audit(ctx, "delete user", SummarizeUsers(names), err)
+	return out, err
+}
+
+func (a *Admin) deleteUsers(ctx context.Context, names []string) (DeletedUsers, error) {
 	out := DeletedUsers{NotFound: []string{}}
 	var distinct, shadowed []string
 	seen := make(map[string]bool, len(names))

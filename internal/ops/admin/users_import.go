@@ -13,6 +13,17 @@ import (
 
 // ImportUsers creates or replaces the users in a credential file.
 func (a *Admin) ImportUsers(ctx context.Context, in io.Reader, progress func(transfer.UsersReport) error) (*transfer.UsersReport, error) {
+	report, err := a.importUsers(ctx, in, progress)
+
+	about := "a file"
+	if err == nil {
+		about = fmt.Sprintf("%d created and %d replaced", report.Created, report.Replaced)
+	}
+	a.audit(ctx, "import users", about, err)
+	return report, err
+}
+
+func (a *Admin) importUsers(ctx context.Context, in io.Reader, progress func(transfer.UsersReport) error) (*transfer.UsersReport, error) {
 	if a.opts.Transfer == nil {
 		return nil, errNoTransfer
 	}

@@ -32,20 +32,6 @@ func NewAccessControl(accounts *operator.Accounts) *AccessControl {
 // NeedsLogin reports whether users have to log in.
 func (ac *AccessControl) NeedsLogin() bool { return ac.accounts != nil }
 
-type callerKey struct{}
-
-// CallerOf returns the sender of a request. The role is operator.NoRole if the sender has not
-// logged in.
-func CallerOf(ctx context.Context) operator.Caller {
-	who, _ := ctx.Value(callerKey{}).(operator.Caller)
-	return who
-}
-
-// WithCaller returns a copy of ctx that carries the given caller.
-func WithCaller(ctx context.Context, who operator.Caller) context.Context {
-	return context.WithValue(ctx, callerKey{}, who)
-}
-
 type validKey struct{}
 
 // StillValid reports whether the user of a request still has the same password and role, and has
@@ -77,7 +63,7 @@ func (ac *AccessControl) wrap(next http.Handler) http.Handler {
 		if who.Role != operator.NoRole {
 			listen.Authenticated(r.Context())
 		}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(WithCaller(r.Context(), who), validKey{}, valid)))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(operator.WithCaller(r.Context(), who), validKey{}, valid)))
 	})
 }
 

@@ -36,7 +36,7 @@ func requireRight(right operator.Right) func(huma.Context, func(huma.Context)) {
 
 // checkRight reports whether the caller has a right, and otherwise refuses the request.
 func checkRight(right operator.Right, w http.ResponseWriter, r *http.Request) bool {
-	if role := CallerOf(r.Context()).Role; !role.May(right) {
+	if role := operator.CallerOf(r.Context()).Role; !role.May(right) {
 		(&Fault{
 			Title: "your role does not allow this", Status: http.StatusForbidden, Detail: "your role is " + string(role),
 			Hint: "to get full access, end your line in the consoleUsers file with :operator",

@@ -68,7 +68,10 @@ func users(t *testing.T) *operator.Accounts {
 
 func serve(t *testing.T, accounts *operator.Accounts, change ...func(*admin.Options)) *service {
 	t.Helper()
-	s := &service{t: t, node: admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
+	s := &service{t: t}
+	log := slog.New(slog.NewTextHandler(&s.log, nil))
+	s.node = admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
+		o.Log = log
 		o.Bridges = func() []admin.Bridge {
 			return []admin.Bridge{{Name: "up", State: "stalled", Topics: []string{"t out 1"}}}
 		}
@@ -79,12 +82,11 @@ func serve(t *testing.T, accounts *operator.Accounts, change ...func(*admin.Opti
 		for _, f := range change {
 			f(o)
 		}
-	}})}
-	log := slog.New(slog.NewTextHandler(&s.log, nil))
+	}})
 	s.Server = api.NewServer(api.NewAccessControl(accounts), api.Waiting(func() error { return nil }), slog.DiscardHandler)
 	s.Debug = api.Debug(http.NotFoundHandler(), log)
 	s.AllowRequests(s.node.Lender(maxParked))
-	s.Use(api.New(s.node.Admin(), s.node.History(), log))
+	s.Use(api.New(s.node.Admin(), log))
 	addr, err := s.Listen(listen.WithOpener(t.Context(), memnet.Opener(t)), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -12,8 +12,6 @@ func (api *API) backupRoutes() {
 		right: operator.Manage, method: http.MethodGet, path: "/backup", produces: "application/x-tar",
 		summary: "Download a consistent archive of a standalone node's data directory, including the password hashes of its users",
 	}, func(ctx context.Context, _ *nothing, s *stream) error {
-		err := api.admin.Backup(s)
-		api.audit(ctx, "backup", "data directory", err)
-		return err
+		return api.admin.Backup(ctx, s)
 	})
 }

@@ -31,12 +31,9 @@ func (api *API) banRoutes() {
 		func(ctx context.Context, in *newBan) (admin.Ban, error) {
 			b := &in.Body
 			request := admin.NewBan{
-				Kind: b.Kind, Value: b.Value, Reason: b.Reason, By: CallerOf(ctx).Name,
-				Duration: time.Duration(b.Seconds) * time.Second, Purge: b.Purge,
+				Kind: b.Kind, Value: b.Value, Reason: b.Reason, Duration: time.Duration(b.Seconds) * time.Second, Purge: b.Purge,
 			}
-			added, err := api.admin.Ban(ctx, request)
-			api.audit(ctx, request.Action(), b.Value, err)
-			return added, err
+			return api.admin.Ban(ctx, request)
 		})
 	type key struct {
 		Kind  string `query:"kind" required:"true" enum:"client,user,address" doc:"What value is."`
@@ -44,7 +41,6 @@ func (api *API) banRoutes() {
 	}
 	route(api, operator.Manage, http.MethodDelete, "/bans", "Lift a ban", func(ctx context.Context, in *key) (done, error) {
 		err := api.admin.LiftBan(ctx, in.Kind, in.Value)
-		api.audit(ctx, "lift ban of "+in.Kind, in.Value, err)
 		return done{err == nil}, err
 	})
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -20,8 +19,6 @@ func (api *API) bridgeRoutes() {
 	}
 	route(api, operator.Manage, http.MethodDelete, "/bridge/set-aside", "Discard the messages that a bridge has set aside",
 		func(ctx context.Context, in *selection) (admin.BridgeDiscard, error) {
-			done, err := api.admin.DiscardSetAside(ctx, in.Name, in.Filter)
-			api.audit(ctx, "discard bridge messages", fmt.Sprintf("%d of %q with filter %q", done.Discarded, in.Name, in.Filter), err)
-			return done, err
+			return api.admin.DiscardSetAside(ctx, in.Name, in.Filter)
 		})
 }

@@ -55,14 +55,12 @@ func (api *API) clientRoutes() {
 	}
 	route(api, operator.Manage, http.MethodPost, "/client/disconnect", "Disconnect a client with reason code 0x98, and keep its session",
 		func(ctx context.Context, in *named) (done, error) {
-			err := api.admin.Disconnect(in.Body.ID)
-			api.audit(ctx, "disconnect", in.Body.ID, err)
+			err := api.admin.Disconnect(ctx, in.Body.ID)
 			return done{err == nil}, err
 		})
 	route(api, operator.Manage, http.MethodDelete, "/client", "Disconnect a client, and delete its session and pending messages",
 		func(ctx context.Context, in *oneClient) (done, error) {
 			err := api.admin.EndSession(ctx, in.ID)
-			api.audit(ctx, "delete session", in.ID, err)
 			return done{err == nil}, err
 		})
 }

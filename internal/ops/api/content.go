@@ -13,7 +13,7 @@ import (
 // in which case it logs the access. The logger is rate limited, because an open page reads payloads
 // every few seconds.
 func GuardContent(ctx context.Context, log *throttle.Logger, about string, messages ...*admin.Seen) {
-	who := CallerOf(ctx)
+	who := operator.CallerOf(ctx)
 	if who.Role.May(operator.Manage) {
 		log.Info("payloads read", "about", fmt.Sprintf("%.1024s", about), "user", who.Name, "from", who.From)
 		return
@@ -45,7 +45,7 @@ func LastMessages(topics []*admin.TopicInfo) (all []*admin.Seen) {
 
 // guardOverview removes the responses of webhook servers unless the caller may read payloads.
 func guardOverview(ctx context.Context, o admin.Overview) admin.Overview {
-	for i := 0; i < len(o.Problems) && !CallerOf(ctx).Role.May(operator.Manage); i++ {
+	for i := 0; i < len(o.Problems) && !operator.CallerOf(ctx).Role.May(operator.Manage); i++ {
 		o.Problems[i].Response = ""
 	}
 	return o
@@ -53,7 +53,7 @@ func guardOverview(ctx context.Context, o admin.Overview) admin.Overview {
 
 // guardBridges is like guardOverview.
 func guardBridges(ctx context.Context, all []admin.Bridge) []admin.Bridge {
-	for i := 0; i < len(all) && !CallerOf(ctx).Role.May(operator.Manage); i++ {
+	for i := 0; i < len(all) && !operator.CallerOf(ctx).Role.May(operator.Manage); i++ {
 		all[i].Response = ""
 	}
 	return all

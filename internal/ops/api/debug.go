@@ -36,7 +36,7 @@ func Debug(metrics http.Handler, log *slog.Logger) http.Handler {
 			fault.write(w)
 			return
 		}
-		who := CallerOf(r.Context())
+		who := operator.CallerOf(r.Context())
 		log.Info("operator", "action", "profile", "about", request.Name, "who", who.Name, "from", who.From, "result", "started")
 		serveProfile(w, r, profiles, request)
 	})

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -58,9 +57,7 @@ func (api *API) delayedRoutes() {
 		})
 	route(api, operator.Manage, http.MethodDelete, "/delayed/message", "Cancel one delayed message",
 		func(ctx context.Context, in *one) (admin.DelayedCancellation, error) {
-			done, err := api.admin.CancelDelayed(ctx, in.ID)
-			api.audit(ctx, "cancel delayed message", in.ID, err)
-			return done, err
+			return api.admin.CancelDelayed(ctx, in.ID)
 		})
 	type many struct {
 		DelayedParameters
@@ -68,9 +65,6 @@ func (api *API) delayedRoutes() {
 	}
 	route(api, operator.Manage, http.MethodDelete, "/delayed", "Cancel all delayed messages that match",
 		func(ctx context.Context, in *many) (admin.DelayedCancellation, error) {
-			done, err := api.admin.CancelAllDelayed(ctx, admin.DelayedSelector(in.DelayedParameters), in.Expect)
-			api.audit(ctx, "cancel delayed messages", fmt.Sprintf("%d with filter %q and client %q", done.Canceled, in.Filter, in.Client),
-				err)
-			return done, err
+			return api.admin.CancelAllDelayed(ctx, admin.DelayedSelector(in.DelayedParameters), in.Expect)
 		})
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"time"
@@ -16,8 +15,6 @@ type logLevelChange struct {
 	Seconds int    `json:"seconds,omitempty" minimum:"1" maximum:"86400" default:"600" doc:"How long the level lasts."`
 }
 
-// logLevelRoutes audits both actions while the level is raised, so that logLevel=warn does not hide
-// them.
 func (api *API) logLevelRoutes() {
 	type request struct{ Body logLevelChange }
 	route(api, operator.Manage, http.MethodPost, "/log-level", "Make this node's log more detailed for a limited time",
@@ -26,13 +23,10 @@ func (api *API) logLevelRoutes() {
 			if in.Body.Level == "info" {
 				level = slog.LevelInfo
 			}
-			now := api.admin.RaiseLogLevel(ctx, level, d)
-			api.audit(ctx, "raise log level", fmt.Sprintf("%s for %v", in.Body.Level, d), nil)
-			return now, nil
+			return api.admin.RaiseLogLevel(ctx, level, d), nil
 		})
 	route(api, operator.Manage, http.MethodDelete, "/log-level", "Return to the configured log level",
 		func(ctx context.Context, _ *nothing) (admin.LogLevel, error) {
-			api.audit(ctx, "reset log level", "logLevel", nil)
 			return api.admin.ResetLogLevel(ctx), nil
 		})
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
@@ -60,8 +59,7 @@ func (api *API) retainedRoutes() {
 	}
 	route(api, operator.Manage, http.MethodDelete, "/retained", "Clear retained messages",
 		func(ctx context.Context, in *clearQuery) (cleared, error) {
-			n, err := api.admin.ClearRetained(in.Filter, in.Expect)
-			api.audit(ctx, "clear retained messages", fmt.Sprintf("%s (%d)", in.Filter, in.Expect), err)
+			n, err := api.admin.ClearRetained(ctx, in.Filter, in.Expect)
 			return cleared{n}, err
 		})
 }
@@ -102,20 +100,9 @@ func (api *API) messageRoutes() {
 			if err != nil {
 				return admin.Published{}, err
 			}
-			out, err := api.admin.Publish(&admin.Message{
+			return api.admin.Publish(ctx, &admin.Message{
 				Topic: b.Topic, Payload: payload, QoS: byte(*b.QoS), Retain: b.Retain, Expiry: b.Expiry, Receipt: b.Receipt,
 				ContentType: b.ContentType, ResponseTopic: b.ResponseTopic, UserProperties: b.UserProperties,
 			})
-			api.auditPublish(ctx, "publish", b.Topic, err)
-			return out, err
 		})
-}
-
-// auditPublish limits the log lines of a back end, which may publish 1,000 times per second.
-func (api *API) auditPublish(ctx context.Context, action, topic string, err error) {
-	if who := CallerOf(ctx); who.Role == operator.Publisher {
-		api.throttledLog.Info("message published through the API", "topic", topic, "user", who.Name, "from", who.From)
-	} else {
-		api.audit(ctx, action, topic, err)
-	}
 }

@@ -56,7 +56,7 @@ func allowWaiting(ctx huma.Context, next func(huma.Context)) {
 }
 
 func (api *API) request(ctx context.Context, in *command) (*admin.Reply, error) {
-	b, who := &in.Body, CallerOf(ctx)
+	b, who := &in.Body, operator.CallerOf(ctx)
 	if b.AnyReply && !who.Role.May(operator.Manage) {
 		return nil, &Fault{
 			Title: "your role does not allow this", Status: http.StatusForbidden, Detail: "anyReply can read the messages of any topic",
@@ -75,7 +75,6 @@ func (api *API) request(ctx context.Context, in *command) (*admin.Reply, error) 
 		Timeout: time.Duration(b.Timeout * float64(time.Second)), Client: b.Client, AnyReply: b.AnyReply,
 		IDInPayload: b.Encoding != "base64", Park: func() bool { return listen.Park(ctx) },
 	})
-	api.auditPublish(ctx, "request", b.Topic, err)
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,6 @@ func (api *API) rewindRoutes() {
 	type request struct{ Body admin.Rewind }
 	route(api, operator.Manage, http.MethodPost, "/rewind", "Move a session, a group, a bridge or a webhook to a point in time",
 		func(ctx context.Context, in *request) (admin.Rewound, error) {
-			done, err := api.admin.Rewind(ctx, &in.Body)
-			api.audit(ctx, "rewind", in.Body.String(), err)
-			return done, err
+			return api.admin.Rewind(ctx, &in.Body)
 		})
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"reflect"
@@ -10,12 +9,11 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-
-	"golang.org/x/sync/semaphore"
 )
 
 // Prefix is the path prefix of all API routes.
@@ -23,20 +21,18 @@ const Prefix = "/api/v1"
 
 // API serves the routes under /api/v1.
 type API struct {
-	admin   *admin.Admin
-	history *admin.History
-	huma    huma.API
-	mux     *http.ServeMux
-	log     *slog.Logger
-	bodies  *semaphore.Weighted // see limitBody
+	admin  *admin.Admin
+	huma   huma.API
+	mux    *http.ServeMux
+	bodies *semaphore.Weighted // see limitBody
 	// rate limited, because pages poll for payloads every few seconds
 	throttledLog *throttle.Logger
 
 	singleUsers, userBatches *semaphore.Weighted // see singleUserBudget
 }
 
-// New returns the API for a running node. Every action is recorded in log.
-func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
+// New returns the API for a running node. log records who reads payloads.
+func New(a *admin.Admin, log *slog.Logger) *API {
 	useProblems()
 	config := huma.DefaultConfig("rocketmqtt", "1")
 	config.Info.Description = "Inspect and manage a running node. There are four roles: a viewer can see everything except " +
@@ -54,7 +50,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	config.Components.Schemas.RegisterTypeAlias(reflect.TypeFor[int](), reflect.TypeFor[int64]())
 	mux := http.NewServeMux()
 	api := &API{
-		admin: a, history: history, mux: mux, log: log, bodies: semaphore.NewWeighted(bodyBudget),
+		admin: a, mux: mux, bodies: semaphore.NewWeighted(bodyBudget),
 		throttledLog: throttle.New(log, time.Minute, time.Now),
 		singleUsers:  semaphore.NewWeighted(singleUserBudget), userBatches: semaphore.NewWeighted(userBatchBudget),
 	}
@@ -93,7 +89,7 @@ func (api *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // checkLogin reports whether the caller has logged in, and otherwise refuses the request.
 func checkLogin(w http.ResponseWriter, r *http.Request) bool {
-	if CallerOf(r.Context()).Role == operator.NoRole {
+	if operator.CallerOf(r.Context()).Role == operator.NoRole {
 		w.Header().Set("WWW-Authenticate", `Basic realm="rocketmqtt", charset="UTF-8"`)
 		(&Fault{
 			Title: "authentication is required", Status: http.StatusUnauthorized,
@@ -127,22 +123,4 @@ func register[I, O any](api *API, op huma.Operation, f func(ctx context.Context,
 		}
 		return &response[O]{out}, nil
 	})
-}
-
-// Audit records an operator's action in the log and on the Activity page. err is nil if the action
-// succeeded.
-func Audit(ctx context.Context, log *slog.Logger, history *admin.History, action, about string, err error) {
-	who := CallerOf(ctx)
-	// the value comes from the request and may be megabytes long
-	about = fmt.Sprintf("%.1024s", about)
-	result := "done"
-	if err != nil {
-		result = fmt.Sprintf("%.1024s", err)
-	}
-	log.Info("operator", "action", action, "about", about, "who", who.Name, "from", who.From, "result", result)
-	history.RecordAction(admin.Event{What: action, About: about, User: who.Name, Address: who.From, Reason: result})
-}
-
-func (api *API) audit(ctx context.Context, action, about string, err error) {
-	Audit(ctx, api.log, api.history, action, about, err)
 }

@@ -79,7 +79,7 @@ func NewServer(access *AccessControl, first http.Handler, log slog.Handler) *Ser
 		// the socket's file mode controls access
 		who := operator.Caller{Name: "command", Role: operator.Operator, From: "this machine"}
 		listen.Authenticated(r.Context())
-		current.ServeHTTP(w, r.WithContext(WithCaller(r.Context(), who)))
+		current.ServeHTTP(w, r.WithContext(operator.WithCaller(r.Context(), who)))
 	}))
 	maxConns := descriptors.Current().HTTP
 	s.portLimit, s.socketLimit = listen.LimitHTTP(s.port, maxConns), listen.LimitHTTP(s.socket, maxConns)

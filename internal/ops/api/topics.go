@@ -82,8 +82,7 @@ func (api *API) payloadRoute() {
 		Content:     map[string]*huma.MediaType{payloadType: {Schema: &huma.Schema{Type: "string", Format: "binary"}}},
 	}
 	huma.Register(api.huma, op, func(ctx context.Context, in *payloadQuery) (*huma.StreamResponse, error) {
-		payload, err := api.admin.Payload(in.Topic, in.ID)
-		api.audit(ctx, "download payload", in.Topic, err)
+		payload, err := api.admin.Payload(ctx, in.Topic, in.ID)
 		if err != nil {
 			return nil, problemOf(err)
 		}

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
@@ -29,9 +28,7 @@ func (api *API) traceRoutes() {
 		})
 	route(api, operator.Manage, http.MethodPost, "/follow", "Trace the messages of a client or a topic for a few minutes",
 		func(ctx context.Context, in *followed) (admin.FollowRule, error) {
-			r, err := api.admin.StartTrace(in.Body.Client, in.Body.Filter, in.Body.Minutes)
-			api.audit(ctx, "follow", strings.TrimSpace(in.Body.Client+" "+in.Body.Filter), err)
-			return r, err
+			return api.admin.StartTrace(ctx, in.Body.Client, in.Body.Filter, in.Body.Minutes)
 		})
 	type end struct {
 		Client string `query:"client" doc:"The client ID with which the trace was started, if any."`
@@ -41,8 +38,7 @@ func (api *API) traceRoutes() {
 		Following []admin.FollowRule `json:"following" doc:"The trace rules that are still active."`
 	}
 	route(api, operator.Manage, http.MethodDelete, "/follow", "Stop a trace", func(ctx context.Context, in *end) (ended, error) {
-		api.admin.StopTrace(in.Client, in.Filter)
-		api.audit(ctx, "follow no longer", strings.TrimSpace(in.Client+" "+in.Filter), nil)
+		api.admin.StopTrace(ctx, in.Client, in.Filter)
 		return ended{api.admin.Traces(1).Rules}, nil
 	})
 }

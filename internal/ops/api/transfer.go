@@ -6,7 +6,6 @@ import (
 	"net/http"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
-	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/transfer"
 )
 
@@ -23,9 +22,7 @@ func (api *API) transferRoutes() {
 		summary: "Download all persistent sessions, their pending messages, the retained messages, " +
 			"and the users with their password hashes",
 	}, func(ctx context.Context, _ *nothing, s *stream) error {
-		err := api.admin.Export(ctx, s)
-		api.audit(ctx, "export", "users, sessions and retained messages", err)
-		return err
+		return api.admin.Export(ctx, s)
 	})
 	streamRoute(api, streamOperation{
 		right: operator.Manage, method: http.MethodPost, path: "/import", consumes: jsonLines, produces: jsonLines,
@@ -37,14 +34,8 @@ func (api *API) transferRoutes() {
 			Progress: func(r transfer.Report) { _ = out.Encode(r) }, // a disconnect cancels ctx
 		})
 		if err != nil {
-			api.audit(ctx, "import", "sessions and retained messages", err)
 			return err
 		}
-		counts := termtext.Plural(report.Sessions, "session") + " and " + termtext.Plural(report.Retained, "retained message")
-		if changed := report.Users + report.Revocations; changed > 0 {
-			counts = termtext.Plural(changed, "user") + ", " + counts
-		}
-		api.audit(ctx, "import", counts, nil)
 		return out.Encode(report)
 	})
 }

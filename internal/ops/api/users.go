@@ -67,20 +67,13 @@ func (api *API) userRoutes() {
 
 	route(api, operator.Provision, http.MethodDelete, "/users", "Delete MQTT users on all nodes, and disconnect their clients",
 		func(ctx context.Context, in *usersQuery) (admin.DeletedUsers, error) {
-			out, err := api.admin.DeleteUsers(ctx, in.Usernames)
-			if err == nil && out.Deleted == 0 {
-				err = api.admin.UserNotFound(in.Usernames[0])
-			}
-			api.audit(ctx, "delete user", admin.SummarizeUsers(in.Usernames), err)
-			return out, err
+			return api.admin.DeleteUsers(ctx, in.Usernames)
 		})
 	op := api.newOperation(operator.Provision, http.MethodPost, "/users/delete", "Delete up to 10,000 MQTT users, skipping unknown names")
 	op.MaxBodyBytes = maxBody + 1
 	op.Middlewares = append(op.Middlewares, api.limitBodyTo(bodyLimit{users.MaxBatch + 1, userBodyHint}), allowSlowAction)
 	register(api, op, func(ctx context.Context, in *struct{ Body userNames }) (admin.DeletedUsers, error) {
-		out, err := api.admin.DeleteUsers(ctx, in.Body.Usernames)
-		api.audit(ctx, "delete user", admin.SummarizeUsers(in.Body.Usernames), err)
-		return out, err
+		return api.admin.DeleteUsersIfPresent(ctx, in.Body.Usernames)
 	})
 }
 
@@ -119,9 +112,8 @@ func (api *API) setUsers(ctx context.Context, in *rawRequest) (any, error) {
 	if problem != nil {
 		return nil, problem
 	}
-	names, size := make([]string, len(changes)), int64(pendingRequestBytes)
-	for i, c := range changes {
-		names[i] = c.Name
+	size := int64(pendingRequestBytes)
+	for _, c := range changes {
 		size += int64(pendingUserBytes + len(c.Name) + len(c.Password))
 	}
 	budget := api.singleUsers
@@ -133,7 +125,6 @@ func (api *API) setUsers(ctx context.Context, in *rawRequest) (any, error) {
 	}
 	defer budget.Release(size)
 	results, err := api.admin.SetUsers(ctx, changes)
-	api.audit(ctx, "set user", admin.SummarizeUsers(names), err)
 	if err != nil {
 		return nil, err
 	}

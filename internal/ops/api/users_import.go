@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 
@@ -21,12 +20,10 @@ func (api *API) usersImportRoutes() {
 		out := json.NewEncoder(s)
 		report, err := api.admin.ImportUsers(ctx, s, func(r transfer.UsersReport) error { return out.Encode(r) })
 		if err != nil {
-			api.audit(ctx, "import users", "a file", err)
 			// Many clients cannot read a refusal until they have sent the whole file.
 			_, _ = io.CopyN(io.Discard, s, transfer.MaxUsersFile)
 			return err
 		}
-		api.audit(ctx, "import users", fmt.Sprintf("%d created and %d replaced", report.Created, report.Replaced), nil)
 		return out.Encode(report)
 	})
 }

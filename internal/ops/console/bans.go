@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 type bansPage struct {
@@ -104,11 +103,10 @@ func (c *Console) ban(r *http.Request) (string, error) {
 		return "", &admin.Error{Kind: admin.Invalid, Title: "invalid ban", Hint: "choose what to ban, and for how long"}
 	}
 	request := admin.NewBan{
-		Kind: kind, Value: value, Reason: r.FormValue("reason"), By: api.CallerOf(r.Context()).Name,
+		Kind: kind, Value: value, Reason: r.FormValue("reason"),
 		Duration: time.Duration(seconds) * time.Second, Purge: r.FormValue("purge") != "",
 	}
 	_, err = c.Admin.Ban(r.Context(), request)
-	c.audit(r, request.Action(), value, err)
 	return "/bans?note=banned", err
 }
 
@@ -122,6 +120,5 @@ func (c *Console) confirmLift(r *http.Request) (page, error) {
 func (c *Console) liftBan(r *http.Request) (string, error) {
 	kind, value := r.FormValue("kind"), r.FormValue("value")
 	err := c.Admin.LiftBan(r.Context(), kind, value)
-	c.audit(r, "lift ban of "+kind, value, err)
 	return "/bans?note=lifted", err
 }

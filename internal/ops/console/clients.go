@@ -111,8 +111,7 @@ func (c *Console) confirmDisconnect(r *http.Request) (page, error) {
 
 func (c *Console) disconnect(r *http.Request) (string, error) {
 	id := r.FormValue("id")
-	err := c.Admin.Disconnect(id)
-	c.audit(r, "disconnect", id, err)
+	err := c.Admin.Disconnect(r.Context(), id)
 	return clientPath(id) + "&note=disconnected", err
 }
 
@@ -131,6 +130,5 @@ func (c *Console) confirmDelete(r *http.Request) (page, error) {
 func (c *Console) deleteSession(r *http.Request) (string, error) {
 	id := r.FormValue("id")
 	err := c.Admin.EndSession(r.Context(), id)
-	c.audit(r, "delete session", id, err)
 	return "/clients?note=deleted", err
 }

@@ -29,12 +29,11 @@ var files embed.FS
 
 // Options configure a Console. All fields are required.
 type Options struct {
-	Admin   *admin.Admin
-	History *admin.History
-	Access  *api.AccessControl
-	Node    string
-	Dial    func() (net.Conn, error) // connects the test client to the broker
-	Log     *slog.Logger
+	Admin  *admin.Admin
+	Access *api.AccessControl
+	Node   string
+	Dial   func() (net.Conn, error) // connects the test client to the broker
+	Log    *slog.Logger
 }
 
 // Console serves the console pages.
@@ -160,7 +159,7 @@ func (c *Console) handleDestructive(path string, confirm view, f func(r *http.Re
 // allow reports whether the caller has the given right. If not, it redirects to the login page or
 // responds with 403.
 func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.Right) bool {
-	who := api.CallerOf(r.Context())
+	who := operator.CallerOf(r.Context())
 	switch {
 	case who.Role == operator.NoRole:
 		http.Redirect(w, r, address("/login", "to", r.URL.RequestURI()), http.StatusSeeOther)
@@ -179,7 +178,7 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 }
 
 func (c *Console) show(w http.ResponseWriter, r *http.Request, status int, p page) {
-	f := &frame{Node: c.Node, Who: api.CallerOf(r.Context()), Login: c.Access.NeedsLogin(), Note: notes[r.URL.Query().Get("note")]}
+	f := &frame{Node: c.Node, Who: operator.CallerOf(r.Context()), Login: c.Access.NeedsLogin(), Note: notes[r.URL.Query().Get("note")]}
 	respond(w, status, f.render(p))
 }
 
@@ -208,10 +207,6 @@ func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
 		}[e.Kind]
 	}
 	c.show(w, r, status, (*errorPage)(e))
-}
-
-func (c *Console) audit(r *http.Request, action, about string, err error) {
-	api.Audit(r.Context(), c.Log, c.History, action, about, err)
 }
 
 // Waiting returns the handler that is used during startup and shutdown. It responds with 503 and

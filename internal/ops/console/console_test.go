@@ -73,7 +73,7 @@ func openWith(t *testing.T, login bool, change func(*admin.Options)) *browser {
 	access := api.NewAccessControl(accounts)
 	server := api.NewServer(access, console.Waiting(func() error { return io.ErrNoProgress }), slog.DiscardHandler)
 	server.Use(console.New(console.Options{
-		Admin: b.node.Admin(), History: b.node.History(), Access: access, Node: "node-1", Dial: b.node.Pipe, Log: log,
+		Admin: b.node.Admin(), Access: access, Node: "node-1", Dial: b.node.Pipe, Log: log,
 	}))
 	addr, err := server.Listen(listen.WithOpener(t.Context(), memnet.Opener(t)), "127.0.0.1:0")
 	if err != nil {
@@ -126,7 +126,7 @@ func TestNamesAreEscaped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, false)
 		const evil = `"><img src=x onerror=alert(1)>'&` + "\u202e"
-		if _, err := b.node.Admin().StartTrace("", "#", 0); err != nil {
+		if _, err := b.node.Admin().StartTrace(t.Context(), "", "#", 0); err != nil {
 			t.Fatal(err)
 		}
 		c := b.node.Connect(evil, func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte(evil) })
@@ -137,7 +137,8 @@ func TestNamesAreEscaped(t *testing.T) {
 		}
 		b.node.Connect(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
 		b.node.AwaitEnd(evil + "2")
-		_, err := b.node.Admin().Ban(t.Context(), admin.NewBan{Kind: "client", Value: evil + "2", Reason: evil, By: evil, Purge: true})
+		ctx := operator.WithCaller(t.Context(), operator.Caller{Name: evil})
+		_, err := b.node.Admin().Ban(ctx, admin.NewBan{Kind: "client", Value: evil + "2", Reason: evil, Purge: true})
 		testutil.Must(t, err)
 		q := url.QueryEscape(evil)
 		for path, shows := range map[string]bool{

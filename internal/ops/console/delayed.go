@@ -74,12 +74,10 @@ func (c *Console) cancelDelayed(r *http.Request) (then string, err error) {
 	var done admin.DelayedCancellation
 	if id := r.FormValue("id"); id != "" {
 		done, err = c.Admin.CancelDelayed(r.Context(), id)
-		c.audit(r, "cancel delayed message", id, err)
 	} else {
 		s := delayedSelector(r)
 		expect, _ := strconv.Atoi(r.FormValue("expect")) // 0 cancels nothing
 		done, err = c.Admin.CancelAllDelayed(r.Context(), s, expect)
-		c.audit(r, "cancel delayed messages", fmt.Sprintf("%d with filter %q and client %q", done.Canceled, s.Filter, s.Client), err)
 	}
 	if done.Due > 0 {
 		return "/delayed?note=canceled-late", err

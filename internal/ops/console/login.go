@@ -6,12 +6,11 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 // showLogin shows the login form, or redirects a user who is already logged in.
 func (c *Console) showLogin(w http.ResponseWriter, r *http.Request) {
-	if api.CallerOf(r.Context()).Role != operator.NoRole {
+	if operator.CallerOf(r.Context()).Role != operator.NoRole {
 		http.Redirect(w, r, localPath(r.URL.Query().Get("to")), http.StatusSeeOther)
 		return
 	}

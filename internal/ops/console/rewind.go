@@ -36,6 +36,5 @@ func (*Console) confirmRewind(r *http.Request) (page, error) {
 func (c *Console) rewind(r *http.Request) (string, error) {
 	rewind, back := rewindOf(r, "note", "rewound")
 	_, err := c.Admin.Rewind(r.Context(), rewind)
-	c.audit(r, "rewind", rewind.String(), err)
 	return back, err
 }

@@ -102,7 +102,7 @@ func (c *Console) topic(r *http.Request, name string) (_ page, err error) {
 		}
 		p.Below, p.Similar = below[0].Totals.Topics, c.Admin.SimilarTopics(name, fewRows)
 	}
-	if api.CallerOf(r.Context()).Role.May(operator.Manage) {
+	if operator.CallerOf(r.Context()).Role.May(operator.Manage) {
 		c.selectMessage(p, r.URL.Query().Get("message"))
 		p.Fields, p.Field, p.Chart = plotField(p.Messages, r.URL.Query().Get("field"))
 	}
@@ -150,8 +150,7 @@ func (c *Console) downloadPayload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name := r.URL.Query().Get("topic")
-	payload, err := c.Admin.Payload(name, r.URL.Query().Get("id"))
-	c.audit(r, "download payload", name, err)
+	payload, err := c.Admin.Payload(r.Context(), name, r.URL.Query().Get("id"))
 	if err != nil {
 		c.fail(w, r, err)
 		return
@@ -184,7 +183,6 @@ func (c *Console) confirmClear(r *http.Request) (_ page, err error) {
 func (c *Console) clearRetained(r *http.Request) (string, error) {
 	filter := r.PostFormValue("filter")
 	expect, _ := strconv.Atoi(r.PostFormValue("expect")) // ClearRetained rejects a wrong count
-	_, err := c.Admin.ClearRetained(filter, expect)
-	c.audit(r, "clear retained messages", filter+" ("+strconv.Itoa(expect)+")", err)
+	_, err := c.Admin.ClearRetained(r.Context(), filter, expect)
 	return address("/topics", "note", "cleared", "filter", filter), err
 }

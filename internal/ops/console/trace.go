@@ -2,7 +2,6 @@ package console
 
 import (
 	"net/http"
-	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
@@ -20,14 +19,12 @@ func (c *Console) traces(r *http.Request) (page, error) {
 
 func (c *Console) startTrace(r *http.Request) (string, error) {
 	client, filter := r.PostFormValue("client"), r.PostFormValue("filter")
-	_, err := c.Admin.StartTrace(client, filter, 0)
-	c.audit(r, "follow", strings.TrimSpace(client+" "+filter), err)
+	_, err := c.Admin.StartTrace(r.Context(), client, filter, 0)
 	return "/follow", err
 }
 
 func (c *Console) stopTrace(r *http.Request) (string, error) {
 	client, filter := r.PostFormValue("client"), r.PostFormValue("filter")
-	c.Admin.StopTrace(client, filter)
-	c.audit(r, "follow no longer", strings.TrimSpace(client+" "+filter), nil)
+	c.Admin.StopTrace(r.Context(), client, filter)
 	return address("/follow", "client", client, "filter", filter), nil
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
-	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 const usersPath = "/users"
@@ -29,7 +28,7 @@ type usersPage struct {
 }
 
 func (c *Console) users(r *http.Request) (_ page, err error) {
-	p := &usersPage{Search: r.FormValue("search"), After: r.FormValue("after"), Role: api.CallerOf(r.Context()).Role}
+	p := &usersPage{Search: r.FormValue("search"), After: r.FormValue("after"), Role: operator.CallerOf(r.Context()).Role}
 	p.UserPage, err = c.Admin.Users(p.Search, p.After, pageRows)
 	return p, err
 }
@@ -67,7 +66,6 @@ func (c *Console) setUser(r *http.Request) (page, error) {
 	}
 	change := users.Change{Name: name, Password: r.PostFormValue("password"), KeepOld: time.Duration(seconds) * time.Second}
 	results, err := c.Admin.SetUsers(r.Context(), []users.Change{change})
-	c.audit(r, "set user", admin.SummarizeUsers([]string{name}), err)
 	if err != nil {
 		return nil, err
 	}
@@ -85,13 +83,7 @@ func (c *Console) confirmDeleteUser(r *http.Request) (page, error) {
 }
 
 func (c *Console) deleteUser(r *http.Request) (page, error) {
-	names := []string{r.FormValue("username")}
-	out, err := c.Admin.DeleteUsers(r.Context(), names)
-	if err == nil && out.Deleted == 0 {
-		err = c.Admin.UserNotFound(names[0])
-	}
-	c.audit(r, "delete user", admin.SummarizeUsers(names), err)
-	if err != nil {
+	if _, err := c.Admin.DeleteUsers(r.Context(), []string{r.FormValue("username")}); err != nil {
 		return nil, err
 	}
 	return nil, &redirect{address(usersPath, "note", "user-deleted")}

@@ -132,8 +132,7 @@ func (c *Console) publish(r *http.Request) (string, error) {
 		// this would delete a message, so ask first
 		return address("/retained/clear", "filter", m.Topic), nil
 	}
-	done, err := c.Admin.Publish(m)
-	c.audit(r, "publish", m.Topic, err)
+	done, err := c.Admin.Publish(r.Context(), m)
 	note := "published"
 	if m.Retain && !done.Retained {
 		note = "unretained"

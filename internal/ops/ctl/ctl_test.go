@@ -45,9 +45,9 @@ type node struct {
 func start(t *testing.T, o admintest.Options) *node {
 	t.Helper()
 	n := &node{Node: admintest.Start(t, o), t: t}
-	routes := api.New(n.Admin(), n.History(), slog.New(slog.DiscardHandler))
+	routes := api.New(n.Admin(), slog.New(slog.DiscardHandler))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		routes.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), operator.Caller{Role: operator.Operator})))
+		routes.ServeHTTP(w, r.WithContext(operator.WithCaller(r.Context(), operator.Caller{Role: operator.Operator})))
 	}))
 	t.Cleanup(server.Close)
 	var err error
