@@ -46,17 +46,22 @@ func checkRight(right operator.Right, w http.ResponseWriter, r *http.Request) bo
 	return true
 }
 
-// bodyLimit is the number of JSON values that a route accepts, and the hint for a larger body.
+// bodyLimit is the number of JSON values that a route accepts.
 type bodyLimit struct {
 	values int
-	hint   string
+	hint   string // in the response to a larger body
+	cause  string // of that response, in the OpenAPI document
 }
 
-func (api *API) limitBody(ctx huma.Context, next func(huma.Context)) {
-	api.limitBodyTo(bodyLimit{maxBodyValues, "a body is limited to 4 MiB and 4,096 JSON values"})(ctx, next)
+func defaultBody() bodyLimit {
+	return bodyLimit{
+		values: maxBodyValues,
+		hint:   "a body is limited to 4 MiB and 4,096 JSON values",
+		cause:  "The body has more than 4 MiB or 4,096 JSON values.",
+	}
 }
 
-func (api *API) limitBodyTo(limit bodyLimit) func(huma.Context, func(huma.Context)) {
+func (api *API) limitBody(limit bodyLimit) func(huma.Context, func(huma.Context)) {
 	return func(ctx huma.Context, next func(huma.Context)) {
 		if r, w := humago.Unwrap(ctx); r.Method == http.MethodPost { // no other route reads a body
 			body, release, problem := api.readBody(w, r, limit)

@@ -8,9 +8,10 @@ import (
 )
 
 func (api *API) backupRoutes() {
-	streamRoute(api, streamOperation{
+	streamRoute(api, operation{
 		right: operator.Manage, method: http.MethodGet, path: "/backup", produces: "application/x-tar",
 		summary: "Download a consistent archive of a standalone node's data directory, including the password hashes of its users",
+		errors:  causes{invalid: "The node runs on RocketMQ, so it has no data of its own."},
 	}, func(ctx context.Context, _ *nothing, s *stream) error {
 		return api.admin.Backup(ctx, s)
 	})

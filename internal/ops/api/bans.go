@@ -24,22 +24,33 @@ func (api *API) banRoutes() {
 		After string `query:"after" doc:"The value of next from the previous page."`
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of bans."`
 	}
-	route(api, operator.View, http.MethodGet, "/bans", "List the active bans", func(_ context.Context, in *list) (admin.BanPage, error) {
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/bans",
+		summary: "List the active bans",
+	}, func(_ context.Context, in *list) (admin.BanPage, error) {
 		return api.admin.Bans(in.After, in.Limit), nil
 	})
-	route(api, operator.Manage, http.MethodPost, "/bans", "Ban a client ID, a user or a network on all nodes, and disconnect its clients",
-		func(ctx context.Context, in *newBan) (admin.Ban, error) {
-			b := &in.Body
-			request := admin.NewBan{
-				Kind: b.Kind, Value: b.Value, Reason: b.Reason, Duration: time.Duration(b.Seconds) * time.Second, Purge: b.Purge,
-			}
-			return api.admin.Ban(ctx, request)
-		})
+	route(api, operation{
+		right: operator.Manage, method: http.MethodPost, path: "/bans",
+		summary: "Ban a client ID, a user or a network on all nodes, and disconnect its clients",
+		timeout: actionTimeout, // for a purge
+		errors:  causes{invalid: "The value or the reason is invalid.", conflict: "There are too many bans.", unavailable: notShared},
+	}, func(ctx context.Context, in *newBan) (admin.Ban, error) {
+		b := &in.Body
+		request := admin.NewBan{
+			Kind: b.Kind, Value: b.Value, Reason: b.Reason, Duration: time.Duration(b.Seconds) * time.Second, Purge: b.Purge,
+		}
+		return api.admin.Ban(ctx, request)
+	})
 	type key struct {
 		Kind  string `query:"kind" required:"true" enum:"client,user,address" doc:"What value is."`
 		Value string `query:"value" required:"true" minLength:"1" doc:"The banned client ID, user name, address or network, as listed."`
 	}
-	route(api, operator.Manage, http.MethodDelete, "/bans", "Lift a ban", func(ctx context.Context, in *key) (done, error) {
+	route(api, operation{
+		right: operator.Manage, method: http.MethodDelete, path: "/bans",
+		summary: "Lift a ban",
+		errors:  causes{invalid: "The value is invalid.", notFound: "There is no such ban.", unavailable: notShared},
+	}, func(ctx context.Context, in *key) (done, error) {
 		err := api.admin.LiftBan(ctx, in.Kind, in.Value)
 		return done{err == nil}, err
 	})

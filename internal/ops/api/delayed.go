@@ -26,45 +26,60 @@ func (api *API) delayedRoutes() {
 		After string `query:"after" doc:"The value of next from the previous page."`
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"The maximum number of messages."`
 	}
-	route(api, operator.View, http.MethodGet, "/delayed", "List the pending delayed messages of all nodes; only operators see payloads",
-		func(ctx context.Context, in *list) (*admin.DelayedPage, error) {
-			page, err := api.admin.Delayed(admin.DelayedSelector(in.DelayedParameters), in.After, in.Limit)
-			if err != nil {
-				return nil, err
-			}
-			messages := make([]*admin.Seen, len(page.Messages))
-			for i := range messages {
-				messages[i] = &page.Messages[i].Message
-			}
-			GuardContent(ctx, api.throttledLog, "delayed messages "+in.Filter, messages...)
-			return page, nil
-		})
-	route(api, operator.View, http.MethodGet, "/delayed/count", "Count the pending delayed messages",
-		func(ctx context.Context, in *DelayedParameters) (delayedCount, error) {
-			n, err := api.admin.CountDelayed(ctx, admin.DelayedSelector(*in))
-			return delayedCount{n}, err
-		})
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/delayed",
+		summary: "List the pending delayed messages of all nodes; only operators see payloads",
+		errors:  causes{invalid: badPage, unavailable: storeDown},
+	}, func(ctx context.Context, in *list) (*admin.DelayedPage, error) {
+		page, err := api.admin.Delayed(admin.DelayedSelector(in.DelayedParameters), in.After, in.Limit)
+		if err != nil {
+			return nil, err
+		}
+		messages := make([]*admin.Seen, len(page.Messages))
+		for i := range messages {
+			messages[i] = &page.Messages[i].Message
+		}
+		GuardContent(ctx, api.throttledLog, "delayed messages "+in.Filter, messages...)
+		return page, nil
+	})
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/delayed/count",
+		summary: "Count the pending delayed messages",
+		errors:  causes{invalid: badFilter, unavailable: storeDown},
+	}, func(ctx context.Context, in *DelayedParameters) (delayedCount, error) {
+		n, err := api.admin.CountDelayed(ctx, admin.DelayedSelector(*in))
+		return delayedCount{n}, err
+	})
 	type one struct {
 		ID string `query:"id" required:"true" minLength:"1" doc:"The id of a listed message."`
 	}
-	route(api, operator.View, http.MethodGet, "/delayed/message", "Show one pending delayed message; only operators see its payload",
-		func(ctx context.Context, in *one) (*admin.DelayedMessage, error) {
-			found, err := api.admin.DelayedByID(in.ID)
-			if err == nil {
-				GuardContent(ctx, api.throttledLog, "delayed message "+in.ID, &found.Message)
-			}
-			return found, err
-		})
-	route(api, operator.Manage, http.MethodDelete, "/delayed/message", "Cancel one delayed message",
-		func(ctx context.Context, in *one) (admin.DelayedCancellation, error) {
-			return api.admin.CancelDelayed(ctx, in.ID)
-		})
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/delayed/message",
+		summary: "Show one pending delayed message; only operators see its payload",
+		errors:  causes{notFound: noDelayed, unavailable: storeDown},
+	}, func(ctx context.Context, in *one) (*admin.DelayedMessage, error) {
+		found, err := api.admin.DelayedByID(in.ID)
+		if err == nil {
+			GuardContent(ctx, api.throttledLog, "delayed message "+in.ID, &found.Message)
+		}
+		return found, err
+	})
+	route(api, operation{
+		right: operator.Manage, method: http.MethodDelete, path: "/delayed/message",
+		summary: "Cancel one delayed message",
+		errors:  causes{notFound: noDelayed, unavailable: storeDown},
+	}, func(ctx context.Context, in *one) (admin.DelayedCancellation, error) {
+		return api.admin.CancelDelayed(ctx, in.ID)
+	})
 	type many struct {
 		DelayedParameters
 		Expect int `query:"expect" required:"true" minimum:"0" doc:"The result of GET /delayed/count. If more messages match, none is canceled."`
 	}
-	route(api, operator.Manage, http.MethodDelete, "/delayed", "Cancel all delayed messages that match",
-		func(ctx context.Context, in *many) (admin.DelayedCancellation, error) {
-			return api.admin.CancelAllDelayed(ctx, admin.DelayedSelector(in.DelayedParameters), in.Expect)
-		})
+	route(api, operation{
+		right: operator.Manage, method: http.MethodDelete, path: "/delayed",
+		summary: "Cancel all delayed messages that match",
+		errors:  causes{invalid: badFilter, conflict: "More messages match than expect allows.", unavailable: storeDown},
+	}, func(ctx context.Context, in *many) (admin.DelayedCancellation, error) {
+		return api.admin.CancelAllDelayed(ctx, admin.DelayedSelector(in.DelayedParameters), in.Expect)
+	})
 }

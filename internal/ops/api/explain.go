@@ -14,8 +14,11 @@ func (api *API) explainRoutes() {
 		Topic  string `query:"topic" doc:"The topic, without wildcards. If omitted, only the client is checked."`
 		Client string `query:"client" doc:"The subscriber's client ID. If omitted, only the topic is checked."`
 	}
-	route(api, operator.View, http.MethodGet, "/explain", "Explain step by step why messages on a topic do not reach a client",
-		func(_ context.Context, in *query) (*admin.Explanation, error) {
-			return api.admin.Explain(in.Topic, in.Client)
-		})
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/explain",
+		summary: "Explain step by step why messages on a topic do not reach a client",
+		errors:  causes{invalid: "Both parameters are missing, or the topic is invalid.", unavailable: storeDown},
+	}, func(_ context.Context, in *query) (*admin.Explanation, error) {
+		return api.admin.Explain(in.Topic, in.Client)
+	})
 }

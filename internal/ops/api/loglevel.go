@@ -17,16 +17,20 @@ type logLevelChange struct {
 
 func (api *API) logLevelRoutes() {
 	type request struct{ Body logLevelChange }
-	route(api, operator.Manage, http.MethodPost, "/log-level", "Make this node's log more detailed for a limited time",
-		func(ctx context.Context, in *request) (admin.LogLevel, error) {
-			level, d := slog.LevelDebug, time.Duration(in.Body.Seconds)*time.Second
-			if in.Body.Level == "info" {
-				level = slog.LevelInfo
-			}
-			return api.admin.RaiseLogLevel(ctx, level, d), nil
-		})
-	route(api, operator.Manage, http.MethodDelete, "/log-level", "Return to the configured log level",
-		func(ctx context.Context, _ *nothing) (admin.LogLevel, error) {
-			return api.admin.ResetLogLevel(ctx), nil
-		})
+	route(api, operation{
+		right: operator.Manage, method: http.MethodPost, path: "/log-level",
+		summary: "Make this node's log more detailed for a limited time",
+	}, func(ctx context.Context, in *request) (admin.LogLevel, error) {
+		level, d := slog.LevelDebug, time.Duration(in.Body.Seconds)*time.Second
+		if in.Body.Level == "info" {
+			level = slog.LevelInfo
+		}
+		return api.admin.RaiseLogLevel(ctx, level, d), nil
+	})
+	route(api, operation{
+		right: operator.Manage, method: http.MethodDelete, path: "/log-level",
+		summary: "Return to the configured log level",
+	}, func(ctx context.Context, _ *nothing) (admin.LogLevel, error) {
+		return api.admin.ResetLogLevel(ctx), nil
+	})
 }

@@ -31,25 +31,31 @@ func (api *API) retainedRoutes() {
 		After  string `query:"after" doc:"The value of next from the previous page."`
 		Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of messages."`
 	}
-	route(api, operator.View, http.MethodGet, "/retained", "List retained messages; only operators see payloads",
-		func(ctx context.Context, in *list) (*admin.RetainedPage, error) {
-			p, err := api.admin.Retained(in.Filter, in.After, in.Limit)
-			if err == nil {
-				GuardContent(ctx, api.throttledLog, in.Filter, EachMessage(p.Messages)...)
-			}
-			return p, err
-		})
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/retained",
+		summary: "List retained messages; only operators see payloads",
+		errors:  causes{invalid: badPage, unavailable: storeDown},
+	}, func(ctx context.Context, in *list) (*admin.RetainedPage, error) {
+		p, err := api.admin.Retained(in.Filter, in.After, in.Limit)
+		if err == nil {
+			GuardContent(ctx, api.throttledLog, in.Filter, EachMessage(p.Messages)...)
+		}
+		return p, err
+	})
 	type countQuery struct {
 		Filter string `query:"filter" default:"#" doc:"A topic filter."`
 	}
 	type retainedCount struct {
 		Count int `json:"count" doc:"The number of matching retained messages. Pass it as expect to clear them."`
 	}
-	route(api, operator.View, http.MethodGet, "/retained/count", "Count retained messages",
-		func(_ context.Context, in *countQuery) (retainedCount, error) {
-			n, err := api.admin.CountRetained(in.Filter)
-			return retainedCount{n}, err
-		})
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/retained/count",
+		summary: "Count retained messages",
+		errors:  causes{invalid: badFilter, unavailable: storeDown},
+	}, func(_ context.Context, in *countQuery) (retainedCount, error) {
+		n, err := api.admin.CountRetained(in.Filter)
+		return retainedCount{n}, err
+	})
 	type clearQuery struct {
 		Filter string `query:"filter" required:"true" minLength:"1" doc:"A topic filter."`
 		Expect int    `query:"expect" required:"true" minimum:"1" doc:"The expected number of matching messages. If the actual number differs, the request fails and nothing is cleared."`
@@ -57,11 +63,14 @@ func (api *API) retainedRoutes() {
 	type cleared struct {
 		Cleared int `json:"cleared" doc:"The number of retained messages that were cleared."`
 	}
-	route(api, operator.Manage, http.MethodDelete, "/retained", "Clear retained messages",
-		func(ctx context.Context, in *clearQuery) (cleared, error) {
-			n, err := api.admin.ClearRetained(ctx, in.Filter, in.Expect)
-			return cleared{n}, err
-		})
+	route(api, operation{
+		right: operator.Manage, method: http.MethodDelete, path: "/retained",
+		summary: "Clear retained messages",
+		errors:  causes{invalid: badFilter, conflict: "The number of messages differs from expect.", unavailable: storeDown},
+	}, func(ctx context.Context, in *clearQuery) (cleared, error) {
+		n, err := api.admin.ClearRetained(ctx, in.Filter, in.Expect)
+		return cleared{n}, err
+	})
 }
 
 // messageRoutes registers the routes for topics and messages.
@@ -72,37 +81,46 @@ func (api *API) messageRoutes() {
 	type recent struct {
 		Filter string `query:"filter" required:"true" minLength:"1" doc:"A topic filter."`
 	}
-	route(api, operator.View, http.MethodGet, "/messages", "List recent messages, and poll for new ones; only operators see payloads",
-		func(ctx context.Context, in *recent) (admin.Watched, error) {
-			w, err := api.admin.Messages(in.Filter)
-			if err == nil {
-				GuardContent(ctx, api.throttledLog, in.Filter, EachMessage(w.Messages)...)
-			}
-			return w, err
-		})
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/messages",
+		summary: "List recent messages, and poll for new ones; only operators see payloads",
+		errors:  causes{invalid: badFilter, unavailable: "Too many filters are being watched. " + storeDown},
+	}, func(ctx context.Context, in *recent) (admin.Watched, error) {
+		w, err := api.admin.Messages(in.Filter)
+		if err == nil {
+			GuardContent(ctx, api.throttledLog, in.Filter, EachMessage(w.Messages)...)
+		}
+		return w, err
+	})
 	type history struct {
 		Filter string `query:"filter" required:"true" minLength:"1" doc:"A topic or a topic filter."`
 		Before string `query:"before" doc:"The value of next from the previous page, or of older from GET /messages."`
 		Limit  int    `query:"limit" minimum:"1" maximum:"100" default:"50" doc:"The maximum number of messages."`
 	}
-	route(api, operator.View, http.MethodGet, "/messages/history", "Page backward through the log; only operators see payloads",
-		func(ctx context.Context, in *history) (*admin.LoggedPage, error) {
-			p, err := api.admin.Logged(in.Filter, in.Before, in.Limit)
-			if err == nil {
-				GuardContent(ctx, api.throttledLog, in.Filter, EachMessage(p.Messages)...)
-			}
-			return p, err
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/messages/history",
+		summary: "Page backward through the log; only operators see payloads",
+		errors:  causes{invalid: badPage, unavailable: storeDown},
+	}, func(ctx context.Context, in *history) (*admin.LoggedPage, error) {
+		p, err := api.admin.Logged(in.Filter, in.Before, in.Limit)
+		if err == nil {
+			GuardContent(ctx, api.throttledLog, in.Filter, EachMessage(p.Messages)...)
+		}
+		return p, err
+	})
+	route(api, operation{
+		right: operator.Publish, method: http.MethodPost, path: "/publish",
+		summary: "Publish a message, and wait until it is durable",
+		errors:  causes{invalid: "The topic, the payload or a property is invalid.", unavailable: "The store refused the message."},
+	}, func(ctx context.Context, in *publish) (admin.Published, error) {
+		b := &in.Body
+		payload, err := b.Payload.decode(b.Encoding)
+		if err != nil {
+			return admin.Published{}, err
+		}
+		return api.admin.Publish(ctx, &admin.Message{
+			Topic: b.Topic, Payload: payload, QoS: byte(*b.QoS), Retain: b.Retain, Expiry: b.Expiry, Receipt: b.Receipt,
+			ContentType: b.ContentType, ResponseTopic: b.ResponseTopic, UserProperties: b.UserProperties,
 		})
-	route(api, operator.Publish, http.MethodPost, "/publish", "Publish a message, and wait until it is durable",
-		func(ctx context.Context, in *publish) (admin.Published, error) {
-			b := &in.Body
-			payload, err := b.Payload.decode(b.Encoding)
-			if err != nil {
-				return admin.Published{}, err
-			}
-			return api.admin.Publish(ctx, &admin.Message{
-				Topic: b.Topic, Payload: payload, QoS: byte(*b.QoS), Retain: b.Retain, Expiry: b.Expiry, Receipt: b.Receipt,
-				ContentType: b.ContentType, ResponseTopic: b.ResponseTopic, UserProperties: b.UserProperties,
-			})
-		})
+	})
 }

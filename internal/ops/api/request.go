@@ -5,9 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
@@ -32,27 +29,32 @@ type command struct {
 
 // requestRoutes registers the routes that tell a back end what became of its commands.
 func (api *API) requestRoutes() {
-	op := api.newOperation(operator.Publish, http.MethodPost, "/request", "Publish a command, and wait for the device's reply")
-	// A larger body would hold its share of bodyBudget for the whole wait.
-	op.MaxBodyBytes = smallBody + 1
-	op.Middlewares = append(op.Middlewares, api.limitBody, allowWaiting)
-	register(api, op, api.request)
+	route(api, operation{
+		right: operator.Publish, method: http.MethodPost, path: "/request",
+		summary:  "Publish a command, and wait for the device's reply",
+		timeout:  admin.MaxRequestTimeout + writeTimeout,
+		maxBytes: smallBody, // a larger body would hold its share of bodyBudget for the whole wait
+		errors: causes{
+			invalid:     "A topic, the payload or a property is invalid.",
+			conflict:    "Another request with anyReply is waiting for the same reply. The command was not sent.",
+			unavailable: "Too many requests are waiting, or the store refused the command. See mayHaveArrived.",
+
+			http.StatusRequestEntityTooLarge: "For this operation, the limit is 64 KiB.",
+			http.StatusGatewayTimeout:        "No reply arrived in time, and the command has expired. See mayHaveArrived.",
+		},
+	}, api.request)
 
 	type query struct {
 		Client   string `query:"client" required:"true" minLength:"1" doc:"The client ID."`
 		Position string `query:"position" required:"true" minLength:"1" maxLength:"100" doc:"The position that the publish returned."`
 	}
-	route(api, operator.Publish, http.MethodGet, "/receipt", "Find out whether a client has acknowledged a message",
-		func(ctx context.Context, in *query) (admin.Receipt, error) {
-			return api.admin.Receipt(ctx, in.Client, in.Position)
-		})
-}
-
-func allowWaiting(ctx huma.Context, next func(huma.Context)) {
-	_, w := humago.Unwrap(ctx)
-	// on error, the usual timeout applies
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(admin.MaxRequestTimeout + writeTimeout))
-	next(ctx)
+	route(api, operation{
+		right: operator.Publish, method: http.MethodGet, path: "/receipt",
+		summary: "Find out whether a client has acknowledged a message",
+		errors:  causes{invalid: "The position is invalid.", unavailable: storeDown},
+	}, func(ctx context.Context, in *query) (admin.Receipt, error) {
+		return api.admin.Receipt(ctx, in.Client, in.Position)
+	})
 }
 
 func (api *API) request(ctx context.Context, in *command) (*admin.Reply, error) {

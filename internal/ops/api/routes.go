@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -103,15 +104,11 @@ func checkLogin(w http.ResponseWriter, r *http.Request) bool {
 // response wraps a response body in the form that huma requires.
 type response[T any] struct{ Body T }
 
-// route registers f as the handler of an operation that requires the given right.
-func route[I, O any](api *API, right operator.Right, method, path, summary string, f func(ctx context.Context, in *I) (O, error)) {
-	op := api.newOperation(right, method, path, summary)
-	op.MaxBodyBytes = maxBody + 1 // huma rejects a body whose size is exactly the limit
-	op.Middlewares = append(op.Middlewares, api.limitBody)
-	mayPurge := method == http.MethodPost && path == "/bans"
-	if method == http.MethodDelete || mayPurge || path == "/retire" {
-		op.Middlewares = append(op.Middlewares, allowSlowAction)
-	}
+// route registers f as the handler of an operation whose bodies are JSON.
+func route[I, O any](api *API, o operation, f func(ctx context.Context, in *I) (O, error)) {
+	op := api.newOperation(o)
+	op.MaxBodyBytes = cmp.Or(o.maxBytes, maxBody) + 1 // huma rejects a body of exactly this size
+	op.Middlewares = append(op.Middlewares, api.limitBody(o.bodyLimit()))
 	register(api, op, f)
 }
 

@@ -13,13 +13,17 @@ import (
 const actionTimeout = time.Hour
 
 // AllowSlowAction gives the handler of an authorized request more time to respond.
-func AllowSlowAction(w http.ResponseWriter) {
+func AllowSlowAction(w http.ResponseWriter) { setWriteTimeout(w, actionTimeout) }
+
+func setWriteTimeout(w http.ResponseWriter, timeout time.Duration) {
 	// on error, the usual timeout applies
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(actionTimeout))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout))
 }
 
-func allowSlowAction(ctx huma.Context, next func(huma.Context)) {
-	_, w := humago.Unwrap(ctx)
-	AllowSlowAction(w)
-	next(ctx)
+func allowTime(timeout time.Duration) func(huma.Context, func(huma.Context)) {
+	return func(ctx huma.Context, next func(huma.Context)) {
+		_, w := humago.Unwrap(ctx)
+		setWriteTimeout(w, timeout)
+		next(ctx)
+	}
 }

@@ -12,8 +12,6 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
 const (
@@ -29,26 +27,18 @@ const (
 
 var errLoginRevoked = errors.New("the user's login is no longer valid")
 
-// streamOperation describes a route whose bodies may have any size.
-type streamOperation struct {
-	right                 operator.Right
-	method, path, summary string
-	// The media types of the request and response bodies. consumes is empty if there is no request
-	// body.
-	consumes, produces string
-}
-
-// streamRoute registers f as the handler of a streaming operation. I holds the query parameters,
-// and must not have a Body field. f reads the request body from s and writes the response to s.
+// streamRoute registers f as the handler of an operation whose bodies may have any size. I holds
+// the query parameters, and must not have a Body field. f reads the request body from s and writes
+// the response to s.
 //
 // If f fails before its first write, the client gets an ordinary problem response. After that, a
 // client that sent "TE: trailers" gets the problem in a trailer. Any other client has its
 // connection closed, so that it cannot mistake a partial response for a complete one.
-func streamRoute[I any](api *API, o streamOperation, f func(ctx context.Context, in *I, s *stream) error) {
+func streamRoute[I any](api *API, o operation, f func(ctx context.Context, in *I, s *stream) error) {
 	content := func(mediaType string) map[string]*huma.MediaType {
 		return map[string]*huma.MediaType{mediaType: {Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}}
 	}
-	op := api.newOperation(o.right, o.method, o.path, o.summary)
+	op := api.newOperation(o)
 	op.Responses["200"] = &huma.Response{Description: "OK", Content: content(o.produces)}
 	op.Responses["500"] = &huma.Response{Description: "The transfer failed before it began.", Content: op.Responses["default"].Content}
 	huma.Register(api.huma, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {

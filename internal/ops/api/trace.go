@@ -22,14 +22,19 @@ func (api *API) traceRoutes() {
 	type list struct {
 		Limit int `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of messages."`
 	}
-	route(api, operator.View, http.MethodGet, "/follow", "List the traced messages, with a timestamp for each step",
-		func(_ context.Context, in *list) (admin.Following, error) {
-			return api.admin.Traces(in.Limit), nil
-		})
-	route(api, operator.Manage, http.MethodPost, "/follow", "Trace the messages of a client or a topic for a few minutes",
-		func(ctx context.Context, in *followed) (admin.FollowRule, error) {
-			return api.admin.StartTrace(ctx, in.Body.Client, in.Body.Filter, in.Body.Minutes)
-		})
+	route(api, operation{
+		right: operator.View, method: http.MethodGet, path: "/follow",
+		summary: "List the traced messages, with a timestamp for each step",
+	}, func(_ context.Context, in *list) (admin.Following, error) {
+		return api.admin.Traces(in.Limit), nil
+	})
+	route(api, operation{
+		right: operator.Manage, method: http.MethodPost, path: "/follow",
+		summary: "Trace the messages of a client or a topic for a few minutes",
+		errors:  causes{invalid: "The rule is empty or invalid, or too many traces are active."},
+	}, func(ctx context.Context, in *followed) (admin.FollowRule, error) {
+		return api.admin.StartTrace(ctx, in.Body.Client, in.Body.Filter, in.Body.Minutes)
+	})
 	type end struct {
 		Client string `query:"client" doc:"The client ID with which the trace was started, if any."`
 		Filter string `query:"filter" doc:"The topic filter with which the trace was started, if any."`
@@ -37,7 +42,11 @@ func (api *API) traceRoutes() {
 	type ended struct {
 		Following []admin.FollowRule `json:"following" doc:"The trace rules that are still active."`
 	}
-	route(api, operator.Manage, http.MethodDelete, "/follow", "Stop a trace", func(ctx context.Context, in *end) (ended, error) {
+	route(api, operation{
+		right: operator.Manage, method: http.MethodDelete, path: "/follow",
+		summary: "Stop a trace",
+		errors:  causes{invalid: "The filter has an unescaped plus sign as a level."},
+	}, func(ctx context.Context, in *end) (ended, error) {
 		api.admin.StopTrace(ctx, in.Client, in.Filter)
 		return ended{api.admin.Traces(1).Rules}, nil
 	})

@@ -17,16 +17,23 @@ type importQuery struct {
 }
 
 func (api *API) transferRoutes() {
-	streamRoute(api, streamOperation{
+	streamRoute(api, operation{
 		right: operator.Manage, method: http.MethodGet, path: "/export", produces: jsonLines,
 		summary: "Download all persistent sessions, their pending messages, the retained messages, " +
 			"and the users with their password hashes",
+		errors: causes{notFound: noTransfer, conflict: "Another export or import is running.", unavailable: storeDown},
 	}, func(ctx context.Context, _ *nothing, s *stream) error {
 		return api.admin.Export(ctx, s)
 	})
-	streamRoute(api, streamOperation{
+	streamRoute(api, operation{
 		right: operator.Manage, method: http.MethodPost, path: "/import", consumes: jsonLines, produces: jsonLines,
 		summary: "Import an export. The response has a line of progress per second, and ends with a report in which done is true",
+		errors: causes{
+			invalid:     "The body is not an export.",
+			notFound:    noTransfer,
+			unavailable: storeDown,
+			conflict:    "Another import or an old node is running, or the users in the file are not accepted or do not fit.",
+		},
 	}, func(ctx context.Context, in *importQuery, s *stream) error {
 		out := json.NewEncoder(s)
 		report, err := api.admin.Import(ctx, s, transfer.ImportOptions{

@@ -54,25 +54,38 @@ func (api *API) userRoutes() {
 		After  string `query:"after" doc:"The value of next from the previous page."`
 		Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"100" doc:"The maximum number of users."`
 	}
-	route(api, operator.ViewUsers, http.MethodGet, "/users", "List the MQTT users that the broker stores",
-		func(_ context.Context, in *list) (admin.UserPage, error) {
-			return api.admin.Users(in.Search, in.After, in.Limit)
-		})
+	route(api, operation{
+		right: operator.ViewUsers, method: http.MethodGet, path: "/users",
+		summary: "List the MQTT users that the broker stores",
+		errors:  causes{unavailable: noUsers},
+	}, func(_ context.Context, in *list) (admin.UserPage, error) {
+		return api.admin.Users(in.Search, in.After, in.Limit)
+	})
 	type one struct {
 		Username string `query:"username" required:"true" minLength:"1" doc:"The user name."`
 	}
-	route(api, operator.ViewUsers, http.MethodGet, "/user", "Get one MQTT user",
-		func(_ context.Context, in *one) (admin.User, error) { return api.admin.User(in.Username) })
+	route(api, operation{
+		right: operator.ViewUsers, method: http.MethodGet, path: "/user",
+		summary: "Get one MQTT user",
+		errors:  causes{notFound: "There is no such user.", unavailable: noUsers},
+	}, func(_ context.Context, in *one) (admin.User, error) {
+		return api.admin.User(in.Username)
+	})
 	api.setUsersRoute()
 
-	route(api, operator.Provision, http.MethodDelete, "/users", "Delete MQTT users on all nodes, and disconnect their clients",
-		func(ctx context.Context, in *usersQuery) (admin.DeletedUsers, error) {
-			return api.admin.DeleteUsers(ctx, in.Usernames)
-		})
-	op := api.newOperation(operator.Provision, http.MethodPost, "/users/delete", "Delete up to 10,000 MQTT users, skipping unknown names")
-	op.MaxBodyBytes = maxBody + 1
-	op.Middlewares = append(op.Middlewares, api.limitBodyTo(bodyLimit{users.MaxBatch + 1, userBodyHint}), allowSlowAction)
-	register(api, op, func(ctx context.Context, in *struct{ Body userNames }) (admin.DeletedUsers, error) {
+	route(api, operation{
+		right: operator.Provision, method: http.MethodDelete, path: "/users",
+		summary: "Delete MQTT users on all nodes, and disconnect their clients",
+		errors:  causes{invalid: badName, notFound: "None of the users exists.", conflict: notRevoked, unavailable: notShared},
+	}, func(ctx context.Context, in *usersQuery) (admin.DeletedUsers, error) {
+		return api.admin.DeleteUsers(ctx, in.Usernames)
+	})
+	route(api, operation{
+		right: operator.Provision, method: http.MethodPost, path: "/users/delete",
+		summary: "Delete up to 10,000 MQTT users, skipping unknown names",
+		body:    userBody(users.MaxBatch + 1), timeout: actionTimeout,
+		errors: causes{invalid: badName, conflict: notRevoked, unavailable: notShared},
+	}, func(ctx context.Context, in *struct{ Body userNames }) (admin.DeletedUsers, error) {
 		return api.admin.DeleteUsersIfPresent(ctx, in.Body.Usernames)
 	})
 }
@@ -95,9 +108,17 @@ func (api *API) setUsersRoute() {
 	oneOf := func(choices ...*huma.Schema) map[string]*huma.MediaType {
 		return map[string]*huma.MediaType{"application/json": {Schema: &huma.Schema{OneOf: choices}}}
 	}
-	op := api.newOperation(operator.Provision, http.MethodPost, "/users",
-		"Create an MQTT user or replace its password, or do so for an array of up to 10,000 users")
-	op.Middlewares = append(op.Middlewares, allowSlowAction)
+	op := api.newOperation(operation{
+		right: operator.Provision, method: http.MethodPost, path: "/users",
+		summary: "Create an MQTT user or replace its password, or do so for an array of up to 10,000 users",
+		body:    userBody(maxNewUserValues), timeout: actionTimeout,
+		errors: causes{
+			invalid: "A name or a password is invalid, or a name appears twice.",
+			conflict: "No listener accepts stored users, a password file has the name, an old node is running, " +
+				"or there are too many users or old passwords.",
+			unavailable: "The store is unavailable, and the change may or may not have been applied.",
+		},
+	})
 	op.Responses["200"] = &huma.Response{
 		Description: "One result for an object, and a list for an array.",
 		Content:     oneOf(schema(admin.UserResult{}), schema(userResults{})),

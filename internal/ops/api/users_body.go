@@ -29,14 +29,21 @@ type newUser struct {
 }
 
 const (
-	newUserFields = 5
+	newUserFields    = 5
+	maxNewUserValues = users.MaxBatch * (newUserFields + 2)
+
 	userBodyHint  = "a body is limited to 4 MiB and 10,000 users; send several requests"
 	userFieldHint = "the fields are username, password and keepOldSeconds; omit password to have one generated"
 )
 
+// userBody returns the limit for a batch of users that may have the given number of JSON values.
+func userBody(values int) bodyLimit {
+	return bodyLimit{values, userBodyHint, "The body has more than 4 MiB or 10,000 users."}
+}
+
 // readUsers reads the body of POST /users.
 func (api *API) readUsers(w http.ResponseWriter, r *http.Request) (changes []users.Change, isArray bool, problem *Fault) {
-	body, release, problem := api.readBody(w, r, bodyLimit{users.MaxBatch * (newUserFields + 2), userBodyHint})
+	body, release, problem := api.readBody(w, r, userBody(maxNewUserValues))
 	defer release()
 	if problem != nil {
 		return nil, false, problem

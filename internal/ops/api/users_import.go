@@ -11,11 +11,17 @@ import (
 )
 
 func (api *API) usersImportRoutes() {
-	streamRoute(api, streamOperation{
+	streamRoute(api, operation{
 		right: operator.Provision, method: http.MethodPost, path: "/users/import",
 		consumes: "application/octet-stream", produces: jsonLines,
 		summary: "Import users from a password file, CSV or JSON. The response has a line of progress per second, " +
 			"and ends with a report in which done is true",
+		errors: causes{
+			invalid:     "The file has an unknown format or an invalid row, or is larger than 512 MiB.",
+			notFound:    noTransfer,
+			conflict:    "No listener accepts stored users, there are too many users, or an old node or another import is running.",
+			unavailable: "The store is unavailable, or the disk has no room for a copy of the file.",
+		},
 	}, func(ctx context.Context, _ *nothing, s *stream) error {
 		out := json.NewEncoder(s)
 		report, err := api.admin.ImportUsers(ctx, s, func(r transfer.UsersReport) error { return out.Encode(r) })
