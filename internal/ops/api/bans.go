@@ -9,14 +9,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-type newBan struct {
-	Body struct {
-		Kind    string `json:"kind" enum:"client,user,address" doc:"What value is."`
-		Value   string `json:"value" minLength:"1" doc:"A client ID, a user name, or an IP address or network such as 10.0.0.0/8."`
-		Reason  string `json:"reason,omitempty" doc:"A note for operators, up to 256 bytes. It is not sent to the client."`
-		Seconds uint32 `json:"seconds,omitempty" doc:"The duration of the ban. With 0, it lasts until it is lifted."`
-		Purge   bool   `json:"purge,omitempty" doc:"Also discard the wills and delayed messages of the client or user, and clear its retained messages."`
-	}
+// NewBanBody is the request to add a ban.
+type NewBanBody struct {
+	Kind    string `json:"kind" enum:"client,user,address" doc:"What value is."`
+	Value   string `json:"value" minLength:"1" doc:"A client ID, a user name, or an IP address or network such as 10.0.0.0/8."`
+	Reason  string `json:"reason,omitempty" doc:"A note for operators, up to 256 bytes. It is not sent to the client."`
+	Seconds uint32 `json:"seconds,omitempty" doc:"The duration of the ban. With 0, it lasts until it is lifted."`
+	Purge   bool   `json:"purge,omitempty" doc:"Also discard the wills and delayed messages of the client or user, and clear its retained messages."`
 }
 
 func (api *API) banRoutes() {
@@ -35,12 +34,11 @@ func (api *API) banRoutes() {
 		summary: "Ban a client ID, a user or a network on all nodes, and disconnect its clients",
 		timeout: actionTimeout, // for a purge
 		errors:  causes{invalid: "The value or the reason is invalid.", conflict: "There are too many bans.", unavailable: notShared},
-	}, func(ctx context.Context, in *newBan) (admin.Ban, error) {
+	}, func(ctx context.Context, in *request[NewBanBody]) (admin.Ban, error) {
 		b := &in.Body
-		request := admin.NewBan{
+		return api.admin.Ban(ctx, admin.NewBan{
 			Kind: b.Kind, Value: b.Value, Reason: b.Reason, Duration: time.Duration(b.Seconds) * time.Second, Purge: b.Purge,
-		}
-		return api.admin.Ban(ctx, request)
+		})
 	})
 	type key struct {
 		Kind  string `query:"kind" required:"true" enum:"client,user,address" doc:"What value is."`

@@ -13,6 +13,11 @@ type oneClient struct {
 	ID string `query:"id" required:"true" minLength:"1" doc:"The client ID."`
 }
 
+// NamedBody is a request that identifies one client.
+type NamedBody struct {
+	ID string `json:"id" minLength:"1" doc:"The client ID."`
+}
+
 // done is the response to an action.
 type done struct {
 	Done bool `json:"done" doc:"Always true, because a failure returns an error instead."`
@@ -59,16 +64,11 @@ func (api *API) clientRoutes() {
 	}, func(_ context.Context, in *top) ([]admin.Busy, error) {
 		return api.admin.Top(in.By, in.Limit), nil
 	})
-	type named struct {
-		Body struct {
-			ID string `json:"id" minLength:"1" doc:"The client ID."`
-		}
-	}
 	route(api, operation{
 		right: operator.Manage, method: http.MethodPost, path: "/client/disconnect",
 		summary: "Disconnect a client with reason code 0x98, and keep its session",
 		errors:  causes{notFound: noClient, conflict: "The client is offline or connected to another node.", unavailable: storeDown},
-	}, func(ctx context.Context, in *named) (done, error) {
+	}, func(ctx context.Context, in *request[NamedBody]) (done, error) {
 		err := api.admin.Disconnect(ctx, in.Body.ID)
 		return done{err == nil}, err
 	})

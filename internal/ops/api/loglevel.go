@@ -10,17 +10,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-type logLevelChange struct {
+// LogLevelChange is the request to raise the log level.
+type LogLevelChange struct {
 	Level   string `json:"level,omitempty" enum:"debug,info" default:"debug" doc:"The level to log. A more detailed logLevel still applies."`
 	Seconds int    `json:"seconds,omitempty" minimum:"1" maximum:"86400" default:"600" doc:"How long the level lasts."`
 }
 
 func (api *API) logLevelRoutes() {
-	type request struct{ Body logLevelChange }
 	route(api, operation{
 		right: operator.Manage, method: http.MethodPost, path: "/log-level",
 		summary: "Make this node's log more detailed for a limited time",
-	}, func(ctx context.Context, in *request) (admin.LogLevel, error) {
+	}, func(ctx context.Context, in *request[LogLevelChange]) (admin.LogLevel, error) {
 		level, d := slog.LevelDebug, time.Duration(in.Body.Seconds)*time.Second
 		if in.Body.Level == "info" {
 			level = slog.LevelInfo

@@ -8,20 +8,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// publish is the request to publish a message.
-type publish struct {
-	Body struct {
-		Topic          string            `json:"topic" minLength:"1" maxLength:"65535" doc:"The topic, without wildcards."`
-		Payload        jsonPayload       `json:"payload,omitempty" doc:"The payload. A string stands for its content, and any other JSON value is published as it is written. It is empty if omitted or null."`
-		Encoding       string            `json:"encoding,omitempty" enum:"text,base64" default:"text" doc:"The encoding of payload."`
-		QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"2" default:"1" doc:"The QoS of the message."`
-		Retain         bool              `json:"retain,omitempty" doc:"Retain the message for later subscribers. With an empty payload, this clears the retained message."`
-		Expiry         uint32            `json:"expiry,omitempty" doc:"The message expiry interval in seconds. 0 means that the message never expires."`
-		Receipt        bool              `json:"receipt,omitempty" doc:"Record which clients acknowledge the message, for GET /receipt. Each delivery then adds up to two small records to the log."`
-		ContentType    string            `json:"contentType,omitempty" maxLength:"65535" doc:"The MQTT 5 content type, such as application/json."`
-		ResponseTopic  string            `json:"responseTopic,omitempty" maxLength:"65535" doc:"The MQTT 5 topic for a response."`
-		UserProperties map[string]string `json:"userProperties,omitempty" doc:"The MQTT 5 user properties, as names and values."`
-	}
+// PublishBody is the request to publish a message.
+type PublishBody struct {
+	Topic          string            `json:"topic" minLength:"1" maxLength:"65535" doc:"The topic, without wildcards."`
+	Payload        Payload           `json:"payload,omitempty" doc:"The payload. A string stands for its content, and any other JSON value is published as it is written. It is empty if omitted or null."`
+	Encoding       string            `json:"encoding,omitempty" enum:"text,base64" default:"text" doc:"The encoding of payload."`
+	QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"2" default:"1" doc:"The QoS of the message."`
+	Retain         bool              `json:"retain,omitempty" doc:"Retain the message for later subscribers. With an empty payload, this clears the retained message."`
+	Expiry         uint32            `json:"expiry,omitempty" doc:"The message expiry interval in seconds. 0 means that the message never expires."`
+	Receipt        bool              `json:"receipt,omitempty" doc:"Record which clients acknowledge the message, for GET /receipt. Each delivery then adds up to two small records to the log."`
+	ContentType    string            `json:"contentType,omitempty" maxLength:"65535" doc:"The MQTT 5 content type, such as application/json."`
+	ResponseTopic  string            `json:"responseTopic,omitempty" maxLength:"65535" doc:"The MQTT 5 topic for a response."`
+	UserProperties map[string]string `json:"userProperties,omitempty" doc:"The MQTT 5 user properties, as names and values."`
 }
 
 // retainedRoutes registers the routes that list, count and clear retained messages.
@@ -112,7 +110,7 @@ func (api *API) messageRoutes() {
 		right: operator.Publish, method: http.MethodPost, path: "/publish",
 		summary: "Publish a message, and wait until it is durable",
 		errors:  causes{invalid: "The topic, the payload or a property is invalid.", unavailable: "The store refused the message."},
-	}, func(ctx context.Context, in *publish) (admin.Published, error) {
+	}, func(ctx context.Context, in *request[PublishBody]) (admin.Published, error) {
 		b := &in.Body
 		payload, err := b.Payload.decode(b.Encoding)
 		if err != nil {

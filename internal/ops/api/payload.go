@@ -10,27 +10,38 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// jsonPayload is the payload of a message to publish, which can be any JSON value.
-type jsonPayload struct {
+// Payload is the payload of a message to publish, which can be any JSON value.
+type Payload struct {
 	text   string
 	isJSON bool // text is the source of a value other than a string
 }
 
+// StringPayload returns a Payload that is sent as a JSON string.
+func StringPayload(text string) Payload { return Payload{text: text} }
+
 // Schema implements huma.SchemaProvider.
-func (*jsonPayload) Schema(huma.Registry) *huma.Schema { return &huma.Schema{} }
+func (*Payload) Schema(huma.Registry) *huma.Schema { return &huma.Schema{} }
+
+// MarshalJSON implements json.Marshaler.
+func (p Payload) MarshalJSON() ([]byte, error) {
+	if p.isJSON {
+		return []byte(p.text), nil
+	}
+	return json.Marshal(p.text)
+}
 
 // UnmarshalJSON implements json.Unmarshaler. It keeps the source text, because encoding the value
 // again would reorder its keys and round its numbers.
-func (p *jsonPayload) UnmarshalJSON(b []byte) error {
+func (p *Payload) UnmarshalJSON(b []byte) error {
 	if b[0] == '"' || string(b) == "null" {
-		*p = jsonPayload{}
+		*p = Payload{}
 		return json.Unmarshal(b, &p.text)
 	}
-	*p = jsonPayload{text: string(b), isJSON: true}
+	*p = Payload{text: string(b), isJSON: true}
 	return nil
 }
 
-func (p *jsonPayload) decode(encoding string) ([]byte, error) {
+func (p *Payload) decode(encoding string) ([]byte, error) {
 	if encoding != "base64" {
 		return []byte(p.text), nil
 	}

@@ -10,21 +10,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
-// command is the request to publish a message and wait for its reply.
-type command struct {
-	Body struct {
-		Topic          string            `json:"topic" minLength:"1" doc:"The topic of the command, without wildcards."`
-		Payload        jsonPayload       `json:"payload,omitempty" doc:"The payload. A string stands for its content, and any other JSON value is published as it is written. It is empty if omitted or null."`
-		Encoding       string            `json:"encoding,omitempty" enum:"text,base64" default:"text" doc:"The encoding of payload."`
-		QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"1" default:"1" doc:"The QoS of the command. It cannot be 2, because a QoS 2 delivery continues after the message has expired."`
-		Timeout        float64           `json:"timeout,omitempty" minimum:"0.01" maximum:"300" default:"10" doc:"How many seconds to wait for the reply. The command then expires."`
-		ResponseTopic  string            `json:"responseTopic,omitempty" doc:"The topic of the reply. The default is topic followed by /response. The reply must repeat the command's correlation data, unless this topic contains {id}. In that case, a random ID replaces the first {id} in both topics and in a text payload."`
-		AnyReply       bool              `json:"anyReply,omitempty" doc:"Take the next message on responseTopic as the reply, even without correlation data. Only one such request can wait for a topic, unless each names a different client. Requires the operator role."`
-		Client         string            `json:"client,omitempty" doc:"The client ID of the device. If it is set, only this client's reply counts, so omit it for a device behind a bridge. If the client has a session here, mayHaveArrived ignores the other subscribers, except for those that are known to forward messages."`
-		Receipt        bool              `json:"receipt,omitempty" doc:"Record which clients acknowledge the command, for GET /receipt."`
-		ContentType    string            `json:"contentType,omitempty" doc:"The MQTT 5 content type, such as application/json."`
-		UserProperties map[string]string `json:"userProperties,omitempty" doc:"The MQTT 5 user properties, as names and values."`
-	}
+// CommandBody is the request to publish a message and wait for its reply.
+type CommandBody struct {
+	Topic          string            `json:"topic" minLength:"1" doc:"The topic of the command, without wildcards."`
+	Payload        Payload           `json:"payload,omitempty" doc:"The payload. A string stands for its content, and any other JSON value is published as it is written. It is empty if omitted or null."`
+	Encoding       string            `json:"encoding,omitempty" enum:"text,base64" default:"text" doc:"The encoding of payload."`
+	QoS            *int              `json:"qos,omitempty" minimum:"0" maximum:"1" default:"1" doc:"The QoS of the command. It cannot be 2, because a QoS 2 delivery continues after the message has expired."`
+	Timeout        float64           `json:"timeout,omitempty" minimum:"0.01" maximum:"300" default:"10" doc:"How many seconds to wait for the reply. The command then expires."`
+	ResponseTopic  string            `json:"responseTopic,omitempty" doc:"The topic of the reply. The default is topic followed by /response. The reply must repeat the command's correlation data, unless this topic contains {id}. In that case, a random ID replaces the first {id} in both topics and in a text payload."`
+	AnyReply       bool              `json:"anyReply,omitempty" doc:"Take the next message on responseTopic as the reply, even without correlation data. Only one such request can wait for a topic, unless each names a different client. Requires the operator role."`
+	Client         string            `json:"client,omitempty" doc:"The client ID of the device. If it is set, only this client's reply counts, so omit it for a device behind a bridge. If the client has a session here, mayHaveArrived ignores the other subscribers, except for those that are known to forward messages."`
+	Receipt        bool              `json:"receipt,omitempty" doc:"Record which clients acknowledge the command, for GET /receipt."`
+	ContentType    string            `json:"contentType,omitempty" doc:"The MQTT 5 content type, such as application/json."`
+	UserProperties map[string]string `json:"userProperties,omitempty" doc:"The MQTT 5 user properties, as names and values."`
 }
 
 // requestRoutes registers the routes that tell a back end what became of its commands.
@@ -57,7 +55,7 @@ func (api *API) requestRoutes() {
 	})
 }
 
-func (api *API) request(ctx context.Context, in *command) (*admin.Reply, error) {
+func (api *API) request(ctx context.Context, in *request[CommandBody]) (*admin.Reply, error) {
 	b, who := &in.Body, operator.CallerOf(ctx)
 	if b.AnyReply && !who.Role.May(operator.Manage) {
 		return nil, &Fault{

@@ -9,7 +9,6 @@ import (
 )
 
 func (api *API) retireRoutes() {
-	type request struct{ Body admin.Retire }
 	route(api, operation{
 		right: operator.Manage, method: http.MethodPost, path: "/retire",
 		summary: "Retire a RocketMQ broker, which rules out a rollback to version 0.4",
@@ -20,7 +19,7 @@ func (api *API) retireRoutes() {
 			conflict:    "An old node is running, this node keeps no retained messages, or the target is missing or unsuitable.",
 			unavailable: "A broker or a node did not answer.",
 		},
-	}, func(ctx context.Context, in *request) (admin.Retirement, error) {
+	}, func(ctx context.Context, in *request[admin.Retire]) (admin.Retirement, error) {
 		return api.admin.Retire(ctx, &in.Body)
 	})
 }

@@ -9,7 +9,6 @@ import (
 )
 
 func (api *API) rewindRoutes() {
-	type request struct{ Body admin.Rewind }
 	route(api, operation{
 		right: operator.Manage, method: http.MethodPost, path: "/rewind",
 		summary: "Move a session, a group, a bridge or a webhook to a point in time",
@@ -19,7 +18,7 @@ func (api *API) rewindRoutes() {
 			conflict:    "The session has no subscription to move, its will is about to be published, or its client keeps reconnecting.",
 			unavailable: storeDown,
 		},
-	}, func(ctx context.Context, in *request) (admin.Rewound, error) {
+	}, func(ctx context.Context, in *request[admin.Rewind]) (admin.Rewound, error) {
 		return api.admin.Rewind(ctx, &in.Body)
 	})
 }

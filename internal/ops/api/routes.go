@@ -101,6 +101,9 @@ func checkLogin(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
+// request wraps a request body in the form that huma requires.
+type request[T any] struct{ Body T }
+
 // response wraps a response body in the form that huma requires.
 type response[T any] struct{ Body T }
 

@@ -6,6 +6,9 @@
 //
 // huma derives the schema names in the OpenAPI document from the names of the request and response
 // types, so renaming such a type changes the API.
+//
+// The commands send the exported request types. A node refuses fields that it does not know, so a
+// new field needs omitempty, or the command would stop working with older nodes.
 package api
 
 import (

@@ -8,13 +8,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// followed is the request to start a trace.
-type followed struct {
-	Body struct {
-		Client  string `json:"client,omitempty" maxLength:"65535" doc:"The client ID of a publisher or a subscriber."`
-		Filter  string `json:"filter,omitempty" maxLength:"65535" doc:"A topic filter."`
-		Minutes int    `json:"minutes,omitempty" minimum:"1" maximum:"60" default:"10" doc:"The duration of the trace."`
-	}
+// FollowedBody is the request to start a trace.
+type FollowedBody struct {
+	Client  string `json:"client,omitempty" maxLength:"65535" doc:"The client ID of a publisher or a subscriber."`
+	Filter  string `json:"filter,omitempty" maxLength:"65535" doc:"A topic filter."`
+	Minutes int    `json:"minutes,omitempty" minimum:"1" maximum:"60" default:"10" doc:"The duration of the trace."`
 }
 
 // traceRoutes registers the routes for message tracing.
@@ -32,7 +30,7 @@ func (api *API) traceRoutes() {
 		right: operator.Manage, method: http.MethodPost, path: "/follow",
 		summary: "Trace the messages of a client or a topic for a few minutes",
 		errors:  causes{invalid: "The rule is empty or invalid, or too many traces are active."},
-	}, func(ctx context.Context, in *followed) (admin.FollowRule, error) {
+	}, func(ctx context.Context, in *request[FollowedBody]) (admin.FollowRule, error) {
 		return api.admin.StartTrace(ctx, in.Body.Client, in.Body.Filter, in.Body.Minutes)
 	})
 	type end struct {

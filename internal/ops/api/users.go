@@ -32,7 +32,8 @@ type userResults struct {
 	Users []admin.UserResult `json:"users" doc:"The results, in the order of the request."`
 }
 
-type userNames struct {
+// UserNames is the request to delete users.
+type UserNames struct {
 	Usernames []string `json:"usernames" nullable:"false" maxItems:"10000" doc:"The names of the users."`
 }
 
@@ -85,7 +86,7 @@ func (api *API) userRoutes() {
 		summary: "Delete up to 10,000 MQTT users, skipping unknown names",
 		body:    userBody(users.MaxBatch + 1), timeout: actionTimeout,
 		errors: causes{invalid: badName, conflict: notRevoked, unavailable: notShared},
-	}, func(ctx context.Context, in *struct{ Body userNames }) (admin.DeletedUsers, error) {
+	}, func(ctx context.Context, in *request[UserNames]) (admin.DeletedUsers, error) {
 		return api.admin.DeleteUsersIfPresent(ctx, in.Body.Usernames)
 	})
 }
@@ -124,8 +125,8 @@ func (api *API) setUsersRoute() {
 		Content:     oneOf(schema(admin.UserResult{}), schema(userResults{})),
 	}
 	register(api, op, api.setUsers)
-	batch := &huma.Schema{Type: huma.TypeArray, Items: schema(newUser{}), MaxItems: new(users.MaxBatch)}
-	document.Paths[op.Path].Post.RequestBody = &huma.RequestBody{Required: true, Content: oneOf(schema(newUser{}), batch)}
+	batch := &huma.Schema{Type: huma.TypeArray, Items: schema(NewUser{}), MaxItems: new(users.MaxBatch)}
+	document.Paths[op.Path].Post.RequestBody = &huma.RequestBody{Required: true, Content: oneOf(schema(NewUser{}), batch)}
 }
 
 func (api *API) setUsers(ctx context.Context, in *rawRequest) (any, error) {

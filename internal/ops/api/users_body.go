@@ -17,10 +17,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/users"
 )
 
-// newUser is an item in the body of POST /users. huma only documents it. Its decoder would read a
+// NewUser is an item in the body of POST /users. huma only documents it. Its decoder would read a
 // null password as an absent one, which replaces a device's password with a generated one, and it
 // cannot say what is wrong with a body that may be either an object or an array.
-type newUser struct {
+type NewUser struct {
 	Username       string `json:"username,omitempty" minLength:"1" doc:"The MQTT user name: up to 256 bytes, without control characters. Either this or user_id is required."`
 	UserID         string `json:"user_id,omitempty" minLength:"1" doc:"EMQX's name for username."`
 	Password       string `json:"password,omitempty" minLength:"1" doc:"If this field is absent, the broker generates a password and returns it once."`
@@ -77,7 +77,7 @@ func decodeUsers(body []byte) (changes []users.Change, isArray bool, problem *Fa
 	}
 	changes = make([]users.Change, len(items))
 	for i, item := range items {
-		var u newUser
+		var u NewUser
 		if problem := u.decode(item); problem != nil {
 			if isArray {
 				problem.Detail = fmt.Sprintf("item %d: %s", i+1, problem.Detail)
@@ -92,7 +92,7 @@ func decodeUsers(body []byte) (changes []users.Change, isArray bool, problem *Fa
 }
 
 // decode reads an item, which must be valid JSON.
-func (u *newUser) decode(item []byte) *Fault {
+func (u *NewUser) decode(item []byte) *Fault {
 	d := json.NewDecoder(bytes.NewReader(item))
 	if first, _ := d.Token(); first != json.Delim('{') {
 		return badUser("expected an object", userFieldHint)
@@ -125,7 +125,7 @@ func (u *newUser) decode(item []byte) *Fault {
 // fieldName matches the keys that an error may quote. A key such as "password=x" is not one.
 var fieldName = regexp.MustCompile(`^[A-Za-z_]{1,20}$`)
 
-func (u *newUser) setField(field string, value []byte) *Fault {
+func (u *NewUser) setField(field string, value []byte) *Fault {
 	var into any
 	want := "a string that is not empty"
 	switch field {

@@ -38,7 +38,8 @@ func (p *Problem) Error() string {
 	return strings.TrimSuffix(termtext.Escape(text)+"\n"+termtext.Escape(p.remedy()), "\n")
 }
 
-// remedy returns the node's hint, with commands and flags in place of HTTP requests.
+// remedy returns the node's hint, with commands and flags in place of HTTP requests. It replaces
+// text, because that is all a node sends. Keep the phrases that released nodes use.
 func (p *Problem) remedy() string {
 	switch p.Status {
 	case http.StatusUnauthorized:

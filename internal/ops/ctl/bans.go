@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 // Bans holds the bans commands.
@@ -45,14 +45,18 @@ func (c *bansAdd) Execute(ctx context.Context, e *Env) error {
 	if c.Purge && c.Kind == "address" {
 		return UsageError("--purge needs a client or a user, because messages are not stored with an address")
 	}
+	seconds, err := c.For.seconds("--for")
+	if err != nil {
+		return err
+	}
+
 	purging := when(c.Purge, ", and delete its wills, delayed messages and retained messages")
 	if err := c.confirm(ctx, e, fmt.Sprintf("ban %s %q and close its connections%s", c.Kind, c.Value, purging)); err != nil {
 		return err
 	}
 	var added object[admin.Ban]
-	body := map[string]any{"kind": c.Kind, "value": c.Value, "reason": c.Reason, "seconds": c.For.in(time.Second)}
-	if c.Purge { // older nodes refuse the field
-		body["purge"] = true
+	body := api.NewBanBody{Kind: c.Kind, Value: c.Value, Reason: c.Reason, Seconds: seconds, Purge: c.Purge}
+	if c.Purge {
 		e.API.AllowDeletion()
 	}
 	if err := e.API.Post(ctx, "/bans", body, &added); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 // Clients holds the clients commands.
@@ -132,7 +133,7 @@ func (c *clientsDisconnect) Execute(ctx context.Context, e *Env) error {
 		return err
 	}
 	var response json.RawMessage
-	if err := e.API.Post(ctx, "/client/disconnect", map[string]string{"id": c.ID}, &response); err != nil {
+	if err := e.API.Post(ctx, "/client/disconnect", api.NamedBody{ID: c.ID}, &response); err != nil {
 		return err
 	}
 	return e.report(response, "disconnected client %q", c.ID)

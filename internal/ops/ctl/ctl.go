@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/url"
 	"strings"
 	"time"
@@ -35,7 +36,8 @@ type Env struct {
 	Interactive    bool // Stdin is a terminal, so the command can ask a question
 	Terminal       bool // Stdout is a terminal
 
-	// ReadPassword prompts for a password without echo, or reads it from Stdin.
+	// ReadPassword prompts for a password without echo, or reads it from Stdin. It must refuse an
+	// empty password, because the node would generate one instead.
 	ReadPassword func() (string, error)
 }
 
@@ -68,6 +70,15 @@ func (d *Duration) UnmarshalText(text []byte) error {
 // in returns the duration in the given unit. It rounds up, because 0 means forever to the API.
 func (d Duration) in(unit time.Duration) int64 {
 	return int64((time.Duration(d) + unit - 1) / unit)
+}
+
+// seconds returns the duration for a field of the API, or an error if it does not fit. flag is the
+// name of the flag.
+func (d Duration) seconds(flag string) (uint32, error) {
+	if time.Duration(d) > math.MaxUint32*time.Second {
+		return 0, fmt.Errorf("%s: the duration is too long", flag)
+	}
+	return uint32(d.in(time.Second)), nil
 }
 
 // confirmation is embedded in destructive commands.

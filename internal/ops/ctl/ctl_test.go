@@ -69,6 +69,8 @@ func (n *node) execute(ctx context.Context, e ctl.Env, args ...string) error {
 		Bans     ctl.Bans     `cmd:""`
 		Events   ctl.Events   `cmd:""`
 		Delayed  ctl.Delayed  `cmd:""`
+		Trace    ctl.Trace    `cmd:""`
+		LogLevel ctl.LogLevel `cmd:""`
 	}
 	parsed, err := kong.Must(&model).Parse(args)
 	if err != nil {

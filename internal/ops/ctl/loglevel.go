@@ -2,9 +2,11 @@ package ctl
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 // LogLevel is the log-level command.
@@ -20,7 +22,8 @@ func (c *LogLevel) Execute(ctx context.Context, e *Env) error {
 	if c.Level == "reset" {
 		err = e.API.Delete(ctx, "/log-level", nil, &now)
 	} else {
-		err = e.API.Post(ctx, "/log-level", map[string]any{"level": c.Level, "seconds": c.For.in(time.Second)}, &now)
+		seconds := int(min(c.For.in(time.Second), math.MaxInt32)) // an int may have 32 bits
+		err = e.API.Post(ctx, "/log-level", api.LogLevelChange{Level: c.Level, Seconds: seconds}, &now)
 	}
 	switch {
 	case err != nil:

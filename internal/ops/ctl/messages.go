@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 // Messages holds the messages commands.
@@ -159,25 +159,21 @@ func (c *outgoing) readPayload(stdin io.Reader) ([]byte, error) {
 }
 
 // buildBody returns the fields that POST /publish and POST /request have in common.
-func (c *outgoing) buildBody(e *Env) (body map[string]any, payload []byte, err error) {
+func (c *outgoing) buildBody(e *Env) (body *api.PublishBody, payload []byte, err error) {
 	payload, err = c.readPayload(e.Stdin)
 	if err != nil {
 		return nil, nil, err
 	}
-	body = map[string]any{
-		"topic": c.Topic, "payload": base64.StdEncoding.EncodeToString(payload), "encoding": "base64",
-		"contentType": c.ContentType, "responseTopic": c.ResponseTopic,
+	body = &api.PublishBody{
+		Topic: c.Topic, Payload: api.StringPayload(base64.StdEncoding.EncodeToString(payload)), Encoding: "base64",
+		ContentType: c.ContentType, ResponseTopic: c.ResponseTopic, Receipt: c.Receipt, UserProperties: map[string]string{},
 	}
-	if c.Receipt { // a node of version 0.3 refuses the field
-		body["receipt"] = true
-	}
-	properties := map[string]string{}
 	for _, p := range c.Property { // kong's decoder for maps would replace bytes that are not UTF-8
 		name, value, ok := strings.Cut(p, "=")
 		if !ok {
 			return nil, nil, UsageError(fmt.Sprintf("--property: expected NAME=VALUE but got %q", p))
 		}
-		properties[name], body["userProperties"] = value, properties
+		body.UserProperties[name] = value
 	}
 	return body, payload, nil
 }
@@ -195,7 +191,12 @@ func (c *messagesPublish) Execute(ctx context.Context, e *Env) error {
 	if err != nil {
 		return err
 	}
-	body["qos"], body["retain"], body["expiry"] = c.QoS, c.Retain, c.Expiry.in(time.Second)
+	body.QoS, body.Retain = &c.QoS, c.Retain
+	body.Expiry, err = c.Expiry.seconds("--expiry")
+	if err != nil {
+		return err
+	}
+
 	var done object[admin.Published]
 	if err := e.API.Post(ctx, "/publish", body, &done); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 )
 
@@ -28,14 +29,19 @@ func (*messagesRequest) Help() string {
 
 // Execute implements Command.
 func (c *messagesRequest) Execute(ctx context.Context, e *Env) error {
-	body, payload, err := c.buildBody(e)
+	m, payload, err := c.buildBody(e)
 	if err != nil {
 		return err
 	}
-	if utf8.Valid(payload) { // only text can contain {id}
-		body["payload"], body["encoding"] = string(payload), "text"
+	body := api.CommandBody{
+		Topic: m.Topic, Payload: m.Payload, Encoding: m.Encoding,
+		ContentType: m.ContentType, ResponseTopic: m.ResponseTopic, Receipt: m.Receipt, UserProperties: m.UserProperties,
+		Timeout: time.Duration(c.Wait).Seconds(), Client: c.Client, AnyReply: c.AnyReply,
 	}
-	body["timeout"], body["client"], body["anyReply"] = time.Duration(c.Wait).Seconds(), c.Client, c.AnyReply
+	if utf8.Valid(payload) { // only text can contain {id}
+		body.Payload, body.Encoding = api.StringPayload(string(payload)), "text"
+	}
+
 	e.API.Timeout += time.Duration(c.Wait)
 	var reply object[admin.Reply]
 	if err := e.API.Post(ctx, "/request", body, &reply); err != nil {

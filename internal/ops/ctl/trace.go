@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
 // Trace holds the trace commands.
@@ -73,7 +74,7 @@ func (c *traceStart) Execute(ctx context.Context, e *Env) error {
 		return UsageError("--for: a trace lasts at most 1h")
 	}
 	var rule object[admin.FollowRule]
-	body := map[string]any{"client": c.Client, "filter": c.Topic, "minutes": c.For.in(time.Minute)}
+	body := api.FollowedBody{Client: c.Client, Filter: c.Topic, Minutes: int(c.For.in(time.Minute))}
 	if err := e.API.Post(ctx, "/follow", body, &rule); err != nil {
 		return err
 	}

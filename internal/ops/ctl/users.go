@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/base/termtext"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/apiclient"
 )
 
@@ -113,16 +113,18 @@ func (c *usersSet) send(ctx context.Context, e *Env, names []string, password st
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	body := make([]map[string]any, len(names))
+	keepOld, err := c.KeepOld.seconds("--keep-old")
+	if err != nil {
+		return nil, err
+	}
+
+	body := make([]api.NewUser, len(names))
 	for i, name := range names {
-		body[i] = (map[string]any{"username": name, "keepOldSeconds": c.KeepOld.in(time.Second)})
-		if c.AskPassword {
-			body[i]["password"] = password
-		}
+		body[i] = api.NewUser{Username: name, Password: password, KeepOldSeconds: keepOld}
 	}
 	var response struct{ Users []object[admin.UserResult] }
 	// Ctrl-C waits for the response, because it holds the only copy of the passwords.
-	err := e.API.Post(context.WithoutCancel(ctx), "/users", body, &response)
+	err = e.API.Post(context.WithoutCancel(ctx), "/users", body, &response)
 	return response.Users, err
 }
 
@@ -184,7 +186,7 @@ func (c *usersDelete) deleteMany(ctx context.Context, e *Env, names []string) er
 	var failures []error
 	for batch := range slices.Chunk(names, userBatch) {
 		var one admin.DeletedUsers
-		err := e.API.Post(ctx, "/users/delete", map[string]any{"usernames": batch}, &one)
+		err := e.API.Post(ctx, "/users/delete", api.UserNames{Usernames: batch}, &one)
 		total.Deleted, total.NotFound = total.Deleted+one.Deleted, append(total.NotFound, one.NotFound...)
 		if err == nil {
 			continue
