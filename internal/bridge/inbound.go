@@ -151,7 +151,7 @@ func (r *relay) receiveOnce(key reply, p *mqtt.Publish, truncated bool) {
 	if r.sessions.release(key.id) {
 		r.save(false)
 	}
-	s.incoming[key.id] = receipt{sum: sum, local: r.receive(key, p, truncated)}
+	s.incoming[key.id] = unreleased{sum: sum, local: r.receive(key, p, truncated)}
 }
 
 // releaseLocally makes the session forget packet IDs. If that fails, it ends the relay.

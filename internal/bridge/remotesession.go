@@ -21,11 +21,11 @@ const (
 	exchangeAbandoned
 )
 
-// receipt stands for an incoming QoS 2 message that its remote session has not released.
-type receipt struct {
+// unreleased stands for an incoming QoS 2 message that its remote session has not released.
+type unreleased struct {
 	sum    uint64 // of the topic and payload, or 0 if a restart has lost it
 	local  bool   // the local session holds the packet ID
-	stored bool   // the receipt is part of the stored state
+	stored bool   // it is part of the stored state
 }
 
 // remoteSession is the bridge's session at one address.
@@ -35,14 +35,14 @@ type remoteSession struct {
 	// cost no more than a duplicate or a delay.
 	group    int
 	outgoing map[uint16]exchange
-	incoming map[uint16]receipt
+	incoming map[uint16]unreleased
 	filters  map[string]byte // the subscriptions that were requested, with their QoS
 	echoes   echoBehavior
 }
 
 func newRemoteSession(address string, group int) *remoteSession {
 	return &remoteSession{
-		address: address, group: group, outgoing: map[uint16]exchange{}, incoming: map[uint16]receipt{}, filters: map[string]byte{},
+		address: address, group: group, outgoing: map[uint16]exchange{}, incoming: map[uint16]unreleased{}, filters: map[string]byte{},
 	}
 }
 
@@ -71,7 +71,7 @@ func (rs *remoteSessions) find(address string) *remoteSession {
 }
 
 // use makes the session at an address the current one. present is the Session Present flag. The
-// local session must not hold any receipts of another session. It reports whether the address leads
+// local session must not hold packet IDs of another session. It reports whether the address leads
 // to a different broker than the last one.
 func (rs *remoteSessions) use(address string, present bool, configured int) (otherBroker bool) {
 	last, s := rs.current, rs.find(address)
@@ -152,7 +152,7 @@ func (rs *remoteSessions) isDuplicate(id uint16, sum uint64, dup bool) bool {
 	})
 }
 
-// release forgets the receipts for a packet ID in the current session. It reports whether one of
+// release forgets the messages with a packet ID in the current session. It reports whether one of
 // them was stored.
 func (rs *remoteSessions) release(id uint16) (stored bool) {
 	for _, s := range rs.all {

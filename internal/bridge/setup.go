@@ -132,7 +132,7 @@ func (r *relay) leaveSession() bool {
 		if held.local {
 			ids = append(ids, id)
 		}
-		last.incoming[id] = receipt{sum: held.sum, stored: held.stored || moves}
+		last.incoming[id] = unreleased{sum: held.sum, stored: held.stored || moves}
 	}
 	if moves {
 		r.save(false)

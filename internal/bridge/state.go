@@ -19,7 +19,7 @@ const (
 	factSession  = "session"  // group, echoBehavior, address
 	factCurrent  = "current"  // address
 	factOutgoing = "outgoing" // packet ID, exchange, address
-	factIncoming = "incoming" // packet ID, receipt.sum, address
+	factIncoming = "incoming" // packet ID, unreleased.sum, address
 	factFilter   = "filter"   // QoS, length of the address, address and filter
 	factAside    = "aside"    // queue and offset of a message that is set aside
 	factUnswept  = "unswept"  // an entry of state.unswept
@@ -230,7 +230,7 @@ func (s *state) load(f fact) {
 	case f.kind == factOutgoing && uint16(f.a) != 0:
 		remote.outgoing[uint16(f.a)] = max(remote.outgoing[uint16(f.a)], exchange(min(f.b, uint64(exchangeAbandoned))), exchangePublished)
 	case f.kind == factIncoming:
-		remote.incoming[uint16(f.a)] = receipt{sum: f.b, stored: true}
+		remote.incoming[uint16(f.a)] = unreleased{sum: f.b, stored: true}
 	case f.kind == factFilter:
 		remote.filters[f.text[len(address):]] = byte(f.a)
 	}
