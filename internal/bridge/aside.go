@@ -59,9 +59,24 @@ func (a *aside) isHopeless(m *message) bool {
 	return s.count >= maxStreak && m.Length >= s.smallest && a.hasRoom() && !m.isDisposable() && m != a.trying
 }
 
+// isSentAlone reports whether a failure has to be attributable to m.
+func (a *aside) isSentAlone(m *message) bool {
+	return m.failures >= 2 || !m.asideSince.IsZero() || (m.QoS > 0 && a.suspects(m))
+}
+
+// strike counts a failure against m, and reports whether to set it aside.
+func (a *aside) strike(m *message, now time.Time) bool {
+	m.strikes++
+	if m.strikes == 1 {
+		m.firstStrike = now
+	}
+	proven := m.strikes >= maxStrikes && now.Sub(m.firstStrike) >= strikeTime
+	return (proven || a.suspects(m)) && a.hasRoom() && !m.isDisposable()
+}
+
 // setAside moves a queued message aside after it has failed.
 func (r *relay) setAside(m *message, how signal, err error) {
-	a := &r.aside
+	a := &r.outbox.aside
 	r.outbox.unqueue(m)
 	r.echoes.cancel(m)
 	m.reason = err.Error()
@@ -69,12 +84,7 @@ func (r *relay) setAside(m *message, how signal, err error) {
 	if first {
 		r.Log.Warn("bridge set a message aside", "bridge", r.config.Name, "topic", m.Topic, "reason", m.reason,
 			"hint", "it is retried slowly; see rocketmqtt bridges")
-		s, known := a.streaks[m.topic]
-		if !known {
-			s.smallest = m.Length
-		}
-		a.streaks[m.topic] = streak{s.count + 1, min(s.smallest, m.Length)}
-		a.run++
+		a.extendStreak(m)
 		r.keepAside(m)
 	} else {
 		a.trying, m.retried = nil, true
@@ -82,17 +92,33 @@ func (r *relay) setAside(m *message, how signal, err error) {
 		r.unload(m)
 		r.noteAside()
 	}
+	a.scheduleRetry(first, how, r.config.ReconnectMax, r.now)
+}
+
+// extendStreak counts a message that is set aside after an attempt.
+func (a *aside) extendStreak(m *message) {
+	s, known := a.streaks[m.topic]
+	if !known {
+		s.smallest = m.Length
+	}
+	a.streaks[m.topic] = streak{s.count + 1, min(s.smallest, m.Length)}
+	a.run++
+}
+
+// scheduleRetry sets the time of the next attempt after a message has failed. first means that it
+// had not been set aside before.
+func (a *aside) scheduleRetry(first bool, how signal, minInterval time.Duration, now time.Time) {
 	switch {
 	case a.recovered && !first: // this message may be the only one that still fails
-		a.due = r.now
+		a.due = now
 	case how == signalCode:
-		a.due = r.now.Add(codeRetryInterval)
+		a.due = now.Add(codeRetryInterval)
 	case !first || len(a.messages) == 1:
-		a.interval = max(min(2*a.interval, maxRetryInterval), r.config.ReconnectMax)
+		a.interval = max(min(2*a.interval, maxRetryInterval), minInterval)
 		if a.run == 0 {
 			a.interval = max(a.interval, minRetryInterval)
 		}
-		a.due = r.now.Add(a.interval)
+		a.due = now.Add(a.interval)
 	}
 	a.recovered = false
 }
@@ -113,7 +139,7 @@ func (a *aside) chooseAfter(failed *message) int {
 func (r *relay) keepAside(m *message) {
 	m.asideSince = r.now
 	r.echoes.cancel(m)
-	r.aside.messages = append(r.aside.messages, m)
+	r.outbox.aside.messages = append(r.outbox.aside.messages, m)
 	if !m.own {
 		m.at = r.Session.Position(m.PacketID)
 		r.asideAt[m.at], r.sessions.changed = true, true
@@ -137,7 +163,7 @@ func (r *relay) restoreAside(m *message) bool {
 
 // retryAside moves a message to the head of the queue if an attempt is due.
 func (r *relay) retryAside() {
-	a := &r.aside
+	a := &r.outbox.aside
 	for a.trying == nil && len(a.messages) > 0 {
 		if r.now.Before(a.due) {
 			r.wakeAt(a.due)
@@ -182,9 +208,7 @@ func (a *aside) noteAccepted(m *message, now time.Time) {
 	delete(a.streaks, m.topic)
 }
 
-// forgetAside removes a message that is accepted or dropped.
-func (r *relay) forgetAside(m *message) {
-	a := &r.aside
+func (a *aside) remove(m *message) {
 	a.messages = slices.DeleteFunc(a.messages, func(other *message) bool { return other == m })
 	if m == a.trying {
 		a.trying = nil
@@ -195,6 +219,11 @@ func (r *relay) forgetAside(m *message) {
 	if len(a.messages) == 0 {
 		*a = aside{limit: a.limit, streaks: a.streaks}
 	}
+}
+
+// forgetAside removes a message that is accepted or dropped.
+func (r *relay) forgetAside(m *message) {
+	r.outbox.aside.remove(m)
 	if !m.own {
 		delete(r.asideAt, m.at)
 		r.sessions.changed = true
@@ -206,7 +235,7 @@ func (r *relay) forgetAside(m *message) {
 // discardAside drops the messages that are set aside and match a filter for local topics. An empty
 // filter matches all. A message that is in flight is left to its attempt.
 func (r *relay) discardAside(filter string) (count int) {
-	for _, m := range slices.Clone(r.aside.messages) {
+	for _, m := range slices.Clone(r.outbox.aside.messages) {
 		if (filter != "" && !topic.Match(filter, m.Topic)) || slices.Contains(r.outbox.flight, m) || m == r.setbacks.refused {
 			continue
 		}
@@ -219,7 +248,7 @@ func (r *relay) discardAside(filter string) (count int) {
 
 // noteAside adjusts the session's window and the status to the messages that are set aside.
 func (r *relay) noteAside() {
-	all := r.aside.messages
+	all := r.outbox.aside.messages
 	r.Session.SetWindow(r.config.window() + len(all))
 	var oldest []consumer.AsideMessage
 	for _, m := range all[:min(len(all), maxListedAside)] {

@@ -23,180 +23,198 @@ type scan struct {
 }
 
 // continueScan compares the topics of the last page, or reads the next one.
-func (r *relay) continueScan() {
-	y := &r.resync
+func (s *retainedSync) continueScan() (finished bool) {
+	y := &s.resync
 	if y.scan == nil {
 		y.scan = new(scan)
-		r.mirror.BeginScan()
+		s.mirror.BeginScan()
 	}
-	if r.awaitsProbes() {
-		return
+	if s.awaitsProbes() {
+		return false
 	}
-	for len(y.differing) > 0 && len(y.probes.active) < maxProbes && r.hasRoomForCopy() && r.compare(y.differing[0], r.mayProbe()) {
+	for len(y.differing) > 0 && len(y.probes.active) < maxProbes && s.hasRoomForCopy() && s.compare(y.differing[0], s.mayProbe()) {
 		y.differing = y.differing[1:]
 	}
 	switch {
 	case len(y.probes.active) > 0:
-		r.sendProbes()
+		s.sendProbes()
 	case len(y.differing) > 0:
-	case y.scan.rule < len(r.config.Rules):
-		r.readPage(y.scan)
-	case r.outbox.copyBytes == 0 || !r.mirror.Doubts(mirror.Lost|mirror.Stale):
+	case y.scan.rule < len(s.config.Rules):
+		s.readPage(y.scan)
+	case s.outbox.sizeOfCopies() == 0 || !s.mirror.Doubts(mirror.Lost|mirror.Stale):
 		y.scan, y.differing = nil, nil
-		r.mirror.EndScan()
-		if r.mirror.Phase() == mirror.Steady {
+		s.mirror.EndScan()
+		if s.mirror.Phase() == mirror.Steady {
 			y.displaced = displaced{}
 		}
-		r.compareNeeds()
-		r.saveNow = r.saveNow || r.mirror.Unsaved
-		r.wakeAt(r.now)
+		s.compareNeeds()
+		s.wakeAt(s.now)
+		return true
 	}
+	return false
 }
 
-func (r *relay) readPage(sc *scan) {
+func (s *retainedSync) readPage(sc *scan) {
 	var recs []store.Record
-	rule, next := &r.config.Rules[sc.rule], ""
+	rule, next := &s.config.Rules[sc.rule], ""
 	isScanned := func(rule *Rule) bool {
-		return (rule.Out && r.mirror.Doubts(mirror.Lost|mirror.Stale)) ||
-			(rule.In && r.mayProbe() && !strings.HasPrefix(rule.remoteFilter(), "$share/"))
+		return (rule.Out && s.mirror.Doubts(mirror.Lost|mirror.Stale)) ||
+			(rule.In && s.mayProbe() && !strings.HasPrefix(rule.remoteFilter(), "$share/"))
 	}
 	if isScanned(rule) {
 		var err error
-		recs, next, err = r.Session.FindRetained(rule.localFilter(), sc.after)
+		recs, next, err = s.store.FindRetained(rule.localFilter(), sc.after)
 		if err != nil {
 			return // the next tick tries again
 		}
 	}
 	for i := range recs {
-		t, _ := r.topicOf(recs[i].Topic)
+		t, _ := s.topicOf(recs[i].Topic)
 		covers := func(earlier Rule) bool { return isScanned(&earlier) && topic.Match(earlier.localFilter(), t.Name) }
-		if r.mirror.Differs(t, r.describe(&recs[i])) && !slices.ContainsFunc(r.config.Rules[:sc.rule], covers) {
-			r.resync.differing = append(r.resync.differing, strings.Clone(t.Name))
+		if s.mirror.Differs(t, s.describe(&recs[i])) && !slices.ContainsFunc(s.config.Rules[:sc.rule], covers) {
+			s.resync.differing = append(s.resync.differing, strings.Clone(t.Name))
 		}
 	}
 	sc.after = next
 	if next == "" {
 		sc.rule++
 	}
-	r.wakeAt(r.now)
+	s.wakeAt(s.now)
 }
 
-// suspendScan takes back the probes and the unsent copies when a connection ends. The remote values
-// may change before the next one, so they have to be compared again.
-func (r *relay) suspendScan() {
-	y := &r.resync
+// disconnected takes back the probes and the unsent copies when a connection ends. The remote
+// values may change before the next one, so they have to be compared again. The caller has to
+// remove the returned copies from the outbox.
+func (s *retainedSync) disconnected() (withdrawn []*message) {
+	y := &s.resync
 	for _, one := range y.probes.active {
 		y.differing = append(y.differing, one.name)
 	}
 	y.probes.active = nil
-	r.outbox.queued = slices.DeleteFunc(r.outbox.queued, func(m *message) bool {
+
+	for _, m := range s.outbox.contents().queued {
 		if !m.own || !m.sentAt.IsZero() || !m.asideSince.IsZero() {
-			return false
+			continue
 		}
-		if r.mirror.Need(m.change) == 0 {
+		if s.mirror.Need(m.change) == 0 {
 			y.differing = append(y.differing, m.change)
 		}
-		r.complete(m)
-		return true
-	})
+		withdrawn = append(withdrawn, m)
+	}
+	return withdrawn
 }
 
 // compareNeeds continues for as long as it makes progress. Each tick starts it again.
-func (r *relay) compareNeeds() {
-	y, count := &r.resync, 0
+func (s *retainedSync) compareNeeds() {
+	y, count := &s.resync, 0
 	y.checkNeeds = false
-	for name := range r.mirror.Needs() {
-		if count == needsPerStep || !r.hasRoomForCopy() {
+	for name := range s.mirror.Needs() {
+		if count == needsPerStep || !s.hasRoomForCopy() {
 			y.checkNeeds = y.checkNeeds || count < needsPerStep
 			return
 		}
-		r.endReplacedChanges(name)
-		if r.outbox.changes[name] > 0 || (r.mirror.Need(name) == mirror.Unsure && r.mayAwaitValues()) {
+		s.endReplacedChanges(name)
+		if s.changes[name] > 0 || (s.mirror.Need(name) == mirror.Unsure && s.mayAwaitValues()) {
 			continue
 		}
 		count++
-		r.compare(name, false)
-		if r.mirror.Need(name) == 0 || r.outbox.changes[name] > 0 {
+		s.compare(name, false)
+		if s.mirror.Need(name) == 0 || s.changes[name] > 0 {
 			y.checkNeeds = true
-			r.wakeAt(r.now)
+			s.wakeAt(s.now)
 		}
 	}
 }
 
 // inspect returns the local state of a topic.
-func (r *relay) inspect(t mirror.Topic) (*store.Record, mirror.Local, error) {
-	rec, err := r.findRetained(t.Name)
-	here := r.describe(rec)
-	here.Pending, here.Busy = r.findChanges(t)
+func (s *retainedSync) inspect(t mirror.Topic) (*store.Record, mirror.Local, error) {
+	rec, err := s.findRetained(t.Name)
+	here := s.describe(rec)
+	here.Pending, here.Busy = s.findChanges(t)
 	return rec, here, err
 }
 
 // compare returns false if the store cannot be read.
-func (r *relay) compare(name string, canProbe bool) bool {
-	t, source := r.topicOf(name)
-	rec, here, err := r.inspect(t)
+func (s *retainedSync) compare(name string, canProbe bool) bool {
+	t, source := s.topicOf(name)
+	rec, here, err := s.inspect(t)
 	if err != nil {
 		return false
 	}
-	if action := r.mirror.Compare(t, here, canProbe); action == mirror.Probe {
-		r.resync.probes.active = append(r.resync.probes.active, probe{name: name, source: source})
+	if action := s.mirror.Compare(t, here, canProbe); action == mirror.Probe {
+		s.resync.probes.active = append(s.resync.probes.active, probe{name: name, source: source})
 	} else {
-		r.execute(action, rec)
+		s.execute(action, rec)
 	}
 	return true
 }
 
 // execute applies an action to rec, which is the result of findRetained. If the store fails, the
 // next snapshot leads here again.
-func (r *relay) execute(action mirror.Action, rec *store.Record) {
+func (s *retainedSync) execute(action mirror.Action, rec *store.Record) {
 	ok := true
 	switch action {
 	case mirror.Clear:
-		ok = r.Session.ClearRetained(rec.Topic) == nil
+		ok = s.store.ClearRetained(rec.Topic) == nil
 	case mirror.Restore:
-		switch m := r.resync.displaced.take(rec.Topic); {
+		switch m := s.resync.displaced.take(rec.Topic); {
 		case m == nil:
-			r.execute(mirror.Adopt, rec)
+			s.execute(mirror.Adopt, rec)
 		case len(m.Payload) == 0:
-			r.execute(mirror.Clear, rec)
+			s.execute(mirror.Clear, rec)
 		default:
-			ok = r.Session.RestoreRetained(m) == nil
+			ok = s.store.RestoreRetained(m) == nil
 		}
 	case mirror.Adopt:
 		rec.Origin = 0
-		ok = r.Session.RestoreRetained(messageOf(rec)) == nil
+		ok = s.store.RestoreRetained(messageOf(rec)) == nil
 		if ok {
-			r.mirror.Adopted(rec.Topic)
-			r.queueCopy(rec)
+			s.mirror.Adopted(rec.Topic)
+			s.queueCopy(rec)
 		}
 	case mirror.Copy:
-		r.queueCopy(rec)
+		s.queueCopy(rec)
 	}
 	if !ok {
-		r.mirror.Retry()
+		s.mirror.Retry()
 	}
 }
 
-func (r *relay) hasRoomForCopy() bool { return r.outbox.copyBytes < r.Session.Share()/4 }
+func (s *retainedSync) hasRoomForCopy() bool { return s.outbox.sizeOfCopies() < s.session.Share()/4 }
 
-func (r *relay) queueCopy(rec *store.Record) {
+func (s *retainedSync) queueCopy(rec *store.Record) {
 	m := &message{Retain: true, own: true}
-	r.fillCopy(m, rec)
-	if m.Length > r.Session.Share()/2 {
-		r.Session.Unload(&m.Delivery) // loadNext borrows the memory
+	s.fillCopy(m, rec)
+	if m.Length > s.session.Share()/2 {
+		s.session.Unload(&m.Delivery) // loadNext borrows the memory
 	}
-	m.topic, _ = r.out.translate(m.Topic)
+	m.topic, _ = s.out.translate(m.Topic)
 	m.size = m.Length + session.DeliveryOverhead
-	r.outbox.copyBytes += m.size
-	r.outbox.add(m, r.now)
-	r.beginChange(m)
+	s.outbox.add(m, s.now)
+	s.beginChange(m)
 }
 
 // fillCopy uses QoS 1 at most, because QoS 2 would need a stored packet ID, and a value that
 // arrives twice is still the same value.
-func (r *relay) fillCopy(m *message, rec *store.Record) {
-	m.QoS = min(1, rec.QoS, r.out.qosOf(rec.Topic))
-	r.Session.Fill(&m.Delivery, rec)
+func (s *retainedSync) fillCopy(m *message, rec *store.Record) {
+	m.QoS = min(1, rec.QoS, s.out.qosOf(rec.Topic))
+	s.session.Fill(&m.Delivery, rec)
+}
+
+// refillCopy reads the value of a copy again. It returns errSuperseded if that has been replaced.
+func (s *retainedSync) refillCopy(m *message) error {
+	current, err := s.findRetained(m.Topic)
+	switch {
+	case err != nil:
+		return err
+	case !m.Retain || s.store.IsIncoming(current) || s.changes[m.change] > 1:
+		return errSuperseded
+	case valueOf(m.Topic, current.Payload) != m.value(): // that change may be in the backlog
+		s.mirror.Mark(m.change, mirror.Unsure)
+		return errSuperseded
+	}
+	s.fillCopy(m, current)
+	return nil
 }
 
 // displaced holds the values for mirror.Restore, up to half of the session's share of memory.
@@ -226,16 +244,16 @@ func (d *displaced) take(name string) *store.Message {
 	return m
 }
 
-func (r *relay) keepDisplaced(name string) {
-	d := &r.resync.displaced
-	rec, err := r.findRetained(name)
-	if err != nil || r.Session.IsIncoming(rec) || d.byTopic[name] != nil {
+func (s *retainedSync) keepDisplaced(name string) {
+	d := &s.resync.displaced
+	rec, err := s.findRetained(name)
+	if err != nil || s.store.IsIncoming(rec) || d.byTopic[name] != nil {
 		return
 	}
 	if d.byTopic == nil {
 		d.byTopic = map[string]*store.Message{}
 	}
-	if m := messageOf(rec); d.bytes+sizeOf(m) <= r.Session.Share()/2 {
+	if m := messageOf(rec); d.bytes+sizeOf(m) <= s.session.Share()/2 {
 		d.byTopic[m.Topic], d.bytes = m, d.bytes+sizeOf(m)
 	}
 }

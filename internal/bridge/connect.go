@@ -31,15 +31,15 @@ func (r *relay) dial(ctx context.Context) {
 		}
 	}
 	first, count := 0, len(r.config.Addresses)
-	if r.remote != nil {
+	if r.link.remote != nil {
 		count = 1
 	} else if r.config.RoundRobin && r.Counters.Connects.Load() > 0 {
 		first = r.address + 1
 	}
 	dialed := make(chan dialResult, 1)
-	r.dialed, r.dialer.maySweep = dialed, len(r.unswept) > 0 && r.sendsQoS2()
-	r.workers.Go(func() {
-		c, err := r.dialer.dial(ctx, first, count)
+	r.dialed, r.link.dialer.maySweep = dialed, len(r.unswept) > 0 && r.sendsQoS2()
+	r.link.workers.Go(func() {
+		c, err := r.link.dialer.dial(ctx, first, count)
 		dialed <- dialResult{c, err}
 	})
 }
@@ -49,7 +49,7 @@ func (r *relay) finishDial(result dialResult) {
 	switch {
 	case result.err == nil:
 		r.successor, r.successorSince = result.remote, r.now
-	case r.remote != nil:
+	case r.link.remote != nil:
 		r.redial.Reset(primaryInterval)
 	case r.phase != consumer.Idle:
 		r.provoked = false
@@ -73,13 +73,14 @@ func (r *relay) switchOver() {
 func (r *relay) adopt(c *remote) {
 	r.disconnect()
 	r.redial.Stop()
-	r.workers.Go(c.readLoop)
-	r.workers.Go(c.writeLoop)
+	r.link.workers.Go(c.readLoop)
+	r.link.workers.Go(c.writeLoop)
 	r.active, c.liveness.lastSign = r.now, r.now
-	r.setup = setup{
-		began: r.now, requests: map[uint16]request{}, isTidy: r.setup.isTidy && c.address == r.address, refused: r.setup.refused,
+	r.link.setup = setup{
+		began: r.now, requests: map[uint16]request{},
+		isTidy: r.link.setup.isTidy && c.address == r.address, refused: r.link.setup.refused,
 	}
-	r.remote, r.address = c, c.address
+	r.link.remote, r.address = c, c.address
 	r.ping.Reset(c.keepAlive)
 	r.Counters.Connects.Add(1)
 	// the first address answered just after the other connection ended
@@ -94,7 +95,7 @@ func (r *relay) adopt(c *remote) {
 // lose ends a connection that has failed. byRemote means that the remote broker ended it, possibly
 // because of a message or a limit.
 func (r *relay) lose(err error, byRemote bool) {
-	err = r.describeLoss(err)
+	err = r.link.describeLoss(err)
 	// With a backlog, a limit may also be exceeded by the requests that start a connection.
 	quick := byRemote && r.successor == nil &&
 		(len(r.outbox.flight) > 0 || r.setbacks.refused != nil || r.pacer.rate > 0 || (r.setbacks.fruitless > 0 && r.outbox.len() > 0))
@@ -113,10 +114,10 @@ func (r *relay) lose(err error, byRemote bool) {
 // reconnect ends the connection, and schedules the next one. quick means that a setback has ended
 // it.
 func (r *relay) reconnect(err error, quick bool) {
-	if r.now.Sub(r.setup.began) > r.config.ReconnectMax {
+	if r.now.Sub(r.link.setup.began) > r.config.ReconnectMax {
 		r.backoff = r.config.ReconnectMin
 	}
-	r.provoked = quick && (r.pacer.rate > 0 || len(r.aside.messages) > 0 || r.setbacks.fruitless > 1)
+	r.provoked = quick && (r.pacer.rate > 0 || len(r.outbox.aside.messages) > 0 || r.setbacks.fruitless > 1)
 	r.disconnect()
 	r.retry(fmt.Errorf("%s: %w", r.config.Addresses[r.address], err), quick)
 }
@@ -132,7 +133,7 @@ func (r *relay) retry(err error, quick bool) {
 		r.enter(consumer.Disconnected, err)
 	}
 	r.dropUnkept()
-	if d, helps := r.pause(); quick && helps {
+	if d, helps := r.setbacks.pause(r.config.ReconnectMin); quick && helps {
 		r.redial.Reset(d)
 		return
 	}
@@ -146,15 +147,18 @@ func (r *relay) retry(err error, quick bool) {
 // disconnect closes the current connection, if any. A bridge with a will omits DISCONNECT, so that
 // the remote broker publishes the will.
 func (r *relay) disconnect() {
-	c := r.remote
+	c := r.link.remote
 	if c == nil {
 		return
 	}
 	if r.config.Notifications != NotifyBoth {
 		c.send(&mqtt.Disconnect{})
 	}
-	r.remote, r.inbox.refusal, r.setbacks.refused, r.setbacks.overdue = nil, nil, nil, false
-	r.workers.Go(c.close)
+	r.link.remote, r.inbox.refusal, r.setbacks.refused, r.setbacks.overdue = nil, nil, nil, false
+	r.link.workers.Go(c.close)
 	r.requeue(nil)
-	r.suspendScan()
+	for _, m := range r.retained.disconnected() {
+		r.outbox.unqueue(m)
+		r.complete(m)
+	}
 }

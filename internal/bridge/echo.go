@@ -123,10 +123,10 @@ func (r *relay) isEcho(name string, payload []byte) bool {
 		return false
 	}
 	needed := echoesToStart
-	if r.remote.hasNoLocal() {
+	if r.link.remote.hasNoLocal() {
 		needed = echoesToStartWithNoLocal
 	}
-	isFirst := x == e.expected[0] || !r.remote.hasNoLocal()
+	isFirst := x == e.expected[0] || !r.link.remote.hasNoLocal()
 	e.finish(x)
 	e.streak, e.lastSeen = max(e.streak, 0)+1, r.now
 	if (s.echoes == echoUnknown && isFirst) || e.streak >= needed {
@@ -157,7 +157,7 @@ func (r *relay) expireEchoes() {
 }
 
 func (r *relay) isEchoOverdue(x *echo) bool {
-	c, since := r.remote, latest(x.accepted, r.setup.began)
+	c, since := r.link.remote, latest(x.accepted, r.link.setup.began)
 	switch behavior := r.sessions.current.echoes; {
 	case x.accepted.IsZero():
 		return false
@@ -166,11 +166,11 @@ func (r *relay) isEchoOverdue(x *echo) bool {
 	case r.now.Sub(latest(since, r.echoes.lastSeen)) >= maxEchoDelay:
 		return true
 	case behavior == echoAlways:
-		return r.wasCalm(since.Add(echoDelay))
+		return r.link.wasCalm(since.Add(echoDelay))
 	case !c.hasNoLocal():
-		return r.wasCalm(since.Add(firstEchoDelay))
+		return r.link.wasCalm(since.Add(firstEchoDelay))
 	case c.calmAt().IsZero(): // the echo may be behind the backlog of an outage
-		return r.wasCalm(since)
+		return r.link.wasCalm(since)
 	}
-	return r.hasAnswered(since)
+	return r.link.hasAnswered(since)
 }

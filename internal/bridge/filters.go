@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
@@ -15,8 +14,8 @@ import (
 
 // resumeFilters sends the SUBSCRIBE and UNSUBSCRIBE packets that start a connection.
 func (r *relay) resumeFilters() {
-	c, s, current, wanted := r.remote, &r.setup, r.sessions.current, r.in.subscriptions()
-	missing, isStale := map[string]byte{}, r.mirror.Doubts(mirror.Stale)
+	c, s, current, wanted := r.link.remote, &r.link.setup, r.sessions.current, r.in.subscriptions()
+	missing, isStale := map[string]byte{}, r.retained.isStale()
 	for filter, qos := range wanted {
 		if !slices.ContainsFunc(r.sessions.all, func(other *remoteSession) bool {
 			had, found := other.filters[filter]
@@ -35,9 +34,9 @@ func (r *relay) resumeFilters() {
 				current.filters[filter], r.saveNow = 0, true
 			}
 		}
-		r.subscribe(missing, false)
-	case len(missing) > 0 || !c.present || (!c.hasResumed() && !r.hasUnreleasedChange()):
-		r.requestSnapshot(false)
+		r.link.subscribe(missing, false)
+	case len(missing) > 0 || !c.present || (!c.hasResumed() && !r.retained.hasUnreleasedChange()):
+		r.retained.requestSnapshot(false)
 	}
 	if !c.present || !r.config.AttemptUnsubscribe {
 		return
@@ -56,30 +55,30 @@ func (r *relay) resumeFilters() {
 		case qos > 0 || (known && isStale):
 			s.obsolete = append(s.obsolete, filter)
 		default: // it has no backlog, like the filter of an unfinished probe
-			r.unsubscribe(filter)
+			r.link.unsubscribe(filter)
 		}
 	}
 }
 
 // endObsoleteFilters ends the subscriptions of earlier rules, once the new ones are granted and the
 // backlog has come in.
-func (r *relay) endObsoleteFilters() {
-	s := &r.setup
-	if len(s.obsolete) == 0 || len(s.refused) > 0 || s.awaits(requestSubscribe) || r.inbox.refusal != nil {
+func (l *link) endObsoleteFilters() {
+	s := &l.setup
+	if len(s.obsolete) == 0 || len(s.refused) > 0 || s.awaits(requestSubscribe) || l.inbox.refusal != nil {
 		return
 	}
 	since := s.began.Add(minSnapshotDelay)
-	isLate := r.now.Sub(since) >= maxSnapshotDelay
-	if r.remote.isRocketmqtt { // until the new filters were granted, only the old ones collected
+	isLate := l.now.Sub(since) >= maxSnapshotDelay
+	if l.remote.isRocketmqtt { // until the new filters were granted, only the old ones collected
 		since = latest(since, s.subscribedAt.Add(calmInterval))
 	}
-	drained := r.hasDrained(since)
+	drained := l.hasDrained(since)
 
 	// A backlog that no rule can match would only be dropped here. It may be what fills the link.
 	s.obsolete = slices.DeleteFunc(s.obsolete, func(filter string) bool {
-		ends := drained || (isLate && !r.in.overlaps(filter))
+		ends := drained || (isLate && !l.in.overlaps(filter))
 		if ends {
-			r.unsubscribe(filter)
+			l.unsubscribe(filter)
 		}
 		return ends
 	})
@@ -87,9 +86,9 @@ func (r *relay) endObsoleteFilters() {
 
 // subscribe sends one packet per filter, because some brokers limit the filters per packet. Only
 // MQTT 5 can decline the retained messages.
-func (r *relay) subscribe(filters map[string]byte, withRetained bool) {
+func (l *link) subscribe(filters map[string]byte, withRetained bool) {
 	const sendNoRetained = 2
-	c := r.remote
+	c := l.remote
 	for _, filter := range slices.Sorted(maps.Keys(filters)) {
 		f := mqtt.SubscribeFilter{Filter: []byte(filter), QoS: min(filters[filter], c.maxQoS)}
 		if c.version == mqtt.V5 {
@@ -98,10 +97,10 @@ func (r *relay) subscribe(filters map[string]byte, withRetained bool) {
 				f.RetainHandling = sendNoRetained
 			}
 		}
-		c.send(&mqtt.Subscribe{PacketID: r.newRequest(requestSubscribe, filter), Filters: []mqtt.SubscribeFilter{f}})
+		c.send(&mqtt.Subscribe{PacketID: l.newRequest(requestSubscribe, filter), Filters: []mqtt.SubscribeFilter{f}})
 	}
 }
 
-func (r *relay) unsubscribe(filter string) {
-	r.send(&mqtt.Unsubscribe{PacketID: r.newRequest(requestUnsubscribe, filter), Filters: [][]byte{[]byte(filter)}})
+func (l *link) unsubscribe(filter string) {
+	l.send(&mqtt.Unsubscribe{PacketID: l.newRequest(requestUnsubscribe, filter), Filters: [][]byte{[]byte(filter)}})
 }

@@ -35,14 +35,14 @@ type inbox struct {
 func (in *inbox) add(key reply, ready bool) { in.order, in.ready[key] = append(in.order, key), ready }
 
 func (r *relay) handleBatch(b batch) {
-	c := r.remote
-	for i := 0; i < len(b.frames) && r.remote == c; i++ {
+	c := r.link.remote
+	for i := 0; i < len(b.frames) && r.link.remote == c; i++ {
 		if err := r.handleFrame(&b.frames[i]); err != nil {
 			r.lose(fmt.Errorf("invalid %s from the remote broker: %w", b.frames[i].Type, err), false)
 		}
 	}
 	switch {
-	case b.err == nil || r.remote != c:
+	case b.err == nil || r.link.remote != c:
 	case errors.Is(b.err, io.EOF) || errors.Is(b.err, io.ErrUnexpectedEOF) || isReset(b.err) || client.IsWebSocketClose(b.err):
 		r.lose(errClosed, true)
 	default:
@@ -51,7 +51,7 @@ func (r *relay) handleBatch(b batch) {
 }
 
 func (r *relay) handleFrame(f *frame) error {
-	v := r.remote.version
+	v := r.link.remote.version
 	if f.Type == mqtt.PINGRESP {
 		r.handlePong()
 		return nil
@@ -66,9 +66,9 @@ func (r *relay) handleFrame(f *frame) error {
 		case err != nil:
 			return err
 		case a.Type == mqtt.PUBREL:
-			r.remote.activity++
+			r.link.remote.activity++
 			r.releaseIncoming(a.PacketID)
-		case !r.handleRequestAck(&a):
+		case !r.link.handleRequestAck(&a):
 			r.handleAck(&a)
 		}
 	case mqtt.SUBACK, mqtt.UNSUBACK:
@@ -91,7 +91,7 @@ func (r *relay) handleFrame(f *frame) error {
 }
 
 func (r *relay) handlePublish(f *frame) error {
-	p, v := &r.inbox.publish, r.remote.version
+	p, v := &r.inbox.publish, r.link.remote.version
 	if f.truncated {
 		v = mqtt.V311 // the properties were skipped
 	}
@@ -101,7 +101,7 @@ func (r *relay) handlePublish(f *frame) error {
 	if p.TopicAlias != 0 { // [MQTT-3.1.2-27]
 		return errors.New("the bridge does not accept topic aliases")
 	}
-	if r.remote.marker.receive(p) {
+	if r.link.remote.marker.receive(p) {
 		return nil
 	}
 	key := reply{mqtt.PUBACK, p.PacketID}
@@ -112,7 +112,7 @@ func (r *relay) handlePublish(f *frame) error {
 		r.forward(p, f.truncated)
 		return nil
 	}
-	r.remote.activity++
+	r.link.remote.activity++
 	// A full disk accepts a deletion, which would overtake a refused value and not be repeated.
 	if p.QoS == 2 && p.Retain && len(p.Payload) == 0 {
 		if name, mapped := r.in.translate(string(p.Topic)); mapped {
@@ -182,13 +182,13 @@ func (r *relay) forward(p *mqtt.Publish, truncated bool) bool {
 	if p.Retain && p.QoS < 2 {
 		r.awaitChanges(name, maps.Keys(r.sessions.current.incoming))
 	}
-	if p.Retain && !r.receiveChange(p, name) {
+	if p.Retain && !r.retained.incoming(p, name) {
 		return false
 	}
 	retains := p.Retain
 	fault := r.Session.Admit(p, name)
 	if retains && (fault != nil || !p.Retain) {
-		r.noteUnretained(name)
+		r.retained.notRetained(name)
 	}
 	if fault != nil {
 		r.dropIncoming(consumer.DropRefused, source, fault.Reason)
@@ -242,7 +242,7 @@ func (r *relay) stored(a *mqtt.Ack) {
 	if name, found := in.retained[a.PacketID]; found && a.Type != mqtt.PUBCOMP {
 		delete(in.retained, a.PacketID)
 		if failed {
-			r.mirror.Forget(name)
+			r.retained.notStored(name)
 		}
 	}
 	if (a.Type == mqtt.PUBCOMP || (a.Type == mqtt.PUBREC && failed)) && r.sessions.release(a.PacketID) {
@@ -255,7 +255,7 @@ func (r *relay) stored(a *mqtt.Ack) {
 	case a.Code == mqtt.TopicNameInvalid:
 		r.dropIncoming(consumer.DropRefused, "", "the store cannot hold the message because of its topic or size")
 	default:
-		if in.refusal == nil && r.remote != nil && r.setup.step != stepSettling {
+		if in.refusal == nil && r.link.remote != nil && r.link.setup.step != stepSettling {
 			// The connection stays open for a while, because sending the backlog may free up space.
 			in.refusal, in.refusedAt = &client.Refusal{What: "failed to store an incoming message", Code: a.Code}, r.now
 			r.Update(func(c *consumer.Condition) { c.Blocked = true })
@@ -269,7 +269,7 @@ func (r *relay) stored(a *mqtt.Ack) {
 func (r *relay) isTimeToRetryIncoming() bool {
 	in := &r.inbox
 	return in.refusal != nil && r.now.Sub(in.refusedAt) >= r.config.ReconnectMax &&
-		(len(r.outbox.flight) == 0 || r.remote.lastAck.After(in.refusedAt))
+		(len(r.outbox.flight) == 0 || r.link.remote.lastAck.After(in.refusedAt))
 }
 
 // dropIncoming counts and logs a message from the remote broker that is not published.
@@ -287,9 +287,9 @@ func (r *relay) flushReplies() {
 		key := in.order[0]
 		in.order = in.order[1:]
 		delete(in.ready, key)
-		if r.remote != nil && r.setup.step != stepSettling && in.refusal == nil {
+		if r.link.remote != nil && r.link.setup.step != stepSettling && in.refusal == nil {
 			a := mqtt.Ack{Type: key.kind, PacketID: key.id}
-			r.remote.out = a.Append(r.remote.out, r.remote.version)
+			r.link.remote.out = a.Append(r.link.remote.out, r.link.remote.version)
 		}
 	}
 }

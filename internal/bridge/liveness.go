@@ -67,7 +67,7 @@ func (l *liveness) observe(c *remote, awaited int64, now time.Time) (reading, wr
 // checkLiveness ends the connection if the remote broker has been silent for longer than the link
 // can explain.
 func (r *relay) checkLiveness() {
-	c := r.remote
+	c := r.link.remote
 	// Only a ping is certain to get a response. A message may have QoS 0, or be ignored.
 	awaited := c.offset()
 	if len(c.pings) > 0 {

@@ -58,7 +58,7 @@ func (m *marker) receive(p *mqtt.Publish) bool {
 	return true
 }
 
-// calmAt returns the latest time for which relay.wasCalm is true, or zero.
+// calmAt returns the latest time for which link.wasCalm is true, or zero.
 func (c *remote) calmAt() time.Time {
 	if c.isRocketmqtt {
 		return c.marker.caughtUpAt
@@ -68,19 +68,19 @@ func (c *remote) calmAt() time.Time {
 
 // wasCalm reports whether the remote broker has sent all the messages that it had for the bridge at
 // t. If not, it arranges for a test.
-func (r *relay) wasCalm(t time.Time) bool {
-	switch c, m := r.remote, &r.remote.marker; {
+func (l *link) wasCalm(t time.Time) bool {
+	switch c, m := l.remote, &l.remote.marker; {
 	case !c.isRocketmqtt:
-		return r.wasQuiet(t)
+		return l.wasQuiet(t)
 	case !m.caughtUpAt.Before(t):
 		return true
-	case r.now.Before(t):
-		r.wakeAt(t)
+	case l.now.Before(t):
+		l.wakeAt(t)
 	case !m.isPending():
-		c.askForMarker(r.newRequest(requestMarker, session.CaughtUpTopic), r.now)
-	case !m.reported && m.isSlow(r.now):
+		c.askForMarker(l.newRequest(requestMarker, session.CaughtUpTopic), l.now)
+	case !m.reported && m.isSlow(l.now):
 		m.reported = true
-		r.Log.Info("bridge is still waiting for the end of the remote backlog", "bridge", r.config.Name,
+		l.log.Info("bridge is still waiting for the end of the remote backlog", "bridge", l.config.Name,
 			"hint", "old filters stay and retained messages are not compared until then; if nothing arrives, check the remote broker")
 	}
 	return false

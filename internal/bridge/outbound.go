@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
@@ -22,14 +21,12 @@ func (r *relay) enqueue(m *message) {
 	if m.QoS == 2 && !m.Dup { // the session may have given up an earlier message with this ID
 		r.abandon(m.PacketID)
 	}
-	m.Retain = m.Retain && mapped && r.keepsRetain(m)
-	if m.Retain {
-		r.beginChange(m)
-	}
+	m.Retain = m.Retain && mapped
+	r.retained.outgoing(m)
 	switch {
 	case !mapped:
 		r.dropOutgoing(m, consumer.DropUnmapped, "no topic rule maps the message to a valid topic")
-	case r.remote == nil && r.phase != consumer.Connecting && !r.keepsOffline(m),
+	case r.link.remote == nil && r.phase != consumer.Connecting && !r.keepsOffline(m),
 		r.config.LocalCleanSession && m.QoS > 0 && !m.hasBegun() && r.Session.PredatesAttach(m.PacketID):
 		r.dropOffline(m)
 	case !r.restoreAside(m):
@@ -75,16 +72,16 @@ func (r *relay) countOutgoing(m *message, kind consumer.Drop) {
 }
 
 func (r *relay) dropOffline(m *message) {
-	r.mirror.Mark(m.change, mirror.Missed)
+	r.retained.lost(m)
 	r.countOutgoing(m, consumer.DropOffline)
 	r.complete(m)
 }
 
 func (r *relay) dropOutgoing(m *message, kind consumer.Drop, reason string) {
 	if kind == consumer.DropExpired { // the retained message outlives its record in the log
-		r.mirror.Mark(m.change, mirror.Missed)
-	} else if m.change != "" {
-		r.mirror.Refuse(m.change, r.changeOf(m))
+		r.retained.lost(m)
+	} else {
+		r.retained.refused(m)
 	}
 	r.countOutgoing(m, kind)
 	r.LogDrop("out", m.Topic, reason)
@@ -114,14 +111,14 @@ func (r *relay) complete(m *message) {
 	if m.QoS > 0 {
 		r.Session.Queue.NoteCompleted(1)
 	}
-	r.endChange(m)
+	r.retained.endChange(m)
 	r.free(m)
 	m.recycle()
 }
 
 func (r *relay) abandon(id uint16) {
 	if r.sessions.abandon(id) {
-		r.setup.mustRelease = true
+		r.link.setup.mustRelease = true
 	}
 }
 
@@ -176,7 +173,7 @@ func (r *relay) repay(m *message) {
 // takes minutes to be noticed.
 func (r *relay) repayWritten() {
 	for _, m := range r.outbox.flight {
-		if m.IsBorrowed() && m.end <= r.remote.meter.written.Load() {
+		if m.IsBorrowed() && m.end <= r.link.remote.meter.written.Load() {
 			r.repay(m)
 		}
 	}
@@ -202,14 +199,7 @@ func (r *relay) reload(m *message) error {
 		}
 		m.Retain = m.Record.Retain
 	}
-	if !m.Retain {
-		return nil
-	}
-	current, err := r.findRetained(m.Topic)
-	if err == nil {
-		m.Retain = r.mirror.Repeat(mirror.Topic{Name: m.Topic}, m.value(), r.describe(current), false)
-	}
-	return err
+	return r.retained.reordered(m)
 }
 
 // reloadCopy reads the value of a copy again, unless it has been replaced.
@@ -217,24 +207,16 @@ func (r *relay) reloadCopy(m *message) error {
 	if err := r.Session.Borrow(&m.Delivery); err != nil {
 		return err
 	}
-	current, err := r.findRetained(m.Topic)
-	switch {
-	case err != nil:
+	err := r.retained.refillCopy(m)
+	if err != nil && !errors.Is(err, errSuperseded) {
 		r.repay(m)
-		return err
-	case !m.Retain || r.Session.IsIncoming(current) || r.outbox.changes[m.change] > 1:
-		return errSuperseded
-	case valueOf(m.Topic, current.Payload) != m.value(): // that change may be in the backlog
-		r.mirror.Mark(m.change, mirror.Unsure)
-		return errSuperseded
 	}
-	r.fillCopy(m, current)
-	return nil
+	return err
 }
 
 // sendQueued sends the queued messages that the remote broker has room for.
 func (r *relay) sendQueued() {
-	c, o, s := r.remote, &r.outbox, &r.setbacks
+	c, o, s := r.link.remote, &r.outbox, &r.setbacks
 	if s.refused != nil || s.overdue {
 		return
 	}
@@ -245,41 +227,37 @@ func (r *relay) sendQueued() {
 			break
 		}
 		m := o.queued[0]
-		if len(r.aside.messages) > 0 && r.aside.isHopeless(m) {
+		if len(r.outbox.aside.messages) > 0 && r.outbox.aside.isHopeless(m) {
 			m.reason = "the previous messages to its topic have failed"
 			r.keepAside(removeAt(&o.queued, 0))
 			continue
 		}
-		if !r.resolveCrossing(m) || !r.maySend(m) || !r.loadNext(m) {
+		if !r.retained.resolveCrossing(m, r.inbox.retained) || !r.maySend(m) || !r.loadNext(m) {
 			break
 		}
 		r.active = r.now
 		needsPing = r.sendMessage(removeAt(&o.queued, 0)) == mqtt.PINGRESP || needsPing
 	}
 	if needsPing || c.offset()-c.lastPing.end >= pingBytes {
-		r.sendPing()
+		r.link.sendPing()
 	}
-}
-
-// isSentAlone reports whether a failure has to be attributable to m.
-func (r *relay) isSentAlone(m *message) bool {
-	return m.failures >= 2 || !m.asideSince.IsZero() || (m.QoS > 0 && r.aside.suspects(m))
 }
 
 // maySend reports whether m, the next message, can be sent now.
 func (r *relay) maySend(m *message) bool {
-	c, o := r.remote, &r.outbox
-	if first := o.firstUnaccepted(); (first != nil && (r.isSentAlone(first) || r.isSentAlone(m))) || r.waitsForSnapshot(m) {
+	c, o := r.link.remote, &r.outbox
+	first := o.firstUnaccepted()
+	if (first != nil && (o.aside.isSentAlone(first) || o.aside.isSentAlone(m))) || r.retained.waitsForSnapshot(m) {
 		return false
 	}
-	if w := r.setbacks.window; (w > 0 && m.QoS > 0 && o.countUnaccepted() >= w) || r.waitsForSweep(m) {
+	if w := r.setbacks.window; (w > 0 && m.QoS > 0 && o.countUnaccepted() >= w) || r.link.waitsForSweep(m) {
 		return false
 	}
 	// With a full window of QoS 2 messages, mosquitto discards QoS 1 messages too.
 	if m.QoS > 0 && (o.inFlight[1]+o.inFlight[2] >= c.window || o.inFlight[2] >= c.windowQoS2) { // [MQTT-3.3.4-7]
 		return false
 	}
-	if m.QoS > 0 && !m.own && r.isIDBusy(m.PacketID) {
+	if m.QoS > 0 && !m.own && r.link.isIDBusy(m.PacketID) {
 		return false
 	}
 	at, ok := r.pacer.take(r.now)
@@ -306,7 +284,7 @@ func (r *relay) sendMessage(m *message) mqtt.Type {
 	if !ok {
 		return 0
 	}
-	if m.echo == nil && r.setup.isEchoable(m.topic) {
+	if m.echo == nil && r.link.setup.isEchoable(m.topic) {
 		// A resent message expects no second echo. That may let a duplicate through, whereas an
 		// echo that never comes could cancel another client's message.
 		m.echo = r.echoes.expect(m.topic, m.Payload)
@@ -344,9 +322,9 @@ func (r *relay) prepareCopy(m *message) bool {
 
 // encode appends the PUBLISH for m to the output, or drops m.
 func (r *relay) encode(m *message) (p mqtt.Outgoing, ok bool) {
-	c := r.remote
+	c := r.link.remote
 	if m.IsExpired(r.now) && !m.hasBegun() { // [MQTT-4.3.3-7]
-		r.mirror.Mark(m.change, mirror.Missed) // it has still replaced an older value
+		r.retained.lost(m) // it has still replaced an older value
 		r.countOutgoing(m, consumer.DropExpired)
 		r.complete(m)
 		return p, false
@@ -361,7 +339,7 @@ func (r *relay) encode(m *message) (p mqtt.Outgoing, ok bool) {
 	}
 	p.Dup = m.Dup && p.QoS > 0 && !m.own // [MQTT-3.3.1-2]
 	if m.own && p.QoS > 0 {
-		m.PacketID = r.newRequest(requestMessage, m.topic)
+		m.PacketID = r.link.newRequest(requestMessage, m.topic)
 		p.PacketID = m.PacketID
 	}
 	if p.Size() > c.maxPacket { // [MQTT-3.2.2-15]
@@ -375,14 +353,14 @@ func (r *relay) encode(m *message) (p mqtt.Outgoing, ok bool) {
 
 func (r *relay) releaseOwnID(m *message) {
 	if m.own {
-		delete(r.setup.requests, m.PacketID)
+		delete(r.link.setup.requests, m.PacketID)
 		m.PacketID = 0
 	}
 }
 
 // await notes that the packet at the end of the output belongs to m, and needs a response.
 func (r *relay) await(m *message, response mqtt.Type) {
-	m.awaits, m.end, m.sentAt, m.reached = response, r.remote.offset(), r.now, time.Time{}
+	m.awaits, m.end, m.sentAt, m.reached = response, r.link.remote.offset(), r.now, time.Time{}
 }
 
 // accept notes that the remote broker has taken m.
@@ -394,13 +372,10 @@ func (r *relay) accept(m *message) {
 	if m.sentQoS < 2 {
 		r.echoes.accepted(m, r.now)
 	}
-	r.acceptChange(m)
+	r.retained.accepted(m)
 	if m.QoS > 0 || m.change != "" { // nothing is known about other messages
-		r.setbacks.fruitless = 0
-		if w := &r.setbacks.window; *w > 0 {
-			*w = (*w + 1) % (r.config.MaxInflight + 1)
-		}
-		r.aside.noteAccepted(m, r.now)
+		r.setbacks.noteAccepted(r.config.MaxInflight)
+		r.outbox.aside.noteAccepted(m, r.now)
 		r.noteProgress()
 	} else if len(r.outbox.flight) == 0 {
 		r.noteProgress()
@@ -429,7 +404,7 @@ func (r *relay) noteArrived(end int64) {
 
 // handleAck handles a PUBACK, PUBREC or PUBCOMP for a message.
 func (r *relay) handleAck(a *mqtt.Ack) {
-	c, o := r.remote, &r.outbox
+	c, o := r.link.remote, &r.outbox
 	i := o.find(a.PacketID)
 	if i < 0 || o.flight[i].awaits != a.Type { // a repeated or misplaced acknowledgment
 		return
@@ -467,7 +442,7 @@ func (r *relay) continueExchange(m *message) {
 		m.stage = stageReceived
 		r.Session.Submit(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: m.PacketID})
 	case stageReleased:
-		r.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: m.PacketID})
+		r.link.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: m.PacketID})
 		r.await(m, mqtt.PUBCOMP)
 	}
 }
@@ -479,14 +454,14 @@ func (r *relay) release(id uint16) {
 	sent := firstOf(o.flight, matches)
 	m := sent
 	if m == nil {
-		m = cmp.Or(firstOf(o.queued, matches), firstOf(r.aside.messages, matches))
+		m = cmp.Or(firstOf(o.queued, matches), firstOf(r.outbox.aside.messages, matches))
 	}
 	if m == nil {
 		m = &message{Delivery: session.Delivery{PacketID: id, Unloaded: true}, QoS: 2}
 		o.add(m, r.now)
 		// The remote broker may not have published it yet, and would then show an older value.
 		if len(r.in) > 0 && r.reload(m) == nil && m.Retain {
-			r.beginChange(m)
+			r.retained.beginChange(m)
 		}
 		r.unload(m)
 	}
@@ -509,7 +484,7 @@ func (r *relay) requeue(keep *message) {
 		}
 		r.Counters.Sent.Add(1)
 		r.echoes.accepted(m, r.now)
-		r.mirror.Mark(m.change, mirror.Missed)
+		r.retained.lost(m)
 		r.complete(m)
 	}
 	for _, m := range o.queued {

@@ -18,7 +18,7 @@ type message struct {
 	QoS    byte
 	Retain bool
 	size   int  // what a copy counts toward outbox.copyBytes
-	own    bool // a copy of a retained message that the relay has made (compare.go)
+	own    bool // a copy of a retained message that retainedSync has made (compare.go)
 
 	number  uint64 // counts the messages in the order of their delivery
 	arrived time.Time
@@ -88,15 +88,36 @@ type outbox struct {
 	flight    []*message // sent and not fully acknowledged, in the order of sending
 	inFlight  [3]int     // the messages in flight by sentQoS
 	last      uint64     // the number of the newest message
-	copyBytes int        // the memory of the messages that the relay has made itself
-	// counts the messages by their change, including those that are set aside
-	changes map[string]int
+	copyBytes int        // the memory of the copies
+	aside     aside
 }
 
 func (o *outbox) len() int { return len(o.queued) + len(o.flight) }
 
+// countHeld is like len, but includes the messages that are set aside.
+func (o *outbox) countHeld() int {
+	n := o.len() + len(o.aside.messages)
+	if o.aside.trying != nil {
+		n--
+	}
+	return n
+}
+
+// contents is a view of an outbox, which is valid until the outbox changes.
+type contents struct {
+	queued, flight, aside []*message
+	trying                *message // see aside
+}
+
+func (o *outbox) contents() contents {
+	return contents{o.queued, o.flight, o.aside.messages, o.aside.trying}
+}
+
+func (o *outbox) sizeOfCopies() int { return o.copyBytes }
+
 func (o *outbox) add(m *message, now time.Time) {
 	o.last++
+	o.copyBytes += m.size
 	m.number, m.arrived = o.last, now
 	o.queued = append(o.queued, m)
 }

@@ -25,18 +25,18 @@ type ping struct {
 	activity int64 // remote.activity at that time, or -1 if the remote broker awaited a reply
 }
 
-func (r *relay) sendPing() {
-	c := r.remote
+func (l *link) sendPing() {
+	c := l.remote
 	c.send(wire.Ping{})
-	p := ping{end: c.offset(), sent: r.now, activity: c.activity}
-	if len(r.inbox.order) > 0 || r.inbox.refusal != nil {
+	p := ping{end: c.offset(), sent: l.now, activity: c.activity}
+	if len(l.inbox.order) > 0 || l.inbox.refusal != nil {
 		p.activity = -1
 	}
 	c.pings, c.lastPing = append(c.pings, p), p
 }
 
 func (r *relay) handlePong() {
-	c := r.remote
+	c := r.link.remote
 	if len(c.pings) == 0 {
 		return
 	}
@@ -50,40 +50,33 @@ func (r *relay) handlePong() {
 
 // hasAnswered reports whether the remote broker has answered a ping that was sent at t or later. If
 // not, it arranges for such a ping.
-func (r *relay) hasAnswered(t time.Time) bool {
-	c := r.remote
+func (l *link) hasAnswered(t time.Time) bool {
+	c := l.remote
 	switch {
 	case !c.answeredAt.Before(t):
 		return true
-	case r.now.Before(t):
-		r.wakeAt(t)
+	case l.now.Before(t):
+		l.wakeAt(t)
 	case c.lastPing.sent.Before(t):
-		r.sendPing()
+		l.sendPing()
 	}
 	return false
 }
 
 // wasQuiet reports whether a whole round trip has passed without a QoS 1 or 2 message, at t or
 // later. If not, it arranges for a test.
-func (r *relay) wasQuiet(t time.Time) bool {
-	c := r.remote
+func (l *link) wasQuiet(t time.Time) bool {
+	c := l.remote
 	if !c.quietAt.Before(t) {
 		return true
 	}
 	if !c.lastPing.sent.Before(t) {
 		t = c.lastPing.sent.Add(calmInterval)
 	}
-	if r.now.Before(t) {
-		r.wakeAt(t)
-	} else if len(c.pings) == 0 && len(r.inbox.order) == 0 {
-		r.sendPing()
+	if l.now.Before(t) {
+		l.wakeAt(t)
+	} else if len(c.pings) == 0 && len(l.inbox.order) == 0 {
+		l.sendPing()
 	}
 	return false
-}
-
-func latest(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

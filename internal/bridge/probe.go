@@ -1,14 +1,10 @@
 package bridge
 
-import (
-	"time"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-)
+import "time"
 
 // A retained message that is missing from a snapshot has probably been deleted on the remote
 // broker. But mosquitto truncates a large snapshot, and AWS IoT Core sends none for a wildcard. The
-// relay therefore subscribes to the exact topic, and deletes its own copy only if that brings
+// bridge therefore subscribes to the exact topic, and deletes its own copy only if that brings
 // nothing either.
 
 const (
@@ -53,56 +49,57 @@ func (p *probes) answer(source string) (found bool) {
 }
 
 // mayProbe reports whether the absence of a message from the snapshot can be checked now.
-func (r *relay) mayProbe() bool {
-	return len(r.setup.refused) == 0 && r.findsDeletions() && r.now.After(r.resync.probes.pausedUntil())
+func (s *retainedSync) mayProbe() bool {
+	return !s.link.status().lacksFilter && s.findsDeletions() && s.now.After(s.resync.probes.pausedUntil())
 }
 
 // findsDeletions reports whether the bridge probes at all.
-func (r *relay) findsDeletions() bool {
-	return r.config.AttemptUnsubscribe && r.sessions.hasOneBroker()
+func (s *retainedSync) findsDeletions() bool {
+	return s.config.AttemptUnsubscribe && s.conn.oneBroker
 }
 
 // awaitsProbes reports whether any probes are unfinished.
-func (r *relay) awaitsProbes() bool {
-	p := &r.resync.probes
-	if len(p.active) > 0 && !r.setup.awaits(requestProbe) {
+func (s *retainedSync) awaitsProbes() bool {
+	p := &s.resync.probes
+	if len(p.active) > 0 && !s.link.status().probing {
 		p.attempts = 0
-		if r.hasSentRetained(p.granted, probeTime) {
-			r.finishProbes()
+		if s.link.hasSentRetained(p.granted, probeTime) {
+			s.finishProbes()
 		}
 	}
 	return len(p.active) > 0
 }
 
-func (r *relay) sendProbes() {
-	p := &r.resync.probes
-	p.granted = r.now
+func (s *retainedSync) sendProbes() {
+	p := &s.resync.probes
+	p.granted = s.now
 	p.attempts++
 	for _, one := range p.active {
-		// Subscribing to the filter of a rule would replace its subscription.
-		if _, subscribed := r.sessions.current.filters[one.source]; !subscribed {
-			r.sessions.current.filters[one.source], r.saveNow = 0, true
-			filters := []mqtt.SubscribeFilter{{Filter: []byte(one.source), NoLocal: r.remote.version == mqtt.V5}}
-			r.send(&mqtt.Subscribe{PacketID: r.newRequest(requestProbe, one.source), Filters: filters})
-		}
+		s.link.probe(one.source)
 	}
-	r.wakeAt(r.now.Add(probeTime))
+	s.wakeAt(s.now.Add(probeTime))
 }
 
-func (r *relay) finishProbes() {
-	p, wanted := &r.resync.probes, r.in.subscriptions()
+// probeAcknowledged handles the SUBACK for a probe.
+func (s *retainedSync) probeAcknowledged(source string, refused bool) {
+	s.resync.probes.granted = s.now
+	if refused {
+		s.resync.probes.answer(source)
+	}
+}
+
+func (s *retainedSync) finishProbes() {
+	p := &s.resync.probes
 	for _, one := range p.active {
-		if _, keep := wanted[one.source]; !keep {
-			r.unsubscribe(one.source)
-		}
+		s.link.endProbe(one.source)
 		if one.answered {
 			continue
 		}
-		t, _ := r.topicOf(one.name)
-		if rec, here, err := r.inspect(t); err != nil {
-			r.mirror.Retry()
+		t, _ := s.topicOf(one.name)
+		if rec, here, err := s.inspect(t); err != nil {
+			s.mirror.Retry()
 		} else {
-			r.execute(r.mirror.Absent(t, here), rec)
+			s.execute(s.mirror.Absent(t, here), rec)
 		}
 	}
 	p.active = nil

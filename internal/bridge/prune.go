@@ -2,26 +2,26 @@ package bridge
 
 // continuePrune shows one page of the local retained messages to the mirror, which forgets the
 // topics that are on no page. See mirror/prune.go.
-func (r *relay) continuePrune() {
-	sc := &r.resync.prune
-	if sc.rule >= len(r.config.Rules) {
-		for name := range r.outbox.changes {
-			r.mirror.Keep(name)
+func (s *retainedSync) continuePrune() {
+	sc := &s.resync.prune
+	if sc.rule >= len(s.config.Rules) {
+		for name := range s.changes {
+			s.mirror.Keep(name)
 		}
-		r.mirror.Prune()
+		s.mirror.Prune()
 		*sc = scan{}
 		return
 	}
-	recs, next, err := r.Session.FindRetained(r.config.Rules[sc.rule].localFilter(), sc.after)
+	recs, next, err := s.store.FindRetained(s.config.Rules[sc.rule].localFilter(), sc.after)
 	if err != nil {
 		return // the next tick tries again
 	}
 	for i := range recs {
-		r.mirror.Keep(recs[i].Topic)
+		s.mirror.Keep(recs[i].Topic)
 	}
 	sc.after = next
 	if next == "" {
 		sc.rule++
 	}
-	r.wakeAt(r.now)
+	s.wakeAt(s.now)
 }

@@ -28,23 +28,27 @@ var errSameSession = errors.New("the remote broker may give every client ID the 
 
 // recall is the progress of that reading.
 type recall struct {
-	values   chan *mqtt.Publish // nil unless an attempt is in progress; closed at its end
-	err      error              // written before that
+	attempt  *recallAttempt // nil unless one is in progress
 	attempts int
 	due      time.Time
 	done     bool
 }
 
-func (r *relay) awaitsRecall() bool {
-	return r.mirror.Doubts(mirror.Restored) && !r.recall.done && r.remote.hasNoLocal() && len(r.twoWayFilters()) > 0
+type recallAttempt struct {
+	values chan *mqtt.Publish // closed at its end
+	err    error              // written before that
+}
+
+func (s *retainedSync) awaitsRecall() bool {
+	return s.mirror.Doubts(mirror.Restored) && !s.recall.done && s.conn.noLocal && len(s.twoWayFilters()) > 0
 }
 
 // twoWayFilters returns the remote subscriptions that can match a message of the bridge.
-func (r *relay) twoWayFilters() (filters []string) {
-	for filter := range r.in.subscriptions() {
-		if slices.ContainsFunc(r.config.Rules, func(rule Rule) bool {
+func (s *retainedSync) twoWayFilters() (filters []string) {
+	for filter := range s.in.subscriptions() {
+		if slices.ContainsFunc(s.config.Rules, func(rule Rule) bool {
 			_, overlaps := topic.Overlap(strings.Split(filter, "/"), strings.Split(rule.remoteFilter(), "/"))
-			return rule.Out && r.config.OutgoingRetain && overlaps
+			return rule.Out && s.config.OutgoingRetain && overlaps
 		}) {
 			filters = append(filters, filter)
 		}
@@ -53,53 +57,43 @@ func (r *relay) twoWayFilters() (filters []string) {
 }
 
 // recalledValues starts an attempt if one is due. It returns nil unless the values can be used now.
-func (r *relay) recalledValues(ctx context.Context) <-chan *mqtt.Publish {
-	c := &r.recall
-	if !r.isReady() || r.mirror.Phase() != mirror.Comparing || !r.awaitsRecall() || r.now.Before(c.due) {
+// The connection has to be ready.
+func (s *retainedSync) recalledValues(ctx context.Context) <-chan *mqtt.Publish {
+	c := &s.recall
+	if s.mirror.Phase() != mirror.Comparing || !s.awaitsRecall() || s.now.Before(c.due) {
 		return nil
 	}
-	if c.values == nil {
-		config, t, address, filters := *r.config, r.remote.terms, r.address, r.twoWayFilters()
-		config.ClientID, config.Notifications, t.private = config.ClientID+"-"+rand.Text()[:6], NotifyNone, false
-		config.RemoteIsRocketmqtt = config.RemoteIsRocketmqtt && r.remote.isRocketmqtt
-		d, values := &dialer{config: &config, maxPacket: r.Options.MaxPacket, dialTCP: r.Options.Dial}, make(chan *mqtt.Publish)
-		c.values = values
-		r.workers.Go(func() {
-			defer close(values)
-			var conn *remote
-			conn, c.err = d.connectAside(ctx, address, t)
-			if c.err == nil {
-				c.err = conn.readRetained(ctx, filters, values)
-			}
-		})
+	if c.attempt == nil {
+		c.attempt = s.link.startRecall(ctx, s.twoWayFilters())
 	}
-	return c.values
+	return c.attempt.values
 }
 
 // handleRecalled handles a value, or the end of an attempt if p is nil.
-func (r *relay) handleRecalled(p *mqtt.Publish) {
-	if c := &r.recall; p == nil {
-		c.values, c.attempts, c.due = nil, c.attempts+1, time.Now().Add(recallInterval)
-		c.done = c.err == nil || forbidsRecall(c.err) || c.attempts == maxRecalls
-		if c.done && c.err != nil {
-			r.warnOfRecall(c.err)
+func (s *retainedSync) handleRecalled(p *mqtt.Publish) {
+	if c := &s.recall; p == nil {
+		err := c.attempt.err
+		c.attempt, c.attempts, c.due = nil, c.attempts+1, time.Now().Add(recallInterval)
+		c.done = err == nil || forbidsRecall(err) || c.attempts == maxRecalls
+		if c.done && err != nil {
+			s.warnOfRecall(err)
 		}
 		return
 	}
-	name, mapped := r.in.translate(string(p.Topic))
-	t, source := r.topicOf(name)
-	if !mapped || source != string(p.Topic) || r.Session.Admit(p, name) != nil || !p.Retain {
+	name, mapped := s.in.translate(string(p.Topic))
+	t, source := s.topicOf(name)
+	if !mapped || source != string(p.Topic) || s.store.Admit(p, name) != nil || !p.Retain {
 		return
 	}
-	_, here, err := r.inspect(t)
-	if sum := valueOf(name, p.Payload); err == nil && r.mirror.Recall(t, sum, here) {
-		err = r.Session.RecoverRetained(p, name)
+	_, here, err := s.inspect(t)
+	if sum := valueOf(name, p.Payload); err == nil && s.mirror.Recall(t, sum, here) {
+		err = s.store.RecoverRetained(p, name)
 		if err != nil {
-			r.mirror.Forget(name)
+			s.mirror.Forget(name)
 		}
 	}
 	if err != nil {
-		r.warnOfRecall(err)
+		s.warnOfRecall(err)
 	}
 }
 
@@ -110,8 +104,27 @@ func forbidsRecall(err error) bool {
 	return (refused && !slices.Contains(temporary, refusal.Code)) || errors.Is(err, errSameSession)
 }
 
-func (r *relay) warnOfRecall(err error) {
-	r.Log.Warn("failed to read back the retained messages of a restored bridge", "bridge", r.config.Name, "err", err)
+func (s *retainedSync) warnOfRecall(err error) {
+	s.log.Warn("failed to read back the retained messages of a restored bridge", "bridge", s.config.Name, "err", err)
+}
+
+// startRecall reads the remote values in the background, on a connection of its own.
+func (l *link) startRecall(ctx context.Context, filters []string) *recallAttempt {
+	config, t, address := *l.config, l.remote.terms, l.remote.address
+	config.ClientID, config.Notifications, t.private = config.ClientID+"-"+rand.Text()[:6], NotifyNone, false
+	config.RemoteIsRocketmqtt = config.RemoteIsRocketmqtt && l.remote.isRocketmqtt
+	d := &dialer{config: &config, maxPacket: l.dialer.maxPacket, dialTCP: l.dialer.dialTCP}
+
+	a := &recallAttempt{values: make(chan *mqtt.Publish)}
+	l.workers.Go(func() {
+		defer close(a.values)
+		var conn *remote
+		conn, a.err = d.connectAside(ctx, address, t)
+		if a.err == nil {
+			a.err = conn.readRetained(ctx, filters, a.values)
+		}
+	})
+	return a
 }
 
 // connectAside opens a clean session beside that of the bridge. Some brokers replace the client ID

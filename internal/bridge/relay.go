@@ -5,13 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/bridge/mirror"
 	"github.com/rocketmqtt/rocketmqtt/internal/consumer"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -41,30 +38,24 @@ type relay struct {
 	config  *Config
 	out, in routes
 
+	*clock
 	*state
-	saved   map[string]bool // the stored facts; false if a failed write has left that in doubt
-	saveNow bool            // the state has to be saved before more is written to the remote broker
+	saved map[string]bool // the stored facts; false if a failed write has left that in doubt
 	// the stored facts include the remote values, which a connection makes obsolete
 	savedOffline bool
-
-	followsOtherName bool             // see Config.followsOtherName
-	importedEnds     []store.Position // the end of the imported backlog, if there is one
 
 	taken    []session.Delivery
 	outbox   outbox
 	inbox    inbox
-	aside    aside
 	setbacks setbacks
 	pacer    pacer
 	echoes   echoes
-	recall   recall
-	resync   resync
+	retained *retainedSync
 
-	remote *remote // nil while disconnected
-	// a connection to the first address, which replaces remote once nothing is in flight
+	link link
+	// a connection to the first address, which replaces link.remote once nothing is in flight
 	successor      *remote
 	successorSince time.Time
-	setup          setup
 	address        int            // the address of the current or last connection
 	phase          consumer.State // never Stalled or Standby
 	draining       bool
@@ -74,20 +65,15 @@ type relay struct {
 	unpublished string // the current state, if this broker has refused to store it
 	republishAt time.Time
 
-	now time.Time // when the current event began
 	// when the remote broker last sent anything but PINGRESP, or was sent a message
 	active     time.Time
 	progressAt time.Time // when the backlog last moved or was empty
 	stalled    bool
-	alarm      *time.Timer
-	alarmAt    time.Time // zero unless alarm is running
 
-	dialer  dialer
 	dialed  chan dialResult // nil unless a dial is in progress
 	redial  *time.Timer
 	ping    *time.Ticker
 	backoff time.Duration
-	workers sync.WaitGroup
 }
 
 type dialResult struct {
@@ -104,9 +90,9 @@ func (c *Config) Serve(ctx context.Context, a *consumer.Attachment) error {
 		return err
 	}
 	r := newRelay(c, a, facts, followsOtherName)
-	err = r.run(ctx)
+	err = r.run(ctx, r.review(c, &a.Session.Before, followsOtherName))
 	a.Session.Close(err)
-	r.workers.Wait()
+	r.link.workers.Wait()
 	return err
 }
 
@@ -117,17 +103,20 @@ func newRelay(c *Config, a *consumer.Attachment, facts []string, followsOtherNam
 	}
 	r := &relay{
 		Attachment: a, config: c, state: loadState(slices.Concat(facts, marks)), saved: map[string]bool{},
-		inbox: inbox{ready: map[reply]bool{}, retained: map[uint16]string{}},
-		aside: aside{streaks: map[string]streak{}}, pacer: pacer{fixed: float64(c.MaxPublishRate)},
-		outbox: outbox{changes: map[string]int{}}, followsOtherName: followsOtherName,
-		dialer: dialer{config: c, maxPacket: a.Options.MaxPacket, dialTCP: a.Options.Dial, known: map[int]terms{}},
+		inbox:  inbox{ready: map[reply]bool{}, retained: map[uint16]string{}},
+		outbox: outbox{aside: aside{streaks: map[string]streak{}}}, pacer: pacer{fixed: float64(c.MaxPublishRate)},
 		redial: time.NewTimer(0), ping: time.NewTicker(c.KeepAlive), backoff: c.ReconnectMin,
-		alarm: time.NewTimer(0), now: time.Now(), progressAt: time.Now(),
+		clock: &clock{now: time.Now(), alarm: time.NewTimer(0)}, progressAt: time.Now(),
 	}
 	r.out, r.in = routesOf(c.Rules)
-	if b, found := a.Session.Before.Imported(); found {
-		r.importedEnds = []store.Position{{Queue: b.Queue, Offset: b.To}}
+	r.link = link{
+		clock: r.clock, config: c, in: r.in, log: a.Log, state: r.state, inbox: &r.inbox, outbox: &r.outbox,
+		dialer: dialer{config: c, maxPacket: a.Options.MaxPacket, dialTCP: a.Options.Dial, known: map[int]terms{}},
 	}
+	r.retained = newRetainedSync(c, &r.synced, syncEnv{
+		clock: r.clock, log: a.Log, store: a.Session, session: a.Session, outbox: &r.outbox, link: &r.link, takeLocal: r.takeLocal,
+	})
+
 	for _, f := range facts {
 		r.saved[f] = true
 	}
@@ -136,22 +125,16 @@ func newRelay(c *Config, a *consumer.Attachment, facts []string, followsOtherNam
 	return r
 }
 
-// start does the part of the initialization that may block.
-func (r *relay) start() {
-	if r.config.OutgoingRetain && r.mirror.Doubts(mirror.Stale) {
-		r.findStaleChanges()
-	} else if r.config.OutgoingRetain {
-		r.findUnseenChanges()
-	}
-	r.save(false)
-	r.notifyLocal("0")
-}
-
 // run forwards messages until ctx is done or the session ends. It returns the reason.
-func (r *relay) run(ctx context.Context) error {
-	if !r.reviewState() {
-		return r.Session.Err()
+func (r *relay) run(ctx context.Context, past downtime) error {
+	r.state.adopt(past.before, r.sessionAddress(0))
+	if past.hasUnknownPacketIDs() {
+		r.distrustPacketIDs(r.config)
+		if !r.releaseLocally(past.before.Received...) {
+			return r.Session.Err()
+		}
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	tick := time.NewTicker(tickInterval)
 	defer func() {
@@ -159,11 +142,20 @@ func (r *relay) run(ctx context.Context) error {
 		tick.Stop()
 		r.stop()
 	}()
-	r.start()
+
+	r.retained.start(past, r.Session)
+	r.save(false)
+	r.notifyLocal("0")
+
 	stopping, deadline := ctx.Done(), (<-chan time.Time)(nil)
 	for !r.draining || !r.drained() {
 		r.advance()
 		batches, writes, out := r.remoteChannels()
+		var recalled <-chan *mqtt.Publish
+		if r.isReady() {
+			recalled = r.retained.recalledValues(ctx)
+		}
+
 		select {
 		case <-r.Session.Ready():
 			r.now = time.Now()
@@ -171,18 +163,18 @@ func (r *relay) run(ctx context.Context) error {
 		case b := <-batches:
 			r.now = time.Now()
 			r.handleBatch(b)
-		case p := <-r.recalledValues(ctx):
-			r.handleRecalled(p)
+		case p := <-recalled:
+			r.retained.handleRecalled(p)
 		case writes <- out:
-			r.remote.swap()
+			r.link.remote.swap()
 		case <-r.redial.C:
 			r.dial(ctx)
 		case result := <-r.dialed:
 			r.finishDial(result)
 		case <-r.ping.C:
 			r.now = time.Now()
-			if r.remote != nil {
-				r.sendPing()
+			if r.link.remote != nil {
+				r.link.sendPing()
 			}
 		case <-r.alarm.C:
 			r.alarmAt = time.Time{}
@@ -204,11 +196,11 @@ func (r *relay) run(ctx context.Context) error {
 // remoteChannels returns the channels of the remote connection, or nil for those that are not to be
 // used now.
 func (r *relay) remoteChannels() (batches <-chan batch, writes chan<- []byte, out []byte) {
-	c := r.remote
+	c := r.link.remote
 	if c == nil {
 		return nil, nil, nil
 	}
-	if r.setup.step != stepSettling && len(c.out) < maxUnwritten+r.Options.MaxPacket {
+	if r.link.setup.step != stepSettling && len(c.out) < maxUnwritten+r.Options.MaxPacket {
 		batches = c.batches
 	}
 	if len(c.out) > 0 {
@@ -229,7 +221,7 @@ func (r *relay) advance() {
 	if r.successor != nil && !r.draining {
 		r.switchOver()
 	}
-	if r.remote != nil && !r.draining && r.setup.step != stepReady {
+	if r.link.remote != nil && !r.draining && r.link.setup.step != stepReady {
 		r.continueSetup()
 	}
 	if r.isReady() {
@@ -239,43 +231,29 @@ func (r *relay) advance() {
 		r.continueSweep()
 	}
 	if r.isReady() {
-		r.releaseAbandoned(false)
+		r.link.releaseAbandoned(false)
 		r.expireEchoes()
-		r.endObsoleteFilters()
-		r.continueResync()
+		r.link.endObsoleteFilters()
+		if mustSave := r.retained.advance(); mustSave {
+			r.saveNow = true
+		}
 		r.sendQueued()
 		r.checkSetbacks() // starts the timer for what was just sent
 	}
 	if r.saveNow {
 		r.save(false)
 	}
-	r.Counters.Held.Store(int64(r.countHeld()))
+	r.Counters.Held.Store(int64(r.outbox.countHeld()))
 }
 
 func (r *relay) isReady() bool {
-	return r.remote != nil && r.setup.step == stepReady && !r.draining && r.successor == nil
-}
-
-func (r *relay) countHeld() int {
-	n := r.outbox.len() + len(r.aside.messages)
-	if r.aside.trying != nil {
-		n--
-	}
-	return n
-}
-
-// wakeAt makes advance run again no later than t.
-func (r *relay) wakeAt(t time.Time) {
-	if r.alarmAt.IsZero() || t.Before(r.alarmAt) {
-		r.alarmAt = t
-		r.alarm.Reset(t.Sub(r.now))
-	}
+	return r.link.remote != nil && r.link.setup.step == stepReady && !r.draining && r.successor == nil
 }
 
 // drained reports whether a shutdown has nothing more to wait for.
 func (r *relay) drained() bool {
 	r.flushReplies()
-	return r.remote == nil || (len(r.outbox.flight) == 0 && len(r.inbox.order) == 0)
+	return r.link.remote == nil || (len(r.outbox.flight) == 0 && len(r.inbox.order) == 0)
 }
 
 func (r *relay) takeLocal() {
@@ -285,7 +263,7 @@ func (r *relay) takeLocal() {
 		r.LogDrop("out", "", fmt.Sprintf("the backlog exceeds maxQueuedMessages, which is %d", r.config.MaxQueued))
 	}
 	for name := range r.Session.TakeMissed() {
-		r.mirror.Mark(name, r.needOfBacklog())
+		r.retained.skipped(name)
 	}
 	for i := range r.taken {
 		switch d := &r.taken[i]; d.Reply {
@@ -299,23 +277,16 @@ func (r *relay) takeLocal() {
 	}
 }
 
-// isBehind reports whether the session has messages in the log that it has not delivered.
-func (r *relay) isBehind() bool {
-	s, _ := r.Session.State()
+// isBehind reports whether a session has messages in the log that it has not delivered.
+func isBehind(local localSession) bool {
+	s, _ := local.State()
 	return s.Behind
-}
-
-// send queues a packet for the remote broker, if there is a connection.
-func (r *relay) send(p wire.Packet) {
-	if r.remote != nil {
-		r.remote.send(p)
-	}
 }
 
 func (r *relay) tick() {
 	r.now = time.Now()
 	r.scaleLimits()
-	if r.sessions.changed || r.mirror.Unsaved || r.hasUnsavedValues() {
+	if r.sessions.changed || r.synced.isUnsaved() || r.hasUnsavedValues() {
 		r.saveNow = true
 	}
 	if r.unpublished != "" && !r.now.Before(r.republishAt) {
@@ -323,19 +294,15 @@ func (r *relay) tick() {
 	}
 	r.pacer.tick()
 	r.setbacks.slowestAck -= r.setbacks.slowestAck / 64
-	r.resync.checkNeeds = true
-	if due := r.setup.retryAt; !due.IsZero() && r.now.After(due) {
-		r.setup.retryAt = time.Time{}
-		r.mirror.Resync()
-	}
-	if r.remote != nil {
+	r.retained.tick()
+	if r.link.remote != nil {
 		r.repayWritten()
 		r.checkLiveness()
 	}
 	r.checkProgress()
 	switch quiet := r.now.Sub(r.active); {
-	case r.remote == nil:
-	case r.setup.step != stepReady && quiet > setupTimeout:
+	case r.link.remote == nil:
+	case r.link.setup.step != stepReady && quiet > setupTimeout:
 		r.lose(errors.New("timed out setting up the connection"), false)
 	case r.isTimeToRetryIncoming():
 		r.lose(r.inbox.refusal, false) // the remote broker resends only on a new connection
@@ -343,13 +310,13 @@ func (r *relay) tick() {
 		r.disconnect()
 		r.enter(consumer.Idle, nil)
 	default:
-		r.repeatNotification()
+		r.link.repeatNotification()
 	}
 }
 
 // checkProgress updates the status.
 func (r *relay) checkProgress() {
-	if r.phase == consumer.Idle || r.Lag() == 0 || (r.countHeld() == 0 && !r.isBehind()) {
+	if r.phase == consumer.Idle || r.Lag() == 0 || (r.outbox.countHeld() == 0 && !isBehind(r.Session)) {
 		r.progressAt = r.now
 	}
 	r.stalled = r.now.Sub(r.progressAt) >= stallTime
@@ -392,10 +359,10 @@ func (r *relay) stop() {
 	r.stoppedAt = r.Session.Now()
 	r.Session.Stop(errors.New("the bridge has stopped"))
 	r.takeLocal()
-	for _, m := range slices.Concat(r.outbox.queued, r.aside.messages) {
+	for _, m := range slices.Concat(r.outbox.queued, r.outbox.aside.messages) {
 		// An operator may have ended the session in order to rewind or discard its backlog.
 		if m.isDisposable() || (!r.draining && m.Retain && !m.own && m.stage == stagePublishing) {
-			r.mirror.Mark(m.change, mirror.Missed)
+			r.retained.lost(m)
 		}
 		if m.isDisposable() {
 			r.countOutgoing(m, consumer.DropOffline)

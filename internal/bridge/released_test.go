@@ -45,11 +45,11 @@ func TestReleasedState(t *testing.T) {
 	if got := slices.Collect(maps.Values(cloud.unswept)); !slices.Equal(got, []int{math.MaxUint16}) {
 		t.Errorf("the packet IDs that have yet to be released are %v", cloud.unswept)
 	}
-	if len(cloud.replayEnds) != 1 || cloud.replayEnds[0].Offset == 0 {
-		t.Errorf("the replay ends at %v", cloud.replayEnds)
+	if len(cloud.synced.replayEnds) != 1 || cloud.synced.replayEnds[0].Offset == 0 {
+		t.Errorf("the replay ends at %v", cloud.synced.replayEnds)
 	}
 
-	saved := cloud.mirror.Save(true)
+	saved := cloud.synced.mirror.Save(true)
 	if want := mirror.Stale | mirror.Restored; saved.Doubt&want != want {
 		t.Errorf("the reasons to compare are %b, want at least %b", saved.Doubt, want)
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 // MQTT marks neither the end of a session's backlog nor the end of the retained messages that a
-// SUBSCRIBE brings. This file learns both from markers or infers them from pings, and moves the
-// mirror through its phases.
+// SUBSCRIBE brings. The link learns both from markers or infers them from pings, and this file
+// moves the mirror through its phases accordingly.
 
 const (
 	// A session that was kept is subscribed to again once it is calm, but within these limits.
@@ -32,6 +32,7 @@ type resync struct {
 	due       time.Time // the earliest time for the next snapshot, or zero
 	lastSeen  time.Time // when the snapshot last made progress
 	confirmAt time.Time // when to test whether the remote broker is calm, or zero
+	retryAt   time.Time // when to subscribe again because of a refused filter or a probe, or zero
 
 	scan       *scan    // nil unless a scan is in progress
 	differing  []string // the topics that the scan has yet to compare; about one page
@@ -41,165 +42,185 @@ type resync struct {
 	displaced  displaced
 }
 
-// beginResync is called for each connection.
-func (r *relay) beginResync(otherBroker bool) {
-	y, c := &r.resync, r.remote
-	if otherBroker {
-		r.mirror.Distrust(mirror.Lost | mirror.Moved)
-	} else if !c.present && !r.provoked { // a session that a limit has ended says nothing
-		r.mirror.Distrust(mirror.Lost)
+// connection is what is known about a connection from its start.
+type connection struct {
+	began            time.Time
+	present, resumed bool // see remote.hasResumed
+	noLocal          bool
+	provoked         bool // the last connection ended because the relay tested a limit
+	otherBroker      bool // the last connection led to a different broker
+	oneBroker        bool // all addresses lead to the same session
+}
+
+// connected is called for each connection, before its first packet.
+func (s *retainedSync) connected(c connection) {
+	y := &s.resync
+	s.conn = c
+	if c.otherBroker {
+		s.mirror.Distrust(mirror.Lost | mirror.Moved)
+	} else if !c.present && !c.provoked { // a session that a limit has ended says nothing
+		s.mirror.Distrust(mirror.Lost)
 	}
 	switch {
-	case c.hasResumed():
-		r.mirror.Connect(mirror.Resumed)
+	case c.resumed:
+		s.mirror.Connect(mirror.Resumed)
 	case c.present:
-		r.mirror.Connect(mirror.MaybeResumed)
+		s.mirror.Connect(mirror.MaybeResumed)
 	default:
-		r.mirror.Connect(mirror.NewSession)
+		s.mirror.Connect(mirror.NewSession)
 	}
-	y.inBacklog, y.due, y.checkNeeds = c.present && len(r.in) > 0, r.now.Add(minSnapshotDelay), true
-	if until := y.probes.pausedUntil(); until.After(r.now) {
-		r.setup.retryAt = until
+	y.inBacklog, y.due, y.checkNeeds = c.present && len(s.in) > 0, s.now.Add(minSnapshotDelay), true
+	y.retryAt = time.Time{}
+	if until := y.probes.pausedUntil(); until.After(s.now) {
+		y.retryAt = until
 	}
 }
 
-// continueResync does the next step that is possible.
-func (r *relay) continueResync() {
-	y := &r.resync
-	r.confirmChanges()
-	if r.sweepHoldsRetained() && r.mirror.Phase() != mirror.Snapshot {
-		return
+// subscribed handles the SUBACK for the filter of a rule.
+func (s *retainedSync) subscribed(refused bool) {
+	s.resync.lastSeen = s.now
+	if refused {
+		// The cause may be temporary. The interval doubles, because each attempt is a snapshot.
+		const maxInterval = 15 * time.Minute
+		s.resync.retryAt = s.now.Add(min(s.now.Sub(s.conn.began), maxInterval))
 	}
-	switch r.mirror.Phase() {
+}
+
+// tick is called once per tickInterval.
+func (s *retainedSync) tick() {
+	y := &s.resync
+	y.checkNeeds = true
+	if !y.retryAt.IsZero() && s.now.After(y.retryAt) {
+		y.retryAt = time.Time{}
+		s.mirror.Resync()
+	}
+}
+
+// advance does the next step that is possible on a connection that is ready. It reports whether the
+// state has to be saved before more is written to the remote broker.
+func (s *retainedSync) advance() (mustSave bool) {
+	y := &s.resync
+	s.confirmChanges()
+	if s.link.status().sweeping && s.mirror.Phase() != mirror.Snapshot {
+		return false
+	}
+
+	switch s.mirror.Phase() {
 	case mirror.Draining:
 		if y.due.IsZero() {
-			y.due = latest(r.now.Add(minSnapshotDelay), y.lastSeen.Add(snapshotInterval))
+			y.due = latest(s.now.Add(minSnapshotDelay), y.lastSeen.Add(snapshotInterval))
 		}
-		if len(r.in) == 0 || (r.hasDrained(y.due) && !r.hasUnreleasedChange()) {
+		if len(s.in) == 0 || (s.link.hasDrained(y.due) && !s.hasUnreleasedChange()) {
 			y.inBacklog = false
-			r.requestSnapshot(true)
+			s.requestSnapshot(true)
 		}
 	case mirror.Snapshot:
-		since := y.lastSeen
-		if r.remote.isRocketmqtt { // one marker covers the whole snapshot
-			since = r.setup.subscribedAt
-		}
-		if !r.setup.awaits(requestSubscribe) && r.hasSentRetained(since, snapshotGap) {
-			r.mirror.EndSnapshot()
+		if s.link.hasSentSnapshot(y.lastSeen) {
+			s.mirror.EndSnapshot()
 		}
 	}
-	if r.mirror.Phase() <= mirror.Snapshot && r.subscribesBeforeMarker() {
-		r.requestSnapshot(false)
+	if s.mirror.Phase() <= mirror.Snapshot && s.subscribesBeforeMarker() {
+		s.requestSnapshot(false)
 	}
-	if r.mirror.Phase() == mirror.Comparing && !r.mayAwaitValues() {
-		r.continueScan()
+
+	if s.mirror.Phase() == mirror.Comparing && !s.mayAwaitValues() {
+		finished := s.continueScan()
+		mustSave = finished && s.isUnsaved()
 	}
-	if r.mirror.WantsPrune() {
-		r.continuePrune()
+	if s.mirror.WantsPrune() {
+		s.continuePrune()
 	}
 	if y.checkNeeds {
-		r.compareNeeds()
+		s.compareNeeds()
 	}
+	return mustSave
 }
 
 // mayAwaitValues reports whether remote values may still be hidden, or queued behind a long
 // backlog. A stale bridge would take them for missing, and replace them with older ones.
-func (r *relay) mayAwaitValues() bool {
-	return r.awaitsRecall() || (r.mirror.Doubts(mirror.Stale) && r.remote.present && len(r.in) > 0 &&
-		r.now.Sub(r.setup.began) < maxStaleWait && !r.wasCalm(r.resync.lastSeen))
-}
-
-// hasDrained reports whether the wait for the remote backlog, which began at the given time, is
-// over.
-func (r *relay) hasDrained(since time.Time) bool {
-	if r.remote.isRocketmqtt {
-		// The marker does not cover the backlog of a shared subscription.
-		if calm := r.wasCalm(since); !calm || !r.sessions.current.hasSharedFilter() {
-			return calm
-		}
-	}
-	return r.wasQuiet(since) || r.now.Sub(since) >= maxSnapshotDelay
-}
-
-// hasSentRetained reports whether the retained messages of a subscription have come in. They have
-// had at least gap to follow the last sign of them.
-func (r *relay) hasSentRetained(lastSign time.Time, gap time.Duration) bool {
-	return r.wasCalm(lastSign.Add(gap)) || (!r.remote.isRocketmqtt && r.hasAnswered(lastSign.Add(maxSnapshotGap)))
+func (s *retainedSync) mayAwaitValues() bool {
+	return s.awaitsRecall() || (s.isStale() && s.conn.present && len(s.in) > 0 &&
+		s.now.Sub(s.conn.began) < maxStaleWait && !s.link.wasCalm(s.resync.lastSeen))
 }
 
 // subscribesBeforeMarker reports whether to request the snapshot although the backlog may not have
 // ended. A marker waits for as long as one of RocketMQ's brokers is unavailable, and a subscription
 // that was lost or refused must not stay missing for that long.
-func (r *relay) subscribesBeforeMarker() bool {
-	s, m := &r.setup, &r.remote.marker
+func (s *retainedSync) subscribesBeforeMarker() bool {
+	status := s.link.status()
 	switch {
-	case !m.isSlow(r.now) || s.awaits(requestSubscribe) || r.hasUnreleasedChange():
+	case !status.markerIsSlow || status.subscribing || s.hasUnreleasedChange():
 		return false
-	case r.mirror.Doubts(mirror.Stale) && slices.ContainsFunc(r.in, func(one route) bool { return one.qos == 0 }):
+	case s.isStale() && slices.ContainsFunc(s.in, func(one route) bool { return one.qos == 0 }):
 		return false // an edit may have lowered the QoS, so subscribing would drop the backlog
-	case len(s.refused) > 0:
-		return s.retryAt.IsZero() // it is cleared when it is due
+	case status.lacksFilter:
+		return s.resync.retryAt.IsZero() // it is cleared when it is due
 	}
-	return r.mirror.Phase() == mirror.Draining && r.wasQuiet(m.askedAt.Add(slowMarker))
+	return s.mirror.Phase() == mirror.Draining && s.link.wasQuietWithoutMarker()
 }
 
-func (r *relay) requestSnapshot(drained bool) {
-	r.setup.refused = nil
-	r.subscribe(r.in.subscriptions(), true)
-	r.resync.due, r.resync.lastSeen = time.Time{}, r.now
-	r.mirror.Subscribe(drained)
-	if len(r.in) == 0 {
-		r.mirror.EndSnapshot()
+// requestSnapshot subscribes. drained means that the remote backlog has ended.
+func (s *retainedSync) requestSnapshot(drained bool) {
+	s.link.subscribeAll()
+	s.resync.due, s.resync.lastSeen = time.Time{}, s.now
+	s.mirror.Subscribe(drained)
+	if len(s.in) == 0 {
+		s.mirror.EndSnapshot()
 	}
 }
 
 // confirmChanges tells the mirror when no older remote value can follow the accepted changes.
-func (r *relay) confirmChanges() {
-	y := &r.resync
+func (s *retainedSync) confirmChanges() {
+	y := &s.resync
 	if y.inBacklog {
 		// A broker may answer the first pings while it is still loading the backlog.
-		if !r.wasCalm(r.setup.began.Add(snapshotGap)) {
+		if !s.link.wasCalm(s.conn.began.Add(snapshotGap)) {
 			return
 		}
 		y.inBacklog = false
-		r.mirror.Calm(r.remote.calmAt())
+		s.mirror.Calm(s.link.calmAt())
 	}
-	for ; r.mirror.AwaitsCalm(); y.confirmAt = (time.Time{}) {
+	for ; s.mirror.AwaitsCalm(); y.confirmAt = (time.Time{}) {
 		if y.confirmAt.IsZero() {
-			y.confirmAt = r.now.Add(calmInterval)
+			y.confirmAt = s.now.Add(calmInterval)
 		}
-		if !r.wasCalm(y.confirmAt) {
+		if !s.link.wasCalm(y.confirmAt) {
 			return
 		}
-		r.mirror.Calm(r.remote.calmAt())
+		s.mirror.Calm(s.link.calmAt())
 	}
 }
 
 // waitsForSnapshot reports whether m has to wait. Once the remote broker has accepted a change, the
 // old value in a snapshot would look like a newer change.
-func (r *relay) waitsForSnapshot(m *message) bool {
-	y := &r.resync
-	if m.change == "" || r.mirror.Phase() > mirror.Snapshot || r.in.countRetaining(m.topic) == 0 {
+func (s *retainedSync) waitsForSnapshot(m *message) bool {
+	y := &s.resync
+	if m.change == "" || s.mirror.Phase() > mirror.Snapshot || s.in.countRetaining(m.topic) == 0 {
 		return false
 	}
-	if r.mirror.Phase() == mirror.Draining { // a stream of changes must not put the snapshot off
-		return len(r.outbox.flight) > 0 && !y.due.IsZero() && r.hasDrained(y.due)
+	if s.mirror.Phase() == mirror.Draining { // a stream of changes must not put the snapshot off
+		return len(s.outbox.contents().flight) > 0 && !y.due.IsZero() && s.link.hasDrained(y.due)
 	}
 	limit := y.lastSeen.Add(maxSnapshotWait)
 	// After a refusal, the snapshot cannot end, and only sending the backlog may free up space.
-	if !r.now.Before(limit) || r.inbox.refusal != nil {
-		r.mirror.Resync()
+	if !s.now.Before(limit) || s.link.status().blocked {
+		s.mirror.Resync()
 		return false
 	}
-	r.wakeAt(limit)
+	s.wakeAt(limit)
 	return true
 }
 
 // hasUnreleasedChange reports whether the QoS 2 exchange of a two-way change is unfinished. A
 // snapshot has to wait for it, because mosquitto and NATS show the old value until they get PUBREL.
-func (r *relay) hasUnreleasedChange() bool {
+func (s *retainedSync) hasUnreleasedChange() bool {
 	isOpen := func(m *message) bool {
-		return m.change != "" && m.QoS == 2 && r.sessions.current.outgoing[m.PacketID] != 0 && r.in.countRetaining(m.topic) > 0
+		if m.change == "" || m.QoS != 2 {
+			return false
+		}
+		open, _ := s.link.findExchange(m.PacketID)
+		return open && s.in.countRetaining(m.topic) > 0
 	}
-	return slices.ContainsFunc(r.outbox.flight, isOpen) || slices.ContainsFunc(r.outbox.queued, isOpen)
+	o := s.outbox.contents()
+	return slices.ContainsFunc(o.flight, isOpen) || slices.ContainsFunc(o.queued, isOpen)
 }

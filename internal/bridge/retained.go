@@ -13,21 +13,21 @@ import (
 // This file turns the messages with the RETAIN flag into events for the mirror.
 
 // topicOf describes a local topic. source is the remote topic that it comes in from, if any.
-func (r *relay) topicOf(name string) (t mirror.Topic, source string) {
-	source, out := r.out.translate(name)
-	t = mirror.Topic{Name: name, Out: out && r.config.OutgoingRetain && (r.remote == nil || r.remote.retain)}
+func (s *retainedSync) topicOf(name string) (t mirror.Topic, source string) {
+	source, out := s.out.translate(name)
+	t = mirror.Topic{Name: name, Out: out && s.config.OutgoingRetain && !s.link.status().dropsRetain}
 	comesIn := func() bool {
-		local, mapped := r.in.translate(source)
+		local, mapped := s.in.translate(source)
 		return mapped && local == name
 	}
 	t.TwoWay = t.Out && comesIn()
 	t.In = t.TwoWay
-	for i := 0; i < len(r.in) && !t.In; i++ {
-		source = r.in[i].from + strings.TrimPrefix(name, r.in[i].to)
+	for i := 0; i < len(s.in) && !t.In; i++ {
+		source = s.in[i].from + strings.TrimPrefix(name, s.in[i].to)
 		t.In = comesIn()
 	}
 	if t.In {
-		t.Filters = r.in.countRetaining(source)
+		t.Filters = s.in.countRetaining(source)
 	}
 	return t, source
 }
@@ -40,13 +40,13 @@ func valueOf(name string, payload []byte) uint64 {
 	return sumOf(name, payload)
 }
 
-func (r *relay) describe(rec *store.Record) mirror.Local {
-	return mirror.Local{Sum: valueOf(rec.Topic, rec.Payload), Incoming: r.Session.IsIncoming(rec), QoS2: rec.QoS == 2}
+func (s *retainedSync) describe(rec *store.Record) mirror.Local {
+	return mirror.Local{Sum: valueOf(rec.Topic, rec.Payload), Incoming: s.store.IsIncoming(rec), QoS2: rec.QoS == 2}
 }
 
 // findRetained returns the retained message of a topic, or the message that deletes it.
-func (r *relay) findRetained(name string) (*store.Record, error) {
-	rec, err := r.Session.Retained(name)
+func (s *retainedSync) findRetained(name string) (*store.Record, error) {
+	rec, err := s.store.Retained(name)
 	if rec == nil {
 		rec = &store.Record{Topic: name, QoS: 1, Retain: true}
 	}
@@ -54,183 +54,234 @@ func (r *relay) findRetained(name string) (*store.Record, error) {
 }
 
 // findChanges returns the Pending and Busy of mirror.Local.
-func (r *relay) findChanges(t mirror.Topic) (pending, busy bool) {
+func (s *retainedSync) findChanges(t mirror.Topic) (pending, busy bool) {
 	if !t.Out {
 		return false, false
 	}
 	var from []store.Position
 	if t.TwoWay {
-		from = r.replayEnds
+		from = s.replayEnds
 	}
 	// The session is asked first, because a message moves from there to the outbox.
-	unsent, held := r.Session.HasUnsentRetained(t.Name, from), r.Session.HoldsQoS0(t.Name)
-	r.takeLocal()
-	isPending := func(m *message) bool {
-		// A QoS 2 message is published again if the session that has received it is gone.
-		return m.change == t.Name && m.Retain && (!m.own || m.Dup) &&
-			(m.stage == stagePublishing || !r.sessions.isAt(m.PacketID, exchangeReceived))
+	unsent, held := s.session.HasUnsentRetained(t.Name, from), s.session.HoldsQoS0(t.Name)
+	s.takeLocal()
+	busy = held || s.changes[t.Name] > 0
+	if unsent || !busy {
+		return unsent, busy
 	}
-	busy = held || r.outbox.changes[t.Name] > 0
-	return unsent || (busy && (slices.ContainsFunc(r.outbox.queued, isPending) || slices.ContainsFunc(r.outbox.flight, isPending) ||
-		slices.ContainsFunc(r.aside.messages, isPending))), busy
+
+	isPending := func(m *message) bool {
+		if m.change != t.Name || !m.Retain || (m.own && !m.Dup) {
+			return false
+		}
+		// A QoS 2 message is published again if the session that has received it is gone.
+		_, received := s.link.findExchange(m.PacketID)
+		return m.stage == stagePublishing || !received
+	}
+	o := s.outbox.contents()
+	pending = slices.ContainsFunc(o.queued, isPending) || slices.ContainsFunc(o.flight, isPending) ||
+		slices.ContainsFunc(o.aside, isPending)
+	return pending, busy
 }
 
-// receiveChange handles an incoming message, whose local topic is name. It may clear the RETAIN
+// incoming handles an incoming message, whose local topic is name. It may clear the RETAIN
 // flag, and returns false if the message is to be ignored.
-func (r *relay) receiveChange(p *mqtt.Publish, name string) (deliver bool) {
-	t, source := r.topicOf(name)
+func (s *retainedSync) incoming(p *mqtt.Publish, name string) (deliver bool) {
+	t, source := s.topicOf(name)
 	if source != string(p.Topic) { // several remote topics lead here
-		t.TwoWay, t.Filters = false, r.in.countRetaining(string(p.Topic))
+		t.TwoWay, t.Filters = false, s.in.countRetaining(string(p.Topic))
 	}
 	in := mirror.Message{
-		Sum: valueOf(name, p.Payload), QoS0: p.QoS == 0, Probed: r.resync.probes.answer(string(p.Topic)),
-		Resent: p.Dup && p.QoS == 1 && t.Filters > 0 && (len(p.Payload) > 0 || r.findsDeletions()),
-		Early:  r.setup.awaits(requestSubscribe),
+		Sum: valueOf(name, p.Payload), QoS0: p.QoS == 0, Probed: s.resync.probes.answer(string(p.Topic)),
+		Resent: p.Dup && p.QoS == 1 && t.Filters > 0 && (len(p.Payload) > 0 || s.findsDeletions()),
+		Early:  s.link.status().subscribing,
 	}
 	var here mirror.Local
 	if in.Resent {
-		rec, _ := r.findRetained(name) // after an error, the message counts as news
-		here = r.describe(rec)
-	} else if r.mirror.NeedsValue(in) { // this lookup needs no request to RocketMQ
-		if recs, _, _ := r.Session.FindRetained(name, ""); len(recs) > 0 {
-			here = r.describe(&recs[0])
+		rec, _ := s.findRetained(name) // after an error, the message counts as news
+		here = s.describe(rec)
+	} else if s.mirror.NeedsValue(in) { // this lookup needs no request to RocketMQ
+		if recs, _, _ := s.store.FindRetained(name, ""); len(recs) > 0 {
+			here = s.describe(&recs[0])
 		}
 	}
 	if t.TwoWay {
-		here.Pending, here.Busy = r.findChanges(t)
+		here.Pending, here.Busy = s.findChanges(t)
 	}
-	seen, need := r.mirror.Seen(), r.mirror.Need(name)
-	action := r.mirror.Receive(t, in, here)
-	if r.mirror.Phase() == mirror.Snapshot && r.mirror.Seen() > seen {
-		r.resync.lastSeen = r.now
+	seen, need := s.mirror.Seen(), s.mirror.Need(name)
+	action := s.mirror.Receive(t, in, here)
+	if s.mirror.Phase() == mirror.Snapshot && s.mirror.Seen() > seen {
+		s.resync.lastSeen = s.now
 	}
 	if action == mirror.Displace {
-		r.keepDisplaced(name)
+		s.keepDisplaced(name)
 	}
-	r.resync.checkNeeds = r.resync.checkNeeds || r.mirror.Need(name) > need
+	s.resync.checkNeeds = s.resync.checkNeeds || s.mirror.Need(name) > need
 	p.Retain = action != mirror.Deliver
 	return action != mirror.Ignore
 }
 
-// noteUnretained is called if this broker cannot retain an incoming value. The older value that it
+// notRetained is called if this broker cannot retain an incoming value. The older value that it
 // keeps must not pass for a later change.
-func (r *relay) noteUnretained(name string) {
-	if rec, err := r.findRetained(name); err != nil || len(rec.Payload) > 0 {
-		r.mirror.Forget(name)
+func (s *retainedSync) notRetained(name string) {
+	if rec, err := s.findRetained(name); err != nil || len(rec.Payload) > 0 {
+		s.mirror.Forget(name)
+	}
+}
+
+// notStored is called if the store has refused an incoming value.
+func (s *retainedSync) notStored(name string) { s.mirror.Forget(name) }
+
+// outgoing handles a message that the session has just delivered. It may clear the RETAIN flag.
+func (s *retainedSync) outgoing(m *message) {
+	m.Retain = m.Retain && s.keepsRetain(m)
+	if m.Retain {
+		s.beginChange(m)
 	}
 }
 
 // keepsRetain reports whether a message that the session has just delivered is a change.
-func (r *relay) keepsRetain(m *message) bool {
+func (s *retainedSync) keepsRetain(m *message) bool {
 	isBelow := func(ends []store.Position) bool {
-		return m.QoS > 0 && len(ends) > 0 && cursor.Below(r.Session.Position(m.PacketID), ends)
+		return m.QoS > 0 && len(ends) > 0 && cursor.Below(s.session.Position(m.PacketID), ends)
 	}
-	replayed := isBelow(r.replayEnds)
+	replayed := isBelow(s.replayEnds)
 	// An export does not say which messages had been sent before.
-	if !m.Dup && !replayed && !isBelow(r.importedEnds) {
+	if !m.Dup && !replayed && !isBelow(s.importedEnds) {
 		return true
 	}
-	t, _ := r.topicOf(m.Topic)
-	current, err := r.findRetained(m.Topic)
+	t, _ := s.topicOf(m.Topic)
+	current, err := s.findRetained(m.Topic)
 	if err != nil {
-		r.mirror.Mark(m.Topic, mirror.Unsure)
+		s.mirror.Mark(m.Topic, mirror.Unsure)
 		return !replayed
 	}
-	return r.mirror.Repeat(t, m.value(), r.describe(current), replayed)
+	return s.mirror.Repeat(t, m.value(), s.describe(current), replayed)
 }
+
+// reordered is called for a message that is sent out of order. It clears the RETAIN flag if the
+// message would replace a newer value.
+func (s *retainedSync) reordered(m *message) error {
+	if !m.Retain {
+		return nil
+	}
+	current, err := s.findRetained(m.Topic)
+	if err == nil {
+		m.Retain = s.mirror.Repeat(mirror.Topic{Name: m.Topic}, m.value(), s.describe(current), false)
+	}
+	return err
+}
+
+// skipped is called if the session or the store has dropped a change before its delivery.
+func (s *retainedSync) skipped(name string) { s.mirror.Mark(name, s.needOfBacklog()) }
 
 // needOfBacklog returns the need for a change in the backlog of which only the topic is known.
 // During a replay, it may be an old message.
-func (r *relay) needOfBacklog() mirror.Need {
-	if len(r.replayEnds) > 0 && r.mirror.Doubts(mirror.Stale) {
+func (s *retainedSync) needOfBacklog() mirror.Need {
+	if len(s.replayEnds) > 0 && s.isStale() {
 		return mirror.Unsure
 	}
 	return mirror.Missed
 }
 
 // beginChange starts to track an outgoing message.
-func (r *relay) beginChange(m *message) {
-	if !r.config.OutgoingRetain {
+func (s *retainedSync) beginChange(m *message) {
+	if !s.config.OutgoingRetain {
 		return
 	}
 	m.change = m.Topic
-	r.outbox.changes[m.change]++
-	if m.isDisposable() && r.isBehind() { // an older change in the backlog may follow it
-		r.mirror.Mark(m.change, mirror.Unsure)
+	s.changes[m.change]++
+	if m.isDisposable() && isBehind(s.session) { // an older change in the backlog may follow it
+		s.mirror.Mark(m.change, mirror.Unsure)
 	}
 }
 
-func (r *relay) endChange(m *message) {
+// endChange stops tracking a message, whatever has become of it.
+func (s *retainedSync) endChange(m *message) {
 	if m.change == "" {
 		return
 	}
-	r.outbox.changes[m.change]--
-	if r.outbox.changes[m.change] == 0 {
-		delete(r.outbox.changes, m.change)
+	s.changes[m.change]--
+	if s.changes[m.change] == 0 {
+		delete(s.changes, m.change)
 	}
 }
 
 // endReplacedChanges clears the RETAIN flag of a topic's messages that are set aside and no longer
 // hold its value. They may never pass, so the current value must not wait for them.
-func (r *relay) endReplacedChanges(name string) {
-	if r.outbox.changes[name] == 0 {
+func (s *retainedSync) endReplacedChanges(name string) {
+	if s.changes[name] == 0 {
 		return
 	}
-	isAside := func(m *message) bool { return m.change == name && !m.own && m != r.aside.trying }
-	if !slices.ContainsFunc(r.aside.messages, isAside) {
+	o := s.outbox.contents()
+	isAside := func(m *message) bool { return m.change == name && !m.own && m != o.trying }
+	if !slices.ContainsFunc(o.aside, isAside) {
 		return
 	}
-	current, err := r.findRetained(name)
-	for _, m := range r.aside.messages {
+	current, err := s.findRetained(name)
+	for _, m := range o.aside {
 		if err == nil && isAside(m) && (!m.Retain || m.value() != valueOf(name, current.Payload)) {
-			r.endChange(m)
+			s.endChange(m)
 			m.change, m.Retain = "", false
 		}
 	}
 }
 
 // resolveCrossing clears the RETAIN flag of m if a remote change has replaced it here. It returns
-// false while the store has yet to decide their order.
-func (r *relay) resolveCrossing(m *message) (resolved bool) {
-	if m.change == "" || !m.Retain || !r.mirror.MayCross(m.change) {
+// false while the store has yet to decide their order. storing is inbox.retained.
+func (s *retainedSync) resolveCrossing(m *message, storing map[uint16]string) (resolved bool) {
+	if m.change == "" || !m.Retain || !s.mirror.MayCross(m.change) {
 		return true
 	}
-	for _, name := range r.inbox.retained {
+	for _, name := range storing {
 		if name == m.change {
 			return false
 		}
 	}
-	if current, err := r.findRetained(m.change); err != nil {
-		r.mirror.Resync()
+	if current, err := s.findRetained(m.change); err != nil {
+		s.mirror.Resync()
 	} else {
-		m.Retain = r.mirror.Cross(m.change, m.value(), r.describe(current))
+		m.Retain = s.mirror.Cross(m.change, m.value(), s.describe(current))
 	}
 	return true
 }
 
-func (r *relay) changeOf(m *message) mirror.Change {
+func (s *retainedSync) changeOf(m *message) mirror.Change {
 	c := mirror.Change{Sum: m.value(), IsCopy: m.own, Resent: m.resent && m.sentQoS == 2}
-	if r.mirror.Need(m.change) != 0 {
-		current, err := r.findRetained(m.change)
+	if s.mirror.Need(m.change) != 0 {
+		current, err := s.findRetained(m.change)
 		c.Current = err == nil && valueOf(m.change, current.Payload) == c.Sum
 	}
 	return c
 }
 
-func (r *relay) acceptChange(m *message) {
+// accepted is called when the remote broker has taken a message.
+func (s *retainedSync) accepted(m *message) {
 	if m.change == "" || !m.Retain {
 		return
 	}
 	// Older changes that are set aside will not be retained, so no remote value must lose to them.
-	for i := 0; i < len(r.aside.messages) && r.outbox.changes[m.change] > 1; i++ {
-		if old := r.aside.messages[i]; old.change == m.change && old.number < m.number && old != r.aside.trying {
+	o := s.outbox.contents()
+	for i := 0; i < len(o.aside) && s.changes[m.change] > 1; i++ {
+		if old := o.aside[i]; old.change == m.change && old.number < m.number && old != o.trying {
 			old.Retain = false
 		}
 	}
-	t, _ := r.topicOf(m.change)
-	c := r.changeOf(m)
+	t, _ := s.topicOf(m.change)
+	c := s.changeOf(m)
 	// After a refusal, incoming messages wait for the next connection, as they do in an outage.
-	c.Ahead = t.TwoWay && (r.inbox.refusal != nil || (r.resync.inBacklog && (m.own || m.arrived.Before(r.setup.began) || r.isBehind())))
-	r.mirror.Accept(t, c, r.now)
-	r.resync.displaced.take(m.change)
+	c.Ahead = t.TwoWay && (s.link.status().blocked ||
+		(s.resync.inBacklog && (m.own || m.arrived.Before(s.conn.began) || isBehind(s.session))))
+	s.mirror.Accept(t, c, s.now)
+	s.resync.displaced.take(m.change)
+}
+
+// lost is called for a message that may never arrive, so that the current value is sent instead.
+func (s *retainedSync) lost(m *message) { s.mirror.Mark(m.change, mirror.Missed) }
+
+// refused is called for a message that is dropped for good.
+func (s *retainedSync) refused(m *message) {
+	if m.change != "" {
+		s.mirror.Refuse(m.change, s.changeOf(m))
+	}
 }

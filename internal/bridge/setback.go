@@ -71,12 +71,20 @@ type setbacks struct {
 }
 
 // pause returns how long to wait after a setback, or false if quick attempts have not helped.
-func (r *relay) pause() (d time.Duration, quick bool) {
+func (s *setbacks) pause(reconnectMin time.Duration) (d time.Duration, quick bool) {
 	pauses := [...]time.Duration{
-		min(50*time.Millisecond, r.config.ReconnectMin), 250 * time.Millisecond, 750 * time.Millisecond, 1500 * time.Millisecond,
+		min(50*time.Millisecond, reconnectMin), 250 * time.Millisecond, 750 * time.Millisecond, 1500 * time.Millisecond,
 	}
-	n := max(r.setbacks.fruitless, 1)
+	n := max(s.fruitless, 1)
 	return pauses[min(n, len(pauses))-1], n <= len(pauses)+maxStrikes
+}
+
+// noteAccepted widens the window, which opens fully once it exceeds maxInflight.
+func (s *setbacks) noteAccepted(maxInflight int) {
+	s.fruitless = 0
+	if s.window > 0 {
+		s.window = (s.window + 1) % (maxInflight + 1)
+	}
 }
 
 // isPermanent reports whether a reason code refuses the message itself.
@@ -91,7 +99,7 @@ func (r *relay) handleRefusal(m *message, a *mqtt.Ack) {
 	if m.sentQoS == 2 {
 		delete(r.sessions.current.outgoing, m.PacketID)
 		if a.Code == mqtt.PacketIDInUse {
-			r.sessions.current.outgoing[m.PacketID], r.setup.mustRelease = exchangeAbandoned, true
+			r.sessions.current.outgoing[m.PacketID], r.link.setup.mustRelease = exchangeAbandoned, true
 		}
 	}
 	r.echoes.cancel(m)
@@ -120,7 +128,7 @@ func (r *relay) checkSetbacks() {
 	}
 	s.overdue = false
 	// MQTT 5 allows a resend only on a new connection [MQTT-4.4.0-1].
-	reconnect := r.remote.version == mqtt.V5 || first.failures > 0 || first.awaits == mqtt.PUBCOMP
+	reconnect := r.link.remote.version == mqtt.V5 || first.failures > 0 || first.awaits == mqtt.PUBCOMP
 	err := r.failFlight(signalSilence, errNoAck)
 	if reconnect {
 		r.reconnect(err, true)
@@ -136,12 +144,12 @@ func (r *relay) concludeRefusal() {
 
 // isOverdue reports whether m has arrived and its acknowledgment is missing.
 func (r *relay) isOverdue(m *message) bool {
-	c := r.remote
+	c := r.link.remote
 	if m.reached.IsZero() {
 		if due := m.sentAt.Add(ackDelay); r.now.Before(due) {
 			r.wakeAt(due)
 		} else if c.lastPing.end < m.end {
-			r.sendPing()
+			r.link.sendPing()
 		}
 		return false
 	}
@@ -155,7 +163,7 @@ func (r *relay) isOverdue(m *message) bool {
 	}
 	const maxDoublings = 4
 	timeout = max(timeout<<min(m.failures, maxDoublings), 2*r.setbacks.slowestAck)
-	return r.hasAnswered(since.Add(c.extendTimeout(timeout)))
+	return r.link.hasAnswered(since.Add(c.extendTimeout(timeout)))
 }
 
 // failFlight takes back the messages in flight after a setback, and returns err with details.
@@ -198,13 +206,13 @@ func (r *relay) noteSetback(m *message, how signal, alone bool, err error) {
 		s.fruitless = 0
 	default:
 		r.slowDown(m, how)
-		if alone && r.strike(m) {
+		if alone && r.outbox.aside.strike(m, r.now) {
 			r.setAside(m, how, err)
 			r.pacer.lift() // the rate was not the cause
-			s.fruitless = min(r.aside.run/2, 4)
+			s.fruitless = min(r.outbox.aside.run/2, 4)
 		}
 	}
-	d, _ := r.pause()
+	d, _ := s.pause(r.config.ReconnectMin)
 	s.pausedUntil = r.now.Add(d)
 }
 
@@ -218,14 +226,4 @@ func (r *relay) slowDown(m *message, how signal) {
 	if rate := r.pacer.currentRate(); was == 0 && rate > 0 {
 		r.Log.Info("bridge is slowing down for the remote broker", "bridge", r.config.Name, "messagesPerSecond", int(rate))
 	}
-}
-
-// strike counts a failure against m, and reports whether to set it aside.
-func (r *relay) strike(m *message) bool {
-	m.strikes++
-	if m.strikes == 1 {
-		m.firstStrike = r.now
-	}
-	proven := m.strikes >= maxStrikes && r.now.Sub(m.firstStrike) >= strikeTime
-	return (proven || r.aside.suspects(m)) && r.aside.hasRoom() && !m.isDisposable()
 }

@@ -67,10 +67,9 @@ type setup struct {
 	mustRelease   bool // the current session has exchanges that were abandoned
 	// an earlier connection to this address has removed what other addresses or rules left behind
 	isTidy   bool
-	echoable []string  // the filters through which the remote broker may return our own messages
-	obsolete []string  // the filters of earlier rules, until their backlog has come in
-	refused  []string  // the filters that the remote broker refused
-	retryAt  time.Time // when to subscribe again because of those filters or a probe, or zero
+	echoable []string // the filters through which the remote broker may return our own messages
+	obsolete []string // the filters of earlier rules, until their backlog has come in
+	refused  []string // the filters that the remote broker refused
 }
 
 func (s *setup) awaits(kind requestKind) bool { return s.pending[kind] > 0 }
@@ -87,7 +86,7 @@ func (s *setup) finish(id uint16, kinds ...requestKind) (q request, found bool) 
 }
 
 func (r *relay) continueSetup() {
-	s := &r.setup
+	s := &r.link.setup
 	if s.step == stepSettling {
 		if len(r.inbox.order) > 0 || !r.leaveSession() {
 			return
@@ -102,7 +101,7 @@ func (r *relay) continueSetup() {
 	if len(s.requests) > s.pending[requestNotify] {
 		return
 	}
-	if r.remote.isRocketmqtt && r.remote.hasNoLocal() {
+	if r.link.remote.isRocketmqtt && r.link.remote.hasNoLocal() {
 		r.setEchoBehavior(echoNever)
 	}
 	s.step, s.isTidy = stepReady, true
@@ -124,7 +123,7 @@ func (r *relay) leaveSession() bool {
 		return true
 	}
 	moves := last.address != r.sessionAddress(r.address)
-	if !moves && r.remote.present {
+	if !moves && r.link.remote.present {
 		return true
 	}
 	var ids []uint16
@@ -142,135 +141,133 @@ func (r *relay) leaveSession() bool {
 
 // resumeSession adopts the session of a new connection, and sends the first requests.
 func (r *relay) resumeSession() {
-	c, s, last := r.remote, &r.setup, r.sessions.current
+	c, s, last := r.link.remote, &r.link.setup, r.sessions.current
 	otherBroker := r.sessions.use(r.sessionAddress(r.address), c.present, len(r.config.Addresses))
 	current := r.sessions.current
 	if !c.present || otherBroker {
 		r.echoes = echoes{limit: r.echoes.limit}
-		for _, m := range slices.Concat(r.outbox.queued, r.aside.messages) {
+		for _, m := range slices.Concat(r.outbox.queued, r.outbox.aside.messages) {
 			m.echo = nil
 		}
 	}
-	r.beginResync(otherBroker)
+	r.retained.connected(connection{
+		began: s.began, present: c.present, resumed: c.hasResumed(), noLocal: c.hasNoLocal(),
+		provoked: r.provoked, otherBroker: otherBroker, oneBroker: r.sessions.hasOneBroker(),
+	})
 	r.beginSweep(last == nil)
 	r.saveNow = r.saveNow || current != last || !c.present || r.savedOffline
-	r.notifyRemote()
+	r.link.notifyRemote()
 	s.mustRelease = true
-	r.releaseAbandoned(!s.isTidy)
+	r.link.releaseAbandoned(!s.isTidy)
 	r.resumeFilters()
 	if c.isRocketmqtt && r.config.RemoteIsRocketmqtt { // the SUBACK shows whether that still holds
-		c.askForMarker(r.newRequest(requestMarker, session.CaughtUpTopic), r.now)
+		c.askForMarker(r.link.newRequest(requestMarker, session.CaughtUpTopic), r.now)
 	}
 }
 
-func (r *relay) notifyRemote() {
-	if c, name := r.remote, r.config.NotificationTopic; r.config.Notifications == NotifyBoth {
+func (l *link) notifyRemote() {
+	if c, name := l.remote, l.config.NotificationTopic; l.config.Notifications == NotifyBoth {
 		p := &mqtt.Publish{Topic: []byte(name), Payload: []byte("1"), QoS: min(1, c.maxQoS), Retain: c.retain}
 		if p.QoS > 0 {
-			p.PacketID = r.newRequest(requestNotify, name)
+			p.PacketID = l.newRequest(requestNotify, name)
 		}
 		c.send(p)
-		r.setup.notifications++
+		l.setup.notifications++
 	}
 }
 
-func (r *relay) repeatNotification() {
-	s := &r.setup
+func (l *link) repeatNotification() {
+	s := &l.setup
 	if !s.awaits(requestNotify) || s.notifications >= maxNotifications {
 		return
 	}
 	for id, q := range s.requests {
-		if q.kind == requestNotify && r.hasAnswered(q.sent.Add(r.remote.extendTimeout(ackTimeout))) {
+		if q.kind == requestNotify && l.hasAnswered(q.sent.Add(l.remote.extendTimeout(ackTimeout))) {
 			s.finish(id, requestNotify)
-			r.notifyRemote()
+			l.notifyRemote()
 			return
 		}
 	}
 }
 
 // releaseAbandoned sends PUBREL for the exchanges whose messages are gone.
-func (r *relay) releaseAbandoned(everywhere bool) {
-	s := &r.setup
+func (l *link) releaseAbandoned(everywhere bool) {
+	s := &l.setup
 	if !s.mustRelease {
 		return
 	}
 	s.mustRelease = false
-	for _, id := range r.sessions.abandoned(everywhere) {
+	for _, id := range l.state.sessions.abandoned(everywhere) {
 		if _, busy := s.requests[id]; !busy {
-			r.addRequest(id, requestRelease, "")
-			r.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
+			l.addRequest(id, requestRelease, "")
+			l.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 		}
 	}
 }
 
 // newRequest returns a packet ID for a request. It counts down, and the session counts up, so a
 // message rarely has to wait for its ID.
-func (r *relay) newRequest(kind requestKind, subject string) uint16 {
-	s := &r.setup
+func (l *link) newRequest(kind requestKind, subject string) uint16 {
+	s := &l.setup
 	for s.lastID--; ; s.lastID-- {
 		_, busy := s.requests[s.lastID]
 		isOpen := func(other *remoteSession) bool { return other.outgoing[s.lastID] != 0 }
-		if s.lastID != 0 && !busy && r.outbox.find(s.lastID) < 0 && !slices.ContainsFunc(r.sessions.all, isOpen) {
-			r.addRequest(s.lastID, kind, subject)
+		if s.lastID != 0 && !busy && l.outbox.find(s.lastID) < 0 && !slices.ContainsFunc(l.state.sessions.all, isOpen) {
+			l.addRequest(s.lastID, kind, subject)
 			return s.lastID
 		}
 	}
 }
 
-func (r *relay) addRequest(id uint16, kind requestKind, subject string) {
-	r.setup.requests[id] = (request{kind, subject, r.now})
+func (l *link) addRequest(id uint16, kind requestKind, subject string) {
+	l.setup.requests[id] = (request{kind, subject, l.now})
 	if kind != requestMessage {
-		r.setup.pending[kind]++
+		l.setup.pending[kind]++
 	}
 }
 
 // isIDBusy reports whether the packet ID of a message is in use for something else.
-func (r *relay) isIDBusy(id uint16) bool {
-	q, busy := r.setup.requests[id]
-	if busy && q.kind != requestMessage && r.hasAnswered(q.sent.Add(setupTimeout)) { // ignored
-		r.setup.finish(id, q.kind)
-		delete(r.sessions.current.outgoing, id)
+func (l *link) isIDBusy(id uint16) bool {
+	q, busy := l.setup.requests[id]
+	if busy && q.kind != requestMessage && l.hasAnswered(q.sent.Add(setupTimeout)) { // ignored
+		l.setup.finish(id, q.kind)
+		delete(l.state.sessions.current.outgoing, id)
 		return false
 	}
-	if !busy && r.sessions.current.outgoing[id] == exchangeAbandoned {
-		r.setup.mustRelease, busy = true, true
-		r.wakeAt(r.now)
+	if !busy && l.state.sessions.current.outgoing[id] == exchangeAbandoned {
+		l.setup.mustRelease, busy = true, true
+		l.wakeAt(l.now)
 	}
 	return busy
 }
 
 // handleSuback handles a SUBACK or an UNSUBACK.
 func (r *relay) handleSuback(a *mqtt.Suback) {
-	s, current := &r.setup, r.sessions.current
+	s, current := &r.link.setup, r.sessions.current
 	q, requested := s.finish(a.PacketID, requestSubscribe, requestUnsubscribe, requestProbe, requestMarker)
 	refused := len(a.Codes) > 0 && a.Codes[0] >= mqtt.UnspecifiedError
 	switch {
 	case !requested:
 		return
 	case q.kind == requestMarker:
-		r.remote.checkMarkerGrant(a)
-		if !r.remote.isRocketmqtt {
+		r.link.remote.checkMarkerGrant(a)
+		if !r.link.remote.isRocketmqtt {
 			r.Log.Info("the remote broker does not mark the end of a backlog", "bridge", r.config.Name,
 				"hint", "set remoteIsRocketmqtt only for rocketmqtt 0.4 or later")
 			if !refused && r.config.AttemptUnsubscribe {
-				r.unsubscribe(q.subject)
+				r.link.unsubscribe(q.subject)
 			}
 		}
 		return
 	case q.kind == requestUnsubscribe:
 		delete(current.filters, q.subject)
 	case q.kind == requestProbe:
-		r.resync.probes.granted = r.now
-		if refused {
-			r.resync.probes.answer(q.subject)
-		}
+		r.retained.probeAcknowledged(q.subject, refused)
 	default:
-		current.filters[q.subject], r.resync.lastSeen = r.in.subscriptions()[q.subject], r.now
-		s.subscribedAt = r.now
+		current.filters[q.subject], s.subscribedAt = r.in.subscriptions()[q.subject], r.now
+		r.retained.subscribed(refused)
 		if refused {
-			// The cause may be temporary. The interval doubles, because each attempt is a snapshot.
-			const maxInterval = 15 * time.Minute
-			s.refused, s.retryAt = append(s.refused, q.subject), r.now.Add(min(r.now.Sub(s.began), maxInterval))
+			s.refused = append(s.refused, q.subject)
 			r.Log.Warn("the remote broker refused a subscription of a bridge", "bridge", r.config.Name, "filter", q.subject,
 				"code", a.Codes[0].String())
 		}
@@ -280,21 +277,21 @@ func (r *relay) handleSuback(a *mqtt.Suback) {
 }
 
 // handleRequestAck handles an acknowledgment if it does not belong to a message.
-func (r *relay) handleRequestAck(a *mqtt.Ack) bool {
+func (l *link) handleRequestAck(a *mqtt.Ack) bool {
 	kind := requestNotify
 	if a.Type == mqtt.PUBCOMP {
 		kind = requestRelease
 	}
-	q, requested := r.setup.finish(a.PacketID, kind)
-	switch current, w := r.sessions.current, &r.setup.sweep; {
-	case !requested && kind == requestRelease && w.active && !r.isSwept(a.PacketID):
-		w.awaited, w.lastSign = w.awaited-1, r.now
+	q, requested := l.setup.finish(a.PacketID, kind)
+	switch current, w := l.state.sessions.current, &l.setup.sweep; {
+	case !requested && kind == requestRelease && w.active && !l.isSwept(a.PacketID):
+		w.awaited, w.lastSign = w.awaited-1, l.now
 	case !requested:
 	case kind == requestRelease && current.outgoing[a.PacketID] == exchangeAbandoned:
 		delete(current.outgoing, a.PacketID)
-		r.saveNow = true // before the ID is used again
+		l.state.saveNow = true // before the ID is used again
 	case kind == requestNotify && a.Code >= mqtt.UnspecifiedError:
-		r.Log.Warn("failed to publish the state of a bridge", "bridge", r.config.Name, "topic", q.subject, "err", a.Code.String())
+		l.log.Warn("failed to publish the state of a bridge", "bridge", l.config.Name, "topic", q.subject, "err", a.Code.String())
 	}
 	return requested
 }
@@ -305,9 +302,9 @@ func (s *setup) isEchoable(name string) bool {
 }
 
 // describeLoss adds the likely cause to the error that ended the connection.
-func (r *relay) describeLoss(err error) error {
+func (l *link) describeLoss(err error) error {
 	var topics []string
-	for _, q := range r.setup.requests {
+	for _, q := range l.setup.requests {
 		if q.kind != requestRelease && q.kind != requestMessage {
 			topics = append(topics, q.subject)
 		}

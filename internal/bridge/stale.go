@@ -74,33 +74,33 @@ func showsRun(text string) bool {
 	return ok && (f.kind == factSession || f.kind == factRules)
 }
 
-// reviewState marks the state as stale if an operator has intervened. It returns false if the
-// session has failed.
-func (r *relay) reviewState() bool {
-	before := &r.Session.Before
-	isBlank := !slices.ContainsFunc(slices.Collect(maps.Keys(r.saved)), showsRun)
-	rolledBack := slices.Contains(r.marks, store.RolledBackFact)
-	backlogChanged := slices.Contains(r.marks, store.StaleFact)
-	if backlogChanged || isBlank || r.wasEdited() {
-		r.mirror.Distrust(mirror.Lost | mirror.Stale)
+// downtime is what has happened to a bridge since its last relay ended.
+type downtime struct {
+	before    *store.Session // the session as it was found
+	stoppedAt int64          // as in state
+
+	isBlank          bool // see showsRun
+	edited           bool
+	backlogChanged   bool // store.StaleFact
+	rolledBack       bool // store.RolledBackFact
+	followsOtherName bool // see Config.followsOtherName
+}
+
+// hasUnknownPacketIDs reports whether the record of the open exchanges may be incomplete. A rewind,
+// a discard and an edit keep it intact.
+func (d *downtime) hasUnknownPacketIDs() bool { return d.rolledBack || d.isBlank }
+
+// review finds out whether an operator has intervened. It has to precede adopt.
+func (s *state) review(c *Config, before *store.Session, followsOtherName bool) downtime {
+	return downtime{
+		before:           before,
+		stoppedAt:        s.stoppedAt,
+		isBlank:          !slices.ContainsFunc(before.Facts(), showsRun),
+		edited:           s.wasEdited(c, before),
+		backlogChanged:   slices.Contains(s.marks, store.StaleFact),
+		rolledBack:       slices.Contains(s.marks, store.RolledBackFact),
+		followsOtherName: followsOtherName,
 	}
-	if rolledBack && !backlogChanged { // the remote broker may have newer values
-		r.mirror.Distrust(mirror.Stale | mirror.Restored)
-	}
-	r.state.adopt(before, r.sessionAddress(0))
-	r.replayEnds = slices.DeleteFunc(r.replayEnds, func(end store.Position) bool {
-		end.Offset--
-		return len(before.Inflight) == 0 && cursor.Below(end, before.Cursor)
-	})
-	// A bridge that has never run has sent nothing, except under another name.
-	if ((backlogChanged || rolledBack) && !isBlank) || r.followsOtherName {
-		r.replayEnds = r.Session.BacklogEnds()
-	}
-	// A rewind, a discard and an edit keep the record of the open exchanges intact.
-	if rolledBack || isBlank {
-		return r.distrustPacketIDs()
-	}
-	return true
 }
 
 func isFingerprint(text string) bool {
@@ -108,45 +108,87 @@ func isFingerprint(text string) bool {
 	return f.kind == factRules
 }
 
-func (r *relay) wasEdited() bool {
-	if slices.ContainsFunc(r.marks, isFingerprint) {
-		return slices.ContainsFunc(r.marks, func(mark string) bool { return isFingerprint(mark) && mark != r.config.fingerprint() })
+func (s *state) wasEdited(c *Config, before *store.Session) bool {
+	if slices.ContainsFunc(s.marks, isFingerprint) {
+		return slices.ContainsFunc(s.marks, func(mark string) bool { return isFingerprint(mark) && mark != c.fingerprint() })
 	}
 	// Version 0.4 stored no fingerprint, but the subscriptions show most edits.
-	out := map[string]byte{}
-	for sub := range r.Session.Before.Filters() {
-		out[sub.Filter] = sub.QoS
+	had := map[string]byte{}
+	for sub := range before.Filters() {
+		had[sub.Filter] = sub.QoS
 	}
-	last := r.sessions.current
-	return !maps.Equal(out, r.out.subscriptions()) || (last != nil && !maps.Equal(last.filters, r.in.subscriptions()))
+	out, in := routesOf(c.Rules)
+	last := s.sessions.current
+	return !maps.Equal(had, out.subscriptions()) || (last != nil && !maps.Equal(last.filters, in.subscriptions()))
 }
 
 // distrustPacketIDs makes sure that neither side takes a new QoS 2 message for a duplicate. The
-// messages in flight may arrive twice instead.
-func (r *relay) distrustPacketIDs() bool {
-	clear(r.unswept)
-	for i := range r.config.Addresses {
-		r.unswept[r.sessionAddress(i)] = math.MaxUint16
+// messages in flight may arrive twice instead. The caller has to release the incoming packet IDs
+// in the local session.
+func (s *state) distrustPacketIDs(c *Config) {
+	clear(s.unswept)
+	for _, a := range c.Addresses {
+		s.unswept[c.sessionAt(a)] = math.MaxUint16
 	}
-	for _, s := range r.sessions.all {
-		clear(s.incoming)
+	for _, remote := range s.sessions.all {
+		clear(remote.incoming)
 	}
-	return r.releaseLocally(r.Session.Before.Received...)
 }
 
-func (r *relay) isUnqueued(rec *store.Record) bool { return min(rec.QoS, r.out.qosOf(rec.Topic)) == 0 }
+// oldBacklog is the backlog that the session had when it was attached; see session.Consumer.
+type oldBacklog interface {
+	BacklogEnds() []store.Position
+	EachUnseenDeletion(filters []string, visit func(*store.Record))
+	EachImportedChange(visit func(*store.Record))
+}
+
+// start is the first event. It marks the state as stale if an operator has intervened, and finds
+// the changes that the session will not deliver. It may block.
+func (s *retainedSync) start(past downtime, b oldBacklog) {
+	if past.backlogChanged || past.isBlank || past.edited {
+		s.mirror.Distrust(mirror.Lost | mirror.Stale)
+	}
+	if past.rolledBack && !past.backlogChanged { // the remote broker may have newer values
+		s.mirror.Distrust(mirror.Stale | mirror.Restored)
+	}
+
+	if imported, found := past.before.Imported(); found {
+		s.importedEnds = []store.Position{{Queue: imported.Queue, Offset: imported.To}}
+	}
+	s.replayEnds = slices.DeleteFunc(s.replayEnds, func(end store.Position) bool {
+		end.Offset--
+		return len(past.before.Inflight) == 0 && cursor.Below(end, past.before.Cursor)
+	})
+	// A bridge that has never run has sent nothing, except under another name.
+	if ((past.backlogChanged || past.rolledBack) && !past.isBlank) || past.followsOtherName {
+		s.replayEnds = b.BacklogEnds()
+	}
+
+	if s.config.OutgoingRetain && s.isStale() {
+		s.findStaleChanges(past, b)
+	} else if s.config.OutgoingRetain {
+		s.findUnseenChanges(past, b)
+	}
+}
+
+// isStale reports whether an operator has intervened, and no scan has compared all topics since.
+func (s *retainedSync) isStale() bool { return s.mirror.Doubts(mirror.Stale) }
+
+func (s *retainedSync) isUnqueued(rec *store.Record) bool {
+	return min(rec.QoS, s.out.qosOf(rec.Topic)) == 0
+}
 
 // findStaleChanges marks the changes that a comparison of the values would undo.
-func (r *relay) findStaleChanges() {
-	r.Session.EachUnseenDeletion(slices.Collect(maps.Keys(r.out.subscriptions())), func(rec *store.Record) {
-		if !r.Session.IsIncoming(rec) && (r.isUnqueued(rec) || cursor.Below(rec.Position, r.replayEnds)) {
-			r.mirror.Mark(rec.Topic, mirror.Unsure)
+func (s *retainedSync) findStaleChanges(past downtime, b oldBacklog) {
+	b.EachUnseenDeletion(slices.Collect(maps.Keys(s.out.subscriptions())), func(rec *store.Record) {
+		if !s.store.IsIncoming(rec) && (s.isUnqueued(rec) || cursor.Below(rec.Position, s.replayEnds)) {
+			s.mirror.Mark(rec.Topic, mirror.Unsure)
 		}
 	})
-	if len(r.in) > 0 {
-		r.Session.EachImportedChange(func(rec *store.Record) {
-			if t, _ := r.topicOf(rec.Topic); t.TwoWay {
-				r.mirror.Mark(rec.Topic, r.needOfImported(rec))
+	if len(s.in) > 0 {
+		b.EachImportedChange(func(rec *store.Record) {
+			if t, _ := s.topicOf(rec.Topic); t.TwoWay {
+				s.mirror.Mark(rec.Topic, s.needOfImported(rec, past.backlogChanged))
 			}
 		})
 	}
@@ -156,41 +198,41 @@ func (r *relay) findStaleChanges() {
 // unacknowledged messages, so the change counts as new, although the import has set
 // store.StaleFact. But a rewind before the export may have added changes that the remote broker has
 // replaced since.
-func (r *relay) needOfImported(change *store.Record) mirror.Need {
-	switch current, err := r.findRetained(change.Topic); {
+func (s *retainedSync) needOfImported(change *store.Record, backlogChanged bool) mirror.Need {
+	switch current, err := s.findRetained(change.Topic); {
 	case err != nil:
-	case r.Session.IsIncoming(current):
+	case s.store.IsIncoming(current):
 		return 0
-	case bytes.Equal(current.Payload, change.Payload) && slices.Contains(r.marks, store.StaleFact):
+	case bytes.Equal(current.Payload, change.Payload) && backlogChanged:
 		return mirror.Missed
 	case len(current.Payload) == 0 && len(change.Payload) > 0: // either side may have deleted it
 		return mirror.Unsure
 	}
-	return r.needOfBacklog()
+	return s.needOfBacklog()
 }
 
 // findUnseenChanges marks the QoS 0 changes that were made while no node ran the bridge, or just
 // before a crash.
-func (r *relay) findUnseenChanges() {
-	filters, since := slices.Collect(maps.Keys(r.out.subscriptions())), r.Session.Before.Cursor
+func (s *retainedSync) findUnseenChanges(past downtime, b oldBacklog) {
+	filters, since := slices.Collect(maps.Keys(s.out.subscriptions())), past.before.Cursor
 	mark := func(rec *store.Record) {
-		unseen := !cursor.Below(rec.Position, since) && !cursor.Below(rec.Position, r.replayEnds)
+		unseen := !cursor.Below(rec.Position, since) && !cursor.Below(rec.Position, s.replayEnds)
 		// The embedded store gives a QoS 0 message no offset. After a crash, it is sent again only
 		// if that cannot undo a change on the remote broker.
 		if since != nil && rec.Offset < 0 {
-			source, _ := r.out.translate(rec.Topic)
-			unseen = (r.stoppedAt > 0 && rec.Order.Time >= r.stoppedAt) || (r.stoppedAt == 0 && r.in.countRetaining(source) == 0)
+			source, _ := s.out.translate(rec.Topic)
+			unseen = (past.stoppedAt > 0 && rec.Order.Time >= past.stoppedAt) || (past.stoppedAt == 0 && s.in.countRetaining(source) == 0)
 		}
-		if unseen && r.isUnqueued(rec) && !r.Session.IsIncoming(rec) {
-			r.mirror.Mark(rec.Topic, mirror.Missed)
+		if unseen && s.isUnqueued(rec) && !s.store.IsIncoming(rec) {
+			s.mirror.Mark(rec.Topic, mirror.Missed)
 		}
 	}
-	r.Session.EachUnseenDeletion(filters, mark)
+	b.EachUnseenDeletion(filters, mark)
 	for _, filter := range filters {
 		for after := ""; ; {
-			recs, next, err := r.Session.FindRetained(filter, after)
+			recs, next, err := s.store.FindRetained(filter, after)
 			if err != nil {
-				r.mirror.Distrust(mirror.Lost)
+				s.mirror.Distrust(mirror.Lost)
 			}
 			for i := range recs {
 				mark(&recs[i])

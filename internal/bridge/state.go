@@ -23,7 +23,7 @@ const (
 	factFilter   = "filter"   // QoS, length of the address, address and filter
 	factAside    = "aside"    // queue and offset of a message that is set aside
 	factUnswept  = "unswept"  // an entry of state.unswept
-	factReplay   = "replay"   // queue and offset of an entry of state.replayEnds
+	factReplay   = "replay"   // queue and offset of an entry of syncState.replayEnds
 	factRules    = "rules"    // Config.fingerprint
 	factStale    = "stale"    // store.StaleFact or store.RolledBackFact
 	factStopped  = "stopped"  // state.stoppedAt, after a clean stop
@@ -60,17 +60,27 @@ func parseFact(s string) (f fact, ok bool) {
 // state is the part of a relay that outlives the process.
 type state struct {
 	sessions remoteSessions
-	mirror   *mirror.Mirror
+	synced   syncState
 	// the messages that are set aside; false until the session has delivered them again
 	asideAt map[store.Position]bool
 	// By configured address, how many packet IDs have yet to be released (sweep.go).
-	unswept map[string]int
+	unswept   map[string]int
+	stoppedAt int64 // store time at which the last relay stopped, or 0 after a crash
+	// The facts that review goes by. They stay as they are until its conclusions are stored.
+	marks []string
+
+	saveNow bool // the state has to be saved before more is written to the remote broker
+}
+
+// syncState is the part of the state that belongs to retainedSync.
+type syncState struct {
+	mirror *mirror.Mirror
 	// The messages below these positions may be in the backlog because an operator put them there.
 	replayEnds []store.Position
-	stoppedAt  int64 // store time at which the last relay stopped, or 0 after a crash
-	// The facts that reviewState goes by. They stay as they are until its conclusions are stored.
-	marks []string
 }
+
+func (s *syncState) isUnsaved() bool { return s.mirror.Unsaved }
+func (s *syncState) noteSaved()      { s.mirror.Unsaved = false }
 
 // facts encodes the state. final means that the relay has stopped.
 func (s *state) facts(offline, final bool) map[string]bool {
@@ -89,7 +99,7 @@ func (s *state) facts(offline, final bool) map[string]bool {
 	for address, id := range s.unswept {
 		add(factUnswept, uint64(id), 0, address)
 	}
-	for _, end := range s.replayEnds {
+	for _, end := range s.synced.replayEnds {
 		add(factReplay, uint64(end.Queue), uint64(end.Offset), "")
 	}
 	for _, mark := range s.marks {
@@ -98,7 +108,7 @@ func (s *state) facts(offline, final bool) map[string]bool {
 	if final {
 		add(factStopped, uint64(s.stoppedAt), 0, "")
 	}
-	addMirrorFacts(add, s.mirror.Save(offline))
+	addMirrorFacts(add, s.synced.mirror.Save(offline))
 	return all
 }
 
@@ -204,7 +214,7 @@ func loadState(facts []string) *state {
 	} else if s.stoppedAt == 0 {
 		how = mirror.Crashed
 	}
-	s.mirror = loadMirror(all, how)
+	s.synced.mirror = loadMirror(all, how)
 	return s
 }
 
@@ -219,7 +229,7 @@ func (s *state) load(f fact) {
 	case f.kind == factUnswept:
 		s.unswept[f.text] = max(s.unswept[f.text], int(min(f.a, math.MaxUint16)))
 	case f.kind == factReplay:
-		s.replayEnds = append(s.replayEnds, store.Position{Queue: store.Queue(f.a), Offset: int64(f.b)})
+		s.synced.replayEnds = append(s.synced.replayEnds, store.Position{Queue: store.Queue(f.a), Offset: int64(f.b)})
 	case f.kind == factRules || f.kind == factStale:
 		s.marks = append(s.marks, f.String())
 	case f.kind == factStopped:
@@ -274,13 +284,13 @@ func (s *state) adopt(local *store.Session, firstAddress string) {
 // hasUnsavedValues reports whether the bridge has gone offline since the last save. A backup from
 // an outage needs the remote values to tell which side has changed a topic.
 func (r *relay) hasUnsavedValues() bool {
-	return r.remote == nil && !r.savedOffline && len(r.in) > 0 && len(r.out) > 0
+	return r.link.remote == nil && !r.savedOffline && len(r.in) > 0 && len(r.out) > 0
 }
 
 // save stores the changes of the state, and waits until they are durable. If the store fails, the
 // relay continues with the state in memory, because forwarding may be what frees the disk.
 func (r *relay) save(final bool) {
-	r.savedOffline = r.remote == nil
+	r.savedOffline = r.link.remote == nil
 	facts := r.facts(r.savedOffline, final)
 	var add, remove []string
 	for f := range facts {
@@ -294,7 +304,8 @@ func (r *relay) save(final bool) {
 		}
 	}
 	err := r.Session.SaveFacts(add, remove)
-	r.sessions.changed, r.mirror.Unsaved, r.saveNow = err != nil, false, false
+	r.sessions.changed, r.saveNow = err != nil, false
+	r.synced.noteSaved()
 	if err == nil {
 		r.saved = facts
 		if marks := []string{r.config.fingerprint()}; !slices.Equal(r.marks, marks) {

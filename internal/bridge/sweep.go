@@ -37,12 +37,12 @@ func (r *relay) beginSweep(isFirst bool) {
 	address := r.sessions.current.address
 	switch {
 	case r.unswept[address] == 0:
-	case !r.remote.present && isFirst: // the bridge really is new
+	case !r.link.remote.present && isFirst: // the bridge really is new
 		clear(r.unswept)
-	case !r.remote.present:
+	case !r.link.remote.present:
 		delete(r.unswept, address)
-	case r.remote.maxQoS == 2 && r.sendsQoS2():
-		r.setup.sweep.active = true
+	case r.link.remote.maxQoS == 2 && r.sendsQoS2():
+		r.link.setup.sweep.active = true
 		r.Log.Info("bridge is releasing the packet IDs of its remote session", "bridge", r.config.Name)
 	}
 }
@@ -53,31 +53,32 @@ func (r *relay) sendsQoS2() bool {
 }
 
 // isSwept reports whether the sweep has passed a packet ID.
-func (r *relay) isSwept(id uint16) bool {
-	return int(id) <= math.MaxUint16-r.unswept[r.sessions.current.address]
+func (l *link) isSwept(id uint16) bool {
+	return int(id) <= math.MaxUint16-l.state.unswept[l.state.sessions.current.address]
 }
 
 // waitsForSweep reports whether m has to wait. The unknown exchanges may leave room for only one
 // more message.
-func (r *relay) waitsForSweep(m *message) bool {
-	return (r.setup.sweep.active && m.QoS > 0 && (len(r.outbox.flight) > 0 || (!m.own && !r.isSwept(m.PacketID)))) ||
-		(m.change != "" && r.sweepHoldsRetained())
+func (l *link) waitsForSweep(m *message) bool {
+	return (l.setup.sweep.active && m.QoS > 0 && (len(l.outbox.flight) > 0 || (!m.own && !l.isSwept(m.PacketID)))) ||
+		(m.change != "" && l.sweepHoldsRetained())
 }
 
 // sweepHoldsRetained reports whether retained messages have to wait, because releasing an unknown
 // exchange may still publish an old value.
-func (r *relay) sweepHoldsRetained() bool {
-	return r.setup.sweep.active && r.now.Sub(r.setup.began) < maxSweepWait
+func (l *link) sweepHoldsRetained() bool {
+	return l.setup.sweep.active && l.now.Sub(l.setup.began) < maxSweepWait
 }
 
 // continueSweep sends the next batch once the last one has been answered. It may end the
 // connection.
 func (r *relay) continueSweep() {
-	w := &r.setup.sweep
-	if !w.active || (w.awaited > 0 && !r.hasAnswered(w.lastSign.Add(r.remote.extendTimeout(sweepTimeout)))) {
+	w := &r.link.setup.sweep
+	if !w.active || (w.awaited > 0 && !r.link.hasAnswered(w.lastSign.Add(r.link.remote.extendTimeout(sweepTimeout)))) {
 		return
 	}
-	if w.awaited > 0 && r.remote.isRocketmqtt { // it may still hold the IDs, so they are sent again
+	if w.awaited > 0 && r.link.remote.isRocketmqtt {
+		// It may still hold the IDs, so they are sent again.
 		r.lose(errors.New("the remote broker does not confirm the release of packet IDs"), false)
 		return
 	}
@@ -99,7 +100,7 @@ func (r *relay) continueSweep() {
 	for i := range w.size {
 		id := uint16(math.MaxUint16 - left + 1 + i)
 		if isFirst || (!r.sessions.isAt(id, exchangePublished) && !r.sessions.isAt(id, exchangeReceived)) {
-			r.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
+			r.link.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: id})
 			w.awaited++
 		}
 	}
