@@ -438,7 +438,8 @@ func (w *world) ClearRetained(string) *mqtt.Error {
 
 // These methods implement localSession and oldBacklog. The whole backlog fits into memory.
 
-func (w *world) State() (session.State, bool)                    { return session.State{}, true }
+func (w *world) State() (session.State, bool) { return session.State{}, true }
+
 func (w *world) Position(id uint16) store.Position               { return store.Position{Offset: int64(id)} }
 func (w *world) HasUnsentRetained(string, []store.Position) bool { return false }
 func (w *world) HoldsQoS0(string) bool                           { return false }
